@@ -56,24 +56,24 @@ func Gone(t *partition.Table, id partition.ID, self partition.BrokerID, epoch pa
 	return epoch != 0 && b.Epoch == epoch && !(known && slices.Contains(st.Replicas, self))
 }
 
-// A Transition is the effect of a metadata update on a replica's role.
-type Transition uint8
+// A RoleTransition is the effect of a metadata update on a replica's role.
+type RoleTransition uint8
 
-// The transitions.
+// The possible effects of a metadata update on a replica's role.
 const (
-	Stay   Transition = iota // the replica had no role and gets none
-	Ignore                   // the metadata is older than the replica's state
-	Update                   // same role and leader epoch; step [MetadataChanged]
-	Resign                   // end the current role without starting another
-	Lead                     // end the current role and become leader
-	Follow                   // end the current role and become follower
+	Stay   RoleTransition = iota // the replica had no role and gets none
+	Ignore                       // the metadata is older than the replica's state
+	Update                       // same role and leader epoch; step [MetadataChanged]
+	Resign                       // end the current role without starting another
+	Lead                         // end the current role and become leader
+	Follow                       // end the current role and become follower
 )
 
-// Transition returns the effect of the assignment on the replica of broker self. was is the last
-// state that the replica received, or nil, and leading and following give its current role. Several
-// metadata changes may arrive as one, so Transition compares only the old and the new state and
-// assumes nothing about the steps between them.
-func (a *Assignment) Transition(self partition.BrokerID, was *partition.State, leading, following bool) Transition {
+// RoleTransition returns the effect of the assignment on the replica of broker self. was is the
+// last state that the replica received, or nil, and leading and following give its current role.
+// Several metadata changes may arrive as one, so RoleTransition compares only the old and the new
+// state and assumes nothing about the steps between them.
+func (a *Assignment) RoleTransition(self partition.BrokerID, was *partition.State, leading, following bool) RoleTransition {
 	if was != nil && a.State.PartitionEpoch < was.PartitionEpoch {
 		return Ignore
 	}
@@ -105,8 +105,8 @@ func (l *Leader) Admit(epoch log.Epoch, acks partition.Acks) partition.Code {
 	return l.CanAppend(acks)
 }
 
-// NotLeading returns the fetch response of a replica that is not the leader and whose leader epoch
-// is known. The code tells the follower whether its own epoch is newer, older or the same.
+// NotLeading returns the fetch response of a replica that is not the leader. known is the replica's
+// leader epoch. The code tells the follower whether its own epoch is newer, older or the same.
 func NotLeading(known log.Epoch, req FetchPartition) FetchAnswer {
 	a := FetchAnswer{ID: req.ID, Code: partition.NotLeader}
 	switch {
@@ -118,7 +118,7 @@ func NotLeading(known log.Epoch, req FetchPartition) FetchAnswer {
 	return a
 }
 
-// Answer converts the verdict into the response for partition id.
+// Answer converts the validation result into the response for partition id.
 func (v *FetchVerdict) Answer(id partition.ID) FetchAnswer {
 	return FetchAnswer{
 		ID: id, Code: v.Code,

@@ -10,7 +10,7 @@ import (
 )
 
 // A leader must propose only followers that the controller would accept into the ISR.
-func TestAssignMarksOnlyEligiblePeersActive(t *testing.T) {
+func TestOnlyISREligibleBrokersCountAsActivePeers(t *testing.T) {
 	table := partition.NewTable()
 	id := partition.ID{Topic: partition.UUID{1}}
 	var register []partition.Record
@@ -37,7 +37,7 @@ func TestAssignMarksOnlyEligiblePeersActive(t *testing.T) {
 
 // A replica is deleted once the metadata no longer assigns it to the broker, but only if the
 // metadata includes the registration of the broker's current incarnation.
-func TestGoneRequiresCurrentRegistration(t *testing.T) {
+func TestUnassignedReplicaIsDeletedOnlyOnceBrokerIsRegistered(t *testing.T) {
 	topic := partition.UUID{1}
 	assigned := partition.ID{Topic: topic}
 	moved := partition.ID{Topic: topic, Partition: 1}

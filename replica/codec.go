@@ -10,19 +10,19 @@ import (
 
 // Decoding limits, which are far above the needs of any real cluster, and encoded sizes.
 const (
-	maxPartitions = 1 << 16 // per fetch
-	maxReplicas   = 1 << 10 // per partition
+	maxPartitionsPerFetch   = 1 << 16 // per fetch
+	maxReplicasPerPartition = 1 << 10 // per partition
 
-	headerBytes         = 4 + 8 + 8 + 4 + 4 + 4 + 1 + 8 + 5 // upper bound on a fetch message without its partitions
-	idBytes             = 16 + 4
-	fetchPartitionBytes = idBytes + 4 + 8 + 4 + 8 + 8 + 4 + 8 + 8
-	fetchAnswerBytes    = idBytes + 2 + 1 + 4 + 8 + 8 + 8 + 8 + 8
-	memberBytes         = 4 + 8
+	maxFetchHeaderBytes    = 4 + 8 + 8 + 4 + 4 + 4 + 1 + 8 + 5 // upper bound on a fetch message without its partitions
+	partitionIDBytes       = 16 + 4
+	requestPartitionBytes  = partitionIDBytes + 4 + 8 + 4 + 8 + 8 + 4 + 8 + 8
+	responsePartitionBytes = partitionIDBytes + 2 + 1 + 4 + 8 + 8 + 8 + 8 + 8
+	isrMemberBytes         = 4 + 8
 )
 
 // Encode appends the message to w.
 func (m *FetchRequest) Encode(w *wire.Writer) {
-	w.Grow(headerBytes + len(m.Partitions)*fetchPartitionBytes)
+	w.Grow(maxFetchHeaderBytes + len(m.Partitions)*requestPartitionBytes)
 	w.Int32(int32(m.From))
 	w.Int64(int64(m.BrokerEpoch))
 	w.Int64(m.Sequence)
@@ -34,7 +34,7 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	w.Count(len(m.Partitions))
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
-		writeID(w, p.ID)
+		writePartitionID(w, p.ID)
 		w.Int32(int32(p.Epoch))
 		w.Int64(int64(p.Fetch))
 		w.Int32(int32(p.LastEpoch))
@@ -60,11 +60,11 @@ func (m *FetchRequest) Decode(b []byte) error {
 		After:       r.Int64(),
 		Partitions:  m.Partitions[:0],
 	}
-	n := r.Count(maxPartitions, fetchPartitionBytes)
+	n := r.Count(maxPartitionsPerFetch, requestPartitionBytes)
 	m.Partitions = slices.Grow(m.Partitions, n)[:n]
 	for i := range m.Partitions {
 		m.Partitions[i] = FetchPartition{
-			ID:            readID(r),
+			ID:            readPartitionID(r),
 			Epoch:         log.Epoch(r.Int32()),
 			Fetch:         log.Offset(r.Int64()),
 			LastEpoch:     log.Epoch(r.Int32()),
@@ -80,13 +80,13 @@ func (m *FetchRequest) Decode(b []byte) error {
 
 // Encode appends the message to w.
 func (m *FetchResponse) Encode(w *wire.Writer) {
-	w.Grow(headerBytes + len(m.Partitions)*fetchAnswerBytes)
+	w.Grow(maxFetchHeaderBytes + len(m.Partitions)*responsePartitionBytes)
 	w.Int16(int16(m.Code))
 	w.Bool(m.Lost)
 	w.Count(len(m.Partitions))
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
-		writeID(w, p.ID)
+		writePartitionID(w, p.ID)
 		w.Int16(int16(p.Code))
 		w.Bool(p.Diverging)
 		w.Int32(int32(p.DivergingEpoch))
@@ -96,24 +96,24 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 		w.Int64(int64(p.End))
 		w.Int64(int64(p.Removed))
 	}
-	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.FirstArrival != 0 || p.LastArrival != 0 }) {
-		w.Field(1, m.encodeArrivals)
+	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.FirstRecordStoredAt != 0 || p.LastRecordStoredAt != 0 }) {
+		w.Field(1, m.encodeRecordStorageTimes)
 	}
 }
 
-func (m *FetchResponse) encodeArrivals(w *wire.Writer) {
+func (m *FetchResponse) encodeRecordStorageTimes(w *wire.Writer) {
 	for i := range m.Partitions {
-		w.Int64(m.Partitions[i].FirstArrival)
-		w.Int64(m.Partitions[i].LastArrival)
+		w.Int64(m.Partitions[i].FirstRecordStoredAt)
+		w.Int64(m.Partitions[i].LastRecordStoredAt)
 	}
 }
 
-func (m *FetchResponse) decodeField(field int, r *wire.Reader) {
+func (m *FetchResponse) decodeOptionalField(field int, r *wire.Reader) {
 	if field != 1 {
 		return
 	}
 	for i := range m.Partitions {
-		m.Partitions[i].FirstArrival, m.Partitions[i].LastArrival = r.Int64(), r.Int64()
+		m.Partitions[i].FirstRecordStoredAt, m.Partitions[i].LastRecordStoredAt = r.Int64(), r.Int64()
 	}
 }
 
@@ -121,11 +121,11 @@ func (m *FetchResponse) decodeField(field int, r *wire.Reader) {
 func (m *FetchResponse) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	*m = FetchResponse{Code: partition.Code(r.Int16()), Lost: r.Bool(), Partitions: m.Partitions[:0]}
-	n := r.Count(maxPartitions, fetchAnswerBytes)
+	n := r.Count(maxPartitionsPerFetch, responsePartitionBytes)
 	m.Partitions = slices.Grow(m.Partitions, n)[:n]
 	for i := range m.Partitions {
 		m.Partitions[i] = FetchAnswer{
-			ID:             readID(r),
+			ID:             readPartitionID(r),
 			Code:           partition.Code(r.Int16()),
 			Diverging:      r.Bool(),
 			DivergingEpoch: log.Epoch(r.Int32()),
@@ -136,14 +136,14 @@ func (m *FetchResponse) Decode(b []byte) error {
 			Removed:        log.Offset(r.Int64()),
 		}
 	}
-	return r.Rest(m.decodeField)
+	return r.Rest(m.decodeOptionalField)
 }
 
 // Encode appends the message to w.
 func (m *AlterISR) Encode(w *wire.Writer) {
 	w.Int32(int32(m.From))
 	w.Int64(int64(m.BrokerEpoch))
-	writeID(w, m.ID)
+	writePartitionID(w, m.ID)
 	w.Int32(int32(m.Epoch))
 	w.Int32(int32(m.PartitionEpoch))
 	w.Count(len(m.ISR))
@@ -160,11 +160,11 @@ func DecodeAlterISR(b []byte) (AlterISR, error) {
 	m := AlterISR{
 		From:           partition.BrokerID(r.Int32()),
 		BrokerEpoch:    partition.BrokerEpoch(r.Int64()),
-		ID:             readID(r),
+		ID:             readPartitionID(r),
 		Epoch:          log.Epoch(r.Int32()),
 		PartitionEpoch: partition.PartitionEpoch(r.Int32()),
 	}
-	if n := r.Count(maxReplicas, memberBytes); n > 0 {
+	if n := r.Count(maxReplicasPerPartition, isrMemberBytes); n > 0 {
 		m.ISR = make([]partition.Member, n)
 	}
 	for i := range m.ISR {
@@ -194,7 +194,7 @@ func DecodeAlterISRAnswer(b []byte) (AlterISRAnswer, error) {
 func (m *Discard) Encode(w *wire.Writer) {
 	w.Int32(int32(m.From))
 	w.Int64(int64(m.BrokerEpoch))
-	writeID(w, m.ID)
+	writePartitionID(w, m.ID)
 	w.Int32(int32(m.Epoch))
 }
 
@@ -203,7 +203,7 @@ func DecodeDiscard(b []byte) (Discard, error) {
 	r := wire.NewReader(b)
 	m := Discard{
 		From: partition.BrokerID(r.Int32()), BrokerEpoch: partition.BrokerEpoch(r.Int64()),
-		ID: readID(r), Epoch: log.Epoch(r.Int32()),
+		ID: readPartitionID(r), Epoch: log.Epoch(r.Int32()),
 	}
 	return m, r.Rest(nil)
 }
@@ -221,11 +221,11 @@ func DecodeDiscardAnswer(b []byte) (DiscardAnswer, error) {
 	return m, r.Rest(nil)
 }
 
-func writeID(w *wire.Writer, id partition.ID) {
+func writePartitionID(w *wire.Writer, id partition.ID) {
 	w.ID(id.Topic)
 	w.Int32(int32(id.Partition))
 }
 
-func readID(r *wire.Reader) partition.ID {
+func readPartitionID(r *wire.Reader) partition.ID {
 	return partition.ID{Topic: r.ID(), Partition: partition.PartitionID(r.Int32())}
 }

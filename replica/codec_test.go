@@ -11,9 +11,9 @@ import (
 	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
-type message interface{ Encode(*wire.Writer) }
+type encodableMessage interface{ Encode(*wire.Writer) }
 
-func encode(m message) []byte {
+func encode(m encodableMessage) []byte {
 	w := wire.NewWriter(nil)
 	m.Encode(w)
 	return w.Bytes()
@@ -21,13 +21,13 @@ func encode(m message) []byte {
 
 var (
 	sampleFetchRequest = FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 1 << 20, Cold: true, After: 98,
-		Partitions: []FetchPartition{{ID: testID, Epoch: 5, Fetch: 10, LastEpoch: -1, Ack: 9, Start: 2, MaxBytes: 100, HighWatermark: 6, Removed: 3}, {}}}
+		Partitions: []FetchPartition{{ID: testPartitionID, Epoch: 5, Fetch: 10, LastEpoch: -1, Ack: 9, Start: 2, MaxBytes: 100, HighWatermark: 6, Removed: 3}, {}}}
 	sampleFetchResponse = FetchResponse{Code: partition.StaleBroker, Lost: true,
-		Partitions: []FetchAnswer{{ID: testID, Code: partition.OutOfRange, Diverging: true, DivergingEpoch: 3, DivergingEnd: 4, HighWatermark: 5, Start: 6, End: 7, Removed: 8}}}
-	sampleAlterISR       = AlterISR{From: 1, BrokerEpoch: 9, ID: testID, Epoch: 5, PartitionEpoch: 12, ISR: members{{ID: 1, Epoch: 9}, {ID: 2, Epoch: -1}}, Recovered: true}
-	sampleAlterISRAnswer = AlterISRAnswer{Controller: 3, State: partition.State{Replicas: brokers{3, 1, 2}, ISR: brokers{1}, ELR: brokers{2},
-		LastKnownELR: brokers{3}, Leader: 1, Epoch: 5, PartitionEpoch: 13}}
-	sampleDiscard       = Discard{From: 2, BrokerEpoch: 7, ID: testID, Epoch: 5}
+		Partitions: []FetchAnswer{{ID: testPartitionID, Code: partition.OutOfRange, Diverging: true, DivergingEpoch: 3, DivergingEnd: 4, HighWatermark: 5, Start: 6, End: 7, Removed: 8}}}
+	sampleAlterISR       = AlterISR{From: 1, BrokerEpoch: 9, ID: testPartitionID, Epoch: 5, PartitionEpoch: 12, ISR: isrMembers{{ID: 1, Epoch: 9}, {ID: 2, Epoch: -1}}, Recovered: true}
+	sampleAlterISRAnswer = AlterISRAnswer{Controller: 3, State: partition.State{Replicas: brokerIDs{3, 1, 2}, ISR: brokerIDs{1}, ELR: brokerIDs{2},
+		LastKnownELR: brokerIDs{3}, Leader: 1, Epoch: 5, PartitionEpoch: 13}}
+	sampleDiscard       = Discard{From: 2, BrokerEpoch: 7, ID: testPartitionID, Epoch: 5}
 	sampleDiscardAnswer = DiscardAnswer{Code: partition.NotEnoughReplicas, Controller: 3}
 )
 
@@ -63,7 +63,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 }
 
 // The wire format must be the same in all releases.
-func TestGoldenBytes(t *testing.T) {
+func TestMessageEncodingMatchesGoldenBytes(t *testing.T) {
 	require.Equal(t, "00000001"+"0000000000000009"+"01000000000000000000000000000000"+"00000003"+"00000005"+"0000000c"+
 		"02"+"00000001"+"0000000000000009"+"00000002"+"ffffffffffffffff"+"01", hex.EncodeToString(encode(&sampleAlterISR)))
 	one := FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 99, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 2, Cold: true, After: 98, Partitions: sampleFetchRequest.Partitions[:1]}
@@ -75,7 +75,7 @@ func TestGoldenBytes(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	for _, m := range []message{&sampleFetchRequest, &sampleFetchResponse, &sampleAlterISR, &sampleAlterISRAnswer, &sampleDiscard, &sampleDiscardAnswer} {
+	for _, m := range []encodableMessage{&sampleFetchRequest, &sampleFetchResponse, &sampleAlterISR, &sampleAlterISRAnswer, &sampleDiscard, &sampleDiscardAnswer} {
 		f.Add(encode(m))
 	}
 	f.Add([]byte{0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f})
@@ -113,8 +113,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-func TestFetchResponseCarriesArrivalTimes(t *testing.T) {
-	sent := FetchResponse{Partitions: []FetchAnswer{{}, {FirstArrival: 1, LastArrival: 2}}}
+func TestFetchResponseCarriesTimesWhenLeaderStoredRecords(t *testing.T) {
+	sent := FetchResponse{Partitions: []FetchAnswer{{}, {FirstRecordStoredAt: 1, LastRecordStoredAt: 2}}}
 	var w wire.Writer
 	sent.Encode(&w)
 	got, err := decodeFetchResponse(w.Bytes())

@@ -51,12 +51,12 @@ func ReadCode(err error) partition.Code {
 // CheckBatch validates a producer's batch before a leader appends it. If largest is positive, it is
 // the maximum batch size in bytes.
 func CheckBatch(b log.Batch, largest int) partition.Code {
-	return CheckBatchWith(b, largest, log.Batch.CheckRecordsWithin)
+	return CheckBatchWithRecordValidator(b, largest, log.Batch.CheckRecordsWithin)
 }
 
-// CheckBatchWith is like [CheckBatch], but calls checkRecords instead of
+// CheckBatchWithRecordValidator is like [CheckBatch], but calls checkRecords instead of
 // [log.Batch.CheckRecordsWithin].
-func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
+func CheckBatchWithRecordValidator(b log.Batch, largest int, checkRecords func(b log.Batch, inflated int) error) partition.Code {
 	one, rest, err := log.SplitBatch(b)
 	switch {
 	case err == nil && len(rest) > 0:
@@ -64,7 +64,7 @@ func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inf
 	case err == nil && largest > 0 && len(b) > largest:
 		return partition.BatchTooLarge
 	case err == nil:
-		err = checkRecords(one, inflatedLimit(largest))
+		err = checkRecords(one, maxDecompressedBytes(largest))
 	}
 	switch {
 	case errors.Is(err, log.ErrUnsupported):
@@ -80,16 +80,16 @@ func CheckBatchWith(b log.Batch, largest int, checkRecords func(b log.Batch, inf
 // CheckBuilt is like [CheckBatch] for a batch that this process has built, whose size before
 // compression was built. Its records are known to be well formed, so only the sizes are checked.
 func CheckBuilt(b log.Batch, built, largest int) partition.Code {
-	if largest > 0 && len(b) > largest || b.Compression() != log.NoCompression && built-log.BatchOverhead > inflatedLimit(largest) {
+	if largest > 0 && len(b) > largest || b.Compression() != log.NoCompression && built-log.BatchOverhead > maxDecompressedBytes(largest) {
 		return partition.BatchTooLarge
 	}
 	return partition.OK
 }
 
-// inflatedLimit returns the maximum decompressed size of a batch's records, given the maximum batch
-// size. Samsa's producers limit the size before compression and so stay below both limits, whereas
-// other clients limit only the compressed size.
-func inflatedLimit(largest int) int {
+// maxDecompressedBytes returns the maximum decompressed size of a batch's records, given the
+// maximum batch size. Samsa's producers limit the size before compression and so stay below both
+// limits, whereas other clients limit only the compressed size.
+func maxDecompressedBytes(largest int) int {
 	const maxRatio = 16
 	if largest <= 0 || largest > log.MaxInflatedBytes/maxRatio {
 		return log.MaxInflatedBytes

@@ -42,12 +42,12 @@ type (
 	Parked = Delayed
 	// Deprecated: Use [RepairStep].
 	Remedy = RepairStep
-	// Deprecated: Use [Readiness].
-	Ripeness = Readiness
+	// Deprecated: Use [DelayedFetchReadiness].
+	Ripeness = DelayedFetchReadiness
 	// Deprecated: Use [LogTrimmed].
 	Started = LogTrimmed
-	// Deprecated: Use [Transition].
-	Turn = Transition
+	// Deprecated: Use [RoleTransition].
+	Turn = RoleTransition
 )
 
 const (
@@ -89,12 +89,12 @@ func NewColdSet[P comparable](req *FetchRequest) *FetchSession[P] { return NewFe
 // Deprecated: Use [NewFetchScheduler].
 func NewLanes[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] { return NewFetchScheduler[C](cfg) }
 
-// Deprecated: Use [ServeIncremental].
-func ServeCold(req *FetchPartition, p *Delayed) Served { return ServeIncremental(req, p) }
+// Deprecated: Use [ResumeIncrementalFetch].
+func ServeCold(req *FetchPartition, p *Delayed) Served { return ResumeIncrementalFetch(req, p) }
 
-// Deprecated: Use [Assignment.UpdatedLabel].
+// Deprecated: Use [Assignment.UpdatedPartitionLabelFields].
 func (a *Assignment) Counted(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
-	return a.UpdatedLabel(self, behind, since, compacted)
+	return a.UpdatedPartitionLabelFields(self, behind, since, compacted)
 }
 
 // Deprecated: Use [Assignment.InISROrELR].
@@ -105,13 +105,13 @@ func (a *Assignment) Remedy(self partition.BrokerID, lastRoleEpoch log.Epoch) Re
 	return a.NextRepairStep(self, lastRoleEpoch)
 }
 
-// Deprecated: Use [Assignment.Transition].
-func (a *Assignment) Turn(self partition.BrokerID, was *partition.State, leading, following bool) Transition {
-	return a.Transition(self, was, leading, following)
+// Deprecated: Use [Assignment.RoleTransition].
+func (a *Assignment) Turn(self partition.BrokerID, was *partition.State, leading, following bool) RoleTransition {
+	return a.RoleTransition(self, was, leading, following)
 }
 
 // Deprecated: Use [Delayed.Readiness].
-func (p *Delayed) Look(now View) Readiness { return p.Readiness(now) }
+func (p *Delayed) Look(now View) DelayedFetchReadiness { return p.Readiness(now) }
 
 // Deprecated: Use [FetchAnswer.HasUpdate].
 func (a *FetchAnswer) News(data []byte, high, start log.Offset) bool {
@@ -168,8 +168,8 @@ func (f *Follower) MayCool(now time.Time, start log.Offset) bool {
 	return f.CanFetchIncrementally(now, start)
 }
 
-// Deprecated: Use [Served.SetVerdict].
-func (s *Served) Judge(v *FetchVerdict) { s.SetVerdict(v) }
+// Deprecated: Use [Served.SetValidationResult].
+func (s *Served) Judge(v *FetchVerdict) { s.SetValidationResult(v) }
 
 // Deprecated: Use [Served.IsFinal].
 func (s *Served) Settled() bool { return s.IsFinal() }

@@ -28,7 +28,7 @@ import (
 // A RepairStep is a broker's next action for a replica that must be rebuilt.
 type RepairStep uint8
 
-// The repair steps.
+// The actions that a broker can take for a replica that must be rebuilt.
 const (
 	RepairWait    RepairStep = iota // do nothing until newer metadata arrives
 	RepairNotify                    // send the controller a [Discard] request
@@ -65,10 +65,11 @@ func (a *Assignment) Outdated(self partition.BrokerID, since log.Epoch) bool {
 // that is in the ISR or the ELR.
 func (a *Assignment) Since() log.Epoch { return max(a.State.Epoch, a.State.LossyEpoch) }
 
-// UpdatedLabel returns the new Behind and Since values for the label file of a replica that is in
-// the ISR or the ELR. A rebuilt replica stops being behind once it is in the ISR. A replica that a
-// lossy election has chosen is not outdated by that election, because all others follow its log.
-func (a *Assignment) UpdatedLabel(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
+// UpdatedPartitionLabelFields returns the new Behind and Since values for the label file of a
+// replica that is in the ISR or the ELR. A rebuilt replica stops being behind once it is in the
+// ISR. A replica that a lossy election has chosen is not outdated by that election, because all
+// others follow its log.
+func (a *Assignment) UpdatedPartitionLabelFields(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
 	if compacted {
 		since = max(since, a.State.LossyEpoch)
 	}

@@ -30,7 +30,7 @@ type Delayed struct {
 
 	High  log.Offset // the high watermark
 	End   log.Offset // ignored for a consumer
-	Start log.Offset // the log start that the follower has, or was told to adopt; ignored for a consumer
+	Start log.Offset // the log start that the follower has, or was last sent; ignored for a consumer
 	Cold  bool       // the fetch is incremental, so the next one may be a long time away
 }
 
@@ -40,13 +40,13 @@ type Delayed struct {
 // each batch would cost a follower two fetches.
 const HighWatermarkDelay = time.Millisecond
 
-// A Readiness says when a delayed request must be completed.
-type Readiness uint8
+// A DelayedFetchReadiness says when a delayed request must be completed.
+type DelayedFetchReadiness uint8
 
 // A delayed request keeps waiting, is completed within [HighWatermarkDelay], or is completed
 // immediately.
 const (
-	NotReady Readiness = iota
+	NotReady DelayedFetchReadiness = iota
 	ReadySoon
 	Ready
 )
@@ -54,10 +54,10 @@ const (
 // Readiness returns when the request must be completed, given the replica's current state. If only
 // the high watermark has advanced, a follower's full fetch may wait briefly, because more records
 // are likely to follow.
-func (p *Delayed) Readiness(now View) Readiness {
+func (p *Delayed) Readiness(now View) DelayedFetchReadiness {
 	isConsumer := p.Follower == partition.NoBroker
 	switch {
-	case !now.Leads, now.High > p.High && (isConsumer || p.Cold), !isConsumer && (now.End > p.End || now.reportedStart() > p.Start):
+	case !now.Leads, now.High > p.High && (isConsumer || p.Cold), !isConsumer && (now.End > p.End || now.reportedLogStart() > p.Start):
 		return Ready
 	case now.High > p.High:
 		return ReadySoon
@@ -85,7 +85,7 @@ type Waiter interface {
 // displaced.
 func (l *WaitList[P]) Add(p P) (displaced P) {
 	if s := p.Seen(); s.Follower != partition.NoBroker {
-		if i := l.indexOf(s.Follower); i >= 0 {
+		if i := l.indexOfFollower(s.Follower); i >= 0 {
 			q := l.list[i]
 			if s.Number.Before(q.Seen().Number) {
 				return p
@@ -102,14 +102,14 @@ func (l *WaitList[P]) Add(p P) (displaced P) {
 // RemoveOlder removes and returns the follower's request if it was sent before request by.
 // Otherwise it returns the zero P.
 func (l *WaitList[P]) RemoveOlder(follower partition.BrokerID, by FetchNumber) (out P) {
-	if i := l.indexOf(follower); i >= 0 && l.list[i].Seen().Number.Before(by) {
+	if i := l.indexOfFollower(follower); i >= 0 && l.list[i].Seen().Number.Before(by) {
 		out = l.list[i]
 		l.list = slices.Delete(l.list, i, i+1)
 	}
 	return out
 }
 
-func (l *WaitList[P]) indexOf(follower partition.BrokerID) int {
+func (l *WaitList[P]) indexOfFollower(follower partition.BrokerID) int {
 	return slices.IndexFunc(l.list, func(p P) bool { return p.Seen().Follower == follower })
 }
 

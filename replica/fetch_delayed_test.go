@@ -8,15 +8,15 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func TestDelayedRequestReadiness(t *testing.T) {
+func TestDelayedFetchCompletesOnOffsetOrLeadershipChange(t *testing.T) {
 	reader := Delayed{High: 5, End: 9}
 	full := Delayed{Follower: 2, High: 5, End: 9, Start: 1}
 	incremental := Delayed{Follower: 2, High: 5, End: 9, Cold: true, Start: 1}
 	for _, tt := range []struct {
 		name         string
 		now          View
-		reader, full Readiness
-		incremental  Readiness
+		reader, full DelayedFetchReadiness
+		incremental  DelayedFetchReadiness
 	}{
 		{"no change", View{true, 1, 5, 9}, NotReady, NotReady, NotReady},
 		{"offsets are below those already seen", View{true, 0, 4, 8}, NotReady, NotReady, NotReady},
@@ -36,7 +36,7 @@ func TestDelayedRequestReadiness(t *testing.T) {
 }
 
 // This test covers rule 3 of FetchScheduler.
-func TestWaitListKeepsOneEntryPerFollower(t *testing.T) {
+func TestLeaderKeepsOneDelayedFetchPerFollower(t *testing.T) {
 	type waiter struct{ Delayed }
 	at := func(follower partition.BrokerID, broker partition.BrokerEpoch, sequence int64) *waiter {
 		return &waiter{Delayed{Follower: follower, Number: FetchNumber{broker, sequence}}}

@@ -14,7 +14,7 @@ import (
 // or [Serving.Fail]. Until [Serving.Enough] returns true, the request waits as [Serving.Delayed]
 // specifies.
 //
-// The leader validates each partition once, when the request arrives. The verdict stays valid for
+// The leader validates each partition once, when the request arrives. The result stays valid for
 // the leader epoch, because a leader never truncates its log. Once the epoch ends it is void, even
 // for data read a moment earlier: the log may by then hold records of a different history, which
 // must not be appended to the follower's log (KIP-279).
@@ -24,8 +24,8 @@ type Serving struct {
 	Budget   int                // maximum response size in bytes; only the first read may exceed it
 	Least    int                // minimum response size in bytes, unless there is another update to report
 
-	bytes     int  // record bytes read so far
-	hasUpdate bool // there is an error or an offset change to report, regardless of bytes
+	recordBytesRead        int  // record bytes read so far
+	hasErrorOrOffsetChange bool // there is an error or an offset change to report, regardless of bytes
 }
 
 // A Served is the state of one partition of a request that is being served. Its Answer holds an
@@ -48,12 +48,12 @@ type View struct {
 	End   log.Offset
 }
 
-// reportedStart returns the log start that a leader reports, which never exceeds the high
+// reportedLogStart returns the log start that a leader reports, which never exceeds the high
 // watermark; see Leader.advanceLogStart.
-func (v View) reportedStart() log.Offset { return min(v.Start, v.High) }
+func (v View) reportedLogStart() log.Offset { return min(v.Start, v.High) }
 
 // ServeFetch returns the initial state for one partition of a follower's fetch. The response has
-// the given code until [Served.SetVerdict] is called.
+// the given code until [Served.SetValidationResult] is called.
 func ServeFetch(req *FetchPartition, code partition.Code) Served {
 	return Served{
 		From: req.Fetch, Max: int(req.MaxBytes), Removed: req.Removed,
@@ -61,15 +61,15 @@ func ServeFetch(req *FetchPartition, code partition.Code) Served {
 	}
 }
 
-// SetVerdict stores the leader's verdict on the partition.
-func (s *Served) SetVerdict(v *FetchVerdict) {
+// SetValidationResult stores the result of the leader's validation of the partition.
+func (s *Served) SetValidationResult(v *FetchVerdict) {
 	s.Answer = v.Answer(s.Answer.ID)
 	s.Read, s.Stale, s.News = v.Read && s.Max > 0, v.Stale, v.News
 }
 
-// ServeIncremental returns the state for resuming a partition that has been waiting in a fetch
-// session as p.
-func ServeIncremental(req *FetchPartition, p *Delayed) Served {
+// ResumeIncrementalFetch returns the state for resuming a partition that has been waiting in a
+// fetch session as p.
+func ResumeIncrementalFetch(req *FetchPartition, p *Delayed) Served {
 	s := ServeFetch(req, partition.OK)
 	s.Read = true
 	s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = p.High, p.Start, p.End
@@ -80,8 +80,8 @@ func ServeIncremental(req *FetchPartition, p *Delayed) Served {
 // end at the start of the leader epoch.
 func ServeRead(req *partition.ReadPartition, now View, begin log.Offset) Served {
 	s := Served{From: req.From, Max: int(req.MaxBytes), Answer: FetchAnswer{
-		ID: req.ID, Code: Readable(req.From, now.reportedStart(), now.High, now.End, begin),
-		HighWatermark: now.High, Start: now.reportedStart(), End: now.End,
+		ID: req.ID, Code: Readable(req.From, now.reportedLogStart(), now.High, now.End, begin),
+		HighWatermark: now.High, Start: now.reportedLogStart(), End: now.End,
 	}}
 	s.Read = s.Answer.Code == partition.OK
 	return s
@@ -100,7 +100,7 @@ func (s *Served) IsFinal() bool {
 }
 
 // Begin starts a new pass over the request's partitions.
-func (q *Serving) Begin() { q.bytes, q.hasUpdate = 0, false }
+func (q *Serving) Begin() { q.recordBytesRead, q.hasErrorOrOffsetChange = 0, false }
 
 // Refresh updates a partition's result from the replica's current state, before the log is read.
 func (q *Serving) Refresh(s *Served, now View) {
@@ -109,11 +109,11 @@ func (q *Serving) Refresh(s *Served, now View) {
 	case !now.Leads:
 		s.Answer.Code = partition.NotLeader
 	default:
-		if q.isFollower() && (now.High > s.Answer.HighWatermark || now.reportedStart() > s.Answer.Start) {
-			q.hasUpdate = true
+		if q.isFollowerFetch() && (now.High > s.Answer.HighWatermark || now.reportedLogStart() > s.Answer.Start) {
+			q.hasErrorOrOffsetChange = true
 		}
-		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.reportedStart(), now.End
-		if !q.isFollower() && s.From < s.Answer.Start {
+		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.reportedLogStart(), now.End
+		if !q.isFollowerFetch() && s.From < s.Answer.Start {
 			s.Answer.Code = partition.OutOfRange
 		}
 	}
@@ -123,17 +123,17 @@ func (q *Serving) Refresh(s *Served, now View) {
 // totalling at most limit bytes, but at least one batch. ok is false if there is nothing to read.
 func (q *Serving) Next(s *Served) (upTo log.Offset, limit int, ok bool) {
 	if s.IsFinal() {
-		q.hasUpdate = true
+		q.hasErrorOrOffsetChange = true
 		return 0, 0, false
 	}
 	upTo = s.Answer.End
-	if !q.isFollower() {
+	if !q.isFollowerFetch() {
 		upTo = s.Answer.HighWatermark
 	}
-	if !s.Read || s.From >= upTo || q.bytes >= q.Budget && q.bytes > 0 {
+	if !s.Read || s.From >= upTo || q.recordBytesRead >= q.Budget && q.recordBytesRead > 0 {
 		return 0, 0, false
 	}
-	return upTo, min(s.Max, max(q.Budget-q.bytes, 1)), true
+	return upTo, min(s.Max, max(q.Budget-q.recordBytesRead, 1)), true
 }
 
 // Take accounts for n bytes read from a partition, and reports whether they may be sent. The other
@@ -145,12 +145,12 @@ func (q *Serving) Take(s *Served, n int, leads bool, removed log.Offset) bool {
 	case !leads:
 		q.Fail(s, partition.NotLeader)
 		return false
-	case q.isFollower() && TombstonesGone(s.From, s.Removed, removed):
+	case q.isFollowerFetch() && TombstonesGone(s.From, s.Removed, removed):
 		s.Answer.Removed = removed
 		q.Fail(s, partition.SnapshotRequired)
 		return false
 	}
-	q.bytes += n
+	q.recordBytesRead += n
 	return true
 }
 
@@ -158,12 +158,12 @@ func (q *Serving) Take(s *Served, n int, leads bool, removed log.Offset) bool {
 // lost its role in the meantime, because the log may then follow another leader.
 func (q *Serving) Fail(s *Served, code partition.Code) {
 	s.Answer.Code = code
-	q.hasUpdate = true
+	q.hasErrorOrOffsetChange = true
 }
 
 // Enough reports whether the response should be sent now.
 func (q *Serving) Enough() bool {
-	return q.hasUpdate || q.bytes >= min(max(q.Least, 1), max(q.Budget, 1))
+	return q.hasErrorOrOffsetChange || q.recordBytesRead >= min(max(q.Least, 1), max(q.Budget, 1))
 }
 
 // Delayed returns the wait list entry with which the request waits on a partition, or false if it
@@ -173,7 +173,7 @@ func (q *Serving) Delayed(s *Served) (Delayed, bool) {
 		return Delayed{}, false
 	}
 	p := Delayed{Follower: q.Follower, Number: q.Number, High: s.Answer.HighWatermark, End: s.Answer.End, Start: s.Answer.Start}
-	if q.isFollower() {
+	if q.isFollowerFetch() {
 		p.End = max(p.End, s.From)
 	} else {
 		p.High = max(p.High, s.From)
@@ -181,4 +181,4 @@ func (q *Serving) Delayed(s *Served) (Delayed, bool) {
 	return p, true
 }
 
-func (q *Serving) isFollower() bool { return q.Follower != partition.NoBroker }
+func (q *Serving) isFollowerFetch() bool { return q.Follower != partition.NoBroker }

@@ -9,27 +9,27 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// acceptedFetch returns a validated fetch of up to 1000 bytes at offset from, by a follower whose
-// removed offset is 3. The leader's log is [0, 20) and its high watermark is 10.
-func acceptedFetch(from log.Offset) Served {
+// validatedFollowerFetch returns a validated fetch of up to 1000 bytes at offset from, by a
+// follower whose removed offset is 3. The leader's log is [0, 20) and its high watermark is 10.
+func validatedFollowerFetch(from log.Offset) Served {
 	s := ServeFetch(&FetchPartition{ID: partitionID(1), Fetch: from, MaxBytes: 1000, Removed: 3}, partition.UnknownPartition)
-	s.SetVerdict(&FetchVerdict{Read: true, HighWatermark: 10, End: 20})
+	s.SetValidationResult(&FetchVerdict{Read: true, HighWatermark: 10, End: 20})
 	return s
 }
 
-func TestServedIsErrorUntilVerdictIsSet(t *testing.T) {
+func TestFetchedPartitionReportsErrorUntilLeaderValidatesIt(t *testing.T) {
 	s := ServeFetch(&FetchPartition{ID: partitionID(1), Fetch: 5, MaxBytes: 7, Removed: 3}, partition.UnknownPartition)
 	require.True(t, s.IsFinal())
 	require.Equal(t, FetchAnswer{ID: partitionID(1), Code: partition.UnknownPartition}, s.Answer)
-	s.SetVerdict(&FetchVerdict{Read: true, News: true, End: 9})
+	s.SetValidationResult(&FetchVerdict{Read: true, News: true, End: 9})
 	require.False(t, s.IsFinal())
 	require.Equal(t, Served{Answer: FetchAnswer{ID: partitionID(1), End: 9}, From: 5, Max: 7, Removed: 3, Read: true, News: true}, s)
 	s = ServeFetch(&FetchPartition{}, partition.OK)
-	s.SetVerdict(&FetchVerdict{Read: true})
+	s.SetValidationResult(&FetchVerdict{Read: true})
 	require.False(t, s.Read, "MaxBytes is 0")
 }
 
-func TestServingNextChoosesReadRange(t *testing.T) {
+func TestFollowersReadToLogEndAndConsumersToHighWatermark(t *testing.T) {
 	const follower, reader = partition.BrokerID(2), partition.NoBroker
 	for _, tt := range []struct {
 		name        string
@@ -54,7 +54,7 @@ func TestServingNextChoosesReadRange(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			q := Serving{Follower: tt.requester, Budget: 2000, Least: 5000}
-			s, other := acceptedFetch(tt.from), acceptedFetch(0)
+			s, other := validatedFollowerFetch(tt.from), validatedFollowerFetch(0)
 			if tt.edit != nil {
 				tt.edit(&s)
 			}
@@ -67,14 +67,14 @@ func TestServingNextChoosesReadRange(t *testing.T) {
 			require.Equal(t, tt.hasUpdate || tt.alreadyRead >= 2000, q.Enough())
 		})
 	}
-	q, s := Serving{Follower: follower}, acceptedFetch(5)
+	q, s := Serving{Follower: follower}, validatedFollowerFetch(5)
 	q.Begin()
 	_, limit, ok := q.Next(&s)
 	require.True(t, ok, "without a budget one batch is read")
 	require.Equal(t, 1, limit)
 }
 
-func TestServingRefreshUpdatesResult(t *testing.T) {
+func TestDelayedFetchPicksUpOffsetAndLeadershipChanges(t *testing.T) {
 	const follower, reader = partition.BrokerID(2), partition.NoBroker
 	for _, tt := range []struct {
 		name      string
@@ -93,7 +93,7 @@ func TestServingRefreshUpdatesResult(t *testing.T) {
 		{"role ended for a consumer", reader, View{Start: 1, High: 11, End: 30}, partition.NotLeader, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			q, s := Serving{Follower: tt.requester}, acceptedFetch(20)
+			q, s := Serving{Follower: tt.requester}, validatedFollowerFetch(20)
 			q.Begin()
 			q.Refresh(&s, tt.now)
 			q.Next(&s)
@@ -105,14 +105,14 @@ func TestServingRefreshUpdatesResult(t *testing.T) {
 			}
 		})
 	}
-	q, s := Serving{Follower: follower}, acceptedFetch(20)
+	q, s := Serving{Follower: follower}, validatedFollowerFetch(20)
 	s.Stale = true
 	before := s
 	q.Refresh(&s, View{Leads: true, High: 15, End: 30})
 	require.Equal(t, before, s, "a final result is not refreshed")
 }
 
-func TestServingDiscardsReadAfterRoleChangeOrCompaction(t *testing.T) {
+func TestFetchDiscardsRecordsReadDuringLeaderChangeOrCompaction(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		requester partition.BrokerID
@@ -129,7 +129,7 @@ func TestServingDiscardsReadAfterRoleChangeOrCompaction(t *testing.T) {
 		{"a reader needs no tombstones", partition.NoBroker, 5, true, 6, partition.OK},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			q, s := Serving{Follower: tt.requester, Budget: 2000, Least: 100}, acceptedFetch(tt.from)
+			q, s := Serving{Follower: tt.requester, Budget: 2000, Least: 100}, validatedFollowerFetch(tt.from)
 			q.Begin()
 			require.Equal(t, tt.code == partition.OK, q.Take(&s, 99, tt.leads, tt.removed))
 			require.Equal(t, tt.code, s.Answer.Code)
@@ -141,7 +141,7 @@ func TestServingDiscardsReadAfterRoleChangeOrCompaction(t *testing.T) {
 	}
 }
 
-func TestServingCompletesAtMinBytesOrError(t *testing.T) {
+func TestFetchCompletesAtMinBytesOrOnError(t *testing.T) {
 	for _, tt := range []struct {
 		minBytes, budget, bytes int
 		want                    bool
@@ -154,7 +154,7 @@ func TestServingCompletesAtMinBytesOrError(t *testing.T) {
 		{1000, 0, 1, true},
 		{1000, 0, 0, false},
 	} {
-		q, s := Serving{Follower: 2, Budget: tt.budget, Least: tt.minBytes}, acceptedFetch(5)
+		q, s := Serving{Follower: 2, Budget: tt.budget, Least: tt.minBytes}, validatedFollowerFetch(5)
 		q.Begin()
 		q.Take(&s, tt.bytes, true, 0)
 		require.Equal(t, tt.want, q.Enough(), "%+v", tt)
@@ -167,9 +167,9 @@ func TestServingCompletesAtMinBytesOrError(t *testing.T) {
 	}
 }
 
-func TestServingBuildsWaitListEntry(t *testing.T) {
+func TestDelayedFetchRemembersOffsetsAlreadySeen(t *testing.T) {
 	number := FetchNumber{4, 7}
-	q, s := Serving{Follower: 2, Number: number}, acceptedFetch(25)
+	q, s := Serving{Follower: 2, Number: number}, validatedFollowerFetch(25)
 	s.Answer.Start = 1
 	p, ok := q.Delayed(&s)
 	require.True(t, ok)
@@ -191,15 +191,15 @@ func TestServingBuildsWaitListEntry(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestServeIncrementalResumesFromDelayedOffsets(t *testing.T) {
+func TestIncrementalFetchResumesFromOffsetsAlreadySeen(t *testing.T) {
 	req := &FetchPartition{ID: partitionID(1), Fetch: 20, MaxBytes: 1000, Removed: 3}
-	s := ServeIncremental(req, &Delayed{Follower: 2, High: 10, End: 20, Start: 1})
-	want := acceptedFetch(20)
+	s := ResumeIncrementalFetch(req, &Delayed{Follower: 2, High: 10, End: 20, Start: 1})
+	want := validatedFollowerFetch(20)
 	want.Answer.Start = 1
 	require.Equal(t, want, s)
 }
 
-func TestServeReadValidatesOffsetAgainstHighWatermark(t *testing.T) {
+func TestConsumerFetchOffsetIsValidatedAgainstHighWatermark(t *testing.T) {
 	req := &partition.ReadPartition{ID: partitionID(1), From: 11, MaxBytes: 1000}
 	s := ServeRead(req, View{Leads: true, Start: 1, High: 10, End: 20}, 10)
 	require.Equal(t, Served{From: 11, Max: 1000, Answer: FetchAnswer{

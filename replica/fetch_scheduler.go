@@ -69,17 +69,17 @@ import (
 type FetchScheduler[C any] struct {
 	cfg FetchSchedulerConfig
 
-	loops    [numFetchKinds]fetchLoop
-	sequence int64 // sequence number of the latest request
+	loops               [numFetchKinds]fetchLoop
+	lastRequestSequence int64 // sequence number of the latest request
 
-	full              []*ScheduledReplica[C]
-	rotation          int                    // index in full of the partition that the latest fetch listed first
-	movingToFull      []*ScheduledReplica[C] // replicas that move to full fetches in the next full round
-	fullFetchImminent bool                   // the last full response had updates, so the next fetch follows at once and carries the acks
+	fullFetchReplicas    []*ScheduledReplica[C]
+	roundRobinIndex      int                    // index in full of the partition that the latest fetch listed first
+	switchingToFullFetch []*ScheduledReplica[C] // replicas that move to full fetches in the next full round
+	fullFetchImminent    bool                   // the last full response had updates, so the next fetch follows at once and carries the acks
 
-	incremental     map[partition.ID]*ScheduledReplica[C]
-	notInSession    []*ScheduledReplica[C] // incremental replicas that are not in the leader's session
-	lastIncremental int64                  // sequence number of the latest incremental fetch if it succeeded; 0 starts a new session
+	incrementalFetchReplicas map[partition.ID]*ScheduledReplica[C]
+	awaitingFetchSession     []*ScheduledReplica[C] // incremental replicas that are not in the leader's session
+	lastIncrementalSequence  int64                  // sequence number of the latest incremental fetch if it succeeded; 0 starts a new session
 
 	pendingAcks []*ScheduledReplica[C] // replicas whose flushed offset must be sent to the leader
 }
@@ -105,9 +105,9 @@ type fetchLoop struct {
 type ScheduledReplica[C any] struct {
 	replica          C
 	id               partition.ID
-	activity         activityTracker
+	activity         partitionActivityTracker
 	removed          bool
-	movingToFull     bool       // queued in FetchScheduler.movingToFull
+	movingToFull     bool       // queued in FetchScheduler.switchingToFullFetch
 	canGoIncremental bool       // the replica may use incremental fetches once it is idle
 	ackPending       bool       // queued in FetchScheduler.pendingAcks
 	leaderStart      log.Offset // the leader's log start in the last response
@@ -129,7 +129,7 @@ type FetchActions struct {
 
 // NewFetchScheduler returns a scheduler without any partitions.
 func NewFetchScheduler[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] {
-	return &FetchScheduler[C]{cfg: cfg, incremental: make(map[partition.ID]*ScheduledReplica[C])}
+	return &FetchScheduler[C]{cfg: cfg, incrementalFetchReplicas: make(map[partition.ID]*ScheduledReplica[C])}
 }
 
 // Follow adds a replica that starts to follow the leader in a new epoch. It begins with full
@@ -137,9 +137,9 @@ func NewFetchScheduler[C any](cfg FetchSchedulerConfig) *FetchScheduler[C] {
 func (s *FetchScheduler[C]) Follow(now time.Time, id partition.ID, c C) (*ScheduledReplica[C], FetchActions) {
 	m := &ScheduledReplica[C]{replica: c, id: id}
 	m.activity.switchTo(now, Full)
-	s.full = append(s.full, m)
+	s.fullFetchReplicas = append(s.fullFetchReplicas, m)
 	var actions FetchActions
-	s.wakeLoop(&actions, Full)
+	s.wakeFetchLoop(&actions, Full)
 	return m, actions
 }
 
@@ -152,15 +152,15 @@ func (s *FetchScheduler[C]) Remove(m *ScheduledReplica[C]) FetchActions {
 	}
 	m.removed = true
 	s.pendingAcks = removeFirst(s.pendingAcks, m)
-	kind := m.activity.current()
+	kind := m.activity.currentFetchKind()
 	if kind == Incremental {
-		delete(s.incremental, m.id)
-		s.notInSession = removeFirst(s.notInSession, m)
+		delete(s.incrementalFetchReplicas, m.id)
+		s.awaitingFetchSession = removeFirst(s.awaitingFetchSession, m)
 	} else {
-		s.full = removeFirst(s.full, m)
+		s.fullFetchReplicas = removeFirst(s.fullFetchReplicas, m)
 	}
-	if kind == Full && len(s.full) == 0 || kind == Incremental && len(s.incremental) == 0 {
-		s.wakeLoop(&actions, kind)
+	if kind == Full && len(s.fullFetchReplicas) == 0 || kind == Incremental && len(s.incrementalFetchReplicas) == 0 {
+		s.wakeFetchLoop(&actions, kind)
 	}
 	return actions
 }
@@ -169,54 +169,56 @@ func (s *FetchScheduler[C]) Remove(m *ScheduledReplica[C]) FetchActions {
 // immediately. It is used when the leader's view of the replica may be out of date.
 func (s *FetchScheduler[C]) ForceFull(m *ScheduledReplica[C]) FetchActions {
 	var actions FetchActions
-	s.forceFull(&actions, m)
+	s.forceFullFetch(&actions, m)
 	return actions
 }
 
-func (s *FetchScheduler[C]) forceFull(actions *FetchActions, m *ScheduledReplica[C]) {
-	if !m.removed && m.activity.current() == Incremental {
-		s.queueForFull(m)
-		s.wakeLoop(actions, Full)
+func (s *FetchScheduler[C]) forceFullFetch(actions *FetchActions, m *ScheduledReplica[C]) {
+	if !m.removed && m.activity.currentFetchKind() == Incremental {
+		s.queueForFullFetch(m)
+		s.wakeFetchLoop(actions, Full)
 	}
 }
 
-// queueForFull schedules an incremental replica to move to full fetches in the next full round.
-func (s *FetchScheduler[C]) queueForFull(m *ScheduledReplica[C]) {
+// queueForFullFetch schedules an incremental replica to move to full fetches in the next full
+// round.
+func (s *FetchScheduler[C]) queueForFullFetch(m *ScheduledReplica[C]) {
 	if !m.movingToFull {
 		m.movingToFull = true
-		s.movingToFull = append(s.movingToFull, m)
+		s.switchingToFullFetch = append(s.switchingToFullFetch, m)
 	}
 }
 
-// moveToFull moves a replica from incremental to full fetches.
-func (s *FetchScheduler[C]) moveToFull(now time.Time, m *ScheduledReplica[C]) {
-	delete(s.incremental, m.id)
+// moveToFullFetch moves a replica from incremental to full fetches.
+func (s *FetchScheduler[C]) moveToFullFetch(now time.Time, m *ScheduledReplica[C]) {
+	delete(s.incrementalFetchReplicas, m.id)
 	m.inSession, m.canGoIncremental = false, false
 	m.activity.switchTo(now, Full)
-	s.full = append(s.full, m)
+	s.fullFetchReplicas = append(s.fullFetchReplicas, m)
 }
 
-// shouldGoIncremental reports whether a replica should move from full to incremental fetches.
-func (m *ScheduledReplica[C]) shouldGoIncremental(now time.Time) bool {
-	return m.canGoIncremental && m.activity.preferred(now) == Incremental
+// shouldSwitchToIncrementalFetch reports whether a replica should move from full to incremental
+// fetches.
+func (m *ScheduledReplica[C]) shouldSwitchToIncrementalFetch(now time.Time) bool {
+	return m.canGoIncremental && m.activity.preferredFetchKind(now) == Incremental
 }
 
-// startLoop requests that a loop be started, unless it is running.
-func (s *FetchScheduler[C]) startLoop(actions *FetchActions, kind FetchKind) {
+// startFetchLoop requests that a loop be started, unless it is running.
+func (s *FetchScheduler[C]) startFetchLoop(actions *FetchActions, kind FetchKind) {
 	if w := &s.loops[kind]; !w.running {
 		w.running = true
 		actions.Start[kind] = true
 	}
 }
 
-// wakeLoop makes a loop begin its next round immediately, so that it picks up a change to its
+// wakeFetchLoop makes a loop begin its next round immediately, so that it picks up a change to its
 // partitions.
-func (s *FetchScheduler[C]) wakeLoop(actions *FetchActions, kind FetchKind) {
+func (s *FetchScheduler[C]) wakeFetchLoop(actions *FetchActions, kind FetchKind) {
 	if w := &s.loops[kind]; w.running && !actions.Start[kind] {
 		w.interrupted = true
 		actions.End[kind] = true
 	}
-	s.startLoop(actions, kind)
+	s.startFetchLoop(actions, kind)
 }
 
 func removeFirst[T comparable](list []T, item T) []T {
@@ -241,8 +243,8 @@ type FetchRound[C any] struct {
 	Idle    bool // nothing is sent, because no partition needs a fetch or the broker is not registered
 	Cut     bool // set by EndRound if FetchActions.End interrupted the round
 
-	startedAt time.Time
-	hadUpdate bool // the response had an update for a partition without an error
+	startedAt          time.Time
+	responseHadChanges bool // the response had an update for a partition without an error
 }
 
 // A RoundPartition is one replica's part of a [FetchRound].
@@ -260,107 +262,107 @@ type RoundPartition[C any] struct {
 	At   int  // index of the partition in the response; set by HandleResponse
 	News bool // the result of [FetchAnswer.HasUpdate]; the caller sets it before RecordUpdates
 
-	ok        bool // the partition's response code is OK
-	scheduled *ScheduledReplica[C]
+	responseCodeOK   bool // the partition's response code is OK
+	scheduledReplica *ScheduledReplica[C]
 }
 
-// repollWait caps the wait time of a full fetch that omits some partitions, so that those are polled
-// again soon.
-const repollWait = 20 * time.Millisecond
+// maxWaitWithOmittedPartitions caps the wait time of a full fetch that omits some partitions, so
+// that those are polled again soon.
+const maxWaitWithOmittedPartitions = 20 * time.Millisecond
 
 // Begin starts the next round of a loop. It returns false if there is nothing to request, in which
 // case the loop stops.
 func (s *FetchScheduler[C]) Begin(now time.Time, r *FetchRound[C]) bool {
 	r.Asks, r.Idle, r.Cut = r.Asks[:0], false, false
-	r.startedAt, r.hadUpdate = now, false
+	r.startedAt, r.responseHadChanges = now, false
 	s.loops[r.Lane].interrupted = false
 	switch r.Lane {
 	case Full:
-		if s.beginFull(now, r); len(s.full) == 0 {
-			return s.stopLoop(r)
+		if s.beginFullFetch(now, r); len(s.fullFetchReplicas) == 0 {
+			return s.stopFetchLoop(r)
 		}
 	case Incremental:
-		if s.beginIncremental(now, r); len(s.incremental) == 0 {
-			return s.stopLoop(r)
+		if s.beginIncrementalFetch(now, r); len(s.incrementalFetchReplicas) == 0 {
+			return s.stopFetchLoop(r)
 		}
 	default:
-		if s.beginAck(r); len(r.Asks) == 0 {
-			return s.stopLoop(r)
+		if s.beginAckRequest(r); len(r.Asks) == 0 {
+			return s.stopFetchLoop(r)
 		}
 	}
-	s.sequence++
-	r.Request.Sequence = s.sequence
+	s.lastRequestSequence++
+	r.Request.Sequence = s.lastRequestSequence
 	if r.MaxBytes = s.cfg.PartitionBytes; r.Lane == Ack {
 		r.MaxBytes = 0
 	}
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		a.Sequence, a.Start = s.sequence, a.scheduled.leaderStart
+		a.Sequence, a.Start = s.lastRequestSequence, a.scheduledReplica.leaderStart
 	}
 	return true
 }
 
-// stopLoop marks the round's loop as stopped. It always returns false, for Begin to return.
-func (s *FetchScheduler[C]) stopLoop(r *FetchRound[C]) bool {
+// stopFetchLoop marks the round's loop as stopped. It always returns false, for Begin to return.
+func (s *FetchScheduler[C]) stopFetchLoop(r *FetchRound[C]) bool {
 	s.loops[r.Lane] = fetchLoop{}
 	clear(r.Asks[:cap(r.Asks)]) // removed partitions must not stay reachable
 	return false
 }
 
-// beginFull adopts the partitions that are moving to full fetches and fills the round. The order is
-// rotated each round, because the last partitions get no records if the response reaches its size
-// limit.
-func (s *FetchScheduler[C]) beginFull(now time.Time, r *FetchRound[C]) {
+// beginFullFetch completes the pending moves to full fetches, and adds all partitions that use full
+// fetches to r. The order is rotated each round, because the last partitions get no records if the
+// response reaches its size limit.
+func (s *FetchScheduler[C]) beginFullFetch(now time.Time, r *FetchRound[C]) {
 	s.fullFetchImminent = false // a flush from here on may be too late for this request
-	for _, m := range s.movingToFull {
-		if m.movingToFull = false; !m.removed && m.activity.current() == Incremental {
-			s.notInSession = removeFirst(s.notInSession, m)
-			s.moveToFull(now, m)
+	for _, m := range s.switchingToFullFetch {
+		if m.movingToFull = false; !m.removed && m.activity.currentFetchKind() == Incremental {
+			s.awaitingFetchSession = removeFirst(s.awaitingFetchSession, m)
+			s.moveToFullFetch(now, m)
 		}
 	}
-	clear(s.movingToFull)
-	s.movingToFull = s.movingToFull[:0]
-	if len(s.full) > 0 {
-		s.rotation = (s.rotation + 1) % len(s.full)
-		r.addReplicas(s.full[s.rotation:])
-		r.addReplicas(s.full[:s.rotation])
+	clear(s.switchingToFullFetch)
+	s.switchingToFullFetch = s.switchingToFullFetch[:0]
+	if len(s.fullFetchReplicas) > 0 {
+		s.roundRobinIndex = (s.roundRobinIndex + 1) % len(s.fullFetchReplicas)
+		r.addReplicas(s.fullFetchReplicas[s.roundRobinIndex:])
+		r.addReplicas(s.fullFetchReplicas[:s.roundRobinIndex])
 	}
 }
 
-// beginIncremental adopts the partitions that have become idle, and fills the round with all
-// incremental partitions that are not in the leader's session.
-func (s *FetchScheduler[C]) beginIncremental(now time.Time, r *FetchRound[C]) {
-	s.full = slices.DeleteFunc(s.full, func(m *ScheduledReplica[C]) bool {
-		if !m.shouldGoIncremental(now) {
+// beginIncrementalFetch moves the partitions that have become idle to incremental fetches, and adds
+// to r all incremental partitions that are not in the leader's fetch session.
+func (s *FetchScheduler[C]) beginIncrementalFetch(now time.Time, r *FetchRound[C]) {
+	s.fullFetchReplicas = slices.DeleteFunc(s.fullFetchReplicas, func(m *ScheduledReplica[C]) bool {
+		if !m.shouldSwitchToIncrementalFetch(now) {
 			return false
 		}
 		m.activity.switchTo(now, Incremental)
-		s.incremental[m.id] = m
-		s.notInSession = append(s.notInSession, m)
+		s.incrementalFetchReplicas[m.id] = m
+		s.awaitingFetchSession = append(s.awaitingFetchSession, m)
 		return true
 	})
-	if len(s.incremental) == 0 {
-		s.lastIncremental = 0
+	if len(s.incrementalFetchReplicas) == 0 {
+		s.lastIncrementalSequence = 0
 	}
-	if s.lastIncremental == 0 {
-		s.resetSession()
+	if s.lastIncrementalSequence == 0 {
+		s.resetFetchSession()
 	}
-	r.addReplicas(s.notInSession)
+	r.addReplicas(s.awaitingFetchSession)
 }
 
-// resetSession makes the next incremental fetch list all incremental partitions again.
-func (s *FetchScheduler[C]) resetSession() {
-	s.notInSession = s.notInSession[:0]
-	for _, m := range s.incremental {
+// resetFetchSession makes the next incremental fetch list all incremental partitions again.
+func (s *FetchScheduler[C]) resetFetchSession() {
+	s.awaitingFetchSession = s.awaitingFetchSession[:0]
+	for _, m := range s.incrementalFetchReplicas {
 		m.inSession = false
-		s.notInSession = append(s.notInSession, m)
+		s.awaitingFetchSession = append(s.awaitingFetchSession, m)
 	}
-	slices.SortFunc(s.notInSession, func(a, b *ScheduledReplica[C]) int { return a.id.Compare(b.id) })
+	slices.SortFunc(s.awaitingFetchSession, func(a, b *ScheduledReplica[C]) int { return a.id.Compare(b.id) })
 }
 
 func (r *FetchRound[C]) addReplicas(members []*ScheduledReplica[C]) {
 	for _, m := range members {
-		r.Asks = append(r.Asks, RoundPartition[C]{Copy: m.replica, scheduled: m})
+		r.Asks = append(r.Asks, RoundPartition[C]{Copy: m.replica, scheduledReplica: m})
 	}
 }
 
@@ -370,10 +372,10 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 	var actions FetchActions
 	polled := len(r.Asks)
 	for i := range r.Asks {
-		r.Asks[i].recordPoll(r.Lane)
+		r.Asks[i].recordFetchEligibility(r.Lane)
 	}
 	if r.Lane == Incremental {
-		s.addToSession(r, &actions)
+		s.addToFetchSession(r, &actions)
 	}
 	r.Asks = slices.DeleteFunc(r.Asks, func(a RoundPartition[C]) bool { return !a.Wants })
 	parts := r.Request.Partitions[:0]
@@ -387,34 +389,34 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 	}
 	wait := s.cfg.Wait
 	if r.Lane == Full && len(parts) < polled {
-		wait = min(wait, repollWait)
+		wait = min(wait, maxWaitWithOmittedPartitions)
 	}
 	r.Request.MaxWaitMs, r.Request.MinBytes, r.Request.MaxBytes = int32(wait/time.Millisecond), 1, s.cfg.MaxBytes
 	if r.Lane == Incremental {
-		r.Request.Cold, r.Request.After = true, s.lastIncremental
-		s.lastIncremental = 0 // the session's contents are uncertain until the response arrives
+		r.Request.Cold, r.Request.After = true, s.lastIncrementalSequence
+		s.lastIncrementalSequence = 0 // the session's contents are uncertain until the response arrives
 	}
 	return actions
 }
 
-// recordPoll stores the result of polling the replica in its scheduler state.
-func (a *RoundPartition[C]) recordPoll(kind FetchKind) {
+// recordFetchEligibility stores the result of polling the replica in its scheduler state.
+func (a *RoundPartition[C]) recordFetchEligibility(kind FetchKind) {
 	if kind == Ack {
 		return
 	}
-	a.scheduled.canGoIncremental = a.Wants && a.Cools
+	a.scheduledReplica.canGoIncremental = a.Wants && a.Cools
 	if a.Wants {
-		a.scheduled.sequence = a.Sequence
+		a.scheduledReplica.sequence = a.Sequence
 	}
 }
 
-// addToSession records which of the round's partitions the leader will add to its session. A
+// addToFetchSession records which of the round's partitions the leader will add to its session. A
 // partition that cannot fetch now, or that must fetch even when idle, is left out and moves back to
 // full fetches. The full loop is woken so that the partition's ack is not delayed.
-func (s *FetchScheduler[C]) addToSession(r *FetchRound[C], actions *FetchActions) {
+func (s *FetchScheduler[C]) addToFetchSession(r *FetchRound[C], actions *FetchActions) {
 	for i := range r.Asks {
 		a := &r.Asks[i]
-		m := a.scheduled
+		m := a.scheduledReplica
 		switch {
 		case m.removed:
 			a.Wants = false
@@ -422,20 +424,20 @@ func (s *FetchScheduler[C]) addToSession(r *FetchRound[C], actions *FetchActions
 			m.inSession, m.sessionRequest = true, a.Part
 		default:
 			a.Wants = false
-			s.moveToFull(r.startedAt, m)
-			s.wakeLoop(actions, Full)
+			s.moveToFullFetch(r.startedAt, m)
+			s.wakeFetchLoop(actions, Full)
 		}
 	}
-	clear(s.notInSession)
-	s.notInSession = s.notInSession[:0]
+	clear(s.awaitingFetchSession)
+	s.awaitingFetchSession = s.awaitingFetchSession[:0]
 }
 
-var errSessionLost = errors.New("replica: the leader does not know the cold fetch before")
+var errFetchSessionLost = errors.New("replica: the leader does not know the cold fetch before")
 
 // Err returns the error that applies to the whole response, or nil.
 func (m *FetchResponse) Err() error {
 	if m.Lost {
-		return errSessionLost
+		return errFetchSessionLost
 	}
 	return m.Code.Err()
 }
@@ -448,7 +450,7 @@ func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp
 	var actions FetchActions
 	switch r.Lane {
 	case Full:
-		s.handleFullResponse(r, resp)
+		s.handleFullFetchResponse(r, resp)
 	case Incremental:
 		s.handleIncrementalResponse(now, r, resp, &actions)
 	default:
@@ -457,39 +459,39 @@ func (s *FetchScheduler[C]) HandleResponse(now time.Time, r *FetchRound[C], resp
 	return actions
 }
 
-func (s *FetchScheduler[C]) handleFullResponse(r *FetchRound[C], resp *FetchResponse) {
+func (s *FetchScheduler[C]) handleFullFetchResponse(r *FetchRound[C], resp *FetchResponse) {
 	accepted := r.Asks[:0]
 	for i := range r.Asks {
 		a, result := &r.Asks[i], &resp.Partitions[i]
-		if m := a.scheduled; !m.removed && m.sequence == a.Sequence {
+		if m := a.scheduledReplica; !m.removed && m.sequence == a.Sequence {
 			m.leaderStart = result.Start
-			a.At, a.ok = i, result.Code == partition.OK
+			a.At, a.responseCodeOK = i, result.Code == partition.OK
 			accepted = append(accepted, *a)
 		}
 	}
 	r.Asks = accepted
 }
 
-// handleIncrementalResponse fills the round with the partitions in an incremental response, which
+// handleIncrementalResponse sets r.Asks to the partitions in an incremental response, which
 // the leader has removed from its session.
 func (s *FetchScheduler[C]) handleIncrementalResponse(now time.Time, r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
 	r.Asks = r.Asks[:0]
 	for i := range resp.Partitions {
 		result := &resp.Partitions[i]
-		m := s.incremental[result.ID]
+		m := s.incrementalFetchReplicas[result.ID]
 		if m == nil || !m.inSession {
 			continue
 		}
 		m.inSession, m.leaderStart = false, result.Start
-		s.notInSession = append(s.notInSession, m)
+		s.awaitingFetchSession = append(s.awaitingFetchSession, m)
 		m.activity.recordUpdate(now)
-		if m.activity.preferred(now) == Full {
-			s.queueForFull(m)
-			s.startLoop(actions, Full)
+		if m.activity.preferredFetchKind(now) == Full {
+			s.queueForFullFetch(m)
+			s.startFetchLoop(actions, Full)
 		}
 		r.Asks = append(r.Asks, RoundPartition[C]{
 			Copy: m.replica, Sequence: m.sequence, Start: m.leaderStart, Part: m.sessionRequest,
-			At: i, ok: result.Code == partition.OK, scheduled: m,
+			At: i, responseCodeOK: result.Code == partition.OK, scheduledReplica: m,
 		})
 	}
 }
@@ -502,13 +504,13 @@ func (s *FetchScheduler[C]) RecordUpdates(now time.Time, r *FetchRound[C]) {
 		if !a.News {
 			continue
 		}
-		r.hadUpdate = r.hadUpdate || a.ok // a partition with an error has its own backoff
+		r.responseHadChanges = r.responseHadChanges || a.responseCodeOK // a partition with an error has its own backoff
 		if r.Lane == Full {
-			a.scheduled.activity.recordUpdate(now) // handleIncrementalResponse has already counted incremental updates
+			a.scheduledReplica.activity.recordUpdate(now) // handleIncrementalResponse has already counted incremental updates
 		}
 	}
 	if r.Lane == Full {
-		s.fullFetchImminent = r.hadUpdate
+		s.fullFetchImminent = r.responseHadChanges
 	}
 }
 
@@ -518,30 +520,30 @@ func (s *FetchScheduler[C]) EndRound(now time.Time, r *FetchRound[C], failed boo
 	var actions FetchActions
 	switch r.Lane {
 	case Full:
-		s.maybeStartIncremental(now, &actions)
+		s.maybeStartIncrementalLoop(now, &actions)
 	case Incremental:
 		if !failed {
-			s.lastIncremental = r.Request.Sequence
+			s.lastIncrementalSequence = r.Request.Sequence
 		}
 	default:
-		s.endAck(r, &actions)
+		s.finishAckRequest(r, &actions)
 		return 0, actions // the next request carries different acks, so it needs no backoff
 	}
 	w := &s.loops[r.Lane]
 	if r.Cut = w.interrupted; r.Cut {
 		return 0, actions // the failure of an interrupted request is not the leader's fault
 	}
-	return w.next(failed, r.hadUpdate, now.Sub(r.startedAt)), actions
+	return w.nextDelay(failed, r.responseHadChanges, now.Sub(r.startedAt)), actions
 }
 
-// maybeStartIncremental starts the incremental loop if a partition is ready to move to it.
-func (s *FetchScheduler[C]) maybeStartIncremental(now time.Time, actions *FetchActions) {
+// maybeStartIncrementalLoop starts the incremental loop if a partition is ready to move to it.
+func (s *FetchScheduler[C]) maybeStartIncrementalLoop(now time.Time, actions *FetchActions) {
 	if s.loops[Incremental].running {
 		return
 	}
-	for _, m := range s.full {
-		if m.shouldGoIncremental(now) {
-			s.startLoop(actions, Incremental)
+	for _, m := range s.fullFetchReplicas {
+		if m.shouldSwitchToIncrementalFetch(now) {
+			s.startFetchLoop(actions, Incremental)
 			return
 		}
 	}
@@ -559,19 +561,19 @@ func (a *FetchAnswer) HasUpdate(data []byte, high, start log.Offset) bool {
 // the ack instead.
 func (s *FetchScheduler[C]) Ack(m *ScheduledReplica[C], flushedInline bool) FetchActions {
 	var actions FetchActions
-	if m.removed || flushedInline && s.fullFetchImminent && m.activity.current() == Full {
+	if m.removed || flushedInline && s.fullFetchImminent && m.activity.currentFetchKind() == Full {
 		return actions
 	}
 	if !m.ackPending {
 		m.ackPending = true
 		s.pendingAcks = append(s.pendingAcks, m)
 	}
-	s.startLoop(&actions, Ack)
+	s.startFetchLoop(&actions, Ack)
 	return actions
 }
 
-// beginAck moves the pending acks into the round.
-func (s *FetchScheduler[C]) beginAck(r *FetchRound[C]) {
+// beginAckRequest adds the replicas with a pending ack to r, and empties the queue.
+func (s *FetchScheduler[C]) beginAckRequest(r *FetchRound[C]) {
 	r.addReplicas(s.pendingAcks)
 	for _, m := range s.pendingAcks {
 		m.ackPending = false
@@ -585,51 +587,51 @@ func (s *FetchScheduler[C]) beginAck(r *FetchRound[C]) {
 func (s *FetchScheduler[C]) handleAckResponse(r *FetchRound[C], resp *FetchResponse, actions *FetchActions) {
 	for i := range r.Asks {
 		if a := &resp.Partitions[i]; a.Code != partition.OK || a.Diverging {
-			s.forceFull(actions, r.Asks[i].scheduled)
+			s.forceFullFetch(actions, r.Asks[i].scheduledReplica)
 		}
 	}
 	r.Asks = r.Asks[:0]
 }
 
-// endAck moves the partitions whose ack got no response to full fetches. After a response the round
-// is empty, so there are none.
-func (s *FetchScheduler[C]) endAck(r *FetchRound[C], actions *FetchActions) {
+// finishAckRequest moves the partitions whose ack got no response to full fetches. After a response
+// the round is empty, so there are none.
+func (s *FetchScheduler[C]) finishAckRequest(r *FetchRound[C], actions *FetchActions) {
 	if r.Idle {
 		return
 	}
 	for i := range r.Asks {
-		s.forceFull(actions, r.Asks[i].scheduled)
+		s.forceFullFetch(actions, r.Asks[i].scheduledReplica)
 	}
 }
 
 // Count returns the number of replicas that use full and incremental fetches, and how many of the
 // latter are in the leader's session.
 func (s *FetchScheduler[C]) Count() (full, incremental, inSession int) {
-	return len(s.full), len(s.incremental), len(s.incremental) - len(s.notInSession)
+	return len(s.fullFetchReplicas), len(s.incrementalFetchReplicas), len(s.incrementalFetchReplicas) - len(s.awaitingFetchSession)
 }
 
 // Check returns an error if one of these invariants is violated. Each replica is in exactly the
 // loop that its activity tracker names. An incremental replica is either in the leader's session or
 // queued for the next incremental fetch. Every loop that has work is running.
 func (s *FetchScheduler[C]) Check() error {
-	for _, m := range s.full {
-		if m.removed || m.inSession || m.activity.current() != Full {
+	for _, m := range s.fullFetchReplicas {
+		if m.removed || m.inSession || m.activity.currentFetchKind() != Full {
 			return fmt.Errorf("replica: hot partition %v: %+v", m.id, *m)
 		}
 	}
-	queued := make(map[*ScheduledReplica[C]]bool, len(s.notInSession))
-	for _, m := range s.notInSession {
+	queued := make(map[*ScheduledReplica[C]]bool, len(s.awaitingFetchSession))
+	for _, m := range s.awaitingFetchSession {
 		queued[m] = true
 	}
-	for id, m := range s.incremental {
-		if m.removed || m.id != id || m.activity.current() != Incremental || m.inSession == queued[m] {
+	for id, m := range s.incrementalFetchReplicas {
+		if m.removed || m.id != id || m.activity.currentFetchKind() != Incremental || m.inSession == queued[m] {
 			return fmt.Errorf("replica: cold partition %v, to be named %t: %+v", id, queued[m], *m)
 		}
 	}
-	if len(queued) > len(s.incremental) || len(queued) != len(s.notInSession) {
-		return fmt.Errorf("replica: %d partitions to be named of %d cold ones", len(s.notInSession), len(s.incremental))
+	if len(queued) > len(s.incrementalFetchReplicas) || len(queued) != len(s.awaitingFetchSession) {
+		return fmt.Errorf("replica: %d partitions to be named of %d cold ones", len(s.awaitingFetchSession), len(s.incrementalFetchReplicas))
 	}
-	for kind, waiting := range [numFetchKinds]int{len(s.full) + len(s.movingToFull), len(s.incremental), len(s.pendingAcks)} {
+	for kind, waiting := range [numFetchKinds]int{len(s.fullFetchReplicas) + len(s.switchingToFullFetch), len(s.incrementalFetchReplicas), len(s.pendingAcks)} {
 		if waiting > 0 && !s.loops[kind].running {
 			return fmt.Errorf("replica: %d partitions wait for the %v lane, which rests", waiting, FetchKind(kind))
 		}
@@ -669,46 +671,47 @@ func (k FetchKind) String() string {
 }
 
 const (
-	// idleThreshold is how long a partition must go without updates to move to incremental fetches.
-	idleThreshold = 500 * time.Millisecond
-	// activeThreshold is the number of updates within idleThreshold that moves a partition back to
-	// full fetches. A single record causes two updates: its data and its commit.
-	activeThreshold = 4
+	// partitionIdleTimeout is how long a partition must go without updates to move to incremental
+	// fetches.
+	partitionIdleTimeout = 500 * time.Millisecond
+	// minUpdatesForFullFetch is the number of updates within partitionIdleTimeout that moves a
+	// partition back to full fetches. A single record causes two updates: its data and its commit.
+	minUpdatesForFullFetch = 4
 )
 
-// activityTracker chooses a partition's fetch kind from how often it has updates. The thresholds
-// for the two directions are far apart, so that partitions do not flap. The zero value is Full with
-// no updates.
-type activityTracker struct {
+// partitionActivityTracker chooses a partition's fetch kind from how often it has updates. The
+// thresholds for the two directions are far apart, so that partitions do not flap. The zero value
+// is Full with no updates.
+type partitionActivityTracker struct {
 	kind    FetchKind
 	since   time.Time // Full: time of the last update; Incremental: time of the first counted update
 	updates int       // Incremental only: number of updates counted from since
 }
 
-// current returns the partition's current fetch kind.
-func (p *activityTracker) current() FetchKind { return p.kind }
+// currentFetchKind returns the partition's current fetch kind.
+func (p *partitionActivityTracker) currentFetchKind() FetchKind { return p.kind }
 
 // switchTo sets the partition's fetch kind and restarts the tracking.
-func (p *activityTracker) switchTo(now time.Time, kind FetchKind) {
-	*p = activityTracker{kind: kind, since: now}
+func (p *partitionActivityTracker) switchTo(now time.Time, kind FetchKind) {
+	*p = partitionActivityTracker{kind: kind, since: now}
 }
 
 // recordUpdate records that a response had an update for the partition.
-func (p *activityTracker) recordUpdate(now time.Time) {
+func (p *partitionActivityTracker) recordUpdate(now time.Time) {
 	switch {
 	case p.kind == Full:
 		p.since = now
-	case p.updates == 0 || now.Sub(p.since) > idleThreshold:
+	case p.updates == 0 || now.Sub(p.since) > partitionIdleTimeout:
 		p.since, p.updates = now, 1
 	default:
 		p.updates++
 	}
 }
 
-// preferred returns the fetch kind that suits the partition's recent activity.
-func (p *activityTracker) preferred(now time.Time) FetchKind {
+// preferredFetchKind returns the fetch kind that suits the partition's recent activity.
+func (p *partitionActivityTracker) preferredFetchKind(now time.Time) FetchKind {
 	switch {
-	case p.kind == Full && now.Sub(p.since) >= idleThreshold, p.kind == Incremental && p.updates < activeThreshold:
+	case p.kind == Full && now.Sub(p.since) >= partitionIdleTimeout, p.kind == Incremental && p.updates < minUpdatesForFullFetch:
 		return Incremental
 	default:
 		return Full
@@ -724,31 +727,31 @@ func (p *activityTracker) preferred(now time.Time) FetchKind {
 //   - It is not in the ISR. It must keep fetching in order to join, because the leader considers a
 //     follower caught up only for a limited time.
 func (f *Follower) CanFetchIncrementally(now time.Time, start log.Offset) bool {
-	return !f.writePending && !f.suspended && f.failed == nil && !now.Before(f.backoffUntil) &&
-		f.reportedStart() >= start && slices.Contains(f.state.ISR, f.self)
+	return !f.writePending && !f.fencedByNewerEpoch && f.fetchStoppedErr == nil && !now.Before(f.backoffUntil) &&
+		f.reportedLogStart() >= start && slices.Contains(f.state.ISR, f.self)
 }
 
 const (
-	minBackoff = time.Millisecond // also the time below which a response counts as immediate
-	maxBackoff = 100 * time.Millisecond
+	minFetchLoopBackoff = time.Millisecond // also the time below which a response counts as immediate
+	maxFetchLoopBackoff = 100 * time.Millisecond
 )
 
 // backoff keeps a fetch loop from spinning on failures or on immediate empty responses.
 type backoff struct {
-	delay        time.Duration
-	lastWasEmpty bool // the previous response was immediate and had no update
+	delay                time.Duration
+	lastResponseWasEmpty bool // the previous response was immediate and had no update
 }
 
-// next returns how long to wait before the next fetch, given the outcome and duration of the last
-// one.
-func (b *backoff) next(failed, hadUpdate bool, took time.Duration) time.Duration {
+// nextDelay returns how long to wait before the next fetch, given the outcome and duration of the
+// last one.
+func (b *backoff) nextDelay(failed, hadUpdate bool, took time.Duration) time.Duration {
 	switch {
-	case !failed && (hadUpdate || took >= minBackoff):
+	case !failed && (hadUpdate || took >= minFetchLoopBackoff):
 		*b = backoff{}
-	case !failed && !b.lastWasEmpty:
-		b.lastWasEmpty = true // tolerate one, because an ack may have overtaken the fetch and made it stale
+	case !failed && !b.lastResponseWasEmpty:
+		b.lastResponseWasEmpty = true // tolerate one, because an ack may have overtaken the fetch and made it stale
 	default:
-		b.delay = min(max(2*b.delay, minBackoff), maxBackoff)
+		b.delay = min(max(2*b.delay, minFetchLoopBackoff), maxFetchLoopBackoff)
 		return b.delay
 	}
 	return 0

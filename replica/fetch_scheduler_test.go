@@ -12,76 +12,76 @@ import (
 
 func TestFullFetchListsAllPartitions(t *testing.T) {
 	h := newSchedulerHarness(t)
-	require.Nil(t, h.begin(Full))
-	require.Equal(t, startAction(Full), h.follow(1))
-	require.Equal(t, interruptAction(Full), h.follow(2), "the fetch in flight does not list it")
-	h.follow(3)
-	r := h.begin(Full)
+	require.Nil(t, h.beginFetch(Full))
+	require.Equal(t, startLoopAction(Full), h.addReplica(1))
+	require.Equal(t, interruptLoopAction(Full), h.addReplica(2), "the fetch in flight does not list it")
+	h.addReplica(3)
+	r := h.beginFetch(Full)
 	require.Equal(t, FetchRequest{
 		From: 2, BrokerEpoch: 7, Sequence: 1, MaxWaitMs: 500, MinBytes: 1, MaxBytes: 800, Partitions: r.Request.Partitions,
 	}, r.Request)
 	require.Equal(t, int32(100), r.MaxBytes)
 	require.Equal(t, []int{2, 3, 1}, requestedReplicas(r))
-	h.respond(r, 3)
-	require.Equal(t, []int{3, 1, 2}, h.runRound(Full), "the order rotates")
-	require.Equal(t, []int{1, 2, 3}, h.runRound(Full))
-	h.declinesFetch[3] = true
-	r = h.begin(Full)
+	h.completeFetch(r, 3)
+	require.Equal(t, []int{3, 1, 2}, h.runEmptyFetch(Full), "the order rotates")
+	require.Equal(t, []int{1, 2, 3}, h.runEmptyFetch(Full))
+	h.replicasDecliningFetch[3] = true
+	r = h.beginFetch(Full)
 	require.Equal(t, []int{2, 1}, requestedReplicas(r))
 	require.Equal(t, int32(20), r.Request.MaxWaitMs, "an omitted replica is polled again soon")
-	h.respond(r)
-	h.declinesFetch[1], h.declinesFetch[2] = true, true
-	r = h.begin(Full)
+	h.completeFetch(r)
+	h.replicasDecliningFetch[1], h.replicasDecliningFetch[2] = true, true
+	r = h.beginFetch(Full)
 	require.True(t, r.Idle, "every replica declines to fetch")
-	h.fail(r)
-	h.declinesFetch, h.epoch = map[int]bool{}, 0
-	require.True(t, h.begin(Full).Idle, "the broker is not registered")
+	h.failFetch(r)
+	h.replicasDecliningFetch, h.epoch = map[int]bool{}, 0
+	require.True(t, h.beginFetch(Full).Idle, "the broker is not registered")
 }
 
 func TestIncrementalFetchListsOnlyNewPartitions(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2)
-	h.runRound(Full)
-	h.now = h.now.Add(idleThreshold - 1)
-	r := h.begin(Full)
-	_, actions := h.respond(r, 2)
+	h.runEmptyFetch(Full)
+	h.now = h.now.Add(partitionIdleTimeout - 1)
+	r := h.beginFetch(Full)
+	_, actions := h.completeFetch(r, 2)
 	require.Zero(t, actions, "no partition has been idle long enough")
 	h.now = h.now.Add(1)
-	r = h.begin(Full)
-	_, actions = h.respond(r)
-	require.Equal(t, startAction(Incremental), actions)
-	h.requireCounts(2, 0, 0)
-	require.Equal(t, []int{1}, h.runRound(Incremental), "partition 2 had an update")
-	h.requireCounts(1, 1, 1)
-	require.Equal(t, []int{2}, h.runRound(Full))
-	require.Empty(t, h.runRound(Incremental))
-	h.now = h.now.Add(idleThreshold)
-	h.runRound(Full)
-	require.Equal(t, []int{2}, h.runRound(Incremental), "only the new partition is listed")
-	h.requireCounts(0, 2, 2)
-	require.Nil(t, h.begin(Full))
-	require.Empty(t, h.runRound(Incremental))
+	r = h.beginFetch(Full)
+	_, actions = h.completeFetch(r)
+	require.Equal(t, startLoopAction(Incremental), actions)
+	h.requireReplicaCounts(2, 0, 0)
+	require.Equal(t, []int{1}, h.runEmptyFetch(Incremental), "partition 2 had an update")
+	h.requireReplicaCounts(1, 1, 1)
+	require.Equal(t, []int{2}, h.runEmptyFetch(Full))
+	require.Empty(t, h.runEmptyFetch(Incremental))
+	h.now = h.now.Add(partitionIdleTimeout)
+	h.runEmptyFetch(Full)
+	require.Equal(t, []int{2}, h.runEmptyFetch(Incremental), "only the new partition is listed")
+	h.requireReplicaCounts(0, 2, 2)
+	require.Nil(t, h.beginFetch(Full))
+	require.Empty(t, h.runEmptyFetch(Incremental))
 }
 
 // This test covers rule 1 of FetchScheduler.
-func TestSequenceIncreasesAcrossFetchKinds(t *testing.T) {
+func TestFullAndIncrementalFetchesShareIncreasingSequenceNumbers(t *testing.T) {
 	h := newSchedulerHarness(t, 1)
-	h.makeAllIncremental()
+	h.moveAllToFetchSession()
 	h.scheduler.ForceFull(h.replicas[1])
-	incremental := h.begin(Incremental)
-	h.requireCounts(0, 1, 1)
+	incremental := h.beginFetch(Incremental)
+	h.requireReplicaCounts(0, 1, 1)
 	require.NotContains(t, requestedReplicas(incremental), 1)
-	full := h.begin(Full)
-	h.requireCounts(1, 0, 0)
+	full := h.beginFetch(Full)
+	h.requireReplicaCounts(1, 0, 0)
 	require.Greater(t, full.Request.Sequence, incremental.Request.Sequence)
 	require.Equal(t, full.Request.Sequence, full.Asks[0].Sequence)
 	h.scheduler.Ack(h.replicas[1], false)
-	ack := h.begin(Ack)
+	ack := h.beginFetch(Ack)
 	require.Equal(t, full.Request.Sequence+1, ack.Request.Sequence)
 	require.Zero(t, ack.MaxBytes)
 }
 
 // This test covers rule 2 of FetchScheduler.
-func TestSchedulerDropsSupersededResponses(t *testing.T) {
+func TestSchedulerDropsResponsesToSupersededFetches(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		setup func(h *schedulerHarness, full *FetchRound[int])
@@ -89,21 +89,21 @@ func TestSchedulerDropsSupersededResponses(t *testing.T) {
 	}{
 		{"no newer request", func(*schedulerHarness, *FetchRound[int]) {}, []int{2, 1}},
 		{"superseded by an incremental fetch", func(h *schedulerHarness, full *FetchRound[int]) {
-			require.Equal(h.t, []int{1, 2}, requestedReplicas(h.begin(Incremental)))
+			require.Equal(h.t, []int{1, 2}, requestedReplicas(h.beginFetch(Incremental)))
 		}, nil},
-		{"one replica was removed", func(h *schedulerHarness, full *FetchRound[int]) { h.remove(1) }, []int{2}},
-		{"one replica was added again", func(h *schedulerHarness, full *FetchRound[int]) { h.remove(1); h.follow(1) }, []int{2}},
+		{"one replica was removed", func(h *schedulerHarness, full *FetchRound[int]) { h.removeReplica(1) }, []int{2}},
+		{"one replica was added again", func(h *schedulerHarness, full *FetchRound[int]) { h.removeReplica(1); h.addReplica(1) }, []int{2}},
 		{"an ack does not supersede a fetch", func(h *schedulerHarness, full *FetchRound[int]) {
 			h.scheduler.Ack(h.replicas[1], false)
-			h.begin(Ack)
+			h.beginFetch(Ack)
 		}, []int{2, 1}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := newSchedulerHarness(t, 1, 2)
-			h.runRound(Full)
-			h.now = h.now.Add(idleThreshold)
-			r := h.begin(Full)
-			h.respond(r)
+			h.runEmptyFetch(Full)
+			h.now = h.now.Add(partitionIdleTimeout)
+			r := h.beginFetch(Full)
+			h.completeFetch(r)
 			h.scheduler.Begin(h.now, r) // the incremental loop has been started
 			h.buildRequest(r)
 			tt.setup(h, r)
@@ -116,145 +116,148 @@ func TestSchedulerDropsSupersededResponses(t *testing.T) {
 	}
 	t.Run("incremental response superseded by a full fetch", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2)
-		h.makeAllIncremental()
-		r := h.begin(Incremental)
+		h.moveAllToFetchSession()
+		r := h.beginFetch(Incremental)
 		h.scheduler.ForceFull(h.replicas[1])
-		h.begin(Full)
-		accepted, _ := h.respond(r, 1, 2, 9)
+		h.beginFetch(Full)
+		accepted, _ := h.completeFetch(r, 1, 2, 9)
 		require.Equal(t, []int{2}, accepted, "superseded and unknown partitions are dropped")
 	})
 }
 
 // This test covers rule 4 of FetchScheduler.
-func TestIncrementalFetchNamesItsPredecessor(t *testing.T) {
+func TestIncrementalFetchCarriesSequenceNumberOfPreviousFetch(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2, 3)
-	first := h.makeAllIncremental()
-	second := h.begin(Incremental)
+	first := h.moveAllToFetchSession()
+	second := h.beginFetch(Incremental)
 	require.True(t, second.Request.Cold)
 	require.Equal(t, first, second.Request.After)
 	require.Empty(t, requestedReplicas(second))
 	require.False(t, second.Idle, "an empty request still covers the session")
-	h.respond(second)
-	third := h.begin(Incremental)
+	h.completeFetch(second)
+	third := h.beginFetch(Incremental)
 	require.Equal(t, second.Request.Sequence, third.Request.After)
-	h.fail(third)
-	restarted := h.begin(Incremental)
+	h.failFetch(third)
+	restarted := h.beginFetch(Incremental)
 	require.Zero(t, restarted.Request.After, "a failure starts a new session")
 	require.Equal(t, []int{1, 2, 3}, requestedReplicas(restarted))
-	h.respond(restarted)
-	require.Equal(t, restarted.Request.Sequence, h.begin(Incremental).Request.After)
+	h.completeFetch(restarted)
+	require.Equal(t, restarted.Request.Sequence, h.beginFetch(Incremental).Request.After)
 
 	h = newSchedulerHarness(t, 1)
-	h.makeAllIncremental()
-	require.Equal(t, interruptAction(Incremental), h.remove(1))
-	require.Nil(t, h.begin(Incremental))
-	h.follow(1)
-	h.runRound(Full)
-	h.now = h.now.Add(idleThreshold)
-	h.runRound(Full)
-	require.Zero(t, h.begin(Incremental).Request.After, "a stopped loop starts a new session")
+	h.moveAllToFetchSession()
+	require.Equal(t, interruptLoopAction(Incremental), h.removeReplica(1))
+	require.Nil(t, h.beginFetch(Incremental))
+	h.addReplica(1)
+	h.runEmptyFetch(Full)
+	h.now = h.now.Add(partitionIdleTimeout)
+	h.runEmptyFetch(Full)
+	require.Zero(t, h.beginFetch(Incremental).Request.After, "a stopped loop starts a new session")
 }
 
-func TestFetchResponseErr(t *testing.T) {
+func TestFetchResponseReportsLostSessionOrErrorCodeAsError(t *testing.T) {
 	require.NoError(t, (&FetchResponse{}).Err())
-	require.Equal(t, errSessionLost, (&FetchResponse{Lost: true}).Err())
+	require.Equal(t, errFetchSessionLost, (&FetchResponse{Lost: true}).Err())
 	require.Equal(t, partition.StaleBroker, (&FetchResponse{Code: partition.StaleBroker}).Err())
 }
 
 // This test covers rule 5 of FetchScheduler.
-func TestReportedPartitionLeavesSession(t *testing.T) {
+func TestPartitionLeavesFetchSessionOnceIncludedInResponse(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2, 3)
-	h.makeAllIncremental()
-	r := h.begin(Incremental)
-	accepted, actions := h.respond(r, 3, 3)
+	h.moveAllToFetchSession()
+	r := h.beginFetch(Incremental)
+	accepted, actions := h.completeFetch(r, 3, 3)
 	require.Equal(t, []int{3}, accepted, "a duplicate entry is ignored")
 	require.Zero(t, actions)
-	h.requireCounts(0, 3, 2)
-	require.Equal(t, []int{3}, h.runRound(Incremental))
-	h.requireCounts(0, 3, 3)
-	for i := range activeThreshold {
-		r = h.begin(Incremental)
+	h.requireReplicaCounts(0, 3, 2)
+	require.Equal(t, []int{3}, h.runEmptyFetch(Incremental))
+	h.requireReplicaCounts(0, 3, 3)
+	for i := range minUpdatesForFullFetch {
+		r = h.beginFetch(Incremental)
 		actions = h.scheduler.HandleResponse(h.now, r, &FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1)}}})
 		h.scheduler.EndRound(h.now, r, false)
-		require.Equal(t, i == activeThreshold-1, actions.Start[Full], "the full loop starts at the threshold")
+		require.Equal(t, i == minUpdatesForFullFetch-1, actions.Start[Full], "the full loop starts at the threshold")
 	}
-	require.Equal(t, []int{1}, requestedReplicas(h.begin(Full)), "the active partition moves to full fetches")
+	require.Equal(t, []int{1}, requestedReplicas(h.beginFetch(Full)), "the active partition moves to full fetches")
 }
 
 // This test covers rule 6 of FetchScheduler.
-func TestNewEpochStartsWithFullFetches(t *testing.T) {
+func TestNewLeaderEpochStartsWithFullFetches(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2)
-	h.makeAllIncremental()
+	h.moveAllToFetchSession()
 	old := h.replicas[1]
-	require.Zero(t, h.remove(1))
-	require.Equal(t, startAction(Full), h.follow(1))
-	h.requireCounts(1, 1, 1)
+	require.Zero(t, h.removeReplica(1))
+	require.Equal(t, startLoopAction(Full), h.addReplica(1))
+	h.requireReplicaCounts(1, 1, 1)
 	require.Equal(t, FetchActions{}, h.scheduler.Remove(old), "already removed")
 	require.Zero(t, h.scheduler.ForceFull(old))
 	require.Zero(t, h.scheduler.Ack(old, false))
-	h.requireCounts(1, 1, 1)
-	require.Equal(t, []int{1}, h.runRound(Full))
+	h.requireReplicaCounts(1, 1, 1)
+	require.Equal(t, []int{1}, h.runEmptyFetch(Full))
 }
 
 // This test covers rule 7 of FetchScheduler.
 func TestPartitionThatMustKeepFetchingUsesFullFetches(t *testing.T) {
 	t.Run("does not become incremental", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2, 3)
-		h.needsFull[1], h.declinesFetch[2], h.needsFull[3] = true, true, true
-		h.runRound(Full)
-		h.now = h.now.Add(idleThreshold)
-		_, actions := h.respond(h.begin(Full))
+		h.replicasNeedingFullFetch[1], h.replicasDecliningFetch[2], h.replicasNeedingFullFetch[3] = true, true, true
+		h.runEmptyFetch(Full)
+		h.now = h.now.Add(partitionIdleTimeout)
+		_, actions := h.completeFetch(h.beginFetch(Full))
 		require.Zero(t, actions)
-		h.needsFull[3] = false
-		h.runRound(Full)
-		require.Equal(t, []int{3}, h.runRound(Incremental))
-		h.requireCounts(2, 1, 1)
+		h.replicasNeedingFullFetch[3] = false
+		h.runEmptyFetch(Full)
+		require.Equal(t, []int{3}, h.runEmptyFetch(Incremental))
+		h.requireReplicaCounts(2, 1, 1)
 	})
 	t.Run("moves back when it is polled", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2, 3, 4)
-		h.makeAllIncremental()
-		h.fail(h.begin(Incremental))
-		h.needsFull[1], h.declinesFetch[2] = true, true
+		h.moveAllToFetchSession()
+		h.failFetch(h.beginFetch(Incremental))
+		h.replicasNeedingFullFetch[1], h.replicasDecliningFetch[2] = true, true
 		r := &FetchRound[int]{Lane: Incremental}
 		h.scheduler.Begin(h.now, r)
-		h.remove(3)
-		require.Equal(t, startAction(Full), h.buildRequest(r))
+		h.removeReplica(3)
+		require.Equal(t, startLoopAction(Full), h.buildRequest(r))
 		require.Equal(t, []int{4}, requestedReplicas(r))
-		h.requireCounts(2, 1, 1)
-		require.Equal(t, []int{1}, h.runRound(Full))
-		h.respond(r)
-		require.Empty(t, h.runRound(Incremental))
+		h.requireReplicaCounts(2, 1, 1)
+		require.Equal(t, []int{1}, h.runEmptyFetch(Full))
+		h.completeFetch(r)
+		require.Empty(t, h.runEmptyFetch(Incremental))
 	})
 	t.Run("ForceFull", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2)
-		h.makeAllIncremental()
-		require.Equal(t, startAction(Full), h.scheduler.ForceFull(h.replicas[1]))
-		require.Equal(t, interruptAction(Full), h.scheduler.ForceFull(h.replicas[1]))
-		require.Len(t, h.scheduler.movingToFull, 1)
-		h.requireCounts(0, 2, 2)
-		require.Equal(t, []int{1}, h.runRound(Full))
-		h.requireCounts(1, 1, 1)
+		h.moveAllToFetchSession()
+		require.Equal(t, startLoopAction(Full), h.scheduler.ForceFull(h.replicas[1]))
+		require.Equal(t, interruptLoopAction(Full), h.scheduler.ForceFull(h.replicas[1]))
+		require.Len(t, h.scheduler.switchingToFullFetch, 1)
+		h.requireReplicaCounts(0, 2, 2)
+		require.Equal(t, []int{1}, h.runEmptyFetch(Full))
+		h.requireReplicaCounts(1, 1, 1)
 		require.Zero(t, h.scheduler.ForceFull(h.replicas[1]), "it already uses full fetches")
 	})
 	t.Run("ForceFull, then Remove", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2)
-		h.makeAllIncremental()
+		h.moveAllToFetchSession()
 		h.scheduler.ForceFull(h.replicas[1])
-		h.remove(1)
-		require.Nil(t, h.begin(Full))
-		h.requireCounts(0, 1, 1)
+		h.removeReplica(1)
+		require.Nil(t, h.beginFetch(Full))
+		h.requireReplicaCounts(0, 1, 1)
 	})
 	t.Run("ForceFull after an update", func(t *testing.T) {
 		h := newSchedulerHarness(t, 1, 2)
-		h.makeAllIncremental()
-		h.respond(h.begin(Incremental), 1)
+		h.moveAllToFetchSession()
+		h.completeFetch(h.beginFetch(Incremental), 1)
 		h.scheduler.ForceFull(h.replicas[1])
-		require.Equal(t, []int{1}, h.runRound(Full))
-		require.Empty(t, h.runRound(Incremental))
+		require.Equal(t, []int{1}, h.runEmptyFetch(Full))
+		require.Empty(t, h.runEmptyFetch(Incremental))
 	})
 	t.Run("lost or rejected ack", func(t *testing.T) {
 		for _, lost := range []func(h *schedulerHarness, r *FetchRound[int]) FetchActions{
-			func(h *schedulerHarness, r *FetchRound[int]) FetchActions { _, actions := h.fail(r); return actions },
+			func(h *schedulerHarness, r *FetchRound[int]) FetchActions {
+				_, actions := h.failFetch(r)
+				return actions
+			},
 			func(h *schedulerHarness, r *FetchRound[int]) FetchActions {
 				return h.scheduler.HandleResponse(h.now, r, &FetchResponse{Partitions: []FetchAnswer{{}, {Code: partition.NotLeader}}})
 			},
@@ -263,43 +266,43 @@ func TestPartitionThatMustKeepFetchingUsesFullFetches(t *testing.T) {
 			},
 		} {
 			h := newSchedulerHarness(t, 1, 2, 3)
-			h.makeAllIncremental()
+			h.moveAllToFetchSession()
 			h.scheduler.Ack(h.replicas[3], false)
 			h.scheduler.Ack(h.replicas[2], false)
-			r := h.begin(Ack)
-			require.Equal(t, startAction(Full), lost(h, r))
-			require.Contains(t, h.runRound(Full), 2)
+			r := h.beginFetch(Ack)
+			require.Equal(t, startLoopAction(Full), lost(h, r))
+			require.Contains(t, h.runEmptyFetch(Full), 2)
 		}
 	})
 }
 
 func TestSchedulerBatchesAcksWhileOneIsInFlight(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2, 3)
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
-	r := h.begin(Ack)
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], false))
+	r := h.beginFetch(Ack)
 	require.Equal(t, []int{1}, requestedReplicas(r))
 	require.Equal(t, FetchRequest{From: 2, BrokerEpoch: 7, Sequence: 1, Partitions: r.Request.Partitions}, r.Request)
 	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
 	require.Zero(t, h.scheduler.Ack(h.replicas[3], false))
 	require.Zero(t, h.scheduler.Ack(h.replicas[2], false))
-	accepted, actions := h.respond(r, 1)
+	accepted, actions := h.completeFetch(r, 1)
 	require.Empty(t, accepted, "an ack response is not passed to replicas")
 	require.Zero(t, actions)
-	require.Equal(t, []int{2, 3}, h.runRound(Ack), "each replica is acked once")
-	require.Nil(t, h.begin(Ack))
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false))
+	require.Equal(t, []int{2, 3}, h.runEmptyFetch(Ack), "each replica is acked once")
+	require.Nil(t, h.beginFetch(Ack))
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], false))
 }
 
 // An unregistered broker sends no ack. Nothing needs to be retried, because it lists all partitions
 // again under its next broker epoch.
 func TestUnregisteredBrokerSendsNoAck(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2)
-	h.makeAllIncremental()
+	h.moveAllToFetchSession()
 	h.scheduler.Ack(h.replicas[1], false)
 	h.epoch = 0
-	r := h.begin(Ack)
+	r := h.beginFetch(Ack)
 	require.True(t, r.Idle)
-	wait, actions := h.fail(r)
+	wait, actions := h.failFetch(r)
 	require.Zero(t, wait)
 	require.Zero(t, actions)
 }
@@ -308,40 +311,40 @@ func TestUnregisteredBrokerSendsNoAck(t *testing.T) {
 func TestRemovingReplicaCancelsPendingAck(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2)
 	h.scheduler.Ack(h.replicas[1], false)
-	h.remove(1)
-	require.Nil(t, h.begin(Ack))
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[2], false))
+	h.removeReplica(1)
+	require.Nil(t, h.beginFetch(Ack))
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[2], false))
 }
 
-func TestAckPiggybacksOnImminentFullFetch(t *testing.T) {
+func TestFollowerAckPiggybacksOnImminentFullFetch(t *testing.T) {
 	h := newSchedulerHarness(t, 1, 2)
-	r := h.begin(Full)
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the full fetch is already in flight")
-	require.Nil(t, func() *FetchRound[int] { h.runRound(Ack); return h.begin(Ack) }())
-	h.respond(r, 2)
+	r := h.beginFetch(Full)
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the full fetch is already in flight")
+	require.Nil(t, func() *FetchRound[int] { h.runEmptyFetch(Ack); return h.beginFetch(Ack) }())
+	h.completeFetch(r, 2)
 	require.Zero(t, h.scheduler.Ack(h.replicas[1], true))
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], false), "a background flush may miss the next fetch")
-	h.runRound(Ack)
-	require.Nil(t, h.begin(Ack))
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], false), "a background flush may miss the next fetch")
+	h.runEmptyFetch(Ack)
+	require.Nil(t, h.beginFetch(Ack))
 
-	h.begin(Full)
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the next fetch has already been built")
-	h.runRound(Ack)
-	require.Nil(t, h.begin(Ack))
+	h.beginFetch(Full)
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], true), "the next fetch has already been built")
+	h.runEmptyFetch(Ack)
+	require.Nil(t, h.beginFetch(Ack))
 
-	r = h.begin(Full)
-	h.respond(r)
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "no fetch is imminent after an empty response")
+	r = h.beginFetch(Full)
+	h.completeFetch(r)
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], true), "no fetch is imminent after an empty response")
 
 	h = newSchedulerHarness(t, 1, 2)
-	h.makeAllIncremental()
-	h.follow(3)
-	r = h.begin(Full)
-	h.respond(r, 3)
-	require.Equal(t, startAction(Ack), h.scheduler.Ack(h.replicas[1], true), "a full fetch does not carry an incremental partition's ack")
+	h.moveAllToFetchSession()
+	h.addReplica(3)
+	r = h.beginFetch(Full)
+	h.completeFetch(r, 3)
+	require.Equal(t, startLoopAction(Ack), h.scheduler.Ack(h.replicas[1], true), "a full fetch does not carry an incremental partition's ack")
 }
 
-func TestActivityTrackerChoosesFetchKind(t *testing.T) {
+func TestIdlePartitionsUseIncrementalFetchesAndBusyOnesFullFetches(t *testing.T) {
 	at := func(ms int) time.Time { return time.Unix(100, 0).Add(time.Duration(ms) * time.Millisecond) }
 	for _, tt := range []struct {
 		name    string
@@ -361,13 +364,13 @@ func TestActivityTrackerChoosesFetchKind(t *testing.T) {
 		{"incremental, burst after a pause", Incremental, []int{0, 1, 2, 600, 601, 602, 603}, 603, Full},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var p activityTracker
+			var p partitionActivityTracker
 			p.switchTo(at(0), tt.initial)
 			for _, ms := range tt.updates {
 				p.recordUpdate(at(ms))
 			}
-			require.Equal(t, tt.initial, p.current(), "only switchTo changes the kind")
-			require.Equal(t, tt.want, p.preferred(at(tt.checkAt)))
+			require.Equal(t, tt.initial, p.currentFetchKind(), "only switchTo changes the kind")
+			require.Equal(t, tt.want, p.preferredFetchKind(at(tt.checkAt)))
 		})
 	}
 	require.Equal(t, "hot", Full.String())
@@ -375,7 +378,7 @@ func TestActivityTrackerChoosesFetchKind(t *testing.T) {
 	require.Equal(t, "beside", Ack.String())
 }
 
-func TestCanFetchIncrementally(t *testing.T) {
+func TestOnlyHealthyInSyncFollowerFetchesIncrementally(t *testing.T) {
 	now := time.Unix(100, 0)
 	for _, tt := range []struct {
 		name string
@@ -384,18 +387,18 @@ func TestCanFetchIncrementally(t *testing.T) {
 	}{
 		{"in the ISR, and nothing to do", func(*Follower) {}, true},
 		{"write is pending", func(f *Follower) { f.writePending = true }, false},
-		{"waits for metadata", func(f *Follower) { f.suspended = true }, false},
-		{"has stopped", func(f *Follower) { f.failed = partition.Unsupported }, false},
+		{"waits for metadata", func(f *Follower) { f.fencedByNewerEpoch = true }, false},
+		{"has stopped", func(f *Follower) { f.fetchStoppedErr = partition.Unsupported }, false},
 		{"is backing off", func(f *Follower) { f.backoffUntil = now.Add(1) }, false},
 		{"backoff has ended", func(f *Follower) { f.backoffUntil = now }, true},
-		{"is not in the ISR", func(f *Follower) { f.state.ISR = brokers{1} }, false},
-		{"has deleted less than the leader", func(f *Follower) { f.start = 2 }, false},
-		{"has deleted more than the leader", func(f *Follower) { f.start = 4 }, true},
-		{"is only in the ELR", func(f *Follower) { f.state.ISR, f.state.ELR = brokers{1}, brokers{2} }, false},
+		{"is not in the ISR", func(f *Follower) { f.state.ISR = brokerIDs{1} }, false},
+		{"has deleted less than the leader", func(f *Follower) { f.logStart = 2 }, false},
+		{"has deleted more than the leader", func(f *Follower) { f.logStart = 4 }, true},
+		{"is only in the ELR", func(f *Follower) { f.state.ISR, f.state.ELR = brokerIDs{1}, brokerIDs{2} }, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			f := NewFollower(FollowerConfig{ID: testID, Self: 2, Start: 3, End: 5, State: partition.State{
-				Replicas: brokers{1, 2}, ISR: brokers{1, 2}, Leader: 1, Epoch: 5,
+			f := NewFollower(FollowerConfig{ID: testPartitionID, Self: 2, Start: 3, End: 5, State: partition.State{
+				Replicas: brokerIDs{1, 2}, ISR: brokerIDs{1, 2}, Leader: 1, Epoch: 5,
 			}})
 			tt.edit(f)
 			require.Equal(t, tt.want, f.CanFetchIncrementally(now, 3))
@@ -416,17 +419,17 @@ func TestBackoffAfterFailedOrEmptyFetches(t *testing.T) {
 		name     string
 		outcomes []outcome
 	}{
-		{"delayed by the leader", []outcome{{took: minBackoff}, {took: 500 * ms}, {took: minBackoff}}},
+		{"delayed by the leader", []outcome{{took: minFetchLoopBackoff}, {took: 500 * ms}, {took: minFetchLoopBackoff}}},
 		{"continuous updates", []outcome{{hadUpdate: true}, {hadUpdate: true}, {hadUpdate: true}}},
 		{"immediate empty responses", []outcome{empty(0), empty(1 * ms), empty(2 * ms), empty(4 * ms)}},
-		{"alternating empty responses", []outcome{empty(0), {hadUpdate: true}, empty(0), {took: minBackoff}, empty(0)}},
+		{"alternating empty responses", []outcome{empty(0), {hadUpdate: true}, empty(0), {took: minFetchLoopBackoff}, empty(0)}},
 		{"failures", []outcome{failed(1 * ms), failed(2 * ms), failed(4 * ms), failed(8 * ms), failed(16 * ms), failed(32 * ms), failed(64 * ms), failed(100 * ms), failed(100 * ms)}},
 		{"success resets the backoff", []outcome{failed(1 * ms), failed(2 * ms), {hadUpdate: true}, failed(1 * ms)}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var p backoff
 			for i, e := range tt.outcomes {
-				require.Equal(t, e.want, p.next(e.failed, e.hadUpdate, e.took), "response %d", i)
+				require.Equal(t, e.want, p.nextDelay(e.failed, e.hadUpdate, e.took), "response %d", i)
 			}
 		})
 	}
@@ -436,31 +439,31 @@ func TestBackoffAfterFailedOrEmptyFetches(t *testing.T) {
 func TestInterruptedFetchCausesNoBackoff(t *testing.T) {
 	h := newSchedulerHarness(t, 1)
 	for range 5 {
-		r := h.begin(Full)
-		h.follow(2)
-		wait, _ := h.fail(r)
+		r := h.beginFetch(Full)
+		h.addReplica(2)
+		wait, _ := h.failFetch(r)
 		require.Zero(t, wait)
 		require.True(t, r.Cut)
 	}
-	r := h.begin(Full)
-	wait, _ := h.fail(r)
-	require.Equal(t, minBackoff, wait, "first real failure")
+	r := h.beginFetch(Full)
+	wait, _ := h.failFetch(r)
+	require.Equal(t, minFetchLoopBackoff, wait, "first real failure")
 	require.False(t, r.Cut)
-	r = h.begin(Full)
+	r = h.beginFetch(Full)
 	h.handleResponse(r, partition.NotLeader, 1)
 	wait, _ = h.scheduler.EndRound(h.now, r, false)
 	require.Zero(t, wait, "an error counts as an empty response, and the first is tolerated")
-	r = h.begin(Full)
+	r = h.beginFetch(Full)
 	h.handleResponse(r, partition.NotLeader, 1)
 	wait, _ = h.scheduler.EndRound(h.now, r, false)
-	require.Equal(t, 2*minBackoff, wait)
-	r = h.begin(Full)
+	require.Equal(t, 2*minFetchLoopBackoff, wait)
+	r = h.beginFetch(Full)
 	h.handleResponse(r, partition.OK, 1)
 	wait, _ = h.scheduler.EndRound(h.now, r, false)
 	require.Zero(t, wait)
 }
 
-func TestFetchAnswerHasUpdate(t *testing.T) {
+func TestFetchResponseCountsAsUpdateOnRecordsErrorOrOffsetChange(t *testing.T) {
 	same := FetchAnswer{HighWatermark: 5, Start: 2}
 	for name, tt := range map[string]struct {
 		answer FetchAnswer
@@ -469,11 +472,11 @@ func TestFetchAnswerHasUpdate(t *testing.T) {
 	}{
 		"nothing new":            {answer: same},
 		"records":                {answer: same, data: []byte{1}, want: true},
-		"another high watermark": {answer: with(same, func(a *FetchAnswer) { a.HighWatermark = 4 }), want: true},
-		"a higher log start":     {answer: with(same, func(a *FetchAnswer) { a.Start = 3 }), want: true},
-		"a lower log start":      {answer: with(same, func(a *FetchAnswer) { a.Start = 1 })},
-		"a divergence":           {answer: with(same, func(a *FetchAnswer) { a.Diverging = true }), want: true},
-		"an error":               {answer: with(same, func(a *FetchAnswer) { a.Code = partition.NotLeader }), want: true},
+		"another high watermark": {answer: modifiedCopy(same, func(a *FetchAnswer) { a.HighWatermark = 4 }), want: true},
+		"a higher log start":     {answer: modifiedCopy(same, func(a *FetchAnswer) { a.Start = 3 }), want: true},
+		"a lower log start":      {answer: modifiedCopy(same, func(a *FetchAnswer) { a.Start = 1 })},
+		"a divergence":           {answer: modifiedCopy(same, func(a *FetchAnswer) { a.Diverging = true }), want: true},
+		"an error":               {answer: modifiedCopy(same, func(a *FetchAnswer) { a.Code = partition.NotLeader }), want: true},
 	} {
 		require.Equal(t, tt.want, tt.answer.HasUpdate(tt.data, 5, 2), name)
 	}
@@ -481,23 +484,23 @@ func TestFetchAnswerHasUpdate(t *testing.T) {
 
 // schedulerHarness drives a FetchScheduler whose replicas are plain integers.
 type schedulerHarness struct {
-	t             *testing.T
-	scheduler     *FetchScheduler[int]
-	now           time.Time
-	epoch         partition.BrokerEpoch
-	replicas      map[int]*ScheduledReplica[int]
-	declinesFetch map[int]bool // replicas that decline to fetch when polled
-	needsFull     map[int]bool // replicas that cannot use incremental fetches
+	t                        *testing.T
+	scheduler                *FetchScheduler[int]
+	now                      time.Time
+	epoch                    partition.BrokerEpoch
+	replicas                 map[int]*ScheduledReplica[int]
+	replicasDecliningFetch   map[int]bool // replicas that decline to fetch when polled
+	replicasNeedingFullFetch map[int]bool // replicas that cannot use incremental fetches
 }
 
 func newSchedulerHarness(t *testing.T, replicas ...int) *schedulerHarness {
 	h := &schedulerHarness{
-		t: t, now: testStart, epoch: 7, replicas: make(map[int]*ScheduledReplica[int]),
-		declinesFetch: make(map[int]bool), needsFull: make(map[int]bool),
+		t: t, now: testStartTime, epoch: 7, replicas: make(map[int]*ScheduledReplica[int]),
+		replicasDecliningFetch: make(map[int]bool), replicasNeedingFullFetch: make(map[int]bool),
 		scheduler: NewFetchScheduler[int](FetchSchedulerConfig{Self: 2, Wait: 500 * time.Millisecond, MaxBytes: 800, PartitionBytes: 100}),
 	}
 	for _, c := range replicas {
-		h.follow(c)
+		h.addReplica(c)
 	}
 	return h
 }
@@ -506,20 +509,20 @@ func partitionID(c int) partition.ID { return partition.ID{Partition: partition.
 
 func (h *schedulerHarness) checkInvariants() { require.NoError(h.t, h.scheduler.Check()) }
 
-func (h *schedulerHarness) follow(c int) FetchActions {
+func (h *schedulerHarness) addReplica(c int) FetchActions {
 	m, actions := h.scheduler.Follow(h.now, partitionID(c), c)
 	h.replicas[c] = m
 	h.checkInvariants()
 	return actions
 }
 
-func (h *schedulerHarness) remove(c int) FetchActions {
+func (h *schedulerHarness) removeReplica(c int) FetchActions {
 	defer h.checkInvariants()
 	return h.scheduler.Remove(h.replicas[c])
 }
 
-// begin starts a round and builds its request. It returns nil if the loop has stopped.
-func (h *schedulerHarness) begin(kind FetchKind) *FetchRound[int] {
+// beginFetch starts a round and builds its request. It returns nil if the loop has stopped.
+func (h *schedulerHarness) beginFetch(kind FetchKind) *FetchRound[int] {
 	r := &FetchRound[int]{Lane: kind}
 	if !h.scheduler.Begin(h.now, r) {
 		h.checkInvariants()
@@ -533,16 +536,16 @@ func (h *schedulerHarness) buildRequest(r *FetchRound[int]) FetchActions {
 	for i := range r.Asks {
 		a := &r.Asks[i]
 		a.Part = FetchPartition{ID: partitionID(a.Copy), Ack: log.Offset(a.Sequence)}
-		a.Wants, a.Cools = !h.declinesFetch[a.Copy], !h.needsFull[a.Copy]
+		a.Wants, a.Cools = !h.replicasDecliningFetch[a.Copy], !h.replicasNeedingFullFetch[a.Copy]
 	}
 	actions := h.scheduler.BuildRequest(r, h.epoch)
 	h.checkInvariants()
 	return actions
 }
 
-// respond completes a round with a response that has updates for the given replicas. It returns the
-// replicas that the scheduler accepted the response for.
-func (h *schedulerHarness) respond(r *FetchRound[int], updated ...int) (accepted []int, actions FetchActions) {
+// completeFetch completes a round with a response that has updates for the given replicas. It
+// returns the replicas that the scheduler accepted the response for.
+func (h *schedulerHarness) completeFetch(r *FetchRound[int], updated ...int) (accepted []int, actions FetchActions) {
 	accepted = h.handleResponse(r, partition.OK, updated...)
 	_, actions = h.scheduler.EndRound(h.now, r, false)
 	h.checkInvariants()
@@ -580,37 +583,38 @@ func (h *schedulerHarness) handleResponse(r *FetchRound[int], code partition.Cod
 	return accepted
 }
 
-func (h *schedulerHarness) fail(r *FetchRound[int]) (time.Duration, FetchActions) {
+func (h *schedulerHarness) failFetch(r *FetchRound[int]) (time.Duration, FetchActions) {
 	defer h.checkInvariants()
 	return h.scheduler.EndRound(h.now, r, true)
 }
 
-// runRound runs a whole round without updates, and returns the replicas that the request listed.
-func (h *schedulerHarness) runRound(kind FetchKind) (listed []int) {
-	r := h.begin(kind)
+// runEmptyFetch runs a whole round without updates, and returns the replicas that the request
+// listed.
+func (h *schedulerHarness) runEmptyFetch(kind FetchKind) (listed []int) {
+	r := h.beginFetch(kind)
 	require.NotNil(h.t, r)
 	listed = requestedReplicas(r)
-	h.respond(r)
+	h.completeFetch(r)
 	return listed
 }
 
-// makeAllIncremental moves all replicas into the fetch session, and returns the sequence number of
-// the incremental fetch that added them.
-func (h *schedulerHarness) makeAllIncremental() int64 {
-	h.now = h.now.Add(idleThreshold)
-	r := h.begin(Full)
-	_, actions := h.respond(r)
+// moveAllToFetchSession moves all replicas into the fetch session, and returns the sequence number
+// of the incremental fetch that added them.
+func (h *schedulerHarness) moveAllToFetchSession() int64 {
+	h.now = h.now.Add(partitionIdleTimeout)
+	r := h.beginFetch(Full)
+	_, actions := h.completeFetch(r)
 	require.True(h.t, actions.Start[Incremental])
-	r = h.begin(Incremental)
-	h.respond(r)
-	require.Nil(h.t, h.begin(Full))
+	r = h.beginFetch(Incremental)
+	h.completeFetch(r)
+	require.Nil(h.t, h.beginFetch(Full))
 	_, incremental, inSession := h.scheduler.Count()
 	require.Equal(h.t, len(h.replicas), incremental)
 	require.Equal(h.t, incremental, inSession)
 	return r.Request.Sequence
 }
 
-func (h *schedulerHarness) requireCounts(full, incremental, inSession int) {
+func (h *schedulerHarness) requireReplicaCounts(full, incremental, inSession int) {
 	h.t.Helper()
 	gotFull, gotIncremental, gotInSession := h.scheduler.Count()
 	require.Equal(h.t, []int{full, incremental, inSession}, []int{gotFull, gotIncremental, gotInSession}, "full, incremental, in session")
@@ -623,6 +627,12 @@ func requestedReplicas(r *FetchRound[int]) (replicas []int) {
 	return replicas
 }
 
-func startAction(kind FetchKind) (actions FetchActions) { actions.Start[kind] = true; return actions }
+func startLoopAction(kind FetchKind) (actions FetchActions) {
+	actions.Start[kind] = true
+	return actions
+}
 
-func interruptAction(kind FetchKind) (actions FetchActions) { actions.End[kind] = true; return actions }
+func interruptLoopAction(kind FetchKind) (actions FetchActions) {
+	actions.End[kind] = true
+	return actions
+}

@@ -14,16 +14,16 @@ import (
 //
 // A FetchSession is not safe for concurrent use.
 type FetchSession[P comparable] struct {
-	epoch      sessionEpoch
-	entries    map[partition.ID]sessionEntry[P]
-	readyQueue []partition.ID // partitions with an update, in the order in which they became ready
-	dropped    bool
+	epoch           sessionEpoch
+	entries         map[partition.ID]sessionEntry[P]
+	readyPartitions []partition.ID // partitions with an update, in the order in which they became ready
+	dropped         bool
 }
 
 // A sessionEntry is a partition that a session watches.
 type sessionEntry[P comparable] struct {
-	value P
-	ready bool // the partition has an update to report
+	value             P
+	hasChangeToReport bool // the partition has an update to report
 }
 
 // NewFetchSession returns an empty session whose first fetch is req.
@@ -48,7 +48,7 @@ const (
 // continues it. The receiver is nil if the follower has no session.
 func (s *FetchSession[P]) Next(req *FetchRequest) SessionAction {
 	switch {
-	case req.After == 0 && (s == nil || s.epoch.isNewer(req)):
+	case req.After == 0 && (s == nil || s.epoch.isNewerRequest(req)):
 		return SessionCreate
 	case req.After != 0 && s != nil && !s.dropped && s.epoch.advance(req):
 		return SessionContinue
@@ -70,12 +70,12 @@ func (s *FetchSession[P]) Watch(id partition.ID, p P) bool {
 // marked or p is not its current entry.
 func (s *FetchSession[P]) MarkReady(id partition.ID, p P) bool {
 	c, ok := s.entries[id]
-	if !ok || c.value != p || c.ready {
+	if !ok || c.value != p || c.hasChangeToReport {
 		return false
 	}
-	c.ready = true
+	c.hasChangeToReport = true
 	s.entries[id] = c
-	s.readyQueue = append(s.readyQueue, id)
+	s.readyPartitions = append(s.readyPartitions, id)
 	return true
 }
 
@@ -88,17 +88,17 @@ func (s *FetchSession[P]) Unwatch(id partition.ID, p P) {
 }
 
 // HasReady reports whether any partition has been marked ready and is waiting to be taken.
-func (s *FetchSession[P]) HasReady() bool { return len(s.readyQueue) > 0 }
+func (s *FetchSession[P]) HasReady() bool { return len(s.readyPartitions) > 0 }
 
 // Take removes and returns the entries of all ready partitions.
 func (s *FetchSession[P]) Take() []P {
-	list := make([]P, 0, len(s.readyQueue))
-	for _, id := range s.readyQueue {
+	list := make([]P, 0, len(s.readyPartitions))
+	for _, id := range s.readyPartitions {
 		if p, ok := s.takeIfReady(id); ok {
 			list = append(list, p)
 		}
 	}
-	s.readyQueue = nil
+	s.readyPartitions = nil
 	return list
 }
 
@@ -122,7 +122,7 @@ func (s *FetchSession[P]) Drop() []P {
 	for i, id := range ids {
 		list[i] = s.entries[id].value
 	}
-	s.dropped, s.entries, s.readyQueue = true, nil, nil
+	s.dropped, s.entries, s.readyPartitions = true, nil, nil
 	return list
 }
 
@@ -134,10 +134,10 @@ func NewReadSession[P comparable]() *FetchSession[P] { return NewFetchSession[P]
 // session has been dropped, or if the previous request is missing or has not been responded to.
 func (s *FetchSession[P]) Continue(epoch int32) bool {
 	c := &s.epoch
-	if s.dropped || c.inProgress || c.sequence+1 != int64(epoch) {
+	if s.dropped || c.fetchInProgress || c.lastFetchSequence+1 != int64(epoch) {
 		return false
 	}
-	c.sequence, c.inProgress = int64(epoch), true
+	c.lastFetchSequence, c.fetchInProgress = int64(epoch), true
 	return true
 }
 
@@ -145,12 +145,12 @@ func (s *FetchSession[P]) Continue(epoch int32) bool {
 // false if none is ready. The others keep their order, so partitions that do not fit into one
 // response come first in the next.
 func (s *FetchSession[P]) TakeFirst() (p P, ok bool) {
-	for !ok && len(s.readyQueue) > 0 {
-		p, ok = s.takeIfReady(s.readyQueue[0])
-		if len(s.readyQueue) == 1 {
-			s.readyQueue = s.readyQueue[:0] // keep the capacity for reuse
+	for !ok && len(s.readyPartitions) > 0 {
+		p, ok = s.takeIfReady(s.readyPartitions[0])
+		if len(s.readyPartitions) == 1 {
+			s.readyPartitions = s.readyPartitions[:0] // keep the capacity for reuse
 		} else {
-			s.readyQueue = s.readyQueue[1:]
+			s.readyPartitions = s.readyPartitions[1:]
 		}
 	}
 	return p, ok
@@ -160,7 +160,7 @@ func (s *FetchSession[P]) TakeFirst() (p P, ok bool) {
 // not be, if the partition has since been requested again or removed.
 func (s *FetchSession[P]) takeIfReady(id partition.ID) (p P, ok bool) {
 	c := s.entries[id]
-	if !c.ready {
+	if !c.hasChangeToReport {
 		return p, false
 	}
 	delete(s.entries, id)
@@ -179,37 +179,37 @@ func (s *FetchSession[P]) Forget(id partition.ID) (P, bool) {
 // Each fetch after the first names its predecessor, so the leader detects any gap. The session is
 // valid only as long as there is none.
 type sessionEpoch struct {
-	brokerEpoch partition.BrokerEpoch
-	sequence    int64     // sequence number of the latest fetch
-	inProgress  bool      // the latest fetch has not been responded to yet
-	respondedAt time.Time // time of the last response
+	brokerEpoch       partition.BrokerEpoch
+	lastFetchSequence int64     // sequence number of the latest fetch
+	fetchInProgress   bool      // the latest fetch has not been responded to yet
+	respondedAt       time.Time // time of the last response
 }
 
 // newSessionEpoch returns the epoch of a session whose first fetch is req.
 func newSessionEpoch(req *FetchRequest) sessionEpoch {
-	return sessionEpoch{brokerEpoch: req.BrokerEpoch, sequence: req.Sequence, inProgress: true}
+	return sessionEpoch{brokerEpoch: req.BrokerEpoch, lastFetchSequence: req.Sequence, fetchInProgress: true}
 }
 
-// isNewer reports whether req was sent after every fetch of the session.
-func (c *sessionEpoch) isNewer(req *FetchRequest) bool {
-	return req.BrokerEpoch > c.brokerEpoch || req.BrokerEpoch == c.brokerEpoch && req.Sequence > c.sequence
+// isNewerRequest reports whether req was sent after every fetch of the session.
+func (c *sessionEpoch) isNewerRequest(req *FetchRequest) bool {
+	return req.BrokerEpoch > c.brokerEpoch || req.BrokerEpoch == c.brokerEpoch && req.Sequence > c.lastFetchSequence
 }
 
 // advance makes req the latest fetch of the session, provided that req names the current latest
 // fetch as its predecessor and that one has been responded to. Otherwise it changes nothing and
 // returns false: the leader has restarted, a response was lost, or req is late or a duplicate.
 func (c *sessionEpoch) advance(req *FetchRequest) bool {
-	if c.inProgress || req.BrokerEpoch != c.brokerEpoch || req.After != c.sequence || !c.isNewer(req) {
+	if c.fetchInProgress || req.BrokerEpoch != c.brokerEpoch || req.After != c.lastFetchSequence || !c.isNewerRequest(req) {
 		return false
 	}
-	c.sequence, c.inProgress = req.Sequence, true
+	c.lastFetchSequence, c.fetchInProgress = req.Sequence, true
 	return true
 }
 
 // markResponded records that the response to the latest fetch was sent.
-func (c *sessionEpoch) markResponded(now time.Time) { c.inProgress, c.respondedAt = false, now }
+func (c *sessionEpoch) markResponded(now time.Time) { c.fetchInProgress, c.respondedAt = false, now }
 
 // idleSince reports whether no fetch has been in progress since then.
 func (c *sessionEpoch) idleSince(then time.Time) bool {
-	return !c.inProgress && c.respondedAt.Before(then)
+	return !c.fetchInProgress && c.respondedAt.Before(then)
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFetchSessionNextClassifiesRequests(t *testing.T) {
+func TestFetchRequestCreatesContinuesOrLosesSession(t *testing.T) {
 	fetch := func(sequence, after int64) *FetchRequest {
 		return &FetchRequest{From: 2, BrokerEpoch: 7, Sequence: sequence, After: after, Cold: true}
 	}
-	answered := func(s *FetchSession[int]) { s.MarkResponded(testStart) }
-	gone := func(s *FetchSession[int]) { s.MarkResponded(testStart); s.Drop() }
+	answered := func(s *FetchSession[int]) { s.MarkResponded(testStartTime) }
+	gone := func(s *FetchSession[int]) { s.MarkResponded(testStartTime); s.Drop() }
 	for _, tt := range []struct {
 		name  string
 		setup func(*FetchSession[int]) // prepares a session that began with fetch 5; nil means no session
@@ -44,9 +44,9 @@ func TestFetchSessionNextClassifiesRequests(t *testing.T) {
 	answered(s)
 	s.Next(fetch(6, 5))
 	require.Equal(t, SessionLost, s.Next(fetch(7, 6)), "fetch 6 has no response yet")
-	require.False(t, s.IdleSince(testStart.Add(time.Hour)))
+	require.False(t, s.IdleSince(testStartTime.Add(time.Hour)))
 	answered(s)
-	require.True(t, s.IdleSince(testStart.Add(time.Hour)))
+	require.True(t, s.IdleSince(testStartTime.Add(time.Hour)))
 }
 
 func TestFetchSessionReportsEachUpdateOnce(t *testing.T) {
@@ -86,21 +86,21 @@ func TestFetchSessionReportsEachUpdateOnce(t *testing.T) {
 	require.False(t, s.MarkReady(partitionID(0), "first"))
 }
 
-func TestReadSessionRequiresConsecutiveEpochs(t *testing.T) {
+func TestConsumerFetchSessionRequiresConsecutiveEpochs(t *testing.T) {
 	s := NewReadSession[int]()
 	require.False(t, s.Continue(1), "the first request has no response yet")
 	for epoch := range int32(3) {
-		s.MarkResponded(testStart)
+		s.MarkResponded(testStartTime)
 		require.False(t, s.Continue(epoch), "duplicate epoch")
 		require.False(t, s.Continue(epoch+2), "skipped epoch")
 		require.True(t, s.Continue(epoch+1))
 	}
-	s.MarkResponded(testStart)
+	s.MarkResponded(testStartTime)
 	s.Drop()
 	require.False(t, s.Continue(4))
 }
 
-func TestTakeFirstPreservesReadyOrder(t *testing.T) {
+func TestFetchSessionReturnsPartitionsInOrderTheyBecameReady(t *testing.T) {
 	s := NewReadSession[string]()
 	for c, p := range []string{"a", "b", "c", "d", "e"} {
 		s.Watch(partitionID(c), p)
@@ -130,7 +130,7 @@ func TestTakeFirstPreservesReadyOrder(t *testing.T) {
 	first("E")
 }
 
-func TestSessionEpochRejectsGapsAndDuplicates(t *testing.T) {
+func TestFetchSessionRejectsSequenceGapsAndDuplicates(t *testing.T) {
 	at := time.Unix(100, 0)
 	fetch := func(sequence, after int64) *FetchRequest {
 		return &FetchRequest{From: 2, BrokerEpoch: 7, Sequence: sequence, After: after}
@@ -149,8 +149,8 @@ func TestSessionEpochRejectsGapsAndDuplicates(t *testing.T) {
 	c.markResponded(at)
 	require.False(t, c.advance(fetch(6, 3)), "a fetch is missing")
 
-	require.True(t, c.isNewer(fetch(6, 0)))
-	require.False(t, c.isNewer(fetch(5, 0)))
-	require.True(t, c.isNewer(&FetchRequest{From: 2, BrokerEpoch: 8, Sequence: 1}))
-	require.False(t, c.isNewer(&FetchRequest{From: 2, BrokerEpoch: 6, Sequence: 9}))
+	require.True(t, c.isNewerRequest(fetch(6, 0)))
+	require.False(t, c.isNewerRequest(fetch(5, 0)))
+	require.True(t, c.isNewerRequest(&FetchRequest{From: 2, BrokerEpoch: 8, Sequence: 1}))
+	require.False(t, c.isNewerRequest(&FetchRequest{From: 2, BrokerEpoch: 6, Sequence: 9}))
 }

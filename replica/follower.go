@@ -39,21 +39,21 @@ type Follower struct {
 	self  partition.BrokerID
 	state partition.State // the state with the highest partition epoch seen so far
 
-	start         log.Offset
-	deletedBelow  log.Offset // records below it are deleted, as far as batch boundaries allow
-	removedBelow  log.Offset // tombstones below this offset may be missing
-	end           log.Offset
-	flushed       log.Offset
-	highWatermark log.Offset // may decrease, because a new leader's may be lower
-	lastEpoch     log.Epoch  // the latest epoch in the log's history; it may have no batch yet
+	logStart               log.Offset
+	recordsDeletedBelow    log.Offset // records below it are deleted, as far as batch boundaries allow
+	tombstonesRemovedBelow log.Offset // tombstones below this offset may be missing
+	logEnd                 log.Offset
+	flushedOffset          log.Offset
+	highWatermark          log.Offset // may decrease, because a new leader's may be lower
+	lastEpoch              log.Epoch  // the latest epoch in the log's history; it may have no batch yet
 
-	acked        log.Offset    // the flushed offset sent in the latest request
-	lastSequence int64         // sequence number of the latest request for records; 0 if none was sent
-	backoff      time.Duration // the last backoff; zero after a usable response
-	backoffUntil time.Time     // no fetch is sent before this time
-	writePending bool          // a disk write is pending, so LogWritten is the next input
-	suspended    bool          // the leader has reported a newer leader epoch
-	failed       error         // the reason why fetching has stopped, or nil
+	lastAckedOffset    log.Offset    // the flushed offset sent in the latest request
+	lastFetchSequence  int64         // sequence number of the latest request for records; 0 if none was sent
+	backoff            time.Duration // the last backoff; zero after a usable response
+	backoffUntil       time.Time     // no fetch is sent before this time
+	writePending       bool          // a disk write is pending, so LogWritten is the next input
+	fencedByNewerEpoch bool          // the leader has reported a newer leader epoch
+	fetchStoppedErr    error         // the reason why fetching has stopped, or nil
 
 	diverged   bool // the last response showed that the leader lacks the records from divergedAt on
 	divergedAt log.Offset
@@ -63,9 +63,9 @@ type Follower struct {
 func NewFollower(c FollowerConfig) *Follower {
 	return &Follower{
 		id: c.ID, self: c.Self, state: c.State,
-		start: c.Start, removedBelow: c.Removed, end: c.End, flushed: min(c.Flushed, c.End),
+		logStart: c.Start, tombstonesRemovedBelow: c.Removed, logEnd: c.End, flushedOffset: min(c.Flushed, c.End),
 		highWatermark: min(max(c.HighWatermark, c.Start), c.End),
-		lastEpoch:     c.LastEpoch, acked: unknownOffset,
+		lastEpoch:     c.LastEpoch, lastAckedOffset: unknownOffset,
 	}
 }
 
@@ -73,69 +73,69 @@ func NewFollower(c FollowerConfig) *Follower {
 // higher than in all earlier calls. It returns false if the follower must not fetch now. The
 // follower accepts only the response to its latest request for records.
 func (f *Follower) Request(now time.Time, sequence int64, maxBytes int32) (FetchPartition, bool) {
-	if f.writePending || f.suspended || f.failed != nil || now.Before(f.backoffUntil) ||
+	if f.writePending || f.fencedByNewerEpoch || f.fetchStoppedErr != nil || now.Before(f.backoffUntil) ||
 		f.state.Leader == partition.NoBroker || f.state.Leader == f.self {
 		return FetchPartition{}, false
 	}
-	f.acked = f.flushed
+	f.lastAckedOffset = f.flushedOffset
 	if maxBytes > 0 {
-		f.lastSequence = sequence
+		f.lastFetchSequence = sequence
 	}
 	return FetchPartition{
-		ID: f.id, Epoch: f.state.Epoch, Fetch: f.end, LastEpoch: f.lastEpoch,
-		Ack: f.flushed, Start: f.reportedStart(), MaxBytes: maxBytes, HighWatermark: f.highWatermark, Removed: f.removedBelow,
+		ID: f.id, Epoch: f.state.Epoch, Fetch: f.logEnd, LastEpoch: f.lastEpoch,
+		Ack: f.flushedOffset, Start: f.reportedLogStart(), MaxBytes: maxBytes, HighWatermark: f.highWatermark, Removed: f.tombstonesRemovedBelow,
 	}, true
 }
 
 // Step processes one input and returns the actions that the caller must perform.
 func (f *Follower) Step(now time.Time, in Input) Output {
 	var out Output
-	high, start := f.highWatermark, f.reportedStart()
+	high, start := f.highWatermark, f.reportedLogStart()
 	switch in := in.(type) {
 	case Answered:
-		out = f.handleResponse(now, in)
+		out = f.handleFetchResponse(now, in)
 	case LogWritten:
 		out = f.handleLogWritten(now, in)
 	case Flushed:
-		f.flushed = max(f.flushed, min(in.End, f.end))
+		f.flushedOffset = max(f.flushedOffset, min(in.End, f.logEnd))
 	case MetadataChanged:
 		out = f.handleMetadata(in)
 	case LogTrimmed:
-		f.start = max(f.start, min(in.Start, f.end))
-		f.deletedBelow = max(f.deletedBelow, in.Below)
-		f.highWatermark = max(f.highWatermark, f.start)
-		f.removedBelow = max(f.removedBelow, in.Removed)
+		f.logStart = max(f.logStart, min(in.Start, f.logEnd))
+		f.recordsDeletedBelow = max(f.recordsDeletedBelow, in.Below)
+		f.highWatermark = max(f.highWatermark, f.logStart)
+		f.tombstonesRemovedBelow = max(f.tombstonesRemovedBelow, in.Removed)
 	}
 	if f.highWatermark != high {
 		out.HighWatermark, out.Moved = f.highWatermark, true
 	}
 	switch in.(type) {
 	case Flushed, LogWritten:
-		out.Ack = f.flushed > f.acked && f.acked != unknownOffset
+		out.Ack = f.flushedOffset > f.lastAckedOffset && f.lastAckedOffset != unknownOffset
 	case LogTrimmed:
-		out.Ack = f.reportedStart() > start && f.acked != unknownOffset
+		out.Ack = f.reportedLogStart() > start && f.lastAckedOffset != unknownOffset
 	}
 	return out
 }
 
-// reportedStart returns the log start that the follower reports to the leader. It may be inside the
-// first batch.
-func (f *Follower) reportedStart() log.Offset { return max(f.start, f.deletedBelow) }
+// reportedLogStart returns the log start that the follower reports to the leader. It may be inside
+// the first batch.
+func (f *Follower) reportedLogStart() log.Offset { return max(f.logStart, f.recordsDeletedBelow) }
 
 // handleLogWritten adopts the state of the log after a write.
 func (f *Follower) handleLogWritten(now time.Time, in LogWritten) Output {
 	var out Output
-	if f.writePending && in.End == f.end && in.LastEpoch == f.lastEpoch && in.Removed == f.removedBelow {
+	if f.writePending && in.End == f.logEnd && in.LastEpoch == f.lastEpoch && in.Removed == f.tombstonesRemovedBelow {
 		// The log rejected the write, or the truncation removed nothing. An immediate retry would
 		// have the same result.
 		out.Fault = &UnchangedError{ID: f.id, Offset: in.End}
 		out.Delay = f.backOff(now)
 	}
-	f.writePending, f.deletedBelow = false, min(f.deletedBelow, in.End)
-	f.start, f.end, f.lastEpoch, f.removedBelow = in.Start, in.End, in.LastEpoch, in.Removed
-	f.flushed = min(in.Flushed, in.End)
-	f.acked = min(f.acked, f.flushed)
-	f.highWatermark = min(max(f.highWatermark, f.start), f.end)
+	f.writePending, f.recordsDeletedBelow = false, min(f.recordsDeletedBelow, in.End)
+	f.logStart, f.logEnd, f.lastEpoch, f.tombstonesRemovedBelow = in.Start, in.End, in.LastEpoch, in.Removed
+	f.flushedOffset = min(in.Flushed, in.End)
+	f.lastAckedOffset = min(f.lastAckedOffset, f.flushedOffset)
+	f.highWatermark = min(max(f.highWatermark, f.logStart), f.logEnd)
 	return out
 }
 
@@ -148,7 +148,7 @@ func (f *Follower) handleMetadata(in MetadataChanged) Output {
 	f.state = in.State
 	f.backoff, f.backoffUntil = 0, time.Time{}
 	if !f.inISROrELR() {
-		f.failed = nil
+		f.fetchStoppedErr = nil
 	}
 	return Output{Left: was && !slices.Contains(f.state.ISR, f.self)}
 }
@@ -171,9 +171,9 @@ func (f *Follower) Epoch() log.Epoch { return f.state.Epoch }
 // HighWatermark returns the offset below which this replica knows all records to be committed.
 func (f *Follower) HighWatermark() log.Offset { return f.highWatermark }
 
-// Divergence returns the offset from which the leader lacks this log's records, if that was the reason
-// for the last Truncate or Reset.
-func (f *Follower) Divergence() (log.Offset, bool) { return f.divergedAt, f.diverged }
+// DivergenceOffset returns the offset from which the leader lacks this log's records, if that was
+// the reason for the last Truncate or Reset.
+func (f *Follower) DivergenceOffset() (log.Offset, bool) { return f.divergedAt, f.diverged }
 
 // Failed returns the reason why the follower has stopped fetching, or nil. See [Output.Fail].
-func (f *Follower) Failed() error { return f.failed }
+func (f *Follower) Failed() error { return f.fetchStoppedErr }

@@ -9,12 +9,12 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// handleResponse processes the leader's fetch response. The order is part of the protocol: first
-// errors, then divergence, either of which ends the processing, and then records, high watermark
-// and log start.
-func (f *Follower) handleResponse(now time.Time, in Answered) Output {
-	if f.writePending || f.suspended || f.failed != nil || in.Sequence != f.lastSequence ||
-		in.Request.Epoch != f.state.Epoch || in.Request.Fetch != f.end || in.Request.LastEpoch != f.lastEpoch {
+// handleFetchResponse processes the leader's fetch response. The order is part of the protocol:
+// first errors, then divergence, either of which ends the processing, and then records, high
+// watermark and log start.
+func (f *Follower) handleFetchResponse(now time.Time, in Answered) Output {
+	if f.writePending || f.fencedByNewerEpoch || f.fetchStoppedErr != nil || in.Sequence != f.lastFetchSequence ||
+		in.Request.Epoch != f.state.Epoch || in.Request.Fetch != f.logEnd || in.Request.LastEpoch != f.lastEpoch {
 		return Output{} // the response is to an outdated request
 	}
 	f.diverged = false
@@ -22,12 +22,12 @@ func (f *Follower) handleResponse(now time.Time, in Answered) Output {
 	case partition.OK:
 	case partition.FencedEpoch:
 		// The leader has a newer epoch, which this broker will learn from the metadata.
-		f.suspended = true
+		f.fencedByNewerEpoch = true
 		return Output{Suspend: true}
 	case partition.OutOfRange:
 		return f.handleOutOfRange(now, in.Answer)
 	case partition.SnapshotRequired:
-		if in.Answer.Start < 0 || in.Answer.Removed <= f.removedBelow {
+		if in.Answer.Start < 0 || in.Answer.Removed <= f.tombstonesRemovedBelow {
 			return Output{Delay: f.backOff(now)} // the response is inconsistent with the request
 		}
 		return f.resetLog(in.Answer)
@@ -37,47 +37,47 @@ func (f *Follower) handleResponse(now time.Time, in Answered) Output {
 	if in.Answer.Diverging {
 		return f.handleDivergence(now, in)
 	}
-	data := f.trimOverlap(in.Data)
+	data := f.trimDataBelowLogEnd(in.Data)
 	end, err := f.validateBatches(data)
 	if err != nil {
 		return Output{Fault: err, Delay: f.backOff(now)}
 	}
 	var out Output
 	if len(data) > 0 {
-		out.Append, out.Lower = data, f.lowerRemovedBelow(in.Answer)
+		out.Append, out.Lower = data, f.loweredTombstoneRemovalOffset(in.Answer)
 		f.writePending = true
 	}
 	f.backoff = 0
-	f.highWatermark = min(max(in.Answer.HighWatermark, f.start), end)
-	if in.Answer.Start > f.reportedStart() && in.Answer.Start <= f.highWatermark {
+	f.highWatermark = min(max(in.Answer.HighWatermark, f.logStart), end)
+	if in.Answer.Start > f.reportedLogStart() && in.Answer.Start <= f.highWatermark {
 		out.Start = new(in.Answer.Start)
 	}
 	return out
 }
 
-// lowerRemovedBelow returns the value to which the log's removed offset must be lowered before the
-// response's records are appended, or nil if it stays unchanged.
+// loweredTombstoneRemovalOffset returns the value to which the log's removed offset must be lowered
+// before the response's records are appended, or nil if it stays unchanged.
 //
 // A rebuilt replica inherited the offset from its leader at the time, whose log no longer had the
 // records that the tombstones below it delete. The current leader may have compacted less, and may
 // still have such records along with their tombstones. This replica has yet to see those
 // tombstones.
-func (f *Follower) lowerRemovedBelow(a FetchAnswer) *log.Offset {
-	if seen := max(a.Removed, f.end); seen < f.removedBelow {
+func (f *Follower) loweredTombstoneRemovalOffset(a FetchAnswer) *log.Offset {
+	if seen := max(a.Removed, f.logEnd); seen < f.tombstonesRemovedBelow {
 		return new(seen)
 	}
 	return nil
 }
 
-// trimOverlap returns the part of the fetched data that lies beyond the log end. The leader's
-// compaction may have replaced several batches with one empty filler batch. If this log ends in the
-// middle of that filler, only the rest of the filler is returned.
-func (f *Follower) trimOverlap(data []byte) []byte {
+// trimDataBelowLogEnd returns the part of the fetched data that lies beyond the log end. The
+// leader's compaction may have replaced several batches with one empty filler batch. If this log
+// ends in the middle of that filler, only the rest of the filler is returned.
+func (f *Follower) trimDataBelowLogEnd(data []byte) []byte {
 	b, rest, err := log.SplitBatch(data)
-	if err != nil || b.First() >= f.end || b.Check() != nil {
+	if err != nil || b.First() >= f.logEnd || b.Check() != nil {
 		return data // validateBatches reports any problem
 	}
-	if left, ok := b.Rest(f.end); ok {
+	if left, ok := b.Rest(f.logEnd); ok {
 		return slices.Concat(left, rest)
 	}
 	return data
@@ -87,7 +87,7 @@ func (f *Follower) trimOverlap(data []byte) []byte {
 // after appending them. Offsets must be contiguous, because compaction leaves no gaps in this
 // release.
 func (f *Follower) validateBatches(data []byte) (log.Offset, error) {
-	end, epoch := f.end, f.lastEpoch
+	end, epoch := f.logEnd, f.lastEpoch
 	bad := func(err error, format string, args ...any) (log.Offset, error) {
 		return 0, &BadAnswerError{ID: f.id, Offset: end, Reason: fmt.Sprintf(format, args...), Err: err}
 	}
@@ -115,11 +115,11 @@ func (f *Follower) validateBatches(data []byte) (log.Offset, error) {
 // closer to it: several rounds are normal after elections in quick succession (KIP-279). The rest
 // of the response is ignored (KAFKA-14704).
 func (f *Follower) handleDivergence(now time.Time, in Answered) Output {
-	offset := min(in.Answer.DivergingEnd, f.end)
+	offset := min(in.Answer.DivergingEnd, f.logEnd)
 	switch {
 	case !in.OwnKnown:
 	case in.OwnEpoch != in.Answer.DivergingEpoch:
-		offset = min(in.OwnEnd, f.end) // the end of the last local epoch that the leader may also have
+		offset = min(in.OwnEnd, f.logEnd) // the end of the last local epoch that the leader may also have
 	default:
 		offset = min(offset, in.OwnEnd)
 	}
@@ -129,9 +129,9 @@ func (f *Follower) handleDivergence(now time.Time, in Answered) Output {
 // handleOutOfRange handles a log whose end lies outside the leader's log.
 func (f *Follower) handleOutOfRange(now time.Time, a FetchAnswer) Output {
 	switch {
-	case a.End < f.end:
+	case a.End < f.logEnd:
 		return f.truncate(now, a.End, a) // possible only after an unclean election
-	case a.Start > f.end:
+	case a.Start > f.logEnd:
 		return f.resetLog(a)
 	default:
 		return Output{Delay: f.backOff(now)}
@@ -146,10 +146,10 @@ func (f *Follower) handleOutOfRange(now time.Time, a FetchAnswer) Output {
 // these records, because they were committed.
 func (f *Follower) truncate(now time.Time, offset log.Offset, a FetchAnswer) Output {
 	if offset < 0 || a.Start < 0 {
-		return Output{Delay: f.backOff(now), Fault: &BadAnswerError{ID: f.id, Offset: f.end, Reason: "negative offset"}}
+		return Output{Delay: f.backOff(now), Fault: &BadAnswerError{ID: f.id, Offset: f.logEnd, Reason: "negative offset"}}
 	}
 	f.diverged, f.divergedAt = true, offset
-	if offset < f.start || f.start < a.Start && offset <= a.Start && !f.inISROrELR() {
+	if offset < f.logStart || f.logStart < a.Start && offset <= a.Start && !f.inISROrELR() {
 		return f.resetLog(a)
 	}
 	out := Output{Truncate: &offset, Lossy: offset < f.highWatermark}
@@ -166,8 +166,8 @@ func (f *Follower) truncate(now time.Time, offset log.Offset, a FetchAnswer) Out
 func (f *Follower) resetLog(a FetchAnswer) Output {
 	start := a.Start
 	if f.inISROrELR() {
-		f.failed = &RefetchError{ID: f.id, End: f.end, Start: start}
-		return Output{Fail: f.failed}
+		f.fetchStoppedErr = &RefetchError{ID: f.id, End: f.logEnd, Start: start}
+		return Output{Fail: f.fetchStoppedErr}
 	}
 	f.writePending = true
 	f.highWatermark = start

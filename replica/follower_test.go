@@ -25,8 +25,8 @@ func encodeBatch(first log.Offset, epoch log.Epoch, n int, value string) []byte 
 
 func newTestFollower(change func(*FollowerConfig)) *Follower {
 	c := FollowerConfig{
-		ID: testID, Self: 2, LastEpoch: 4, Start: 2, End: 10, Flushed: 9, HighWatermark: 6,
-		State: partition.State{Replicas: brokers{1, 2, 3}, ISR: brokers{1, 3}, Leader: 1, Epoch: 5, PartitionEpoch: 12},
+		ID: testPartitionID, Self: 2, LastEpoch: 4, Start: 2, End: 10, Flushed: 9, HighWatermark: 6,
+		State: partition.State{Replicas: brokerIDs{1, 2, 3}, ISR: brokerIDs{1, 3}, Leader: 1, Epoch: 5, PartitionEpoch: 12},
 	}
 	if change != nil {
 		change(&c)
@@ -38,8 +38,8 @@ func newTestFollower(change func(*FollowerConfig)) *Follower {
 // 20).
 func fetchResponse(change func(*Answered)) Answered {
 	in := Answered{
-		Request: FetchPartition{ID: testID, Epoch: 5, Fetch: 10, LastEpoch: 4},
-		Answer:  FetchAnswer{ID: testID, HighWatermark: 8, Start: 2, End: 20},
+		Request: FetchPartition{ID: testPartitionID, Epoch: 5, Fetch: 10, LastEpoch: 4},
+		Answer:  FetchAnswer{ID: testPartitionID, HighWatermark: 8, Start: 2, End: 20},
 	}
 	if change != nil {
 		change(&in)
@@ -56,7 +56,7 @@ func divergingResponse(epoch log.Epoch, end log.Offset, ownEpoch log.Epoch, ownE
 	})
 }
 
-func withLeaderStart(start log.Offset) func(*Answered) {
+func withLeaderLogStart(start log.Offset) func(*Answered) {
 	return func(in *Answered) { in.Answer.Start = start }
 }
 
@@ -64,8 +64,8 @@ func errorResponse(code partition.Code, start, end log.Offset) Answered {
 	return fetchResponse(func(in *Answered) { in.Answer.Code, in.Answer.Start, in.Answer.End = code, start, end })
 }
 
-// fillerBatch returns a batch without records that spans three offsets.
-func fillerBatch(first log.Offset, epoch log.Epoch) log.Batch {
+// batchWithoutRecords returns a batch without records that spans three offsets.
+func batchWithoutRecords(first log.Offset, epoch log.Epoch) log.Batch {
 	const golden = "0000000000000007" + "00000031" + "00000003" + "02" + "7bbd84bc" + "0000" + "00000002" + "ffffffffffffffff" + "ffffffffffffffff" +
 		"ffffffffffffffff" + "ffff" + "ffffffff" + "00000000"
 	b, err := hex.DecodeString(golden)
@@ -90,8 +90,8 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-1] ^= 1
 	data := func(b ...[]byte) Answered { return fetchResponse(func(in *Answered) { in.Data = bytes.Join(b, nil) }) }
-	inISR := func(c *FollowerConfig) { c.State.ISR = brokers{1, 2} }
-	inELR := func(c *FollowerConfig) { c.State.ELR = brokers{2} }
+	inISR := func(c *FollowerConfig) { c.State.ISR = brokerIDs{1, 2} }
+	inELR := func(c *FollowerConfig) { c.State.ELR = brokerIDs{2} }
 	tests := []struct {
 		name   string
 		change func(*FollowerConfig)
@@ -107,7 +107,7 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 		{name: "high watermark stays at or above the log start", in: fetchResponse(func(in *Answered) { in.Answer.HighWatermark = 0 }), want: Output{HighWatermark: 2, Moved: true}},
 		{name: "batches are appended as they are", in: data(good), want: Output{Append: good, HighWatermark: 8, Moved: true}},
 		{name: "high watermark may cover the appended records",
-			in: with(data(good), func(in *Answered) { in.Answer.HighWatermark = 12 }), want: Output{Append: good, HighWatermark: 12, Moved: true}},
+			in: modifiedCopy(data(good), func(in *Answered) { in.Answer.HighWatermark = 12 }), want: Output{Append: good, HighWatermark: 12, Moved: true}},
 		{name: "log start follows up to the high watermark", in: fetchResponse(func(in *Answered) { in.Answer.Start = 8 }),
 			want: Output{Start: offsetPtr(8), HighWatermark: 8, Moved: true}},
 		{name: "log start stays if it would pass the high watermark", in: fetchResponse(func(in *Answered) { in.Answer.Start = 9 }),
@@ -118,17 +118,17 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 		{name: "rejects a valid batch followed by a partial one", in: data(good, encodeBatch(13, 5, 1, "x")[:50]), fault: true, want: Output{Delay: minFollowerBackoff}},
 		{name: "rejects a batch that leaves a gap", in: data(encodeBatch(11, 5, 1, "x")), fault: true, want: Output{Delay: minFollowerBackoff}},
 		{name: "rejects an overlapping batch", in: data(encodeBatch(9, 5, 2, "x")), fault: true, want: Output{Delay: minFollowerBackoff}},
-		{name: "appends the rest of an overlapping filler", in: data(fillerBatch(8, 4), encodeBatch(11, 5, 1, "x")),
-			want: Output{Append: bytes.Join([][]byte{batchSuffix(fillerBatch(8, 4), 10), encodeBatch(11, 5, 1, "x")}, nil), HighWatermark: 8, Moved: true}},
-		{name: "rejects a filler that ends at the log end", in: data(fillerBatch(7, 4)), fault: true, want: Output{Delay: minFollowerBackoff}},
+		{name: "appends the rest of an overlapping filler", in: data(batchWithoutRecords(8, 4), encodeBatch(11, 5, 1, "x")),
+			want: Output{Append: bytes.Join([][]byte{batchSuffix(batchWithoutRecords(8, 4), 10), encodeBatch(11, 5, 1, "x")}, nil), HighWatermark: 8, Moved: true}},
+		{name: "rejects a filler that ends at the log end", in: data(batchWithoutRecords(7, 4)), fault: true, want: Output{Delay: minFollowerBackoff}},
 		{name: "rejects decreasing epochs", in: data(good, encodeBatch(13, 4, 1, "x")), fault: true, want: Output{Delay: minFollowerBackoff}},
 		{name: "rejects an epoch below the log's", in: data(encodeBatch(10, 3, 1, "x")), fault: true, want: Output{Delay: minFollowerBackoff}},
 		{name: "rejects an epoch above the leader's", in: data(encodeBatch(10, 6, 1, "x")), fault: true, want: Output{Delay: minFollowerBackoff}},
 
-		{name: "ignores a response from an earlier epoch", in: with(data(good), func(in *Answered) { in.Request.Epoch = 4 })},
-		{name: "ignores a response for another offset", in: with(data(good), func(in *Answered) { in.Request.Fetch = 9 })},
-		{name: "ignores a response for another last epoch", in: with(data(good), func(in *Answered) { in.Request.LastEpoch = 3 })},
-		{name: "ignores a divergence from before a truncation", in: with(divergingResponse(3, 4, 3, 5, true), func(in *Answered) { in.Request.Fetch = 12 })},
+		{name: "ignores a response from an earlier epoch", in: modifiedCopy(data(good), func(in *Answered) { in.Request.Epoch = 4 })},
+		{name: "ignores a response for another offset", in: modifiedCopy(data(good), func(in *Answered) { in.Request.Fetch = 9 })},
+		{name: "ignores a response for another last epoch", in: modifiedCopy(data(good), func(in *Answered) { in.Request.LastEpoch = 3 })},
+		{name: "ignores a divergence from before a truncation", in: modifiedCopy(divergingResponse(3, 4, 3, 5, true), func(in *Answered) { in.Request.Fetch = 12 })},
 
 		{name: "truncates where the leader's epoch ends (KIP-101)", in: divergingResponse(4, 7, 4, 10, true), want: Output{Truncate: offsetPtr(7)}},
 		{name: "truncates where the local epoch ends", in: divergingResponse(3, 9, 3, 8, true), want: Output{Truncate: offsetPtr(8)}},
@@ -140,9 +140,9 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 			want: Output{Truncate: offsetPtr(5), Lossy: true, HighWatermark: 5, Moved: true}},
 		{name: "truncation below the log start resets the log", in: divergingResponse(4, 1, 4, 10, true), want: Output{Reset: offsetPtr(2), HighWatermark: 2, Moved: true}},
 		{name: "ISR member stops instead of resetting after a divergence", change: inISR, in: divergingResponse(4, 1, 4, 10, true), fail: true},
-		{name: "resets the log if only records that the leader deleted would remain", in: with(divergingResponse(4, 7, 4, 10, true), withLeaderStart(7)),
+		{name: "resets the log if only records that the leader deleted would remain", in: modifiedCopy(divergingResponse(4, 7, 4, 10, true), withLeaderLogStart(7)),
 			want: Output{Reset: offsetPtr(7), HighWatermark: 7, Moved: true}},
-		{name: "ISR member keeps committed records that the leader deleted", change: inISR, in: with(divergingResponse(4, 7, 4, 10, true), withLeaderStart(7)),
+		{name: "ISR member keeps committed records that the leader deleted", change: inISR, in: modifiedCopy(divergingResponse(4, 7, 4, 10, true), withLeaderLogStart(7)),
 			want: Output{Truncate: offsetPtr(7)}},
 		{name: "rejects a negative truncation offset", in: divergingResponse(4, -1, 4, 10, true), fault: true, want: Output{Delay: minFollowerBackoff}},
 
@@ -161,7 +161,7 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newTestFollower(tt.change)
-			got := f.Step(testStart, tt.in)
+			got := f.Step(testStartTime, tt.in)
 			require.NoError(t, f.Check())
 			require.Equal(t, tt.fault, got.Fault != nil, "%v", got.Fault)
 			require.Equal(t, tt.fail, got.Fail != nil)
@@ -173,20 +173,20 @@ func TestFollowerHandlesFetchResponses(t *testing.T) {
 
 func TestFollowerBuildsFetchRequest(t *testing.T) {
 	f := newTestFollower(nil)
-	got, ok := f.Request(testStart, 0, 100)
+	got, ok := f.Request(testStartTime, 0, 100)
 	require.True(t, ok)
-	require.Equal(t, FetchPartition{ID: testID, Epoch: 5, Fetch: 10, LastEpoch: 4, Ack: 9, Start: 2, MaxBytes: 100, HighWatermark: 6}, got)
+	require.Equal(t, FetchPartition{ID: testPartitionID, Epoch: 5, Fetch: 10, LastEpoch: 4, Ack: 9, Start: 2, MaxBytes: 100, HighWatermark: 6}, got)
 
 	for name, change := range map[string]func(*FollowerConfig){
 		"no leader":     func(c *FollowerConfig) { c.State.Leader = partition.NoBroker },
 		"itself leader": func(c *FollowerConfig) { c.State.Leader = 2 },
 	} {
-		_, ok = newTestFollower(change).Request(testStart, 0, 100)
+		_, ok = newTestFollower(change).Request(testStartTime, 0, 100)
 		require.False(t, ok, name)
 	}
-	f.Step(testStart, errorResponse(partition.FencedEpoch, 0, 0))
-	f.Step(testStart, MetadataChanged{State: f.state})
-	_, ok = f.Request(testStart.Add(time.Hour), 0, 100)
+	f.Step(testStartTime, errorResponse(partition.FencedEpoch, 0, 0))
+	f.Step(testStartTime, MetadataChanged{State: f.state})
+	_, ok = f.Request(testStartTime.Add(time.Hour), 0, 100)
 	require.False(t, ok, "a fenced epoch never resumes")
 }
 
@@ -196,22 +196,22 @@ func TestFollowerAcceptsOnlyResponseToLatestRequest(t *testing.T) {
 	of := func(sequence int64, high log.Offset) Answered {
 		return fetchResponse(func(in *Answered) { in.Sequence, in.Answer.HighWatermark = sequence, high })
 	}
-	f.Request(testStart, 3, 100)
-	f.Request(testStart, 5, 100)
-	f.Request(testStart, 6, 0) // an ack-only request
-	f.Step(testStart, of(5, 9))
+	f.Request(testStartTime, 3, 100)
+	f.Request(testStartTime, 5, 100)
+	f.Request(testStartTime, 6, 0) // an ack-only request
+	f.Step(testStartTime, of(5, 9))
 	require.Equal(t, log.Offset(9), f.HighWatermark())
 	for _, sequence := range []int64{0, 3, 4, 6} {
-		require.Equal(t, Output{}, f.Step(testStart, of(sequence, 7)))
+		require.Equal(t, Output{}, f.Step(testStartTime, of(sequence, 7)))
 		require.Equal(t, log.Offset(9), f.HighWatermark())
 	}
-	f.Step(testStart, of(5, 7))
+	f.Step(testStartTime, of(5, 7))
 	require.Equal(t, log.Offset(7), f.HighWatermark(), "the same response is accepted with the latest sequence number")
 }
 
 func TestFollowerBackoffGrowsAndEndsOnMetadataChange(t *testing.T) {
 	f := newTestFollower(nil)
-	now := testStart
+	now := testStartTime
 	var got []time.Duration
 	for range 8 {
 		out := f.Step(now, errorResponse(partition.NotLeader, 0, 0))
@@ -233,29 +233,29 @@ func TestFollowerBackoffGrowsAndEndsOnMetadataChange(t *testing.T) {
 
 func TestFollowerDoesNotFetchWhileWriteIsPending(t *testing.T) {
 	f := newTestFollower(nil)
-	f.Request(testStart, 0, 1)
+	f.Request(testStartTime, 0, 1)
 	first := fetchResponse(func(in *Answered) { in.Data, in.Answer.HighWatermark = encodeBatch(10, 5, 3, "a"), 12 })
-	require.NotNil(t, f.Step(testStart, first).Append)
-	_, ok := f.Request(testStart, 0, 1)
+	require.NotNil(t, f.Step(testStartTime, first).Append)
+	_, ok := f.Request(testStartTime, 0, 1)
 	require.False(t, ok)
-	require.Equal(t, Output{}, f.Step(testStart, first), "the response to an overlapping fetch is ignored")
+	require.Equal(t, Output{}, f.Step(testStartTime, first), "the response to an overlapping fetch is ignored")
 
-	out := f.Step(testStart, LogWritten{Start: 2, End: 13, Flushed: 9, LastEpoch: 5})
+	out := f.Step(testStartTime, LogWritten{Start: 2, End: 13, Flushed: 9, LastEpoch: 5})
 	require.Equal(t, Output{}, out)
 	require.NoError(t, f.Check())
 	require.Equal(t, log.Offset(12), f.HighWatermark())
-	require.True(t, f.Step(testStart, Flushed{13}).Ack)
-	p, ok := f.Request(testStart, 0, 0)
+	require.True(t, f.Step(testStartTime, Flushed{13}).Ack)
+	p, ok := f.Request(testStartTime, 0, 0)
 	require.True(t, ok)
 	require.Equal(t, log.Offset(13), p.Ack)
-	require.False(t, f.Step(testStart, Flushed{13}).Ack, "the offset was already acked")
-	require.False(t, f.Step(testStart, Flushed{99}).Ack, "a flush never counts beyond the end")
+	require.False(t, f.Step(testStartTime, Flushed{13}).Ack, "the offset was already acked")
+	require.False(t, f.Step(testStartTime, Flushed{99}).Ack, "a flush never counts beyond the end")
 }
 
 func TestFollowerBacksOffAfterRejectedAppend(t *testing.T) {
 	f := newTestFollower(nil)
-	f.Step(testStart, fetchResponse(func(in *Answered) { in.Data, in.Answer.HighWatermark = encodeBatch(10, 5, 3, "a"), 12 }))
-	out := f.Step(testStart, LogWritten{Start: 2, End: 10, Flushed: 9, LastEpoch: 4})
+	f.Step(testStartTime, fetchResponse(func(in *Answered) { in.Data, in.Answer.HighWatermark = encodeBatch(10, 5, 3, "a"), 12 }))
+	out := f.Step(testStartTime, LogWritten{Start: 2, End: 10, Flushed: 9, LastEpoch: 4})
 	require.Error(t, out.Fault)
 	require.Equal(t, minFollowerBackoff, out.Delay)
 	require.Equal(t, log.Offset(10), out.HighWatermark, "the high watermark must not cover unwritten records")
@@ -264,35 +264,35 @@ func TestFollowerBacksOffAfterRejectedAppend(t *testing.T) {
 
 func TestTruncationLowersFlushedOffset(t *testing.T) {
 	f := newTestFollower(nil)
-	f.Request(testStart, 0, 1)
-	f.Step(testStart, divergingResponse(4, 7, 4, 10, true))
-	f.Step(testStart, LogWritten{Start: 2, End: 7, Flushed: 7, LastEpoch: 3})
-	p, ok := f.Request(testStart, 0, 1)
+	f.Request(testStartTime, 0, 1)
+	f.Step(testStartTime, divergingResponse(4, 7, 4, 10, true))
+	f.Step(testStartTime, LogWritten{Start: 2, End: 7, Flushed: 7, LastEpoch: 3})
+	p, ok := f.Request(testStartTime, 0, 1)
 	require.True(t, ok)
-	require.Equal(t, FetchPartition{ID: testID, Epoch: 5, Fetch: 7, LastEpoch: 3, Ack: 7, Start: 2, MaxBytes: 1, HighWatermark: 6}, p)
+	require.Equal(t, FetchPartition{ID: testPartitionID, Epoch: 5, Fetch: 7, LastEpoch: 3, Ack: 7, Start: 2, MaxBytes: 1, HighWatermark: 6}, p)
 }
 
 func TestFollowerResetsLogOnlyAfterLeavingISR(t *testing.T) {
-	f := newTestFollower(func(c *FollowerConfig) { c.State.ISR = brokers{1, 2} })
-	out := f.Step(testStart, errorResponse(partition.OutOfRange, 15, 20))
+	f := newTestFollower(func(c *FollowerConfig) { c.State.ISR = brokerIDs{1, 2} })
+	out := f.Step(testStartTime, errorResponse(partition.OutOfRange, 15, 20))
 	require.ErrorContains(t, out.Fail, "ends at 10 and is to start again at 15")
 	require.Equal(t, out.Fail, f.Failed())
-	_, ok := f.Request(testStart.Add(time.Hour), 0, 1)
+	_, ok := f.Request(testStartTime.Add(time.Hour), 0, 1)
 	require.False(t, ok)
 
 	older := f.state
-	older.PartitionEpoch, older.ISR = 11, brokers{1}
-	f.Step(testStart, MetadataChanged{State: older})
+	older.PartitionEpoch, older.ISR = 11, brokerIDs{1}
+	f.Step(testStartTime, MetadataChanged{State: older})
 	require.Error(t, f.Failed(), "older metadata never overwrites")
 
 	newer := f.state
-	newer.PartitionEpoch, newer.ISR = 13, brokers{1, 2, 3}
-	require.False(t, f.Step(testStart, MetadataChanged{State: newer}).Left)
-	newer.PartitionEpoch, newer.ISR = 14, brokers{1}
-	require.True(t, f.Step(testStart, MetadataChanged{State: newer}).Left)
+	newer.PartitionEpoch, newer.ISR = 13, brokerIDs{1, 2, 3}
+	require.False(t, f.Step(testStartTime, MetadataChanged{State: newer}).Left)
+	newer.PartitionEpoch, newer.ISR = 14, brokerIDs{1}
+	require.True(t, f.Step(testStartTime, MetadataChanged{State: newer}).Left)
 	require.NoError(t, f.Failed())
-	require.Equal(t, offsetPtr(15), f.Step(testStart, errorResponse(partition.OutOfRange, 15, 20)).Reset)
-	f.Step(testStart, LogWritten{Start: 15, End: 15, Flushed: 15, LastEpoch: log.NoEpoch})
+	require.Equal(t, offsetPtr(15), f.Step(testStartTime, errorResponse(partition.OutOfRange, 15, 20)).Reset)
+	f.Step(testStartTime, LogWritten{Start: 15, End: 15, Flushed: 15, LastEpoch: log.NoEpoch})
 	require.NoError(t, f.Check())
 }
 
@@ -301,7 +301,7 @@ func FuzzAnswered(f *testing.F) {
 	f.Add([]byte{}, int64(8), int64(15), int64(5), int64(0), int32(3), int64(5), true, int16(24))
 	f.Fuzz(func(t *testing.T, data []byte, hw, start, end, divEnd int64, ownEpoch int32, ownEnd int64, div bool, code int16) {
 		m := newTestFollower(nil)
-		m.Step(testStart, fetchResponse(func(in *Answered) {
+		m.Step(testStartTime, fetchResponse(func(in *Answered) {
 			in.Data = data
 			in.Answer = FetchAnswer{Code: partition.Code(code), Diverging: div, DivergingEpoch: 4, DivergingEnd: log.Offset(divEnd),
 				HighWatermark: log.Offset(hw), Start: log.Offset(start), End: log.Offset(end)}
@@ -313,7 +313,7 @@ func FuzzAnswered(f *testing.F) {
 
 // A rebuilt replica inherits the removed offset of one leader's log, and then follows another
 // leader that has removed fewer tombstones.
-func TestFollowerLowersRemovedOffsetForNewLeader(t *testing.T) {
+func TestFollowerLowersTombstoneRemovalOffsetForLessCompactedLeader(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		seen, removed log.Offset // removed offsets of the follower, whose log ends at 10, and of its leader
@@ -329,7 +329,7 @@ func TestFollowerLowersRemovedOffsetForNewLeader(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newTestFollower(func(c *FollowerConfig) { c.Removed = tt.seen })
-			out := f.Step(testStart, fetchResponse(func(in *Answered) { in.Answer.Removed, in.Data = tt.removed, tt.data }))
+			out := f.Step(testStartTime, fetchResponse(func(in *Answered) { in.Answer.Removed, in.Data = tt.removed, tt.data }))
 			require.Equal(t, tt.want, out.Lower)
 			require.Equal(t, tt.data, out.Append)
 		})

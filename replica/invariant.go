@@ -15,7 +15,7 @@ func (l *Leader) Check() error {
 		return fmt.Errorf("replica: leader %d of %v in epoch %d breaks %s: %s",
 			l.self, l.id, l.state.Epoch, rule, fmt.Sprintf(format, args...))
 	}
-	if err := checkOffsets(l.start, l.highWatermark, l.end, l.flushed); err != "" {
+	if err := checkOffsets(l.logStart, l.highWatermark, l.logEnd, l.flushedOffset); err != "" {
 		return bad("R1", "%s", err)
 	}
 	var last partition.BrokerID
@@ -24,21 +24,21 @@ func (l *Leader) Check() error {
 		switch {
 		case p.id <= last || p.id == l.self:
 			return bad("R3", "followers do not rise at %d", p.id)
-		case p.ack != unknownOffset && (!p.hasFetched || p.brokerEpoch < p.metadataEpoch):
-			return bad("R3", "ack %d of %d is not of its present life", p.ack, p.id)
-		case p.ack > l.end:
-			return bad("R3", "ack %d of %d is above the end %d", p.ack, p.id, l.end)
+		case p.ackedOffset != unknownOffset && (!p.hasFetched || p.brokerEpoch < p.registeredBrokerEpoch):
+			return bad("R3", "ack %d of %d is not of its present life", p.ackedOffset, p.id)
+		case p.ackedOffset > l.logEnd:
+			return bad("R3", "ack %d of %d is above the end %d", p.ackedOffset, p.id, l.logEnd)
 		case p.inISR != slices.Contains(l.state.ISR, p.id):
 			return bad("R4", "%d counts as a member: %t; the ISR is %v", p.id, p.inISR, l.state.ISR)
-		case p.proposed && l.pending == nil:
+		case p.inProposedISR && l.pendingISRProposal == nil:
 			return bad("R5", "%d is proposed without a proposal", p.id)
 		}
 		last = p.id
 	}
-	if l.pending == nil {
+	if l.pendingISRProposal == nil {
 		return nil
 	}
-	req := l.pending.req
+	req := l.pendingISRProposal.req
 	if req.Epoch != l.state.Epoch || req.PartitionEpoch != l.state.PartitionEpoch {
 		return bad("R5", "proposal of epoch %d and partition epoch %d, which is %d",
 			req.Epoch, req.PartitionEpoch, l.state.PartitionEpoch)
@@ -47,7 +47,7 @@ func (l *Leader) Check() error {
 		p := l.follower(m.ID)
 		switch {
 		case m.ID == l.self:
-		case p == nil || !p.proposed:
+		case p == nil || !p.inProposedISR:
 			return bad("R5", "%d is proposed and does not count", m.ID)
 		case !p.inISR && m.Epoch == partition.UnknownBrokerEpoch:
 			return bad("R6", "%d is proposed unheard", m.ID)
@@ -66,7 +66,7 @@ func (f *Follower) Check() error {
 	if f.writePending {
 		return nil // R10: the offsets are inconsistent until the pending write completes
 	}
-	if err := checkOffsets(f.start, f.highWatermark, f.end, f.flushed); err != "" {
+	if err := checkOffsets(f.logStart, f.highWatermark, f.logEnd, f.flushedOffset); err != "" {
 		return bad("R1", "%s", err)
 	}
 	if f.lastEpoch > f.state.Epoch {

@@ -31,50 +31,50 @@ type LeaderConfig struct {
 //
 // A Leader is not safe for concurrent use.
 type Leader struct {
-	id          partition.ID
-	self        partition.BrokerID
-	selfEpoch   partition.BrokerEpoch
-	synced      bool
-	maxLag      time.Duration
-	maxFetchLag time.Duration
+	id               partition.ID
+	self             partition.BrokerID
+	selfEpoch        partition.BrokerEpoch
+	acksRequireFlush bool
+	maxLag           time.Duration
+	maxFetchLag      time.Duration
 
 	state  partition.State // the state with the highest partition epoch seen so far
 	minISR int
 
-	start         log.Offset
-	removedBelow  log.Offset // tombstones below this offset may be missing
-	end           log.Offset
-	flushed       log.Offset
-	highWatermark log.Offset // never decreases
-	epochStart    log.Offset // the log end when the epoch began
+	logStart               log.Offset
+	tombstonesRemovedBelow log.Offset // tombstones below this offset may be missing
+	logEnd                 log.Offset
+	flushedOffset          log.Offset
+	highWatermark          log.Offset // never decreases
+	epochStartOffset       log.Offset // the log end when the epoch began
 
-	followers []progress // sorted by ID, so that iteration is deterministic
-	pending   *proposal  // nil if no proposal is in flight
-	rejected  *AlterISR  // the last rejected proposal, which is not repeated before the next Tick
+	followers            []followerProgress // sorted by ID, so that iteration is deterministic
+	pendingISRProposal   *isrProposal       // nil if no proposal is in flight
+	lastRejectedProposal *AlterISR          // the last rejected proposal, which is not repeated before the next Tick
 
-	deletedBelow log.Offset // records below it are deleted; may be inside the batch at start
+	recordsDeletedBelow log.Offset // records below it are deleted; may be inside the batch at start
 
-	verdict FetchVerdict // storage for Output.Fetch, reused for each fetch
+	reusedFetchResult FetchVerdict // storage for Output.Fetch, reused for each fetch
 }
 
 // NewLeader returns the leader for the epoch of c.State. It starts without any follower progress,
 // even if the same broker led the previous epoch. The caller must step [Flushed] next.
 func NewLeader(now time.Time, c LeaderConfig) *Leader {
 	l := &Leader{
-		id: c.ID, self: c.Self, selfEpoch: c.SelfEpoch, synced: c.Synced, maxLag: c.Lag, maxFetchLag: cmp.Or(c.Unfetched, c.Lag),
+		id: c.ID, self: c.Self, selfEpoch: c.SelfEpoch, acksRequireFlush: c.Synced, maxLag: c.Lag, maxFetchLag: cmp.Or(c.Unfetched, c.Lag),
 		state: c.State, minISR: c.MinISR,
-		start: c.Start, removedBelow: c.Removed, end: c.End, epochStart: c.End,
-		flushed:   min(c.Flushed, c.End),
-		followers: buildProgress(&c.State, c.Self, nil, c.End),
+		logStart: c.Start, tombstonesRemovedBelow: c.Removed, logEnd: c.End, epochStartOffset: c.End,
+		flushedOffset: min(c.Flushed, c.End),
+		followers:     buildFollowerProgress(&c.State, c.Self, nil, c.End),
 	}
 	// After an unclean election this replica's high watermark may exceed its own log end, so cap it
 	// at the leader's own ack.
-	l.highWatermark = max(min(c.HighWatermark, l.ownAck()), c.Start)
+	l.highWatermark = max(min(c.HighWatermark, l.ownAckedOffset()), c.Start)
 	l.updatePeers(c.Peers)
 	for i := range l.followers {
 		p := &l.followers[i]
 		if p.inISR = slices.Contains(c.State.ISR, p.id); p.inISR {
-			p.resetLagTimers(now, l.end)
+			p.resetLagTimers(now, l.logEnd)
 		}
 	}
 	return l
@@ -88,27 +88,27 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 	case Appended:
 		l.handleAppend(now, in.End)
 	case Flushed:
-		l.flushed = max(l.flushed, min(in.End, l.end))
+		l.flushedOffset = max(l.flushedOffset, min(in.End, l.logEnd))
 	case LogTrimmed:
 		l.advanceLogStart(in.Start)
-		l.deletedBelow = max(l.deletedBelow, in.Below)
-		l.removedBelow = max(l.removedBelow, in.Removed)
+		l.recordsDeletedBelow = max(l.recordsDeletedBelow, in.Below)
+		l.tombstonesRemovedBelow = max(l.tombstonesRemovedBelow, in.Removed)
 	case Fetched:
 		l.advanceLogStart(in.LogStart)
 		out.Fetch = l.handleFetch(now, in)
-		out.Propose = l.propose(now, false)
+		out.Propose = l.maybeProposeISRChange(now, false)
 	case MetadataChanged:
 		l.handleMetadata(now, in)
-		out.Propose = l.propose(now, false)
+		out.Propose = l.maybeProposeISRChange(now, false)
 	case ProposalResult:
 		l.handleProposalResult(now, in)
-		out.Propose = l.propose(now, false)
+		out.Propose = l.maybeProposeISRChange(now, false)
 	case AlterLost:
-		l.pending.markLost(now, l.maxLag)
+		l.pendingISRProposal.markResponseLost(now, l.maxLag)
 	case Tick:
-		l.rejected = nil
-		if out.Propose = l.resend(); out.Propose == nil {
-			out.Propose = l.propose(now, true)
+		l.lastRejectedProposal = nil
+		if out.Propose = l.resendLostISRProposal(); out.Propose == nil {
+			out.Propose = l.maybeProposeISRChange(now, true)
 		}
 	}
 	l.advanceHighWatermark(now)
@@ -116,7 +116,7 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 		out.HighWatermark, out.Moved = l.highWatermark, true
 	}
 	if out.Fetch != nil {
-		l.fillOffsets(out.Fetch, in.(Fetched).Partition)
+		l.fillResponseOffsets(out.Fetch, in.(Fetched).Partition)
 	}
 	return out
 }
@@ -124,18 +124,20 @@ func (l *Leader) Step(now time.Time, in Input) Output {
 // advanceLogStart raises the log start, but not above the high watermark. A previous leader may
 // have deleted records that this leader does not yet know to be committed.
 func (l *Leader) advanceLogStart(start log.Offset) {
-	l.start = max(l.start, min(start, l.highWatermark))
+	l.logStart = max(l.logStart, min(start, l.highWatermark))
 }
 
-// firstLive returns the offset below which followers must delete their records.
-func (l *Leader) firstLive() log.Offset { return max(l.start, min(l.deletedBelow, l.highWatermark)) }
+// firstUndeletedOffset returns the offset below which followers must delete their records.
+func (l *Leader) firstUndeletedOffset() log.Offset {
+	return max(l.logStart, min(l.recordsDeletedBelow, l.highWatermark))
+}
 
 // handleAppend records the new log end.
 func (l *Leader) handleAppend(now time.Time, end log.Offset) {
 	for i := range l.followers {
-		l.followers[i].beforeAppend(now, l.end)
+		l.followers[i].updateCaughtUpTimesBeforeAppend(now, l.logEnd)
 	}
-	l.end = max(l.end, end)
+	l.logEnd = max(l.logEnd, end)
 }
 
 // advanceHighWatermark raises the high watermark to the lowest ack among the maximal ISR and the
@@ -144,24 +146,24 @@ func (l *Leader) advanceHighWatermark(now time.Time) {
 	if !l.hasMinISR() {
 		return
 	}
-	lowest := l.ownAck()
+	lowest := l.ownAckedOffset()
 	for i := range l.followers {
 		p := &l.followers[i]
 		// A follower about to join the ISR also holds back the high watermark. Otherwise it
 		// could never catch up, because the high watermark moves with every append.
 		if p.inMaximalISR() || p.eligibleForISR() && l.recentlyCaughtUp(p, now) {
-			lowest = min(lowest, p.ack)
+			lowest = min(lowest, p.ackedOffset)
 		}
 	}
 	l.highWatermark = max(l.highWatermark, lowest)
 }
 
-// ownAck returns the offset up to which the leader's own log counts as replicated.
-func (l *Leader) ownAck() log.Offset {
-	if l.synced {
-		return l.flushed
+// ownAckedOffset returns the offset up to which the leader's own log counts as replicated.
+func (l *Leader) ownAckedOffset() log.Offset {
+	if l.acksRequireFlush {
+		return l.flushedOffset
 	}
-	return l.end
+	return l.logEnd
 }
 
 // hasMinISR reports whether the committed ISR is large enough for the high watermark to advance. It
@@ -174,7 +176,7 @@ func (l *Leader) hasMinISR() bool {
 
 func (l *Leader) effectiveMinISR() int { return min(l.minISR, len(l.state.Replicas)) }
 
-func (l *Leader) follower(id partition.BrokerID) *progress {
+func (l *Leader) follower(id partition.BrokerID) *followerProgress {
 	for i := range l.followers {
 		if l.followers[i].id == id {
 			return &l.followers[i]
@@ -191,7 +193,7 @@ func (l *Leader) HighWatermark() log.Offset { return l.highWatermark }
 
 // Authoritative reports whether the high watermark covers all records committed in earlier epochs.
 // Until it does, the leader must not report the end offset to clients.
-func (l *Leader) Authoritative() bool { return l.highWatermark >= l.epochStart }
+func (l *Leader) Authoritative() bool { return l.highWatermark >= l.epochStartOffset }
 
 // CanAppend returns OK, or the code with which a write with these acks must be rejected before it
 // is appended.
@@ -249,12 +251,12 @@ func (l *Leader) MaximalISR() []partition.BrokerID {
 // NeedsTick reports whether the passage of time alone can change the leader's state. An idle
 // partition whose followers are all caught up needs no ticks.
 func (l *Leader) NeedsTick() bool {
-	if l.rejected != nil || l.pending != nil && l.pending.lost || l.state.Recovering && l.pending == nil {
+	if l.lastRejectedProposal != nil || l.pendingISRProposal != nil && l.pendingISRProposal.responseLost || l.state.Recovering && l.pendingISRProposal == nil {
 		return true
 	}
 	for i := range l.followers {
 		p := &l.followers[i]
-		if p.ack < l.end && (p.inISR || !p.caughtUpAt.IsZero()) {
+		if p.ackedOffset < l.logEnd && (p.inISR || !p.caughtUpAt.IsZero()) {
 			return true
 		}
 	}
@@ -273,7 +275,7 @@ type FollowerInfo struct {
 func (l *Leader) Followers() []FollowerInfo {
 	list := make([]FollowerInfo, len(l.followers))
 	for i, p := range l.followers {
-		list[i] = FollowerInfo{ID: p.id, Ack: p.ack, Caught: p.caughtUpAt, InISR: p.inISR}
+		list[i] = FollowerInfo{ID: p.id, Ack: p.ackedOffset, Caught: p.caughtUpAt, InISR: p.inISR}
 	}
 	return list
 }

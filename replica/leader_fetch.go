@@ -10,8 +10,8 @@ import (
 // handleFetch validates a follower's fetch and updates its progress. The order of the checks is
 // part of the protocol: only a fetch that passes all of them moves the ack.
 func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
-	l.verdict = FetchVerdict{}
-	v := &l.verdict
+	l.reusedFetchResult = FetchVerdict{}
+	v := &l.reusedFetchResult
 	p := l.follower(in.From)
 	switch {
 	case in.Partition.Epoch < l.state.Epoch:
@@ -23,14 +23,14 @@ func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
 	case p == nil:
 		v.Code = partition.UnknownEpoch // this broker's metadata may be out of date
 		return v
-	case in.BrokerEpoch < p.metadataEpoch:
+	case in.BrokerEpoch < p.registeredBrokerEpoch:
 		v.Code = partition.StaleBroker
 		return v
 	case !p.isNewerFetch(in.BrokerEpoch, in.Sequence):
 		v.Stale = true // the follower may have truncated its log since it sent this fetch
 		return v
 	}
-	p.recordSequence(in.BrokerEpoch, in.Sequence)
+	p.recordFetchSequence(in.BrokerEpoch, in.Sequence)
 	l.checkDivergence(v, in)
 	if v.Code != partition.OK || v.Diverging {
 		p.reset() // KAFKA-13141: the follower is about to truncate, which invalidates its ack
@@ -38,15 +38,15 @@ func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
 	}
 	v.Read = in.Partition.MaxBytes != 0
 	ack := in.Partition.Fetch
-	if l.synced {
+	if l.acksRequireFlush {
 		ack = min(ack, in.Partition.Ack)
 	}
-	p.recordAck(now, ack, l.end)
-	p.recordFetchOffset(now, in.Partition.Fetch, l.end)
+	p.recordAck(now, ack, l.logEnd)
+	p.recordFetchOffset(now, in.Partition.Fetch, l.logEnd)
 	p.logStart = in.Partition.Start
-	p.notifiedStart = max(p.notifiedStart, p.logStart)
-	if v.Read && p.notifiedStart < l.firstLive() {
-		v.News, p.notifiedStart = true, l.firstLive()
+	p.lastSentLogStart = max(p.lastSentLogStart, p.logStart)
+	if v.Read && p.lastSentLogStart < l.firstUndeletedOffset() {
+		v.News, p.lastSentLogStart = true, l.firstUndeletedOffset()
 	}
 	return v
 }
@@ -56,31 +56,31 @@ func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
 func (l *Leader) checkDivergence(v *FetchVerdict, in Fetched) {
 	fetch, last := in.Partition.Fetch, in.Partition.LastEpoch
 	switch {
-	case fetch < l.start:
+	case fetch < l.logStart:
 		v.Code = partition.OutOfRange
-	case TombstonesGone(fetch, in.Partition.Removed, l.removedBelow):
+	case TombstonesGone(fetch, in.Partition.Removed, l.tombstonesRemovedBelow):
 		// The follower may hold records whose tombstones were compacted away before it saw them.
 		v.Code = partition.SnapshotRequired
 	case last == log.NoEpoch:
 		// An empty log cannot diverge, but it must start within the leader's log.
-		if fetch > l.end {
+		if fetch > l.logEnd {
 			v.Code = partition.OutOfRange
 		}
 	case !in.Known:
 		v.Code = partition.OutOfRange
 	case in.LogEpoch < last || in.LogEnd < fetch:
 		v.Diverging, v.DivergingEpoch, v.DivergingEnd = true, in.LogEpoch, in.LogEnd
-	case fetch > l.end:
-		v.Code = partition.OutOfRange // cannot happen if the follower got its records only through verdicts
+	case fetch > l.logEnd:
+		v.Code = partition.OutOfRange // cannot happen if the follower got all its records from validated fetches
 	}
 }
 
-// fillOffsets copies the leader's current offsets into v. It runs at the end of the step, so that
-// the offsets are as recent as possible but still precede the read.
-func (l *Leader) fillOffsets(v *FetchVerdict, req FetchPartition) {
-	v.HighWatermark, v.Start, v.End, v.Removed = l.highWatermark, l.start, l.end, l.removedBelow
+// fillResponseOffsets copies the leader's current offsets into v. It runs at the end of the step,
+// so that the offsets are as recent as possible but still precede the read.
+func (l *Leader) fillResponseOffsets(v *FetchVerdict, req FetchPartition) {
+	v.HighWatermark, v.Start, v.End, v.Removed = l.highWatermark, l.logStart, l.logEnd, l.tombstonesRemovedBelow
 	if v.Code == partition.OK && !v.Diverging {
-		v.Start = l.firstLive()
+		v.Start = l.firstUndeletedOffset()
 	}
 	if v.Stale {
 		// The logs have not been compared, so the leader's high watermark could expose records that

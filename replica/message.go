@@ -70,9 +70,9 @@ type (
 		End            log.Offset
 		Removed        log.Offset // tombstones below this offset may be missing from the leader's log
 
-		// FirstArrival and LastArrival are upper bounds, in Unix milliseconds, on when the first
-		// and the last returned record were stored. Zero means just now, or unknown.
-		FirstArrival, LastArrival int64
+		// FirstRecordStoredAt and LastRecordStoredAt are upper bounds, in Unix milliseconds, on
+		// when the first and the last returned record were stored. Zero means just now, or unknown.
+		FirstRecordStoredAt, LastRecordStoredAt int64
 	}
 
 	// AlterISR asks the controller to change a partition's ISR. The controller applies it only if

@@ -12,9 +12,9 @@ import (
 
 // modelLog is a minimal in-memory implementation of the contract of package log.
 type modelLog struct {
-	batches []modelBatch
-	epochs  []epochStart
-	flushed log.Offset
+	batches       []modelBatch
+	epochs        []epochStart
+	flushedOffset log.Offset
 }
 
 // modelBatch is a batch with a running hash of the log up to the batch's end.
@@ -28,7 +28,7 @@ type epochStart struct {
 	start log.Offset
 }
 
-func (l *modelLog) end() log.Offset {
+func (l *modelLog) endOffset() log.Offset {
 	if len(l.batches) == 0 {
 		return 0
 	}
@@ -42,11 +42,11 @@ func (l *modelLog) lastEpoch() log.Epoch {
 	return l.epochs[len(l.epochs)-1].epoch
 }
 
-// endOf returns the latest epoch at or below q and its end offset, like log.Log.EndOf.
-func (l *modelLog) endOf(q log.Epoch) (log.Epoch, log.Offset, bool) {
+// endOffsetForEpoch returns the latest epoch at or below q and its end offset, like log.Log.EndOf.
+func (l *modelLog) endOffsetForEpoch(q log.Epoch) (log.Epoch, log.Offset, bool) {
 	switch last := l.lastEpoch(); {
 	case q == last:
-		return q, l.end(), true
+		return q, l.endOffset(), true
 	case q > last:
 		return log.NoEpoch, 0, false
 	}
@@ -67,12 +67,12 @@ func (l *modelLog) startEpoch(epoch log.Epoch, start log.Offset) {
 }
 
 func (l *modelLog) append(b log.Batch) error {
-	if b.First() != l.end() || b.Epoch() < l.lastEpoch() {
-		return fmt.Errorf("batch of offset %d, epoch %d, at the end %d, epoch %d", b.First(), b.Epoch(), l.end(), l.lastEpoch())
+	if b.First() != l.endOffset() || b.Epoch() < l.lastEpoch() {
+		return fmt.Errorf("batch of offset %d, epoch %d, at the end %d, epoch %d", b.First(), b.Epoch(), l.endOffset(), l.lastEpoch())
 	}
 	l.startEpoch(b.Epoch(), b.First())
 	h := fnv.New64a()
-	h.Write(binary.BigEndian.AppendUint64(nil, l.prefixHash(l.end())))
+	h.Write(binary.BigEndian.AppendUint64(nil, l.prefixHash(l.endOffset())))
 	h.Write(b)
 	l.batches = append(l.batches, modelBatch{b, h.Sum64()})
 	return nil
@@ -81,12 +81,12 @@ func (l *modelLog) append(b log.Batch) error {
 func (l *modelLog) truncate(end log.Offset) {
 	l.batches = slices.DeleteFunc(l.batches, func(b modelBatch) bool { return b.Next() > end })
 	l.epochs = slices.DeleteFunc(l.epochs, func(e epochStart) bool { return e.start >= end })
-	l.flushed = min(l.flushed, l.end())
+	l.flushedOffset = min(l.flushedOffset, l.endOffset())
 }
 
-// powerFail discards a random suffix of the unflushed batches.
-func (l *modelLog) powerFail(rng *rand.Rand) {
-	kept := l.flushed
+// simulatePowerFailure discards a random suffix of the unflushed batches.
+func (l *modelLog) simulatePowerFailure(rng *rand.Rand) {
+	kept := l.flushedOffset
 	for _, b := range l.batches {
 		if b.First() >= kept && rng.IntN(2) == 0 {
 			break
@@ -99,7 +99,7 @@ func (l *modelLog) powerFail(rng *rand.Rand) {
 	l.epochs = slices.DeleteFunc(epochs, func(e epochStart) bool {
 		return e.start > kept || e.start == kept && rng.IntN(2) == 0
 	})
-	l.flushed = l.end()
+	l.flushedOffset = l.endOffset()
 }
 
 // read returns up to maxBatches batches in [from, upTo).
@@ -125,11 +125,11 @@ func (l *modelLog) prefixHash(end log.Offset) uint64 {
 	return 0
 }
 
-// checkMatches returns an error unless the two logs are identical up to below, as far as both
+// checkLogMatching returns an error unless the two logs are identical up to below, as far as both
 // reach, and up to the last batch that has the same offset and epoch in both (the log matching
 // property).
-func (l *modelLog) checkMatches(o *modelLog, below log.Offset) error {
-	if end := min(below, l.end(), o.end()); l.prefixHash(end) != o.prefixHash(end) {
+func (l *modelLog) checkLogMatching(o *modelLog, below log.Offset) error {
+	if end := min(below, l.endOffset(), o.endOffset()); l.prefixHash(end) != o.prefixHash(end) {
 		return fmt.Errorf("they part below %d", end)
 	}
 	for i := min(len(l.batches), len(o.batches)) - 1; i >= 0; i-- {

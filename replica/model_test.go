@@ -15,111 +15,115 @@ import (
 )
 
 var (
-	oneSeed   = flag.Uint64("replica.seed", 0, "run the model with this seed alone, and tell what happens")
-	modelRuns = flag.Uint64("replica.runs", 300, "how many seeds the model runs")
+	seedFlag     = flag.Uint64("replica.seed", 0, "run the model with this seed alone, and tell what happens")
+	runCountFlag = flag.Uint64("replica.runs", 300, "how many seeds the model runs")
 )
 
 const (
-	modelLag    = 10 * time.Second
-	modelMinISR = 2
+	modelMaxFollowerLag = 10 * time.Second
+	modelMinISR         = 2
 )
 
-// model simulates one partition on three brokers, the network between them, and an omniscient
-// controller that decides instantly. Brokers learn of its decisions late, and sometimes several at
-// once.
-type model struct {
-	rng             *rand.Rand
-	now             time.Time
-	brokers         []*modelBroker // indexed by broker ID - 1
-	versions        []modelVersion // the metadata history, oldest first
-	lastBrokerEpoch partition.BrokerEpoch
-	messages        []modelMessage
-	batchCount      int
-	faultWeight     int
-	observer        observer
-	logf            func(format string, args ...any)
+// clusterModel simulates one partition on three brokers, the network between them, and an
+// omniscient controller that decides instantly. Brokers learn of its decisions late, and sometimes
+// several at once.
+type clusterModel struct {
+	rng                    *rand.Rand
+	now                    time.Time
+	brokers                []*modelBroker         // indexed by broker ID - 1
+	metadataVersions       []modelMetadataVersion // the metadata history, oldest first
+	lastBrokerEpoch        partition.BrokerEpoch
+	messagesInFlight       []modelMessage
+	batchCount             int
+	faultProbabilityWeight int
+	checker                invariantChecker
+	logf                   func(format string, args ...any)
 }
 
-// modelVersion is one version of the metadata.
-type modelVersion struct {
+// modelMetadataVersion is one version of the metadata.
+type modelMetadataVersion struct {
 	state partition.State
 	peers []Peer
 }
 
 type modelBroker struct {
-	id               partition.BrokerID
-	epoch            partition.BrokerEpoch
-	up               bool
-	log              modelLog
-	lostLogs         []modelLog // the logs on disks that the broker has lost
-	highWatermark    log.Offset
-	appliedVersion   int // index in model.versions of the metadata that the broker has applied
-	state            partition.State
-	leader           *Leader
-	follower         *Follower
-	waiters          []log.Offset // end offsets of the writes that are waiting for a commit
-	sequence         int64
-	proposalID       int  // number of the latest request to the controller
-	proposalInFlight bool // that request is in flight
+	id                     partition.BrokerID
+	epoch                  partition.BrokerEpoch
+	up                     bool
+	log                    modelLog
+	logsOnLostDisks        []modelLog // the logs on disks that the broker has lost
+	highWatermark          log.Offset
+	appliedMetadataVersion int // index in clusterModel.metadataVersions of the metadata that the broker has applied
+	state                  partition.State
+	leader                 *Leader
+	follower               *Follower
+	uncommittedWriteEnds   []log.Offset // end offsets of the writes that are waiting for a commit
+	fetchSequence          int64
+	proposalID             int  // number of the latest request to the controller
+	proposalInFlight       bool // that request is in flight
 }
 
 // modelMessage is a message in flight. It may be delivered once, delivered several times, or
 // dropped.
 type modelMessage struct {
-	to, from    partition.BrokerID // 0 is the controller
-	epoch       partition.BrokerEpoch
-	sequence    int64
-	request     FetchPartition
-	response    *FetchAnswer
-	data        []byte
-	alter       *AlterISR
-	alterResult *ProposalResult
-	proposalID  int
-	sent        time.Time
-	maxBatches  int
+	to, from        partition.BrokerID // 0 is the controller
+	epoch           partition.BrokerEpoch
+	sequence        int64
+	request         FetchPartition
+	response        *FetchAnswer
+	data            []byte
+	alterISRRequest *AlterISR
+	alterISRResult  *ProposalResult
+	proposalID      int
+	sentAt          time.Time
+	maxBatches      int
 }
 
-func newModel(seed uint64) *model {
-	m := &model{rng: rand.New(rand.NewPCG(seed, 1)), now: testStart, faultWeight: 3 << (seed % 6), logf: func(string, ...any) {}}
-	v := modelVersion{state: partition.State{Replicas: brokers{1, 2, 3}, ISR: brokers{1, 2, 3}, Leader: 1}}
+func newModel(seed uint64) *clusterModel {
+	m := &clusterModel{rng: rand.New(rand.NewPCG(seed, 1)), now: testStartTime, faultProbabilityWeight: 3 << (seed % 6), logf: func(string, ...any) {}}
+	v := modelMetadataVersion{state: partition.State{Replicas: brokerIDs{1, 2, 3}, ISR: brokerIDs{1, 2, 3}, Leader: 1}}
 	for id := partition.BrokerID(1); id <= 3; id++ {
 		m.lastBrokerEpoch++
-		m.brokers = append(m.brokers, &modelBroker{id: id, epoch: m.lastBrokerEpoch, up: true, appliedVersion: -1})
+		m.brokers = append(m.brokers, &modelBroker{id: id, epoch: m.lastBrokerEpoch, up: true, appliedMetadataVersion: -1})
 		v.peers = append(v.peers, Peer{ID: id, Epoch: m.lastBrokerEpoch, Active: true})
 	}
-	m.versions = append(m.versions, v)
+	m.metadataVersions = append(m.metadataVersions, v)
 	return m
 }
 
-func (m *model) broker(id partition.BrokerID) *modelBroker { return m.brokers[id-1] }
+func (m *clusterModel) broker(id partition.BrokerID) *modelBroker { return m.brokers[id-1] }
 
-func (m *model) latestVersion() modelVersion { return m.versions[len(m.versions)-1] }
+func (m *clusterModel) latestMetadata() modelMetadataVersion {
+	return m.metadataVersions[len(m.metadataVersions)-1]
+}
 
-func (m *model) active(id partition.BrokerID) bool { return m.latestVersion().peers[id-1].Active }
+func (m *clusterModel) isBrokerActive(id partition.BrokerID) bool {
+	return m.latestMetadata().peers[id-1].Active
+}
 
-// step performs one random action.
-func (m *model) step() {
+// runRandomAction performs one random action.
+func (m *clusterModel) runRandomAction() {
 	b := m.brokers[m.rng.IntN(len(m.brokers))]
 	// The fault rate depends on the seed: some runs commit many records, and others see many
 	// faults.
-	switch p := m.rng.IntN(860 + m.faultWeight); {
+	switch p := m.rng.IntN(860 + m.faultProbabilityWeight); {
 	case p < 160:
 		m.sendFetch(b, m.rng.IntN(4))
 	case p < 500:
-		m.deliver()
+		m.deliverRandomMessage()
 	case p < 560:
-		if l := m.latestVersion().state.Leader; l != partition.NoBroker && m.rng.IntN(4) > 0 {
+		if l := m.latestMetadata().state.Leader; l != partition.NoBroker && m.rng.IntN(4) > 0 {
 			b = m.broker(l)
 		}
 		m.produce(b)
 	case p < 640:
 		m.flush(b)
 	case p < 740:
-		m.applyMetadata(b, b.appliedVersion+1+m.rng.IntN(len(m.versions)-b.appliedVersion))
+		m.applyMetadata(b, b.appliedMetadataVersion+1+m.rng.IntN(len(m.metadataVersions)-b.appliedMetadataVersion))
 	case p < 780:
 		m.tick(b, time.Duration(m.rng.IntN(3000))*time.Millisecond)
 	case p < 790:
-		m.timeOutProposal(b)
+		m.timeOutISRProposal(b)
 	case p < 825:
 		m.restart(b, m.rng.IntN(4) == 0)
 	case p < 860:
@@ -129,94 +133,94 @@ func (m *model) step() {
 	}
 }
 
-// quiesce stops injecting faults and runs the cluster until it has had time to converge.
-func (m *model) quiesce() {
+// runWithoutFaults stops injecting faults and runs the cluster until it has had time to converge.
+func (m *clusterModel) runWithoutFaults() {
 	for range 60 {
 		for _, b := range m.brokers {
 			m.restart(b, false)
 			m.unfence(b)
-			m.applyMetadata(b, len(m.versions)-1)
+			m.applyMetadata(b, len(m.metadataVersions)-1)
 			m.flush(b)
 			m.sendFetch(b, 3)
-			m.timeOutProposal(b)
+			m.timeOutISRProposal(b)
 			m.tick(b, 100*time.Millisecond)
 		}
-		for len(m.messages) > 0 {
-			msg := m.messages[0]
-			m.messages = m.messages[1:]
+		for len(m.messagesInFlight) > 0 {
+			msg := m.messagesInFlight[0]
+			m.messagesInFlight = m.messagesInFlight[1:]
 			m.receive(msg)
 		}
 	}
 }
 
-func (m *model) sendFetch(b *modelBroker, maxBatches int) {
+func (m *clusterModel) sendFetch(b *modelBroker, maxBatches int) {
 	if !b.up || b.follower == nil {
 		return
 	}
-	req, ok := b.follower.Request(m.now, b.sequence+1, int32(maxBatches))
+	req, ok := b.follower.Request(m.now, b.fetchSequence+1, int32(maxBatches))
 	if ok {
-		b.sequence++
-		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.sequence, request: req, maxBatches: maxBatches})
+		b.fetchSequence++
+		m.send(modelMessage{to: b.state.Leader, from: b.id, epoch: b.epoch, sequence: b.fetchSequence, request: req, maxBatches: maxBatches})
 	}
 }
 
-func (m *model) send(msg modelMessage) {
-	msg.sent = m.now
-	m.messages = append(m.messages, msg)
+func (m *clusterModel) send(msg modelMessage) {
+	msg.sentAt = m.now
+	m.messagesInFlight = append(m.messagesInFlight, msg)
 }
 
-// deliver picks a message in flight and delivers it. It sometimes reorders, drops or duplicates
-// messages.
-func (m *model) deliver() {
-	if len(m.messages) == 0 {
+// deliverRandomMessage picks a message in flight and delivers it. It sometimes reorders, drops or
+// duplicates messages.
+func (m *clusterModel) deliverRandomMessage() {
+	if len(m.messagesInFlight) == 0 {
 		return
 	}
-	i := m.rng.IntN(len(m.messages))
+	i := m.rng.IntN(len(m.messagesInFlight))
 	if m.rng.IntN(4) > 0 {
 		i = 0
 	}
-	msg := m.messages[i]
+	msg := m.messagesInFlight[i]
 	outcome := m.rng.IntN(20)
-	if outcome > 1 || msg.alter != nil {
-		m.messages = slices.Delete(m.messages, i, i+1)
+	if outcome > 1 || msg.alterISRRequest != nil {
+		m.messagesInFlight = slices.Delete(m.messagesInFlight, i, i+1)
 	}
 	if outcome != 2 {
 		m.receive(msg)
 	}
 }
 
-func (m *model) receive(msg modelMessage) {
+func (m *clusterModel) receive(msg modelMessage) {
 	switch {
-	case msg.alter != nil:
-		if m.now.Sub(msg.sent) < modelLag { // the caller must guarantee that a proposal arrives within Lag or never
-			m.send(modelMessage{to: msg.from, epoch: msg.epoch, alterResult: m.handleAlterISR(msg.alter), proposalID: msg.proposalID})
+	case msg.alterISRRequest != nil:
+		if m.now.Sub(msg.sentAt) < modelMaxFollowerLag { // the caller must guarantee that a proposal arrives within Lag or never
+			m.send(modelMessage{to: msg.from, epoch: msg.epoch, alterISRResult: m.handleAlterISR(msg.alterISRRequest), proposalID: msg.proposalID})
 		}
-	case msg.alterResult != nil:
+	case msg.alterISRResult != nil:
 		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.leader != nil {
 			b.proposalInFlight = b.proposalInFlight && b.proposalID != msg.proposalID
-			m.stepLeader(b, *msg.alterResult)
+			m.stepLeader(b, *msg.alterISRResult)
 		}
 	case msg.response != nil:
 		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.follower != nil {
 			in := Answered{Sequence: msg.sequence, Request: msg.request, Answer: *msg.response, Data: msg.data}
-			in.OwnEpoch, in.OwnEnd, in.OwnKnown = b.log.endOf(msg.response.DivergingEpoch)
+			in.OwnEpoch, in.OwnEnd, in.OwnKnown = b.log.endOffsetForEpoch(msg.response.DivergingEpoch)
 			m.stepFollower(b, in)
 		}
 	default:
 		if b := m.broker(msg.to); b.up {
-			m.serve(b, msg)
+			m.serveFetch(b, msg)
 		}
 	}
 }
 
-// serve handles a fetch request as a broker would.
-func (m *model) serve(b *modelBroker, msg modelMessage) {
+// serveFetch handles a fetch request as a broker would.
+func (m *clusterModel) serveFetch(b *modelBroker, msg modelMessage) {
 	a := &FetchAnswer{Code: partition.NotLeader}
 	reply := modelMessage{to: msg.from, epoch: msg.epoch, sequence: msg.sequence, request: msg.request, response: a}
 	switch {
 	case b.leader != nil:
 		in := Fetched{From: msg.from, BrokerEpoch: msg.epoch, Sequence: msg.sequence, Partition: msg.request}
-		in.LogEpoch, in.LogEnd, in.Known = b.log.endOf(msg.request.LastEpoch)
+		in.LogEpoch, in.LogEnd, in.Known = b.log.endOffsetForEpoch(msg.request.LastEpoch)
 		v := m.stepLeader(b, in).Fetch
 		*a = FetchAnswer{Code: v.Code, Diverging: v.Diverging, DivergingEpoch: v.DivergingEpoch, DivergingEnd: v.DivergingEnd,
 			HighWatermark: v.HighWatermark, Start: v.Start, End: v.End}
@@ -231,30 +235,30 @@ func (m *model) serve(b *modelBroker, msg modelMessage) {
 	m.send(reply)
 }
 
-func (m *model) stepLeader(b *modelBroker, in Input) Output {
+func (m *clusterModel) stepLeader(b *modelBroker, in Input) Output {
 	out := b.leader.Step(m.now, in)
 	b.highWatermark = b.leader.HighWatermark()
 	if out.Propose != nil {
 		b.proposalID, b.proposalInFlight = b.proposalID+1, true
-		m.send(modelMessage{from: b.id, epoch: b.epoch, alter: out.Propose, proposalID: b.proposalID})
+		m.send(modelMessage{from: b.id, epoch: b.epoch, alterISRRequest: out.Propose, proposalID: b.proposalID})
 	}
-	m.observer.checkLeaderStep(m, b)
-	b.waiters = slices.DeleteFunc(b.waiters, func(end log.Offset) bool {
+	m.checker.checkLeaderStep(m, b)
+	b.uncommittedWriteEnds = slices.DeleteFunc(b.uncommittedWriteEnds, func(end log.Offset) bool {
 		if end > b.highWatermark {
 			return false
 		}
 		if b.leader.CommitCode() == partition.OK {
-			m.observer.checkAckedWrite(m, end)
+			m.checker.checkAckedWrite(m, end)
 		}
 		return true
 	})
 	return out
 }
 
-func (m *model) stepFollower(b *modelBroker, in Input) {
+func (m *clusterModel) stepFollower(b *modelBroker, in Input) {
 	out := b.follower.Step(m.now, in)
 	if out.Lossy || out.Fail != nil || out.Reset != nil || out.Fault != nil {
-		m.observer.fail("broker %d: %+v of %+v", b.id, out, in)
+		m.checker.recordViolation("broker %d: %+v of %+v", b.id, out, in)
 	}
 	switch {
 	case out.Truncate != nil:
@@ -267,41 +271,41 @@ func (m *model) stepFollower(b *modelBroker, in Input) {
 				err = b.log.append(batch)
 			}
 			if err != nil {
-				m.observer.fail("broker %d: %v", b.id, err)
+				m.checker.recordViolation("broker %d: %v", b.id, err)
 				break
 			}
 			data = rest
 		}
 	}
 	if out.Truncate != nil || out.Append != nil {
-		m.stepFollower(b, LogWritten{End: b.log.end(), Flushed: b.log.flushed, LastEpoch: b.log.lastEpoch()})
+		m.stepFollower(b, LogWritten{End: b.log.endOffset(), Flushed: b.log.flushedOffset, LastEpoch: b.log.lastEpoch()})
 	}
 	b.highWatermark = b.follower.HighWatermark()
 }
 
-func (m *model) produce(b *modelBroker) {
+func (m *clusterModel) produce(b *modelBroker) {
 	if !b.up || b.leader == nil || b.leader.CanAppend(partition.AcksAll) != partition.OK {
 		return
 	}
 	m.batchCount++
-	data := log.Batch(encodeBatch(b.log.end(), b.leader.Epoch(), 1+m.rng.IntN(3), fmt.Sprintf("%d of %d", m.batchCount, b.id)))
+	data := log.Batch(encodeBatch(b.log.endOffset(), b.leader.Epoch(), 1+m.rng.IntN(3), fmt.Sprintf("%d of %d", m.batchCount, b.id)))
 	if err := b.log.append(data); err != nil {
-		m.observer.fail("broker %d: %v", b.id, err)
+		m.checker.recordViolation("broker %d: %v", b.id, err)
 		return
 	}
-	b.waiters = append(b.waiters, data.Next())
+	b.uncommittedWriteEnds = append(b.uncommittedWriteEnds, data.Next())
 	m.stepLeader(b, Appended{data.Next()})
 }
 
-func (m *model) flush(b *modelBroker) {
+func (m *clusterModel) flush(b *modelBroker) {
 	if !b.up {
 		return
 	}
-	b.log.flushed = b.log.end()
-	m.stepReplica(b, Flushed{b.log.flushed})
+	b.log.flushedOffset = b.log.endOffset()
+	m.stepReplica(b, Flushed{b.log.flushedOffset})
 }
 
-func (m *model) stepReplica(b *modelBroker, in Input) {
+func (m *clusterModel) stepReplica(b *modelBroker, in Input) {
 	switch {
 	case b.leader != nil:
 		m.stepLeader(b, in)
@@ -310,15 +314,15 @@ func (m *model) stepReplica(b *modelBroker, in Input) {
 	}
 }
 
-func (m *model) tick(b *modelBroker, d time.Duration) {
+func (m *clusterModel) tick(b *modelBroker, d time.Duration) {
 	m.now = m.now.Add(d)
 	if b.up && b.leader != nil && b.leader.NeedsTick() {
 		m.stepLeader(b, Tick{})
 	}
 }
 
-// timeOutProposal stops waiting for the controller's response, which may still arrive.
-func (m *model) timeOutProposal(b *modelBroker) {
+// timeOutISRProposal stops waiting for the controller's response, which may still arrive.
+func (m *clusterModel) timeOutISRProposal(b *modelBroker) {
 	if b.up && b.proposalInFlight && b.leader != nil {
 		b.proposalInFlight = false
 		m.stepLeader(b, AlterLost{})
@@ -327,15 +331,15 @@ func (m *model) timeOutProposal(b *modelBroker) {
 
 // applyMetadata gives a broker a newer metadata version. Like a real broker, it compares only the
 // old and the new state and skips the versions between them.
-func (m *model) applyMetadata(b *modelBroker, version int) {
-	if !b.up || version <= b.appliedVersion || version >= len(m.versions) {
+func (m *clusterModel) applyMetadata(b *modelBroker, version int) {
+	if !b.up || version <= b.appliedMetadataVersion || version >= len(m.metadataVersions) {
 		return
 	}
-	v := m.versions[version]
-	same := b.appliedVersion >= 0 && b.state.Epoch == v.state.Epoch && b.state.Leader == v.state.Leader
+	v := m.metadataVersions[version]
+	same := b.appliedMetadataVersion >= 0 && b.state.Epoch == v.state.Epoch && b.state.Leader == v.state.Leader
 	leads := v.state.Leader == b.id && v.peers[b.id-1] == Peer{b.id, b.epoch, true}
 	follows := !leads && v.state.Leader != partition.NoBroker && v.state.Leader != b.id
-	b.appliedVersion = version
+	b.appliedMetadataVersion = version
 	if v.state.PartitionEpoch < b.state.PartitionEpoch {
 		return
 	}
@@ -345,46 +349,47 @@ func (m *model) applyMetadata(b *modelBroker, version int) {
 		m.stepReplica(b, MetadataChanged{State: v.state, MinISR: modelMinISR, Peers: peers})
 		return
 	}
-	b.leader, b.follower, b.waiters, b.proposalInFlight = nil, nil, nil, false
+	b.leader, b.follower, b.uncommittedWriteEnds, b.proposalInFlight = nil, nil, nil, false
 	switch {
 	case leads:
-		m.logf("broker %d leads in epoch %d from %d, high watermark %d", b.id, v.state.Epoch, b.log.end(), b.highWatermark)
-		b.log.startEpoch(v.state.Epoch, b.log.end())
-		b.leader = NewLeader(m.now, LeaderConfig{ID: testID, Self: b.id, SelfEpoch: b.epoch, MinISR: modelMinISR, Synced: true,
-			Lag: modelLag, State: v.state, Peers: peers, End: b.log.end(), Flushed: b.log.flushed, HighWatermark: b.highWatermark})
-		m.stepLeader(b, Flushed{b.log.flushed})
+		m.logf("broker %d leads in epoch %d from %d, high watermark %d", b.id, v.state.Epoch, b.log.endOffset(), b.highWatermark)
+		b.log.startEpoch(v.state.Epoch, b.log.endOffset())
+		b.leader = NewLeader(m.now, LeaderConfig{ID: testPartitionID, Self: b.id, SelfEpoch: b.epoch, MinISR: modelMinISR, Synced: true,
+			Lag: modelMaxFollowerLag, State: v.state, Peers: peers, End: b.log.endOffset(), Flushed: b.log.flushedOffset, HighWatermark: b.highWatermark})
+		m.stepLeader(b, Flushed{b.log.flushedOffset})
 	case follows:
-		b.follower = NewFollower(FollowerConfig{ID: testID, Self: b.id, State: v.state, End: b.log.end(), Flushed: b.log.flushed,
+		b.follower = NewFollower(FollowerConfig{ID: testPartitionID, Self: b.id, State: v.state, End: b.log.endOffset(), Flushed: b.log.flushedOffset,
 			HighWatermark: b.highWatermark, LastEpoch: b.log.lastEpoch()})
 	}
 }
 
-// TestModel runs the model with many seeds, and checks the invariants after every event. At the end
-// of a run the faults stop, and all replicas must converge and be in the ISR.
-func TestModel(t *testing.T) {
-	first, runs := uint64(1), *modelRuns
-	if *oneSeed != 0 {
-		first, runs = *oneSeed, 1
+// TestModelClusterKeepsReplicationInvariantsUnderRandomFaults runs the model with many seeds, and
+// checks the invariants after every event. At the end of a run the faults stop, and all replicas
+// must converge and be in the ISR.
+func TestModelClusterKeepsReplicationInvariantsUnderRandomFaults(t *testing.T) {
+	first, runs := uint64(1), *runCountFlag
+	if *seedFlag != 0 {
+		first, runs = *seedFlag, 1
 	}
 	if testing.Short() {
 		runs = min(runs, 50)
 	}
-	total := observer{}
+	total := invariantChecker{}
 	for seed := first; seed < first+runs; seed++ {
 		m := newModel(seed)
-		if *oneSeed != 0 {
+		if *seedFlag != 0 {
 			m.logf = t.Logf
 		}
-		for n := 0; n < 2000 && m.observer.violation == nil; n++ {
-			m.step()
-			m.observer.check(m)
+		for n := 0; n < 2000 && m.checker.violation == nil; n++ {
+			m.runRandomAction()
+			m.checker.checkAllBrokers(m)
 		}
-		m.quiesce()
-		m.observer.check(m)
-		require.NoError(t, m.observer.violation, "replay with -run TestModel -replica.seed=%d", seed)
+		m.runWithoutFaults()
+		m.checker.checkAllBrokers(m)
+		require.NoError(t, m.checker.violation, "replay with -run TestModel -replica.seed=%d", seed)
 		require.NoError(t, m.checkConverged(), "replay with -run TestModel -replica.seed=%d", seed)
-		total.acks += m.observer.acks
-		total.epochs += m.observer.epochs
+		total.ackedWriteCount += m.checker.ackedWriteCount
+		total.leaderEpochCount += m.checker.leaderEpochCount
 	}
-	t.Logf("%d seeds: %d acknowledged writes in %d epochs", runs, total.acks, total.epochs)
+	t.Logf("%d seeds: %d acknowledged writes in %d epochs", runs, total.ackedWriteCount, total.leaderEpochCount)
 }

@@ -12,17 +12,17 @@ const (
 	// ReorderTimeout is how long an out-of-order batch may wait for its producer's preceding batch.
 	ReorderTimeout = 100 * time.Millisecond
 
-	maxReordered = 4 // waiting batches per producer; the missing batch is in flight as well
+	maxOutOfOrderBatchesPerProducer = 4 // waiting batches per producer; the missing batch is in flight as well
 )
 
 // A ReorderBuffer holds the callers whose batch reached the leader before an earlier batch of the
 // same producer. Requests can be reordered on every transport. The zero value is an empty buffer.
-type ReorderBuffer[W comparable] struct{ list []reorderEntry[W] }
+type ReorderBuffer[W comparable] struct{ list []outOfOrderBatch[W] }
 
-type reorderEntry[W comparable] struct {
-	producer     int64
+type outOfOrderBatch[W comparable] struct {
+	producerID   int64
 	baseSequence int32 // sequence number of the batch's first record
-	caller       W
+	waiter       W
 }
 
 // Wait adds a caller whose batch b must wait for its predecessor. It returns false if too many
@@ -30,14 +30,14 @@ type reorderEntry[W comparable] struct {
 func (e *ReorderBuffer[W]) Wait(b log.Batch, caller W) bool {
 	n := 0
 	for _, entry := range e.list {
-		if entry.producer == b.ProducerID() {
+		if entry.producerID == b.ProducerID() {
 			n++
 		}
 	}
-	if n == maxReordered {
+	if n == maxOutOfOrderBatchesPerProducer {
 		return false
 	}
-	e.list = append(e.list, reorderEntry[W]{b.ProducerID(), b.BaseSequence(), caller})
+	e.list = append(e.list, outOfOrderBatch[W]{b.ProducerID(), b.BaseSequence(), caller})
 	return true
 }
 
@@ -48,9 +48,9 @@ func (e *ReorderBuffer[W]) Next(b log.Batch) (caller W, ok bool) {
 	}
 	next := int32((int64(b.BaseSequence()) + int64(b.Count())) & math.MaxInt32)
 	for i, entry := range e.list {
-		if entry.producer == b.ProducerID() && entry.baseSequence == next {
+		if entry.producerID == b.ProducerID() && entry.baseSequence == next {
 			e.list = slices.Delete(e.list, i, i+1)
-			return entry.caller, true
+			return entry.waiter, true
 		}
 	}
 	return caller, false
@@ -59,7 +59,7 @@ func (e *ReorderBuffer[W]) Next(b log.Batch) (caller W, ok bool) {
 // Leave removes a caller, and reports whether it was still waiting.
 func (e *ReorderBuffer[W]) Leave(caller W) bool {
 	before := len(e.list)
-	e.list = slices.DeleteFunc(e.list, func(entry reorderEntry[W]) bool { return entry.caller == caller })
+	e.list = slices.DeleteFunc(e.list, func(entry outOfOrderBatch[W]) bool { return entry.waiter == caller })
 	return len(e.list) < before
 }
 
@@ -67,7 +67,7 @@ func (e *ReorderBuffer[W]) Leave(caller W) bool {
 func (e *ReorderBuffer[W]) All() []W {
 	var all []W
 	for _, entry := range e.list {
-		all = append(all, entry.caller)
+		all = append(all, entry.waiter)
 	}
 	e.list = nil
 	return all

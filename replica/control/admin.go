@@ -10,7 +10,7 @@ import (
 
 // adminRequest is embedded in the handlers of requests that get a ChangeResponse.
 type adminRequest struct {
-	senderOffset log.Offset // the newest metadata offset that the sender has seen
+	senderMetadataOffset log.Offset // the newest metadata offset that the sender has seen
 	attemptCounter
 }
 
@@ -20,50 +20,52 @@ func (r *adminRequest) reject(code partition.Code, format string, args ...any) a
 	return partition.ChangeResponse{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// success returns the response for a request that applied state satisfies.
-func (r *adminRequest) success(t *partition.Table, text string) any {
+// successResponse returns the response for a request that applied state satisfies.
+func (r *adminRequest) successResponse(t *partition.Table, text string) any {
 	return partition.ChangeResponse{Text: text, Offset: t.Offset()}
 }
 
-// senderIsAhead reports whether the sender has newer metadata than this controller. If so, a topic
-// or broker that the table lacks may still exist.
-func (r *adminRequest) senderIsAhead(t *partition.Table) bool { return r.senderOffset > t.Offset() }
+// senderHasNewerMetadata reports whether the sender has newer metadata than this controller. If so,
+// a topic or broker that the table lacks may still exist.
+func (r *adminRequest) senderHasNewerMetadata(t *partition.Table) bool {
+	return r.senderMetadataOffset > t.Offset()
+}
 
-// topic looks up a topic by ID. If there is none, it returns a rejection.
-func (r *adminRequest) topic(t *partition.Table, id partition.UUID) (topic partition.Topic, rejection any) {
+// lookUpTopic looks up a topic by ID. If there is none, it returns a rejection.
+func (r *adminRequest) lookUpTopic(t *partition.Table, id partition.UUID) (topic partition.Topic, rejection any) {
 	topic, ok := t.TopicByID(id)
 	switch {
 	case ok:
 		return topic, nil
-	case r.senderIsAhead(t):
+	case r.senderHasNewerMetadata(t):
 		return topic, r.errorResponse(partition.NotController)
 	}
 	return topic, r.errorResponse(partition.UnknownTopic)
 }
 
-// partition looks up a partition. If there is none, it returns a rejection.
-func (r *adminRequest) partition(t *partition.Table, id partition.ID) (s *partition.State, rejection any) {
-	if _, rejection := r.topic(t, id.Topic); rejection != nil {
+// lookUpPartition looks up a partition. If there is none, it returns a rejection.
+func (r *adminRequest) lookUpPartition(t *partition.Table, id partition.ID) (s *partition.State, rejection any) {
+	if _, rejection := r.lookUpTopic(t, id.Topic); rejection != nil {
 		return nil, rejection
 	}
 	s, ok := t.Partition(id)
 	switch {
 	case ok:
 		return s, nil
-	case r.senderIsAhead(t):
+	case r.senderHasNewerMetadata(t):
 		return nil, r.errorResponse(partition.NotController)
 	}
 	return nil, r.errorResponse(partition.UnknownPartition)
 }
 
-// transferLeadership handles a request to make another in-sync replica the leader.
-type transferLeadership struct {
+// transferLeadershipHandler handles a request to make another in-sync replica the leader.
+type transferLeadershipHandler struct {
 	adminRequest
 	req partition.TransferRequest
 }
 
-func (r *transferLeadership) evaluate(p *plan) any {
-	s, rejection := r.partition(p.c.table, r.req.ID)
+func (r *transferLeadershipHandler) respondOrPlanRecords(p *metadataPlan) any {
+	s, rejection := r.lookUpPartition(p.controller.table, r.req.ID)
 	if rejection != nil {
 		return rejection
 	}
@@ -72,22 +74,22 @@ func (r *transferLeadership) evaluate(p *plan) any {
 		to = s.Replicas[0]
 	}
 	if s.Leader == to {
-		return r.success(p.c.table, "")
+		return r.successResponse(p.controller.table, "")
 	}
-	if reason := whyCannotLead(p.c.table, s, to); reason != "" {
+	if reason := whyCannotLead(p.controller.table, s, to); reason != "" {
 		return r.reject(partition.IneligibleReplica, "broker %d %s", to, reason)
 	}
 	if !slices.Contains(s.ISR, to) {
 		return r.reject(partition.IneligibleReplica, "broker %d is not in sync", to)
 	}
-	if b, _ := p.c.table.Broker(to); b.Full {
+	if b, _ := p.controller.table.Broker(to); b.Full {
 		return r.reject(partition.IneligibleReplica, "the disk of broker %d is full", to)
 	}
-	if r.attempts >= maxAttempts {
+	if r.attempts >= maxProposalAttempts {
 		return r.errorResponse(partition.NotAttempted)
 	}
-	if !p.isTouched(r.req.ID) && !p.full() && len(p.brokers) == 0 {
-		p.planChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Prefer: to})
+	if !p.changesPartition(r.req.ID) && !p.isEntryFull() && len(p.changedBrokers) == 0 {
+		p.planPartitionChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Prefer: to})
 	}
 	return nil
 }
@@ -109,45 +111,45 @@ func whyCannotLead(t *partition.Table, s *partition.State, id partition.BrokerID
 	return ""
 }
 
-// reassignPartition handles a request to start or cancel a reassignment (rule C11).
-type reassignPartition struct {
+// reassignPartitionHandler handles a request to start or cancel a reassignment (rule C11).
+type reassignPartitionHandler struct {
 	adminRequest
 	req partition.ReassignRequest
 }
 
-func (r *reassignPartition) evaluate(p *plan) any {
-	t := p.c.table
-	s, rejection := r.partition(t, r.req.ID)
+func (r *reassignPartitionHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t := p.controller.table
+	s, rejection := r.lookUpPartition(t, r.req.ID)
 	if rejection != nil {
 		return rejection
 	}
 	target, minISR := r.req.Replicas, p.minISR(r.req.ID)
 	switch {
 	case len(target) == 0 && s.Target == nil:
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	case len(target) == 0 && !s.CanCancel(minISR):
 		return r.reject(partition.NotEnoughReplicas, "of %v, its replicas before, %v are in sync; MinISR is %d",
 			s.Origin, s.ISR, minISR)
 	case len(target) == 0:
 		target = s.Origin
 	case slices.Equal(target, s.Target), s.Target == nil && slices.Equal(target, s.Replicas):
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	}
 	if reason := r.whyInvalidTarget(t, s, target, minISR); reason != "" {
 		return r.reject(partition.InvalidReplicas, "%s", reason)
 	}
-	if r.attempts >= maxAttempts {
+	if r.attempts >= maxProposalAttempts {
 		return r.errorResponse(partition.NotAttempted)
 	}
-	if !p.isTouched(r.req.ID) && !p.full() && len(p.brokers) == 0 {
-		p.planChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Target: target})
+	if !p.changesPartition(r.req.ID) && !p.isEntryFull() && len(p.changedBrokers) == 0 {
+		p.planPartitionChange(r.req.ID, s, partition.Change{ISR: p.retainedISR(r.req.ID, s), Target: target})
 	}
 	return nil
 }
 
 // whyInvalidTarget returns the reason why a partition cannot be reassigned to target, or "" if it
 // can.
-func (r *reassignPartition) whyInvalidTarget(t *partition.Table, s *partition.State, target []partition.BrokerID, minISR int) string {
+func (r *reassignPartitionHandler) whyInvalidTarget(t *partition.Table, s *partition.State, target []partition.BrokerID, minISR int) string {
 	if len(target) > partition.MaxReplicas {
 		return fmt.Sprintf("%d replicas; %d are possible", len(target), partition.MaxReplicas)
 	}

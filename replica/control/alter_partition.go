@@ -7,59 +7,60 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// alterPartition handles a leader's proposal of a new ISR, like Kafka's AlterPartition (rule C7).
-type alterPartition struct {
+// alterPartitionHandler handles a leader's proposal of a new ISR, like Kafka's AlterPartition (rule
+// C7).
+type alterPartitionHandler struct {
 	attemptCounter
-	req           replica.AlterISR
-	ineligible    bool             // a member was ineligible, so a partition epoch bump was proposed
-	newEpochState *partition.State // the planned state, if it starts a new leader epoch
+	req                   replica.AlterISR
+	hasIneligibleMember   bool             // a member was ineligible, so a partition epoch bump was proposed
+	stateInNewLeaderEpoch *partition.State // the planned state, if it starts a new leader epoch
 }
 
-func (r *alterPartition) errorResponse(code partition.Code) any {
+func (r *alterPartitionHandler) errorResponse(code partition.Code) any {
 	return replica.AlterISRAnswer{Code: code}
 }
 
-func (r *alterPartition) evaluate(p *plan) any {
-	s, code := r.validate(p.c.table)
-	isr := r.isr()
+func (r *alterPartitionHandler) respondOrPlanRecords(p *metadataPlan) any {
+	s, code := r.validate(p.controller.table)
+	isr := r.proposedISR()
 	switch {
-	case r.endedLeaderEpoch(p.c.table):
+	case r.endedLeaderEpoch(p.controller.table):
 		return r.errorResponse(partition.NewLeaderElected)
 	case code != partition.OK:
 		return r.errorResponse(code)
 	// There is nothing to do, or this is a retry whose first response was lost.
 	case slices.Equal(isr, s.ISR) && !(s.Recovering && r.req.Recovered):
 		return replica.AlterISRAnswer{State: *s}
-	case s.PartitionEpoch != r.req.PartitionEpoch && r.ineligible:
+	case s.PartitionEpoch != r.req.PartitionEpoch && r.hasIneligibleMember:
 		return r.errorResponse(partition.IneligibleReplica)
 	case s.PartitionEpoch != r.req.PartitionEpoch:
 		return r.errorResponse(partition.StalePartitionEpoch)
-	case r.attempts >= maxAttempts:
+	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
-	case p.isTouched(r.req.ID) || p.full() || slices.ContainsFunc(isr, p.changesBroker):
+	case p.changesPartition(r.req.ID) || p.isEntryFull() || slices.ContainsFunc(isr, p.changesBroker):
 		return nil
 	}
-	r.ineligible = slices.ContainsFunc(r.req.ISR, func(m partition.Member) bool { return !eligibleForISR(p.c.table, s, m) })
-	if r.ineligible {
+	r.hasIneligibleMember = slices.ContainsFunc(r.req.ISR, func(m partition.Member) bool { return !eligibleForISR(p.controller.table, s, m) })
+	if r.hasIneligibleMember {
 		p.bumpPartitionEpoch(r.req.ID, s)
 		return nil
 	}
-	p.planChange(r.req.ID, s, partition.Change{ISR: isr, Recovered: r.req.Recovered})
-	if next := p.touched[r.req.ID]; next != nil && next.Epoch != s.Epoch {
-		r.newEpochState = next
+	p.planPartitionChange(r.req.ID, s, partition.Change{ISR: isr, Recovered: r.req.Recovered})
+	if next := p.changedPartitions[r.req.ID]; next != nil && next.Epoch != s.Epoch {
+		r.stateInNewLeaderEpoch = next
 	}
 	return nil
 }
 
 // endedLeaderEpoch reports whether the proposal has been applied and ended the sender's leader
 // epoch, for example by completing a reassignment.
-func (r *alterPartition) endedLeaderEpoch(t *partition.Table) bool {
+func (r *alterPartitionHandler) endedLeaderEpoch(t *partition.Table) bool {
 	s, ok := t.Partition(r.req.ID)
-	return ok && r.newEpochState != nil && r.attempts > 0 && s.PartitionEpoch == r.newEpochState.PartitionEpoch && equalExceptPartitionEpoch(*s, *r.newEpochState)
+	return ok && r.stateInNewLeaderEpoch != nil && r.attempts > 0 && s.PartitionEpoch == r.stateInNewLeaderEpoch.PartitionEpoch && equalExceptPartitionEpoch(*s, *r.stateInNewLeaderEpoch)
 }
 
-// isr returns the proposed members in ascending order.
-func (r *alterPartition) isr() []partition.BrokerID {
+// proposedISR returns the proposed members in ascending order.
+func (r *alterPartitionHandler) proposedISR() []partition.BrokerID {
 	var ids []partition.BrokerID
 	for _, m := range r.req.ISR {
 		ids = append(ids, m.ID)
@@ -69,7 +70,7 @@ func (r *alterPartition) isr() []partition.BrokerID {
 }
 
 // validate performs the checks that do not depend on the status of the members' brokers.
-func (r *alterPartition) validate(t *partition.Table) (*partition.State, partition.Code) {
+func (r *alterPartitionHandler) validate(t *partition.Table) (*partition.State, partition.Code) {
 	s, ok := t.Partition(r.req.ID)
 	sender, known := t.Broker(r.req.From)
 	switch {
@@ -88,7 +89,7 @@ func (r *alterPartition) validate(t *partition.Table) (*partition.State, partiti
 	case s.Leader != r.req.From:
 		return nil, partition.NotLeader
 	}
-	isr := r.isr()
+	isr := r.proposedISR()
 	if !slices.Contains(isr, s.Leader) || len(slices.Compact(slices.Clone(isr))) != len(isr) {
 		return nil, partition.Malformed
 	}

@@ -6,53 +6,53 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// registerBroker handles a registration, which gives a broker's new incarnation its epoch (rules C5
-// and C6).
-type registerBroker struct{ req RegisterRequest }
+// registerBrokerHandler handles a registration, which gives a broker's new incarnation its epoch
+// (rules C5 and C6).
+type registerBrokerHandler struct{ req RegisterRequest }
 
-func (r *registerBroker) concernsBroker() bool { return true }
-func (r *registerBroker) countAttempt()        {}
+func (r *registerBrokerHandler) changesBrokerStatus() bool { return true }
+func (r *registerBrokerHandler) countAttempt()             {}
 
-func (r *registerBroker) errorResponse(code partition.Code) any {
+func (r *registerBrokerHandler) errorResponse(code partition.Code) any {
 	return RegisterResponse{Code: code}
 }
 
-func (r *registerBroker) evaluate(p *plan) any {
+func (r *registerBrokerHandler) respondOrPlanRecords(p *metadataPlan) any {
 	b := r.req.Broker
 	if b.ID <= partition.NoBroker || b.Directory == (partition.UUID{}) || b.Incarnation == (partition.UUID{}) {
 		return r.errorResponse(partition.Malformed)
 	}
-	old, known := p.c.table.Broker(b.ID)
+	old, known := p.controller.table.Broker(b.ID)
 	switch {
 	case known && old.Incarnation == b.Incarnation:
 		return RegisterResponse{Epoch: old.Epoch}
 	case known && old.Directory == b.Directory && b.Incarnation.StartCount() != 0 && b.Incarnation.StartCount() <= old.Incarnation.StartCount():
 		return r.errorResponse(partition.StaleBroker) // a delayed request of a dead process, or a directory from an old backup
-	case p.changesBroker(b.ID) || p.full():
+	case p.changesBroker(b.ID) || p.isEntryFull():
 		return nil
 	case known && !old.Fenced && old.Directory != b.Directory:
 		return r.errorResponse(partition.DuplicateBroker)
 	}
 	b.Epoch, b.Fenced, b.Stopping, b.Full = 0, true, false, false
-	suspect := r.suspectPartitions(p, old)
-	p.add(partition.RegisterBroker{Broker: b, Suspect: suspect}, 64+len(b.Addr)+len(b.Rack)+partitionIDSize*len(suspect))
-	p.brokers[b.ID] = brokerStatus{fenced: true}
+	suspect := r.possiblyIncompletePartitions(p, old)
+	p.addRecord(partition.RegisterBroker{Broker: b, Suspect: suspect}, 64+len(b.Addr)+len(b.Rack)+partitionIDSize*len(suspect))
+	p.changedBrokers[b.ID] = brokerStatus{fenced: true}
 	for _, id := range suspect {
-		p.touched[id] = nil
-		if s, ok := p.c.table.Partition(id); ok && s.Leader == b.ID {
+		p.changedPartitions[id] = nil
+		if s, ok := p.controller.table.Partition(id); ok && s.Leader == b.ID {
 			p.addEvent(Event{Kind: PartitionOffline, Partition: id})
 		}
 	}
-	p.dirty = append(p.dirty, suspect...)
-	p.c.markDirty(p.c.table.PartitionsOf(b.ID)...)
+	p.partitionsToRecheck = append(p.partitionsToRecheck, suspect...)
+	p.controller.markPartitionsDirty(p.controller.table.PartitionsOf(b.ID)...)
 	return nil
 }
 
-// suspectPartitions returns the partitions whose ISR or ELR the broker must leave. These include
-// the partitions that the request names. After an unclean shutdown, all partitions that are not
-// Synced are suspect too, because the page cache may have been lost. If the broker has a new
+// possiblyIncompletePartitions returns the partitions whose ISR or ELR the broker must leave. These
+// include the partitions that the request names. After an unclean shutdown, all partitions that are
+// not Synced are suspect too, because the page cache may have been lost. If the broker has a new
 // directory, all its partitions are suspect.
-func (r *registerBroker) suspectPartitions(p *plan, old partition.Broker) []partition.ID {
+func (r *registerBrokerHandler) possiblyIncompletePartitions(p *metadataPlan, old partition.Broker) []partition.ID {
 	wiped := old.Directory != r.req.Broker.Directory
 	clean := r.req.PrevEpoch != 0 && r.req.PrevEpoch == old.Epoch
 	named := make(map[partition.ID]bool, len(r.req.Suspect))
@@ -60,12 +60,12 @@ func (r *registerBroker) suspectPartitions(p *plan, old partition.Broker) []part
 		named[id] = true
 	}
 	var suspect []partition.ID
-	for _, id := range p.c.table.PartitionsOf(old.ID) {
-		s, ok := p.c.table.Partition(id)
+	for _, id := range p.controller.table.PartitionsOf(old.ID) {
+		s, ok := p.controller.table.Partition(id)
 		if !ok || !slices.Contains(s.ISR, old.ID) && !slices.Contains(s.ELR, old.ID) {
 			continue
 		}
-		topic, _ := p.c.table.TopicByID(id.Topic)
+		topic, _ := p.controller.table.TopicByID(id.Topic)
 		if wiped || named[id] || !clean && topic.Config.Durability != partition.Synced {
 			suspect = append(suspect, id)
 		}
@@ -73,50 +73,50 @@ func (r *registerBroker) suspectPartitions(p *plan, old partition.Broker) []part
 	return suspect
 }
 
-// heartbeat handles a heartbeat. It fences and unfences the broker (rule C4), drives its controlled
-// shutdown (rule C10), and records whether its disk is full (rule C13).
-type heartbeat struct {
-	req           HeartbeatRequest
-	recordApplied bool // its record has been applied or skipped
+// heartbeatHandler handles a heartbeat. It fences and unfences the broker (rule C4), drives its
+// controlled shutdown (rule C10), and records whether its disk is full (rule C13).
+type heartbeatHandler struct {
+	req                   HeartbeatRequest
+	metadataRecordApplied bool // its record has been applied or skipped
 }
 
-func (r *heartbeat) concernsBroker() bool { return true }
-func (r *heartbeat) countAttempt()        { r.recordApplied = !r.req.WantStop }
+func (r *heartbeatHandler) changesBrokerStatus() bool { return true }
+func (r *heartbeatHandler) countAttempt()             { r.metadataRecordApplied = !r.req.WantStop }
 
-func (r *heartbeat) errorResponse(code partition.Code) any {
+func (r *heartbeatHandler) errorResponse(code partition.Code) any {
 	return HeartbeatResponse{Code: code}
 }
 
-func (r *heartbeat) evaluate(p *plan) any {
-	if resp := r.immediateResponse(p.c); resp != nil || p.changesBroker(r.req.Broker) || p.full() {
+func (r *heartbeatHandler) respondOrPlanRecords(p *metadataPlan) any {
+	if resp := r.immediateResponse(p.controller); resp != nil || p.changesBroker(r.req.Broker) || p.isEntryFull() {
 		return resp
 	}
-	b, _ := p.c.table.Broker(r.req.Broker)
+	b, _ := p.controller.table.Broker(r.req.Broker)
 	switch {
 	case r.req.WantStop && !b.Stopping:
 		p.changeBroker(b, brokerStatus{stopping: true}, Stopping)
-	case r.req.WantStop && p.c.canShutDown(b.ID):
+	case r.req.WantStop && p.controller.canShutDown(b.ID):
 		p.changeBroker(b, brokerStatus{fenced: true, stopping: true}, FencedStopped)
 	case r.req.WantStop:
 		// The request is evaluated again as this controller and the other brokers apply entries.
 	case r.req.WantFence:
 		p.changeBroker(b, brokerStatus{fenced: true, stopping: b.Stopping}, FencedItself)
 	case !b.Fenced && r.req.Full:
-		p.changeBroker(b, brokerStatus{full: true}, DiskFull)
+		p.changeBroker(b, brokerStatus{diskFull: true}, DiskFull)
 	case !b.Fenced:
 		p.changeBroker(b, brokerStatus{}, DiskSpaceAvailable)
-	case p.c.isLeaderOrInISR(b.ID):
+	case p.controller.isLeaderOrInISR(b.ID):
 		// The broker is still the leader of partitions to which an earlier incarnation was elected,
 		// and must not resume those leader epochs. The entry that removes it from them comes first.
 	default:
-		p.changeBroker(b, brokerStatus{full: r.req.Full}, Unfenced)
+		p.changeBroker(b, brokerStatus{diskFull: r.req.Full}, Unfenced)
 	}
 	return nil
 }
 
 // immediateResponse returns the response to a heartbeat that changes nothing, and nil otherwise.
 // Nearly all heartbeats change nothing, and they need not wait for the entry in flight.
-func (r *heartbeat) immediateResponse(c *Controller) any {
+func (r *heartbeatHandler) immediateResponse(c *Controller) any {
 	b, ok := c.table.Broker(r.req.Broker)
 	switch {
 	case registrationOffset(r.req.Epoch) > c.table.Offset():
@@ -129,7 +129,7 @@ func (r *heartbeat) immediateResponse(c *Controller) any {
 	behind := r.req.Applied < registrationOffset(b.Epoch)
 	leaves := r.req.WantFence || r.req.WantStop
 	same := b.Fenced == leaves && (b.Fenced || b.Stopping || b.Full == r.req.Full)
-	if r.recordApplied || same || b.Fenced && (behind || b.Stopping) {
+	if r.metadataRecordApplied || same || b.Fenced && (behind || b.Stopping) {
 		return HeartbeatResponse{Fenced: b.Fenced, Offset: c.table.Offset()}
 	}
 	return nil
@@ -142,47 +142,47 @@ func (r *heartbeat) immediateResponse(c *Controller) any {
 func (c *Controller) canShutDown(id partition.BrokerID) bool {
 	leaderCount := 0
 	for _, s := range c.table.All() {
-		if slices.Contains(s.ISR, id) && slices.ContainsFunc(s.ISR, c.active) {
+		if slices.Contains(s.ISR, id) && slices.ContainsFunc(s.ISR, c.isBrokerActive) {
 			return false
 		}
 		if s.Leader == id {
 			leaderCount++
 		}
 	}
-	p, known := c.shutdowns[id]
-	if !known || p.leaderCount != leaderCount { // a stopping broker gains no leaderships, so any handoff changes the count
+	p, known := c.controlledShutdowns[id]
+	if !known || p.ledPartitionCount != leaderCount { // a stopping broker gains no leaderships, so any handoff changes the count
 		p = shutdownProgress{leaderCount, c.table.Offset()}
-		c.shutdowns[id] = p
+		c.controlledShutdowns[id] = p
 	}
 	for _, b := range c.table.Brokers() {
-		if b.ID != id && c.active(b.ID) && c.appliedOffsets[b.ID] < p.since {
+		if b.ID != id && c.isBrokerActive(b.ID) && c.appliedOffsets[b.ID] < p.lastHandoffOffset {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *Controller) active(id partition.BrokerID) bool {
+func (c *Controller) isBrokerActive(id partition.BrokerID) bool {
 	b, ok := c.table.Broker(id)
 	return ok && !b.Fenced && !b.Stopping
 }
 
-// removeBroker handles a request to unregister a broker that is permanently gone. While such a
-// broker is registered, its last release holds back the metadata level and operators see it as
+// removeBrokerHandler handles a request to unregister a broker that is permanently gone. While such
+// a broker is registered, its last release holds back the metadata level and operators see it as
 // missing.
-type removeBroker struct {
+type removeBrokerHandler struct {
 	adminRequest
 	req partition.RemoveBrokerRequest
 }
 
-func (r *removeBroker) evaluate(p *plan) any {
-	t := p.c.table
+func (r *removeBrokerHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t := p.controller.table
 	b, ok := t.Broker(r.req.Broker)
 	switch {
-	case !ok && r.senderIsAhead(t):
+	case !ok && r.senderHasNewerMetadata(t):
 		return r.errorResponse(partition.NotController)
 	case !ok: // the broker existed, so this request or a duplicate has removed it
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	case !b.Fenced || b.Epoch != r.req.Epoch:
 		return r.reject(partition.BrokerInUse, "it runs; stop it for good first")
 	}
@@ -191,17 +191,17 @@ func (r *removeBroker) evaluate(p *plan) any {
 		return r.reject(partition.BrokerInUse, "it is to keep copies of %d partitions, such as %s/%d; reassign them first",
 			len(has), topic.Config.Name, has[0].Partition)
 	}
-	if r.attempts >= maxAttempts {
+	if r.attempts >= maxProposalAttempts {
 		return r.errorResponse(partition.NotAttempted)
 	}
-	if p.full() || p.changesBroker(b.ID) {
+	if p.isEntryFull() || p.changesBroker(b.ID) {
 		return nil
 	}
-	if !p.ensureLevel(partition.LevelOfRemoveBroker, b.ID) {
+	if !p.ensureMetadataLevel(partition.LevelOfRemoveBroker, b.ID) {
 		return r.reject(partition.Unsupported, "all other brokers must run, with a release that knows this call")
 	}
-	p.add(partition.RemoveBroker{ID: b.ID, Epoch: b.Epoch}, 16)
+	p.addRecord(partition.RemoveBroker{ID: b.ID, Epoch: b.Epoch}, 16)
 	p.addEvent(Event{Kind: Removed, Broker: b.ID, Epoch: b.Epoch})
-	p.brokers[b.ID] = brokerStatus{fenced: true}
+	p.changedBrokers[b.ID] = brokerStatus{fenced: true}
 	return nil
 }

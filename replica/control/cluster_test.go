@@ -15,36 +15,36 @@ import (
 // A cluster is a controller with its table, a fake quorum and a fake clock. Proposals are applied
 // at once unless holdProposals is set.
 type cluster struct {
-	t              testing.TB
-	now            time.Time
-	table          *partition.Table
-	c              *Controller
-	offset         log.Offset
-	token          uint64
-	replies        map[uint64]any
-	pending        []partition.Record // the proposal that is neither applied nor dropped yet
-	holdProposals  bool
-	logEndRequests []LogEndsRequest
-	events         []Event
-	lastOutput     Output
-	entryCount     int
-	previousStates map[partition.ID]*partition.State
+	t                   testing.TB
+	now                 time.Time
+	table               *partition.Table
+	controller          *Controller
+	metadataOffset      log.Offset
+	lastRequestID       uint64
+	replies             map[uint64]any
+	proposedRecords     []partition.Record // the proposal that is neither applied nor dropped yet
+	holdProposals       bool
+	logEndRequests      []LogEndsRequest
+	events              []Event
+	lastOutput          Output
+	committedEntryCount int
+	previousStates      map[partition.ID]*partition.State
 }
 
 var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newCluster(t testing.TB) *cluster {
 	k := &cluster{t: t, now: startTime, table: partition.NewTable(), replies: map[uint64]any{}, previousStates: map[partition.ID]*partition.State{}}
-	k.c = New(Config{}, k.table)
-	k.step(Lead{})
+	k.controller = New(Config{}, k.table)
+	k.stepController(Lead{})
 	return k
 }
 
-// withBrokers returns a cluster of n active brokers, each with directory ID 100+id.
-func withBrokers(t testing.TB, n int) *cluster {
+// newClusterWithBrokers returns a cluster of n active brokers, each with directory ID 100+id.
+func newClusterWithBrokers(t testing.TB, n int) *cluster {
 	k := newCluster(t)
 	for id := 1; id <= n; id++ {
-		k.start(partition.BrokerID(id))
+		k.startBroker(partition.BrokerID(id))
 	}
 	return k
 }
@@ -54,10 +54,10 @@ func uuid(n int) (u partition.UUID) {
 	return u
 }
 
-func (k *cluster) step(in Input) {
-	k.handleOutput(k.c.Step(k.now, in))
-	for !k.holdProposals && len(k.pending) > 0 {
-		k.apply()
+func (k *cluster) stepController(in Input) {
+	k.handleOutput(k.controller.Step(k.now, in))
+	for !k.holdProposals && len(k.proposedRecords) > 0 {
+		k.commitProposal()
 	}
 }
 
@@ -67,27 +67,27 @@ func (k *cluster) handleOutput(out Output) {
 		r.To(r.Value)
 	}
 	if len(out.Propose) > 0 {
-		require.Empty(k.t, k.pending, "a second proposal while one is in flight")
-		k.pending = out.Propose
-		k.entryCount++
+		require.Empty(k.t, k.proposedRecords, "a second proposal while one is in flight")
+		k.proposedRecords = out.Propose
+		k.committedEntryCount++
 	}
 	k.logEndRequests = append(k.logEndRequests, out.Ask...)
 	k.events = append(k.events, out.Events...)
 }
 
-// apply commits the proposal in flight, after encoding and decoding it.
-func (k *cluster) apply() {
-	records, err := partition.DecodeRecords(partition.EncodeRecords(k.pending))
+// commitProposal commits the proposal in flight, after encoding and decoding it.
+func (k *cluster) commitProposal() {
+	records, err := partition.DecodeRecords(partition.EncodeRecords(k.proposedRecords))
 	require.NoError(k.t, err)
-	k.pending = nil
-	k.commit(records)
+	k.proposedRecords = nil
+	k.commitRecords(records)
 }
 
-func (k *cluster) commit(records []partition.Record) {
-	k.offset++
-	changes := k.table.Apply(k.offset, records)
+func (k *cluster) commitRecords(records []partition.Record) {
+	k.metadataOffset++
+	changes := k.table.Apply(k.metadataOffset, records)
 	k.checkInvariants()
-	k.handleOutput(k.c.Step(k.now, Applied{Offset: k.offset, Changes: changes}))
+	k.handleOutput(k.controller.Step(k.now, Applied{Offset: k.metadataOffset, Changes: changes}))
 }
 
 // checkInvariants checks the invariants that must hold after every entry.
@@ -105,8 +105,8 @@ func (k *cluster) checkInvariants() {
 	}
 }
 
-// checkQuiescent checks the invariants that must hold when no proposal is in flight.
-func (k *cluster) checkQuiescent() {
+// checkIdleInvariants checks the invariants that must hold when no proposal is in flight.
+func (k *cluster) checkIdleInvariants() {
 	for id, s := range k.table.All() {
 		for _, member := range s.ISR {
 			b, ok := k.table.Broker(member)
@@ -134,96 +134,97 @@ func (k *cluster) hasBetterLeader(s *partition.State) bool {
 	return s.Leader != partition.NoBroker && !hasSpace(s.Leader) && slices.ContainsFunc(s.ISR, hasSpace)
 }
 
-// newInput wraps a request in an input whose response is stored in k.replies under a new token.
-func (k *cluster) newInput(request any) IncomingRequest {
-	k.token++
-	token := k.token
+// newRequestInput wraps a request in an input whose response is stored in k.replies under a new
+// token.
+func (k *cluster) newRequestInput(request any) IncomingRequest {
+	k.lastRequestID++
+	token := k.lastRequestID
 	return IncomingRequest{request, func(resp any) {
 		require.NotContains(k.t, k.replies, token, "the request got two responses")
 		k.replies[token] = resp
 	}}
 }
 
-// call sends a request and returns its response, or nil if there is none yet.
-func (k *cluster) call(request any) any {
-	k.step(k.newInput(request))
-	return k.replies[k.token]
+// sendRequest sends a request and returns its response, or nil if there is none yet.
+func (k *cluster) sendRequest(request any) any {
+	k.stepController(k.newRequestInput(request))
+	return k.replies[k.lastRequestID]
 }
 
-func broker(id partition.BrokerID, incarnation int) partition.Broker {
+func testBroker(id partition.BrokerID, incarnation int) partition.Broker {
 	return partition.Broker{ID: id, Addr: "b", Directory: uuid(100 + int(id)), Incarnation: uuid(incarnation)}
 }
 
 func (k *cluster) register(req RegisterRequest) any {
-	return k.call(req)
+	return k.sendRequest(req)
 }
 
 func (k *cluster) heartbeat(req HeartbeatRequest) any {
-	return k.call(req)
+	return k.sendRequest(req)
 }
 
-// epoch returns a broker's registered epoch.
-func (k *cluster) epoch(id partition.BrokerID) partition.BrokerEpoch {
+// brokerEpoch returns a broker's registered epoch.
+func (k *cluster) brokerEpoch(id partition.BrokerID) partition.BrokerEpoch {
 	b, _ := k.table.Broker(id)
 	return b.Epoch
 }
 
-// caughtUpHeartbeat sends the heartbeat of a broker that has applied all metadata.
-func (k *cluster) caughtUpHeartbeat(id partition.BrokerID) any {
-	return k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.epoch(id), Applied: k.table.Offset()})
+// sendCaughtUpHeartbeat sends the heartbeat of a broker that has applied all metadata.
+func (k *cluster) sendCaughtUpHeartbeat(id partition.BrokerID) any {
+	return k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset()})
 }
 
-// start registers a new incarnation of a broker and unfences it.
-func (k *cluster) start(id partition.BrokerID) {
-	k.restart(RegisterRequest{Broker: broker(id, 1000+int(k.offset))})
+// startBroker registers a new incarnation of a broker and unfences it.
+func (k *cluster) startBroker(id partition.BrokerID) {
+	k.restartBroker(RegisterRequest{Broker: testBroker(id, 1000+int(k.metadataOffset))})
 }
 
-// restart sends a registration and then the heartbeat that unfences the broker.
-func (k *cluster) restart(req RegisterRequest) {
+// restartBroker sends a registration and then the heartbeat that unfences the broker.
+func (k *cluster) restartBroker(req RegisterRequest) {
 	resp := k.register(req)
-	require.Equal(k.t, RegisterResponse{Epoch: k.epoch(req.Broker.ID)}, resp)
-	alive := k.caughtUpHeartbeat(req.Broker.ID)
+	require.Equal(k.t, RegisterResponse{Epoch: k.brokerEpoch(req.Broker.ID)}, resp)
+	alive := k.sendCaughtUpHeartbeat(req.Broker.ID)
 	require.Equal(k.t, HeartbeatResponse{Offset: k.table.Offset()}, alive)
 }
 
-// kill fences brokers as if their processes had died.
-func (k *cluster) kill(ids ...partition.BrokerID) {
+// killBrokers fences brokers as if their processes had died.
+func (k *cluster) killBrokers(ids ...partition.BrokerID) {
 	for _, id := range ids {
-		k.step(LinkBroken{Broker: id, Epoch: k.epoch(id)})
+		k.stepController(LinkBroken{Broker: id, Epoch: k.brokerEpoch(id)})
 	}
 }
 
-// create creates a topic and returns its first partition.
-func (k *cluster) create(cfg partition.TopicConfig) partition.ID {
-	topic := uuid(5000 + int(k.offset))
-	resp := k.call(CreateTopic{cfg, topic})
+// createTopic creates a topic and returns its first partition.
+func (k *cluster) createTopic(cfg partition.TopicConfig) partition.ID {
+	topic := uuid(5000 + int(k.metadataOffset))
+	resp := k.sendRequest(CreateTopic{cfg, topic})
 	require.Equal(k.t, partition.CreateTopicResponse{Topic: topic, Offset: k.table.Offset()}, resp)
 	return partition.ID{Topic: topic}
 }
 
-func (k *cluster) state(id partition.ID) partition.State {
+func (k *cluster) partitionState(id partition.ID) partition.State {
 	s, ok := k.table.Partition(id)
 	require.True(k.t, ok)
 	return *s
 }
 
-// alterISR builds the ISR proposal that the partition's leader would send.
-func (k *cluster) alterISR(id partition.ID, isr ...partition.BrokerID) replica.AlterISR {
-	s := k.state(id)
-	req := replica.AlterISR{From: s.Leader, BrokerEpoch: k.epoch(s.Leader), ID: id, Epoch: s.Epoch, PartitionEpoch: s.PartitionEpoch}
+// newAlterISRRequest builds the ISR proposal that the partition's leader would send.
+func (k *cluster) newAlterISRRequest(id partition.ID, isr ...partition.BrokerID) replica.AlterISR {
+	s := k.partitionState(id)
+	req := replica.AlterISR{From: s.Leader, BrokerEpoch: k.brokerEpoch(s.Leader), ID: id, Epoch: s.Epoch, PartitionEpoch: s.PartitionEpoch}
 	for _, member := range isr {
-		req.ISR = append(req.ISR, partition.Member{ID: member, Epoch: k.epoch(member)})
+		req.ISR = append(req.ISR, partition.Member{ID: member, Epoch: k.brokerEpoch(member)})
 	}
 	return req
 }
 
-func (k *cluster) propose(req replica.AlterISR) any {
-	return k.call(req)
+func (k *cluster) sendAlterISR(req replica.AlterISR) any {
+	return k.sendRequest(req)
 }
 
-func (k *cluster) mustPropose(req replica.AlterISR) {
+func (k *cluster) mustAlterISR(req replica.AlterISR) {
 	want := k.expectedState(req)
-	require.Equal(k.t, replica.AlterISRAnswer{State: want}, k.propose(req))
+	require.Equal(k.t, replica.AlterISRAnswer{State: want}, k.sendAlterISR(req))
 }
 
 // expectedState returns the partition's state once req has been accepted.
@@ -233,8 +234,8 @@ func (k *cluster) expectedState(req replica.AlterISR) partition.State {
 		isr = append(isr, m.ID)
 	}
 	topic, _ := k.table.TopicByID(req.ID.Topic)
-	next, _ := k.state(req.ID).Change(partition.Change{ISR: isr, MinISR: topic.Config.MinISR, Active: func(partition.BrokerID) bool { return true }})
+	next, _ := k.partitionState(req.ID).Change(partition.Change{ISR: isr, MinISR: topic.Config.MinISR, Active: func(partition.BrokerID) bool { return true }})
 	return next
 }
 
-func ids(ids ...partition.BrokerID) []partition.BrokerID { return ids }
+func brokerIDs(ids ...partition.BrokerID) []partition.BrokerID { return ids }

@@ -28,20 +28,20 @@ type Config struct {
 }
 
 const (
-	defaultSession = 3 * time.Second
+	defaultSessionTimeout = 3 * time.Second
 
 	// proposalBackoff is the pause after an entry that changed nothing or was dropped. Without it,
 	// a disagreement between the controller and the table would fill the metadata log, and a quorum
 	// that accepts nothing would keep the controller busy.
 	proposalBackoff = 100 * time.Millisecond
 
-	// maxAttempts is how many entries with a request's records may be applied without satisfying it
-	// before the request fails.
-	maxAttempts = 3
+	// maxProposalAttempts is how many entries with a request's records may be applied without
+	// satisfying it before the request fails.
+	maxProposalAttempts = 3
 
-	// maxEntryBytes is the approximate size at which an entry takes no more records, so that it
-	// fits in one batch of the metadata log.
-	maxEntryBytes = 256 << 10
+	// maxMetadataEntryBytes is the approximate size at which an entry takes no more records, so
+	// that it fits in one batch of the metadata log.
+	maxMetadataEntryBytes = 256 << 10
 )
 
 // A Controller is the controller's state machine. One is created for each table, and it is reused
@@ -52,36 +52,36 @@ type Controller struct {
 	cfg   Config
 	table *partition.Table
 
-	leading      bool
-	term         log.Epoch // the current or most recent term as leader
-	needsPlan    bool      // forces planning even if no request or partition is waiting
-	backoffUntil time.Time // nothing is proposed before this time
-	inFlight     *plan     // the proposal that is neither applied nor dropped yet, or nil
+	leading           bool
+	term              log.Epoch     // the current or most recent term as leader
+	needsReevaluation bool          // forces planning even if no request or partition is waiting
+	backoffUntil      time.Time     // nothing is proposed before this time
+	proposalInFlight  *metadataPlan // the proposal that is neither applied nor dropped yet, or nil
 
-	pending       []pendingRequest                   // requests without a response, in order of arrival
-	lastHeartbeat map[partition.BrokerID]time.Time   // when each unfenced broker's session was last renewed
-	toFence       map[partition.BrokerID]fenceReason // brokers that must be fenced but are not yet
-	dirty         map[partition.ID]struct{}          // partitions whose leader and ISR must be checked
-	recoveries    map[partition.ID]*uncleanRecovery  // leaderless partitions that are waiting for log ends
+	pendingRequests   []pendingRequest                   // requests without a response, in order of arrival
+	lastHeartbeat     map[partition.BrokerID]time.Time   // when each unfenced broker's session was last renewed
+	brokersToFence    map[partition.BrokerID]fenceReason // brokers that must be fenced but are not yet
+	dirtyPartitions   map[partition.ID]struct{}          // partitions whose leader and ISR must be checked
+	uncleanRecoveries map[partition.ID]*uncleanRecovery  // leaderless partitions that are waiting for log ends
 
-	appliedOffsets map[partition.BrokerID]log.Offset       // the metadata offset that each unfenced broker last reported
-	shutdowns      map[partition.BrokerID]shutdownProgress // stopping brokers that have handed off all they can
+	appliedOffsets      map[partition.BrokerID]log.Offset       // the metadata offset that each unfenced broker last reported
+	controlledShutdowns map[partition.BrokerID]shutdownProgress // stopping brokers that have handed off all they can
 
-	supportedLevels map[partition.BrokerID]supportedLevel // updated only while the metadata level can still rise
-	commonLevel     int32                                 // the highest level that all brokers support
-	raiseLevelAt    time.Time                             // when the metadata level may rise to commonLevel
+	supportedMetadataLevels map[partition.BrokerID]supportedMetadataLevel // updated only while the metadata level can still rise
+	commonMetadataLevel     int32                                         // the highest level that all brokers support
+	raiseMetadataLevelAt    time.Time                                     // when the metadata level may rise to commonMetadataLevel
 
 	// bootstrapping is true from the first controller election of a new cluster until all its
 	// brokers have reported their metadata level.
 	bootstrapping bool
 }
 
-// shutdownProgress tracks a broker in controlled shutdown. leaderCount is the number of partitions
-// that it still leads because no other broker can. since is the metadata offset since which it has
-// led no other partitions.
+// shutdownProgress tracks a broker in controlled shutdown. ledPartitionCount is the number of
+// partitions that it still leads because no other broker can. lastHandoffOffset is the metadata
+// offset since which it has led no other partitions.
 type shutdownProgress struct {
-	leaderCount int
-	since       log.Offset
+	ledPartitionCount int
+	lastHandoffOffset log.Offset
 }
 
 // fenceReason records why one incarnation of a broker will be fenced.
@@ -93,24 +93,24 @@ type fenceReason struct {
 // New returns a controller that is not the leader. It reads the table and never changes it.
 func New(cfg Config, table *partition.Table) *Controller {
 	if cfg.Session <= 0 {
-		cfg.Session = defaultSession
+		cfg.Session = defaultSessionTimeout
 	}
 	cfg.Voters = max(cfg.Voters, 1)
 	c := &Controller{cfg: cfg, table: table}
-	c.reset()
+	c.resetTermState()
 	return c
 }
 
-// reset drops the in-memory state of a term. Only the table outlives a term.
-func (c *Controller) reset() {
-	c.backoffUntil, c.inFlight, c.pending, c.needsPlan = time.Time{}, nil, nil, false
+// resetTermState drops the in-memory state of a term. Only the table outlives a term.
+func (c *Controller) resetTermState() {
+	c.backoffUntil, c.proposalInFlight, c.pendingRequests, c.needsReevaluation = time.Time{}, nil, nil, false
 	c.lastHeartbeat = make(map[partition.BrokerID]time.Time)
-	c.toFence = make(map[partition.BrokerID]fenceReason)
-	c.dirty = make(map[partition.ID]struct{})
-	c.recoveries = make(map[partition.ID]*uncleanRecovery)
+	c.brokersToFence = make(map[partition.BrokerID]fenceReason)
+	c.dirtyPartitions = make(map[partition.ID]struct{})
+	c.uncleanRecoveries = make(map[partition.ID]*uncleanRecovery)
 	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
-	c.shutdowns = make(map[partition.BrokerID]shutdownProgress)
-	c.supportedLevels, c.commonLevel, c.raiseLevelAt = make(map[partition.BrokerID]supportedLevel), 1, time.Time{}
+	c.controlledShutdowns = make(map[partition.BrokerID]shutdownProgress)
+	c.supportedMetadataLevels, c.commonMetadataLevel, c.raiseMetadataLevelAt = make(map[partition.BrokerID]supportedMetadataLevel), 1, time.Time{}
 }
 
 // Leading reports whether this is the active controller.
@@ -141,14 +141,14 @@ func (c *Controller) Step(now time.Time, in Input) Output {
 	case Resign:
 		c.resign(&out)
 	case Applied:
-		c.handleApplied(now, in, &out)
+		c.handleAppliedEntry(now, in, &out)
 	case Dropped:
 		if in.Term != c.term {
 			return out
 		}
-		c.handleDropped(now)
+		c.handleDroppedProposal(now)
 	case Tick:
-		c.tick(now)
+		c.checkTimeouts(now)
 	case LinkBroken:
 		c.scheduleFence(in.Broker, in.Epoch, FencedBroken)
 	case LogEnds:
@@ -157,41 +157,41 @@ func (c *Controller) Step(now time.Time, in Input) Output {
 		c.handleRequest(now, in, &out)
 	}
 	if c.leading {
-		c.planEntry(now, &out)
+		c.planMetadataEntry(now, &out)
 		c.requestLogEnds(now, &out)
 	}
 	return out
 }
 
 func (c *Controller) becomeLeader(now time.Time, in Lead, out *Output) {
-	c.reset()
-	c.leading, c.needsPlan, c.term = true, true, in.Term
+	c.resetTermState()
+	c.leading, c.needsReevaluation, c.term = true, true, in.Term
 	c.bootstrapping = len(c.table.Brokers()) == 0
 	for _, b := range c.table.Brokers() {
-		c.updateSession(now, b.ID)
+		c.updateBrokerSession(now, b.ID)
 		if !b.Fenced && b.ID != in.Self {
 			out.Probe = append(out.Probe, b)
 		}
 	}
 	for id := range c.table.All() {
-		c.markDirty(id)
+		c.markPartitionsDirty(id)
 	}
 }
 
 func (c *Controller) resign(out *Output) {
-	for _, r := range c.pending {
+	for _, r := range c.pendingRequests {
 		out.Replies = append(out.Replies, Reply{r.respond, r.errorResponse(partition.NotController)})
 	}
-	c.reset()
+	c.resetTermState()
 	c.leading = false
 }
 
 // handleRequest queues a request. It responds at once if the controller is not the leader, or if
 // the request is a heartbeat that changes nothing.
 func (c *Controller) handleRequest(now time.Time, in IncomingRequest, out *Output) {
-	r := newRequest(in.Request)
+	r := newRequestHandler(in.Request)
 	var resp any
-	switch h, ok := r.(*heartbeat); {
+	switch h, ok := r.(*heartbeatHandler); {
 	case !c.leading:
 		resp = r.errorResponse(partition.NotController)
 	case ok:
@@ -202,69 +202,69 @@ func (c *Controller) handleRequest(now time.Time, in IncomingRequest, out *Outpu
 		out.Replies = append(out.Replies, Reply{in.Answer, resp})
 		return
 	}
-	c.pending = append(c.pending, pendingRequest{in.Answer, r})
+	c.pendingRequests = append(c.pendingRequests, pendingRequest{in.Answer, r})
 }
 
-// handleApplied processes an applied entry. While this controller is the leader, only its own
+// handleAppliedEntry processes an applied entry. While this controller is the leader, only its own
 // entries are applied. Nothing here relies on that, because requests are evaluated against the
 // table as the entry left it.
-func (c *Controller) handleApplied(now time.Time, in Applied, out *Output) {
+func (c *Controller) handleAppliedEntry(now time.Time, in Applied, out *Output) {
 	if !c.leading {
 		return
 	}
 	for _, id := range in.Changes.Brokers {
-		c.updateSession(now, id)
-		c.markDirty(c.table.PartitionsOf(id)...)
+		c.updateBrokerSession(now, id)
+		c.markPartitionsDirty(c.table.PartitionsOf(id)...)
 	}
-	c.markDirty(in.Changes.Partitions...)
-	c.needsPlan = true
-	if c.inFlight == nil || len(in.Changes.Applied) != len(c.inFlight.records) {
+	c.markPartitionsDirty(in.Changes.Partitions...)
+	c.needsReevaluation = true
+	if c.proposalInFlight == nil || len(in.Changes.Applied) != len(c.proposalInFlight.records) {
 		return
 	}
-	c.markDirty(c.inFlight.dirty...) // so that skipped records are computed again
-	for _, r := range c.inFlight.requests {
+	c.markPartitionsDirty(c.proposalInFlight.partitionsToRecheck...) // so that skipped records are computed again
+	for _, r := range c.proposalInFlight.requests {
 		r.countAttempt()
 	}
-	for _, e := range c.inFlight.events {
-		if in.Changes.Applied[e.record] {
+	for _, e := range c.proposalInFlight.events {
+		if in.Changes.Applied[e.recordIndex] {
 			out.Events = append(out.Events, e.Event)
 		}
 	}
-	c.inFlight, c.backoffUntil = nil, time.Time{}
+	c.proposalInFlight, c.backoffUntil = nil, time.Time{}
 	if !slices.Contains(in.Changes.Applied, true) {
 		c.backoffUntil = now.Add(proposalBackoff)
 	}
 }
 
-func (c *Controller) handleDropped(now time.Time) {
-	if c.inFlight == nil {
+func (c *Controller) handleDroppedProposal(now time.Time) {
+	if c.proposalInFlight == nil {
 		return
 	}
-	c.markDirty(c.inFlight.dirty...)
-	c.inFlight, c.needsPlan = nil, true
+	c.markPartitionsDirty(c.proposalInFlight.partitionsToRecheck...)
+	c.proposalInFlight, c.needsReevaluation = nil, true
 	c.backoffUntil = now.Add(proposalBackoff)
 }
 
-func (c *Controller) tick(now time.Time) {
+func (c *Controller) checkTimeouts(now time.Time) {
 	for _, b := range c.table.Brokers() {
 		if seen, ok := c.lastHeartbeat[b.ID]; ok && now.Sub(seen) >= c.cfg.Session {
 			c.scheduleFence(b.ID, b.Epoch, FencedSilent)
 		}
 	}
 	c.expireELRElections(now)
-	if at := c.nextLevelRaise(); !at.IsZero() && !now.Before(at) {
-		c.needsPlan = true
+	if at := c.nextMetadataLevelUpgradeTime(); !at.IsZero() && !now.Before(at) {
+		c.needsReevaluation = true
 	}
 }
 
-// updateSession starts a broker's session if the broker is unfenced and has none, and ends the
-// session if it is fenced or unregistered.
-func (c *Controller) updateSession(now time.Time, id partition.BrokerID) {
+// updateBrokerSession starts a broker's session if the broker is unfenced and has none, and ends
+// the session if it is fenced or unregistered.
+func (c *Controller) updateBrokerSession(now time.Time, id partition.BrokerID) {
 	b, ok := c.table.Broker(id)
 	if !ok || b.Fenced {
 		delete(c.lastHeartbeat, id)
 		delete(c.appliedOffsets, id)
-		delete(c.shutdowns, id)
+		delete(c.controlledShutdowns, id)
 		return
 	}
 	if _, ok := c.lastHeartbeat[id]; !ok {
@@ -278,7 +278,7 @@ func (c *Controller) recordHeartbeat(now time.Time, in *HeartbeatRequest) {
 	if !ok || b.Epoch != in.Epoch {
 		return
 	}
-	c.recordSupportedLevel(now, in)
+	c.recordSupportedMetadataLevel(now, in)
 	if _, hasSession := c.lastHeartbeat[in.Broker]; hasSession {
 		c.lastHeartbeat[in.Broker] = now
 		c.appliedOffsets[in.Broker] = in.Applied
@@ -292,14 +292,14 @@ func (c *Controller) scheduleFence(id partition.BrokerID, epoch partition.Broker
 	if !c.leading || !ok || b.Fenced || b.Epoch != epoch {
 		return
 	}
-	if s, ok := c.toFence[id]; !ok || s.epoch != epoch {
-		c.toFence[id] = fenceReason{epoch, kind}
+	if s, ok := c.brokersToFence[id]; !ok || s.epoch != epoch {
+		c.brokersToFence[id] = fenceReason{epoch, kind}
 	}
 }
 
-// markDirty schedules partitions for a check of their leader and ISR.
-func (c *Controller) markDirty(ids ...partition.ID) {
+// markPartitionsDirty schedules partitions for a check of their leader and ISR.
+func (c *Controller) markPartitionsDirty(ids ...partition.ID) {
 	for _, id := range ids {
-		c.dirty[id] = struct{}{}
+		c.dirtyPartitions[id] = struct{}{}
 	}
 }

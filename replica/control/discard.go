@@ -7,19 +7,19 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// discardReplica handles a request to remove a replica that must be rebuilt from ISR and ELR. It
-// succeeds only if another replica can lead (rule C14).
-type discardReplica struct {
+// discardReplicaHandler handles a request to remove a replica that must be rebuilt from ISR and
+// ELR. It succeeds only if another replica can lead (rule C14).
+type discardReplicaHandler struct {
 	attemptCounter
 	req replica.Discard
 }
 
-func (r *discardReplica) errorResponse(code partition.Code) any {
+func (r *discardReplicaHandler) errorResponse(code partition.Code) any {
 	return replica.DiscardAnswer{Code: code}
 }
 
-func (r *discardReplica) evaluate(p *plan) any {
-	t, self := p.c.table, r.req.From
+func (r *discardReplicaHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t, self := p.controller.table, r.req.From
 	s, ok := t.Partition(r.req.ID)
 	b, known := t.Broker(self)
 	switch {
@@ -33,18 +33,18 @@ func (r *discardReplica) evaluate(p *plan) any {
 		return r.errorResponse(partition.OK)
 	case s.Epoch > r.req.Epoch && !slices.Contains(s.ISR, self) && !slices.Contains(s.ELR, self):
 		return r.errorResponse(partition.OK) // already done, or not needed
-	case r.attempts >= maxAttempts:
+	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
-	case p.isTouched(r.req.ID), p.full(), p.changesBroker(self):
+	case p.changesPartition(r.req.ID), p.isEntryFull(), p.changesBroker(self):
 		return nil
 	}
 	others := *s
 	others.ISR = slices.DeleteFunc(slices.Clone(s.ISR), func(id partition.BrokerID) bool { return id == self })
 	c := partition.Change{ISR: p.retainedISR(r.req.ID, &others), Discard: []partition.BrokerID{self}}
-	if next, _ := p.previewChange(r.req.ID, s, c); next.Leader == partition.NoBroker {
+	if next, _ := p.previewPartitionChange(r.req.ID, s, c); next.Leader == partition.NoBroker {
 		return r.errorResponse(partition.NotEnoughReplicas) // it may hold the only remaining data
 	}
-	p.planChange(r.req.ID, s, c)
+	p.planPartitionChange(r.req.ID, s, c)
 	p.addEvent(Event{Kind: ReplicaDiscarded, Broker: self, Partition: r.req.ID})
 	return nil
 }

@@ -23,49 +23,50 @@ func needsLogComparison(s *partition.State, c partition.Change, next *partition.
 
 // electFromELR advances the election for a partition with an empty ISR and an active member of the
 // ELR.
-func (p *plan) electFromELR(id partition.ID, s *partition.State) {
-	rec := p.c.recoveries[id]
+func (p *metadataPlan) electFromELR(id partition.ID, s *partition.State) {
+	rec := p.controller.uncleanRecoveries[id]
 	if rec == nil || !rec.isELRElection() || rec.epoch != s.PartitionEpoch {
 		rec = newUncleanRecovery(s, s.Replicas)
-		rec.deadline = p.now.Add(p.c.cfg.Session)
-		p.c.recoveries[id] = rec
+		rec.deadline = p.now.Add(p.controller.cfg.Session)
+		p.controller.uncleanRecoveries[id] = rec
 	}
-	if p.dropIncomplete(id, s, rec) || p.now.Before(rec.deadline) && p.awaitsResponses(s, rec) {
+	if p.dropIncompleteELRMember(id, s, rec) || p.now.Before(rec.deadline) && p.awaitsLogEndResponses(s, rec) {
 		return
 	}
-	var best *candidate
+	var best *leaderCandidate
 	for i := range rec.candidates { // in order of leader preference
 		cand := &rec.candidates[i]
-		if slices.Contains(s.ELR, cand.broker) && p.active(cand.broker) && (best == nil || p.compareCandidates(cand, best) > 0) {
+		if slices.Contains(s.ELR, cand.broker) && p.isBrokerActive(cand.broker) && (best == nil || p.compareCandidates(cand, best) > 0) {
 			best = cand
 		}
 	}
-	next, added := s.Change(partition.Change{MinISR: p.minISR(id), Active: p.active, Prefer: best.broker})
+	next, added := s.Change(partition.Change{MinISR: p.minISR(id), Active: p.isBrokerActive, Prefer: best.broker})
 	p.changePartition(id, next, added)
 }
 
-// awaitsResponses reports whether a member of the ELR has yet to respond. If there is only one
-// member, only the other replicas can show that it is incomplete, so they are awaited too.
-func (p *plan) awaitsResponses(s *partition.State, rec *uncleanRecovery) bool {
-	return slices.ContainsFunc(rec.candidates, func(cand candidate) bool {
-		return (len(s.ELR) == 1 || slices.Contains(s.ELR, cand.broker)) && !p.responded(&cand)
+// awaitsLogEndResponses reports whether a member of the ELR has yet to respond. If there is only
+// one member, only the other replicas can show that it is incomplete, so they are awaited too.
+func (p *metadataPlan) awaitsLogEndResponses(s *partition.State, rec *uncleanRecovery) bool {
+	return slices.ContainsFunc(rec.candidates, func(cand leaderCandidate) bool {
+		return (len(s.ELR) == 1 || slices.Contains(s.ELR, cand.broker)) && !p.candidateResponded(&cand)
 	})
 }
 
-// responded reports whether cand holds the response of its broker's current, active incarnation.
-func (p *plan) responded(cand *candidate) bool {
-	b, _ := p.c.table.Broker(cand.broker)
-	return cand.responded && cand.epoch == b.Epoch && p.active(cand.broker)
+// candidateResponded reports whether cand holds the response of its broker's current, active
+// incarnation.
+func (p *metadataPlan) candidateResponded(cand *leaderCandidate) bool {
+	b, _ := p.controller.table.Broker(cand.broker)
+	return cand.responded && cand.epoch == b.Epoch && p.isBrokerActive(cand.broker)
 }
 
 // compareCandidates returns a positive number if a is the better leader.
-func (p *plan) compareCandidates(a, b *candidate) int {
-	usable := func(cand *candidate) bool { return p.responded(cand) && !cand.end.Unusable }
+func (p *metadataPlan) compareCandidates(a, b *leaderCandidate) int {
+	usable := func(cand *leaderCandidate) bool { return p.candidateResponded(cand) && !cand.logEnd.Unusable }
 	logs := compareBools(usable(a), usable(b))
 	if usable(a) && usable(b) {
-		logs = cmp.Or(compareLogs(a.end, b.end), compareBools(!a.end.Damaged, !b.end.Damaged))
+		logs = cmp.Or(compareLogCompleteness(a.logEnd, b.logEnd), compareBools(!a.logEnd.Damaged, !b.logEnd.Damaged))
 	}
-	return cmp.Or(logs, compareBools(p.activeWithSpace(a.broker), p.activeWithSpace(b.broker)))
+	return cmp.Or(logs, compareBools(p.isActiveWithDiskSpace(a.broker), p.isActiveWithDiskSpace(b.broker)))
 }
 
 func compareBools(a, b bool) int {
@@ -78,21 +79,21 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// dropIncomplete removes a member from the ELR if its log ends below an offset that some replica has
-// seen committed. It reports whether it did.
-func (p *plan) dropIncomplete(id partition.ID, s *partition.State, rec *uncleanRecovery) bool {
+// dropIncompleteELRMember removes a member from the ELR if its log ends below an offset that some
+// replica has seen committed. It reports whether it did.
+func (p *metadataPlan) dropIncompleteELRMember(id partition.ID, s *partition.State, rec *uncleanRecovery) bool {
 	var committed log.Offset
 	for _, cand := range rec.candidates {
-		if cand.end.CommittedIn >= s.LossyEpoch {
-			committed = max(committed, cand.end.Committed)
+		if cand.logEnd.CommittedInEpoch >= s.LossyEpoch {
+			committed = max(committed, cand.logEnd.Committed)
 		}
 	}
 	for i := range rec.candidates {
 		cand := &rec.candidates[i]
-		if !slices.Contains(s.ELR, cand.broker) || !p.responded(cand) || cand.end.Unusable || cand.end.End >= committed {
+		if !slices.Contains(s.ELR, cand.broker) || !p.candidateResponded(cand) || cand.logEnd.Unusable || cand.logEnd.End >= committed {
 			continue
 		}
-		if cand.end.RoleEpoch != s.Epoch {
+		if cand.logEnd.CurrentLeaderEpoch != s.Epoch {
 			cand.responded = false // query again: it may have fetched from a deposed leader since
 			continue
 		}
@@ -112,9 +113,9 @@ func (p *plan) dropIncomplete(id partition.ID, s *partition.State, rec *uncleanR
 // expireELRElections marks a partition dirty once its election has waited long enough for absent
 // replicas.
 func (c *Controller) expireELRElections(now time.Time) {
-	for id, rec := range c.recoveries {
+	for id, rec := range c.uncleanRecoveries {
 		if rec.isELRElection() && !now.Before(rec.deadline) {
-			c.markDirty(id)
+			c.markPartitionsDirty(id)
 		}
 	}
 }

@@ -13,27 +13,28 @@ import (
 func (k *cluster) reportLogEnd(id partition.ID, end LogEnd, brokers ...partition.BrokerID) {
 	end.ID = id
 	for _, b := range brokers {
-		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
+		k.stepController(LogEnds{LogEndsResponse{Broker: b, Epoch: k.brokerEpoch(b), Ends: []LogEnd{end}}})
 	}
 }
 
-// elapse advances the clock while the active brokers keep their sessions.
-func (k *cluster) elapse(d time.Duration) {
+// advanceClock advances the clock while the active brokers keep their sessions.
+func (k *cluster) advanceClock(d time.Duration) {
 	k.now = k.now.Add(d)
 	for _, b := range k.table.Brokers() {
 		if !b.Fenced {
-			k.caughtUpHeartbeat(b.ID)
+			k.sendCaughtUpHeartbeat(b.ID)
 		}
 	}
-	k.step(Tick{})
+	k.stepController(Tick{})
 }
 
-// allDown returns a partition with three replicas whose brokers have died in ascending order.
-func allDown(t *testing.T, minISR int) (*cluster, partition.ID) {
-	k := withBrokers(t, 3)
-	id := k.create(partition.TopicConfig{Name: "rides", MinISR: minISR})
-	k.kill(1, 2, 3)
-	require.Equal(t, ids(1, 2, 3)[3-minISR:], k.state(id).ELR)
+// newClusterWithAllBrokersDown returns a cluster and a partition with three replicas whose brokers
+// have died in ascending order.
+func newClusterWithAllBrokersDown(t *testing.T, minISR int) (*cluster, partition.ID) {
+	k := newClusterWithBrokers(t, 3)
+	id := k.createTopic(partition.TopicConfig{Name: "rides", MinISR: minISR})
+	k.killBrokers(1, 2, 3)
+	require.Equal(t, brokerIDs(1, 2, 3)[3-minISR:], k.partitionState(id).ELR)
 	return k, id
 }
 
@@ -51,97 +52,97 @@ func TestELRElectionPicksMostCompleteLog(t *testing.T) {
 		"one does not open":     {LogEnd{Damaged: true, Unusable: true}, LogEnd{LastEpoch: log.NoEpoch}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, id := allDown(t, 2)
-			k.start(2)
+			k, id := newClusterWithAllBrokersDown(t, 2)
+			k.startBroker(2)
 			k.reportLogEnd(id, tt.second, 2)
-			k.start(3)
-			require.Equal(t, partition.NoBroker, k.state(id).Leader)
+			k.startBroker(3)
+			require.Equal(t, partition.NoBroker, k.partitionState(id).Leader)
 			k.reportLogEnd(id, tt.third, 3)
-			require.Equal(t, tt.leader, k.state(id).Leader)
-			require.Zero(t, k.state(id).LossyEpoch)
-			require.Empty(t, k.c.recoveries)
+			require.Equal(t, tt.leader, k.partitionState(id).Leader)
+			require.Zero(t, k.partitionState(id).LossyEpoch)
+			require.Empty(t, k.controller.uncleanRecoveries)
 		})
 	}
 }
 
-func TestELRElectionWaitsOneSessionAfterFirstMemberReturns(t *testing.T) {
-	k, id := allDown(t, 2)
-	k.elapse(time.Hour)
-	require.Empty(t, k.c.recoveries, "an offline partition costs nothing")
-	k.start(2)
+func TestELRElectionWaitsOneSessionTimeoutAfterFirstMemberReturns(t *testing.T) {
+	k, id := newClusterWithAllBrokersDown(t, 2)
+	k.advanceClock(time.Hour)
+	require.Empty(t, k.controller.uncleanRecoveries, "an offline partition costs nothing")
+	k.startBroker(2)
 	k.reportLogEnd(id, LogEnd{End: 10}, 2)
-	k.elapse(defaultSession - 1)
-	require.Equal(t, partition.NoBroker, k.state(id).Leader)
+	k.advanceClock(defaultSessionTimeout - 1)
+	require.Equal(t, partition.NoBroker, k.partitionState(id).Leader)
 	require.Len(t, k.logEndRequests, 1, "absent brokers are not queried")
-	k.elapse(1)
-	require.EqualValues(t, 2, k.state(id).Leader)
+	k.advanceClock(1)
+	require.EqualValues(t, 2, k.partitionState(id).Leader)
 }
 
 func TestELRElectionIgnoresResponseOfEarlierIncarnation(t *testing.T) {
-	k, id := allDown(t, 3)
-	k.start(1)
-	k.start(2)
+	k, id := newClusterWithAllBrokersDown(t, 3)
+	k.startBroker(1)
+	k.startBroker(2)
 	k.reportLogEnd(id, LogEnd{End: 20}, 1, 2)
-	k.start(1)
-	k.start(3)
+	k.startBroker(1)
+	k.startBroker(3)
 	k.reportLogEnd(id, LogEnd{End: 20}, 3)
 	k.reportLogEnd(id, LogEnd{End: 10}, 1)
-	require.EqualValues(t, 2, k.state(id).Leader)
+	require.EqualValues(t, 2, k.partitionState(id).Leader)
 }
 
 func TestSoleReplicaIsElectedWithoutLogEndRequest(t *testing.T) {
-	k := withBrokers(t, 1)
-	id := k.create(partition.TopicConfig{Name: "rides"})
-	k.start(1)
-	require.EqualValues(t, 1, k.state(id).Leader)
+	k := newClusterWithBrokers(t, 1)
+	id := k.createTopic(partition.TopicConfig{Name: "rides"})
+	k.startBroker(1)
+	require.EqualValues(t, 1, k.partitionState(id).Leader)
 	require.Empty(t, k.logEndRequests)
 }
 
 func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
 	witness := LogEnd{End: 20, Committed: 20}
 	t.Run("the partition waits for the other member", func(t *testing.T) {
-		k, id := allDown(t, 2)
-		k.start(1)
-		k.start(2)
+		k, id := newClusterWithAllBrokersDown(t, 2)
+		k.startBroker(1)
+		k.startBroker(2)
 		k.reportLogEnd(id, witness, 1)
-		k.reportLogEnd(id, LogEnd{End: 19, RoleEpoch: k.state(id).Epoch}, 2)
+		k.reportLogEnd(id, LogEnd{End: 19, CurrentLeaderEpoch: k.partitionState(id).Epoch}, 2)
 		require.Contains(t, k.events, Event{Kind: ReplicaIncomplete, Broker: 2, Partition: id})
-		k.elapse(time.Hour)
-		require.Equal(t, ids(3), k.state(id).ELR)
-		require.Equal(t, partition.NoBroker, k.state(id).Leader)
+		k.advanceClock(time.Hour)
+		require.Equal(t, brokerIDs(3), k.partitionState(id).ELR)
+		require.Equal(t, partition.NoBroker, k.partitionState(id).Leader)
 	})
 	onlyMember := func(t *testing.T) (*cluster, partition.ID) {
-		k, id := allDown(t, 1)
-		k.start(3)
-		k.start(2)
-		k.start(1)
+		k, id := newClusterWithAllBrokersDown(t, 1)
+		k.startBroker(3)
+		k.startBroker(2)
+		k.startBroker(1)
 		return k, id
 	}
 	t.Run("after the last member all replicas are compared", func(t *testing.T) {
 		k, id := onlyMember(t)
-		k.reportLogEnd(id, LogEnd{End: 10, RoleEpoch: k.state(id).Epoch}, 3)
+		k.reportLogEnd(id, LogEnd{End: 10, CurrentLeaderEpoch: k.partitionState(id).Epoch}, 3)
 		k.reportLogEnd(id, witness, 1)
-		require.Equal(t, ids(1, 2, 3), k.state(id).LastKnownELR)
+		require.Equal(t, brokerIDs(1, 2, 3), k.partitionState(id).LastKnownELR)
 		k.reportLogEnd(id, witness, 1)
 		k.reportLogEnd(id, LogEnd{End: 10}, 3)
 		k.reportLogEnd(id, LogEnd{End: 21}, 2)
-		require.EqualValues(t, 2, k.state(id).Leader)
+		require.EqualValues(t, 2, k.partitionState(id).Leader)
 	})
 	t.Run("a member stays while its log may still grow", func(t *testing.T) {
 		k, id := onlyMember(t)
 		k.reportLogEnd(id, LogEnd{End: 10}, 3)
 		k.reportLogEnd(id, witness, 1, 2)
-		k.elapse(logEndRetryInterval)
-		k.reportLogEnd(id, LogEnd{End: 20, RoleEpoch: k.state(id).Epoch}, 3)
-		require.EqualValues(t, 3, k.state(id).Leader)
+		k.advanceClock(logEndRetryInterval)
+		k.reportLogEnd(id, LogEnd{End: 20, CurrentLeaderEpoch: k.partitionState(id).Epoch}, 3)
+		require.EqualValues(t, 3, k.partitionState(id).Leader)
 	})
 	t.Run("a member stays if a lossy election gave up the missing records", func(t *testing.T) {
 		k, id := onlyMember(t)
-		s := k.state(id)
+		s := k.partitionState(id)
 		s.LossyEpoch, s.PartitionEpoch = 1, s.PartitionEpoch+1
-		k.commit([]partition.Record{partition.ChangePartition{ID: id, State: s}})
-		k.reportLogEnd(id, LogEnd{End: 10, RoleEpoch: s.Epoch}, 3)
+		k.commitRecords([]partition.Record{partition.ChangePartition{ID: id, State: s}})
+		k.reportLogEnd(id, LogEnd{End: 10, CurrentLeaderEpoch: s.Epoch}, 3)
 		k.reportLogEnd(id, witness, 1, 2)
-		require.EqualValues(t, 3, k.state(id).Leader)
+		require.EqualValues(t, 3, k.partitionState(id).Leader)
 	})
 }

@@ -8,16 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reportLevels advances the clock by d while brokers send heartbeats with their supported levels.
-// It returns early with the first proposal that is left in flight, and otherwise returns nil.
-func (k *cluster) reportLevels(d time.Duration, levels map[partition.BrokerID]int32) []partition.Record {
+// reportMetadataLevels advances the clock by d while brokers send heartbeats with their supported
+// levels. It returns early with the first proposal that is left in flight, and otherwise returns
+// nil.
+func (k *cluster) reportMetadataLevels(d time.Duration, levels map[partition.BrokerID]int32) []partition.Record {
 	for end := k.now.Add(d); k.now.Before(end); k.now = k.now.Add(time.Second) {
-		k.step(Tick{})
+		k.stepController(Tick{})
 		for id, level := range levels {
-			k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.epoch(id), Applied: k.table.Offset(), Level: level})
+			k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: level})
 		}
-		if len(k.pending) > 0 {
-			return k.pending
+		if len(k.proposedRecords) > 0 {
+			return k.proposedRecords
 		}
 	}
 	return nil
@@ -32,46 +33,46 @@ func TestMetadataLevelRisesAfterAllBrokersSupportIt(t *testing.T) {
 		want []partition.Record
 	}{
 		{"all brokers support the level", func(k *cluster) []partition.Record {
-			require.Nil(t, k.reportLevels(raiseAfter, levels{1: 2, 2: 2, 3: 2}))
-			return k.reportLevels(5*time.Second, levels{1: 2, 2: 2, 3: 2})
+			require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, levels{1: 2, 2: 2, 3: 2}))
+			return k.reportMetadataLevels(5*time.Second, levels{1: 2, 2: 2, 3: 2})
 		}, raised},
 		{"some brokers support a higher level", func(k *cluster) []partition.Record {
-			return k.reportLevels(2*raiseAfter, levels{1: 3, 2: 2, 3: 4})
+			return k.reportMetadataLevels(2*metadataLevelUpgradeDelay, levels{1: 3, 2: 2, 3: 4})
 		}, raised},
 		{"one broker supports only a lower level", func(k *cluster) []partition.Record {
-			return k.reportLevels(2*raiseAfter, levels{1: 2, 2: 0, 3: 2})
+			return k.reportMetadataLevels(2*metadataLevelUpgradeDelay, levels{1: 2, 2: 0, 3: 2})
 		}, nil},
 		{"a brief downgrade restarts the wait", func(k *cluster) []partition.Record {
-			require.Nil(t, k.reportLevels(raiseAfter-time.Minute, levels{1: 2, 2: 2, 3: 2}))
-			require.Nil(t, k.reportLevels(time.Minute, levels{1: 2, 2: 1, 3: 2}))
-			return k.reportLevels(raiseAfter-time.Minute, levels{1: 2, 2: 2, 3: 2})
+			require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 2, 2: 2, 3: 2}))
+			require.Nil(t, k.reportMetadataLevels(time.Minute, levels{1: 2, 2: 1, 3: 2}))
+			return k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 2, 2: 2, 3: 2})
 		}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 3)
-			k.c = New(Config{}, k.table)
-			k.step(Lead{})
-			k.holdProposals = true // keep the proposal in flight, so that reportLevels returns it
+			k := newClusterWithBrokers(t, 3)
+			k.controller = New(Config{}, k.table)
+			k.stepController(Lead{})
+			k.holdProposals = true // keep the proposal in flight, so that reportMetadataLevels returns it
 			require.Equal(t, tt.want, tt.run(k))
 		})
 	}
 }
 
 // A request that needs a level waits only until all brokers support it, not for another 10 minutes.
-func TestKeyHashRaisesMetadataLevel(t *testing.T) {
-	k := withBrokers(t, 3)
+func TestCreatingTopicWithKeyHashSettingRaisesMetadataLevel(t *testing.T) {
+	k := newClusterWithBrokers(t, 3)
 	hashed := partition.TopicConfig{Name: "rides", KeyHash: partition.Murmur2}
 	create := func() partition.CreateTopicResponse {
-		return k.call(CreateTopic{hashed, uuid(1)}).(partition.CreateTopicResponse)
+		return k.sendRequest(CreateTopic{hashed, uuid(1)}).(partition.CreateTopicResponse)
 	}
-	k.reportLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 1})
+	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 1})
 	refused := create()
 	require.Equal(t, partition.NotAttempted, refused.Code)
 	require.True(t, refused.Code.Retriable())
 	require.Contains(t, refused.Text, "KeyHash")
 	require.EqualValues(t, 1, k.table.Level())
 
-	k.reportLevels(time.Second, map[partition.BrokerID]int32{3: 2})
+	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{3: 2})
 	require.Equal(t, partition.OK, create().Code)
 	require.EqualValues(t, 2, k.table.Level())
 	made, _ := k.table.Topic("rides")
@@ -79,7 +80,7 @@ func TestKeyHashRaisesMetadataLevel(t *testing.T) {
 
 	hashed.KeyHash = partition.XXHash64 // the zero value matches any hash
 	require.Equal(t, partition.OK, create().Code)
-	resp := k.call(partition.AlterTopicRequest{
+	resp := k.sendRequest(partition.AlterTopicRequest{
 		Topic: uuid(1), Config: partition.TopicConfig{Retention: time.Hour},
 	})
 	require.Equal(t, partition.OK, resp.(partition.ChangeResponse).Code)
@@ -90,52 +91,52 @@ func TestKeyHashRaisesMetadataLevel(t *testing.T) {
 
 // A broker that is down may return with its old release.
 func TestMetadataLevelWaitsForFencedBrokers(t *testing.T) {
-	k := withBrokers(t, 3)
-	k.kill(3)
-	k.c = New(Config{}, k.table)
-	k.step(Lead{})
-	require.Nil(t, k.reportLevels(2*raiseAfter, map[partition.BrokerID]int32{1: 2, 2: 2}))
-	k.restart(RegisterRequest{Broker: broker(3, 9)})
+	k := newClusterWithBrokers(t, 3)
+	k.killBrokers(3)
+	k.controller = New(Config{}, k.table)
+	k.stepController(Lead{})
+	require.Nil(t, k.reportMetadataLevels(2*metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2}))
+	k.restartBroker(RegisterRequest{Broker: testBroker(3, 9)})
 	k.holdProposals = true
-	require.Nil(t, k.reportLevels(raiseAfter, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}))
-	got := k.reportLevels(5*time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2})
+	require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}))
+	got := k.reportMetadataLevels(5*time.Second, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2})
 	require.Equal(t, []partition.Record{partition.SetLevel{Level: 2}}, got)
 
-	k.pending, k.holdProposals = nil, false
-	k.commit(got)
+	k.proposedRecords, k.holdProposals = nil, false
+	k.commitRecords(got)
 	require.EqualValues(t, 2, k.table.Level())
-	require.Nil(t, k.reportLevels(raiseAfter, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}), "the level is raised only once")
+	require.Nil(t, k.reportMetadataLevels(metadataLevelUpgradeDelay, map[partition.BrokerID]int32{1: 2, 2: 2, 3: 2}), "the level is raised only once")
 }
 
 func TestNewClusterStartsAtHighestCommonMetadataLevel(t *testing.T) {
 	type levels = map[partition.BrokerID]int32
-	k := withBrokers(t, 0)
-	k.c = New(Config{Voters: 2}, k.table)
-	k.step(Lead{})
-	k.call(RegisterRequest{Broker: broker(1, 1)})
-	k.reportLevels(time.Second, levels{1: 4})
+	k := newClusterWithBrokers(t, 0)
+	k.controller = New(Config{Voters: 2}, k.table)
+	k.stepController(Lead{})
+	k.sendRequest(RegisterRequest{Broker: testBroker(1, 1)})
+	k.reportMetadataLevels(time.Second, levels{1: 4})
 	require.EqualValues(t, 1, k.table.Level(), "the second voter may run an earlier release")
 
-	k.call(RegisterRequest{Broker: broker(2, 1)})
-	k.reportLevels(time.Second, levels{1: 4, 2: 3})
+	k.sendRequest(RegisterRequest{Broker: testBroker(2, 1)})
+	k.reportMetadataLevels(time.Second, levels{1: 4, 2: 3})
 	require.EqualValues(t, 3, k.table.Level())
 
-	k.reportLevels(raiseAfter-time.Minute, levels{1: 4, 2: 4})
+	k.reportMetadataLevels(metadataLevelUpgradeDelay-time.Minute, levels{1: 4, 2: 4})
 	require.EqualValues(t, 3, k.table.Level(), "a later upgrade can be rolled back")
 }
 
-func TestLifecycleSettingsNeedUpgradedBrokers(t *testing.T) {
-	k := withBrokers(t, 3)
-	k.reportLevels(time.Second, map[partition.BrokerID]int32{1: 4, 2: 3, 3: 4})
-	created := k.call(CreateTopic{partition.TopicConfig{Name: "a", SegmentAge: time.Hour}, uuid(1)}).(partition.CreateTopicResponse)
+func TestNewRetentionAndCompactionSettingsRequireUpgradedBrokers(t *testing.T) {
+	k := newClusterWithBrokers(t, 3)
+	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{1: 4, 2: 3, 3: 4})
+	created := k.sendRequest(CreateTopic{partition.TopicConfig{Name: "a", SegmentAge: time.Hour}, uuid(1)}).(partition.CreateTopicResponse)
 	require.Equal(t, partition.Unsupported, created.Code)
 	require.Contains(t, created.Text, "broker 2 runs an earlier release")
 
-	k.call(CreateTopic{partition.TopicConfig{Name: "a"}, uuid(1)})
+	k.sendRequest(CreateTopic{partition.TopicConfig{Name: "a"}, uuid(1)})
 	alter := partition.AlterTopicRequest{Topic: uuid(1), Config: partition.TopicConfig{SegmentAge: time.Hour}}
-	require.Equal(t, partition.Unsupported, k.call(alter).(partition.ChangeResponse).Code)
+	require.Equal(t, partition.Unsupported, k.sendRequest(alter).(partition.ChangeResponse).Code)
 
-	k.reportLevels(time.Second, map[partition.BrokerID]int32{2: 4})
-	require.Equal(t, partition.OK, k.call(alter).(partition.ChangeResponse).Code)
+	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{2: 4})
+	require.Equal(t, partition.OK, k.sendRequest(alter).(partition.ChangeResponse).Code)
 	require.EqualValues(t, partition.LevelOfLifecycle, k.table.Level())
 }

@@ -82,9 +82,9 @@ type (
 		Unusable  bool            // the log cannot be opened, so the replica cannot lead
 
 		// Earlier releases send none of the following.
-		Committed   log.Offset      // the highest high watermark that the replica has seen
-		CommittedIn partition.Epoch // the leader epoch in which it saw that high watermark
-		RoleEpoch   partition.Epoch // the replica has stopped leading or following in earlier epochs
+		Committed          log.Offset      // the highest high watermark that the replica has seen
+		CommittedInEpoch   partition.Epoch // the leader epoch in which it saw that high watermark
+		CurrentLeaderEpoch partition.Epoch // the replica has stopped leading or following in earlier epochs
 	}
 )
 
@@ -248,13 +248,13 @@ func (m *LogEndsResponse) Encode(w *wire.Writer) {
 		w.Bool(e.Unusable)
 	}
 	w.Field(1, func(w *wire.Writer) {
-		if !slices.ContainsFunc(m.Ends, func(e LogEnd) bool { return e.Committed != 0 || e.CommittedIn != 0 || e.RoleEpoch != 0 }) {
+		if !slices.ContainsFunc(m.Ends, func(e LogEnd) bool { return e.Committed != 0 || e.CommittedInEpoch != 0 || e.CurrentLeaderEpoch != 0 }) {
 			return
 		}
 		for _, e := range m.Ends {
 			w.Int64(int64(e.Committed))
-			w.Int32(int32(e.CommittedIn))
-			w.Int32(int32(e.RoleEpoch))
+			w.Int32(int32(e.CommittedInEpoch))
+			w.Int32(int32(e.CurrentLeaderEpoch))
 		}
 	})
 }
@@ -283,7 +283,7 @@ func DecodeLogEndsResponse(b []byte) (LogEndsResponse, error) {
 		}
 		for i := range m.Ends {
 			e := &m.Ends[i]
-			e.Committed, e.CommittedIn, e.RoleEpoch = log.Offset(r.Int64()), partition.Epoch(r.Int32()), partition.Epoch(r.Int32())
+			e.Committed, e.CommittedInEpoch, e.CurrentLeaderEpoch = log.Offset(r.Int64()), partition.Epoch(r.Int32()), partition.Epoch(r.Int32())
 		}
 	})
 	return m, err

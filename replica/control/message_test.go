@@ -17,7 +17,7 @@ func encode(m encoder) []byte {
 	return w.Bytes()
 }
 
-var messages = struct {
+var sampleMessages = struct {
 	registerReq   RegisterRequest
 	registerResp  RegisterResponse
 	heartbeatReq  HeartbeatRequest
@@ -40,7 +40,7 @@ var messages = struct {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	m := messages
+	m := sampleMessages
 	checkRoundTrip(t, &m.registerReq, DecodeRegisterRequest)
 	checkRoundTrip(t, &m.registerResp, DecodeRegisterResponse)
 	checkRoundTrip(t, &m.heartbeatReq, DecodeHeartbeatRequest)
@@ -70,7 +70,7 @@ func checkRoundTrip[T any, P interface {
 }
 
 func FuzzMessages(f *testing.F) {
-	m := messages
+	m := sampleMessages
 	for _, m := range []encoder{&m.registerReq, &m.registerResp, &m.heartbeatReq, &m.heartbeatResp, &m.logEndsReq, &m.logEndsResp} {
 		f.Add(encode(m))
 	}
@@ -98,7 +98,7 @@ func checkReencode[T any](t *testing.T, b []byte, decode func([]byte) (T, error)
 }
 
 func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
-	m := messages
+	m := sampleMessages
 	wiretest.StayCompatible(t, "testdata/golden/messages.txt",
 		wiretest.Of("RegisterRequest", m.registerReq, DecodeRegisterRequest),
 		wiretest.Of("RegisterResponse", m.registerResp, DecodeRegisterResponse),
@@ -109,11 +109,11 @@ func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	)
 }
 
-func TestLogEndsCarryWatermarksInAnOptionalField(t *testing.T) {
+func TestLogEndResponseCarriesHighWatermarksInOptionalField(t *testing.T) {
 	var before, after wire.Writer
 	m := LogEndsResponse{Ends: []LogEnd{{End: 1}, {End: 2}}}
 	m.Encode(&before)
-	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedIn: 4, RoleEpoch: 5}
+	m.Ends[1] = LogEnd{End: 2, Committed: 1 << 40, CommittedInEpoch: 4, CurrentLeaderEpoch: 5}
 	m.Encode(&after)
 	got, err := DecodeLogEndsResponse(after.Bytes())
 	require.NoError(t, err)

@@ -14,43 +14,43 @@ import (
 const OffsetsTopic = topics.Offsets
 
 const (
-	offsetsPartitions = 8
-	offsetsReplicas   = 3
+	offsetsTopicPartitions        = 8
+	offsetsTopicReplicationFactor = 3
 )
 
-// offsetsMinISR returns the MinISR of the offsets topic in a cluster where the given number of
+// offsetsTopicMinISR returns the MinISR of the offsets topic in a cluster where the given number of
 // brokers store replicas. Groups must survive the loss of any one broker, so two replicas are
 // required only where there are three.
-func offsetsMinISR(brokers int) int {
-	return max(1, min(brokers, offsetsReplicas)-1)
+func offsetsTopicMinISR(brokers int) int {
+	return max(1, min(brokers, offsetsTopicReplicationFactor)-1)
 }
 
-// offsetsConfig returns the configuration of the offsets topic and the initial number of replicas
-// per partition. Brokers pass only the name in want; the simulator also sets the partition count
-// and the segment size.
-func offsetsConfig(want partition.TopicConfig, brokers, active int, inMemory bool) (cfg partition.TopicConfig, replicas int) {
-	replicas = max(1, min(active, offsetsReplicas))
+// offsetsTopicConfig returns the configuration of the offsets topic and the initial number of
+// replicas per partition. Brokers pass only the name in want; the simulator also sets the partition
+// count and the segment size.
+func offsetsTopicConfig(want partition.TopicConfig, brokers, active int, inMemory bool) (cfg partition.TopicConfig, replicas int) {
+	replicas = max(1, min(active, offsetsTopicReplicationFactor))
 	cfg = partition.TopicConfig{
 		Name:           OffsetsTopic,
 		Partitions:     want.Partitions,
-		Replicas:       offsetsReplicas,
-		MinISR:         min(replicas, offsetsMinISR(brokers)), // all replicas start in the ISR
+		Replicas:       offsetsTopicReplicationFactor,
+		MinISR:         min(replicas, offsetsTopicMinISR(brokers)), // all replicas start in the ISR
 		Retention:      -1,
 		RetentionBytes: -1,
 		SegmentBytes:   want.SegmentBytes,
 		Compact:        true,
 	}
 	if cfg.Partitions == 0 {
-		cfg.Partitions = offsetsPartitions
+		cfg.Partitions = offsetsTopicPartitions
 	}
-	return cfg.WithDefaults(offsetsReplicas, inMemory), replicas
+	return cfg.WithDefaults(offsetsTopicReplicationFactor, inMemory), replicas
 }
 
 // maintainOffsetsTopic adds the replicas that the offsets topic still lacks, and adjusts its MinISR
 // to the number of brokers (rule C16).
-func (p *plan) maintainOffsetsTopic() {
-	topic, ok := p.c.table.Topic(OffsetsTopic)
-	if !ok || p.full() || p.alteredTopics[topic.ID] {
+func (p *metadataPlan) maintainOffsetsTopic() {
+	topic, ok := p.controller.table.Topic(OffsetsTopic)
+	if !ok || p.isEntryFull() || p.alteredTopics[topic.ID] {
 		return
 	}
 	brokers := p.dataBrokers()
@@ -58,14 +58,14 @@ func (p *plan) maintainOffsetsTopic() {
 
 	inSync, allHaveLeader := len(brokers), true // smallest ISR size; whether all partitions have a leader
 	for n := range topic.Partitions {
-		s := p.state(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)})
+		s := p.plannedPartitionState(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)})
 		if s == nil {
 			return // a registration changes the partition; retry in the next entry
 		}
-		inSync = min(inSync, len(filterBrokers(s.ISR, p.active)))
+		inSync = min(inSync, len(filterBrokers(s.ISR, p.isBrokerActive)))
 		allHaveLeader = allHaveLeader && s.Leader != partition.NoBroker
 	}
-	current, want := topic.Config.MinISR, offsetsMinISR(len(brokers))
+	current, want := topic.Config.MinISR, offsetsTopicMinISR(len(brokers))
 	if current < want && inSync >= want || current > want && allHaveLeader {
 		changed := topic.Config
 		changed.MinISR = want
@@ -77,8 +77,8 @@ func (p *plan) maintainOffsetsTopic() {
 // Only an active broker with free space gets a new replica. A replica whose broker is down still
 // counts, because the broker may return. A reassignment in progress is extended, because the broker
 // that it adds may be permanently gone.
-func (p *plan) addMissingReplicas(topic partition.Topic, brokers []partition.Broker) {
-	free := slices.DeleteFunc(slices.Clone(brokers), func(b partition.Broker) bool { return !p.activeWithSpace(b.ID) })
+func (p *metadataPlan) addMissingReplicas(topic partition.Topic, brokers []partition.Broker) {
+	free := slices.DeleteFunc(slices.Clone(brokers), func(b partition.Broker) bool { return !p.isActiveWithDiskSpace(b.ID) })
 	load := make(map[partition.BrokerID]int)
 	for _, s := range topic.Partitions {
 		for _, id := range s.Replicas {
@@ -91,8 +91,8 @@ func (p *plan) addMissingReplicas(topic partition.Topic, brokers []partition.Bro
 		if s.Target != nil {
 			replicas = s.Target
 		}
-		if target := extendReplicas(replicas, topic.Config.Replicas, free, load); len(target) > len(replicas) && !p.isTouched(id) {
-			p.planChange(id, s, partition.Change{ISR: p.retainedISR(id, s), Target: target})
+		if target := extendReplicas(replicas, topic.Config.Replicas, free, load); len(target) > len(replicas) && !p.changesPartition(id) {
+			p.planPartitionChange(id, s, partition.Change{ISR: p.retainedISR(id, s), Target: target})
 		}
 	}
 }

@@ -15,8 +15,9 @@ func (k *cluster) offsetsTopic() partition.Topic {
 	return topic
 }
 
-// catchUp has the leaders of the offsets topic propose all unfenced replicas as in sync.
-func (k *cluster) catchUp() {
+// addAllOffsetsReplicasToISR has the leaders of the offsets topic propose all unfenced replicas as
+// in sync.
+func (k *cluster) addAllOffsetsReplicasToISR() {
 	topic := k.offsetsTopic()
 	for n, s := range topic.Partitions {
 		var isr []partition.BrokerID
@@ -26,13 +27,13 @@ func (k *cluster) catchUp() {
 			}
 		}
 		at := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}
-		require.Equal(k.t, partition.OK, k.propose(k.alterISR(at, isr...)).(replica.AlterISRAnswer).Code)
+		require.Equal(k.t, partition.OK, k.sendAlterISR(k.newAlterISRRequest(at, isr...)).(replica.AlterISRAnswer).Code)
 	}
 }
 
-// offsetsReplicas checks that all partitions of the offsets topic have the same replicas, and
+// offsetsTopicReplicas checks that all partitions of the offsets topic have the same replicas, and
 // returns them in the order of the first partition.
-func (k *cluster) offsetsReplicas() []partition.BrokerID {
+func (k *cluster) offsetsTopicReplicas() []partition.BrokerID {
 	first := k.offsetsTopic().Partitions[0]
 	for _, s := range k.offsetsTopic().Partitions {
 		require.ElementsMatch(k.t, first.Replicas, s.Replicas)
@@ -41,94 +42,94 @@ func (k *cluster) offsetsReplicas() []partition.BrokerID {
 }
 
 func TestOffsetsTopicGrowsWithTheCluster(t *testing.T) {
-	k := withBrokers(t, 1)
-	id := k.create(partition.TopicConfig{Name: OffsetsTopic})
+	k := newClusterWithBrokers(t, 1)
+	id := k.createTopic(partition.TopicConfig{Name: OffsetsTopic})
 	require.Len(t, k.offsetsTopic().Partitions, 8)
 	require.True(t, k.offsetsTopic().Config.Matches(partition.TopicConfig{Replicas: 3, MinISR: 1, Compact: true, Retention: -1, RetentionBytes: -1}))
-	require.Equal(t, partition.State{Replicas: ids(1), ISR: ids(1), Leader: 1}, k.state(id))
+	require.Equal(t, partition.State{Replicas: brokerIDs(1), ISR: brokerIDs(1), Leader: 1}, k.partitionState(id))
 
 	// Creating the topic again succeeds, even with a different configuration.
-	again := k.call(CreateTopic{partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, uuid(9)})
+	again := k.sendRequest(CreateTopic{partition.TopicConfig{Name: OffsetsTopic, Partitions: 3}, uuid(9)})
 	require.Equal(t, partition.OK, again.(partition.CreateTopicResponse).Code)
 
-	k.start(2)
+	k.startBroker(2)
 	for _, s := range k.offsetsTopic().Partitions {
 		require.Equal(t, partition.State{
-			Replicas: ids(1, 2), Origin: ids(1), Target: ids(1, 2), ISR: ids(1), Leader: 1, PartitionEpoch: 1,
+			Replicas: brokerIDs(1, 2), Origin: brokerIDs(1), Target: brokerIDs(1, 2), ISR: brokerIDs(1), Leader: 1, PartitionEpoch: 1,
 		}, *s, "leader and epoch stay: the groups notice nothing")
 	}
-	k.catchUp()
-	require.Equal(t, partition.State{Replicas: ids(1, 2), ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2}, k.state(id))
+	k.addAllOffsetsReplicasToISR()
+	require.Equal(t, partition.State{Replicas: brokerIDs(1, 2), ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 2}, k.partitionState(id))
 	require.Equal(t, 1, k.offsetsTopic().Config.MinISR, "groups survive the loss of one of two brokers")
 
-	k.start(3)
+	k.startBroker(3)
 	require.Equal(t, 2, k.offsetsTopic().Config.MinISR, "all have two in sync, and a third is coming")
-	k.start(4)
-	k.catchUp()
-	require.Equal(t, ids(1, 2, 3), k.offsetsReplicas())
-	require.Empty(t, k.state(id).Target)
-	k.checkQuiescent()
+	k.startBroker(4)
+	k.addAllOffsetsReplicasToISR()
+	require.Equal(t, brokerIDs(1, 2, 3), k.offsetsTopicReplicas())
+	require.Empty(t, k.partitionState(id).Target)
+	k.checkIdleInvariants()
 }
 
 // The three brokers are never all running at once. Any two of them suffice.
 func TestOffsetsTopicGainsThirdReplicaWhileBrokerIsDown(t *testing.T) {
-	k := withBrokers(t, 3)
-	k.kill(2)
-	k.create(partition.TopicConfig{Name: OffsetsTopic})
-	require.Equal(t, ids(1, 3), ids(k.offsetsTopic().Partitions[0].ISR...))
+	k := newClusterWithBrokers(t, 3)
+	k.killBrokers(2)
+	k.createTopic(partition.TopicConfig{Name: OffsetsTopic})
+	require.Equal(t, brokerIDs(1, 3), brokerIDs(k.offsetsTopic().Partitions[0].ISR...))
 	require.Equal(t, 2, k.offsetsTopic().Config.MinISR)
 
-	k.kill(1)
-	entries := k.entryCount
-	k.step(Tick{})
-	require.Equal(t, entries, k.entryCount, "there is no broker to add, and nothing to do")
+	k.killBrokers(1)
+	entries := k.committedEntryCount
+	k.stepController(Tick{})
+	require.Equal(t, entries, k.committedEntryCount, "there is no broker to add, and nothing to do")
 
-	k.start(2)
-	require.ElementsMatch(t, ids(1, 2, 3), k.offsetsReplicas())
-	k.catchUp()
+	k.startBroker(2)
+	require.ElementsMatch(t, brokerIDs(1, 2, 3), k.offsetsTopicReplicas())
+	k.addAllOffsetsReplicasToISR()
 	for _, s := range k.offsetsTopic().Partitions {
-		require.Equal(t, ids(2, 3), s.ISR, "as many as MinISR")
+		require.Equal(t, brokerIDs(2, 3), s.ISR, "as many as MinISR")
 		require.Equal(t, partition.BrokerID(3), s.Leader)
 	}
-	k.checkQuiescent()
+	k.checkIdleInvariants()
 }
 
 // Each case creates the offsets topic, changes the brokers, and checks the resulting replicas.
-func TestOffsetsTopicReplicaPlacement(t *testing.T) {
+func TestOffsetsTopicAddsReplicasOnlyOnUsableBrokers(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		begin int              // number of brokers when the topic is created
 		then  func(k *cluster) // changes the brokers afterwards
 		want  []partition.BrokerID
 	}{
-		{"a replica whose broker is down is not replaced", 3, func(k *cluster) { k.kill(2); k.start(4) }, ids(1, 2, 3)},
+		{"a replica whose broker is down is not replaced", 3, func(k *cluster) { k.killBrokers(2); k.startBroker(4) }, brokerIDs(1, 2, 3)},
 		{"a voter-only broker gets no replica", 2, func(k *cluster) {
-			voter := broker(3, 77)
+			voter := testBroker(3, 77)
 			voter.VoterOnly = true
-			k.restart(RegisterRequest{Broker: voter})
-		}, ids(1, 2)},
+			k.restartBroker(RegisterRequest{Broker: voter})
+		}, brokerIDs(1, 2)},
 		{"a broker with a full disk gets no replica", 2, func(k *cluster) {
-			k.register(RegisterRequest{Broker: broker(3, 77)})
-			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.epoch(3), Applied: k.table.Offset(), Full: true})
-		}, ids(1, 2)},
+			k.register(RegisterRequest{Broker: testBroker(3, 77)})
+			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.brokerEpoch(3), Applied: k.table.Offset(), Full: true})
+		}, brokerIDs(1, 2)},
 		{"a broker whose disk has space again gets a replica", 2, func(k *cluster) {
-			k.register(RegisterRequest{Broker: broker(3, 77)})
-			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.epoch(3), Applied: k.table.Offset(), Full: true})
-			k.caughtUpHeartbeat(3)
-		}, ids(1, 2, 3)},
+			k.register(RegisterRequest{Broker: testBroker(3, 77)})
+			k.heartbeat(HeartbeatRequest{Broker: 3, Epoch: k.brokerEpoch(3), Applied: k.table.Offset(), Full: true})
+			k.sendCaughtUpHeartbeat(3)
+		}, brokerIDs(1, 2, 3)},
 		{"a broker that dies before it catches up does not block other additions", 1, func(k *cluster) {
-			k.start(2)
-			k.kill(2)
-			k.start(3)
-			k.catchUp()
-		}, ids(1, 2, 3)},
+			k.startBroker(2)
+			k.killBrokers(2)
+			k.startBroker(3)
+			k.addAllOffsetsReplicasToISR()
+		}, brokerIDs(1, 2, 3)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, tt.begin)
-			k.create(partition.TopicConfig{Name: OffsetsTopic})
+			k := newClusterWithBrokers(t, tt.begin)
+			k.createTopic(partition.TopicConfig{Name: OffsetsTopic})
 			tt.then(k)
-			require.ElementsMatch(t, tt.want, k.offsetsReplicas())
-			k.checkQuiescent()
+			require.ElementsMatch(t, tt.want, k.offsetsTopicReplicas())
+			k.checkIdleInvariants()
 		})
 	}
 }
@@ -136,38 +137,38 @@ func TestOffsetsTopicReplicaPlacement(t *testing.T) {
 // With two data brokers and a voter-only broker, either data broker may be lost. An earlier release
 // set a MinISR that required both.
 func TestOffsetsTopicHasMinISROneWithTwoBrokers(t *testing.T) {
-	k := withBrokers(t, 2)
-	id := k.create(partition.TopicConfig{Name: OffsetsTopic})
+	k := newClusterWithBrokers(t, 2)
+	id := k.createTopic(partition.TopicConfig{Name: OffsetsTopic})
 	require.Equal(t, 1, k.offsetsTopic().Config.MinISR)
 	old := k.offsetsTopic().Config
 	old.MinISR = 2
-	k.commit([]partition.Record{partition.ChangeTopic{Topic: id.Topic, Expect: k.offsetsTopic().Config, Config: old}})
-	for len(k.pending) > 0 {
-		k.apply()
+	k.commitRecords([]partition.Record{partition.ChangeTopic{Topic: id.Topic, Expect: k.offsetsTopic().Config, Config: old}})
+	for len(k.proposedRecords) > 0 {
+		k.commitProposal()
 	}
 	require.Equal(t, 1, k.offsetsTopic().Config.MinISR)
-	k.kill(1)
-	require.Equal(t, ids(2), k.state(id).ISR)
+	k.killBrokers(1)
+	require.Equal(t, brokerIDs(2), k.partitionState(id).ISR)
 	require.Equal(t, 1, k.table.MinISR(id))
-	entries := k.entryCount
-	k.step(Tick{})
-	require.Equal(t, entries, k.entryCount, "the controller proposes nothing more")
+	entries := k.committedEntryCount
+	k.stepController(Tick{})
+	require.Equal(t, entries, k.committedEntryCount, "the controller proposes nothing more")
 }
 
 func TestOffsetsTopicSpreadsNewReplicas(t *testing.T) {
-	k := withBrokers(t, 2)
-	k.create(partition.TopicConfig{Name: OffsetsTopic})
+	k := newClusterWithBrokers(t, 2)
+	k.createTopic(partition.TopicConfig{Name: OffsetsTopic})
 	k.holdProposals = true
-	k.register(RegisterRequest{Broker: broker(3, 1)})
-	k.register(RegisterRequest{Broker: broker(4, 1)})
-	for len(k.pending) > 0 {
-		k.apply()
+	k.register(RegisterRequest{Broker: testBroker(3, 1)})
+	k.register(RegisterRequest{Broker: testBroker(4, 1)})
+	for len(k.proposedRecords) > 0 {
+		k.commitProposal()
 	}
-	k.register(RegisterRequest{Broker: broker(9, 1)}) // so that both are unfenced in one entry
-	k.caughtUpHeartbeat(3)
-	k.caughtUpHeartbeat(4)
+	k.register(RegisterRequest{Broker: testBroker(9, 1)}) // so that both are unfenced in one entry
+	k.sendCaughtUpHeartbeat(3)
+	k.sendCaughtUpHeartbeat(4)
 	k.holdProposals = false
-	k.step(Tick{})
+	k.stepController(Tick{})
 	load := map[partition.BrokerID]int{}
 	for _, s := range k.offsetsTopic().Partitions {
 		require.Len(t, s.Replicas, 3)
@@ -178,9 +179,9 @@ func TestOffsetsTopicSpreadsNewReplicas(t *testing.T) {
 	require.Equal(t, map[partition.BrokerID]int{1: 8, 2: 8, 3: 4, 4: 4}, load)
 }
 
-func TestExtendReplicasPrefersUnusedRacks(t *testing.T) {
+func TestAddedReplicasPreferUnusedRacks(t *testing.T) {
 	brokers := []partition.Broker{{ID: 1, Rack: "a"}, {ID: 2, Rack: "a"}, {ID: 3, Rack: "b"}, {ID: 4, Rack: "c"}}
 	load := map[partition.BrokerID]int{1: 1, 3: 5, 4: 5}
-	require.Equal(t, ids(1, 3, 4), extendReplicas(ids(1), 3, brokers, load))
-	require.Equal(t, ids(1, 3, 4, 2), extendReplicas(ids(1), 9, brokers, load))
+	require.Equal(t, brokerIDs(1, 3, 4), extendReplicas(brokerIDs(1), 3, brokers, load))
+	require.Equal(t, brokerIDs(1, 3, 4, 2), extendReplicas(brokerIDs(1), 9, brokers, load))
 }

@@ -48,7 +48,7 @@ type Event struct {
 // An EventKind is the type of an [Event].
 type EventKind uint8
 
-// The kinds of events.
+// The kinds of controller decisions that are reported to operators.
 const (
 	// FencedSilent means that a broker was fenced because its session timed out.
 	FencedSilent EventKind = iota + 1

@@ -12,25 +12,26 @@ import (
 // are equal by definition.
 func registrationOffset(e partition.BrokerEpoch) log.Offset { return log.Offset(e) }
 
-// reconcileDirty reconciles the dirty partitions in a deterministic order, until the entry is full.
-func (p *plan) reconcileDirty() {
+// reconcileDirtyPartitions reconciles the dirty partitions in a deterministic order, until the
+// entry is full.
+func (p *metadataPlan) reconcileDirtyPartitions() {
 	var topic partition.UUID // the topic of the previous partition
-	for _, id := range slices.SortedFunc(maps.Keys(p.c.dirty), partition.ID.Compare) {
-		if p.full() {
+	for _, id := range slices.SortedFunc(maps.Keys(p.controller.dirtyPartitions), partition.ID.Compare) {
+		if p.isEntryFull() {
 			return
 		}
 		if id.Topic != topic {
 			topic = id.Topic
 			p.syncReplicationFactor(topic)
 		}
-		delete(p.c.dirty, id)
-		if p.isTouched(id) {
+		delete(p.controller.dirtyPartitions, id)
+		if p.changesPartition(id) {
 			continue // it becomes dirty again when the entry is applied or dropped
 		}
-		if s, ok := p.c.table.Partition(id); ok {
+		if s, ok := p.controller.table.Partition(id); ok {
 			p.reconcilePartition(id, s)
 		} else {
-			delete(p.c.recoveries, id)
+			delete(p.controller.uncleanRecoveries, id)
 		}
 	}
 }
@@ -47,74 +48,74 @@ func (c *Controller) isLeaderOrInISR(b partition.BrokerID) bool {
 
 // reconcilePartition removes inactive brokers from the ISR and elects a leader if the partition has
 // no valid one (rules C1 to C3).
-func (p *plan) reconcilePartition(id partition.ID, s *partition.State) {
+func (p *metadataPlan) reconcilePartition(id partition.ID, s *partition.State) {
 	isr := p.retainedISR(id, s)
-	if p.planChange(id, s, partition.Change{ISR: isr}) {
+	if p.planPartitionChange(id, s, partition.Change{ISR: isr}) {
 		return
 	}
-	if len(s.ISR) == 0 && slices.ContainsFunc(s.ELR, p.active) {
+	if len(s.ISR) == 0 && slices.ContainsFunc(s.ELR, p.isBrokerActive) {
 		p.electFromELR(id, s)
 		return
 	}
-	rec := p.c.recoveries[id]
+	rec := p.controller.uncleanRecoveries[id]
 	if rec != nil && rec.requestedBy != nil && rec.epoch == s.PartitionEpoch {
 		return // an operator's unclean election is in progress
 	}
 	if s.Leader != partition.NoBroker || len(s.ISR) > 0 || len(s.ELR) > 0 || len(s.LastKnownELR) == 0 {
-		delete(p.c.recoveries, id)
+		delete(p.controller.uncleanRecoveries, id)
 		return
 	}
 	if rec == nil || rec.epoch != s.PartitionEpoch {
 		rec = newUncleanRecovery(s, s.LastKnownELR)
-		p.c.recoveries[id] = rec
+		p.controller.uncleanRecoveries[id] = rec
 	}
-	winner, ok := rec.winner(p, s)
+	winner, ok := rec.chooseLeader(p, s)
 	if !ok {
 		return
 	}
-	p.planChange(id, s, partition.Change{ISR: []partition.BrokerID{winner}, Balanced: true})
+	p.planPartitionChange(id, s, partition.Change{ISR: []partition.BrokerID{winner}, Balanced: true})
 	p.addEvent(Event{Kind: BalancedElection, Broker: winner, Partition: id})
 }
 
 // retainedISR returns the members of a partition's ISR that may stay in it. These are the active
 // members with free space, if there are at least MinISR of them, and otherwise all active members.
 // If no member is active, brokers in controlled shutdown stay until they are fenced.
-func (p *plan) retainedISR(id partition.ID, s *partition.State) []partition.BrokerID {
-	if free := filterBrokers(s.ISR, p.activeWithSpace); len(free) >= max(1, min(p.minISR(id), len(s.Replicas))) {
+func (p *metadataPlan) retainedISR(id partition.ID, s *partition.State) []partition.BrokerID {
+	if free := filterBrokers(s.ISR, p.isActiveWithDiskSpace); len(free) >= max(1, min(p.minISR(id), len(s.Replicas))) {
 		return free
 	}
-	if active := filterBrokers(s.ISR, p.active); len(active) > 0 {
+	if active := filterBrokers(s.ISR, p.isBrokerActive); len(active) > 0 {
 		return active
 	}
-	return filterBrokers(s.ISR, p.unfenced)
+	return filterBrokers(s.ISR, p.isBrokerUnfenced)
 }
 
-// leaderFilter returns a function that reports whether a broker may lead a partition with the given
-// ISR. If a candidate has free space, only brokers with free space may lead. Otherwise all active
-// brokers may. If the ISR has members but none is active, those in controlled shutdown may lead
-// too.
-func (p *plan) leaderFilter(s *partition.State, isr []partition.BrokerID) func(partition.BrokerID) bool {
+// leaderEligibilityFilter returns a function that reports whether a broker may lead a partition
+// with the given ISR. If a candidate has free space, only brokers with free space may lead.
+// Otherwise all active brokers may. If the ISR has members but none is active, those in controlled
+// shutdown may lead too.
+func (p *metadataPlan) leaderEligibilityFilter(s *partition.State, isr []partition.BrokerID) func(partition.BrokerID) bool {
 	complete := isr
 	if len(isr) == 0 {
 		complete = slices.Concat(s.ISR, s.ELR)
 	}
 	switch {
-	case slices.ContainsFunc(complete, p.activeWithSpace):
-		return p.activeWithSpace
-	case len(isr) == 0, slices.ContainsFunc(isr, p.active):
-		return p.active
+	case slices.ContainsFunc(complete, p.isActiveWithDiskSpace):
+		return p.isActiveWithDiskSpace
+	case len(isr) == 0, slices.ContainsFunc(isr, p.isBrokerActive):
+		return p.isBrokerActive
 	}
-	return p.unfenced
+	return p.isBrokerUnfenced
 }
 
 func filterBrokers(ids []partition.BrokerID, keep func(partition.BrokerID) bool) []partition.BrokerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(b partition.BrokerID) bool { return !keep(b) })
 }
 
-// planChange adds a record for c, including its consequences for the reassignment, the ELR and the
-// leader. It reports whether anything changes. It fills in c.MinISR and c.Active.
-func (p *plan) planChange(id partition.ID, s *partition.State, c partition.Change) bool {
-	next, added := p.previewChange(id, s, c)
+// planPartitionChange adds a record for c, including its consequences for the reassignment, the ELR
+// and the leader. It reports whether anything changes. It fills in c.MinISR and c.Active.
+func (p *metadataPlan) planPartitionChange(id partition.ID, s *partition.State, c partition.Change) bool {
+	next, added := p.previewPartitionChange(id, s, c)
 	if equalExceptPartitionEpoch(next, *s) {
 		return false
 	}
@@ -122,15 +123,15 @@ func (p *plan) planChange(id partition.ID, s *partition.State, c partition.Chang
 	return true
 }
 
-// previewChange returns the state that c would give the partition and the brokers that it would
-// add, without adding a record.
-func (p *plan) previewChange(id partition.ID, s *partition.State, c partition.Change) (partition.State, []partition.BrokerID) {
+// previewPartitionChange returns the state that c would give the partition and the brokers that it
+// would add, without adding a record.
+func (p *metadataPlan) previewPartitionChange(id partition.ID, s *partition.State, c partition.Change) (partition.State, []partition.BrokerID) {
 	last := *s // discarded replicas are not candidates, even with free space
 	last.ISR = filterBrokers(s.ISR, func(b partition.BrokerID) bool { return !slices.Contains(c.Discard, b) })
-	c.MinISR, c.Active = p.minISR(id), p.leaderFilter(&last, c.ISR)
+	c.MinISR, c.Active = p.minISR(id), p.leaderEligibilityFilter(&last, c.ISR)
 	next, added := s.Change(c)
 	if next.Leader == partition.NoBroker && len(next.ISR) > 0 {
-		c.Active = p.leaderFilter(s, next.ISR) // a completed reassignment removed the better candidates
+		c.Active = p.leaderEligibilityFilter(s, next.ISR) // a completed reassignment removed the better candidates
 		next, added = s.Change(c)
 	}
 	if needsLogComparison(s, c, &next) {
@@ -143,14 +144,14 @@ func (p *plan) previewChange(id partition.ID, s *partition.State, c partition.Ch
 // bumpPartitionEpoch raises only the partition epoch, so that a rejected ISR proposal stays
 // rejected. A duplicate may be in flight and arrive when its members are eligible, but by then the
 // leader no longer counts them as in sync.
-func (p *plan) bumpPartitionEpoch(id partition.ID, s *partition.State) {
+func (p *metadataPlan) bumpPartitionEpoch(id partition.ID, s *partition.State) {
 	next := *s
 	next.PartitionEpoch++
 	p.changePartition(id, next, nil)
 }
 
-func (p *plan) minISR(id partition.ID) int {
-	topic, _ := p.c.table.TopicByID(id.Topic)
+func (p *metadataPlan) minISR(id partition.ID) int {
+	topic, _ := p.controller.table.TopicByID(id.Topic)
 	return topic.Config.MinISR
 }
 

@@ -10,7 +10,7 @@ import (
 
 // Each case starts from three active brokers and a topic of one partition with
 // three replicas and MinISR 2, led by broker 1.
-func TestLeaderElectionAndISRChanges(t *testing.T) {
+func TestControllerElectsLeadersAndUpdatesISROnBrokerChanges(t *testing.T) {
 	type state = partition.State
 	tests := []struct {
 		name string
@@ -19,193 +19,193 @@ func TestLeaderElectionAndISRChanges(t *testing.T) {
 	}{{
 		name: "new partition is led by its first replica, with all in the ISR",
 		run:  func(*testing.T, *cluster, partition.ID) {},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "fenced follower leaves the ISR",
-		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(3) },
-		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 1},
+		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.killBrokers(3) },
+		want: state{ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "fenced leader is replaced by the next replica in the ISR",
-		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1) },
-		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
+		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.killBrokers(1) },
+		want: state{ISR: brokerIDs(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
 		name: "replica that leaves an ISR below MinISR joins the ELR",
-		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1, 2) },
-		want: state{ISR: ids(3), ELR: ids(2), Leader: 3, Epoch: 2, PartitionEpoch: 2},
+		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.killBrokers(1, 2) },
+		want: state{ISR: brokerIDs(3), ELR: brokerIDs(2), Leader: 3, Epoch: 2, PartitionEpoch: 2},
 	}, {
 		name: "partition has no leader when all replicas are fenced",
-		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.kill(1, 2, 3) },
-		want: state{ELR: ids(2, 3), Epoch: 3, PartitionEpoch: 3},
+		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.killBrokers(1, 2, 3) },
+		want: state{ELR: brokerIDs(2, 3), Epoch: 3, PartitionEpoch: 3},
 	}, {
 		name: "replica outside ISR and ELR is not elected",
 		run: func(_ *testing.T, k *cluster, _ partition.ID) {
-			k.kill(1, 2, 3)
-			k.start(1)
+			k.killBrokers(1, 2, 3)
+			k.startBroker(1)
 		},
-		want: state{ELR: ids(2, 3), Epoch: 3, PartitionEpoch: 3},
+		want: state{ELR: brokerIDs(2, 3), Epoch: 3, PartitionEpoch: 3},
 	}, {
 		name: "member of the ELR is elected when it comes back",
 		run: func(_ *testing.T, k *cluster, _ partition.ID) {
-			k.kill(1, 2, 3)
-			k.start(2)
-			k.elapse(defaultSession)
+			k.killBrokers(1, 2, 3)
+			k.startBroker(2)
+			k.advanceClock(defaultSessionTimeout)
 		},
-		want: state{ISR: ids(2), ELR: ids(3), Leader: 2, Epoch: 4, PartitionEpoch: 4},
+		want: state{ISR: brokerIDs(2), ELR: brokerIDs(3), Leader: 2, Epoch: 4, PartitionEpoch: 4},
 	}, {
 		name: "restarted leader loses its leadership",
-		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.start(1) },
-		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
+		run:  func(_ *testing.T, k *cluster, _ partition.ID) { k.startBroker(1) },
+		want: state{ISR: brokerIDs(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
 		name: "suspect replica leaves the ELR in the entry of its registration",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.kill(1, 2, 3)
-			k.restart(RegisterRequest{Broker: broker(2, 1), Suspect: []partition.ID{id}})
+			k.killBrokers(1, 2, 3)
+			k.restartBroker(RegisterRequest{Broker: testBroker(2, 1), Suspect: []partition.ID{id}})
 		},
-		want: state{ELR: ids(3), LastKnownELR: ids(2), Epoch: 3, PartitionEpoch: 4},
+		want: state{ELR: brokerIDs(3), LastKnownELR: brokerIDs(2), Epoch: 3, PartitionEpoch: 4},
 	}, {
 		name: "replica in another directory is suspect",
 		run: func(_ *testing.T, k *cluster, _ partition.ID) {
-			k.kill(1, 2, 3)
-			b := broker(2, 1)
+			k.killBrokers(1, 2, 3)
+			b := testBroker(2, 1)
 			b.Directory = uuid(999)
-			k.restart(RegisterRequest{Broker: b, PrevEpoch: k.epoch(2)})
+			k.restartBroker(RegisterRequest{Broker: b, PrevEpoch: k.brokerEpoch(2)})
 		},
-		want: state{ELR: ids(3), LastKnownELR: ids(2), Epoch: 3, PartitionEpoch: 4},
+		want: state{ELR: brokerIDs(3), LastKnownELR: brokerIDs(2), Epoch: 3, PartitionEpoch: 4},
 	}, {
 		name: "suspect partition is ignored if the broker is not a replica",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.restart(RegisterRequest{Broker: broker(4, 1), Suspect: []partition.ID{id, {Topic: uuid(1)}}})
+			k.restartBroker(RegisterRequest{Broker: testBroker(4, 1), Suspect: []partition.ID{id, {Topic: uuid(1)}}})
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "leader that registers again as suspect is replaced",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.restart(RegisterRequest{Broker: broker(1, 1), Suspect: []partition.ID{id}})
+			k.restartBroker(RegisterRequest{Broker: testBroker(1, 1), Suspect: []partition.ID{id}})
 		},
-		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 2, PartitionEpoch: 2},
+		want: state{ISR: brokerIDs(2, 3), Leader: 2, Epoch: 2, PartitionEpoch: 2},
 	}, {
 		name: "leader shrinks the ISR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.mustPropose(k.alterISR(id, 1, 3))
+			k.mustAlterISR(k.newAlterISRRequest(id, 1, 3))
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "ISR expansion to MinISR clears the ELR",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			k.kill(2, 3)
-			k.start(3)
-			k.mustPropose(k.alterISR(id, 1, 3))
+			k.killBrokers(2, 3)
+			k.startBroker(3)
+			k.mustAlterISR(k.newAlterISRRequest(id, 1, 3))
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 3},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 3},
 	}, {
 		name: "repeated proposal gets the state that the first one produced",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alterISR(id, 1, 3)
-			k.mustPropose(req)
-			entries := k.entryCount
-			require.Equal(t, replica.AlterISRAnswer{State: k.state(id)}, k.propose(req))
-			require.Equal(t, entries, k.entryCount)
+			req := k.newAlterISRRequest(id, 1, 3)
+			k.mustAlterISR(req)
+			entries := k.committedEntryCount
+			require.Equal(t, replica.AlterISRAnswer{State: k.partitionState(id)}, k.sendAlterISR(req))
+			require.Equal(t, entries, k.committedEntryCount)
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "equal ISR is a success that changes nothing",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			require.Equal(t, replica.AlterISRAnswer{State: k.state(id)}, k.propose(k.alterISR(id, 3, 1, 2)))
+			require.Equal(t, replica.AlterISRAnswer{State: k.partitionState(id)}, k.sendAlterISR(k.newAlterISRRequest(id, 3, 1, 2)))
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "proposal on an older partition epoch is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alterISR(id, 1, 2)
-			k.mustPropose(k.alterISR(id, 1, 3))
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.propose(req))
+			req := k.newAlterISRRequest(id, 1, 2)
+			k.mustAlterISR(k.newAlterISRRequest(id, 1, 3))
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.sendAlterISR(req))
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "second proposal waits for the first and is evaluated against its result",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.holdProposals = true
-			one, other := k.alterISR(id, 1, 3), k.alterISR(id, 1, 2)
-			k.propose(one)
-			require.Nil(t, k.propose(other))
+			one, other := k.newAlterISRRequest(id, 1, 3), k.newAlterISRRequest(id, 1, 2)
+			k.sendAlterISR(one)
+			require.Nil(t, k.sendAlterISR(other))
 			k.holdProposals = false
-			k.apply()
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.replies[k.token])
+			k.commitProposal()
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.replies[k.lastRequestID])
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "proposal with a fenced member is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.kill(3)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(k.alterISR(id, 1, 2, 3)))
+			k.killBrokers(3)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.sendAlterISR(k.newAlterISRRequest(id, 1, 2, 3)))
 		},
-		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
+		want: state{ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
 		name: "proposal that names a member's dead incarnation is rejected (I10)",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.kill(3)
-			req := k.alterISR(id, 1, 2, 3)
-			k.start(3)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(req))
+			k.killBrokers(3)
+			req := k.newAlterISRRequest(id, 1, 2, 3)
+			k.startBroker(3)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.sendAlterISR(req))
 			req.PartitionEpoch, req.ISR[2].Epoch = 2, partition.UnknownBrokerEpoch
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(req))
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.sendAlterISR(req))
 		},
-		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 3},
+		want: state{ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 3},
 	}, {
 		name: "proposal rejected for an ineligible member stays rejected when the member returns",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.kill(3)
-			req := k.alterISR(id, 1, 2, 3)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.propose(req))
-			k.caughtUpHeartbeat(3)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.propose(req))
+			k.killBrokers(3)
+			req := k.newAlterISRRequest(id, 1, 2, 3)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.sendAlterISR(req))
+			k.sendCaughtUpHeartbeat(3)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.StalePartitionEpoch}, k.sendAlterISR(req))
 		},
-		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
+		want: state{ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
 		name: "current member may be named without its broker epoch",
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
-			req := k.alterISR(id, 1, 3)
+			req := k.newAlterISRRequest(id, 1, 3)
 			req.ISR[1].Epoch = partition.UnknownBrokerEpoch
-			k.mustPropose(req)
+			k.mustAlterISR(req)
 		},
-		want: state{ISR: ids(1, 3), Leader: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(1, 3), Leader: 1, PartitionEpoch: 1},
 	}, {
 		name: "member that is fenced while the proposal waits does not join",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.kill(3)
-			k.start(3)
+			k.killBrokers(3)
+			k.startBroker(3)
 			k.holdProposals = true
-			k.register(RegisterRequest{Broker: broker(9, 1)}) // puts an entry in flight
-			k.propose(k.alterISR(id, 1, 2, 3))
-			token := k.token
+			k.register(RegisterRequest{Broker: testBroker(9, 1)}) // puts an entry in flight
+			k.sendAlterISR(k.newAlterISRRequest(id, 1, 2, 3))
+			token := k.lastRequestID
 			k.holdProposals = false
-			k.kill(3)
+			k.killBrokers(3)
 			require.Equal(t, replica.AlterISRAnswer{Code: partition.IneligibleReplica}, k.replies[token])
 		},
-		want: state{ISR: ids(1, 2), Leader: 1, PartitionEpoch: 2},
+		want: state{ISR: brokerIDs(1, 2), Leader: 1, PartitionEpoch: 2},
 	}, {
 		name: "proposal of a deposed leader is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alterISR(id, 1)
-			k.kill(1)
-			k.caughtUpHeartbeat(1)
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.FencedEpoch}, k.propose(req))
+			req := k.newAlterISRRequest(id, 1)
+			k.killBrokers(1)
+			k.sendCaughtUpHeartbeat(1)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.FencedEpoch}, k.sendAlterISR(req))
 			req.Epoch++
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotLeader}, k.propose(req))
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotLeader}, k.sendAlterISR(req))
 		},
-		want: state{ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
+		want: state{ISR: brokerIDs(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1},
 	}, {
 		name: "proposal of a leader's dead incarnation is rejected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			req := k.alterISR(id, 1)
+			req := k.newAlterISRRequest(id, 1)
 			req.BrokerEpoch--
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.StaleBroker}, k.propose(req))
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.StaleBroker}, k.sendAlterISR(req))
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "proposal with newer metadata than the controller gets NotController",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			future := k.alterISR(id, 1)
+			future := k.newAlterISRRequest(id, 1)
 			for _, mutate := range []func(*replica.AlterISR){
 				func(a *replica.AlterISR) { a.Epoch++ },
 				func(a *replica.AlterISR) { a.PartitionEpoch++ },
@@ -214,46 +214,46 @@ func TestLeaderElectionAndISRChanges(t *testing.T) {
 			} {
 				req := future
 				mutate(&req)
-				require.Equal(t, replica.AlterISRAnswer{Code: partition.NotController}, k.propose(req))
+				require.Equal(t, replica.AlterISRAnswer{Code: partition.NotController}, k.sendAlterISR(req))
 			}
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "proposal without the leader, with a non-replica or with a duplicate is malformed",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			k.start(4)
-			for _, isr := range [][]partition.BrokerID{nil, ids(2, 3), ids(1, 4), ids(1, 2, 2)} {
-				require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.propose(k.alterISR(id, isr...)))
+			k.startBroker(4)
+			for _, isr := range [][]partition.BrokerID{nil, brokerIDs(2, 3), brokerIDs(1, 4), brokerIDs(1, 2, 2)} {
+				require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.sendAlterISR(k.newAlterISRRequest(id, isr...)))
 			}
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}, {
 		name: "proposal that keeps being skipped fails with NotAttempted",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			k.holdProposals = true
-			k.propose(k.alterISR(id, 1))
-			for range maxAttempts {
-				require.NotEmpty(t, k.pending)
-				k.pending = []partition.Record{partition.ChangeBroker{ID: 99}} // a record that the table will skip
-				k.apply()
+			k.sendAlterISR(k.newAlterISRRequest(id, 1))
+			for range maxProposalAttempts {
+				require.NotEmpty(t, k.proposedRecords)
+				k.proposedRecords = []partition.Record{partition.ChangeBroker{ID: 99}} // a record that the table will skip
+				k.commitProposal()
 				k.now = k.now.Add(proposalBackoff)
-				k.step(Tick{})
+				k.stepController(Tick{})
 			}
-			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotAttempted}, k.replies[k.token])
-			require.Empty(t, k.pending)
+			require.Equal(t, replica.AlterISRAnswer{Code: partition.NotAttempted}, k.replies[k.lastRequestID])
+			require.Empty(t, k.proposedRecords)
 		},
-		want: state{ISR: ids(1, 2, 3), Leader: 1},
+		want: state{ISR: brokerIDs(1, 2, 3), Leader: 1},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 3)
-			id := k.create(partition.TopicConfig{Name: "rides"})
-			require.Equal(t, ids(1, 2, 3), k.state(id).Replicas)
+			k := newClusterWithBrokers(t, 3)
+			id := k.createTopic(partition.TopicConfig{Name: "rides"})
+			require.Equal(t, brokerIDs(1, 2, 3), k.partitionState(id).Replicas)
 			tt.run(t, k, id)
-			tt.want.Replicas = ids(1, 2, 3)
-			require.Equal(t, tt.want, k.state(id))
+			tt.want.Replicas = brokerIDs(1, 2, 3)
+			require.Equal(t, tt.want, k.partitionState(id))
 			if !k.holdProposals {
-				k.checkQuiescent()
+				k.checkIdleInvariants()
 			}
 		})
 	}
@@ -261,22 +261,22 @@ func TestLeaderElectionAndISRChanges(t *testing.T) {
 
 // The previous controller fenced a partition's leader and died before it elected another.
 func TestNewControllerCompletesInterruptedFailover(t *testing.T) {
-	k := withBrokers(t, 3)
-	id := k.create(partition.TopicConfig{Name: "rides"})
-	k.step(Resign{})
-	k.commit([]partition.Record{partition.ChangeBroker{ID: 1, Epoch: k.epoch(1), Fenced: true}})
+	k := newClusterWithBrokers(t, 3)
+	id := k.createTopic(partition.TopicConfig{Name: "rides"})
+	k.stepController(Resign{})
+	k.commitRecords([]partition.Record{partition.ChangeBroker{ID: 1, Epoch: k.brokerEpoch(1), Fenced: true}})
 	k.holdProposals = true
-	k.step(Lead{})
-	require.Len(t, k.pending, 1)
-	k.pending = nil
-	k.step(Dropped{})
+	k.stepController(Lead{})
+	require.Len(t, k.proposedRecords, 1)
+	k.proposedRecords = nil
+	k.stepController(Dropped{})
 	k.holdProposals = false
 	k.now = k.now.Add(proposalBackoff)
-	k.step(Tick{})
+	k.stepController(Tick{})
 	require.Equal(t, partition.State{
-		Replicas: ids(1, 2, 3), ISR: ids(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1,
-	}, k.state(id))
-	k.checkQuiescent()
+		Replicas: brokerIDs(1, 2, 3), ISR: brokerIDs(2, 3), Leader: 2, Epoch: 1, PartitionEpoch: 1,
+	}, k.partitionState(id))
+	k.checkIdleInvariants()
 }
 
 // An unclean shutdown may lose the page cache.
@@ -287,23 +287,23 @@ func TestUncleanShutdownRemovesUnsyncedReplicaFromELR(t *testing.T) {
 		clean      bool
 		want       []partition.BrokerID // the expected ELR
 	}{
-		{"Synced replica keeps its place", partition.Synced, false, ids(2, 3)},
-		{"Replicated replica is suspect", partition.Replicated, false, ids(3)},
-		{"Unsynced replica is suspect", partition.Unsynced, false, ids(3)},
-		{"Replicated replica keeps its place after a clean stop", partition.Replicated, true, ids(2, 3)},
+		{"Synced replica keeps its place", partition.Synced, false, brokerIDs(2, 3)},
+		{"Replicated replica is suspect", partition.Replicated, false, brokerIDs(3)},
+		{"Unsynced replica is suspect", partition.Unsynced, false, brokerIDs(3)},
+		{"Replicated replica keeps its place after a clean stop", partition.Replicated, true, brokerIDs(2, 3)},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 3)
-			id := k.create(partition.TopicConfig{Name: "rides", Durability: tt.durability})
-			k.kill(1, 2, 3)
-			req := RegisterRequest{Broker: broker(2, 1), PrevEpoch: k.epoch(2)}
+			k := newClusterWithBrokers(t, 3)
+			id := k.createTopic(partition.TopicConfig{Name: "rides", Durability: tt.durability})
+			k.killBrokers(1, 2, 3)
+			req := RegisterRequest{Broker: testBroker(2, 1), PrevEpoch: k.brokerEpoch(2)}
 			if !tt.clean {
 				req.PrevEpoch--
 			}
 			k.register(req)
-			require.Equal(t, tt.want, k.state(id).ELR)
-			k.checkQuiescent()
+			require.Equal(t, tt.want, k.partitionState(id).ELR)
+			k.checkIdleInvariants()
 		})
 	}
 }

@@ -8,77 +8,77 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A plan collects the records of one entry. An entry changes each broker, partition and topic name
-// at most once, so that every record is computed from applied state. The only exception is the
-// status of brokers: later records may rely on it, because the broker records come first in the
-// entry.
-type plan struct {
-	c       *Controller
-	now     time.Time
-	out     *Output
-	records []partition.Record
-	size    int
+// A metadataPlan collects the records of one entry. An entry changes each broker, partition and
+// topic name at most once, so that every record is computed from applied state. The only exception
+// is the status of brokers: later records may rely on it, because the broker records come first in
+// the entry.
+type metadataPlan struct {
+	controller  *Controller
+	now         time.Time
+	out         *Output
+	records     []partition.Record
+	encodedSize int
 
-	brokers       map[partition.BrokerID]brokerStatus // the new status of each broker that the entry changes
-	touched       map[partition.ID]*partition.State   // the new state of each changed partition; nil if not predictable
-	createdNames  map[string]bool                     // lower-case names of the topics that the entry creates
-	alteredTopics map[partition.UUID]bool             // existing topics that the entry changes or deletes
-	dirty         []partition.ID                      // partitions to check again once the entry is applied or dropped
-	requests      []request                           // requests that have records in the entry
-	events        []plannedEvent
+	changedBrokers      map[partition.BrokerID]brokerStatus // the new status of each broker that the entry changes
+	changedPartitions   map[partition.ID]*partition.State   // the new state of each changed partition; nil if not predictable
+	createdTopicNames   map[string]bool                     // lower-case names of the topics that the entry creates
+	alteredTopics       map[partition.UUID]bool             // existing topics that the entry changes or deletes
+	partitionsToRecheck []partition.ID                      // partitions to check again once the entry is applied or dropped
+	requests            []requestHandler                    // requests that have records in the entry
+	events              []plannedEvent
 }
 
 // brokerStatus determines whether a broker may lead partitions and be in an ISR.
-type brokerStatus struct{ fenced, stopping, full bool }
+type brokerStatus struct{ fenced, stopping, diskFull bool }
 
 // A plannedEvent is reported once the entry is applied, unless the record at the given index was
 // skipped.
 type plannedEvent struct {
-	record int
+	recordIndex int
 	Event
 }
 
-// planEntry responds to the pending requests that applied state satisfies, and proposes the next
-// entry. It does nothing while an entry is in flight or during the backoff.
-func (c *Controller) planEntry(now time.Time, out *Output) {
-	if c.inFlight != nil || now.Before(c.backoffUntil) {
+// planMetadataEntry responds to the pending requests that applied state satisfies, and proposes the
+// next entry. It does nothing while an entry is in flight or during the backoff.
+func (c *Controller) planMetadataEntry(now time.Time, out *Output) {
+	if c.proposalInFlight != nil || now.Before(c.backoffUntil) {
 		return
 	}
 	c.backoffUntil = time.Time{}
-	if !c.needsPlan && len(c.pending) == 0 && len(c.toFence) == 0 && len(c.dirty) == 0 {
+	if !c.needsReevaluation && len(c.pendingRequests) == 0 && len(c.brokersToFence) == 0 && len(c.dirtyPartitions) == 0 {
 		return
 	}
-	c.needsPlan = false
-	p := &plan{
-		c:             c,
-		now:           now,
-		out:           out,
-		brokers:       make(map[partition.BrokerID]brokerStatus),
-		touched:       make(map[partition.ID]*partition.State),
-		createdNames:  make(map[string]bool),
-		alteredTopics: make(map[partition.UUID]bool),
+	c.needsReevaluation = false
+	p := &metadataPlan{
+		controller:        c,
+		now:               now,
+		out:               out,
+		changedBrokers:    make(map[partition.BrokerID]brokerStatus),
+		changedPartitions: make(map[partition.ID]*partition.State),
+		createdTopicNames: make(map[string]bool),
+		alteredTopics:     make(map[partition.UUID]bool),
 	}
 	p.fenceBrokers()
 	// Registrations and heartbeats come first, because the other requests depend on which brokers
 	// are active.
-	p.evaluateRequests(func(r request) bool { return r.concernsBroker() })
-	p.evaluateRequests(func(r request) bool { return !r.concernsBroker() })
-	p.reconcileDirty()
+	p.evaluateRequests(func(r requestHandler) bool { return r.changesBrokerStatus() })
+	p.evaluateRequests(func(r requestHandler) bool { return !r.changesBrokerStatus() })
+	p.reconcileDirtyPartitions()
 	p.maintainOffsetsTopic()
-	p.raiseLevel(now)
+	p.raiseMetadataLevelIfDue(now)
 	if len(p.records) == 0 {
 		return
 	}
-	out.Propose, out.Term, c.inFlight = p.records, c.term, p
+	out.Propose, out.Term, c.proposalInFlight = p.records, c.term, p
 }
 
 // fenceBrokers adds a record for each scheduled fencing that still applies.
-func (p *plan) fenceBrokers() {
-	for _, id := range slices.Sorted(maps.Keys(p.c.toFence)) {
-		s := p.c.toFence[id]
-		b, ok := p.c.table.Broker(id)
+func (p *metadataPlan) fenceBrokers() {
+	for _, id := range slices.Sorted(maps.Keys(p.controller.brokersToFence)) {
+		s := p.controller.brokersToFence[id]
+		b, ok := p.controller.table.Broker(id)
 		if !ok || b.Fenced || b.Epoch != s.epoch {
-			delete(p.c.toFence, id)
+			delete(p.controller.brokersToFence, id)
 			continue
 		}
 		p.changeBroker(b, brokerStatus{fenced: true, stopping: b.Stopping}, s.kind)
@@ -87,59 +87,61 @@ func (p *plan) fenceBrokers() {
 
 // evaluateRequests evaluates the pending requests that match the filter, in order of arrival, and
 // removes those that get a response.
-func (p *plan) evaluateRequests(match func(request) bool) {
-	p.c.pending = slices.DeleteFunc(p.c.pending, func(r pendingRequest) bool {
-		if !match(r.request) {
+func (p *metadataPlan) evaluateRequests(match func(requestHandler) bool) {
+	p.controller.pendingRequests = slices.DeleteFunc(p.controller.pendingRequests, func(r pendingRequest) bool {
+		if !match(r.requestHandler) {
 			return false
 		}
 		before := len(p.records)
-		resp := r.evaluate(p)
+		resp := r.respondOrPlanRecords(p)
 		if resp != nil {
 			p.out.Replies = append(p.out.Replies, Reply{r.respond, resp})
 		} else if len(p.records) > before {
-			p.requests = append(p.requests, r.request)
+			p.requests = append(p.requests, r.requestHandler)
 		}
 		return resp != nil
 	})
 }
 
-// full reports whether the entry should take no more records.
-func (p *plan) full() bool { return p.size >= maxEntryBytes }
+// isEntryFull reports whether the entry should take no more records.
+func (p *metadataPlan) isEntryFull() bool { return p.encodedSize >= maxMetadataEntryBytes }
 
-func (p *plan) add(r partition.Record, size int) {
+func (p *metadataPlan) addRecord(r partition.Record, size int) {
 	p.records = append(p.records, r)
-	p.size += size
+	p.encodedSize += size
 }
 
 // addEvent attaches an event to the most recently added record.
-func (p *plan) addEvent(e Event) { p.events = append(p.events, plannedEvent{len(p.records) - 1, e}) }
+func (p *metadataPlan) addEvent(e Event) {
+	p.events = append(p.events, plannedEvent{len(p.records) - 1, e})
+}
 
 // changeBroker adds a record that sets the status of b, and an event of the given kind.
-func (p *plan) changeBroker(b partition.Broker, s brokerStatus, kind EventKind) {
-	p.add(partition.ChangeBroker{ID: b.ID, Epoch: b.Epoch, Fenced: s.fenced, Stopping: s.stopping, Full: s.full}, 16)
-	p.brokers[b.ID] = s
-	p.c.markDirty(p.c.table.PartitionsOf(b.ID)...)
+func (p *metadataPlan) changeBroker(b partition.Broker, s brokerStatus, kind EventKind) {
+	p.addRecord(partition.ChangeBroker{ID: b.ID, Epoch: b.Epoch, Fenced: s.fenced, Stopping: s.stopping, Full: s.diskFull}, 16)
+	p.changedBrokers[b.ID] = s
+	p.controller.markPartitionsDirty(p.controller.table.PartitionsOf(b.ID)...)
 	p.addEvent(Event{Kind: kind, Broker: b.ID, Epoch: b.Epoch})
 }
 
 // changePartition adds a record that moves a partition to its next state. added lists the brokers
 // that join the ISR or are elected.
-func (p *plan) changePartition(id partition.ID, next partition.State, added []partition.BrokerID) {
-	members, ok := p.members(added)
+func (p *metadataPlan) changePartition(id partition.ID, next partition.State, added []partition.BrokerID) {
+	members, ok := p.withBrokerEpochs(added)
 	if !ok {
 		return // a broker was removed; retry in the next entry
 	}
 	r := partition.ChangePartition{ID: id, State: next, Members: members}
-	p.add(r, 48+4*(len(next.Replicas)+len(next.ISR)+len(next.ELR)+len(next.LastKnownELR))+12*len(members))
-	p.touched[id] = &next
-	p.dirty = append(p.dirty, id)
-	if s, ok := p.c.table.Partition(id); ok {
+	p.addRecord(r, 48+4*(len(next.Replicas)+len(next.ISR)+len(next.ELR)+len(next.LastKnownELR))+12*len(members))
+	p.changedPartitions[id] = &next
+	p.partitionsToRecheck = append(p.partitionsToRecheck, id)
+	if s, ok := p.controller.table.Partition(id); ok {
 		p.addChangeEvents(id, s, &next)
 	}
 }
 
 // addChangeEvents adds the events that describe a partition's change from s to next.
-func (p *plan) addChangeEvents(id partition.ID, s, next *partition.State) {
+func (p *metadataPlan) addChangeEvents(id partition.ID, s, next *partition.State) {
 	addIf := func(kind EventKind, happened bool) {
 		if happened {
 			p.addEvent(Event{Kind: kind, Broker: next.Leader, Partition: id})
@@ -158,11 +160,12 @@ func (p *plan) addChangeEvents(id partition.ID, s, next *partition.State) {
 	addIf(PartitionOffline, next.Leader != s.Leader && next.Leader == partition.NoBroker)
 }
 
-// members returns the brokers with their current epochs, or false if one is not registered.
-func (p *plan) members(ids []partition.BrokerID) ([]partition.Member, bool) {
+// withBrokerEpochs returns the brokers with their current epochs, or false if one is not
+// registered.
+func (p *metadataPlan) withBrokerEpochs(ids []partition.BrokerID) ([]partition.Member, bool) {
 	var members []partition.Member
 	for _, id := range ids {
-		b, ok := p.c.table.Broker(id)
+		b, ok := p.controller.table.Broker(id)
 		if !ok {
 			return nil, false
 		}
@@ -172,52 +175,53 @@ func (p *plan) members(ids []partition.BrokerID) ([]partition.Member, bool) {
 }
 
 // changesBroker reports whether the entry changes the broker.
-func (p *plan) changesBroker(id partition.BrokerID) bool {
-	_, ok := p.brokers[id]
+func (p *metadataPlan) changesBroker(id partition.BrokerID) bool {
+	_, ok := p.changedBrokers[id]
 	return ok
 }
 
-// active reports whether a broker may lead and be in an ISR once the entry's broker records are
-// applied.
-func (p *plan) active(id partition.BrokerID) bool {
-	s, ok := p.status(id)
+// isBrokerActive reports whether a broker may lead and be in an ISR once the entry's broker records
+// are applied.
+func (p *metadataPlan) isBrokerActive(id partition.BrokerID) bool {
+	s, ok := p.plannedBrokerStatus(id)
 	return ok && !s.fenced && !s.stopping
 }
 
-// unfenced is like active, but also accepts a broker in controlled shutdown.
-func (p *plan) unfenced(id partition.BrokerID) bool {
-	s, ok := p.status(id)
+// isBrokerUnfenced is like isBrokerActive, but also accepts a broker in controlled shutdown.
+func (p *metadataPlan) isBrokerUnfenced(id partition.BrokerID) bool {
+	s, ok := p.plannedBrokerStatus(id)
 	return ok && !s.fenced
 }
 
-// activeWithSpace reports whether a broker is active and its disk is not full.
-func (p *plan) activeWithSpace(id partition.BrokerID) bool {
-	s, ok := p.status(id)
+// isActiveWithDiskSpace reports whether a broker is active and its disk is not full.
+func (p *metadataPlan) isActiveWithDiskSpace(id partition.BrokerID) bool {
+	s, ok := p.plannedBrokerStatus(id)
 	return ok && s == brokerStatus{}
 }
 
-// status returns a broker's status once the entry is applied, or false if the broker is not
-// registered.
-func (p *plan) status(id partition.BrokerID) (brokerStatus, bool) {
-	if s, ok := p.brokers[id]; ok {
+// plannedBrokerStatus returns a broker's status once the entry is applied, or false if the broker
+// is not registered.
+func (p *metadataPlan) plannedBrokerStatus(id partition.BrokerID) (brokerStatus, bool) {
+	if s, ok := p.changedBrokers[id]; ok {
 		return s, true
 	}
-	b, ok := p.c.table.Broker(id)
+	b, ok := p.controller.table.Broker(id)
 	return brokerStatus{b.Fenced, b.Stopping, b.Full}, ok
 }
 
-// state returns a partition's state in the entry, or its applied state if the entry does not change
-// it. It returns nil if the partition does not exist or its new state is not predictable.
-func (p *plan) state(id partition.ID) *partition.State {
-	if s, ok := p.touched[id]; ok {
+// plannedPartitionState returns a partition's state in the entry, or its applied state if the entry
+// does not change it. It returns nil if the partition does not exist or its new state is not
+// predictable.
+func (p *metadataPlan) plannedPartitionState(id partition.ID) *partition.State {
+	if s, ok := p.changedPartitions[id]; ok {
 		return s
 	}
-	s, _ := p.c.table.Partition(id)
+	s, _ := p.controller.table.Partition(id)
 	return s
 }
 
-// isTouched reports whether the entry already changes the partition.
-func (p *plan) isTouched(id partition.ID) bool {
-	_, ok := p.touched[id]
+// changesPartition reports whether the entry already changes the partition.
+func (p *metadataPlan) changesPartition(id partition.ID) bool {
+	_, ok := p.changedPartitions[id]
 	return ok
 }

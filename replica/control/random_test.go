@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	seedFlag  = flag.Uint64("seed", 0, "replay the random run of this seed alone")
-	seedsFlag = flag.Int("seeds", 0, "how many random runs; 0: the usual number")
+	seedFlag      = flag.Uint64("seed", 0, "replay the random run of this seed alone")
+	seedCountFlag = flag.Int("seeds", 0, "how many random runs; 0: the usual number")
 )
 
 // A randomCluster is a cluster whose brokers start, crash, lose records and restart at random. Each
@@ -25,19 +25,19 @@ var (
 // members of the maximal ISR have it. Messages may be delayed, lost or duplicated.
 type randomCluster struct {
 	*cluster
-	rng           *rand.Rand
-	brokers       []*process // indexed by broker ID - 1
-	logs          map[partition.ID][][]log.Epoch
-	acked         map[partition.ID][]log.Epoch
-	outstanding   map[partition.ID]replica.AlterISR // each leader's outstanding ISR proposal
-	sentProposals map[uint64]replica.AlterISR       // ISR proposals that await a response, by token
-	inbox         []Input                           // inputs in flight to the controller
-	delayed       []Input                           // inputs that will arrive much later
-	lateRecords   []partition.Record                // a proposal that was reported as dropped but will still be committed
-	history       [][]partition.Record
-	lastRoleEpoch map[replicaID]log.Epoch // the last epoch in which a replica led or followed in this incarnation
-	rebuilding    map[replicaID]bool      // replicas that were discarded and have not rejoined the ISR
-	faultsStopped bool                    // no more faults are injected
+	rng                       *rand.Rand
+	brokers                   []*brokerProcess // indexed by broker ID - 1
+	logs                      map[partition.ID][][]log.Epoch
+	ackedRecordEpochs         map[partition.ID][]log.Epoch
+	outstandingISRProposals   map[partition.ID]replica.AlterISR // each leader's outstanding ISR proposal
+	sentProposals             map[uint64]replica.AlterISR       // ISR proposals that await a response, by token
+	controllerInbox           []Input                           // inputs in flight to the controller
+	delayedInputs             []Input                           // inputs that will arrive much later
+	recordsToCommitLate       []partition.Record                // a proposal that was reported as dropped but will still be committed
+	committedEntries          [][]partition.Record
+	lastLeaderOrFollowerEpoch map[replicaID]log.Epoch // the last epoch in which a replica led or followed in this incarnation
+	rebuildingReplicas        map[replicaID]bool      // replicas that were discarded and have not rejoined the ISR
+	faultsStopped             bool                    // no more faults are injected
 }
 
 // A replicaID identifies one broker's replica of a partition.
@@ -46,23 +46,23 @@ type replicaID struct {
 	broker partition.BrokerID
 }
 
-// A process is the simulated process of one broker.
-type process struct {
+// A brokerProcess is the simulated process of one broker.
+type brokerProcess struct {
 	partition.Broker
-	epoch              partition.BrokerEpoch // 0 if not registered
-	up                 bool
-	cleanShutdownEpoch partition.BrokerEpoch
-	suspect            []partition.ID // kept until a registration has reported them
-	lostRecords        bool           // it has lost records, and the table does not reflect that yet
-	wantStop           bool           // it requests a controlled shutdown
-	diskFull           bool           // its disk is full
+	epoch                        partition.BrokerEpoch // 0 if not registered
+	up                           bool
+	cleanShutdownEpoch           partition.BrokerEpoch
+	possiblyIncompletePartitions []partition.ID // kept until a registration has reported them
+	lostRecords                  bool           // it has lost records, and the table does not reflect that yet
+	wantsShutdown                bool           // it requests a controlled shutdown
+	diskFull                     bool           // its disk is full
 }
 
-// TestRandomLivesKeepAcknowledgedRecords runs brokers through random crashes and restarts. It
-// checks after every entry that no acknowledged record is lost, and at the end that the cluster
-// recovers without intervention.
-func TestRandomLivesKeepAcknowledgedRecords(t *testing.T) {
-	seeds := *seedsFlag
+// TestAcknowledgedRecordsSurviveRandomCrashesAcrossBrokerLives runs brokers through random crashes
+// and restarts. It checks after every entry that no acknowledged record is lost, and at the end
+// that the cluster recovers without intervention.
+func TestAcknowledgedRecordsSurviveRandomCrashesAcrossBrokerLives(t *testing.T) {
+	seeds := *seedCountFlag
 	if seeds == 0 {
 		seeds = sample.Of(100)
 	}
@@ -84,27 +84,27 @@ func TestRandomLivesKeepAcknowledgedRecords(t *testing.T) {
 // runSeed runs one random history and returns the hash of the final table.
 func runSeed(t *testing.T, seed uint64) uint64 {
 	w := &randomCluster{
-		cluster:       newCluster(t),
-		rng:           rand.New(rand.NewPCG(seed, 1)),
-		logs:          map[partition.ID][][]log.Epoch{},
-		acked:         map[partition.ID][]log.Epoch{},
-		outstanding:   map[partition.ID]replica.AlterISR{},
-		sentProposals: map[uint64]replica.AlterISR{},
-		lastRoleEpoch: map[replicaID]log.Epoch{},
-		rebuilding:    map[replicaID]bool{},
+		cluster:                   newCluster(t),
+		rng:                       rand.New(rand.NewPCG(seed, 1)),
+		logs:                      map[partition.ID][][]log.Epoch{},
+		ackedRecordEpochs:         map[partition.ID][]log.Epoch{},
+		outstandingISRProposals:   map[partition.ID]replica.AlterISR{},
+		sentProposals:             map[uint64]replica.AlterISR{},
+		lastLeaderOrFollowerEpoch: map[replicaID]log.Epoch{},
+		rebuildingReplicas:        map[replicaID]bool{},
 	}
 	w.holdProposals = true
 	for id := 1; id <= 4; id++ {
-		p := &process{Broker: broker(partition.BrokerID(id), 0)}
+		p := &brokerProcess{Broker: testBroker(partition.BrokerID(id), 0)}
 		w.brokers = append(w.brokers, p)
-		w.boot(p)
+		w.bootBroker(p)
 	}
 	for range 1500 {
 		w.randomStep()
 	}
-	w.healAndCheck()
+	w.stopFaultsAndCheckRecovery()
 	replayed := partition.NewTable()
-	for i, records := range w.history {
+	for i, records := range w.committedEntries {
 		replayed.Apply(log.Offset(i+1), records)
 	}
 	require.Equal(t, w.table.Hash(), replayed.Hash(), "I31")
@@ -119,20 +119,20 @@ func (w *randomCluster) randomStep() {
 	p := w.brokers[w.rng.IntN(len(w.brokers))]
 	switch n := w.rng.IntN(100); {
 	case n < 3:
-		w.stop(p)
+		w.stopBroker(p)
 	case n < 14:
-		w.boot(p)
+		w.bootBroker(p)
 	case n < 35:
 		w.registerOrHeartbeat(p)
 	case n < 38:
-		w.send(w.newInput(CreateTopic{w.randomTopicConfig(), uuid(w.rng.IntN(1 << 30))}))
+		w.send(w.newRequestInput(CreateTopic{w.randomTopicConfig(), uuid(w.rng.IntN(1 << 30))}))
 	case n < 60:
 		w.actAsLeader(p)
-		w.discardSome()
+		w.discardRandomReplicas()
 	case n < 80:
-		w.deliver()
+		w.deliverQueuedInput()
 	case n < 82:
-		w.send(LinkBroken{p.ID, w.epoch(p.ID) - partition.BrokerEpoch(w.rng.IntN(2))})
+		w.send(LinkBroken{p.ID, w.brokerEpoch(p.ID) - partition.BrokerEpoch(w.rng.IntN(2))})
 	case n < 84:
 		w.send(Tick{})
 	case n < 86:
@@ -142,7 +142,7 @@ func (w *randomCluster) randomStep() {
 	case n < 93:
 		w.sendAdminRequest()
 	case n < 94:
-		p.wantStop = p.up
+		p.wantsShutdown = p.up
 	case n < 95:
 		p.diskFull = !p.diskFull
 	default:
@@ -162,10 +162,10 @@ func (w *randomCluster) randomTopicConfig() partition.TopicConfig {
 // send queues an input for the controller. It may be lost or duplicated.
 func (w *randomCluster) send(in Input) {
 	if w.faultsStopped || w.withProbability(75) {
-		w.inbox = append(w.inbox, in)
+		w.controllerInbox = append(w.controllerInbox, in)
 	}
 	if !w.faultsStopped && w.withProbability(30) {
-		w.delayed = append(w.delayed, duplicateInput(w, in))
+		w.delayedInputs = append(w.delayedInputs, duplicateInput(w, in))
 	}
 }
 
@@ -181,76 +181,76 @@ func duplicateInput(w *randomCluster, in Input) Input {
 		return w.trackProposal(r)
 	case CreateTopic:
 		r.Topic = uuid(w.rng.IntN(1 << 30)) // the host generates an ID for each request
-		return w.newInput(r)
+		return w.newRequestInput(r)
 	}
-	return w.newInput(asked.Request)
+	return w.newRequestInput(asked.Request)
 }
 
-// deliver passes one of the oldest queued inputs to the controller.
-func (w *randomCluster) deliver() {
-	if len(w.inbox) == 0 {
+// deliverQueuedInput passes one of the oldest queued inputs to the controller.
+func (w *randomCluster) deliverQueuedInput() {
+	if len(w.controllerInbox) == 0 {
 		return
 	}
 	i := 0
-	if n := len(w.delayed); !w.faultsStopped && n > 0 && w.withProbability(25) {
+	if n := len(w.delayedInputs); !w.faultsStopped && n > 0 && w.withProbability(25) {
 		j := w.rng.IntN(n)
-		w.inbox = append(w.inbox, w.delayed[j])
-		w.delayed = slices.Delete(w.delayed, j, j+1)
+		w.controllerInbox = append(w.controllerInbox, w.delayedInputs[j])
+		w.delayedInputs = slices.Delete(w.delayedInputs, j, j+1)
 	}
 	if !w.faultsStopped {
-		i = w.rng.IntN(min(len(w.inbox), 12))
+		i = w.rng.IntN(min(len(w.controllerInbox), 12))
 	}
-	in := w.inbox[i]
-	w.inbox = slices.Delete(w.inbox, i, i+1)
-	w.step(in)
+	in := w.controllerInbox[i]
+	w.controllerInbox = slices.Delete(w.controllerInbox, i, i+1)
+	w.stepController(in)
 	w.processOutputs()
 }
 
 func (w *randomCluster) trackProposal(req replica.AlterISR) IncomingRequest {
-	in := w.newInput(req)
-	w.sentProposals[w.token] = req
+	in := w.newRequestInput(req)
+	w.sentProposals[w.lastRequestID] = req
 	return in
 }
 
 // deliverStaleProposal picks a delayed ISR proposal, restarts or fences the member that it adds,
 // and only then delivers it. Random steps alone would rarely produce this sequence.
 func (w *randomCluster) deliverStaleProposal() {
-	i := slices.IndexFunc(w.delayed, func(in Input) bool {
+	i := slices.IndexFunc(w.delayedInputs, func(in Input) bool {
 		a, ok := asAlterISR(in)
 		if !ok {
 			return false
 		}
 		s, there := w.table.Partition(a.ID)
-		return there && s.PartitionEpoch == a.PartitionEpoch && s.Leader == a.From && w.addedMember(a) != nil
+		return there && s.PartitionEpoch == a.PartitionEpoch && s.Leader == a.From && w.addedISRMember(a) != nil
 	})
 	if i < 0 {
 		return
 	}
-	in, _ := asAlterISR(w.delayed[i])
-	member, leader := w.addedMember(in), w.brokers[in.From-1]
-	mail := w.inbox
-	w.inbox = []Input{LinkBroken{member.ID, w.epoch(member.ID)}}
+	in, _ := asAlterISR(w.delayedInputs[i])
+	member, leader := w.addedISRMember(in), w.brokers[in.From-1]
+	mail := w.controllerInbox
+	w.controllerInbox = []Input{LinkBroken{member.ID, w.brokerEpoch(member.ID)}}
 	if w.withProbability(50) {
-		w.stop(member)
-		w.boot(member)
+		w.stopBroker(member)
+		w.bootBroker(member)
 	} else {
-		w.inbox = append(w.inbox, w.trackProposal(in))
+		w.controllerInbox = append(w.controllerInbox, w.trackProposal(in))
 	}
 	for range 12 {
 		if _, there := w.table.Partition(in.ID); !there {
 			break // an operator has deleted the topic
 		}
-		w.deliver()
+		w.deliverQueuedInput()
 		w.stepQuorum()
 		w.registerOrHeartbeat(member)
 		if w.withProbability(30) {
 			w.actAsLeader(leader)
-			w.inbox = slices.DeleteFunc(w.inbox, func(in Input) bool { _, ok := asAlterISR(in); return ok })
+			w.controllerInbox = slices.DeleteFunc(w.controllerInbox, func(in Input) bool { _, ok := asAlterISR(in); return ok })
 		}
 	}
-	w.step(w.trackProposal(in))
+	w.stepController(w.trackProposal(in))
 	w.processOutputs()
-	w.inbox = append(mail, w.inbox...)
+	w.controllerInbox = append(mail, w.controllerInbox...)
 }
 
 // asAlterISR returns the ISR proposal in an input, if it contains one.
@@ -260,9 +260,9 @@ func asAlterISR(in Input) (replica.AlterISR, bool) {
 	return a, ok
 }
 
-// addedMember returns a broker that the proposal adds to the ISR, or nil.
-func (w *randomCluster) addedMember(a replica.AlterISR) *process {
-	s := w.state(a.ID)
+// addedISRMember returns a broker that the proposal adds to the ISR, or nil.
+func (w *randomCluster) addedISRMember(a replica.AlterISR) *brokerProcess {
+	s := w.partitionState(a.ID)
 	for _, m := range a.ISR {
 		if !slices.Contains(s.ISR, m.ID) {
 			return w.brokers[m.ID-1]
@@ -281,10 +281,10 @@ func (w *randomCluster) processOutputs() {
 		}
 		delete(w.sentProposals, token)
 		lost := !w.faultsStopped && token%5 == 0
-		pending := w.outstanding[req.ID]
+		pending := w.outstandingISRProposals[req.ID]
 		definite := resp.Code == partition.OK || resp.Code == partition.IneligibleReplica || resp.Code == partition.NotAttempted
 		if !lost && definite && pending.Epoch == req.Epoch && pending.PartitionEpoch == req.PartitionEpoch {
-			delete(w.outstanding, req.ID)
+			delete(w.outstandingISRProposals, req.ID)
 		}
 	}
 	for _, ask := range w.logEndRequests {
@@ -295,7 +295,7 @@ func (w *randomCluster) processOutputs() {
 		resp := LogEndsResponse{Broker: p.ID, Epoch: p.epoch}
 		for _, id := range ask.IDs {
 			held := w.replicaLogs(id)[p.ID-1]
-			end := LogEnd{ID: id, LastEpoch: log.NoEpoch, End: log.Offset(len(held)), Damaged: !w.faultsStopped && (w.withProbability(20) || w.rebuilding[replicaID{id, p.ID}])}
+			end := LogEnd{ID: id, LastEpoch: log.NoEpoch, End: log.Offset(len(held)), Damaged: !w.faultsStopped && (w.withProbability(20) || w.rebuildingReplicas[replicaID{id, p.ID}])}
 			if len(held) > 0 {
 				end.LastEpoch = held[len(held)-1]
 			}

@@ -5,61 +5,61 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// deleteTopic handles a request to delete a topic.
-type deleteTopic struct {
+// deleteTopicHandler handles a request to delete a topic.
+type deleteTopicHandler struct {
 	adminRequest
 	req partition.DeleteTopicRequest
 }
 
-func (r *deleteTopic) evaluate(p *plan) any {
-	t := p.c.table
+func (r *deleteTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t := p.controller.table
 	topic, ok := t.TopicByID(r.req.Topic)
 	if r.req.Topic == (partition.UUID{}) {
 		topic, ok = t.Topic(r.req.Name)
 		r.req.Topic = topic.ID // pin the ID, so that a new topic of the same name is spared
 	}
 	switch {
-	case !ok && r.senderIsAhead(t):
+	case !ok && r.senderHasNewerMetadata(t):
 		return r.errorResponse(partition.NotController)
 	case !ok && r.req.Topic == (partition.UUID{}):
 		return r.errorResponse(partition.UnknownTopic)
 	case !ok: // the topic existed, so this request or a duplicate has deleted it
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	case topics.IsInternal(topic.Config.Name):
-		return r.reject(partition.InvalidTopic, internalTopicText)
-	case r.attempts >= maxAttempts:
+		return r.reject(partition.InvalidTopic, internalTopicErrorText)
+	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
-	case p.full() || p.topicTouched(topic):
+	case p.isEntryFull() || p.changesTopic(topic):
 		return nil
 	}
-	p.add(partition.DeleteTopic{Topic: topic.ID}, 20)
+	p.addRecord(partition.DeleteTopic{Topic: topic.ID}, 20)
 	p.alteredTopics[topic.ID] = true
 	for n := range topic.Partitions {
-		p.touched[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}] = nil
+		p.changedPartitions[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}] = nil
 	}
 	return nil
 }
 
-// topicTouched reports whether the entry already changes the topic or one of its partitions.
-func (p *plan) topicTouched(topic partition.Topic) bool {
+// changesTopic reports whether the entry already changes the topic or one of its partitions.
+func (p *metadataPlan) changesTopic(topic partition.Topic) bool {
 	for n := range topic.Partitions {
-		if p.isTouched(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}) {
+		if p.changesPartition(partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}) {
 			return true
 		}
 	}
 	return p.alteredTopics[topic.ID]
 }
 
-// addPartitions handles a request to add partitions to a topic. Their placement takes the existing
-// partitions into account.
-type addPartitions struct {
+// addPartitionsHandler handles a request to add partitions to a topic. Their placement takes the
+// existing partitions into account.
+type addPartitionsHandler struct {
 	adminRequest
 	req partition.AddPartitionsRequest
 }
 
-func (r *addPartitions) evaluate(p *plan) any {
-	t := p.c.table
-	topic, rejection := r.topic(t, r.req.Topic)
+func (r *addPartitionsHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t := p.controller.table
+	topic, rejection := r.lookUpTopic(t, r.req.Topic)
 	if rejection != nil {
 		return rejection
 	}
@@ -68,19 +68,19 @@ func (r *addPartitions) evaluate(p *plan) any {
 	cfg.Partitions = r.req.Total
 	switch {
 	case r.req.Total == have:
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	case topics.IsInternal(cfg.Name):
-		return r.reject(partition.InvalidTopic, internalTopicText)
+		return r.reject(partition.InvalidTopic, internalTopicErrorText)
 	case r.req.Total < have:
 		return r.reject(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
-	case r.attempts >= maxAttempts:
+	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
 	}
 	if err := cfg.Validate(); err != nil {
 		return r.reject(partition.InvalidTopic, "%s", errorText(err))
 	}
 	// Replica placement depends on the brokers, so it waits while the entry changes any of them.
-	if p.full() || len(p.brokers) > 0 || p.topicTouched(topic) {
+	if p.isEntryFull() || len(p.changedBrokers) > 0 || p.changesTopic(topic) {
 		return nil
 	}
 	present := make([][]partition.BrokerID, have)
@@ -93,20 +93,20 @@ func (r *addPartitions) evaluate(p *plan) any {
 	if reason != "" {
 		return r.reject(partition.InvalidReplicas, "%s", reason)
 	}
-	p.add(partition.AddPartitions{Topic: topic.ID, Expect: have, Partitions: states, Members: members}, 32+size)
+	p.addRecord(partition.AddPartitions{Topic: topic.ID, Expect: have, Partitions: states, Members: members}, 32+size)
 	p.alteredTopics[topic.ID] = true
 	return nil
 }
 
-// alterTopic handles a request to change a topic's configuration (rule C8).
-type alterTopic struct {
+// alterTopicHandler handles a request to change a topic's configuration (rule C8).
+type alterTopicHandler struct {
 	adminRequest
 	req partition.AlterTopicRequest
 }
 
-func (r *alterTopic) evaluate(p *plan) any {
-	t := p.c.table
-	topic, rejection := r.topic(t, r.req.Topic)
+func (r *alterTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t := p.controller.table
+	topic, rejection := r.lookUpTopic(t, r.req.Topic)
 	if rejection != nil {
 		return rejection
 	}
@@ -115,10 +115,10 @@ func (r *alterTopic) evaluate(p *plan) any {
 	case reason != nil:
 		return r.reject(partition.InvalidTopic, "%s", errorText(reason))
 	case cfg == topic.Config:
-		return r.success(t, "")
+		return r.successResponse(t, "")
 	case topics.IsInternal(cfg.Name):
-		return r.reject(partition.InvalidTopic, internalTopicText)
-	case r.attempts >= maxAttempts:
+		return r.reject(partition.InvalidTopic, internalTopicErrorText)
+	case r.attempts >= maxProposalAttempts:
 		return r.errorResponse(partition.NotAttempted)
 	}
 	if err := cfg.Validate(); err != nil {
@@ -132,18 +132,18 @@ func (r *alterTopic) evaluate(p *plan) any {
 		}
 	}
 	// An entry may change each partition only once, and this record can change all of them.
-	if p.full() || len(p.brokers) > 0 || p.topicTouched(topic) {
+	if p.isEntryFull() || len(p.changedBrokers) > 0 || p.changesTopic(topic) {
 		return nil
 	}
-	if code, reason := p.ensureLifecycleLevel(cfg); code != partition.OK {
+	if code, reason := p.ensureMetadataLevelForRetentionSettings(cfg); code != partition.OK {
 		return r.reject(code, "%s", reason)
 	}
 	p.changeTopic(topic, cfg)
 	if cfg.MinISR != topic.Config.MinISR {
 		for n := range topic.Partitions {
 			id := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}
-			p.touched[id] = nil
-			p.dirty = append(p.dirty, id)
+			p.changedPartitions[id] = nil
+			p.partitionsToRecheck = append(p.partitionsToRecheck, id)
 		}
 	}
 	return nil
@@ -151,9 +151,9 @@ func (r *alterTopic) evaluate(p *plan) any {
 
 // syncReplicationFactor updates a topic's Replicas setting once reassignments have given all its
 // partitions the same new number of replicas (rule C17).
-func (p *plan) syncReplicationFactor(id partition.UUID) {
-	topic, ok := p.c.table.TopicByID(id)
-	if !ok || topics.IsInternal(topic.Config.Name) || p.topicTouched(topic) {
+func (p *metadataPlan) syncReplicationFactor(id partition.UUID) {
+	topic, ok := p.controller.table.TopicByID(id)
+	if !ok || topics.IsInternal(topic.Config.Name) || p.changesTopic(topic) {
 		return
 	}
 	changed := topic.Config
@@ -170,7 +170,7 @@ func (p *plan) syncReplicationFactor(id partition.UUID) {
 }
 
 // changeTopic adds a record that replaces a topic's configuration.
-func (p *plan) changeTopic(topic partition.Topic, to partition.TopicConfig) {
-	p.add(partition.ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: to}, 160)
+func (p *metadataPlan) changeTopic(topic partition.Topic, to partition.TopicConfig) {
+	p.addRecord(partition.ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: to}, 160)
 	p.alteredTopics[topic.ID] = true
 }

@@ -11,30 +11,30 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// createTopic handles a request to create a topic.
-type createTopic struct {
+// createTopicHandler handles a request to create a topic.
+type createTopicHandler struct {
 	attemptCounter
 	req CreateTopic
 }
 
-func (r *createTopic) errorResponse(code partition.Code) any { return r.reject(code, "") }
+func (r *createTopicHandler) errorResponse(code partition.Code) any { return r.reject(code, "") }
 
-func (r *createTopic) reject(code partition.Code, text string) any {
+func (r *createTopicHandler) reject(code partition.Code, text string) any {
 	return partition.CreateTopicResponse{Code: code, Text: text}
 }
 
-func (r *createTopic) evaluate(p *plan) any {
-	if resp := r.responseIfExists(p.c.table); resp != nil {
+func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
+	if resp := r.responseIfExists(p.controller.table); resp != nil {
 		return resp
 	}
 	if r.req.Topic == (partition.UUID{}) {
 		return r.errorResponse(partition.Malformed)
 	}
-	if r.attempts >= maxAttempts {
+	if r.attempts >= maxProposalAttempts {
 		return r.errorResponse(partition.Internal)
 	}
 	// Replica placement depends on the brokers, so it waits while the entry changes any of them.
-	if p.full() || len(p.brokers) > 0 || p.createdNames[strings.ToLower(r.req.Config.Name)] {
+	if p.isEntryFull() || len(p.changedBrokers) > 0 || p.createdTopicNames[strings.ToLower(r.req.Config.Name)] {
 		return nil
 	}
 	brokers := p.dataBrokers()
@@ -46,21 +46,21 @@ func (r *createTopic) evaluate(p *plan) any {
 	if reason != "" {
 		return r.reject(partition.InvalidReplicas, reason)
 	}
-	if code, reason := p.ensureLifecycleLevel(cfg); code != partition.OK {
+	if code, reason := p.ensureMetadataLevelForRetentionSettings(cfg); code != partition.OK {
 		return r.reject(code, reason)
 	}
-	if cfg.Level() == partition.LevelOfKeyHash && !p.ensureLevel(partition.LevelOfKeyHash) {
+	if cfg.Level() == partition.LevelOfKeyHash && !p.ensureMetadataLevel(partition.LevelOfKeyHash) {
 		return r.reject(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
 	}
 	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states}
-	p.add(partition.CreateTopic{Topic: topic, Members: members}, 128+size)
-	p.createdNames[strings.ToLower(cfg.Name)] = true
+	p.addRecord(partition.CreateTopic{Topic: topic, Members: members}, 128+size)
+	p.createdTopicNames[strings.ToLower(cfg.Name)] = true
 	return nil
 }
 
 // responseIfExists returns the response if the topic exists or another topic's name differs only by
 // case, and nil otherwise.
-func (r *createTopic) responseIfExists(t *partition.Table) any {
+func (r *createTopicHandler) responseIfExists(t *partition.Table) any {
 	name := r.req.Config.Name
 	if topic, ok := t.Topic(name); ok {
 		resp := partition.CreateTopicResponse{Topic: topic.ID, Offset: t.Offset()}
@@ -77,14 +77,14 @@ func (r *createTopic) responseIfExists(t *partition.Table) any {
 
 // resolveConfig fills in the defaults of the requested configuration and validates it. replicas is
 // the initial number of replicas per partition.
-func (r *createTopic) resolveConfig(p *plan, brokers []partition.Broker) (cfg partition.TopicConfig, replicas int, rejection any) {
+func (r *createTopicHandler) resolveConfig(p *metadataPlan, brokers []partition.Broker) (cfg partition.TopicConfig, replicas int, rejection any) {
 	internal := r.req.Config.Name == OffsetsTopic
 	if internal {
-		cfg, replicas = offsetsConfig(r.req.Config, len(brokers), len(p.activeBrokers(brokers)), p.c.cfg.InMemory)
+		cfg, replicas = offsetsTopicConfig(r.req.Config, len(brokers), len(p.activeBrokers(brokers)), p.controller.cfg.InMemory)
 	} else {
 		// A voter that stores no replicas is recognized as such only once it has registered.
-		others := len(p.c.table.Brokers()) - len(brokers)
-		cfg = r.req.Config.WithDefaults(max(p.c.cfg.Voters-others, len(brokers)), p.c.cfg.InMemory)
+		others := len(p.controller.table.Brokers()) - len(brokers)
+		cfg = r.req.Config.WithDefaults(max(p.controller.cfg.Voters-others, len(brokers)), p.controller.cfg.InMemory)
 		replicas = cfg.Replicas
 	}
 	if err := cfg.Validate(); err != nil {
@@ -101,17 +101,17 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-const internalTopicText = "only Samsa changes the topic " + OffsetsTopic
+const internalTopicErrorText = "only Samsa changes the topic " + OffsetsTopic
 
 // placePartitions returns the initial states of more partitions for a topic whose existing replica
 // assignments are present. All active replicas start in the ISR, because empty logs are in sync.
 // size estimates the encoded size of the result. If placement is impossible, reason explains why.
-func (p *plan) placePartitions(present [][]partition.BrokerID, more, replicas int) (states []*partition.State, members []partition.Member, size int, reason string) {
+func (p *metadataPlan) placePartitions(present [][]partition.BrokerID, more, replicas int) (states []*partition.State, members []partition.Member, size int, reason string) {
 	brokers := p.dataBrokers()
 	if len(brokers) < replicas {
 		return nil, nil, 0, fmt.Sprintf("%d replicas wanted; registered brokers: %d", replicas, len(brokers))
 	}
-	placed, err := partition.PlaceMore(p.placementCandidates(brokers, replicas), present, more, replicas, p.placementStart())
+	placed, err := partition.PlaceMore(p.placementCandidates(brokers, replicas), present, more, replicas, p.placementStartIndex())
 	if err != nil {
 		return nil, nil, 0, errorText(err)
 	}
@@ -120,7 +120,7 @@ func (p *plan) placePartitions(present [][]partition.BrokerID, more, replicas in
 		s := partition.State{Replicas: replicas}
 		for _, id := range replicas {
 			hosts[id] = true
-			if p.active(id) {
+			if p.isBrokerActive(id) {
 				s.ISR = append(s.ISR, id)
 			}
 		}
@@ -132,21 +132,21 @@ func (p *plan) placePartitions(present [][]partition.BrokerID, more, replicas in
 		states = append(states, &s)
 		size += 20 + 4*(len(s.Replicas)+len(s.ISR))
 	}
-	members, _ = p.members(slices.Sorted(maps.Keys(hosts))) // all hosts are registered
+	members, _ = p.withBrokerEpochs(slices.Sorted(maps.Keys(hosts))) // all hosts are registered
 	return states, members, size + 12*len(members), ""
 }
 
 // dataBrokers returns the registered brokers that store replicas.
-func (p *plan) dataBrokers() []partition.Broker {
-	return slices.DeleteFunc(p.c.table.Brokers(), func(b partition.Broker) bool { return b.VoterOnly })
+func (p *metadataPlan) dataBrokers() []partition.Broker {
+	return slices.DeleteFunc(p.controller.table.Brokers(), func(b partition.Broker) bool { return b.VoterOnly })
 }
 
 // placementCandidates returns the brokers on which to place want replicas: the active brokers with
 // free space if there are enough, otherwise the active brokers if there are enough, otherwise all.
 // Fenced brokers come last because their replicas hold no data until they return.
-func (p *plan) placementCandidates(brokers []partition.Broker, want int) []partition.Broker {
+func (p *metadataPlan) placementCandidates(brokers []partition.Broker, want int) []partition.Broker {
 	active := p.activeBrokers(brokers)
-	withSpace := slices.DeleteFunc(slices.Clone(active), func(b partition.Broker) bool { return !p.activeWithSpace(b.ID) })
+	withSpace := slices.DeleteFunc(slices.Clone(active), func(b partition.Broker) bool { return !p.isActiveWithDiskSpace(b.ID) })
 	switch {
 	case len(withSpace) >= want:
 		return withSpace
@@ -157,21 +157,21 @@ func (p *plan) placementCandidates(brokers []partition.Broker, want int) []parti
 }
 
 // activeBrokers filters brokers down to the active ones.
-func (p *plan) activeBrokers(brokers []partition.Broker) []partition.Broker {
+func (p *metadataPlan) activeBrokers(brokers []partition.Broker) []partition.Broker {
 	var active []partition.Broker
 	for _, b := range brokers {
-		if p.active(b.ID) {
+		if p.isBrokerActive(b.ID) {
 			active = append(active, b)
 		}
 	}
 	return active
 }
 
-// placementStart returns roughly the number of partitions in the cluster. Placement starts from
-// this number so that small topics do not all begin on the same broker.
-func (p *plan) placementStart() int {
-	n := len(p.createdNames)
-	for _, topic := range p.c.table.Topics() {
+// placementStartIndex returns roughly the number of partitions in the cluster. Placement starts
+// from this number so that small topics do not all begin on the same broker.
+func (p *metadataPlan) placementStartIndex() int {
+	n := len(p.createdTopicNames)
+	for _, topic := range p.controller.table.Topics() {
 		n += len(topic.Partitions)
 	}
 	return n

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCreateTopic(t *testing.T) {
+func TestCreateTopicAppliesDefaultsAndRejectsInvalidConfig(t *testing.T) {
 	type config = partition.TopicConfig
 	type resp = partition.CreateTopicResponse
 	taken := uuid(1)
@@ -54,26 +54,26 @@ func TestCreateTopic(t *testing.T) {
 	}, {
 		name:   "fenced brokers count as registered, and replicas on them are out of the ISR",
 		config: config{Name: "rides", Replicas: 3},
-		fenced: ids(2, 3),
+		fenced: brokerIDs(2, 3),
 		made:   config{Name: "rides", Replicas: 3, MinISR: 2},
 	}, {
 		name:   "partition without an active replica is rejected",
 		config: config{Name: "rides", Partitions: 12, Replicas: 2},
-		fenced: ids(1, 2, 3, 4),
+		fenced: brokerIDs(1, 2, 3, 4),
 		want:   resp{Code: partition.InvalidReplicas, Text: "no active broker for one of the partitions"},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 4)
-			k.call(CreateTopic{config{Name: "taken", Partitions: 2}, taken})
-			k.kill(tt.fenced...)
+			k := newClusterWithBrokers(t, 4)
+			k.sendRequest(CreateTopic{config{Name: "taken", Partitions: 2}, taken})
+			k.killBrokers(tt.fenced...)
 			topic := uuid(2)
-			got := k.call(CreateTopic{tt.config, topic})
+			got := k.sendRequest(CreateTopic{tt.config, topic})
 			if tt.made.Name == "" {
 				require.Equal(t, tt.want, got)
 				return
 			}
-			require.Equal(t, resp{Topic: topic, Offset: k.offset}, got)
+			require.Equal(t, resp{Topic: topic, Offset: k.metadataOffset}, got)
 			made, ok := k.table.TopicByID(topic)
 			require.True(t, ok)
 			require.True(t, made.Config.Matches(tt.made), "%+v", made.Config)
@@ -82,55 +82,55 @@ func TestCreateTopic(t *testing.T) {
 				require.Len(t, s.Replicas, made.Config.Replicas)
 				require.Contains(t, s.ISR, s.Leader)
 			}
-			k.checkQuiescent()
+			k.checkIdleInvariants()
 		})
 	}
 }
 
 func TestConcurrentCreatesOfSameNameYieldOneTopic(t *testing.T) {
-	k := withBrokers(t, 3)
+	k := newClusterWithBrokers(t, 3)
 	k.holdProposals = true
-	k.register(RegisterRequest{Broker: broker(9, 1)}) // puts an entry in flight
+	k.register(RegisterRequest{Broker: testBroker(9, 1)}) // puts an entry in flight
 	for i, name := range []string{"rides", "rides", "Rides", "other"} {
-		k.call(CreateTopic{partition.TopicConfig{Name: name}, uuid(i + 1)})
+		k.sendRequest(CreateTopic{partition.TopicConfig{Name: name}, uuid(i + 1)})
 	}
-	k.apply()
-	require.Len(t, k.pending, 2) // rides and other
-	k.apply()
-	require.Empty(t, k.pending)
-	at := k.offset
-	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(1), Offset: at}, k.replies[k.token-3])
-	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(1), Offset: at}, k.replies[k.token-2])
-	require.Equal(t, partition.InvalidTopic, k.replies[k.token-1].(partition.CreateTopicResponse).Code)
-	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(4), Offset: at}, k.replies[k.token])
+	k.commitProposal()
+	require.Len(t, k.proposedRecords, 2) // rides and other
+	k.commitProposal()
+	require.Empty(t, k.proposedRecords)
+	at := k.metadataOffset
+	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(1), Offset: at}, k.replies[k.lastRequestID-3])
+	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(1), Offset: at}, k.replies[k.lastRequestID-2])
+	require.Equal(t, partition.InvalidTopic, k.replies[k.lastRequestID-1].(partition.CreateTopicResponse).Code)
+	require.Equal(t, partition.CreateTopicResponse{Topic: uuid(4), Offset: at}, k.replies[k.lastRequestID])
 }
 
 func TestDefaultReplicationFactorCountsUnregisteredVoters(t *testing.T) {
 	k := newCluster(t)
-	k.c = New(Config{Voters: 3}, k.table)
-	k.step(Lead{})
-	k.start(1)
-	got := k.call(CreateTopic{partition.TopicConfig{Name: "rides"}, uuid(1)})
+	k.controller = New(Config{Voters: 3}, k.table)
+	k.stepController(Lead{})
+	k.startBroker(1)
+	got := k.sendRequest(CreateTopic{partition.TopicConfig{Name: "rides"}, uuid(1)})
 	require.Equal(t, partition.InvalidReplicas, got.(partition.CreateTopicResponse).Code)
-	k.start(2)
-	k.start(3)
-	id := k.create(partition.TopicConfig{Name: "rides"})
-	require.Len(t, k.state(id).Replicas, 3)
+	k.startBroker(2)
+	k.startBroker(3)
+	id := k.createTopic(partition.TopicConfig{Name: "rides"})
+	require.Len(t, k.partitionState(id).Replicas, 3)
 }
 
 // The changes to ten thousand partitions are split into entries of bounded size.
-func TestEntrySizeIsBounded(t *testing.T) {
-	k := withBrokers(t, 3)
+func TestMetadataLogEntrySizeIsBounded(t *testing.T) {
+	k := newClusterWithBrokers(t, 3)
 	for i := range 4 {
-		k.create(partition.TopicConfig{Name: fmt.Sprint("topic", i), Partitions: 2500})
+		k.createTopic(partition.TopicConfig{Name: fmt.Sprint("topic", i), Partitions: 2500})
 	}
 	k.holdProposals = true
-	k.kill(1)
+	k.killBrokers(1)
 	entries := 0
-	for ; len(k.pending) > 0; entries++ {
-		require.Less(t, len(partition.EncodeRecords(k.pending)), 2*maxEntryBytes)
-		k.apply()
+	for ; len(k.proposedRecords) > 0; entries++ {
+		require.Less(t, len(partition.EncodeRecords(k.proposedRecords)), 2*maxMetadataEntryBytes)
+		k.commitProposal()
 	}
 	require.Greater(t, entries, 1)
-	k.checkQuiescent()
+	k.checkIdleInvariants()
 }

@@ -11,12 +11,12 @@ import (
 // Each case starts from a leaderless partition with replicas 1, 2 and 3. Broker 3 fell out of the
 // ISR first, and then broker 1 died and restarted. Only broker 2 has the latest records, and it is
 // down.
-func TestUncleanElection(t *testing.T) {
+func TestUncleanElectionPicksMostCompleteReplicaOnlyOnRequest(t *testing.T) {
 	elect := func(k *cluster, id partition.ID, to partition.BrokerID) {
-		k.call(partition.ElectRequest{ID: id, To: to})
+		k.sendRequest(partition.ElectRequest{ID: id, To: to})
 	}
 	resp := func(k *cluster, b partition.BrokerID, end LogEnd) {
-		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
+		k.stepController(LogEnds{LogEndsResponse{Broker: b, Epoch: k.brokerEpoch(b), Ends: []LogEnd{end}}})
 	}
 	tests := []struct {
 		name   string
@@ -26,27 +26,27 @@ func TestUncleanElection(t *testing.T) {
 		name: "first of two concurrent requests wins, with a single query",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 3)
-			first := k.token
+			first := k.lastRequestID
 			elect(k, id, 1)
 			resp(k, 1, LogEnd{ID: id, LastEpoch: 0, End: 9})
 			require.Len(t, k.logEndRequests, 1)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 0, End: 5})
 			require.Len(t, k.logEndRequests, 1)
 			require.Equal(t, partition.OK, k.replies[first].(partition.ChangeResponse).Code)
-			require.Contains(t, k.replies[k.token].(partition.ChangeResponse).Text, "broker 3 leads")
+			require.Contains(t, k.replies[k.lastRequestID].(partition.ChangeResponse).Text, "broker 3 leads")
 		},
 		leader: 3,
 	}, {
 		name: "second of two concurrent requests proceeds when the first fails",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 3)
-			first := k.token
+			first := k.lastRequestID
 			elect(k, id, 1)
 			resp(k, 3, LogEnd{ID: id, Damaged: true, Unusable: true})
 			require.Equal(t, partition.IneligibleReplica, k.replies[first].(partition.ChangeResponse).Code)
 			require.Len(t, k.logEndRequests, 2)
 			resp(k, 1, LogEnd{ID: id, LastEpoch: 0, End: 9})
-			require.Equal(t, partition.OK, k.replies[k.token].(partition.ChangeResponse).Code)
+			require.Equal(t, partition.OK, k.replies[k.lastRequestID].(partition.ChangeResponse).Code)
 		},
 		leader: 1,
 	}, {
@@ -56,13 +56,13 @@ func TestUncleanElection(t *testing.T) {
 		name: "named replica is elected once it has reported its log end",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 3)
-			require.Equal(t, []LogEndsRequest{{Broker: 3, Epoch: k.epoch(3), IDs: []partition.ID{id}}}, k.logEndRequests)
-			require.NotContains(t, k.replies, k.token)
+			require.Equal(t, []LogEndsRequest{{Broker: 3, Epoch: k.brokerEpoch(3), IDs: []partition.ID{id}}}, k.logEndRequests)
+			require.NotContains(t, k.replies, k.lastRequestID)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 0, End: 5, Damaged: true})
 			require.Equal(t, partition.ChangeResponse{
 				Text:   "broker 3 leads with a log that ends at 5, last written in epoch 0; acknowledged records that only brokers [2] hold are lost",
-				Offset: k.offset,
-			}, k.replies[k.token])
+				Offset: k.metadataOffset,
+			}, k.replies[k.lastRequestID])
 			require.Contains(t, k.events, Event{Kind: UncleanElection, Broker: 3, Partition: id})
 		},
 		leader: 3,
@@ -72,7 +72,7 @@ func TestUncleanElection(t *testing.T) {
 			elect(k, id, 0)
 			require.Len(t, k.logEndRequests, 2)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 0, End: 9})
-			require.NotContains(t, k.replies, k.token)
+			require.NotContains(t, k.replies, k.lastRequestID)
 			resp(k, 1, LogEnd{ID: id, LastEpoch: 1, End: 8})
 		},
 		leader: 1,
@@ -89,40 +89,40 @@ func TestUncleanElection(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 3)
 			resp(k, 3, LogEnd{ID: id, Damaged: true, Unusable: true})
-			require.Equal(t, rejection(partition.IneligibleReplica, "no copy on [3] can be opened"), k.replies[k.token])
+			require.Equal(t, rejectionResponse(partition.IneligibleReplica, "no copy on [3] can be opened"), k.replies[k.lastRequestID])
 		},
 	}, {
 		// KAFKA-19522: the last known leader was elected though it was fenced.
 		name: "fenced replica is not elected",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 2)
-			require.Equal(t, rejection(partition.IneligibleReplica, "broker 2 is fenced"), k.replies[k.token])
-			k.kill(1, 3)
+			require.Equal(t, rejectionResponse(partition.IneligibleReplica, "broker 2 is fenced"), k.replies[k.lastRequestID])
+			k.killBrokers(1, 3)
 			elect(k, id, 0)
-			require.Equal(t, rejection(partition.IneligibleReplica, "none of its replicas, [1 2 3], is there"), k.replies[k.token])
+			require.Equal(t, rejectionResponse(partition.IneligibleReplica, "none of its replicas, [1 2 3], is there"), k.replies[k.lastRequestID])
 		},
 	}, {
 		name: "candidate that is fenced before responding is no longer awaited",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 0)
 			resp(k, 3, LogEnd{ID: id, End: 1})
-			k.kill(1)
+			k.killBrokers(1)
 			resp(k, 3, LogEnd{ID: id, End: 1})
 		},
 		leader: 3,
 	}, {
 		name: "ELR member that has just been unfenced is preferred",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
-			other := k.create(partition.TopicConfig{Name: "other", Replicas: 2})
+			other := k.createTopic(partition.TopicConfig{Name: "other", Replicas: 2})
 			elect(k, id, 1)
-			k.register(RegisterRequest{Broker: broker(2, 77)})
+			k.register(RegisterRequest{Broker: testBroker(2, 77)})
 			k.holdProposals = true
-			k.transfer(other, k.state(other).Replicas[1]) // puts an entry in flight
+			k.transferLeadership(other, k.partitionState(other).Replicas[1]) // puts an entry in flight
 			resp(k, 1, LogEnd{ID: id, End: 8})
 			k.holdProposals = false
-			k.pending = []partition.Record{partition.ChangeBroker{ID: 2, Epoch: k.epoch(2)}} // a delayed record that unfences broker 2 commits first
-			k.apply()
-			k.step(Tick{})
+			k.proposedRecords = []partition.Record{partition.ChangeBroker{ID: 2, Epoch: k.brokerEpoch(2)}} // a delayed record that unfences broker 2 commits first
+			k.commitProposal()
+			k.stepController(Tick{})
 			k.reportLogEnd(id, LogEnd{End: 8}, 1, 2, 3)
 		},
 		leader: 2,
@@ -130,50 +130,50 @@ func TestUncleanElection(t *testing.T) {
 		name: "ELR member that returns during the election leads without loss",
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			elect(k, id, 0)
-			token := k.token
-			k.start(2)
+			token := k.lastRequestID
+			k.startBroker(2)
 			k.reportLogEnd(id, LogEnd{End: 8}, 1, 2, 3)
-			require.Equal(t, partition.ChangeResponse{Text: "broker 2 leads: nobody had to be elected", Offset: k.offset}, k.replies[token])
+			require.Equal(t, partition.ChangeResponse{Text: "broker 2 leads: nobody had to be elected", Offset: k.metadataOffset}, k.replies[token])
 		},
 		leader: 2,
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 3)
-			id := k.create(partition.TopicConfig{Name: "rides", MinISR: 1})
-			k.mustPropose(k.alterISR(id, 1, 2))
-			k.kill(1)
-			k.kill(2)
-			k.start(1)
-			require.Equal(t, ids(2), k.state(id).ELR)
-			before := k.state(id)
+			k := newClusterWithBrokers(t, 3)
+			id := k.createTopic(partition.TopicConfig{Name: "rides", MinISR: 1})
+			k.mustAlterISR(k.newAlterISRRequest(id, 1, 2))
+			k.killBrokers(1)
+			k.killBrokers(2)
+			k.startBroker(1)
+			require.Equal(t, brokerIDs(2), k.partitionState(id).ELR)
+			before := k.partitionState(id)
 			tt.run(t, k, id)
-			s := k.state(id)
+			s := k.partitionState(id)
 			require.Equal(t, tt.leader, s.Leader)
 			if tt.leader != 0 && tt.leader != 2 {
 				require.Equal(t, partition.State{
-					Replicas: ids(1, 2, 3), ISR: ids(tt.leader), Leader: tt.leader, Recovering: true,
+					Replicas: brokerIDs(1, 2, 3), ISR: brokerIDs(tt.leader), Leader: tt.leader, Recovering: true,
 					Epoch: before.Epoch + 1, PartitionEpoch: before.PartitionEpoch + 1, LossyEpoch: before.Epoch + 1,
 				}, s)
 			}
-			k.checkQuiescent()
+			k.checkIdleInvariants()
 		})
 	}
 }
 
-func TestRecoveringLeaderReportsBeforeOthersJoin(t *testing.T) {
-	k := withBrokers(t, 3)
-	id := k.create(partition.TopicConfig{Name: "rides", MinISR: 1})
-	k.mustPropose(k.alterISR(id, 1))
-	k.kill(1)
-	k.call(partition.ElectRequest{ID: id, To: 2})
-	k.step(LogEnds{LogEndsResponse{Broker: 2, Epoch: k.epoch(2), Ends: []LogEnd{{ID: id}}}})
-	require.True(t, k.state(id).Recovering)
-	require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.propose(k.alterISR(id, 2, 3)))
-	req := k.alterISR(id, 2)
+func TestUncleanlyElectedLeaderMustReportRecoveryBeforeISRExpands(t *testing.T) {
+	k := newClusterWithBrokers(t, 3)
+	id := k.createTopic(partition.TopicConfig{Name: "rides", MinISR: 1})
+	k.mustAlterISR(k.newAlterISRRequest(id, 1))
+	k.killBrokers(1)
+	k.sendRequest(partition.ElectRequest{ID: id, To: 2})
+	k.stepController(LogEnds{LogEndsResponse{Broker: 2, Epoch: k.brokerEpoch(2), Ends: []LogEnd{{ID: id}}}})
+	require.True(t, k.partitionState(id).Recovering)
+	require.Equal(t, replica.AlterISRAnswer{Code: partition.Malformed}, k.sendAlterISR(k.newAlterISRRequest(id, 2, 3)))
+	req := k.newAlterISRRequest(id, 2)
 	req.Recovered = true
-	require.Equal(t, partition.OK, k.propose(req).(replica.AlterISRAnswer).Code)
-	require.False(t, k.state(id).Recovering)
-	require.Equal(t, ids(2), k.state(id).ISR)
-	k.mustPropose(k.alterISR(id, 2, 3))
+	require.Equal(t, partition.OK, k.sendAlterISR(req).(replica.AlterISRAnswer).Code)
+	require.False(t, k.partitionState(id).Recovering)
+	require.Equal(t, brokerIDs(2), k.partitionState(id).ISR)
+	k.mustAlterISR(k.newAlterISRRequest(id, 2, 3))
 }

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	logEndRetryInterval   = 500 * time.Millisecond // before an unanswered log end request is repeated
-	damagedRetryInterval  = 5 * time.Second        // before a damaged replica is queried again
-	maxPartitionsPerQuery = 4096                   // partitions in one log end request
+	logEndRetryInterval           = 500 * time.Millisecond // before an unanswered log end request is repeated
+	damagedReplicaRetryInterval   = 5 * time.Second        // before a damaged replica is queried again
+	maxPartitionsPerLogEndRequest = 4096                   // partitions in one log end request
 )
 
 // An uncleanRecovery collects the log ends of a partition's replicas so that the most complete one
@@ -25,55 +25,58 @@ const (
 // do. The exception is damage, which ends once the damaged records have been deleted.
 type uncleanRecovery struct {
 	epoch       partition.PartitionEpoch // the partition epoch for which the responses are valid
-	candidates  []candidate              // LastKnownELR, the operator's choice, or all replicas (ELR election)
-	requestedBy *uncleanElection         // the operator's request; nil if the controller started the recovery
+	candidates  []leaderCandidate        // LastKnownELR, the operator's choice, or all replicas (ELR election)
+	requestedBy *uncleanElectionHandler  // the operator's request; nil if the controller started the recovery
 
 	deadline time.Time // set only for an election from the ELR
 }
 
 func (rec *uncleanRecovery) isELRElection() bool { return !rec.deadline.IsZero() }
 
-// A candidate is one replica in an uncleanRecovery, with the state of its log end request.
-type candidate struct {
+// A leaderCandidate is one replica in an uncleanRecovery, with the state of its log end request.
+type leaderCandidate struct {
 	broker    partition.BrokerID
 	epoch     partition.BrokerEpoch // the incarnation that was queried
 	queriedAt time.Time
 	responded bool
-	end       LogEnd
+	logEnd    LogEnd
 }
 
-// needsQuery reports whether the replica has not responded yet or may give a better response later.
-func (cand *candidate) needsQuery() bool {
-	return !cand.responded || cand.end.Damaged || cand.end.Unusable
+// needsLogEndQuery reports whether the replica has not responded yet or may give a better response
+// later.
+func (cand *leaderCandidate) needsLogEndQuery() bool {
+	return !cand.responded || cand.logEnd.Damaged || cand.logEnd.Unusable
 }
 
-// queryDue reports whether it is time to send or repeat the log end request.
-func (cand *candidate) queryDue(now time.Time) bool {
+// isLogEndQueryDue reports whether it is time to send or repeat the log end request.
+func (cand *leaderCandidate) isLogEndQueryDue(now time.Time) bool {
 	pause := logEndRetryInterval
 	if cand.responded {
-		pause = damagedRetryInterval
+		pause = damagedReplicaRetryInterval
 	}
-	return cand.needsQuery() && (cand.queriedAt.IsZero() || !now.Before(cand.queriedAt.Add(pause)))
+	return cand.needsLogEndQuery() && (cand.queriedAt.IsZero() || !now.Before(cand.queriedAt.Add(pause)))
 }
 
 func newUncleanRecovery(s *partition.State, brokers []partition.BrokerID) *uncleanRecovery {
 	rec := &uncleanRecovery{epoch: s.PartitionEpoch}
 	for _, id := range brokers {
-		rec.candidates = append(rec.candidates, candidate{broker: id})
+		rec.candidates = append(rec.candidates, leaderCandidate{broker: id})
 	}
 	return rec
 }
 
-// winner returns the most complete replica once all candidates are active and undamaged and have
-// responded in their current incarnation. The high watermark has not moved since the first of them
-// left the ISR, so each has every acknowledged record except those that it lost. Ties are broken by
-// replica order.
-func (rec *uncleanRecovery) winner(p *plan, s *partition.State) (partition.BrokerID, bool) {
-	damaged := slices.ContainsFunc(rec.candidates, func(cand candidate) bool { return !p.active(cand.broker) || cand.end.Damaged || cand.end.Unusable })
-	if damaged || !rec.allResponded(p.c.table) {
+// chooseLeader returns the most complete replica once all candidates are active and undamaged and
+// have responded in their current incarnation. The high watermark has not moved since the first of
+// them left the ISR, so each has every acknowledged record except those that it lost. Ties are
+// broken by replica order.
+func (rec *uncleanRecovery) chooseLeader(p *metadataPlan, s *partition.State) (partition.BrokerID, bool) {
+	damaged := slices.ContainsFunc(rec.candidates, func(cand leaderCandidate) bool {
+		return !p.isBrokerActive(cand.broker) || cand.logEnd.Damaged || cand.logEnd.Unusable
+	})
+	if damaged || !rec.allResponded(p.controller.table) {
 		return partition.NoBroker, false
 	}
-	best := rec.mostComplete(s)
+	best := rec.mostCompleteCandidate(s)
 	if best == nil {
 		return partition.NoBroker, false
 	}
@@ -82,32 +85,32 @@ func (rec *uncleanRecovery) winner(p *plan, s *partition.State) (partition.Broke
 
 // allResponded reports whether all candidates have responded in their current incarnation.
 func (rec *uncleanRecovery) allResponded(t *partition.Table) bool {
-	return !slices.ContainsFunc(rec.candidates, func(cand candidate) bool {
+	return !slices.ContainsFunc(rec.candidates, func(cand leaderCandidate) bool {
 		current, ok := t.Broker(cand.broker)
 		return !ok || !cand.responded || cand.epoch != current.Epoch
 	})
 }
 
-// mostComplete returns the usable candidate with the most complete log, or nil if none is usable.
-// Ties are broken by replica order.
-func (rec *uncleanRecovery) mostComplete(s *partition.State) *candidate {
-	compare := compareLogs
+// mostCompleteCandidate returns the usable candidate with the most complete log, or nil if none is
+// usable. Ties are broken by replica order.
+func (rec *uncleanRecovery) mostCompleteCandidate(s *partition.State) *leaderCandidate {
+	compare := compareLogCompleteness
 	if rec.requestedBy != nil { // an empty log may belong to an abandoned history
 		compare = compareEpochAndEnd
 	}
-	var best *candidate
+	var best *leaderCandidate
 	for _, id := range s.Replicas {
-		i := slices.IndexFunc(rec.candidates, func(cand candidate) bool { return cand.broker == id && !cand.end.Unusable })
-		if i >= 0 && (best == nil || compare(rec.candidates[i].end, best.end) > 0) {
+		i := slices.IndexFunc(rec.candidates, func(cand leaderCandidate) bool { return cand.broker == id && !cand.logEnd.Unusable })
+		if i >= 0 && (best == nil || compare(rec.candidates[i].logEnd, best.logEnd) > 0) {
 			best = &rec.candidates[i]
 		}
 	}
 	return best
 }
 
-// compareLogs returns a positive number if a is the more complete log. A log whose records have all
-// expired has no last epoch, but everything below its end was committed.
-func compareLogs(a, b LogEnd) int {
+// compareLogCompleteness returns a positive number if a is the more complete log. A log whose
+// records have all expired has no last epoch, but everything below its end was committed.
+func compareLogCompleteness(a, b LogEnd) int {
 	if a.LastEpoch == log.NoEpoch || b.LastEpoch == log.NoEpoch {
 		return cmp.Or(cmp.Compare(a.End, b.End), compareEpochAndEnd(a, b))
 	}
@@ -125,15 +128,15 @@ func (c *Controller) handleLogEnds(in LogEnds) {
 		return
 	}
 	for _, end := range in.Ends {
-		rec := c.recoveries[end.ID]
+		rec := c.uncleanRecoveries[end.ID]
 		if rec == nil {
 			continue
 		}
 		for i := range rec.candidates {
 			cand := &rec.candidates[i]
-			if cand.broker == in.Broker && cand.epoch == in.Epoch && cand.needsQuery() && !cand.queriedAt.IsZero() {
-				cand.responded, cand.end = true, end
-				c.markDirty(end.ID)
+			if cand.broker == in.Broker && cand.epoch == in.Epoch && cand.needsLogEndQuery() && !cand.queriedAt.IsZero() {
+				cand.responded, cand.logEnd = true, end
+				c.markPartitionsDirty(end.ID)
 			}
 		}
 	}
@@ -143,12 +146,12 @@ func (c *Controller) handleLogEnds(in LogEnds) {
 // candidates only when all of them are active, because no response would help before then. An
 // election from the ELR queries each replica as soon as it is active.
 func (c *Controller) requestLogEnds(now time.Time, out *Output) {
-	if len(c.recoveries) == 0 {
+	if len(c.uncleanRecoveries) == 0 {
 		return
 	}
 	queries := make(map[partition.BrokerID][]partition.ID)
-	for _, id := range slices.SortedFunc(maps.Keys(c.recoveries), partition.ID.Compare) {
-		rec := c.recoveries[id]
+	for _, id := range slices.SortedFunc(maps.Keys(c.uncleanRecoveries), partition.ID.Compare) {
+		rec := c.uncleanRecoveries[id]
 		if !rec.isELRElection() && !c.allCandidatesActive(rec) {
 			continue
 		}
@@ -156,9 +159,9 @@ func (c *Controller) requestLogEnds(now time.Time, out *Output) {
 			cand := &rec.candidates[i]
 			broker, _ := c.table.Broker(cand.broker)
 			if cand.epoch != broker.Epoch {
-				*cand = candidate{broker: cand.broker, epoch: broker.Epoch}
+				*cand = leaderCandidate{broker: cand.broker, epoch: broker.Epoch}
 			}
-			if !cand.queryDue(now) || !c.active(cand.broker) {
+			if !cand.isLogEndQueryDue(now) || !c.isBrokerActive(cand.broker) {
 				continue
 			}
 			cand.queriedAt = now
@@ -167,7 +170,7 @@ func (c *Controller) requestLogEnds(now time.Time, out *Output) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(queries)) {
 		b, _ := c.table.Broker(id)
-		for ids := range slices.Chunk(queries[id], maxPartitionsPerQuery) {
+		for ids := range slices.Chunk(queries[id], maxPartitionsPerLogEndRequest) {
 			out.Ask = append(out.Ask, LogEndsRequest{Broker: id, Epoch: b.Epoch, IDs: ids})
 		}
 	}
@@ -175,5 +178,5 @@ func (c *Controller) requestLogEnds(now time.Time, out *Output) {
 
 // allCandidatesActive reports whether the brokers of all candidates are active.
 func (c *Controller) allCandidatesActive(rec *uncleanRecovery) bool {
-	return !slices.ContainsFunc(rec.candidates, func(cand candidate) bool { return !c.active(cand.broker) })
+	return !slices.ContainsFunc(rec.candidates, func(cand leaderCandidate) bool { return !c.isBrokerActive(cand.broker) })
 }

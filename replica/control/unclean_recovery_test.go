@@ -9,17 +9,17 @@ import (
 
 // Each case starts from a partition with three replicas whose brokers have all died, leaving 2 and
 // 3 in the ELR. The brokers then restart with suspect logs, which leaves both ISR and ELR empty.
-func TestBalancedUncleanRecovery(t *testing.T) {
+func TestUncleanRecoveryElectsMostCompleteLogOnceAllCandidatesRespond(t *testing.T) {
 	restartSuspect := func(k *cluster, id partition.ID, brokers ...partition.BrokerID) {
 		for _, b := range brokers {
-			k.restart(RegisterRequest{Broker: broker(b, 2000+int(k.offset)), Suspect: []partition.ID{id}})
+			k.restartBroker(RegisterRequest{Broker: testBroker(b, 2000+int(k.metadataOffset)), Suspect: []partition.ID{id}})
 		}
 	}
 	resp := func(k *cluster, b partition.BrokerID, end LogEnd) {
-		k.step(LogEnds{LogEndsResponse{Broker: b, Epoch: k.epoch(b), Ends: []LogEnd{end}}})
+		k.stepController(LogEnds{LogEndsResponse{Broker: b, Epoch: k.brokerEpoch(b), Ends: []LogEnd{end}}})
 	}
 	elect := func(k *cluster, id partition.ID, to partition.BrokerID) partition.ChangeResponse {
-		resp, _ := k.call(partition.ElectRequest{ID: id, To: to}).(partition.ChangeResponse)
+		resp, _ := k.sendRequest(partition.ElectRequest{ID: id, To: to}).(partition.ChangeResponse)
 		return resp
 	}
 	tests := []struct {
@@ -37,16 +37,16 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			want := []LogEndsRequest{
-				{Broker: 2, Epoch: k.epoch(2), IDs: []partition.ID{id}},
-				{Broker: 3, Epoch: k.epoch(3), IDs: []partition.ID{id}},
+				{Broker: 2, Epoch: k.brokerEpoch(2), IDs: []partition.ID{id}},
+				{Broker: 3, Epoch: k.brokerEpoch(3), IDs: []partition.ID{id}},
 			}
 			require.Equal(t, want, k.logEndRequests)
-			k.step(Tick{})
+			k.stepController(Tick{})
 			k.now = k.now.Add(logEndRetryInterval - 1)
-			k.step(Tick{})
+			k.stepController(Tick{})
 			require.Equal(t, want, k.logEndRequests)
 			k.now = k.now.Add(1)
-			k.step(Tick{})
+			k.stepController(Tick{})
 			require.Equal(t, append(want, want...), k.logEndRequests)
 		},
 	}, {
@@ -96,11 +96,11 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 			k.logEndRequests = nil
 			for range 2 {
 				require.Empty(t, k.logEndRequests)
-				k.now = k.now.Add(damagedRetryInterval / 2)
-				k.caughtUpHeartbeat(2)
-				k.caughtUpHeartbeat(3)
+				k.now = k.now.Add(damagedReplicaRetryInterval / 2)
+				k.sendCaughtUpHeartbeat(2)
+				k.sendCaughtUpHeartbeat(3)
 			}
-			require.Equal(t, []LogEndsRequest{{Broker: 2, Epoch: k.epoch(2), IDs: []partition.ID{id}}}, k.logEndRequests)
+			require.Equal(t, []LogEndsRequest{{Broker: 2, Epoch: k.brokerEpoch(2), IDs: []partition.ID{id}}}, k.logEndRequests)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 		leader: 2,
@@ -109,9 +109,9 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
-			dead := k.epoch(2)
+			dead := k.brokerEpoch(2)
 			restartSuspect(k, id, 2)
-			k.step(LogEnds{LogEndsResponse{Broker: 2, Epoch: dead, Ends: []LogEnd{{ID: id, LastEpoch: 3, End: 10}}}})
+			k.stepController(LogEnds{LogEndsResponse{Broker: 2, Epoch: dead, Ends: []LogEnd{{ID: id, LastEpoch: 3, End: 10}}}})
 		},
 	}, {
 		name: "a new incarnation is queried again",
@@ -129,7 +129,7 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			k.kill(2)
+			k.killBrokers(2)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
 	}, {
@@ -137,10 +137,10 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 10})
-			k.kill(2)
+			k.killBrokers(2)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 			restartSuspect(k, id, 2)
-			require.Equal(t, partition.NoBroker, k.state(id).Leader)
+			require.Equal(t, partition.NoBroker, k.partitionState(id).Leader)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 5})
 		},
 		leader: 3,
@@ -149,9 +149,9 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			k.step(Resign{})
+			k.stepController(Resign{})
 			k.logEndRequests = nil
-			k.step(Lead{})
+			k.stepController(Lead{})
 			require.Len(t, k.logEndRequests, 2)
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
 		},
@@ -170,7 +170,7 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 1, 2, 3)
 			elect(k, id, 1)
-			token := k.token
+			token := k.lastRequestID
 			resp(k, 1, LogEnd{ID: id, Damaged: true, Unusable: true})
 			require.Equal(t, partition.IneligibleReplica, k.replies[token].(partition.ChangeResponse).Code)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
@@ -182,8 +182,8 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(t *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 1, 2, 3)
 			elect(k, id, 1)
-			token := k.token
-			k.kill(1)
+			token := k.lastRequestID
+			k.killBrokers(1)
 			require.Equal(t, partition.IneligibleReplica, k.replies[token].(partition.ChangeResponse).Code)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
 			resp(k, 3, LogEnd{ID: id, LastEpoch: 2, End: 9})
@@ -194,35 +194,35 @@ func TestBalancedUncleanRecovery(t *testing.T) {
 		run: func(_ *testing.T, k *cluster, id partition.ID) {
 			restartSuspect(k, id, 2, 3)
 			resp(k, 2, LogEnd{ID: id, LastEpoch: 2, End: 8})
-			k.step(LogEnds{LogEndsResponse{Code: partition.StaleBroker, Broker: 3, Epoch: k.epoch(3), Ends: []LogEnd{{ID: id}}}})
+			k.stepController(LogEnds{LogEndsResponse{Code: partition.StaleBroker, Broker: 3, Epoch: k.brokerEpoch(3), Ends: []LogEnd{{ID: id}}}})
 		},
 	}}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k := withBrokers(t, 3)
-			id := k.create(partition.TopicConfig{Name: "rides"})
-			k.kill(1, 2, 3)
-			require.Equal(t, ids(2, 3), k.state(id).ELR)
-			before := k.state(id)
+			k := newClusterWithBrokers(t, 3)
+			id := k.createTopic(partition.TopicConfig{Name: "rides"})
+			k.killBrokers(1, 2, 3)
+			require.Equal(t, brokerIDs(2, 3), k.partitionState(id).ELR)
+			before := k.partitionState(id)
 			tt.run(t, k, id)
-			s := k.state(id)
+			s := k.partitionState(id)
 			require.Equal(t, tt.leader, s.Leader)
 			if tt.leader != partition.NoBroker {
 				require.Equal(t, partition.State{
-					Replicas: ids(1, 2, 3), ISR: ids(tt.leader), Leader: tt.leader,
+					Replicas: brokerIDs(1, 2, 3), ISR: brokerIDs(tt.leader), Leader: tt.leader,
 					Epoch: before.Epoch + 1, PartitionEpoch: s.PartitionEpoch, LossyEpoch: before.Epoch + 1,
 				}, s)
 			}
-			k.checkQuiescent()
+			k.checkIdleInvariants()
 		})
 	}
 }
 
 func TestSoleReplicaIsReelectedAfterRestart(t *testing.T) {
-	k := withBrokers(t, 1)
-	id := k.create(partition.TopicConfig{Name: "rides"})
-	k.kill(1)
-	require.Equal(t, partition.State{Replicas: ids(1), ELR: ids(1), Epoch: 1, PartitionEpoch: 1}, k.state(id))
-	k.start(1)
-	require.Equal(t, partition.State{Replicas: ids(1), ISR: ids(1), Leader: 1, Epoch: 2, PartitionEpoch: 2}, k.state(id))
+	k := newClusterWithBrokers(t, 1)
+	id := k.createTopic(partition.TopicConfig{Name: "rides"})
+	k.killBrokers(1)
+	require.Equal(t, partition.State{Replicas: brokerIDs(1), ELR: brokerIDs(1), Epoch: 1, PartitionEpoch: 1}, k.partitionState(id))
+	k.startBroker(1)
+	require.Equal(t, partition.State{Replicas: brokerIDs(1), ISR: brokerIDs(1), Leader: 1, Epoch: 2, PartitionEpoch: 2}, k.partitionState(id))
 }

@@ -15,32 +15,32 @@ import (
 //	             damage is found while the log is open, because a restart does not read
 //	             the whole log. Discarded is 1 while the replica is being discarded.
 const (
-	damageFile     = "damage"
-	damageMagic    = 0x53444D47 // "SDMG"
-	maxReasonBytes = 1 << 12
+	damageFile           = "damage"
+	damageMagic          = 0x53444D47 // "SDMG"
+	maxDamageReasonBytes = 1 << 12
 )
 
 // NoteDamage durably records why the replica in dir must be rebuilt.
 func (d *Dir) NoteDamage(dir string, reason error) error {
-	return writeDamage(d.cfg.FS, dir, reason, false)
+	return writeDamageFile(d.cfg.FS, dir, reason, false)
 }
 
 // ForgetDamage removes the damage file of a replica that has proved to be intact.
 func (d *Dir) ForgetDamage(dir string) error {
-	return withUnsyncedMarker(d.cfg.FS, dir, func() error { return removeDamage(d.cfg.FS, dir) })
+	return withUnsyncedMarker(d.cfg.FS, dir, func() error { return removeDamageFile(d.cfg.FS, dir) })
 }
 
-func writeDamage(fsys log.FS, dir string, reason error, discarded bool) error {
+func writeDamageFile(fsys log.FS, dir string, reason error, discarded bool) error {
 	w := wire.NewWriter(nil)
 	w.Bool(discarded)
 	text := reason.Error()
-	w.String(text[:min(len(text), maxReasonBytes)])
+	w.String(text[:min(len(text), maxDamageReasonBytes)])
 	return log.WriteFile(fsys, filepath.Join(dir, damageFile), damageMagic, fileVersion, w.Bytes())
 }
 
-// readDamage returns a nil reason if no damage is recorded. An unreadable damage file itself counts
-// as damage.
-func readDamage(fsys log.FS, dir string) (reason error, discarded bool, err error) {
+// readDamageFile returns a nil reason if no damage is recorded. An unreadable damage file itself
+// counts as damage.
+func readDamageFile(fsys log.FS, dir string) (reason error, discarded bool, err error) {
 	b, err := log.ReadFile(fsys, filepath.Join(dir, damageFile), damageMagic, fileVersion)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -52,11 +52,11 @@ func readDamage(fsys log.FS, dir string) (reason error, discarded bool, err erro
 	}
 	r := wire.NewReader(b)
 	discarded = r.Bool()
-	reason = errors.New(r.String(maxReasonBytes))
+	reason = errors.New(r.String(maxDamageReasonBytes))
 	return reason, discarded, r.Done()
 }
 
-func removeDamage(fsys log.FS, dir string) error {
+func removeDamageFile(fsys log.FS, dir string) error {
 	err := fsys.Remove(filepath.Join(dir, damageFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

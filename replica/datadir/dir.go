@@ -37,7 +37,7 @@ type Config struct {
 // A Kind is the type of an [Event].
 type Kind uint8
 
-// The kinds of events.
+// The kinds of changes that a data directory reports.
 const (
 	Opened         Kind = iota // a replica's log was opened, or is damaged if Err is set
 	Unlabelled                 // a replica's label is unreadable
@@ -78,25 +78,25 @@ type Dir struct {
 	cfg    Config
 	unlock func() error
 
-	id          partition.UUID
-	startCount  uint64
-	cleanEpoch  partition.BrokerEpoch // broker epoch of the previous clean shutdown; 0 if there was none
-	suspects    []partition.ID
-	suspectLogs []*log.Log // the logs of the suspects that could be opened
+	id                         partition.UUID
+	brokerStartCount           uint64
+	cleanShutdownEpoch         partition.BrokerEpoch // broker epoch of the previous clean shutdown; 0 if there was none
+	possiblyIncompleteReplicas []partition.ID
+	possiblyIncompleteLogs     []*log.Log // the logs of the suspects that could be opened
 
-	names        map[string]partition.ID // the partition in each subdirectory, by name
-	listed       map[string]partition.ID // the same mapping as stored in the replica list
-	listDirty    bool                    // names and listed may differ
-	listComplete bool                    // the replica list is known to be complete
+	partitionsByDirName  map[string]partition.ID // the partition in each subdirectory, by name
+	persistedReplicaList map[string]partition.ID // the same mapping as stored in the replica list
+	replicaListDirty     bool                    // names and listed may differ
+	replicaListComplete  bool                    // the replica list is known to be complete
 
-	markOldOnce     sync.Once   // writes the old-copy marker
-	watermarksDirty atomic.Bool // a watermark has changed since the last checkpoint
+	markStaleCopyOnce sync.Once   // writes the old-copy marker
+	watermarksDirty   atomic.Bool // a watermark has changed since the last checkpoint
 
-	mu    sync.Mutex // guards the fields below; held only briefly
-	found map[partition.ID]Found
-	inUse map[partition.ID]bool // replicas that are in use or being created
+	mu             sync.Mutex // guards the fields below; held only briefly
+	unusedReplicas map[partition.ID]Found
+	replicasInUse  map[partition.ID]bool // replicas that are in use or being created
 
-	watermarks map[partition.ID]*Watermark
+	watermarks map[partition.ID]*HighWatermarkCheckpoint
 }
 
 // Open locks and reads the directory, and opens every replica in it. A damaged or missing replica
@@ -106,8 +106,8 @@ func Open(cfg Config) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{cfg: cfg, unlock: unlock, names: make(map[string]partition.ID), found: make(map[partition.ID]Found), inUse: make(map[partition.ID]bool)}
-	d.watermarks = make(map[partition.ID]*Watermark)
+	d := &Dir{cfg: cfg, unlock: unlock, partitionsByDirName: make(map[string]partition.ID), unusedReplicas: make(map[partition.ID]Found), replicasInUse: make(map[partition.ID]bool)}
+	d.watermarks = make(map[partition.ID]*HighWatermarkCheckpoint)
 	if err := d.load(); err != nil {
 		return nil, errors.Join(err, d.CloseLogs(), unlock())
 	}
@@ -120,66 +120,66 @@ func (d *Dir) load() error {
 	if d.id, err = loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
 		return err
 	}
-	if err := checkOldMarker(fsys, path); err != nil {
+	if err := checkStaleCopyMarker(fsys, path); err != nil {
 		return err
 	}
 	if err := d.replaceLostStartCount(); err != nil {
 		return err
 	}
-	if d.startCount, err = incrementStartCount(fsys, path); err != nil {
+	if d.brokerStartCount, err = incrementStartCount(fsys, path); err != nil {
 		return err
 	}
-	if d.cleanEpoch, err = takeCleanMark(fsys, path); err != nil {
+	if d.cleanShutdownEpoch, err = consumeCleanShutdownMarker(fsys, path); err != nil {
 		return err
 	}
-	if d.listComplete, err = readListComplete(fsys, path); err != nil {
+	if d.replicaListComplete, err = hasReplicaListCompleteMarker(fsys, path); err != nil {
 		return err
 	}
-	switch d.listed, err = readReplicaList(fsys, path); {
+	switch d.persistedReplicaList, err = readReplicaList(fsys, path); {
 	case errors.Is(err, log.ErrCorrupt):
-		d.listComplete = false
-		d.emit(Event{Kind: ListUnreadable, Path: path, Err: err})
+		d.replicaListComplete = false
+		d.emitEvent(Event{Kind: ListUnreadable, Path: path, Err: err})
 	case err != nil:
 		return err
 	}
-	if err := d.openAll(); err != nil {
+	if err := d.scanAndOpenReplicas(); err != nil {
 		return err
 	}
-	d.findMissing()
-	d.listDirty = !maps.Equal(d.names, d.listed)
+	d.markMissingReplicasDamaged()
+	d.replicaListDirty = !maps.Equal(d.partitionsByDirName, d.persistedReplicaList)
 	for _, id := range d.IDs() {
-		if f := d.found[id]; f.Suspect {
-			d.suspects = append(d.suspects, id)
+		if f := d.unusedReplicas[id]; f.Suspect {
+			d.possiblyIncompleteReplicas = append(d.possiblyIncompleteReplicas, id)
 			if f.Log != nil {
-				d.suspectLogs = append(d.suspectLogs, f.Log)
+				d.possiblyIncompleteLogs = append(d.possiblyIncompleteLogs, f.Log)
 			}
 		}
 	}
 	return d.readWatermarks()
 }
 
-func (d *Dir) emit(e Event) { d.cfg.Tell(e) }
+func (d *Dir) emitEvent(e Event) { d.cfg.Tell(e) }
 
 // ID returns the directory's permanent ID.
 func (d *Dir) ID() partition.UUID { return d.id }
 
 // Life returns how many processes have opened the directory, including this one.
-func (d *Dir) Life() uint64 { return d.startCount }
+func (d *Dir) Life() uint64 { return d.brokerStartCount }
 
 // CleanEpoch returns the broker epoch of the previous clean shutdown, or 0 if there was none.
-func (d *Dir) CleanEpoch() partition.BrokerEpoch { return d.cleanEpoch }
+func (d *Dir) CleanEpoch() partition.BrokerEpoch { return d.cleanShutdownEpoch }
 
 // Suspects returns the replicas that may have lost acknowledged records, sorted by ID.
-func (d *Dir) Suspects() []partition.ID { return d.suspects }
+func (d *Dir) Suspects() []partition.ID { return d.possiblyIncompleteReplicas }
 
 // Reported records that the suspects have been reported to the controller.
 func (d *Dir) Reported() error {
-	for _, l := range d.suspectLogs {
+	for _, l := range d.possiblyIncompleteLogs {
 		if err := l.Reported(); err != nil {
 			return err
 		}
 	}
-	d.suspectLogs = nil
+	d.possiblyIncompleteLogs = nil
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (d *Dir) Reported() error {
 func (d *Dir) Found(id partition.ID) (Found, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f, ok := d.found[id]
+	f, ok := d.unusedReplicas[id]
 	return f, ok
 }
 
@@ -195,32 +195,32 @@ func (d *Dir) Found(id partition.ID) (Found, bool) {
 func (d *Dir) Has(id partition.ID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, found := d.found[id]
-	return found || d.inUse[id]
+	_, found := d.unusedReplicas[id]
+	return found || d.replicasInUse[id]
 }
 
 // IDs returns the partitions of the replicas that are not in use, sorted by ID.
 func (d *Dir) IDs() []partition.ID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(d.found), partition.ID.Compare)
+	return slices.SortedFunc(maps.Keys(d.unusedReplicas), partition.ID.Compare)
 }
 
-func (d *Dir) putFound(f Found) {
+func (d *Dir) putUnusedReplica(f Found) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.found[f.ID] = f
-	delete(d.inUse, f.ID)
+	d.unusedReplicas[f.ID] = f
+	delete(d.replicasInUse, f.ID)
 }
 
-// openAll opens every replica in the directory.
-func (d *Dir) openAll() error {
+// scanAndOpenReplicas opens every replica in the directory.
+func (d *Dir) scanAndOpenReplicas() error {
 	names, err := d.cfg.FS.ReadDir(d.cfg.Path)
 	if err != nil {
 		return err
 	}
 	labels, removed := make([]Label, len(names)), []string(nil)
-	errs := d.runStep(make([]error, len(names)), func(i int) (err error) {
+	errs := d.runUnlessFailed(make([]error, len(names)), func(i int) (err error) {
 		labels[i], err = ReadLabel(d.cfg.FS, filepath.Join(d.cfg.Path, names[i]))
 		return err
 	})
@@ -238,24 +238,24 @@ func (d *Dir) openAll() error {
 			}
 			continue
 		}
-		owner, listed := d.listed[name]
+		owner, listed := d.persistedReplicaList[name]
 		if errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name) {
 			continue // it belongs to another program, like lost+found
 		}
 		if listed && log.Unreadable(err) {
-			d.emit(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
-			d.names[name], dirOf[owner] = owner, dir
-			d.putFound(Found{Label: Label{ID: owner}, Damage: err, Suspect: true, Path: dir})
+			d.emitEvent(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
+			d.partitionsByDirName[name], dirOf[owner] = owner, dir
+			d.putUnusedReplica(Found{Label: Label{ID: owner}, Damage: err, Suspect: true, Path: dir})
 			continue
 		}
 		if err != nil {
 			// If this directory were skipped, its replica would be rebuilt.
-			return unlabelledError(dir, err)
+			return unidentifiedPartitionDirError(dir, err)
 		}
 		if other, duplicate := dirOf[l.ID]; duplicate {
 			return fmt.Errorf("directories %s and %s both hold partition %v: move the older one elsewhere", other, dir, l.ID)
 		}
-		d.names[name], dirOf[l.ID] = l.ID, dir
+		d.partitionsByDirName[name], dirOf[l.ID] = l.ID, dir
 		replicas = append(replicas, Found{Label: l, Path: dir})
 	}
 	if err := d.resumeRemovals(removed); err != nil {
@@ -264,8 +264,9 @@ func (d *Dir) openAll() error {
 	return d.openReplicas(replicas)
 }
 
-// unlabelledError returns the error for a directory whose partition cannot be determined.
-func unlabelledError(dir string, err error) error {
+// unidentifiedPartitionDirError returns the error for a directory whose partition cannot be
+// determined.
+func unidentifiedPartitionDirError(dir string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("directory %s holds a copy of a partition that this process may not read; "+
 			"make the broker's user the owner of the directory and all files in it: %w", dir, err)
@@ -286,37 +287,37 @@ func (d *Dir) resumeRemovals(dirs []string) error {
 	return nil
 }
 
-// checkRepaired is called for a damaged replica whose log has lost records since the damage was
-// recorded. If the log now verifies, an operator has repaired it, and the damage is cleared.
-func (d *Dir) checkRepaired(f *Found) error {
+// clearDamageIfRepaired is called for a damaged replica whose log has lost records since the damage
+// was recorded. If the log now verifies, an operator has repaired it, and the damage is cleared.
+func (d *Dir) clearDamageIfRepaired(f *Found) error {
 	report, err := log.Verify(d.cfg.FS, f.Path)
 	if err != nil || len(report.Damage) > 0 {
 		return err
 	}
-	d.emit(Event{Kind: Repaired, ID: f.ID, Path: f.Path, Log: f.Log})
+	d.emitEvent(Event{Kind: Repaired, ID: f.ID, Path: f.Path, Log: f.Log})
 	f.Damage = nil
 	return d.ForgetDamage(f.Path)
 }
 
-// findMissing marks the replicas that are listed but were not found as damaged.
-func (d *Dir) findMissing() {
-	for _, name := range slices.Sorted(maps.Keys(d.listed)) {
-		id := d.listed[name]
-		if _, ok := d.found[id]; ok {
+// markMissingReplicasDamaged marks the replicas that are listed but were not found as damaged.
+func (d *Dir) markMissingReplicasDamaged() {
+	for _, name := range slices.Sorted(maps.Keys(d.persistedReplicaList)) {
+		id := d.persistedReplicaList[name]
+		if _, ok := d.unusedReplicas[id]; ok {
 			continue
 		}
 		f := Found{Label: Label{ID: id}, Suspect: true, Missing: true, Path: filepath.Join(d.cfg.Path, name)}
 		f.Damage = fmt.Errorf("directory %s is gone: %w", f.Path, fs.ErrNotExist)
-		d.emit(Event{Kind: Missing, ID: id, Path: f.Path, Err: f.Damage})
-		d.names[name] = id
-		d.putFound(f)
+		d.emitEvent(Event{Kind: Missing, ID: id, Path: f.Path, Err: f.Damage})
+		d.partitionsByDirName[name] = id
+		d.putUnusedReplica(f)
 	}
 }
 
 // CloseLogs closes the logs of the replicas that are not in use.
 func (d *Dir) CloseLogs() error {
 	ids := d.IDs()
-	return errors.Join(d.runStep(make([]error, len(ids)), func(i int) error {
+	return errors.Join(d.runUnlessFailed(make([]error, len(ids)), func(i int) error {
 		if f, _ := d.Found(ids[i]); f.Log != nil {
 			return f.Log.Close()
 		}
@@ -328,10 +329,10 @@ func (d *Dir) CloseLogs() error {
 // broker epoch. If it is 0, because the process never registered, the previous marker is restored
 // if there was one.
 func (d *Dir) MarkClean(epoch partition.BrokerEpoch) error {
-	if epoch = cmp.Or(epoch, d.cleanEpoch); epoch == 0 {
+	if epoch = cmp.Or(epoch, d.cleanShutdownEpoch); epoch == 0 {
 		return nil
 	}
-	return writeCleanMark(d.cfg.FS, d.cfg.Path, epoch)
+	return writeCleanShutdownMarker(d.cfg.FS, d.cfg.Path, epoch)
 }
 
 // Unlock lets another process open the directory. The Dir must not be written to afterwards.

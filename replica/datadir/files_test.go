@@ -19,13 +19,13 @@ import (
 
 // Files on users' disks must stay readable forever. If this test fails, increment fileVersion and
 // add new files to testdata/golden instead of changing the existing ones.
-func TestIdentityAndLabelFilesMatchGolden(t *testing.T) {
+func TestBrokerAndPartitionIdentityFilesMatchGoldenBytes(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
 	directory, err := loadOrCreateIdentity(fsys, "data", 7, partition.UUID{0: 0xAB, 15: 0xCD})
 	require.NoError(t, err)
 	require.Equal(t, partition.UUID{0: 0xAB, 15: 0xCD}, directory)
-	require.NoError(t, writeCleanMark(fsys, "data", 0x1122))
+	require.NoError(t, writeCleanShutdownMarker(fsys, "data", 0x1122))
 	_, err = incrementStartCount(fsys, "data")
 	require.NoError(t, err)
 	id := partition.ID{Topic: partition.UUID{0: 1, 15: 2}, Partition: 3}
@@ -48,7 +48,7 @@ func TestIdentityAndLabelFilesMatchGolden(t *testing.T) {
 	require.Equal(t, Label{id, topic, true, 0}, got)
 	_, err = loadOrCreateIdentity(fsys, "data", 7, partition.UUID{})
 	require.NoError(t, err)
-	epoch, err := takeCleanMark(fsys, "data")
+	epoch, err := consumeCleanShutdownMarker(fsys, "data")
 	require.NoError(t, err)
 	require.EqualValues(t, 0x1122, epoch)
 }
@@ -63,13 +63,13 @@ func TestDirectoryIdentityIsPermanent(t *testing.T) {
 	require.Equal(t, first, again)
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 8, partition.UUID{3})
 	require.ErrorContains(t, err, "is broker 7's, not broker 8's")
-	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerMagic, fileVersion+1, nil))
+	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerIdentityMagic, fileVersion+1, nil))
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{2})
 	require.ErrorIs(t, err, log.ErrNewer)
 }
 
 // Each process that opens a directory is ordered after all earlier ones, however they ended.
-func TestLivesFileCountsStarts(t *testing.T) {
+func TestEachBrokerStartIncrementsCounterInLivesFile(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
 	for life := uint64(1); life < 4; life++ {
@@ -85,44 +85,44 @@ func TestLivesFileCountsStarts(t *testing.T) {
 	require.ErrorContains(t, err, "lives")
 }
 
-func TestCleanMarkIsConsumedOnce(t *testing.T) {
+func TestCleanShutdownMarkerIsConsumedOnce(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, log.MakeDir(disk, "data"))
 	take := func() partition.BrokerEpoch {
-		epoch, err := takeCleanMark(disk, "data")
+		epoch, err := consumeCleanShutdownMarker(disk, "data")
 		require.NoError(t, err)
 		return epoch
 	}
 	require.Zero(t, take(), "there is none")
-	require.NoError(t, writeCleanMark(disk, "data", 12))
+	require.NoError(t, writeCleanShutdownMarker(disk, "data", 12))
 	require.Equal(t, partition.BrokerEpoch(12), take())
 	require.NoError(t, disk.PowerFail(nil))
 	require.Zero(t, take(), "the removal is durable")
 
-	require.NoError(t, writeCleanMark(disk, "data", 12))
+	require.NoError(t, writeCleanShutdownMarker(disk, "data", 12))
 	require.NoError(t, disk.FlipBit("data/clean", 20, 3))
 	require.Zero(t, take(), "a damaged mark is ignored")
 	require.Empty(t, fileHex(t, disk, "data/clean"))
 
-	require.NoError(t, log.WriteFile(disk, "data/clean", cleanMagic, fileVersion+1, nil))
-	_, err := takeCleanMark(disk, "data")
+	require.NoError(t, log.WriteFile(disk, "data/clean", cleanShutdownMagic, fileVersion+1, nil))
+	_, err := consumeCleanShutdownMarker(disk, "data")
 	require.ErrorIs(t, err, log.ErrNewer)
 }
 
-func TestListCompleteMarkerMatchesGolden(t *testing.T) {
+func TestFileMarkingReplicaListAsCompleteKeepsItsOnDiskFormat(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
-	complete, err := readListComplete(fsys, "data")
+	complete, err := hasReplicaListCompleteMarker(fsys, "data")
 	require.NoError(t, err)
 	require.False(t, complete)
-	require.NoError(t, log.WriteFile(fsys, "data/whole", listCompleteMagic, fileVersion, nil))
+	require.NoError(t, log.WriteFile(fsys, "data/whole", replicaListCompleteMagic, fileVersion, nil))
 	require.Equal(t, readGolden(t, "whole-1"), fileHex(t, fsys, "data/whole"))
-	complete, err = readListComplete(fsys, "data")
+	complete, err = hasReplicaListCompleteMarker(fsys, "data")
 	require.NoError(t, err)
 	require.True(t, complete)
 }
 
-func TestReplicaListAndDamageFilesMatchGolden(t *testing.T) {
+func TestReplicaListAndDamageFilesKeepTheirOnDiskFormat(t *testing.T) {
 	fsys := log.NewMemFS()
 	require.NoError(t, fsys.MkdirAll("data"))
 	replicas := map[string]partition.ID{
@@ -135,27 +135,27 @@ func TestReplicaListAndDamageFilesMatchGolden(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, replicas, got)
 
-	reason, _, err := readDamage(fsys, "data")
+	reason, _, err := readDamageFile(fsys, "data")
 	require.NoError(t, err)
 	require.NoError(t, reason)
-	require.NoError(t, writeDamage(fsys, "data", errors.New("a bit"), true))
+	require.NoError(t, writeDamageFile(fsys, "data", errors.New("a bit"), true))
 	require.Equal(t, readGolden(t, "damage-1"), fileHex(t, fsys, "data/damage"))
-	reason, discarded, err := readDamage(fsys, "data")
+	reason, discarded, err := readDamageFile(fsys, "data")
 	require.NoError(t, err)
 	require.True(t, discarded)
 	require.EqualError(t, reason, "a bit")
-	require.NoError(t, writeDamage(fsys, "data", errors.New(strings.Repeat("x", maxReasonBytes+1)), false))
-	_, _, err = readDamage(fsys, "data")
+	require.NoError(t, writeDamageFile(fsys, "data", errors.New(strings.Repeat("x", maxDamageReasonBytes+1)), false))
+	_, _, err = readDamageFile(fsys, "data")
 	require.NoError(t, err)
-	require.NoError(t, removeDamage(fsys, "data"))
-	require.NoError(t, removeDamage(fsys, "data"))
+	require.NoError(t, removeDamageFile(fsys, "data"))
+	require.NoError(t, removeDamageFile(fsys, "data"))
 	require.Empty(t, fileHex(t, fsys, "data/damage"))
 }
 
 // Wherever a crash occurs, and whichever unsynced data survives, it leaves either an intact replica
 // or a directory that the next start removes. It never leaves records without a label, which a
 // replica of another topic could adopt (I13).
-func TestRemoveSurvivesCrashAtAnyPoint(t *testing.T) {
+func TestReplicaRemovalSurvivesCrashAtAnyPoint(t *testing.T) {
 	for seed := range int64(50) {
 		n := 0
 		for ; removeAndCrash(t, n, seed); n++ {

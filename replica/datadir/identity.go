@@ -21,13 +21,13 @@ import (
 //	clean        version 1, broker epoch int64. Written at the end of a clean shutdown, and
 //	             durably removed before any log is written.
 const (
-	brokerFile      = "broker"
-	brokerMagic     = 0x53424B52 // "SBKR"
-	startCountFile  = "lives"
-	startCountMagic = 0x534C4956 // "SLIV"
-	cleanFile       = "clean"
-	cleanMagic      = 0x53434C4E // "SCLN"
-	fileVersion     = 1
+	brokerIdentityFile  = "broker"
+	brokerIdentityMagic = 0x53424B52 // "SBKR"
+	startCountFile      = "lives"
+	startCountMagic     = 0x534C4956 // "SLIV"
+	cleanShutdownFile   = "clean"
+	cleanShutdownMagic  = 0x53434C4E // "SCLN"
+	fileVersion         = 1
 )
 
 // readSmallFile reads a file written by log.WriteFile, and decodes it with fields. It returns false
@@ -51,9 +51,9 @@ func readSmallFile(fsys log.FS, name string, magic uint32, fields func(r *wire.R
 // loadOrCreateIdentity returns the ID of the directory, which must exist and must not belong to
 // another broker. A directory without a broker file is assigned to self, with the ID fresh.
 func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fresh partition.UUID) (partition.UUID, error) {
-	name := filepath.Join(dir, brokerFile)
+	name := filepath.Join(dir, brokerIdentityFile)
 	owner, directory := self, fresh
-	found, err := readSmallFile(fsys, name, brokerMagic, func(r *wire.Reader) {
+	found, err := readSmallFile(fsys, name, brokerIdentityMagic, func(r *wire.Reader) {
 		owner, directory = partition.BrokerID(r.Int32()), r.ID()
 	})
 	switch {
@@ -65,7 +65,7 @@ func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fres
 		w := wire.NewWriter(nil)
 		w.Int32(int32(self))
 		w.ID(fresh)
-		err = log.WriteFile(fsys, name, brokerMagic, fileVersion, w.Bytes())
+		err = log.WriteFile(fsys, name, brokerIdentityMagic, fileVersion, w.Bytes())
 	}
 	return directory, err
 }
@@ -90,12 +90,12 @@ func writeStartCount(fsys log.FS, dir string, count uint64) error {
 	return log.WriteFile(fsys, filepath.Join(dir, startCountFile), startCountMagic, fileVersion, w.Bytes())
 }
 
-// takeCleanMark returns the broker epoch of the previous clean shutdown, or 0, and durably removes
-// the marker.
-func takeCleanMark(fsys log.FS, dir string) (partition.BrokerEpoch, error) {
-	name := filepath.Join(dir, cleanFile)
+// consumeCleanShutdownMarker returns the broker epoch of the previous clean shutdown, or 0, and
+// durably removes the marker.
+func consumeCleanShutdownMarker(fsys log.FS, dir string) (partition.BrokerEpoch, error) {
+	name := filepath.Join(dir, cleanShutdownFile)
 	var epoch partition.BrokerEpoch
-	found, err := readSmallFile(fsys, name, cleanMagic, func(r *wire.Reader) { epoch = partition.BrokerEpoch(r.Int64()) })
+	found, err := readSmallFile(fsys, name, cleanShutdownMagic, func(r *wire.Reader) { epoch = partition.BrokerEpoch(r.Int64()) })
 	switch {
 	case errors.Is(err, log.ErrCorrupt), errors.Is(err, wire.ErrMalformed):
 		epoch = 0 // assuming an unclean shutdown is safe
@@ -108,8 +108,8 @@ func takeCleanMark(fsys log.FS, dir string) (partition.BrokerEpoch, error) {
 	return epoch, log.SyncDir(fsys, dir)
 }
 
-func writeCleanMark(fsys log.FS, dir string, epoch partition.BrokerEpoch) error {
+func writeCleanShutdownMarker(fsys log.FS, dir string, epoch partition.BrokerEpoch) error {
 	w := wire.NewWriter(nil)
 	w.Int64(int64(epoch))
-	return log.WriteFile(fsys, filepath.Join(dir, cleanFile), cleanMagic, fileVersion, w.Bytes())
+	return log.WriteFile(fsys, filepath.Join(dir, cleanShutdownFile), cleanShutdownMagic, fileVersion, w.Bytes())
 }

@@ -17,9 +17,9 @@ import (
 //	             since int32. Version 1 lacks the last field. Written before the log's first
 //	             file. Renamed to "partition.removed" when the replica's removal begins.
 const (
-	labelFile    = "partition"
-	labelMagic   = 0x53505254 // "SPRT"
-	labelVersion = 2
+	partitionLabelFile    = "partition"
+	partitionLabelMagic   = 0x53505254 // "SPRT"
+	partitionLabelVersion = 2
 )
 
 // A Label identifies a replica. It is stored in the file "partition" in the replica's directory.
@@ -47,13 +47,13 @@ func (l Label) encodeFile(dir string) log.SmallFile {
 	w.Bool(l.Behind)
 	w.String(l.Topic.Name)
 	w.Int32(int32(l.Since))
-	return log.SmallFile{Name: filepath.Join(dir, labelFile), Magic: labelMagic, Version: labelVersion, Payload: w.Bytes()}
+	return log.SmallFile{Name: filepath.Join(dir, partitionLabelFile), Magic: partitionLabelMagic, Version: partitionLabelVersion, Payload: w.Bytes()}
 }
 
 // ReadLabel reads the label of the replica in dir. The error matches fs.ErrNotExist if dir is not a
 // partition's directory.
 func ReadLabel(fsys log.FS, dir string) (Label, error) {
-	b, err := log.ReadFile(fsys, filepath.Join(dir, labelFile), labelMagic, labelVersion)
+	b, err := log.ReadFile(fsys, filepath.Join(dir, partitionLabelFile), partitionLabelMagic, partitionLabelVersion)
 	if err != nil {
 		return Label{}, err
 	}
@@ -67,10 +67,12 @@ func ReadLabel(fsys log.FS, dir string) (Label, error) {
 	return l, r.Done()
 }
 
-// dirName returns the usual name of a replica's directory.
-func dirName(topic string, p partition.PartitionID) string { return fmt.Sprintf("%s-%d", topic, p) }
+// replicaDirName returns the usual name of a replica's directory.
+func replicaDirName(topic string, p partition.PartitionID) string {
+	return fmt.Sprintf("%s-%d", topic, p)
+}
 
-// isReplicaDirName reports whether name has the form that dirName and unusedDirName produce.
+// isReplicaDirName reports whether name has the form that replicaDirName and unusedDirName produce.
 func isReplicaDirName(name string) bool { return replicaDirSuffixPattern.MatchString(name) }
 
 var replicaDirSuffixPattern = regexp.MustCompile(`-[0-9]+(~[0-9a-f]{8})?$`)
@@ -78,7 +80,7 @@ var replicaDirSuffixPattern = regexp.MustCompile(`-[0-9]+(~[0-9a-f]{8})?$`)
 // unusedDirName returns the directory name for a new replica, avoiding the existing names and those
 // about to be created.
 func unusedDirName(topic string, id partition.ID, names, planned map[string]partition.ID) string {
-	name := dirName(topic, id.Partition)
+	name := replicaDirName(topic, id.Partition)
 	owner, taken := names[name]
 	if !taken {
 		owner, taken = planned[name]

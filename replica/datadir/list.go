@@ -27,12 +27,12 @@ import (
 //
 // From then on, a replica that is not listed was never in this directory.
 const (
-	replicaListFile   = "copies"
-	replicaListMagic  = 0x53435059 // "SCPY"
-	listCompleteFile  = "whole"
-	listCompleteMagic = 0x5357484c // "SWHL"
-	maxListedReplicas = 1 << 20
-	maxDirName        = 1 << 10
+	replicaListFile          = "copies"
+	replicaListMagic         = 0x53435059 // "SCPY"
+	replicaListCompleteFile  = "whole"
+	replicaListCompleteMagic = 0x5357484c // "SWHL"
+	maxListedReplicas        = 1 << 20
+	maxDirNameLen            = 1 << 10
 )
 
 func writeReplicaList(fsys log.FS, dir string, replicas map[string]partition.ID) error {
@@ -54,14 +54,14 @@ func readReplicaList(fsys log.FS, dir string) (map[string]partition.ID, error) {
 	_, err := readSmallFile(fsys, filepath.Join(dir, replicaListFile), replicaListMagic, func(r *wire.Reader) {
 		for range r.Count(maxListedReplicas, 16+4+1) {
 			id := partition.ID{Topic: r.ID(), Partition: partition.PartitionID(r.Int32())}
-			replicas[r.String(maxDirName)] = id
+			replicas[r.String(maxDirNameLen)] = id
 		}
 	})
 	return replicas, err
 }
 
-func readListComplete(fsys log.FS, dir string) (bool, error) {
-	found, err := readSmallFile(fsys, filepath.Join(dir, listCompleteFile), listCompleteMagic, func(*wire.Reader) {})
+func hasReplicaListCompleteMarker(fsys log.FS, dir string) (bool, error) {
+	found, err := readSmallFile(fsys, filepath.Join(dir, replicaListCompleteFile), replicaListCompleteMagic, func(*wire.Reader) {})
 	if errors.Is(err, log.ErrCorrupt) {
 		err = nil
 	}
@@ -70,35 +70,35 @@ func readListComplete(fsys log.FS, dir string) (bool, error) {
 
 // List durably writes the replica list. It does nothing if the list is unchanged.
 func (d *Dir) List() error {
-	if !d.listDirty {
+	if !d.replicaListDirty {
 		return nil
 	}
-	if err := writeReplicaList(d.cfg.FS, d.cfg.Path, d.names); err != nil {
+	if err := writeReplicaList(d.cfg.FS, d.cfg.Path, d.partitionsByDirName); err != nil {
 		return err
 	}
-	d.listed, d.listDirty = maps.Clone(d.names), false
+	d.persistedReplicaList, d.replicaListDirty = maps.Clone(d.partitionsByDirName), false
 	return nil
 }
 
 // Complete marks the replica list as complete if it includes all of assigned, the partitions that
 // the metadata assigns to this broker under its current registration. Call it after [Dir.List].
 func (d *Dir) Complete(assigned []partition.ID) error {
-	if d.listComplete {
+	if d.replicaListComplete {
 		return nil
 	}
-	listed := make(map[partition.ID]bool, len(d.listed))
-	for _, id := range d.listed {
+	listed := make(map[partition.ID]bool, len(d.persistedReplicaList))
+	for _, id := range d.persistedReplicaList {
 		listed[id] = true
 	}
 	if slices.ContainsFunc(assigned, func(id partition.ID) bool { return !listed[id] }) {
 		return nil
 	}
-	if err := log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, listCompleteFile), listCompleteMagic, fileVersion, nil); err != nil {
+	if err := log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, replicaListCompleteFile), replicaListCompleteMagic, fileVersion, nil); err != nil {
 		return err
 	}
-	d.listComplete = true
+	d.replicaListComplete = true
 	return nil
 }
 
 // IsComplete reports whether [Dir.Complete] has marked the list.
-func (d *Dir) IsComplete() bool { return d.listComplete }
+func (d *Dir) IsComplete() bool { return d.replicaListComplete }

@@ -18,40 +18,40 @@ import (
 // Without the file the proof would soon be lost: a new quorum leader does not know what a voter had
 // acknowledged, and each start brings the start count closer to the registered one.
 const (
-	oldCopyFile  = "old-copy"
-	oldCopyMagic = 0x534F4C44 // "SOLD"
+	staleCopyMarkerFile  = "old-copy"
+	staleCopyMarkerMagic = 0x534F4C44 // "SOLD"
 )
 
-const oldCopyRemedy = "move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter if it was a voter; " +
+const staleCopyRecoveryAdvice = "move the directory aside and keep it, start this broker with an empty one, then call Client.AddVoter if it was a voter; " +
 	"but if the directory holds the only replica of a partition, or the only complete one, " +
-	"delete its file " + oldCopyFile + ", restart the controller's broker, and start this broker again"
+	"delete its file " + staleCopyMarkerFile + ", restart the controller's broker, and start this broker again"
 
 // MarkOld makes every later [Open] fail. proof must match [replica.ErrOldDirectory]. It returns the
 // error with which the broker should stop. MarkOld may be called concurrently with any method.
 func (d *Dir) MarkOld(proof error) error {
 	var err error
-	d.markOldOnce.Do(func() {
-		err = log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, oldCopyFile), oldCopyMagic, fileVersion, []byte(proof.Error()))
+	d.markStaleCopyOnce.Do(func() {
+		err = log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, staleCopyMarkerFile), staleCopyMarkerMagic, fileVersion, []byte(proof.Error()))
 	})
-	return errors.Join(fmt.Errorf("%s: %w; %s", d.cfg.Path, proof, oldCopyRemedy), err)
+	return errors.Join(fmt.Errorf("%s: %w; %s", d.cfg.Path, proof, staleCopyRecoveryAdvice), err)
 }
 
-// checkOldMarker returns an error if the directory is marked as an old copy.
-func checkOldMarker(fsys log.FS, dir string) error {
-	name := filepath.Join(dir, oldCopyFile)
-	proof, err := log.ReadFile(fsys, name, oldCopyMagic, fileVersion)
+// checkStaleCopyMarker returns an error if the directory is marked as an old copy.
+func checkStaleCopyMarker(fsys log.FS, dir string) error {
+	name := filepath.Join(dir, staleCopyMarkerFile)
+	proof, err := log.ReadFile(fsys, name, staleCopyMarkerMagic, fileVersion)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
-	err = fmt.Errorf("%w (%s says %q); %s", replica.ErrOldDirectory, name, proof, oldCopyRemedy)
+	err = fmt.Errorf("%w (%s says %q); %s", replica.ErrOldDirectory, name, proof, staleCopyRecoveryAdvice)
 	return errors.Join(err, log.SyncDir(fsys, dir)) // the process that wrote the marker may have died before syncing it
 }
 
-// replacementStartCount replaces a start count that was lost. It is higher than any real count.
-const replacementStartCount = 1_000_000_000
+// fallbackBrokerStartCount replaces a start count that was lost. It is higher than any real count.
+const fallbackBrokerStartCount = 1_000_000_000
 
 // replaceLostStartCount keeps a directory that has lost only the file "lives" from looking like an
 // old copy.
@@ -63,7 +63,7 @@ func (d *Dir) replaceLostStartCount() error {
 	if err != nil || count > 0 {
 		return err
 	}
-	return writeStartCount(d.cfg.FS, d.cfg.Path, replacementStartCount)
+	return writeStartCount(d.cfg.FS, d.cfg.Path, fallbackBrokerStartCount)
 }
 
 // StaleRegistration handles a registration that the controller rejected with StaleBroker.
@@ -73,7 +73,7 @@ func (d *Dir) replaceLostStartCount() error {
 // method.
 func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) error {
 	registeredCount := registered.Incarnation.StartCount()
-	if registered.Directory != d.id || registeredCount < d.startCount {
+	if registered.Directory != d.id || registeredCount < d.brokerStartCount {
 		return nil
 	}
 	fsys, dir := d.cfg.FS, d.cfg.Path
@@ -81,15 +81,15 @@ func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) err
 	switch {
 	case err != nil:
 		return err
-	case stored > d.startCount: // the file system's locks do not work
+	case stored > d.brokerStartCount: // the file system's locks do not work
 		return fmt.Errorf("another process has opened %s since this one: %w", dir, log.ErrLocked)
-	case d.startCount == replacementStartCount+1 || soleVoter:
+	case d.brokerStartCount == fallbackBrokerStartCount+1 || soleVoter:
 		// A copy of the whole directory would have a start count that agrees with its own metadata,
 		// so only the count file is wrong.
 		err = fmt.Errorf("%s was missing or out of date, and is rewritten; start the broker again", filepath.Join(dir, startCountFile))
 	default:
-		err = d.MarkOld(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.startCount-1, registeredCount))
-		if !errors.Is(checkOldMarker(fsys, dir), replica.ErrOldDirectory) {
+		err = d.MarkOld(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.brokerStartCount-1, registeredCount))
+		if !errors.Is(checkStaleCopyMarker(fsys, dir), replica.ErrOldDirectory) {
 			return err // without the marker, the count is the only proof
 		}
 	}

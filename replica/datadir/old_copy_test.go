@@ -10,7 +10,7 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-func TestOpenFailsAfterMarkOld(t *testing.T) {
+func TestOpenRejectsDirectoryMarkedAsStaleBackup(t *testing.T) {
 	disk := diskWithReplica(t)
 	d, err := openDir(disk)
 	require.NoError(t, err)
@@ -22,7 +22,7 @@ func TestOpenFailsAfterMarkOld(t *testing.T) {
 	require.ErrorIs(t, err, replica.ErrOldDirectory)
 }
 
-func TestStaleRegistrationMarksOnlyWithProof(t *testing.T) {
+func TestRejectedRegistrationMarksDirectoryStaleOnlyIfStartCountProvesIt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		directory     byte
 		life, onDisk  uint64
@@ -43,29 +43,29 @@ func TestStaleRegistrationMarksOnlyWithProof(t *testing.T) {
 			require.NoError(t, writeStartCount(disk, "data", tt.onDisk))
 			registered := partition.Broker{Directory: partition.UUID{tt.directory}, Incarnation: partition.UUID{}.WithStartCount(tt.life)}
 			require.Equal(t, tt.stops, d.StaleRegistration(registered, tt.soleVoter) != nil)
-			require.Equal(t, tt.marked, checkOldMarker(disk, "data") != nil)
+			require.Equal(t, tt.marked, checkStaleCopyMarker(disk, "data") != nil)
 		})
 	}
 }
 
-func TestWatermarksSurviveARestart(t *testing.T) {
+func TestHighWatermarksSurviveARestart(t *testing.T) {
 	disk := diskWithReplica(t)
 	restart := func(want log.Offset) *Dir {
 		require.NoError(t, disk.PowerFail(nil))
 		d, err := openDir(disk)
 		require.NoError(t, err)
-		got, _ := d.Watermark(ridesID).Load()
+		got, _ := d.HighWatermarkCheckpoint(testPartitionID).Load()
 		require.Equal(t, want, got)
 		return d
 	}
 	d := restart(0)
-	d.Watermark(ridesID).Raise(0x1122, &partition.State{Epoch: 7})
-	d.Watermark(ridesID).Raise(5, &partition.State{Epoch: 8}) // a new leader may have a lower high watermark
+	d.HighWatermarkCheckpoint(testPartitionID).Raise(0x1122, &partition.State{Epoch: 7})
+	d.HighWatermarkCheckpoint(testPartitionID).Raise(5, &partition.State{Epoch: 8}) // a new leader may have a lower high watermark
 	require.NoError(t, d.SaveWatermarks())
 	require.Equal(t, readGolden(t, "watermarks-1"), fileHex(t, disk, "data/watermarks"))
 
 	d = restart(0x1122)
-	d.Watermark(ridesID).Raise(5, &partition.State{Epoch: 8, LossyEpoch: 8})
+	d.HighWatermarkCheckpoint(testPartitionID).Raise(5, &partition.State{Epoch: 8, LossyEpoch: 8})
 	require.NoError(t, d.SaveWatermarks())
 	restart(5)
 
@@ -74,7 +74,7 @@ func TestWatermarksSurviveARestart(t *testing.T) {
 }
 
 func FuzzWatermarks(f *testing.F) {
-	f.Add(append([]byte{1, 1}, make([]byte, watermarkSize-1)...))
+	f.Add(append([]byte{1, 1}, make([]byte, watermarkEntrySize-1)...))
 	f.Add([]byte{200, 1})
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		disk := diskWithReplica(t)

@@ -7,13 +7,13 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-// openReplicas opens the logs of the replicas that openAll found, and adds the replicas to d.found.
-// It opens them concurrently, to use the parallelism of the disk and the CPUs. If one fails, the
-// others are still added, so that the caller can close them.
+// openReplicas opens the logs of the replicas that scanAndOpenReplicas found, and adds the replicas
+// to d.unusedReplicas. It opens them concurrently, to use the parallelism of the disk and the CPUs.
+// If one fails, the others are still added, so that the caller can close them.
 func (d *Dir) openReplicas(replicas []Found) error {
 	discarded := make([]bool, len(replicas))
-	errs := d.runStep(make([]error, len(replicas)), func(i int) (err error) {
-		replicas[i].Damage, discarded[i], err = readDamage(d.cfg.FS, replicas[i].Path)
+	errs := d.runUnlessFailed(make([]error, len(replicas)), func(i int) (err error) {
+		replicas[i].Damage, discarded[i], err = readDamageFile(d.cfg.FS, replicas[i].Path)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (d *Dir) openReplicas(replicas []Found) error {
 			first = fmt.Errorf("open the copy in %s: %w", f.Path, err)
 		}
 		if err == nil || f.Log != nil {
-			d.putFound(*f)
+			d.putUnusedReplica(*f)
 		}
 	}
 	return first
@@ -58,14 +58,14 @@ func (d *Dir) applyOpenResult(f *Found, recovery log.Recovery, err error) error 
 	switch {
 	case log.Unreadable(err):
 		f.Damage, f.Suspect = err, true
-		d.emit(Event{Kind: Opened, ID: f.ID, Path: f.Path, Err: err})
+		d.emitEvent(Event{Kind: Opened, ID: f.ID, Path: f.Path, Err: err})
 	case err != nil:
 		return err
 	default:
-		f.Suspect = replica.Suspect(f.Topic.Durability, recovery.Lost, d.cleanEpoch != 0)
-		d.emit(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recovery})
+		f.Suspect = replica.Suspect(f.Topic.Durability, recovery.Lost, d.cleanShutdownEpoch != 0)
+		d.emitEvent(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recovery})
 		if f.Damage != nil && recovery.Lost {
-			return d.checkRepaired(f)
+			return d.clearDamageIfRepaired(f)
 		}
 	}
 	return nil

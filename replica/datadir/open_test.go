@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/replica"
 )
 
-var ridesID = partition.ID{Topic: partition.UUID{1}, Partition: 3}
+var testPartitionID = partition.ID{Topic: partition.UUID{1}, Partition: 3}
 
 func openDir(fsys log.FS) (*Dir, error) {
 	return Open(Config{
@@ -30,7 +30,7 @@ func diskWithReplica(t *testing.T) *logtest.Disk {
 	d, err := openDir(disk)
 	require.NoError(t, err)
 	a := &replica.Assignment{State: &partition.State{ISR: []partition.BrokerID{1}}}
-	f, ok, err := d.Use(a, ridesID, partition.TopicConfig{Name: "rides"})
+	f, ok, err := d.Use(a, testPartitionID, partition.TopicConfig{Name: "rides"})
 	require.NoError(t, err)
 	require.True(t, ok)
 	_, err = f.Log.Append(0, newBatch())
@@ -64,7 +64,7 @@ func TestOpenSkipsOnlyUnrelatedUnreadableDirectories(t *testing.T) {
 		require.NoError(t, disk.MkdirAll(path))
 		d, err := openDir(failingOpenFS{disk, filepath.Join(path, "*"), syscall.EACCES})
 		require.NoError(t, err, name)
-		require.Equal(t, []partition.ID{ridesID}, d.IDs())
+		require.Equal(t, []partition.ID{testPartitionID}, d.IDs())
 		require.Empty(t, d.Suspects())
 		require.NoError(t, d.CloseLogs())
 		require.NoError(t, d.Unlock())
@@ -85,10 +85,10 @@ func TestOpenMarksUnreadableReplicaDamaged(t *testing.T) {
 		for _, file := range []string{"partition", "*.log"} {
 			d, openErr := openDir(failingOpenFS{diskWithReplica(t), filepath.Join("data", "rides-3", file), err})
 			require.NoError(t, openErr)
-			f, ok := d.Found(ridesID)
+			f, ok := d.Found(testPartitionID)
 			require.True(t, ok)
 			require.ErrorIs(t, f.Damage, err)
-			require.Equal(t, []partition.ID{ridesID}, d.Suspects())
+			require.Equal(t, []partition.ID{testPartitionID}, d.Suspects())
 			require.NoError(t, d.Unlock())
 		}
 	}
@@ -99,24 +99,24 @@ func TestOpenMarksUnreadableReplicaDamaged(t *testing.T) {
 
 // Each step of a removal fails in turn with a transient error. The next attempt must remove the
 // replica.
-func TestRemoveCanBeRetriedAfterTransientError(t *testing.T) {
+func TestReplicaRemovalCanBeRetriedAfterTransientError(t *testing.T) {
 	for _, err := range []error{syscall.ENOSPC, syscall.ENOMEM} {
 		for n := 1; ; n++ {
 			disk := diskWithReplica(t)
 			d, openErr := openDir(disk)
 			require.NoError(t, openErr)
-			f, _ := d.Found(ridesID)
+			f, _ := d.Found(testPartitionID)
 			require.NoError(t, f.Log.Close())
 			end := disk.Inject(logtest.Fault{Op: logtest.Rename | logtest.Remove, Nth: n, Err: err})
-			first := d.Remove([]Unwanted{{ID: ridesID, Path: f.Path}})[0]
+			first := d.Remove([]Unwanted{{ID: testPartitionID, Path: f.Path}})[0]
 			end()
 			if first != nil {
 				require.True(t, log.Transient(first), "%v", first)
 				require.ErrorContains(t, first, f.Path)
-				require.True(t, d.Has(ridesID))
-				require.NoError(t, d.Remove([]Unwanted{{ID: ridesID, Path: f.Path}})[0], "call %d", n)
+				require.True(t, d.Has(testPartitionID))
+				require.NoError(t, d.Remove([]Unwanted{{ID: testPartitionID, Path: f.Path}})[0], "call %d", n)
 			}
-			require.False(t, d.Has(ridesID))
+			require.False(t, d.Has(testPartitionID))
 			names, err := disk.ReadDir("data")
 			require.NoError(t, err)
 			require.NotContains(t, names, "rides-3")

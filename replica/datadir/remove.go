@@ -12,14 +12,14 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A replica's directory is removed in three steps: the label is renamed to removedFile, the other
-// files are removed, and finally the renamed label and the directory are removed. Each of the first
-// two steps is durable before the next begins. A crash therefore leaves an intact replica, an empty
-// directory, or a marked directory that the next start finishes removing.
-const removedFile = "partition.removed"
+// A replica's directory is removed in three steps: the label is renamed to removalMarkerFile, the
+// other files are removed, and finally the renamed label and the directory are removed. Each of the
+// first two steps is durable before the next begins. A crash therefore leaves an intact replica, an
+// empty directory, or a marked directory that the next start finishes removing.
+const removalMarkerFile = "partition.removed"
 
-// errRemoving is the damage of a replica whose removal has failed partway.
-var errRemoving = errors.New("the copy is being removed")
+// errRemovalInProgress is the damage of a replica whose removal has failed partway.
+var errRemovalInProgress = errors.New("the copy is being removed")
 
 // An Unwanted is a replica to be removed. It must no longer be in use.
 type Unwanted struct {
@@ -38,15 +38,15 @@ func (d *Dir) Remove(unwanted []Unwanted) []error {
 	}
 	dirs, logs, errs := make([]string, n), make([]*log.Log, n), make([]error, n)
 	for i, u := range unwanted {
-		f := d.untrack(u.ID)
+		f := d.untrackReplica(u.ID)
 		if f.Missing {
 			errs[i] = errAlreadyRemoved
 			continue
 		}
 		dirs[i], logs[i] = u.Path, cmp.Or(u.Log, f.Log)
-		d.emit(Event{Kind: Removing, ID: u.ID, Path: u.Path})
+		d.emitEvent(Event{Kind: Removing, ID: u.ID, Path: u.Path})
 	}
-	closeErrs := d.runStep(make([]error, n), func(i int) error {
+	closeErrs := d.runUnlessFailed(make([]error, n), func(i int) error {
 		if logs[i] == nil {
 			return nil
 		}
@@ -55,28 +55,28 @@ func (d *Dir) Remove(unwanted []Unwanted) []error {
 	errs = d.removeDirs(dirs, errs)
 	for i, u := range unwanted {
 		if err := closeErrs[i]; err != nil && !errors.Is(err, log.ErrFailed) {
-			d.emit(Event{Kind: CloseFailed, ID: u.ID, Path: u.Path, Err: err})
+			d.emitEvent(Event{Kind: CloseFailed, ID: u.ID, Path: u.Path, Err: err})
 		}
 		if err := errs[i]; err != nil {
-			d.putFound(Found{Label: Label{ID: u.ID}, Path: u.Path, Suspect: true, Damage: errRemoving})
+			d.putUnusedReplica(Found{Label: Label{ID: u.ID}, Path: u.Path, Suspect: true, Damage: errRemovalInProgress})
 			errs[i] = fmt.Errorf("remove the copy in %s: %w", u.Path, err)
 			continue
 		}
-		delete(d.names, filepath.Base(u.Path))
-		d.listDirty = true
-		d.emit(Event{Kind: Removed, ID: u.ID, Path: u.Path})
+		delete(d.partitionsByDirName, filepath.Base(u.Path))
+		d.replicaListDirty = true
+		d.emitEvent(Event{Kind: Removed, ID: u.ID, Path: u.Path})
 	}
 	return errs
 }
 
-// untrack removes a partition from the Dir's in-memory state, and returns its entry in d.found, if
-// any.
-func (d *Dir) untrack(id partition.ID) Found {
+// untrackReplica removes a partition from the Dir's in-memory state, and returns its entry in
+// d.unusedReplicas, if any.
+func (d *Dir) untrackReplica(id partition.ID) Found {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f := d.found[id]
-	delete(d.found, id)
-	delete(d.inUse, id)
+	f := d.unusedReplicas[id]
+	delete(d.unusedReplicas, id)
+	delete(d.replicasInUse, id)
 	delete(d.watermarks, id)
 	return f
 }
@@ -89,11 +89,11 @@ var errAlreadyRemoved = errors.New("the directory is gone")
 func (d *Dir) removeDirs(dirs []string, errs []error) []error {
 	fsys := d.cfg.FS
 	sync := func(i int) error { return log.SyncDir(fsys, dirs[i]) }
-	errs = d.runStep(errs, func(i int) error { return markRemoved(fsys, dirs[i]) })
-	errs = d.runStep(errs, sync)
-	errs = d.runStep(errs, func(i int) error { return removeAllExcept(fsys, dirs[i], removedFile) })
-	errs = d.runStep(errs, sync)
-	errs = d.runStep(errs, func(i int) error { return removeMarkerAndDir(fsys, dirs[i]) })
+	errs = d.runUnlessFailed(errs, func(i int) error { return markRemoved(fsys, dirs[i]) })
+	errs = d.runUnlessFailed(errs, sync)
+	errs = d.runUnlessFailed(errs, func(i int) error { return removeAllExcept(fsys, dirs[i], removalMarkerFile) })
+	errs = d.runUnlessFailed(errs, sync)
+	errs = d.runUnlessFailed(errs, func(i int) error { return removeMarkerAndDir(fsys, dirs[i]) })
 	synced := log.SyncDir(fsys, d.cfg.Path)
 	for i, err := range errs {
 		if err == nil || errors.Is(err, errAlreadyRemoved) {
@@ -105,7 +105,7 @@ func (d *Dir) removeDirs(dirs []string, errs []error) []error {
 
 // markRemoved begins the removal of a directory by renaming its label.
 func markRemoved(fsys log.FS, dir string) error {
-	if err := fsys.Rename(filepath.Join(dir, labelFile), filepath.Join(dir, removedFile)); err == nil || !errors.Is(err, fs.ErrNotExist) {
+	if err := fsys.Rename(filepath.Join(dir, partitionLabelFile), filepath.Join(dir, removalMarkerFile)); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if _, err := fsys.ReadDir(dir); errors.Is(err, fs.ErrNotExist) {
@@ -114,10 +114,10 @@ func markRemoved(fsys log.FS, dir string) error {
 	return nil
 }
 
-// removeMarkerAndDir removes a directory in which only removedFile is left. If a crash brings back
-// the empty directory, a new replica with that name may use it.
+// removeMarkerAndDir removes a directory in which only removalMarkerFile is left. If a crash brings
+// back the empty directory, a new replica with that name may use it.
 func removeMarkerAndDir(fsys log.FS, dir string) error {
-	if err := fsys.Remove(filepath.Join(dir, removedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := fsys.Remove(filepath.Join(dir, removalMarkerFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return fsys.Remove(dir)
@@ -148,7 +148,7 @@ func removeAllExcept(fsys log.FS, dir, keep string) error {
 
 // isMarkedRemoved reports whether the removal of a directory has begun.
 func isMarkedRemoved(fsys log.FS, dir string) (bool, error) {
-	f, err := fsys.Open(filepath.Join(dir, removedFile))
+	f, err := fsys.Open(filepath.Join(dir, removalMarkerFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return false, nil

@@ -27,28 +27,28 @@ func (d *Dir) Make(wanted []Label) []error {
 	made, labels := make([]Found, len(wanted)), make([]log.SmallFile, len(wanted))
 	names := make(map[string]partition.ID, len(wanted))
 	for i, l := range wanted {
-		name := unusedDirName(l.Topic.Name, l.ID, d.names, names)
+		name := unusedDirName(l.Topic.Name, l.ID, d.partitionsByDirName, names)
 		names[name] = l.ID
 		made[i] = Found{Label: l, Path: filepath.Join(d.cfg.Path, name)}
 		labels[i] = l.encodeFile(made[i].Path)
 	}
 	d.markInUse(wanted)
-	errs := d.runStep(make([]error, len(made)), func(i int) error { return d.cfg.FS.MkdirAll(made[i].Path) })
+	errs := d.runUnlessFailed(make([]error, len(made)), func(i int) error { return d.cfg.FS.MkdirAll(made[i].Path) })
 	errs = log.WriteFiles(d.cfg.FS, labels, errs, d.forEach)
 	if slices.Contains(errs, nil) {
 		synced := log.SyncDir(d.cfg.FS, d.cfg.Path)
-		errs = d.runStep(errs, func(int) error { return synced })
+		errs = d.runUnlessFailed(errs, func(int) error { return synced })
 	}
 	recoveries := make([]log.Recovery, len(made))
-	errs = d.runStep(errs, func(i int) (err error) {
+	errs = d.runUnlessFailed(errs, func(i int) (err error) {
 		made[i].Log, recoveries[i], err = log.Open(d.cfg.FS, made[i].Path, d.cfg.Log(made[i].Topic))
 		return err
 	})
 	for i, f := range made {
 		if errs[i] == nil {
-			d.names[filepath.Base(f.Path)], d.listDirty = f.ID, true
-			d.emit(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recoveries[i]})
-			d.putFound(f)
+			d.partitionsByDirName[filepath.Base(f.Path)], d.replicaListDirty = f.ID, true
+			d.emitEvent(Event{Kind: Opened, ID: f.ID, Path: f.Path, Log: f.Log, Recovery: recoveries[i]})
+			d.putUnusedReplica(f)
 		}
 	}
 	return errs
@@ -59,13 +59,13 @@ func (d *Dir) markInUse(wanted []Label) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, w := range wanted {
-		d.inUse[w.ID] = true
+		d.replicasInUse[w.ID] = true
 	}
 }
 
-// runStep calls step for each replica that has no error yet, stores the results in errs and returns
-// errs. The calls may be concurrent.
-func (d *Dir) runStep(errs []error, step func(i int) error) []error {
+// runUnlessFailed calls step for each replica that has no error yet, stores the results in errs and
+// returns errs. The calls may be concurrent.
+func (d *Dir) runUnlessFailed(errs []error, step func(i int) error) []error {
 	d.forEach(len(errs), func(i int) {
 		if errs[i] == nil {
 			errs[i] = step(i)
@@ -105,10 +105,10 @@ func (d *Dir) Use(a *replica.Assignment, id partition.ID, topic partition.TopicC
 func (d *Dir) Take(id partition.ID) (Found, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f, ok := d.found[id]
+	f, ok := d.unusedReplicas[id]
 	if f.Log != nil {
-		delete(d.found, id)
-		d.inUse[id] = true
+		delete(d.unusedReplicas, id)
+		d.replicasInUse[id] = true
 	}
 	return f, ok
 }
@@ -118,21 +118,21 @@ func (d *Dir) Take(id partition.ID) (Found, bool) {
 // and the directory is known never to have held the replica.
 func (d *Dir) newReplicaIsComplete(s *partition.State) bool {
 	wasInISR := slices.Contains(s.ELR, d.cfg.Self) || slices.Contains(s.LastKnownELR, d.cfg.Self)
-	return slices.Contains(s.ISR, d.cfg.Self) || d.listComplete && wasInISR
+	return slices.Contains(s.ISR, d.cfg.Self) || d.replicaListComplete && wasInISR
 }
 
 // Refuse marks a replica as unusable, because the disk has lost part of it.
 func (d *Dir) Refuse(id partition.ID, topic partition.TopicConfig, reason error) {
 	f, _ := d.Found(id)
 	f.ID, f.Topic, f.Suspect, f.Damage = id, topic, true, reason
-	f.Path = cmp.Or(f.Path, filepath.Join(d.cfg.Path, unusedDirName(topic.Name, id, d.names, nil)))
-	d.putFound(f)
+	f.Path = cmp.Or(f.Path, filepath.Join(d.cfg.Path, unusedDirName(topic.Name, id, d.partitionsByDirName, nil)))
+	d.putUnusedReplica(f)
 }
 
-// Vacate takes back a replica that was in use, and marks it as damaged. The caller then calls
+// Vacate records that a replica is no longer in use and is damaged. The caller then calls
 // [Dir.Discard].
 func (d *Dir) Vacate(l Label, path string, used *log.Log, reason error) {
-	d.putFound(Found{Label: l, Path: path, Log: used, Damage: reason})
+	d.putUnusedReplica(Found{Label: l, Path: path, Log: used, Damage: reason})
 }
 
 // Discard replaces a replica that is in neither the ISR nor the ELR with an empty one, which
@@ -152,13 +152,13 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 	f, _ := d.Found(id)
 	opened := f.Log
 	f.Log, f.Damage = nil, reason
-	d.putFound(f)
+	d.putUnusedReplica(f)
 	if opened != nil {
 		if err := opened.Close(); errors.Is(err, log.ErrFailed) {
 			return err
 		}
 	}
-	d.emit(Event{Kind: Discarding, ID: id, Path: f.Path, Err: reason})
+	d.emitEvent(Event{Kind: Discarding, ID: id, Path: f.Path, Err: reason})
 	fsys, since := d.cfg.FS, a.Since()
 	if err := log.MakeDir(fsys, f.Path); err != nil { // the replica list already includes it
 		return err
@@ -170,7 +170,7 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 	if err := WriteLabel(fsys, f.Path, f.Label); err != nil {
 		return err
 	}
-	if err := writeDamage(fsys, f.Path, reason, true); err != nil {
+	if err := writeDamageFile(fsys, f.Path, reason, true); err != nil {
 		return err
 	}
 	if err := d.finishDiscard(id, f.Path); err != nil {
@@ -186,9 +186,9 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 	if err != nil {
 		return err
 	}
-	d.emit(Event{Kind: Opened, ID: id, Path: f.Path, Log: l, Recovery: recovery})
+	d.emitEvent(Event{Kind: Opened, ID: id, Path: f.Path, Log: l, Recovery: recovery})
 	f.Log, f.Damage, f.Suspect, f.Missing = l, nil, false, false
-	d.putFound(f)
+	d.putUnusedReplica(f)
 	return nil
 }
 
@@ -197,10 +197,10 @@ func (d *Dir) finishDiscard(id partition.ID, path string) error {
 	if err := log.SetAside(d.cfg.FS, path); err != nil {
 		return err
 	}
-	if err := removeDamage(d.cfg.FS, path); err != nil {
+	if err := removeDamageFile(d.cfg.FS, path); err != nil {
 		return err
 	}
-	d.emit(Event{Kind: Discarded, ID: id, Path: path})
+	d.emitEvent(Event{Kind: Discarded, ID: id, Path: path})
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (d *Dir) finishDiscard(id partition.ID, path string) error {
 // the new label. Once the replica is complete, any quarantined segments are deleted.
 func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool) (Label, error) {
 	old := l
-	l.Behind, l.Since = a.UpdatedLabel(d.cfg.Self, old.Behind, old.Since, compacts)
+	l.Behind, l.Since = a.UpdatedPartitionLabelFields(d.cfg.Self, old.Behind, old.Since, compacts)
 	if l == old {
 		return l, nil
 	}

@@ -33,8 +33,8 @@ func openConcurrentDir(fsys log.FS) (*Dir, error) {
 	})
 }
 
-// newLabels returns the labels for three partitions of the topic with the given ID.
-func newLabels(topic byte) []Label {
+// newPartitionLabels returns the labels for three partitions of the topic with the given ID.
+func newPartitionLabels(topic byte) []Label {
 	var all []Label
 	for i := range partition.PartitionID(3) {
 		all = append(all, Label{ID: partition.ID{Topic: partition.UUID{topic}, Partition: i}, Topic: partition.TopicConfig{Name: "rides"}})
@@ -44,7 +44,7 @@ func newLabels(topic byte) []Label {
 
 // The power fails at each disk call in turn while replicas are created and written to. Flushed
 // records must survive, and a replica that was never listed must not count as damaged.
-func TestConcurrentMakeSurvivesCrashAtAnyPoint(t *testing.T) {
+func TestConcurrentReplicaCreationSurvivesCrashAtAnyPoint(t *testing.T) {
 	for seed := range int64(sample.Of(300)) {
 		for n := 1; createAndCrash(t, n, seed); n++ {
 		}
@@ -58,7 +58,7 @@ func createAndCrash(t *testing.T, n int, seed int64) (crashed bool) {
 	require.NoError(t, err)
 	disk.Crash(n)
 	written := false
-	if errs := d.Make(newLabels(1)); !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) && d.List() == nil {
+	if errs := d.Make(newPartitionLabels(1)); !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) && d.List() == nil {
 		for _, id := range d.IDs() {
 			f, _ := d.Found(id)
 			if _, err := f.Log.Append(0, newBatch()); err != nil {
@@ -90,7 +90,7 @@ func createAndCrash(t *testing.T, n int, seed int64) (crashed bool) {
 
 // The power fails at each disk call in turn while replicas are removed. The next start finishes the
 // removal, so that each replica is either intact or gone.
-func TestConcurrentRemoveSurvivesCrashAtAnyPoint(t *testing.T) {
+func TestConcurrentReplicaRemovalSurvivesCrashAtAnyPoint(t *testing.T) {
 	for seed := range int64(sample.Of(300)) {
 		for n := 1; removeManyAndCrash(t, n, seed); n++ {
 		}
@@ -103,7 +103,7 @@ func removeManyAndCrash(t *testing.T, n int, seed int64) (crashed bool) {
 	d, err := openConcurrentDir(disk)
 	require.NoError(t, err)
 	var unwanted []Unwanted
-	for _, err := range d.Make(newLabels(1)) {
+	for _, err := range d.Make(newPartitionLabels(1)) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, d.List())
@@ -126,10 +126,10 @@ func removeManyAndCrash(t *testing.T, n int, seed int64) (crashed bool) {
 			require.Equal(t, log.Offset(3), f.Log.End(), at)
 		}
 	}
-	for _, err := range d.Make(newLabels(2)) { // a new topic with the same name
+	for _, err := range d.Make(newPartitionLabels(2)) { // a new topic with the same name
 		require.NoError(t, err, at)
 	}
-	for _, w := range newLabels(2) {
+	for _, w := range newPartitionLabels(2) {
 		f, _ := d.Found(w.ID)
 		require.Zero(t, f.Log.End(), at)
 	}

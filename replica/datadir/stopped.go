@@ -16,41 +16,41 @@ import (
 // Stopped gives a repair tool access to the directory of a broker that is not running. The caller
 // must hold the directory's lock.
 type Stopped struct {
-	fsys     log.FS
-	path     string
-	listed   map[string]partition.ID                  // by directory name; empty if the list is lost
-	labelled map[partition.ID]bool                    // the partitions that have an intact label
-	topics   map[partition.UUID]partition.TopicConfig // from an intact label of each topic
+	fsys                 log.FS
+	path                 string
+	persistedReplicaList map[string]partition.ID                  // by directory name; empty if the list is lost
+	hasIntactLabelFile   map[partition.ID]bool                    // the partitions that have an intact label
+	topics               map[partition.UUID]partition.TopicConfig // from an intact label of each topic
 }
 
 // ReadStopped reads the list of replicas and their labels. It returns nil if path is not the directory
 // of a broker.
 func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
 	names, err := fsys.ReadDir(path)
-	if err != nil || !slices.Contains(names, brokerFile) {
+	if err != nil || !slices.Contains(names, brokerIdentityFile) {
 		return nil, err
 	}
-	s := &Stopped{fsys: fsys, path: path, labelled: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
-	if s.listed, err = readReplicaList(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
-		s.listed = nil
+	s := &Stopped{fsys: fsys, path: path, hasIntactLabelFile: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
+	if s.persistedReplicaList, err = readReplicaList(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
+		s.persistedReplicaList = nil
 	} else if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
 		if l, err := ReadLabel(fsys, filepath.Join(path, name)); err == nil {
-			s.labelled[l.ID], s.topics[l.ID.Topic] = true, l.Topic
+			s.hasIntactLabelFile[l.ID], s.topics[l.ID.Topic] = true, l.Topic
 		}
 	}
 	return s, nil
 }
 
 // Replicas returns the names of the partition directories that the broker lists, even if they are missing.
-func (s *Stopped) Replicas() []string { return slices.Sorted(maps.Keys(s.listed)) }
+func (s *Stopped) Replicas() []string { return slices.Sorted(maps.Keys(s.persistedReplicaList)) }
 
 // expectedPartition returns the partition whose label the broker expects in the named directory.
 func (s *Stopped) expectedPartition(name string) (partition.ID, bool) {
-	id, listed := s.listed[name]
-	return id, listed && !s.labelled[id] // The broker also finds a directory that was renamed.
+	id, listed := s.persistedReplicaList[name]
+	return id, listed && !s.hasIntactLabelFile[id] // The broker also finds a directory that was renamed.
 }
 
 // CheckLabel returns the damage of the label in the named directory. It is nil if the label is intact,
@@ -62,7 +62,7 @@ func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable 
 	if corrupt, ok := errors.AsType[*log.CorruptError](err); ok {
 		return corrupt, listed, nil
 	}
-	damage = &log.CorruptError{File: labelFile, Offset: -1, Reason: "missing"}
+	damage = &log.CorruptError{File: partitionLabelFile, Offset: -1, Reason: "missing"}
 	switch {
 	case log.Unreadable(err):
 		damage.Reason = err.Error()
@@ -81,7 +81,7 @@ func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable 
 // Removing reports whether the broker had begun to delete the named directory.
 func (s *Stopped) Removing(name string) bool {
 	names, _ := s.fsys.ReadDir(filepath.Join(s.path, name))
-	return slices.Contains(names, removedFile)
+	return slices.Contains(names, removalMarkerFile)
 }
 
 // RepairLabel writes a new label, and creates the directory if it is missing. It first marks the log as

@@ -17,19 +17,19 @@ import (
 // unsynced only if the replica is not listed yet, is damaged, is being rebuilt, or has this empty
 // marker file. The marker itself is never synced, because all names that survive a power failure
 // are durable.
-const unsyncedFile = "unsynced.tmp"
+const unsyncedMarkerFile = "unsynced.tmp"
 
 // syncIfNeeded makes a replica's label and damage file durable, unless they are known to be.
 func (d *Dir) syncIfNeeded(f *Found) error {
-	fsys, marker := d.cfg.FS, filepath.Join(f.Path, unsyncedFile)
+	fsys, marker := d.cfg.FS, filepath.Join(f.Path, unsyncedMarkerFile)
 	marked := false
-	if d.cleanEpoch == 0 {
+	if d.cleanShutdownEpoch == 0 {
 		file, err := fsys.Open(marker)
 		if marked = !errors.Is(err, fs.ErrNotExist); err == nil {
 			_ = file.Close() // nothing was written
 		}
 	}
-	if !marked && d.listed[filepath.Base(f.Path)] == f.ID && f.Damage == nil && !f.Behind {
+	if !marked && d.persistedReplicaList[filepath.Base(f.Path)] == f.ID && f.Damage == nil && !f.Behind {
 		return nil
 	}
 	err := log.SyncDir(fsys, f.Path)
@@ -43,7 +43,7 @@ func (d *Dir) syncIfNeeded(f *Found) error {
 // syncing a replica's directory, and whose result syncIfNeeded would otherwise assume to be
 // durable.
 func withUnsyncedMarker(fsys log.FS, dir string, change func() error) error {
-	marker := filepath.Join(dir, unsyncedFile)
+	marker := filepath.Join(dir, unsyncedMarkerFile)
 	file, err := fsys.Create(marker)
 	if err != nil {
 		return err

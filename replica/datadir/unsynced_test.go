@@ -15,13 +15,13 @@ import (
 
 // A process crashes at each file operation in a replica's lifecycle. The state that the next Open
 // finds must survive a power failure.
-func TestOpenMakesFoundStateDurable(t *testing.T) {
+func TestOpenSyncsFilesLeftUnsyncedByCrashedProcess(t *testing.T) {
 	for call := 1; ; call++ {
 		disk := diskWithReplica(t)
 		d, err := openDir(disk)
 		require.NoError(t, err)
 		disk.Crash(call)
-		if err = changeReplicas(d); err == nil {
+		if err = runReplicaLifecycle(d); err == nil {
 			require.Greater(t, call, 50)
 			return
 		}
@@ -33,19 +33,19 @@ func TestOpenMakesFoundStateDurable(t *testing.T) {
 	}
 }
 
-// changeReplicas calls each method that changes the file names in a replica's directory.
-func changeReplicas(d *Dir) error {
+// runReplicaLifecycle calls each method that changes the file names in a replica's directory.
+func runReplicaLifecycle(d *Dir) error {
 	a := &replica.Assignment{State: &partition.State{ISR: []partition.BrokerID{1}, Epoch: 2, LossyEpoch: 2}}
 	topic, path, reason := partition.TopicConfig{Name: "rides"}, filepath.Join("data", "rides-3"), errors.New("a flipped bit")
-	label := Label{ID: ridesID, Topic: topic, Behind: true}
+	label := Label{ID: testPartitionID, Topic: topic, Behind: true}
 	recreated := Label{ID: partition.ID{Topic: partition.UUID{2}, Partition: 3}, Topic: topic}
 	for _, step := range []func() error{
 		func() error { return d.NoteDamage(path, reason) },
 		func() error { return d.ForgetDamage(path) },
-		func() error { return d.Discard(a, ridesID, topic, reason) },
+		func() error { return d.Discard(a, testPartitionID, topic, reason) },
 		func() error { _, err := d.Counted(a, path, label, true); return err },
 		func() error { _, err := d.Rebuild(path, label, 3); return err },
-		func() error { return d.Remove([]Unwanted{{ID: ridesID, Path: path}})[0] },
+		func() error { return d.Remove([]Unwanted{{ID: testPartitionID, Path: path}})[0] },
 		d.List,
 		func() error { return d.Make([]Label{recreated})[0] },
 		d.List,

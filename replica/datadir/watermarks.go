@@ -22,15 +22,15 @@ import (
 // The checkpoint never decides what is readable or where a log is truncated. It is evidence that
 // another replica has lost committed records. So it may lag, be missing or be damaged.
 const (
-	watermarksFile  = "watermarks"
-	watermarksMagic = 0x5348574D // "SHWM"
-	watermarkSize   = 16 + 4 + 8 + 4
+	watermarksFile     = "watermarks"
+	watermarksMagic    = 0x5348574D // "SHWM"
+	watermarkEntrySize = 16 + 4 + 8 + 4
 )
 
-// A Watermark is the highest offset that one replica has seen committed, in this process or an
-// earlier one. It is safe for concurrent use.
-type Watermark struct {
-	dirty *atomic.Bool // shared by all watermarks of the directory
+// A HighWatermarkCheckpoint is the highest offset that one replica has seen committed, in this
+// process or an earlier one. It is safe for concurrent use.
+type HighWatermarkCheckpoint struct {
+	needsSave *atomic.Bool // shared by all watermarks of the directory
 
 	mu     sync.Mutex
 	offset log.Offset
@@ -39,39 +39,40 @@ type Watermark struct {
 
 // Load returns the offset, and the leader epoch in which it was seen. The offset is invalid if that
 // epoch is below the partition's LossyEpoch.
-func (w *Watermark) Load() (log.Offset, log.Epoch) {
+func (w *HighWatermarkCheckpoint) Load() (log.Offset, log.Epoch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.offset, w.epoch
 }
 
 // Raise records that the leader of s has committed all records below offset.
-func (w *Watermark) Raise(offset log.Offset, s *partition.State) {
+func (w *HighWatermarkCheckpoint) Raise(offset log.Offset, s *partition.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if offset > w.offset || w.epoch < s.LossyEpoch {
 		w.offset, w.epoch = offset, s.Epoch
-		if !w.dirty.Load() { // a store would make all partitions contend for one cache line
-			w.dirty.Store(true)
+		if !w.needsSave.Load() { // a store would make all partitions contend for one cache line
+			w.needsSave.Store(true)
 		}
 	}
 }
 
 // Lower records that the partition has lost the records from offset on.
-func (w *Watermark) Lower(offset log.Offset) {
+func (w *HighWatermarkCheckpoint) Lower(offset log.Offset) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.offset = min(w.offset, offset)
-	w.dirty.Store(true)
+	w.needsSave.Store(true)
 }
 
-// Watermark returns the watermark of a partition. It may be called concurrently with any method.
-func (d *Dir) Watermark(id partition.ID) *Watermark {
+// HighWatermarkCheckpoint returns the checkpointed high watermark of a partition. It may be called
+// concurrently with any method.
+func (d *Dir) HighWatermarkCheckpoint(id partition.ID) *HighWatermarkCheckpoint {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	w := d.watermarks[id]
 	if w == nil {
-		w = &Watermark{dirty: &d.watermarksDirty}
+		w = &HighWatermarkCheckpoint{needsSave: &d.watermarksDirty}
 		d.watermarks[id] = w
 	}
 	return w
@@ -86,7 +87,7 @@ func (d *Dir) SaveWatermarks() error {
 	d.mu.Lock()
 	all := maps.Clone(d.watermarks)
 	d.mu.Unlock()
-	maps.DeleteFunc(all, func(_ partition.ID, w *Watermark) bool {
+	maps.DeleteFunc(all, func(_ partition.ID, w *HighWatermarkCheckpoint) bool {
 		offset, _ := w.Load()
 		return offset == 0
 	})
@@ -108,9 +109,9 @@ func (d *Dir) SaveWatermarks() error {
 // readWatermarks loads the checkpoint entries of the replicas that were found.
 func (d *Dir) readWatermarks() error {
 	_, err := readSmallFile(d.cfg.FS, filepath.Join(d.cfg.Path, watermarksFile), watermarksMagic, func(r *wire.Reader) {
-		for range r.Count(maxListedReplicas, watermarkSize) {
+		for range r.Count(maxListedReplicas, watermarkEntrySize) {
 			id := partition.DecodeID(r)
-			w := &Watermark{dirty: &d.watermarksDirty, offset: log.Offset(r.Int64()), epoch: log.Epoch(r.Int32())}
+			w := &HighWatermarkCheckpoint{needsSave: &d.watermarksDirty, offset: log.Offset(r.Int64()), epoch: log.Epoch(r.Int32())}
 			if d.Has(id) {
 				d.watermarks[id] = w
 			}
@@ -123,12 +124,13 @@ func (d *Dir) readWatermarks() error {
 	return err
 }
 
-// SaveTail saves a replica's records from the given offset onwards to a file. It is called before
-// committed records are truncated from the log. It may be called concurrently with any method.
-func (d *Dir) SaveTail(id partition.ID, l *log.Log, from log.Offset) error {
+// BackUpLogTail saves a replica's records from the given offset onwards to a file. It is called
+// before committed records are truncated from the log. It may be called concurrently with any
+// method.
+func (d *Dir) BackUpLogTail(id partition.ID, l *log.Log, from log.Offset) error {
 	path, err := l.SaveTail(from)
 	if err == nil {
-		d.emit(Event{Kind: TailSaved, ID: id, Path: path, Log: l})
+		d.emitEvent(Event{Kind: TailSaved, ID: id, Path: path, Log: l})
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func (c *Replica) Validate(ctx context.Context, b log.Batch, built int, now time
 	if maxBytes := c.MaxBatchBytes(); built > 0 && !needsKeys {
 		code = replica.CheckBuilt(b, built, maxBytes)
 	} else {
-		code = replica.CheckBatchWith(b, maxBytes, func(one log.Batch, inflated int) error {
+		code = replica.CheckBatchWithRecordValidator(b, maxBytes, func(one log.Batch, inflated int) error {
 			b, keyed, err = c.Log.Validate(ctx, one, inflated)
 			return err
 		})

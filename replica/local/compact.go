@@ -13,33 +13,33 @@ import (
 // are new, and the active segment is rolled first if it must be included. PrepareCompaction runs
 // off the owner goroutine.
 func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
-	if !c.retention.loaded.Load() {
+	if !c.retention.storageTimesLoaded.Load() {
 		return log.CompactConfig{} // the metadata may be out of date
 	}
 	dirty, active := c.Log.CompactedBelow(), c.Log.ActiveBase()
 	if dirty < c.Log.Start() { // overwritten values below the log start stay on disk as long as their segment does
 		dirty = max(dirty, c.oldestStoredOffset())
 	}
-	l := c.lockArrivals()
+	l := c.lockRetentionState()
 	p := l.policy
-	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinLag, TombstoneAge: p.TombstoneAge}
-	if p.MinLag > 0 {
-		cfg.UpTo = min(cfg.UpTo, l.arrivals.OlderThan(now, p.MinLag))
+	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinCompactionLag, TombstoneAge: p.TombstoneRetention}
+	if p.MinCompactionLag > 0 {
+		cfg.UpTo = min(cfg.UpTo, l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MinCompactionLag))
 	}
 	// A record may have arrived right after its predecessor. Its own bound can be much later if this
 	// replica copied it after an outage, because the leader keeps only a few bounds per segment.
 	mayBeDue := func(off log.Offset) bool {
-		return off < l.arrivals.End() && l.arrivals.HasAge(max(off-1, 0), now, p.CompactAfter)
+		return off < l.recordStorageTimes.EndOffset() && l.recordStorageTimes.IsAtLeastAsOldAs(max(off-1, 0), now, p.CompactAfter)
 	}
-	overdue := mayBeDue(dirty) && !l.inGrace(dirty, now)
+	overdue := mayBeDue(dirty) && !l.inUpgradeGracePeriod(dirty, now)
 	roll := force || overdue && mayBeDue(active)
 	l.unlock()
 
 	if force || overdue {
 		cfg.MinDirty = math.SmallestNonzeroFloat64
 	}
-	if p.MergeWithin != retention.Never {
-		cfg.MayMerge = c.expireTogether
+	if p.SegmentMergeWindow != retention.Never {
+		cfg.MayMerge = c.segmentsExpireTogether
 	}
 	if roll && active < cfg.UpTo {
 		c.host.Roll()
@@ -55,12 +55,12 @@ func (c *Replica) oldestStoredOffset() log.Offset {
 	return c.Log.Start()
 }
 
-// expireTogether reports whether two segments, given by their end offsets, expire at about the same
-// time. A merged segment expires with its newest record, so unrestricted merging would keep old
-// keys forever.
-func (c *Replica) expireTogether(end, otherEnd log.Offset) bool {
-	l := c.lockArrivals()
+// segmentsExpireTogether reports whether two segments, given by their end offsets, expire at about
+// the same time. A merged segment expires with its newest record, so unrestricted merging would
+// keep old keys forever.
+func (c *Replica) segmentsExpireTogether(end, otherEnd log.Offset) bool {
+	l := c.lockRetentionState()
 	defer l.unlock()
-	period := l.policy.MergeWithin.Milliseconds()
-	return l.arrivals.At(end-1)/period == l.arrivals.At(otherEnd-1)/period
+	period := l.policy.SegmentMergeWindow.Milliseconds()
+	return l.recordStorageTimes.StorageTimeAt(end-1)/period == l.recordStorageTimes.StorageTimeAt(otherEnd-1)/period
 }

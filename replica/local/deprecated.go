@@ -27,11 +27,11 @@ func KeptFor(t partition.TopicConfig) time.Duration { return RetentionTime(t) }
 // Deprecated: Use [Health.MarkDamaged].
 func (h *Health) Ail(err error) bool { return h.MarkDamaged(err) }
 
-// Deprecated: Use [Health.IsPersisted].
-func (h *Health) IsNoted() bool { return h.IsPersisted() }
+// Deprecated: Use [Health.IsDamagePersisted].
+func (h *Health) IsNoted() bool { return h.IsDamagePersisted() }
 
-// Deprecated: Use [Health.MarkPersisted].
-func (h *Health) Noted() { h.MarkPersisted() }
+// Deprecated: Use [Health.MarkDamagePersisted].
+func (h *Health) Noted() { h.MarkDamagePersisted() }
 
 // Deprecated: Use [Health.MarkVerified].
 func (h *Health) Read(faults int64) bool { return h.MarkVerified(faults) }
@@ -47,9 +47,9 @@ func (c *Replica) Answered(now time.Time, sequence int64, req replica.FetchParti
 // Deprecated: Use [Replica.Apply].
 func (c *Replica) Carry(now time.Time, out replica.Output) { c.Apply(now, out) }
 
-// Deprecated: Use [Replica.UpdateLabel].
+// Deprecated: Use [Replica.UpdatePartitionLabelFile].
 func (c *Replica) Counted(a *replica.Assignment, compacts bool) error {
-	return c.UpdateLabel(a, compacts)
+	return c.UpdatePartitionLabelFile(a, compacts)
 }
 
 // Deprecated: Use [Replica.FlushInline].

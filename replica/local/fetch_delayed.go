@@ -14,9 +14,9 @@ type Delayed struct {
 	// This embeds replica.Delayed through its deprecated alias, because the field name is released.
 	replica.Parked //nolint:staticcheck // keeps the released field name
 
-	Role      *Role             // the replica's role when the request arrived
-	Bell      Waker             // wakes the request
-	inSession *sessionPartition // nil unless the entry belongs to a [SessionState]
+	Role                  *Role             // the replica's role when the request arrived
+	Bell                  Waker             // wakes the request
+	fetchSessionPartition *sessionPartition // nil unless the entry belongs to a [SessionState]
 }
 
 // A Waker wakes a delayed request. Its methods may be called with the replica's wait list locked,
@@ -34,11 +34,11 @@ type lockedWaitList struct {
 }
 
 // wakeIfReady wakes the request if it is ready, and reports whether it is.
-func (c *Replica) wakeIfReady(p *Delayed) bool { return c.checkReady(p, wakeRequest) }
+func (c *Replica) wakeIfReady(p *Delayed) bool { return c.notifyIfReady(p, wakeRequest) }
 
 func wakeRequest(p *Delayed) { p.Bell.Ring(p) }
 
-func (c *Replica) checkReady(p *Delayed, onReady func(*Delayed)) bool {
+func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
 	switch p.Readiness(c.View(p.Role)) {
 	case replica.Ready:
 		onReady(p)
@@ -53,16 +53,16 @@ func (c *Replica) checkReady(p *Delayed, onReady func(*Delayed)) bool {
 // AddDelayed adds a request to the wait list, unless the list has a newer one from the same
 // follower.
 func (c *Replica) AddDelayed(p *Delayed) {
-	c.waitList.mu.Lock()
-	displaced := c.waitList.Add(p)
-	displaced.notifyDisplaced()
-	c.waitList.mu.Unlock()
+	c.delayedFetches.mu.Lock()
+	displaced := c.delayedFetches.Add(p)
+	displaced.notifySuperseded()
+	c.delayedFetches.mu.Unlock()
 	if displaced != p {
 		c.wakeIfReady(p) // the awaited change may have happened before the entry was added
 	}
 }
 
-func (p *Delayed) notifyDisplaced() {
+func (p *Delayed) notifySuperseded() {
 	if p != nil {
 		p.Bell.Left(p)
 	}
@@ -70,37 +70,37 @@ func (p *Delayed) notifyDisplaced() {
 
 // RemoveDelayed removes a request from the wait list if it is present.
 func (c *Replica) RemoveDelayed(p *Delayed) {
-	c.waitList.mu.Lock()
-	defer c.waitList.mu.Unlock()
-	c.waitList.Remove(p)
+	c.delayedFetches.mu.Lock()
+	defer c.delayedFetches.mu.Unlock()
+	c.delayedFetches.Remove(p)
 }
 
 // RemoveOlderFetch removes the follower's delayed fetch if it was sent before request by.
 func (c *Replica) RemoveOlderFetch(follower partition.BrokerID, by replica.FetchNumber) {
-	c.waitList.mu.Lock()
-	defer c.waitList.mu.Unlock()
-	c.waitList.RemoveOlder(follower, by).notifyDisplaced()
+	c.delayedFetches.mu.Lock()
+	defer c.delayedFetches.mu.Unlock()
+	c.delayedFetches.RemoveOlder(follower, by).notifySuperseded()
 }
 
 // WakeDelayed removes and wakes the delayed requests that are ready. The host calls it after each
 // input.
 func (c *Replica) WakeDelayed() {
-	c.waitList.mu.Lock()
-	defer c.waitList.mu.Unlock()
-	c.waitList.Wake(c.wakeIfReady)
+	c.delayedFetches.mu.Lock()
+	defer c.delayedFetches.mu.Unlock()
+	c.delayedFetches.Wake(c.wakeIfReady)
 }
 
 // TakeDelayed is like [Replica.WakeDelayed], but passes the ready requests to onReady instead of
 // waking them. The wait list is locked during the calls.
 func (c *Replica) TakeDelayed(onReady func(*Delayed)) {
-	c.waitList.mu.Lock()
-	defer c.waitList.mu.Unlock()
-	c.waitList.Wake(func(p *Delayed) bool { return c.checkReady(p, onReady) })
+	c.delayedFetches.mu.Lock()
+	defer c.delayedFetches.mu.Unlock()
+	c.delayedFetches.Wake(func(p *Delayed) bool { return c.notifyIfReady(p, onReady) })
 }
 
 // Waiting returns a copy of the wait list.
 func (c *Replica) Waiting() []*Delayed {
-	c.waitList.mu.Lock()
-	defer c.waitList.mu.Unlock()
-	return slices.Clone(c.waitList.All())
+	c.delayedFetches.mu.Lock()
+	defer c.delayedFetches.mu.Unlock()
+	return slices.Clone(c.delayedFetches.All())
 }

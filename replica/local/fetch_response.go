@@ -19,15 +19,15 @@ type Request struct {
 // A Part is one partition of a request.
 type Part struct {
 	replica.Served
-	Copy    *Replica // nil if the broker has no replica of the partition
-	Role    *Role    // the replica's role when the request was accepted
-	delayed *Delayed
-	entry   Delayed // storage for delayed, which saves an allocation
+	Copy             *Replica // nil if the broker has no replica of the partition
+	Role             *Role    // the replica's role when the request was accepted
+	activeWaitEntry  *Delayed
+	waitEntryStorage Delayed // storage for delayed, which saves an allocation
 }
 
 // HandleFetch has the leader validate one partition of a follower's fetch, and stores the result in
-// s. The owner calls it. It returns the replica's current role and the verdict, which is nil if the
-// replica is not the leader.
+// s. The owner calls it. It returns the replica's current role and the validation result, which is
+// nil if the replica is not the leader.
 func (c *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.FetchNumber, req *replica.FetchPartition, s *replica.Served) (*Role, *replica.FetchVerdict) {
 	role := c.Role()
 	s.Answer.Code = partition.NotLeader
@@ -46,7 +46,7 @@ func (c *Replica) HandleFetch(now time.Time, from partition.BrokerID, n replica.
 	if v == nil {
 		return role, nil
 	}
-	s.SetVerdict(v)
+	s.SetValidationResult(v)
 	if req.MaxBytes != 0 && (v.Read || v.Diverging) {
 		c.RemoveOlderFetch(from, n)
 	}
@@ -79,7 +79,7 @@ func (q *Request) Gather(refresh bool) bool {
 		switch {
 		case q.Follower == partition.NoBroker:
 		case p.Answer.Code == partition.OK:
-			p.Copy.reportArrivals(&p.Answer, p.From, b)
+			p.Copy.addStorageTimesToResponse(&p.Answer, p.From, b)
 		default: // the follower may reset its log to Start, which must then be a batch boundary
 			p.Answer.Start = min(p.Copy.Log.Start(), p.Answer.HighWatermark)
 		}
@@ -121,9 +121,9 @@ func (q *Request) StartWaiting(w Waker) {
 			continue
 		}
 		p.stopWaiting()
-		p.entry = Delayed{Bell: w, Role: p.Role, Parked: seen}
-		p.delayed = &p.entry
-		p.Copy.AddDelayed(p.delayed)
+		p.waitEntryStorage = Delayed{Bell: w, Role: p.Role, Parked: seen}
+		p.activeWaitEntry = &p.waitEntryStorage
+		p.Copy.AddDelayed(p.activeWaitEntry)
 	}
 }
 
@@ -135,9 +135,9 @@ func (q *Request) StopWaiting() {
 }
 
 func (p *Part) stopWaiting() {
-	if p.delayed != nil {
-		p.Copy.RemoveDelayed(p.delayed)
-		p.delayed = nil
+	if p.activeWaitEntry != nil {
+		p.Copy.RemoveDelayed(p.activeWaitEntry)
+		p.activeWaitEntry = nil
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 // entries. The cost of a fetch therefore depends only on the number of partitions with updates, not
 // on the size of the session.
 type SessionState struct {
-	follower partition.BrokerID // NoBroker for a consumer
-	wake     func()             // wakes the session's delayed request; must not block
+	follower         partition.BrokerID // NoBroker for a consumer
+	wakeDelayedFetch func()             // wakes the session's delayed request; must not block
 
 	mu      sync.Mutex // guards session; acquired after a replica's wait list lock, never before
 	session *replica.FetchSession[*Delayed]
@@ -28,7 +28,7 @@ type sessionPartition struct {
 
 // Init initializes the state with a session. wake is called whenever a partition becomes ready.
 func (s *SessionState) Init(follower partition.BrokerID, session *replica.FetchSession[*Delayed], wake func()) {
-	s.follower, s.session, s.wake = follower, session, wake
+	s.follower, s.session, s.wakeDelayedFetch = follower, session, wake
 }
 
 // Next classifies the follower's next incremental fetch; see [replica.FetchSession.Next]. The
@@ -88,7 +88,7 @@ func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.Fetc
 	e := &m.Delayed
 	m.sessionPartition = sessionPartition{replica: part.Copy, request: req}
 	m.Delayed = Delayed{
-		Bell: s, Role: part.Role, inSession: &m.sessionPartition,
+		Bell: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
 		Parked: replica.Delayed{
 			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: true, Start: req.Start,
 		},
@@ -105,16 +105,16 @@ func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.Fetc
 func (s *SessionState) addEntry(e *Delayed) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.session.Watch(e.inSession.request.ID, e)
+	return s.session.Watch(e.fetchSessionPartition.request.ID, e)
 }
 
 // Ring implements [Waker] by marking the entry's partition as ready.
 func (s *SessionState) Ring(p *Delayed) {
 	s.mu.Lock()
-	newlyReady := s.session.MarkReady(p.inSession.request.ID, p)
+	newlyReady := s.session.MarkReady(p.fetchSessionPartition.request.ID, p)
 	s.mu.Unlock()
 	if newlyReady {
-		s.wake()
+		s.wakeDelayedFetch()
 	}
 }
 
@@ -125,7 +125,7 @@ func (s *SessionState) Soon() {}
 func (s *SessionState) Left(p *Delayed) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.session.Unwatch(p.inSession.request.ID, p)
+	s.session.Unwatch(p.fetchSessionPartition.request.ID, p)
 }
 
 // Take removes and returns all ready partitions.
@@ -135,15 +135,16 @@ func (s *SessionState) Take() []Part {
 	s.mu.Unlock()
 	list := make([]Part, len(ready))
 	for i, p := range ready {
-		list[i] = p.resume()
+		list[i] = p.removeFromWaitList()
 	}
 	return list
 }
 
-// resume removes a session entry from its wait list and returns the partition for serving.
-func (p *Delayed) resume() Part {
-	p.inSession.replica.RemoveDelayed(p)
-	return Part{Copy: p.inSession.replica, Role: p.Role, Served: replica.ServeIncremental(&p.inSession.request, &p.Parked)}
+// removeFromWaitList removes a session entry from its wait list and returns the partition for
+// serving.
+func (p *Delayed) removeFromWaitList() Part {
+	p.fetchSessionPartition.replica.RemoveDelayed(p)
+	return Part{Copy: p.fetchSessionPartition.replica, Role: p.Role, Served: replica.ResumeIncrementalFetch(&p.fetchSessionPartition.request, &p.Parked)}
 }
 
 // TakeFirst removes and returns the partition that has been ready the longest, along with the
@@ -155,7 +156,7 @@ func (s *SessionState) TakeFirst() (part Part, req replica.FetchPartition, ok bo
 	if !ok {
 		return part, req, false
 	}
-	return p.resume(), p.inSession.request, true
+	return p.removeFromWaitList(), p.fetchSessionPartition.request, true
 }
 
 // Forget removes a partition from the session.
@@ -164,7 +165,7 @@ func (s *SessionState) Forget(id partition.ID) {
 	p, ok := s.session.Forget(id)
 	s.mu.Unlock()
 	if ok {
-		p.inSession.replica.RemoveDelayed(p)
+		p.fetchSessionPartition.replica.RemoveDelayed(p)
 	}
 }
 
@@ -176,7 +177,7 @@ func (s *SessionState) Drop() bool {
 	parts := s.session.Drop()
 	s.mu.Unlock()
 	for _, p := range parts {
-		p.inSession.replica.RemoveDelayed(p)
+		p.fetchSessionPartition.replica.RemoveDelayed(p)
 	}
 	return wasActive
 }

@@ -16,7 +16,7 @@ func (c *Replica) ScheduleFlush() {
 	case partition.Synced:
 		c.FlushSoon()
 	case partition.Replicated:
-		c.dirty.Store(true)
+		c.needsPeriodicFlush.Store(true)
 		c.host.Due()
 	case partition.Unsynced:
 	}
@@ -24,7 +24,7 @@ func (c *Replica) ScheduleFlush() {
 
 // FlushDirty starts the periodic flush of a Replicated topic, if one has been scheduled.
 func (c *Replica) FlushDirty() {
-	if c.dirty.Swap(false) {
+	if c.needsPeriodicFlush.Swap(false) {
 		c.FlushSoon()
 	}
 }

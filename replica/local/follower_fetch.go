@@ -29,8 +29,8 @@ func (c *Replica) HandleFetchResponse(now time.Time, sequence int64, req replica
 	if a.Diverging {
 		in.OwnEpoch, in.OwnEnd, in.OwnKnown = c.Log.EndOf(a.DivergingEpoch)
 	}
-	if len(data) > 0 && (a.FirstArrival != 0 || c.retention.catchingUp) {
-		return c.stepWithArrivals(now, in)
+	if len(data) > 0 && (a.FirstRecordStoredAt != 0 || c.retention.followerCatchingUp) {
+		return c.handleResponseWithStorageTimes(now, in)
 	}
 	return c.Step(now, in)
 }

@@ -8,15 +8,16 @@ import (
 )
 
 // A Health tracks whether a replica's log is damaged on disk. Its methods may be called
-// concurrently, except for [Health.IsPersisted], [Health.MarkPersisted] and [Health.Recover].
+// concurrently, except for [Health.IsDamagePersisted], [Health.MarkDamagePersisted] and
+// [Health.Recover].
 type Health struct {
-	damage   atomic.Pointer[damage] // nil if no damage is known
-	faults   atomic.Int64           // number of times that damage was detected
-	verified atomic.Bool            // a full scrub since the damage was detected found no error
+	damage               atomic.Pointer[logDamage] // nil if no damage is known
+	damageDetectionCount atomic.Int64              // number of times that damage was detected
+	verifiedByScrub      atomic.Bool               // a full scrub since the damage was detected found no error
 }
 
-// damage is the reason why a replica must be rebuilt.
-type damage struct {
+// logDamage is the reason why a replica must be rebuilt.
+type logDamage struct {
 	err       error
 	persisted bool // the damage has been recorded on disk
 }
@@ -31,38 +32,38 @@ func (h *Health) Damage() error {
 
 // MarkDamaged records that the log is damaged. It returns false if it was already marked.
 func (h *Health) MarkDamaged(err error) bool {
-	h.faults.Add(1)
-	return h.damage.CompareAndSwap(nil, &damage{err: err})
+	h.damageDetectionCount.Add(1)
+	return h.damage.CompareAndSwap(nil, &logDamage{err: err})
 }
 
 // Faults returns the number of times that damage was detected.
-func (h *Health) Faults() int64 { return h.faults.Load() }
+func (h *Health) Faults() int64 { return h.damageDetectionCount.Load() }
 
 // MarkVerified records that the whole log was read without error, and reports whether that newly
 // clears a damaged replica. faults is the result of [Health.Faults] from before the read. If it has
 // changed, the call has no effect, because the new damage may lie in a part that had already been
 // read.
 func (h *Health) MarkVerified(faults int64) bool {
-	return h.damage.Load() != nil && h.faults.Load() == faults && h.verified.CompareAndSwap(false, true)
+	return h.damage.Load() != nil && h.damageDetectionCount.Load() == faults && h.verifiedByScrub.CompareAndSwap(false, true)
 }
 
 // Verified reports whether a replica that was marked damaged has since been read in full without
 // error.
-func (h *Health) Verified() bool { return h.verified.Load() }
+func (h *Health) Verified() bool { return h.verifiedByScrub.Load() }
 
 // Recover clears the damage of a verified replica.
 func (h *Health) Recover() {
-	h.verified.Store(false)
+	h.verifiedByScrub.Store(false)
 	h.damage.Store(nil)
 }
 
-// IsPersisted reports whether the damage has been recorded on disk. The replica must be marked
-// damaged.
-func (h *Health) IsPersisted() bool { return h.damage.Load().persisted }
+// IsDamagePersisted reports whether the damage has been recorded on disk. The replica must be
+// marked damaged.
+func (h *Health) IsDamagePersisted() bool { return h.damage.Load().persisted }
 
-// MarkPersisted notes that the damage has been recorded on disk. The replica must be marked
+// MarkDamagePersisted notes that the damage has been recorded on disk. The replica must be marked
 // damaged.
-func (h *Health) MarkPersisted() { h.damage.Load().persisted = true }
+func (h *Health) MarkDamagePersisted() { h.damage.Load().persisted = true }
 
 // Scrub verifies all flushed records by reading them from disk, bypassing the cache. It calls pause
 // after each chunk, and stops if pause returns an error. whole reports whether the entire log was

@@ -6,17 +6,18 @@ import "github.com/samsalog/samsa/log"
 // because the records that remain after a truncation may still belong to an abandoned log history.
 func (c *Replica) setHighWatermark(high log.Offset) {
 	if high > c.HighWatermark() && len(c.State.Replicas) > 1 {
-		c.committed.Raise(high, c.State)
+		c.checkpointedHighWatermark.Raise(high, c.State)
 	}
 	c.High.Store(int64(high))
 }
 
-// saveCommitted is called before a truncation or reset. If that would remove committed records that
-// the leader lacks, and no lossy election has abandoned them, this may be their last copy.
-// saveCommitted then saves them in a file (rule R12). It reports whether there were such records.
-func (c *Replica) saveCommitted() (bool, error) {
-	divergedAt, diverged := c.Follower.Divergence()
-	committed, epoch := c.committed.Load()
+// backUpCommittedRecordsBeforeTruncation is called before a truncation or reset. If that would
+// remove committed records that the leader lacks, and no lossy election has abandoned them, this
+// may be their last copy. They are then saved in a file (rule R12). It reports whether there were
+// such records.
+func (c *Replica) backUpCommittedRecordsBeforeTruncation() (bool, error) {
+	divergedAt, diverged := c.Follower.DivergenceOffset()
+	committed, epoch := c.checkpointedHighWatermark.Load()
 	if !diverged || epoch < c.State.LossyEpoch || divergedAt >= committed {
 		return false, nil
 	}
@@ -24,5 +25,5 @@ func (c *Replica) saveCommitted() (bool, error) {
 	if from >= min(committed, c.Log.End()) {
 		return false, nil
 	}
-	return true, c.cfg.Dir.SaveTail(c.ID, c.Log, from)
+	return true, c.cfg.Dir.BackUpLogTail(c.ID, c.Log, from)
 }

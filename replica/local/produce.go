@@ -50,13 +50,13 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		case partition.DiskFull:
 			c.host.NoRoom(false)
 		case partition.OutOfSequence, partition.UnknownProducer:
-			p.Early = c.producers.outOfOrder.Wait(p.Batch, p)
+			p.Early = c.waitingProducers.outOfOrder.Wait(p.Batch, p)
 		default:
 		}
 		return code
 	}
 	p.First, p.End = at.First, at.End
-	if next, ok := c.producers.outOfOrder.Next(p.Batch); ok {
+	if next, ok := c.waitingProducers.outOfOrder.Next(p.Batch); ok {
 		next.Done(partition.OK)
 	}
 	if !at.Known {
@@ -65,9 +65,9 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 	p.Batch = nil // the caller may reuse the buffer
 	switch {
 	case p.Acks == partition.AcksAll:
-		c.producers.awaitingCommit = p.insertInto(c.producers.awaitingCommit)
+		c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
 	case c.WaitsAfterAppend(p.Acks):
-		c.producers.awaitingFlush = p.insertInto(c.producers.awaitingFlush)
+		c.waitingProducers.awaitingFlush = p.insertInto(c.waitingProducers.awaitingFlush)
 	}
 	if !at.Known {
 		c.Step(now, replica.Appended{End: p.End})
@@ -94,14 +94,14 @@ func (p *Producer) insertInto(waiters []*Producer) []*Producer {
 // Withdraw removes a producer that has stopped waiting.
 func (c *Replica) Withdraw(p *Producer) {
 	same := func(other *Producer) bool { return other == p }
-	c.producers.awaitingCommit = slices.DeleteFunc(c.producers.awaitingCommit, same)
-	c.producers.awaitingFlush = slices.DeleteFunc(c.producers.awaitingFlush, same)
-	c.producers.outOfOrder.Leave(p)
+	c.waitingProducers.awaitingCommit = slices.DeleteFunc(c.waitingProducers.awaitingCommit, same)
+	c.waitingProducers.awaitingFlush = slices.DeleteFunc(c.waitingProducers.awaitingFlush, same)
+	c.waitingProducers.outOfOrder.Leave(p)
 }
 
 // HasProducers reports whether any producer is waiting for a commit or a flush.
 func (c *Replica) HasProducers() bool {
-	return len(c.producers.awaitingCommit)+len(c.producers.awaitingFlush) > 0
+	return len(c.waitingProducers.awaitingCommit)+len(c.waitingProducers.awaitingFlush) > 0
 }
 
 // AnswerProducers completes the producers whose batch is below the high watermark, or below the
@@ -110,26 +110,27 @@ func (c *Replica) AnswerProducers() {
 	if c.Leader == nil {
 		return
 	}
-	if len(c.producers.awaitingCommit) > 0 {
-		c.producers.awaitingCommit = completeUpTo(c.producers.awaitingCommit, c.HighWatermark(), c.Leader.CommitCode())
+	if len(c.waitingProducers.awaitingCommit) > 0 {
+		c.waitingProducers.awaitingCommit = completeProducersUpTo(c.waitingProducers.awaitingCommit, c.HighWatermark(), c.Leader.CommitCode())
 	}
-	if len(c.producers.awaitingFlush) > 0 {
-		c.producers.awaitingFlush = completeUpTo(c.producers.awaitingFlush, c.Log.Flushed(), partition.OK)
+	if len(c.waitingProducers.awaitingFlush) > 0 {
+		c.waitingProducers.awaitingFlush = completeProducersUpTo(c.waitingProducers.awaitingFlush, c.Log.Flushed(), partition.OK)
 	}
 }
 
 // failProducers completes all waiting producers with code. Those in the reorder buffer get
 // NotLeader, because their batches were not written.
 func (c *Replica) failProducers(code partition.Code) {
-	c.producers.awaitingCommit = completeUpTo(c.producers.awaitingCommit, math.MaxInt64, code)
-	c.producers.awaitingFlush = completeUpTo(c.producers.awaitingFlush, math.MaxInt64, code)
-	for _, p := range c.producers.outOfOrder.All() {
+	c.waitingProducers.awaitingCommit = completeProducersUpTo(c.waitingProducers.awaitingCommit, math.MaxInt64, code)
+	c.waitingProducers.awaitingFlush = completeProducersUpTo(c.waitingProducers.awaitingFlush, math.MaxInt64, code)
+	for _, p := range c.waitingProducers.outOfOrder.All() {
 		p.Done(partition.NotLeader)
 	}
 }
 
-// completeUpTo completes the producers whose batches end at or before end, and returns the others.
-func completeUpTo(waiters []*Producer, end log.Offset, code partition.Code) []*Producer {
+// completeProducersUpTo completes the producers whose batches end at or before end, and returns the
+// others.
+func completeProducersUpTo(waiters []*Producer, end log.Offset, code partition.Code) []*Producer {
 	n := 0
 	for n < len(waiters) && waiters[n].End <= end {
 		waiters[n].Done(code)

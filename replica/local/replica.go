@@ -116,20 +116,20 @@ type Replica struct {
 	Noted  atomic.Int64 // the highest flushed offset that Flushed has passed to the current Leader
 	Health Health
 
-	committed *datadir.Watermark // unlike High, it survives a restart
+	checkpointedHighWatermark *datadir.HighWatermarkCheckpoint // unlike High, it survives a restart
 
 	role          atomic.Pointer[Role]
 	soleISRMember atomic.Bool // the ISR has at most one member
 
-	compacted     atomic.Bool  // the topic is compacted, so every record needs a key
-	maxBatchBytes atomic.Int64 // the topic's maximum batch size in bytes
-	waitList      lockedWaitList
-	retention     retentionState
+	compacted      atomic.Bool  // the topic is compacted, so every record needs a key
+	maxBatchBytes  atomic.Int64 // the topic's maximum batch size in bytes
+	delayedFetches lockedWaitList
+	retention      retentionState
 
-	producers waitingProducers // accessed only by the owner
+	waitingProducers waitingProducers // accessed only by the owner
 
-	flushRequests atomic.Int64 // FlushSoon calls since the background flush was started; 0 if none is running
-	dirty         atomic.Bool  // the next FlushDirty must flush the log
+	flushRequests      atomic.Int64 // FlushSoon calls since the background flush was started; 0 if none is running
+	needsPeriodicFlush atomic.Bool  // the next FlushDirty must flush the log
 }
 
 // Init initializes the replica from the state found on disk.
@@ -139,11 +139,11 @@ func (c *Replica) Init(cfg Config, host Host, f datadir.Found) {
 	c.SetTopicConfig(f.Topic)
 	c.High.Store(int64(f.Log.Start()))
 	c.Spoke.Store(int64(log.NoEpoch))
-	c.committed = cfg.Dir.Watermark(f.ID)
-	c.setLabel(f.Label)
+	c.checkpointedHighWatermark = cfg.Dir.HighWatermarkCheckpoint(f.ID)
+	c.cachePartitionLabelFields(f.Label)
 	c.Retire()
 	if f.Damage != nil {
-		c.Health.damage.Store(&damage{err: f.Damage, persisted: true})
+		c.Health.damage.Store(&logDamage{err: f.Damage, persisted: true})
 	}
 }
 
@@ -155,33 +155,34 @@ func (c *Replica) Label() datadir.Label {
 	return datadir.Label{ID: c.ID, Topic: c.Topic, Behind: c.Behind.Load(), Since: log.Epoch(c.Since.Load())}
 }
 
-func (c *Replica) setLabel(l datadir.Label) {
+func (c *Replica) cachePartitionLabelFields(l datadir.Label) {
 	c.Behind.Store(l.Behind)
 	c.Since.Store(int64(l.Since))
 }
 
-// UpdateLabel durably records in the label file that the replica is in the ISR or the ELR.
-func (c *Replica) UpdateLabel(a *replica.Assignment, compacts bool) error {
+// UpdatePartitionLabelFile durably records in the label file that the replica is in the ISR or the
+// ELR.
+func (c *Replica) UpdatePartitionLabelFile(a *replica.Assignment, compacts bool) error {
 	l, err := c.cfg.Dir.Counted(a, c.Path, c.Label(), compacts)
-	c.setLabel(l)
+	c.cachePartitionLabelFields(l)
 	return err
 }
 
 // Assign gives the replica the role that the latest metadata assigns to it, and reports whether it
 // started a new role or ended the old one.
 func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
-	if a.Registered && !c.retention.loaded.Load() {
-		c.loadArrivals(now)
+	if a.Registered && !c.retention.storageTimesLoaded.Load() {
+		c.loadRecordStorageTimes(now)
 	}
-	transition := a.Transition(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
+	transition := a.RoleTransition(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
 	switch transition {
 	case replica.Ignore:
 		return false
 	case replica.Stay:
-		c.setState(a.State)
+		c.setPartitionState(a.State)
 		return false
 	case replica.Update:
-		c.setState(a.State)
+		c.setPartitionState(a.State)
 		c.Step(now, replica.MetadataChanged{State: *a.State, MinISR: a.MinISR, Peers: a.Peers})
 		if c.Follower != nil && c.Follower.Failed() == nil {
 			c.Stuck.Store(false) // the replica has left the ISR and the ELR and can fetch again
@@ -190,7 +191,7 @@ func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
 	case replica.Resign, replica.Lead, replica.Follow:
 	}
 	c.EndRole(partition.Resigned)
-	c.setState(a.State)
+	c.setPartitionState(a.State)
 	switch transition {
 	case replica.Lead:
 		c.becomeLeader(now, a)
@@ -205,7 +206,7 @@ func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
 	return true
 }
 
-func (c *Replica) setState(s *partition.State) {
+func (c *Replica) setPartitionState(s *partition.State) {
 	c.State = s
 	c.soleISRMember.Store(len(s.ISR) < 2)
 }
@@ -295,7 +296,7 @@ func (c *Replica) Step(now time.Time, in replica.Input) replica.Output {
 // Apply executes a state machine's output in order: disk writes, high watermark, messages. Waiting
 // requests come last, and the host completes them after each input.
 func (c *Replica) Apply(now time.Time, out replica.Output) {
-	if !c.applyWrite(now, out) {
+	if !c.applyLogWrite(now, out) {
 		return
 	}
 	if out.Moved {
@@ -326,14 +327,14 @@ func (c *Replica) Apply(now time.Time, out replica.Output) {
 	}
 }
 
-// applyWrite executes the output's disk write, and reports whether it succeeded or was rejected
+// applyLogWrite executes the output's disk write, and reports whether it succeeded or was rejected
 // without harm. After any other failure the state machine and the disk disagree, so the broker goes
 // offline and no more inputs are stepped.
-func (c *Replica) applyWrite(now time.Time, out replica.Output) bool {
+func (c *Replica) applyLogWrite(now time.Time, out replica.Output) bool {
 	if out.Truncate == nil && out.Reset == nil && len(out.Append) == 0 {
 		return true
 	}
-	err := c.write(out)
+	err := c.writeToLog(out)
 	c.host.Wrote(out.Append, err)
 	switch {
 	case err == nil:
@@ -360,7 +361,7 @@ func (c *Replica) applyWrite(now time.Time, out replica.Output) bool {
 	return !c.host.Down()
 }
 
-func (c *Replica) write(out replica.Output) error {
+func (c *Replica) writeToLog(out replica.Output) error {
 	if out.Truncate != nil || out.Reset != nil {
 		return c.truncateOrReset(out)
 	}
@@ -375,25 +376,25 @@ func (c *Replica) write(out replica.Output) error {
 
 // truncateOrReset executes the output's Truncate or Reset.
 func (c *Replica) truncateOrReset(out replica.Output) error {
-	saved, err := c.saveCommitted()
+	saved, err := c.backUpCommittedRecordsBeforeTruncation()
 	switch {
 	case err != nil:
 	case out.Truncate != nil:
 		c.host.Cuts(*out.Truncate, out.Lossy && !saved)
 		err = c.Log.Truncate(*out.Truncate)
 	default:
-		err = c.reset(*out.Reset, out.Removed)
+		err = c.resetLog(*out.Reset, out.Removed)
 	}
 	if saved && err == nil {
-		c.committed.Lower(c.Log.End()) // so that the loss is reported once
+		c.checkpointedHighWatermark.Lower(c.Log.End()) // so that the loss is reported once
 	}
 	return err
 }
 
-func (c *Replica) reset(start, removed log.Offset) error {
+func (c *Replica) resetLog(start, removed log.Offset) error {
 	c.host.Resets(start)
 	l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
-	c.setLabel(l)
+	c.cachePartitionLabelFields(l)
 	if err == nil {
 		err = c.Log.Reset(start)
 	}

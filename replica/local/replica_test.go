@@ -16,55 +16,55 @@ import (
 
 var testNow = time.UnixMilli(1_700_000_000_000)
 
-// recordingHost is a Host that records its calls. Background work is queued until runWork is
+// recordingHost is a Host that records its calls. Background work is queued until runQueuedWork is
 // called.
 type recordingHost struct {
-	t       *testing.T
-	calls   []string
-	work    []func()
-	down    bool
-	replica *Replica
+	t             *testing.T
+	calls         []string
+	queuedWork    []func()
+	brokerOffline bool
+	replica       *Replica
 }
 
-func (r *recordingHost) record(format string, args ...any) {
+func (r *recordingHost) recordCall(format string, args ...any) {
 	r.calls = append(r.calls, fmt.Sprintf(format, args...))
 }
 
 func (r *recordingHost) Cuts(to log.Offset, lossy bool) {
-	r.record("truncate to %d, lossy %v", to, lossy)
+	r.recordCall("truncate to %d, lossy %v", to, lossy)
 }
-func (r *recordingHost) Resets(to log.Offset) { r.record("reset to %d", to) }
+func (r *recordingHost) Resets(to log.Offset) { r.recordCall("reset to %d", to) }
 func (r *recordingHost) Wrote(batches []byte, err error) {
-	r.record("wrote %v, failed %v", len(batches) > 0, err != nil)
+	r.recordCall("wrote %v, failed %v", len(batches) > 0, err != nil)
 }
-func (r *recordingHost) Work(do func())                           { r.work = append(r.work, do) }
+func (r *recordingHost) Work(do func())                           { r.queuedWork = append(r.queuedWork, do) }
 func (r *recordingHost) Own(do func(time.Time))                   { do(testNow) }
-func (r *recordingHost) Due()                                     { r.record("due") }
-func (r *recordingHost) Trim(start log.Offset)                    { r.record("trim to %d", start) }
-func (r *recordingHost) Roll() bool                               { r.record("roll"); return r.replica.Log.Roll() == nil }
-func (r *recordingHost) Trimmed(before log.Offset)                { r.record("trimmed from %d", before) }
-func (r *recordingHost) Keeps(step string, err error)             { r.record("keeps: %s: %v", step, err) }
-func (r *recordingHost) Propose(replica.AlterISR)                 { r.record("propose") }
-func (r *recordingHost) Follow(_ time.Time, l partition.BrokerID) { r.record("follow %d", l) }
-func (r *recordingHost) Unfollow()                                { r.record("unfollow") }
-func (r *recordingHost) Ack()                                     { r.record("ack") }
-func (r *recordingHost) Fetch()                                   { r.record("fetch") }
-func (r *recordingHost) Halts(error)                              { r.record("halts") }
-func (r *recordingHost) Waits(error)                              { r.record("waits") }
-func (r *recordingHost) Begins(err error)                         { r.record("begins, failed %v", err != nil) }
-func (r *recordingHost) Leads()                                   { r.record("leads") }
-func (r *recordingHost) Appended(log.Batch, Appended)             { r.record("appended") }
-func (r *recordingHost) NoRoom(bool)                              { r.record("disk full") }
-func (r *recordingHost) Unread(log.Offset, error)                 { r.record("unread") }
-func (r *recordingHost) Damaged(error)                            { r.record("damaged") }
-func (r *recordingHost) Offline(error)                            { r.down = true; r.record("offline") }
-func (r *recordingHost) Down() bool                               { return r.down }
+func (r *recordingHost) Due()                                     { r.recordCall("due") }
+func (r *recordingHost) Trim(start log.Offset)                    { r.recordCall("trim to %d", start) }
+func (r *recordingHost) Roll() bool                               { r.recordCall("roll"); return r.replica.Log.Roll() == nil }
+func (r *recordingHost) Trimmed(before log.Offset)                { r.recordCall("trimmed from %d", before) }
+func (r *recordingHost) Keeps(step string, err error)             { r.recordCall("keeps: %s: %v", step, err) }
+func (r *recordingHost) Propose(replica.AlterISR)                 { r.recordCall("propose") }
+func (r *recordingHost) Follow(_ time.Time, l partition.BrokerID) { r.recordCall("follow %d", l) }
+func (r *recordingHost) Unfollow()                                { r.recordCall("unfollow") }
+func (r *recordingHost) Ack()                                     { r.recordCall("ack") }
+func (r *recordingHost) Fetch()                                   { r.recordCall("fetch") }
+func (r *recordingHost) Halts(error)                              { r.recordCall("halts") }
+func (r *recordingHost) Waits(error)                              { r.recordCall("waits") }
+func (r *recordingHost) Begins(err error)                         { r.recordCall("begins, failed %v", err != nil) }
+func (r *recordingHost) Leads()                                   { r.recordCall("leads") }
+func (r *recordingHost) Appended(log.Batch, Appended)             { r.recordCall("appended") }
+func (r *recordingHost) NoRoom(bool)                              { r.recordCall("disk full") }
+func (r *recordingHost) Unread(log.Offset, error)                 { r.recordCall("unread") }
+func (r *recordingHost) Damaged(error)                            { r.recordCall("damaged") }
+func (r *recordingHost) Offline(error)                            { r.brokerOffline = true; r.recordCall("offline") }
+func (r *recordingHost) Down() bool                               { return r.brokerOffline }
 
-// runWork runs the queued background work, including any that is queued meanwhile.
-func (r *recordingHost) runWork() {
-	for len(r.work) > 0 {
-		do := r.work[0]
-		r.work = r.work[1:]
+// runQueuedWork runs the queued background work, including any that is queued meanwhile.
+func (r *recordingHost) runQueuedWork() {
+	for len(r.queuedWork) > 0 {
+		do := r.queuedWork[0]
+		r.queuedWork = r.queuedWork[1:]
 		do()
 	}
 }
@@ -76,7 +76,7 @@ func (r *recordingHost) takeCalls() []string {
 	return calls
 }
 
-var testID = partition.ID{Topic: partition.UUID{7}, Partition: 3}
+var testPartitionID = partition.ID{Topic: partition.UUID{7}, Partition: 3}
 
 // newReplica creates an empty replica on broker 1, backed by an in-memory disk with fault
 // injection.
@@ -90,7 +90,7 @@ func newReplica(t *testing.T, durability partition.Durability) (*Replica, *recor
 	})
 	require.NoError(t, err)
 	a := assignment(1, 1, 1)
-	found, ok, err := dir.Use(&a, testID, partition.TopicConfig{Name: "rides", Durability: durability, MaxBatchBytes: 1 << 20})
+	found, ok, err := dir.Use(&a, testPartitionID, partition.TopicConfig{Name: "rides", Durability: durability, MaxBatchBytes: 1 << 20})
 	require.NoError(t, err)
 	require.True(t, ok)
 	host := &recordingHost{t: t, replica: new(Replica)}
@@ -116,7 +116,7 @@ func assignment(leader partition.BrokerID, epoch log.Epoch, n int) replica.Assig
 	return a
 }
 
-func oneRecord(at log.Offset, epoch log.Epoch) log.Batch {
+func singleRecordBatch(at log.Offset, epoch log.Epoch) log.Batch {
 	var b log.Builder
 	b.Append(testNow.UnixMilli(), []byte("key"), []byte("value"), nil)
 	batch := b.Build()
@@ -124,16 +124,16 @@ func oneRecord(at log.Offset, epoch log.Epoch) log.Batch {
 	return batch
 }
 
-// appendTo appends one record to the leader's log and notifies its state machine.
-func appendTo(t *testing.T, c *Replica) {
+// appendOneRecord appends one record to the leader's log and notifies its state machine.
+func appendOneRecord(t *testing.T, c *Replica) {
 	t.Helper()
-	_, err := c.Log.Append(c.State.Epoch, oneRecord(0, 0))
+	_, err := c.Log.Append(c.State.Epoch, singleRecordBatch(0, 0))
 	require.NoError(t, err)
 	c.Step(testNow, replica.Appended{End: c.Log.End()})
 	c.FlushAppended(testNow)
 }
 
-func TestLeaderCommitWaitsForFlushOnlyIfSynced(t *testing.T) {
+func TestCommitWaitsForLeaderFlushOnlyWithSyncedDurability(t *testing.T) {
 	for _, test := range []struct {
 		durability partition.Durability
 		before     log.Offset // the high watermark before the flush
@@ -147,32 +147,32 @@ func TestLeaderCommitWaitsForFlushOnlyIfSynced(t *testing.T) {
 			a := assignment(1, 1, 1)
 			require.True(t, c.Assign(testNow, &a))
 			require.Equal(t, []string{"unfollow", "begins, failed false", "leads"}, host.takeCalls())
-			appendTo(t, c)
+			appendOneRecord(t, c)
 			require.Equal(t, test.before, c.HighWatermark())
-			require.Equal(t, test.flushes, len(host.work) > 0)
-			host.runWork()
+			require.Equal(t, test.flushes, len(host.queuedWork) > 0)
+			host.runQueuedWork()
 			require.Equal(t, log.Offset(1), c.HighWatermark())
 		})
 	}
 }
 
-func TestReplicatedTopicsAreFlushedPeriodically(t *testing.T) {
+func TestTopicsWithReplicatedDurabilityAreFlushedPeriodically(t *testing.T) {
 	c, host, _ := newReplica(t, partition.Replicated)
 	a := assignment(1, 1, 1)
 	c.Assign(testNow, &a)
 	host.takeCalls()
-	appendTo(t, c)
+	appendOneRecord(t, c)
 	require.Equal(t, []string{"due"}, host.takeCalls())
-	require.Empty(t, host.work)
+	require.Empty(t, host.queuedWork)
 	c.FlushDirty()
-	host.runWork()
+	host.runQueuedWork()
 	require.Equal(t, c.Log.End(), c.Log.Flushed())
 	c.FlushDirty()
-	require.Empty(t, host.work, "there is nothing to flush any more")
+	require.Empty(t, host.queuedWork, "there is nothing to flush any more")
 }
 
 // The order is part of the protocol: disk writes, then the high watermark, then messages.
-func TestApplyExecutesOutputInOrder(t *testing.T) {
+func TestReplicaWritesLogBeforeAdvancingHighWatermarkAndSendingMessages(t *testing.T) {
 	c, host, _ := newReplica(t, partition.Synced)
 	a := assignment(2, 1, 2)
 	c.Assign(testNow, &a)
@@ -180,16 +180,16 @@ func TestApplyExecutesOutputInOrder(t *testing.T) {
 	require.NoError(t, c.Log.BeginEpoch(1))
 	start := log.Offset(0)
 	c.Apply(testNow, replica.Output{
-		Append: oneRecord(0, 1), Start: &start, Moved: true, HighWatermark: 0, Propose: &replica.AlterISR{}, Ack: true, Left: true,
+		Append: singleRecordBatch(0, 1), Start: &start, Moved: true, HighWatermark: 0, Propose: &replica.AlterISR{}, Ack: true, Left: true,
 	})
 	require.Equal(t, []string{"wrote true, failed false", "trim to 0", "propose", "ack", "fetch"}, host.takeCalls())
 	require.Equal(t, log.Offset(1), c.Log.End())
-	host.runWork()
+	host.runQueuedWork()
 	require.Equal(t, log.Offset(1), c.Log.Flushed())
 }
 
 // After a storage failure the rest of the output is skipped. A full disk is not such a failure.
-func TestApplyGoesOfflineOnDiskFailureButNotWhenFull(t *testing.T) {
+func TestReplicaGoesOfflineOnDiskFailureButNotOnFullDisk(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		op    logtest.Op
@@ -208,10 +208,10 @@ func TestApplyGoesOfflineOnDiskFailureButNotWhenFull(t *testing.T) {
 			require.NoError(t, c.Log.BeginEpoch(1))
 			host.takeCalls()
 			disk.FailNth(test.op, 1, test.cause)
-			c.Apply(testNow, replica.Output{Append: oneRecord(0, 1), Ack: true})
-			host.runWork()
+			c.Apply(testNow, replica.Output{Append: singleRecordBatch(0, 1), Ack: true})
+			host.runQueuedWork()
 			require.Equal(t, test.calls, host.takeCalls())
-			require.Equal(t, test.down, host.down)
+			require.Equal(t, test.down, host.brokerOffline)
 		})
 	}
 }
@@ -223,7 +223,7 @@ func TestFailedFlushTakesReplicaOffline(t *testing.T) {
 	host.produce(t, "one")
 	host.takeCalls()
 	disk.FailNth(logtest.Sync, 1, syscall.EIO)
-	host.runWork()
+	host.runQueuedWork()
 	require.Equal(t, []string{"unfollow", "one: storage failed", "offline"}, host.takeCalls())
 	require.Zero(t, c.HighWatermark())
 }
@@ -231,8 +231,8 @@ func TestFailedFlushTakesReplicaOffline(t *testing.T) {
 // produce appends a record with AcksAll, and records the result under name when it arrives.
 func (r *recordingHost) produce(t *testing.T, name string) {
 	t.Helper()
-	p := &Producer{Epoch: log.NoEpoch, Acks: partition.AcksAll, Batch: oneRecord(0, 0)}
-	p.Done = func(code partition.Code) { r.record("%s: %v", name, code) }
+	p := &Producer{Epoch: log.NoEpoch, Acks: partition.AcksAll, Batch: singleRecordBatch(0, 0)}
+	p.Done = func(code partition.Code) { r.recordCall("%s: %v", name, code) }
 	require.Equal(t, partition.OK, r.replica.Produce(testNow, p))
 	r.replica.ScheduleFlush()
 }
@@ -244,7 +244,7 @@ func TestResigningLeaderCompletesCommittedWritesFirst(t *testing.T) {
 	a := assignment(1, 1, 1)
 	c.Assign(testNow, &a)
 	host.produce(t, "one")
-	host.runWork()
+	host.runQueuedWork()
 	host.produce(t, "two")
 	host.takeCalls()
 	next := assignment(2, 2, 2)

@@ -22,18 +22,18 @@ func RetentionTime(t partition.TopicConfig) time.Duration {
 // leader, because followers adopt their leader's log start. Retain runs off the owner goroutine.
 func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 	p, high := retention.PolicyOf(t), c.HighWatermark()
-	l := c.lockArrivals()
-	old := min(l.arrivals.OlderThan(now, p.Age), high)
-	if p.Bytes > 0 && l.inGrace(c.Log.Start(), now) {
+	l := c.lockRetentionState()
+	old := min(l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MaxAge), high)
+	if p.Bytes > 0 && l.inUpgradeGracePeriod(c.Log.Start(), now) {
 		// Earlier releases rolled by size only, so they kept up to one full segment more.
 		p.Bytes += min(t.SegmentBytes, math.MaxInt64-p.Bytes)
 	}
 	l.unlock()
 	if old > c.Log.Start() {
-		c.expire(now, log.Retention{Age: p.Age}, old)
+		c.deleteExpiredSegments(now, log.Retention{Age: p.MaxAge}, old)
 	}
 	if p.Bytes > 0 {
-		c.expire(now, log.Retention{Bytes: p.Bytes}, high)
+		c.deleteExpiredSegments(now, log.Retention{Bytes: p.Bytes}, high)
 	}
 	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
 }
@@ -43,17 +43,17 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 // leader whose disk is nearly full, and reports whether it removed any.
 func (c *Replica) ShortenGrace(now time.Time, t partition.TopicConfig) bool {
 	start := c.Log.Start()
-	l := c.lockArrivals()
-	upTo := min(l.arrivals.Upgrade.End-1, c.HighWatermark()) // excludes the segment that was active
+	l := c.lockRetentionState()
+	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.HighWatermark()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
-		c.expire(now, log.Retention{Age: RetentionTime(t)}, upTo)
+		c.deleteExpiredSegments(now, log.Retention{Age: RetentionTime(t)}, upTo)
 	}
 	return c.Log.Start() > start
 }
 
-// expire deletes the segments below upTo that exceed the limits in keep.
-func (c *Replica) expire(now time.Time, keep log.Retention, upTo log.Offset) {
+// deleteExpiredSegments deletes the segments below upTo that exceed the limits in keep.
+func (c *Replica) deleteExpiredSegments(now time.Time, keep log.Retention, upTo log.Offset) {
 	start, roll, err := c.Log.Expired(now, keep, upTo)
 	if err == nil && roll && c.host.Roll() {
 		start, _, err = c.Log.Expired(now, keep, upTo)
@@ -70,7 +70,7 @@ func (c *Replica) expire(now time.Time, keep log.Retention, upTo log.Offset) {
 func (c *Replica) Trim(start log.Offset) error {
 	before := c.Log.Start()
 	deleteBefore := c.Log.DeleteBefore
-	if c.mayWriteNewFormats() {
+	if c.mayWriteNewFileFormats() {
 		deleteBefore = c.Log.DeleteRecordsBefore
 	}
 	err := deleteBefore(start)

@@ -8,8 +8,8 @@ import (
 
 // This file keeps the exported names of earlier releases working.
 
-// Deprecated: Use [Schedule].
-type Turn = Schedule
+// Deprecated: Use [NextRequestTiming].
+type Turn = NextRequestTiming
 
 // Deprecated: Use [OnMetadataChange].
 const AtNews = OnMetadataChange

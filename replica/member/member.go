@@ -23,25 +23,25 @@ import (
 // so, the caller cancels it and sends the next one immediately. A Member is not safe for concurrent
 // use.
 type Member struct {
-	self         partition.BrokerID
-	fullCooldown time.Duration // how long after the last failed write the disk still counts as full
-	epoch        partition.BrokerEpoch
-	stopping     bool
-	diskStalled  bool
-	diskFull     bool
-	lastFullAt   time.Time // when a write last failed because the disk was full
+	self             partition.BrokerID
+	diskFullCooldown time.Duration // how long after the last failed write the disk still counts as full
+	epoch            partition.BrokerEpoch
+	stopping         bool
+	diskStalled      bool
+	diskFull         bool
+	lastDiskFullAt   time.Time // when a write last failed because the disk was full
 
-	duplicateSince    time.Time // when the controller first rejected the broker ID as a duplicate; zero if it has not
-	duplicateReported bool      // the duplicate ID has been reported
+	duplicateIDSince    time.Time // when the controller first rejected the broker ID as a duplicate; zero if it has not
+	duplicateIDReported bool      // the duplicate ID has been reported
 
-	discardsInFlight map[partition.ID]bool // replicas with a Discard request in flight
-	discardRetries   map[partition.ID]bool // replicas whose Discard request failed and must be resent
+	discardRequestsInFlight map[partition.ID]bool // replicas with a Discard request in flight
+	discardRequestsToRetry  map[partition.ID]bool // replicas whose Discard request failed and must be resent
 }
 
 // New returns an unregistered member. fullCooldown is how long a full disk must go without a failed
 // write before it can be reported as usable again.
 func New(self partition.BrokerID, fullCooldown time.Duration) *Member {
-	return &Member{self: self, fullCooldown: fullCooldown, discardsInFlight: make(map[partition.ID]bool), discardRetries: make(map[partition.ID]bool)}
+	return &Member{self: self, diskFullCooldown: fullCooldown, discardRequestsInFlight: make(map[partition.ID]bool), discardRequestsToRetry: make(map[partition.ID]bool)}
 }
 
 // Epoch returns the broker epoch of this incarnation, or 0 while it is not registered.
@@ -49,7 +49,7 @@ func (m *Member) Epoch() partition.BrokerEpoch { return m.epoch }
 
 // Register records the broker epoch that the controller has assigned.
 func (m *Member) Register(epoch partition.BrokerEpoch) {
-	m.epoch, m.duplicateSince, m.duplicateReported = epoch, time.Time{}, false
+	m.epoch, m.duplicateIDSince, m.duplicateIDReported = epoch, time.Time{}, false
 }
 
 // Refused handles a rejected registration. It returns true, once, when the caller should warn that
@@ -59,17 +59,17 @@ func (m *Member) Refused(now time.Time, code partition.Code, session time.Durati
 	if code != partition.DuplicateBroker {
 		return false
 	}
-	if m.duplicateSince.IsZero() {
-		m.duplicateSince = now
+	if m.duplicateIDSince.IsZero() {
+		m.duplicateIDSince = now
 	}
-	warn = !m.duplicateReported && now.Sub(m.duplicateSince) >= 2*session
-	m.duplicateReported = m.duplicateReported || warn
+	warn = !m.duplicateIDReported && now.Sub(m.duplicateIDSince) >= 2*session
+	m.duplicateIDReported = m.duplicateIDReported || warn
 	return warn
 }
 
 // Duplicate reports whether the controller refuses to register this broker, because another live
 // broker has its ID.
-func (m *Member) Duplicate() bool { return !m.duplicateSince.IsZero() }
+func (m *Member) Duplicate() bool { return !m.duplicateIDSince.IsZero() }
 
 // Heartbeat returns the next heartbeat of a broker that has applied the metadata up to an offset.
 func (m *Member) Heartbeat(applied log.Offset) control.HeartbeatRequest {
@@ -87,22 +87,22 @@ func (m *Member) Leave(applied log.Offset) control.HeartbeatRequest {
 	return req
 }
 
-// A Schedule says when a broker sends its next request to the controller.
-type Schedule uint8
+// A NextRequestTiming says when a broker sends its next request to the controller.
+type NextRequestTiming uint8
 
 // Pause is how long a broker waits before it retries a rejected request.
 const Pause = 20 * time.Millisecond
 
-// The schedules.
+// The times at which a broker may send its next request to the controller.
 const (
-	AtOnce           Schedule = iota
-	OnMetadataChange          // when the metadata changes, or after Pause
-	Later                     // after Pause
-	Superseded                // never, because another process has registered with this broker's ID
+	AtOnce           NextRequestTiming = iota
+	OnMetadataChange                   // when the metadata changes, or after Pause
+	Later                              // after Pause
+	Superseded                         // never, because another process has registered with this broker's ID
 )
 
 // Answered handles a heartbeat response and returns when to send the next request.
-func (m *Member) Answered(resp control.HeartbeatResponse) Schedule {
+func (m *Member) Answered(resp control.HeartbeatResponse) NextRequestTiming {
 	switch {
 	case resp.Code == partition.StaleBroker:
 		return Superseded
@@ -127,14 +127,14 @@ func (m *Member) Stall(on bool) { m.diskStalled = on }
 // MarkFull records that a write, or the creation of a replica, failed because the disk is full.
 func (m *Member) MarkFull(now time.Time) (changed bool) {
 	changed = !m.diskFull
-	m.diskFull, m.lastFullAt = true, now
+	m.diskFull, m.lastDiskFullAt = true, now
 	return changed
 }
 
 // CooledDown reports whether the disk is marked full but no write has failed for the cooldown
 // period. The cooldown keeps a few freed bytes from moving leadership back and forth.
 func (m *Member) CooledDown(now time.Time) bool {
-	return m.diskFull && now.Sub(m.lastFullAt) >= m.fullCooldown
+	return m.diskFull && now.Sub(m.lastDiskFullAt) >= m.diskFullCooldown
 }
 
 // ClearFull is called when the disk has ample free space. It clears the full mark if
@@ -149,28 +149,28 @@ func (m *Member) ClearFull(now time.Time) (changed bool) {
 // false if one is already in flight. The decision arrives through the metadata. lastRoleEpoch is
 // the latest epoch in which the replica was leader or follower.
 func (m *Member) Discard(id partition.ID, lastRoleEpoch log.Epoch) (replica.Discard, bool) {
-	if m.discardsInFlight[id] {
+	if m.discardRequestsInFlight[id] {
 		return replica.Discard{}, false
 	}
-	m.discardsInFlight[id] = true
+	m.discardRequestsInFlight[id] = true
 	return replica.Discard{From: m.self, BrokerEpoch: m.epoch, ID: id, Epoch: lastRoleEpoch}, true
 }
 
 // Discarded records that a Discard request has finished. A failed one is queued for
 // [Member.TakeDiscardRetries].
 func (m *Member) Discarded(id partition.ID, failed bool) {
-	delete(m.discardsInFlight, id)
+	delete(m.discardRequestsInFlight, id)
 	if failed {
-		m.discardRetries[id] = true
+		m.discardRequestsToRetry[id] = true
 	}
 }
 
 // TakeDiscardRetries returns and clears the partitions whose Discard request must be resent.
 func (m *Member) TakeDiscardRetries() []partition.ID {
-	if len(m.discardRetries) == 0 {
+	if len(m.discardRequestsToRetry) == 0 {
 		return nil
 	}
-	ids := slices.SortedFunc(maps.Keys(m.discardRetries), partition.ID.Compare)
-	clear(m.discardRetries)
+	ids := slices.SortedFunc(maps.Keys(m.discardRequestsToRetry), partition.ID.Compare)
+	clear(m.discardRequestsToRetry)
 	return ids
 }

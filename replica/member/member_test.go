@@ -13,7 +13,7 @@ import (
 func TestHeartbeatResponseSchedulesNextRequest(t *testing.T) {
 	for _, tt := range []struct {
 		resp     control.HeartbeatResponse
-		schedule Schedule
+		schedule NextRequestTiming
 		epoch    partition.BrokerEpoch
 	}{
 		{control.HeartbeatResponse{}, AtOnce, 7},
@@ -46,7 +46,7 @@ func TestHeartbeatReportsFullDisk(t *testing.T) {
 	require.Equal(t, control.HeartbeatRequest{Level: partition.NewestLevel, Broker: 1, Applied: 3, WantFence: true}, m.Leave(3))
 }
 
-func TestDiscardIsRetriedUntilItSucceeds(t *testing.T) {
+func TestRequestToDiscardReplicaIsRetriedUntilItSucceeds(t *testing.T) {
 	m := New(1, time.Second)
 	id := partition.ID{Partition: 4}
 	d, ok := m.Discard(id, 5)

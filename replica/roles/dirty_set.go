@@ -11,19 +11,19 @@ import (
 // A DirtySet tracks the partitions whose local replicas must be reconciled with the metadata.
 // Create one with [NewDirtySet]. It is not safe for concurrent use.
 type DirtySet struct {
-	self       partition.BrokerID
-	table      *partition.Table
-	hasReplica func(partition.ID) bool // reports whether a local replica exists or is being created
-	dirty      map[partition.ID]bool
-	allDirty   bool                  // every partition is dirty, for example because a broker has changed
-	postponed  bool                  // the next Resume marks every partition, to retry after a disk error
-	unassigned map[partition.ID]bool // replicas that a committed record has taken away from this broker
+	self               partition.BrokerID
+	metadata           *partition.Table
+	hasReplica         func(partition.ID) bool // reports whether a local replica exists or is being created
+	dirty              map[partition.ID]bool
+	allDirty           bool                  // every partition is dirty, for example because a broker has changed
+	retryPending       bool                  // the next Resume marks every partition, to retry after a disk error
+	unassignedReplicas map[partition.ID]bool // replicas that a committed record has taken away from this broker
 }
 
 // NewDirtySet returns an empty set for broker self. table is the latest metadata. hasReplica
 // reports whether the broker has, or is creating, a replica of a partition.
 func NewDirtySet(self partition.BrokerID, table *partition.Table, hasReplica func(partition.ID) bool) DirtySet {
-	return DirtySet{self: self, table: table, hasReplica: hasReplica, dirty: make(map[partition.ID]bool), unassigned: make(map[partition.ID]bool)}
+	return DirtySet{self: self, metadata: table, hasReplica: hasReplica, dirty: make(map[partition.ID]bool), unassignedReplicas: make(map[partition.ID]bool)}
 }
 
 // Applied marks the partitions that a metadata entry has affected.
@@ -31,7 +31,7 @@ func (d *DirtySet) Applied(changes partition.Changes) {
 	d.Mark(changes.Partitions...)
 	d.updateUnassigned(changes.Partitions)
 	for _, id := range changes.Topics { // a configuration change affects all of the topic's partitions
-		topic, _ := d.table.TopicByID(id)
+		topic, _ := d.metadata.TopicByID(id)
 		for i := range topic.Partitions {
 			d.dirty[partition.ID{Topic: id, Partition: partition.PartitionID(i)}] = true
 		}
@@ -53,11 +53,11 @@ func (d *DirtySet) Restored(replicas []partition.ID) {
 // another topic of the same name.
 func (d *DirtySet) updateUnassigned(ids []partition.ID) {
 	for _, id := range ids {
-		st, known := d.table.Partition(id)
+		st, known := d.metadata.Partition(id)
 		if mine := known && slices.Contains(st.Replicas, d.self); !mine && d.hasReplica(id) {
-			d.unassigned[id] = true
+			d.unassignedReplicas[id] = true
 		} else {
-			delete(d.unassigned, id)
+			delete(d.unassignedReplicas, id)
 		}
 	}
 }
@@ -74,12 +74,12 @@ func (d *DirtySet) MarkAll() { d.allDirty = true }
 
 // Postpone makes the next call of [DirtySet.Resume] mark all partitions. It is used to retry after
 // a transient disk error.
-func (d *DirtySet) Postpone() { d.postponed = true }
+func (d *DirtySet) Postpone() { d.retryPending = true }
 
 // Resume marks all partitions if work was postponed, and reports whether it was.
 func (d *DirtySet) Resume() bool {
-	postponed := d.postponed
-	d.allDirty, d.postponed = d.allDirty || postponed, false
+	postponed := d.retryPending
+	d.allDirty, d.retryPending = d.allDirty || postponed, false
 	return postponed
 }
 
@@ -89,8 +89,8 @@ func (d *DirtySet) IsEmpty() bool { return len(d.dirty) == 0 && !d.allDirty }
 // Take returns the dirty partitions, sorted by ID, and empties the set.
 func (d *DirtySet) Take() []partition.ID {
 	if d.allDirty {
-		d.Mark(d.table.PartitionsOf(d.self)...)
-		for id := range d.unassigned {
+		d.Mark(d.metadata.PartitionsOf(d.self)...)
+		for id := range d.unassignedReplicas {
 			d.dirty[id] = true
 		}
 	}
@@ -102,29 +102,29 @@ func (d *DirtySet) Take() []partition.ID {
 
 // View returns the metadata of one partition. epoch is this broker's epoch.
 func (d *DirtySet) View(id partition.ID, epoch partition.BrokerEpoch) View {
-	a, mine := replica.Assign(d.table, id, d.self, epoch)
-	topic, _ := d.table.TopicByID(id.Topic)
+	a, mine := replica.Assign(d.metadata, id, d.self, epoch)
+	topic, _ := d.metadata.TopicByID(id.Topic)
 	return View{
-		Assignment: a, Topic: topic.Config, Mine: mine, Gone: d.unassigned[id] && replica.Gone(d.table, id, d.self, epoch),
-		Level: d.table.Level(), Predates: d.table.PredatesLifecycle(id),
+		Assignment: a, Topic: topic.Config, Mine: mine, Gone: d.unassignedReplicas[id] && replica.Gone(d.metadata, id, d.self, epoch),
+		MetadataLevel: d.metadata.Level(), CreatedByEarlierRelease: d.metadata.PredatesLifecycle(id),
 	}
 }
 
 // Assigned returns the partitions that are assigned to this broker. It returns false unless the
 // metadata shows the broker as registered with epoch.
 func (d *DirtySet) Assigned(epoch partition.BrokerEpoch) ([]partition.ID, bool) {
-	b, ok := d.table.Broker(d.self)
+	b, ok := d.metadata.Broker(d.self)
 	if !ok || epoch == 0 || b.Epoch != epoch {
 		return nil, false
 	}
-	return d.table.PartitionsOf(d.self), true
+	return d.metadata.PartitionsOf(d.self), true
 }
 
 // SetGone sets whether a partition's local replica is still waiting to be deleted.
 func (d *DirtySet) SetGone(id partition.ID, gone bool) {
 	if gone {
-		d.unassigned[id] = true
+		d.unassignedReplicas[id] = true
 	} else {
-		delete(d.unassigned, id)
+		delete(d.unassignedReplicas, id)
 	}
 }

@@ -32,6 +32,6 @@ func LogEnd(dir *datadir.Dir, c *local.Replica, id partition.ID, d partition.Dur
 	if !ok {
 		epoch = log.NoEpoch
 	}
-	committed, committedEpoch := dir.Watermark(id).Load()
-	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged, Committed: committed, CommittedIn: committedEpoch, RoleEpoch: role}, true
+	committed, committedEpoch := dir.HighWatermarkCheckpoint(id).Load()
+	return control.LogEnd{ID: id, LastEpoch: epoch, End: end, Damaged: damaged, Committed: committed, CommittedInEpoch: committedEpoch, CurrentLeaderEpoch: role}, true
 }

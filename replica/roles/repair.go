@@ -9,17 +9,18 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// errOutdated is the reason for rebuilding a replica that [replica.Assignment.Outdated] reports.
-var errOutdated = errors.New("copy predates an unclean election and may lack keys that the leader has")
+// errReplicaOutdated is the reason for rebuilding a replica that [replica.Assignment.Outdated]
+// reports.
+var errReplicaOutdated = errors.New("copy predates an unclean election and may lack keys that the leader has")
 
-// repair takes the next step for a replica that must be rebuilt: it notifies the controller or
-// discards the replica. c is the running replica, or nil. repair returns c, or nil if it tried to
-// discard the replica.
-func (r *Roles) repair(id partition.ID, v *View, c *local.Replica) *local.Replica {
+// repairReplica takes the next step for a replica that must be rebuilt: it notifies the controller
+// or discards the replica. c is the running replica, or nil. repair returns c, or nil if it tried
+// to discard the replica.
+func (r *Roles) repairReplica(id partition.ID, v *View, c *local.Replica) *local.Replica {
 	lastRoleEpoch, reason := r.checkDamage(id, c)
 	damaged := reason != nil
 	if !damaged && v.Topic.Compact && r.isOutdated(id, v, c) {
-		reason = errOutdated
+		reason = errReplicaOutdated
 	}
 	if reason == nil {
 		if c != nil && c.Stuck.Load() && v.InISROrELR(r.self) {
@@ -27,13 +28,13 @@ func (r *Roles) repair(id partition.ID, v *View, c *local.Replica) *local.Replic
 		}
 		return c
 	}
-	if c != nil && damaged && !c.Health.IsPersisted() {
+	if c != nil && damaged && !c.Health.IsDamagePersisted() {
 		err := r.dir.NoteDamage(c.Path, reason)
 		if err != nil && !r.retryIfTransient(err) {
 			return c
 		}
 		if err == nil {
-			c.Health.MarkPersisted()
+			c.Health.MarkDamagePersisted()
 		}
 	}
 	switch v.NextRepairStep(r.self, lastRoleEpoch) {
@@ -41,7 +42,7 @@ func (r *Roles) repair(id partition.ID, v *View, c *local.Replica) *local.Replic
 	case replica.RepairNotify:
 		r.host.Announce(id, lastRoleEpoch)
 	case replica.RepairDiscard:
-		if err := r.discard(id, v, c, reason); err != nil {
+		if err := r.discardReplica(id, v, c, reason); err != nil {
 			r.handleOpenError(id, v.Topic, err)
 		}
 		return nil // the caller starts the empty replacement
@@ -78,9 +79,9 @@ func (r *Roles) isOutdated(id partition.ID, v *View, c *local.Replica) bool {
 	return ok && v.Outdated(r.self, f.Since)
 }
 
-// discard quarantines a replica that has left the ISR and the ELR, and replaces it with an empty
-// one.
-func (r *Roles) discard(id partition.ID, v *View, c *local.Replica, reason error) error {
+// discardReplica quarantines a replica that has left the ISR and the ELR, and replaces it with an
+// empty one.
+func (r *Roles) discardReplica(id partition.ID, v *View, c *local.Replica, reason error) error {
 	if c != nil {
 		r.dir.Vacate(c.Label(), c.Path, c.Log, reason)
 		r.host.Quit(c)

@@ -47,16 +47,16 @@ type View struct {
 	Mine  bool // the partition is assigned to this broker
 	Gone  bool // a committed record has taken the replica away from this broker
 
-	Level    int32 // the cluster's metadata level
-	Predates bool  // see partition.Table.PredatesLifecycle
+	MetadataLevel           int32 // the cluster's metadata level
+	CreatedByEarlierRelease bool  // see partition.Table.PredatesLifecycle
 }
 
 // Roles reconciles a broker's local replicas with the metadata. It is not safe for concurrent use.
 type Roles struct {
-	self     partition.BrokerID
-	dir      *datadir.Dir
-	host     Host
-	lastView View // result of the last call of view, kept here to avoid an allocation
+	self                  partition.BrokerID
+	dir                   *datadir.Dir
+	host                  Host
+	lastPartitionMetadata View // result of the last call of view, kept here to avoid an allocation
 }
 
 // New returns the reconciler for the replicas that broker self stores in dir.
@@ -66,19 +66,19 @@ func New(self partition.BrokerID, dir *datadir.Dir, host Host) *Roles {
 
 // Update reconciles the local replicas of the given partitions with the metadata.
 func (r *Roles) Update(ids []partition.ID) {
-	r.startAll(ids)
+	r.startAssignedReplicas(ids)
 	var gone []partition.ID
 	for _, id := range ids {
 		if r.host.Down() {
 			return
 		}
-		if v := r.view(id); v.Mine {
-			r.reconcile(id, &v)
+		if v := r.partitionMetadata(id); v.Mine {
+			r.reconcileReplica(id, &v)
 		} else if v.Gone {
 			gone = append(gone, id)
 		}
 	}
-	r.remove(gone)
+	r.removeReplicas(gone)
 	if r.host.Down() {
 		return
 	}
@@ -87,17 +87,17 @@ func (r *Roles) Update(ids []partition.ID) {
 	}
 }
 
-// startAll starts the assigned replicas that are not running yet. Those that do not exist on disk
-// are created, and added to the directory's replica list, in one batch.
-func (r *Roles) startAll(ids []partition.ID) {
+// startAssignedReplicas starts the assigned replicas that are not running yet. Those that do not
+// exist on disk are created, and added to the directory's replica list, in one batch.
+func (r *Roles) startAssignedReplicas(ids []partition.ID) {
 	var wanted []datadir.Label
 	for _, id := range ids {
-		v := r.view(id)
+		v := r.partitionMetadata(id)
 		if !v.Mine || r.host.Copy(id) != nil {
 			continue
 		}
 		if _, found := r.dir.Found(id); found {
-			r.start(id, &v)
+			r.startReplica(id, &v)
 		} else if v.Registered {
 			wanted = append(wanted, r.dir.NewLabel(&v.Assignment, id, v.Topic))
 		}
@@ -111,11 +111,12 @@ func (r *Roles) startAll(ids []partition.ID) {
 	}
 }
 
-// reconcile repairs, starts and assigns a role to one replica that is assigned to this broker.
-func (r *Roles) reconcile(id partition.ID, v *View) {
-	c := r.repair(id, v, r.host.Copy(id))
+// reconcileReplica repairs, starts and assigns a role to one replica that is assigned to this
+// broker.
+func (r *Roles) reconcileReplica(id partition.ID, v *View) {
+	c := r.repairReplica(id, v, r.host.Copy(id))
 	if c == nil && !r.host.Down() {
-		c = r.start(id, v)
+		c = r.startReplica(id, v)
 	}
 	if c == nil || r.host.Down() {
 		return
@@ -127,25 +128,25 @@ func (r *Roles) reconcile(id partition.ID, v *View) {
 	if v.Registered && v.InISROrELR(r.self) {
 		// A transient failure is safe, because the old label only understates how complete the
 		// replica is.
-		if err := c.UpdateLabel(&v.Assignment, v.Topic.Compact); err != nil && !r.retryIfTransient(err) {
+		if err := c.UpdatePartitionLabelFile(&v.Assignment, v.Topic.Compact); err != nil && !r.retryIfTransient(err) {
 			return
 		}
 	}
 	c.SetTopicConfig(v.Topic)
-	c.SetLevel(v.Level, v.Predates)
+	c.SetMetadataLevel(v.MetadataLevel, v.CreatedByEarlierRelease)
 	a := v.Assignment // the host may keep the pointer; copying keeps the rest of v off the heap
 	r.host.Give(c, &a)
 }
 
-// view returns the latest metadata of a partition.
-func (r *Roles) view(id partition.ID) View {
-	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { r.lastView = d.View(id, epoch) })
-	return r.lastView
+// partitionMetadata returns the latest metadata of a partition.
+func (r *Roles) partitionMetadata(id partition.ID) View {
+	r.host.Agenda(func(d *DirtySet, epoch partition.BrokerEpoch) { r.lastPartitionMetadata = d.View(id, epoch) })
+	return r.lastPartitionMetadata
 }
 
-// start opens or creates a partition's replica and starts it. It returns nil if that is not
+// startReplica opens or creates a partition's replica and starts it. It returns nil if that is not
 // possible now.
-func (r *Roles) start(id partition.ID, v *View) *local.Replica {
+func (r *Roles) startReplica(id partition.ID, v *View) *local.Replica {
 	if _, found := r.dir.Found(id); !v.Registered && !found {
 		return nil // only the broker's registration determines whether a new replica counts as complete
 	}
@@ -174,8 +175,8 @@ func (r *Roles) saveReplicaList() error {
 	return r.dir.Complete(assigned)
 }
 
-// remove stops and deletes the local replicas of the given partitions.
-func (r *Roles) remove(ids []partition.ID) {
+// removeReplicas stops and deletes the local replicas of the given partitions.
+func (r *Roles) removeReplicas(ids []partition.ID) {
 	var unwanted []datadir.Unwanted
 	for _, id := range ids {
 		f, _ := r.dir.Found(id)
@@ -185,20 +186,20 @@ func (r *Roles) remove(ids []partition.ID) {
 			u.Path, u.Log = c.Path, c.Log
 		}
 		if u.Path == "" {
-			r.setGone(id, false)
+			r.setPendingDeletion(id, false)
 			continue
 		}
 		unwanted = append(unwanted, u)
 	}
 	for i, err := range r.dir.Remove(unwanted) {
 		if err == nil || r.retryIfTransient(err) {
-			r.setGone(unwanted[i].ID, err != nil)
+			r.setPendingDeletion(unwanted[i].ID, err != nil)
 		}
 	}
 }
 
-// setGone sets whether a partition's local replica is still waiting to be deleted.
-func (r *Roles) setGone(id partition.ID, gone bool) {
+// setPendingDeletion sets whether a partition's local replica is still waiting to be deleted.
+func (r *Roles) setPendingDeletion(id partition.ID, gone bool) {
 	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.SetGone(id, gone) })
 }
 

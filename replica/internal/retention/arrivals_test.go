@@ -11,10 +11,10 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// The test tracks the true arrival time of each record in a real log. The log is appended to,
-// rolled and truncated at random, while the marks are updated, pruned and reloaded from stale
+// The test tracks the true storage time of each record in a real log. The log is appended to,
+// rolled and truncated at random, while the bounds are updated, pruned and reloaded from stale
 // files.
-func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
+func TestTrackedStorageTimeIsNeverBeforeRecordWasStored(t *testing.T) {
 	var builder log.Builder
 	builder.Append(0, nil, nil, nil)
 	batch := builder.Build()
@@ -22,12 +22,12 @@ func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		l, _, err := log.Open(log.NewMemFS(), "d", log.Config{ZerosAhead: -1})
 		require.NoError(t, err)
-		var a Arrivals
+		var a RecordStorageTimes
 		var truth []int64
 		file, epoch := a.Encode(), log.Epoch(0)
-		mark := func(end int, at int64) Mark {
+		mark := func(end int, at int64) StorageTimeBound {
 			e, _ := l.EpochAt(log.Offset(end - 1))
-			return Mark{End: log.Offset(end), Epoch: e, Time: at}
+			return StorageTimeBound{EndOffset: log.Offset(end), Epoch: e, StoredByUnixMilli: at}
 		}
 		for now := int64(1); now < 200; now++ {
 			switch op := rng.IntN(12); {
@@ -39,8 +39,8 @@ func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
 				requirePruneKeepsSegmentEdges(t, &a, l.Segments())
 			case op == 7:
 				end := 1 + rng.IntN(len(truth))
-				a.Adopt(mark(end, truth[end-1]))
-				require.Equal(t, truth[end-1], a.At(log.Offset(end-1)), "seed %d", seed)
+				a.AdoptFromLeader(mark(end, truth[end-1]))
+				require.Equal(t, truth[end-1], a.StorageTimeAt(log.Offset(end-1)), "seed %d", seed)
 			case op == 8:
 				err = l.Roll()
 			case op == 9:
@@ -49,13 +49,13 @@ func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
 			case op == 10:
 				file = a.Encode()
 			default:
-				a, err = Decode(file)
+				a, err = DecodeStorageTimes(file)
 			}
 			require.NoError(t, err, "seed %d", seed)
-			a.Reconcile(l.EndOf)
-			for off := range a.End() {
-				if a.At(off) < truth[off] {
-					t.Fatalf("seed %d: offset %d arrived at %d, but its bound is %d", seed, off, truth[off], a.At(off))
+			a.DropTruncated(l.EndOf)
+			for off := range a.EndOffset() {
+				if a.StorageTimeAt(off) < truth[off] {
+					t.Fatalf("seed %d: offset %d arrived at %d, but its bound is %d", seed, off, truth[off], a.StorageTimeAt(off))
 				}
 			}
 		}
@@ -63,38 +63,38 @@ func TestArrivalBoundsAreNeverTooEarly(t *testing.T) {
 	}
 }
 
-func requirePruneKeepsSegmentEdges(t *testing.T, a *Arrivals, segments []log.SegmentInfo) {
+func requirePruneKeepsSegmentEdges(t *testing.T, a *RecordStorageTimes, segments []log.SegmentInfo) {
 	edges := func() (times []int64) {
 		for _, s := range segments {
-			times = append(times, a.At(s.Base-1), a.At(s.Base))
+			times = append(times, a.StorageTimeAt(s.Base-1), a.StorageTimeAt(s.Base))
 		}
 		return times
 	}
 	before := edges()
-	a.Prune(segments)
+	a.PruneToSegmentEdges(segments)
 	require.Equal(t, before, edges())
-	require.LessOrEqual(t, len(a.marks), 2*len(segments))
+	require.LessOrEqual(t, len(a.bounds), 2*len(segments))
 }
 
 func TestClockJumpingBackDoesNotAgeEarlierRecords(t *testing.T) {
-	var a Arrivals
-	a.Append(Mark{End: 1, Time: 5000})
-	a.Append(Mark{End: 2, Time: 1})
-	require.Zero(t, a.OlderThan(time.UnixMilli(5999), time.Second))
-	require.EqualValues(t, 2, a.OlderThan(time.UnixMilli(6000), time.Second))
+	var a RecordStorageTimes
+	a.Append(StorageTimeBound{EndOffset: 1, StoredByUnixMilli: 5000})
+	a.Append(StorageTimeBound{EndOffset: 2, StoredByUnixMilli: 1})
+	require.Zero(t, a.EndOfRecordsOlderThan(time.UnixMilli(5999), time.Second))
+	require.EqualValues(t, 2, a.EndOfRecordsOlderThan(time.UnixMilli(6000), time.Second))
 }
 
-func TestArrivalsFileFormat(t *testing.T) {
-	a := Arrivals{Upgrade: Mark{1, 2, 3}, marks: []Mark{{4, 5, 6}}}
+func TestRecordStorageTimesFileKeepsItsFormat(t *testing.T) {
+	a := RecordStorageTimes{PreUpgradeRecords: StorageTimeBound{1, 2, 3}, bounds: []StorageTimeBound{{4, 5, 6}}}
 	require.Equal(t, "0000000000000001"+"00000002"+"0000000000000003"+"01"+"0000000000000004"+"00000005"+"0000000000000006",
 		hex.EncodeToString(a.Encode()))
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add((&Arrivals{marks: []Mark{{1, 2, 3}, {4, 5, 6}}}).Encode())
+	f.Add((&RecordStorageTimes{bounds: []StorageTimeBound{{1, 2, 3}, {4, 5, 6}}}).Encode())
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		if a, err := Decode(payload); err == nil {
-			again, err := Decode(a.Encode())
+		if a, err := DecodeStorageTimes(payload); err == nil {
+			again, err := DecodeStorageTimes(a.Encode())
 			require.NoError(t, err)
 			require.Equal(t, a, again)
 		}

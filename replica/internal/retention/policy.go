@@ -2,8 +2,9 @@
 // I/O and reads no clock.
 //
 // Producers choose the timestamps of records, so timestamps cannot say how long a record has been
-// stored. Each replica therefore keeps [Arrivals], which bound the arrival time of its records from
-// above. A missing or lost bound can delay a deletion, but never brings one forward.
+// stored. Each replica therefore keeps [RecordStorageTimes], which are upper bounds on when each
+// record was first stored (its storage time). A missing or lost bound can delay a deletion, but
+// never brings one forward.
 package retention
 
 import (
@@ -14,80 +15,81 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Interval is how often a broker records arrivals and applies retention and compaction.
+// Interval is how often a broker records storage times and applies retention and compaction.
 const Interval = 10 * time.Second
 
 // Never is the duration of a limit that does not apply.
 const Never time.Duration = math.MaxInt64
 
-// compactionGrace is the Policy.Grace of a compacted topic with unlimited retention.
-const compactionGrace = 7 * 24 * time.Hour
+// compactedTopicUpgradeGrace is the Policy.UpgradeGracePeriod of a compacted topic with unlimited
+// retention.
+const compactedTopicUpgradeGrace = 7 * 24 * time.Hour
 
 // A Policy holds the limits that follow from a topic's configuration.
 type Policy struct {
-	Age   time.Duration // age at which a record expires
-	Bytes int64         // size limit per partition; 0 means no limit
+	MaxAge time.Duration // age at which a record expires
+	Bytes  int64         // size limit per partition; 0 means no limit
 
-	RollAfter time.Duration // time from a segment's first arrival until the segment is closed
-	SaveEvery time.Duration // minimum time between two writes of the arrivals file
-	Grace     time.Duration // how long records written by an earlier release are exempt from the limits
+	RollSegmentAfter         time.Duration // time from a segment's first arrival until the segment is closed
+	StorageTimesSaveInterval time.Duration // minimum time between two writes of the arrivals file
+	UpgradeGracePeriod       time.Duration // how long records written by an earlier release are exempt from the limits
 
-	MinLag       time.Duration // how long a new record is exempt from compaction
-	CompactAfter time.Duration // time from a record's arrival until a compaction must cover it
-	TombstoneAge time.Duration // how long a tombstone survives after its first compaction
-	MergeWithin  time.Duration // compaction merges only segments that end in the same period of this length
+	MinCompactionLag   time.Duration // how long a new record is exempt from compaction
+	CompactAfter       time.Duration // time from a record's arrival until a compaction must cover it
+	TombstoneRetention time.Duration // how long a tombstone survives after its first compaction
+	SegmentMergeWindow time.Duration // compaction merges only segments that end in the same period of this length
 }
 
 // PolicyOf returns the policy of a topic.
 func PolicyOf(t partition.TopicConfig) Policy {
-	p := Policy{Age: Never, RollAfter: Never, CompactAfter: Never, MergeWithin: Never, Grace: orNever(t.Retention)}
+	p := Policy{MaxAge: Never, RollSegmentAfter: Never, CompactAfter: Never, SegmentMergeWindow: Never, UpgradeGracePeriod: neverIfNotPositive(t.Retention)}
 	if !t.Compact || t.CompactAndDelete {
-		p.Age, p.Bytes = orNever(t.Retention), max(t.RetentionBytes, 0)
+		p.MaxAge, p.Bytes = neverIfNotPositive(t.Retention), max(t.RetentionBytes, 0)
 	}
-	if p.Age != Never {
-		slack := max(p.Age/10, time.Minute)
-		p.RollAfter, p.MergeWithin = rollAfter(slack), slack/10
+	if p.MaxAge != Never {
+		slack := max(p.MaxAge/10, time.Minute)
+		p.RollSegmentAfter, p.SegmentMergeWindow = segmentRollAge(slack), slack/10
 	}
 	if t.Compact {
-		p.setCompaction(t)
+		p.setCompactionLimits(t)
 	}
-	p.RollAfter = min(p.RollAfter, orNever(t.SegmentAge))
-	p.SaveEvery = min(p.RollAfter/4, p.CompactAfter/20, time.Hour)
+	p.RollSegmentAfter = min(p.RollSegmentAfter, neverIfNotPositive(t.SegmentAge))
+	p.StorageTimesSaveInterval = min(p.RollSegmentAfter/4, p.CompactAfter/20, time.Hour)
 	return p
 }
 
-func (p *Policy) setCompaction(t partition.TopicConfig) {
-	p.MinLag = max(t.MinCompactionLag, 0)
-	p.TombstoneAge = orNever(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
+func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
+	p.MinCompactionLag = max(t.MinCompactionLag, 0)
+	p.TombstoneRetention = neverIfNotPositive(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
 	switch {
 	case t.MaxCompactionLag != 0:
-		p.Grace = 0 // the user has configured the compaction schedule explicitly
-	case p.Grace == Never:
-		p.Grace = compactionGrace
+		p.UpgradeGracePeriod = 0 // the user has configured the compaction schedule explicitly
+	case p.UpgradeGracePeriod == Never:
+		p.UpgradeGracePeriod = compactedTopicUpgradeGrace
 	}
 	if t.MaxCompactionLag < 0 {
 		return
 	}
-	slack := min(partition.DefaultMaxCompactionLag, Never-p.MinLag)
+	slack := min(partition.DefaultMaxCompactionLag, Never-p.MinCompactionLag)
 	if t.MaxCompactionLag > 0 {
-		slack = t.MaxCompactionLag - p.MinLag
+		slack = t.MaxCompactionLag - p.MinCompactionLag
 	}
 	// A tenth of the slack is left for the compaction itself.
-	p.CompactAfter = p.MinLag + max(slack-slack/10-3*Interval, 0)
-	if p.MinLag > 0 { // a segment is compactable only once its newest record is old enough
-		p.RollAfter = min(p.RollAfter, rollAfter(slack))
+	p.CompactAfter = p.MinCompactionLag + max(slack-slack/10-3*Interval, 0)
+	if p.MinCompactionLag > 0 { // a segment is compactable only once its newest record is old enough
+		p.RollSegmentAfter = min(p.RollSegmentAfter, segmentRollAge(slack))
 	}
 }
 
-// rollAfter returns the age at which to close segments so that no record outlives its limit by
+// segmentRollAge returns the age at which to close segments so that no record outlives its limit by
 // more than slack. A record waits for the newest one in the leader's segment, and on a follower's
 // disk also for the newest one in the follower's segment, so each may span a third of the slack.
 // The first arrival is recorded up to one Interval late, and half an Interval absorbs timer jitter.
-func rollAfter(slack time.Duration) time.Duration {
+func segmentRollAge(slack time.Duration) time.Duration {
 	return max((slack/3).Truncate(Interval)-Interval-Interval/2, 0)
 }
 
-func orNever(d time.Duration) time.Duration {
+func neverIfNotPositive(d time.Duration) time.Duration {
 	if d <= 0 {
 		return Never
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-func TestGraceFollowsRetention(t *testing.T) {
+func TestUpgradeGracePeriodDependsOnRetentionAndCompactionSettings(t *testing.T) {
 	for _, c := range []struct {
 		topic partition.TopicConfig
 		want  time.Duration
@@ -20,6 +20,6 @@ func TestGraceFollowsRetention(t *testing.T) {
 		{partition.TopicConfig{Retention: -1, Compact: true}, 7 * 24 * time.Hour},
 		{partition.TopicConfig{Retention: -1, Compact: true, MaxCompactionLag: time.Hour}, 0},
 	} {
-		require.Equal(t, c.want, PolicyOf(c.topic).Grace, "%+v", c.topic)
+		require.Equal(t, c.want, PolicyOf(c.topic).UpgradeGracePeriod, "%+v", c.topic)
 	}
 }
