@@ -17,16 +17,16 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 	if err != nil {
 		return 0, err
 	}
-	count := Offset(whole.lastDelta()) + 1
+	count := Offset(whole.lastOffsetDelta()) + 1
 	switch {
 	case len(rest) > 0:
-		return 0, badBatch("bytes behind the batch")
+		return 0, corruptBatchError("bytes behind the batch")
 	case count < 1:
-		return 0, badBatch("counts")
+		return 0, corruptBatchError("counts")
 	case len(b) > l.cfg.MaxBatchBytes+BatchOverhead:
 		return 0, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(b))
 	}
-	if last := l.state.epochs.last(); epoch < last || epoch < 0 {
+	if last := l.state.epochs.lastEpoch(); epoch < last || epoch < 0 {
 		return 0, fmt.Errorf("%w: epoch %d after %d", ErrOutOfOrder, epoch, last)
 	}
 	first = l.End()
@@ -51,34 +51,35 @@ func (l *Log) fitsSegment(base Offset, size int64, n int, last Offset) bool {
 	return size == 0 || size+int64(n) <= l.cfg.SegmentBytes && last-base <= maxRelativeOffset
 }
 
-// fitsActive reports whether n bytes ending at offset last may be appended to the active segment.
-func (l *Log) fitsActive(n int, last Offset) bool {
-	a := l.active
-	return a != nil && (a.size == 0 || !a.closed.Load()) && l.fitsSegment(a.base, a.size, n, last)
+// fitsActiveSegment reports whether n bytes ending at offset last may be appended to the active
+// segment.
+func (l *Log) fitsActiveSegment(n int, last Offset) bool {
+	a := l.activeSegment
+	return a != nil && (a.size == 0 || !a.closedToAppends.Load()) && l.fitsSegment(a.baseOffset, a.size, n, last)
 }
 
 // prepareAppend prepares a write of n bytes ending at offset last. It makes the epochs in starts
 // durable, and creates or rolls the active segment if necessary.
 func (l *Log) prepareAppend(starts epochCache, n int, last Offset) error {
-	e, active := l.state.epochs, l.active // only the writer changes these, so it needs no lock
-	newEpoch := len(starts) > 1 || len(starts) == 1 && e.last() != starts[0].epoch
-	fits := l.fitsActive(n, last)
+	e, active := l.state.epochs, l.activeSegment // only the writer changes these, so it needs no lock
+	newEpoch := len(starts) > 1 || len(starts) == 1 && e.lastEpoch() != starts[0].epoch
+	fits := l.fitsActiveSegment(n, last)
 	if !newEpoch && fits && !l.epochsDirty && !l.dirDirty {
-		return l.cfg.Space.charge(n) // common case; writeBatches checks that the log is writable
+		return l.cfg.Space.accountForWrite(n) // common case; writeBatches checks that the log is writable
 	}
 	l.mu.Lock()
 	err := l.state.checkWritable()
 	l.mu.Unlock()
 	if err == nil {
-		err = l.cfg.Space.charge(n)
+		err = l.cfg.Space.accountForWrite(n)
 	}
 	if err != nil {
 		return err
 	}
 	if newEpoch {
-		e = e.truncateStart(l.oldestBase())
+		e = e.truncateStart(l.oldestSegmentBase())
 		for _, s := range starts {
-			e = e.assign(s.epoch, s.start)
+			e = e.assign(s.epoch, s.startOffset)
 		}
 		l.setEpochs(e)
 	}
@@ -89,7 +90,7 @@ func (l *Log) prepareAppend(starts epochCache, n int, last Offset) error {
 	case active == nil:
 		err = l.createFirstSegment(l.End())
 	case !fits:
-		err = l.roll()
+		err = l.rollSegment()
 	}
 	if err != nil {
 		return err
@@ -100,45 +101,45 @@ func (l *Log) prepareAppend(starts epochCache, n int, last Offset) error {
 	return nil
 }
 
-// oldestBase returns the base offset of the oldest segment, which may be below the start of the
-// log.
-func (l *Log) oldestBase() Offset {
+// oldestSegmentBase returns the base offset of the oldest segment, which may be below the start of
+// the log.
+func (l *Log) oldestSegmentBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.state.segments) == 0 {
 		return l.End()
 	}
-	return l.state.segments[0].base
+	return l.state.segments[0].baseOffset
 }
 
 // createFirstSegment creates the files of a log that has no segments, starting with the flush
 // checkpoint.
 func (l *Log) createFirstSegment(base Offset) error {
-	if err := l.acquireBusy(); err != nil { // the checkpoint is guarded by state.busy
+	if err := l.acquireMaintenanceLock(); err != nil { // the checkpoint is guarded by the maintenance lock
 		return err
 	}
-	defer l.releaseBusy()
-	if l.bounds.reset {
-		old := l.pendingRemoval
-		l.pendingRemoval = nil
+	defer l.releaseMaintenanceLock()
+	if l.bounds.resetPending {
+		old := l.segmentsPendingRemoval
+		l.segmentsPendingRemoval = nil
 		return l.tryFinishReset(old)
 	}
 	if l.checkpoint == nil {
 		if err := l.syncDirEntries(); err != nil {
 			return err
 		}
-		w, err := createCheckpoint(l.fsys, l.dir, initialSlot(base), l.cfg.Now())
+		w, err := createCheckpoint(l.fsys, l.dir, emptyLogCheckpoint(base), l.cfg.Now())
 		if err != nil {
 			return l.failOnSyncError(err)
 		}
 		l.checkpoint = w
 	}
-	if l.checkpoint.last.end != base { // left over from an earlier attempt that failed
-		if err := l.checkpoint.write(initialSlot(base)); err != nil {
+	if l.checkpoint.lastSlot.flushedEnd != base { // left over from an earlier attempt that failed
+		if err := l.checkpoint.write(emptyLogCheckpoint(base)); err != nil {
 			return l.failOnSyncError(err)
 		}
 		if err := l.checkpoint.sync(l.cfg.Now()); err != nil {
-			return l.fail(err)
+			return l.failPermanently(err)
 		}
 	}
 	return l.addSegment(base)
@@ -149,17 +150,17 @@ func (l *Log) createFirstSegment(base Offset) error {
 func (l *Log) syncDirEntries() error {
 	for _, dir := range l.unsyncedDirs {
 		if err := syncExistingDirEntry(l.fsys, dir); err != nil {
-			return l.fail(err)
+			return l.failPermanently(err)
 		}
 	}
 	l.unsyncedDirs = nil
 	return nil
 }
 
-// roll starts a new segment at the end of the log. The previous segment is synced and sealed by the
-// next flush.
-func (l *Log) roll() error {
-	if err := l.trimPreallocated(l.active); err != nil {
+// rollSegment starts a new segment at the end of the log. The previous segment is synced and sealed
+// by the next flush.
+func (l *Log) rollSegment() error {
+	if err := l.trimPreallocated(l.activeSegment); err != nil {
 		return err
 	}
 	if err := l.addSegment(l.End()); err != nil {
@@ -167,21 +168,21 @@ func (l *Log) roll() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queueSnapshot()
+	l.queueProducerSnapshot()
 	return nil
 }
 
 // addSegment creates an empty active segment. The directory is synced later, before the first batch
 // is written.
 func (l *Log) addSegment(base Offset) error {
-	s := &segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), hasDigest: true}
-	s.index = segmentIndex{loaded: true, complete: true}
-	if !l.noSidecars {
-		if err := l.removeSidecars(s); err != nil {
+	s := &segment{baseOffset: base, path: segmentPath(l.dir, base), digest: newSegmentDigest(), hasDigest: true}
+	s.index = segmentIndex{loaded: true, coversWholeSegment: true}
+	if !l.noStaleSidecarFiles {
+		if err := l.removeSidecarFiles(s); err != nil {
 			return err
 		}
 	}
-	l.noSidecars = false
+	l.noStaleSidecarFiles = false
 	f, err := l.fsys.Create(s.path) // last, so that an error leaves no unused segment file
 	if err != nil {
 		return err
@@ -195,30 +196,31 @@ func (l *Log) addSegment(base Offset) error {
 	s.file = f
 	n := len(l.state.segments)
 	l.state.segments = append(l.state.segments[:n:n], s)
-	l.updateActiveClosed()
-	l.state.needsSealing = l.state.needsSealing || n > 0
-	l.active = s
+	l.updateActiveFileClosed()
+	l.state.hasUnsealedSegments = l.state.hasUnsealedSegments || n > 0
+	l.activeSegment = s
 	return nil
 }
 
-// keepEpochs, passed as an epoch, means that the batches already have their offsets and epochs.
-const keepEpochs = NoEpoch
+// keepAssignedEpochs, passed as an epoch, means that the batches already have their offsets and
+// epochs.
+const keepAssignedEpochs = NoEpoch
 
 // writeBatches appends data, which covers the offsets [first, end), to the active segment and the
-// tail cache. Unless epoch is keepEpochs, data is a single batch to which first and epoch are
-// assigned.
+// tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which first and epoch
+// are assigned.
 func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
-	s := l.active
+	s := l.activeSegment
 	pos := s.size
 	after := pos + int64(len(data))
 	l.mu.Lock()
 	err, file := l.state.checkWritable(), s.file
-	h, maxZeros := &l.state.flushPattern, l.cfg.ZerosAhead
+	h, maxZeros := &l.state.preallocHeuristic, l.cfg.ZerosAhead
 	zeroBytes := max(
 		h.preallocForFlushes(s.preallocEnd-after, maxZeros),
 		h.preallocForAppends(after-pos, after, s.preallocEnd, maxZeros, l.cfg.SegmentBytes),
 	)
-	l.state.appending = err == nil
+	l.state.appendInProgress = err == nil
 	if err == nil && file == nil {
 		s.pin()
 	}
@@ -226,21 +228,21 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 	if err != nil {
 		return err
 	}
-	l.limited.touch()
+	l.fileLimitFS.markRecentlyUsed()
 	if file == nil {
-		if file, err = l.reopenActive(s); err != nil {
+		if file, err = l.reopenActiveSegment(s); err != nil {
 			return err
 		}
 	}
 
 	cached := true
-	switch t, m := &l.state.tail, l.cfg.Memory; {
-	case epoch == keepEpochs && m.shouldBorrow(len(data)):
-		t.borrow(s, pos, first, data)
+	switch t, m := &l.state.tailCache, l.cfg.Memory; {
+	case epoch == keepAssignedEpochs && m.shouldCacheWithoutCopy(len(data)):
+		t.stageWithoutCopy(s, pos, first, data)
 		_, err = file.WriteAt(data, pos)
-	case epoch != keepEpochs && m.shouldCopy(len(data)):
-		buf := t.put(s, pos, first, data)
-		if epoch != keepEpochs {
+	case epoch != keepAssignedEpochs && m.shouldCacheCopy(len(data)):
+		buf := t.stageCopy(s, pos, first, data)
+		if epoch != keepAssignedEpochs {
 			Batch(buf).Place(first, epoch)
 		}
 		_, err = file.WriteAt(buf, pos)
@@ -260,18 +262,18 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.appending = false
+	l.state.appendInProgress = false
 	if err := l.state.checkWritable(); err != nil {
 		return err
 	}
 	if cached {
-		l.state.tail.commit(len(data), end)
+		l.state.tailCache.commitStaged(len(data), end)
 	}
 	l.indexBatches(s, data, pos, first, epoch)
-	l.updateProducers(data, first, epoch)
+	l.updateProducerState(data, first, epoch)
 	s.size, s.preallocEnd = after, preallocEnd
 	s.dirty = true
-	l.end.Store(int64(end))
+	l.endOffset.Store(int64(end))
 	return nil
 }
 
@@ -281,29 +283,29 @@ func (l *Log) indexBatches(s *segment, data []byte, pos int64, first Offset, epo
 	for at := int64(0); at < int64(len(data)); {
 		b := Batch(data[at:])
 		n := b.size()
-		if epoch != keepEpochs {
+		if epoch != keepAssignedEpochs {
 			b = append(Batch(l.headerBuf[:0]), b[:BatchOverhead]...)
 			b.Place(first, epoch)
 		}
-		s.digest.add(b, s.base)
-		s.index.maybeAdd(int64(b.Last()-s.base), pos+at, s.digest, l.cfg.IndexInterval)
+		s.digest.addBatch(b, s.baseOffset)
+		s.index.maybeAddEntry(int64(b.Last()-s.baseOffset), pos+at, s.digest, l.cfg.IndexInterval)
 		at += n
 	}
 }
 
-// updateProducers applies the appended batches to the producer table. l.mu must be held.
-func (l *Log) updateProducers(data []byte, first Offset, epoch Epoch) {
+// updateProducerState applies the appended batches to the producer table. l.mu must be held.
+func (l *Log) updateProducerState(data []byte, first Offset, epoch Epoch) {
 	for len(data) > 0 {
 		b := Batch(data)
 		data = data[b.size():]
 		if b.ProducerID() < 0 {
 			continue
 		}
-		if epoch != keepEpochs {
+		if epoch != keepAssignedEpochs {
 			b = append(Batch(l.headerBuf[:0]), b[:BatchOverhead]...)
 			b.Place(first, epoch)
 		}
-		l.producers.update(b[:min(int64(len(b)), b.size())], l.cfg.Now().UnixMilli())
+		l.producers.applyBatch(b[:min(int64(len(b)), b.size())], l.cfg.Now().UnixMilli())
 	}
 }
 
@@ -311,7 +313,7 @@ func (l *Log) updateProducers(data []byte, first Offset, epoch Epoch) {
 // it writes a copy of the header separately, because data must not be modified and a second system
 // call is cheaper than copying a large batch.
 func writeUncached(file File, pos int64, data []byte, first Offset, epoch Epoch) error {
-	if epoch != keepEpochs {
+	if epoch != keepAssignedEpochs {
 		header := Batch(append([]byte(nil), data[:BatchOverhead]...))
 		header.Place(first, epoch)
 		if _, err := file.WriteAt(header, pos); err != nil {
@@ -331,12 +333,12 @@ func (l *Log) rollBackWrite(s *segment, file File, pos int64, err error) error {
 	l.mu.Unlock()
 	if fatal == nil {
 		if truncErr := Patiently(func() error { return file.Truncate(pos) }); truncErr != nil {
-			fatal = l.fail(errors.Join(err, truncErr))
+			fatal = l.failPermanently(errors.Join(err, truncErr))
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.appending = false
+	l.state.appendInProgress = false
 	if fatal != nil {
 		return fatal
 	}
@@ -354,8 +356,8 @@ func (l *Log) BeginEpoch(epoch Epoch) error {
 	switch {
 	case err != nil:
 		return err
-	case epoch < e.last() || epoch < 0:
-		return fmt.Errorf("%w: epoch %d after %d", ErrOutOfOrder, epoch, e.last())
+	case epoch < e.lastEpoch() || epoch < 0:
+		return fmt.Errorf("%w: epoch %d after %d", ErrOutOfOrder, epoch, e.lastEpoch())
 	}
 	l.setEpochs(e.assign(epoch, l.End()))
 	return nil
@@ -365,6 +367,6 @@ func (l *Log) BeginEpoch(epoch Epoch) error {
 // not, the append also has to open a file, start a segment or an epoch, or sync the directory,
 // which can take a long time on a slow disk. Only the writer may call OnlyWrites.
 func (l *Log) OnlyWrites(epoch Epoch, n int) bool {
-	return !l.activeClosed.Load() && l.state.epochs.last() == epoch && !l.epochsDirty && !l.dirDirty &&
-		l.fitsActive(n, l.End()+Offset(n))
+	return !l.activeFileClosed.Load() && l.state.epochs.lastEpoch() == epoch && !l.epochsDirty && !l.dirDirty &&
+		l.fitsActiveSegment(n, l.End()+Offset(n))
 }

@@ -13,72 +13,78 @@ type Batch []byte
 // error matches [ErrShort] if data ends in the middle of the batch, and [ErrCorrupt] if data does
 // not begin with a batch.
 func SplitBatch(data []byte) (b Batch, rest []byte, err error) {
-	if len(data) < atMagic+1 {
+	if len(data) < batchMagicPos+1 {
 		return nil, data, ErrShort
 	}
-	length := int64(int32(binary.BigEndian.Uint32(data[atLength:])))
+	length := int64(int32(binary.BigEndian.Uint32(data[batchLengthPos:])))
 	switch {
-	case length < minLength:
-		return nil, data, badBatch("length")
-	case data[atMagic] != batchMagic:
-		return nil, data, badBatch("magic")
-	case lengthEnd+length > int64(len(data)):
+	case length < minBatchLength:
+		return nil, data, corruptBatchError("length")
+	case data[batchMagicPos] != batchMagic:
+		return nil, data, corruptBatchError("magic")
+	case batchLengthFieldEnd+length > int64(len(data)):
 		return nil, data, ErrShort
 	}
-	n := int(lengthEnd + length)
+	n := int(batchLengthFieldEnd + length)
 	return Batch(data[:n:n]), data[n:], nil
 }
 
 // First returns the offset of the first record.
-func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[atFirstOffset:])) }
+func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[batchBaseOffsetPos:])) }
 
 // Last returns the offset of the last record.
-func (b Batch) Last() Offset { return b.First() + Offset(b.lastDelta()) }
+func (b Batch) Last() Offset { return b.First() + Offset(b.lastOffsetDelta()) }
 
 // Next returns the offset that follows the batch.
 func (b Batch) Next() Offset { return b.Last() + 1 }
 
 // Epoch returns the epoch of the leader that appended the batch.
-func (b Batch) Epoch() Epoch { return Epoch(binary.BigEndian.Uint32(b[atEpoch:])) }
+func (b Batch) Epoch() Epoch { return Epoch(binary.BigEndian.Uint32(b[batchLeaderEpochPos:])) }
 
 // Count returns the number of records.
-func (b Batch) Count() int { return int(int32(binary.BigEndian.Uint32(b[atCount:]))) }
+func (b Batch) Count() int { return int(int32(binary.BigEndian.Uint32(b[batchRecordCountPos:]))) }
 
 // BaseTimestamp returns the timestamp to which the records' timestamps are relative, in
 // milliseconds since the Unix epoch.
-func (b Batch) BaseTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atBaseTimestamp:])) }
+func (b Batch) BaseTimestamp() int64 {
+	return int64(binary.BigEndian.Uint64(b[batchBaseTimestampPos:]))
+}
 
 // MaxTimestamp returns the greatest record timestamp, in milliseconds since the Unix epoch.
-func (b Batch) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[atMaxTimestamp:])) }
+func (b Batch) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[batchMaxTimestampPos:])) }
 
 // Attributes returns the attribute bits. See format.go for their meaning.
-func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[atAttrs:]) }
+func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[batchAttributesPos:]) }
 
 // ProducerID returns the id of the idempotent producer, or -1 if there is none.
-func (b Batch) ProducerID() int64 { return int64(binary.BigEndian.Uint64(b[atProducer:])) }
+func (b Batch) ProducerID() int64 { return int64(binary.BigEndian.Uint64(b[batchProducerIDPos:])) }
 
 // ProducerEpoch returns the epoch of the idempotent producer, or -1 if there is none.
-func (b Batch) ProducerEpoch() int16 { return int16(binary.BigEndian.Uint16(b[atProducerEpoch:])) }
+func (b Batch) ProducerEpoch() int16 {
+	return int16(binary.BigEndian.Uint16(b[batchProducerEpochPos:]))
+}
 
 // BaseSequence returns the producer's sequence number of the first record, or -1 if there is no
 // idempotent producer.
-func (b Batch) BaseSequence() int32 { return int32(binary.BigEndian.Uint32(b[atSequence:])) }
+func (b Batch) BaseSequence() int32 { return int32(binary.BigEndian.Uint32(b[batchBaseSequencePos:])) }
 
 // Compression returns the codec of the records. It is meaningless for a batch without records.
-func (b Batch) Compression() Compression { return Compression(b.Attributes() & attrCodec) }
+func (b Batch) Compression() Compression { return Compression(b.Attributes() & attrCodecMask) }
 
-func (b Batch) lastDelta() int32 { return int32(binary.BigEndian.Uint32(b[atLastDelta:])) }
+func (b Batch) lastOffsetDelta() int32 {
+	return int32(binary.BigEndian.Uint32(b[batchLastOffsetDeltaPos:]))
+}
 
 // size returns the total size of the batch according to its header.
 func (b Batch) size() int64 {
-	return lengthEnd + int64(int32(binary.BigEndian.Uint32(b[atLength:])))
+	return batchLengthFieldEnd + int64(int32(binary.BigEndian.Uint32(b[batchLengthPos:])))
 }
 
 // Place assigns the offset of the first record and the leader epoch, modifying b in place. The
 // checksum does not cover these fields.
 func (b Batch) Place(first Offset, epoch Epoch) {
-	binary.BigEndian.PutUint64(b[atFirstOffset:], uint64(first))
-	binary.BigEndian.PutUint32(b[atEpoch:], uint32(epoch))
+	binary.BigEndian.PutUint64(b[batchBaseOffsetPos:], uint64(first))
+	binary.BigEndian.PutUint32(b[batchLeaderEpochPos:], uint32(epoch))
 }
 
 // Check verifies that b is exactly one intact batch, by its length, magic byte, checksum,
@@ -90,21 +96,21 @@ func (b Batch) Place(first Offset, epoch Epoch) {
 func (b Batch) Check() error {
 	switch {
 	case len(b) < BatchOverhead:
-		return badBatch("header")
+		return corruptBatchError("header")
 	case b.size() != int64(len(b)):
-		return badBatch("length")
-	case b[atMagic] != batchMagic:
-		return badBatch("magic")
-	case binary.BigEndian.Uint32(b[atCRC:]) != checksum(b[atAttrs:]):
-		return badBatch("checksum")
-	case b.Attributes()&attrUnknown != 0:
-		return badBatch("attributes")
-	case b.lastDelta() < 0 || b.Count() < 0 || int64(b.Count()) > int64(b.lastDelta())+1:
-		return badBatch("counts")
+		return corruptBatchError("length")
+	case b[batchMagicPos] != batchMagic:
+		return corruptBatchError("magic")
+	case binary.BigEndian.Uint32(b[batchCRCPos:]) != checksum(b[batchAttributesPos:]):
+		return corruptBatchError("checksum")
+	case b.Attributes()&attrUnknownMask != 0:
+		return corruptBatchError("attributes")
+	case b.lastOffsetDelta() < 0 || b.Count() < 0 || int64(b.Count()) > int64(b.lastOffsetDelta())+1:
+		return corruptBatchError("counts")
 	case b.Count() == 0 && len(b) > BatchOverhead:
-		return badBatch("bytes in a batch without records")
+		return corruptBatchError("bytes in a batch without records")
 	case b.First() < 0 || b.Next() < 0: // the next offset must not overflow
-		return badBatch("offset")
+		return corruptBatchError("offset")
 	}
 	if b.Count() == 0 {
 		return nil // no records, so the codec is irrelevant
@@ -122,6 +128,6 @@ func (b Batch) CheckRecords() error { return b.CheckRecordsWithin(MaxInflatedByt
 // CheckRecordsWithin is like [Batch.CheckRecords], but fails with [ErrTooLarge] if compressed
 // records expand to more than inflated bytes. The limit is capped at [MaxInflatedBytes].
 func (b Batch) CheckRecordsWithin(inflated int) error {
-	_, err := b.validate(context.Background(), unbudgeted, inflated)
+	_, err := b.validate(context.Background(), unlimitedDecompressionBudget, inflated)
 	return err
 }

@@ -25,7 +25,7 @@ func goldenBatch() Batch {
 
 // The expected bytes were assembled by hand from Kafka's description of the format. They must never
 // change, because existing logs contain this format.
-func TestBatchGolden(t *testing.T) {
+func TestBatchEncodingMatchesKafkaFormat(t *testing.T) {
 	records := "" +
 		"26" + "00" + "00" + "00" + "02" + "6b" + "0a" + "68656c6c6f" + "04" + "02" + "68" + "02" + "01" + "02" + "6e" + "01" +
 		"0c" + "00" + "03" + "02" + "01" + "01" + "00" +
@@ -41,7 +41,7 @@ func TestBatchGolden(t *testing.T) {
 	require.Equal(t, hex.EncodeToString(append(head, covered...)), hex.EncodeToString(goldenBatch()))
 }
 
-func TestBatchAccessorsAndRecords(t *testing.T) {
+func TestBatchReturnsItsHeaderFieldsAndRecords(t *testing.T) {
 	b := goldenBatch()
 	require.NoError(t, b.Check())
 	require.NoError(t, b.CheckRecords())
@@ -67,9 +67,10 @@ func TestBatchAccessorsAndRecords(t *testing.T) {
 	}, got)
 }
 
-// fixChecksum recomputes the checksum of b in place, so that a test reaches the later validations.
-func fixChecksum(b Batch) Batch {
-	binary.BigEndian.PutUint32(b[atCRC:], checksum(b[atAttrs:]))
+// recomputeChecksum recomputes the checksum of b in place, so that a test reaches the later
+// validations.
+func recomputeChecksum(b Batch) Batch {
+	binary.BigEndian.PutUint32(b[batchCRCPos:], checksum(b[batchAttributesPos:]))
 	return b
 }
 
@@ -80,21 +81,21 @@ func TestBatchCheckRejectsInvalidBatches(t *testing.T) {
 		check  error // expected from Check
 	}{
 		"a flipped bit in a record":         {func(b Batch) Batch { b[70] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"a flipped bit in the crc":          {func(b Batch) Batch { b[atCRC] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"another magic":                     {func(b Batch) Batch { b[atMagic] = 1; return b }, ErrCorrupt, ErrCorrupt},
+		"a flipped bit in the crc":          {func(b Batch) Batch { b[batchCRCPos] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
+		"another magic":                     {func(b Batch) Batch { b[batchMagicPos] = 1; return b }, ErrCorrupt, ErrCorrupt},
 		"bytes missing":                     {func(b Batch) Batch { return b[:len(b)-1] }, ErrCorrupt, ErrCorrupt},
 		"less than a header":                {func(b Batch) Batch { return b[:60] }, ErrCorrupt, ErrCorrupt},
-		"unknown attributes":                {func(b Batch) Batch { b[atAttrs] = 1; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
-		"unknown codec 5":                   {func(b Batch) Batch { b[atAttrs+1] = 5; return fixChecksum(b) }, ErrUnsupported, ErrUnsupported},
-		"unknown codec 7":                   {func(b Batch) Batch { b[atAttrs+1] = 7; return fixChecksum(b) }, ErrUnsupported, ErrUnsupported},
-		"codec set on uncompressed records": {func(b Batch) Batch { b[atAttrs+1] = 4; return fixChecksum(b) }, ErrCorrupt, nil},
-		"a transaction":                     {func(b Batch) Batch { b[atAttrs+1] = 16; return fixChecksum(b) }, ErrUnsupported, nil},
-		"a control batch":                   {func(b Batch) Batch { b[atAttrs+1] = 32; return fixChecksum(b) }, ErrCorrupt, nil},
-		"fewer records than offsets":        {func(b Batch) Batch { b[atCount+3] = 2; return fixChecksum(b) }, ErrCorrupt, nil},
-		"more records than offsets":         {func(b Batch) Batch { b[atCount+3] = 4; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
-		"a negative count":                  {func(b Batch) Batch { b[atCount] = 0xff; return fixChecksum(b) }, ErrCorrupt, ErrCorrupt},
-		"a record that is too long":         {func(b Batch) Batch { b[BatchOverhead] = 0x7e; return fixChecksum(b) }, ErrCorrupt, nil},
-		"gap in the offsets":                {func(b Batch) Batch { b[BatchOverhead+3] = 2; return fixChecksum(b) }, ErrCorrupt, nil},
+		"unknown attributes":                {func(b Batch) Batch { b[batchAttributesPos] = 1; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"unknown codec 5":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 5; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"unknown codec 7":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 7; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"codec set on uncompressed records": {func(b Batch) Batch { b[batchAttributesPos+1] = 4; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"a transaction":                     {func(b Batch) Batch { b[batchAttributesPos+1] = 16; return recomputeChecksum(b) }, ErrUnsupported, nil},
+		"a control batch":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 32; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"fewer records than offsets":        {func(b Batch) Batch { b[batchRecordCountPos+3] = 2; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"more records than offsets":         {func(b Batch) Batch { b[batchRecordCountPos+3] = 4; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"a negative count":                  {func(b Batch) Batch { b[batchRecordCountPos] = 0xff; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"a record that is too long":         {func(b Batch) Batch { b[BatchOverhead] = 0x7e; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"gap in the offsets":                {func(b Batch) Batch { b[BatchOverhead+3] = 2; return recomputeChecksum(b) }, ErrCorrupt, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := c.change(goldenBatch())
@@ -123,7 +124,7 @@ func TestSplitBatchRejectsShortOrCorruptInput(t *testing.T) {
 	require.ErrorIs(t, err, ErrCorrupt)
 }
 
-func TestRecordSizeIsAnUpperBound(t *testing.T) {
+func TestRecordSizeNeverUnderestimatesEncodedSize(t *testing.T) {
 	for _, n := range []int{0, 1, 63, 64, 8191, 8192, 1 << 20} {
 		v := []byte(strings.Repeat("x", n))
 		headers := []Header{{Key: string(v[:n/2]), Value: v}, {}}
@@ -137,7 +138,7 @@ func TestRecordSizeIsAnUpperBound(t *testing.T) {
 	}
 }
 
-func TestBuilderIsReusedWithoutAllocating(t *testing.T) {
+func TestBatchBuilderIsReusedWithoutAllocating(t *testing.T) {
 	var b Builder
 	value := make([]byte, 100)
 	require.Zero(t, testing.AllocsPerRun(100, func() {
@@ -156,7 +157,7 @@ func FuzzBatch(f *testing.F) {
 	f.Add(make([]byte, 100))
 	for _, codec := range codecs {
 		var b Builder
-		buildRides(&b, 1<<10)
+		fillWithSampleRecords(&b, 1<<10)
 		f.Add([]byte(b.Compress(codec)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -166,7 +167,7 @@ func FuzzBatch(f *testing.F) {
 		}
 		require.Equal(t, len(data), len(b)+len(rest))
 		if len(b) >= BatchOverhead {
-			fixChecksum(b) // so that most inputs get past the checksum
+			recomputeChecksum(b) // so that most inputs get past the checksum
 		}
 		if b.Check() != nil {
 			return
@@ -224,17 +225,17 @@ func TestRecordReaderResumesAndStopsAtCorruption(t *testing.T) {
 }
 
 // varint has its own fast path for short numbers, which must agree with the standard library.
-func TestVarint(t *testing.T) {
+func TestVarintDecodingMatchesStandardLibrary(t *testing.T) {
 	for first := range 256 {
 		for second := range 256 {
 			for _, b := range [][]byte{{byte(first)}, {byte(first), byte(second)}, {byte(first), byte(second), 1}} {
 				want, size := binary.Varint(b)
-				v, n := varint(b)
+				v, n := decodeVarint(b)
 				require.Equal(t, max(size, 0), n, "%x", b)
 				require.Equal(t, want, v, "%x", b)
 			}
 		}
 	}
-	_, n := varint(nil)
+	_, n := decodeVarint(nil)
 	require.Zero(t, n)
 }

@@ -35,7 +35,7 @@ func BenchmarkCompact(b *testing.B) {
 	}
 	var l *log.Log
 	var dir string
-	ours := benchSide{
+	ours := benchVariant{
 		setUp: func(b *testing.B) {
 			dir = b.TempDir()
 			var err error
@@ -43,7 +43,7 @@ func BenchmarkCompact(b *testing.B) {
 			require.NoError(b, err)
 			fill(b, l)
 		},
-		run: func(b *testing.B) int {
+		runTimed: func(b *testing.B) int {
 			c, err := l.Compact(b.Context(), time.UnixMilli(2), log.CompactConfig{UpTo: l.End()})
 			require.NoError(b, err)
 			require.True(b, c.Ran)
@@ -52,13 +52,13 @@ func BenchmarkCompact(b *testing.B) {
 		tearDown: func(b *testing.B) { require.NoError(b, l.Close()) },
 	}
 	var raw []byte
-	baseline := benchSide{
+	baseline := benchVariant{
 		setUp: func(b *testing.B) {
 			dir = b.TempDir()
 			raw = make([]byte, records*size)
 			require.NoError(b, os.WriteFile(filepath.Join(dir, "in"), raw, 0o600))
 		},
-		run: func(b *testing.B) int {
+		runTimed: func(b *testing.B) int {
 			in, err := os.Open(filepath.Join(dir, "in"))
 			require.NoError(b, err)
 			out, err := os.Create(filepath.Join(dir, "out"))

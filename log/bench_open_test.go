@@ -32,9 +32,9 @@ func BenchmarkOpenAfterDeath(b *testing.B) {
 
 	var l *log.Log
 	var rec log.Recovery
-	ours := benchSide{
+	ours := benchVariant{
 		setUp: func(b *testing.B) { require.NoError(b, os.WriteFile(checkpointPath, before, 0o600)) },
-		run: func(b *testing.B) int {
+		runTimed: func(b *testing.B) int {
 			l, rec, err = log.Open(log.OS(), dir, log.Config{})
 			require.NoError(b, err)
 			return 1
@@ -45,10 +45,10 @@ func BenchmarkOpenAfterDeath(b *testing.B) {
 			require.NoError(b, l.Close())
 		},
 	}
-	ours.timeRound(b) // warm up: this syncs the crashed process's unsynced data
+	ours.measureNanosPerBatch(b) // warm up: this syncs the crashed process's unsynced data
 	data := make([]byte, rec.Scanned/int64(len(batch))*int64(len(batch)))
 	none := func(*testing.B) {}
-	baseline := benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
+	baseline := benchVariant{setUp: none, tearDown: none, runTimed: func(b *testing.B) int {
 		f, err := os.Open(filepath.Join(dir, fmt.Sprintf("%020d.log", 0)))
 		require.NoError(b, err)
 		_, err = f.ReadAt(data, 0)

@@ -17,7 +17,7 @@ import (
 func BenchmarkRead(b *testing.B) {
 	const step = 1 << 20
 	batch := benchBatch(1<<10, 100)
-	n := roundBytes / len(batch)
+	n := bytesPerBenchRound / len(batch)
 	dir := b.TempDir()
 	l := openLog(b, log.OS(), dir, log.Config{})
 	for range n {
@@ -32,7 +32,7 @@ func BenchmarkRead(b *testing.B) {
 	require.NoError(b, err)
 	defer f.Close()
 	none := func(*testing.B) {}
-	baseline := benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
+	baseline := benchVariant{setUp: none, tearDown: none, runTimed: func(b *testing.B) int {
 		table := crc32.MakeTable(crc32.Castagnoli)
 		buf := make([]byte, step/len(batch)*len(batch))
 		for i := 0; i < n; {
@@ -50,8 +50,8 @@ func BenchmarkRead(b *testing.B) {
 		}
 		return n
 	}}
-	readAll := func(read func(from log.Offset) ([]byte, error), each func(log.Batch)) benchSide {
-		return benchSide{setUp: none, tearDown: none, run: func(b *testing.B) int {
+	readAll := func(read func(from log.Offset) ([]byte, error), each func(log.Batch)) benchVariant {
+		return benchVariant{setUp: none, tearDown: none, runTimed: func(b *testing.B) int {
 			for at := log.Offset(0); at < end; {
 				data, err := read(at)
 				if err != nil {
@@ -80,12 +80,12 @@ func BenchmarkRead(b *testing.B) {
 			}
 		}
 	}
-	versus := func(ours benchSide) func(b *testing.B) {
+	versus := func(ours benchVariant) func(b *testing.B) {
 		return func(b *testing.B) {
 			compareWithBaseline(b, timePerBatch(5.0e6, 100), baseline, ours)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			ours.run(b)
+			ours.runTimed(b)
 			runtime.ReadMemStats(&after)
 			b.ReportMetric(float64(after.Mallocs-before.Mallocs)/float64(end), "allocs/record")
 		}

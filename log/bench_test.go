@@ -27,28 +27,28 @@ import (
 //
 // For stable results, run: go test -bench . -benchtime 30x
 
-// A benchSide is one side of a comparison: the baseline or the log.
-type benchSide struct {
+// A benchVariant is one side of a comparison: the baseline or the log.
+type benchVariant struct {
 	// setUp prepares a round.
 	setUp func(b *testing.B)
-	// run is the timed part of a round. It returns the number of batches processed.
-	run func(b *testing.B) int
+	// runTimed is the timed part of a round. It returns the number of batches processed.
+	runTimed func(b *testing.B) int
 	// tearDown cleans up after a round.
 	tearDown func(b *testing.B)
 }
 
 // compareWithBaseline runs rounds of both sides and reports the medians. reference is the
 // baseline's time per batch on the reference machine, or 0 if unknown.
-func compareWithBaseline(b *testing.B, reference time.Duration, baseline, ours benchSide) {
+func compareWithBaseline(b *testing.B, reference time.Duration, baseline, ours benchVariant) {
 	var baselineTimes, times, ratios []float64
 	for i := 0; b.Loop(); i++ {
-		order := []*benchSide{&baseline, &ours}
+		order := []*benchVariant{&baseline, &ours}
 		if i%2 == 1 {
 			slices.Reverse(order)
 		}
 		var l, o float64
 		for _, s := range order {
-			ns := s.timeRound(b)
+			ns := s.measureNanosPerBatch(b)
 			if s == &baseline {
 				l = ns
 			} else {
@@ -66,12 +66,12 @@ func compareWithBaseline(b *testing.B, reference time.Duration, baseline, ours b
 	b.ReportMetric(0, "ns/op") // suppress the time per round, which is meaningless
 }
 
-// timeRound runs one round and returns the nanoseconds per batch.
-func (s *benchSide) timeRound(b *testing.B) float64 {
+// measureNanosPerBatch runs one round and returns the nanoseconds per batch.
+func (s *benchVariant) measureNanosPerBatch(b *testing.B) float64 {
 	s.setUp(b)
 	runtime.GC() // so that neither side pays for the other's garbage
 	began := time.Now()
-	n := s.run(b)
+	n := s.runTimed(b)
 	took := time.Since(began)
 	s.tearDown(b)
 	return float64(took) / float64(n)
@@ -90,13 +90,13 @@ func benchBatch(bytes, records int) log.Batch {
 	return b.Build()
 }
 
-// A rawFile is the baseline for appends. It writes batches consecutively to a plain file.
-type rawFile struct {
+// A baselineFile is the baseline for appends. It writes batches consecutively to a plain file.
+type baselineFile struct {
 	*os.File
 	size int64
 }
 
-func (f *rawFile) setUp(b *testing.B, batch []byte) {
+func (f *baselineFile) setUp(b *testing.B, batch []byte) {
 	var err error
 	f.File, err = os.Create(filepath.Join(b.TempDir(), "raw"))
 	require.NoError(b, err)
@@ -104,7 +104,7 @@ func (f *rawFile) setUp(b *testing.B, batch []byte) {
 	f.append(b, batch)
 }
 
-func (f *rawFile) append(b *testing.B, batch []byte) {
+func (f *baselineFile) append(b *testing.B, batch []byte) {
 	if _, err := f.WriteAt(batch, f.size); err != nil {
 		b.Fatal(err)
 	}
@@ -112,11 +112,11 @@ func (f *rawFile) append(b *testing.B, batch []byte) {
 }
 
 // tearDown discards the data, so that its writeback does not slow down the next round.
-func (f *rawFile) tearDown(b *testing.B) {
+func (f *baselineFile) tearDown(b *testing.B) {
 	require.NoError(b, errors.Join(f.Truncate(0), f.Sync(), f.Close()))
 }
 
-// A benchLog is the log that is compared with a rawFile.
+// A benchLog is the log that is compared with a baselineFile.
 type benchLog struct{ *log.Log }
 
 func (l *benchLog) setUp(b *testing.B, batch []byte) {

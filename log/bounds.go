@@ -29,101 +29,102 @@ import (
 //   - before a compaction that dropped tombstones replaces the original segments
 //   - before a reset removes its first file
 const (
-	boundsFile    = "bounds"
-	boundsMagic   = 0x53424E44 // "SBND"
-	boundsVersion = 2
-	boundsSize    = 33 // payload size in version 1
+	boundsFileName    = "bounds"
+	boundsFileMagic   = 0x53424E44 // "SBND"
+	boundsFileVersion = 2
+	boundsPayloadSize = 33 // payload size in version 1
 )
 
-// bounds is the decoded contents of the bounds file.
-type bounds struct {
-	start, removedBelow, compactedBelow Offset
-	nextHorizon                         int64
-	reset                               bool
-	firstLive                           Offset // ignored unless it is above start
+// logBounds is the decoded contents of the bounds file.
+type logBounds struct {
+	startOffset, tombstonesRemovedBelow, compactedBelow Offset
+	nextDeleteHorizon                                   int64
+	resetPending                                        bool
+	firstUndeletedOffset                                Offset // ignored unless it is above startOffset
 }
 
-func (b bounds) version() uint16 {
-	if b.firstLive > b.start {
+func (b logBounds) formatVersion() uint16 {
+	if b.firstUndeletedOffset > b.startOffset {
 		return 2
 	}
 	return 1
 }
 
-func (b bounds) encode() []byte {
-	p := binary.BigEndian.AppendUint64(make([]byte, 0, boundsSize), uint64(b.start))
-	p = binary.BigEndian.AppendUint64(p, uint64(b.removedBelow))
+func (b logBounds) encode() []byte {
+	p := binary.BigEndian.AppendUint64(make([]byte, 0, boundsPayloadSize), uint64(b.startOffset))
+	p = binary.BigEndian.AppendUint64(p, uint64(b.tombstonesRemovedBelow))
 	p = binary.BigEndian.AppendUint64(p, uint64(b.compactedBelow))
-	p = binary.BigEndian.AppendUint64(p, uint64(b.nextHorizon))
+	p = binary.BigEndian.AppendUint64(p, uint64(b.nextDeleteHorizon))
 	p = append(p, 0)
-	if b.reset {
-		p[boundsSize-1] = 1
+	if b.resetPending {
+		p[boundsPayloadSize-1] = 1
 	}
-	if b.firstLive > b.start {
-		p = binary.BigEndian.AppendUint64(p, uint64(b.firstLive))
+	if b.firstUndeletedOffset > b.startOffset {
+		p = binary.BigEndian.AppendUint64(p, uint64(b.firstUndeletedOffset))
 	}
 	return p
 }
 
-func decodeBounds(p []byte) (bounds, error) {
-	bad := &CorruptError{File: boundsFile, Offset: -1, Reason: "bounds"}
-	if len(p) != boundsSize && len(p) != boundsSize+8 || p[boundsSize-1] > 1 {
-		return bounds{}, bad
+func decodeLogBounds(p []byte) (logBounds, error) {
+	bad := &CorruptError{File: boundsFileName, Offset: -1, Reason: "bounds"}
+	if len(p) != boundsPayloadSize && len(p) != boundsPayloadSize+8 || p[boundsPayloadSize-1] > 1 {
+		return logBounds{}, bad
 	}
-	b := bounds{
-		start:          Offset(binary.BigEndian.Uint64(p)),
-		removedBelow:   Offset(binary.BigEndian.Uint64(p[8:])),
-		compactedBelow: Offset(binary.BigEndian.Uint64(p[16:])),
-		nextHorizon:    int64(binary.BigEndian.Uint64(p[24:])),
-		reset:          p[32] == 1,
+	b := logBounds{
+		startOffset:            Offset(binary.BigEndian.Uint64(p)),
+		tombstonesRemovedBelow: Offset(binary.BigEndian.Uint64(p[8:])),
+		compactedBelow:         Offset(binary.BigEndian.Uint64(p[16:])),
+		nextDeleteHorizon:      int64(binary.BigEndian.Uint64(p[24:])),
+		resetPending:           p[32] == 1,
 	}
-	if len(p) > boundsSize {
-		if b.firstLive = Offset(binary.BigEndian.Uint64(p[boundsSize:])); b.firstLive <= b.start {
-			return bounds{}, bad
+	if len(p) > boundsPayloadSize {
+		if b.firstUndeletedOffset = Offset(binary.BigEndian.Uint64(p[boundsPayloadSize:])); b.firstUndeletedOffset <= b.startOffset {
+			return logBounds{}, bad
 		}
 	}
-	if b.start < 0 || b.removedBelow < 0 || b.compactedBelow < 0 {
-		return bounds{}, bad
+	if b.startOffset < 0 || b.tombstonesRemovedBelow < 0 || b.compactedBelow < 0 {
+		return logBounds{}, bad
 	}
 	return b, nil
 }
 
-// readBounds reads the bounds file. If there is none, it returns the bounds of a log from which
+// readLogBounds reads the bounds file. If there is none, it returns the bounds of a log from which
 // nothing has been removed.
-func readBounds(fsys FS, dir string) (bounds, error) {
-	p, err := ReadFile(fsys, filepath.Join(dir, boundsFile), boundsMagic, boundsVersion)
+func readLogBounds(fsys FS, dir string) (logBounds, error) {
+	p, err := ReadFile(fsys, filepath.Join(dir, boundsFileName), boundsFileMagic, boundsFileVersion)
 	if errors.Is(err, fs.ErrNotExist) {
-		return bounds{nextHorizon: noHorizon}, nil
+		return logBounds{nextDeleteHorizon: noDeleteHorizon}, nil
 	}
 	if err != nil {
-		return bounds{}, err
+		return logBounds{}, err
 	}
-	return decodeBounds(p)
+	return decodeLogBounds(p)
 }
 
-// saveBounds durably writes b and then makes it the log's bounds. state.busy must be held.
-func (l *Log) saveBounds(b bounds) error {
+// saveLogBounds durably writes b and then makes it the log's bounds. The maintenance lock must be
+// held.
+func (l *Log) saveLogBounds(b logBounds) error {
 	if b == l.bounds {
 		return nil
 	}
-	if err := WriteFile(l.fsys, filepath.Join(l.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {
+	if err := WriteFile(l.fsys, filepath.Join(l.dir, boundsFileName), boundsFileMagic, b.formatVersion(), b.encode()); err != nil {
 		return l.failOnSyncError(err)
 	}
 	l.bounds = b
-	l.publishBounds()
+	l.publishLogBounds()
 	return nil
 }
 
-// publishBounds makes the bounds visible to calls that do not hold state.busy.
-func (l *Log) publishBounds() {
-	l.removedBelow.Store(int64(l.bounds.removedBelow))
+// publishLogBounds makes the bounds visible to calls that do not hold the maintenance lock.
+func (l *Log) publishLogBounds() {
+	l.tombstonesRemovedBelow.Store(int64(l.bounds.tombstonesRemovedBelow))
 	l.compactedBelow.Store(int64(l.bounds.compactedBelow))
-	l.firstLive.Store(int64(l.bounds.firstLive))
+	l.firstUndeletedOffset.Store(int64(l.bounds.firstUndeletedOffset))
 }
 
 // FirstLive returns the first offset that has not been deleted. It equals [Log.Start] unless
 // [Log.DeleteRecordsBefore] has deleted part of the oldest batch.
-func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.firstLive.Load())) }
+func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.firstUndeletedOffset.Load())) }
 
 // CompactedBelow returns the offset up to which [Log.Compact] has processed the log.
 func (l *Log) CompactedBelow() Offset { return Offset(l.compactedBelow.Load()) }
@@ -133,7 +134,7 @@ func (l *Log) CompactedBelow() Offset { return Offset(l.compactedBelow.Load()) }
 //
 // A follower whose log ends below this offset may still hold keys that have been deleted, so it
 // must rebuild its log. See [Log.Reset].
-func (l *Log) RemovedBelow() Offset { return Offset(l.removedBelow.Load()) }
+func (l *Log) RemovedBelow() Offset { return Offset(l.tombstonesRemovedBelow.Load()) }
 
 // NoteRemoved durably raises [Log.RemovedBelow] to below. A follower calls it when it rebuilds its
 // log from a leader that has removed tombstones.
@@ -141,27 +142,27 @@ func (l *Log) NoteRemoved(below Offset) error {
 	if below <= l.RemovedBelow() {
 		return nil
 	}
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
 	b := l.bounds
-	b.removedBelow = max(b.removedBelow, below)
-	return l.saveBounds(b)
+	b.tombstonesRemovedBelow = max(b.tombstonesRemovedBelow, below)
+	return l.saveLogBounds(b)
 }
 
 // LowerRemoved durably lowers [Log.RemovedBelow] to below, or to the end of the log if that is
 // higher. Call it when a partly rebuilt log is to continue with different records than those of its
 // original source, because their tombstones may still arrive at offsets below the old value.
 func (l *Log) LowerRemoved(below Offset) error {
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	b := l.bounds
-	b.removedBelow = min(b.removedBelow, max(below, l.End()))
-	return l.saveBounds(b)
+	b.tombstonesRemovedBelow = min(b.tombstonesRemovedBelow, max(below, l.End()))
+	return l.saveLogBounds(b)
 }

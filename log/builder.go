@@ -8,20 +8,20 @@ import (
 // A Builder encodes records into a batch. The zero value is an empty batch, ready to use.
 type Builder struct {
 	buf                         []byte // space for the header, followed by the records
-	compressed                  []byte // buffer for the result of Compress
-	count                       int
+	compressedBuf               []byte // buffer for the result of Compress
+	recordCount                 int
 	baseTimestamp, maxTimestamp int64 // timestamp of the first record, and maximum timestamp
 
 	hasProducer   bool // whether the three fields below are set
-	producer      int64
+	producerID    int64
 	producerEpoch int16
-	sequence      int32
+	baseSequence  int32
 }
 
 // Identify sets the idempotent producer's ID and epoch, and the sequence number of the first
 // record. [Builder.Reset] clears them.
 func (b *Builder) Identify(producer int64, epoch int16, sequence int32) {
-	b.hasProducer, b.producer, b.producerEpoch, b.sequence = true, producer, epoch, sequence
+	b.hasProducer, b.producerID, b.producerEpoch, b.baseSequence = true, producer, epoch, sequence
 }
 
 // Reset discards all records and builds the next batch in buf, overwriting its contents and growing
@@ -30,16 +30,16 @@ func (b *Builder) Reset(buf []byte) {
 	if buf == nil {
 		buf = b.buf
 	}
-	*b = Builder{buf: buf[:0], compressed: b.compressed[:0]}
+	*b = Builder{buf: buf[:0], compressedBuf: b.compressedBuf[:0]}
 }
 
 // Count returns the number of records in the batch.
-func (b *Builder) Count() int { return b.count }
+func (b *Builder) Count() int { return b.recordCount }
 
 // Size returns the size of the batch in bytes, before compression. It is 0 if the batch has no
 // records.
 func (b *Builder) Size() int {
-	if b.count == 0 {
+	if b.recordCount == 0 {
 		return 0
 	}
 	return len(b.buf)
@@ -48,31 +48,31 @@ func (b *Builder) Size() int {
 // Append adds a record. It copies key, value and headers. timestamp is in milliseconds since
 // the Unix epoch.
 func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) {
-	if b.count == 0 {
+	if b.recordCount == 0 {
 		b.baseTimestamp, b.maxTimestamp = timestamp, timestamp
 		b.buf = append(b.buf[:0], make([]byte, BatchOverhead)...)
 	}
 	b.maxTimestamp = max(b.maxTimestamp, timestamp)
-	delta, offset := timestamp-b.baseTimestamp, int64(b.count)
+	delta, offset := timestamp-b.baseTimestamp, int64(b.recordCount)
 
-	body := 1 + varintSize(delta) + varintSize(offset) + bytesSize(key) + bytesSize(value) + varintSize(int64(len(headers)))
+	body := 1 + varintSize(delta) + varintSize(offset) + lengthPrefixedSize(key) + lengthPrefixedSize(value) + varintSize(int64(len(headers)))
 	for _, h := range headers {
-		body += varintSize(int64(len(h.Key))) + len(h.Key) + bytesSize(h.Value)
+		body += varintSize(int64(len(h.Key))) + len(h.Key) + lengthPrefixedSize(h.Value)
 	}
 	buf := appendVarint(growDoubling(b.buf, binary.MaxVarintLen64+body), int64(body))
 	buf = append(buf, 0)
 	buf = appendVarint(buf, delta)
 	buf = appendVarint(buf, offset)
-	buf = appendBytes(buf, key)
-	buf = appendBytes(buf, value)
+	buf = appendLengthPrefixed(buf, key)
+	buf = appendLengthPrefixed(buf, value)
 	buf = appendVarint(buf, int64(len(headers)))
 	for _, h := range headers {
 		buf = appendVarint(buf, int64(len(h.Key)))
 		buf = append(buf, h.Key...)
-		buf = appendBytes(buf, h.Value)
+		buf = appendLengthPrefixed(buf, h.Value)
 	}
 	b.buf = buf
-	b.count++
+	b.recordCount++
 }
 
 // growDoubling returns buf with capacity for n more bytes, at least doubling it if it has to grow.
@@ -96,7 +96,7 @@ func appendVarint(buf []byte, v int64) []byte {
 // Build returns the batch, with first offset 0 and epoch -1, or nil if there are no records. The
 // batch aliases the builder's buffer and is valid until the next call to Append, Reset or Compress.
 func (b *Builder) Build() Batch {
-	if b.count == 0 {
+	if b.recordCount == 0 {
 		return nil
 	}
 	return b.fillHeader(b.buf, NoCompression)
@@ -106,12 +106,12 @@ func (b *Builder) Build() Batch {
 // would not shrink, if it exceeds [MaxInflatedBytes], or if [Compression.Check] rejects codec. It
 // is valid until the next call to Append, Reset, Build or Compress.
 func (b *Builder) Compress(codec Compression) Batch {
-	if b.count == 0 || codec == NoCompression {
+	if b.recordCount == 0 || codec == NoCompression {
 		return b.Build()
 	}
-	compressed := append(b.compressed[:0], b.buf[:BatchOverhead]...)
-	compressed, smaller := deflate(codec, compressed, b.buf[BatchOverhead:])
-	b.compressed = compressed
+	compressed := append(b.compressedBuf[:0], b.buf[:BatchOverhead]...)
+	compressed, smaller := compressIfSmaller(codec, compressed, b.buf[BatchOverhead:])
+	b.compressedBuf = compressed
 	if !smaller {
 		return b.Build()
 	}
@@ -122,21 +122,21 @@ func (b *Builder) Compress(codec Compression) Batch {
 func (b *Builder) fillHeader(h []byte, codec Compression) Batch {
 	batch := Batch(h[:len(h):len(h)])
 	batch.Place(0, NoEpoch)
-	binary.BigEndian.PutUint32(h[atLength:], uint32(len(h)-lengthEnd))
-	h[atMagic] = batchMagic
-	binary.BigEndian.PutUint16(h[atAttrs:], uint16(codec))
-	binary.BigEndian.PutUint32(h[atLastDelta:], uint32(b.count-1))
-	binary.BigEndian.PutUint64(h[atBaseTimestamp:], uint64(b.baseTimestamp))
-	binary.BigEndian.PutUint64(h[atMaxTimestamp:], uint64(b.maxTimestamp))
-	producer, producerEpoch, sequence := int64(noProducer), int16(-1), int32(-1)
+	binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
+	h[batchMagicPos] = batchMagic
+	binary.BigEndian.PutUint16(h[batchAttributesPos:], uint16(codec))
+	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(b.recordCount-1))
+	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], uint64(b.baseTimestamp))
+	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], uint64(b.maxTimestamp))
+	producer, producerEpoch, sequence := int64(noProducerID), int16(-1), int32(-1)
 	if b.hasProducer {
-		producer, producerEpoch, sequence = b.producer, b.producerEpoch, b.sequence
+		producer, producerEpoch, sequence = b.producerID, b.producerEpoch, b.baseSequence
 	}
-	binary.BigEndian.PutUint64(h[atProducer:], uint64(producer))
-	binary.BigEndian.PutUint16(h[atProducerEpoch:], uint16(producerEpoch))
-	binary.BigEndian.PutUint32(h[atSequence:], uint32(sequence))
-	binary.BigEndian.PutUint32(h[atCount:], uint32(b.count))
-	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
+	binary.BigEndian.PutUint64(h[batchProducerIDPos:], uint64(producer))
+	binary.BigEndian.PutUint16(h[batchProducerEpochPos:], uint16(producerEpoch))
+	binary.BigEndian.PutUint32(h[batchBaseSequencePos:], uint32(sequence))
+	binary.BigEndian.PutUint32(h[batchRecordCountPos:], uint32(b.recordCount))
+	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
 	return batch
 }
 
@@ -155,14 +155,14 @@ func RecordSize(key, value []byte, headers []Header) int {
 	return n
 }
 
-func bytesSize(b []byte) int {
+func lengthPrefixedSize(b []byte) int {
 	if b == nil {
 		return 1
 	}
 	return varintSize(int64(len(b))) + len(b)
 }
 
-func appendBytes(buf, b []byte) []byte {
+func appendLengthPrefixed(buf, b []byte) []byte {
 	if b == nil {
 		return appendVarint(buf, -1)
 	}

@@ -18,93 +18,98 @@ import (
 // during validation, timestamp lookup and compaction. Decompression waits while that budget is used
 // up.
 type Memory struct {
-	budget        int
-	inflateBudget *inflateBudget
+	budgetBytes         int
+	decompressionBudget *decompressionBudget
 
 	// mu guards the fields below and the LRU links of all chunks. The lock order is Log.mu,
 	// Memory.mu, tailCache.mu. The mutexes of two logs, or of two tail caches, are never held
 	// together.
-	mu   sync.Mutex
-	used int        // bytes charged for all chunks
-	lru  cacheChunk // sentinel of a circular list; next is the least recently appended chunk
+	mu          sync.Mutex
+	usedBytes   int        // bytes charged for all chunks
+	lruSentinel cacheChunk // sentinel of a circular list; next is the least recently appended chunk
 }
 
 // NewMemory returns a cache of the given size in bytes, which allocates memory on demand. If bytes
 // is 0, nothing is cached.
 func NewMemory(bytes int) *Memory {
-	m := &Memory{budget: bytes, inflateBudget: newInflateBudget()}
-	m.lru.prev, m.lru.next = &m.lru, &m.lru
+	m := &Memory{budgetBytes: bytes, decompressionBudget: newDecompressionBudget()}
+	m.lruSentinel.prev, m.lruSentinel.next = &m.lruSentinel, &m.lruSentinel
 	return m
 }
 
 const (
-	defaultMemoryBytes = 1 << 20   // cache size if Config.Memory is nil
-	minChunkSize       = 4 << 10   // size of a log's first chunk; each further chunk doubles it
-	maxChunkSize       = 256 << 10 // exceeded only to fit a single larger write
-	chunkBudgetDivisor = 4         // a chunk is also limited to the budget divided by this
+	defaultCacheBytes     = 1 << 20   // cache size if Config.Memory is nil
+	minCacheChunkSize     = 4 << 10   // size of a log's first chunk; each further chunk doubles it
+	maxCacheChunkSize     = 256 << 10 // exceeded only to fit a single larger write
+	cacheToChunkSizeRatio = 4         // a chunk is also limited to the budget divided by this
 
-	// A write larger than budget/maxWriteDivisor is not cached, because it would evict everything
-	// else.
+	// A write larger than budget/cacheToMaxWriteSizeRatio is not cached, because it would evict
+	// everything else.
 	//
-	// A leader caches a copy of each write, unless it exceeds maxCopySize, where copying costs more
-	// than it saves. A follower never copies, because clients do not read from it. It retains the
-	// caller's buffer instead, unless the write is below minBorrowSize: a small slice could pin a
-	// much larger allocation.
-	maxWriteDivisor = 2
-	maxCopySize     = 512 << 10
-	minBorrowSize   = 32 << 10
+	// A leader caches a copy of each write, unless it exceeds maxCacheCopyBytes, where copying
+	// costs more than it saves. A follower never copies, because clients do not read from it. It
+	// retains the caller's buffer instead, unless the write is below minZeroCopyCacheBytes: a small
+	// slice could pin a much larger allocation.
+	cacheToMaxWriteSizeRatio = 2
+	maxCacheCopyBytes        = 512 << 10
+	minZeroCopyCacheBytes    = 32 << 10
 )
 
-// shouldCopy reports whether a leader's write of n bytes should be copied into the cache.
-func (m *Memory) shouldCopy(n int) bool { return n <= m.budget/maxWriteDivisor && n <= maxCopySize }
+// shouldCacheCopy reports whether a leader's write of n bytes should be copied into the cache.
+func (m *Memory) shouldCacheCopy(n int) bool {
+	return n <= m.budgetBytes/cacheToMaxWriteSizeRatio && n <= maxCacheCopyBytes
+}
 
-// shouldBorrow reports whether the cache should retain a follower's immutable buffer of n bytes.
-func (m *Memory) shouldBorrow(n int) bool { return n <= m.budget/maxWriteDivisor && n >= minBorrowSize }
+// shouldCacheWithoutCopy reports whether the cache should retain a follower's immutable buffer of n
+// bytes.
+func (m *Memory) shouldCacheWithoutCopy(n int) bool {
+	return n <= m.budgetBytes/cacheToMaxWriteSizeRatio && n >= minZeroCopyCacheBytes
+}
 
-// A batchRun is a sequence of consecutive batches of one segment.
-type batchRun struct {
-	segment    *segment
-	pos        int64 // position of buf[0] in the segment
-	first, end Offset
-	buf        []byte
+// A contiguousBatches is a sequence of consecutive batches of one segment.
+type contiguousBatches struct {
+	segment                *segment
+	filePos                int64 // position of buf[0] in the segment
+	firstOffset, endOffset Offset
+	buf                    []byte
 }
 
 // A cacheChunk is the unit of allocation and eviction in a Memory, and holds one run of a log's
 // batches. Memory.mu guards prev and next, and tailCache.mu guards the other fields.
 type cacheChunk struct {
 	prev, next *cacheChunk
-	tail       *tailCache
+	tailCache  *tailCache
 
-	batchRun
-	charged          int  // bytes charged to the budget; set before the chunk is shared
+	contiguousBatches
+	chargedBytes     int  // bytes charged to the budget; set before the chunk is shared
 	sharedWithReader bool // a reader may hold part of buf, so it cannot be reused
-	borrowed         bool // buf belongs to the caller of Replicate and must not be written
-	filling          bool // an append in progress is using the spare capacity of buf
-	touched          bool // appended to since it was last moved in the LRU list
+	bufOwnedByCaller bool // buf belongs to the caller of Replicate and must not be written
+	appendInProgress bool // an append in progress is using the spare capacity of buf
+	recentlyAppended bool // appended to since it was last moved in the LRU list
 }
 
-// link appends c to the LRU list as its most recent chunk. m.mu must be held.
-func (m *Memory) link(c *cacheChunk) {
-	c.prev, c.next = m.lru.prev, &m.lru
+// appendToLRU appends c to the LRU list as its most recent chunk. m.mu must be held.
+func (m *Memory) appendToLRU(c *cacheChunk) {
+	c.prev, c.next = m.lruSentinel.prev, &m.lruSentinel
 	c.prev.next, c.next.prev = c, c
 }
 
-func (c *cacheChunk) unlink() {
+func (c *cacheChunk) removeFromLRU() {
 	c.prev.next, c.next.prev = c.next, c.prev
 	c.prev, c.next = nil, nil
 }
 
-// reserve evicts the oldest chunks until size bytes fit into the budget, and returns a chunk that
-// is charged for them. If fill is true and an evicted buffer is reusable and has between one and
-// two times that size, the chunk comes with that buffer. Otherwise its buf is nil.
-func (m *Memory) reserve(size int, fill bool) *cacheChunk {
+// reserveChunk evicts the oldest chunks until size bytes fit into the budget, and returns a chunk
+// that is charged for them. If fill is true and an evicted buffer is reusable and has between one
+// and two times that size, the chunk comes with that buffer. Otherwise its buf is nil.
+func (m *Memory) reserveChunk(size int, fill bool) *cacheChunk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var c *cacheChunk
 	need := size
-	for m.used+need > m.budget && m.lru.next != &m.lru {
-		old := m.lru.next
-		switch free := m.evict(old); {
+	for m.usedBytes+need > m.budgetBytes && m.lruSentinel.next != &m.lruSentinel {
+		old := m.lruSentinel.next
+		switch free := m.evictChunk(old); {
 		case !free:
 		case fill && (c == nil || c.buf == nil) && cap(old.buf) >= size && cap(old.buf) <= 2*size:
 			c, need = old, cap(old.buf)
@@ -116,27 +121,27 @@ func (m *Memory) reserve(size int, fill bool) *cacheChunk {
 	if c == nil {
 		c = &cacheChunk{}
 	}
-	c.charged = need
-	m.used += need
+	c.chargedBytes = need
+	m.usedBytes += need
 	return c
 }
 
-// evict removes c, the oldest chunk in the LRU list, from its log's cache. If c has been appended
-// to since it was last moved, it gets a second chance and moves to the end of the list instead.
-// free reports whether c was evicted and its buffer can be reused. m.mu must be held.
-func (m *Memory) evict(c *cacheChunk) (free bool) {
-	t := c.tail
+// evictChunk removes c, the oldest chunk in the LRU list, from its log's cache. If c has been
+// appended to since it was last moved, it gets a second chance and moves to the end of the list
+// instead. free reports whether c was evicted and its buffer can be reused. m.mu must be held.
+func (m *Memory) evictChunk(c *cacheChunk) (free bool) {
+	t := c.tailCache
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c.unlink()
-	if c.touched {
-		c.touched = false
-		m.link(c)
+	c.removeFromLRU()
+	if c.recentlyAppended {
+		c.recentlyAppended = false
+		m.appendToLRU(c)
 		return false
 	}
-	m.used -= c.charged
-	t.dropOldest() // this is c, because a log's chunks are in the LRU list in offset order
-	return !c.sharedWithReader && !c.borrowed && !c.filling
+	m.usedBytes -= c.chargedBytes
+	t.dropOldestChunk() // this is c, because a log's chunks are in the LRU list in offset order
+	return !c.sharedWithReader && !c.bufOwnedByCaller && !c.appendInProgress
 }
 
 // A tailCache is one log's part of a Memory. It holds the log's newest batches, except for writes
@@ -150,14 +155,15 @@ type tailCache struct {
 	closed        bool          // no more chunks are accepted
 }
 
-// put copies data into the cache after the last batch, and returns the copy. Readers see it only
-// after commit, and never if the log has been closed. Only the writer may call put.
-func (t *tailCache) put(s *segment, pos int64, first Offset, data []byte) []byte {
+// stageCopy copies data into the cache after the last batch, and returns the copy. Readers see it
+// only after commitStaged, and never if the log has been closed. Only the writer may call
+// stageCopy.
+func (t *tailCache) stageCopy(s *segment, pos int64, first Offset, data []byte) []byte {
 	n := len(data)
 	t.mu.Lock()
-	if c := t.last(); c != nil && !c.borrowed && c.segment == s && c.pos+int64(len(c.buf)) == pos {
+	if c := t.newestChunk(); c != nil && !c.bufOwnedByCaller && c.segment == s && c.filePos+int64(len(c.buf)) == pos {
 		if free := c.buf[len(c.buf):cap(c.buf)]; len(free) >= n {
-			c.filling = true
+			c.appendInProgress = true
 			t.mu.Unlock()
 			copy(free, data)
 			return free[:n:n]
@@ -166,14 +172,14 @@ func (t *tailCache) put(s *segment, pos int64, first Offset, data []byte) []byte
 	if pos == 0 { // start small again, because a segment that rolls by age may never fill a chunk
 		t.nextChunkSize = 0
 	}
-	size := max(n, min(max(t.nextChunkSize, minChunkSize), maxChunkSize, max(t.memory.budget/chunkBudgetDivisor, minChunkSize)))
+	size := max(n, min(max(t.nextChunkSize, minCacheChunkSize), maxCacheChunkSize, max(t.memory.budgetBytes/cacheToChunkSizeRatio, minCacheChunkSize)))
 	t.nextChunkSize = 2 * size
-	if n > minChunkSize {
+	if n > minCacheChunkSize {
 		size -= size % n // waste no space if the next writes have the same size
 	}
 	t.mu.Unlock()
 
-	c := t.memory.reserve(size, true)
+	c := t.memory.reserveChunk(size, true)
 	switch {
 	case c.buf != nil:
 		copy(c.buf[:n], data)
@@ -183,79 +189,80 @@ func (t *tailCache) put(s *segment, pos int64, first Offset, data []byte) []byte
 		c.buf = make([]byte, 0, size)
 		copy(c.buf[:n], data)
 	}
-	c.batchRun = batchRun{segment: s, pos: pos, first: first, end: first, buf: c.buf[:0]}
-	t.push(c)
+	c.contiguousBatches = contiguousBatches{segment: s, filePos: pos, firstOffset: first, endOffset: first, buf: c.buf[:0]}
+	t.addChunk(c)
 	return c.buf[:n:n]
 }
 
-// borrow is like put, but retains data, which must never change, instead of copying it.
-func (t *tailCache) borrow(s *segment, pos int64, first Offset, data []byte) {
-	c := t.memory.reserve(len(data), false)
-	c.batchRun = batchRun{segment: s, pos: pos, first: first, end: first, buf: data[:0:len(data)]}
-	c.borrowed = true
-	t.push(c)
+// stageWithoutCopy is like stageCopy, but retains data, which must never change, instead of copying
+// it.
+func (t *tailCache) stageWithoutCopy(s *segment, pos int64, first Offset, data []byte) {
+	c := t.memory.reserveChunk(len(data), false)
+	c.contiguousBatches = contiguousBatches{segment: s, filePos: pos, firstOffset: first, endOffset: first, buf: data[:0:len(data)]}
+	c.bufOwnedByCaller = true
+	t.addChunk(c)
 }
 
-// push adds a chunk for which memory was reserved, unless the log was closed.
-func (t *tailCache) push(c *cacheChunk) {
+// addChunk adds a chunk for which memory was reserved, unless the log was closed.
+func (t *tailCache) addChunk(c *cacheChunk) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		m.used -= c.charged
+		m.usedBytes -= c.chargedBytes
 		return
 	}
-	if last := t.last(); last != nil && last.touched { // last gets no more appends, so move it to its final LRU position
-		last.touched = false
-		last.unlink()
-		m.link(last)
+	if last := t.newestChunk(); last != nil && last.recentlyAppended { // last gets no more appends, so move it to its final LRU position
+		last.recentlyAppended = false
+		last.removeFromLRU()
+		m.appendToLRU(last)
 	}
-	c.tail, c.filling, c.touched = t, true, false
+	c.tailCache, c.appendInProgress, c.recentlyAppended = t, true, false
 	t.chunks = append(t.chunks, c)
-	m.link(c)
+	m.appendToLRU(c)
 }
 
-// commit makes the n bytes from the last put or borrow visible to readers, unless they have been
-// evicted in the meantime.
-func (t *tailCache) commit(n int, end Offset) {
+// commitStaged makes the n bytes from the last stageCopy or stageWithoutCopy visible to readers,
+// unless they have been evicted in the meantime.
+func (t *tailCache) commitStaged(n int, end Offset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c := t.last(); c != nil && c.filling {
-		c.buf, c.end = c.buf[:len(c.buf)+n], end
-		c.filling, c.touched = false, true
+	if c := t.newestChunk(); c != nil && c.appendInProgress {
+		c.buf, c.endOffset = c.buf[:len(c.buf)+n], end
+		c.appendInProgress, c.recentlyAppended = false, true
 	}
 }
 
-// last returns the newest chunk, or nil. t.mu must be held.
-func (t *tailCache) last() *cacheChunk {
+// newestChunk returns the newest chunk, or nil. t.mu must be held.
+func (t *tailCache) newestChunk() *cacheChunk {
 	if n := len(t.chunks); n > 0 {
 		return t.chunks[n-1]
 	}
 	return nil
 }
 
-// dropOldest removes the oldest chunk. A log that loses all of its chunks has been idle, so its
-// chunk size starts small again. t.mu must be held.
-func (t *tailCache) dropOldest() {
+// dropOldestChunk removes the oldest chunk. A log that loses all of its chunks has been idle, so
+// its chunk size starts small again. t.mu must be held.
+func (t *tailCache) dropOldestChunk() {
 	t.chunks = slices.Delete(t.chunks, 0, 1)
 	if len(t.chunks) == 0 {
 		t.nextChunkSize = 0
 	}
 }
 
-// lend returns the cached run that contains off, and marks its buffer as not reusable so that the
-// reader may keep it.
-func (t *tailCache) lend(off Offset) (batchRun, bool) {
+// shareWithReader returns the cached run that contains off, and marks its buffer as not reusable so
+// that the reader may keep it.
+func (t *tailCache) shareWithReader(off Offset) (contiguousBatches, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].first > off }) - 1
-	if i < 0 || off >= t.chunks[i].end {
-		return batchRun{}, false
+	i := sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].firstOffset > off }) - 1
+	if i < 0 || off >= t.chunks[i].endOffset {
+		return contiguousBatches{}, false
 	}
 	t.chunks[i].sharedWithReader = true
-	return t.chunks[i].batchRun, true
+	return t.chunks[i].contiguousBatches, true
 }
 
 // truncate drops the batches from offset end on, which is at position pos of segment s. A chunk
@@ -267,43 +274,43 @@ func (t *tailCache) truncate(s *segment, pos int64, end Offset) {
 	defer m.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c := t.last(); c != nil && c.first >= end; c = t.last() {
-		t.dropLast()
+	for c := t.newestChunk(); c != nil && c.firstOffset >= end; c = t.newestChunk() {
+		t.dropNewestChunk()
 	}
-	c := t.last()
-	if c == nil || c.end <= end {
+	c := t.newestChunk()
+	if c == nil || c.endOffset <= end {
 		return
 	}
-	keep := pos - c.pos
+	keep := pos - c.filePos
 	if c.segment != s || keep <= 0 || keep >= int64(len(c.buf)) {
-		t.dropLast()
+		t.dropNewestChunk()
 		return
 	}
-	c.buf, c.end, c.sharedWithReader = c.buf[:keep:keep], end, true
+	c.buf, c.endOffset, c.sharedWithReader = c.buf[:keep:keep], end, true
 }
 
-// dropLast removes the newest chunk. Both t.mu and t.memory.mu must be held.
-func (t *tailCache) dropLast() {
+// dropNewestChunk removes the newest chunk. Both t.mu and t.memory.mu must be held.
+func (t *tailCache) dropNewestChunk() {
 	n := len(t.chunks) - 1
 	c := t.chunks[n]
-	c.unlink()
-	t.memory.used -= c.charged
+	c.removeFromLRU()
+	t.memory.usedBytes -= c.chargedBytes
 	t.chunks[n] = nil
 	t.chunks = t.chunks[:n]
 }
 
-// dropBelow drops the chunks that lie entirely below an offset, after their batches have been
+// dropChunksBelow drops the chunks that lie entirely below an offset, after their batches have been
 // deleted or compacted.
-func (t *tailCache) dropBelow(below Offset) {
+func (t *tailCache) dropChunksBelow(below Offset) {
 	m := t.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0
-	for n < len(t.chunks) && t.chunks[n].end <= below && !t.chunks[n].filling {
-		t.chunks[n].unlink()
-		m.used -= t.chunks[n].charged
+	for n < len(t.chunks) && t.chunks[n].endOffset <= below && !t.chunks[n].appendInProgress {
+		t.chunks[n].removeFromLRU()
+		m.usedBytes -= t.chunks[n].chargedBytes
 		n++
 	}
 	t.chunks = slices.Delete(t.chunks, 0, n)
@@ -317,22 +324,23 @@ func (t *tailCache) clear(closing bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for len(t.chunks) > 0 {
-		t.dropLast()
+		t.dropNewestChunk()
 	}
 	t.nextChunkSize, t.closed = 0, t.closed || closing
 }
 
-// read returns whole batches of the run, starting with the one that contains from and ending below
-// upTo. It returns at most limit bytes, unless the first batch alone is larger. entries is the
-// segment's offset index.
-func (r batchRun) read(from, upTo Offset, limit int, entries []indexEntry) []byte {
+// readRange returns whole batches of the run, starting with the one that contains from and ending
+// below upTo. It returns at most limit bytes, unless the first batch alone is larger. entries is
+// the segment's offset index.
+func (r contiguousBatches) readRange(from, upTo Offset, limit int, entries []offsetIndexEntry) []byte {
 	rest := r.buf
-	if e, ok := findEntry(entries, r.segment.base, from); ok && int64(e.position) > r.pos && int64(e.position)-r.pos < int64(len(r.buf)) {
+	if e, ok := findOffsetIndexEntry(entries, r.segment.baseOffset, from); ok && int64(e.position) > r.filePos &&
+		int64(e.position)-r.filePos < int64(len(r.buf)) {
 		// As for disk reads, trust the entry only if it points to the expected batch. An entry
 		// loaded from an index file may predate a truncation.
-		b, _, err := SplitBatch(r.buf[int64(e.position)-r.pos:])
-		if err == nil && b.Last() == r.segment.base+Offset(e.offset) && b.First() <= b.Last() && b.First() >= r.first {
-			rest = r.buf[int64(e.position)-r.pos:]
+		b, _, err := SplitBatch(r.buf[int64(e.position)-r.filePos:])
+		if err == nil && b.Last() == r.segment.baseOffset+Offset(e.relativeOffset) && b.First() <= b.Last() && b.First() >= r.firstOffset {
+			rest = r.buf[int64(e.position)-r.filePos:]
 		}
 	}
 	for len(rest) > 0 {
@@ -341,7 +349,7 @@ func (r batchRun) read(from, upTo Offset, limit int, entries []indexEntry) []byt
 		}
 		rest = rest[Batch(rest).size():]
 	}
-	if r.end <= upTo && len(rest) <= limit {
+	if r.endOffset <= upTo && len(rest) <= limit {
 		return rest[:len(rest):len(rest)]
 	}
 	n := 0
@@ -358,35 +366,35 @@ func (r batchRun) read(from, upTo Offset, limit int, entries []indexEntry) []byt
 // readCursors remembers the file positions at which a few sequential readers will continue, so that
 // they need no index lookup.
 type readCursors struct {
-	cursors    [4]readCursor
-	nextVictim int
+	cursors       [4]readCursor
+	nextToReplace int
 }
 
 type readCursor struct {
 	offset  Offset
 	segment *segment
-	pos     int64
+	filePos int64
 }
 
-// find returns the position of off in s, or -1 if no cursor is there.
-func (h *readCursors) find(s *segment, off Offset) int64 {
+// findFilePos returns the position of off in s, or -1 if no cursor is there.
+func (h *readCursors) findFilePos(s *segment, off Offset) int64 {
 	for _, p := range h.cursors {
 		if p.segment == s && p.offset == off {
-			return p.pos
+			return p.filePos
 		}
 	}
 	return -1
 }
 
-// move records that the reader at offset from has advanced to the given cursor. A new reader
-// replaces the cursors in round-robin order.
-func (h *readCursors) move(from Offset, to readCursor) {
+// advanceCursor records that the reader at offset from has advanced to the given cursor. A new
+// reader replaces the cursors in round-robin order.
+func (h *readCursors) advanceCursor(from Offset, to readCursor) {
 	for i := range h.cursors {
 		if p := &h.cursors[i]; p.segment == to.segment && (p.offset == from || p.offset == to.offset) {
 			*p = to
 			return
 		}
 	}
-	h.cursors[h.nextVictim] = to
-	h.nextVictim = (h.nextVictim + 1) % len(h.cursors)
+	h.cursors[h.nextToReplace] = to
+	h.nextToReplace = (h.nextToReplace + 1) % len(h.cursors)
 }

@@ -32,20 +32,20 @@ func cachedBytes(t *testing.T, m *Memory, logs ...*Log) []int {
 	charged, sizes := 0, make([]int, len(logs))
 	var chunks []*cacheChunk
 	for i, l := range logs {
-		for _, c := range l.state.tail.chunks {
-			charged += c.charged
+		for _, c := range l.state.tailCache.chunks {
+			charged += c.chargedBytes
 			sizes[i] += len(c.buf)
-			require.LessOrEqual(t, len(c.buf), c.charged)
+			require.LessOrEqual(t, len(c.buf), c.chargedBytes)
 			chunks = append(chunks, c)
 		}
 	}
-	require.Equal(t, charged, m.used)
-	require.LessOrEqual(t, m.used, m.budget)
+	require.Equal(t, charged, m.usedBytes)
+	require.LessOrEqual(t, m.usedBytes, m.budgetBytes)
 	n := 0
 	next := map[*tailCache]int{}
-	for c := m.lru.next; c != &m.lru; c = c.next {
-		require.Same(t, c, c.tail.chunks[next[c.tail]], "the LRU list has each log's chunks in order")
-		next[c.tail]++
+	for c := m.lruSentinel.next; c != &m.lruSentinel; c = c.next {
+		require.Same(t, c, c.tailCache.chunks[next[c.tailCache]], "the LRU list has each log's chunks in order")
+		next[c.tailCache]++
 		n++
 	}
 	require.Len(t, chunks, n)
@@ -88,7 +88,7 @@ func TestSharedCacheEvictsOldestChunks(t *testing.T) {
 
 	for i := range logs {
 		add(i, 1000)
-		require.True(t, i == 0 || logs[i].state.tail.last().charged == minChunkSize, "an idle log restarts with the smallest chunk")
+		require.True(t, i == 0 || logs[i].state.tailCache.newestChunk().chargedBytes == minCacheChunkSize, "an idle log restarts with the smallest chunk")
 	}
 	require.NoError(t, logs[0].Truncate(50))
 	cachedBytes(t, m, logs...)
@@ -99,45 +99,45 @@ func TestSharedCacheEvictsOldestChunks(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 	require.Equal(t, []int{0, 0, 0, 0}, cachedBytes(t, m, logs...))
-	require.Zero(t, m.used)
+	require.Zero(t, m.usedBytes)
 }
 
 // Unused space at the end of a chunk would be zeroed needlessly and charged to the budget.
-func TestLargeBatchesFillCacheChunksExactly(t *testing.T) {
+func TestCacheWastesNoSpaceOnEqualSizedLargeBatches(t *testing.T) {
 	l := openWithCache(t, NewMemFS(), "0", NewMemory(4<<20))
 	for range 40 {
 		_, err := l.Append(0, batchOfSize(70_000))
 		require.NoError(t, err)
 	}
-	chunks := l.state.tail.chunks
+	chunks := l.state.tailCache.chunks
 	for _, c := range chunks[:len(chunks)-1] {
-		require.Equal(t, len(c.buf), c.charged)
+		require.Equal(t, len(c.buf), c.chargedBytes)
 	}
 	require.Greater(t, len(chunks[2].buf), 2*70_000, "a reader gets several batches at a time")
 }
 
 // If a chunk is evicted while its log is still writing to it, its buffer must not be reused for
 // another log.
-func TestCacheDoesNotReuseChunkDuringWrite(t *testing.T) {
+func TestCacheDoesNotReuseBufferThatIsBeingWritten(t *testing.T) {
 	fsys, m := NewMemFS(), NewMemory(16<<10)
 	a, b := openWithCache(t, fsys, "a", m), openWithCache(t, fsys, "b", m)
 	_, err := a.Append(0, batchOfSize(10))
 	require.NoError(t, err)
-	tail := &a.state.tail
+	tail := &a.state.tailCache
 	want := bytes.Repeat([]byte("x"), 100)
-	buf := tail.put(a.active, a.active.size, a.End(), want)
+	buf := tail.stageCopy(a.activeSegment, a.activeSegment.size, a.End(), want)
 	for range 100 {
 		_, err := b.Append(0, batchOfSize(1000))
 		require.NoError(t, err)
 	}
 	require.Equal(t, want, buf)
 	require.Zero(t, cachedBytes(t, m, a, b)[0])
-	tail.commit(100, 2)
+	tail.commitStaged(100, 2)
 	require.Zero(t, cachedBytes(t, m, a, b)[0])
 
 	require.NoError(t, errors.Join(a.Close(), b.Close()))
-	tail.put(a.active, 0, 2, want)
-	require.Zero(t, m.used, "a closed log caches nothing")
+	tail.stageCopy(a.activeSegment, 0, 2, want)
+	require.Zero(t, m.usedBytes, "a closed log caches nothing")
 }
 
 func TestZeroSizeCacheStoresNothing(t *testing.T) {
@@ -180,7 +180,7 @@ func TestReplicateCachesLargeWritesWithoutCopying(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 		require.Equal(t, c.shared, &got[0] == &data[0])
-		require.Equal(t, c.shared, m.used > 0, "small writes are not cached")
+		require.Equal(t, c.shared, m.usedBytes > 0, "small writes are not cached")
 		_, err = l.Replicate(consecutiveBatches(l.End(), 1, 10))
 		require.NoError(t, err)
 		require.Equal(t, before, data)
@@ -213,7 +213,7 @@ func (f failingFile) WriteAt(p []byte, off int64) (int, error) {
 
 // The cache must never write to a buffer that it has borrowed from the caller of Replicate, even if
 // the write failed and none of the buffer was used.
-func TestCacheNeverWritesToBorrowedBuffer(t *testing.T) {
+func TestCacheNeverModifiesBufferPassedToReplicate(t *testing.T) {
 	fsys := &failingFS{FS: NewMemFS()}
 	l := openWithCache(t, fsys, "d", NewMemory(100<<10))
 	_, err := l.Replicate(consecutiveBatches(0, 1, 10))
@@ -285,10 +285,10 @@ func TestSharedCacheReadsStayValidUnderConcurrentAppends(t *testing.T) {
 		})
 	}
 	all.Wait()
-	require.LessOrEqual(t, m.used, m.budget)
+	require.LessOrEqual(t, m.usedBytes, m.budgetBytes)
 }
 
-func TestSmallSegmentsGetSmallChunks(t *testing.T) {
+func TestCacheAllocatesLittleMemoryForSmallSegments(t *testing.T) {
 	const segments = 30
 	m := NewMemory(64 << 20)
 	l := openWithCache(t, NewMemFS(), "0", m)
@@ -297,5 +297,5 @@ func TestSmallSegmentsGetSmallChunks(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, l.Roll())
 	}
-	require.Equal(t, segments*minChunkSize, m.used)
+	require.Equal(t, segments*minCacheChunkSize, m.usedBytes)
 }

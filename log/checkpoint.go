@@ -27,7 +27,7 @@ import (
 //	      +---------------+---------------+-------+-------+
 //	byte  40              48      52      56      60      64
 //	      +---------------+-------+-------+-------+-------+
-//	      | maxTime       | maxTimeOffset |entries| times | crc   |
+//	      | maxTime       | maxAt |entries| times | crc   |
 //	      +---------------+-------+-------+-------+-------+
 //
 //	magic     uint32  0x53464C53, "SFLS"
@@ -41,7 +41,7 @@ import (
 //	                  end, and within 4 MiB of it
 //	at        uint32  byte position of from in its segment; if a new segment begins at from,
 //	                  this may be the end of the previous segment
-//	heads, maxTime, maxTimeOffset  as in a seal, for that segment's batches below the recovery point
+//	heads, maxTime, maxAt  as in a seal, for that segment's batches below the recovery point
 //	entries   uint32  CRC-32C of that segment's .index entries below the recovery point
 //	times     uint32  CRC-32C of that segment's .timeindex entries below the recovery point
 //	crc       uint32  CRC-32C of bytes 0 to 59
@@ -62,86 +62,86 @@ import (
 // Changing any of this requires a new version and a new golden file in testdata.
 const (
 	checkpointFileName    = "flushed"
-	slotMagic             = 0x53464C53
-	slotVersion           = 1
-	slotSize              = 64
-	atSlotCRC             = 60  // the checksum covers the bytes before it
-	slotStride            = 512 // distance between the slots: one sector
+	checkpointSlotMagic   = 0x53464C53
+	checkpointSlotVersion = 1
+	checkpointSlotSize    = 64
+	checkpointSlotCRCPos  = 60  // the checksum covers the bytes before it
+	checkpointSlotStride  = 512 // distance between the slots: one sector
 	minCheckpointInterval = time.Second
 	slowSyncBackoffFactor = 4 // after a slow sync, wait this many times its duration
 )
 
 // A checkpointSlot is the decoded contents of one slot of the flush checkpoint.
 type checkpointSlot struct {
-	sequence           uint64
-	end, recoveryPoint Offset
-	recoveryPos        uint32
-	hasProducers       bool          // there may be producer state below the recovery point
-	digest             segmentDigest // segment digest up to the recovery point
-	sums               indexSums     // index checksums up to the recovery point; the counts are unused
+	sequence                  uint64
+	flushedEnd, recoveryPoint Offset
+	recoveryFilePos           uint32
+	hasProducerState          bool           // there may be producer state below the recovery point
+	digest                    segmentDigest  // segment digest up to the recovery point
+	indexChecksums            indexChecksums // index checksums up to the recovery point; the counts are unused
 }
 
-func appendSlot(b []byte, s checkpointSlot) []byte {
+func appendCheckpointSlot(b []byte, s checkpointSlot) []byte {
 	n := len(b)
-	b = binary.BigEndian.AppendUint32(b, slotMagic)
-	b = binary.BigEndian.AppendUint16(b, slotVersion)
+	b = binary.BigEndian.AppendUint32(b, checkpointSlotMagic)
+	b = binary.BigEndian.AppendUint16(b, checkpointSlotVersion)
 	b = binary.BigEndian.AppendUint16(b, s.flags())
 	b = binary.BigEndian.AppendUint64(b, s.sequence)
-	b = binary.BigEndian.AppendUint64(b, uint64(s.end))
+	b = binary.BigEndian.AppendUint64(b, uint64(s.flushedEnd))
 	b = binary.BigEndian.AppendUint64(b, uint64(s.recoveryPoint))
-	b = binary.BigEndian.AppendUint32(b, s.recoveryPos)
-	b = binary.BigEndian.AppendUint32(b, s.digest.headersCRC)
-	b = binary.BigEndian.AppendUint64(b, uint64(s.digest.maxTime))
-	b = binary.BigEndian.AppendUint32(b, uint32(s.digest.maxTimeOffset))
-	b = binary.BigEndian.AppendUint32(b, s.sums.entriesCRC)
-	b = binary.BigEndian.AppendUint32(b, s.sums.timesCRC)
+	b = binary.BigEndian.AppendUint32(b, s.recoveryFilePos)
+	b = binary.BigEndian.AppendUint32(b, s.digest.batchHeadersCRC)
+	b = binary.BigEndian.AppendUint64(b, uint64(s.digest.maxTimestamp))
+	b = binary.BigEndian.AppendUint32(b, uint32(s.digest.maxTimestampOffset))
+	b = binary.BigEndian.AppendUint32(b, s.indexChecksums.offsetIndexCRC)
+	b = binary.BigEndian.AppendUint32(b, s.indexChecksums.timeIndexCRC)
 	return binary.BigEndian.AppendUint32(b, checksum(b[n:]))
 }
 
-const slotFlagProducers = 1
+const checkpointFlagProducerState = 1
 
 func (s checkpointSlot) flags() uint16 {
-	if s.hasProducers {
-		return slotFlagProducers
+	if s.hasProducerState {
+		return checkpointFlagProducerState
 	}
 	return 0
 }
 
-// errNoSlot means that a slot is torn, corrupt or has never been written.
-var errNoSlot = errors.New("log: no valid slot")
+// errNoValidCheckpointSlot means that a slot is torn, corrupt or has never been written.
+var errNoValidCheckpointSlot = errors.New("log: no valid slot")
 
-func parseSlot(b []byte) (checkpointSlot, error) {
-	if len(b) < slotSize || binary.BigEndian.Uint32(b) != slotMagic {
-		return checkpointSlot{}, errNoSlot
+func parseCheckpointSlot(b []byte) (checkpointSlot, error) {
+	if len(b) < checkpointSlotSize || binary.BigEndian.Uint32(b) != checkpointSlotMagic {
+		return checkpointSlot{}, errNoValidCheckpointSlot
 	}
-	if binary.BigEndian.Uint32(b[atSlotCRC:]) != checksum(b[:atSlotCRC]) {
-		return checkpointSlot{}, errNoSlot
+	if binary.BigEndian.Uint32(b[checkpointSlotCRCPos:]) != checksum(b[:checkpointSlotCRCPos]) {
+		return checkpointSlot{}, errNoValidCheckpointSlot
 	}
-	if binary.BigEndian.Uint16(b[4:]) > slotVersion {
+	if binary.BigEndian.Uint16(b[4:]) > checkpointSlotVersion {
 		return checkpointSlot{}, fmt.Errorf("%s: %w", checkpointFileName, ErrNewer)
 	}
 	s := checkpointSlot{
-		sequence:      binary.BigEndian.Uint64(b[8:]),
-		end:           Offset(binary.BigEndian.Uint64(b[16:])),
-		recoveryPoint: Offset(binary.BigEndian.Uint64(b[24:])),
-		recoveryPos:   binary.BigEndian.Uint32(b[32:]),
-		digest:        segmentDigest{binary.BigEndian.Uint32(b[36:]), int64(binary.BigEndian.Uint64(b[40:])), int32(binary.BigEndian.Uint32(b[48:]))},
-		sums:          indexSums{entriesCRC: binary.BigEndian.Uint32(b[52:]), timesCRC: binary.BigEndian.Uint32(b[56:])},
+		sequence:        binary.BigEndian.Uint64(b[8:]),
+		flushedEnd:      Offset(binary.BigEndian.Uint64(b[16:])),
+		recoveryPoint:   Offset(binary.BigEndian.Uint64(b[24:])),
+		recoveryFilePos: binary.BigEndian.Uint32(b[32:]),
+		digest:          segmentDigest{binary.BigEndian.Uint32(b[36:]), int64(binary.BigEndian.Uint64(b[40:])), int32(binary.BigEndian.Uint32(b[48:]))},
+		indexChecksums:  indexChecksums{offsetIndexCRC: binary.BigEndian.Uint32(b[52:]), timeIndexCRC: binary.BigEndian.Uint32(b[56:])},
 	}
 	flags := binary.BigEndian.Uint16(b[6:])
-	s.hasProducers = flags&slotFlagProducers != 0
-	if flags != s.flags() || s.sequence == 0 || s.recoveryPoint < 0 || s.end < s.recoveryPoint {
-		return checkpointSlot{}, errNoSlot
+	s.hasProducerState = flags&checkpointFlagProducerState != 0
+	if flags != s.flags() || s.sequence == 0 || s.recoveryPoint < 0 || s.flushedEnd < s.recoveryPoint {
+		return checkpointSlot{}, errNoValidCheckpointSlot
 	}
 	return s, nil
 }
 
-// parseSlots returns the newest valid slot of a flush checkpoint.
-func parseSlots(b []byte) (checkpointSlot, error) {
+// parseNewestCheckpointSlot returns the newest valid slot of a flush checkpoint.
+func parseNewestCheckpointSlot(b []byte) (checkpointSlot, error) {
 	best := checkpointSlot{}
 	for i := range 2 {
-		at := i * slotStride
-		s, err := parseSlot(b[min(at, len(b)):])
+		at := i * checkpointSlotStride
+		s, err := parseCheckpointSlot(b[min(at, len(b)):])
 		switch {
 		case errors.Is(err, ErrNewer):
 			return checkpointSlot{}, err
@@ -150,51 +150,52 @@ func parseSlots(b []byte) (checkpointSlot, error) {
 		}
 	}
 	if best.sequence == 0 {
-		return checkpointSlot{}, errNoSlot
+		return checkpointSlot{}, errNoValidCheckpointSlot
 	}
 	return best, nil
 }
 
-// hasBadSlot reports whether either slot has been written but is torn or corrupt.
-func hasBadSlot(b []byte) bool {
+// hasCorruptCheckpointSlot reports whether either slot has been written but is torn or corrupt.
+func hasCorruptCheckpointSlot(b []byte) bool {
 	for i := range 2 {
-		s := b[min(i*slotStride, len(b)):min(i*slotStride+slotSize, len(b))]
+		s := b[min(i*checkpointSlotStride, len(b)):min(i*checkpointSlotStride+checkpointSlotSize, len(b))]
 		written := slices.ContainsFunc(s, func(c byte) bool { return c != 0 })
-		if _, err := parseSlot(s); err != nil && written {
+		if _, err := parseCheckpointSlot(s); err != nil && written {
 			return true
 		}
 	}
 	return false
 }
 
-// initialSlot returns the slot of an empty log that starts at the given offset.
-func initialSlot(at Offset) checkpointSlot {
-	return checkpointSlot{end: at, recoveryPoint: at, digest: newDigest()}
+// emptyLogCheckpoint returns the slot of an empty log that starts at the given offset.
+func emptyLogCheckpoint(at Offset) checkpointSlot {
+	return checkpointSlot{flushedEnd: at, recoveryPoint: at, digest: newSegmentDigest()}
 }
 
 // A checkpointFile reads and writes the flush checkpoint. It is not safe for concurrent use.
 type checkpointFile struct {
 	fsys FS
 	path string
-	file File // nil while closed; see detach
-	// needsRewrite is set if last must be written again before a sync can be trusted to cover it.
+	file File // nil while closed; see detachFile
+	// needsRewrite is set if lastSlot must be written again before a sync can be trusted to cover
+	// it.
 	needsRewrite bool
-	// last is the most recently written slot, which may not be durable yet.
-	last checkpointSlot
+	// lastSlot is the most recently written slot, which may not be durable yet.
+	lastSlot checkpointSlot
 	// syncedSequence is the sequence of the last synced slot, and syncedAt the time of that sync.
 	syncedSequence uint64
 	syncedAt       time.Time
 	syncInterval   time.Duration // wait until the next sync, if above minCheckpointInterval
 	// maybeUnsynced is set from opening the file until its first sync. The slot that was read may
 	// exist only in the page cache, if the previous process crashed.
-	maybeUnsynced bool
-	maybeStale    bool           // the other slot was bad, so last may predate a compaction
-	buf           [slotSize]byte // encoding buffer
+	maybeUnsynced        bool
+	mayPredateCompaction bool                     // the other slot was corrupt, so lastSlot may be the older one
+	buf                  [checkpointSlotSize]byte // encoding buffer
 }
 
 // checkpointBuffers pools the initial contents of new files. Only the second slot is ever written,
 // so the rest stays zero.
-var checkpointBuffers = sync.Pool{New: func() any { return new([2 * slotStride]byte) }}
+var checkpointBuffers = sync.Pool{New: func() any { return new([2 * checkpointSlotStride]byte) }}
 
 // createCheckpoint creates and syncs the file with s as its first slot. It does not sync the
 // directory.
@@ -204,10 +205,10 @@ func createCheckpoint(fsys FS, dir string, s checkpointSlot, now time.Time) (*ch
 	if err != nil {
 		return nil, err
 	}
-	w := &checkpointFile{fsys: fsys, path: path, file: f, last: s, syncedAt: now}
-	w.last.sequence = 1
-	b := checkpointBuffers.Get().(*[2 * slotStride]byte)
-	appendSlot(b[slotStride:slotStride], w.last)
+	w := &checkpointFile{fsys: fsys, path: path, file: f, lastSlot: s, syncedAt: now}
+	w.lastSlot.sequence = 1
+	b := checkpointBuffers.Get().(*[2 * checkpointSlotStride]byte)
+	appendCheckpointSlot(b[checkpointSlotStride:checkpointSlotStride], w.lastSlot)
 	_, err = f.WriteAt(b[:], 0)
 	checkpointBuffers.Put(b)
 	if err != nil {
@@ -220,41 +221,41 @@ func createCheckpoint(fsys FS, dir string, s checkpointSlot, now time.Time) (*ch
 }
 
 // openCheckpoint opens the file and reads its newest valid slot. Apart from I/O errors, it fails
-// with fs.ErrNotExist, errNoSlot or ErrNewer.
+// with fs.ErrNotExist, errNoValidCheckpointSlot or ErrNewer.
 func openCheckpoint(fsys FS, dir string, now time.Time) (*checkpointFile, error) {
 	path := filepath.Join(dir, checkpointFileName)
 	f, err := fsys.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	b := make([]byte, 2*slotStride)
+	b := make([]byte, 2*checkpointSlotStride)
 	n, err := f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, f.Close())
 	}
-	s, err := parseSlots(b[:n])
+	s, err := parseNewestCheckpointSlot(b[:n])
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return &checkpointFile{
-		fsys: fsys, path: path, file: f, last: s, syncedSequence: s.sequence, syncedAt: now,
-		maybeUnsynced: true, maybeStale: hasBadSlot(b[:n]),
+		fsys: fsys, path: path, file: f, lastSlot: s, syncedSequence: s.sequence, syncedAt: now,
+		maybeUnsynced: true, mayPredateCompaction: hasCorruptCheckpointSlot(b[:n]),
 	}, nil
 }
 
 // write assigns s the next sequence and writes it to the slot that was not synced last.
 func (w *checkpointFile) write(s checkpointSlot) error {
-	if err := w.syncIfRecovered(w.syncedAt); err != nil {
+	if err := w.syncIfFirstSinceOpen(w.syncedAt); err != nil {
 		return err
 	}
-	s.sequence = w.last.sequence + 1
+	s.sequence = w.lastSlot.sequence + 1
 	if s.sequence%2 == w.syncedSequence%2 {
 		s.sequence++
 	}
 	if err := w.writeSlot(s); err != nil {
 		return err
 	}
-	w.last, w.needsRewrite = s, false
+	w.lastSlot, w.needsRewrite = s, false
 	return nil
 }
 
@@ -267,14 +268,14 @@ func (w *checkpointFile) writeSlot(s checkpointSlot) error {
 		}
 		w.file = f
 	}
-	_, err := w.file.WriteAt(appendSlot(w.buf[:0], s), int64(s.sequence%2)*slotStride)
+	_, err := w.file.WriteAt(appendCheckpointSlot(w.buf[:0], s), int64(s.sequence%2)*checkpointSlotStride)
 	return err
 }
 
-// detach returns the open file, if any, for the caller to close. The next write reopens it. An
+// detachFile returns the open file, if any, for the caller to close. The next write reopens it. An
 // unsynced slot is rewritten before the next sync, in case its writeback fails unnoticed while the
 // file is closed.
-func (w *checkpointFile) detach() []File {
+func (w *checkpointFile) detachFile() []File {
 	if w.file == nil {
 		return nil
 	}
@@ -288,37 +289,38 @@ func (w *checkpointFile) sync(now time.Time) error {
 	if !w.needsSync() {
 		return nil
 	}
-	if w.maybeUnsynced || w.needsRewrite { // an earlier sync may have failed; see opener.rewriteUnsynced
-		if err := w.writeSlot(w.last); err != nil {
+	if w.maybeUnsynced || w.needsRewrite { // an earlier sync may have failed; see logOpener.rewriteUnsyncedBatches
+		if err := w.writeSlot(w.lastSlot); err != nil {
 			return err
 		}
 	}
 	if err := syncFile(w.file); err != nil {
 		return err
 	}
-	w.syncedSequence, w.syncedAt, w.maybeUnsynced, w.needsRewrite = w.last.sequence, now, false, false
+	w.syncedSequence, w.syncedAt, w.maybeUnsynced, w.needsRewrite = w.lastSlot.sequence, now, false, false
 	return nil
 }
 
-// syncIfRecovered makes the slot that was read from disk durable, unless the file has been synced
-// since it was opened.
-func (w *checkpointFile) syncIfRecovered(now time.Time) error {
+// syncIfFirstSinceOpen makes the slot that was read from disk durable, unless the file has been
+// synced since it was opened.
+func (w *checkpointFile) syncIfFirstSinceOpen(now time.Time) error {
 	if !w.maybeUnsynced {
 		return nil
 	}
 	return w.sync(now)
 }
 
-// unchangedAt reports whether the file has not been written since it was opened, and has both its
-// flushed end and its recovery point at end. All data below end was then synced before the slot was
-// written, so if a crash loses the slot, the next Open finds the same end by scanning.
-func (w *checkpointFile) unchangedAt(end Offset) bool {
-	return w.maybeUnsynced && !w.needsRewrite && w.syncedSequence == w.last.sequence && w.last.end == end && w.last.recoveryPoint == end
+// isUnchangedAndEndsAt reports whether the file has not been written since it was opened, and has
+// both its flushed end and its recovery point at end. All data below end was then synced before the
+// slot was written, so if a crash loses the slot, the next Open finds the same end by scanning.
+func (w *checkpointFile) isUnchangedAndEndsAt(end Offset) bool {
+	return w.maybeUnsynced && !w.needsRewrite && w.syncedSequence == w.lastSlot.sequence &&
+		w.lastSlot.flushedEnd == end && w.lastSlot.recoveryPoint == end
 }
 
 // needsSync reports whether the last slot may not be durable.
 func (w *checkpointFile) needsSync() bool {
-	return w.maybeUnsynced || w.syncedSequence != w.last.sequence
+	return w.maybeUnsynced || w.syncedSequence != w.lastSlot.sequence
 }
 
 // syncDue reports whether a sync is needed and the interval since the previous one has passed.
@@ -330,10 +332,10 @@ func (w *checkpointFile) syncDue(now time.Time) bool {
 // pages, so that a sync is cheap.
 const writebackDelay = 20 * time.Second
 
-// fullSegmentSync records when Checkpoint last synced full segments.
-type fullSegmentSync struct {
-	at         time.Time
-	activeBase Offset // the segments before the one containing this offset were full at the time
+// inactiveSegmentSync records when Checkpoint last synced the full (inactive) segments.
+type inactiveSegmentSync struct {
+	syncedAt          time.Time
+	activeSegmentBase Offset // the segments before the one containing this offset were full at the time
 }
 
 // Checkpoint writes and syncs the flush checkpoint. [Log.Flush] syncs it at most once a second, so
@@ -344,18 +346,18 @@ type fullSegmentSync struct {
 // that were already full at a call at least 20 seconds earlier, which is cheap because most systems
 // have written them back by then. [Open] then need not scan them after a process crash.
 func (l *Log) Checkpoint() error {
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	if l.checkpoint == nil {
 		return nil
 	}
-	if now, last := l.cfg.Now(), l.lastFullSync; now.Sub(last.at) >= writebackDelay {
-		if err := l.flushSegments(func() logPosition { return l.collectFull(last.activeBase) }); err != nil {
+	if now, last := l.cfg.Now(), l.lastInactiveSegmentSync; now.Sub(last.syncedAt) >= writebackDelay {
+		if err := l.flushSegments(func() logPosition { return l.collectDirtySegmentsBefore(last.activeSegmentBase) }); err != nil {
 			return err
 		}
-		l.lastFullSync = fullSegmentSync{now, l.ActiveBase()}
+		l.lastInactiveSegmentSync = inactiveSegmentSync{now, l.ActiveBase()}
 	}
 	if err := l.writeCheckpoint(false); err != nil {
 		return err
@@ -369,28 +371,28 @@ func (l *Log) ActiveBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.state.segments); n > 0 {
-		return l.state.segments[n-1].base
+		return l.state.segments[n-1].baseOffset
 	}
 	return 0
 }
 
-// collectFull is like collectDirty, but covers only the segments before the one that contains the
-// offset full.
-func (l *Log) collectFull(full Offset) logPosition {
+// collectDirtySegmentsBefore is like collectDirtySegments, but covers only the segments before the
+// one that contains the offset full.
+func (l *Log) collectDirtySegmentsBefore(full Offset) logPosition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := &l.flushSet
-	w.dirty, w.files = w.dirty[:0], w.files[:0]
+	w := &l.segmentsToFlush
+	w.segments, w.files = w.segments[:0], w.files[:0]
 	i := findSegment(l.state.segments, full)
-	if i < 1 || l.state.segments[i].base <= l.Flushed() {
+	if i < 1 || l.state.segments[i].baseOffset <= l.Flushed() {
 		return logPosition{}
 	}
 	for _, s := range l.state.segments[:i] {
 		if s.dirty {
 			s.dirty = false
 			s.pin()
-			w.dirty, w.files = append(w.dirty, s), append(w.files, s.file)
+			w.segments, w.files = append(w.segments, s), append(w.files, s.file)
 		}
 	}
-	return startOf(l.state.segments, i)
+	return segmentStartPosition(l.state.segments, i)
 }

@@ -62,10 +62,10 @@ func TestCheckpointSurvivesCrashAtEveryCall(t *testing.T) {
 		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
-				c := &crashTester{logModel: newLogModel(t, seed), kindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recrashInterval: 8}
+				c := &crashTester{logModel: newLogModel(t, seed), crashKindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recoveryCrashInterval: 8}
 				c.cfg.Now = tickingClock(30 * time.Second)
-				c.checkpointOnly = true
-				c.runScript(max(sampleCount(300), 60))
+				c.checkpointInsteadOfFlush = true
+				c.runRandomActions(max(repetitionsToRun(300), 60))
 			})
 		}
 	})
@@ -95,7 +95,7 @@ func TestFlushRarelySyncsCheckpointOnSlowDisk(t *testing.T) {
 
 // If the newest slot of the flush checkpoint is corrupt, recovery uses the older slot. That slot
 // may predate a compaction that rewrote the segment containing its recovery point.
-func TestCheckpointSlotOlderThanCompactionLosesNoData(t *testing.T) {
+func TestRecoveryFromCheckpointOlderThanCompactionLosesNoData(t *testing.T) {
 	for batches := 4; batches < 40; batches++ {
 		t.Run(fmt.Sprintf("%d batches", batches), func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
@@ -140,7 +140,7 @@ func TestCheckpointSlotOlderThanCompactionLosesNoData(t *testing.T) {
 
 // If the synced slot is corrupt, Open must sync the remaining slot before the log is used.
 // Otherwise a later power failure would leave no valid slot.
-func TestOpenSyncsOnlyValidCheckpointSlot(t *testing.T) {
+func TestOpenSyncsRemainingCheckpointIfOtherCopyIsCorrupt(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
 	cfg := log.Config{Now: func() time.Time { return time.Unix(0, 0) }} // frozen, so the checkpoint is synced only once
 	l := openLog(t, d, "d", cfg)

@@ -66,7 +66,7 @@ func (c CompactConfig) withDefaults() CompactConfig {
 	if c.Memory <= 0 {
 		c.Memory = 16 << 20
 	}
-	c.Memory = max(c.Memory, 2*keyEntrySize) // a pass needs at least one key to make progress
+	c.Memory = max(c.Memory, 2*keyOffsetEntrySize) // a pass needs at least one key to make progress
 	if c.Throttle == nil {
 		c.Throttle = func(context.Context, int) error { return nil }
 	}
@@ -102,12 +102,12 @@ var errSegmentChanged = errors.New("log: cut or compacted while it was read")
 //
 // A running Compact returns soon after [Log.Close]. Do not reopen the directory until it has.
 func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Compaction, error) {
-	p := compactPass{l: l, ctx: ctx, cfg: cfg.withDefaults(), now: now.UnixMilli()}
-	if err := l.acquireBusy(); err != nil {
+	p := compactionPass{log: l, ctx: ctx, cfg: cfg.withDefaults(), now: now.UnixMilli()}
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return Compaction{}, err
 	}
 	p.bounds = l.bounds
-	l.releaseBusy()
+	l.releaseMaintenanceLock()
 	err := p.run()
 	if errors.Is(err, errSegmentChanged) {
 		err = nil
@@ -115,104 +115,105 @@ func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Co
 	return p.result, err
 }
 
-// A compactPass holds the state of one call to Compact.
-type compactPass struct {
-	l           *Log
-	ctx         context.Context
-	cfg         CompactConfig
-	now         int64
-	bounds      bounds // as of the start of the pass
-	truncations int
-	result      Compaction
+// A compactionPass holds the state of one call to Compact.
+type compactionPass struct {
+	log             *Log
+	ctx             context.Context
+	cfg             CompactConfig
+	now             int64
+	bounds          logBounds // as of the start of the pass
+	truncationCount int
+	result          Compaction
 }
 
-func (p *compactPass) run() error {
-	policy := compactPolicy{
-		segmentBytes: p.l.cfg.SegmentBytes, minLag: p.cfg.MinLag.Milliseconds(), dirtyRatio: p.cfg.MinDirty,
+func (p *compactionPass) run() error {
+	policy := compactionPolicy{
+		segmentBytes: p.log.cfg.SegmentBytes, minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
 		mayMerge: p.cfg.MayMerge,
 	}
-	p.truncations = p.l.truncations()
+	p.truncationCount = p.log.truncationCount()
 	segments, described, err := p.listSegments()
 	if err != nil {
 		return err
 	}
-	chosen := policy.compactable(described, p.cfg.UpTo, p.now)
-	if !policy.worthwhile(chosen, p.bounds.compactedBelow, p.bounds.nextHorizon, p.now) {
+	chosen := policy.compactableSegments(described, p.cfg.UpTo, p.now)
+	if !policy.shouldCompact(chosen, p.bounds.compactedBelow, p.bounds.nextDeleteHorizon, p.now) {
 		return nil
 	}
 	p.result.Ran = true
 	segments = segments[:len(chosen)]
-	keys, err := p.buildKeyMap(segments, chosen)
+	keys, err := p.buildKeyOffsetMap(segments, chosen)
 	if err != nil {
 		return err
 	}
-	c := compactParams{
-		keys: keys, now: p.now, tombstoneAge: p.cfg.TombstoneAge.Milliseconds(), limit: MaxInflatedBytes,
-		isProducersLast: p.l.producers.isLastBatch,
+	c := compactionParams{
+		keyOffsets: keys, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
+		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer,
 	}
-	total := compactStats{nextHorizon: noHorizon}
-	for _, g := range policy.mergeGroups(chosen, keys.end) {
+	total := compactionStats{nextDeleteHorizon: noDeleteHorizon}
+	for _, g := range policy.groupSegmentsForMerge(chosen, keys.endOffset) {
 		group := segments[:len(g)]
 		segments = segments[len(g):]
-		stats, err := p.rewriteGroup(c, group, g[len(g)-1].end)
+		stats, err := p.compactSegmentGroup(c, group, g[len(g)-1].endOffset)
 		if err != nil {
 			return err
 		}
 		total.add(stats)
 	}
-	p.setResult(total, keys.end)
-	return p.saveProgress(keys.end, total.nextHorizon)
+	p.setResult(total, keys.endOffset)
+	return p.saveProgress(keys.endOffset, total.nextDeleteHorizon)
 }
 
-func (p *compactPass) setResult(s compactStats, end Offset) {
+func (p *compactionPass) setResult(s compactionStats, end Offset) {
 	p.result.RecordsIn, p.result.RecordsOut = s.recordsIn, s.recordsOut
 	p.result.BytesIn, p.result.BytesOut = s.bytesIn, s.bytesOut
-	p.result.Tombstones, p.result.CleanTo = s.tombstones, end
+	p.result.Tombstones, p.result.CleanTo = s.tombstonesRemoved, end
 }
 
 // saveProgress durably records the offset that the pass has reached and the next delete horizon.
-func (p *compactPass) saveProgress(end Offset, horizon int64) error {
-	if err := p.l.acquireBusy(); err != nil {
+func (p *compactionPass) saveProgress(end Offset, horizon int64) error {
+	if err := p.log.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer p.l.releaseBusy()
-	if p.l.truncations() != p.truncations {
+	defer p.log.releaseMaintenanceLock()
+	if p.log.truncationCount() != p.truncationCount {
 		return errSegmentChanged
 	}
-	b := p.l.bounds
-	b.compactedBelow, b.nextHorizon = end, horizon
-	return p.l.saveBounds(b)
+	b := p.log.bounds
+	b.compactedBelow, b.nextDeleteHorizon = end, horizon
+	return p.log.saveLogBounds(b)
 }
 
-// listSegments returns the log's segments, and a description of each for the compactPolicy.
-func (p *compactPass) listSegments() ([]*segment, []compactSegment, error) {
-	segments, sizes, times, err := p.l.segmentStats()
+// listSegments returns the log's segments, and a description of each for the compactionPolicy.
+func (p *compactionPass) listSegments() ([]*segment, []compactionCandidate, error) {
+	segments, sizes, times, err := p.log.segmentStats()
 	if err != nil {
 		return nil, nil, err
 	}
-	described := make([]compactSegment, len(segments))
+	described := make([]compactionCandidate, len(segments))
 	for i, s := range segments {
-		end := p.l.End()
+		end := p.log.End()
 		if i+1 < len(segments) {
-			end = segments[i+1].base
+			end = segments[i+1].baseOffset
 		}
-		described[i] = compactSegment{base: s.base, end: end, size: sizes[i], maxTimestamp: times[i]}
+		described[i] = compactionCandidate{baseOffset: s.baseOffset, endOffset: end, size: sizes[i], maxTimestamp: times[i]}
 	}
 	return segments, described, nil
 }
 
-// buildKeyMap reads the keys of the uncompacted part of the chosen segments, until the map is full.
-func (p *compactPass) buildKeyMap(segments []*segment, chosen []compactSegment) (*keyMap, error) {
-	last := chosen[len(chosen)-1].end
-	keys := newKeyMap(p.cfg.Memory, max(p.bounds.compactedBelow, segments[0].base), last)
-	keys.inflateBudget = p.l.cfg.Memory.inflateBudget
+// buildKeyOffsetMap reads the keys of the uncompacted part of the chosen segments, until the map is
+// full.
+func (p *compactionPass) buildKeyOffsetMap(segments []*segment, chosen []compactionCandidate) (*keyOffsetMap, error) {
+	last := chosen[len(chosen)-1].endOffset
+	keys := newKeyOffsetMap(p.cfg.Memory, max(p.bounds.compactedBelow, segments[0].baseOffset), last)
+	keys.decompressionBudget = p.log.cfg.Memory.decompressionBudget
 	for i, s := range segments {
-		if chosen[i].end <= keys.end {
+		if chosen[i].endOffset <= keys.endOffset {
 			continue
 		}
 		full := false
 		err := p.forEachBatch(s, func(b Batch) (err error) {
-			if b.Next() > keys.end && !full {
+			if b.Next() > keys.endOffset && !full {
 				full, err = keys.addBatch(b, MaxInflatedBytes)
 			}
 			return err
@@ -221,7 +222,7 @@ func (p *compactPass) buildKeyMap(segments []*segment, chosen []compactSegment) 
 			return nil, err
 		}
 		if full {
-			p.result.More = keys.end > keys.start
+			p.result.More = keys.endOffset > keys.startOffset
 			break
 		}
 	}
@@ -230,10 +231,10 @@ func (p *compactPass) buildKeyMap(segments []*segment, chosen []compactSegment) 
 
 // forEachBatch calls each for every batch of a segment, throttling as it goes. A batch is valid
 // only during the call.
-func (p *compactPass) forEachBatch(s *segment, each func(Batch) error) error {
-	l := p.l
+func (p *compactionPass) forEachBatch(s *segment, each func(Batch) error) error {
+	l := p.log
 	l.mu.Lock()
-	if l.state.truncations != p.truncations || s.dead {
+	if l.state.truncationCount != p.truncationCount || s.retired {
 		l.mu.Unlock()
 		return errSegmentChanged
 	}
@@ -241,22 +242,22 @@ func (p *compactPass) forEachBatch(s *segment, each func(Batch) error) error {
 	e := l.state.epochs
 	l.mu.Unlock()
 	defer l.unpin(s)
-	file, size, err := l.openPinned(s)
+	file, size, err := l.openPinnedSegment(s)
 	if err != nil {
 		return err
 	}
-	w := newBatchWalker(file, size, s.base, e)
+	w := newBatchWalker(file, size, s.baseOffset, e)
 	throttledPos := int64(0)
-	for w.pos < size {
+	for w.filePos < size {
 		b, err := w.nextBatch()
 		if err != nil {
-			return withLocation(err, s.name(), w.pos, w.next)
+			return errorWithFileLocation(err, s.name(), w.filePos, w.nextOffset)
 		}
 		if err := each(b); err != nil {
-			return withLocation(err, s.name(), w.pos-int64(len(b)), b.First())
+			return errorWithFileLocation(err, s.name(), w.filePos-int64(len(b)), b.First())
 		}
-		if n := w.pos - throttledPos; n >= scanBufferSize || w.pos == size {
-			throttledPos = w.pos
+		if n := w.filePos - throttledPos; n >= scanBufferSize || w.filePos == size {
+			throttledPos = w.filePos
 			if err := p.throttle(int(n)); err != nil {
 				return err
 			}
@@ -266,73 +267,74 @@ func (p *compactPass) forEachBatch(s *segment, each func(Batch) error) error {
 }
 
 // throttle checks for cancellation and calls the Throttle callback.
-func (p *compactPass) throttle(bytes int) error {
+func (p *compactionPass) throttle(bytes int) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
 	return p.cfg.Throttle(p.ctx, bytes)
 }
 
-// A compactSegment describes a segment to the compactPolicy.
-type compactSegment struct {
-	base, end    Offset
-	size         int64 // bytes
-	maxTimestamp int64 // milliseconds since the Unix epoch
+// A compactionCandidate describes a segment to the compactionPolicy.
+type compactionCandidate struct {
+	baseOffset, endOffset Offset
+	size                  int64 // bytes
+	maxTimestamp          int64 // milliseconds since the Unix epoch
 }
 
-// A compactPolicy decides which segments to compact and merge, and whether a pass is worthwhile.
-type compactPolicy struct {
-	segmentBytes int64   // maximum size of a merged segment
-	minLag       int64   // minimum age of a compactable record, in milliseconds
-	dirtyRatio   float64 // minimum fraction of uncompacted bytes
+// A compactionPolicy decides which segments to compact and merge, and whether a pass is worthwhile.
+type compactionPolicy struct {
+	segmentBytes  int64   // maximum size of a merged segment
+	minLagMillis  int64   // minimum age of a compactable record, in milliseconds
+	minDirtyRatio float64 // minimum fraction of uncompacted bytes
 
 	mayMerge func(end, otherEnd Offset) bool // nil means always
 }
 
-// compactable returns the longest prefix of segments that may be compacted. It excludes the last
-// segment, which is the active one, any segment with an offset at or above upTo, which may still be
-// truncated, and any segment with a record younger than minLag, within which readers are guaranteed
-// to see every record.
-func (p compactPolicy) compactable(segments []compactSegment, upTo Offset, now int64) []compactSegment {
+// compactableSegments returns the longest prefix of segments that may be compacted. It excludes the
+// last segment, which is the active one, any segment with an offset at or above upTo, which may
+// still be truncated, and any segment with a record younger than minLagMillis, within which readers
+// are guaranteed to see every record.
+func (p compactionPolicy) compactableSegments(segments []compactionCandidate, upTo Offset, now int64) []compactionCandidate {
 	for i, s := range segments {
-		young := p.minLag > 0 && s.maxTimestamp > now-p.minLag
-		if i == len(segments)-1 || s.end > upTo || young {
+		young := p.minLagMillis > 0 && s.maxTimestamp > now-p.minLagMillis
+		if i == len(segments)-1 || s.endOffset > upTo || young {
 			return segments[:i]
 		}
 	}
 	return nil
 }
 
-// worthwhile reports whether a pass over the compactable segments justifies its I/O: either enough
-// of their bytes lie above cleanTo, where the last pass ended, or a tombstone's horizon has passed.
-func (p compactPolicy) worthwhile(segments []compactSegment, cleanTo Offset, nextHorizon, now int64) bool {
+// shouldCompact reports whether a pass over the compactable segments justifies its I/O: either
+// enough of their bytes lie above cleanTo, where the last pass ended, or a tombstone's horizon has
+// passed.
+func (p compactionPolicy) shouldCompact(segments []compactionCandidate, cleanTo Offset, nextHorizon, now int64) bool {
 	var dirty, all int64
 	for _, s := range segments {
 		all += s.size
-		if s.end > cleanTo {
+		if s.endOffset > cleanTo {
 			dirty += s.size
 		}
 	}
 	if all == 0 {
 		return false
 	}
-	return dirty > 0 && float64(dirty) >= p.dirtyRatio*float64(all) || nextHorizon <= now
+	return dirty > 0 && float64(dirty) >= p.minDirtyRatio*float64(all) || nextHorizon <= now
 }
 
-// mergeGroups divides the segments that begin below end into groups of adjacent segments, oldest
-// first. Each group is rewritten into one segment. A group of several segments stays within the
-// segment size and the offset range of an index entry, although adding delete horizons may make the
-// output slightly larger.
-func (p compactPolicy) mergeGroups(segments []compactSegment, end Offset) [][]compactSegment {
-	var groups [][]compactSegment
+// groupSegmentsForMerge divides the segments that begin below end into groups of adjacent segments,
+// oldest first. Each group is rewritten into one segment. A group of several segments stays within
+// the segment size and the offset range of an index entry, although adding delete horizons may make
+// the output slightly larger.
+func (p compactionPolicy) groupSegmentsForMerge(segments []compactionCandidate, end Offset) [][]compactionCandidate {
+	var groups [][]compactionCandidate
 	first, size := 0, int64(0)
 	for i, s := range segments {
-		if s.base >= end {
+		if s.baseOffset >= end {
 			segments = segments[:i]
 			break
 		}
-		apart := p.mayMerge != nil && !p.mayMerge(segments[first].end, s.end)
-		if i > first && (apart || size+s.size > p.segmentBytes || s.end-1-segments[first].base > math.MaxInt32) {
+		apart := p.mayMerge != nil && !p.mayMerge(segments[first].endOffset, s.endOffset)
+		if i > first && (apart || size+s.size > p.segmentBytes || s.endOffset-1-segments[first].baseOffset > math.MaxInt32) {
 			groups = append(groups, segments[first:i:i])
 			first, size = i, 0
 		}

@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPolicySelectsSegmentsToBeCompacted(t *testing.T) {
-	segments := []compactSegment{
-		{base: 0, end: 10, size: 100, maxTimestamp: 1000},
-		{base: 10, end: 20, size: 100, maxTimestamp: 3000},
-		{base: 20, end: 30, size: 100, maxTimestamp: 2000},
-		{base: 30, end: 40, size: 100, maxTimestamp: 9000},
+func TestOnlyOldCommittedInactiveSegmentsAreCompacted(t *testing.T) {
+	segments := []compactionCandidate{
+		{baseOffset: 0, endOffset: 10, size: 100, maxTimestamp: 1000},
+		{baseOffset: 10, endOffset: 20, size: 100, maxTimestamp: 3000},
+		{baseOffset: 20, endOffset: 30, size: 100, maxTimestamp: 2000},
+		{baseOffset: 30, endOffset: 40, size: 100, maxTimestamp: 9000},
 	}
 	for name, c := range map[string]struct {
-		segments []compactSegment
+		segments []compactionCandidate
 		lag      int64
 		upTo     Offset
 		want     int
@@ -29,46 +29,46 @@ func TestPolicySelectsSegmentsToBeCompacted(t *testing.T) {
 		"a segment exactly as old as the lag":    {segments, 2000, 100, 3},
 		"no segment after one that is too young": {segments, 2001, 100, 1},
 		"maximum lag":                            {segments, math.MaxInt64, 100, 0},
-		"future timestamp without a lag":         {[]compactSegment{{end: 1, maxTimestamp: 6000}, {}}, 0, 100, 1},
+		"future timestamp without a lag":         {[]compactionCandidate{{endOffset: 1, maxTimestamp: 6000}, {}}, 0, 100, 1},
 	} {
-		p := compactPolicy{minLag: c.lag}
-		require.Len(t, p.compactable(c.segments, c.upTo, 5000), c.want, name)
+		p := compactionPolicy{minLagMillis: c.lag}
+		require.Len(t, p.compactableSegments(c.segments, c.upTo, 5000), c.want, name)
 	}
 }
 
-func TestPolicyRequiresDirtyRatioOrExpiredTombstone(t *testing.T) {
-	segments := []compactSegment{{base: 0, end: 10, size: 100}, {base: 10, end: 20, size: 50}, {base: 20, end: 30, size: 50}}
+func TestCompactionRequiresDirtyRatioOrExpiredTombstone(t *testing.T) {
+	segments := []compactionCandidate{{baseOffset: 0, endOffset: 10, size: 100}, {baseOffset: 10, endOffset: 20, size: 50}, {baseOffset: 20, endOffset: 30, size: 50}}
 	for name, c := range map[string]struct {
-		segments []compactSegment
+		segments []compactionCandidate
 		ratio    float64
 		cleanTo  Offset
 		horizon  int64
 		want     bool
 	}{
 		"no segments":                           {nil, 0, 0, 0, false},
-		"all dirty":                             {segments, 1, 0, noHorizon, true},
-		"half dirty":                            {segments, 0.5, 10, noHorizon, true},
-		"below the dirty ratio":                 {segments, 0.51, 10, noHorizon, false},
-		"a partly dirty segment counts in full": {segments, 0.5, 19, noHorizon, true},
-		"nothing dirty":                         {segments, 0, 30, noHorizon, false},
+		"all dirty":                             {segments, 1, 0, noDeleteHorizon, true},
+		"half dirty":                            {segments, 0.5, 10, noDeleteHorizon, true},
+		"below the dirty ratio":                 {segments, 0.51, 10, noDeleteHorizon, false},
+		"a partly dirty segment counts in full": {segments, 0.5, 19, noDeleteHorizon, true},
+		"nothing dirty":                         {segments, 0, 30, noDeleteHorizon, false},
 		"nothing dirty, expired tombstone":      {segments, 0.5, 30, 5000, true},
 		"nothing dirty, unexpired tombstone":    {segments, 0.5, 30, 5001, false},
 	} {
-		p := compactPolicy{dirtyRatio: c.ratio}
-		require.Equal(t, c.want, p.worthwhile(c.segments, c.cleanTo, c.horizon, 5000), name)
+		p := compactionPolicy{minDirtyRatio: c.ratio}
+		require.Equal(t, c.want, p.shouldCompact(c.segments, c.cleanTo, c.horizon, 5000), name)
 	}
 }
 
-func TestPolicyMergesAdjacentSegmentsUpToSegmentSize(t *testing.T) {
-	sized := func(sizes ...int64) []compactSegment {
-		var segments []compactSegment
+func TestCompactionMergesAdjacentSegmentsUpToSegmentSize(t *testing.T) {
+	sized := func(sizes ...int64) []compactionCandidate {
+		var segments []compactionCandidate
 		for i, size := range sizes {
-			segments = append(segments, compactSegment{base: Offset(i) * 10, end: Offset(i+1) * 10, size: size})
+			segments = append(segments, compactionCandidate{baseOffset: Offset(i) * 10, endOffset: Offset(i+1) * 10, size: size})
 		}
 		return segments
 	}
 	for name, c := range map[string]struct {
-		segments []compactSegment
+		segments []compactionCandidate
 		end      Offset
 		want     []int // number of segments in each group
 	}{
@@ -79,14 +79,14 @@ func TestPolicyMergesAdjacentSegmentsUpToSegmentSize(t *testing.T) {
 		"no segment beyond the key map":         {sized(10, 10, 10), 20, []int{2}},
 		"the segment in which the key map ends": {sized(10, 10, 10), 21, []int{3}},
 		"an empty map":                          {sized(10), 0, nil},
-		"limited by the offset range of an index": {[]compactSegment{
-			{base: 0, end: 1, size: 1}, {base: 1, end: math.MaxInt32 + 1, size: 1}, {base: math.MaxInt32 + 1, end: math.MaxInt32 + 2, size: 1},
+		"limited by the offset range of an index": {[]compactionCandidate{
+			{baseOffset: 0, endOffset: 1, size: 1}, {baseOffset: 1, endOffset: math.MaxInt32 + 1, size: 1}, {baseOffset: math.MaxInt32 + 1, endOffset: math.MaxInt32 + 2, size: 1},
 		}, math.MaxInt64, []int{2, 1}},
 	} {
-		p := compactPolicy{segmentBytes: 100}
+		p := compactionPolicy{segmentBytes: 100}
 		var got []int
-		var all []compactSegment
-		for _, g := range p.mergeGroups(c.segments, c.end) {
+		var all []compactionCandidate
+		for _, g := range p.groupSegmentsForMerge(c.segments, c.end) {
 			got, all = append(got, len(g)), append(all, g...)
 		}
 		require.Equal(t, c.want, got, name)

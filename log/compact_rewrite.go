@@ -7,12 +7,12 @@ import (
 	"math"
 )
 
-// compactParams holds the inputs for rewriting batches in one compaction pass.
+// compactionParams holds the inputs for rewriting batches in one compaction pass.
 //
 // Compaction keeps the last record of each key (KIP-534), at its original offset. A pass has three
 // steps:
 //
-//  1. It builds a [keyMap] of the uncompacted part of the log.
+//  1. It builds a [keyOffsetMap] of the uncompacted part of the log.
 //  2. It rewrites everything from the start of the log to the end of that map, one group of
 //     segments at a time, oldest first. Each group durably replaces its originals before the next
 //     one does, so a tombstone is removed only after the earlier records that it deletes.
@@ -22,194 +22,197 @@ import (
 // records like any other value. The first pass over a tombstone stores a delete horizon in its
 // batch header, and a pass at or after that time removes it. A reader that gets from a record to
 // its tombstone before the horizon misses no deletion. For slower replicas, see
-// compactStats.removedBelow.
+// compactionStats.tombstonesRemovedBelow.
 //
-// The offset ranges of batches stay contiguous: if all records of a batch are removed, a [filler]
-// covers its offsets.
-type compactParams struct {
-	keys *keyMap
-	now  int64 // milliseconds since the Unix epoch
+// The offset ranges of batches stay contiguous: if all records of a batch are removed, a
+// [gapFillerBatch] covers its offsets.
+type compactionParams struct {
+	keyOffsets *keyOffsetMap
+	now        int64 // milliseconds since the Unix epoch
 
-	// tombstoneAge is how long a tombstone is kept after the first pass over it, in milliseconds.
-	tombstoneAge int64
+	// tombstoneRetentionMillis is how long a tombstone is kept after the first pass over it, in
+	// milliseconds.
+	tombstoneRetentionMillis int64
 
-	// isProducersLast reports whether a batch is the last one of an active producer. The header of
-	// such a batch is kept even if its records are not, because recovery derives the producer's
-	// next sequence from it. Nil means that no producer is active.
-	isProducersLast func(Batch) bool
+	// isLastBatchOfProducer reports whether a batch is the last one of an active producer. The
+	// header of such a batch is kept even if its records are not, because recovery derives the
+	// producer's next sequence from it. Nil means that no producer is active.
+	isLastBatchOfProducer func(Batch) bool
 
-	// limit is the maximum decompressed size of a batch's records. Rewriting never grows a batch
-	// beyond it.
-	limit int
+	// maxDecompressedBytes is the maximum decompressed size of a batch's records. Rewriting never
+	// grows a batch beyond it.
+	maxDecompressedBytes int
 }
 
-// compactStats holds the statistics of a pass, or of one group in it.
-type compactStats struct {
+// compactionStats holds the statistics of a pass, or of one group in it.
+type compactionStats struct {
 	recordsIn, recordsOut int64
 	bytesIn, bytesOut     int64
 
-	changed    bool  // the output differs from the input
-	tombstones int64 // removed because their horizon has passed
+	outputDiffers     bool  // the output differs from the input
+	tombstonesRemoved int64 // removed because their horizon has passed
 
-	// removedBelow is the offset after the last removed tombstone, or 0 if there is none. A replica
-	// whose log ends below it may hold records that those tombstones deleted. It will never see the
-	// tombstones, so it must rebuild its log. removedBelow must therefore be durable before the
-	// rewritten segments replace their originals.
-	removedBelow Offset
+	// tombstonesRemovedBelow is the offset after the last removed tombstone, or 0 if there is none.
+	// A replica whose log ends below it may hold records that those tombstones deleted. It will
+	// never see the tombstones, so it must rebuild its log. tombstonesRemovedBelow must therefore
+	// be durable before the rewritten segments replace their originals.
+	tombstonesRemovedBelow Offset
 
-	// nextHorizon is the earliest time at which another pass can remove a tombstone, or noHorizon.
-	nextHorizon int64
+	// nextDeleteHorizon is the earliest time at which another pass can remove a tombstone, or
+	// noDeleteHorizon.
+	nextDeleteHorizon int64
 }
 
-const noHorizon int64 = math.MaxInt64
+const noDeleteHorizon int64 = math.MaxInt64
 
 // add merges o into s.
-func (s *compactStats) add(o compactStats) {
+func (s *compactionStats) add(o compactionStats) {
 	s.recordsIn += o.recordsIn
 	s.recordsOut += o.recordsOut
 	s.bytesIn += o.bytesIn
 	s.bytesOut += o.bytesOut
-	s.changed = s.changed || o.changed
-	s.tombstones += o.tombstones
-	s.removedBelow = max(s.removedBelow, o.removedBelow)
-	s.nextHorizon = min(s.nextHorizon, o.nextHorizon)
+	s.outputDiffers = s.outputDiffers || o.outputDiffers
+	s.tombstonesRemoved += o.tombstonesRemoved
+	s.tombstonesRemovedBelow = max(s.tombstonesRemovedBelow, o.tombstonesRemovedBelow)
+	s.nextDeleteHorizon = min(s.nextDeleteHorizon, o.nextDeleteHorizon)
 }
 
-// A rewriter turns the batches of adjacent segments into those of one compacted segment. It
-// streams, buffering at most one batch and one filler.
-type rewriter struct {
-	compactParams
-	stats         compactStats
+// A batchCompactor turns the batches of adjacent segments into those of one compacted segment. It
+// streams, buffering at most one input batch and one gapFillerBatch.
+type batchCompactor struct {
+	compactionParams
+	stats         compactionStats
 	inputSize     int64 // total size of the input batches
 	maxOutputSize int64 // size to which delete horizons may grow the output
 
-	next   Offset // expected first offset of the next batch
-	epoch  Epoch  // epoch of the previous batch
-	filler filler
+	nextOffset Offset // expected first offset of the next batch
+	lastEpoch  Epoch  // epoch of the previous batch
+	gapFiller  gapFillerBatch
 
-	keptBuf, shiftedBuf []byte // record buffers, reused between batches
+	keptRecordsBuf, rebasedRecordsBuf []byte // record buffers, reused between batches
 }
 
-// newRewriter returns a rewriter for size bytes of batches that start at offset first.
-func newRewriter(c compactParams, first Offset, size int64) *rewriter {
-	return &rewriter{
-		compactParams: c, next: first, epoch: NoEpoch, inputSize: size,
-		stats:         compactStats{nextHorizon: noHorizon},
+// newBatchCompactor returns a compactor for size bytes of batches that start at offset first.
+func newBatchCompactor(c compactionParams, first Offset, size int64) *batchCompactor {
+	return &batchCompactor{
+		compactionParams: c, nextOffset: first, lastEpoch: NoEpoch, inputSize: size,
+		stats:         compactionStats{nextDeleteHorizon: noDeleteHorizon},
 		maxOutputSize: math.MaxInt32, // every position must fit into an index entry
 	}
 }
 
-// rewrite appends the compacted form of b to dst, after any pending filler. It may append nothing.
-// Batches must be passed in order and without gaps. Each is validated first, so that corrupt data
-// never gets a new checksum. After an error the entire output must be discarded.
-func (r *rewriter) rewrite(dst []byte, b Batch) ([]byte, error) {
-	if err := r.acceptBatch(b); err != nil {
+// compactBatch appends the compacted form of b to dst, after any pending filler. It may append
+// nothing. Batches must be passed in order and without gaps. Each is validated first, so that
+// corrupt data never gets a new checksum. After an error the entire output must be discarded.
+func (r *batchCompactor) compactBatch(dst []byte, b Batch) ([]byte, error) {
+	if err := r.validateAndCountInput(b); err != nil {
 		return dst, err
 	}
 	control := b.Attributes()&attrControl != 0
 	switch {
 	case b.Count() == 0 && !control:
 		if len(b) != BatchOverhead {
-			return dst, badBatch("bytes behind the last record")
+			return dst, corruptBatchError("bytes behind the last record")
 		}
-		if r.isLastOfProducer(b) {
+		if r.mustKeepProducerHeader(b) {
 			return r.appendUnchanged(dst, b), nil
 		}
-		return r.replaceWithFiller(dst, b), nil
-	case control, b.First() >= r.keys.end:
+		return r.replaceWithGapFiller(dst, b), nil
+	case control, b.First() >= r.keyOffsets.endOffset:
 		return r.appendUnchanged(dst, b), nil
 	}
-	err := r.keys.inflateBudget.withRecords(context.Background(), b, r.limit, func(records []byte) (err error) {
-		dst, err = r.rewriteRecords(dst, b, records)
+	err := r.keyOffsets.decompressionBudget.withDecompressedRecords(context.Background(), b, r.maxDecompressedBytes, func(records []byte) (err error) {
+		dst, err = r.compactRecords(dst, b, records)
 		return err
 	})
 	return dst, err
 }
 
-// rewriteRecords implements rewrite for the decompressed records of b.
-func (r *rewriter) rewriteRecords(dst []byte, b Batch, records []byte) ([]byte, error) {
+// compactRecords implements compactBatch for the decompressed records of b.
+func (r *batchCompactor) compactRecords(dst []byte, b Batch, records []byte) ([]byte, error) {
 	s, err := r.filterBatch(b, records)
 	switch {
 	case err != nil:
 		return dst, err
-	case s.count > 0:
+	case s.keptCount > 0:
 		return r.appendFiltered(dst, b, s)
-	case r.isLastOfProducer(b):
-		return r.appendEmptied(dst, b), nil
+	case r.mustKeepProducerHeader(b):
+		return r.appendHeaderOnly(dst, b), nil
 	}
-	return r.replaceWithFiller(dst, b), nil
+	return r.replaceWithGapFiller(dst, b), nil
 }
 
 // finish appends the pending filler, if any. It must be the last call.
-func (r *rewriter) finish(dst []byte) []byte { return r.flushFiller(dst) }
+func (r *batchCompactor) finish(dst []byte) []byte { return r.flushGapFiller(dst) }
 
-// acceptBatch verifies that b is intact and follows the previous batch, and counts it as input.
-func (r *rewriter) acceptBatch(b Batch) error {
+// validateAndCountInput verifies that b is intact and follows the previous batch, and counts it as
+// input.
+func (r *batchCompactor) validateAndCountInput(b Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
 	switch {
-	case b.First() != r.next:
-		return badBatch("offset")
-	case b.Epoch() < r.epoch:
-		return badBatch("epoch")
+	case b.First() != r.nextOffset:
+		return corruptBatchError("offset")
+	case b.Epoch() < r.lastEpoch:
+		return corruptBatchError("epoch")
 	}
-	r.next, r.epoch = b.Next(), b.Epoch()
+	r.nextOffset, r.lastEpoch = b.Next(), b.Epoch()
 	r.stats.recordsIn += int64(b.Count())
 	r.stats.bytesIn += int64(len(b))
 	return nil
 }
 
-func (r *rewriter) isLastOfProducer(b Batch) bool {
-	return b.ProducerID() >= 0 && r.isProducersLast != nil && r.isProducersLast(b)
+func (r *batchCompactor) mustKeepProducerHeader(b Batch) bool {
+	return b.ProducerID() >= 0 && r.isLastBatchOfProducer != nil && r.isLastBatchOfProducer(b)
 }
 
 // appendUnchanged appends b to dst as it is.
-func (r *rewriter) appendUnchanged(dst []byte, b Batch) []byte {
-	dst = r.flushFiller(dst)
-	return r.countOutput(append(dst, b...), len(dst))
+func (r *batchCompactor) appendUnchanged(dst []byte, b Batch) []byte {
+	dst = r.flushGapFiller(dst)
+	return r.addOutputToStats(append(dst, b...), len(dst))
 }
 
-// countOutput adds the batch at dst[at:] to the statistics and returns dst.
-func (r *rewriter) countOutput(dst []byte, at int) []byte {
+// addOutputToStats adds the batch at dst[at:] to the statistics and returns dst.
+func (r *batchCompactor) addOutputToStats(dst []byte, at int) []byte {
 	r.stats.bytesOut += int64(len(dst) - at)
 	r.stats.recordsOut += int64(Batch(dst[at:]).Count())
 	return dst
 }
 
-// A recordHead holds the fields of a record that compaction and lookups need.
-type recordHead struct {
-	start, end int // byte range of the record within the batch's decompressed records
-	offset     Offset
-	time       int64
-	key        []byte // nil if the record has no key
-	tombstone  bool
+// A recordMetadata holds the fields of a record that compaction and lookups need.
+type recordMetadata struct {
+	startPos, endPos int // byte range of the record within the batch's decompressed records
+	offset           Offset
+	timestamp        int64
+	key              []byte // nil if the record has no key
+	tombstone        bool
 }
 
-// recordHeads iterates over the records of b, given in decompressed form. An error ends the
+// scanRecordMetadata iterates over the records of b, given in decompressed form. An error ends the
 // iteration and matches [ErrCorrupt].
-func recordHeads(b Batch, records []byte) iter.Seq2[recordHead, error] {
-	return func(yield func(recordHead, error) bool) {
+func scanRecordMetadata(b Batch, records []byte) iter.Seq2[recordMetadata, error] {
+	return func(yield func(recordMetadata, error) bool) {
 		rest, last := records, int64(-1)
 		for range b.Count() {
 			body, after, ok := cutRecord(rest)
 			if !ok {
-				yield(recordHead{}, badBatch("record length"))
+				yield(recordMetadata{}, corruptBatchError("record length"))
 				return
 			}
-			p := recordParser{rest: body, ok: len(body) > 0}
+			p := recordParser{unreadBytes: body, wellFormed: len(body) > 0}
 			p.skip(1) // attributes: unused
-			h := recordHead{start: len(records) - len(rest), end: len(records) - len(after)}
-			h.time = b.BaseTimestamp() + p.varint()
-			delta := p.varint()
-			h.key = p.bytes()
-			h.tombstone = p.bytes() == nil
-			for range p.count() {
-				p.ok = p.bytes() != nil // a header must have a key
-				p.bytes()
+			h := recordMetadata{startPos: len(records) - len(rest), endPos: len(records) - len(after)}
+			h.timestamp = b.BaseTimestamp() + p.readVarint()
+			delta := p.readVarint()
+			h.key = p.readBytes()
+			h.tombstone = p.readBytes() == nil
+			for range p.readHeaderCount() {
+				p.wellFormed = p.readBytes() != nil // a header must have a key
+				p.readBytes()
 			}
-			if !p.ok || len(p.rest) != 0 || delta <= last || delta > int64(b.lastDelta()) {
-				yield(recordHead{}, badBatch("record"))
+			if !p.wellFormed || len(p.unreadBytes) != 0 || delta <= last || delta > int64(b.lastOffsetDelta()) {
+				yield(recordMetadata{}, corruptBatchError("record"))
 				return
 			}
 			h.offset = b.First() + Offset(delta)
@@ -219,141 +222,141 @@ func recordHeads(b Batch, records []byte) iter.Seq2[recordHead, error] {
 			rest, last = after, delta
 		}
 		if len(rest) != 0 {
-			yield(recordHead{}, badBatch("bytes behind the last record"))
+			yield(recordMetadata{}, corruptBatchError("bytes behind the last record"))
 		}
 	}
 }
 
 // filteredRecords holds the records of a batch that survive compaction.
 type filteredRecords struct {
-	records      []byte
-	count        int
-	dropped      int
-	tombstones   int   // surviving tombstones, which need a delete horizon
-	maxTimestamp int64 // maximum timestamp of the surviving records
+	records        []byte
+	keptCount      int
+	droppedCount   int
+	keptTombstones int   // surviving tombstones, which need a delete horizon
+	maxTimestamp   int64 // maximum timestamp of the surviving records
 }
 
 // filterBatch drops the superseded records and expired tombstones of b.
-func (r *rewriter) filterBatch(b Batch, records []byte) (filteredRecords, error) {
+func (r *batchCompactor) filterBatch(b Batch, records []byte) (filteredRecords, error) {
 	s := filteredRecords{}
-	expired := r.horizonPassed(b)
-	kept, copied := r.keptBuf[:0], 0 // records[:copied] has been dropped or appended to kept
-	for h, err := range recordHeads(b, records) {
+	expired := r.deleteHorizonPassed(b)
+	kept, copied := r.keptRecordsBuf[:0], 0 // records[:copied] has been dropped or appended to kept
+	for h, err := range scanRecordMetadata(b, records) {
 		if err != nil {
 			return filteredRecords{}, err
 		}
-		drop := h.tombstone && expired && r.isOnlyVersion(h)
+		drop := h.tombstone && expired && r.isOnlyRecordOfKey(h)
 		switch {
 		case drop:
-			r.stats.tombstones++
-			r.stats.removedBelow = max(r.stats.removedBelow, h.offset+1)
-		case r.superseded(h):
+			r.stats.tombstonesRemoved++
+			r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, h.offset+1)
+		case r.isSuperseded(h):
 			drop = true
 		}
 		if drop {
-			s.dropped++
-			kept, copied = append(kept, records[copied:h.start]...), h.end
+			s.droppedCount++
+			kept, copied = append(kept, records[copied:h.startPos]...), h.endPos
 			continue
 		}
-		if s.count == 0 || h.time > s.maxTimestamp {
-			s.maxTimestamp = h.time
+		if s.keptCount == 0 || h.timestamp > s.maxTimestamp {
+			s.maxTimestamp = h.timestamp
 		}
-		s.count++
+		s.keptCount++
 		if h.tombstone && h.key != nil {
-			s.tombstones++
+			s.keptTombstones++
 		}
 	}
 	s.records = records
-	if s.dropped > 0 {
-		r.keptBuf = append(kept, records[copied:]...)
-		s.records = r.keptBuf
+	if s.droppedCount > 0 {
+		r.keptRecordsBuf = append(kept, records[copied:]...)
+		s.records = r.keptRecordsBuf
 	}
 	return s, nil
 }
 
-// superseded reports whether a later record has the same key as h.
-func (r *rewriter) superseded(h recordHead) bool {
+// isSuperseded reports whether a later record has the same key as h.
+func (r *batchCompactor) isSuperseded(h recordMetadata) bool {
 	if h.key == nil {
 		return false
 	}
-	last, ok := r.keys.find(h.key)
+	last, ok := r.keyOffsets.lastOffsetOf(h.key)
 	return ok && last > h.offset
 }
 
-// isOnlyVersion reports whether h is the last record of its key and this pass leaves no earlier
+// isOnlyRecordOfKey reports whether h is the last record of its key and this pass leaves no earlier
 // record of that key. Only then may a tombstone be removed.
-func (r *rewriter) isOnlyVersion(h recordHead) bool {
-	if h.key == nil || h.offset >= r.keys.end {
+func (r *batchCompactor) isOnlyRecordOfKey(h recordMetadata) bool {
+	if h.key == nil || h.offset >= r.keyOffsets.endOffset {
 		return false
 	}
-	last, ok := r.keys.find(h.key)
-	return ok && last == h.offset || !ok && h.offset < r.keys.start
+	last, ok := r.keyOffsets.lastOffsetOf(h.key)
+	return ok && last == h.offset || !ok && h.offset < r.keyOffsets.startOffset
 }
 
-// horizonPassed reports whether the tombstones of b have expired. Transactional tombstones never
-// do: they are not in the key map, so the records that they delete are still there.
-func (r *rewriter) horizonPassed(b Batch) bool {
+// deleteHorizonPassed reports whether the tombstones of b have expired. Transactional tombstones
+// never do: they are not in the key map, so the records that they delete are still there.
+func (r *batchCompactor) deleteHorizonPassed(b Batch) bool {
 	return b.Attributes()&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && b.BaseTimestamp() <= r.now
 }
 
 // appendFiltered appends b with only its surviving records, and sets a delete horizon if needed.
-func (r *rewriter) appendFiltered(dst []byte, b Batch, s filteredRecords) ([]byte, error) {
+func (r *batchCompactor) appendFiltered(dst []byte, b Batch, s filteredRecords) ([]byte, error) {
 	attrs, base, latest := b.Attributes(), b.BaseTimestamp(), s.maxTimestamp
-	if s.tombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == 0 {
-		if horizon, ok := r.setHorizon(b, &s); ok {
+	if s.keptTombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == 0 {
+		if horizon, ok := r.setDeleteHorizon(b, &s); ok {
 			attrs, base = attrs|attrDeleteHorizon, horizon
 		}
 	}
-	if s.tombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && !r.horizonPassed(b) {
-		r.stats.nextHorizon = min(r.stats.nextHorizon, base)
+	if s.keptTombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && !r.deleteHorizonPassed(b) {
+		r.stats.nextDeleteHorizon = min(r.stats.nextDeleteHorizon, base)
 	}
-	if s.dropped == 0 && attrs == b.Attributes() {
+	if s.droppedCount == 0 && attrs == b.Attributes() {
 		return r.appendUnchanged(dst, b), nil
 	}
-	if attrs&attrAppendTime != 0 {
+	if attrs&attrLogAppendTime != 0 {
 		latest = b.MaxTimestamp() // with log append time, this is every record's timestamp
 	}
-	dst = r.flushFiller(dst)
+	dst = r.flushGapFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
-	if packed, smaller := deflate(b.Compression(), dst, s.records); smaller {
+	if packed, smaller := compressIfSmaller(b.Compression(), dst, s.records); smaller {
 		dst = packed
 	} else {
-		attrs &^= attrCodec
+		attrs &^= attrCodecMask
 		dst = append(dst, s.records...)
 	}
 	h := Batch(dst[at:])
-	binary.BigEndian.PutUint32(h[atLength:], uint32(len(h)-lengthEnd))
-	binary.BigEndian.PutUint16(h[atAttrs:], attrs)
-	binary.BigEndian.PutUint64(h[atBaseTimestamp:], uint64(base))
-	binary.BigEndian.PutUint64(h[atMaxTimestamp:], uint64(latest))
-	binary.BigEndian.PutUint32(h[atCount:], uint32(s.count))
-	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
-	r.stats.changed = true
-	return r.countOutput(dst, at), nil
+	binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
+	binary.BigEndian.PutUint16(h[batchAttributesPos:], attrs)
+	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], uint64(base))
+	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], uint64(latest))
+	binary.BigEndian.PutUint32(h[batchRecordCountPos:], uint32(s.keptCount))
+	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	r.stats.outputDiffers = true
+	return r.addOutputToStats(dst, at), nil
 }
 
-// setHorizon chooses a delete horizon for b and re-encodes the timestamps in s relative to it,
-// because the horizon replaces the base timestamp. That makes the records larger. If the batch or
-// the segment would exceed its size limit, ok is false, and the batch keeps its tombstones until it
-// has shrunk.
-func (r *rewriter) setHorizon(b Batch, s *filteredRecords) (horizon int64, ok bool) {
-	horizon = r.now + min(max(r.tombstoneAge, 0), noHorizon-max(r.now, 0))
-	r.shiftedBuf = shiftTimes(r.shiftedBuf[:0], s.records, b.BaseTimestamp()-horizon)
-	n := len(r.shiftedBuf)
+// setDeleteHorizon chooses a delete horizon for b and re-encodes the timestamps in s relative to
+// it, because the horizon replaces the base timestamp. That makes the records larger. If the batch
+// or the segment would exceed its size limit, ok is false, and the batch keeps its tombstones until
+// it has shrunk.
+func (r *batchCompactor) setDeleteHorizon(b Batch, s *filteredRecords) (horizon int64, ok bool) {
+	horizon = r.now + min(max(r.tombstoneRetentionMillis, 0), noDeleteHorizon-max(r.now, 0))
+	r.rebasedRecordsBuf = shiftTimestampDeltas(r.rebasedRecordsBuf[:0], s.records, b.BaseTimestamp()-horizon)
+	n := len(r.rebasedRecordsBuf)
 	remaining := r.inputSize - r.stats.bytesIn // remaining input, which may be output unchanged
-	if n > r.limit || r.stats.bytesOut+2*BatchOverhead+int64(n)+remaining > r.maxOutputSize {
+	if n > r.maxDecompressedBytes || r.stats.bytesOut+2*BatchOverhead+int64(n)+remaining > r.maxOutputSize {
 		return 0, false
 	}
-	s.records = r.shiftedBuf
+	s.records = r.rebasedRecordsBuf
 	return horizon, true
 }
 
-// shiftTimes appends records to dst, adding by to each timestamp delta.
-func shiftTimes(dst, records []byte, by int64) []byte {
+// shiftTimestampDeltas appends records to dst, adding by to each timestamp delta.
+func shiftTimestampDeltas(dst, records []byte, by int64) []byte {
 	for len(records) > 0 {
 		body, rest, _ := cutRecord(records)
-		delta, n := varint(body[1:])
+		delta, n := decodeVarint(body[1:])
 		delta += by
 		dst = binary.AppendVarint(dst, int64(len(body)-n+varintSize(delta)))
 		dst = binary.AppendVarint(append(dst, body[0]), delta)
@@ -370,43 +373,43 @@ func (b Batch) CheckKeys() error {
 	if err != nil {
 		return err
 	}
-	for r, err := range recordHeads(b, records) {
+	for r, err := range scanRecordMetadata(b, records) {
 		if err != nil {
 			return err
 		}
 		if r.key == nil {
-			return badBatch("a record without a key")
+			return corruptBatchError("a record without a key")
 		}
 	}
 	return nil
 }
 
-// A filler is a batch without records that covers the offsets of removed records, so that every
-// batch in a log begins where the previous one ends. It has the epoch of those offsets, no
+// A gapFillerBatch is a batch without records that covers the offsets of removed records, so that
+// every batch in a log begins where the previous one ends. It has the epoch of those offsets, no
 // producer, no attributes, and -1 for both timestamps.
 //
 // Consecutive fillers of the same epoch are merged as far as the offset delta allows, so the
-// rewriter keeps the newest filler pending until another kind of batch follows.
-type filler struct {
-	header  [BatchOverhead]byte
-	pending bool
+// batchCompactor keeps the newest filler pending until another kind of batch follows.
+type gapFillerBatch struct {
+	header         [BatchOverhead]byte
+	awaitingOutput bool
 }
 
-// replaceWithFiller extends the pending filler over the offsets of b, or starts a new one.
-func (r *rewriter) replaceWithFiller(dst []byte, b Batch) []byte {
-	f := &r.filler
+// replaceWithGapFiller extends the pending filler over the offsets of b, or starts a new one.
+func (r *batchCompactor) replaceWithGapFiller(dst []byte, b Batch) []byte {
+	f := &r.gapFiller
 	first := b.First()
-	if f.pending {
+	if f.awaitingOutput {
 		h := Batch(f.header[:])
 		if h.Epoch() == b.Epoch() && b.Last()-h.First() <= math.MaxInt32 {
-			r.stats.changed = true
-			f.set(h.First(), b.Last(), b.Epoch())
+			r.stats.outputDiffers = true
+			f.setOffsetRange(h.First(), b.Last(), b.Epoch())
 			return dst
 		}
-		dst = r.flushFiller(dst)
+		dst = r.flushGapFiller(dst)
 	}
-	f.set(first, b.Last(), b.Epoch())
-	r.stats.changed = r.stats.changed || string(b) != string(f.header[:])
+	f.setOffsetRange(first, b.Last(), b.Epoch())
+	r.stats.outputDiffers = r.stats.outputDiffers || string(b) != string(f.header[:])
 	return dst
 }
 
@@ -420,48 +423,48 @@ func (b Batch) Rest(from Offset) (Batch, bool) {
 	if b.Count() != 0 || b.ProducerID() >= 0 || b.Attributes()&attrControl != 0 || from <= b.First() || from >= b.Next() {
 		return nil, false
 	}
-	var f filler
-	f.set(from, b.Last(), b.Epoch())
+	var f gapFillerBatch
+	f.setOffsetRange(from, b.Last(), b.Epoch())
 	return f.header[:], true
 }
 
-// flushFiller appends the pending filler, if any.
-func (r *rewriter) flushFiller(dst []byte) []byte {
-	if !r.filler.pending {
+// flushGapFiller appends the pending filler, if any.
+func (r *batchCompactor) flushGapFiller(dst []byte) []byte {
+	if !r.gapFiller.awaitingOutput {
 		return dst
 	}
-	r.filler.pending = false
-	return r.countOutput(append(dst, r.filler.header[:]...), len(dst))
+	r.gapFiller.awaitingOutput = false
+	return r.addOutputToStats(append(dst, r.gapFiller.header[:]...), len(dst))
 }
 
-// appendEmptied appends the header of b without its records. The maximum timestamp is kept, and the
-// codec and the delete horizon are cleared.
-func (r *rewriter) appendEmptied(dst []byte, b Batch) []byte {
-	dst = r.flushFiller(dst)
+// appendHeaderOnly appends the header of b without its records. The maximum timestamp is kept, and
+// the codec and the delete horizon are cleared.
+func (r *batchCompactor) appendHeaderOnly(dst []byte, b Batch) []byte {
+	dst = r.flushGapFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
 	h := Batch(dst[at:])
-	binary.BigEndian.PutUint32(h[atLength:], minLength)
-	binary.BigEndian.PutUint16(h[atAttrs:], b.Attributes()&^(attrCodec|attrDeleteHorizon))
-	binary.BigEndian.PutUint64(h[atBaseTimestamp:], ^uint64(0))
-	binary.BigEndian.PutUint32(h[atCount:], 0)
-	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
-	r.stats.changed = true
-	return r.countOutput(dst, at)
+	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
+	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.Attributes()&^(attrCodecMask|attrDeleteHorizon))
+	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], ^uint64(0))
+	binary.BigEndian.PutUint32(h[batchRecordCountPos:], 0)
+	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	r.stats.outputDiffers = true
+	return r.addOutputToStats(dst, at)
 }
 
-func (f *filler) set(first, last Offset, epoch Epoch) {
+func (f *gapFillerBatch) setOffsetRange(first, last Offset, epoch Epoch) {
 	h := Batch(f.header[:])
 	clear(h)
 	h.Place(first, epoch)
-	binary.BigEndian.PutUint32(h[atLength:], minLength)
-	h[atMagic] = batchMagic
-	binary.BigEndian.PutUint32(h[atLastDelta:], uint32(last-first))
-	binary.BigEndian.PutUint64(h[atBaseTimestamp:], ^uint64(0))
-	binary.BigEndian.PutUint64(h[atMaxTimestamp:], ^uint64(0))
-	binary.BigEndian.PutUint64(h[atProducer:], ^uint64(0))
-	binary.BigEndian.PutUint16(h[atProducerEpoch:], ^uint16(0))
-	binary.BigEndian.PutUint32(h[atSequence:], ^uint32(0))
-	binary.BigEndian.PutUint32(h[atCRC:], checksum(h[atAttrs:]))
-	f.pending = true
+	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
+	h[batchMagicPos] = batchMagic
+	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(last-first))
+	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], ^uint64(0))
+	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], ^uint64(0))
+	binary.BigEndian.PutUint64(h[batchProducerIDPos:], ^uint64(0))
+	binary.BigEndian.PutUint16(h[batchProducerEpochPos:], ^uint16(0))
+	binary.BigEndian.PutUint32(h[batchBaseSequencePos:], ^uint32(0))
+	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	f.awaitingOutput = true
 }

@@ -27,12 +27,13 @@ const (
 	deletedSuffix = ".deleted"
 )
 
-func (l *Log) swapPath(base, end Offset) string {
+func (l *Log) swapFilePath(base, end Offset) string {
 	return filepath.Join(l.dir, fmt.Sprintf("%020d-%020d%s", base, end, swapSuffix))
 }
 
-// parseSwap returns the offset range in the name of a .swap file, or false for any other name.
-func parseSwap(name string) (base, end Offset, ok bool) {
+// parseSwapFileName returns the offset range in the name of a .swap file, or false for any other
+// name.
+func parseSwapFileName(name string) (base, end Offset, ok bool) {
 	rest, ok := strings.CutSuffix(name, swapSuffix)
 	if !ok {
 		return 0, 0, false
@@ -41,44 +42,44 @@ func parseSwap(name string) (base, end Offset, ok bool) {
 	if !ok {
 		return 0, 0, false
 	}
-	base, ok = parseName(first, "")
+	base, ok = parseOffsetFileName(first, "")
 	if !ok {
 		return 0, 0, false
 	}
-	end, ok = parseName(last, "")
+	end, ok = parseOffsetFileName(last, "")
 	return base, end, ok && base < end
 }
 
 // A compactedSegment is the output of compaction that replaces a group of segments.
 type compactedSegment struct {
 	*segment
-	end Offset
+	endOffset Offset
 }
 
-// rewriteGroup compacts a group of adjacent segments into one segment, which replaces them.
-func (p *compactPass) rewriteGroup(c compactParams, group []*segment, end Offset) (stats compactStats, err error) {
-	l := p.l
+// compactSegmentGroup compacts a group of adjacent segments into one segment, which replaces them.
+func (p *compactionPass) compactSegmentGroup(c compactionParams, group []*segment, end Offset) (stats compactionStats, err error) {
+	l := p.log
 	size := int64(0)
 	for _, s := range group {
-		n, err := l.pinAndOpen(s, p.truncations)
+		n, err := l.pinAndOpen(s, p.truncationCount)
 		if err != nil {
 			return stats, err
 		}
 		defer l.unpin(s)
 		size += n
 	}
-	base := group[0].base
-	output := compactedSegment{&segment{base: base, path: segmentPath(l.dir, base), digest: newDigest(), hasDigest: true}, end}
-	output.index = segmentIndex{loaded: true, complete: true}
+	base := group[0].baseOffset
+	output := compactedSegment{&segment{baseOffset: base, path: segmentPath(l.dir, base), digest: newSegmentDigest(), hasDigest: true}, end}
+	output.index = segmentIndex{loaded: true, coversWholeSegment: true}
 	temp := output.pathWithSuffix(cleanedSuffix)
 	if output.file, err = l.fsys.Create(temp); err != nil {
 		return stats, err
 	}
-	r := newRewriter(c, base, size)
-	err = p.writeCompacted(r, group, output)
-	if err == nil && (r.stats.changed || len(group) > 1) {
+	r := newBatchCompactor(c, base, size)
+	err = p.writeCompactedSegment(r, group, output)
+	if err == nil && (r.stats.outputDiffers || len(group) > 1) {
 		var installed bool
-		if installed, err = l.swapSegments(p.truncations, group, output, r.stats.removedBelow); installed {
+		if installed, err = l.swapSegments(p.truncationCount, group, output, r.stats.tombstonesRemovedBelow); installed {
 			return r.stats, err
 		}
 	}
@@ -91,32 +92,32 @@ func (p *compactPass) rewriteGroup(c compactParams, group []*segment, end Offset
 // caller must call unpin.
 func (l *Log) pinAndOpen(s *segment, truncations int) (size int64, err error) {
 	l.mu.Lock()
-	if l.state.truncations != truncations || s.dead {
+	if l.state.truncationCount != truncations || s.retired {
 		l.mu.Unlock()
 		return 0, errSegmentChanged
 	}
 	s.pin()
 	l.mu.Unlock()
-	if _, size, err = l.openPinned(s); err != nil {
+	if _, size, err = l.openPinnedSegment(s); err != nil {
 		l.unpin(s)
 	}
 	return size, err
 }
 
-// writeCompacted writes the surviving batches of group to output and syncs it.
-func (p *compactPass) writeCompacted(r *rewriter, group []*segment, output compactedSegment) error {
+// writeCompactedSegment writes the surviving batches of group to output and syncs it.
+func (p *compactionPass) writeCompactedSegment(r *batchCompactor, group []*segment, output compactedSegment) error {
 	var buf []byte
 	flush := func(minBytes int) error {
 		if len(buf) < minBytes {
 			return nil
 		}
-		if err := p.l.cfg.Space.charge(len(buf)); err != nil && !p.cfg.UseReserve {
+		if err := p.log.cfg.Space.accountForWrite(len(buf)); err != nil && !p.cfg.UseReserve {
 			return err
 		}
 		if _, err := output.file.WriteAt(buf, output.size); err != nil {
 			return err
 		}
-		p.l.indexBatches(output.segment, buf, output.size, 0, keepEpochs)
+		p.log.indexBatches(output.segment, buf, output.size, 0, keepAssignedEpochs)
 		output.size += int64(len(buf))
 		err := p.throttle(len(buf))
 		buf = buf[:0]
@@ -124,7 +125,7 @@ func (p *compactPass) writeCompacted(r *rewriter, group []*segment, output compa
 	}
 	for _, s := range group {
 		err := p.forEachBatch(s, func(b Batch) (err error) {
-			if buf, err = r.rewrite(buf, b); err != nil {
+			if buf, err = r.compactBatch(buf, b); err != nil {
 				return err
 			}
 			return flush(scanBufferSize)
@@ -138,7 +139,7 @@ func (p *compactPass) writeCompacted(r *rewriter, group []*segment, output compa
 		return err
 	}
 	if err := output.file.Sync(); err != nil {
-		return p.l.fail(err)
+		return p.log.failPermanently(err)
 	}
 	return nil
 }
@@ -146,24 +147,24 @@ func (p *compactPass) writeCompacted(r *rewriter, group []*segment, output compa
 // swapSegments replaces group with output, which must be complete and synced. The segments of group
 // must be open and pinned. If installed is true, the log owns output, even if there is an error.
 func (l *Log) swapSegments(truncations int, group []*segment, output compactedSegment, removed Offset) (installed bool, err error) {
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return false, err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	// Move the recovery point past the group, so that recovery never scans a swapped segment.
 	if err := l.flushAndCheckpoint(); err != nil {
 		return false, err
 	}
-	i := l.findGroup(truncations, group)
+	i := l.findSegmentGroup(truncations, group)
 	if i < 0 {
 		return false, errSegmentChanged
 	}
 	b := l.bounds
-	b.removedBelow = max(b.removedBelow, removed)
-	if err := l.saveBounds(b); err != nil {
+	b.tombstonesRemovedBelow = max(b.tombstonesRemovedBelow, removed)
+	if err := l.saveLogBounds(b); err != nil {
 		return false, err
 	}
-	if err := l.swapFiles(group, output); err != nil {
+	if err := l.swapSegmentFiles(group, output); err != nil {
 		return false, err
 	}
 	l.mu.Lock()
@@ -171,24 +172,24 @@ func (l *Log) swapSegments(truncations int, group []*segment, output compactedSe
 	i = slices.Index(st.segments, group[0])
 	st.segments = slices.Concat(st.segments[:i], []*segment{output.segment}, st.segments[i+len(group):])
 	st.cursors = readCursors{}
-	st.tail.dropBelow(output.end)
-	st.needsSealing = true
-	if slices.Contains(group, st.lastUsed) {
-		st.lastUsed = nil
+	st.tailCache.dropChunksBelow(output.endOffset)
+	st.hasUnsealedSegments = true
+	if slices.Contains(group, st.lastUsedSegment) {
+		st.lastUsedSegment = nil
 	}
-	output.pin() // the unpin below then closes the file or keeps it as lastUsed
+	output.pin() // the unpin below then closes the file or keeps it as lastUsedSegment
 	files := l.retireSegments(group)
 	l.mu.Unlock()
 	l.unpin(output.segment)
 	_ = closeAll(files)
-	if err := l.removeOriginals(group); err != nil {
+	if err := l.removeReplacedSegments(group); err != nil {
 		return true, err // the next Open removes the files
 	}
 	return true, l.sealFullSegments()
 }
 
-// removeOriginals performs step 5.
-func (l *Log) removeOriginals(group []*segment) error {
+// removeReplacedSegments performs step 5.
+func (l *Log) removeReplacedSegments(group []*segment) error {
 	for _, s := range group {
 		if err := ignoreNotExist(l.fsys.Remove(s.pathWithSuffix(deletedSuffix))); err != nil {
 			return err
@@ -197,12 +198,12 @@ func (l *Log) removeOriginals(group []*segment) error {
 	return nil
 }
 
-// findGroup returns the index of a group of segments in the log, or -1 if the log has been
+// findSegmentGroup returns the index of a group of segments in the log, or -1 if the log has been
 // truncated or the group is no longer intact.
-func (l *Log) findGroup(truncations int, group []*segment) int {
+func (l *Log) findSegmentGroup(truncations int, group []*segment) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.truncations != truncations {
+	if l.state.truncationCount != truncations {
 		return -1
 	}
 	i := slices.Index(l.state.segments, group[0])
@@ -212,26 +213,26 @@ func (l *Log) findGroup(truncations int, group []*segment) int {
 	return i
 }
 
-// swapFiles performs steps 2 to 4. An error after the first rename fails the log, because the
-// directory is in an intermediate state that only the next Open can resolve.
-func (l *Log) swapFiles(group []*segment, output compactedSegment) error {
-	swap := l.swapPath(output.base, output.end)
+// swapSegmentFiles performs steps 2 to 4. An error after the first rename fails the log, because
+// the directory is in an intermediate state that only the next Open can resolve.
+func (l *Log) swapSegmentFiles(group []*segment, output compactedSegment) error {
+	swap := l.swapFilePath(output.baseOffset, output.endOffset)
 	if err := l.fsys.Rename(output.pathWithSuffix(cleanedSuffix), swap); err != nil {
 		return err
 	}
 	if err := SyncDir(l.fsys, l.dir); err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
-	if err := Patiently(func() error { return l.finishSwap(group, swap, output.base) }); err != nil {
-		return l.fail(err)
+	if err := Patiently(func() error { return l.finishSegmentSwap(group, swap, output.baseOffset) }); err != nil {
+		return l.failPermanently(err)
 	}
 	return nil
 }
 
-// finishSwap performs steps 3 and 4. It can resume an interrupted attempt.
-func (l *Log) finishSwap(group []*segment, swap string, base Offset) error {
+// finishSegmentSwap performs steps 3 and 4. It can resume an interrupted attempt.
+func (l *Log) finishSegmentSwap(group []*segment, swap string, base Offset) error {
 	for _, s := range group {
-		if err := l.markDeleted(s); err != nil {
+		if err := l.markSegmentDeleted(s); err != nil {
 			return err
 		}
 	}
@@ -244,9 +245,9 @@ func (l *Log) finishSwap(group []*segment, swap string, base Offset) error {
 	return SyncDir(l.fsys, l.dir)
 }
 
-// markDeleted performs step 3 for one segment. It is idempotent.
-func (l *Log) markDeleted(s *segment) error {
-	if err := l.removeSidecars(s); err != nil {
+// markSegmentDeleted performs step 3 for one segment. It is idempotent.
+func (l *Log) markSegmentDeleted(s *segment) error {
+	if err := l.removeSidecarFiles(s); err != nil {
 		return err
 	}
 	return ignoreNotExist(l.fsys.Rename(s.path, s.pathWithSuffix(deletedSuffix)))

@@ -21,32 +21,33 @@ var compactTestConfig = log.Config{SegmentBytes: 700, IndexInterval: 150, Memory
 // A keyedLog wraps a log of keyed records, and remembers every record written to it.
 type keyedLog struct {
 	*log.Log
-	t       require.TestingT
-	rng     *rand.Rand
-	written []log.Record // indexed by offset
-	clock   int64        // timestamp of the latest record
+	t              require.TestingT
+	rng            *rand.Rand
+	writtenRecords []log.Record // indexed by offset
+	lastTimestamp  int64        // timestamp of the latest record
 }
 
 func newKeyedLog(t require.TestingT, l *log.Log, seed int64) *keyedLog {
-	return &keyedLog{Log: l, t: t, rng: rand.New(rand.NewSource(seed)), clock: 1000}
+	return &keyedLog{Log: l, t: t, rng: rand.New(rand.NewSource(seed)), lastTimestamp: 1000}
 }
 
-// write appends n batches with repeating keys. On average, one record in eight is a tombstone.
-func (k *keyedLog) write(n int) {
+// appendRandomBatches appends n batches with repeating keys. On average, one record in eight is a
+// tombstone.
+func (k *keyedLog) appendRandomBatches(n int) {
 	for range n {
 		var b log.Builder
 		for range 1 + k.rng.Intn(4) {
-			k.clock += int64(k.rng.Intn(10))
+			k.lastTimestamp += int64(k.rng.Intn(10))
 			key := fmt.Appendf(nil, "key %d", k.rng.Intn(12))
-			value := fmt.Appendf(nil, "value %d", len(k.written))
+			value := fmt.Appendf(nil, "value %d", len(k.writtenRecords))
 			switch k.rng.Intn(24) {
 			case 0:
 				key = nil
 			case 1, 2, 3:
 				value = nil
 			}
-			b.Append(k.clock, key, value, nil)
-			k.written = append(k.written, log.Record{Offset: log.Offset(len(k.written)), Timestamp: k.clock, Key: key, Value: value})
+			b.Append(k.lastTimestamp, key, value, nil)
+			k.writtenRecords = append(k.writtenRecords, log.Record{Offset: log.Offset(len(k.writtenRecords)), Timestamp: k.lastTimestamp, Key: key, Value: value})
 		}
 		codec := []log.Compression{log.NoCompression, log.LZ4, log.Snappy}[k.rng.Intn(3)]
 		epoch := max(k.LastEpoch(), 0) + log.Epoch(k.rng.Intn(20)/19)
@@ -55,21 +56,21 @@ func (k *keyedLog) write(n int) {
 	}
 }
 
-// put appends one record. An empty value makes it a tombstone.
-func (k *keyedLog) put(key, value string) {
+// appendRecord appends one record. An empty value makes it a tombstone.
+func (k *keyedLog) appendRecord(key, value string) {
 	var b log.Builder
-	r := log.Record{Offset: log.Offset(len(k.written)), Timestamp: k.clock, Key: []byte(key)}
+	r := log.Record{Offset: log.Offset(len(k.writtenRecords)), Timestamp: k.lastTimestamp, Key: []byte(key)}
 	if value != "" {
 		r.Value = []byte(value)
 	}
 	b.Append(r.Timestamp, r.Key, r.Value, nil)
 	_, err := k.Append(max(k.LastEpoch(), 0), b.Build())
 	require.NoError(k.t, err)
-	k.written = append(k.written, r)
+	k.writtenRecords = append(k.writtenRecords, r)
 }
 
-// records reads the log from the given offset, and checks that the batches are contiguous.
-func (k *keyedLog) records(from log.Offset) (all []log.Record) {
+// readRecordsFrom reads the log from the given offset, and checks that the batches are contiguous.
+func (k *keyedLog) readRecordsFrom(from log.Offset) (all []log.Record) {
 	for next := from; next < k.End(); {
 		data, err := k.Read(next, k.End(), 1+k.rng.Intn(800))
 		require.NoError(k.t, err)
@@ -93,23 +94,24 @@ func (k *keyedLog) records(from log.Offset) (all []log.Record) {
 	return all
 }
 
-// check compares the log with the records that were written, and returns how many remain. Every
-// record must be unchanged, and the newest record of each key and all records without a key must be
-// present. If a tombstone has been removed, so must the records that it deleted.
-func (k *keyedLog) check() (remaining int) {
-	got := k.records(k.Start())
+// checkAgainstWrittenRecords compares the log with the records that were written, and returns how
+// many remain. Every record must be unchanged, and the newest record of each key and all records
+// without a key must be present. If a tombstone has been removed, so must the records that it
+// deleted.
+func (k *keyedLog) checkAgainstWrittenRecords() (remaining int) {
+	got := k.readRecordsFrom(k.Start())
 	newest := map[string]log.Record{}
-	for _, r := range k.written {
+	for _, r := range k.writtenRecords {
 		if r.Key != nil {
 			newest[string(r.Key)] = r
 		}
 	}
 	seen := map[log.Offset]bool{}
 	for _, r := range got {
-		require.Equal(k.t, k.written[r.Offset], r)
+		require.Equal(k.t, k.writtenRecords[r.Offset], r)
 		seen[r.Offset] = true
 	}
-	for _, r := range k.written[k.Start():] {
+	for _, r := range k.writtenRecords[k.Start():] {
 		last := newest[string(r.Key)]
 		switch {
 		case r.Key == nil:
@@ -135,9 +137,9 @@ func TestCompactKeepsNewestRecordOfEachKey(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
 			k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 1)
-			k.put("gone", "x")
-			k.put("gone", "")
-			k.write(120)
+			k.appendRecord("gone", "x")
+			k.appendRecord("gone", "")
+			k.appendRandomBatches(120)
 			before := len(listFiles(t, d, ".log"))
 			c, err := k.compact(10_000, log.CompactConfig{TombstoneAge: time.Second})
 			require.NoError(t, err)
@@ -146,7 +148,7 @@ func TestCompactKeepsNewestRecordOfEachKey(t *testing.T) {
 			require.Less(t, c.BytesOut, c.BytesIn)
 			require.Zero(t, c.Tombstones, "no tombstone has expired yet")
 			require.Zero(t, k.RemovedBelow())
-			left := k.check()
+			left := k.checkAgainstWrittenRecords()
 
 			again, err := k.compact(10_500, log.CompactConfig{TombstoneAge: time.Second})
 			require.NoError(t, err)
@@ -157,22 +159,22 @@ func TestCompactKeepsNewestRecordOfEachKey(t *testing.T) {
 			require.Positive(t, later.Tombstones)
 			require.Less(t, len(listFiles(t, d, ".log")), before/2, "small segments are merged")
 			require.Positive(t, k.RemovedBelow())
-			require.Less(t, k.check(), left)
+			require.Less(t, k.checkAgainstWrittenRecords(), left)
 
 			removed := k.RemovedBelow()
-			k.Log = reopenAfter(t, d, k.Log, how, compactTestConfig)
+			k.Log = shutDownAndReopen(t, d, k.Log, how, compactTestConfig)
 			require.Equal(t, removed, k.RemovedBelow())
-			k.check()
+			k.checkAgainstWrittenRecords()
 			r, err := log.Verify(d, "d")
 			require.NoError(t, err)
 			require.Empty(t, r.Damage)
-			k.write(40)
+			k.appendRandomBatches(40)
 			_, err = k.compact(30_000, log.CompactConfig{TombstoneAge: time.Second})
 			require.NoError(t, err)
-			k.check()
+			k.checkAgainstWrittenRecords()
 			v, _, err := log.View(d, "d", compactTestConfig)
 			require.NoError(t, err)
-			require.Equal(t, k.records(0), (&keyedLog{Log: v, t: t, rng: k.rng}).records(0))
+			require.Equal(t, k.readRecordsFrom(0), (&keyedLog{Log: v, t: t, rng: k.rng}).readRecordsFrom(0))
 			require.NoError(t, v.Close())
 
 			// A follower can replicate the compacted log unchanged.
@@ -183,16 +185,16 @@ func TestCompactKeepsNewestRecordOfEachKey(t *testing.T) {
 				_, err = f.Replicate(data)
 				require.NoError(t, err)
 			}
-			require.Equal(t, k.records(0), (&keyedLog{Log: f, t: t, rng: k.rng}).records(0))
+			require.Equal(t, k.readRecordsFrom(0), (&keyedLog{Log: f, t: t, rng: k.rng}).readRecordsFrom(0))
 		})
 	}
 }
 
 func TestCompactRespectsConfiguredLimits(t *testing.T) {
 	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 2)
-	k.write(120)
+	k.appendRandomBatches(120)
 	run := func(cfg log.CompactConfig) log.Compaction {
-		c, err := k.Compact(t.Context(), time.UnixMilli(k.clock), cfg)
+		c, err := k.Compact(t.Context(), time.UnixMilli(k.lastTimestamp), cfg)
 		require.NoError(t, err)
 		return c
 	}
@@ -202,7 +204,7 @@ func TestCompactRespectsConfiguredLimits(t *testing.T) {
 	c := run(log.CompactConfig{UpTo: half})
 	require.True(t, c.Ran)
 	require.LessOrEqual(t, c.CleanTo, half)
-	require.Equal(t, k.written[half:], k.records(half), "records above UpTo are unchanged")
+	require.Equal(t, k.writtenRecords[half:], k.readRecordsFrom(half), "records above UpTo are unchanged")
 	require.False(t, run(log.CompactConfig{UpTo: half, MinDirty: 0.1}).Ran, "nothing is dirty")
 
 	c = run(log.CompactConfig{UpTo: k.End(), Memory: 24 * 8})
@@ -213,16 +215,16 @@ func TestCompactRespectsConfiguredLimits(t *testing.T) {
 		}
 	}
 	require.False(t, c.Ran, "repeated passes finish")
-	k.check()
+	k.checkAgainstWrittenRecords()
 }
 
 // A pass advances by at least one key, however small its memory limit is.
 func TestCompactMakesProgressWithMinimalMemory(t *testing.T) {
 	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 4)
-	k.write(30)
+	k.appendRandomBatches(30)
 	cleaned := log.Offset(0)
 	for {
-		c, err := k.Compact(t.Context(), time.UnixMilli(k.clock), log.CompactConfig{UpTo: k.End(), Memory: 1, MinDirty: 1e-9})
+		c, err := k.Compact(t.Context(), time.UnixMilli(k.lastTimestamp), log.CompactConfig{UpTo: k.End(), Memory: 1, MinDirty: 1e-9})
 		require.NoError(t, err)
 		if !c.Ran {
 			break
@@ -230,13 +232,13 @@ func TestCompactMakesProgressWithMinimalMemory(t *testing.T) {
 		require.Greater(t, c.CleanTo, cleaned)
 		cleaned = c.CleanTo
 	}
-	k.check()
+	k.checkAgainstWrittenRecords()
 }
 
 func TestCompactStopsOnThrottleErrorOrCancellation(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
 	k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 3)
-	k.write(120)
+	k.appendRandomBatches(120)
 	total := 0
 	stopped := errors.New("stopped")
 	for stopAt := 1; ; stopAt++ {
@@ -248,7 +250,7 @@ func TestCompactStopsOnThrottleErrorOrCancellation(t *testing.T) {
 			}
 			return nil
 		}})
-		k.check()
+		k.checkAgainstWrittenRecords()
 		require.Empty(t, listFiles(t, d, ".cleaned"))
 		if err == nil {
 			break
@@ -256,31 +258,31 @@ func TestCompactStopsOnThrottleErrorOrCancellation(t *testing.T) {
 		require.ErrorIs(t, err, stopped)
 	}
 	require.Positive(t, total)
-	k.write(60)
+	k.appendRandomBatches(60)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := k.Compact(ctx, time.UnixMilli(10_000), log.CompactConfig{UpTo: k.End()})
 	require.ErrorIs(t, err, context.Canceled)
-	k.check()
+	k.checkAgainstWrittenRecords()
 }
 
 func TestCompactSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	cfg := log.CompactConfig{TombstoneAge: time.Second}
 	base := logtest.NewDisk(log.NewMemFS())
 	written := newKeyedLog(t, openLog(t, base, "d", compactTestConfig), 1)
-	written.write(60)
+	written.appendRandomBatches(60)
 	_, err := written.compact(10_000, cfg)
 	require.NoError(t, err)
-	written.write(60)
+	written.appendRandomBatches(60)
 	base.Fail(logtest.ErrCrashed)
 	_ = written.Close()
 	base.Revive()
 	for _, mode := range crashModes {
-		for n := 1; ; n += 1 + 6/sampleCount(7) {
+		for n := 1; ; n += 1 + 6/repetitionsToRun(7) {
 			d, err := base.Clone("d", log.NewMemFS())
 			require.NoError(t, err)
 			k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), int64(n))
-			k.written, k.clock = slices.Clone(written.written), written.clock
+			k.writtenRecords, k.lastTimestamp = slices.Clone(written.writtenRecords), written.lastTimestamp
 			end := k.End()
 			d.Crash(n)
 			_, err = k.compact(20_000, cfg)
@@ -302,8 +304,8 @@ func TestCompactSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 				require.False(t, rec.Lost && mode == "killed", "only a power failure may lose unflushed data")
 				k.Log = l
 				require.LessOrEqual(t, k.End(), end)
-				k.written = k.written[:k.End()]
-				k.check()
+				k.writtenRecords = k.writtenRecords[:k.End()]
+				k.checkAgainstWrittenRecords()
 				require.Empty(t, listFiles(t, d, ".swap"))
 				require.Empty(t, listFiles(t, d, ".cleaned"))
 				require.Empty(t, listFiles(t, d, ".deleted"))
@@ -314,7 +316,7 @@ func TestCompactSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 			k.Log = openLog(t, d, "d", compactTestConfig)
 			_, err = k.compact(30_000, cfg)
 			require.NoError(t, err)
-			k.check()
+			k.checkAgainstWrittenRecords()
 			require.NoError(t, k.Close())
 		}
 	}
@@ -335,10 +337,10 @@ func restartDisk(t *testing.T, d *logtest.Disk, mode string, seed int64) {
 
 func TestCompactLeavesLogIntactAfterDiskError(t *testing.T) {
 	broken := errors.New("input/output error")
-	for n := 1; ; n += 1 + 6/sampleCount(7) {
+	for n := 1; ; n += 1 + 6/repetitionsToRun(7) {
 		d := logtest.NewDisk(log.NewMemFS())
 		k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 4)
-		k.write(100)
+		k.appendRandomBatches(100)
 		d.FailNth(^logtest.Op(0), n, broken)
 		_, err := k.compact(10_000, log.CompactConfig{})
 		if err == nil && !errors.Is(err, broken) && n > 20 {
@@ -347,16 +349,16 @@ func TestCompactLeavesLogIntactAfterDiskError(t *testing.T) {
 			}
 		}
 		if !errors.Is(err, log.ErrFailed) {
-			k.check()
-			k.write(3)
-			k.check()
+			k.checkAgainstWrittenRecords()
+			k.appendRandomBatches(3)
+			k.checkAgainstWrittenRecords()
 		}
 		_ = k.Close()
 		require.Empty(t, d.Handles(), "call %d: %v", n, err)
 		require.NoError(t, d.PowerFail(nil))
 		k.Log = openLog(t, d, "d", compactTestConfig)
-		k.written = k.written[:k.End()]
-		k.check()
+		k.writtenRecords = k.writtenRecords[:k.End()]
+		k.checkAgainstWrittenRecords()
 		require.NoError(t, k.Close())
 	}
 }
@@ -364,7 +366,7 @@ func TestCompactLeavesLogIntactAfterDiskError(t *testing.T) {
 func TestReadsSucceedWhileLogIsCompacted(t *testing.T) {
 	l := openLog(t, log.OS(), t.TempDir(), log.Config{SegmentBytes: 2000, IndexInterval: 200, Memory: log.NewMemory(300)})
 	k := newKeyedLog(t, l, 5)
-	var mu sync.Mutex // guards k.written, from which readers take snapshots
+	var mu sync.Mutex // guards k.writtenRecords, from which readers take snapshots
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range 3 {
@@ -383,7 +385,7 @@ func TestReadsSucceedWhileLogIsCompacted(t *testing.T) {
 					return
 				}
 				mu.Lock()
-				all := k.written
+				all := k.writtenRecords
 				mu.Unlock()
 				for len(data) > 0 {
 					var b log.Batch
@@ -398,16 +400,16 @@ func TestReadsSucceedWhileLogIsCompacted(t *testing.T) {
 			}
 		})
 	}
-	for i := range sampleCount(60) {
+	for i := range repetitionsToRun(60) {
 		mu.Lock()
-		k.write(20)
+		k.appendRandomBatches(20)
 		mu.Unlock()
 		_, err := k.compact(int64(20_000+i*200), log.CompactConfig{TombstoneAge: time.Second, MinDirty: 0.01})
 		require.NoError(t, err)
 	}
 	close(stop)
 	wg.Wait()
-	k.check()
+	k.checkAgainstWrittenRecords()
 }
 
 // keyedBatch returns a batch of one record, which is a tombstone if value is nil.

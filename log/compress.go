@@ -51,20 +51,20 @@ func (c Compression) Check() error {
 	}
 }
 
-// inflate decompresses src into a new buffer, or returns src itself for NoCompression. The error
+// decompress decompresses src into a new buffer, or returns src itself for NoCompression. The error
 // matches [ErrTooLarge] if the result would exceed limit bytes, and [ErrCorrupt] if src is
-// malformed. Whatever size src declares, inflate allocates no more than src could expand to, and
+// malformed. Whatever size src declares, decompress allocates no more than src could expand to, and
 // not much more than limit.
-func inflate(codec Compression, src []byte, limit int) ([]byte, error) {
-	out, err := inflateInto(nil, codec, src, limit)
+func decompress(codec Compression, src []byte, limit int) ([]byte, error) {
+	out, err := decompressInto(nil, codec, src, limit)
 	if cap(out) > 2*len(out) && codec != NoCompression {
 		out = bytes.Clone(out) // drop the excess capacity, since readers may keep the result
 	}
 	return out, err
 }
 
-// inflateInto is like inflate, but reuses dst if it has enough capacity.
-func inflateInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, error) {
+// decompressInto is like decompress, but reuses dst if it has enough capacity.
+func decompressInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, error) {
 	var err error
 	switch codec {
 	case NoCompression:
@@ -84,15 +84,15 @@ func inflateInto(dst []byte, codec Compression, src []byte, limit int) ([]byte, 
 	case errors.Is(err, compress.ErrLimitExceeded):
 		return nil, fmt.Errorf("%w: the records, compressed by %v, inflate to more than %d bytes", ErrTooLarge, codec, limit)
 	case err != nil:
-		return nil, badBatch(fmt.Sprintf("%v data: %v", codec, err))
+		return nil, corruptBatchError(fmt.Sprintf("%v data: %v", codec, err))
 	}
 	return dst, nil
 }
 
-// deflate appends the compressed form of src to dst. It returns dst unchanged and false if src must
-// stay uncompressed, because it would not shrink, it exceeds [MaxInflatedBytes], or the codec is
-// NoCompression or unknown.
-func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
+// compressIfSmaller appends the compressed form of src to dst. It returns dst unchanged and false
+// if src must stay uncompressed, because it would not shrink, it exceeds [MaxInflatedBytes], or the
+// codec is NoCompression or unknown.
+func compressIfSmaller(codec Compression, dst, src []byte) ([]byte, bool) {
 	if len(src) > MaxInflatedBytes {
 		return dst, false
 	}
@@ -120,37 +120,37 @@ func deflate(codec Compression, dst, src []byte) ([]byte, bool) {
 // discarded.
 type scratchBuffer struct{ b []byte }
 
-// maxPooledScratch is the largest capacity of a buffer that is returned to the pool.
-const maxPooledScratch = 1 << 20
+// maxPooledScratchBytes is the largest capacity of a buffer that is returned to the pool.
+const maxPooledScratchBytes = 1 << 20
 
 var scratchPool = sync.Pool{New: func() any { return new(scratchBuffer) }}
 
 func (s *scratchBuffer) release() {
-	if cap(s.b) <= maxPooledScratch {
+	if cap(s.b) <= maxPooledScratchBytes {
 		scratchPool.Put(s)
 	}
 }
 
 const (
-	maxSmallBatchBytes = 1 << 20  // largest decompressed size of a small batch
-	smallBatchBudget   = 32 << 20 // memory budget shared by all small batches
-	decoderBytes       = 64 << 10 // allowance for the decoder's state; the minimum charge per batch
+	maxSmallBatchBytes            = 1 << 20  // largest decompressed size of a small batch
+	smallBatchDecompressionBudget = 32 << 20 // memory budget shared by all small batches
+	decoderOverheadBytes          = 64 << 10 // allowance for the decoder's state; the minimum charge per batch
 )
 
-// An inflateBudget limits the memory of the batches that are being decompressed at any time. Small
-// batches have a separate budget, so they never queue behind large ones. The holder of a
+// A decompressionBudget limits the memory of the batches that are being decompressed at any time.
+// Small batches have a separate budget, so they never queue behind large ones. The holder of a
 // reservation neither waits for a second one nor does I/O, so every wait ends. A nil budget is
 // unlimited.
-type inflateBudget struct{ small, large *semaphore.Weighted }
+type decompressionBudget struct{ smallBatches, largeBatches *semaphore.Weighted }
 
-func newInflateBudget() *inflateBudget {
-	return &inflateBudget{semaphore.NewWeighted(smallBatchBudget), semaphore.NewWeighted(MaxInflatedBytes)}
+func newDecompressionBudget() *decompressionBudget {
+	return &decompressionBudget{semaphore.NewWeighted(smallBatchDecompressionBudget), semaphore.NewWeighted(MaxInflatedBytes)}
 }
 
-// withRecords calls use with the decompressed, still encoded records of b, which are valid until
-// use returns. A compressed batch may expand to at most limit bytes. withRecords waits for that
-// memory to be available, or for ctx to be done.
-func (g *inflateBudget) withRecords(ctx context.Context, b Batch, limit int, use func(records []byte) error) error {
+// withDecompressedRecords calls use with the decompressed, still encoded records of b, which are
+// valid until use returns. A compressed batch may expand to at most limit bytes.
+// withDecompressedRecords waits for that memory to be available, or for ctx to be done.
+func (g *decompressionBudget) withDecompressedRecords(ctx context.Context, b Batch, limit int, use func(records []byte) error) error {
 	if b.Compression() == NoCompression || b.Count() == 0 {
 		return use(b[BatchOverhead:])
 	}
@@ -159,20 +159,20 @@ func (g *inflateBudget) withRecords(ctx context.Context, b Batch, limit int, use
 	if b.Compression() != LZ4 { // measuring LZ4 takes about as long as decompressing it
 		size = min(b.InflatedSize(), limit)
 	}
-	fits, err := g.tryWithRecords(ctx, b, size, use)
+	fits, err := g.tryWithDecompressedRecords(ctx, b, size, use)
 	if !fits && size < limit { // the estimate was too low
-		_, err = g.tryWithRecords(ctx, b, limit, use)
+		_, err = g.tryWithDecompressedRecords(ctx, b, limit, use)
 	}
 	return err
 }
 
-// tryWithRecords is like withRecords, but reserves exactly size bytes. fits is false if the records
-// are larger.
-func (g *inflateBudget) tryWithRecords(ctx context.Context, b Batch, size int, use func([]byte) error) (fits bool, err error) {
+// tryWithDecompressedRecords is like withDecompressedRecords, but reserves exactly size bytes. fits
+// is false if the records are larger.
+func (g *decompressionBudget) tryWithDecompressedRecords(ctx context.Context, b Batch, size int, use func([]byte) error) (fits bool, err error) {
 	if g != nil {
-		share, cost := g.small, int64(max(size, decoderBytes))
+		share, cost := g.smallBatches, int64(max(size, decoderOverheadBytes))
 		if size > maxSmallBatchBytes {
-			share = g.large
+			share = g.largeBatches
 		}
 		if !share.TryAcquire(cost) {
 			if err := share.Acquire(ctx, cost); err != nil {
@@ -183,7 +183,7 @@ func (g *inflateBudget) tryWithRecords(ctx context.Context, b Batch, size int, u
 	}
 	s := scratchPool.Get().(*scratchBuffer)
 	defer s.release()
-	records, err := inflateInto(s.b, b.Compression(), b[BatchOverhead:], size)
+	records, err := decompressInto(s.b, b.Compression(), b[BatchOverhead:], size)
 	if err != nil {
 		return !errors.Is(err, ErrTooLarge), err
 	}
@@ -191,20 +191,21 @@ func (g *inflateBudget) tryWithRecords(ctx context.Context, b Batch, size int, u
 	return true, use(records)
 }
 
-// unbudgeted is the nil budget for the methods of [Batch], whose callers do their own accounting.
-var unbudgeted *inflateBudget
+// unlimitedDecompressionBudget is the nil budget for the methods of [Batch], whose callers do their
+// own accounting.
+var unlimitedDecompressionBudget *decompressionBudget
 
 // Keys is like [Batch.Records], but decompresses within the memory budget of m, for which it waits
 // until ctx is done. The records have only Offset, Timestamp and Key set, and the keys are valid
 // until the loop ends. The loop body holds part of the budget, so it must not block.
 func (m *Memory) Keys(ctx context.Context, b Batch) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		err := m.inflateBudget.withRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
-			for h, err := range recordHeads(b, records) {
-				if b.Attributes()&attrAppendTime != 0 {
-					h.time = b.MaxTimestamp()
+		err := m.decompressionBudget.withDecompressedRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
+			for h, err := range scanRecordMetadata(b, records) {
+				if b.Attributes()&attrLogAppendTime != 0 {
+					h.timestamp = b.MaxTimestamp()
 				}
-				if err != nil || !yield(Record{Offset: h.offset, Timestamp: h.time, Key: h.key}, nil) {
+				if err != nil || !yield(Record{Offset: h.offset, Timestamp: h.timestamp, Key: h.key}, nil) {
 					return err
 				}
 			}

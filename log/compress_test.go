@@ -26,17 +26,18 @@ import (
 
 var codecs = []Compression{Gzip, Snappy, LZ4, Zstd}
 
-// rideJSON returns a JSON value that is typical of application data.
-func rideJSON(n int) []byte {
+// sampleJSONValue returns a JSON value that is typical of application data.
+func sampleJSONValue(n int) []byte {
 	return fmt.Appendf(nil, `{"ride_id":"r-%08d","zone":"zone-%d","driver":"d-%d","fare":%d.%02d,"state":"requested"}`,
 		n*7919, n%263, n*31%5000, n%90, n%100)
 }
 
-// buildRides resets b and fills it with about size bytes of rideJSON records, which it returns.
-func buildRides(b *Builder, size int) (records []Record) {
+// fillWithSampleRecords resets b and fills it with about size bytes of sampleJSONValue records,
+// which it returns.
+func fillWithSampleRecords(b *Builder, size int) (records []Record) {
 	b.Reset(nil)
 	for n := 0; b.Size() < size; n++ {
-		r := Record{Offset: Offset(n), Timestamp: 1_700_000_000_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%263), Value: rideJSON(n)}
+		r := Record{Offset: Offset(n), Timestamp: 1_700_000_000_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%263), Value: sampleJSONValue(n)}
 		b.Append(r.Timestamp, r.Key, r.Value, nil)
 		records = append(records, r)
 	}
@@ -51,13 +52,13 @@ func TestCompressedBatchRoundTrip(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(codec, size), func(t *testing.T) {
 				var b Builder
-				want := buildRides(&b, size)
+				want := fillWithSampleRecords(&b, size)
 				plain := append(Batch(nil), b.Build()...)
 				compressed := b.Compress(codec)
 				require.Less(t, len(compressed), len(plain)/2)
 				require.Equal(t, codec, compressed.Compression())
 				require.NoError(t, compressed.CheckRecords())
-				require.Equal(t, plain[atLastDelta:BatchOverhead], compressed[atLastDelta:BatchOverhead], "the header is that of the plain batch")
+				require.Equal(t, plain[batchLastOffsetDeltaPos:BatchOverhead], compressed[batchLastOffsetDeltaPos:BatchOverhead], "the header is that of the plain batch")
 				var got []Record
 				for r, err := range compressed.Records() {
 					require.NoError(t, err)
@@ -74,7 +75,7 @@ func TestCompressedBatchRoundTrip(t *testing.T) {
 func TestDecompressedRecordsMayBeRetained(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := buildRides(&b, 4<<10)
+		want := fillWithSampleRecords(&b, 4<<10)
 		batch := append(Batch(nil), b.Compress(codec)...)
 		kept := collectRecords(t, batch)
 		for i := range batch {
@@ -116,7 +117,7 @@ func TestIncompressibleBatchStaysUncompressed(t *testing.T) {
 	require.Equal(t, NoCompression, b.Compress(Zstd).Compression(), "a batch above the decompression limit stays uncompressed")
 }
 
-func TestCompressionStringAndCheck(t *testing.T) {
+func TestCodecsHaveNamesAndUnknownCodecsAreRejected(t *testing.T) {
 	for c, name := range []string{"none", "gzip", "snappy", "lz4", "zstd", "codec 5"} {
 		require.Equal(t, name, Compression(c).String())
 	}
@@ -142,13 +143,13 @@ func batchWithPayload(codec Compression, count int, payload []byte) Batch {
 
 func TestUnknownCodecIsNamedInError(t *testing.T) {
 	b := batchWithPayload(5, 1, []byte{4, 34, 77, 24})
-	for _, err := range []error{b.Check(), b.CheckRecords(), recordsError(b)} {
+	for _, err := range []error{b.Check(), b.CheckRecords(), recordDecodingError(b)} {
 		require.ErrorIs(t, err, ErrUnsupported)
 		require.ErrorContains(t, err, "codec 5")
 	}
 }
 
-func recordsError(b Batch) error {
+func recordDecodingError(b Batch) error {
 	for _, err := range b.Records() {
 		if err != nil {
 			return err
@@ -162,14 +163,14 @@ func recordsError(b Batch) error {
 func emptyBatch(first, last Offset, epoch Epoch, attrs uint16) Batch {
 	b := make(Batch, BatchOverhead)
 	b.Place(first, epoch)
-	binary.BigEndian.PutUint32(b[atLength:], minLength)
-	b[atMagic] = batchMagic
-	binary.BigEndian.PutUint16(b[atAttrs:], attrs)
-	binary.BigEndian.PutUint32(b[atLastDelta:], uint32(last-first))
-	for i := atBaseTimestamp; i < atCount; i++ {
+	binary.BigEndian.PutUint32(b[batchLengthPos:], minBatchLength)
+	b[batchMagicPos] = batchMagic
+	binary.BigEndian.PutUint16(b[batchAttributesPos:], attrs)
+	binary.BigEndian.PutUint32(b[batchLastOffsetDeltaPos:], uint32(last-first))
+	for i := batchBaseTimestampPos; i < batchRecordCountPos; i++ {
 		b[i] = 0xff // sets the timestamps, producer and sequence to -1
 	}
-	return fixChecksum(b)
+	return recomputeChecksum(b)
 }
 
 func TestEmptyBatchIsValidWithAnyCodec(t *testing.T) {
@@ -180,20 +181,20 @@ func TestEmptyBatchIsValidWithAnyCodec(t *testing.T) {
 		require.EqualValues(t, 50, b.Next())
 		require.ErrorIs(t, b.CheckRecords(), ErrCorrupt, "clients may not send empty batches")
 
-		more := fixChecksum(append(emptyBatch(40, 49, 2, codec), 0))
-		require.ErrorIs(t, recordsError(more), ErrCorrupt)
+		more := recomputeChecksum(append(emptyBatch(40, 49, 2, codec), 0))
+		require.ErrorIs(t, recordDecodingError(more), ErrCorrupt)
 	}
 }
 
 func TestDamagedCompressedDataYieldsErrCorrupt(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := buildRides(&b, 8<<10)
+		want := fillWithSampleRecords(&b, 8<<10)
 		whole := append([]byte(nil), b.Compress(codec)[BatchOverhead:]...)
 		for n := 0; n < len(whole); n += 7 / sample.Of(7) { // truncated data
 			err := batchWithPayload(codec, len(want), whole[:n]).CheckRecords()
 			require.ErrorIs(t, err, ErrCorrupt, "%v: %d bytes", codec, n)
-			require.ErrorIs(t, recordsError(batchWithPayload(codec, len(want), whole[:n])), ErrCorrupt)
+			require.ErrorIs(t, recordDecodingError(batchWithPayload(codec, len(want), whole[:n])), ErrCorrupt)
 		}
 		require.ErrorIs(t, batchWithPayload(codec, len(want), append(whole[:len(whole):len(whole)], 0, 0, 0)).CheckRecords(), ErrCorrupt, codec)
 		require.ErrorIs(t, batchWithPayload(codec, len(want)+1, whole).CheckRecords(), ErrCorrupt, codec)
@@ -208,28 +209,28 @@ func TestDamagedCompressedDataYieldsErrCorrupt(t *testing.T) {
 	}
 }
 
-func TestDeflateAppendsToBuffer(t *testing.T) {
+func TestCompressionAppendsToDestinationBuffer(t *testing.T) {
 	data := []byte(strings.Repeat("samsa", 10_000))
 	for _, codec := range codecs {
 		for _, spare := range []int{0, 100, 200_000} {
 			front := append(make([]byte, 0, 4+spare), "head"...)
-			out, ok := deflate(codec, front, data)
+			out, ok := compressIfSmaller(codec, front, data)
 			require.True(t, ok)
 			require.Equal(t, "head", string(out[:4]))
-			back, err := inflate(codec, out[4:], len(data))
+			back, err := decompress(codec, out[4:], len(data))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(data, back))
 		}
-		out, ok := deflate(codec, []byte("head"), []byte("x"))
+		out, ok := compressIfSmaller(codec, []byte("head"), []byte("x"))
 		require.False(t, ok)
 		require.Equal(t, "head", string(out))
 	}
 }
 
-func useAllCodecs(t *testing.T) {
+func roundTripAllCodecs(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		want := buildRides(&b, 200<<10)
+		want := fillWithSampleRecords(&b, 200<<10)
 		batch := b.Compress(codec)
 		require.NoError(t, batch.CheckRecords())
 		require.Len(t, collectRecords(t, batch), len(want))
@@ -242,16 +243,16 @@ func TestPooledCodecsWorkAcrossSynctestBubbles(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // sync.Pool keeps a cache per processor
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a garbage collection would empty the pool
 	for range 3 {
-		synctest.Test(t, useAllCodecs)
-		useAllCodecs(t)
+		synctest.Test(t, roundTripAllCodecs)
+		roundTripAllCodecs(t)
 	}
 }
 
 func TestCodecsStartNoGoroutine(t *testing.T) {
-	useAllCodecs(t)
+	roundTripAllCodecs(t)
 	before := runtime.NumGoroutine()
 	for range sample.Of(50) {
-		useAllCodecs(t)
+		roundTripAllCodecs(t)
 		require.LessOrEqual(t, runtime.NumGoroutine(), before)
 	}
 }
@@ -259,7 +260,7 @@ func TestCodecsStartNoGoroutine(t *testing.T) {
 func TestCodecsAreSafeForConcurrentUse(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 * runtime.GOMAXPROCS(0) {
-		all.Go(func() { useAllCodecs(t) })
+		all.Go(func() { roundTripAllCodecs(t) })
 	}
 	all.Wait()
 }
@@ -267,10 +268,10 @@ func TestCodecsAreSafeForConcurrentUse(t *testing.T) {
 func TestBuilderReusesCompressionBuffer(t *testing.T) {
 	for _, codec := range codecs {
 		var b Builder
-		buildRides(&b, 64<<10)
+		fillWithSampleRecords(&b, 64<<10)
 		first := b.Compress(codec)
 		b.Reset(nil)
-		buildRides(&b, 32<<10)
+		fillWithSampleRecords(&b, 32<<10)
 		second := b.Compress(codec)
 		require.Same(t, &first[0], &second[0], codec)
 	}
@@ -322,7 +323,7 @@ func TestCompressionBombIsRejectedAtLimit(t *testing.T) {
 		t.Run(codec.String(), func(t *testing.T) {
 			data := compressionBomb(t, codec, 80<<20)
 			var err error
-			used := bytesAllocatedBy(func() { _, err = inflate(codec, data, limit) })
+			used := bytesAllocatedBy(func() { _, err = decompress(codec, data, limit) })
 			require.ErrorIs(t, err, ErrTooLarge)
 			require.NotErrorIs(t, err, ErrCorrupt)
 			require.ErrorContains(t, err, codec.String())
@@ -332,7 +333,7 @@ func TestCompressionBombIsRejectedAtLimit(t *testing.T) {
 			require.ErrorIs(t, b.CheckRecordsWithin(limit), ErrTooLarge)
 			require.ErrorIs(t, b.CheckRecordsWithin(1<<30), ErrTooLarge, "MaxInflatedBytes always applies")
 			require.ErrorIs(t, b.CheckRecords(), ErrTooLarge)
-			require.ErrorIs(t, recordsError(b), ErrTooLarge)
+			require.ErrorIs(t, recordDecodingError(b), ErrTooLarge)
 		})
 	}
 }
@@ -374,7 +375,7 @@ func TestDecompressionLimitIsExact(t *testing.T) {
 	frames := slices.Concat(zstdWithoutSize(t, data[:70_000]), zstdWithoutSize(t, nil), zstdWithoutSize(t, data[70_000:]))
 	two := append(gzipped(t, data[:9]), gzipped(t, data[9:])...)
 	own := func(c Compression) []byte {
-		out, ok := deflate(c, nil, data)
+		out, ok := compressIfSmaller(c, nil, data)
 		require.True(t, ok)
 		return out
 	}
@@ -388,26 +389,26 @@ func TestDecompressionLimitIsExact(t *testing.T) {
 		"zstd": {Zstd, own(Zstd)}, "zstd, frames of unknown size": {Zstd, frames},
 	} {
 		for _, limit := range []int{len(data), len(data) + 1, 10 * len(data)} {
-			out, err := inflate(c.codec, c.src, limit)
+			out, err := decompress(c.codec, c.src, limit)
 			require.NoError(t, err, name)
 			require.True(t, bytes.Equal(data, out), name)
 			require.LessOrEqual(t, cap(out), 2*len(out), name)
-			out, err = inflateInto(make([]byte, 3, 1<<20), c.codec, c.src, limit)
+			out, err = decompressInto(make([]byte, 3, 1<<20), c.codec, c.src, limit)
 			require.NoError(t, err, name)
 			require.True(t, bytes.Equal(data, out), name)
 		}
 		for _, limit := range []int{len(data) - 1, len(data) - 20, 1, 0} {
-			_, err := inflate(c.codec, c.src, limit)
+			_, err := decompress(c.codec, c.src, limit)
 			require.ErrorIs(t, err, ErrTooLarge, "%s: %d", name, limit)
-			_, err = inflateInto(make([]byte, 0, 1<<20), c.codec, c.src, limit)
+			_, err = decompressInto(make([]byte, 0, 1<<20), c.codec, c.src, limit)
 			require.ErrorIs(t, err, ErrTooLarge, "%s: %d", name, limit)
 		}
 	}
-	out, err := inflate(Zstd, zstdWithoutSize(t, small), 1<<20)
+	out, err := decompress(Zstd, zstdWithoutSize(t, small), 1<<20)
 	require.NoError(t, err)
 	require.Equal(t, small, out)
 	require.LessOrEqual(t, cap(out), 2*len(out), "excess capacity is released")
-	out, err = inflate(NoCompression, data, 1)
+	out, err = decompress(NoCompression, data, 1)
 	require.NoError(t, err)
 	require.Equal(t, data, out)
 }
@@ -429,7 +430,7 @@ func lz4Frame(t *testing.T, data []byte, options ...lz4.Option) []byte {
 func BenchmarkCompress(b *testing.B) {
 	for _, codec := range append([]Compression{NoCompression}, codecs...) {
 		var builder Builder
-		records := buildRides(&builder, 64<<10)
+		records := fillWithSampleRecords(&builder, 64<<10)
 		plain := builder.Size()
 		b.Run(fmt.Sprint(codec, "/build"), func(b *testing.B) {
 			b.SetBytes(int64(plain))

@@ -25,10 +25,10 @@ import (
 // exact point.
 type hookFS struct {
 	log.FS
-	onOpenSuffix string // run the hook when a file with this suffix is opened
-	onReadDir    bool
-	onSpaceQuery bool
-	hook         func()
+	hookOnOpenSuffix     string // run the hook when a file with this suffix is opened
+	hookOnReadDir        bool
+	hookOnFreeSpaceQuery bool
+	hook                 func()
 }
 
 func (h *hookFS) runHook() {
@@ -39,7 +39,7 @@ func (h *hookFS) runHook() {
 }
 
 func (h *hookFS) Open(name string) (log.File, error) {
-	if h.onOpenSuffix != "" && strings.HasSuffix(name, h.onOpenSuffix) {
+	if h.hookOnOpenSuffix != "" && strings.HasSuffix(name, h.hookOnOpenSuffix) {
 		h.runHook()
 	}
 	return h.FS.Open(name)
@@ -47,14 +47,14 @@ func (h *hookFS) Open(name string) (log.File, error) {
 
 func (h *hookFS) ReadDir(dir string) ([]string, error) {
 	names, err := h.FS.ReadDir(dir)
-	if h.onReadDir {
+	if h.hookOnReadDir {
 		h.runHook()
 	}
 	return names, err
 }
 
 func (h *hookFS) Room(string) (int64, error) {
-	if h.onSpaceQuery {
+	if h.hookOnFreeSpaceQuery {
 		h.runHook()
 	}
 	return math.MaxInt64, nil
@@ -73,7 +73,7 @@ func TestCloseDuringFirstAppendReturnsErrClosed(t *testing.T) {
 				appendValues(t, l, 0, "a")
 				require.NoError(t, l.Close())
 			}
-			h := &hookFS{FS: d, onSpaceQuery: true}
+			h := &hookFS{FS: d, hookOnFreeSpaceQuery: true}
 			cfg.Space = log.NewSpace(h, "d", 0)
 			l := openLog(t, h, "d", cfg)
 			h.hook = func() { require.NoError(t, l.Close()) }
@@ -85,7 +85,7 @@ func TestCloseDuringFirstAppendReturnsErrClosed(t *testing.T) {
 	}
 }
 
-func TestCheckpointConcurrentWithFirstAppend(t *testing.T) {
+func TestCheckpointSucceedsDuringFirstAppend(t *testing.T) {
 	for range 50 {
 		l := openLog(t, log.NewMemFS(), "d", log.Config{})
 		var wg sync.WaitGroup
@@ -125,7 +125,7 @@ func TestSegmentQueriesTolerateConcurrentRemoval(t *testing.T) {
 					require.NoError(t, l.Close())
 					h := &hookFS{FS: m}
 					l = openLog(t, h, "d", cfg)
-					h.onOpenSuffix, h.hook = at, func() { require.NoError(t, remove(l)) }
+					h.hookOnOpenSuffix, h.hook = at, func() { require.NoError(t, remove(l)) }
 					require.NoError(t, query(l))
 					require.NoError(t, query(l))
 				})
@@ -134,7 +134,7 @@ func TestSegmentQueriesTolerateConcurrentRemoval(t *testing.T) {
 	}
 }
 
-func TestLogIsReadableIfCompactCannotRemoveOriginals(t *testing.T) {
+func TestLogIsReadableIfCompactionCannotDeleteReplacedSegments(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
 	l := openLog(t, d, "d", log.Config{SegmentBytes: 1, Memory: log.NewMemory(0)})
 	for range 4 {
@@ -151,12 +151,12 @@ func TestLogIsReadableIfCompactCannotRemoveOriginals(t *testing.T) {
 	require.Empty(t, d.Handles())
 }
 
-func TestViewToleratesConcurrentRoll(t *testing.T) {
+func TestReadOnlyOpenToleratesConcurrentSegmentRoll(t *testing.T) {
 	m := log.NewMemFS()
 	cfg := log.Config{SegmentBytes: 100}
 	l := openLog(t, m, "d", cfg)
 	appendValues(t, l, 0, strings.Repeat("x", 500))
-	h := &hookFS{FS: m, onReadDir: true, hook: func() {
+	h := &hookFS{FS: m, hookOnReadDir: true, hook: func() {
 		appendValues(t, l, 0, "b")
 		_, err := l.Flush()
 		require.NoError(t, err)
@@ -167,7 +167,7 @@ func TestViewToleratesConcurrentRoll(t *testing.T) {
 	require.NoError(t, v.Close())
 }
 
-func TestViewCannotClearLossMarker(t *testing.T) {
+func TestReadOnlyLogCannotClearDataLossMarker(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
 	l := openLog(t, d, "d", log.Config{})
 	appendValues(t, l, 0, "a")
@@ -191,7 +191,7 @@ func TestUnsyncedTruncationIsDurableAfterRoll(t *testing.T) {
 	appendValues(t, l, 1, "C")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	d.Fail(errDied)
+	d.Fail(errProcessDied)
 	_ = l.Close()
 	require.NoError(t, d.PowerFailKeeping(0, nil))
 	r, err := log.Verify(d, "d")
@@ -202,7 +202,7 @@ func TestUnsyncedTruncationIsDurableAfterRoll(t *testing.T) {
 
 // Reads, flushes, rolls and truncations run concurrently. Readers must see intact, consecutive
 // batches whose values match their offsets, and data that was returned must never change.
-func TestReadsConcurrentWithAppendsAndTruncations(t *testing.T) {
+func TestReadsStayConsistentDuringAppendsAndTruncations(t *testing.T) {
 	for name, fsys := range map[string]log.FS{"memory": log.NewMemFS(), "os": log.OS()} {
 		t.Run(name, func(t *testing.T) {
 			l := openLog(t, fsys, t.TempDir()+"/d", log.Config{SegmentBytes: 4000, IndexInterval: 300, Memory: log.NewMemory(3000)})
@@ -218,7 +218,7 @@ func TestReadsConcurrentWithAppendsAndTruncations(t *testing.T) {
 				}
 			})
 			rng := rand.New(rand.NewSource(9))
-			for range sampleCount(10_000) {
+			for range repetitionsToRun(10_000) {
 				size := rng.Intn(100)
 				if rng.Intn(30) == 0 {
 					size = 1600 // too large to be cached

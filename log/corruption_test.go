@@ -45,16 +45,16 @@ import (
 
 // A corruptionFixture is a small log directory that has every kind of file that a log creates.
 type corruptionFixture struct {
-	disk    *logtest.Disk
-	cfg     log.Config
-	batches []storedBatch
-	flushed log.Offset
-	start   log.Offset
+	disk          *logtest.Disk
+	cfg           log.Config
+	batches       []storedBatch
+	flushedOffset log.Offset
+	startOffset   log.Offset
 
-	clock        int64
-	nextSequence map[int64]int32
-	written      []log.Record // indexed by offset
-	live         []log.Record // records that are still readable
+	lastTimestamp   int64
+	nextSequence    map[int64]int32
+	writtenRecords  []log.Record // indexed by offset
+	readableRecords []log.Record // records that are still readable
 }
 
 // A storedBatch is a batch and its position on disk.
@@ -69,20 +69,20 @@ const fixtureDir = "d"
 // newCorruptionFixture creates a log and either closes it or kills its process. A killed log has
 // unflushed batches and an older recovery point.
 func newCorruptionFixture(t *testing.T, killed bool) *corruptionFixture {
-	s := &corruptionFixture{disk: logtest.NewDisk(log.NewMemFS()), clock: 1000, nextSequence: map[int64]int32{}}
+	s := &corruptionFixture{disk: logtest.NewDisk(log.NewMemFS()), lastTimestamp: 1000, nextSequence: map[int64]int32{}}
 	s.cfg = log.Config{SegmentBytes: 550, IndexInterval: 100, Memory: log.NewMemory(1), Now: tickingClock(300 * time.Millisecond)}
 	l := openLog(t, s.disk, fixtureDir, s.cfg)
-	s.add(t, l, 1, -1, "a")
-	s.add(t, l, 1, -1, "b", "k", "c")
-	s.add(t, l, 1, 5, "k")
-	s.add(t, l, 1, -1, "k")
-	s.add(t, l, 1, 6, "k", "k")
+	s.appendBatch(t, l, 1, -1, "a")
+	s.appendBatch(t, l, 1, -1, "b", "k", "c")
+	s.appendBatch(t, l, 1, 5, "k")
+	s.appendBatch(t, l, 1, -1, "k")
+	s.appendBatch(t, l, 1, 6, "k", "k")
 	require.NoError(t, l.Roll())
-	c, err := l.Compact(t.Context(), time.UnixMilli(s.clock), log.CompactConfig{UpTo: l.End()})
+	c, err := l.Compact(t.Context(), time.UnixMilli(s.lastTimestamp), log.CompactConfig{UpTo: l.End()})
 	require.NoError(t, err)
 	require.True(t, c.Ran)
 	require.NoError(t, l.DeleteBefore(2), "in the middle of a batch")
-	s.start = l.Start()
+	s.startOffset = l.Start()
 	require.NoError(t, l.Checkpoint())
 	for i := range 7 {
 		if i == 5 { // the recovery point stays here unless the log is closed
@@ -93,14 +93,14 @@ func newCorruptionFixture(t *testing.T, killed bool) *corruptionFixture {
 		if i%3 == 0 {
 			producer = 5
 		}
-		s.add(t, l, log.Epoch(2+i/4), producer, strings.Repeat("x", i), "c")
+		s.appendBatch(t, l, log.Epoch(2+i/4), producer, strings.Repeat("x", i), "c")
 	}
-	s.flushed, err = l.Flush()
+	s.flushedOffset, err = l.Flush()
 	require.NoError(t, err)
 	if killed {
-		s.add(t, l, 5, 5, "d")
-		s.add(t, l, 5, -1, "e", "ee")
-		s.disk.Fail(errDied)
+		s.appendBatch(t, l, 5, 5, "d")
+		s.appendBatch(t, l, 5, -1, "e", "ee")
+		s.disk.Fail(errProcessDied)
 		_ = l.Close()
 		s.disk.Revive()
 	} else {
@@ -111,19 +111,19 @@ func newCorruptionFixture(t *testing.T, killed bool) *corruptionFixture {
 	return s
 }
 
-// add appends a batch with the given keys. It comes from an idempotent producer unless producer is
-// negative.
-func (s *corruptionFixture) add(t *testing.T, l *log.Log, epoch log.Epoch, producer int64, keys ...string) {
+// appendBatch appends a batch with the given keys. It comes from an idempotent producer unless
+// producer is negative.
+func (s *corruptionFixture) appendBatch(t *testing.T, l *log.Log, epoch log.Epoch, producer int64, keys ...string) {
 	var b log.Builder
 	if producer >= 0 {
 		b.Identify(producer, 0, s.nextSequence[producer])
 		s.nextSequence[producer] += int32(len(keys))
 	}
 	for _, k := range keys {
-		s.clock += 10
-		r := log.Record{Offset: log.Offset(len(s.written)), Timestamp: s.clock, Key: []byte(k), Value: []byte{'v'}}
+		s.lastTimestamp += 10
+		r := log.Record{Offset: log.Offset(len(s.writtenRecords)), Timestamp: s.lastTimestamp, Key: []byte(k), Value: []byte{'v'}}
 		b.Append(r.Timestamp, r.Key, r.Value, nil)
-		s.written = append(s.written, r)
+		s.writtenRecords = append(s.writtenRecords, r)
 	}
 	_, err := l.Append(epoch, b.Build())
 	require.NoError(t, err)
@@ -133,9 +133,9 @@ func (s *corruptionFixture) add(t *testing.T, l *log.Log, epoch log.Epoch, produ
 // written.
 func (s *corruptionFixture) locateBatches(t *testing.T) {
 	fillers := 0
-	for _, name := range s.files(t, ".log") {
+	for _, name := range s.filesWithSuffix(t, ".log") {
 		at := int64(0)
-		for data := s.contents(t, name); len(data) > 0; {
+		for data := s.fileContents(t, name); len(data) > 0; {
 			b, rest, err := log.SplitBatch(data)
 			require.NoError(t, err)
 			require.NoError(t, b.Check())
@@ -144,21 +144,21 @@ func (s *corruptionFixture) locateBatches(t *testing.T) {
 			}
 			for r, err := range b.Records() {
 				require.NoError(t, err)
-				require.Equal(t, s.written[r.Offset], r)
-				if r.Offset >= s.start {
-					s.live = append(s.live, r)
+				require.Equal(t, s.writtenRecords[r.Offset], r)
+				if r.Offset >= s.startOffset {
+					s.readableRecords = append(s.readableRecords, r)
 				}
 			}
 			s.batches = append(s.batches, storedBatch{name, at, b})
 			at, data = at+int64(len(b)), rest
 		}
 	}
-	require.Equal(t, log.Offset(len(s.written)), s.batches[len(s.batches)-1].data.Next())
+	require.Equal(t, log.Offset(len(s.writtenRecords)), s.batches[len(s.batches)-1].data.Next())
 	require.Positive(t, fillers)
-	require.Less(t, len(s.live), len(s.written))
+	require.Less(t, len(s.readableRecords), len(s.writtenRecords))
 }
 
-func (s *corruptionFixture) files(t *testing.T, suffix string) (names []string) {
+func (s *corruptionFixture) filesWithSuffix(t *testing.T, suffix string) (names []string) {
 	all, err := s.disk.ReadDir(fixtureDir)
 	require.NoError(t, err)
 	for _, name := range all {
@@ -169,7 +169,7 @@ func (s *corruptionFixture) files(t *testing.T, suffix string) (names []string) 
 	return names
 }
 
-func (s *corruptionFixture) contents(t *testing.T, name string) []byte {
+func (s *corruptionFixture) fileContents(t *testing.T, name string) []byte {
 	t.Helper()
 	f, err := s.disk.Open(filepath.Join(fixtureDir, name))
 	require.NoError(t, err)
@@ -182,19 +182,19 @@ func (s *corruptionFixture) contents(t *testing.T, name string) []byte {
 	return b
 }
 
-// A probeResult records how a log behaved after one of its files was damaged.
-type probeResult struct {
-	openErr     error
-	lost        bool
-	end         log.Offset
-	readErr     error       // first error from reading the batches
-	failedBatch storedBatch // batch whose read failed with readErr
-	lookupErr   error       // first error from a timestamp lookup or a producer check
+// A corruptionOutcome records how a log behaved after one of its files was damaged.
+type corruptionOutcome struct {
+	openErr          error
+	dataLossReported bool
+	logEndOffset     log.Offset
+	readErr          error       // first error from reading the batches
+	failedBatch      storedBatch // batch whose read failed with readErr
+	lookupErr        error       // first error from a timestamp lookup or a producer check
 }
 
-// probe damages a copy of the log, opens it, and reads each batch both alone and together with the
-// following ones. It returns an error if the log returns wrong data.
-func (s *corruptionFixture) probe(damage func(d *logtest.Disk) error) (v probeResult, err error) {
+// openAndReadDamagedCopy damages a copy of the log, opens it, and reads each batch both alone and
+// together with the following ones. It returns an error if the log returns wrong data.
+func (s *corruptionFixture) openAndReadDamagedCopy(damage func(d *logtest.Disk) error) (v corruptionOutcome, err error) {
 	d, err := s.disk.Clone(fixtureDir, log.NewMemFS())
 	if err != nil {
 		return v, err
@@ -210,30 +210,30 @@ func (s *corruptionFixture) probe(damage func(d *logtest.Disk) error) (v probeRe
 		return v, nil
 	}
 	defer l.Close()
-	v.lost, v.end = rec.Lost, l.End()
-	if l.Start() != s.start {
+	v.dataLossReported, v.logEndOffset = rec.Lost, l.End()
+	if l.Start() != s.startOffset {
 		return v, fmt.Errorf("the log starts at %d", l.Start())
 	}
-	if err := s.probeReads(l, &v); err != nil {
+	if err := s.checkReads(l, &v); err != nil {
 		return v, err
 	}
-	if err := s.probeTimestamps(l, &v); err != nil {
+	if err := s.checkTimestampLookups(l, &v); err != nil {
 		return v, err
 	}
-	err = s.probeProducers(l, &v)
+	err = s.checkDuplicateDetection(l, &v)
 	return v, err
 }
 
-func (s *corruptionFixture) probeReads(l *log.Log, v *probeResult) error {
+func (s *corruptionFixture) checkReads(l *log.Log, v *corruptionOutcome) error {
 	for i, b := range s.batches {
-		if b.data.Next() > v.end {
+		if b.data.Next() > v.logEndOffset {
 			break
 		}
-		if b.data.First() < s.start {
+		if b.data.First() < s.startOffset {
 			continue
 		}
 		for _, limit := range []int{1, 1 << 20} {
-			data, err := l.Read(b.data.First(), v.end, limit)
+			data, err := l.Read(b.data.First(), v.logEndOffset, limit)
 			if err != nil {
 				if v.readErr == nil {
 					v.readErr, v.failedBatch = err, b
@@ -241,7 +241,7 @@ func (s *corruptionFixture) probeReads(l *log.Log, v *probeResult) error {
 				continue
 			}
 			if len(data) == 0 {
-				return fmt.Errorf("nothing at %d of %d", b.data.First(), v.end)
+				return fmt.Errorf("nothing at %d of %d", b.data.First(), v.logEndOffset)
 			}
 			for _, want := range s.batches[i:] {
 				if len(data) == 0 {
@@ -260,26 +260,26 @@ func (s *corruptionFixture) probeReads(l *log.Log, v *probeResult) error {
 	return nil
 }
 
-// probeTimestamps looks up timestamps before, between, at and after those of the records.
-func (s *corruptionFixture) probeTimestamps(l *log.Log, v *probeResult) error {
-	n := len(s.live)
-	for _, at := range []int64{0, s.live[n/2].Timestamp - 1, s.live[n-1].Timestamp, s.clock + 1} {
-		off, ok, err := l.OffsetAt(at, v.end)
+// checkTimestampLookups looks up timestamps before, between, at and after those of the records.
+func (s *corruptionFixture) checkTimestampLookups(l *log.Log, v *corruptionOutcome) error {
+	n := len(s.readableRecords)
+	for _, at := range []int64{0, s.readableRecords[n/2].Timestamp - 1, s.readableRecords[n-1].Timestamp, s.lastTimestamp + 1} {
+		off, ok, err := l.OffsetAt(at, v.logEndOffset)
 		if err != nil {
 			v.lookupErr = cmp.Or(v.lookupErr, err)
 			continue
 		}
-		i := slices.IndexFunc(s.live, func(r log.Record) bool { return r.Timestamp >= at && r.Offset < v.end })
-		if ok != (i >= 0) || ok && off != s.live[i].Offset {
+		i := slices.IndexFunc(s.readableRecords, func(r log.Record) bool { return r.Timestamp >= at && r.Offset < v.logEndOffset })
+		if ok != (i >= 0) || ok && off != s.readableRecords[i].Offset {
 			return fmt.Errorf("time %d is at %d, %v", at, off, ok)
 		}
 	}
 	return nil
 }
 
-// probeProducers resends every producer batch. The log must detect a duplicate if it still has the
-// batch, and must not if the batch was truncated.
-func (s *corruptionFixture) probeProducers(l *log.Log, v *probeResult) error {
+// checkDuplicateDetection resends every producer batch. The log must detect a duplicate if it still
+// has the batch, and must not if the batch was truncated.
+func (s *corruptionFixture) checkDuplicateDetection(l *log.Log, v *corruptionOutcome) error {
 	for _, b := range s.batches {
 		if b.data.ProducerID() < 0 {
 			continue
@@ -293,20 +293,21 @@ func (s *corruptionFixture) probeProducers(l *log.Log, v *probeResult) error {
 		switch {
 		case err != nil:
 			v.lookupErr = cmp.Or(v.lookupErr, err)
-		case duplicate != (b.data.Next() <= v.end) || duplicate && first != b.data.First():
+		case duplicate != (b.data.Next() <= v.logEndOffset) || duplicate && first != b.data.First():
 			return fmt.Errorf("producer %d: what is at %d is at %d, %v", b.data.ProducerID(), b.data.First(), first, duplicate)
 		}
 	}
 	return nil
 }
 
-// isIntact reports whether the log served all flushed data without an error.
-func (s *corruptionFixture) isIntact(v probeResult) bool {
-	return v.openErr == nil && v.readErr == nil && v.lookupErr == nil && v.end >= s.flushed
+// servedAllFlushedData reports whether the log served all flushed data without an error.
+func (s *corruptionFixture) servedAllFlushedData(v corruptionOutcome) bool {
+	return v.openErr == nil && v.readErr == nil && v.lookupErr == nil && v.logEndOffset >= s.flushedOffset
 }
 
-// identifiesBatch reports whether err is a CorruptError with the file, position and offset of b.
-func identifiesBatch(err error, b storedBatch) bool {
+// errorIdentifiesBatch reports whether err is a CorruptError with the file, position and offset of
+// b.
+func errorIdentifiesBatch(err error, b storedBatch) bool {
 	c, ok := errors.AsType[*log.CorruptError](err)
 	return ok && c.File == b.file && c.At == b.pos && c.Offset == b.data.First()
 }
@@ -321,28 +322,28 @@ func (s *corruptionFixture) batchAt(file string, at int64) (storedBatch, bool) {
 	return storedBatch{}, false
 }
 
-// classify checks v against the table at the top of this file, and returns a label for the outcome.
-// The file was damaged at byte at, or truncated there.
-func (s *corruptionFixture) classify(file string, at int64, truncated bool, v probeResult) (string, error) {
+// classifyOutcome checks v against the table at the top of this file, and returns a label for the
+// outcome. The file was damaged at byte at, or truncated there.
+func (s *corruptionFixture) classifyOutcome(file string, at int64, truncated bool, v corruptionOutcome) (string, error) {
 	wrong := fmt.Errorf("%+v", v)
 	last := s.batches[len(s.batches)-1].data.Next()
 	switch b, ok := s.batchAt(file, at); {
-	case ok && b.data.First() < s.start && v.openErr == nil && v.end == last && identifiesBatch(v.readErr, b):
+	case ok && b.data.First() < s.startOffset && v.openErr == nil && v.logEndOffset == last && errorIdentifiesBatch(v.readErr, b):
 		return "reported by Read", nil // a read of a later batch has to pass over the corrupt header
-	case ok && b.data.First() < s.start && !truncated && s.isIntact(v) && v.end == last:
+	case ok && b.data.First() < s.startOffset && !truncated && s.servedAllFlushedData(v) && v.logEndOffset == last:
 		return "intact below the start", nil
-	case ok && b.data.First() < s.start && !truncated:
+	case ok && b.data.First() < s.startOffset && !truncated:
 		return "", wrong
-	case ok && b.data.First() < s.flushed && identifiesBatch(v.openErr, b):
+	case ok && b.data.First() < s.flushedOffset && errorIdentifiesBatch(v.openErr, b):
 		return "rejected", nil
-	case ok && b.data.First() < s.flushed && truncated && errors.Is(v.openErr, log.ErrCorrupt):
+	case ok && b.data.First() < s.flushedOffset && truncated && errors.Is(v.openErr, log.ErrCorrupt):
 		return "rejected", nil
-	case ok && b.data.First() < s.flushed && v.openErr == nil && v.end == last && identifiesBatch(v.readErr, v.failedBatch) &&
+	case ok && b.data.First() < s.flushedOffset && v.openErr == nil && v.logEndOffset == last && errorIdentifiesBatch(v.readErr, v.failedBatch) &&
 		(v.failedBatch.data.First() == b.data.First() || truncated && v.failedBatch.data.First() >= b.data.First() && v.failedBatch.file == file):
 		return "reported by Read", nil
-	case ok && b.data.First() < s.flushed:
+	case ok && b.data.First() < s.flushedOffset:
 		return "", wrong
-	case ok && s.isIntact(v) && v.end == b.data.First() && (v.lost || truncated && allZero(b.data[:at-b.pos])):
+	case ok && s.servedAllFlushedData(v) && v.logEndOffset == b.data.First() && (v.dataLossReported || truncated && allZero(b.data[:at-b.pos])):
 		return "truncated", nil
 	case ok:
 		return "", wrong
@@ -353,7 +354,7 @@ func (s *corruptionFixture) classify(file string, at int64, truncated bool, v pr
 		return "rejected", nil
 	case file == "flushed" && (errors.Is(v.openErr, log.ErrCorrupt) || errors.Is(v.openErr, log.ErrNewer)):
 		return "rejected", nil
-	case !needed && s.isIntact(v) && v.end == last:
+	case !needed && s.servedAllFlushedData(v) && v.logEndOffset == last:
 		return "intact", nil
 	}
 	return "", wrong
@@ -383,8 +384,8 @@ func (x fileDamage) apply(d *logtest.Disk) error {
 
 // allDamages returns every possible bit flip and truncation of every file.
 func (s *corruptionFixture) allDamages(t *testing.T) (all []fileDamage) {
-	for _, name := range s.files(t, "") {
-		for at := range int64(len(s.contents(t, name))) {
+	for _, name := range s.filesWithSuffix(t, "") {
+		for at := range int64(len(s.fileContents(t, name))) {
 			for bit := range uint(8) {
 				all = append(all, fileDamage{name, at, bit, false})
 			}
@@ -394,7 +395,7 @@ func (s *corruptionFixture) allDamages(t *testing.T) (all []fileDamage) {
 	return all
 }
 
-func TestEveryBitFlipAndFileTruncationIsHandled(t *testing.T) {
+func TestNoBitFlipOrFileTruncationYieldsWrongData(t *testing.T) {
 	for name, killed := range map[string]bool{"closed": false, "killed": true} {
 		t.Run(name, func(t *testing.T) {
 			s := newCorruptionFixture(t, killed)
@@ -403,7 +404,7 @@ func TestEveryBitFlipAndFileTruncationIsHandled(t *testing.T) {
 			outcomes := map[string]int{}
 			var wg sync.WaitGroup
 			workers := runtime.GOMAXPROCS(0)
-			step := len(all) / sampleCount(len(all))
+			step := len(all) / repetitionsToRun(len(all))
 			for step%3 == 0 {
 				step++ // must be coprime with 9, the number of damages per byte
 			}
@@ -411,10 +412,10 @@ func TestEveryBitFlipAndFileTruncationIsHandled(t *testing.T) {
 				wg.Go(func() {
 					for j := i * step; j < len(all); j += workers * step {
 						x := all[j]
-						v, err := s.probe(x.apply)
+						v, err := s.openAndReadDamagedCopy(x.apply)
 						outcome := ""
 						if err == nil {
-							outcome, err = s.classify(x.file, x.pos, x.truncate, v)
+							outcome, err = s.classifyOutcome(x.file, x.pos, x.truncate, v)
 						}
 						if err != nil {
 							t.Errorf("%+v: %v", x, err)
@@ -435,7 +436,7 @@ func TestEveryBitFlipAndFileTruncationIsHandled(t *testing.T) {
 			for _, kind := range []string{
 				".log", ".index", ".timeindex", ".sum", ".snapshot", "flushed", "leader-epoch-checkpoint", "bounds",
 			} {
-				require.NotEmpty(t, s.files(t, kind), kind)
+				require.NotEmpty(t, s.filesWithSuffix(t, kind), kind)
 			}
 		})
 	}

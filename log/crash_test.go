@@ -34,7 +34,7 @@ func (m *logModel) recoverRepeatedly(mode string) {
 		require.NoError(t, m.log.Reported())
 	}
 	before := *m
-	m.check(afterCrash)
+	m.checkLogMatches(lastCallCrashed)
 
 	m.disk.Fail(logtest.ErrCrashed)
 	_ = m.log.Close()
@@ -46,7 +46,7 @@ func (m *logModel) recoverRepeatedly(mode string) {
 	rec, err = m.open()
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
-	m.check(afterSuccess)
+	m.checkLogMatches(lastCallSucceeded)
 
 	if mode == "killed" {
 		// A power failure may still undo an interrupted truncation, but must change nothing else.
@@ -55,13 +55,13 @@ func (m *logModel) recoverRepeatedly(mode string) {
 		require.NoError(t, m.disk.PowerFail(nil))
 		_, err := m.open()
 		require.NoError(t, err)
-		if before.pendingTruncate >= 0 && m.start == before.start {
+		if before.pendingTruncateOffset >= 0 && m.startOffset == before.startOffset {
 			m.batches = before.batches
-			m.clearPending()
+			m.clearPendingEffects()
 		}
-		m.check(afterCrash)
+		m.checkLogMatches(lastCallCrashed)
 	}
-	m.clearPending()
+	m.clearPendingEffects()
 	m.epoch = max(m.epoch, m.log.LastEpoch(), 0)
 }
 
@@ -82,16 +82,16 @@ func (m *logModel) runUntilCrash(steps, n int, mode string) bool {
 				break
 			}
 		}
-		if err := m.step(); err != nil {
+		if err := m.runRandomAction(); err != nil {
 			require.ErrorIs(m.t, err, logtest.ErrCrashed)
 			break
 		}
 	}
 	m.recoverRepeatedly(mode)
 	for range 30 {
-		require.NoError(m.t, m.step())
+		require.NoError(m.t, m.runRandomAction())
 	}
-	m.check(afterSuccess)
+	m.checkLogMatches(lastCallSucceeded)
 	return true
 }
 
@@ -101,9 +101,9 @@ func TestLogSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 			t.Parallel()
 			for seed := range int64(4) {
 				for n := 1; ; n++ {
-					m, steps := newAppendPreallocModel(t, seed), sampleCount(150)
+					m, steps := newAppendPreallocModel(t, seed), repetitionsToRun(150)
 					if seed == 3 {
-						m, steps = newFlushPreallocModel(t, seed), sampleCount(100)
+						m, steps = newFlushPreallocModel(t, seed), repetitionsToRun(100)
 					}
 					ok := t.Run(fmt.Sprintf("seed %d, change %d", seed, n), func(t *testing.T) {
 						m.t = t
@@ -121,7 +121,7 @@ func TestLogSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 }
 
 func TestLogSurvivesManyCrashesInARow(t *testing.T) {
-	forEachSeed(t, sampleCount(300), func(t *testing.T, seed int64) {
+	forEachSeed(t, repetitionsToRun(300), func(t *testing.T, seed int64) {
 		t.Parallel()
 		m := newAppendPreallocModel(t, seed)
 		if seed%2 == 1 {
@@ -139,7 +139,7 @@ func TestOpenRecoversAfterCrashDuringOpen(t *testing.T) {
 	_, err := m.open()
 	require.NoError(t, err)
 	for range 60 {
-		require.NoError(t, m.step())
+		require.NoError(t, m.runRandomAction())
 	}
 	require.NoError(t, m.flush())
 	for n := 1; ; n++ {
@@ -156,7 +156,7 @@ func TestOpenRecoversAfterCrashDuringOpen(t *testing.T) {
 		require.NoError(t, m.disk.PowerFail(m.rng))
 		_, err := m.open()
 		require.NoError(t, err)
-		m.check(afterCrash)
+		m.checkLogMatches(lastCallCrashed)
 	}
 }
 
@@ -203,11 +203,11 @@ func TestDirectoryIsDurableAfterLockOrFirstFlush(t *testing.T) {
 	}
 }
 
-// A crashKind is one way in which a process or a machine can stop. run applies its data loss to a
-// disk.
+// A crashKind is one way in which a process or a machine can stop. applyDataLoss applies its data
+// loss to a disk.
 type crashKind struct {
-	name string
-	run  func(d *logtest.Disk, rng *rand.Rand) error
+	name          string
+	applyDataLoss func(d *logtest.Disk, rng *rand.Rand) error
 }
 
 var crashKinds = []crashKind{
@@ -232,58 +232,58 @@ var crashKinds = []crashKind{
 // in the length of the script.
 type crashTester struct {
 	*logModel
-	kindIndex         int   // index into crashKinds
-	seed              int64 // seeds the randomness of the clones
-	mutations         int   // mutating calls of the script so far
-	crashes           int   // crashes so far, over all clones
-	recrashInterval   int   // crash again at every n-th mutating call of a recovery
-	recoveryMutations int   // mutating calls of all recoveries so far
+	crashKindIndex        int   // index into crashKinds
+	seed                  int64 // seeds the randomness of the clones
+	diskMutationCount     int   // mutating calls of the script so far
+	crashCount            int   // crashes so far, over all clones
+	recoveryCrashInterval int   // crash again at every n-th mutating call of a recovery
+	recoveryDiskMutations int   // mutating calls of all recoveries so far
 }
 
-// runScript runs the script until it has made the given number of mutating calls.
-func (c *crashTester) runScript(mutations int) {
+// runRandomActions runs the script until it has made the given number of mutating calls.
+func (c *crashTester) runRandomActions(mutations int) {
 	c.disk.Before(func(op logtest.Op, _ string) {
 		if op&logtest.Mutate == 0 {
 			return
 		}
-		c.mutations++
-		c.crashClone(c.logModel, crashKinds[c.kindIndex], nil)
+		c.diskMutationCount++
+		c.crashAndRecoverDiskClone(c.logModel, crashKinds[c.crashKindIndex], nil)
 	})
 	_, err := c.logModel.open()
 	require.NoError(c.t, err)
-	for c.mutations < mutations {
-		require.NoError(c.t, c.step())
+	for c.diskMutationCount < mutations {
+		require.NoError(c.t, c.runRandomAction())
 	}
 	c.disk.Before(nil)
-	c.check(afterSuccess)
+	c.checkLogMatches(lastCallSucceeded)
 	require.NoError(c.t, c.log.Close())
 	require.Empty(c.t, c.disk.Handles())
 }
 
-// crashClone crashes a clone of the model's disk, recovers the log there and checks it. If earlier
-// is empty, it also crashes clones during that recovery, cycling through crashKinds. It reports
-// whether recovery reported a loss.
-func (c *crashTester) crashClone(from *logModel, how crashKind, earlier []string) bool {
-	c.crashes++
+// crashAndRecoverDiskClone crashes a clone of the model's disk, recovers the log there and checks
+// it. If earlier is empty, it also crashes clones during that recovery, cycling through crashKinds.
+// It reports whether recovery reported a loss.
+func (c *crashTester) crashAndRecoverDiskClone(from *logModel, how crashKind, earlier []string) bool {
+	c.crashCount++
 	history := append(earlier, how.name)
-	seed := c.seed + int64(c.crashes)
+	seed := c.seed + int64(c.crashCount)
 	copied, err := from.disk.Clone(".", log.NewMemFS())
 	require.NoError(c.t, err)
-	m := from.cloneOn(copied, labeledT{c.t, fmt.Sprintf("change %d, %q", c.mutations, history)}, seed)
-	require.NoError(m.t, how.run(m.disk, m.rng))
+	m := from.cloneForDisk(copied, prefixingT{c.t, fmt.Sprintf("change %d, %q", c.diskMutationCount, history)}, seed)
+	require.NoError(m.t, how.applyDataLoss(m.disk, m.rng))
 	var nestedLosses []bool // whether each crash during the recovery led to a reported loss
 	if len(earlier) == 0 {
 		m.disk.Before(func(op logtest.Op, _ string) {
 			if op&logtest.Mutate == 0 {
 				return
 			}
-			if c.recoveryMutations++; c.recoveryMutations%c.recrashInterval == 0 {
-				nestedLosses = append(nestedLosses, c.crashClone(m, crashKinds[(c.kindIndex+c.recoveryMutations/c.recrashInterval)%len(crashKinds)], history))
+			if c.recoveryDiskMutations++; c.recoveryDiskMutations%c.recoveryCrashInterval == 0 {
+				nestedLosses = append(nestedLosses, c.crashAndRecoverDiskClone(m, crashKinds[(c.crashKindIndex+c.recoveryDiskMutations/c.recoveryCrashInterval)%len(crashKinds)], history))
 			}
 		})
 	}
 	lost := m.recoverAndVerify()
-	if c.kindIndex > 0 { // after a process crash, a power failure may erase the torn bytes
+	if c.crashKindIndex > 0 { // after a process crash, a power failure may erase the torn bytes
 		require.NotContains(m.t, nestedLosses, !lost, "a loss is reported until Reported is called")
 	}
 	return lost
@@ -296,8 +296,8 @@ func (m *logModel) recoverAndVerify() bool {
 	require.NoError(m.t, err)
 	m.disk.Before(nil)
 	before := *m
-	m.check(afterCrash)
-	m.clearPending()
+	m.checkLogMatches(lastCallCrashed)
+	m.clearPendingEffects()
 	if rec.Lost {
 		require.NoError(m.t, m.log.Reported())
 	}
@@ -307,9 +307,9 @@ func (m *logModel) recoverAndVerify() bool {
 	for _, call := range next[n] {
 		require.NoError(m.t, call())
 	}
-	m.check(afterSuccess)
-	m.clearPending()
-	if n == 0 && before.pendingTruncate >= 0 && m.start == before.start {
+	m.checkLogMatches(lastCallSucceeded)
+	m.clearPendingEffects()
+	if n == 0 && before.pendingTruncateOffset >= 0 && m.startOffset == before.startOffset {
 		m.batches = before.batches // no write followed the interrupted truncation, so it may be undone
 	}
 	m.disk.Fail(logtest.ErrCrashed)
@@ -318,20 +318,20 @@ func (m *logModel) recoverAndVerify() bool {
 	second, err := m.open()
 	require.NoError(m.t, err)
 	require.False(m.t, second.Lost)
-	m.check(afterCrash)
+	m.checkLogMatches(lastCallCrashed)
 	require.NoError(m.t, m.log.Close())
 	require.Empty(m.t, m.disk.Handles())
 	return rec.Lost
 }
 
-func TestLogSurvivesCrashAtEveryCallOfLongScript(t *testing.T) {
+func TestLogSurvivesCrashAtEveryCallOfLongRandomWorkload(t *testing.T) {
 	forEachSeed(t, 1, func(t *testing.T, seed int64) {
 		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
-				c := &crashTester{logModel: newLogModel(t, seed), kindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recrashInterval: 8}
-				c.runScript(sampleCount(2000))
-				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.mutations)
+				c := &crashTester{logModel: newLogModel(t, seed), crashKindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recoveryCrashInterval: 8}
+				c.runRandomActions(repetitionsToRun(2000))
+				t.Logf("%d crashes at %d changes of the disk", c.crashCount, c.diskMutationCount)
 			})
 		}
 	})

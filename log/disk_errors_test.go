@@ -15,21 +15,21 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// A faultyModel is a logModel whose disk has injected faults that return err.
-type faultyModel struct {
+// A faultyDiskModel is a logModel whose disk has injected faults that return injectedErr.
+type faultyDiskModel struct {
 	*logModel
-	err       error
-	endFaults func() // ends the injected faults
+	injectedErr error
+	endFaults   func() // ends the injected faults
 }
 
 // runSteps runs up to n steps, stopping if the log fails permanently. It reports whether the log
 // stayed writable.
-func (f faultyModel) runSteps(n int) bool {
+func (f faultyDiskModel) runSteps(n int) bool {
 	if !f.openWithRetry() {
 		return false
 	}
 	for range n {
-		err := f.step()
+		err := f.runRandomAction()
 		if err != nil {
 			f.endFaults()
 		}
@@ -43,24 +43,24 @@ func (f faultyModel) runSteps(n int) bool {
 			}
 			return false
 		}
-		require.ErrorIs(f.t, err, f.err)
+		require.ErrorIs(f.t, err, f.injectedErr)
 		switch {
 		case !closed:
-			f.check(afterError)
+			f.checkLogMatches(lastCallFailed)
 		case !f.openWithRetry():
 			return false
 		default:
-			f.check(afterCrash)
+			f.checkLogMatches(lastCallCrashed)
 		}
-		f.clearPending()
+		f.clearPendingEffects()
 	}
 	f.endFaults()
-	f.check(afterSuccess)
+	f.checkLogMatches(lastCallSucceeded)
 	return true
 }
 
 // openWithRetry retries Open until it succeeds. It returns false if a sync failed.
-func (f faultyModel) openWithRetry() bool {
+func (f faultyDiskModel) openWithRetry() bool {
 	for {
 		_, err := f.open()
 		switch {
@@ -69,16 +69,16 @@ func (f faultyModel) openWithRetry() bool {
 		case errors.Is(err, log.ErrFailed):
 			return false
 		}
-		require.ErrorIs(f.t, err, f.err)
+		require.ErrorIs(f.t, err, f.injectedErr)
 	}
 }
 
 // checkRejectsWrites checks that a failed log rejects every write with ErrFailed, and still serves
 // reads.
-func (f faultyModel) checkRejectsWrites() {
+func (f faultyDiskModel) checkRejectsWrites() {
 	l := f.log
 	start, end, flushed := l.Start(), l.End(), l.Flushed()
-	if f.pendingTruncate < 0 {
+	if f.pendingTruncateOffset < 0 {
 		f.flushedEnd = l.Flushed() // the failing call may have advanced the flushed end first
 	}
 	b := batchOf("x")
@@ -95,12 +95,12 @@ func (f faultyModel) checkRejectsWrites() {
 	}
 	require.Equal(f.t, []log.Offset{start, end, flushed}, []log.Offset{l.Start(), l.End(), l.Flushed()})
 	seen := *f.logModel // check a copy, because readable data is not necessarily durable
-	seen.check(afterError)
+	seen.checkLogMatches(lastCallFailed)
 }
 
 // closeAndRecover closes the log and checks that no file is left open. It then simulates a power
 // failure, and checks that all flushed data survives and the log is usable.
-func (f faultyModel) closeAndRecover() {
+func (f faultyDiskModel) closeAndRecover() {
 	if f.log != nil {
 		_ = f.log.Close()
 		require.NoError(f.t, f.log.Close(), "a second Close succeeds")
@@ -109,31 +109,31 @@ func (f faultyModel) closeAndRecover() {
 	require.NoError(f.t, f.disk.PowerFail(nil))
 	rec, err := f.open()
 	require.NoError(f.t, err)
-	f.check(afterCrash)
+	f.checkLogMatches(lastCallCrashed)
 	if rec.Lost {
 		require.NoError(f.t, f.log.Reported())
 	}
-	f.clearPending()
+	f.clearPendingEffects()
 	f.epoch = max(f.epoch, f.log.LastEpoch(), 0)
 	for range 10 {
-		require.NoError(f.t, f.step())
+		require.NoError(f.t, f.runRandomAction())
 	}
-	f.check(afterSuccess)
+	f.checkLogMatches(lastCallSucceeded)
 	require.NoError(f.t, f.log.Close())
 	require.Empty(f.t, f.disk.Handles())
 }
 
-// diskErrors lists the faults to inject at each call of a script. The faults of one entry affect
-// consecutive calls.
-var diskErrors = [][]logtest.Fault{
+// diskFaultSequences lists the faults to inject at each call of a script. The faults of one entry
+// affect consecutive calls.
+var diskFaultSequences = [][]logtest.Fault{
 	{{Err: syscall.EIO}},
 	{{Err: syscall.ENOSPC}},
 	{{Err: syscall.EIO, Short: true}},
 	{{Err: syscall.ENOSPC, Short: true}, {Err: syscall.ENOSPC}}, // the rollback of the write fails too
 }
 
-// injectAt applies the faults to consecutive calls, starting with the n-th call from now.
-func injectAt(d *logtest.Disk, faults []logtest.Fault, n int) (end func()) {
+// injectFaultsAtCall applies the faults to consecutive calls, starting with the n-th call from now.
+func injectFaultsAtCall(d *logtest.Disk, faults []logtest.Fault, n int) (end func()) {
 	var ends []func()
 	for i, f := range faults {
 		f.Nth = n + i
@@ -152,10 +152,10 @@ func TestLogHandlesDiskErrorAtEveryCall(t *testing.T) {
 	forEachSeed(t, 1, func(t *testing.T, seed int64) {
 		var survived, fatal atomic.Int64
 		if !t.Run("faults", func(t *testing.T) {
-			for i := range diskErrors {
+			for i := range diskFaultSequences {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					t.Parallel()
-					synctest.Test(t, func(t *testing.T) { failEachCall(t, seed, i, func(*logModel) {}, &survived, &fatal) })
+					synctest.Test(t, func(t *testing.T) { failEachDiskCallInTurn(t, seed, i, func(*logModel) {}, &survived, &fatal) })
 				})
 			}
 		}) {
@@ -167,17 +167,17 @@ func TestLogHandlesDiskErrorAtEveryCall(t *testing.T) {
 	})
 }
 
-// failEachCall runs a script repeatedly, injecting diskErrors[kind] at a later call each time. It
-// counts the runs in which the log survived and those in which it failed permanently. configure is
-// applied to each model before its script starts.
-func failEachCall(t *testing.T, seed int64, kind int, configure func(*logModel), survived, fatal *atomic.Int64) {
-	faults := diskErrors[kind]
-	for n := 1; ; n += 100 / sampleCount(100) {
-		m := newLogModel(labeledT{t, fmt.Sprintf("call %d, faults %d", n, kind)}, seed)
+// failEachDiskCallInTurn runs a script repeatedly, injecting diskFaultSequences[kind] at a later
+// call each time. It counts the runs in which the log survived and those in which it failed
+// permanently. configure is applied to each model before its script starts.
+func failEachDiskCallInTurn(t *testing.T, seed int64, kind int, configure func(*logModel), survived, fatal *atomic.Int64) {
+	faults := diskFaultSequences[kind]
+	for n := 1; ; n += 100 / repetitionsToRun(100) {
+		m := newLogModel(prefixingT{t, fmt.Sprintf("call %d, faults %d", n, kind)}, seed)
 		configure(m)
 		calls := 0
 		m.disk.Before(func(logtest.Op, string) { calls++ })
-		f := faultyModel{m, faults[0].Err, injectAt(m.disk, faults, n)}
+		f := faultyDiskModel{m, faults[0].Err, injectFaultsAtCall(m.disk, faults, n)}
 		if f.runSteps(150) {
 			survived.Add(1)
 		} else {
@@ -204,15 +204,15 @@ func TestLogSurvivesTransientResourceShortage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				for n := 1; ; n += 100 / sampleCount(100) {
-					m := newLogModel(labeledT{t, fmt.Sprint("call ", n)}, 3)
+				for n := 1; ; n += 100 / repetitionsToRun(100) {
+					m := newLogModel(prefixingT{t, fmt.Sprint("call ", n)}, 3)
 					calls := 0
 					m.disk.Before(func(op logtest.Op, _ string) {
 						if op&fault.Op != 0 {
 							calls++
 						}
 					})
-					f := faultyModel{m, fault.Err, injectAt(m.disk, []logtest.Fault{fault}, n)}
+					f := faultyDiskModel{m, fault.Err, injectFaultsAtCall(m.disk, []logtest.Fault{fault}, n)}
 					require.True(t, f.runSteps(150), "call %d failed the log permanently: %v", n, f.permanentError())
 					m.disk.Before(nil)
 					f.closeAndRecover()
@@ -226,7 +226,7 @@ func TestLogSurvivesTransientResourceShortage(t *testing.T) {
 }
 
 // permanentError returns the error with which the log rejects writes, if any.
-func (f faultyModel) permanentError() error {
+func (f faultyDiskModel) permanentError() error {
 	if f.log == nil {
 		return nil
 	}
@@ -258,7 +258,7 @@ func TestReadsAreIndependentOfFSAndConfig(t *testing.T) {
 					m := newLogModel(t, seed)
 					cfg.Now = m.cfg.Now
 					m.fsys, m.cfg = fsys(t), cfg
-					got := m.trace(sampleCount(400))
+					got := m.runAndCollectDumps(repetitionsToRun(400))
 					if first == nil {
 						first = got
 					}
@@ -269,35 +269,35 @@ func TestReadsAreIndependentOfFSAndConfig(t *testing.T) {
 	})
 }
 
-// trace runs a script and returns periodic dumps of the log.
-func (m *logModel) trace(steps int) (seen []string) {
+// runAndCollectDumps runs a script and returns periodic dumps of the log.
+func (m *logModel) runAndCollectDumps(steps int) (seen []string) {
 	_, err := m.open()
 	require.NoError(m.t, err)
 	for i := range steps {
-		require.NoError(m.t, m.step())
+		require.NoError(m.t, m.runRandomAction())
 		if i%50 == 0 || i == steps-1 {
-			m.check(afterSuccess)
+			m.checkLogMatches(lastCallSucceeded)
 		}
 		if i%5 == 0 {
-			seen = append(seen, m.dump())
+			seen = append(seen, m.dumpLog())
 		}
 	}
 	require.NoError(m.t, m.log.Close())
 	_, err = m.open()
 	require.NoError(m.t, err)
-	seen = append(seen, m.dump())
+	seen = append(seen, m.dumpLog())
 	require.NoError(m.t, m.log.Close())
 	return seen
 }
 
-// dump returns the log's offsets, last epoch and batches as a string. It reads the batches either
-// at their first offsets or at random offsets within them.
-func (m *logModel) dump() string {
+// dumpLog returns the log's offsets, last epoch and batches as a string. It reads the batches
+// either at their first offsets or at random offsets within them.
+func (m *logModel) dumpLog() string {
 	out := fmt.Sprint(m.log.Start(), m.log.End(), m.log.Flushed(), m.log.LastEpoch(), ":")
 	inside := m.checkRNG.Intn(2)
 	for _, e := range m.batches {
-		from := e.first + log.Offset(inside*m.checkRNG.Intn(int(e.next-e.first)))
-		data, err := m.log.Read(from, e.next, 1)
+		from := e.firstOffset + log.Offset(inside*m.checkRNG.Intn(int(e.nextOffset-e.firstOffset)))
+		data, err := m.log.Read(from, e.nextOffset, 1)
 		require.NoError(m.t, err)
 		out += string(data)
 	}
@@ -307,7 +307,7 @@ func (m *logModel) dump() string {
 // When the disk is full, the log rejects writes, and it accepts them again once there is space. No
 // accepted data is lost, and no partial write becomes visible.
 func TestLogResumesAfterDiskFillsUp(t *testing.T) {
-	forEachSeed(t, sampleCount(100), func(t *testing.T, seed int64) {
+	forEachSeed(t, repetitionsToRun(100), func(t *testing.T, seed int64) {
 		t.Parallel()
 		m := newLogModel(t, seed)
 		_, err := m.open()
@@ -318,7 +318,7 @@ func TestLogResumesAfterDiskFillsUp(t *testing.T) {
 			if m.rng.Intn(5) == 0 {
 				m.disk.Limit(m.disk.Used() + m.rng.Int63n(400))
 			}
-			err := m.step()
+			err := m.runRandomAction()
 			switch {
 			case err == nil:
 				continue
@@ -327,7 +327,7 @@ func TestLogResumesAfterDiskFillsUp(t *testing.T) {
 				// log permanently, but flushed data must survive.
 				require.ErrorIs(t, err, syscall.ENOSPC)
 				m.disk.Limit(-1)
-				faultyModel{logModel: m}.closeAndRecover()
+				faultyDiskModel{logModel: m}.closeAndRecover()
 				return
 			}
 			require.ErrorIs(t, err, syscall.ENOSPC)
@@ -337,13 +337,13 @@ func TestLogResumesAfterDiskFillsUp(t *testing.T) {
 				_, err := m.open()
 				require.NoError(t, err)
 			}
-			m.check(afterError)
-			m.clearPending()
+			m.checkLogMatches(lastCallFailed)
+			m.clearPendingEffects()
 		}
 		m.disk.Limit(-1)
-		m.check(afterSuccess)
+		m.checkLogMatches(lastCallSucceeded)
 		require.NotZero(t, full)
-		faultyModel{logModel: m}.closeAndRecover()
+		faultyDiskModel{logModel: m}.closeAndRecover()
 	})
 }
 

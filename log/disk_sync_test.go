@@ -21,14 +21,14 @@ import (
 // fails. Names and file sizes are immediately durable.
 type pageCacheFS struct {
 	log.FS
-	mu         sync.Mutex
-	failSuffix string                    // syncs of files with this suffix fail; empty for none
-	durable    map[string]map[int64]byte // durable value of each byte whose write has not reached the disk
-	dirty      map[string]map[int64]bool // positions that the next sync writes back
+	mu             sync.Mutex
+	failSyncSuffix string                    // syncs of files with this suffix fail; empty for none
+	durableBytes   map[string]map[int64]byte // durable value of each byte whose write has not reached the disk
+	dirtyPositions map[string]map[int64]bool // positions that the next sync writes back
 }
 
 func newPageCacheFS() *pageCacheFS {
-	return &pageCacheFS{FS: log.NewMemFS(), durable: map[string]map[int64]byte{}, dirty: map[string]map[int64]bool{}}
+	return &pageCacheFS{FS: log.NewMemFS(), durableBytes: map[string]map[int64]byte{}, dirtyPositions: map[string]map[int64]bool{}}
 }
 
 func (f *pageCacheFS) Open(name string) (log.File, error) {
@@ -38,8 +38,8 @@ func (f *pageCacheFS) Open(name string) (log.File, error) {
 
 func (f *pageCacheFS) Create(name string) (log.File, error) {
 	f.mu.Lock()
-	delete(f.durable, name)
-	delete(f.dirty, name)
+	delete(f.durableBytes, name)
+	delete(f.dirtyPositions, name)
 	f.mu.Unlock()
 	file, err := f.FS.Create(name)
 	return &pageCacheFile{File: file, disk: f, name: name}, err
@@ -48,15 +48,15 @@ func (f *pageCacheFS) Create(name string) (log.File, error) {
 func (f *pageCacheFS) Rename(from, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.durable[to], f.dirty[to] = f.durable[from], f.dirty[from]
-	delete(f.durable, from)
-	delete(f.dirty, from)
+	f.durableBytes[to], f.dirtyPositions[to] = f.durableBytes[from], f.dirtyPositions[from]
+	delete(f.durableBytes, from)
+	delete(f.dirtyPositions, from)
 	return f.FS.Rename(from, to)
 }
 
 // powerFail reverts all files to their durable contents.
 func (f *pageCacheFS) powerFail(t *testing.T) {
-	for name, bytes := range f.durable {
+	for name, bytes := range f.durableBytes {
 		file, err := f.FS.Open(name)
 		require.NoError(t, err)
 		for at, b := range bytes {
@@ -64,7 +64,7 @@ func (f *pageCacheFS) powerFail(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	f.durable, f.dirty = map[string]map[int64]byte{}, map[string]map[int64]bool{}
+	f.durableBytes, f.dirtyPositions = map[string]map[int64]byte{}, map[string]map[int64]bool{}
 }
 
 type pageCacheFile struct {
@@ -78,10 +78,10 @@ func (f *pageCacheFile) WriteAt(p []byte, off int64) (int, error) {
 	defer f.disk.mu.Unlock()
 	was := make([]byte, len(p))
 	_, _ = f.ReadAt(was, off) // bytes beyond the end of the file stay zero
-	old, dirty := f.disk.durable[f.name], f.disk.dirty[f.name]
+	old, dirty := f.disk.durableBytes[f.name], f.disk.dirtyPositions[f.name]
 	if old == nil {
 		old, dirty = map[int64]byte{}, map[int64]bool{}
-		f.disk.durable[f.name], f.disk.dirty[f.name] = old, dirty
+		f.disk.durableBytes[f.name], f.disk.dirtyPositions[f.name] = old, dirty
 	}
 	for i := range p {
 		at := off + int64(i)
@@ -96,16 +96,16 @@ func (f *pageCacheFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *pageCacheFile) Sync() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	dirty := f.disk.dirty[f.name]
-	failed := f.disk.failSuffix != "" && strings.HasSuffix(f.name, f.disk.failSuffix)
+	dirty := f.disk.dirtyPositions[f.name]
+	failed := f.disk.failSyncSuffix != "" && strings.HasSuffix(f.name, f.disk.failSyncSuffix)
 	for at := range dirty {
 		if !failed {
-			delete(f.disk.durable[f.name], at)
+			delete(f.disk.durableBytes[f.name], at)
 		}
 		delete(dirty, at)
 	}
 	if failed {
-		return errDied
+		return errProcessDied
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func TestOpenRewritesBatchesAfterFailedSync(t *testing.T) {
 		_, err = l.Flush()
 		require.NoError(t, err)
 		want := []string{"a", "b"}
-		d.failSuffix = ".log"
+		d.failSyncSuffix = ".log"
 		for i := range 20 {
 			v := fmt.Sprint("unsynced ", i)
 			if _, err := l.Append(1, batchOf(v)); err != nil {
@@ -134,7 +134,7 @@ func TestOpenRewritesBatchesAfterFailedSync(t *testing.T) {
 		require.ErrorIs(t, err, log.ErrFailed)
 		_ = l.Close()
 
-		d.failSuffix = "" // the process restarts
+		d.failSyncSuffix = "" // the process restarts
 		l, rec, err := log.Open(d, "d", cfg)
 		require.NoError(t, err)
 		require.False(t, rec.Lost)
@@ -162,11 +162,11 @@ func TestCheckpointIsRewrittenAfterFailedSync(t *testing.T) {
 	appendValues(t, l, 1, "b")
 	_, err = l.Flush()
 	require.NoError(t, err)
-	d.failSuffix = "flushed"
+	d.failSyncSuffix = "flushed"
 	require.ErrorIs(t, l.Checkpoint(), log.ErrFailed)
 	_ = l.Close()
 
-	d.failSuffix = ""
+	d.failSyncSuffix = ""
 	l, _, err = log.Open(d, "d", log.Config{})
 	require.NoError(t, err)
 	require.NoError(t, l.Checkpoint(), "the checkpoint covers all records")
@@ -183,7 +183,7 @@ func TestCheckpointIsRewrittenAfterFailedSync(t *testing.T) {
 // disk. A caller that retried would wrongly consider the data durable.
 func TestFileOperationsReportFailedSyncAsErrFailed(t *testing.T) {
 	damaged := func(t *testing.T) *logtest.Disk {
-		d, _ := closedLog(t)
+		d, _ := diskWithClosedLog(t)
 		require.NoError(t, d.FlipBit("d/"+listFiles(t, d, ".log")[1], 200, 3))
 		return d
 	}
@@ -195,7 +195,7 @@ func TestFileOperationsReportFailedSyncAsErrFailed(t *testing.T) {
 		"MakeDir":   {damaged, func(d *logtest.Disk) error { return log.MakeDir(d, "d/x/y") }},
 		"SetAside":  {damaged, func(d *logtest.Disk) error { return log.SetAside(d, "d") }},
 		"Repair": {damaged, func(d *logtest.Disk) error {
-			_, err := log.Repair(d, "d", smallSegments)
+			_, err := log.Repair(d, "d", smallSegmentsConfig)
 			return err
 		}},
 		"DropAside": {func(t *testing.T) *logtest.Disk {
@@ -208,11 +208,11 @@ func TestFileOperationsReportFailedSyncAsErrFailed(t *testing.T) {
 		}},
 		"Reported": {func(t *testing.T) *logtest.Disk {
 			d := damaged(t)
-			_, err := log.Repair(d, "d", smallSegments)
+			_, err := log.Repair(d, "d", smallSegmentsConfig)
 			require.NoError(t, err)
 			return d
 		}, func(d *logtest.Disk) error {
-			l, _, err := log.Open(d, "d", smallSegments)
+			l, _, err := log.Open(d, "d", smallSegmentsConfig)
 			if err != nil {
 				return err
 			}
@@ -244,9 +244,9 @@ func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
 	for _, lie := range skippedSyncPatterns {
 		t.Run("syncs of "+lie, func(t *testing.T) {
 			seen := map[string]int{}
-			forEachSeed(t, sampleCount(40), func(t *testing.T, seed int64) {
+			forEachSeed(t, repetitionsToRun(40), func(t *testing.T, seed int64) {
 				m := newLogModel(t, seed)
-				m.everWritten = map[string]modelBatch{}
+				m.allWrittenBatches = map[string]modelBatch{}
 				m.disk.Lie(lie)
 				_, err := m.open()
 				require.NoError(t, err)
@@ -256,13 +256,13 @@ func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
 						require.NoError(t, m.runAction(pickAction(m.rng, "append", "replicate", "flush", "reopen")))
 						continue
 					}
-					require.NoError(t, m.step())
+					require.NoError(t, m.runRandomAction())
 				}
 				require.NoError(t, m.flush())
 				require.NoError(t, m.log.Checkpoint())
-				m.disk.Fail(errDied)
+				m.disk.Fail(errProcessDied)
 				_ = m.log.Close()
-				require.NoError(t, crashKinds[1+m.rng.Intn(3)].run(m.disk, m.rng))
+				require.NoError(t, crashKinds[1+m.rng.Intn(3)].applyDataLoss(m.disk, m.rng))
 
 				rec, err := m.open()
 				if err != nil {
@@ -270,7 +270,7 @@ func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
 					seen["damage seen by Open"]++
 					return
 				}
-				missing, err := m.countMissing()
+				missing, err := m.countMissingFlushedBatches()
 				switch {
 				case err != nil:
 					seen["damage seen by Read"]++
@@ -291,20 +291,20 @@ func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
 }
 
 // pickAction returns one of the named actions at random.
-func pickAction(rng *rand.Rand, names ...string) action {
+func pickAction(rng *rand.Rand, names ...string) modelAction {
 	name := names[rng.Intn(len(names))]
-	all := actions()
-	return all[slices.IndexFunc(all, func(a action) bool { return a.name == name })]
+	all := modelActions()
+	return all[slices.IndexFunc(all, func(a modelAction) bool { return a.name == name })]
 }
 
-// countMissing reads the whole log and checks that each batch was once written at its offset. It
-// returns the number of flushed batches that are missing, or the error of a read that found
-// corruption.
-func (m *logModel) countMissing() (missing int, err error) {
+// countMissingFlushedBatches reads the whole log and checks that each batch was once written at its
+// offset. It returns the number of flushed batches that are missing, or the error of a read that
+// found corruption.
+func (m *logModel) countMissingFlushedBatches() (missing int, err error) {
 	expected := map[log.Offset]modelBatch{}
 	for _, e := range m.batches {
-		if e.next <= m.flushedEnd {
-			expected[e.first] = e
+		if e.nextOffset <= m.flushedEnd {
+			expected[e.firstOffset] = e
 		}
 	}
 	for from := m.log.Start(); from < m.log.End(); {
@@ -313,17 +313,17 @@ func (m *logModel) countMissing() (missing int, err error) {
 			require.ErrorIs(m.t, err, log.ErrCorrupt)
 			return 0, err
 		}
-		got := m.decode(data)
+		got := m.decodeBatches(data)
 		require.NotEmpty(m.t, got)
 		for _, e := range got {
-			require.Equal(m.t, m.everWritten[e.value], e, "this batch was never written at this offset")
-			if expected[e.first] == e {
-				delete(expected, e.first)
+			require.Equal(m.t, m.allWrittenBatches[e.value], e, "this batch was never written at this offset")
+			if expected[e.firstOffset] == e {
+				delete(expected, e.firstOffset)
 			}
-			from = e.next
+			from = e.nextOffset
 		}
 	}
 	return len(expected), nil
 }
 
-var errDied = errors.New("died")
+var errProcessDied = errors.New("died")

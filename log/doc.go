@@ -6,7 +6,8 @@
 //
 // # Terms
 //
-//   - The active segment is the newest one, which receives appends. All others are full.
+//   - The active segment is the newest one, which receives appends. All others are full, or
+//     inactive.
 //   - A segment's sidecar files are its offset index, its time index and its seal. The seal holds
 //     checksums of a full segment and of its indexes.
 //   - The flushed end is the offset below which all records are known to be durable.

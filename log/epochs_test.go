@@ -16,7 +16,7 @@ func FuzzEpochs(f *testing.F) {
 	})
 }
 
-func TestEpochCache(t *testing.T) {
+func TestLeaderEpochCacheAssignsTruncatesAndFindsEndOffsets(t *testing.T) {
 	e := epochCache{}.assign(1, 0).assign(3, 10).assign(3, 15).assign(5, 20)
 	require.Equal(t, epochCache{{1, 0}, {3, 10}, {5, 20}}, e)
 	for name, c := range map[string]struct{ got, want epochCache }{
@@ -43,12 +43,12 @@ func TestEpochCache(t *testing.T) {
 		{5, 5, 99, true}, {6, NoEpoch, 0, false}, {4, 3, 20, true}, {3, 3, 20, true},
 		{2, 1, 10, true}, {1, 1, 10, true}, {0, 0, 0, true}, {NoEpoch, NoEpoch, 0, true}, {-2, NoEpoch, 0, false},
 	} {
-		epoch, end, ok := e.endOf(c.requested, 99)
+		epoch, end, ok := e.endOffsetForEpoch(c.requested, 99)
 		require.Equal(t, []any{c.epoch, c.end, c.ok}, []any{epoch, end, ok}, "endOf(%d)", c.requested)
 	}
-	epoch, end, ok := epochCache(nil).endOf(NoEpoch, 7)
+	epoch, end, ok := epochCache(nil).endOffsetForEpoch(NoEpoch, 7)
 	require.Equal(t, []any{NoEpoch, Offset(7), true}, []any{epoch, end, ok})
-	_, _, ok = epochCache(nil).endOf(0, 7)
+	_, _, ok = epochCache(nil).endOffsetForEpoch(0, 7)
 	require.False(t, ok)
 }
 
@@ -68,7 +68,7 @@ func TestEpochCacheIsNotModifiedInPlace(t *testing.T) {
 		require.Equal(t, before, append(epochCache{}, alias...))
 		for i := 1; i < len(e); i++ {
 			require.Less(t, e[i-1].epoch, e[i].epoch)
-			require.Less(t, e[i-1].start, e[i].start)
+			require.Less(t, e[i-1].startOffset, e[i].startOffset)
 		}
 	}
 }

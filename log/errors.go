@@ -68,12 +68,12 @@ func (e *CorruptError) Error() string {
 // Is makes errors.Is(err, ErrCorrupt) true.
 func (e *CorruptError) Is(target error) bool { return target == ErrCorrupt }
 
-// badBatch returns a CorruptError without a location. withLocation can add one.
-func badBatch(reason string) error { return &CorruptError{Offset: -1, Reason: reason} }
+// corruptBatchError returns a CorruptError without a location. errorWithFileLocation can add one.
+func corruptBatchError(reason string) error { return &CorruptError{Offset: -1, Reason: reason} }
 
-// withLocation adds the file, position and offset of a batch to err. ErrShort becomes a
+// errorWithFileLocation adds the file, position and offset of a batch to err. ErrShort becomes a
 // CorruptError, because a file must not end in the middle of a batch.
-func withLocation(err error, file string, at int64, offset Offset) error {
+func errorWithFileLocation(err error, file string, at int64, offset Offset) error {
 	if e, ok := errors.AsType[*CorruptError](err); ok && e.File == "" {
 		return &CorruptError{File: file, At: at, Offset: offset, Reason: e.Reason}
 	}

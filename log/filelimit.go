@@ -18,12 +18,12 @@ import (
 //
 // The logs also close some files when the process or the system runs out of file descriptors.
 type FileLimit struct {
-	limit int
-	clock atomic.Int64 // logical clock, which advances whenever a file is opened
+	limit    int
+	lruClock atomic.Int64 // logical clock, which advances whenever a file is opened
 
-	mu    sync.Mutex // guards the fields below, and most fields of each fileUser
-	open  int
-	users userHeap // logs that have open files and are able to close them
+	mu            sync.Mutex // guards the fields below, and most fields of each logFileUsage
+	openFiles     int
+	evictableLogs logLRUHeap // logs that have open files and are able to close them
 }
 
 // defaultFileLimit applies on systems that have no per-process limit on open files.
@@ -45,69 +45,69 @@ func (f *FileLimit) Limit() int { return f.limit }
 func (f *FileLimit) Open() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.open
+	return f.openFiles
 }
 
-// acquire counts a file that a log is about to open, and evicts other files if that exceeds the
+// acquireFile counts a file that a log is about to open, and evicts other files if that exceeds the
 // limit.
-func (f *FileLimit) acquire(u *fileUser) {
+func (f *FileLimit) acquireFile(u *logFileUsage) {
 	f.mu.Lock()
-	f.open++
-	u.open++
-	u.lastUse.Store(f.clock.Add(2) - 1) // later than all previous uses, earlier than the next
+	f.openFiles++
+	u.openFiles++
+	u.lastUseTick.Store(f.lruClock.Add(2) - 1) // later than all previous uses, earlier than the next
 	f.updateEvictable(u)
-	over := f.open > f.limit && !u.evicting
+	over := f.openFiles > f.limit && !u.closingIdleFiles
 	f.mu.Unlock()
 	if over {
-		f.shrink(f.limit)
+		f.closeFilesDownTo(f.limit)
 	}
 }
 
-// release stops counting a file that was closed or could not be opened.
-func (f *FileLimit) release(u *fileUser) {
+// releaseFile stops counting a file that was closed or could not be opened.
+func (f *FileLimit) releaseFile(u *logFileUsage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.open--
-	u.open--
+	f.openFiles--
+	u.openFiles--
 	f.updateEvictable(u)
 }
 
-// touch marks a log as recently used. It takes no lock.
-func (f *FileLimit) touch(u *fileUser) {
-	if now := f.clock.Load(); u.lastUse.Load() != now {
-		u.lastUse.Store(now)
+// markRecentlyUsed marks a log as recently used. It takes no lock.
+func (f *FileLimit) markRecentlyUsed(u *logFileUsage) {
+	if now := f.lruClock.Load(); u.lastUseTick.Load() != now {
+		u.lastUseTick.Store(now)
 	}
 }
 
-// updateEvictable adds u to f.users if it has files that it can close, and otherwise removes it.
-// f.mu must be held.
-func (f *FileLimit) updateEvictable(u *fileUser) {
-	if u.open > 0 && u.closeIdle != nil && !u.evicting {
-		f.users.add(u)
+// updateEvictable adds u to f.evictableLogs if it has files that it can close, and otherwise
+// removes it. f.mu must be held.
+func (f *FileLimit) updateEvictable(u *logFileUsage) {
+	if u.openFiles > 0 && u.closeIdleFiles != nil && !u.closingIdleFiles {
+		f.evictableLogs.add(u)
 	} else {
-		f.users.remove(u)
+		f.evictableLogs.remove(u)
 	}
 }
 
-// shrink makes the least recently used logs close their files until at most n are open. It makes at
-// most one attempt per log.
-func (f *FileLimit) shrink(n int) {
+// closeFilesDownTo makes the least recently used logs close their files until at most n are open.
+// It makes at most one attempt per log.
+func (f *FileLimit) closeFilesDownTo(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for range len(f.users) {
-		if f.open <= n {
+	for range len(f.evictableLogs) {
+		if f.openFiles <= n {
 			return
 		}
-		u := f.users.takeOldest()
+		u := f.evictableLogs.popLeastRecentlyUsed()
 		if u == nil {
 			return
 		}
-		u.evicting = true
+		u.closingIdleFiles = true
 		f.mu.Unlock()
-		u.closeIdle()
+		u.closeIdleFiles()
 		f.mu.Lock()
-		u.evicting = false
-		u.lastUse.Store(f.clock.Load()) // any files that remain open are in use
+		u.closingIdleFiles = false
+		u.lastUseTick.Store(f.lruClock.Load()) // any files that remain open are in use
 		f.updateEvictable(u)
 	}
 }
@@ -116,120 +116,122 @@ func (f *FileLimit) shrink(n int) {
 // whether any were closed.
 func (f *FileLimit) freeDescriptors() bool {
 	before := f.Open()
-	f.shrink(before - 1 - before/8) // leave some descriptors for the rest of the process
+	f.closeFilesDownTo(before - 1 - before/8) // leave some descriptors for the rest of the process
 	return f.Open() < before
 }
 
-// A limitedFS wraps the FS of one log and counts its open files against a [FileLimit].
-type limitedFS struct {
+// A fileLimitFS wraps the FS of one log and counts its open files against a [FileLimit].
+type fileLimitFS struct {
 	FS
 	limit *FileLimit
-	user  fileUser
+	usage logFileUsage
 }
 
 // Open and Create implement [FS].
-func (l *limitedFS) Open(name string) (File, error)   { return l.openCounted(l.FS.Open, name) }
-func (l *limitedFS) Create(name string) (File, error) { return l.openCounted(l.FS.Create, name) }
+func (l *fileLimitFS) Open(name string) (File, error)   { return l.openWithinLimit(l.FS.Open, name) }
+func (l *fileLimitFS) Create(name string) (File, error) { return l.openWithinLimit(l.FS.Create, name) }
 
-func (l *limitedFS) openCounted(open func(string) (File, error), name string) (File, error) {
-	l.limit.acquire(&l.user)
+func (l *fileLimitFS) openWithinLimit(open func(string) (File, error), name string) (File, error) {
+	l.limit.acquireFile(&l.usage)
 	f, err := open(name)
 	if fsutil.IsResourceShortage(err) && l.limit.freeDescriptors() {
 		f, err = open(name)
 	}
 	if err != nil {
-		l.limit.release(&l.user)
+		l.limit.releaseFile(&l.usage)
 		return nil, err
 	}
-	return &limitedFile{f, l}, nil
+	return &countedFile{f, l}, nil
 }
 
 // enableEviction registers the function that closes the log's idle files. Until then the log's
 // files are never evicted.
-func (l *limitedFS) enableEviction(closeIdle func()) {
+func (l *fileLimitFS) enableEviction(closeIdle func()) {
 	l.limit.mu.Lock()
 	defer l.limit.mu.Unlock()
-	l.user.closeIdle = closeIdle
-	l.limit.updateEvictable(&l.user)
+	l.usage.closeIdleFiles = closeIdle
+	l.limit.updateEvictable(&l.usage)
 }
 
-// touch marks the log as recently used. It does nothing if l is nil, as for a log without a limit.
-func (l *limitedFS) touch() {
+// markRecentlyUsed marks the log as recently used. It does nothing if l is nil, as for a log
+// without a limit.
+func (l *fileLimitFS) markRecentlyUsed() {
 	if l != nil {
-		l.limit.touch(&l.user)
+		l.limit.markRecentlyUsed(&l.usage)
 	}
 }
 
-type limitedFile struct {
+type countedFile struct {
 	File
-	fsys *limitedFS
+	fsys *fileLimitFS
 }
 
-func (f *limitedFile) Close() error {
-	defer f.fsys.limit.release(&f.fsys.user)
+func (f *countedFile) Close() error {
+	defer f.fsys.limit.releaseFile(&f.fsys.usage)
 	return f.File.Close()
 }
 
-// A fileUser is a FileLimit's record of one log.
-type fileUser struct {
-	lastUse atomic.Int64 // FileLimit.clock at the last use; rarely changes, so it is rarely written
+// A logFileUsage is a FileLimit's record of one log.
+type logFileUsage struct {
+	lastUseTick atomic.Int64 // FileLimit.lruClock at the last use; rarely changes, so it is rarely written
 
 	// FileLimit.mu guards the remaining fields.
-	open      int    // number of open files
-	closeIdle func() // closes the files that are not in use; nil during Open
-	evicting  bool   // closeIdle is running
-	heapIndex int    // index in the userHeap plus 1, or 0 if absent
-	key       int64  // value of lastUse by which the heap is ordered
+	openFiles        int    // number of open files
+	closeIdleFiles   func() // closes the files that are not in use; nil during Open
+	closingIdleFiles bool   // closeIdleFiles is running
+	heapIndex        int    // index in the logLRUHeap plus 1, or 0 if absent
+	heapSortTick     int64  // value of lastUseTick by which the heap is ordered
 }
 
-// A userHeap finds the least recently used log. It is a min-heap ordered by key. A key may lag
-// behind lastUse, and is refreshed lazily when its entry reaches the top.
-type userHeap []*fileUser
+// A logLRUHeap finds the least recently used log. It is a min-heap ordered by heapSortTick, which
+// may lag behind lastUseTick, and is refreshed lazily when its entry reaches the top.
+type logLRUHeap []*logFileUsage
 
-func (r *userHeap) add(u *fileUser) {
+func (r *logLRUHeap) add(u *logFileUsage) {
 	if u.heapIndex == 0 {
-		u.key = u.lastUse.Load()
+		u.heapSortTick = u.lastUseTick.Load()
 		heap.Push(r, u)
 	}
 }
 
-func (r *userHeap) remove(u *fileUser) {
+func (r *logLRUHeap) remove(u *logFileUsage) {
 	if u.heapIndex > 0 {
 		heap.Remove(r, u.heapIndex-1)
 	}
 }
 
-// takeOldest removes and returns the least recently used log, or nil if the heap is empty.
-func (r *userHeap) takeOldest() *fileUser {
+// popLeastRecentlyUsed removes and returns the least recently used log, or nil if the heap is
+// empty.
+func (r *logLRUHeap) popLeastRecentlyUsed() *logFileUsage {
 	for len(*r) > 0 {
 		u := (*r)[0]
-		used := u.lastUse.Load()
-		if used == u.key {
+		used := u.lastUseTick.Load()
+		if used == u.heapSortTick {
 			heap.Pop(r)
 			return u
 		}
-		u.key = used
+		u.heapSortTick = used
 		heap.Fix(r, 0)
 	}
 	return nil
 }
 
 // Len, Less, Swap, Push and Pop implement [heap.Interface].
-func (r userHeap) Len() int           { return len(r) }
-func (r userHeap) Less(i, j int) bool { return r[i].key < r[j].key }
+func (r logLRUHeap) Len() int           { return len(r) }
+func (r logLRUHeap) Less(i, j int) bool { return r[i].heapSortTick < r[j].heapSortTick }
 
-func (r userHeap) Swap(i, j int) {
+func (r logLRUHeap) Swap(i, j int) {
 	r[i], r[j] = r[j], r[i]
 	r[i].heapIndex, r[j].heapIndex = i+1, j+1
 }
 
-func (r *userHeap) Push(x any) {
-	u, _ := x.(*fileUser)
+func (r *logLRUHeap) Push(x any) {
+	u, _ := x.(*logFileUsage)
 	*r = append(*r, u)
 	u.heapIndex = len(*r)
 }
 
-func (r *userHeap) Pop() any {
+func (r *logLRUHeap) Pop() any {
 	n := len(*r) - 1
 	u := (*r)[n]
 	(*r)[n] = nil
@@ -239,21 +241,21 @@ func (r *userHeap) Pop() any {
 }
 
 // closeIdleFiles closes the files that are not in use, on behalf of a [FileLimit]. It does nothing
-// if state.busy is held or the log is closed or failed.
+// if the maintenance lock is held or the log is closed or failed.
 //
 // Dirty files are synced first. Otherwise a writeback error might be reported neither on the closed
 // descriptor nor on the next one that is opened.
 func (l *Log) closeIdleFiles() {
 	l.mu.Lock()
 	err := l.state.checkWritable()
-	if l.state.busy || err != nil && !errors.Is(err, ErrReadOnly) {
+	if l.state.maintenanceLocked || err != nil && !errors.Is(err, ErrReadOnly) {
 		l.mu.Unlock()
 		return
 	}
-	l.state.busy = true
+	l.state.maintenanceLocked = true
 	dirty := slices.ContainsFunc(l.state.segments, func(s *segment) bool { return s.dirty })
 	l.mu.Unlock()
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	if dirty {
 		if err := l.flushAll(); err != nil {
 			return // the log has failed
@@ -266,7 +268,7 @@ func (l *Log) closeIdleFiles() {
 	if dirty {
 		_ = l.writeCheckpoint(false) // as after any flush; a non-fatal error is harmless
 	}
-	_ = closeAll(l.checkpoint.detach())
+	_ = closeAll(l.checkpoint.detachFile())
 }
 
 // detachUnusedFiles detaches the segment files that are clean and not in use, and returns them for
@@ -277,8 +279,8 @@ func (l *Log) detachUnusedFiles() []File {
 	st := &l.state
 	var files []File
 	for i, s := range st.segments {
-		appending := st.appending && i == len(st.segments)-1
-		if s.file == nil || s.refs > 0 || s.dirty || appending {
+		appending := st.appendInProgress && i == len(st.segments)-1
+		if s.file == nil || s.pinCount > 0 || s.dirty || appending {
 			continue
 		}
 		files = append(files, s.file)
@@ -287,26 +289,26 @@ func (l *Log) detachUnusedFiles() []File {
 			s.index.unload()
 		}
 	}
-	st.lastUsed = nil
-	l.updateActiveClosed()
+	st.lastUsedSegment = nil
+	l.updateActiveFileClosed()
 	return files
 }
 
-// reopenActive reopens the active segment's file for an append, after closeIdleFiles has closed it.
-// The caller has pinned s and set state.appending. reopenActive unpins s.
-func (l *Log) reopenActive(s *segment) (File, error) {
+// reopenActiveSegment reopens the active segment's file for an append, after closeIdleFiles has
+// closed it. The caller has pinned s and set state.appendInProgress. reopenActiveSegment unpins s.
+func (l *Log) reopenActiveSegment(s *segment) (File, error) {
 	defer l.unpin(s)
-	file, _, err := l.openPinned(s)
+	file, _, err := l.openPinnedSegment(s)
 	if err != nil { // nothing was written
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.state.appending = false
+		l.state.appendInProgress = false
 	}
 	return file, err
 }
 
-// updateActiveClosed updates l.activeClosed. l.mu must be held.
-func (l *Log) updateActiveClosed() {
+// updateActiveFileClosed updates l.activeFileClosed. l.mu must be held.
+func (l *Log) updateActiveFileClosed() {
 	n := len(l.state.segments)
-	l.activeClosed.Store(n > 0 && l.state.segments[n-1].file == nil)
+	l.activeFileClosed.Store(n > 0 && l.state.segments[n-1].file == nil)
 }

@@ -23,45 +23,45 @@ func TestFileLimitFindsLeastRecentlyUsedLog(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			f := NewFileLimit(100)
-			users := map[string]*fileUser{}
-			user := func(name string) *fileUser {
+			users := map[string]*logFileUsage{}
+			user := func(name string) *logFileUsage {
 				if users[name] == nil {
-					users[name] = &fileUser{closeIdle: func() {}}
+					users[name] = &logFileUsage{closeIdleFiles: func() {}}
 				}
 				return users[name]
 			}
 			for _, step := range strings.Fields(script) {
 				switch name := step[1:]; step[0] {
 				case '+':
-					f.acquire(user(name))
+					f.acquireFile(user(name))
 				case '-':
-					f.release(user(name))
+					f.releaseFile(user(name))
 				case '?':
-					require.Same(t, users[name], f.users.takeOldest(), step)
+					require.Same(t, users[name], f.evictableLogs.popLeastRecentlyUsed(), step)
 				default:
-					f.touch(user(step))
+					f.markRecentlyUsed(user(step))
 				}
 			}
 		})
 	}
 }
 
-// If a log cannot close any file, the limit asks it only once and then moves on to the next log.
-func TestFileLimitTriesEachLogOncePerEviction(t *testing.T) {
+// If a log cannot close any file, the limit tries it only once and then moves on to the next log.
+func TestFileLimitSkipsLogThatCannotCloseFiles(t *testing.T) {
 	f := NewFileLimit(2)
 	asked := ""
-	stubborn, willing := &fileUser{}, &fileUser{}
-	stubborn.closeIdle = func() { asked += "s" }
-	willing.closeIdle = func() {
+	stubborn, willing := &logFileUsage{}, &logFileUsage{}
+	stubborn.closeIdleFiles = func() { asked += "s" }
+	willing.closeIdleFiles = func() {
 		asked += "w"
-		f.release(willing)
+		f.releaseFile(willing)
 	}
-	f.acquire(stubborn)
-	f.acquire(willing)
-	f.acquire(&fileUser{}) // the log that is opening a file is not asked to close any
+	f.acquireFile(stubborn)
+	f.acquireFile(willing)
+	f.acquireFile(&logFileUsage{}) // the log that is opening a file does not have to close any
 	require.Equal(t, "sw", asked)
 	require.Equal(t, 2, f.Open())
-	f.acquire(&fileUser{})
+	f.acquireFile(&logFileUsage{})
 	require.Equal(t, "sws", asked)
 	require.Equal(t, 3, f.Open(), "files in use stay open above the limit")
 }

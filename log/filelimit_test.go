@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func openMany(t *testing.T, fsys log.FS, n int, files *log.FileLimit) []*log.Log {
+func openManyLogs(t *testing.T, fsys log.FS, n int, files *log.FileLimit) []*log.Log {
 	logs := make([]*log.Log, n)
 	for i := range logs {
 		logs[i] = openLog(t, fsys, fmt.Sprint("p", i), log.Config{Files: files, Memory: log.NewMemory(0), ZerosAhead: -1})
@@ -25,7 +25,7 @@ func openMany(t *testing.T, fsys log.FS, n int, files *log.FileLimit) []*log.Log
 func TestLogsStayWithinFileLimit(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(10)
-	logs := openMany(t, disk, 50, files)
+	logs := openManyLogs(t, disk, 50, files)
 	now := len(disk.Handles())
 	most := now
 	disk.Before(func(op logtest.Op, _ string) {
@@ -54,7 +54,7 @@ func TestLogsStayWithinFileLimit(t *testing.T) {
 		require.Equal(t, []string{fmt.Sprint(i, 0), fmt.Sprint(i, 1), fmt.Sprint(i, 2)}, readValues(t, l, 0))
 	}
 	require.NoError(t, disk.PowerFail(nil))
-	synced := openMany(t, disk, 50, log.NewFileLimit(10))
+	synced := openManyLogs(t, disk, 50, log.NewFileLimit(10))
 	for i, l := range synced {
 		require.GreaterOrEqual(t, len(readValues(t, l, 0)), 2, "log %d: data is synced before its file is closed", i)
 	}
@@ -63,7 +63,7 @@ func TestLogsStayWithinFileLimit(t *testing.T) {
 // A frequently used log keeps its files open while other logs compete for the limit.
 func TestFileLimitKeepsBusyLogOpen(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	logs := openMany(t, disk, 20, log.NewFileLimit(9))
+	logs := openManyLogs(t, disk, 20, log.NewFileLimit(9))
 	appendValues(t, logs[0], 0, "x")
 	opened := 0
 	disk.Before(func(op logtest.Op, name string) {
@@ -84,9 +84,9 @@ func TestFileLimitKeepsBusyLogOpen(t *testing.T) {
 
 // The flush checkpoint is closed without a sync. It must be rewritten before the next sync, in case
 // its writeback failed in the meantime.
-func TestUnsyncedCheckpointIsRewrittenAfterEviction(t *testing.T) {
+func TestUnsyncedCheckpointIsRewrittenAfterItsFileWasClosed(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
-	logs := openMany(t, disk, 3, log.NewFileLimit(3))
+	logs := openManyLogs(t, disk, 3, log.NewFileLimit(3))
 	l := logs[0]
 	appendValues(t, l, 0, "a")
 	_, err := l.Flush()
@@ -108,7 +108,7 @@ func TestUnsyncedCheckpointIsRewrittenAfterEviction(t *testing.T) {
 func TestLogsCloseFilesWhenOutOfDescriptors(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(1000)
-	logs := openMany(t, disk, 40, files)
+	logs := openManyLogs(t, disk, 40, files)
 	for _, l := range logs {
 		appendValues(t, l, 0, "x")
 	}
@@ -122,10 +122,10 @@ func TestLogsCloseFilesWhenOutOfDescriptors(t *testing.T) {
 
 // Logs are appended to, flushed, rolled and scrubbed concurrently, while they evict each other's
 // files.
-func TestFileLimitWithConcurrentLogs(t *testing.T) {
+func TestConcurrentLogsSharingFileLimitLoseNoRecords(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	files := log.NewFileLimit(5)
-	logs := openMany(t, disk, 12, files)
+	logs := openManyLogs(t, disk, 12, files)
 	var all sync.WaitGroup
 	for i, l := range logs {
 		all.Go(func() {
@@ -165,21 +165,21 @@ func TestFileLimitWithConcurrentLogs(t *testing.T) {
 	require.Zero(t, files.Open())
 }
 
-// addRivalLog gives the log a limit of one open file, shared with a rival log on a separate FS. The
-// log's files can then be closed between any two calls, and during any call that opens another
-// file.
-func (m *logModel) addRivalLog() {
+// addLogCompetingForFiles gives the log a limit of one open file, shared with another log on a
+// separate FS. The log's files can then be closed between any two calls, and during any call that
+// opens another file.
+func (m *logModel) addLogCompetingForFiles() {
 	m.cfg.Files = log.NewFileLimit(1)
 	rival, _, err := log.Open(log.NewMemFS(), modelDir, log.Config{Files: m.cfg.Files, Memory: log.NewMemory(0)})
 	require.NoError(m.t, err)
-	m.rival = rival
+	m.logCompetingForFiles = rival
 }
 
-// maybeUseRival appends to the rival log half of the time, which evicts the files of the log under
-// test.
-func (m *logModel) maybeUseRival() {
+// maybeForceFileEviction appends to the competing log half of the time, which evicts the files of
+// the log under test.
+func (m *logModel) maybeForceFileEviction() {
 	if m.checkRNG.Intn(2) == 0 {
-		_, err := m.rival.Append(0, batchOf("x"))
+		_, err := m.logCompetingForFiles.Append(0, batchOf("x"))
 		require.NoError(m.t, err)
 	}
 }
@@ -189,10 +189,10 @@ func TestLogAtFileLimitSurvivesCrashAtEveryCall(t *testing.T) {
 		for kindIndex, how := range crashKinds {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
-				c := &crashTester{logModel: newLogModel(t, seed), kindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recrashInterval: 8}
+				c := &crashTester{logModel: newLogModel(t, seed), crashKindIndex: kindIndex, seed: seed + int64(kindIndex)<<32, recoveryCrashInterval: 8}
 				c.shareFileLimit = true
-				c.runScript(sampleCount(1000))
-				t.Logf("%d crashes at %d changes of the disk", c.crashes, c.mutations)
+				c.runRandomActions(repetitionsToRun(1000))
+				t.Logf("%d crashes at %d changes of the disk", c.crashCount, c.diskMutationCount)
 			})
 		}
 	})
@@ -202,11 +202,11 @@ func TestLogAtFileLimitHandlesErrorAtEveryCall(t *testing.T) {
 	forEachSeed(t, 1, func(t *testing.T, seed int64) {
 		var survived, fatal atomic.Int64
 		if !t.Run("faults", func(t *testing.T) {
-			for i := 0; i < len(diskErrors); i += 3 / sampleCount(3) {
+			for i := 0; i < len(diskFaultSequences); i += 3 / repetitionsToRun(3) {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					t.Parallel()
 					synctest.Test(t, func(t *testing.T) {
-						failEachCall(t, seed, i, func(m *logModel) { m.shareFileLimit = true }, &survived, &fatal)
+						failEachDiskCallInTurn(t, seed, i, func(m *logModel) { m.shareFileLimit = true }, &survived, &fatal)
 					})
 				})
 			}
@@ -220,14 +220,14 @@ func TestLogAtFileLimitHandlesErrorAtEveryCall(t *testing.T) {
 
 // A sync fails while the log is closing its files for another log. The log must remember the error,
 // because no later sync would report it.
-func TestFailedSyncDuringEvictionFailsLog(t *testing.T) {
+func TestFailedSyncWhileClosingIdleFilesFailsLog(t *testing.T) {
 	m := newLogModel(t, 1)
 	m.shareFileLimit = true
 	_, err := m.open()
 	require.NoError(t, err)
 	require.NoError(t, m.append())
 	m.disk.Inject(logtest.Fault{Op: logtest.Sync, Err: syscall.EIO})
-	_, err = m.rival.Append(0, batchOf("x"))
+	_, err = m.logCompetingForFiles.Append(0, batchOf("x"))
 	require.NoError(t, err, "the rival's disk has no fault")
 	_, err = m.log.Flush()
 	require.ErrorIs(t, err, log.ErrFailed)
@@ -252,7 +252,7 @@ func TestFileLimitDoesNotCloseFileInUse(t *testing.T) {
 				release := m.disk.Hold(slow, "*.log")
 				var both sync.WaitGroup
 				rival := func() {
-					_, err := m.rival.Append(0, batchOf("x"))
+					_, err := m.logCompetingForFiles.Append(0, batchOf("x"))
 					require.NoError(t, err)
 				}
 				own := func() { require.NoError(t, m.append()) }
@@ -262,12 +262,12 @@ func TestFileLimitDoesNotCloseFileInUse(t *testing.T) {
 				}
 				release()
 				both.Wait()
-				m.clearPending()
+				m.clearPendingEffects()
 				require.NoError(t, m.flush())
 				require.NoError(t, m.disk.PowerFail(nil))
 				_, err = m.open()
 				require.NoError(t, err)
-				m.check(afterCrash)
+				m.checkLogMatches(lastCallCrashed)
 			})
 		})
 	}

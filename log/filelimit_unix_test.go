@@ -28,24 +28,24 @@ func (u noSyncFS) wrap(f log.File, err error) (log.File, error) {
 func (u noSyncFS) Open(name string) (log.File, error)   { return u.wrap(u.FS.Open(name)) }
 func (u noSyncFS) Create(name string) (log.File, error) { return u.wrap(u.FS.Create(name)) }
 
-// setLimit is generic because the type of Rlimit's fields depends on the operating system.
-func setLimit[T int64 | uint64](to *T, n int) { *to = T(n) }
+// setRlimitField is generic because the type of Rlimit's fields depends on the operating system.
+func setRlimitField[T int64 | uint64](to *T, n int) { *to = T(n) }
 
 // 5,000 logs are used in a process that may open 1,024 files. A sampled run scales down both
 // numbers.
 func TestManyLogsWorkWithLowDescriptorLimit(t *testing.T) {
-	n := sampleCount(5000)
+	n := repetitionsToRun(5000)
 	few := 1024 * n / 5000
 	var before syscall.Rlimit
 	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))
 	now := before
-	setLimit(&now.Cur, few)
+	setRlimitField(&now.Cur, few)
 	require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &now))
 	defer func() { require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)) }()
 
 	files := log.NewFileLimit(0)
 	require.Equal(t, few/2, files.Limit())
-	logs := openMany(t, noSyncFS{subdirFS{log.OS(), t.TempDir()}}, n, files)
+	logs := openManyLogs(t, noSyncFS{subdirFS{log.OS(), t.TempDir()}}, n, files)
 	for round := range 2 {
 		for i, l := range logs {
 			appendValues(t, l, 0, fmt.Sprint(i, round))

@@ -27,28 +27,28 @@ const maxRecoveryBytes = 4 << 20
 // A logPosition is a batch boundary, such as the flushed end, given both as an offset and as a byte
 // position in a segment.
 type logPosition struct {
-	end     Offset
+	offset  Offset
 	segment *segment
-	pos     int64
-	digest  segmentDigest // covers the segment's batches below pos
+	filePos int64
+	digest  segmentDigest // covers the segment's batches below filePos
 }
 
-// A flushGroup is the set of Flush calls that share the next flush. The first caller performs the
-// flush once state.busy is free, and then wakes the others.
-type flushGroup struct {
+// A flushWaiters is the set of Flush calls that share the next flush. The first caller performs the
+// flush once the maintenance lock is free, and then wakes the others.
+type flushWaiters struct {
 	done chan struct{} // closed when the flush has finished or turned out to be unnecessary
 }
 
-func (g *flushGroup) finish() {
+func (g *flushWaiters) wakeAll() {
 	if g != nil {
 		close(g.done)
 	}
 }
 
-// A flushSet holds the segments being synced. Its slices are reused between flushes.
-type flushSet struct {
-	dirty []*segment
-	files []File
+// A segmentsToFlush holds the segments being synced. Its slices are reused between flushes.
+type segmentsToFlush struct {
+	segments []*segment
+	files    []File
 }
 
 // Flush syncs everything that was appended before the call, and returns the flushed end. It is safe
@@ -63,9 +63,9 @@ func (l *Log) Flush() (Offset, error) {
 			l.mu.Unlock()
 			return l.Flushed(), err
 		}
-		group := l.state.nextFlush
+		group := l.state.nextFlushWaiters
 		if group == nil {
-			return l.leadFlush(target)
+			return l.flushForAllWaiters(target)
 		}
 		l.mu.Unlock()
 		<-group.done
@@ -83,30 +83,30 @@ func (l *Log) isFlushedTo(target Offset) (bool, error) {
 	return l.Flushed() >= min(target, l.End()), nil // a truncation may have lowered the end
 }
 
-// leadFlush waits for state.busy, and then flushes on behalf of all callers that have arrived by
-// then. It must be called with l.mu held, and releases it.
-func (l *Log) leadFlush(target Offset) (Offset, error) {
-	var group *flushGroup // stays nil if the flush starts at once, since no caller can join it
-	if l.state.busy {
-		group = &flushGroup{done: make(chan struct{})}
-		l.state.nextFlush = group
-		for l.state.busy {
+// flushForAllWaiters waits for the maintenance lock, and then flushes on behalf of all callers that
+// have arrived by then. It must be called with l.mu held, and releases it.
+func (l *Log) flushForAllWaiters(target Offset) (Offset, error) {
+	var group *flushWaiters // stays nil if the flush starts at once, since no caller can join it
+	if l.state.maintenanceLocked {
+		group = &flushWaiters{done: make(chan struct{})}
+		l.state.nextFlushWaiters = group
+		for l.state.maintenanceLocked {
 			l.stateChanged.Wait()
 		}
-		l.state.nextFlush = nil
+		l.state.nextFlushWaiters = nil
 	}
 	done, err := l.isFlushedTo(target)
 	if done || err != nil {
 		l.mu.Unlock()
-		group.finish()
+		group.wakeAll()
 		return l.Flushed(), err
 	}
-	l.state.busy = true
+	l.state.maintenanceLocked = true
 	l.mu.Unlock()
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 
 	err = l.flushAll()
-	group.finish()
+	group.wakeAll()
 	if err == nil {
 		err = l.writeCheckpoint(false)
 	}
@@ -134,17 +134,17 @@ func (l *Log) syncCheckpoint() error {
 	return l.failOnSyncError(err)
 }
 
-// flushAll syncs all dirty segments, oldest first, and advances the flushed end. state.busy must be
-// held.
-func (l *Log) flushAll() error { return l.flushSegments(l.collectDirty) }
+// flushAll syncs all dirty segments, oldest first, and advances the flushed end. The maintenance
+// lock must be held.
+func (l *Log) flushAll() error { return l.flushSegments(l.collectDirtySegments) }
 
-// flushSegments syncs the segments that collect puts into l.flushSet, and advances the flushed end
-// to the position that collect returns. state.busy must be held.
+// flushSegments syncs the segments that collect puts into l.segmentsToFlush, and advances the
+// flushed end to the position that collect returns. The maintenance lock must be held.
 func (l *Log) flushSegments(collect func() logPosition) error {
 	l.cfg.Flushes.acquire()
 	pos := collect()
 	var err error
-	for _, f := range l.flushSet.files {
+	for _, f := range l.segmentsToFlush.files {
 		if err = f.Sync(); err != nil {
 			break
 		}
@@ -154,36 +154,36 @@ func (l *Log) flushSegments(collect func() logPosition) error {
 	var idle []File
 	now := l.cfg.Now()
 	l.mu.Lock()
-	for _, s := range l.flushSet.dirty {
-		s.refs--
+	for _, s := range l.segmentsToFlush.segments {
+		s.pinCount--
 		idle = append(idle, l.detachIdleFiles(s)...)
 	}
-	clear(l.flushSet.dirty)
-	clear(l.flushSet.files)
+	clear(l.segmentsToFlush.segments)
+	clear(l.segmentsToFlush.files)
 	if err == nil && pos.segment != nil {
-		bytes := pos.pos
+		bytes := pos.filePos
 		if pos.segment == l.flushedPos.segment {
-			bytes -= l.flushedPos.pos
+			bytes -= l.flushedPos.filePos
 		}
-		l.state.flushPattern.recordFlush(bytes, now)
+		l.state.preallocHeuristic.recordFlush(bytes, now)
 		l.flushedPos = pos
-		l.flushed.Store(int64(pos.end))
+		l.flushedOffset.Store(int64(pos.offset))
 	}
 	l.mu.Unlock()
 	_ = closeAll(idle)
 	if err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
 	return nil
 }
 
-// collectDirty pins the dirty segments, puts them and their files into l.flushSet, and returns the
-// current end of the log. state.busy must be held.
-func (l *Log) collectDirty() logPosition {
+// collectDirtySegments pins the dirty segments, puts them and their files into l.segmentsToFlush,
+// and returns the current end of the log. The maintenance lock must be held.
+func (l *Log) collectDirtySegments() logPosition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := &l.flushSet
-	w.dirty, w.files = w.dirty[:0], w.files[:0]
+	w := &l.segmentsToFlush
+	w.segments, w.files = w.segments[:0], w.files[:0]
 	segments := l.state.segments
 	n := len(segments)
 	if n == 0 {
@@ -197,46 +197,47 @@ func (l *Log) collectDirty() logPosition {
 		if s.dirty {
 			s.dirty = false
 			s.pin()
-			w.dirty, w.files = append(w.dirty, s), append(w.files, s.file)
+			w.segments, w.files = append(w.segments, s), append(w.files, s.file)
 		}
 	}
 	if a := segments[n-1]; a.size > 0 {
-		return logPosition{end: l.End(), segment: a, pos: a.size, digest: a.digest}
+		return logPosition{offset: l.End(), segment: a, filePos: a.size, digest: a.digest}
 	}
-	return startOf(segments, n-1)
+	return segmentStartPosition(segments, n-1)
 }
 
-// startOf returns the position at which segment i begins. An empty segment may disappear in a
-// crash, so its start is expressed as the end of the previous segment if possible.
-func startOf(segments []*segment, i int) logPosition {
+// segmentStartPosition returns the position at which segment i begins. An empty segment may
+// disappear in a crash, so its start is expressed as the end of the previous segment if possible.
+func segmentStartPosition(segments []*segment, i int) logPosition {
 	s := segments[i]
 	if s.size == 0 && i > 0 && segments[i-1].size >= 0 && segments[i-1].hasDigest {
 		before := segments[i-1]
-		return logPosition{end: s.base, segment: before, pos: before.size, digest: before.digest}
+		return logPosition{offset: s.baseOffset, segment: before, filePos: before.size, digest: before.digest}
 	}
-	return logPosition{end: s.base, segment: s, digest: newDigest()}
+	return logPosition{offset: s.baseOffset, segment: s, digest: newSegmentDigest()}
 }
 
 // writeCheckpoint writes the flushed end to the flush checkpoint, without syncing it. It also
 // advances the recovery point if that lags too far behind or moveRecoveryPoint is true. An error
-// that does not fail the log is harmless, because the file may lag. state.busy must be held.
+// that does not fail the log is harmless, because the file may lag. The maintenance lock must be
+// held.
 func (l *Log) writeCheckpoint(moveRecoveryPoint bool) error {
-	s, p := l.checkpoint.last, l.flushedPos
-	if p.segment == nil || s.end == p.end && (!moveRecoveryPoint || s.recoveryPoint == p.end) {
+	s, p := l.checkpoint.lastSlot, l.flushedPos
+	if p.segment == nil || s.flushedEnd == p.offset && (!moveRecoveryPoint || s.recoveryPoint == p.offset) {
 		return nil
 	}
-	at := int64(s.recoveryPos)
-	if s.recoveryPoint == p.segment.base {
+	at := int64(s.recoveryFilePos)
+	if s.recoveryPoint == p.segment.baseOffset {
 		at = 0
 	}
-	if moveRecoveryPoint || s.recoveryPoint < p.segment.base || p.pos-at > maxRecoveryBytes {
+	if moveRecoveryPoint || s.recoveryPoint < p.segment.baseOffset || p.filePos-at > maxRecoveryBytes {
 		l.saveIndexes(s.recoveryPoint)
-		if err := l.saveProducers(false); err != nil {
+		if err := l.saveProducerSnapshots(false); err != nil {
 			return err
 		}
 		s = l.withRecoveryPoint(s, p)
 	}
-	s.end = p.end
+	s.flushedEnd = p.offset
 	if err := l.checkpoint.write(s); err != nil {
 		return l.failOnSyncError(err)
 	}
@@ -247,13 +248,13 @@ func (l *Log) writeCheckpoint(moveRecoveryPoint bool) error {
 func (l *Log) withRecoveryPoint(s checkpointSlot, p logPosition) checkpointSlot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.recoveryPoint, s.recoveryPos, s.digest = p.end, uint32(p.pos), p.digest
-	s.hasProducers = l.producers.hasState() // if there is no state now, there was none at p
+	s.recoveryPoint, s.recoveryFilePos, s.digest = p.offset, uint32(p.filePos), p.digest
+	s.hasProducerState = l.producers.hasState() // if there is no state now, there was none at p
 	x := &p.segment.index
-	s.sums = indexSums{entriesCRC: noIndexChecksum, timesCRC: noIndexChecksum}
-	if x.complete {
-		sums := x.checksumsBelow(p.pos, int64(p.end-p.segment.base))
-		s.sums = indexSums{entriesCRC: sums.entriesCRC, timesCRC: sums.timesCRC}
+	s.indexChecksums = indexChecksums{offsetIndexCRC: noIndexChecksum, timeIndexCRC: noIndexChecksum}
+	if x.coversWholeSegment {
+		sums := x.checksumsBelow(p.filePos, int64(p.offset-p.segment.baseOffset))
+		s.indexChecksums = indexChecksums{offsetIndexCRC: sums.offsetIndexCRC, timeIndexCRC: sums.timeIndexCRC}
 	}
 	return s
 }

@@ -47,38 +47,38 @@ import (
 // reading the whole batch. A reader must therefore check both separately: first must follow the
 // previous batch, and epoch must agree with the epoch checkpoint.
 //
-// The constants named atX are the byte positions of the header fields.
+// The constants whose names end in Pos are the byte positions of the header fields.
 const (
-	atFirstOffset   = 0
-	atLength        = 8
-	atEpoch         = 12
-	atMagic         = 16
-	atCRC           = 17
-	atAttrs         = 21
-	atLastDelta     = 23
-	atBaseTimestamp = 27
-	atMaxTimestamp  = 35
-	atProducer      = 43
-	atProducerEpoch = 51
-	atSequence      = 53
-	atCount         = 57
+	batchBaseOffsetPos      = 0
+	batchLengthPos          = 8
+	batchLeaderEpochPos     = 12
+	batchMagicPos           = 16
+	batchCRCPos             = 17
+	batchAttributesPos      = 21
+	batchLastOffsetDeltaPos = 23
+	batchBaseTimestampPos   = 27
+	batchMaxTimestampPos    = 35
+	batchProducerIDPos      = 43
+	batchProducerEpochPos   = 51
+	batchBaseSequencePos    = 53
+	batchRecordCountPos     = 57
 
 	// BatchOverhead is the size of a batch header in bytes.
 	BatchOverhead = 61
 
-	batchMagic = 2
-	lengthEnd  = 12                        // the length field counts the bytes after this position
-	minLength  = BatchOverhead - lengthEnd // length field of a batch without records
+	batchMagic          = 2
+	batchLengthFieldEnd = 12                                  // the length field counts the bytes after this position
+	minBatchLength      = BatchOverhead - batchLengthFieldEnd // length field of a batch without records
 )
 
 // The attribute bits of a batch.
 const (
-	attrCodec         = 0x07
-	attrAppendTime    = 0x08
+	attrCodecMask     = 0x07
+	attrLogAppendTime = 0x08
 	attrTransactional = 0x10
 	attrControl       = 0x20
 	attrDeleteHorizon = 0x40
-	attrUnknown       = ^uint16(0x7f)
+	attrUnknownMask   = ^uint16(0x7f)
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -98,9 +98,9 @@ func varintSize(v int64) int {
 	return n
 }
 
-// varint decodes a zig-zag varint at the start of b. It returns n == 0 if b is truncated or
+// decodeVarint decodes a zig-zag varint at the start of b. It returns n == 0 if b is truncated or
 // invalid.
-func varint(b []byte) (v int64, n int) {
+func decodeVarint(b []byte) (v int64, n int) {
 	switch { // fast paths for the common one- and two-byte cases
 	case len(b) > 0 && b[0] < 0x80:
 		return int64(b[0]>>1) ^ -int64(b[0]&1), 1

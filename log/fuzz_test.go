@@ -14,17 +14,17 @@ import (
 // Most of these targets give their input a valid checksum, or bypass the checksum. Random
 // corruption would fail that check, but deliberately crafted input would pass it.
 
-// fuzzLimit is a decompression limit small enough for fuzzed inputs to reach.
-const fuzzLimit = 1 << 16
+// fuzzDecompressionLimit is a decompression limit small enough for fuzzed inputs to reach.
+const fuzzDecompressionLimit = 1 << 16
 
 func FuzzInflate(f *testing.F) {
 	for _, codec := range codecs {
-		whole, _ := deflate(codec, nil, bytes.Repeat(rideJSON(1), 20))
+		whole, _ := compressIfSmaller(codec, nil, bytes.Repeat(sampleJSONValue(1), 20))
 		f.Add(uint8(codec), whole)
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
 		c := Compression(codec % 8)
-		out, err := inflate(c, data, fuzzLimit)
+		out, err := decompress(c, data, fuzzDecompressionLimit)
 		switch {
 		case c == NoCompression:
 			require.Equal(t, data, out)
@@ -37,12 +37,12 @@ func FuzzInflate(f *testing.F) {
 			require.Nil(t, out)
 			return
 		}
-		require.LessOrEqual(t, len(out), fuzzLimit)
-		again, err := inflateInto(make([]byte, 0, 100), c, data, len(out))
+		require.LessOrEqual(t, len(out), fuzzDecompressionLimit)
+		again, err := decompressInto(make([]byte, 0, 100), c, data, len(out))
 		require.NoError(t, err, "the limit is exact")
 		require.True(t, bytes.Equal(out, again))
-		if compressed, smaller := deflate(c, nil, out); smaller {
-			again, err = inflate(c, compressed, len(out))
+		if compressed, smaller := compressIfSmaller(c, nil, out); smaller {
+			again, err = decompress(c, compressed, len(out))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(out, again))
 		}
@@ -50,17 +50,17 @@ func FuzzInflate(f *testing.F) {
 }
 
 func FuzzDeflate(f *testing.F) {
-	f.Add(uint8(Zstd), bytes.Repeat(rideJSON(1), 20), uint16(3))
+	f.Add(uint8(Zstd), bytes.Repeat(sampleJSONValue(1), 20), uint16(3))
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte, times uint16) {
 		c := Compression(codec % 8)
 		data = bytes.Repeat(data, min(int(times), (1<<20)/max(len(data), 1)))
-		compressed, smaller := deflate(c, []byte("head"), data)
+		compressed, smaller := compressIfSmaller(c, []byte("head"), data)
 		if !smaller {
 			require.Equal(t, "head", string(compressed))
 			return
 		}
 		require.Less(t, len(compressed)-4, len(data))
-		out, err := inflate(c, compressed[4:], len(data))
+		out, err := decompress(c, compressed[4:], len(data))
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(data, out))
 	})
@@ -103,7 +103,7 @@ func FuzzCompressedBatch(f *testing.F) {
 	})
 }
 
-// compressAlways is like deflate, but compresses even if the result is not smaller.
+// compressAlways is like compressIfSmaller, but compresses even if the result is not smaller.
 func compressAlways(c Compression, section []byte) ([]byte, error) {
 	switch c {
 	case Gzip:
@@ -120,13 +120,13 @@ func compressAlways(c Compression, section []byte) ([]byte, error) {
 func FuzzSmallFile(f *testing.F) {
 	fsys := NewMemFS()
 	require.NoError(f, WriteFile(fsys, "f", 7, 2, []byte("payload")))
-	whole, err := readWhole(fsys, "f", 1<<20)
+	whole, err := readWholeFile(fsys, "f", 1<<20)
 	require.NoError(f, err)
 	f.Add(whole, true)
 	f.Fuzz(func(t *testing.T, data []byte, validChecksum bool) {
 		data = bytes.Clone(data)
-		if validChecksum && len(data) >= fileHeaderSize {
-			binary.BigEndian.PutUint32(data[atFileCRC:], fileChecksum(data))
+		if validChecksum && len(data) >= smallFileHeaderSize {
+			binary.BigEndian.PutUint32(data[smallFileCRCPos:], smallFileChecksum(data))
 		}
 		fsys := NewMemFS()
 		putFile(t, fsys, "f", data)
@@ -138,7 +138,7 @@ func FuzzSmallFile(f *testing.F) {
 		version := uint16(data[4])<<8 | uint16(data[5])
 		require.LessOrEqual(t, version, uint16(2))
 		require.NoError(t, WriteFile(fsys, "f", 7, version, payload))
-		again, err := readWhole(fsys, "f", 1<<30)
+		again, err := readWholeFile(fsys, "f", 1<<30)
 		require.NoError(t, err)
 		require.Equal(t, data, again)
 	})
@@ -147,15 +147,15 @@ func FuzzSmallFile(f *testing.F) {
 func FuzzIndex(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 9, 0, 0, 16, 0, 0, 0, 0, 20, 0, 0, 32, 0}, int64(9000))
 	f.Fuzz(func(t *testing.T, data []byte, size int64) {
-		entries := parseEntries(data, size)
-		require.Equal(t, string(data[:len(entries)*indexEntrySize]), string(appendEntries(nil, entries)))
-		last := indexEntry{-1, 0}
+		entries := parseOffsetIndexEntries(data, size)
+		require.Equal(t, string(data[:len(entries)*offsetIndexEntrySize]), string(appendOffsetIndexEntries(nil, entries)))
+		last := offsetIndexEntry{-1, 0}
 		for _, e := range entries {
-			require.Greater(t, e.offset, last.offset)
+			require.Greater(t, e.relativeOffset, last.relativeOffset)
 			require.Greater(t, e.position, last.position)
 			require.Less(t, int64(e.position), size)
 			last = e
-			found, ok := findEntry(entries, 100, 100+Offset(e.offset))
+			found, ok := findOffsetIndexEntry(entries, 100, 100+Offset(e.relativeOffset))
 			require.True(t, ok)
 			require.Equal(t, e, found)
 		}
@@ -163,25 +163,25 @@ func FuzzIndex(f *testing.F) {
 }
 
 func FuzzTimeIndex(f *testing.F) {
-	f.Add(appendTimes(nil, []timeEntry{{-5, 3}, {1_700_000_000_000, 90}}), int64(200))
+	f.Add(appendTimeIndexEntries(nil, []timeIndexEntry{{-5, 3}, {1_700_000_000_000, 90}}), int64(200))
 	f.Fuzz(func(t *testing.T, data []byte, below int64) {
-		times := parseTimes(data, below)
-		require.Equal(t, string(data[:len(times)*timeEntrySize]), string(appendTimes(nil, times)))
-		last := timeEntry{noTime, -1}
+		times := parseTimeIndexEntries(data, below)
+		require.Equal(t, string(data[:len(times)*timeIndexEntrySize]), string(appendTimeIndexEntries(nil, times)))
+		last := timeIndexEntry{noTimestamp, -1}
 		for _, e := range times {
-			require.Greater(t, e.time, last.time)
-			require.Greater(t, e.offset, last.offset)
-			require.Less(t, int64(e.offset), below)
-			require.Equal(t, 100+Offset(last.offset), findTime(times, 100, e.time), "the search starts at the previous entry")
+			require.Greater(t, e.timestamp, last.timestamp)
+			require.Greater(t, e.relativeOffset, last.relativeOffset)
+			require.Less(t, int64(e.relativeOffset), below)
+			require.Equal(t, 100+Offset(last.relativeOffset), searchTimeIndex(times, 100, e.timestamp), "the search starts at the previous entry")
 			last = e
 		}
 	})
 }
 
 func FuzzSeal(f *testing.F) {
-	f.Add((&seal{base: 5, end: 9, size: 100, digest: segmentDigest{7, 8, 3}, sums: indexSums{entriesCRC: 1, timesCRC: 2}}).encode())
+	f.Add((&segmentSeal{baseOffset: 5, endOffset: 9, size: 100, digest: segmentDigest{7, 8, 3}, indexChecksums: indexChecksums{offsetIndexCRC: 1, timeIndexCRC: 2}}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s, err := decodeSeal(data, "x.sum")
+		s, err := decodeSegmentSeal(data, "x.sum")
 		if err != nil {
 			require.ErrorIs(t, err, ErrCorrupt)
 			return
@@ -191,9 +191,9 @@ func FuzzSeal(f *testing.F) {
 }
 
 func FuzzBounds(f *testing.F) {
-	f.Add(bounds{start: 1, removedBelow: 2, compactedBelow: 3, nextHorizon: noHorizon, reset: true}.encode())
+	f.Add(logBounds{startOffset: 1, tombstonesRemovedBelow: 2, compactedBelow: 3, nextDeleteHorizon: noDeleteHorizon, resetPending: true}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b, err := decodeBounds(data)
+		b, err := decodeLogBounds(data)
 		if err != nil {
 			require.ErrorIs(t, err, ErrCorrupt)
 			return

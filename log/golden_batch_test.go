@@ -30,7 +30,7 @@ func goldenRecords() []Record {
 		{Timestamp: 1_700_000_000_300, Key: []byte("tombstone")},
 	}
 	for n := range 40 {
-		records = append(records, Record{Timestamp: 1_700_000_001_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%7), Value: rideJSON(n)})
+		records = append(records, Record{Timestamp: 1_700_000_001_000 + int64(n), Key: fmt.Appendf(nil, "zone-%d", n%7), Value: sampleJSONValue(n)})
 	}
 	for i := range records {
 		records[i].Offset = 70_000 + Offset(i)
@@ -38,7 +38,7 @@ func goldenRecords() []Record {
 	return records
 }
 
-func readGolden(t *testing.T, name string) []byte {
+func readGoldenFile(t *testing.T, name string) []byte {
 	t.Helper()
 	b, err := os.ReadFile("testdata/golden/" + name)
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func readGolden(t *testing.T, name string) []byte {
 func readGoldenHex(t *testing.T, name string) string {
 	t.Helper()
 	var out strings.Builder
-	for line := range strings.Lines(string(readGolden(t, name+".hex"))) {
+	for line := range strings.Lines(string(readGoldenFile(t, name+".hex"))) {
 		line, _, _ = strings.Cut(line, "#")
 		for _, part := range strings.Fields(line) {
 			out.WriteString(part)
@@ -58,7 +58,7 @@ func readGoldenHex(t *testing.T, name string) string {
 	return out.String()
 }
 
-func buildGolden(codec Compression) Batch {
+func buildGoldenBatch(codec Compression) Batch {
 	var b Builder
 	for _, r := range goldenRecords() {
 		b.Append(r.Timestamp, r.Key, r.Value, r.Headers)
@@ -68,32 +68,32 @@ func buildGolden(codec Compression) Batch {
 	return batch
 }
 
-func TestGoldenBatchesAreWritten(t *testing.T) {
-	require.Equal(t, readGolden(t, "plain.batch"), []byte(buildGolden(NoCompression)))
-	require.Equal(t, readGolden(t, "filler.batch"), []byte(emptyBatch(70_044, 70_999, 3, 0)))
+func TestEncodedBatchesMatchGoldenFiles(t *testing.T) {
+	require.Equal(t, readGoldenFile(t, "plain.batch"), []byte(buildGoldenBatch(NoCompression)))
+	require.Equal(t, readGoldenFile(t, "filler.batch"), []byte(emptyBatch(70_044, 70_999, 3, 0)))
 }
 
-func TestGoldenBatchesAreRead(t *testing.T) {
+func TestGoldenBatchesDecodeToExpectedRecords(t *testing.T) {
 	for name, codec := range map[string]Compression{
 		"plain": NoCompression, "gzip": Gzip, "snappy": Snappy, "snappy-block": Snappy,
 		"lz4": LZ4, "lz4-sums": LZ4, "lz4-size": LZ4, "zstd": Zstd, "zstd-unsized": Zstd,
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, rest, err := SplitBatch(readGolden(t, name+".batch"))
+			b, rest, err := SplitBatch(readGoldenFile(t, name+".batch"))
 			require.NoError(t, err)
 			require.Empty(t, rest)
 			require.NoError(t, b.CheckRecords())
 			require.Equal(t, codec, b.Compression())
 			require.Equal(t, goldenRecords(), collectRecords(t, b))
 
-			ours := buildGolden(codec)
-			require.Equal(t, b[:atLength], ours[:atLength])
-			require.Equal(t, b[lengthEnd:atCRC], ours[lengthEnd:atCRC])
-			require.Equal(t, b[atAttrs:BatchOverhead], ours[atAttrs:BatchOverhead])
+			ours := buildGoldenBatch(codec)
+			require.Equal(t, b[:batchLengthPos], ours[:batchLengthPos])
+			require.Equal(t, b[batchLengthFieldEnd:batchCRCPos], ours[batchLengthFieldEnd:batchCRCPos])
+			require.Equal(t, b[batchAttributesPos:BatchOverhead], ours[batchAttributesPos:BatchOverhead])
 			require.Equal(t, goldenRecords(), collectRecords(t, ours))
 		})
 	}
-	b := Batch(readGolden(t, "filler.batch"))
+	b := Batch(readGoldenFile(t, "filler.batch"))
 	require.NoError(t, b.Check())
 	require.Empty(t, collectRecords(t, b))
 	require.EqualValues(t, 70_044, b.First())

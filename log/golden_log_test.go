@@ -19,45 +19,45 @@ import (
 // testdata/golden/log-1 is a complete log directory that every release must be able to read, and
 // log-1.txt describes its contents. A release that changes a format or the directory layout adds a
 // new golden log next to it. To write one, run: go test ./log -log.golden DIR
-var goldenFlag = flag.String("log.golden", "", "write the golden log, and what is in it, into this directory")
+var goldenOutputDirFlag = flag.String("log.golden", "", "write the golden log, and what is in it, into this directory")
 
-const goldenLog = "log-1"
+const goldenLogName = "log-1"
 
 var goldenConfig = Config{SegmentBytes: 1_500, IndexInterval: 200, ZerosAhead: -1, Memory: NewMemory(0)}
 
-// A goldenWriter writes the golden log.
-type goldenWriter struct {
-	t            *testing.T
-	log          *Log
-	clock        int64
-	nextSequence map[int64]int32
+// A goldenLogWriter writes the golden log.
+type goldenLogWriter struct {
+	t             *testing.T
+	log           *Log
+	lastTimestamp int64
+	nextSequence  map[int64]int32
 }
 
-func (g *goldenWriter) append(epoch Epoch, b Batch) {
+func (g *goldenLogWriter) append(epoch Epoch, b Batch) {
 	_, err := g.log.Append(epoch, b)
 	require.NoError(g.t, err)
 }
 
-// add appends a batch with one record per key. A key with the prefix "-" yields a tombstone.
-func (g *goldenWriter) add(epoch Epoch, producer int64, producerEpoch int16, keys ...string) {
+// appendKeys appends a batch with one record per key. A key with the prefix "-" yields a tombstone.
+func (g *goldenLogWriter) appendKeys(epoch Epoch, producer int64, producerEpoch int16, keys ...string) {
 	var b Builder
 	if producer >= 0 {
 		b.Identify(producer, producerEpoch, g.nextSequence[producer])
 		g.nextSequence[producer] += int32(len(keys))
 	}
 	for _, k := range keys {
-		g.clock += 10
+		g.lastTimestamp += 10
 		key, deleted := strings.CutPrefix(k, "-")
 		value := []byte(nil)
 		if !deleted {
-			value = fmt.Appendf(nil, "%s at %d", key, g.clock)
+			value = fmt.Appendf(nil, "%s at %d", key, g.lastTimestamp)
 		}
-		b.Append(g.clock, []byte(key), value, []Header{{"from", []byte("golden")}})
+		b.Append(g.lastTimestamp, []byte(key), value, []Header{{"from", []byte("golden")}})
 	}
 	g.append(epoch, b.Build())
 }
 
-func (g *goldenWriter) compact(now int64) Compaction {
+func (g *goldenLogWriter) compact(now int64) Compaction {
 	c, err := g.log.Compact(context.Background(), time.UnixMilli(now), CompactConfig{UpTo: g.log.End(), TombstoneAge: time.Second, MinDirty: 0.01})
 	require.NoError(g.t, err)
 	require.True(g.t, c.Ran)
@@ -73,28 +73,28 @@ func writeGoldenLog(t *testing.T, fsys FS, dir string) {
 	cfg.Now = func() time.Time { return clock }
 	l, _, err := Open(fsys, dir, cfg)
 	require.NoError(t, err)
-	g := &goldenWriter{t: t, log: l, clock: clock.UnixMilli(), nextSequence: map[int64]int32{}}
+	g := &goldenLogWriter{t: t, log: l, lastTimestamp: clock.UnixMilli(), nextSequence: map[int64]int32{}}
 	for i := range 8 {
-		g.add(0, -1, -1, fmt.Sprint("early-", i), "gone")
+		g.appendKeys(0, -1, -1, fmt.Sprint("early-", i), "gone")
 	}
 	require.NoError(t, l.Roll())
 	for i := range 12 {
-		g.add(2+Epoch(i/5), int64(7+i%2), 0, fmt.Sprint("key-", i%3), "-gone", "key-0")
+		g.appendKeys(2+Epoch(i/5), int64(7+i%2), 0, fmt.Sprint("key-", i%3), "-gone", "key-0")
 	}
-	g.add(4, -1, -1, "alone")
+	g.appendKeys(4, -1, -1, "alone")
 	require.NoError(t, l.Roll())
-	require.Positive(t, g.compact(g.clock).RecordsIn)
-	require.Positive(t, g.compact(g.clock+2_000).Tombstones)
-	g.add(4, -1, -1, "-key-1", "alone", "last")
+	require.Positive(t, g.compact(g.lastTimestamp).RecordsIn)
+	require.Positive(t, g.compact(g.lastTimestamp+2_000).Tombstones)
+	g.appendKeys(4, -1, -1, "-key-1", "alone", "last")
 	require.NoError(t, l.Roll())
-	g.compact(g.clock + 2_500)
+	g.compact(g.lastTimestamp + 2_500)
 
-	g.add(5, 9, 3, "a", "b")
-	g.append(5, readGolden(t, "zstd.batch"))
+	g.appendKeys(5, 9, 3, "a", "b")
+	g.append(5, readGoldenFile(t, "zstd.batch"))
 	require.NoError(t, l.DeleteBefore(l.Start()+9))
 	require.NoError(t, l.BeginEpoch(6))
 	for i := range 7 {
-		g.add(7, 8, 0, fmt.Sprint("late-", i))
+		g.appendKeys(7, 8, 0, fmt.Sprint("late-", i))
 	}
 	require.NoError(t, l.Close())
 }
@@ -116,7 +116,7 @@ func describeLog(t *testing.T, l *Log) string {
 		printLine("batch %d to %d, epoch %d, %s, attributes %#x, times %d to %d, producer %d %d %d",
 			b.First(), b.Last(), epoch, b.Compression(), b.Attributes(), b.BaseTimestamp(), b.MaxTimestamp(), b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
 		if b.ProducerID() >= 0 {
-			for _, next := range []int32{0, b.lastDelta() + 1} {
+			for _, next := range []int32{0, b.lastOffsetDelta() + 1} {
 				printLine("  again, from %d on: %s", next, describeProducerCheck(l, b, next))
 			}
 		}
@@ -141,7 +141,7 @@ func describeLog(t *testing.T, l *Log) string {
 func describeProducerCheck(l *Log, b Batch, sequenceDelta int32) string {
 	var again Builder
 	again.Identify(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()+sequenceDelta)
-	for range b.lastDelta() + 1 {
+	for range b.lastOffsetDelta() + 1 {
 		again.Append(0, nil, nil, nil)
 	}
 	first, duplicate, err := l.CheckProducer(again.Build())
@@ -165,11 +165,11 @@ func readAllBatches(t *testing.T, l *Log) (all []Batch) {
 
 // goldenLogFiles returns the contents of the golden log's files, by name.
 func goldenLogFiles(t *testing.T) map[string][]byte {
-	entries, err := os.ReadDir(filepath.Join("testdata", "golden", goldenLog))
+	entries, err := os.ReadDir(filepath.Join("testdata", "golden", goldenLogName))
 	require.NoError(t, err)
 	files := map[string][]byte{}
 	for _, e := range entries {
-		files[e.Name()] = readGolden(t, goldenLog+"/"+e.Name())
+		files[e.Name()] = readGoldenFile(t, goldenLogName+"/"+e.Name())
 	}
 	return files
 }
@@ -186,14 +186,14 @@ func readDirFiles(t *testing.T, fsys FS, dir string) map[string][]byte {
 	require.NoError(t, err)
 	files := map[string][]byte{}
 	for _, name := range names {
-		files[name], err = readWhole(fsys, filepath.Join(dir, name), 1<<20)
+		files[name], err = readWholeFile(fsys, filepath.Join(dir, name), 1<<20)
 		require.NoError(t, err)
 	}
 	return files
 }
 
-func TestGoldenLogIsRead(t *testing.T) {
-	want := string(readGolden(t, goldenLog+".txt"))
+func TestGoldenLogDirectoryOpensWithExpectedContents(t *testing.T) {
+	want := string(readGoldenFile(t, goldenLogName+".txt"))
 	for name, c := range map[string]struct {
 		fsys FS
 		dir  string
@@ -224,15 +224,15 @@ func TestGoldenLogIsRead(t *testing.T) {
 
 // Writing the same log again must produce the same files. The exception is the sequence in the
 // flush checkpoint, which depends on the number of writes and not on the format.
-func TestGoldenLogIsWritten(t *testing.T) {
+func TestWrittenLogMatchesGoldenLogDirectory(t *testing.T) {
 	fsys := NewMemFS()
 	writeGoldenLog(t, fsys, "d")
 	files := readDirFiles(t, fsys, "d")
-	if dir := *goldenFlag; dir != "" {
-		putFiles(t, OS(), filepath.Join(dir, goldenLog), files)
+	if dir := *goldenOutputDirFlag; dir != "" {
+		putFiles(t, OS(), filepath.Join(dir, goldenLogName), files)
 		l, _, err := Open(fsys, "d", goldenConfig)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, goldenLog+".txt"), []byte(describeLog(t, l)), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, goldenLogName+".txt"), []byte(describeLog(t, l)), 0o600))
 		return
 	}
 	want := goldenLogFiles(t)
@@ -242,9 +242,9 @@ func TestGoldenLogIsWritten(t *testing.T) {
 			require.Equal(t, b, files[name], name)
 			continue
 		}
-		was, err := parseSlots(b)
+		was, err := parseNewestCheckpointSlot(b)
 		require.NoError(t, err)
-		is, err := parseSlots(files[name])
+		is, err := parseNewestCheckpointSlot(files[name])
 		require.NoError(t, err)
 		was.sequence, is.sequence = 0, 0
 		require.Equal(t, was, is)
@@ -289,22 +289,22 @@ func TestGoldenLogWithNewerFileVersionIsRejected(t *testing.T) {
 func withNewerVersion(name string, b []byte) []byte {
 	b = slices.Clone(b)
 	switch filepath.Ext(name) {
-	case segmentSuffix, indexSuffix, timeIndexSuffix:
+	case segmentSuffix, offsetIndexSuffix, timeIndexSuffix:
 		return nil
 	}
 	if name != checkpointFileName {
 		newest := binary.BigEndian.Uint16(b[4:])
-		if name == boundsFile {
-			newest = boundsVersion // the stored version is the oldest that fits, not the newest known
+		if name == boundsFileName {
+			newest = boundsFileVersion // the stored version is the oldest that fits, not the newest known
 		}
 		binary.BigEndian.PutUint16(b[4:], newest+1)
-		binary.BigEndian.PutUint32(b[atFileCRC:], fileChecksum(b))
+		binary.BigEndian.PutUint32(b[smallFileCRCPos:], smallFileChecksum(b))
 		return b
 	}
-	for at := 0; at < len(b); at += slotStride {
-		s := b[at : at+slotSize]
-		binary.BigEndian.PutUint16(s[4:], slotVersion+1)
-		binary.BigEndian.PutUint32(s[atSlotCRC:], checksum(s[:atSlotCRC]))
+	for at := 0; at < len(b); at += checkpointSlotStride {
+		s := b[at : at+checkpointSlotSize]
+		binary.BigEndian.PutUint16(s[4:], checkpointSlotVersion+1)
+		binary.BigEndian.PutUint32(s[checkpointSlotCRCPos:], checksum(s[:checkpointSlotCRCPos]))
 	}
 	return b
 }

@@ -22,116 +22,117 @@ import (
 // checksum stored elsewhere: in the seal for a full segment, and in the flush checkpoint for the
 // part of the active segment below the recovery point. Otherwise they are rebuilt from the batches.
 const (
-	indexSuffix    = ".index"
-	indexEntrySize = 8
+	offsetIndexSuffix    = ".index"
+	offsetIndexEntrySize = 8
 )
 
-type indexEntry struct {
-	offset   int32
-	position int32
+type offsetIndexEntry struct {
+	relativeOffset int32
+	position       int32
 }
 
 // A segmentIndex is the in-memory form of a segment's offset index and time index. Log.mu guards
 // it. Entries are never modified in place, so a copy of either slice can be used without the lock.
 type segmentIndex struct {
-	entries  []indexEntry
-	times    []timeEntry
-	loaded   bool // there is nothing more to load from the index files
-	complete bool // the entries cover the segment from its start
+	offsetEntries      []offsetIndexEntry
+	timeEntries        []timeIndexEntry
+	loaded             bool // there is nothing more to load from the index files
+	coversWholeSegment bool // the entries cover the segment from its start
 
-	// savedEntries and savedTimes count the entries that are in the files. filesExact is set if the
-	// files contain nothing after those entries.
-	savedEntries, savedTimes int
-	filesExact               bool
-	// sums holds the running checksums for the flush checkpoint and the seal.
-	sums indexSums
+	// savedOffsetEntries and savedTimeEntries count the entries that are in the files.
+	// filesHaveNoStaleTail is set if the files contain nothing after those entries.
+	savedOffsetEntries, savedTimeEntries int
+	filesHaveNoStaleTail                 bool
+	// indexChecksums holds the running checksums for the flush checkpoint and the seal.
+	indexChecksums indexChecksums
 }
 
-// indexSums holds the checksums of a prefix of each index, and the lengths of those prefixes.
-type indexSums struct {
-	entries, times       int
-	entriesCRC, timesCRC uint32
+// indexChecksums holds the checksums of a prefix of each index, and the lengths of those prefixes.
+type indexChecksums struct {
+	offsetEntryCount, timeEntryCount int
+	offsetIndexCRC, timeIndexCRC     uint32
 }
 
 // noIndexChecksum is stored as the checksum of an incomplete index. The checksum of an empty index
 // is 0.
 const noIndexChecksum = ^uint32(0)
 
-// maybeAdd adds entries for the batch at pos, whose last relative offset is last, if it is at least
-// interval bytes after the previous entry. d is the segment's digest including that batch.
-func (x *segmentIndex) maybeAdd(last, pos int64, d segmentDigest, interval int) {
+// maybeAddEntry adds entries for the batch at pos, whose last relative offset is last, if it is at
+// least interval bytes after the previous entry. d is the segment's digest including that batch.
+func (x *segmentIndex) maybeAddEntry(last, pos int64, d segmentDigest, interval int) {
 	at := int64(0)
-	if n := len(x.entries); n > 0 {
-		at = int64(x.entries[n-1].position)
+	if n := len(x.offsetEntries); n > 0 {
+		at = int64(x.offsetEntries[n-1].position)
 	}
 	if pos-at < int64(interval) || last > math.MaxInt32 || pos > math.MaxInt32 {
 		return
 	}
-	x.entries = append(x.entries, indexEntry{int32(last), int32(pos)})
-	if n := len(x.times); d.maxTime != noTime && (n == 0 || x.times[n-1].time < d.maxTime && x.times[n-1].offset < d.maxTimeOffset) {
-		x.times = append(x.times, timeEntry{d.maxTime, d.maxTimeOffset})
+	x.offsetEntries = append(x.offsetEntries, offsetIndexEntry{int32(last), int32(pos)})
+	if n := len(x.timeEntries); d.maxTimestamp != noTimestamp &&
+		(n == 0 || x.timeEntries[n-1].timestamp < d.maxTimestamp && x.timeEntries[n-1].relativeOffset < d.maxTimestampOffset) {
+		x.timeEntries = append(x.timeEntries, timeIndexEntry{d.maxTimestamp, d.maxTimestampOffset})
 	}
 }
 
 // truncate drops the entries at or after position pos and relative offset end.
 func (x *segmentIndex) truncate(pos, end int64) {
-	n := x.entriesBelow(pos)
-	x.entries = x.entries[:n:n]
-	m := x.timesBelow(end)
-	x.times = x.times[:m:m]
-	if x.savedEntries > n || x.savedTimes > m || !x.filesExact {
-		x.savedEntries, x.savedTimes, x.filesExact = min(x.savedEntries, n), min(x.savedTimes, m), false
+	n := x.countOffsetEntriesBelow(pos)
+	x.offsetEntries = x.offsetEntries[:n:n]
+	m := x.countTimeEntriesBelow(end)
+	x.timeEntries = x.timeEntries[:m:m]
+	if x.savedOffsetEntries > n || x.savedTimeEntries > m || !x.filesHaveNoStaleTail {
+		x.savedOffsetEntries, x.savedTimeEntries, x.filesHaveNoStaleTail = min(x.savedOffsetEntries, n), min(x.savedTimeEntries, m), false
 	}
-	if x.sums.entries > n || x.sums.times > m {
-		x.sums = indexSums{}
+	if x.indexChecksums.offsetEntryCount > n || x.indexChecksums.timeEntryCount > m {
+		x.indexChecksums = indexChecksums{}
 	}
 }
 
-func (x *segmentIndex) entriesBelow(pos int64) int {
-	return sort.Search(len(x.entries), func(i int) bool { return int64(x.entries[i].position) >= pos })
+func (x *segmentIndex) countOffsetEntriesBelow(pos int64) int {
+	return sort.Search(len(x.offsetEntries), func(i int) bool { return int64(x.offsetEntries[i].position) >= pos })
 }
 
-func (x *segmentIndex) timesBelow(end int64) int {
-	return sort.Search(len(x.times), func(i int) bool { return int64(x.times[i].offset) >= end })
+func (x *segmentIndex) countTimeEntriesBelow(end int64) int {
+	return sort.Search(len(x.timeEntries), func(i int) bool { return int64(x.timeEntries[i].relativeOffset) >= end })
 }
 
 // checksumsBelow returns the checksums of the entries below position pos and relative offset end.
 // It works incrementally as long as the arguments do not decrease.
-func (x *segmentIndex) checksumsBelow(pos, end int64) indexSums {
-	n, m := x.entriesBelow(pos), x.timesBelow(end)
-	if x.sums.entries > n || x.sums.times > m {
-		x.sums = indexSums{}
+func (x *segmentIndex) checksumsBelow(pos, end int64) indexChecksums {
+	n, m := x.countOffsetEntriesBelow(pos), x.countTimeEntriesBelow(end)
+	if x.indexChecksums.offsetEntryCount > n || x.indexChecksums.timeEntryCount > m {
+		x.indexChecksums = indexChecksums{}
 	}
-	s := &x.sums
-	s.entriesCRC = updateChecksum(s.entriesCRC, appendEntries(nil, x.entries[s.entries:n]))
-	s.timesCRC = updateChecksum(s.timesCRC, appendTimes(nil, x.times[s.times:m]))
-	s.entries, s.times = n, m
+	s := &x.indexChecksums
+	s.offsetIndexCRC = updateChecksum(s.offsetIndexCRC, appendOffsetIndexEntries(nil, x.offsetEntries[s.offsetEntryCount:n]))
+	s.timeIndexCRC = updateChecksum(s.timeIndexCRC, appendTimeIndexEntries(nil, x.timeEntries[s.timeEntryCount:m]))
+	s.offsetEntryCount, s.timeEntryCount = n, m
 	return *s
 }
 
 // unload frees the index of a full segment if it can be reloaded from the index files.
 func (x *segmentIndex) unload() {
-	if x.loaded && x.filesExact && x.savedEntries == len(x.entries) && x.savedTimes == len(x.times) {
+	if x.loaded && x.filesHaveNoStaleTail && x.savedOffsetEntries == len(x.offsetEntries) && x.savedTimeEntries == len(x.timeEntries) {
 		*x = segmentIndex{}
 	}
 }
 
-func appendEntries(b []byte, entries []indexEntry) []byte {
+func appendOffsetIndexEntries(b []byte, entries []offsetIndexEntry) []byte {
 	for _, e := range entries {
-		b = binary.BigEndian.AppendUint32(b, uint32(e.offset))
+		b = binary.BigEndian.AppendUint32(b, uint32(e.relativeOffset))
 		b = binary.BigEndian.AppendUint32(b, uint32(e.position))
 	}
 	return b
 }
 
-// parseEntries decodes offset index entries. It stops at the first one that is out of order or
-// whose position is not less than below.
-func parseEntries(b []byte, below int64) []indexEntry {
-	var entries []indexEntry
-	last := indexEntry{-1, 0}
-	for ; len(b) >= indexEntrySize; b = b[indexEntrySize:] {
-		e := indexEntry{int32(binary.BigEndian.Uint32(b)), int32(binary.BigEndian.Uint32(b[4:]))}
-		if e.offset <= last.offset || e.position <= last.position || int64(e.position) >= below {
+// parseOffsetIndexEntries decodes offset index entries. It stops at the first one that is out of
+// order or whose position is not less than below.
+func parseOffsetIndexEntries(b []byte, below int64) []offsetIndexEntry {
+	var entries []offsetIndexEntry
+	last := offsetIndexEntry{-1, 0}
+	for ; len(b) >= offsetIndexEntrySize; b = b[offsetIndexEntrySize:] {
+		e := offsetIndexEntry{int32(binary.BigEndian.Uint32(b)), int32(binary.BigEndian.Uint32(b[4:]))}
+		if e.relativeOffset <= last.relativeOffset || e.position <= last.position || int64(e.position) >= below {
 			break
 		}
 		entries, last = append(entries, e), e
@@ -139,11 +140,11 @@ func parseEntries(b []byte, below int64) []indexEntry {
 	return entries
 }
 
-// findEntry returns the last entry at or before off, or false if there is none.
-func findEntry(entries []indexEntry, base, off Offset) (indexEntry, bool) {
-	i := sort.Search(len(entries), func(i int) bool { return base+Offset(entries[i].offset) > off })
+// findOffsetIndexEntry returns the last entry at or before off, or false if there is none.
+func findOffsetIndexEntry(entries []offsetIndexEntry, base, off Offset) (offsetIndexEntry, bool) {
+	i := sort.Search(len(entries), func(i int) bool { return base+Offset(entries[i].relativeOffset) > off })
 	if i == 0 {
-		return indexEntry{}, false
+		return offsetIndexEntry{}, false
 	}
 	return entries[i-1], true
 }
@@ -157,8 +158,8 @@ func readIndexFiles(fsys FS, s *segment, size int64) (entries, times []byte, err
 		name  string
 		limit int64
 		to    *[]byte
-	}{{s.indexPath(), maxEntries*indexEntrySize + 1, &entries}, {s.timeIndexPath(), maxEntries*timeEntrySize + 1, &times}} {
-		*f.to, err = readPrefix(fsys, f.name, f.limit)
+	}{{s.indexPath(), maxEntries*offsetIndexEntrySize + 1, &entries}, {s.timeIndexPath(), maxEntries*timeIndexEntrySize + 1, &times}} {
+		*f.to, err = readFilePrefix(fsys, f.name, f.limit)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, err
 		}
@@ -167,34 +168,37 @@ func readIndexFiles(fsys FS, s *segment, size int64) (entries, times []byte, err
 }
 
 // readIndexBelow reads the indexes of a segment up to the recovery point. If they do not match
-// sums, it returns an empty index that is not marked complete.
-func readIndexBelow(fsys FS, s *segment, pos, end int64, sums indexSums) (segmentIndex, error) {
+// sums, it returns an empty index that does not have coversWholeSegment set.
+func readIndexBelow(fsys FS, s *segment, pos, end int64, sums indexChecksums) (segmentIndex, error) {
 	e, t, err := readIndexFiles(fsys, s, pos)
 	if err != nil {
 		return segmentIndex{}, err
 	}
-	x := segmentIndex{entries: parseEntries(e, pos), times: parseTimes(t, end), loaded: true, complete: true}
+	x := segmentIndex{
+		offsetEntries: parseOffsetIndexEntries(e, pos), timeEntries: parseTimeIndexEntries(t, end),
+		loaded: true, coversWholeSegment: true,
+	}
 	got := x.checksumsBelow(pos, end)
-	if sums.entriesCRC != got.entriesCRC || sums.timesCRC != got.timesCRC {
+	if sums.offsetIndexCRC != got.offsetIndexCRC || sums.timeIndexCRC != got.timeIndexCRC {
 		return segmentIndex{loaded: true}, nil
 	}
-	x.savedEntries, x.savedTimes = len(x.entries), len(x.times)
-	x.entries, x.times = x.entries[:len(x.entries):len(x.entries)], x.times[:len(x.times):len(x.times)]
+	x.savedOffsetEntries, x.savedTimeEntries = len(x.offsetEntries), len(x.timeEntries)
+	x.offsetEntries, x.timeEntries = x.offsetEntries[:len(x.offsetEntries):len(x.offsetEntries)], x.timeEntries[:len(x.timeEntries):len(x.timeEntries)]
 	return x, nil
 }
 
 // loadIndex returns the indexes of a pinned segment. On first use it loads them from the index
 // files, or rebuilds them from the segment if their checksums cannot be verified.
-func (l *Log) loadIndex(s *segment, file File, size int64) (entries []indexEntry, times []timeEntry, err error) {
+func (l *Log) loadIndex(s *segment, file File, size int64) (entries []offsetIndexEntry, times []timeIndexEntry, err error) {
 	l.mu.Lock()
-	x, e, truncations := s.index, l.state.epochs, l.state.truncations
+	x, e, truncations := s.index, l.state.epochs, l.state.truncationCount
 	size = min(size, s.size) // the segment may have been truncated since the caller got its size
 	l.mu.Unlock()
-	if x.loaded && x.complete {
-		return x.entries, x.times, nil
+	if x.loaded && x.coversWholeSegment {
+		return x.offsetEntries, x.timeEntries, nil
 	}
 	if !x.loaded {
-		read, seal, err := readSealedIndex(l.fsys, s, size)
+		read, seal, err := readSealedSegmentIndex(l.fsys, s, size)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -207,24 +211,24 @@ func (l *Log) loadIndex(s *segment, file File, size int64) (entries []indexEntry
 
 // installIndex stores the index and seal that were read for s, unless another call was faster or
 // the log has been truncated since.
-func (l *Log) installIndex(s *segment, x segmentIndex, found *seal, truncations int) ([]indexEntry, []timeEntry, error) {
+func (l *Log) installIndex(s *segment, x segmentIndex, found *segmentSeal, truncations int) ([]offsetIndexEntry, []timeIndexEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case s.index.loaded && s.index.complete:
+	case s.index.loaded && s.index.coversWholeSegment:
 		x = s.index
-	case l.state.truncations == truncations: // otherwise x may predate a truncation
+	case l.state.truncationCount == truncations: // otherwise x may predate a truncation
 		s.index, s.seal, s.digest, s.hasDigest = x, found, found.digest, true
 	}
-	return x.entries, x.times, nil
+	return x.offsetEntries, x.timeEntries, nil
 }
 
 // rebuildIndex rebuilds the index by scanning the segment, up to its first invalid batch.
-func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochCache, truncations int) ([]indexEntry, []timeEntry, error) {
-	x := segmentIndex{loaded: true, complete: true}
-	w := newBatchWalker(file, size, s.base, e)
-	for w.pos < size {
-		at := w.pos
+func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochCache, truncations int) ([]offsetIndexEntry, []timeIndexEntry, error) {
+	x := segmentIndex{loaded: true, coversWholeSegment: true}
+	w := newBatchWalker(file, size, s.baseOffset, e)
+	for w.filePos < size {
+		at := w.filePos
 		b, err := w.nextBatch()
 		if isInvalidData(err) {
 			break
@@ -232,54 +236,54 @@ func (l *Log) rebuildIndex(s *segment, file File, size int64, e epochCache, trun
 		if err != nil {
 			return nil, nil, err
 		}
-		x.maybeAdd(int64(b.Last()-s.base), at, w.digest, l.cfg.IndexInterval)
+		x.maybeAddEntry(int64(b.Last()-s.baseOffset), at, w.digest, l.cfg.IndexInterval)
 	}
-	entries, times := x.entries[:len(x.entries):len(x.entries)], x.times[:len(x.times):len(x.times)]
+	entries, times := x.offsetEntries[:len(x.offsetEntries):len(x.offsetEntries)], x.timeEntries[:len(x.timeEntries):len(x.timeEntries)]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.truncations != truncations || s.index.loaded && s.index.complete {
+	if l.state.truncationCount != truncations || s.index.loaded && s.index.coversWholeSegment {
 		return entries, times, nil
 	}
-	for _, e := range s.index.entries { // keep the entries of batches appended during the scan
+	for _, e := range s.index.offsetEntries { // keep the entries of batches appended during the scan
 		if int64(e.position) >= size {
-			x.entries = append(x.entries, e)
+			x.offsetEntries = append(x.offsetEntries, e)
 		}
 	}
-	for _, t := range s.index.times {
-		if n := len(x.times); n == 0 || t.time > x.times[n-1].time && t.offset > x.times[n-1].offset {
-			x.times = append(x.times, t)
+	for _, t := range s.index.timeEntries {
+		if n := len(x.timeEntries); n == 0 || t.timestamp > x.timeEntries[n-1].timestamp && t.relativeOffset > x.timeEntries[n-1].relativeOffset {
+			x.timeEntries = append(x.timeEntries, t)
 		}
 	}
 	s.index = x
-	if n := len(l.state.segments); n > 0 && s != l.state.segments[n-1] && !s.dead {
-		complete := w.pos == size && w.next == l.state.endOf(s) // a shortened file may still end at a batch boundary
+	if n := len(l.state.segments); n > 0 && s != l.state.segments[n-1] && !s.retired {
+		complete := w.filePos == size && w.nextOffset == l.state.segmentEndOffset(s) // a shortened file may still end at a batch boundary
 		s.digest, s.hasDigest, s.sealed, s.seal = w.digest, complete, false, nil
-		l.state.needsSealing = true
+		l.state.hasUnsealedSegments = true
 	}
 	return entries, times, nil
 }
 
 // saveIndex appends the new entries of a segment's indexes to their files, and optionally syncs
-// them. state.busy must be held.
+// them. The maintenance lock must be held.
 func (l *Log) saveIndex(s *segment, sync bool) error {
 	l.mu.Lock()
 	x := s.index
 	l.mu.Unlock()
-	if !x.loaded || !x.complete {
+	if !x.loaded || !x.coversWholeSegment {
 		return nil
 	}
-	entries := appendEntries(nil, x.entries[x.savedEntries:])
-	times := appendTimes(nil, x.times[x.savedTimes:])
+	entries := appendOffsetIndexEntries(nil, x.offsetEntries[x.savedOffsetEntries:])
+	times := appendTimeIndexEntries(nil, x.timeEntries[x.savedTimeEntries:])
 	err := errors.Join(
-		l.writeIndexFile(s.indexPath(), entries, int64(x.savedEntries)*indexEntrySize, x.filesExact, sync),
-		l.writeIndexFile(s.timeIndexPath(), times, int64(x.savedTimes)*timeEntrySize, x.filesExact, sync),
+		l.writeIndexFile(s.indexPath(), entries, int64(x.savedOffsetEntries)*offsetIndexEntrySize, x.filesHaveNoStaleTail, sync),
+		l.writeIndexFile(s.timeIndexPath(), times, int64(x.savedTimeEntries)*timeIndexEntrySize, x.filesHaveNoStaleTail, sync),
 	)
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.index.savedEntries, s.index.savedTimes, s.index.filesExact = len(x.entries), len(x.times), true
+	s.index.savedOffsetEntries, s.index.savedTimeEntries, s.index.filesHaveNoStaleTail = len(x.offsetEntries), len(x.timeEntries), true
 	return nil
 }
 
@@ -321,34 +325,34 @@ func (l *Log) writeIndexFile(name string, b []byte, at int64, exact, sync bool) 
 // record up to an entry's offset has a timestamp greater than the entry's. The maximum timestamp of
 // the whole segment is in its seal.
 const (
-	timeIndexSuffix = ".timeindex"
-	timeEntrySize   = 12
+	timeIndexSuffix    = ".timeindex"
+	timeIndexEntrySize = 12
 )
 
-type timeEntry struct {
-	time   int64
-	offset int32
+type timeIndexEntry struct {
+	timestamp      int64
+	relativeOffset int32
 }
 
-// noTime is the maximum timestamp of a segment without records.
-const noTime = math.MinInt64
+// noTimestamp is the maximum timestamp of a segment without records.
+const noTimestamp = math.MinInt64
 
-func appendTimes(b []byte, times []timeEntry) []byte {
+func appendTimeIndexEntries(b []byte, times []timeIndexEntry) []byte {
 	for _, t := range times {
-		b = binary.BigEndian.AppendUint64(b, uint64(t.time))
-		b = binary.BigEndian.AppendUint32(b, uint32(t.offset))
+		b = binary.BigEndian.AppendUint64(b, uint64(t.timestamp))
+		b = binary.BigEndian.AppendUint32(b, uint32(t.relativeOffset))
 	}
 	return b
 }
 
-// parseTimes decodes time index entries. It stops at the first one that is out of order or whose
-// relative offset is not less than below.
-func parseTimes(b []byte, below int64) []timeEntry {
-	var times []timeEntry
-	last := timeEntry{noTime, -1}
-	for ; len(b) >= timeEntrySize; b = b[timeEntrySize:] {
-		t := timeEntry{int64(binary.BigEndian.Uint64(b)), int32(binary.BigEndian.Uint32(b[8:]))}
-		if t.time <= last.time || t.offset <= last.offset || int64(t.offset) >= below {
+// parseTimeIndexEntries decodes time index entries. It stops at the first one that is out of order
+// or whose relative offset is not less than below.
+func parseTimeIndexEntries(b []byte, below int64) []timeIndexEntry {
+	var times []timeIndexEntry
+	last := timeIndexEntry{noTimestamp, -1}
+	for ; len(b) >= timeIndexEntrySize; b = b[timeIndexEntrySize:] {
+		t := timeIndexEntry{int64(binary.BigEndian.Uint64(b)), int32(binary.BigEndian.Uint32(b[8:]))}
+		if t.timestamp <= last.timestamp || t.relativeOffset <= last.relativeOffset || int64(t.relativeOffset) >= below {
 			break
 		}
 		times, last = append(times, t), t
@@ -356,12 +360,12 @@ func parseTimes(b []byte, below int64) []timeEntry {
 	return times
 }
 
-// findTime returns an offset up to and including which all of the segment's records have timestamps
-// before t. A search for t can start after it.
-func findTime(times []timeEntry, base Offset, t int64) Offset {
-	i := sort.Search(len(times), func(i int) bool { return times[i].time >= t })
+// searchTimeIndex returns an offset up to and including which all of the segment's records have
+// timestamps before t. A search for t can start after it.
+func searchTimeIndex(times []timeIndexEntry, base Offset, t int64) Offset {
+	i := sort.Search(len(times), func(i int) bool { return times[i].timestamp >= t })
 	if i == 0 {
 		return base - 1
 	}
-	return base + Offset(times[i-1].offset)
+	return base + Offset(times[i-1].relativeOffset)
 }

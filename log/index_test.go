@@ -7,14 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A sealRemovalHookFS calls a hook before it removes a seal.
-type sealRemovalHookFS struct {
+// A checksumFileRemovalHookFS calls a hook before it removes a seal.
+type checksumFileRemovalHookFS struct {
 	FS
 	hook func()
 }
 
-func (r *sealRemovalHookFS) Remove(name string) error {
-	if r.hook != nil && strings.HasSuffix(name, sealSuffix) {
+func (r *checksumFileRemovalHookFS) Remove(name string) error {
+	if r.hook != nil && strings.HasSuffix(name, segmentSealSuffix) {
 		r.hook()
 	}
 	return r.FS.Remove(name)
@@ -23,7 +23,7 @@ func (r *sealRemovalHookFS) Remove(name string) error {
 // A reader may get a segment's size before a truncation begins, and load its index while the old
 // seal still exists. That stale index must not be kept.
 func TestIndexLoadedDuringTruncationIsDiscarded(t *testing.T) {
-	d := &sealRemovalHookFS{FS: NewMemFS()}
+	d := &checksumFileRemovalHookFS{FS: NewMemFS()}
 	cfg := Config{SegmentBytes: 2000, IndexInterval: 100}
 	l, _, err := Open(d, "d", cfg)
 	require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestIndexLoadedDuringTruncationIsDiscarded(t *testing.T) {
 	l.mu.Lock()
 	s.pin()
 	l.mu.Unlock()
-	file, size, err := l.openPinned(s)
+	file, size, err := l.openPinnedSegment(s)
 	require.NoError(t, err)
 	called := false
 	d.hook = func() {
@@ -51,12 +51,12 @@ func TestIndexLoadedDuringTruncationIsDiscarded(t *testing.T) {
 	require.NoError(t, l.Truncate(5))
 	require.True(t, called)
 	l.unpin(s)
-	for _, e := range s.index.entries {
-		require.Less(t, e.offset, int32(5))
+	for _, e := range s.index.offsetEntries {
+		require.Less(t, e.relativeOffset, int32(5))
 	}
-	for _, e := range s.index.times {
-		require.Less(t, e.offset, int32(5))
+	for _, e := range s.index.timeEntries {
+		require.Less(t, e.relativeOffset, int32(5))
 	}
-	require.EqualValues(t, 1004, s.digest.maxTime)
+	require.EqualValues(t, 1004, s.digest.maxTimestamp)
 	require.NoError(t, l.Close())
 }

@@ -81,7 +81,7 @@ func (c Config) withDefaults() Config {
 		c.MaxBatchBytes = 1 << 20
 	}
 	if c.Memory == nil {
-		c.Memory = NewMemory(defaultMemoryBytes)
+		c.Memory = NewMemory(defaultCacheBytes)
 	}
 	switch {
 	case c.ZerosAhead == 0:
@@ -105,74 +105,74 @@ type Log struct {
 	cfg      Config
 	readOnly bool // opened with View
 
-	limited      *limitedFS  // same as fsys if Config.Files is set, otherwise nil
-	activeClosed atomic.Bool // the FileLimit has closed the active segment's file
+	fileLimitFS      *fileLimitFS // same as fsys if Config.Files is set, otherwise nil
+	activeFileClosed atomic.Bool  // the FileLimit has closed the active segment's file
 
-	// start, end and flushed are the log's start, end and flushed end, with flushed <= end. They
+	// These are the log's start, end and flushed end, with flushedOffset <= endOffset. They
 	// are written under mu and may be read without it.
-	start, end, flushed                     atomic.Int64
-	removedBelow, compactedBelow, firstLive atomic.Int64 // lock-free copies of fields of bounds
+	startOffset, endOffset, flushedOffset                        atomic.Int64
+	tombstonesRemovedBelow, compactedBelow, firstUndeletedOffset atomic.Int64 // lock-free copies of fields of bounds
 
 	mu           sync.Mutex // guards state; never held during a call to a File or an FS
-	state        sharedState
-	stateChanged sync.Cond // signaled when state.busy or state.err changes; uses mu
+	state        sharedLogState
+	stateChanged sync.Cond // signaled when state.maintenanceLocked or state.permanentErr changes; uses mu
 
-	// These fields are owned by the writer and by the holder of state.busy. The writer may use a
-	// field without state.busy only if nothing but appends touches it.
-	active            *segment            // nil until the first batch
-	unsyncedDirs      []string            // directories whose entry in their parent may not be durable
-	savedEpochs       epochCache          // contents of the epoch checkpoint file
-	epochsDirty       bool                // state.epochs differs from savedEpochs
-	noSidecars        bool                // no segment has existed yet, so there are no stale sidecar files
-	dirDirty          bool                // dir has entries that have not been synced
-	tailMaybeUnsynced bool                // the active segment's size, as Open found it, may not be durable
-	headerBuf         [BatchOverhead]byte // scratch copy of the header of the batch being appended
+	// These fields are owned by the writer and by the holder of the maintenance lock. The writer
+	// may use a field without the maintenance lock only if nothing but appends touches it.
+	activeSegment       *segment            // nil until the first batch
+	unsyncedDirs        []string            // directories whose entry in their parent may not be durable
+	savedEpochs         epochCache          // contents of the epoch checkpoint file
+	epochsDirty         bool                // state.epochs differs from savedEpochs
+	noStaleSidecarFiles bool                // no segment has existed yet, so there are no stale sidecar files
+	dirDirty            bool                // dir has entries that have not been synced
+	tailMaybeUnsynced   bool                // the active segment's size, as Open found it, may not be durable
+	headerBuf           [BatchOverhead]byte // scratch copy of the header of the batch being appended
 
-	// These fields are owned by the holder of state.busy, as are bounds, pendingRemoval and the
-	// snapshot offsets below.
-	flushedPos   logPosition     // position of the flushed end
-	flushSet     flushSet        // segments of the flush in progress
-	lastFullSync fullSegmentSync // used by Checkpoint
-	checkpoint   *checkpointFile // nil until the first batch
+	// These fields are owned by the holder of the maintenance lock, as are bounds,
+	// segmentsPendingRemoval and the snapshot offsets below.
+	flushedPos              logPosition         // position of the flushed end
+	segmentsToFlush         segmentsToFlush     // segments of the flush in progress
+	lastInactiveSegmentSync inactiveSegmentSync // used by Checkpoint
+	checkpoint              *checkpointFile     // nil until the first batch
 
-	bounds         bounds     // contents of the bounds file
-	pendingRemoval []*segment // removed from the log, but not yet from disk
+	bounds                 logBounds  // contents of the bounds file
+	segmentsPendingRemoval []*segment // removed from the log, but not yet from disk
 
-	producers      *producerTable
-	snapshots      []Offset // offsets of the producer snapshots on disk
-	syncedSnapshot Offset   // newest snapshot known to be durable, or -1
+	producers               *producerTable
+	producerSnapshotOffsets []Offset // offsets of the producer snapshots on disk
+	syncedSnapshotOffset    Offset   // newest snapshot known to be durable, or -1
 }
 
-// sharedState is the state that the writer and the readers of a log share. Log.mu guards it.
-type sharedState struct {
-	segments         []*segment // oldest first, active last; empty until the first batch
-	epochs           epochCache
-	tail             tailCache
-	cursors          readCursors
-	lastUsed         *segment     // most recently used full segment, whose file stays open
-	flushPattern     flushPattern // drives preallocation
-	appending        bool         // an append is writing to the active segment
-	truncations      int          // incremented by each truncation, to invalidate concurrent reads
-	busy             bool         // exclusive right to flush, truncate, remove or swap segments, or close
-	nextFlush        *flushGroup  // callers waiting for the next flush, or nil
-	needsSealing     bool         // some full segments may lack a seal
-	pendingSnapshots []pendingSnapshot
-	closed           bool
-	err              error // permanent failure, or ErrReadOnly
+// sharedLogState is the state that the writer and the readers of a log share. Log.mu guards it.
+type sharedLogState struct {
+	segments            []*segment // oldest first, active last; empty until the first batch
+	epochs              epochCache
+	tailCache           tailCache
+	cursors             readCursors
+	lastUsedSegment     *segment          // most recently used full segment, whose file stays open
+	preallocHeuristic   preallocHeuristic // drives preallocation
+	appendInProgress    bool              // an append is writing to the active segment
+	truncationCount     int               // incremented by each truncation, to invalidate concurrent reads
+	maintenanceLocked   bool              // the maintenance lock; held to flush, truncate, remove or swap segments, or close
+	nextFlushWaiters    *flushWaiters     // callers waiting for the next flush, or nil
+	hasUnsealedSegments bool              // some full segments may lack a seal
+	pendingSnapshots    []pendingProducerSnapshot
+	closed              bool
+	permanentErr        error // permanent failure, or ErrReadOnly
 }
 
 // Start returns the oldest offset in the log.
-func (l *Log) Start() Offset { return Offset(l.start.Load()) }
+func (l *Log) Start() Offset { return Offset(l.startOffset.Load()) }
 
 // End returns the offset that the next record will get.
-func (l *Log) End() Offset { return Offset(l.end.Load()) }
+func (l *Log) End() Offset { return Offset(l.endOffset.Load()) }
 
 // Flushed returns the flushed end: all records below it are known to be durable.
-func (l *Log) Flushed() Offset { return Offset(l.flushed.Load()) }
+func (l *Log) Flushed() Offset { return Offset(l.flushedOffset.Load()) }
 
 // LastEpoch returns the newest leader epoch, which may have no batches yet, or [NoEpoch] if the log
 // has no epochs.
-func (l *Log) LastEpoch() Epoch { return l.epochs().last() }
+func (l *Log) LastEpoch() Epoch { return l.epochs().lastEpoch() }
 
 // EpochAt returns the leader epoch of the batch that contains off, or false if off is not in the
 // log.
@@ -182,7 +182,7 @@ func (l *Log) EpochAt(off Offset) (Epoch, bool) {
 	if off < l.Start() || off >= l.End() {
 		return NoEpoch, false
 	}
-	return l.state.epochs.at(off)
+	return l.state.epochs.epochAt(off)
 }
 
 // EndOf returns the end offset of a leader epoch (KIP-101). e is the log's newest epoch that is not
@@ -195,13 +195,13 @@ func (l *Log) EpochAt(off Offset) (Epoch, bool) {
 func (l *Log) EndOf(epoch Epoch) (e Epoch, end Offset, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state.epochs.endOf(epoch, l.End())
+	return l.state.epochs.endOffsetForEpoch(epoch, l.End())
 }
 
-func (l *Log) truncations() int {
+func (l *Log) truncationCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state.truncations
+	return l.state.truncationCount
 }
 
 func (l *Log) epochs() epochCache {
@@ -211,73 +211,73 @@ func (l *Log) epochs() epochCache {
 }
 
 // checkWritable returns an error if the log is closed, failed or read-only. l.mu must be held.
-func (s *sharedState) checkWritable() error {
+func (s *sharedLogState) checkWritable() error {
 	switch {
 	case s.closed:
 		return ErrClosed
-	case s.err != nil:
-		return s.err
+	case s.permanentErr != nil:
+		return s.permanentErr
 	}
 	return nil
 }
 
-// fail puts the log into the permanently failed state and returns the first error that did so,
-// which matches ErrFailed. It is for failed syncs and for errors that leave the disk in an unknown
-// state.
-func (l *Log) fail(err error) error {
+// failPermanently puts the log into the permanently failed state and returns the first error that
+// did so, which matches ErrFailed. It is for failed syncs and for errors that leave the disk in an
+// unknown state.
+func (l *Log) failPermanently(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.err != nil {
-		return l.state.err
+	if l.state.permanentErr != nil {
+		return l.state.permanentErr
 	}
 	if !errors.Is(err, ErrFailed) {
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	l.state.err = err
+	l.state.permanentErr = err
 	l.stateChanged.Broadcast()
 	return err
 }
 
-// failOnSyncError calls fail if err comes from a sync. It returns other errors unchanged, because
-// the operation may be retried.
+// failOnSyncError calls failPermanently if err comes from a sync. It returns other errors
+// unchanged, because the operation may be retried.
 func (l *Log) failOnSyncError(err error) error {
 	if fsutil.IsSyncError(err) {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
 	return err
 }
 
-// acquireBusy waits until state.busy is clear and then sets it. If the log is not writable, it
-// returns an error instead.
-func (l *Log) acquireBusy() error {
+// acquireMaintenanceLock waits until the maintenance lock, state.maintenanceLocked, is free and
+// then takes it. If the log is not writable, it returns an error instead.
+func (l *Log) acquireMaintenanceLock() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.state.busy {
+	for l.state.maintenanceLocked {
 		l.stateChanged.Wait()
 	}
 	if err := l.state.checkWritable(); err != nil {
 		return err
 	}
-	l.state.busy = true
+	l.state.maintenanceLocked = true
 	return nil
 }
 
-// releaseBusy clears state.busy and wakes the calls that wait for it.
-func (l *Log) releaseBusy() {
+// releaseMaintenanceLock releases the maintenance lock and wakes the calls that wait for it.
+func (l *Log) releaseMaintenanceLock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.busy = false
+	l.state.maintenanceLocked = false
 	l.stateChanged.Broadcast()
 }
 
 // Close flushes and closes the log. Reads in progress complete normally. Further calls to Close
 // return nil.
 func (l *Log) Close() error {
-	err := l.acquireBusy()
+	err := l.acquireMaintenanceLock()
 	if errors.Is(err, ErrClosed) {
 		return nil
 	}
-	failed := err != nil // if so, write nothing more; state.busy is not held
+	failed := err != nil // if so, write nothing more; the maintenance lock is not held
 	if errors.Is(err, ErrReadOnly) {
 		err = nil
 	}
@@ -290,37 +290,37 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.state.closed = true
-	trimmed := l.pinIfPreallocated(failed)
+	trimmed := l.pinActiveIfPreallocated(failed)
 	files := l.retireSegments(l.state.segments)
-	l.state.tail.clear(true)
-	l.state.busy = l.state.busy && failed
+	l.state.tailCache.clear(true)
+	l.state.maintenanceLocked = l.state.maintenanceLocked && failed
 	l.stateChanged.Broadcast()
 	l.mu.Unlock()
 	if trimmed != nil {
-		err = errors.Join(err, l.trimOnClose(trimmed))
+		err = errors.Join(err, l.trimPreallocatedOnClose(trimmed))
 		l.unpin(trimmed)
 	}
 	if l.checkpoint != nil {
-		files = append(files, l.checkpoint.detach()...)
+		files = append(files, l.checkpoint.detachFile()...)
 	}
 	return errors.Join(err, closeAll(files))
 }
 
-// pinIfPreallocated pins and returns the active segment if Close should trim its preallocated
+// pinActiveIfPreallocated pins and returns the active segment if Close should trim its preallocated
 // zeros, and otherwise returns nil. The zeros stay if an append is in progress, because the trim
 // could tear that write, which recovery would report as data loss. l.mu must be held.
-func (l *Log) pinIfPreallocated(failed bool) *segment {
-	a := l.active
-	if a == nil || a.preallocEnd <= a.size || failed || l.state.appending {
+func (l *Log) pinActiveIfPreallocated(failed bool) *segment {
+	a := l.activeSegment
+	if a == nil || a.preallocEnd <= a.size || failed || l.state.appendInProgress {
 		return nil
 	}
 	a.pin()
 	return a
 }
 
-// trimOnClose durably removes the preallocated zeros of a pinned segment.
-func (l *Log) trimOnClose(s *segment) error {
-	file, _, err := l.openPinned(s)
+// trimPreallocatedOnClose durably removes the preallocated zeros of a pinned segment.
+func (l *Log) trimPreallocatedOnClose(s *segment) error {
+	file, _, err := l.openPinnedSegment(s)
 	if err != nil {
 		return err
 	}
@@ -328,20 +328,20 @@ func (l *Log) trimOnClose(s *segment) error {
 }
 
 // unchangedSinceOpen reports whether Open found the log fully checkpointed and nothing has been
-// written since. state.busy must be held.
+// written since. The maintenance lock must be held.
 func (l *Log) unchangedSinceOpen() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.checkpoint != nil && l.checkpoint.unchangedAt(l.End()) && !l.state.needsSealing
+	return l.checkpoint != nil && l.checkpoint.isUnchangedAndEndsAt(l.End()) && !l.state.hasUnsealedSegments
 }
 
 // flushAndCheckpoint flushes the log, durably moves the recovery point to its end and seals full
-// segments, so that recovery has nothing to scan. state.busy must be held.
+// segments, so that recovery has nothing to scan. The maintenance lock must be held.
 func (l *Log) flushAndCheckpoint() error {
 	if err := l.flushAll(); err != nil || l.checkpoint == nil {
 		return err
 	}
-	if err := l.saveProducers(true); errors.Is(err, ErrFailed) {
+	if err := l.saveProducerSnapshots(true); errors.Is(err, ErrFailed) {
 		return err
 	}
 	if err := l.writeCheckpoint(true); err != nil {
@@ -353,13 +353,13 @@ func (l *Log) flushAndCheckpoint() error {
 	return l.sealFullSegments()
 }
 
-// retireSegments marks segments as dead and returns those of their files that are not in use, for
-// the caller to close. The other files are closed by their last user. l.mu must be held.
+// retireSegments marks segments as retired and returns those of their files that are not in use,
+// for the caller to close. The other files are closed by their last user. l.mu must be held.
 func (l *Log) retireSegments(segments []*segment) []File {
 	var files []File
 	for _, s := range segments {
-		s.dead = true
-		if s.refs == 0 && s.file != nil {
+		s.retired = true
+		if s.pinCount == 0 && s.file != nil {
 			files = append(files, s.file)
 			s.file = nil
 		}
@@ -380,7 +380,7 @@ func closeAll(files []File) error {
 func (l *Log) saveEpochs() error {
 	if l.epochsDirty {
 		e := l.epochs()
-		if err := WriteFile(l.fsys, filepath.Join(l.dir, epochsFile), epochsMagic, epochsVersion, e.encode()); err != nil {
+		if err := WriteFile(l.fsys, filepath.Join(l.dir, epochCheckpointFileName), epochCheckpointMagic, epochCheckpointVersion, e.encode()); err != nil {
 			return l.failOnSyncError(err)
 		}
 		l.savedEpochs, l.epochsDirty, l.dirDirty = e, false, false
@@ -394,7 +394,7 @@ func (l *Log) syncDir() error {
 		return nil
 	}
 	if err := SyncDir(l.fsys, l.dir); err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
 	l.dirDirty = false
 	return nil
@@ -404,23 +404,23 @@ func (l *Log) syncDir() error {
 // process that crashed during a truncation may have left it only in the page cache. After a power
 // failure the truncated batches could then reappear before or after the new ones.
 func (l *Log) syncRecoveredTail() error {
-	if a := l.active; l.tailMaybeUnsynced && a != nil {
-		file, err := l.pinWritable(a)
+	if a := l.activeSegment; l.tailMaybeUnsynced && a != nil {
+		file, err := l.pinSegmentForWrite(a)
 		if err != nil {
 			return err
 		}
 		defer l.unpin(a)
 		if err := file.Sync(); err != nil {
-			return l.fail(err)
+			return l.failPermanently(err)
 		}
 	}
 	l.tailMaybeUnsynced = false
 	return nil
 }
 
-// pinWritable pins the active segment and returns its file, or fails if the log is not writable. On
-// success the caller must call unpin.
-func (l *Log) pinWritable(s *segment) (File, error) {
+// pinSegmentForWrite pins the active segment and returns its file, or fails if the log is not
+// writable. On success the caller must call unpin.
+func (l *Log) pinSegmentForWrite(s *segment) (File, error) {
 	l.mu.Lock()
 	if err := l.state.checkWritable(); err != nil {
 		l.mu.Unlock()
@@ -428,7 +428,7 @@ func (l *Log) pinWritable(s *segment) (File, error) {
 	}
 	s.pin()
 	l.mu.Unlock()
-	file, _, err := l.openPinned(s)
+	file, _, err := l.openPinnedSegment(s)
 	if err != nil {
 		l.unpin(s)
 	}

@@ -66,7 +66,7 @@ func readValues(t testing.TB, l *log.Log, from log.Offset) []string {
 	return out
 }
 
-func TestLogMatchesModel(t *testing.T) {
+func TestLogMatchesReferenceModelInMemoryAndOnDisk(t *testing.T) {
 	base := time.Now().UnixNano()
 	for name, fsys := range map[string]func(t *testing.T) (log.FS, string){
 		"memory":    func(*testing.T) (log.FS, string) { return log.NewMemFS(), "" },
@@ -81,8 +81,8 @@ func TestLogMatchesModel(t *testing.T) {
 				_, err := m.open()
 				require.NoError(t, err)
 				for range 300 {
-					require.NoError(t, m.step())
-					m.check(afterSuccess)
+					require.NoError(t, m.runRandomAction())
+					m.checkLogMatches(lastCallSucceeded)
 				}
 				require.NoError(t, m.log.Close())
 			})
@@ -146,7 +146,7 @@ func TestCorruptionBelowFlushedEndIsReportedNotTruncated(t *testing.T) {
 		require.NoError(t, m.disk.FlipBit(name, at, uint(rng.Intn(8))))
 
 		if _, err = m.open(); err == nil {
-			require.Equal(t, m.end(), m.log.End(), "byte %d of %s", at, name)
+			require.Equal(t, m.endOffset(), m.log.End(), "byte %d of %s", at, name)
 			for from := m.log.Start(); from < m.log.End() && err == nil; {
 				var data []byte
 				if data, err = m.log.Read(from, m.log.End(), 200); err == nil {
@@ -162,8 +162,8 @@ func TestCorruptionBelowFlushedEndIsReportedNotTruncated(t *testing.T) {
 	}
 }
 
-// bumpSlotVersions sets the version of both slots of the flush checkpoint to 2.
-func bumpSlotVersions(d *logtest.Disk) error {
+// bumpCheckpointVersion sets the version of both slots of the flush checkpoint to 2.
+func bumpCheckpointVersion(d *logtest.Disk) error {
 	f, err := d.Open("d/flushed")
 	if err != nil {
 		return err
@@ -194,7 +194,7 @@ func TestOpenDetectsDamagedMetadataFiles(t *testing.T) {
 		}, log.ErrNewer},
 		"corrupt version in epoch checkpoint": {func(d *logtest.Disk) error { return d.FlipBit("d/leader-epoch-checkpoint", 5, 1) }, log.ErrCorrupt},
 		"missing flush checkpoint":            {func(d *logtest.Disk) error { return d.Remove("d/flushed") }, log.ErrCorrupt},
-		"newer flush checkpoint":              {bumpSlotVersions, log.ErrNewer},
+		"newer flush checkpoint":              {bumpCheckpointVersion, log.ErrNewer},
 		"corrupt version in flush checkpoint": {func(d *logtest.Disk) error {
 			return errors.Join(d.FlipBit("d/flushed", 5, 1), d.FlipBit("d/flushed", 517, 1))
 		}, log.ErrCorrupt},
@@ -382,7 +382,7 @@ func TestReadRespectsOffsetAndSizeLimits(t *testing.T) {
 	}
 }
 
-func TestTruncateAtEndRemovesEmptyEpoch(t *testing.T) {
+func TestTruncateAtLogEndRemovesEpochWithoutBatches(t *testing.T) {
 	l := openLog(t, log.NewMemFS(), "d", log.Config{})
 	appendValues(t, l, 1, "a")
 	require.NoError(t, l.BeginEpoch(3))

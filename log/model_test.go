@@ -17,10 +17,10 @@ import (
 
 // A modelBatch is the model's record of one batch. Every batch has a unique value.
 type modelBatch struct {
-	first, next log.Offset
-	epoch       log.Epoch
-	timestamp   int64 // timestamp of all records in the batch
-	value       string
+	firstOffset, nextOffset log.Offset
+	epoch                   log.Epoch
+	timestamp               int64 // timestamp of all records in the batch
+	value                   string
 }
 
 // A logModel pairs a log on a fault-injecting disk with a model of its expected contents. A script
@@ -34,23 +34,23 @@ type logModel struct {
 	cfg      log.Config
 	log      *log.Log
 
-	start           log.Offset
-	batches         []modelBatch
-	flushedEnd      log.Offset // the log has reported everything below this offset as flushed
-	epoch           log.Epoch
-	batchCount      int
-	flushEachAppend bool     // flush after every append
-	shareFileLimit  bool     // share a limit of one open file with rival
-	rival           *log.Log // see addRivalLog
+	startOffset          log.Offset
+	batches              []modelBatch
+	flushedEnd           log.Offset // the log has reported everything below this offset as flushed
+	epoch                log.Epoch
+	batchCount           int
+	flushEachAppend      bool     // flush after every append
+	shareFileLimit       bool     // share a limit of one open file with logCompetingForFiles
+	logCompetingForFiles *log.Log // see addLogCompetingForFiles
 
-	checkpointOnly bool                  // replace the flush action with Checkpoint
-	everWritten    map[string]modelBatch // every batch ever written, by value; nil if not tracked
+	checkpointInsteadOfFlush bool                  // replace the flush action with Checkpoint
+	allWrittenBatches        map[string]modelBatch // every batch ever written, by value; nil if not tracked
 	// These fields describe the effects that the call in progress may have had if it fails or
 	// crashes.
-	pendingBatches  []modelBatch // batches that may have been appended
-	pendingTruncate log.Offset   // the log may have been truncated here; -1 if not truncating
-	pendingReset    []log.Offset // the log may have been reset to this offset
-	pendingStart    log.Offset   // the start may have moved here; -1 if not deleting
+	pendingBatches        []modelBatch // batches that may have been appended
+	pendingTruncateOffset log.Offset   // the log may have been truncated here; -1 if not truncating
+	pendingResetOffsets   []log.Offset // the log may have been reset to this offset
+	pendingStartOffset    log.Offset   // the start may have moved here; -1 if not deleting
 }
 
 const (
@@ -58,7 +58,7 @@ const (
 )
 
 func newLogModel(t require.TestingT, seed int64) *logModel {
-	m := &logModel{t: t, disk: logtest.NewDisk(log.NewMemFS()), pendingTruncate: -1, pendingStart: -1}
+	m := &logModel{t: t, disk: logtest.NewDisk(log.NewMemFS()), pendingTruncateOffset: -1, pendingStartOffset: -1}
 	m.seedRNGs(rand.NewSource(seed), seed)
 	m.cfg = log.Config{SegmentBytes: 1200, IndexInterval: 200, MaxBatchBytes: 4000, Memory: log.NewMemory(2000), Now: tickingClock(300 * time.Millisecond)}
 	return m
@@ -78,23 +78,23 @@ func (m *logModel) seedRNGs(script rand.Source, checkSeed int64) {
 	m.rng, m.checkRNG = rand.New(script), rand.New(rand.NewSource(checkSeed))
 }
 
-// An action is one step of a script. run records the call's possible partial effects in the model,
-// makes the call, and updates the model if it succeeds.
-type action struct {
+// A modelAction is one step of a script. run records the call's possible partial effects in the
+// model, makes the call, and updates the model if it succeeds.
+type modelAction struct {
 	name   string
 	weight int // relative frequency in a script
 	run    func(m *logModel) error
 }
 
-func actions() []action {
-	return []action{
+func modelActions() []modelAction {
+	return []modelAction{
 		{"append", 45, (*logModel).appendAndFlush},
 		{"replicate", 10, (*logModel).replicate},
 		{"flush", 20, (*logModel).flush},
 		{"truncate", 8, (*logModel).truncate},
 		{"begin an epoch", 5, (*logModel).beginEpoch},
 		{"checkpoint", 2, func(m *logModel) error { return m.log.Checkpoint() }},
-		{"reset", 3, (*logModel).resetTo},
+		{"reset", 3, (*logModel).resetToRandomOffset},
 		{"reopen", 4, (*logModel).reopen},
 		{"read", 3, (*logModel).readRandom},
 		{"delete before", 4, (*logModel).deleteBefore},
@@ -103,9 +103,9 @@ func actions() []action {
 	}
 }
 
-// step runs a random action. An error means that the disk failed during it.
-func (m *logModel) step() error {
-	all := actions()
+// runRandomAction runs a random action. An error means that the disk failed during it.
+func (m *logModel) runRandomAction() error {
+	all := modelActions()
 	sum := 0
 	for _, a := range all {
 		sum += a.weight
@@ -115,7 +115,7 @@ func (m *logModel) step() error {
 		if n -= a.weight; n >= 0 {
 			continue
 		}
-		if m.checkpointOnly && a.name == "flush" {
+		if m.checkpointInsteadOfFlush && a.name == "flush" {
 			a.run = func(m *logModel) error { return m.log.Checkpoint() }
 		}
 		return m.runAction(a)
@@ -123,21 +123,21 @@ func (m *logModel) step() error {
 	return nil
 }
 
-func (m *logModel) runAction(a action) error {
-	m.clearPending()
+func (m *logModel) runAction(a modelAction) error {
+	m.clearPendingEffects()
 	if m.shareFileLimit {
-		m.maybeUseRival()
+		m.maybeForceFileEviction()
 	}
 	err := a.run(m)
 	if err == nil {
-		m.clearPending()
+		m.clearPendingEffects()
 	}
 	return err
 }
 
-// clearPending records that no call is in progress.
-func (m *logModel) clearPending() {
-	m.pendingBatches, m.pendingTruncate, m.pendingReset, m.pendingStart = nil, -1, nil, -1
+// clearPendingEffects records that no call is in progress.
+func (m *logModel) clearPendingEffects() {
+	m.pendingBatches, m.pendingTruncateOffset, m.pendingResetOffsets, m.pendingStartOffset = nil, -1, nil, -1
 }
 
 func (m *logModel) open() (log.Recovery, error) {
@@ -146,7 +146,7 @@ func (m *logModel) open() (log.Recovery, error) {
 		fsys = m.disk
 	}
 	if m.shareFileLimit {
-		m.addRivalLog()
+		m.addLogCompetingForFiles()
 	}
 	l, rec, err := log.Open(fsys, modelDir, m.cfg)
 	m.log = l
@@ -156,11 +156,11 @@ func (m *logModel) open() (log.Recovery, error) {
 	return rec, err
 }
 
-func (m *logModel) end() log.Offset {
+func (m *logModel) endOffset() log.Offset {
 	if n := len(m.batches); n > 0 {
-		return m.batches[n-1].next
+		return m.batches[n-1].nextOffset
 	}
-	return m.start
+	return m.startOffset
 }
 
 // newBatch returns a batch with a unique value, and the model's record of it.
@@ -176,11 +176,11 @@ func (m *logModel) newBatch(first log.Offset) (log.Batch, modelBatch) {
 	return built, modelBatch{first, first + log.Offset(built.Count()), m.epoch, at, value}
 }
 
-// addPending records that the call in progress writes a batch.
-func (m *logModel) addPending(e modelBatch) {
+// addPendingBatch records that the call in progress writes a batch.
+func (m *logModel) addPendingBatch(e modelBatch) {
 	m.pendingBatches = append(m.pendingBatches, e)
-	if m.everWritten != nil {
-		m.everWritten[e.value] = e
+	if m.allWrittenBatches != nil {
+		m.allWrittenBatches[e.value] = e
 	}
 }
 
@@ -188,11 +188,11 @@ func (m *logModel) append() error {
 	if m.rng.Intn(4) == 0 {
 		m.epoch++
 	}
-	b, e := m.newBatch(m.end())
-	m.addPending(e)
+	b, e := m.newBatch(m.endOffset())
+	m.addPendingBatch(e)
 	first, err := m.log.Append(m.epoch, b)
 	if err == nil {
-		require.Equal(m.t, e.first, first)
+		require.Equal(m.t, e.firstOffset, first)
 		m.batches = append(m.batches, e)
 	}
 	return err
@@ -201,7 +201,7 @@ func (m *logModel) append() error {
 func (m *logModel) appendAndFlush() error {
 	err := m.append()
 	if err == nil && m.flushEachAppend {
-		m.clearPending()
+		m.clearPendingEffects()
 		err = m.flush()
 	}
 	return err
@@ -209,14 +209,14 @@ func (m *logModel) appendAndFlush() error {
 
 func (m *logModel) replicate() error {
 	var data []byte
-	end := m.end()
+	end := m.endOffset()
 	for range 1 + m.rng.Intn(6) {
 		if m.rng.Intn(4) == 0 {
 			m.epoch++
 		}
 		b, e := m.newBatch(end)
 		b.Place(end, m.epoch)
-		m.addPending(e)
+		m.addPendingBatch(e)
 		end = b.Next()
 		data = append(data, b...)
 	}
@@ -229,17 +229,17 @@ func (m *logModel) replicate() error {
 }
 
 func (m *logModel) truncate() error {
-	to := m.flushedEnd - 8 + log.Offset(m.rng.Intn(int(m.end()-m.flushedEnd)+10))
-	to = max(to, m.start)
+	to := m.flushedEnd - 8 + log.Offset(m.rng.Intn(int(m.endOffset()-m.flushedEnd)+10))
+	to = max(to, m.startOffset)
 	n := len(m.batches)
-	for n > 0 && m.batches[n-1].next > to {
+	for n > 0 && m.batches[n-1].nextOffset > to {
 		n--
 	}
-	newEnd := m.start
+	newEnd := m.startOffset
 	if n > 0 {
-		newEnd = m.batches[n-1].next
+		newEnd = m.batches[n-1].nextOffset
 	}
-	m.pendingTruncate = newEnd
+	m.pendingTruncateOffset = newEnd
 	err := m.log.Truncate(to)
 	if err == nil {
 		m.batches, m.flushedEnd = m.batches[:n:n], min(m.flushedEnd, newEnd)
@@ -252,28 +252,28 @@ func (m *logModel) beginEpoch() error {
 	return m.log.BeginEpoch(m.epoch)
 }
 
-func (m *logModel) resetTo() error {
-	to := log.Offset(m.rng.Intn(int(m.end()) + 100))
-	m.pendingReset = []log.Offset{to}
+func (m *logModel) resetToRandomOffset() error {
+	to := log.Offset(m.rng.Intn(int(m.endOffset()) + 100))
+	m.pendingResetOffsets = []log.Offset{to}
 	err := m.log.Reset(to)
 	if err == nil {
-		m.start, m.batches, m.flushedEnd = to, nil, to
+		m.startOffset, m.batches, m.flushedEnd = to, nil, to
 	}
 	return err
 }
 
 // deleteBefore advances the start of the log to a random offset, which may be inside a batch.
 func (m *logModel) deleteBefore() error {
-	to := m.start + log.Offset(m.rng.Intn(int(m.end()-m.start)/2+1))
+	to := m.startOffset + log.Offset(m.rng.Intn(int(m.endOffset()-m.startOffset)/2+1))
 	n := m.batchIndex(to)
-	m.pendingStart = m.end()
+	m.pendingStartOffset = m.endOffset()
 	if n < len(m.batches) {
-		m.pendingStart = m.batches[n].first
+		m.pendingStartOffset = m.batches[n].firstOffset
 	}
 	err := m.log.DeleteBefore(to)
 	if err == nil {
-		require.Equal(m.t, m.pendingStart, m.log.Start())
-		m.advanceStart(m.pendingStart)
+		require.Equal(m.t, m.pendingStartOffset, m.log.Start())
+		m.advanceStart(m.pendingStartOffset)
 	}
 	return err
 }
@@ -281,25 +281,25 @@ func (m *logModel) deleteBefore() error {
 // batchIndex returns the index of the batch that contains off, or len(m.batches) if off is beyond
 // the last one.
 func (m *logModel) batchIndex(off log.Offset) int {
-	return slices.IndexFunc(append(m.batches[:len(m.batches):len(m.batches)], modelBatch{next: off + 1}), func(e modelBatch) bool { return e.next > off })
+	return slices.IndexFunc(append(m.batches[:len(m.batches):len(m.batches)], modelBatch{nextOffset: off + 1}), func(e modelBatch) bool { return e.nextOffset > off })
 }
 
 func (m *logModel) advanceStart(start log.Offset) {
 	m.batches = m.batches[m.batchIndex(start):]
-	m.start, m.flushedEnd = start, max(m.flushedEnd, start)
+	m.startOffset, m.flushedEnd = start, max(m.flushedEnd, start)
 }
 
 // lookUpTimestamp compares OffsetAt for a random timestamp with a linear search of the model.
 func (m *logModel) lookUpTimestamp() error {
 	t := int64(990 + m.rng.Intn(5*m.batchCount+60))
-	got, ok, err := m.log.OffsetAt(t, m.end())
+	got, ok, err := m.log.OffsetAt(t, m.endOffset())
 	if err != nil {
 		return err
 	}
 	n := slices.IndexFunc(m.batches, func(e modelBatch) bool { return e.timestamp >= t })
 	require.Equal(m.t, n >= 0, ok)
 	if ok {
-		require.Equal(m.t, m.batches[n].first, got)
+		require.Equal(m.t, m.batches[n].firstOffset, got)
 	}
 	return nil
 }
@@ -307,7 +307,7 @@ func (m *logModel) lookUpTimestamp() error {
 func (m *logModel) flush() error {
 	end, err := m.log.Flush()
 	if err == nil {
-		require.Equal(m.t, m.end(), end)
+		require.Equal(m.t, m.endOffset(), end)
 		m.flushedEnd = end
 	}
 	return err
@@ -316,10 +316,10 @@ func (m *logModel) flush() error {
 func (m *logModel) reopen() error {
 	err := m.log.Close()
 	if err == nil {
-		m.flushedEnd = m.end()
+		m.flushedEnd = m.endOffset()
 		var rec log.Recovery
 		if m.flushEachAppend {
-			m.checkNoZeros()
+			m.checkNoPreallocatedZeros()
 		}
 		if rec, err = m.open(); err == nil {
 			require.False(m.t, rec.Lost)
@@ -333,24 +333,24 @@ func (m *logModel) readRandom() error {
 	n := m.rng.Intn(len(m.batches) + 1)
 	limit := m.rng.Intn(1500)
 	if n == len(m.batches) {
-		data, err := m.log.Read(m.end(), m.end()+1, limit)
+		data, err := m.log.Read(m.endOffset(), m.endOffset()+1, limit)
 		require.Empty(m.t, data)
 		return err
 	}
 	e := m.batches[n]
-	from := e.first + log.Offset(m.rng.Intn(int(e.next-e.first)))
-	data, err := m.log.Read(from, m.end(), limit)
+	from := e.firstOffset + log.Offset(m.rng.Intn(int(e.nextOffset-e.firstOffset)))
+	data, err := m.log.Read(from, m.endOffset(), limit)
 	if err != nil {
 		return err
 	}
-	got := m.decode(data)
+	got := m.decodeBatches(data)
 	require.NotEmpty(m.t, got)
 	require.Equal(m.t, m.batches[n:n+len(got)], got)
 	return nil
 }
 
-// decode validates the batches in data and converts them to modelBatches.
-func (m *logModel) decode(data []byte) (got []modelBatch) {
+// decodeBatches validates the batches in data and converts them to modelBatches.
+func (m *logModel) decodeBatches(data []byte) (got []modelBatch) {
 	for len(data) > 0 {
 		b, rest, err := log.SplitBatch(data)
 		require.NoError(m.t, err)
@@ -373,67 +373,67 @@ func (m *logModel) readFrom(from log.Offset) []modelBatch {
 		data, err := m.log.Read(from, m.log.End(), 1+m.checkRNG.Intn(1000))
 		require.NoError(m.t, err)
 		require.NotEmpty(m.t, data, "nothing at %d of %d", from, m.log.End())
-		got = append(got, m.decode(data)...)
-		from = got[len(got)-1].next
+		got = append(got, m.decodeBatches(data)...)
+		from = got[len(got)-1].nextOffset
 	}
 	return got
 }
 
-// A lastOutcome tells logModel.check how the last call ended.
-type lastOutcome int
+// A lastCallOutcome tells logModel.checkLogMatches how the last call ended.
+type lastCallOutcome int
 
 const (
-	afterSuccess lastOutcome = iota // all calls returned nil
-	afterError                      // the last call returned an error
-	afterCrash                      // the log was reopened after a crash
+	lastCallSucceeded lastCallOutcome = iota // all calls returned nil
+	lastCallFailed                           // the last call returned an error
+	lastCallCrashed                          // the log was reopened after a crash
 )
 
-// check compares the log with the model. After an error or a crash it accepts any permitted partial
-// effect, and updates the model to match.
-func (m *logModel) check(s lastOutcome) {
+// checkLogMatches compares the log with the model. After an error or a crash it accepts any
+// permitted partial effect, and updates the model to match.
+func (m *logModel) checkLogMatches(s lastCallOutcome) {
 	t, l := m.t, m.log
-	for _, at := range m.pendingReset {
-		if s != afterSuccess && l.Start() == at && l.End() == at {
-			m.start, m.batches, m.flushedEnd = at, nil, at
+	for _, at := range m.pendingResetOffsets {
+		if s != lastCallSucceeded && l.Start() == at && l.End() == at {
+			m.startOffset, m.batches, m.flushedEnd = at, nil, at
 			return
 		}
 	}
-	if s != afterSuccess && m.pendingStart >= 0 && l.Start() == m.pendingStart {
-		m.advanceStart(m.pendingStart)
+	if s != lastCallSucceeded && m.pendingStartOffset >= 0 && l.Start() == m.pendingStartOffset {
+		m.advanceStart(m.pendingStartOffset)
 	}
-	require.Equal(t, m.start, l.Start())
-	got := m.readFrom(m.start)
+	require.Equal(t, m.startOffset, l.Start())
+	got := m.readFrom(m.startOffset)
 	want := m.batches
-	if s != afterSuccess {
+	if s != lastCallSucceeded {
 		want = append(want[:len(want):len(want)], m.pendingBatches...)
 		minEnd := m.flushedEnd
-		if s == afterError {
-			minEnd = m.end()
+		if s == lastCallFailed {
+			minEnd = m.endOffset()
 		}
-		if m.pendingTruncate >= 0 {
-			minEnd = min(minEnd, m.pendingTruncate)
+		if m.pendingTruncateOffset >= 0 {
+			minEnd = min(minEnd, m.pendingTruncateOffset)
 		}
 		require.GreaterOrEqual(t, l.End(), minEnd, "flushed data was lost")
 		require.LessOrEqual(t, len(got), len(want), "the log has batches that were never written")
 		want = want[:len(got)]
 	}
-	if s == afterSuccess {
+	if s == lastCallSucceeded {
 		require.GreaterOrEqual(t, l.Flushed(), m.flushedEnd)
 		require.LessOrEqual(t, l.Flushed(), l.End())
 	}
-	if s == afterCrash {
+	if s == lastCallCrashed {
 		require.Equal(t, l.End(), l.Flushed())
 	}
 	require.Equal(t, append([]modelBatch{}, want...), append([]modelBatch{}, got...))
 	m.checkEpochs(got)
-	if s != afterSuccess {
+	if s != lastCallSucceeded {
 		m.batches, m.flushedEnd = got, min(l.Flushed(), l.End())
 	}
 }
 
 func (m *logModel) checkEpochs(got []modelBatch) {
 	for _, e := range got {
-		epoch, ok := m.log.EpochAt(e.first)
+		epoch, ok := m.log.EpochAt(e.firstOffset)
 		require.True(m.t, ok)
 		require.Equal(m.t, e.epoch, epoch)
 	}
@@ -445,22 +445,22 @@ func (m *logModel) checkEpochs(got []modelBatch) {
 	}
 }
 
-// cloneOn returns a copy of the model for a clone of its disk. The copy's log is not open.
-func (m *logModel) cloneOn(copied *logtest.Disk, t require.TestingT, seed int64) *logModel {
+// cloneForDisk returns a copy of the model for a clone of its disk. The copy's log is not open.
+func (m *logModel) cloneForDisk(copied *logtest.Disk, t require.TestingT, seed int64) *logModel {
 	c := *m
 	c.t, c.disk, c.log, c.cfg.Now = t, copied, nil, tickingClock(300*time.Millisecond)
 	c.seedRNGs(rand.NewSource(seed), seed)
 	return &c
 }
 
-// A labeledT prefixes failure messages with a label that identifies the test case.
-type labeledT struct {
+// A prefixingT prefixes failure messages with a label that identifies the test case.
+type prefixingT struct {
 	require.TestingT
-	label string
+	messagePrefix string
 }
 
-func (p labeledT) Errorf(format string, args ...any) {
-	p.TestingT.Errorf("%s: "+format, append([]any{p.label}, args...)...)
+func (p prefixingT) Errorf(format string, args ...any) {
+	p.TestingT.Errorf("%s: "+format, append([]any{p.messagePrefix}, args...)...)
 }
 
 // A rapidSource is a rand.Source that draws from rapid, so that rapid can shrink a failing script.
@@ -472,9 +472,10 @@ func (d rapidSource) Int63() int64 { // Rand.Intn uses only the upper bits
 
 func (rapidSource) Seed(int64) {}
 
-// TestLogMatchesSliceOfBatches runs actions and crashes in random order, and compares the log with
-// the model after each. To cover a new method of Log, add it to actions.
-func TestLogMatchesSliceOfBatches(t *testing.T) {
+// TestLogMatchesSliceOfBatchesUnderRandomOperationsAndCrashes runs actions and crashes in random
+// order, and compares the log with the model after each. To cover a new method of Log, add it to
+// actions.
+func TestLogMatchesSliceOfBatchesUnderRandomOperationsAndCrashes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newLogModel(t, 0)
 		m.seedRNGs(rapidSource{t}, rapid.Int64().Draw(t, "verification seed"))
@@ -485,10 +486,10 @@ func TestLogMatchesSliceOfBatches(t *testing.T) {
 		require.NoError(t, err)
 		steps := map[string]func(*rapid.T){"": func(t *rapid.T) {
 			m.t = t
-			m.check(afterSuccess)
+			m.checkLogMatches(lastCallSucceeded)
 			m.checkOutOfRange()
 		}}
-		for _, a := range actions() {
+		for _, a := range modelActions() {
 			steps[a.name] = func(t *rapid.T) {
 				m.t = t
 				require.NoError(t, m.runAction(a))
@@ -508,24 +509,24 @@ func TestLogMatchesSliceOfBatches(t *testing.T) {
 
 // crashAndReopen simulates a crash between two calls, and reopens the log.
 func (m *logModel) crashAndReopen(c crashKind) {
-	m.disk.Fail(errDied)
+	m.disk.Fail(errProcessDied)
 	_ = m.log.Close()
-	require.NoError(m.t, c.run(m.disk, m.rng))
+	require.NoError(m.t, c.applyDataLoss(m.disk, m.rng))
 	rec, err := m.open()
 	require.NoError(m.t, err)
 	if rec.Lost {
 		require.NoError(m.t, m.log.Reported())
 	}
-	m.check(afterCrash)
+	m.checkLogMatches(lastCallCrashed)
 	m.epoch = max(m.epoch, m.log.LastEpoch(), 0)
 }
 
 // checkOutOfRange checks that offsets outside the log are rejected.
 func (m *logModel) checkOutOfRange() {
-	for _, from := range []log.Offset{m.start - 1, m.end() + 1} {
+	for _, from := range []log.Offset{m.startOffset - 1, m.endOffset() + 1} {
 		_, err := m.log.Read(from, math.MaxInt64, 100)
-		require.Equal(m.t, &log.RangeError{Want: from, First: m.start, Next: m.end()}, err)
+		require.Equal(m.t, &log.RangeError{Want: from, First: m.startOffset, Next: m.endOffset()}, err)
 	}
-	_, ok := m.log.EpochAt(m.end())
+	_, ok := m.log.EpochAt(m.endOffset())
 	require.False(m.t, ok)
 }

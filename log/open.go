@@ -38,7 +38,7 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 	l := newLog(fsys, dir, cfg)
 	names, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		l.unsyncedDirs, err = makeParent(fsys, dir)
+		l.unsyncedDirs, err = makeParentDirs(fsys, dir)
 		if err == nil {
 			err = fsys.MkdirAll(dir)
 		}
@@ -47,7 +47,7 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 		return nil, Recovery{}, l.failOnSyncError(err)
 	}
 	l.unsyncedDirs = append(l.unsyncedDirs, dir) // the process that created dir may not have synced its parent
-	return l.recover(&opener{log: l, recovery: Recovery{CutAt: -1}}, names)
+	return l.recover(&logOpener{log: l, recovery: Recovery{CutAt: -1}}, names)
 }
 
 // View opens the log in dir read-only. It writes and locks nothing, so another process may append
@@ -58,33 +58,33 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 // a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 	l := newLog(fsys, dir, cfg)
-	l.readOnly, l.state.err = true, ErrReadOnly
+	l.readOnly, l.state.permanentErr = true, ErrReadOnly
 	// Read the checkpoint before listing the directory, so that it refers only to listed segments.
-	// If this fails, opener.run tries again and reports the error.
+	// If this fails, logOpener.recoverLog tries again and reports the error.
 	l.checkpoint, _ = openCheckpoint(fsys, dir, l.cfg.Now())
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
-		(&opener{log: l}).closeFiles()
+		(&logOpener{log: l}).closeFiles()
 		return nil, Recovery{}, err
 	}
-	return l.recover(&opener{log: l, readOnly: true, recovery: Recovery{CutAt: -1}}, names)
+	return l.recover(&logOpener{log: l, readOnly: true, recovery: Recovery{CutAt: -1}}, names)
 }
 
 func newLog(fsys FS, dir string, cfg Config) *Log {
 	l := &Log{fsys: fsys, dir: dir, cfg: cfg.withDefaults()}
 	if cfg.Files != nil {
-		l.limited = &limitedFS{FS: fsys, limit: cfg.Files}
-		l.fsys = l.limited
+		l.fileLimitFS = &fileLimitFS{FS: fsys, limit: cfg.Files}
+		l.fsys = l.fileLimitFS
 	}
 	l.stateChanged.L = &l.mu
-	l.state.tail.memory = l.cfg.Memory
-	l.producers, l.syncedSnapshot = newProducerTable(), -1
+	l.state.tailCache.memory = l.cfg.Memory
+	l.producers, l.syncedSnapshotOffset = newProducerTable(), -1
 	return l
 }
 
-func (l *Log) recover(o *opener, names []string) (*Log, Recovery, error) {
-	l.noSidecars = !slices.ContainsFunc(names, func(name string) bool { return '0' <= name[0] && name[0] <= '9' })
-	if err := o.run(names); err != nil {
+func (l *Log) recover(o *logOpener, names []string) (*Log, Recovery, error) {
+	l.noStaleSidecarFiles = !slices.ContainsFunc(names, func(name string) bool { return '0' <= name[0] && name[0] <= '9' })
+	if err := o.recoverLog(names); err != nil {
 		if errors.Is(err, ErrCorrupt) && l.checkpoint != nil && !o.readOnly {
 			// The corruption was diagnosed against a checkpoint that a killed process may have left
 			// unsynced. If a power failure lost it, the next Open would see a torn tail and
@@ -96,8 +96,8 @@ func (l *Log) recover(o *opener, names []string) (*Log, Recovery, error) {
 		o.closeFiles()
 		return nil, Recovery{}, l.failOnSyncError(err)
 	}
-	if l.limited != nil {
-		l.limited.enableEviction(l.closeIdleFiles)
+	if l.fileLimitFS != nil {
+		l.fileLimitFS.enableEviction(l.closeIdleFiles)
 	}
 	return l, o.recovery, nil
 }
@@ -105,9 +105,9 @@ func (l *Log) recover(o *opener, names []string) (*Log, Recovery, error) {
 // The file "lost" records that recovery has discarded non-zero bytes. It is a small file without a
 // payload. It is written before the truncation, and stays until [Log.Reported] is called.
 const (
-	lostFile    = "lost"
-	lostMagic   = 0x534C5354 // "SLST"
-	lostVersion = 1
+	dataLossMarkerFileName = "lost"
+	dataLossMarkerMagic    = 0x534C5354 // "SLST"
+	dataLossMarkerVersion  = 1
 )
 
 // Reported clears the data loss marker. Call it once the other replicas know about the loss in
@@ -117,7 +117,7 @@ func (l *Log) Reported() error {
 	if l.readOnly {
 		return ErrReadOnly
 	}
-	err := l.fsys.Remove(filepath.Join(l.dir, lostFile))
+	err := l.fsys.Remove(filepath.Join(l.dir, dataLossMarkerFileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -127,41 +127,41 @@ func (l *Log) Reported() error {
 	return SyncDir(l.fsys, l.dir)
 }
 
-// An opener recovers one log. It has exclusive access to the log, so it needs no locks.
-type opener struct {
+// A logOpener recovers one log. It has exclusive access to the log, so it needs no locks.
+type logOpener struct {
 	log      *Log
 	readOnly bool // set for View and Verify
 	recovery Recovery
 	segments []*segment
 	epochs   epochCache
 	// epochsErr is non-nil if the epoch checkpoint is missing or corrupt.
-	epochsErr     error
-	firstUnsynced *scanPosition // first batch at or above the flushed end, or nil
-	hasData       bool          // some segment contains non-zero bytes
-	truncated     bool          // recovery has truncated the log
-	sawProducer   bool          // a batch after the recovery point has a producer ID
+	epochsErr          error
+	firstUnsyncedBatch *recoveryScanPosition // first batch at or above the flushed end, or nil
+	hasData            bool                  // some segment contains non-zero bytes
+	truncatedLog       bool                  // recovery has truncated the log
+	sawProducerID      bool                  // a batch after the recovery point has a producer ID
 }
 
 // closeFiles closes all files after a failed recovery.
-func (o *opener) closeFiles() {
+func (o *logOpener) closeFiles() {
 	for _, s := range o.segments {
 		if s.file != nil {
 			_ = s.file.Close()
 		}
 	}
 	if w := o.log.checkpoint; w != nil {
-		_ = closeAll(w.detach())
+		_ = closeAll(w.detachFile())
 	}
 }
 
-func (o *opener) run(names []string) error {
+func (o *logOpener) recoverLog(names []string) error {
 	l := o.log
 	var err error
-	if l.bounds, err = readBounds(l.fsys, l.dir); err != nil {
+	if l.bounds, err = readLogBounds(l.fsys, l.dir); err != nil {
 		return err
 	}
-	l.publishBounds()
-	if l.bounds != (bounds{nextHorizon: noHorizon}) && !o.readOnly {
+	l.publishLogBounds()
+	if l.bounds != (logBounds{nextDeleteHorizon: noDeleteHorizon}) && !o.readOnly {
 		if err := o.syncDir(); err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (o *opener) run(names []string) error {
 	if err != nil {
 		return err
 	}
-	if l.bounds.reset {
+	if l.bounds.resetPending {
 		if err := o.resumeReset(); err != nil {
 			return err
 		}
@@ -188,40 +188,40 @@ func (o *opener) run(names []string) error {
 	if l.checkpoint == nil {
 		l.checkpoint, err = openCheckpoint(l.fsys, l.dir, l.cfg.Now())
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoSlot) {
-		return o.openNeverWritten("no valid slot")
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoValidCheckpointSlot) {
+		return o.openNeverWrittenLog("no valid slot")
 	}
 	if err != nil {
 		return err
 	}
 	if len(o.segments) == 0 {
-		if l.checkpoint.last.sequence > 1 {
-			return &CorruptError{File: checkpointFileName, Offset: l.checkpoint.last.end, Reason: "the segments are missing"}
+		if l.checkpoint.lastSlot.sequence > 1 {
+			return &CorruptError{File: checkpointFileName, Offset: l.checkpoint.lastSlot.flushedEnd, Reason: "the segments are missing"}
 		}
-		return o.openNeverWritten("no segment")
+		return o.openNeverWrittenLog("no segment")
 	}
-	return o.scan()
+	return o.scanFromRecoveryPoint()
 }
 
 // resumeReset completes a [Log.Reset] that a crash interrupted.
-func (o *opener) resumeReset() error {
+func (o *logOpener) resumeReset() error {
 	l := o.log
 	old := o.segments
 	o.segments = nil
 	if o.readOnly {
-		l.start.Store(int64(l.bounds.start))
-		l.end.Store(int64(l.bounds.start))
-		l.flushed.Store(int64(l.bounds.start))
+		l.startOffset.Store(int64(l.bounds.startOffset))
+		l.endOffset.Store(int64(l.bounds.startOffset))
+		l.flushedOffset.Store(int64(l.bounds.startOffset))
 		return nil
 	}
 	w, err := openCheckpoint(l.fsys, l.dir, l.cfg.Now())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errNoSlot) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errNoValidCheckpointSlot) {
 		return err
 	}
 	l.checkpoint = w // if nil, finishReset creates the file
 	err = l.finishReset(old)
-	if err != nil && l.active != nil {
-		err = errors.Join(err, l.active.close())
+	if err != nil && l.activeSegment != nil {
+		err = errors.Join(err, l.activeSegment.close())
 	}
 	if err != nil {
 		return err
@@ -233,20 +233,20 @@ func (o *opener) resumeReset() error {
 // syncDir syncs the directory, which a crashed process may have left unsynced. Otherwise a power
 // failure could revert its entries after they have been reported to the caller, or after files have
 // been removed on their account.
-func (o *opener) syncDir() error {
+func (o *logOpener) syncDir() error {
 	return SyncDir(o.log.fsys, o.log.dir)
 }
 
 // readEpochs reads the epoch checkpoint. If it is missing or corrupt, the error is saved in
 // o.epochsErr, because it matters only if the log has batches.
-func (o *opener) readEpochs() error {
-	b, err := ReadFile(o.log.fsys, filepath.Join(o.log.dir, epochsFile), epochsMagic, epochsVersion)
+func (o *logOpener) readEpochs() error {
+	b, err := ReadFile(o.log.fsys, filepath.Join(o.log.dir, epochCheckpointFileName), epochCheckpointMagic, epochCheckpointVersion)
 	if err == nil {
 		o.epochs, err = decodeEpochs(b)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		o.epochsErr = &CorruptError{File: epochsFile, Offset: -1, Reason: "missing"}
+		o.epochsErr = &CorruptError{File: epochCheckpointFileName, Offset: -1, Reason: "missing"}
 		return nil
 	case errors.Is(err, ErrCorrupt):
 		o.epochsErr = err
@@ -255,12 +255,12 @@ func (o *opener) readEpochs() error {
 	return err
 }
 
-// openNeverWritten handles a log that crashed while its files were being created, before the first
-// batch. If a segment does contain data, it returns a CorruptError with the given reason.
-func (o *opener) openNeverWritten(reason string) error {
+// openNeverWrittenLog handles a log that crashed while its files were being created, before the
+// first batch. If a segment does contain data, it returns a CorruptError with the given reason.
+func (o *logOpener) openNeverWrittenLog(reason string) error {
 	l := o.log
 	for _, s := range o.segments {
-		empty, err := o.isEmpty(s)
+		empty, err := o.isSegmentEmpty(s)
 		if err != nil {
 			return err
 		}
@@ -269,7 +269,7 @@ func (o *opener) openNeverWritten(reason string) error {
 		}
 	}
 	if l.checkpoint != nil {
-		if err := closeAll(l.checkpoint.detach()); err != nil {
+		if err := closeAll(l.checkpoint.detachFile()); err != nil {
 			return err
 		}
 		l.checkpoint = nil
@@ -282,7 +282,7 @@ func (o *opener) openNeverWritten(reason string) error {
 	return l.removeSegments(obsolete)
 }
 
-func (o *opener) isEmpty(s *segment) (bool, error) {
+func (o *logOpener) isSegmentEmpty(s *segment) (bool, error) {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return false, err
@@ -296,9 +296,9 @@ func (o *opener) isEmpty(s *segment) (bool, error) {
 	return sc.onlyZerosFrom(0)
 }
 
-// makeParent durably creates the missing ancestors of dir. If the parent already exists, makeParent
-// returns it instead, so that the caller can make its entry durable later.
-func makeParent(fsys FS, dir string) (unsynced []string, err error) {
+// makeParentDirs durably creates the missing ancestors of dir. If the parent already exists,
+// makeParentDirs returns it instead, so that the caller can make its entry durable later.
+func makeParentDirs(fsys FS, dir string) (unsynced []string, err error) {
 	parent := filepath.Dir(dir)
 	missing, _, err := fsutil.MissingDirs(fsys, parent)
 	if err != nil {
@@ -325,59 +325,59 @@ func syncExistingDirEntry(fsys FS, dir string) error {
 }
 
 // temporarySuffixes identifies the files that an interrupted operation can leave behind.
-var temporarySuffixes = []string{cleanedSuffix, deletedSuffix, sealSuffix + tempSuffix, snapshotSuffix + tempSuffix}
+var temporarySuffixes = []string{cleanedSuffix, deletedSuffix, segmentSealSuffix + tempSuffix, snapshotSuffix + tempSuffix}
 
 // loadDirectory finds the segments and snapshots among the directory's entries, and cleans up after
 // a crash: it completes a committed compaction, and removes temporary files, orphaned sidecar files
 // and segments below the start. initialized reports whether either checkpoint file exists.
-func (o *opener) loadDirectory(names []string) (initialized bool, err error) {
+func (o *logOpener) loadDirectory(names []string) (initialized bool, err error) {
 	l := o.log
 	sealed := map[Offset]bool{}
 	swaps := map[Offset]Offset{} // base offset to end offset of each .swap file
 	for _, name := range names {
-		if base, ok := parseSegment(name); ok {
-			o.segments = append(o.segments, &segment{base: base, path: segmentPath(l.dir, base), size: -1, digest: newDigest()})
+		if base, ok := parseSegmentFileName(name); ok {
+			o.segments = append(o.segments, &segment{baseOffset: base, path: segmentPath(l.dir, base), size: -1, digest: newSegmentDigest()})
 		}
-		if base, ok := parseName(name, sealSuffix); ok {
+		if base, ok := parseOffsetFileName(name, segmentSealSuffix); ok {
 			sealed[base] = true
 		}
-		if at, ok := parseName(name, snapshotSuffix); ok {
-			l.snapshots = append(l.snapshots, at)
+		if at, ok := parseOffsetFileName(name, snapshotSuffix); ok {
+			l.producerSnapshotOffsets = append(l.producerSnapshotOffsets, at)
 		}
-		if base, end, ok := parseSwap(name); ok {
+		if base, end, ok := parseSwapFileName(name); ok {
 			swaps[base] = end
 		}
-		initialized = initialized || name == checkpointFileName || name == epochsFile
-		o.recovery.Lost = o.recovery.Lost || name == lostFile
+		initialized = initialized || name == checkpointFileName || name == epochCheckpointFileName
+		o.recovery.Lost = o.recovery.Lost || name == dataLossMarkerFileName
 	}
 	for base, end := range swaps { // there is at most one
-		if err := o.resumeSwap(base, end); err != nil {
+		if err := o.resumeSegmentSwap(base, end); err != nil {
 			return initialized, err
 		}
 		sealed[base] = false
 	}
 	n := 0
-	for n+1 < len(o.segments) && o.segments[n+1].base <= l.bounds.start {
+	for n+1 < len(o.segments) && o.segments[n+1].baseOffset <= l.bounds.startOffset {
 		n++
 	}
 	obsolete := o.segments[:n:n]
 	o.segments = o.segments[n:]
 	present := map[Offset]bool{}
 	for _, s := range o.segments {
-		s.sealed = sealed[s.base]
-		present[s.base] = true
+		s.sealed = sealed[s.baseOffset]
+		present[s.baseOffset] = true
 	}
 	if o.readOnly {
 		return initialized, nil
 	}
 	for _, name := range names {
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix, sealSuffix} {
-			if base, ok := parseName(name, suffix); ok && !present[base] {
-				obsolete = append(obsolete, &segment{base: base, path: segmentPath(l.dir, base)})
+		for _, suffix := range []string{offsetIndexSuffix, timeIndexSuffix, segmentSealSuffix} {
+			if base, ok := parseOffsetFileName(name, suffix); ok && !present[base] {
+				obsolete = append(obsolete, &segment{baseOffset: base, path: segmentPath(l.dir, base)})
 			}
 		}
 		for _, suffix := range temporarySuffixes {
-			if _, ok := parseName(name, suffix); !ok {
+			if _, ok := parseOffsetFileName(name, suffix); !ok {
 				continue
 			}
 			if err := ignoreNotExist(l.fsys.Remove(filepath.Join(l.dir, name))); err != nil {
@@ -388,17 +388,17 @@ func (o *opener) loadDirectory(names []string) (initialized bool, err error) {
 	return initialized, l.removeSegments(obsolete)
 }
 
-// resumeSwap replaces the original segments of a committed compaction with its .swap file. In
-// read-only mode the file is used under its current name.
-func (o *opener) resumeSwap(base, end Offset) error {
+// resumeSegmentSwap replaces the original segments of a committed compaction with its .swap file.
+// In read-only mode the file is used under its current name.
+func (o *logOpener) resumeSegmentSwap(base, end Offset) error {
 	l := o.log
-	output := &segment{base: base, path: l.swapPath(base, end), size: -1, digest: newDigest()}
+	output := &segment{baseOffset: base, path: l.swapFilePath(base, end), size: -1, digest: newSegmentDigest()}
 	first := 0
-	for first < len(o.segments) && o.segments[first].base < base {
+	for first < len(o.segments) && o.segments[first].baseOffset < base {
 		first++
 	}
 	last := first
-	for last < len(o.segments) && o.segments[last].base < end {
+	for last < len(o.segments) && o.segments[last].baseOffset < end {
 		last++
 	}
 	group := o.segments[first:last]
@@ -406,8 +406,8 @@ func (o *opener) resumeSwap(base, end Offset) error {
 		if err := o.syncDir(); err != nil {
 			return err
 		}
-		group = append(slices.Clone(group), &segment{base: base, path: segmentPath(l.dir, base)})
-		if err := errors.Join(l.finishSwap(group, output.path, base), l.removeOriginals(group)); err != nil {
+		group = append(slices.Clone(group), &segment{baseOffset: base, path: segmentPath(l.dir, base)})
+		if err := errors.Join(l.finishSegmentSwap(group, output.path, base), l.removeReplacedSegments(group)); err != nil {
 			return err
 		}
 		output.path = segmentPath(l.dir, base)

@@ -19,46 +19,46 @@ const (
 	minSmallFlushStreak    = 8           // consecutive small flushes that enable preallocation
 	minPreallocStep        = 64 << 10    // first step; each further step doubles
 	flushesPerPreallocStep = 128         // flushes that a full step lasts, so under 1% pay for one
-	maxFlushGap            = time.Second // a longer pause between flushes ends a streak
+	maxPauseInFlushStreak  = time.Second // a longer pause between flushes ends a streak
 	preallocAlignment      = 64 << 10    // alignment of the zeros written for small appends
 )
 
 var zeroBlock [64 << 10]byte
 
-// A flushPattern tracks a log's recent flushes and appends to decide how much to preallocate.
+// A preallocHeuristic tracks a log's recent flushes and appends to decide how much to preallocate.
 // Log.mu guards it.
-type flushPattern struct {
-	smallFlushes   int   // length of the current streak of small, frequent flushes
-	bytes          int64 // total bytes flushed in that streak
-	lastFlush      time.Time
-	step           int64 // size of the last preallocation step
-	unflushedBytes int64 // bytes appended since the last flush
+type preallocHeuristic struct {
+	consecutiveSmallFlushes int   // length of the current streak of small, frequent flushes
+	smallFlushBytes         int64 // total bytes flushed in that streak
+	lastFlush               time.Time
+	lastPreallocBytes       int64 // size of the last preallocation step
+	unflushedBytes          int64 // bytes appended since the last flush
 }
 
 // recordFlush records a flush of the given number of bytes.
-func (h *flushPattern) recordFlush(bytes int64, now time.Time) {
-	if bytes > maxSmallFlushBytes || now.Sub(h.lastFlush) > maxFlushGap {
-		*h = flushPattern{}
+func (h *preallocHeuristic) recordFlush(bytes int64, now time.Time) {
+	if bytes > maxSmallFlushBytes || now.Sub(h.lastFlush) > maxPauseInFlushStreak {
+		*h = preallocHeuristic{}
 	}
 	if bytes > 0 && bytes <= maxSmallFlushBytes {
-		h.smallFlushes++
-		h.bytes += bytes
+		h.consecutiveSmallFlushes++
+		h.smallFlushBytes += bytes
 	}
 	h.lastFlush, h.unflushedBytes = now, 0
 }
 
 // preallocForFlushes returns how many zeros to write for frequent small flushes, at most limit,
 // given that left preallocated bytes remain.
-func (h *flushPattern) preallocForFlushes(left, limit int64) int64 {
-	if h.smallFlushes < minSmallFlushStreak {
+func (h *preallocHeuristic) preallocForFlushes(left, limit int64) int64 {
+	if h.consecutiveSmallFlushes < minSmallFlushStreak {
 		return 0
 	}
-	mean := h.bytes / int64(h.smallFlushes)
+	mean := h.smallFlushBytes / int64(h.consecutiveSmallFlushes)
 	if left >= mean {
 		return 0
 	}
-	h.step = min(max(2*h.step, minPreallocStep), max(mean*flushesPerPreallocStep, minPreallocStep), limit)
-	return h.step
+	h.lastPreallocBytes = min(max(2*h.lastPreallocBytes, minPreallocStep), max(mean*flushesPerPreallocStep, minPreallocStep), limit)
+	return h.lastPreallocBytes
 }
 
 // preallocForAppends records an append of n bytes that ends at position end, and returns how many
@@ -68,7 +68,7 @@ func (h *flushPattern) preallocForFlushes(left, limit int64) int64 {
 // It returns 0 if little has been appended since the last flush, because the next flush would have
 // to write the zeros too. It also returns 0 near the end of the segment, because trimPreallocated
 // would then have to sync the whole segment.
-func (h *flushPattern) preallocForAppends(n, end, preallocEnd, limit, segmentBytes int64) int64 {
+func (h *preallocHeuristic) preallocForAppends(n, end, preallocEnd, limit, segmentBytes int64) int64 {
 	h.unflushedBytes += n
 	step := min(preallocAlignment, limit)
 	if step == 0 || h.unflushedBytes < step || n > step/2 || preallocEnd >= end+n {
@@ -90,7 +90,7 @@ func (l *Log) preallocate(file File, end, preallocEnd, n int64) (int64, error) {
 		part := zeroBlock[:min(to-at, int64(len(zeroBlock)))]
 		if _, err := file.WriteAt(part, at); err != nil {
 			l.mu.Lock()
-			l.state.flushPattern = flushPattern{}
+			l.state.preallocHeuristic = preallocHeuristic{}
 			l.mu.Unlock()
 			return 0, file.Truncate(end)
 		}
@@ -102,7 +102,7 @@ func (l *Log) preallocate(file File, end, preallocEnd, n int64) (int64, error) {
 // trimPreallocated durably removes the zeros of a segment that is about to be rolled, so that a
 // full segment never ends in zeros, even after a crash.
 func (l *Log) trimPreallocated(s *segment) error {
-	file, err := l.pinWritable(s)
+	file, err := l.pinSegmentForWrite(s)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (l *Log) trimPreallocated(s *segment) error {
 		return err
 	}
 	if err := file.Sync(); err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -33,8 +33,8 @@ func newAppendPreallocModel(t *testing.T, seed int64) *logModel {
 	return m
 }
 
-// checkNoZeros checks that a closed log has no preallocated zeros left.
-func (m *logModel) checkNoZeros() {
+// checkNoPreallocatedZeros checks that a closed log has no preallocated zeros left.
+func (m *logModel) checkNoPreallocatedZeros() {
 	fsys := m.fsys
 	if fsys == nil {
 		fsys = m.disk
@@ -79,7 +79,7 @@ func lastSegment(t *testing.T, fsys log.FS, dir string) string {
 	return names[len(names)-1]
 }
 
-const firstSegment = "00000000000000000000.log"
+const firstSegmentName = "00000000000000000000.log"
 
 // appendAndFlushEach appends the values one at a time, and flushes after each.
 func appendAndFlushEach(t *testing.T, l *log.Log, values ...string) {
@@ -148,11 +148,11 @@ func TestPreallocationDependsOnWritePattern(t *testing.T) {
 				fsys := log.NewMemFS()
 				l := openLog(t, fsys, "d", c.cfg)
 				c.do(t, l)
-				zeros := trailingZeros(t, fsys, "d")[firstSegment]
+				zeros := trailingZeros(t, fsys, "d")[firstSegmentName]
 				require.Equal(t, c.zeros, zeros > 0, "%d zeros", zeros)
 				require.LessOrEqual(t, zeros, 64<<10) // the size of the first preallocation step
 				require.NoError(t, l.Close())
-				require.Zero(t, trailingZeros(t, fsys, "d")[firstSegment])
+				require.Zero(t, trailingZeros(t, fsys, "d")[firstSegmentName])
 			})
 		})
 	}
@@ -184,7 +184,7 @@ func TestPreallocationStaysWithinLimitAndSegment(t *testing.T) {
 }
 
 // Trimming would require a slow sync of the whole segment, which has never been flushed.
-func TestPreallocationForAppendsNeedsNoTrimAtRoll(t *testing.T) {
+func TestSegmentRollNeedsNoTruncationAfterPreallocatedAppends(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	l := openLog(t, disk, "d", log.Config{SegmentBytes: 1 << 20})
 	trims := 0
@@ -212,14 +212,14 @@ func TestPreallocatedLogSupportsReadTruncateAndRecovery(t *testing.T) {
 		want = append(want, strings.Repeat("x", i))
 		appendAndFlushEach(t, l, want[i])
 	}
-	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegmentName])
 	require.Equal(t, want, readValues(t, l, 0))
 	require.Equal(t, want[29:], readValues(t, l, 29))
 
 	require.NoError(t, l.Truncate(20))
-	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegmentName])
 	appendAndFlushEach(t, l, want[20:]...)
-	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegmentName])
 	require.Equal(t, want, readValues(t, l, 0))
 
 	for _, power := range []bool{false, true} {
@@ -245,7 +245,7 @@ func TestPreallocatedLogSupportsReadTruncateAndRecovery(t *testing.T) {
 	l, _, err := log.Open(disk, "d", cfg)
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
-	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegmentName])
 }
 
 // An append succeeds if the disk has space for the batch but not for the preallocation.
@@ -256,19 +256,19 @@ func TestFailedPreallocationDoesNotFailAppend(t *testing.T) {
 	appendAndFlushEach(t, l, "0", "1", "2", "3", "4", "5", "6", "7")
 	disk.FailNth(logtest.Write, 2, errFull)
 	appendAndFlushEach(t, l, "8")
-	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegmentName])
 	appendAndFlushEach(t, l, "9", "10", "11", "12", "13", "14", "15")
-	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment], "preallocation is not retried immediately")
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegmentName], "preallocation is not retried immediately")
 	appendAndFlushEach(t, l, "16")
-	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegmentName])
 	require.Len(t, readValues(t, l, 0), 17)
 
 	disk.FailNth(logtest.Write, 1, errFull)
 	_, err := l.Append(0, batchOf("17"))
 	require.ErrorIs(t, err, errFull)
-	require.Zero(t, trailingZeros(t, disk, "d")[firstSegment], "rolling back a write also removes the zeros")
+	require.Zero(t, trailingZeros(t, disk, "d")[firstSegmentName], "rolling back a write also removes the zeros")
 	appendAndFlushEach(t, l, "17", "18")
-	require.Positive(t, trailingZeros(t, disk, "d")[firstSegment])
+	require.Positive(t, trailingZeros(t, disk, "d")[firstSegmentName])
 }
 
 // If a failed preallocation cannot be truncated away, the append is rolled back. If the rollback
@@ -290,27 +290,27 @@ func TestAppendFailsIfPreallocationCannotBeUndone(t *testing.T) {
 	}
 }
 
-// A closingFS closes a log in the middle of a write.
-type closingFS struct {
+// A closeLogOnWriteFS closes a log in the middle of a write.
+type closeLogOnWriteFS struct {
 	log.FS
-	log *log.Log // log to close during the next write, or nil
+	logToClose *log.Log // log to close during the next write, or nil
 }
 
-type closingFile struct {
+type closeLogOnWriteFile struct {
 	log.File
-	fsys *closingFS
+	fsys *closeLogOnWriteFS
 }
 
-func (f *closingFS) Create(name string) (log.File, error) {
+func (f *closeLogOnWriteFS) Create(name string) (log.File, error) {
 	file, err := f.FS.Create(name)
-	return closingFile{file, f}, err
+	return closeLogOnWriteFile{file, f}, err
 }
 
-func (f closingFile) Close() error { return nil }
+func (f closeLogOnWriteFile) Close() error { return nil }
 
-func (f closingFile) WriteAt(p []byte, off int64) (int, error) {
-	l := f.fsys.log
-	if f.fsys.log = nil; l == nil {
+func (f closeLogOnWriteFile) WriteAt(p []byte, off int64) (int, error) {
+	l := f.fsys.logToClose
+	if f.fsys.logToClose = nil; l == nil {
 		return f.File.WriteAt(p, off)
 	}
 	n, err := f.File.WriteAt(p[:len(p)/2], off)
@@ -326,11 +326,11 @@ func (f closingFile) WriteAt(p []byte, off int64) (int, error) {
 // Close must not trim the zeros during an append. That would tear the batch, and recovery would
 // report a loss.
 func TestCloseDuringAppendDoesNotTearBatch(t *testing.T) {
-	fsys := &closingFS{FS: log.NewMemFS()}
+	fsys := &closeLogOnWriteFS{FS: log.NewMemFS()}
 	l := openLog(t, fsys, "d", log.Config{})
 	appendAndFlushEach(t, l, make([]string, 10)...)
-	require.Positive(t, trailingZeros(t, fsys, "d")[firstSegment])
-	fsys.log = l
+	require.Positive(t, trailingZeros(t, fsys, "d")[firstSegmentName])
+	fsys.logToClose = l
 	_, err := l.Append(0, batchOf("last"))
 	require.ErrorIs(t, err, log.ErrClosed)
 

@@ -13,25 +13,26 @@ import (
 // A producerModel is a reference implementation of a producerTable. It derives the expected results
 // by scanning all batches of the log.
 type producerModel struct {
-	table          *producerTable
-	log            []Batch
-	lastAppendTime map[int64]int64 // last append time of each producer that has not expired
-	ignoreBelow    map[int64]int   // per producer, the number of leading batches of log to ignore
-	incomplete     bool
-	now            int64
+	table                 *producerTable
+	log                   []Batch
+	lastAppendTime        map[int64]int64 // last append time of each producer that has not expired
+	ignoredLeadingBatches map[int64]int   // per producer, the number of leading batches of log to ignore
+	mayMissProducers      bool
+	now                   int64
 }
 
-func (m *producerModel) end() Offset {
+func (m *producerModel) endOffset() Offset {
 	if len(m.log) == 0 {
 		return 0
 	}
 	return m.log[len(m.log)-1].Next()
 }
 
-// window returns the batches that are remembered for a producer: the last five of its latest epoch.
-func (m *producerModel) window(id int64) []Batch {
+// recentBatches returns the batches that are remembered for a producer: the last five of its latest
+// epoch.
+func (m *producerModel) recentBatches(id int64) []Batch {
 	var own []Batch
-	for _, b := range m.log[m.ignoreBelow[id]:] {
+	for _, b := range m.log[m.ignoredLeadingBatches[id]:] {
 		if b.ProducerID() != id {
 			continue
 		}
@@ -43,11 +44,11 @@ func (m *producerModel) window(id int64) []Batch {
 	return own[max(0, len(own)-5):]
 }
 
-func (m *producerModel) expectedCheck(b Batch) (first Offset, duplicate bool, err error) {
-	own := m.window(b.ProducerID())
+func (m *producerModel) expectedSequenceCheck(b Batch) (first Offset, duplicate bool, err error) {
+	own := m.recentBatches(b.ProducerID())
 	begins := b.BaseSequence() == 0
 	switch {
-	case len(own) == 0 && !begins && m.incomplete:
+	case len(own) == 0 && !begins && m.mayMissProducers:
 		return 0, false, ErrUnknownProducer
 	case len(own) == 0 && !begins:
 		return 0, false, ErrOutOfSequence
@@ -74,12 +75,12 @@ func (m *producerModel) expectedCheck(b Batch) (first Offset, duplicate bool, er
 	return 0, false, nil
 }
 
-// drawBatch generates a batch that is valid, a duplicate or slightly out of sequence.
-func (m *producerModel) drawBatch(t *rapid.T) Batch {
+// randomBatch generates a batch that is valid, a duplicate or slightly out of sequence.
+func (m *producerModel) randomBatch(t *rapid.T) Batch {
 	id := int64(rapid.IntRange(1, 4).Draw(t, "id"))
 	n := rapid.IntRange(1, 3).Draw(t, "records")
 	epoch, sequence := int16(0), int32(0)
-	if own := m.window(id); len(own) > 0 {
+	if own := m.recentBatches(id); len(own) > 0 {
 		last := own[len(own)-1]
 		epoch, sequence = last.ProducerEpoch(), addSequence(last.BaseSequence(), int32(last.Count()))
 		switch rapid.IntRange(0, 9).Draw(t, "kind") {
@@ -98,10 +99,10 @@ func (m *producerModel) drawBatch(t *rapid.T) Batch {
 	return clientBatch(id, max(epoch, 0), sequence, n)
 }
 
-func (m *producerModel) send(t *rapid.T) {
-	b := m.drawBatch(t)
-	first, duplicate, err := m.expectedCheck(b)
-	gotFirst, gotDuplicate, gotErr := m.table.check(b)
+func (m *producerModel) sendRandomBatch(t *rapid.T) {
+	b := m.randomBatch(t)
+	first, duplicate, err := m.expectedSequenceCheck(b)
+	gotFirst, gotDuplicate, gotErr := m.table.checkSequence(b)
 	require.ErrorIs(t, gotErr, err, "%v", gotErr)
 	require.Equal(t, duplicate, gotDuplicate)
 	if duplicate {
@@ -114,21 +115,21 @@ func (m *producerModel) send(t *rapid.T) {
 
 // append adds a batch to the model and the table without validating it.
 func (m *producerModel) append(b Batch) {
-	b.Place(m.end(), 1)
+	b.Place(m.endOffset(), 1)
 	m.log = append(m.log, b)
 	m.lastAppendTime[b.ProducerID()] = m.now
-	m.table.update(b, m.now)
+	m.table.applyBatch(b, m.now)
 }
 
 func (m *producerModel) truncate(t *rapid.T) {
 	n := rapid.IntRange(max(0, len(m.log)-4), len(m.log)).Draw(t, "batches kept")
-	end := m.end()
+	end := m.endOffset()
 	if n < len(m.log) {
 		end = m.log[n].First()
 	}
 	before := map[int64][]Batch{}
 	for id := range m.lastAppendTime {
-		before[id] = m.window(id)
+		before[id] = m.recentBatches(id)
 	}
 	gone := m.log[n:]
 	exact := true
@@ -137,8 +138,8 @@ func (m *producerModel) truncate(t *rapid.T) {
 	}
 	require.Equal(t, exact, m.table.truncateEnd(end))
 	m.log = slices.Clone(m.log[:n])
-	for id := range m.ignoreBelow {
-		m.ignoreBelow[id] = min(m.ignoreBelow[id], n)
+	for id := range m.ignoredLeadingBatches {
+		m.ignoredLeadingBatches[id] = min(m.ignoredLeadingBatches[id], n)
 	}
 	if exact {
 		// The table's window may now be shorter than one derived from the log, so shorten the
@@ -148,7 +149,7 @@ func (m *producerModel) truncate(t *rapid.T) {
 			own := before[id]
 			for i, have := range m.log {
 				if len(own) > 0 && have.ProducerID() == id && have.First() >= own[0].First() {
-					m.ignoreBelow[id] = max(m.ignoreBelow[id], i)
+					m.ignoredLeadingBatches[id] = max(m.ignoredLeadingBatches[id], i)
 					break
 				}
 			}
@@ -160,39 +161,39 @@ func (m *producerModel) truncate(t *rapid.T) {
 	for id := range m.lastAppendTime {
 		delete(m.lastAppendTime, id)
 	}
-	m.ignoreBelow = map[int64]int{}
-	m.incomplete = false
+	m.ignoredLeadingBatches = map[int64]int{}
+	m.mayMissProducers = false
 	for _, b := range m.log {
-		m.table.update(b, m.now)
+		m.table.applyBatch(b, m.now)
 		m.lastAppendTime[b.ProducerID()] = m.now
 	}
 }
 
-func (m *producerModel) expire(t *rapid.T) {
+func (m *producerModel) expireIdleProducers(t *rapid.T) {
 	age := int64(rapid.IntRange(0, 500).Draw(t, "age"))
 	want := 0
 	for id, at := range m.lastAppendTime {
 		if at <= m.now-age {
 			delete(m.lastAppendTime, id)
-			m.ignoreBelow[id] = len(m.log)
-			m.incomplete = true
+			m.ignoredLeadingBatches[id] = len(m.log)
+			m.mayMissProducers = true
 			want++
 		}
 	}
-	require.Equal(t, want, m.table.expire(m.now, age))
+	require.Equal(t, want, m.table.expireIdleProducers(m.now, age))
 }
 
-// restart replaces the table with one decoded from its own snapshot.
-func (m *producerModel) restart(t *rapid.T) {
-	table, err := decodeProducers(m.table.encode(m.end()), m.end())
+// reloadFromSnapshot replaces the table with one decoded from its own snapshot.
+func (m *producerModel) reloadFromSnapshot(t *rapid.T) {
+	table, err := decodeProducerSnapshot(m.table.encode(m.endOffset()), m.endOffset())
 	require.NoError(t, err)
-	require.Equal(t, m.table.encode(m.end()), table.encode(m.end()))
+	require.Equal(t, m.table.encode(m.endOffset()), table.encode(m.endOffset()))
 	m.table = table
 }
 
 func TestProducerTableMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &producerModel{table: newProducerTable(), lastAppendTime: map[int64]int64{}, ignoreBelow: map[int64]int{}, now: 1000}
+		m := &producerModel{table: newProducerTable(), lastAppendTime: map[int64]int64{}, ignoredLeadingBatches: map[int64]int{}, now: 1000}
 		if rapid.Bool().Draw(t, "near the greatest sequence") {
 			for id := range int64(4) {
 				m.append(clientBatch(id+1, 0, math.MaxInt32-int32(rapid.IntRange(0, 6).Draw(t, "below")), 1))
@@ -200,38 +201,38 @@ func TestProducerTableMatchesModel(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"":           func(t *rapid.T) { m.checkLRUList(t) },
-			"send":       m.send,
-			"send three": func(t *rapid.T) { m.send(t); m.send(t); m.send(t) },
+			"send":       m.sendRandomBatch,
+			"send three": func(t *rapid.T) { m.sendRandomBatch(t); m.sendRandomBatch(t); m.sendRandomBatch(t) },
 			"truncate":   m.truncate,
 			"wait":       func(t *rapid.T) { m.now += int64(rapid.IntRange(1, 300).Draw(t, "milliseconds")) },
-			"expire":     m.expire,
-			"restart":    m.restart,
+			"expire":     m.expireIdleProducers,
+			"restart":    m.reloadFromSnapshot,
 			"compact":    m.checkLastBatches,
 		})
 	})
 }
 
-// checkLastBatches checks isLastBatch, which tells compaction which batches to keep, for every
-// batch of the log.
+// checkLastBatches checks isLastBatchOfProducer, which tells compaction which batches to keep, for
+// every batch of the log.
 func (m *producerModel) checkLastBatches(t *rapid.T) {
 	for i, b := range m.log {
-		own := m.window(b.ProducerID())
+		own := m.recentBatches(b.ProducerID())
 		want := len(own) > 0 && own[len(own)-1].First() == b.First()
-		require.Equal(t, want, m.table.isLastBatch(b), "batch %d", i)
+		require.Equal(t, want, m.table.isLastBatchOfProducer(b), "batch %d", i)
 	}
 }
 
 func (m *producerModel) checkLRUList(t *rapid.T) {
 	require.Equal(t, len(m.lastAppendTime), m.table.count())
-	require.Equal(t, m.incomplete, m.table.incomplete)
+	require.Equal(t, m.mayMissProducers, m.table.mayMissProducers)
 	n, before := 0, int32(-1)
-	for i := m.table.oldest; i >= 0; i = m.table.entries[i].newer {
+	for i := m.table.lruOldest; i >= 0; i = m.table.entries[i].lruNewer {
 		p := m.table.entries[i]
-		require.Equal(t, before, p.older)
+		require.Equal(t, before, p.lruOlder)
 		require.Equal(t, m.table.indexByID[p.id], i)
 		require.Equal(t, m.lastAppendTime[p.id], p.lastAppendTime)
 		n, before = n+1, i
 	}
-	require.Equal(t, before, m.table.latest)
+	require.Equal(t, before, m.table.lruNewest)
 	require.Equal(t, len(m.table.entries), n, fmt.Sprint(m.table.indexByID))
 }

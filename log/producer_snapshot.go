@@ -35,10 +35,10 @@ const (
 	snapshotVersion = 2
 	snapshotSuffix  = ".snapshot"
 
-	snapshotHeaderSize     = 14
-	snapshotProducerSize   = 31
-	snapshotBatchSize      = 24
-	snapshotFlagIncomplete = 1
+	snapshotHeaderSize        = 14
+	snapshotProducerEntrySize = 31
+	snapshotBatchEntrySize    = 24
+	snapshotFlagIncomplete    = 1
 )
 
 func snapshotPath(dir string, at Offset) string {
@@ -50,15 +50,15 @@ func snapshotPath(dir string, at Offset) string {
 func (t *producerTable) encode(at Offset) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	b := make([]byte, 0, snapshotHeaderSize+len(t.entries)*(snapshotProducerSize+producerWindow*snapshotBatchSize))
+	b := make([]byte, 0, snapshotHeaderSize+len(t.entries)*(snapshotProducerEntrySize+recentBatchesPerProducer*snapshotBatchEntrySize))
 	b = binary.BigEndian.AppendUint64(b, uint64(at))
 	flags := uint16(0)
-	if t.incomplete {
+	if t.mayMissProducers {
 		flags = snapshotFlagIncomplete
 	}
 	b = binary.BigEndian.AppendUint16(b, flags)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(t.entries)))
-	for i := t.oldest; i >= 0; i = t.entries[i].newer {
+	for i := t.lruOldest; i >= 0; i = t.entries[i].lruNewer {
 		b = t.entries[i].encode(b)
 	}
 	return b
@@ -70,28 +70,28 @@ func (p *producerEntry) encode(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(p.coordinatorEpoch))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.txnFirstOffset))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.lastAppendTime))
-	b = append(b, p.count)
-	for _, batch := range p.batches[:p.count] {
+	b = append(b, p.batchCount)
+	for _, batch := range p.batches[:p.batchCount] {
 		b = binary.BigEndian.AppendUint32(b, uint32(batch.firstSequence))
 		b = binary.BigEndian.AppendUint32(b, uint32(batch.lastSequence))
-		b = binary.BigEndian.AppendUint64(b, uint64(batch.last))
+		b = binary.BigEndian.AppendUint64(b, uint64(batch.lastOffset))
 		b = binary.BigEndian.AppendUint64(b, uint64(batch.timestamp))
 	}
 	return b
 }
 
-// readProducers reads the snapshot that was taken at an offset.
-func readProducers(fsys FS, dir string, at Offset) (*producerTable, error) {
+// readProducerSnapshot reads the snapshot that was taken at an offset.
+func readProducerSnapshot(fsys FS, dir string, at Offset) (*producerTable, error) {
 	b, err := ReadFile(fsys, snapshotPath(dir, at), snapshotMagic, snapshotVersion)
 	if err != nil {
 		return nil, err
 	}
-	return decodeProducers(b, at)
+	return decodeProducerSnapshot(b, at)
 }
 
-// decodeProducers decodes the payload of the snapshot at the given offset. The error matches
+// decodeProducerSnapshot decodes the payload of the snapshot at the given offset. The error matches
 // [ErrCorrupt] if the payload is malformed or belongs to another offset.
-func decodeProducers(b []byte, at Offset) (*producerTable, error) {
+func decodeProducerSnapshot(b []byte, at Offset) (*producerTable, error) {
 	bad := func(reason string) error {
 		return &CorruptError{File: filepath.Base(snapshotPath("", at)), Offset: -1, Reason: reason}
 	}
@@ -106,10 +106,10 @@ func decodeProducers(b []byte, at Offset) (*producerTable, error) {
 		return nil, bad("flags")
 	}
 	t := newProducerTable()
-	t.incomplete = flags != 0
+	t.mayMissProducers = flags != 0
 	b = b[snapshotHeaderSize:]
 	for range count {
-		p, rest, ok := decodeProducer(b, at)
+		p, rest, ok := decodeProducerEntry(b, at)
 		if _, twice := t.indexByID[p.id]; !ok || twice {
 			return nil, bad("producer")
 		}
@@ -122,8 +122,8 @@ func decodeProducers(b []byte, at Offset) (*producerTable, error) {
 	return t, nil
 }
 
-func decodeProducer(b []byte, at Offset) (p producerEntry, rest []byte, ok bool) {
-	if len(b) < snapshotProducerSize {
+func decodeProducerEntry(b []byte, at Offset) (p producerEntry, rest []byte, ok bool) {
+	if len(b) < snapshotProducerEntrySize {
 		return p, b, false
 	}
 	p = producerEntry{
@@ -132,26 +132,26 @@ func decodeProducer(b []byte, at Offset) (p producerEntry, rest []byte, ok bool)
 		coordinatorEpoch: int32(binary.BigEndian.Uint32(b[10:])),
 		txnFirstOffset:   Offset(binary.BigEndian.Uint64(b[14:])),
 		lastAppendTime:   int64(binary.BigEndian.Uint64(b[22:])),
-		count:            b[30],
+		batchCount:       b[30],
 	}
-	b = b[snapshotProducerSize:]
+	b = b[snapshotProducerEntrySize:]
 	if p.id < 0 || p.txnFirstOffset < -1 || p.txnFirstOffset >= at ||
-		p.count > producerWindow || len(b) < int(p.count)*snapshotBatchSize {
+		p.batchCount > recentBatchesPerProducer || len(b) < int(p.batchCount)*snapshotBatchEntrySize {
 		return p, b, false
 	}
 	next := Offset(0)
-	for i := range p.batches[:p.count] {
+	for i := range p.batches[:p.batchCount] {
 		batch := producerBatch{
 			firstSequence: int32(binary.BigEndian.Uint32(b)),
 			lastSequence:  int32(binary.BigEndian.Uint32(b[4:])),
-			last:          Offset(binary.BigEndian.Uint64(b[8:])),
+			lastOffset:    Offset(binary.BigEndian.Uint64(b[8:])),
 			timestamp:     int64(binary.BigEndian.Uint64(b[16:])),
 		}
-		if batch.firstSequence < 0 || batch.lastSequence < 0 || batch.first() < next || batch.last >= at {
+		if batch.firstSequence < 0 || batch.lastSequence < 0 || batch.firstOffset() < next || batch.lastOffset >= at {
 			return p, b, false
 		}
-		p.batches[i], next = batch, batch.last+1
-		b = b[snapshotBatchSize:]
+		p.batches[i], next = batch, batch.lastOffset+1
+		b = b[snapshotBatchEntrySize:]
 	}
 	return p, b, true
 }

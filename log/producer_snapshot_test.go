@@ -14,70 +14,70 @@ import (
 func goldenProducers() *producerTable {
 	t := newProducerTable()
 	for i := range int32(6) {
-		t.update(clientBatchAt(Offset(i)*10, 9, 1, addSequence(math.MaxInt32-4, 2*i), 2), 1_000+int64(i))
+		t.applyBatch(clientBatchAt(Offset(i)*10, 9, 1, addSequence(math.MaxInt32-4, 2*i), 2), 1_000+int64(i))
 	}
 	var end Builder
 	end.Append(50, []byte{0, 0, 0, 1}, []byte{0, 0, 0, 0, 0, 4}, nil)
 	marker := withAttrs(withProducer(end.Build(), 3, 8, -1), attrControl|attrTransactional)
 	marker.Place(70, 1)
-	t.update(marker, 2_000)
-	t.update(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
-	t.setIncomplete()
+	t.applyBatch(marker, 2_000)
+	t.applyBatch(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
+	t.markMayMissProducers()
 	return t
 }
 
-const goldenSnapshotAt = 90
+const goldenSnapshotOffset = 90
 
 // The golden file pins the format that existing logs contain. If this test fails, bump
 // snapshotVersion and add a new file. Never change an existing one.
-func TestGoldenProducerSnapshot(t *testing.T) {
-	payload := goldenProducers().encode(goldenSnapshotAt)
+func TestProducerSnapshotEncodingMatchesGoldenFile(t *testing.T) {
+	payload := goldenProducers().encode(goldenSnapshotOffset)
 	fsys := NewMemFS()
-	name := snapshotPath("", goldenSnapshotAt)
+	name := snapshotPath("", goldenSnapshotOffset)
 	require.Equal(t, "00000000000000000090.snapshot", name)
 	require.NoError(t, WriteFile(fsys, name, snapshotMagic, snapshotVersion, payload))
-	got, err := readWhole(fsys, name, 1<<20)
+	got, err := readWholeFile(fsys, name, 1<<20)
 	require.NoError(t, err)
 	require.Equal(t, readGoldenHex(t, "snapshot-2"), hex.EncodeToString(got))
 
 	back, err := ReadFile(fsys, name, snapshotMagic, snapshotVersion)
 	require.NoError(t, err)
-	table, err := decodeProducers(back, goldenSnapshotAt)
+	table, err := decodeProducerSnapshot(back, goldenSnapshotOffset)
 	require.NoError(t, err)
-	require.Equal(t, payload, table.encode(goldenSnapshotAt))
-	require.True(t, table.incomplete)
+	require.Equal(t, payload, table.encode(goldenSnapshotOffset))
+	require.True(t, table.mayMissProducers)
 	require.Equal(t, 3, table.count())
-	first, duplicate, err := table.check(clientBatch(9, 1, math.MaxInt32-2, 2))
+	first, duplicate, err := table.checkSequence(clientBatch(9, 1, math.MaxInt32-2, 2))
 	require.NoError(t, err)
 	require.True(t, duplicate)
 	require.EqualValues(t, 10, first)
-	_, _, err = table.check(clientBatch(9, 1, 7, 2))
+	_, _, err = table.checkSequence(clientBatch(9, 1, 7, 2))
 	require.NoError(t, err)
 }
 
 func TestEmptyProducerSnapshotRoundTrip(t *testing.T) {
-	table, err := decodeProducers(newProducerTable().encode(0), 0)
+	table, err := decodeProducerSnapshot(newProducerTable().encode(0), 0)
 	require.NoError(t, err)
 	require.Zero(t, table.count())
-	require.False(t, table.incomplete)
+	require.False(t, table.mayMissProducers)
 }
 
 func TestProducerSnapshotPreservesLRUOrder(t *testing.T) {
 	table := tableWithBatches(clientBatchAt(0, 1, 0, 0, 1), clientBatchAt(1, 2, 0, 0, 1), clientBatchAt(2, 3, 0, 0, 1), clientBatchAt(3, 1, 0, 1, 1))
-	back, err := decodeProducers(table.encode(4), 4)
+	back, err := decodeProducerSnapshot(table.encode(4), 4)
 	require.NoError(t, err)
 	var ids []int64
-	for i := back.oldest; i >= 0; i = back.entries[i].newer {
+	for i := back.lruOldest; i >= 0; i = back.entries[i].lruNewer {
 		ids = append(ids, back.entries[i].id)
 	}
 	require.Equal(t, []int64{2, 3, 1}, ids)
 }
 
 func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
-	golden := goldenProducers().encode(goldenSnapshotAt)
-	const full = snapshotHeaderSize                                 // position of the producer with a full window
-	const empty = full + snapshotProducerSize + 5*snapshotBatchSize // position of the producer without batches
-	const open = empty + snapshotProducerSize                       // position of the producer with a transaction
+	golden := goldenProducers().encode(goldenSnapshotOffset)
+	const full = snapshotHeaderSize                                           // position of the producer with a full window
+	const empty = full + snapshotProducerEntrySize + 5*snapshotBatchEntrySize // position of the producer without batches
+	const open = empty + snapshotProducerEntrySize                            // position of the producer with a transaction
 	put8 := func(at int, v int64) func(b []byte) []byte {
 		return func(b []byte) []byte {
 			binary.BigEndian.PutUint64(b[at:], uint64(v))
@@ -88,7 +88,7 @@ func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
 		return func(b []byte) []byte { b[at] = v; return b }
 	}
 	for name, change := range map[string]func(b []byte) []byte{
-		"with another offset":                           put8(0, goldenSnapshotAt+1),
+		"with another offset":                           put8(0, goldenSnapshotOffset+1),
 		"with an unknown flag":                          put1(9, 2),
 		"with an unknown flag in the high byte":         put1(8, 1),
 		"with more producers than there are":            put1(13, 4),
@@ -101,22 +101,22 @@ func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
 		"with one id twice":                             put8(empty, 9),
 		"with six batches":                              put1(full+30, 6),
 		"with a negative transaction offset":            put8(open+14, -2),
-		"with a transaction beyond the snapshot offset": put8(open+14, goldenSnapshotAt),
-		"with a negative sequence":                      put8(full+snapshotProducerSize, -1<<32),                  // sequences -1 to 0
-		"with a negative last sequence":                 put8(full+snapshotProducerSize, math.MaxInt32<<32|1<<31), // sequences 2^31-1 to -2^31
-		"with a negative batch offset":                  put8(full+snapshotProducerSize+8, -1),
-		"with a batch that begins before 0":             put8(full+snapshotProducerSize+8, 0),
-		"with batches out of order":                     put8(full+snapshotProducerSize+8, 21),
-		"with a batch beyond the snapshot offset":       put8(full+snapshotProducerSize+4*snapshotBatchSize+8, goldenSnapshotAt),
+		"with a transaction beyond the snapshot offset": put8(open+14, goldenSnapshotOffset),
+		"with a negative sequence":                      put8(full+snapshotProducerEntrySize, -1<<32),                  // sequences -1 to 0
+		"with a negative last sequence":                 put8(full+snapshotProducerEntrySize, math.MaxInt32<<32|1<<31), // sequences 2^31-1 to -2^31
+		"with a negative batch offset":                  put8(full+snapshotProducerEntrySize+8, -1),
+		"with a batch that begins before 0":             put8(full+snapshotProducerEntrySize+8, 0),
+		"with batches out of order":                     put8(full+snapshotProducerEntrySize+8, 21),
+		"with a batch beyond the snapshot offset":       put8(full+snapshotProducerEntrySize+4*snapshotBatchEntrySize+8, goldenSnapshotOffset),
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := decodeProducers(change(append([]byte(nil), golden...)), goldenSnapshotAt)
+			_, err := decodeProducerSnapshot(change(append([]byte(nil), golden...)), goldenSnapshotOffset)
 			require.ErrorIs(t, err, ErrCorrupt)
 			require.ErrorContains(t, err, "00000000000000000090.snapshot")
 		})
 	}
 	for n := range len(golden) {
-		_, err := decodeProducers(golden[:n], goldenSnapshotAt)
+		_, err := decodeProducerSnapshot(golden[:n], goldenSnapshotOffset)
 		require.ErrorIs(t, err, ErrCorrupt, "%d bytes", n)
 	}
 }
@@ -124,16 +124,16 @@ func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
 func TestOversizedSnapshotKeepsMostRecentProducers(t *testing.T) {
 	table := newProducerTable()
 	for id := range int64(maxProducers) {
-		table.update(clientBatchAt(Offset(id), id, 0, 0, 1), 1000)
+		table.applyBatch(clientBatchAt(Offset(id), id, 0, 0, 1), 1000)
 	}
 	b := table.encode(maxProducers + 1)
 	one := tableWithBatches(clientBatchAt(maxProducers, maxProducers, 0, 0, 1)).encode(maxProducers + 1)
 	b = append(b, one[snapshotHeaderSize:]...)
 	binary.BigEndian.PutUint32(b[10:], maxProducers+1)
-	back, err := decodeProducers(b, maxProducers+1)
+	back, err := decodeProducerSnapshot(b, maxProducers+1)
 	require.NoError(t, err)
 	require.Equal(t, maxProducers, back.count())
-	require.True(t, back.incomplete)
+	require.True(t, back.mayMissProducers)
 	_, known := back.indexByID[0]
 	require.False(t, known)
 	_, known = back.indexByID[maxProducers]
@@ -141,14 +141,14 @@ func TestOversizedSnapshotKeepsMostRecentProducers(t *testing.T) {
 }
 
 func FuzzProducers(f *testing.F) {
-	f.Add(goldenProducers().encode(goldenSnapshotAt))
+	f.Add(goldenProducers().encode(goldenSnapshotOffset))
 	f.Add(newProducerTable().encode(0))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) < 8 {
 			return
 		}
 		at := Offset(binary.BigEndian.Uint64(b))
-		table, err := decodeProducers(b, at)
+		table, err := decodeProducerSnapshot(b, at)
 		if err != nil {
 			require.ErrorIs(t, err, ErrCorrupt)
 			return
@@ -157,9 +157,9 @@ func FuzzProducers(f *testing.F) {
 			require.Equal(t, b, table.encode(at))
 		}
 		for id := range table.indexByID {
-			_, _, _ = table.check(clientBatch(id, 0, 0, 1))
+			_, _, _ = table.checkSequence(clientBatch(id, 0, 0, 1))
 		}
 		table.truncateEnd(at / 2)
-		table.expire(0, 0)
+		table.expireIdleProducers(0, 0)
 	})
 }

@@ -29,11 +29,11 @@ var (
 )
 
 const (
-	noProducer = -1
+	noProducerID = -1
 
-	// producerWindow is the number of batches per producer that are remembered to detect
+	// recentBatchesPerProducer is the number of batches per producer that are remembered to detect
 	// duplicates. It equals the number that a producer may have in flight.
-	producerWindow = 5
+	recentBatchesPerProducer = 5
 
 	// maxProducers limits the producer table to about 2 MB. Beyond it, the least recently active
 	// producer is evicted.
@@ -44,36 +44,36 @@ const (
 // so the first offset can be derived.
 type producerBatch struct {
 	firstSequence, lastSequence int32
-	last                        Offset
+	lastOffset                  Offset
 	timestamp                   int64 // maximum timestamp of the batch
 }
 
-// first returns the offset of the first record.
-func (p producerBatch) first() Offset {
-	return p.last - Offset((p.lastSequence-p.firstSequence)&math.MaxInt32)
+// firstOffset returns the offset of the first record.
+func (p producerBatch) firstOffset() Offset {
+	return p.lastOffset - Offset((p.lastSequence-p.firstSequence)&math.MaxInt32)
 }
 
 // A producerEntry is the state of one producer ID.
 type producerEntry struct {
 	id             int64
 	epoch          int16
-	count          uint8                         // number of valid elements in batches
-	batches        [producerWindow]producerBatch // most recent batches of this epoch, oldest first
-	lastAppendTime int64                         // time of the last append, in Unix milliseconds
+	batchCount     uint8                                   // number of valid elements in batches
+	batches        [recentBatchesPerProducer]producerBatch // most recent batches of this epoch, oldest first
+	lastAppendTime int64                                   // time of the last append, in Unix milliseconds
 
 	coordinatorEpoch int32  // from the last transaction marker, or -1
 	txnFirstOffset   Offset // first offset of the open transaction, or -1
 
-	older, newer int32 // neighbors in the LRU list, as indexes into the table, or -1
+	lruOlder, lruNewer int32 // neighbors in the LRU list, as indexes into the table, or -1
 }
 
-// newest returns the producer's last batch in this epoch. If it returns nil, the next batch must
-// start at sequence 0.
-func (p *producerEntry) newest() *producerBatch {
-	if p.count == 0 {
+// newestBatch returns the producer's last batch in this epoch. If it returns nil, the next batch
+// must start at sequence 0.
+func (p *producerEntry) newestBatch() *producerBatch {
+	if p.batchCount == 0 {
 		return nil
 	}
-	return &p.batches[p.count-1]
+	return &p.batches[p.batchCount-1]
 }
 
 // A producerTable tracks the idempotent producers of a log, to detect duplicate batches (KIP-98).
@@ -83,74 +83,74 @@ func (p *producerEntry) newest() *producerBatch {
 // It is safe for concurrent use. An append allocates nothing for a known producer, and does not
 // take the lock for a batch without a producer ID.
 type producerTable struct {
-	mu         sync.Mutex      // guards the fields below; never held during I/O
-	indexByID  map[int64]int32 // producer ID to index in entries
-	entries    []producerEntry
-	oldest     int32 // least recently active producer, or -1
-	latest     int32
-	incomplete bool // some producers in the log may be missing from the table
+	mu               sync.Mutex      // guards the fields below; never held during I/O
+	indexByID        map[int64]int32 // producer ID to index in entries
+	entries          []producerEntry
+	lruOldest        int32 // least recently active producer, or -1
+	lruNewest        int32
+	mayMissProducers bool // some producers in the log may be missing from the table
 }
 
 func newProducerTable() *producerTable {
-	return &producerTable{indexByID: map[int64]int32{}, oldest: -1, latest: -1}
+	return &producerTable{indexByID: map[int64]int32{}, lruOldest: -1, lruNewest: -1}
 }
 
-// check implements [Log.CheckProducer]. The error matches [ErrStaleProducer], [ErrOutOfSequence] or
-// [ErrUnknownProducer], or [ErrCorrupt] if the producer fields are invalid.
-func (t *producerTable) check(b Batch) (first Offset, duplicate bool, err error) {
+// checkSequence implements [Log.CheckProducer]. The error matches [ErrStaleProducer],
+// [ErrOutOfSequence] or [ErrUnknownProducer], or [ErrCorrupt] if the producer fields are invalid.
+func (t *producerTable) checkSequence(b Batch) (first Offset, duplicate bool, err error) {
 	if len(b) < BatchOverhead {
-		return 0, false, badBatch("length")
+		return 0, false, corruptBatchError("length")
 	}
-	if b.ProducerID() == noProducer {
+	if b.ProducerID() == noProducerID {
 		return 0, false, nil
 	}
 	if b.ProducerID() < 0 || b.ProducerEpoch() < 0 || b.BaseSequence() < 0 {
-		return 0, false, badBatch("producer")
+		return 0, false, corruptBatchError("producer")
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i, known := t.find(b.ProducerID())
+	i, known := t.indexOf(b.ProducerID())
 	if !known {
-		return 0, false, t.checkUnknown(b)
+		return 0, false, t.checkUnknownProducer(b)
 	}
-	return t.entries[i].check(b)
+	return t.entries[i].checkSequence(b)
 }
 
-// find returns the index of a producer in t.entries. Consecutive batches usually come from the same
-// producer, which avoids the map lookup. t.mu must be held.
-func (t *producerTable) find(id int64) (i int32, known bool) {
-	if i = t.latest; i >= 0 && t.entries[i].id == id {
+// indexOf returns the index of a producer in t.entries. Consecutive batches usually come from the
+// same producer, which avoids the map lookup. t.mu must be held.
+func (t *producerTable) indexOf(id int64) (i int32, known bool) {
+	if i = t.lruNewest; i >= 0 && t.entries[i].id == id {
 		return i, true
 	}
 	i, known = t.indexByID[id]
 	return i, known
 }
 
-// checkUnknown accepts a batch from an unknown producer only if it starts at sequence 0. Accepting
-// a later batch would hide the loss of the first one (KAFKA-15591).
-func (t *producerTable) checkUnknown(b Batch) error {
+// checkUnknownProducer accepts a batch from an unknown producer only if it starts at sequence 0.
+// Accepting a later batch would hide the loss of the first one (KAFKA-15591).
+func (t *producerTable) checkUnknownProducer(b Batch) error {
 	switch {
 	case b.BaseSequence() == 0:
 		return nil
-	case t.incomplete:
+	case t.mayMissProducers:
 		return fmt.Errorf("%w: %d, at sequence %d", ErrUnknownProducer, b.ProducerID(), b.BaseSequence())
 	}
 	return fmt.Errorf("%w: producer %d begins at sequence %d", ErrOutOfSequence, b.ProducerID(), b.BaseSequence())
 }
 
-func (p *producerEntry) check(b Batch) (first Offset, duplicate bool, err error) {
+func (p *producerEntry) checkSequence(b Batch) (first Offset, duplicate bool, err error) {
 	next := int32(0)
 	switch epoch := b.ProducerEpoch(); {
 	case epoch < p.epoch:
 		return 0, false, fmt.Errorf("%w: producer %d epoch %d after %d", ErrStaleProducer, p.id, epoch, p.epoch)
 	case epoch == p.epoch:
-		last := addSequence(b.BaseSequence(), b.lastDelta())
-		for i := int(p.count) - 1; i >= 0; i-- {
+		last := addSequence(b.BaseSequence(), b.lastOffsetDelta())
+		for i := int(p.batchCount) - 1; i >= 0; i-- {
 			if batch := &p.batches[i]; batch.firstSequence == b.BaseSequence() && batch.lastSequence == last {
-				return batch.first(), true, nil
+				return batch.firstOffset(), true, nil
 			}
 		}
-		if newest := p.newest(); newest != nil {
+		if newest := p.newestBatch(); newest != nil {
 			next = addSequence(newest.lastSequence, 1)
 		}
 	}
@@ -164,24 +164,24 @@ func (p *producerEntry) check(b Batch) (first Offset, duplicate bool, err error)
 // addSequence returns s+n, wrapping from 2^31-1 to 0.
 func addSequence(s, n int32) int32 { return int32((int64(s) + int64(n)) & math.MaxInt32) }
 
-// update applies an appended batch without validating it. now is the append time in Unix
+// applyBatch applies an appended batch without validating it. now is the append time in Unix
 // milliseconds. Recovery does not know that time and passes the current one, so producers expire
 // too late rather than too early.
-func (t *producerTable) update(b Batch, now int64) {
+func (t *producerTable) applyBatch(b Batch, now int64) {
 	if b.ProducerID() < 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i, known := t.find(b.ProducerID())
+	i, known := t.indexOf(b.ProducerID())
 	if !known {
 		i = t.insert(producerEntry{id: b.ProducerID(), epoch: b.ProducerEpoch(), coordinatorEpoch: -1, txnFirstOffset: -1})
 	}
-	t.touch(i)
+	t.markRecentlyActive(i)
 	p := &t.entries[i]
 	p.lastAppendTime = now
 	if p.epoch != b.ProducerEpoch() {
-		p.epoch, p.count = b.ProducerEpoch(), 0
+		p.epoch, p.batchCount = b.ProducerEpoch(), 0
 	}
 	switch attrs := b.Attributes(); {
 	case attrs&attrControl != 0:
@@ -196,23 +196,23 @@ func (t *producerTable) update(b Batch, now int64) {
 // addBatch records b as the producer's newest batch, unless it has no sequence or is already
 // recorded.
 func (p *producerEntry) addBatch(b Batch) {
-	if newest := p.newest(); b.BaseSequence() < 0 || newest != nil && b.First() <= newest.last {
+	if newest := p.newestBatch(); b.BaseSequence() < 0 || newest != nil && b.First() <= newest.lastOffset {
 		return
 	}
-	if p.count == producerWindow {
+	if p.batchCount == recentBatchesPerProducer {
 		copy(p.batches[:], p.batches[1:])
-		p.count--
+		p.batchCount--
 	}
-	p.batches[p.count] = producerBatch{
-		firstSequence: b.BaseSequence(), lastSequence: addSequence(b.BaseSequence(), b.lastDelta()),
-		last: b.Last(), timestamp: b.MaxTimestamp(),
+	p.batches[p.batchCount] = producerBatch{
+		firstSequence: b.BaseSequence(), lastSequence: addSequence(b.BaseSequence(), b.lastOffsetDelta()),
+		lastOffset: b.Last(), timestamp: b.MaxTimestamp(),
 	}
-	p.count++
+	p.batchCount++
 }
 
 // endTransaction applies a transaction marker. The producer's next batch starts at sequence 0.
 func (p *producerEntry) endTransaction(b Batch) {
-	p.count, p.txnFirstOffset = 0, -1
+	p.batchCount, p.txnFirstOffset = 0, -1
 	if b.Compression() != NoCompression {
 		return // markers are never compressed, and decompressing under the lock would block readers
 	}
@@ -223,20 +223,20 @@ func (p *producerEntry) endTransaction(b Batch) {
 	}
 }
 
-// isLastBatch reports whether b is the last batch of a producer in the table. Compaction must keep
-// the header of such a batch.
-func (t *producerTable) isLastBatch(b Batch) bool {
+// isLastBatchOfProducer reports whether b is the last batch of a producer in the table. Compaction
+// must keep the header of such a batch.
+func (t *producerTable) isLastBatchOfProducer(b Batch) bool {
 	if b.ProducerID() < 0 {
 		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i, known := t.find(b.ProducerID())
+	i, known := t.indexOf(b.ProducerID())
 	if !known {
 		return false
 	}
-	newest := t.entries[i].newest()
-	return newest != nil && newest.last == b.Last()
+	newest := t.entries[i].newestBatch()
+	return newest != nil && newest.lastOffset == b.Last()
 }
 
 // truncateEnd removes the batches at or after end. exact is false if that leaves a producer without
@@ -251,12 +251,12 @@ func (t *producerTable) truncateEnd(end Offset) (exact bool) {
 		if p.txnFirstOffset >= end {
 			p.txnFirstOffset = -1
 		}
-		for p.count > 0 && p.batches[p.count-1].last >= end {
-			p.count--
+		for p.batchCount > 0 && p.batches[p.batchCount-1].lastOffset >= end {
+			p.batchCount--
 		}
-		if p.count == 0 {
-			t.remove(i) // moves another producer to index i
-			t.incomplete, exact = true, false
+		if p.batchCount == 0 {
+			t.removeAt(i) // moves another producer to index i
+			t.mayMissProducers, exact = true, false
 			continue
 		}
 		i++
@@ -264,9 +264,9 @@ func (t *producerTable) truncateEnd(end Offset) (exact bool) {
 	return exact
 }
 
-// expire removes the producers that have not appended for at least age milliseconds and have no
-// open transaction. It returns how many it removed.
-func (t *producerTable) expire(now, age int64) int {
+// expireIdleProducers removes the producers that have not appended for at least age milliseconds
+// and have no open transaction. It returns how many it removed.
+func (t *producerTable) expireIdleProducers(now, age int64) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0
@@ -276,33 +276,33 @@ func (t *producerTable) expire(now, age int64) int {
 			i++
 			continue
 		}
-		t.remove(i)
-		t.incomplete = true
+		t.removeAt(i)
+		t.mayMissProducers = true
 		n++
 	}
 	return n
 }
 
-// setIncomplete records that producers may be missing from the table, for example because a log
-// that was compacted or does not start at 0 has no snapshot.
-func (t *producerTable) setIncomplete() {
+// markMayMissProducers records that producers may be missing from the table, for example because a
+// log that was compacted or does not start at 0 has no snapshot.
+func (t *producerTable) markMayMissProducers() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.incomplete = true
+	t.mayMissProducers = true
 }
 
 // hasState reports whether the table differs from a new one, and so needs a snapshot.
 func (t *producerTable) hasState() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.entries) > 0 || t.incomplete
+	return len(t.entries) > 0 || t.mayMissProducers
 }
 
 // replaceWith takes over the contents of o, which must not be used elsewhere.
 func (t *producerTable) replaceWith(o *producerTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.indexByID, t.entries, t.oldest, t.latest, t.incomplete = o.indexByID, o.entries, o.oldest, o.latest, o.incomplete
+	t.indexByID, t.entries, t.lruOldest, t.lruNewest, t.mayMissProducers = o.indexByID, o.entries, o.lruOldest, o.lruNewest, o.mayMissProducers
 }
 
 // count returns the number of producers in the table.
@@ -312,85 +312,85 @@ func (t *producerTable) count() int {
 	return len(t.entries)
 }
 
-// The methods from insert to setOlderOf maintain an LRU list that is linked by indexes into
+// The methods from insert to setLRUPredecessor maintain an LRU list that is linked by indexes into
 // t.entries, so that eviction finds the least recently active producer without a search. They
 // require t.mu to be held.
 
 // insert adds p as the most recently active producer and returns its index.
 func (t *producerTable) insert(p producerEntry) int32 {
 	if len(t.entries) >= maxProducers {
-		t.evict()
+		t.evictLeastRecentlyActive()
 	}
 	i := int32(len(t.entries))
 	t.entries = append(t.entries, p)
 	t.indexByID[p.id] = i
-	t.link(i)
+	t.appendToLRU(i)
 	return i
 }
 
-// evict removes the least recently active producer. It skips producers with an open transaction,
-// whose number the transaction coordinator limits.
-func (t *producerTable) evict() {
-	for i := t.oldest; i >= 0; i = t.entries[i].newer {
+// evictLeastRecentlyActive removes the least recently active producer. It skips producers with an
+// open transaction, whose number the transaction coordinator limits.
+func (t *producerTable) evictLeastRecentlyActive() {
+	for i := t.lruOldest; i >= 0; i = t.entries[i].lruNewer {
 		if t.entries[i].txnFirstOffset < 0 {
-			t.remove(i)
-			t.incomplete = true
+			t.removeAt(i)
+			t.mayMissProducers = true
 			return
 		}
 	}
 }
 
-// touch makes the producer at index i the most recently active one.
-func (t *producerTable) touch(i int32) {
-	if t.latest != i {
-		t.unlink(i)
-		t.link(i)
+// markRecentlyActive makes the producer at index i the most recently active one.
+func (t *producerTable) markRecentlyActive(i int32) {
+	if t.lruNewest != i {
+		t.removeFromLRU(i)
+		t.appendToLRU(i)
 	}
 }
 
-// remove deletes the producer at index i, and moves the last entry into the gap.
-func (t *producerTable) remove(i int32) {
-	t.unlink(i)
+// removeAt deletes the producer at index i, and moves the last entry into the gap.
+func (t *producerTable) removeAt(i int32) {
+	t.removeFromLRU(i)
 	delete(t.indexByID, t.entries[i].id)
 	last := int32(len(t.entries) - 1)
 	if i != last {
 		p := t.entries[last]
 		t.entries[i] = p
 		t.indexByID[p.id] = i
-		t.setNewerOf(p.older, i)
-		t.setOlderOf(p.newer, i)
+		t.setLRUSuccessor(p.lruOlder, i)
+		t.setLRUPredecessor(p.lruNewer, i)
 	}
 	t.entries = t.entries[:last]
 }
 
-func (t *producerTable) link(i int32) {
-	t.entries[i].older, t.entries[i].newer = t.latest, -1
-	t.setNewerOf(t.latest, i)
-	t.latest = i
+func (t *producerTable) appendToLRU(i int32) {
+	t.entries[i].lruOlder, t.entries[i].lruNewer = t.lruNewest, -1
+	t.setLRUSuccessor(t.lruNewest, i)
+	t.lruNewest = i
 }
 
-func (t *producerTable) unlink(i int32) {
+func (t *producerTable) removeFromLRU(i int32) {
 	p := &t.entries[i]
-	t.setNewerOf(p.older, p.newer)
-	t.setOlderOf(p.newer, p.older)
+	t.setLRUSuccessor(p.lruOlder, p.lruNewer)
+	t.setLRUPredecessor(p.lruNewer, p.lruOlder)
 }
 
-// setNewerOf makes i the successor of older, or the head of the list if older is -1.
-func (t *producerTable) setNewerOf(older, i int32) {
+// setLRUSuccessor makes i the successor of older, or the head of the list if older is -1.
+func (t *producerTable) setLRUSuccessor(older, i int32) {
 	if older < 0 {
-		t.oldest = i
+		t.lruOldest = i
 		return
 	}
-	t.entries[older].newer = i
+	t.entries[older].lruNewer = i
 }
 
-// setOlderOf makes i the predecessor of newer, or the tail of the list if newer is -1.
-func (t *producerTable) setOlderOf(newer, i int32) {
+// setLRUPredecessor makes i the predecessor of newer, or the tail of the list if newer is -1.
+func (t *producerTable) setLRUPredecessor(newer, i int32) {
 	if newer < 0 {
-		t.latest = i
+		t.lruNewest = i
 		return
 	}
-	t.entries[newer].older = i
+	t.entries[newer].lruOlder = i
 }
 
 // CheckProducer checks that a batch from an idempotent producer follows that producer's previous
@@ -404,86 +404,87 @@ func (t *producerTable) setOlderOf(newer, i int32) {
 // If b must be rejected, the error matches [ErrStaleProducer], [ErrOutOfSequence] or
 // [ErrUnknownProducer]. A batch without a producer ID is always accepted.
 func (l *Log) CheckProducer(b Batch) (first Offset, duplicate bool, err error) {
-	return l.producers.check(b)
+	return l.producers.checkSequence(b)
 }
 
 // ExpireProducers discards the state of the idempotent producers that have not appended for at
 // least the duration idle, and returns their number. It is safe for concurrent use.
 func (l *Log) ExpireProducers(now time.Time, idle time.Duration) int {
-	return l.producers.expire(now.UnixMilli(), idle.Milliseconds())
+	return l.producers.expireIdleProducers(now.UnixMilli(), idle.Milliseconds())
 }
 
 // Producer state is persisted in snapshots. One is taken at the base offset of each new segment,
 // and written durably by a later flush. Another is written, without a sync, whenever the recovery
 // point moves. Recovery loads the newest intact snapshot and replays the batches after it.
 
-// A pendingSnapshot is an encoded producer snapshot that has not been written yet.
-type pendingSnapshot struct {
-	at      Offset
+// A pendingProducerSnapshot is an encoded producer snapshot that has not been written yet.
+type pendingProducerSnapshot struct {
+	offset  Offset
 	payload []byte
 }
 
-// queueSnapshot takes a producer snapshot at the base offset of a new segment. l.mu must be held.
-func (l *Log) queueSnapshot() {
+// queueProducerSnapshot takes a producer snapshot at the base offset of a new segment. l.mu must be
+// held.
+func (l *Log) queueProducerSnapshot() {
 	if l.producers.hasState() {
-		l.state.pendingSnapshots = append(l.state.pendingSnapshots, pendingSnapshot{l.End(), l.producers.encode(l.End())})
+		l.state.pendingSnapshots = append(l.state.pendingSnapshots, pendingProducerSnapshot{l.End(), l.producers.encode(l.End())})
 	}
 }
 
-// saveProducers writes the pending snapshots and one of the current state, which is synced only if
-// sync is true. It also removes obsolete snapshots. state.busy must be held.
+// saveProducerSnapshots writes the pending snapshots and one of the current state, which is synced
+// only if sync is true. It also removes obsolete snapshots. The maintenance lock must be held.
 //
 // As long as the batches exist, snapshots only shorten recovery, so a failed write is ignored
 // unless sync is true. A failed sync is always an error.
-func (l *Log) saveProducers(sync bool) error {
+func (l *Log) saveProducerSnapshots(sync bool) error {
 	l.mu.Lock()
 	pending := l.state.pendingSnapshots
 	l.state.pendingSnapshots = nil
-	current := pendingSnapshot{at: l.End()}
-	if l.producers.hasState() && l.syncedSnapshot != current.at && (sync || !slices.Contains(l.snapshots, current.at)) {
-		current.payload = l.producers.encode(current.at)
+	current := pendingProducerSnapshot{offset: l.End()}
+	if l.producers.hasState() && l.syncedSnapshotOffset != current.offset && (sync || !slices.Contains(l.producerSnapshotOffsets, current.offset)) {
+		current.payload = l.producers.encode(current.offset)
 	}
 	l.mu.Unlock()
 	if sync && current.payload != nil {
 		pending = append(pending, current)
 	}
 	for _, d := range pending {
-		err := WriteFile(l.fsys, snapshotPath(l.dir, d.at), snapshotMagic, snapshotVersion, d.payload)
+		err := WriteFile(l.fsys, snapshotPath(l.dir, d.offset), snapshotMagic, snapshotVersion, d.payload)
 		switch {
 		case fsutil.IsSyncError(err):
-			return l.fail(err)
+			return l.failPermanently(err)
 		case err == nil:
-			l.snapshots, l.syncedSnapshot = append(l.snapshots, d.at), d.at
+			l.producerSnapshotOffsets, l.syncedSnapshotOffset = append(l.producerSnapshotOffsets, d.offset), d.offset
 		case sync:
 			return err
 		}
 	}
 	if !sync && current.payload != nil {
-		if err := writeUnsynced(l.fsys, snapshotPath(l.dir, current.at), snapshotMagic, snapshotVersion, current.payload); err == nil {
-			l.snapshots = append(l.snapshots, current.at)
+		if err := writeSmallFileUnsynced(l.fsys, snapshotPath(l.dir, current.offset), snapshotMagic, snapshotVersion, current.payload); err == nil {
+			l.producerSnapshotOffsets = append(l.producerSnapshotOffsets, current.offset)
 		}
 	}
-	l.pruneSnapshots()
+	l.pruneProducerSnapshots()
 	return nil
 }
 
-// pruneSnapshots removes the snapshots that are older than the newest one sure to survive a crash,
-// except for those at the base offset of a segment.
-func (l *Log) pruneSnapshots() {
-	if len(l.snapshots) < 2 {
+// pruneProducerSnapshots removes the snapshots that are older than the newest one sure to survive a
+// crash, except for those at the base offset of a segment.
+func (l *Log) pruneProducerSnapshots() {
+	if len(l.producerSnapshotOffsets) < 2 {
 		return
 	}
-	slices.Sort(l.snapshots)
+	slices.Sort(l.producerSnapshotOffsets)
 	l.mu.Lock()
 	segments := l.state.segments
 	l.mu.Unlock()
 	newest := Offset(-1)
-	if l.syncedSnapshot <= l.Flushed() {
-		newest = l.syncedSnapshot
+	if l.syncedSnapshotOffset <= l.Flushed() {
+		newest = l.syncedSnapshotOffset
 	}
-	l.snapshots = slices.DeleteFunc(slices.Compact(l.snapshots), func(at Offset) bool {
+	l.producerSnapshotOffsets = slices.DeleteFunc(slices.Compact(l.producerSnapshotOffsets), func(at Offset) bool {
 		i := findSegment(segments, at)
-		if at >= newest || i >= 0 && segments[i].base == at {
+		if at >= newest || i >= 0 && segments[i].baseOffset == at {
 			return false
 		}
 		return ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at))) == nil
@@ -494,9 +495,9 @@ func (l *Log) pruneSnapshots() {
 // next batch is written.
 func (l *Log) removeSnapshotsAfter(end Offset) error {
 	l.mu.Lock()
-	l.state.pendingSnapshots = slices.DeleteFunc(l.state.pendingSnapshots, func(d pendingSnapshot) bool { return d.at > end })
+	l.state.pendingSnapshots = slices.DeleteFunc(l.state.pendingSnapshots, func(d pendingProducerSnapshot) bool { return d.offset > end })
 	l.mu.Unlock()
-	for _, at := range l.snapshots {
+	for _, at := range l.producerSnapshotOffsets {
 		if at <= end {
 			continue
 		}
@@ -505,27 +506,27 @@ func (l *Log) removeSnapshotsAfter(end Offset) error {
 			return err
 		}
 	}
-	l.snapshots = slices.DeleteFunc(l.snapshots, func(at Offset) bool { return at > end })
-	if l.syncedSnapshot > end {
-		l.syncedSnapshot = -1
+	l.producerSnapshotOffsets = slices.DeleteFunc(l.producerSnapshotOffsets, func(at Offset) bool { return at > end })
+	if l.syncedSnapshotOffset > end {
+		l.syncedSnapshotOffset = -1
 	}
 	return nil
 }
 
-// rebuildProducers rebuilds the producer table from the newest usable snapshot and the batches
+// rebuildProducerState rebuilds the producer table from the newest usable snapshot and the batches
 // after it. emptyAt is an offset at which the table is known to have been empty, or -1.
-func (l *Log) rebuildProducers(emptyAt Offset) error {
-	slices.Sort(l.snapshots)
+func (l *Log) rebuildProducerState(emptyAt Offset) error {
+	slices.Sort(l.producerSnapshotOffsets)
 	from, found := max(emptyAt, l.Start()), newProducerTable()
 	if emptyAt < 0 && (from > 0 || l.bounds.compactedBelow > 0) {
-		found.setIncomplete()
+		found.markMayMissProducers()
 	}
-	for i := len(l.snapshots) - 1; i >= 0; i-- {
-		at := l.snapshots[i]
+	for i := len(l.producerSnapshotOffsets) - 1; i >= 0; i-- {
+		at := l.producerSnapshotOffsets[i]
 		if at > l.End() || at < emptyAt {
 			continue
 		}
-		t, err := l.readSnapshot(at)
+		t, err := l.readSnapshotOrRemoveCorrupt(at)
 		if err != nil {
 			return err
 		}
@@ -534,25 +535,25 @@ func (l *Log) rebuildProducers(emptyAt Offset) error {
 			break
 		}
 	}
-	if err := l.replayProducers(found, from); err != nil {
+	if err := l.replayProducerBatches(found, from); err != nil {
 		return err
 	}
 	l.producers.replaceWith(found)
 	return nil
 }
 
-// readSnapshot reads the producer snapshot at an offset. If it is corrupt or missing, readSnapshot
-// removes it and returns nil.
-func (l *Log) readSnapshot(at Offset) (*producerTable, error) {
-	t, err := readProducers(l.fsys, l.dir, at)
+// readSnapshotOrRemoveCorrupt reads the producer snapshot at an offset. If it is corrupt or
+// missing, readSnapshotOrRemoveCorrupt removes it and returns nil.
+func (l *Log) readSnapshotOrRemoveCorrupt(at Offset) (*producerTable, error) {
+	t, err := readProducerSnapshot(l.fsys, l.dir, at)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
 		return nil, ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at)))
 	}
 	return t, err
 }
 
-// replayProducers applies the batches from the given offset to the end of the log to t.
-func (l *Log) replayProducers(t *producerTable, from Offset) error {
+// replayProducerBatches applies the batches from the given offset to the end of the log to t.
+func (l *Log) replayProducerBatches(t *producerTable, from Offset) error {
 	if from >= l.End() {
 		return nil // common case, which needs no buffer
 	}
@@ -568,7 +569,7 @@ func (l *Log) replayProducers(t *producerTable, from Offset) error {
 			if b, data, err = SplitBatch(data); err != nil {
 				return err
 			}
-			t.update(b, now)
+			t.applyBatch(b, now)
 			from = b.Next()
 		}
 	}

@@ -26,7 +26,7 @@ func clientBatchAt(first Offset, id int64, epoch int16, sequence int32, n int) B
 func tableWithBatches(batches ...Batch) *producerTable {
 	t := newProducerTable()
 	for _, b := range batches {
-		t.update(b, 1000)
+		t.applyBatch(b, 1000)
 	}
 	return t
 }
@@ -73,7 +73,7 @@ func TestProducerTableChecksSequenceAndEpoch(t *testing.T) {
 		"a negative id":                               {five(), clientBatch(-2, 3, 0, 5), -1, ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
-			first, duplicate, err := c.table.check(c.b)
+			first, duplicate, err := c.table.checkSequence(c.b)
 			require.ErrorIs(t, err, c.err)
 			require.Equal(t, c.duplicate >= 0, duplicate)
 			if duplicate {
@@ -81,7 +81,7 @@ func TestProducerTableChecksSequenceAndEpoch(t *testing.T) {
 			}
 		})
 	}
-	_, _, err := five().check(clientBatch(7, 3, 12, 1))
+	_, _, err := five().checkSequence(clientBatch(7, 3, 12, 1))
 	require.EqualError(t, err, "log: out of sequence: producer 7 epoch 3 at sequence 12 where 10 follows")
 }
 
@@ -90,10 +90,10 @@ func TestProducerTableChecksSequenceAndEpoch(t *testing.T) {
 func TestProducerTableRejectsSecondBatchBeforeFirst(t *testing.T) {
 	table := newProducerTable()
 	arrive := func(b Batch, at Offset) error {
-		_, duplicate, err := table.check(b)
+		_, duplicate, err := table.checkSequence(b)
 		if err == nil && !duplicate {
 			b.Place(at, 1)
-			table.update(b, 1000)
+			table.applyBatch(b, 1000)
 		}
 		return err
 	}
@@ -103,7 +103,7 @@ func TestProducerTableRejectsSecondBatchBeforeFirst(t *testing.T) {
 
 	// An incomplete table cannot tell whether the first batch is missing or was forgotten.
 	table = newProducerTable()
-	table.setIncomplete()
+	table.markMayMissProducers()
 	require.ErrorIs(t, arrive(clientBatch(7, 0, 3, 2), 0), ErrUnknownProducer)
 	require.NoError(t, arrive(clientBatch(7, 0, 0, 3), 0))
 	require.ErrorIs(t, arrive(clientBatch(7, 0, 4, 2), 0), ErrOutOfSequence)
@@ -111,88 +111,88 @@ func TestProducerTableRejectsSecondBatchBeforeFirst(t *testing.T) {
 
 func TestProducerTableExpiresIdleProducers(t *testing.T) {
 	table := newProducerTable()
-	table.update(clientBatchAt(0, 1, 0, 0, 1), 1000)
-	table.update(clientBatchAt(1, 2, 0, 0, 1), 2000)
-	table.update(withAttrs(clientBatchAt(2, 3, 0, 0, 1), attrTransactional), 1000)
-	table.update(clientBatchAt(3, 4, 0, 0, 1), 500)
-	table.update(clientBatchAt(4, 4, 0, 1, 1), 1001)
-	require.Zero(t, table.expire(1999, 1000))
-	require.False(t, table.incomplete)
-	require.Equal(t, 1, table.expire(2000, 1000))
-	require.True(t, table.incomplete)
+	table.applyBatch(clientBatchAt(0, 1, 0, 0, 1), 1000)
+	table.applyBatch(clientBatchAt(1, 2, 0, 0, 1), 2000)
+	table.applyBatch(withAttrs(clientBatchAt(2, 3, 0, 0, 1), attrTransactional), 1000)
+	table.applyBatch(clientBatchAt(3, 4, 0, 0, 1), 500)
+	table.applyBatch(clientBatchAt(4, 4, 0, 1, 1), 1001)
+	require.Zero(t, table.expireIdleProducers(1999, 1000))
+	require.False(t, table.mayMissProducers)
+	require.Equal(t, 1, table.expireIdleProducers(2000, 1000))
+	require.True(t, table.mayMissProducers)
 	require.Equal(t, 3, table.count())
-	_, _, err := table.check(clientBatch(1, 0, 1, 1))
+	_, _, err := table.checkSequence(clientBatch(1, 0, 1, 1))
 	require.ErrorIs(t, err, ErrUnknownProducer)
-	_, _, err = table.check(clientBatch(4, 0, 2, 1))
+	_, _, err = table.checkSequence(clientBatch(4, 0, 2, 1))
 	require.NoError(t, err)
-	require.Equal(t, 2, table.expire(9000, 1000))
-	_, _, err = table.check(clientBatch(3, 0, 1, 1))
+	require.Equal(t, 2, table.expireIdleProducers(9000, 1000))
+	_, _, err = table.checkSequence(clientBatch(3, 0, 1, 1))
 	require.NoError(t, err, "a producer with an open transaction does not expire")
 }
 
 func TestProducerTableEvictsLeastRecentlyActive(t *testing.T) {
 	table := newProducerTable()
-	table.update(withAttrs(clientBatchAt(0, 0, 0, 0, 1), attrTransactional), 1000)
+	table.applyBatch(withAttrs(clientBatchAt(0, 0, 0, 0, 1), attrTransactional), 1000)
 	for id := range int64(maxProducers) {
-		table.update(clientBatchAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
+		table.applyBatch(clientBatchAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
 	}
 	require.Equal(t, maxProducers, table.count())
-	require.False(t, table.incomplete)
-	table.update(clientBatchAt(20_000, 1, 0, 1, 1), 1000)
-	table.update(clientBatchAt(20_001, maxProducers, 0, 0, 1), 1000)
+	require.False(t, table.mayMissProducers)
+	table.applyBatch(clientBatchAt(20_000, 1, 0, 1, 1), 1000)
+	table.applyBatch(clientBatchAt(20_001, maxProducers, 0, 0, 1), 1000)
 	require.Equal(t, maxProducers, table.count())
-	require.True(t, table.incomplete)
+	require.True(t, table.mayMissProducers)
 	for id, want := range map[int64]error{0: nil, 1: nil, 2: ErrUnknownProducer, 3: nil, maxProducers: nil} {
 		sequence := int32(1)
 		if id < 2 {
 			sequence = 2
 		}
-		_, _, err := table.check(clientBatch(id, 0, sequence, 1))
+		_, _, err := table.checkSequence(clientBatch(id, 0, sequence, 1))
 		require.ErrorIs(t, err, want, "producer %d", id)
 	}
-	table.update(withAttrs(clientBatchAt(20_002, 0, 1, -1, 1), attrControl), 1000)
+	table.applyBatch(withAttrs(clientBatchAt(20_002, 0, 1, -1, 1), attrControl), 1000)
 	for id := range int64(maxProducers) {
-		table.update(clientBatchAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
+		table.applyBatch(clientBatchAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
 	}
 	require.Equal(t, maxProducers, table.count())
 	_, known := table.indexByID[0]
 	require.False(t, known, "its transaction is over")
 }
 
-func TestProducerTableReportsInexactTruncation(t *testing.T) {
+func TestProducerStateNeedsRebuildIfTruncationRemovesAllKnownBatches(t *testing.T) {
 	full := func() *producerTable {
 		table := newProducerTable()
 		for i := range int32(7) {
-			table.update(clientBatchAt(Offset(i)*10, 7, 1, i, 1), 1000)
+			table.applyBatch(clientBatchAt(Offset(i)*10, 7, 1, i, 1), 1000)
 		}
-		table.update(clientBatchAt(25, 8, 0, 0, 1), 1000)
+		table.applyBatch(clientBatchAt(25, 8, 0, 0, 1), 1000)
 		return table
 	}
 	table := full()
 	require.True(t, table.truncateEnd(61))
 	require.Equal(t, full().encode(100), table.encode(100))
 	require.True(t, table.truncateEnd(60))
-	require.False(t, table.incomplete)
-	_, _, err := table.check(clientBatch(7, 1, 6, 1))
+	require.False(t, table.mayMissProducers)
+	_, _, err := table.checkSequence(clientBatch(7, 1, 6, 1))
 	require.NoError(t, err)
-	first, duplicate, err := table.check(clientBatch(7, 1, 5, 1))
+	first, duplicate, err := table.checkSequence(clientBatch(7, 1, 5, 1))
 	require.NoError(t, err)
 	require.True(t, duplicate)
 	require.EqualValues(t, 50, first)
 
 	require.True(t, table.truncateEnd(26))
 	require.False(t, table.truncateEnd(25), "producer 8 has no batches left")
-	require.True(t, table.incomplete)
+	require.True(t, table.mayMissProducers)
 	require.Equal(t, 1, table.count())
 	table = full()
 	require.False(t, table.truncateEnd(20), "producer 7 has two older batches outside the window")
 	require.Zero(t, table.count())
-	_, _, err = table.check(clientBatch(7, 1, 2, 1))
+	_, _, err = table.checkSequence(clientBatch(7, 1, 2, 1))
 	require.ErrorIs(t, err, ErrUnknownProducer)
 
 	table = tableWithBatches(withAttrs(clientBatchAt(0, 7, 0, 0, 1), attrTransactional), clientBatchAt(1, 7, 0, 1, 1))
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
-	table.update(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
+	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
 	table = tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), withAttrs(clientBatchAt(1, 7, 0, 1, 1), attrTransactional))
 	require.EqualValues(t, 1, table.entries[0].txnFirstOffset)
@@ -207,41 +207,41 @@ func TestProducerTableAppliesTransactionMarker(t *testing.T) {
 	end.Place(11, 1)
 	table := tableWithBatches(withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional), end)
 	p := table.entries[0]
-	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.count), int64(p.coordinatorEpoch), int64(p.txnFirstOffset)})
-	_, _, err := table.check(clientBatch(7, 2, 0, 1))
+	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.batchCount), int64(p.coordinatorEpoch), int64(p.txnFirstOffset)})
+	_, _, err := table.checkSequence(clientBatch(7, 2, 0, 1))
 	require.NoError(t, err)
-	_, _, err = table.check(clientBatch(7, 2, 1, 1))
+	_, _, err = table.checkSequence(clientBatch(7, 2, 1, 1))
 	require.ErrorIs(t, err, ErrOutOfSequence)
-	_, _, err = table.check(clientBatch(7, 1, 1, 1))
+	_, _, err = table.checkSequence(clientBatch(7, 1, 1, 1))
 	require.ErrorIs(t, err, ErrStaleProducer)
-	require.False(t, table.isLastBatch(end))
+	require.False(t, table.isLastBatchOfProducer(end))
 	same := tableWithBatches(clientBatchAt(10, 7, 2, 0, 1), end)
-	_, _, err = same.check(clientBatch(7, 2, 1, 1))
+	_, _, err = same.checkSequence(clientBatch(7, 2, 1, 1))
 	require.ErrorIs(t, err, ErrOutOfSequence, "sequences restart after a marker")
 	require.False(t, table.truncateEnd(11), "the batches before the marker are no longer in the table")
 }
 
-func TestProducerTableIgnoresRepeatedUpdate(t *testing.T) {
+func TestProducerTableIgnoresBatchAppliedTwice(t *testing.T) {
 	b := clientBatchAt(5, 7, 1, 0, 2)
 	require.Equal(t, tableWithBatches(b).encode(9), tableWithBatches(b, b).encode(9))
 }
 
 func TestProducerTableIgnoresBatchWithoutSequence(t *testing.T) {
 	table := tableWithBatches(clientBatchAt(0, 7, 1, -1, 1))
-	require.Nil(t, table.entries[0].newest())
-	_, err := decodeProducers(table.encode(1), 1)
+	require.Nil(t, table.entries[0].newestBatch())
+	_, err := decodeProducerSnapshot(table.encode(1), 1)
 	require.NoError(t, err)
 }
 
-func TestProducerTableIdentifiesLastBatch(t *testing.T) {
+func TestProducerTableIdentifiesLastBatchOfEachProducer(t *testing.T) {
 	old, last := clientBatchAt(0, 7, 0, 0, 2), clientBatchAt(2, 7, 0, 2, 2)
 	table := tableWithBatches(old, last)
-	require.False(t, table.isLastBatch(old))
-	require.True(t, table.isLastBatch(last))
-	require.False(t, table.isLastBatch(clientBatchAt(2, 8, 0, 2, 2)))
-	require.False(t, table.isLastBatch(keyedBatch(2, 0, 0, "a", "b")))
-	table.expire(5000, 1)
-	require.False(t, table.isLastBatch(last))
+	require.False(t, table.isLastBatchOfProducer(old))
+	require.True(t, table.isLastBatchOfProducer(last))
+	require.False(t, table.isLastBatchOfProducer(clientBatchAt(2, 8, 0, 2, 2)))
+	require.False(t, table.isLastBatchOfProducer(keyedBatch(2, 0, 0, "a", "b")))
+	table.expireIdleProducers(5000, 1)
+	require.False(t, table.isLastBatchOfProducer(last))
 }
 
 func TestProducerTableDoesNotAllocateForKnownProducer(t *testing.T) {
@@ -251,13 +251,13 @@ func TestProducerTableDoesNotAllocateForKnownProducer(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(1000, func() {
 		b = withProducerInPlace(b, sequence)
 		b.Place(Offset(sequence)+1, 1)
-		_, duplicate, err := table.check(b)
+		_, duplicate, err := table.checkSequence(b)
 		if err != nil || duplicate {
 			t.Fatal(duplicate, err)
 		}
-		table.update(b, 1000)
-		table.update(none, 1000)
-		_, _, _ = table.check(none)
+		table.applyBatch(b, 1000)
+		table.applyBatch(none, 1000)
+		_, _, _ = table.checkSequence(none)
 		sequence++
 	}))
 	require.Equal(t, 2, table.count())
@@ -265,7 +265,7 @@ func TestProducerTableDoesNotAllocateForKnownProducer(t *testing.T) {
 
 func withProducerInPlace(b Batch, sequence int32) Batch {
 	for i := range 4 {
-		b[atSequence+i] = byte(sequence >> (24 - 8*i))
+		b[batchBaseSequencePos+i] = byte(sequence >> (24 - 8*i))
 	}
 	return b
 }

@@ -31,8 +31,8 @@ func SetAside(fsys FS, dir string) error {
 	}
 	var metadata []string
 	for _, name := range slices.Backward(names) { // the newest segment first
-		_, segment := parseSegment(name)
-		_, _, swap := parseSwap(name)
+		_, segment := parseSegmentFileName(name)
+		_, _, swap := parseSwapFileName(name)
 		switch {
 		case segment || swap:
 			if err := quarantineFile(fsys, filepath.Join(dir, name), slices.Contains(names, name+quarantineSuffix)); err != nil {
@@ -59,13 +59,13 @@ func quarantineFile(fsys FS, path string, exists bool) error {
 
 // isMetadataFile reports whether name belongs to a log but is not a segment.
 func isMetadataFile(name string) bool {
-	for _, suffix := range append([]string{indexSuffix, timeIndexSuffix, sealSuffix, snapshotSuffix}, temporarySuffixes...) {
-		if _, ok := parseName(name, suffix); ok {
+	for _, suffix := range append([]string{offsetIndexSuffix, timeIndexSuffix, segmentSealSuffix, snapshotSuffix}, temporarySuffixes...) {
+		if _, ok := parseOffsetFileName(name, suffix); ok {
 			return true
 		}
 	}
 	switch strings.TrimSuffix(name, tempSuffix) {
-	case checkpointFileName, epochsFile, boundsFile, lostFile:
+	case checkpointFileName, epochCheckpointFileName, boundsFileName, dataLossMarkerFileName:
 		return true
 	}
 	return false

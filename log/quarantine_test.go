@@ -13,8 +13,8 @@ import (
 
 // SetAside leaves a directory that opens as an empty log, and keeps the old segments for an
 // operator.
-func TestSetAsideEmptiesLogAndQuarantinesSegments(t *testing.T) {
-	d, _ := closedLog(t)
+func TestQuarantineEmptiesLogAndKeepsSegmentFiles(t *testing.T) {
+	d, _ := diskWithClosedLog(t)
 	for _, name := range []string{"partition", "d.txt", "00000000000000000000.log.damaged"} {
 		f, err := d.Create("d/" + name)
 		require.NoError(t, err)
@@ -33,7 +33,7 @@ func TestSetAsideEmptiesLogAndQuarantinesSegments(t *testing.T) {
 	require.Equal(t, first, fileContents(t, d, want[0]))
 	require.Len(t, listFiles(t, d, ""), len(want)+3, "the log's other files are removed and unrelated files are kept")
 
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	require.Zero(t, l.Start())
 	require.Zero(t, l.End())
 	require.Zero(t, l.RemovedBelow())
@@ -56,10 +56,10 @@ func TestSetAsideEmptiesLogAndQuarantinesSegments(t *testing.T) {
 }
 
 // After a crash at any call, repeating SetAside yields an empty log and quarantines every segment.
-func TestSetAsideResumesAfterCrash(t *testing.T) {
+func TestSegmentQuarantineCanBeRepeatedAfterCrash(t *testing.T) {
 	for _, how := range crashKinds {
 		for n := 1; ; n++ {
-			d, _ := closedLog(t)
+			d, _ := diskWithClosedLog(t)
 			segments := listFiles(t, d, ".log")
 			d.Crash(n)
 			err := log.SetAside(d, "d")
@@ -67,14 +67,14 @@ func TestSetAsideResumesAfterCrash(t *testing.T) {
 				break
 			}
 			require.ErrorIs(t, err, logtest.ErrCrashed)
-			require.NoError(t, how.run(d, rand.New(rand.NewSource(int64(n)))))
+			require.NoError(t, how.applyDataLoss(d, rand.New(rand.NewSource(int64(n)))))
 			require.NoError(t, log.SetAside(d, "d"), "%s at call %d", how.name, n)
 			var left []string
 			for _, name := range listFiles(t, d, ".aside") {
 				left = append(left, strings.TrimSuffix(name, ".aside"))
 			}
 			require.Equal(t, segments, left, "%s at call %d", how.name, n)
-			l := openLog(t, d, "d", smallSegments)
+			l := openLog(t, d, "d", smallSegmentsConfig)
 			require.Zero(t, l.End(), "%s at call %d", how.name, n)
 			require.NoError(t, l.Close())
 		}
@@ -82,9 +82,9 @@ func TestSetAsideResumesAfterCrash(t *testing.T) {
 }
 
 // Scrub reads from the disk even if the batches are cached.
-func TestScrubBypassesCache(t *testing.T) {
+func TestScrubReadsFromDiskEvenIfBatchesAreCached(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	cfg := smallSegments
+	cfg := smallSegmentsConfig
 	cfg.Memory = log.NewMemory(1 << 20)
 	l := openLog(t, d, "d", cfg)
 	defer l.Close()

@@ -33,7 +33,7 @@ func (l *Log) readInto(buf []byte, from, upTo Offset, maxBytes int) ([]byte, err
 		if err != nil || r.segment == nil {
 			return data, err
 		}
-		data, err = l.readDisk(&r, buf)
+		data, err = l.readFromDisk(&r, buf)
 		if l.finishRead(&r, err == nil) {
 			return data, err
 		}
@@ -50,9 +50,9 @@ func (l *Log) Scrub(from Offset, buf []byte) (Offset, error) {
 		if err != nil || r.segment == nil {
 			return from, err
 		}
-		_, err = l.readDisk(&r, buf)
+		_, err = l.readFromDisk(&r, buf)
 		if l.finishRead(&r, err == nil) {
-			return max(from, r.next), err
+			return max(from, r.nextOffset), err
 		}
 	}
 }
@@ -60,19 +60,20 @@ func (l *Log) Scrub(from Offset, buf []byte) (Offset, error) {
 // A diskRead is one read from a segment file, based on a snapshot of the log's state. If the log is
 // truncated before the read finishes, the read is retried.
 type diskRead struct {
-	segment     *segment
-	from, to    Offset // to is the lower of segmentEnd and the caller's bound
-	segmentEnd  Offset // end of the segment, which no valid batch crosses
-	limit       int
-	epochs      epochCache
-	truncations int
+	segment              *segment
+	fromOffset, toOffset Offset // toOffset is the lower of segmentEnd and the caller's bound
+	segmentEnd           Offset // end of the segment, which no valid batch crosses
+	maxBytes             int
+	epochs               epochCache
+	truncationCount      int
 
-	// pos and first locate the batch that contains from. pos is -1 until it has been found.
-	pos   int64
-	first Offset
-	// next and nextPos locate the end of the batches that were read.
-	next    Offset
-	nextPos int64
+	// firstBatchPos and firstBatchOffset locate the batch that contains fromOffset. firstBatchPos
+	// is -1 until it has been found.
+	firstBatchPos    int64
+	firstBatchOffset Offset
+	// nextOffset and nextPos locate the end of the batches that were read.
+	nextOffset Offset
+	nextPos    int64
 }
 
 // planRead serves a read from the tail cache if useCache is true and the batches are there. If the
@@ -95,26 +96,27 @@ func (l *Log) planRead(from, upTo Offset, maxBytes int, useCache bool) (diskRead
 		return diskRead{}, nil, nil
 	}
 	if useCache {
-		if c, ok := st.tail.lend(from); ok {
-			entries := c.segment.index.entries
+		if c, ok := st.tailCache.shareWithReader(from); ok {
+			entries := c.segment.index.offsetEntries
 			l.mu.Unlock()
-			return diskRead{}, c.read(from, to, maxBytes, entries), nil
+			return diskRead{}, c.readRange(from, to, maxBytes, entries), nil
 		}
 	}
 	defer l.mu.Unlock()
 	i := findSegment(st.segments, from)
 	s := st.segments[i]
 	if i+1 < len(st.segments) {
-		segmentEnd = st.segments[i+1].base
+		segmentEnd = st.segments[i+1].baseOffset
 		to = min(to, segmentEnd)
 	}
 	s.pin()
 	r := diskRead{
-		segment: s, from: from, to: to, segmentEnd: segmentEnd, limit: maxBytes, epochs: st.epochs, truncations: st.truncations,
-		pos: st.cursors.find(s, from), first: from,
+		segment: s, fromOffset: from, toOffset: to, segmentEnd: segmentEnd, maxBytes: maxBytes,
+		epochs: st.epochs, truncationCount: st.truncationCount,
+		firstBatchPos: st.cursors.findFilePos(s, from), firstBatchOffset: from,
 	}
-	if r.pos >= 0 {
-		r.limit = alignToBatch(s.index.entries, r.pos, maxBytes)
+	if r.firstBatchPos >= 0 {
+		r.maxBytes = alignLimitToBatchBoundary(s.index.offsetEntries, r.firstBatchPos, maxBytes)
 	}
 	return r, nil, nil
 }
@@ -126,19 +128,19 @@ func (l *Log) finishRead(r *diskRead, succeeded bool) bool {
 	l.unpin(r.segment)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if (l.state.truncations != r.truncations || r.segment.dead && !succeeded) && !l.state.closed {
+	if (l.state.truncationCount != r.truncationCount || r.segment.retired && !succeeded) && !l.state.closed {
 		return false
 	}
 	if succeeded && r.nextPos > 0 {
-		l.state.cursors.move(r.from, readCursor{offset: r.next, segment: r.segment, pos: r.nextPos})
+		l.state.cursors.advanceCursor(r.fromOffset, readCursor{offset: r.nextOffset, segment: r.segment, filePos: r.nextPos})
 	}
 	return true
 }
 
-// alignToBatch lowers limit so that a read from pos ends at a batch boundary known from the index.
-// This avoids reading part of a batch that the next read would fetch again. A wrong index entry
-// only loses that optimization.
-func alignToBatch(entries []indexEntry, pos int64, limit int) int {
+// alignLimitToBatchBoundary lowers limit so that a read from pos ends at a batch boundary known
+// from the index. This avoids reading part of a batch that the next read would fetch again. A wrong
+// index entry only loses that optimization.
+func alignLimitToBatchBoundary(entries []offsetIndexEntry, pos int64, limit int) int {
 	i := sort.Search(len(entries), func(i int) bool { return int64(entries[i].position) > pos+int64(limit) }) - 1
 	if i < 0 || i == len(entries)-1 || int64(entries[i].position) <= pos {
 		return limit
@@ -146,23 +148,23 @@ func alignToBatch(entries []indexEntry, pos int64, limit int) int {
 	return int(int64(entries[i].position) - pos)
 }
 
-// readDisk reads and validates the batches of r. It uses into as the buffer if that is large
+// readFromDisk reads and validates the batches of r. It uses into as the buffer if that is large
 // enough.
-func (l *Log) readDisk(r *diskRead, into []byte) ([]byte, error) {
-	file, size, err := l.openPinned(r.segment)
+func (l *Log) readFromDisk(r *diskRead, into []byte) ([]byte, error) {
+	file, size, err := l.openPinnedSegment(r.segment)
 	if err != nil {
 		return nil, err
 	}
-	if r.pos < 0 {
-		if err := l.seek(r, file, size); err != nil {
+	if r.firstBatchPos < 0 {
+		if err := l.seekToBatch(r, file, size); err != nil {
 			return nil, err
 		}
 	}
-	buf, err := readBatches(into, file, r.pos, size, r.limit)
+	buf, err := readBatches(into, file, r.firstBatchPos, size, r.maxBytes)
 	if err != nil {
-		return nil, withLocation(err, r.segment.name(), r.pos, r.first)
+		return nil, errorWithFileLocation(err, r.segment.name(), r.firstBatchPos, r.firstBatchOffset)
 	}
-	n, next := 0, r.first
+	n, next := 0, r.firstBatchOffset
 	for n < len(buf) {
 		b, _, err := SplitBatch(buf[n:])
 		if err == nil {
@@ -172,17 +174,17 @@ func (l *Log) readDisk(r *diskRead, into []byte) ([]byte, error) {
 			err = b.Check()
 		}
 		if err == nil && b.Last() >= r.segmentEnd {
-			err = badBatch("last offset")
+			err = corruptBatchError("last offset")
 		}
 		if err != nil && n == 0 {
-			return nil, withLocation(err, r.segment.name(), r.pos, r.first)
+			return nil, errorWithFileLocation(err, r.segment.name(), r.firstBatchPos, r.firstBatchOffset)
 		}
-		if err != nil || b.Last() >= r.to {
+		if err != nil || b.Last() >= r.toOffset {
 			break // an invalid batch is reported only by a read that starts with it
 		}
 		n, next = n+len(b), b.Next()
 	}
-	r.next, r.nextPos = next, r.pos+int64(n)
+	r.nextOffset, r.nextPos = next, r.firstBatchPos+int64(n)
 	if n < cap(buf)/2 && len(into) == 0 {
 		return append([]byte(nil), buf[:n]...), nil
 	}
@@ -229,33 +231,33 @@ func readExactly(into []byte, file File, pos, n int64) ([]byte, error) {
 
 const seekReadSize = 8 << 10 // a little more than the default distance between index entries
 
-// seek sets r.pos and r.first to the batch that contains r.from. It starts at the nearest index
-// entry and follows the batch headers from there.
-func (l *Log) seek(r *diskRead, file File, size int64) error {
+// seekToBatch sets r.firstBatchPos and r.firstBatchOffset to the batch that contains r.fromOffset.
+// It starts at the nearest index entry and follows the batch headers from there.
+func (l *Log) seekToBatch(r *diskRead, file File, size int64) error {
 	s := r.segment
 	entries, _, err := l.loadIndex(s, file, size)
 	if err != nil {
 		return err
 	}
 	sc := &segmentScanner{file: file, size: size, readSize: seekReadSize}
-	pos, first, err := seekStart(r, sc, entries)
+	pos, first, err := seekStartFromIndex(r, sc, entries)
 	if err != nil {
 		return err
 	}
 	before, beforeFirst := pos, first
 	for {
-		b, err := sc.header(pos)
+		b, err := sc.readHeaderAt(pos)
 		if err == nil {
 			err = b.checkOffsetAndEpoch(first, r.epochs)
 		}
 		if err != nil {
-			if cause := corruptionAt(sc, before); cause != nil {
+			if cause := checkBatchAt(sc, before); cause != nil {
 				err, pos, first = cause, before, beforeFirst // a corrupt previous header led to the wrong position
 			}
-			return withLocation(err, s.name(), pos, first)
+			return errorWithFileLocation(err, s.name(), pos, first)
 		}
-		if b.Last() >= r.from {
-			r.pos, r.first = pos, first
+		if b.Last() >= r.fromOffset {
+			r.firstBatchPos, r.firstBatchOffset = pos, first
 			return nil
 		}
 		before, beforeFirst = pos, first
@@ -263,9 +265,9 @@ func (l *Log) seek(r *diskRead, file File, size int64) error {
 	}
 }
 
-// corruptionAt returns an error if the batch at pos is invalid in itself. It ignores I/O errors.
-func corruptionAt(sc *segmentScanner, pos int64) error {
-	b, err := sc.batch(pos)
+// checkBatchAt returns an error if the batch at pos is invalid in itself. It ignores I/O errors.
+func checkBatchAt(sc *segmentScanner, pos int64) error {
+	b, err := sc.readBatchAt(pos)
 	if err == nil {
 		err = b.Check()
 	}
@@ -275,24 +277,24 @@ func corruptionAt(sc *segmentScanner, pos int64) error {
 	return nil
 }
 
-// seekStart uses the index to find a batch at or before r.from. It falls back to the start of the
-// segment if the index entry does not point to the expected batch.
-func seekStart(r *diskRead, sc *segmentScanner, entries []indexEntry) (pos int64, first Offset, err error) {
+// seekStartFromIndex uses the index to find a batch at or before r.fromOffset. It falls back to the
+// start of the segment if the index entry does not point to the expected batch.
+func seekStartFromIndex(r *diskRead, sc *segmentScanner, entries []offsetIndexEntry) (pos int64, first Offset, err error) {
 	s := r.segment
-	e, found := findEntry(entries, s.base, r.from)
+	e, found := findOffsetIndexEntry(entries, s.baseOffset, r.fromOffset)
 	if !found {
-		return 0, s.base, nil
+		return 0, s.baseOffset, nil
 	}
 	pos = int64(e.position)
-	b, err := sc.batch(pos)
+	b, err := sc.readBatchAt(pos)
 	if err == nil {
 		err = errors.Join(b.checkOffsetAndEpoch(b.First(), r.epochs), b.Check())
 	}
 	switch {
-	case err == nil && b.Last() == s.base+Offset(e.offset):
+	case err == nil && b.Last() == s.baseOffset+Offset(e.relativeOffset):
 		return pos, b.First(), nil
 	case err == nil || isInvalidData(err):
-		return 0, s.base, nil
+		return 0, s.baseOffset, nil
 	}
 	return 0, 0, err
 }
@@ -302,7 +304,7 @@ func seekStart(r *diskRead, sc *segmentScanner, entries []indexEntry) (pos int64
 // with offsets, so later records may have earlier timestamps. It is safe for concurrent use.
 func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 	for {
-		off, ok, err = l.findTime(t, upTo)
+		off, ok, err = l.findOffsetByTimestamp(t, upTo)
 		// Retry if segments were removed or replaced during the search.
 		if !errors.Is(err, ErrOutOfRange) && !errors.Is(err, errSegmentChanged) {
 			return off, ok, err
@@ -310,7 +312,7 @@ func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 	}
 }
 
-func (l *Log) findTime(t int64, upTo Offset) (Offset, bool, error) {
+func (l *Log) findOffsetByTimestamp(t int64, upTo Offset) (Offset, bool, error) {
 	start, end := l.FirstLive(), min(upTo, l.End())
 	l.mu.Lock()
 	segments, closed := l.state.segments, l.state.closed
@@ -319,21 +321,21 @@ func (l *Log) findTime(t int64, upTo Offset) (Offset, bool, error) {
 		return 0, false, ErrClosed
 	}
 	for i, s := range segments {
-		if s.base >= end {
+		if s.baseOffset >= end {
 			break
 		}
 		to := end
 		if i+1 < len(segments) {
-			to = min(to, segments[i+1].base)
+			to = min(to, segments[i+1].baseOffset)
 		}
-		from, found, err := l.timeSearchStart(s, t)
+		from, found, err := l.timestampSearchStart(s, t)
 		if err != nil {
 			return 0, false, err
 		}
 		if !found || to <= start {
 			continue
 		}
-		off, ok, err := l.scanTimes(t, max(from, start), to)
+		off, ok, err := l.scanForTimestamp(t, max(from, start), to)
 		if err != nil || ok {
 			return off, ok, err
 		}
@@ -341,31 +343,31 @@ func (l *Log) findTime(t int64, upTo Offset) (Offset, bool, error) {
 	return 0, false, nil
 }
 
-// timeSearchStart returns the offset in s at which to start searching for timestamp t. found is
-// false if all of its records are older.
-func (l *Log) timeSearchStart(s *segment, t int64) (from Offset, found bool, err error) {
-	_, d, err := l.sizeAndDigest(s)
-	if err != nil || d.maxTime < t {
+// timestampSearchStart returns the offset in s at which to start searching for timestamp t. found
+// is false if all of its records are older.
+func (l *Log) timestampSearchStart(s *segment, t int64) (from Offset, found bool, err error) {
+	_, d, err := l.segmentSizeAndDigest(s)
+	if err != nil || d.maxTimestamp < t {
 		return 0, false, err
 	}
 	l.mu.Lock()
 	s.pin()
 	l.mu.Unlock()
 	defer l.unpin(s)
-	file, size, err := l.openPinned(s)
-	if l.wasRemoved(s, err) {
+	file, size, err := l.openPinnedSegment(s)
+	if l.isConcurrentRemovalError(s, err) {
 		return 0, false, errSegmentChanged
 	}
 	if err != nil {
 		return 0, false, err
 	}
 	_, times, err := l.loadIndex(s, file, size)
-	return findTime(times, s.base, t) + 1, true, err
+	return searchTimeIndex(times, s.baseOffset, t) + 1, true, err
 }
 
-// scanTimes returns the first record from offset from on whose timestamp is at least t, searching
-// the batches that end below to.
-func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
+// scanForTimestamp returns the first record from offset from on whose timestamp is at least t,
+// searching the batches that end below to.
+func (l *Log) scanForTimestamp(t int64, from, to Offset) (Offset, bool, error) {
 	for from < to {
 		data, err := l.Read(from, to, seekReadSize)
 		if err != nil {
@@ -379,7 +381,7 @@ func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 			if b, data, err = SplitBatch(data); err != nil {
 				return 0, false, err
 			}
-			if off, ok, err := b.offsetAt(l.cfg.Memory.inflateBudget, t, from); err != nil || ok {
+			if off, ok, err := b.findOffsetByTimestamp(l.cfg.Memory.decompressionBudget, t, from); err != nil || ok {
 				return off, ok, err
 			}
 			from = b.Next()
@@ -388,19 +390,19 @@ func (l *Log) scanTimes(t int64, from, to Offset) (Offset, bool, error) {
 	return 0, false, nil
 }
 
-// offsetAt returns the first record of b whose offset is at least from and whose timestamp is at
-// least t.
-func (b Batch) offsetAt(budget *inflateBudget, t int64, from Offset) (off Offset, found bool, err error) {
+// findOffsetByTimestamp returns the first record of b whose offset is at least from and whose
+// timestamp is at least t.
+func (b Batch) findOffsetByTimestamp(budget *decompressionBudget, t int64, from Offset) (off Offset, found bool, err error) {
 	if b.Count() == 0 || b.MaxTimestamp() < t {
 		return 0, false, nil
 	}
-	useAppendTime := b.Attributes()&attrAppendTime != 0 // every record has the batch's maximum timestamp
-	err = budget.withRecords(context.Background(), b, MaxInflatedBytes, func(records []byte) error {
-		for h, err := range recordHeads(b, records) {
+	useAppendTime := b.Attributes()&attrLogAppendTime != 0 // every record has the batch's maximum timestamp
+	err = budget.withDecompressedRecords(context.Background(), b, MaxInflatedBytes, func(records []byte) error {
+		for h, err := range scanRecordMetadata(b, records) {
 			if err != nil {
 				return err
 			}
-			if h.offset >= from && (useAppendTime || h.time >= t) {
+			if h.offset >= from && (useAppendTime || h.timestamp >= t) {
 				off, found = h.offset, true
 				break
 			}

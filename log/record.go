@@ -53,15 +53,15 @@ func (b Batch) Records() iter.Seq2[Record, error] {
 // provides, and can be paused between records. [Batch.Records] is more convenient, but copies each
 // Record once more.
 type RecordReader struct {
-	rest          []byte
-	left          int
-	first         Offset
+	unreadBytes   []byte
+	recordsLeft   int
+	baseOffset    Offset
 	baseTimestamp int64 // base timestamp, to which the records' deltas are added
-	appendTime    int64 // timestamp of all records if useAppendTime is set
+	logAppendTime int64 // timestamp of all records if useLogAppendTime is set
 	err           error
 
-	allocated     int
-	useAppendTime bool
+	allocatedBytes   int
+	useLogAppendTime bool
 }
 
 // Reader returns a reader positioned at the first record of b, which must have passed
@@ -76,50 +76,50 @@ func (b Batch) Reader() RecordReader {
 		allocated = cap(records)
 	}
 	return RecordReader{
-		allocated: allocated, rest: records, left: b.Count(), first: b.First(), baseTimestamp: b.BaseTimestamp(),
-		appendTime: b.MaxTimestamp(), useAppendTime: b.Attributes()&attrAppendTime != 0,
+		allocatedBytes: allocated, unreadBytes: records, recordsLeft: b.Count(), baseOffset: b.First(), baseTimestamp: b.BaseTimestamp(),
+		logAppendTime: b.MaxTimestamp(), useLogAppendTime: b.Attributes()&attrLogAppendTime != 0,
 	}
 }
 
 // Next decodes the next record into rec. It returns false at the end of the batch or on an error.
 func (r *RecordReader) Next(rec *Record) bool {
-	if r.left <= 0 {
-		if len(r.rest) != 0 {
-			r.fail("bytes behind the last record")
+	if r.recordsLeft <= 0 {
+		if len(r.unreadBytes) != 0 {
+			r.failAsCorrupt("bytes behind the last record")
 		}
 		return false
 	}
-	body, after, ok := cutRecord(r.rest)
+	body, after, ok := cutRecord(r.unreadBytes)
 	if !ok {
-		return r.fail("record length")
+		return r.failAsCorrupt("record length")
 	}
 	if !rec.parse(body) {
-		return r.fail("record")
+		return r.failAsCorrupt("record")
 	}
 	for i := range rec.Headers {
-		r.allocated += headerStructSize + len(rec.Headers[i].Key)
+		r.allocatedBytes += headerStructSize + len(rec.Headers[i].Key)
 	}
-	r.rest = after
-	r.left--
-	rec.Offset += r.first
-	if rec.Timestamp += r.baseTimestamp; r.useAppendTime {
-		rec.Timestamp = r.appendTime
+	r.unreadBytes = after
+	r.recordsLeft--
+	rec.Offset += r.baseOffset
+	if rec.Timestamp += r.baseTimestamp; r.useLogAppendTime {
+		rec.Timestamp = r.logAppendTime
 	}
 	return true
 }
 
-func (r *RecordReader) fail(reason string) bool {
-	r.rest, r.left, r.err = nil, 0, badBatch(reason)
+func (r *RecordReader) failAsCorrupt(reason string) bool {
+	r.unreadBytes, r.recordsLeft, r.err = nil, 0, corruptBatchError(reason)
 	return false
 }
 
 // Left returns the number of unread records.
-func (r *RecordReader) Left() int { return r.left }
+func (r *RecordReader) Left() int { return r.recordsLeft }
 
 // Allocated returns the bytes that the reader has allocated so far, for the decompressed records
 // and for the headers that Next has decoded. Retaining a record retains its headers and the whole
 // decompressed buffer.
-func (r *RecordReader) Allocated() int { return r.allocated }
+func (r *RecordReader) Allocated() int { return r.allocatedBytes }
 
 // headerStructSize is the size of a [Header] on a 64-bit system.
 const headerStructSize = 40
@@ -132,16 +132,16 @@ func (r *RecordReader) Err() error { return r.err }
 func (b Batch) recordBytes() ([]byte, error) {
 	switch {
 	case len(b) < BatchOverhead:
-		return nil, badBatch("header")
+		return nil, corruptBatchError("header")
 	case b.Count() == 0:
 		return b[BatchOverhead:], nil
 	}
-	return inflate(b.Compression(), b[BatchOverhead:], MaxInflatedBytes)
+	return decompress(b.Compression(), b[BatchOverhead:], MaxInflatedBytes)
 }
 
 // cutRecord splits the first length-prefixed record off data and returns its body.
 func cutRecord(data []byte) (body, rest []byte, ok bool) {
-	size, n := varint(data)
+	size, n := decodeVarint(data)
 	if n == 0 || size < 0 || size > int64(len(data)-n) {
 		return nil, data, false
 	}
@@ -155,8 +155,8 @@ func (r *Record) parse(body []byte) bool {
 	timestamp, at := varintAt(body, 1) // skip the attributes, which are unused
 	offset, at := varintAt(body, at)
 	r.Timestamp, r.Offset = timestamp, Offset(offset)
-	r.Key, at = bytesAt(body, at)
-	r.Value, at = bytesAt(body, at)
+	r.Key, at = lengthPrefixedBytesAt(body, at)
+	r.Value, at = lengthPrefixedBytesAt(body, at)
 	r.Headers = nil
 	if at < 0 {
 		return false
@@ -164,14 +164,14 @@ func (r *Record) parse(body []byte) bool {
 	if at == len(body)-1 && body[at] == 0 {
 		return true // common case: no headers
 	}
-	p := recordParser{rest: body[at:], ok: true}
-	if count := p.count(); count > 0 {
+	p := recordParser{unreadBytes: body[at:], wellFormed: true}
+	if count := p.readHeaderCount(); count > 0 {
 		r.Headers = make([]Header, count)
 		for i := range r.Headers {
-			r.Headers[i] = p.header()
+			r.Headers[i] = p.readHeader()
 		}
 	}
-	return p.ok && len(p.rest) == 0
+	return p.wellFormed && len(p.unreadBytes) == 0
 }
 
 // varintAt decodes the varint at b[at:] and returns the index after it. next is -1 if the varint is
@@ -180,16 +180,16 @@ func varintAt(b []byte, at int) (v int64, next int) {
 	if uint(at) >= uint(len(b)) {
 		return 0, -1
 	}
-	v, n := varint(b[at:])
+	v, n := decodeVarint(b[at:])
 	if n == 0 {
 		return 0, -1
 	}
 	return v, at + n
 }
 
-// bytesAt is like varintAt for a length-prefixed byte string. It returns nil for a null string, and
-// a non-nil slice for an empty one.
-func bytesAt(b []byte, at int) (data []byte, next int) {
+// lengthPrefixedBytesAt is like varintAt for a length-prefixed byte string. It returns nil for a
+// null string, and a non-nil slice for an empty one.
+func lengthPrefixedBytesAt(b []byte, at int) (data []byte, next int) {
 	size, at := varintAt(b, at)
 	switch {
 	case at < 0 || size == -1:
@@ -201,55 +201,56 @@ func bytesAt(b []byte, at int) (data []byte, next int) {
 	return b[at:next:next], next
 }
 
-// A recordParser consumes the body of a record. After the first malformed field, ok is false and
-// all methods return zero values.
+// A recordParser consumes the body of a record. After the first malformed field, wellFormed is
+// false and all methods return zero values.
 type recordParser struct {
-	rest []byte
-	ok   bool
+	unreadBytes []byte
+	wellFormed  bool
 }
 
 func (p *recordParser) skip(n int) {
-	if p.ok = p.ok && len(p.rest) >= n; p.ok {
-		p.rest = p.rest[n:]
+	if p.wellFormed = p.wellFormed && len(p.unreadBytes) >= n; p.wellFormed {
+		p.unreadBytes = p.unreadBytes[n:]
 	}
 }
 
-func (p *recordParser) varint() int64 {
-	v, n := varint(p.rest)
-	if p.ok = p.ok && n > 0; !p.ok {
+func (p *recordParser) readVarint() int64 {
+	v, n := decodeVarint(p.unreadBytes)
+	if p.wellFormed = p.wellFormed && n > 0; !p.wellFormed {
 		return 0
 	}
-	p.rest = p.rest[n:]
+	p.unreadBytes = p.unreadBytes[n:]
 	return v
 }
 
-// bytes reads a length-prefixed byte string. It returns nil for a null string, and a non-nil slice
-// for an empty one.
-func (p *recordParser) bytes() []byte {
-	size := p.varint()
-	if !p.ok || size == -1 {
+// readBytes reads a length-prefixed byte string. It returns nil for a null string, and a non-nil
+// slice for an empty one.
+func (p *recordParser) readBytes() []byte {
+	size := p.readVarint()
+	if !p.wellFormed || size == -1 {
 		return nil
 	}
-	if p.ok = size >= 0 && size <= int64(len(p.rest)); !p.ok {
+	if p.wellFormed = size >= 0 && size <= int64(len(p.unreadBytes)); !p.wellFormed {
 		return nil
 	}
-	b := p.rest[:size:size]
-	p.rest = p.rest[size:]
+	b := p.unreadBytes[:size:size]
+	p.unreadBytes = p.unreadBytes[size:]
 	return b
 }
 
-// count reads the number of headers. Each header takes at least two bytes, so count rejects a
-// number that the remaining data cannot hold, which bounds the allocation for a forged record.
-func (p *recordParser) count() int {
-	n := p.varint()
-	if p.ok = p.ok && n >= 0 && n <= int64(len(p.rest)/2); !p.ok {
+// readHeaderCount reads the number of headers. Each header takes at least two bytes, so
+// readHeaderCount rejects a number that the remaining data cannot hold, which bounds the allocation
+// for a forged record.
+func (p *recordParser) readHeaderCount() int {
+	n := p.readVarint()
+	if p.wellFormed = p.wellFormed && n >= 0 && n <= int64(len(p.unreadBytes)/2); !p.wellFormed {
 		return 0
 	}
 	return int(n)
 }
 
-func (p *recordParser) header() Header {
-	key := p.bytes()
-	p.ok = p.ok && key != nil
-	return Header{Key: string(key), Value: p.bytes()}
+func (p *recordParser) readHeader() Header {
+	key := p.readBytes()
+	p.wellFormed = p.wellFormed && key != nil
+	return Header{Key: string(key), Value: p.readBytes()}
 }

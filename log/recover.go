@@ -7,22 +7,22 @@ import (
 	"slices"
 )
 
-// A scanPosition is the position that the recovery scan has reached. When the scan ends, it is the
-// end of the log.
-type scanPosition struct {
-	segmentIdx int // index into opener.segments
-	pos        int64
-	next       Offset
-	digest     segmentDigest // covers the segment's batches below pos
-	torn       bool          // non-zero bytes follow that are not a valid batch
-	cause      error
+// A recoveryScanPosition is the position that the recovery scan has reached. When the scan ends, it
+// is the end of the log.
+type recoveryScanPosition struct {
+	segmentIdx  int // index into logOpener.segments
+	filePos     int64
+	nextOffset  Offset
+	digest      segmentDigest // covers the segment's batches below filePos
+	hasTornTail bool          // non-zero bytes follow that are not a valid batch
+	tornTailErr error
 }
 
-// scan validates the batches from the recovery point on, truncates a torn tail, and initializes the
-// log.
-func (o *opener) scan() error {
+// scanFromRecoveryPoint validates the batches from the recovery point on, truncates a torn tail,
+// and initializes the log.
+func (o *logOpener) scanFromRecoveryPoint() error {
 	l := o.log
-	checkpoint := l.checkpoint.last
+	checkpoint := l.checkpoint.lastSlot
 	if err := o.checkFirstSegment(); err != nil {
 		return err
 	}
@@ -30,39 +30,42 @@ func (o *opener) scan() error {
 	if first < 0 {
 		return &CorruptError{File: o.segments[0].name(), Offset: checkpoint.recoveryPoint, Reason: "an earlier segment is missing"}
 	}
-	t := scanPosition{segmentIdx: first, pos: int64(checkpoint.recoveryPos), next: checkpoint.recoveryPoint, digest: checkpoint.digest}
-	if o.segments[first].base == checkpoint.recoveryPoint {
-		t.pos, t.digest = 0, newDigest()
-	} else if t.pos == 0 {
+	t := recoveryScanPosition{segmentIdx: first, filePos: int64(checkpoint.recoveryFilePos), nextOffset: checkpoint.recoveryPoint, digest: checkpoint.digest}
+	if o.segments[first].baseOffset == checkpoint.recoveryPoint {
+		t.filePos, t.digest = 0, newSegmentDigest()
+	} else if t.filePos == 0 {
 		return &CorruptError{File: filepath.Base(segmentPath("", checkpoint.recoveryPoint)), Offset: checkpoint.recoveryPoint, Reason: "missing"}
 	}
-	if t.pos > 0 && l.checkpoint.maybeStale {
+	if t.filePos > 0 && l.checkpoint.mayPredateCompaction {
 		matches, err := o.recoveryPointMatches(o.segments[first], checkpoint)
 		if err != nil {
 			return err
 		}
 		if !matches {
-			t.pos, t.next, t.digest = 0, o.segments[first].base, newDigest()
+			t.filePos, t.nextOffset, t.digest = 0, o.segments[first].baseOffset, newSegmentDigest()
 		}
 	}
-	o.hasData = t.pos > 0 || first > 0
+	o.hasData = t.filePos > 0 || first > 0
 	from := t
 	if err := o.scanSegments(&t); err != nil {
 		return err
 	}
 	s := o.segments[t.segmentIdx]
 	switch {
-	case t.next < checkpoint.end && t.cause != nil:
-		return withLocation(t.cause, s.name(), t.pos, t.next)
-	case t.next < max(checkpoint.end, l.bounds.start):
-		return &CorruptError{File: s.name(), At: t.pos, Offset: t.next, Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(checkpoint.end, l.bounds.start))}
+	case t.nextOffset < checkpoint.flushedEnd && t.tornTailErr != nil:
+		return errorWithFileLocation(t.tornTailErr, s.name(), t.filePos, t.nextOffset)
+	case t.nextOffset < max(checkpoint.flushedEnd, l.bounds.startOffset):
+		return &CorruptError{
+			File: s.name(), At: t.filePos, Offset: t.nextOffset,
+			Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(checkpoint.flushedEnd, l.bounds.startOffset)),
+		}
 	case o.hasData && o.epochsErr != nil:
 		return o.epochsErr
-	case errors.Is(t.cause, ErrUnsupported):
-		return withLocation(t.cause, s.name(), t.pos, t.next) // the batch is intact, so it must not be truncated
+	case errors.Is(t.tornTailErr, ErrUnsupported):
+		return errorWithFileLocation(t.tornTailErr, s.name(), t.filePos, t.nextOffset) // the batch is intact, so it must not be truncated
 	}
 	if o.readOnly {
-		return o.finishReadOnly(t)
+		return o.finishReadOnlyOpen(t)
 	}
 	if err := o.truncateTail(t); err != nil {
 		return err
@@ -72,7 +75,7 @@ func (o *opener) scan() error {
 
 // recoveryPointMatches reports whether the batches of s below the slot's recovery point are still
 // those that the slot was written for.
-func (o *opener) recoveryPointMatches(s *segment, checkpoint checkpointSlot) (matches bool, err error) {
+func (o *logOpener) recoveryPointMatches(s *segment, checkpoint checkpointSlot) (matches bool, err error) {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return false, err
@@ -82,36 +85,36 @@ func (o *opener) recoveryPointMatches(s *segment, checkpoint checkpointSlot) (ma
 	if err != nil {
 		return false, err
 	}
-	at := int64(checkpoint.recoveryPos)
-	w := newBatchWalker(f, min(size, at), s.base, o.epochs)
-	for w.pos < at {
+	at := int64(checkpoint.recoveryFilePos)
+	w := newBatchWalker(f, min(size, at), s.baseOffset, o.epochs)
+	for w.filePos < at {
 		if _, err := w.nextBatch(); isInvalidData(err) {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
 	}
-	return w.next == checkpoint.recoveryPoint && w.digest == checkpoint.digest, nil
+	return w.nextOffset == checkpoint.recoveryPoint && w.digest == checkpoint.digest, nil
 }
 
 // checkFirstSegment returns an error if the oldest segments are missing. Deliberate removals are
 // always recorded in the bounds first.
-func (o *opener) checkFirstSegment() error {
+func (o *logOpener) checkFirstSegment() error {
 	s := o.segments[0]
-	start := o.log.bounds.start
+	start := o.log.bounds.startOffset
 	if start == 0 && len(o.epochs) > 0 {
-		start = o.epochs[0].start
+		start = o.epochs[0].startOffset
 	} else if start == 0 {
 		return nil
 	}
-	if s.base > start {
+	if s.baseOffset > start {
 		return &CorruptError{File: s.name(), Offset: start, Reason: "an earlier segment is missing"}
 	}
 	return nil
 }
 
 // scanSegments advances t over all valid batches, from one segment to the next.
-func (o *opener) scanSegments(t *scanPosition) error {
+func (o *logOpener) scanSegments(t *recoveryScanPosition) error {
 	for {
 		s := o.segments[t.segmentIdx]
 		if err := o.openSegment(s); err != nil {
@@ -120,15 +123,15 @@ func (o *opener) scanSegments(t *scanPosition) error {
 		if err := o.scanSegment(s, t); err != nil {
 			return err
 		}
-		if t.torn || t.segmentIdx+1 == len(o.segments) || o.segments[t.segmentIdx+1].base != t.next {
+		if t.hasTornTail || t.segmentIdx+1 == len(o.segments) || o.segments[t.segmentIdx+1].baseOffset != t.nextOffset {
 			return nil
 		}
-		s.size = t.pos
-		t.segmentIdx, t.pos, t.digest = t.segmentIdx+1, 0, newDigest()
+		s.size = t.filePos
+		t.segmentIdx, t.filePos, t.digest = t.segmentIdx+1, 0, newSegmentDigest()
 	}
 }
 
-func (o *opener) openSegment(s *segment) error {
+func (o *logOpener) openSegment(s *segment) error {
 	f, err := o.log.fsys.Open(s.path)
 	if err != nil {
 		return err
@@ -139,62 +142,62 @@ func (o *opener) openSegment(s *segment) error {
 }
 
 // scanSegment advances t over the valid batches of s, and indexes them.
-func (o *opener) scanSegment(s *segment, t *scanPosition) error {
-	if t.pos > s.size {
+func (o *logOpener) scanSegment(s *segment, t *recoveryScanPosition) error {
+	if t.filePos > s.size {
 		// Everything below the recovery point was flushed, so data is missing. Continuing would
 		// append at a position that does not match the offsets.
-		return &CorruptError{File: s.name(), At: s.size, Offset: t.next, Reason: "the file ends before the recovery point"}
+		return &CorruptError{File: s.name(), At: s.size, Offset: t.nextOffset, Reason: "the file ends before the recovery point"}
 	}
-	s.index = segmentIndex{loaded: true, complete: true}
-	if t.pos > 0 { // take the entries below the recovery point from the index files
-		x, err := readIndexBelow(o.log.fsys, s, t.pos, int64(t.next-s.base), o.log.checkpoint.last.sums)
+	s.index = segmentIndex{loaded: true, coversWholeSegment: true}
+	if t.filePos > 0 { // take the entries below the recovery point from the index files
+		x, err := readIndexBelow(o.log.fsys, s, t.filePos, int64(t.nextOffset-s.baseOffset), o.log.checkpoint.lastSlot.indexChecksums)
 		if err != nil {
 			return err
 		}
 		s.index = x
 	}
-	w := newBatchWalker(s.file, s.size, s.base, o.epochs)
-	w.pos, w.next, w.digest = t.pos, t.next, t.digest
-	for w.pos < s.size {
-		at := w.pos
+	w := newBatchWalker(s.file, s.size, s.baseOffset, o.epochs)
+	w.filePos, w.nextOffset, w.digest = t.filePos, t.nextOffset, t.digest
+	for w.filePos < s.size {
+		at := w.filePos
 		b, err := w.nextBatch()
 		if err != nil {
-			t.pos, t.next, t.digest = w.pos, w.next, w.digest
+			t.filePos, t.nextOffset, t.digest = w.filePos, w.nextOffset, w.digest
 			s.digest = t.digest
-			return o.classifyTail(&w.segmentScanner, t, err)
+			return o.checkForTornTail(&w.segmentScanner, t, err)
 		}
-		o.hasData, o.sawProducer = true, o.sawProducer || b.ProducerID() >= 0
-		if o.firstUnsynced == nil && b.First() >= o.log.checkpoint.last.end {
-			o.firstUnsynced = &scanPosition{segmentIdx: t.segmentIdx, pos: at}
+		o.hasData, o.sawProducerID = true, o.sawProducerID || b.ProducerID() >= 0
+		if o.firstUnsyncedBatch == nil && b.First() >= o.log.checkpoint.lastSlot.flushedEnd {
+			o.firstUnsyncedBatch = &recoveryScanPosition{segmentIdx: t.segmentIdx, filePos: at}
 		}
-		s.index.maybeAdd(int64(b.Last()-s.base), at, w.digest, o.log.cfg.IndexInterval)
+		s.index.maybeAddEntry(int64(b.Last()-s.baseOffset), at, w.digest, o.log.cfg.IndexInterval)
 		o.recovery.Scanned += int64(len(b))
 	}
-	t.pos, t.next, t.digest = w.pos, w.next, w.digest
+	t.filePos, t.nextOffset, t.digest = w.filePos, w.nextOffset, w.digest
 	s.digest, s.hasDigest = t.digest, true
 	return nil
 }
 
-// classifyTail handles the error that stopped the scan at t. Preallocated zeros are a clean end,
-// and any other invalid data is recorded in t. Only I/O errors are returned.
-func (o *opener) classifyTail(sc *segmentScanner, t *scanPosition, err error) error {
+// checkForTornTail handles the error that stopped the scan at t. Preallocated zeros are a clean
+// end, and any other invalid data is recorded in t. Only I/O errors are returned.
+func (o *logOpener) checkForTornTail(sc *segmentScanner, t *recoveryScanPosition, err error) error {
 	if !isInvalidData(err) {
 		return err
 	}
-	zeros, zerr := sc.onlyZerosFrom(t.pos)
+	zeros, zerr := sc.onlyZerosFrom(t.filePos)
 	if zerr != nil {
 		return zerr
 	}
 	if !zeros {
-		t.torn, t.cause, o.hasData = true, err, true
+		t.hasTornTail, t.tornTailErr, o.hasData = true, err, true
 	}
 	return nil
 }
 
-// finishReadOnly initializes a read-only log that ends at t, ignoring any data after it.
-func (o *opener) finishReadOnly(t scanPosition) error {
+// finishReadOnlyOpen initializes a read-only log that ends at t, ignoring any data after it.
+func (o *logOpener) finishReadOnlyOpen(t recoveryScanPosition) error {
 	l := o.log
-	o.recovery.Lost = o.recovery.Lost || t.torn
+	o.recovery.Lost = o.recovery.Lost || t.hasTornTail
 	o.segments = o.segments[:t.segmentIdx+1]
 	for _, s := range o.segments {
 		if s.file == nil {
@@ -205,22 +208,22 @@ func (o *opener) finishReadOnly(t scanPosition) error {
 		}
 	}
 	o.installSegments(t)
-	l.flushed.Store(int64(min(t.next, l.checkpoint.last.end)))
+	l.flushedOffset.Store(int64(min(t.nextOffset, l.checkpoint.lastSlot.flushedEnd)))
 	if o.epochsErr == nil {
 		l.state.epochs = o.epochs
 	}
-	err := closeAll(l.checkpoint.detach())
+	err := closeAll(l.checkpoint.detachFile())
 	l.checkpoint = nil
 	return err
 }
 
 // truncateTail removes everything after t, newest segment first.
-func (o *opener) truncateTail(t scanPosition) error {
+func (o *logOpener) truncateTail(t recoveryScanPosition) error {
 	l := o.log
 	removed := o.segments[t.segmentIdx+1:]
-	lost := t.torn
+	lost := t.hasTornTail
 	for _, s := range removed {
-		empty, err := o.isEmpty(s)
+		empty, err := o.isSegmentEmpty(s)
 		if err != nil {
 			return err
 		}
@@ -229,7 +232,7 @@ func (o *opener) truncateTail(t scanPosition) error {
 	if lost {
 		// Record the loss first, because a crash after the truncation would leave no evidence of
 		// it.
-		if err := o.recordLoss(); err != nil {
+		if err := o.recordDataLoss(); err != nil {
 			return err
 		}
 		o.recovery.Lost = true
@@ -239,29 +242,29 @@ func (o *opener) truncateTail(t scanPosition) error {
 	}
 	o.segments = o.segments[:t.segmentIdx+1]
 	s := o.segments[t.segmentIdx]
-	if len(removed) > 0 || t.torn {
-		o.recovery.CutAt, o.truncated = t.next, true
+	if len(removed) > 0 || t.hasTornTail {
+		o.recovery.CutAt, o.truncatedLog = t.nextOffset, true
 	}
-	if err := l.unseal(s); err != nil { // s becomes the active segment
+	if err := l.unsealSegment(s); err != nil { // s becomes the active segment
 		return err
 	}
-	if s.size == t.pos {
+	if s.size == t.filePos {
 		return nil
 	}
-	if !t.torn {
-		s.size, s.preallocEnd = t.pos, s.size // keep the preallocated zeros for further appends
+	if !t.hasTornTail {
+		s.size, s.preallocEnd = t.filePos, s.size // keep the preallocated zeros for further appends
 		return nil
 	}
-	s.size = t.pos
-	if err := s.file.Truncate(t.pos); err != nil {
+	s.size = t.filePos
+	if err := s.file.Truncate(t.filePos); err != nil {
 		return err
 	}
 	return syncFile(s.file)
 }
 
-// recordLoss makes the file "lost" durable. An existing file needs a directory sync, because its
-// writer may have crashed before doing one.
-func (o *opener) recordLoss() error {
+// recordDataLoss makes the file "lost" durable. An existing file needs a directory sync, because
+// its writer may have crashed before doing one.
+func (o *logOpener) recordDataLoss() error {
 	if o.recovery.Lost {
 		return o.syncDir()
 	}
@@ -274,19 +277,19 @@ func (o *opener) recordLoss() error {
 // before they count as flushed. So is the directory entry of an empty segment left by a reset, and
 // the truncation done by an interrupted recovery, which a later recovery could otherwise find and
 // report again.
-func (o *opener) finishRecovery(from, t scanPosition, checkpoint checkpointSlot) error {
+func (o *logOpener) finishRecovery(from, t recoveryScanPosition, checkpoint checkpointSlot) error {
 	l := o.log
 	l.tailMaybeUnsynced = true
-	if l.checkpoint.maybeStale { // the other slot is no fallback, so make this one durable now
+	if l.checkpoint.mayPredateCompaction { // the other slot is no fallback, so make this one durable now
 		if err := l.checkpoint.sync(l.cfg.Now()); err != nil {
 			return err
 		}
 	}
-	if t.next > checkpoint.end || t.next == o.segments[0].base || o.truncated || o.recovery.Lost {
+	if t.nextOffset > checkpoint.flushedEnd || t.nextOffset == o.segments[0].baseOffset || o.truncatedLog || o.recovery.Lost {
 		l.tailMaybeUnsynced = false
 		l.cfg.Flushes.acquire()
 		defer l.cfg.Flushes.release()
-		if err := o.rewriteUnsynced(t); err != nil {
+		if err := o.rewriteUnsyncedBatches(t); err != nil {
 			return err
 		}
 		for _, s := range o.segments[from.segmentIdx : t.segmentIdx+1] {
@@ -307,31 +310,31 @@ func (o *opener) finishRecovery(from, t scanPosition, checkpoint checkpointSlot)
 	l.savedEpochs, l.epochsDirty, l.dirDirty = o.epochs, true, true
 	o.installSegments(t)
 	if o.epochsErr == nil {
-		l.setEpochs(o.epochs.truncateEnd(t.next).truncateStart(o.segments[0].base))
+		l.setEpochs(o.epochs.truncateEnd(t.nextOffset).truncateStart(o.segments[0].baseOffset))
 	}
 	if err := o.recoverProducers(checkpoint); err != nil {
 		return err
 	}
 	active := o.segments[t.segmentIdx]
-	l.flushedPos = logPosition{end: t.next, segment: active, pos: t.pos, digest: t.digest}
-	if t.next > checkpoint.end {
+	l.flushedPos = logPosition{offset: t.nextOffset, segment: active, filePos: t.filePos, digest: t.digest}
+	if t.nextOffset > checkpoint.flushedEnd {
 		return l.writeCheckpoint(false)
 	}
 	return nil
 }
 
-// rewriteUnsynced rewrites the data between the flushed end and t. A sync of it may have failed in
-// an earlier process. Some systems then keep the pages in memory but mark them clean, so that
-// another sync alone would not make them durable.
-func (o *opener) rewriteUnsynced(t scanPosition) error {
-	if o.firstUnsynced == nil {
+// rewriteUnsyncedBatches rewrites the data between the flushed end and t. A sync of it may have
+// failed in an earlier process. Some systems then keep the pages in memory but mark them clean, so
+// that another sync alone would not make them durable.
+func (o *logOpener) rewriteUnsyncedBatches(t recoveryScanPosition) error {
+	if o.firstUnsyncedBatch == nil {
 		return nil
 	}
 	buf := make([]byte, scanBufferSize)
-	for i, pos := o.firstUnsynced.segmentIdx, o.firstUnsynced.pos; i <= t.segmentIdx; i, pos = i+1, 0 {
+	for i, pos := o.firstUnsyncedBatch.segmentIdx, o.firstUnsyncedBatch.filePos; i <= t.segmentIdx; i, pos = i+1, 0 {
 		s, end := o.segments[i], o.segments[i].size
 		if i == t.segmentIdx {
-			end = t.pos
+			end = t.filePos
 		}
 		for pos < end {
 			b, err := readExactly(buf, s.file, pos, min(end-pos, scanBufferSize))
@@ -348,30 +351,30 @@ func (o *opener) rewriteUnsynced(t scanPosition) error {
 }
 
 // recoverProducers restores the producer state.
-func (o *opener) recoverProducers(checkpoint checkpointSlot) error {
+func (o *logOpener) recoverProducers(checkpoint checkpointSlot) error {
 	l := o.log
 	if err := l.removeSnapshotsAfter(l.End()); err != nil {
 		return err
 	}
 	switch {
-	case checkpoint.hasProducers:
-		return l.rebuildProducers(-1)
-	case o.sawProducer:
-		return l.rebuildProducers(checkpoint.recoveryPoint)
+	case checkpoint.hasProducerState:
+		return l.rebuildProducerState(-1)
+	case o.sawProducerID:
+		return l.rebuildProducerState(checkpoint.recoveryPoint)
 	}
 	return nil
 }
 
 // installSegments hands the segments over to the log and sets its start and end offsets.
-func (o *opener) installSegments(t scanPosition) {
+func (o *logOpener) installSegments(t recoveryScanPosition) {
 	l := o.log
 	active := o.segments[t.segmentIdx]
-	active.size, active.digest, active.hasDigest = t.pos, t.digest, true
+	active.size, active.digest, active.hasDigest = t.filePos, t.digest, true
 	active.sealed = false
-	l.active = active
+	l.activeSegment = active
 	l.state.segments = o.segments
-	l.state.needsSealing = slices.ContainsFunc(o.segments[:t.segmentIdx], func(s *segment) bool { return !s.sealed })
-	l.start.Store(int64(max(o.segments[0].base, l.bounds.start)))
-	l.end.Store(int64(t.next))
-	l.flushed.Store(int64(t.next))
+	l.state.hasUnsealedSegments = slices.ContainsFunc(o.segments[:t.segmentIdx], func(s *segment) bool { return !s.sealed })
+	l.startOffset.Store(int64(max(o.segments[0].baseOffset, l.bounds.startOffset)))
+	l.endOffset.Store(int64(t.nextOffset))
+	l.flushedOffset.Store(int64(t.nextOffset))
 }

@@ -28,9 +28,9 @@ func killedDuringTruncate(t *testing.T, cfg log.Config) *logtest.Disk {
 	appendValues(t, l, 1, "a", "b", "c", "d", "e", "f", "g", "h")
 	_, err := l.Flush()
 	require.NoError(t, err)
-	d.Inject(logtest.Fault{Op: logtest.Sync, Name: "*.log", Err: errDied})
-	require.ErrorIs(t, l.Truncate(2), errDied)
-	d.Fail(errDied)
+	d.Inject(logtest.Fault{Op: logtest.Sync, Name: "*.log", Err: errProcessDied})
+	require.ErrorIs(t, l.Truncate(2), errProcessDied)
+	d.Fail(errProcessDied)
 	_ = l.Close()
 	d.Revive()
 	return d
@@ -57,7 +57,7 @@ func TestTruncatedBatchesDoNotReappearBeforeNewSegment(t *testing.T) {
 	appendValues(t, l, 1, long)
 	_, err := l.Flush()
 	require.NoError(t, err)
-	d.Fail(errDied)
+	d.Fail(errProcessDied)
 	_ = l.Close()
 	require.NoError(t, d.PowerFail(nil))
 	require.Equal(t, []string{"a", "b", long}, readValues(t, openLog(t, d, "d", cfg), 0))
@@ -129,7 +129,7 @@ func TestFailedSyncDuringOpenIsPermanent(t *testing.T) {
 	_, err := l.Flush()
 	require.NoError(t, err)
 	appendValues(t, l, 1, "b", "c")
-	d.Fail(errDied)
+	d.Fail(errProcessDied)
 	d.Revive()
 	name := "d/00000000000000000000.log"
 	f, err := d.Open(name)
@@ -187,10 +187,10 @@ func TestRecoveryPointSurvivesLossOfEmptySegment(t *testing.T) {
 		"the process died during the roll": func(t *testing.T, d *logtest.Disk, l *log.Log) *log.Log {
 			_, err := l.Flush()
 			require.NoError(t, err)
-			d.Inject(logtest.Fault{Op: logtest.SyncDir, Err: errDied})
+			d.Inject(logtest.Fault{Op: logtest.SyncDir, Err: errProcessDied})
 			_, err = l.Append(1, batchOf(long))
-			require.ErrorIs(t, err, errDied)
-			d.Fail(errDied)
+			require.ErrorIs(t, err, errProcessDied)
+			d.Fail(errProcessDied)
 			_ = l.Close()
 			d.Revive()
 			return openLog(t, d, "d", cfg)
@@ -202,7 +202,7 @@ func TestRecoveryPointSurvivesLossOfEmptySegment(t *testing.T) {
 				require.NoError(t, l.Checkpoint())
 			}
 			require.Equal(t, l.End(), l.Flushed())
-			d.Fail(errDied)
+			d.Fail(errProcessDied)
 			_ = l.Close()
 			require.NoError(t, d.PowerFail(nil))
 			return openLog(t, d, "d", cfg)
@@ -286,7 +286,7 @@ func TestBatchOverlappingNextSegmentIsCorrupt(t *testing.T) {
 
 func TestResetRemovesSegmentsLeftByFailedDelete(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 60)
 	d.FailNth(logtest.Remove, 2, syscall.EIO)
 	require.ErrorIs(t, l.DeleteBefore(100), syscall.EIO)
@@ -295,7 +295,7 @@ func TestResetRemovesSegmentsLeftByFailedDelete(t *testing.T) {
 	appendBatches(t, l, 2)
 	want := readValues(t, l, 10)
 	require.NoError(t, l.Close())
-	l, rec, err := log.Open(d, "d", smallSegments)
+	l, rec, err := log.Open(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
 	require.Equal(t, want, readValues(t, l, 10))
@@ -304,28 +304,28 @@ func TestResetRemovesSegmentsLeftByFailedDelete(t *testing.T) {
 
 // A log whose reset was interrupted is not corrupt. View, Verify and Repair treat it as already
 // reset.
-func TestViewVerifyAndRepairAcceptInterruptedReset(t *testing.T) {
+func TestInterruptedLogResetIsNotTreatedAsCorruption(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 20)
 	_, err := l.Flush()
 	require.NoError(t, err)
-	d.Inject(logtest.Fault{Op: logtest.Remove, Every: 1, Err: errDied})
-	require.ErrorIs(t, l.Reset(1000), errDied)
+	d.Inject(logtest.Fault{Op: logtest.Remove, Every: 1, Err: errProcessDied})
+	require.ErrorIs(t, l.Reset(1000), errProcessDied)
 	_ = l.Close()
 	d.Revive()
 
-	v, _, err := log.View(d, "d", smallSegments)
+	v, _, err := log.View(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.Equal(t, []log.Offset{1000, 1000}, []log.Offset{v.Start(), v.End()})
 	require.NoError(t, v.Close())
 	r, err := log.Verify(d, "d")
 	require.NoError(t, err)
 	require.Equal(t, log.Report{Start: 1000, End: 1000}, r)
-	fixed, err := log.Repair(d, "d", smallSegments)
+	fixed, err := log.Repair(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.Equal(t, log.Repairs{End: 1000}, fixed)
-	l, found, err := log.Open(d, "d", smallSegments)
+	l, found, err := log.Open(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.False(t, found.Lost)
 	require.EqualValues(t, 1000, l.Start())
@@ -371,7 +371,7 @@ func TestTruncateIntoMissingDataReportsCorruption(t *testing.T) {
 	name := listFiles(t, d, ".log")[0]
 	f, err := d.Open("d/" + name)
 	require.NoError(t, err)
-	n := int64(len(batchWithTimes(1000, 1005)))
+	n := int64(len(batchWithTimestamps(1000, 1005)))
 	require.NoError(t, f.Truncate(2*n))
 	require.NoError(t, f.Close())
 	l = openLog(t, d, "d", cfg)
@@ -391,7 +391,7 @@ func TestTruncateIntoMissingDataReportsCorruption(t *testing.T) {
 // However large a metadata file has become, no more of it is read than its valid contents could
 // need.
 func TestOversizedMetadataFilesAreNotReadInFull(t *testing.T) {
-	d, want := closedLog(t)
+	d, want := diskWithClosedLog(t)
 	for _, suffix := range []string{"index", "flushed"} { // "index" matches both kinds of index
 		for _, name := range listFiles(t, d, suffix) {
 			f, err := d.Open("d/" + name)
@@ -405,7 +405,7 @@ func TestOversizedMetadataFilesAreNotReadInFull(t *testing.T) {
 	r, err := log.Verify(d, "d")
 	require.NoError(t, err)
 	require.Empty(t, r.Damage)
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	require.Equal(t, want[22:], readValues(t, l, 22))
 	runtime.ReadMemStats(&after)
 	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(8<<20))
@@ -414,14 +414,14 @@ func TestOversizedMetadataFilesAreNotReadInFull(t *testing.T) {
 // Temporary files that a crash leaves behind from seals and producer snapshots are cleaned up.
 func TestLeftoverTemporaryFilesAreRemoved(t *testing.T) {
 	for name, reuse := range map[string]func(d *logtest.Disk) error{
-		"Open":     func(d *logtest.Disk) error { return openLog(t, d, "d", smallSegments).Close() },
+		"Open":     func(d *logtest.Disk) error { return openLog(t, d, "d", smallSegmentsConfig).Close() },
 		"SetAside": func(d *logtest.Disk) error { return log.SetAside(d, "d") },
 	} {
 		d := logtest.NewDisk(log.NewMemFS())
 		for _, pattern := range []string{"*.sum.tmp", "*.snapshot.tmp"} {
-			d.Inject(logtest.Fault{Op: logtest.Rename, Name: pattern, Every: 1, Err: errDied})
+			d.Inject(logtest.Fault{Op: logtest.Rename, Name: pattern, Every: 1, Err: errProcessDied})
 		}
-		l := openLog(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegmentsConfig)
 		var b log.Builder
 		b.Identify(7, 0, 0)
 		b.Append(1000, nil, []byte("v"), nil)
@@ -439,7 +439,7 @@ func TestLeftoverTemporaryFilesAreRemoved(t *testing.T) {
 
 // Exactly one full segment stays open in addition to the active one, even after segments have been
 // removed.
-func TestOnlyOneFullSegmentStaysOpen(t *testing.T) {
+func TestOnlyOneInactiveSegmentFileStaysOpen(t *testing.T) {
 	for name, remove := range map[string]func(l *log.Log) error{
 		"at the front": func(l *log.Log) error { return l.DeleteBefore(2) },
 		"at the end":   func(l *log.Log) error { return l.Truncate(l.End() - 30) },

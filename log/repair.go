@@ -41,65 +41,65 @@ const damagedSuffix = ".damaged"
 // could mistake lost data for durable data. Nothing else may use the directory during Repair; see
 // [LockDir].
 func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
-	x, err := inspect(fsys, dir)
+	x, err := inspectLog(fsys, dir)
 	if err != nil {
 		return Repairs{}, err
 	}
-	if x.bounds.reset {
-		return Repairs{End: x.bounds.start}, nil // Open completes the reset
+	if x.bounds.resetPending {
+		return Repairs{End: x.bounds.startOffset}, nil // Open completes the reset
 	}
 	if end, intact := x.isIntact(); intact {
 		return Repairs{End: end}, nil
 	}
-	if x.hasSwapFile() {
+	if x.hasCompactionSwapFile() {
 		// Complete the swap first, or the original segments would reappear once the .swap file is
 		// quarantined.
-		if err := x.finishSwap(); err != nil {
+		if err := x.finishSegmentSwap(); err != nil {
 			return Repairs{}, err
 		}
-		if x, err = inspect(fsys, dir); err != nil {
+		if x, err = inspectLog(fsys, dir); err != nil {
 			return Repairs{}, err
 		}
 	}
-	n := x.intactSegments()
+	n := x.intactSegmentCount()
 	if n == 0 {
 		return x.resetToLastKnownEnd(cfg)
 	}
-	r := &repairer{inspection: x, keepSegments: n, cfg: cfg.withDefaults()}
+	r := &logRepairer{logInspection: x, segmentsToKeep: n, cfg: cfg.withDefaults()}
 	err = r.run()
 	return r.Repairs, err
 }
 
 // MarkLost makes [Recovery] report a loss for the closed log in dir, until [Log.Reported] is called.
 func MarkLost(fsys FS, dir string) error {
-	return WriteFile(fsys, filepath.Join(dir, lostFile), lostMagic, lostVersion, nil)
+	return WriteFile(fsys, filepath.Join(dir, dataLossMarkerFileName), dataLossMarkerMagic, dataLossMarkerVersion, nil)
 }
 
 // isIntact reports whether there is nothing to repair, and if so returns the end of the log.
-func (x *inspection) isIntact() (end Offset, intact bool) {
+func (x *logInspection) isIntact() (end Offset, intact bool) {
 	if len(x.segments) == 0 {
-		return x.slot.end, !x.segmentsMissing()
+		return x.checkpoint.flushedEnd, !x.allSegmentsMissing()
 	}
-	n := x.intactSegments()
+	n := x.intactSegmentCount()
 	if n < len(x.segments) || x.boundsErr != nil || x.epochsErr != nil || x.checkpointErr != nil {
 		return 0, false
 	}
-	end = x.walkers[n-1].next
-	return end, end >= x.requiredEnd() && !x.missingFirstSegments()
+	end = x.segmentWalkers[n-1].nextOffset
+	return end, end >= x.minRequiredEndOffset() && !x.missingFirstSegments()
 }
 
 // resetToLastKnownEnd repairs a log without segments. It records a [Log.Reset] in the bounds, which
 // is atomic, and lets Open complete it.
-func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
-	end := x.lastKnownEnd()
-	b := bounds{start: end, removedBelow: x.bounds.removedBelow, nextHorizon: noHorizon, reset: true}
+func (x *logInspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
+	end := x.lastKnownEndOffset()
+	b := logBounds{startOffset: end, tombstonesRemovedBelow: x.bounds.tombstonesRemovedBelow, nextDeleteHorizon: noDeleteHorizon, resetPending: true}
 	if x.boundsErr != nil {
-		b.removedBelow = end // any tombstone may be missing
+		b.tombstonesRemovedBelow = end // any tombstone may be missing
 	}
 	if err := MarkLost(x.fsys, x.dir); err != nil {
 		return Repairs{}, err
 	}
-	if err := WriteFile(x.fsys, filepath.Join(x.dir, boundsFile), boundsMagic, b.version(), b.encode()); err != nil {
+	if err := WriteFile(x.fsys, filepath.Join(x.dir, boundsFileName), boundsFileMagic, b.formatVersion(), b.encode()); err != nil {
 		return Repairs{}, err
 	}
 	l, _, err := Open(x.fsys, x.dir, cfg)
@@ -109,38 +109,38 @@ func (x *inspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
 	return Repairs{End: end}, l.Close()
 }
 
-// hasSwapFile reports whether a compaction was interrupted after its commit point.
-func (x *inspection) hasSwapFile() bool {
+// hasCompactionSwapFile reports whether a compaction was interrupted after its commit point.
+func (x *logInspection) hasCompactionSwapFile() bool {
 	return slices.ContainsFunc(x.segments, func(s *segment) bool { return strings.HasSuffix(s.path, swapSuffix) })
 }
 
-// finishSwap completes an interrupted compaction in the same way as Open.
-func (x *inspection) finishSwap() error {
+// finishSegmentSwap completes an interrupted compaction in the same way as Open.
+func (x *logInspection) finishSegmentSwap() error {
 	names, err := x.fsys.ReadDir(x.dir)
 	if err != nil {
 		return err
 	}
-	o := opener{log: &Log{fsys: x.fsys, dir: x.dir, bounds: x.bounds}}
+	o := logOpener{log: &Log{fsys: x.fsys, dir: x.dir, bounds: x.bounds}}
 	_, err = o.loadDirectory(names)
 	return err
 }
 
-// A repairer keeps the first segments of an inspected log, the last of them only up to its first
+// A logRepairer keeps the first segments of an inspected log, the last of them only up to its first
 // invalid batch.
-type repairer struct {
-	*inspection
+type logRepairer struct {
+	*logInspection
 	Repairs
-	keepSegments int
-	cfg          Config
+	segmentsToKeep int
+	cfg            Config
 }
 
-func (r *repairer) run() error {
-	if err := WriteFile(r.fsys, filepath.Join(r.dir, lostFile), lostMagic, lostVersion, nil); err != nil {
+func (r *logRepairer) run() error {
+	if err := WriteFile(r.fsys, filepath.Join(r.dir, dataLossMarkerFileName), dataLossMarkerMagic, dataLossMarkerVersion, nil); err != nil {
 		return err
 	}
-	last, w := r.segments[r.keepSegments-1], r.walkers[r.keepSegments-1]
-	r.End = w.next
-	if err := r.quarantine(last, w); err != nil {
+	last, w := r.segments[r.segmentsToKeep-1], r.segmentWalkers[r.segmentsToKeep-1]
+	r.End = w.nextOffset
+	if err := r.quarantineDroppedSegments(last, w); err != nil {
 		return err
 	}
 	if err := r.rewriteMetadata(last, w); err != nil {
@@ -151,16 +151,16 @@ func (r *repairer) run() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(file.Truncate(w.pos), syncFile(file), file.Close()); err != nil {
+	if err := errors.Join(file.Truncate(w.filePos), syncFile(file), file.Close()); err != nil {
 		return err
 	}
 	return SyncDir(r.fsys, r.dir)
 }
 
-// quarantine renames the segments that are dropped entirely, newest first. If only part of last is
-// kept, it saves a copy of the whole file.
-func (r *repairer) quarantine(last *segment, w *batchWalker) error {
-	for i := len(r.segments) - 1; i >= r.keepSegments; i-- {
+// quarantineDroppedSegments renames the segments that are dropped entirely, newest first. If only
+// part of last is kept, it saves a copy of the whole file.
+func (r *logRepairer) quarantineDroppedSegments(last *segment, w *batchWalker) error {
+	for i := len(r.segments) - 1; i >= r.segmentsToKeep; i-- {
 		s := r.segments[i]
 		path, err := r.quarantinePath(s)
 		if err != nil {
@@ -170,13 +170,13 @@ func (r *repairer) quarantine(last *segment, w *batchWalker) error {
 			return err
 		}
 		r.Aside = append(r.Aside, filepath.Base(path))
-		for _, name := range []string{s.sealPath(), s.indexPath(), s.timeIndexPath()} {
+		for _, name := range []string{s.sealFilePath(), s.indexPath(), s.timeIndexPath()} {
 			if err := ignoreNotExist(r.fsys.Remove(name)); err != nil {
 				return err
 			}
 		}
 	}
-	if w.pos < w.size {
+	if w.filePos < w.size {
 		path, err := r.quarantinePath(last)
 		if err != nil {
 			return err
@@ -186,14 +186,14 @@ func (r *repairer) quarantine(last *segment, w *batchWalker) error {
 		}
 		r.Aside = append(r.Aside, filepath.Base(path))
 	}
-	if err := ignoreNotExist(r.fsys.Remove(last.sealPath())); err != nil {
+	if err := ignoreNotExist(r.fsys.Remove(last.sealFilePath())); err != nil {
 		return err
 	}
 	return SyncDir(r.fsys, r.dir)
 }
 
 // quarantinePath returns a path for the dropped data of s that no earlier repair has used.
-func (r *repairer) quarantinePath(s *segment) (string, error) {
+func (r *logRepairer) quarantinePath(s *segment) (string, error) {
 	name := s.path + damagedSuffix
 	for n := 2; ; n++ {
 		f, err := r.fsys.Open(name)
@@ -213,41 +213,41 @@ func (r *repairer) quarantinePath(s *segment) (string, error) {
 // rewriteMetadata rewrites the bounds and the epoch checkpoint if necessary, and then the flush
 // checkpoint. That comes last, because the log still counts as corrupt while its flushed end is
 // above its end.
-func (r *repairer) rewriteMetadata(last *segment, w *batchWalker) error {
+func (r *logRepairer) rewriteMetadata(last *segment, w *batchWalker) error {
 	write := func(name string, magic uint32, version uint16, b []byte) error {
 		return WriteFile(r.fsys, filepath.Join(r.dir, name), magic, version, b)
 	}
 	b := r.bounds
-	b.firstLive = min(b.firstLive, r.End)
+	b.firstUndeletedOffset = min(b.firstUndeletedOffset, r.End)
 	b.compactedBelow = min(b.compactedBelow, r.End) // new records from End on will not have been compacted
-	if r.boundsErr != nil || b != r.bounds || b.start > r.End || r.missingFirstSegments() {
-		b.start = min(max(b.start, r.segments[0].base), r.End)
+	if r.boundsErr != nil || b != r.bounds || b.startOffset > r.End || r.missingFirstSegments() {
+		b.startOffset = min(max(b.startOffset, r.segments[0].baseOffset), r.End)
 		if r.boundsErr != nil {
-			b.removedBelow = r.End // any tombstone may be missing, so a lagging follower must rebuild its log
+			b.tombstonesRemovedBelow = r.End // any tombstone may be missing, so a lagging follower must rebuild its log
 		}
-		if err := write(boundsFile, boundsMagic, b.version(), b.encode()); err != nil {
+		if err := write(boundsFileName, boundsFileMagic, b.formatVersion(), b.encode()); err != nil {
 			return err
 		}
 	}
 	if r.epochsErr != nil {
 		e := r.epochs.truncateEnd(r.End)
-		if err := write(epochsFile, epochsMagic, epochsVersion, e.encode()); err != nil {
+		if err := write(epochCheckpointFileName, epochCheckpointMagic, epochCheckpointVersion, e.encode()); err != nil {
 			return err
 		}
 	}
 	s := checkpointSlot{
-		end: r.End, recoveryPoint: r.End, recoveryPos: uint32(w.pos), digest: w.digest,
-		sums: indexSums{entriesCRC: noIndexChecksum, timesCRC: noIndexChecksum},
+		flushedEnd: r.End, recoveryPoint: r.End, recoveryFilePos: uint32(w.filePos), digest: w.digest,
+		indexChecksums: indexChecksums{offsetIndexCRC: noIndexChecksum, timeIndexCRC: noIndexChecksum},
 	}
-	if w.pos == 0 {
-		s = initialSlot(last.base)
+	if w.filePos == 0 {
+		s = emptyLogCheckpoint(last.baseOffset)
 	}
-	s.hasProducers = r.End > 0 // the kept batches may have producer IDs
+	s.hasProducerState = r.End > 0 // the kept batches may have producer IDs
 	return r.writeCheckpoint(s)
 }
 
 // writeCheckpoint durably stores s in the flush checkpoint, recreating the file if it is corrupt.
-func (r *repairer) writeCheckpoint(s checkpointSlot) error {
+func (r *logRepairer) writeCheckpoint(s checkpointSlot) error {
 	now := r.cfg.Now()
 	if r.checkpointErr != nil {
 		created, err := createCheckpoint(r.fsys, r.dir, s, now)
@@ -260,7 +260,7 @@ func (r *repairer) writeCheckpoint(s checkpointSlot) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(existing.write(s), existing.sync(now), closeAll(existing.detach()))
+	return errors.Join(existing.write(s), existing.sync(now), closeAll(existing.detachFile()))
 }
 
 // copyFile copies a file and syncs the copy, but not its directory.

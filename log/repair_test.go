@@ -14,11 +14,11 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// closedLog returns a disk with a cleanly closed log of several segments, and all values that were
-// written to it. The log starts at offset 22.
-func closedLog(t *testing.T) (*logtest.Disk, []string) {
+// diskWithClosedLog returns a disk with a cleanly closed log of several segments, and all values
+// that were written to it. The log starts at offset 22.
+func diskWithClosedLog(t *testing.T) (*logtest.Disk, []string) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 50)
 	_, err := l.Flush()
 	require.NoError(t, err)
@@ -50,7 +50,7 @@ func fileContents(t *testing.T, d log.FS, name string) []byte {
 }
 
 func TestVerifyAndRepairLeaveIntactLogUnchanged(t *testing.T) {
-	d, want := closedLog(t)
+	d, want := diskWithClosedLog(t)
 	before := d.Mutations()
 	r, err := log.Verify(d, "d")
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestVerifyAndRepairLeaveIntactLogUnchanged(t *testing.T) {
 	require.Equal(t, log.Offset(22), r.Start)
 	require.Len(t, want, 100)
 	require.Equal(t, before, d.Mutations())
-	repaired, err := log.Repair(d, "d", smallSegments)
+	repaired, err := log.Repair(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.Equal(t, log.Repairs{End: 100}, repaired)
 	require.Equal(t, before, d.Mutations())
@@ -73,7 +73,7 @@ func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for range 400 {
-		d, want := closedLog(t)
+		d, want := diskWithClosedLog(t)
 		names := slices.DeleteFunc(listFiles(t, d, ""), func(n string) bool { return fileSize(t, d, n) == 0 })
 		name := names[rng.Intn(len(names))]
 		at := rng.Int63n(fileSize(t, d, name))
@@ -101,9 +101,9 @@ func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
 		require.NotEmpty(t, append(r.Damage, r.Hints...), "%s of %s at %d", what, name, at)
 
 		whole := fileContents(t, d, name)
-		repaired, err := log.Repair(d, "d", smallSegments)
+		repaired, err := log.Repair(d, "d", smallSegmentsConfig)
 		require.NoError(t, err, "%s of %s at %d", what, name, at)
-		l, rec, err := log.Open(d, "d", smallSegments)
+		l, rec, err := log.Open(d, "d", smallSegmentsConfig)
 		require.NoError(t, err, "%s of %s at %d", what, name, at)
 		require.Equal(t, len(r.Damage) > 0, rec.Lost)
 		require.Equal(t, repaired.End, l.End())
@@ -123,13 +123,13 @@ func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
 func TestRepairSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	for _, mode := range crashModes {
 		for n := 1; ; n++ {
-			d, want := closedLog(t)
+			d, want := diskWithClosedLog(t)
 			require.NoError(t, d.FlipBit("d/"+listFiles(t, d, ".log")[2], 200, 3))
 			require.NoError(t, d.FlipBit("d/leader-epoch-checkpoint", 20, 3))
-			_, _, err := log.Open(d, "d", smallSegments)
+			_, _, err := log.Open(d, "d", smallSegmentsConfig)
 			require.ErrorIs(t, err, log.ErrCorrupt)
 			d.Crash(n)
-			if _, err := log.Repair(d, "d", smallSegments); err == nil {
+			if _, err := log.Repair(d, "d", smallSegmentsConfig); err == nil {
 				break
 			}
 			if mode == "killed" {
@@ -137,9 +137,9 @@ func TestRepairSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 			} else {
 				require.NoError(t, d.PowerFail(rand.New(rand.NewSource(int64(n)))))
 			}
-			repaired, err := log.Repair(d, "d", smallSegments)
+			repaired, err := log.Repair(d, "d", smallSegmentsConfig)
 			require.NoError(t, err, "%s, change %d", mode, n)
-			l, _, err := log.Open(d, "d", smallSegments)
+			l, _, err := log.Open(d, "d", smallSegmentsConfig)
 			require.NoError(t, err, "%s, change %d", mode, n)
 			require.Equal(t, repaired.End, l.End())
 			got := readValues(t, l, l.Start())
@@ -156,8 +156,8 @@ func TestRepairCompletesInterruptedCompaction(t *testing.T) {
 	for n := 1; ; n++ {
 		d := logtest.NewDisk(log.NewMemFS())
 		k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 3)
-		k.write(80)
-		d.Inject(logtest.Fault{Op: logtest.Rename, Name: "*.log", Nth: n, Err: errDied})
+		k.appendRandomBatches(80)
+		d.Inject(logtest.Fault{Op: logtest.Rename, Name: "*.log", Nth: n, Err: errProcessDied})
 		_, err := k.compact(20_000, log.CompactConfig{UpTo: k.End()})
 		_ = k.Close()
 		d.Revive()
@@ -185,8 +185,8 @@ func TestRepairCompletesInterruptedCompaction(t *testing.T) {
 		require.Empty(t, found.Damage, "rename %d", n)
 		k.Log = openLog(t, d, "d", compactTestConfig)
 		require.Equal(t, r.End, k.End())
-		for _, rec := range k.records(k.Start()) {
-			require.Equal(t, k.written[rec.Offset], rec)
+		for _, rec := range k.readRecordsFrom(k.Start()) {
+			require.Equal(t, k.writtenRecords[rec.Offset], rec)
 		}
 		require.NoError(t, k.Close())
 	}
@@ -194,7 +194,7 @@ func TestRepairCompletesInterruptedCompaction(t *testing.T) {
 
 // logWithoutSegments returns a log that ended at offset 100 before its segments were deleted.
 func logWithoutSegments(t *testing.T) *logtest.Disk {
-	d, _ := closedLog(t)
+	d, _ := diskWithClosedLog(t)
 	for _, name := range listFiles(t, d, ".log") {
 		require.NoError(t, d.Remove("d/"+name))
 	}
@@ -202,12 +202,12 @@ func logWithoutSegments(t *testing.T) *logtest.Disk {
 	return d
 }
 
-func requireRepairedEmptyAt100(t *testing.T, d *logtest.Disk) {
+func requireEmptyLogAtOffset100(t *testing.T, d *logtest.Disk) {
 	t.Helper()
-	repaired, err := log.Repair(d, "d", smallSegments)
+	repaired, err := log.Repair(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.Equal(t, log.Repairs{End: 100}, repaired)
-	l, recovery, err := log.Open(d, "d", smallSegments)
+	l, recovery, err := log.Open(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.True(t, recovery.Lost)
 	require.Equal(t, []log.Offset{100, 100}, []log.Offset{l.Start(), l.End()})
@@ -218,7 +218,7 @@ func requireRepairedEmptyAt100(t *testing.T, d *logtest.Disk) {
 	require.Empty(t, report.Damage)
 }
 
-func TestRepairContinuesAtFlushedEndWithoutSegments(t *testing.T) {
+func TestRepairOfLogWithoutSegmentsRestartsAtFlushedOffset(t *testing.T) {
 	for _, alsoDamaged := range []string{"", "bounds", "leader-epoch-checkpoint"} {
 		d := logWithoutSegments(t)
 		if alsoDamaged != "" {
@@ -228,7 +228,7 @@ func TestRepairContinuesAtFlushedEndWithoutSegments(t *testing.T) {
 		require.NoError(t, err)
 		require.NotEmpty(t, report.Damage)
 		require.EqualValues(t, 100, report.End)
-		requireRepairedEmptyAt100(t, d)
+		requireEmptyLogAtOffset100(t, d)
 	}
 }
 
@@ -237,7 +237,7 @@ func TestRepairWithoutSegmentsSurvivesCrashes(t *testing.T) {
 		for n := 1; ; n++ {
 			d := logWithoutSegments(t)
 			d.Crash(n)
-			if _, err := log.Repair(d, "d", smallSegments); err == nil {
+			if _, err := log.Repair(d, "d", smallSegmentsConfig); err == nil {
 				break
 			}
 			if mode == "killed" {
@@ -245,7 +245,7 @@ func TestRepairWithoutSegmentsSurvivesCrashes(t *testing.T) {
 			} else {
 				require.NoError(t, d.PowerFail(rand.New(rand.NewSource(int64(n)))))
 			}
-			requireRepairedEmptyAt100(t, d)
+			requireEmptyLogAtOffset100(t, d)
 		}
 	}
 }

@@ -21,20 +21,20 @@ func (l *Log) ReplicateChecked(batches []byte) (end Offset, err error) {
 func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, err error) {
 	end = l.End()
 	var startsBuf [1]epochStart // avoids an allocation in the common case of one epoch
-	starts, next, err := l.checkReplicated(startsBuf[:0], batches, end, check)
+	starts, next, err := l.validateReplicatedBatches(startsBuf[:0], batches, end, check)
 	if err != nil || len(batches) == 0 {
 		return end, err
 	}
 	before := l.state.epochs
 	for len(batches) > 0 {
 		// Issue one write per segment. A batch that does not fit starts the next segment.
-		run := l.prefixForSegment(batches)
+		run := l.batchesFittingOneSegment(batches)
 		last := Batch(nil)
 		for rest := run; len(rest) > 0; {
 			last, rest, _ = SplitBatch(rest)
 		}
 		if err = l.prepareAppend(starts, len(run), last.Last()); err == nil {
-			err = l.writeBatches(run, l.End(), last.Next(), keepEpochs)
+			err = l.writeBatches(run, l.End(), last.Next(), keepAssignedEpochs)
 		}
 		if err != nil {
 			l.rollBackEpochs(before, starts)
@@ -49,17 +49,17 @@ func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, er
 // remain in the epoch checkpoint, where epochs without batches are harmless.
 func (l *Log) rollBackEpochs(before, starts epochCache) {
 	for _, s := range starts {
-		if s.start < l.End() {
-			before = before.assign(s.epoch, s.start)
+		if s.startOffset < l.End() {
+			before = before.assign(s.epoch, s.startOffset)
 		}
 	}
 	l.setEpochs(before)
 }
 
-// checkReplicated validates batches that are to be appended at offset end. It appends to starts an
-// entry for the first batch and for each change of epoch.
-func (l *Log) checkReplicated(starts epochCache, batches []byte, end Offset, check func(Batch) error) (_ epochCache, next Offset, err error) {
-	last, _ := l.epochs().at(end - 1) // known even if that record has been deleted
+// validateReplicatedBatches validates batches that are to be appended at offset end. It appends to
+// starts an entry for the first batch and for each change of epoch.
+func (l *Log) validateReplicatedBatches(starts epochCache, batches []byte, end Offset, check func(Batch) error) (_ epochCache, next Offset, err error) {
+	last, _ := l.epochs().epochAt(end - 1) // known even if that record has been deleted
 	next = end
 	for rest := batches; len(rest) > 0; {
 		var b Batch
@@ -84,12 +84,12 @@ func (l *Log) checkReplicated(starts epochCache, batches []byte, end Offset, che
 	return starts, next, nil
 }
 
-// prefixForSegment returns the leading batches that fit into the active segment, or into a new
-// segment if the first batch does not fit into the active one.
-func (l *Log) prefixForSegment(batches []byte) []byte {
+// batchesFittingOneSegment returns the leading batches that fit into the active segment, or into a
+// new segment if the first batch does not fit into the active one.
+func (l *Log) batchesFittingOneSegment(batches []byte) []byte {
 	base, size := l.End(), int64(0)
-	if a := l.active; a != nil {
-		base, size = a.base, a.size
+	if a := l.activeSegment; a != nil {
+		base, size = a.baseOffset, a.size
 	}
 	n := int64(0)
 	for rest := batches; len(rest) > 0; {

@@ -42,7 +42,7 @@ func (l *Log) Expired(now time.Time, keep Retention, upTo Offset) (start Offset,
 	for i := range segments {
 		end := l.End()
 		if last := i+1 == len(segments); !last {
-			end = segments[i+1].base
+			end = segments[i+1].baseOffset
 		} else if sizes[i] == 0 {
 			break
 		}
@@ -66,37 +66,37 @@ func (l *Log) segmentStats() (segments []*segment, sizes, times []int64, err err
 	segments = l.state.segments
 	l.mu.Unlock()
 	for _, s := range segments {
-		size, d, err := l.sizeAndDigest(s)
+		size, d, err := l.segmentSizeAndDigest(s)
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		sizes, times = append(sizes, size), append(times, d.maxTime)
+		sizes, times = append(sizes, size), append(times, d.maxTimestamp)
 	}
 	return segments, sizes, times, nil
 }
 
-// sizeAndDigest returns the size and the digest of a segment, loading the digest from the seal or
-// the batches if necessary. The maximum timestamp of a corrupt segment is unknown and is reported
-// as math.MaxInt64, so that the segment does not expire by age, and a timestamp lookup reads it and
-// reports the corruption.
-func (l *Log) sizeAndDigest(s *segment) (size int64, d segmentDigest, err error) {
+// segmentSizeAndDigest returns the size and the digest of a segment, loading the digest from the
+// seal or the batches if necessary. The maximum timestamp of a corrupt segment is unknown and is
+// reported as math.MaxInt64, so that the segment does not expire by age, and a timestamp lookup
+// reads it and reports the corruption.
+func (l *Log) segmentSizeAndDigest(s *segment) (size int64, d segmentDigest, err error) {
 	l.mu.Lock()
-	if s.hasDigest || s.dead {
+	if s.hasDigest || s.retired {
 		defer l.mu.Unlock()
 		return max(s.size, 0), s.digest, nil
 	}
 	s.pin()
 	l.mu.Unlock()
 	defer l.unpin(s)
-	file, size, err := l.openPinned(s)
-	if l.wasRemoved(s, err) {
-		return 0, newDigest(), nil
+	file, size, err := l.openPinnedSegment(s)
+	if l.isConcurrentRemovalError(s, err) {
+		return 0, newSegmentDigest(), nil
 	}
 	if err != nil {
 		return 0, segmentDigest{}, err
 	}
-	truncations := l.truncations()
-	found, err := readSeal(l.fsys, s, size)
+	truncations := l.truncationCount()
+	found, err := readSegmentSeal(l.fsys, s, size)
 	if err != nil {
 		return 0, segmentDigest{}, err
 	}
@@ -107,21 +107,21 @@ func (l *Log) sizeAndDigest(s *segment) (size int64, d segmentDigest, err error)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if found != nil && l.state.truncations == truncations && !s.hasDigest {
+	if found != nil && l.state.truncationCount == truncations && !s.hasDigest {
 		s.digest, s.hasDigest, s.seal = found.digest, true, found
 	}
 	d = s.digest
 	if !s.hasDigest {
-		d.maxTime = math.MaxInt64
+		d.maxTimestamp = math.MaxInt64
 	}
 	return size, d, nil
 }
 
-// wasRemoved reports whether err only means that s has been removed concurrently.
-func (l *Log) wasRemoved(s *segment, err error) bool {
+// isConcurrentRemovalError reports whether err only means that s has been removed concurrently.
+func (l *Log) isConcurrentRemovalError(s *segment, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return s.dead && errors.Is(err, fs.ErrNotExist)
+	return s.retired && errors.Is(err, fs.ErrNotExist)
 }
 
 // Size returns the total size of all batches in bytes. It is safe for concurrent use.
@@ -146,7 +146,7 @@ func (l *Log) Segments() []SegmentInfo {
 	defer l.mu.Unlock()
 	infos := make([]SegmentInfo, len(l.state.segments))
 	for i, s := range l.state.segments {
-		infos[i] = SegmentInfo{Base: s.base, Size: max(s.size, 0)}
+		infos[i] = SegmentInfo{Base: s.baseOffset, Size: max(s.size, 0)}
 	}
 	return infos
 }
@@ -156,14 +156,14 @@ func (l *Log) Segments() []SegmentInfo {
 func (l *Log) CloseSegment(base Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a := l.active; a != nil && a.base == base && a.size > 0 {
-		a.closed.Store(true)
+	if a := l.activeSegment; a != nil && a.baseOffset == base && a.size > 0 {
+		a.closedToAppends.Store(true)
 	}
 }
 
 // Roll starts a new segment, unless the active segment is empty. Only the writer may call it.
 func (l *Log) Roll() error {
-	a := l.active
+	a := l.activeSegment
 	if a == nil || a.size == 0 {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (l *Log) Roll() error {
 	if err := l.syncRecoveredTail(); err != nil {
 		return err
 	}
-	return l.roll()
+	return l.rollSegment()
 }
 
 // DeleteBefore durably removes the records below off. Batches are not split, so the log then starts
@@ -198,17 +198,17 @@ func (l *Log) deleteBefore(off, first Offset) error {
 	if off <= l.FirstLive() && !l.hasSegmentBelowStart() {
 		return nil
 	}
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
-	off, err := l.batchStart(off)
+	defer l.releaseMaintenanceLock()
+	off, err := l.baseOffsetOfBatchAt(off)
 	if err != nil {
 		return err
 	}
 	off = max(off, l.Start())
 	if off == l.Start() && first <= l.FirstLive() {
-		return l.advanceStart(off) // the segment that was active at the last call may have been rolled since
+		return l.advanceStartOffset(off) // the segment that was active at the last call may have been rolled since
 	}
 	// After a crash the log must still extend to its new start, and the recovery point must be in a
 	// segment that still exists.
@@ -216,15 +216,15 @@ func (l *Log) deleteBefore(off, first Offset) error {
 		return err
 	}
 	// Snapshot the producer state, which cannot be rebuilt from batches that have been removed.
-	if err := l.saveProducers(true); err != nil {
+	if err := l.saveProducerSnapshots(true); err != nil {
 		return err
 	}
 	b := l.bounds
-	b.start, b.firstLive = off, max(b.firstLive, first)
-	if err := l.saveBounds(b); err != nil {
+	b.startOffset, b.firstUndeletedOffset = off, max(b.firstUndeletedOffset, first)
+	if err := l.saveLogBounds(b); err != nil {
 		return err
 	}
-	return l.advanceStart(off)
+	return l.advanceStartOffset(off)
 }
 
 // hasSegmentBelowStart reports whether a full segment lies entirely below the start of the log.
@@ -232,12 +232,13 @@ func (l *Log) hasSegmentBelowStart() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	segments := l.state.segments
-	return len(segments) > 1 && segments[1].base <= l.Start()
+	return len(segments) > 1 && segments[1].baseOffset <= l.Start()
 }
 
-// batchStart returns the first offset of the batch that contains off. It verifies that batch's
-// checksum, because a corrupt header could otherwise move the start of the log to a wrong offset.
-func (l *Log) batchStart(off Offset) (Offset, error) {
+// baseOffsetOfBatchAt returns the first offset of the batch that contains off. It verifies that
+// batch's checksum, because a corrupt header could otherwise move the start of the log to a wrong
+// offset.
+func (l *Log) baseOffsetOfBatchAt(off Offset) (Offset, error) {
 	switch start, end := l.Start(), l.End(); {
 	case off <= start || off == end:
 		return off, nil
@@ -247,68 +248,69 @@ func (l *Log) batchStart(off Offset) (Offset, error) {
 	l.mu.Lock()
 	st := &l.state
 	s := st.segments[findSegment(st.segments, off)]
-	if s.base == off { // a segment always begins at a batch boundary
+	if s.baseOffset == off { // a segment always begins at a batch boundary
 		l.mu.Unlock()
 		return off, nil
 	}
 	s.pin()
-	r := &diskRead{segment: s, from: off, epochs: st.epochs, truncations: st.truncations}
+	r := &diskRead{segment: s, fromOffset: off, epochs: st.epochs, truncationCount: st.truncationCount}
 	l.mu.Unlock()
 	defer l.unpin(s)
-	file, size, err := l.openPinned(s)
+	file, size, err := l.openPinnedSegment(s)
 	if err != nil {
 		return off, err
 	}
-	if err := l.seek(r, file, size); err != nil {
+	if err := l.seekToBatch(r, file, size); err != nil {
 		return off, err
 	}
 	sc := segmentScanner{file: file, size: size}
-	b, err := sc.batch(r.pos)
+	b, err := sc.readBatchAt(r.firstBatchPos)
 	if err == nil {
 		err = b.Check()
 	}
 	if err != nil {
-		return off, withLocation(err, s.name(), r.pos, r.first)
+		return off, errorWithFileLocation(err, s.name(), r.firstBatchPos, r.firstBatchOffset)
 	}
-	return r.first, nil
+	return r.firstBatchOffset, nil
 }
 
-// advanceStart moves the start of the log and removes the full segments that lie entirely below it.
-func (l *Log) advanceStart(start Offset) error {
+// advanceStartOffset moves the start of the log and removes the full segments that lie entirely
+// below it.
+func (l *Log) advanceStartOffset(start Offset) error {
 	l.mu.Lock()
 	st := &l.state
-	l.start.Store(int64(start))
+	l.startOffset.Store(int64(start))
 	n := 0
-	for n+1 < len(st.segments) && st.segments[n+1].base <= start {
+	for n+1 < len(st.segments) && st.segments[n+1].baseOffset <= start {
 		n++
 	}
 	removed := st.segments[:n]
 	st.segments = st.segments[n:]
 	st.cursors = readCursors{}
-	st.tail.dropBelow(start)
+	st.tailCache.dropChunksBelow(start)
 	files := l.retireSegments(removed)
-	if st.lastUsed != nil && st.lastUsed.dead { // a segment that is still part of the log stays open
-		st.lastUsed = nil
+	if st.lastUsedSegment != nil && st.lastUsedSegment.retired { // a segment that is still part of the log stays open
+		st.lastUsedSegment = nil
 	}
 	l.mu.Unlock()
-	if n == 0 && len(l.pendingRemoval) == 0 {
+	if n == 0 && len(l.segmentsPendingRemoval) == 0 {
 		return nil
 	}
 	_ = closeAll(files) // the files are about to be removed
 	// Make the active segment's directory entry durable before removing the older segments.
 	if err := SyncDir(l.fsys, l.dir); err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
-	removed = slices.Concat(l.pendingRemoval, removed)
+	removed = slices.Concat(l.segmentsPendingRemoval, removed)
 	for i, s := range removed {
-		if err := l.removeFiles(s); err != nil {
-			l.pendingRemoval = removed[i:] // retried by the next deletion, or by Open
+		if err := l.removeSegmentFiles(s); err != nil {
+			l.segmentsPendingRemoval = removed[i:] // retried by the next deletion, or by Open
 			return err
 		}
 	}
-	l.pendingRemoval = nil
+	l.segmentsPendingRemoval = nil
 	if err := SyncDir(l.fsys, l.dir); err != nil {
-		return l.fail(err)
+		return l.failPermanently(err)
 	}
 	return nil
 }
@@ -331,10 +333,10 @@ func Oldest(logs []*Log, upTo []Offset, bytes int64) []Excess {
 		chosen[i].Below = l.Start()
 		all[i] = l.deletableSegments(upTo[i])
 	}
-	for i, n := range selectOldest(all, bytes) {
+	for i, n := range selectOldestSegments(all, bytes) {
 		if n > 0 {
 			last := all[i][n-1]
-			chosen[i] = Excess{Below: last.end, Roll: last.active}
+			chosen[i] = Excess{Below: last.endOffset, Roll: last.active}
 		}
 	}
 	return chosen
@@ -342,7 +344,7 @@ func Oldest(logs []*Log, upTo []Offset, bytes int64) []Excess {
 
 // A deletableSegment describes a segment that may be deleted once its predecessors have been.
 type deletableSegment struct {
-	end          Offset
+	endOffset    Offset
 	size         int64
 	maxTimestamp int64 // maximum record timestamp
 	active       bool
@@ -357,11 +359,11 @@ func (l *Log) deletableSegments(upTo Offset) []deletableSegment {
 	}
 	var all []deletableSegment
 	for i := range segments {
-		s := deletableSegment{end: end, size: sizes[i], maxTimestamp: times[i], active: i+1 == len(segments)}
+		s := deletableSegment{endOffset: end, size: sizes[i], maxTimestamp: times[i], active: i+1 == len(segments)}
 		if !s.active {
-			s.end = segments[i+1].base
+			s.endOffset = segments[i+1].baseOffset
 		}
-		if s.end > upTo || s.size == 0 {
+		if s.endOffset > upTo || s.size == 0 {
 			break
 		}
 		all = append(all, s)
@@ -369,9 +371,9 @@ func (l *Log) deletableSegments(upTo Offset) []deletableSegment {
 	return all
 }
 
-// selectOldest returns how many segments of each log to delete in order to free at least the given
-// number of bytes. Ties in age go to the log with more deletable data left.
-func selectOldest(logs [][]deletableSegment, bytes int64) []int {
+// selectOldestSegments returns how many segments of each log to delete in order to free at least
+// the given number of bytes. Ties in age go to the log with more deletable data left.
+func selectOldestSegments(logs [][]deletableSegment, bytes int64) []int {
 	counts, left := make([]int, len(logs)), make([]int64, len(logs))
 	for i, segments := range logs {
 		for _, s := range segments {

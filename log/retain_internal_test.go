@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOldestSegmentsAreChosenFirst(t *testing.T) {
+func TestOldestSegmentsAreChosenFirstToFreeDiskSpace(t *testing.T) {
 	at := func(times ...int64) (all []deletableSegment) { // each segment has 10 bytes
 		for _, time := range times {
 			all = append(all, deletableSegment{size: 10, maxTimestamp: time})
@@ -26,6 +26,6 @@ func TestOldestSegmentsAreChosenFirst(t *testing.T) {
 		"ties go to the larger log":                        {[][]deletableSegment{at(1, 1), at(1, 1, 1, 1)}, 20, []int{0, 2}},
 		"more than there is":                               {[][]deletableSegment{at(1, 2), at(3)}, 1000, []int{2, 1}},
 	} {
-		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, selectOldest(tt.logs, tt.bytes)) })
+		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, selectOldestSegments(tt.logs, tt.bytes)) })
 	}
 }

@@ -15,11 +15,13 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-// smallSegments configures segments that hold about eight of the batches that appendBatches writes.
-var smallSegments = log.Config{SegmentBytes: 800, IndexInterval: 150, Memory: log.NewMemory(300)}
+// smallSegmentsConfig configures segments that hold about eight of the batches that appendBatches
+// writes.
+var smallSegmentsConfig = log.Config{SegmentBytes: 800, IndexInterval: 150, Memory: log.NewMemory(300)}
 
-// batchWithTimes returns a batch with one record per timestamp. Each value contains its timestamp.
-func batchWithTimes(times ...int64) log.Batch {
+// batchWithTimestamps returns a batch with one record per timestamp. Each value contains its
+// timestamp.
+func batchWithTimestamps(times ...int64) log.Batch {
 	var b log.Builder
 	for _, t := range times {
 		b.Append(t, nil, fmt.Appendf(nil, "at %d", t), nil)
@@ -31,7 +33,7 @@ func batchWithTimes(times ...int64) log.Batch {
 // every 20 batches.
 func appendBatches(t testing.TB, l *log.Log, batches int) {
 	for i := range batches {
-		_, err := l.Append(max(log.Epoch(i/20), l.LastEpoch()), batchWithTimes(int64(1000+10*i), int64(1005+10*i)))
+		_, err := l.Append(max(log.Epoch(i/20), l.LastEpoch()), batchWithTimestamps(int64(1000+10*i), int64(1005+10*i)))
 		require.NoError(t, err)
 	}
 }
@@ -43,9 +45,9 @@ func listFiles(t testing.TB, fsys log.FS, suffix string) []string {
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, suffix) })
 }
 
-// reopenAfter stops a log in the way that how names, which is one of shutdownModes, and opens it
-// again.
-func reopenAfter(t testing.TB, d *logtest.Disk, l *log.Log, how string, cfg log.Config) *log.Log {
+// shutDownAndReopen stops a log in the way that how names, which is one of shutdownModes, and opens
+// it again.
+func shutDownAndReopen(t testing.TB, d *logtest.Disk, l *log.Log, how string, cfg log.Config) *log.Log {
 	switch how {
 	case "closed":
 		require.NoError(t, l.Close())
@@ -69,7 +71,7 @@ func TestDeleteBeforeAlignsStartToBatchAndRemovesSegments(t *testing.T) {
 	for _, how := range shutdownModes {
 		t.Run(how, func(t *testing.T) {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := openLog(t, d, "d", smallSegments)
+			l := openLog(t, d, "d", smallSegmentsConfig)
 			appendBatches(t, l, 50)
 			before := listFiles(t, d, ".log")
 			_, err := l.Flush()
@@ -85,7 +87,7 @@ func TestDeleteBeforeAlignsStartToBatchAndRemovesSegments(t *testing.T) {
 			require.Less(t, len(listFiles(t, d, ".log")), len(before))
 			require.Equal(t, "at 1300", readValues(t, l, 60)[0])
 
-			l = reopenAfter(t, d, l, how, smallSegments)
+			l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 			require.Equal(t, log.Offset(60), l.Start())
 			require.Equal(t, log.Offset(100), l.End())
 			require.Len(t, readValues(t, l, 60), 40)
@@ -96,7 +98,7 @@ func TestDeleteBeforeAlignsStartToBatchAndRemovesSegments(t *testing.T) {
 			require.NoError(t, l.DeleteBefore(l.End()))
 			require.Equal(t, l.End(), l.Start())
 			require.Len(t, listFiles(t, d, ".log"), 1, "the active segment is kept")
-			l = reopenAfter(t, d, l, how, smallSegments)
+			l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 			require.Equal(t, log.Offset(100), l.Start())
 			appendBatches(t, l, 1)
 			require.Len(t, readValues(t, l, 100), 2)
@@ -108,7 +110,7 @@ func TestDeleteBeforeSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	for _, mode := range crashModes {
 		for n := 1; ; n++ {
 			d := logtest.NewDisk(log.NewMemFS())
-			l := openLog(t, d, "d", smallSegments)
+			l := openLog(t, d, "d", smallSegmentsConfig)
 			appendBatches(t, l, 60)
 			if n%2 == 0 {
 				_, err := l.Flush()
@@ -129,7 +131,7 @@ func TestDeleteBeforeSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 			default:
 				require.NoError(t, d.PowerFail(rand.New(rand.NewSource(int64(n)))))
 			}
-			l, _, err = log.Open(d, "d", smallSegments)
+			l, _, err = log.Open(d, "d", smallSegmentsConfig)
 			require.NoError(t, err, "%s, change %d", mode, n)
 			require.Contains(t, []log.Offset{0, 90}, l.Start())
 			if end := l.End(); end > l.Start() {
@@ -142,21 +144,21 @@ func TestDeleteBeforeSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 }
 
 // NoteRemoved may be the first write to a follower's new log.
-func TestNoteRemovedOnNewLogSurvivesPowerFailure(t *testing.T) {
+func TestTombstoneRemovalOffsetOfNewLogSurvivesPowerFailure(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "data/orders-0", smallSegments)
+	l := openLog(t, d, "data/orders-0", smallSegmentsConfig)
 	require.NoError(t, l.NoteRemoved(7))
 	_ = l.Close()
 	require.NoError(t, d.PowerFail(nil))
-	l = openLog(t, d, "data/orders-0", smallSegments)
+	l = openLog(t, d, "data/orders-0", smallSegmentsConfig)
 	require.Equal(t, log.Offset(7), l.RemovedBelow())
 }
 
 // LowerRemoved never raises RemovedBelow or lowers it below the end of the log, and its result
 // survives a power failure.
-func TestLowerRemovedStopsAtLogEnd(t *testing.T) {
+func TestTombstoneRemovalOffsetIsNotLoweredBelowLogEnd(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 5)
 	_, err := l.Flush()
 	require.NoError(t, err)
@@ -173,7 +175,7 @@ func TestLowerRemovedStopsAtLogEnd(t *testing.T) {
 	require.Equal(t, end+3, l.RemovedBelow())
 	require.NoError(t, l.LowerRemoved(0))
 	require.Equal(t, end, l.RemovedBelow())
-	l = reopenAfter(t, d, l, "power failed", smallSegments)
+	l = shutDownAndReopen(t, d, l, "power failed", smallSegmentsConfig)
 	require.Equal(t, end, l.RemovedBelow())
 }
 
@@ -181,21 +183,21 @@ func TestLowerRemovedStopsAtLogEnd(t *testing.T) {
 // deleting the segments below it.
 func TestDeleteBeforeSyncsRecoveryPointAfterKill(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 50)
 	_, err := l.Flush()
 	require.NoError(t, err)
 
-	l = reopenAfter(t, d, l, "killed", smallSegments)
+	l = shutDownAndReopen(t, d, l, "killed", smallSegmentsConfig)
 	require.NoError(t, l.DeleteBefore(90))
-	l = reopenAfter(t, d, l, "power failed", smallSegments)
+	l = shutDownAndReopen(t, d, l, "power failed", smallSegmentsConfig)
 	require.Equal(t, log.Offset(90), l.Start())
 	require.Len(t, readValues(t, l, 90), 10)
 }
 
-func TestExpiredByAgeAndBySize(t *testing.T) {
+func TestRetentionExpiresSegmentsByAgeAndBySize(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 60) // timestamps 1000 to 1595
 	now := time.UnixMilli(2000)
 	expired := func(keep log.Retention, upTo log.Offset) log.Offset {
@@ -229,9 +231,9 @@ func TestExpiredByAgeAndBySize(t *testing.T) {
 func TestIdleLogExpiresCompletelyAfterRoll(t *testing.T) {
 	for _, how := range shutdownModes {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := openLog(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegmentsConfig)
 		appendBatches(t, l, 20)
-		l = reopenAfter(t, d, l, how, smallSegments)
+		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		keep, now := log.Retention{Age: time.Second}, time.UnixMilli(100_000)
 		start, roll, err := l.Expired(now, keep, 40)
 		require.NoError(t, err)
@@ -244,14 +246,14 @@ func TestIdleLogExpiresCompletelyAfterRoll(t *testing.T) {
 		require.False(t, roll)
 		require.Equal(t, log.Offset(40), start)
 		require.NoError(t, l.DeleteBefore(start))
-		l = reopenAfter(t, d, l, how, smallSegments)
+		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		require.Equal(t, []log.Offset{40, 40}, []log.Offset{l.Start(), l.End()})
 		require.Len(t, listFiles(t, d, ".log"), 1)
 	}
 }
 
 func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
-	l := openLog(t, log.OS(), filepath.Join(t.TempDir(), "d"), smallSegments)
+	l := openLog(t, log.OS(), filepath.Join(t.TempDir(), "d"), smallSegmentsConfig)
 	appendBatches(t, l, 200)
 	stop := make(chan struct{})
 	done := make(chan error, 2)
@@ -279,7 +281,7 @@ func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
 			}
 		}()
 	}
-	for at := log.Offset(2); at < 396; at += log.Offset(10 / sampleCount(5)) {
+	for at := log.Offset(2); at < 396; at += log.Offset(10 / repetitionsToRun(5)) {
 		require.NoError(t, l.DeleteBefore(at))
 	}
 	close(stop)
@@ -287,13 +289,13 @@ func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-func TestOffsetAtMatchesLinearScan(t *testing.T) {
+func TestTimestampLookupMatchesLinearScan(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewSource(seed))
 	for i := range 60 {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := openLog(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegmentsConfig)
 		var times []int64
 		base := int64(1000)
 		for range 40 + rng.Intn(40) {
@@ -302,7 +304,7 @@ func TestOffsetAtMatchesLinearScan(t *testing.T) {
 				base += int64(rng.Intn(5)) - 1
 				batch[j] = base + int64(rng.Intn(20))
 			}
-			_, err := l.Append(0, batchWithTimes(batch...))
+			_, err := l.Append(0, batchWithTimestamps(batch...))
 			require.NoError(t, err)
 			times = append(times, batch...)
 			if rng.Intn(15) == 0 {
@@ -339,7 +341,7 @@ func TestOffsetAtMatchesLinearScan(t *testing.T) {
 			check(l)
 		}
 		how := shutdownModes[i%len(shutdownModes)]
-		l = reopenAfter(t, d, l, how, smallSegments)
+		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		check(l)
 		// Missing or corrupt sidecar files must not change the results.
 		require.NoError(t, l.Close())
@@ -355,10 +357,10 @@ func TestOffsetAtMatchesLinearScan(t *testing.T) {
 				}
 			}
 		}
-		l = openLog(t, d, "d", smallSegments)
+		l = openLog(t, d, "d", smallSegmentsConfig)
 		check(l)
 		require.NoError(t, l.Close())
-		l = openLog(t, d, "d", smallSegments)
+		l = openLog(t, d, "d", smallSegmentsConfig)
 		check(l)
 		require.Len(t, listFiles(t, d, ".sum"), len(listFiles(t, d, ".log"))-1, "the seals were rebuilt")
 	}
@@ -366,24 +368,24 @@ func TestOffsetAtMatchesLinearScan(t *testing.T) {
 
 func TestMissingFirstSegmentIsCorruption(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 60)
 	require.NoError(t, l.Close())
 	require.NoError(t, d.Remove("d/00000000000000000000.log"))
-	_, _, err := log.Open(d, "d", smallSegments)
+	_, _, err := log.Open(d, "d", smallSegmentsConfig)
 	require.ErrorIs(t, err, log.ErrCorrupt)
 }
 
-func TestViewOfLiveLogIsReadOnly(t *testing.T) {
+func TestLogInUseCanBeOpenedReadOnly(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
-	l := openLog(t, d, "d", smallSegments)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	appendBatches(t, l, 30)
 	_, err := l.Flush()
 	require.NoError(t, err)
 	appendBatches(t, l, 1)
 	before := d.Mutations()
 
-	v, rec, err := log.View(d, "d", smallSegments)
+	v, rec, err := log.View(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.False(t, rec.Lost)
 	require.Equal(t, log.Offset(62), v.End())
@@ -399,7 +401,7 @@ func TestViewOfLiveLogIsReadOnly(t *testing.T) {
 	} {
 		require.ErrorIs(t, err, log.ErrReadOnly, call)
 	}
-	_, err = v.Append(9, batchWithTimes(1))
+	_, err = v.Append(9, batchWithTimestamps(1))
 	require.ErrorIs(t, err, log.ErrReadOnly)
 	_, err = v.Flush()
 	require.ErrorIs(t, err, log.ErrReadOnly)
@@ -413,19 +415,19 @@ func TestViewOfLiveLogIsReadOnly(t *testing.T) {
 	require.NoError(t, err)
 	_, err = f.WriteAt([]byte("half a batch, or garbage"), size)
 	require.NoError(t, err)
-	v, _, err = log.View(d, "d", smallSegments)
+	v, _, err = log.View(d, "d", smallSegmentsConfig)
 	require.NoError(t, err)
 	require.Equal(t, log.Offset(62), v.End())
 	require.NoError(t, v.Close())
 }
 
-func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
+func TestRecordsAreDurablyDeletedUpToExactOffset(t *testing.T) {
 	for _, how := range []string{"closed", "killed", "power failed"} {
 		d := logtest.NewDisk(log.NewMemFS())
-		l := openLog(t, d, "d", smallSegments)
+		l := openLog(t, d, "d", smallSegmentsConfig)
 		appendBatches(t, l, 10) // two records per batch
 		require.NoError(t, l.DeleteRecordsBefore(5))
-		l = reopenAfter(t, d, l, how, smallSegments)
+		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		require.EqualValues(t, 4, l.Start(), how)
 		require.EqualValues(t, 5, l.FirstLive(), how)
 		found, _, err := l.OffsetAt(0, l.End())
@@ -441,7 +443,7 @@ func TestDeleteRecordsBeforeIsExactAndDurable(t *testing.T) {
 
 		require.NoError(t, l.Truncate(4))
 		appendBatches(t, l, 1)
-		l = reopenAfter(t, d, l, how, smallSegments)
+		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		require.EqualValues(t, 4, l.FirstLive(), "%s: a new record at the deleted offset is live", how)
 		_, err = log.ReadFile(d, "d/bounds", boundsMagic, 1)
 		require.NoError(t, err)

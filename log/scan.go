@@ -18,8 +18,8 @@ type segmentScanner struct {
 	bufPos   int64 // file position of buf[0]
 }
 
-// bytes returns the n bytes at pos, or ErrShort if the file ends before them.
-func (sc *segmentScanner) bytes(pos, n int64) ([]byte, error) {
+// readBytesAt returns the n bytes at pos, or ErrShort if the file ends before them.
+func (sc *segmentScanner) readBytesAt(pos, n int64) ([]byte, error) {
 	if n > sc.size-pos {
 		return nil, ErrShort
 	}
@@ -41,10 +41,10 @@ func (sc *segmentScanner) bytes(pos, n int64) ([]byte, error) {
 	return nil, err
 }
 
-// header returns the header of the batch at pos, or ErrShort if the file does not contain the whole
-// batch.
-func (sc *segmentScanner) header(pos int64) (Batch, error) {
-	b, err := sc.bytes(pos, BatchOverhead)
+// readHeaderAt returns the header of the batch at pos, or ErrShort if the file does not contain the
+// whole batch.
+func (sc *segmentScanner) readHeaderAt(pos int64) (Batch, error) {
+	b, err := sc.readBytesAt(pos, BatchOverhead)
 	if err != nil {
 		return nil, err
 	}
@@ -57,19 +57,19 @@ func (sc *segmentScanner) header(pos int64) (Batch, error) {
 	return b, nil
 }
 
-// batch returns the batch at pos without verifying its checksum.
-func (sc *segmentScanner) batch(pos int64) (Batch, error) {
-	h, err := sc.header(pos)
+// readBatchAt returns the batch at pos without verifying its checksum.
+func (sc *segmentScanner) readBatchAt(pos int64) (Batch, error) {
+	h, err := sc.readHeaderAt(pos)
 	if err != nil {
 		return nil, err
 	}
-	return sc.bytes(pos, h.size())
+	return sc.readBytesAt(pos, h.size())
 }
 
 // onlyZerosFrom reports whether all bytes from pos to the end of the file are zero.
 func (sc *segmentScanner) onlyZerosFrom(pos int64) (bool, error) {
 	for pos < sc.size {
-		b, err := sc.bytes(pos, min(int64(sc.readSize), sc.size-pos))
+		b, err := sc.readBytesAt(pos, min(int64(sc.readSize), sc.size-pos))
 		if err != nil {
 			return false, err
 		}
@@ -88,31 +88,31 @@ func (sc *segmentScanner) onlyZerosFrom(pos int64) (bool, error) {
 // A batchWalker iterates over the batches of a segment and validates each one.
 type batchWalker struct {
 	segmentScanner
-	base   Offset
-	epochs epochCache
-	pos    int64         // position of the next batch
-	next   Offset        // first offset of the next batch
-	digest segmentDigest // covers the batches before pos
+	segmentBase Offset
+	epochs      epochCache
+	filePos     int64         // position of the next batch
+	nextOffset  Offset        // first offset of the next batch
+	digest      segmentDigest // covers the batches before filePos
 
-	batches     int64 // number of batches returned so far
-	learnEpochs bool  // derive epochs from the batches instead of a checkpoint
+	batchCount              int64 // number of batches returned so far
+	deriveEpochsFromBatches bool  // derive epochs from the batches instead of a checkpoint
 }
 
 func newBatchWalker(file File, size int64, base Offset, e epochCache) *batchWalker {
 	return &batchWalker{
 		segmentScanner: segmentScanner{file: file, size: size, readSize: scanBufferSize},
-		base:           base, epochs: e, next: base, digest: newDigest(),
+		segmentBase:    base, epochs: e, nextOffset: base, digest: newSegmentDigest(),
 	}
 }
 
 // nextBatch validates and returns the next batch, which is valid until the following call.
 func (w *batchWalker) nextBatch() (Batch, error) {
-	b, err := w.batch(w.pos)
-	if err == nil && w.learnEpochs && b.Epoch() >= 0 && b.Epoch() > w.epochs.last() {
-		w.epochs = append(w.epochs[:len(w.epochs):len(w.epochs)], epochStart{b.Epoch(), w.next})
+	b, err := w.readBatchAt(w.filePos)
+	if err == nil && w.deriveEpochsFromBatches && b.Epoch() >= 0 && b.Epoch() > w.epochs.lastEpoch() {
+		w.epochs = append(w.epochs[:len(w.epochs):len(w.epochs)], epochStart{b.Epoch(), w.nextOffset})
 	}
 	if err == nil {
-		err = b.checkOffsetAndEpoch(w.next, w.epochs)
+		err = b.checkOffsetAndEpoch(w.nextOffset, w.epochs)
 	}
 	if err == nil {
 		err = b.Check()
@@ -120,9 +120,9 @@ func (w *batchWalker) nextBatch() (Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.batches++
-	w.pos, w.next = w.pos+int64(len(b)), b.Next()
-	w.digest.add(b, w.base)
+	w.batchCount++
+	w.filePos, w.nextOffset = w.filePos+int64(len(b)), b.Next()
+	w.digest.addBatch(b, w.segmentBase)
 	return b, nil
 }
 
@@ -135,10 +135,10 @@ func isInvalidData(err error) bool {
 // offset first, and have the epoch that e records for that offset.
 func (b Batch) checkOffsetAndEpoch(first Offset, e epochCache) error {
 	if b.First() != first {
-		return badBatch("offset")
+		return corruptBatchError("offset")
 	}
-	if epoch, ok := e.at(first); !ok || epoch != b.Epoch() {
-		return badBatch("epoch")
+	if epoch, ok := e.epochAt(first); !ok || epoch != b.Epoch() {
+		return corruptBatchError("epoch")
 	}
 	return nil
 }

@@ -30,9 +30,9 @@ func forEachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int
 	}
 }
 
-// sampleCount returns how many of n repetitions to run. With -log.seeds that is all of them, and
-// otherwise sample.Of decides.
-func sampleCount(n int) int {
+// repetitionsToRun returns how many of n repetitions to run. With -log.seeds that is all of them,
+// and otherwise sample.Of decides.
+func repetitionsToRun(n int) int {
 	if *seedsFlag > 0 {
 		return n
 	}

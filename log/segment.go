@@ -10,18 +10,18 @@ import (
 	"sync/atomic"
 )
 
-// A segment is one file of batches, named after its first offset. base and path never change,
-// closed is atomic, and Log.mu guards the other fields.
+// A segment is one file of batches, named after its first offset. baseOffset and path never change,
+// closedToAppends is atomic, and Log.mu guards the other fields.
 type segment struct {
-	closed atomic.Bool // accepts no more batches; see Log.CloseSegment
+	closedToAppends atomic.Bool // accepts no more batches; see Log.CloseSegment
 
-	base Offset
-	path string
+	baseOffset Offset
+	path       string
 
-	file File  // nil if not open
-	refs int   // number of pins, which keep file open
-	dead bool  // removed, or the log is closed; the last unpin closes file
-	size int64 // bytes of batches, or -1 if the file has not been opened yet
+	file     File  // nil if not open
+	pinCount int   // number of pins, which keep file open
+	retired  bool  // removed, or the log is closed; the last unpin closes file
+	size     int64 // bytes of batches, or -1 if the file has not been opened yet
 	// preallocEnd is the position at which the preallocated zeros end. If it is not above size,
 	// there are none.
 	preallocEnd int64
@@ -34,7 +34,7 @@ type segment struct {
 	// sealed is set if the seal file is believed to exist. seal holds its contents once it has been
 	// written, or read and matched against the segment.
 	sealed bool
-	seal   *seal
+	seal   *segmentSeal
 }
 
 const segmentSuffix = ".log"
@@ -43,10 +43,10 @@ func segmentPath(dir string, base Offset) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", base, segmentSuffix))
 }
 
-// indexPath, timeIndexPath and sealPath return the paths of the segment's sidecar files.
-func (s *segment) indexPath() string     { return s.pathWithSuffix(indexSuffix) }
+// indexPath, timeIndexPath and sealFilePath return the paths of the segment's sidecar files.
+func (s *segment) indexPath() string     { return s.pathWithSuffix(offsetIndexSuffix) }
 func (s *segment) timeIndexPath() string { return s.pathWithSuffix(timeIndexSuffix) }
-func (s *segment) sealPath() string      { return s.pathWithSuffix(sealSuffix) }
+func (s *segment) sealFilePath() string  { return s.pathWithSuffix(segmentSealSuffix) }
 
 func (s *segment) pathWithSuffix(suffix string) string {
 	return strings.TrimSuffix(s.path, segmentSuffix) + suffix
@@ -55,11 +55,14 @@ func (s *segment) pathWithSuffix(suffix string) string {
 // name returns the segment's file name, for use in errors.
 func (s *segment) name() string { return filepath.Base(s.path) }
 
-// parseSegment returns the base offset in a segment's file name, or false for any other name.
-func parseSegment(name string) (Offset, bool) { return parseName(name, segmentSuffix) }
+// parseSegmentFileName returns the base offset in a segment's file name, or false for any other
+// name.
+func parseSegmentFileName(name string) (Offset, bool) {
+	return parseOffsetFileName(name, segmentSuffix)
+}
 
-// parseName parses a file name that consists of a 20-digit offset and the given suffix.
-func parseName(name, suffix string) (Offset, bool) {
+// parseOffsetFileName parses a file name that consists of a 20-digit offset and the given suffix.
+func parseOffsetFileName(name, suffix string) (Offset, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 20 {
 		return 0, false
@@ -71,7 +74,7 @@ func parseName(name, suffix string) (Offset, bool) {
 // findSegment returns the index of the last segment whose base is at most off, or -1 if there is
 // none.
 func findSegment(segments []*segment, off Offset) int {
-	return sort.Search(len(segments), func(i int) bool { return segments[i].base > off }) - 1
+	return sort.Search(len(segments), func(i int) bool { return segments[i].baseOffset > off }) - 1
 }
 
 // close closes the segment's file, which must not be in use.
@@ -83,12 +86,12 @@ func (s *segment) close() error {
 
 // pin prevents the segment's file from being closed until Log.unpin. It does not open the file.
 // l.mu must be held.
-func (s *segment) pin() { s.refs++ }
+func (s *segment) pin() { s.pinCount++ }
 
-// openPinned returns the file of a pinned segment, opening it if necessary, and the size of its
-// batches.
-func (l *Log) openPinned(s *segment) (file File, size int64, err error) {
-	l.limited.touch()
+// openPinnedSegment returns the file of a pinned segment, opening it if necessary, and the size of
+// its batches.
+func (l *Log) openPinnedSegment(s *segment) (file File, size int64, err error) {
+	l.fileLimitFS.markRecentlyUsed()
 	l.mu.Lock()
 	file, size = s.file, s.size
 	l.mu.Unlock()
@@ -114,7 +117,7 @@ func (l *Log) openPinned(s *segment) (file File, size int64, err error) {
 	var extra []File
 	if s.file == nil {
 		s.file = file
-		l.updateActiveClosed()
+		l.updateActiveFileClosed()
 	} else {
 		extra = []File{file} // another reader opened the file first
 	}
@@ -132,7 +135,7 @@ func (l *Log) openPinned(s *segment) (file File, size int64, err error) {
 // unsynced writes.
 func (l *Log) unpin(s *segment) {
 	l.mu.Lock()
-	s.refs--
+	s.pinCount--
 	files := l.detachIdleFiles(s)
 	l.mu.Unlock()
 	_ = closeAll(files)
@@ -142,18 +145,18 @@ func (l *Log) unpin(s *segment) {
 // them for the caller to close. l.mu must be held.
 func (l *Log) detachIdleFiles(s *segment) []File {
 	st := &l.state
-	if s.refs > 0 {
+	if s.pinCount > 0 {
 		return nil
 	}
-	if s.dead {
+	if s.retired {
 		return l.retireSegments([]*segment{s})
 	}
 	if n := len(st.segments); n > 0 && s == st.segments[n-1] {
 		return nil
 	}
-	old := st.lastUsed
-	st.lastUsed = s
-	if old == nil || old == s || old.refs > 0 || old.dead || old.dirty || old.file == nil || old == st.segments[len(st.segments)-1] {
+	old := st.lastUsedSegment
+	st.lastUsedSegment = s
+	if old == nil || old == s || old.pinCount > 0 || old.retired || old.dirty || old.file == nil || old == st.segments[len(st.segments)-1] {
 		return nil
 	}
 	f := old.file

@@ -28,13 +28,13 @@ import (
 //	length   uint32  payload size; nothing may follow the payload
 //	crc      uint32  CRC-32C of bytes 0 to 11 and of the payload
 const (
-	fileHeaderSize = 16
-	atFileLength   = 8
-	atFileCRC      = 12
-	maxFileSize    = 1 << 30
-	tempSuffix     = ".tmp"
+	smallFileHeaderSize = 16
+	smallFileLengthPos  = 8
+	smallFileCRCPos     = 12
+	maxSmallFileSize    = 1 << 30
+	tempSuffix          = ".tmp"
 
-	maxMemReplaceSize = 256 << 10 // largest file that is written with MemFS.Replace
+	maxMemFSReplaceSize = 256 << 10 // largest file that is written with MemFS.Replace
 )
 
 func syncFile(f File) error {
@@ -50,14 +50,14 @@ func syncFile(f File) error {
 // If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
 // could mistake lost data for durable data.
 func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byte) error {
-	if len(payload) > maxFileSize {
+	if len(payload) > maxSmallFileSize {
 		return fmt.Errorf("log: %s: %d bytes are too many for one file", filepath.Base(name), len(payload))
 	}
 	b := encodeSmallFile(magic, version, payload)
-	if m, ok := fsys.(*MemFS); ok && len(b) <= maxMemReplaceSize {
+	if m, ok := fsys.(*MemFS); ok && len(b) <= maxMemFSReplaceSize {
 		return m.Replace(name, b) // fast path with the same effect
 	}
-	if err := writeTemp(fsys, name, b, true); err != nil {
+	if err := writeTempFile(fsys, name, b, true); err != nil {
 		return err
 	}
 	if err := fsys.Rename(name+tempSuffix, name); err != nil {
@@ -66,8 +66,8 @@ func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byt
 	return SyncDir(fsys, filepath.Dir(name))
 }
 
-// writeTemp writes b to the temporary file for name, and optionally syncs it.
-func writeTemp(fsys FS, name string, b []byte, sync bool) error {
+// writeTempFile writes b to the temporary file for name, and optionally syncs it.
+func writeTempFile(fsys FS, name string, b []byte, sync bool) error {
 	temp := name + tempSuffix
 	f, err := fsys.Create(temp)
 	if err != nil {
@@ -84,18 +84,18 @@ func writeTemp(fsys FS, name string, b []byte, sync bool) error {
 
 // encodeSmallFile returns the header and payload of a small file.
 func encodeSmallFile(magic uint32, version uint16, payload []byte) []byte {
-	b := make([]byte, fileHeaderSize, fileHeaderSize+len(payload))
+	b := make([]byte, smallFileHeaderSize, smallFileHeaderSize+len(payload))
 	binary.BigEndian.PutUint32(b, magic)
 	binary.BigEndian.PutUint16(b[4:], version)
-	binary.BigEndian.PutUint32(b[atFileLength:], uint32(len(payload)))
+	binary.BigEndian.PutUint32(b[smallFileLengthPos:], uint32(len(payload)))
 	b = append(b, payload...)
-	binary.BigEndian.PutUint32(b[atFileCRC:], fileChecksum(b))
+	binary.BigEndian.PutUint32(b[smallFileCRCPos:], smallFileChecksum(b))
 	return b
 }
 
-// writeUnsynced writes a small file in place without syncing it. A crash may lose the file or tear
-// it, which the checksum detects.
-func writeUnsynced(fsys FS, name string, magic uint32, version uint16, payload []byte) error {
+// writeSmallFileUnsynced writes a small file in place without syncing it. A crash may lose the file
+// or tear it, which the checksum detects.
+func writeSmallFileUnsynced(fsys FS, name string, magic uint32, version uint16, payload []byte) error {
 	f, err := fsys.Create(name)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func writeUnsynced(fsys FS, name string, magic uint32, version uint16, payload [
 // if the file does not exist, [ErrNewer] if its version is greater than version, and [ErrCorrupt]
 // if it is corrupt.
 func ReadFile(fsys FS, name string, magic uint32, version uint16) ([]byte, error) {
-	b, err := readWhole(fsys, name, fileHeaderSize+maxFileSize)
+	b, err := readWholeFile(fsys, name, smallFileHeaderSize+maxSmallFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -116,38 +116,38 @@ func ReadFile(fsys FS, name string, magic uint32, version uint16) ([]byte, error
 		return &CorruptError{File: filepath.Base(name), Offset: -1, Reason: reason}
 	}
 	switch {
-	case len(b) < fileHeaderSize:
+	case len(b) < smallFileHeaderSize:
 		return nil, bad("header")
 	case binary.BigEndian.Uint32(b) != magic:
 		return nil, bad("magic")
-	case int64(binary.BigEndian.Uint32(b[atFileLength:])) != int64(len(b)-fileHeaderSize):
+	case int64(binary.BigEndian.Uint32(b[smallFileLengthPos:])) != int64(len(b)-smallFileHeaderSize):
 		return nil, bad("length")
-	case binary.BigEndian.Uint32(b[atFileCRC:]) != fileChecksum(b):
+	case binary.BigEndian.Uint32(b[smallFileCRCPos:]) != smallFileChecksum(b):
 		return nil, bad("checksum")
 	case binary.BigEndian.Uint16(b[4:]) > version:
 		return nil, fmt.Errorf("%s: %w", filepath.Base(name), ErrNewer)
 	case binary.BigEndian.Uint16(b[6:]) != 0:
 		return nil, bad("reserved bytes")
 	}
-	return b[fileHeaderSize:], nil
+	return b[smallFileHeaderSize:], nil
 }
 
-func fileChecksum(b []byte) uint32 {
-	head := checksum(b[:atFileCRC])
-	return updateChecksum(head, b[fileHeaderSize:])
+func smallFileChecksum(b []byte) uint32 {
+	head := checksum(b[:smallFileCRCPos])
+	return updateChecksum(head, b[smallFileHeaderSize:])
 }
 
-// readWhole reads an entire file. A file of more than limit bytes is reported as corrupt.
-func readWhole(fsys FS, name string, limit int64) ([]byte, error) {
-	b, err := readPrefix(fsys, name, limit+1) // the extra byte reveals an oversized file
+// readWholeFile reads an entire file. A file of more than limit bytes is reported as corrupt.
+func readWholeFile(fsys FS, name string, limit int64) ([]byte, error) {
+	b, err := readFilePrefix(fsys, name, limit+1) // the extra byte reveals an oversized file
 	if err == nil && int64(len(b)) > limit {
 		return nil, &CorruptError{File: filepath.Base(name), Offset: -1, Reason: "size"}
 	}
 	return b, err
 }
 
-// readPrefix reads at most limit bytes from the start of a file.
-func readPrefix(fsys FS, name string, limit int64) ([]byte, error) {
+// readFilePrefix reads at most limit bytes from the start of a file.
+func readFilePrefix(fsys FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
@@ -194,16 +194,16 @@ func WriteFiles(fsys FS, files []SmallFile, errs []error, each func(n int, do fu
 		return errs
 	}
 	forAll(func(f *SmallFile) error {
-		return writeTemp(fsys, f.Name, encodeSmallFile(f.Magic, f.Version, f.Payload), false)
+		return writeTempFile(fsys, f.Name, encodeSmallFile(f.Magic, f.Version, f.Payload), false)
 	})
-	forAll(func(f *SmallFile) error { return syncByName(fsys, f.Name+tempSuffix) })
+	forAll(func(f *SmallFile) error { return syncFileByName(fsys, f.Name+tempSuffix) })
 	forAll(func(f *SmallFile) error { return fsys.Rename(f.Name+tempSuffix, f.Name) })
 	syncDirs(fsys, files, errs, each)
 	return errs
 }
 
-// syncByName opens, syncs and closes a file.
-func syncByName(fsys FS, name string) error {
+// syncFileByName opens, syncs and closes a file.
+func syncFileByName(fsys FS, name string) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return err

@@ -20,10 +20,10 @@ func TestWriteFileReplacesAtomicallyOnMemFS(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "newer", string(b))
 	was := make([]byte, 3)
-	_, err = old.ReadAt(was, fileHeaderSize)
+	_, err = old.ReadAt(was, smallFileHeaderSize)
 	require.NoError(t, err)
 	require.Equal(t, "old", string(was))
-	require.EqualValues(t, fileHeaderSize+5, m.Used())
+	require.EqualValues(t, smallFileHeaderSize+5, m.Used())
 
 	f, err := m.Open("d/f")
 	require.NoError(t, err)

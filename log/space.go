@@ -17,39 +17,39 @@ import (
 // every append while space is short. If the FS is not a [Roomer], logs write until the disk is
 // full.
 type Space struct {
-	fsys      Roomer // nil if the FS cannot report its free space
-	dir       string
-	reserve   int64
-	allowance atomic.Int64 // bytes that may be appended before the next query
+	fsys                Roomer // nil if the FS cannot report its free space
+	dir                 string
+	reserveBytes        int64
+	bytesUntilNextCheck atomic.Int64 // bytes that may be appended before the next query
 }
 
 // NewSpace returns a Space that keeps reserve bytes free on the disk that holds dir.
 func NewSpace(fsys FS, dir string, reserve int64) *Space {
-	s := &Space{dir: dir, reserve: reserve}
+	s := &Space{dir: dir, reserveBytes: reserve}
 	s.fsys, _ = fsys.(Roomer)
 	return s
 }
 
-// maxSpaceAllowance limits the bytes appended between two queries, because other programs use the
-// disk too.
-const maxSpaceAllowance = 16 << 20
+// maxBytesBetweenSpaceChecks limits the bytes appended between two queries, because other programs
+// use the disk too.
+const maxBytesBetweenSpaceChecks = 16 << 20
 
-// charge accounts for a write of n bytes, or returns an error if the write would cut into the
-// reserve.
-func (s *Space) charge(n int) error {
-	if s == nil || s.fsys == nil || s.allowance.Add(-int64(n)) >= 0 {
+// accountForWrite accounts for a write of n bytes, or returns an error if the write would cut into
+// the reserve.
+func (s *Space) accountForWrite(n int) error {
+	if s == nil || s.fsys == nil || s.bytesUntilNextCheck.Add(-int64(n)) >= 0 {
 		return nil
 	}
 	free, err := s.fsys.Room(s.dir)
 	if err != nil {
 		return err
 	}
-	surplus := free - s.reserve - int64(n)
+	surplus := free - s.reserveBytes - int64(n)
 	if surplus < 0 {
-		s.allowance.Store(0)
-		return &FullError{Dir: s.dir, Room: free, Reserve: s.reserve}
+		s.bytesUntilNextCheck.Store(0)
+		return &FullError{Dir: s.dir, Room: free, Reserve: s.reserveBytes}
 	}
-	s.allowance.Store(min(surplus/2, maxSpaceAllowance))
+	s.bytesUntilNextCheck.Store(min(surplus/2, maxBytesBetweenSpaceChecks))
 	return nil
 }
 
@@ -60,7 +60,7 @@ func (s *Space) Ample() bool {
 		return true
 	}
 	free, err := s.fsys.Room(s.dir)
-	return err == nil && free-s.reserve >= s.reserve/2
+	return err == nil && free-s.reserveBytes >= s.reserveBytes/2
 }
 
 // Shortage returns how many bytes should be deleted to keep the disk from filling up. If the free
@@ -71,10 +71,10 @@ func (s *Space) Shortage() int64 {
 		return 0
 	}
 	free, err := s.fsys.Room(s.dir)
-	if err != nil || free >= 4*s.reserve {
+	if err != nil || free >= 4*s.reserveBytes {
 		return 0
 	}
-	return 5*s.reserve - free
+	return 5*s.reserveBytes - free
 }
 
 // A FullError reports that a disk has too little free space. It matches [ErrFull], and also

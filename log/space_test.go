@@ -15,15 +15,15 @@ import (
 // A freeSpaceFS reports a configurable amount of free space, and counts the queries.
 type freeSpaceFS struct {
 	log.FS
-	free    int64
-	queries int
-	err     error
+	freeBytes  int64
+	queryCount int
+	err        error
 }
 
-func (r *freeSpaceFS) Room(string) (int64, error) { r.queries++; return r.free, r.err }
+func (r *freeSpaceFS) Room(string) (int64, error) { r.queryCount++; return r.freeBytes, r.err }
 
-func TestSpaceRejectsAppendsThatWouldUseReserve(t *testing.T) {
-	d := &freeSpaceFS{FS: log.NewMemFS(), free: 10_000}
+func TestAppendIsRejectedIfItWouldUseReservedDiskSpace(t *testing.T) {
+	d := &freeSpaceFS{FS: log.NewMemFS(), freeBytes: 10_000}
 	space := log.NewSpace(d, "d", 5_000)
 	l := openLog(t, d, "d", log.Config{Space: space})
 	other := openLog(t, d, "e", log.Config{Space: space})
@@ -31,11 +31,11 @@ func TestSpaceRejectsAppendsThatWouldUseReserve(t *testing.T) {
 	for range 30 { // about 80 bytes each, well within the 5,000 available
 		_, err := l.Append(0, b)
 		require.NoError(t, err)
-		d.free -= int64(len(b))
+		d.freeBytes -= int64(len(b))
 	}
-	require.Less(t, d.queries, 8, "half of the available space is used without a query")
+	require.Less(t, d.queryCount, 8, "half of the available space is used without a query")
 
-	d.free = 5_050
+	d.freeBytes = 5_050
 	for range 30 { // use up the allowance from the last query
 		if _, err := other.Append(0, b); err != nil {
 			break
@@ -55,10 +55,10 @@ func TestSpaceRejectsAppendsThatWouldUseReserve(t *testing.T) {
 	require.NoError(t, err, "a full log can still be flushed")
 	require.NoError(t, l.DeleteBefore(10), "records can still be deleted")
 
-	d.free = 20_000
+	d.freeBytes = 20_000
 	appendValues(t, l, 0, "there is room again")
 	broken := errors.New("broken")
-	d.free, d.err = 0, broken
+	d.freeBytes, d.err = 0, broken
 	for range 1000 {
 		if _, err = l.Append(0, b); err != nil {
 			break
@@ -85,7 +85,7 @@ func TestOSReportsFreeSpace(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestNoRoomMatchesDiskFullButNotFailedSync(t *testing.T) {
+func TestFailedSyncIsNotClassifiedAsDiskFull(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	require.NoError(t, disk.MkdirAll("d"))
 	disk.FailNth(logtest.Sync, 1, syscall.ENOSPC)
@@ -107,7 +107,7 @@ func TestNoRoomMatchesDiskFullButNotFailedSync(t *testing.T) {
 }
 
 // Shortage becomes positive before appends are rejected, and includes a safety margin.
-func TestSpaceShortageReportsBytesToDelete(t *testing.T) {
+func TestLowDiskSpaceReportsBytesToDelete(t *testing.T) {
 	disk := logtest.NewDisk(log.NewMemFS())
 	space := log.NewSpace(disk, ".", 100)
 	require.Zero(t, space.Shortage())

@@ -17,10 +17,10 @@ import (
 // If end is at or after the end of the log, Truncate removes only the epochs that have no batches
 // (KAFKA-10706). If end is before the start, the error is a [*RangeError]; use [Log.Reset] instead.
 func (l *Log) Truncate(end Offset) error {
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	if end < l.Start() {
 		return &RangeError{Want: end, First: l.Start(), Next: l.End()}
 	}
@@ -30,12 +30,12 @@ func (l *Log) Truncate(end Offset) error {
 		if err != nil {
 			return err
 		}
-		end = pos.end
-		if err := l.lowerBounds(end); err != nil {
+		end = pos.offset
+		if err := l.lowerLogBoundsTo(end); err != nil {
 			return err
 		}
 		if err := l.truncateTo(pos); err != nil {
-			return l.fail(err)
+			return l.failPermanently(err)
 		}
 	}
 	l.setEpochs(l.epochs().truncateEnd(end))
@@ -45,18 +45,18 @@ func (l *Log) Truncate(end Offset) error {
 		}
 	}
 	if !l.producers.truncateEnd(end) {
-		return l.rebuildProducers(-1)
+		return l.rebuildProducerState(-1)
 	}
 	return nil
 }
 
-// lowerBounds lowers the compacted offset and the first live offset to from, before a truncation.
-// Otherwise new records at those offsets would count as deleted, or as compacted, in which case a
-// tombstone could be removed before the records that it deletes.
-func (l *Log) lowerBounds(from Offset) error {
+// lowerLogBoundsTo lowers the compacted offset and the first live offset to from, before a
+// truncation. Otherwise new records at those offsets would count as deleted, or as compacted, in
+// which case a tombstone could be removed before the records that it deletes.
+func (l *Log) lowerLogBoundsTo(from Offset) error {
 	b := l.bounds
-	b.compactedBelow, b.firstLive = min(b.compactedBelow, from), min(b.firstLive, from)
-	return l.saveBounds(b)
+	b.compactedBelow, b.firstUndeletedOffset = min(b.compactedBelow, from), min(b.firstUndeletedOffset, from)
+	return l.saveLogBounds(b)
 }
 
 // findTruncationPoint returns the position of the batch that contains end, which must be below the
@@ -69,23 +69,23 @@ func (l *Log) findTruncationPoint(end Offset) (logPosition, error) {
 	e := st.epochs
 	l.mu.Unlock()
 	defer l.unpin(s)
-	file, size, err := l.openPinned(s)
+	file, size, err := l.openPinnedSegment(s)
 	if err != nil {
 		return logPosition{}, err
 	}
-	w := newBatchWalker(file, size, s.base, e)
+	w := newBatchWalker(file, size, s.baseOffset, e)
 	for {
-		p := logPosition{end: w.next, segment: s, pos: w.pos, digest: w.digest}
-		if w.next == end {
+		p := logPosition{offset: w.nextOffset, segment: s, filePos: w.filePos, digest: w.digest}
+		if w.nextOffset == end {
 			return p, nil
 		}
-		if w.pos == size { // the missing records may have been acknowledged, so report them
-			return p, &CorruptError{File: s.name(), At: w.pos, Offset: w.next, Reason: "the file ends before the next segment begins"}
+		if w.filePos == size { // the missing records may have been acknowledged, so report them
+			return p, &CorruptError{File: s.name(), At: w.filePos, Offset: w.nextOffset, Reason: "the file ends before the next segment begins"}
 		}
 		if _, err := w.nextBatch(); err != nil {
-			return logPosition{}, withLocation(err, s.name(), w.pos, w.next)
+			return logPosition{}, errorWithFileLocation(err, s.name(), w.filePos, w.nextOffset)
 		}
-		if w.next > end {
+		if w.nextOffset > end {
 			return p, nil
 		}
 	}
@@ -97,32 +97,32 @@ func (l *Log) truncateTo(p logPosition) error {
 	s := p.segment
 	l.mu.Lock()
 	st := &l.state
-	st.truncations++
-	n := findSegment(st.segments, s.base) + 1
+	st.truncationCount++
+	n := findSegment(st.segments, s.baseOffset) + 1
 	removed := st.segments[n:]
 	st.segments = st.segments[:n:n]
-	st.tail.truncate(s, p.pos, p.end)
+	st.tailCache.truncate(s, p.filePos, p.offset)
 	st.cursors = readCursors{}
-	s.size, s.preallocEnd = p.pos, 0
+	s.size, s.preallocEnd = p.filePos, 0
 	s.digest, s.hasDigest, s.sealed, s.seal = p.digest, true, false, nil
-	s.index.truncate(p.pos, int64(p.end-s.base))
+	s.index.truncate(p.filePos, int64(p.offset-s.baseOffset))
 	s.pin()
-	l.active = s
-	st.epochs = st.epochs.truncateEnd(p.end) // in the same critical section, so that no epoch begins after the end
-	l.end.Store(int64(p.end))
-	l.flushed.Store(min(l.flushed.Load(), int64(p.end)))
-	if l.flushedPos.end >= p.end {
+	l.activeSegment = s
+	st.epochs = st.epochs.truncateEnd(p.offset) // in the same critical section, so that no epoch begins after the end
+	l.endOffset.Store(int64(p.offset))
+	l.flushedOffset.Store(min(l.flushedOffset.Load(), int64(p.offset)))
+	if l.flushedPos.offset >= p.offset {
 		l.flushedPos = p
 	}
 	files := l.retireSegments(removed)
-	l.updateActiveClosed()
-	if w := st.lastUsed; w != nil && (w.dead || w == s) {
-		st.lastUsed = nil
+	l.updateActiveFileClosed()
+	if w := st.lastUsedSegment; w != nil && (w.retired || w == s) {
+		st.lastUsedSegment = nil
 	}
 	l.mu.Unlock()
 	defer l.unpin(s)
 
-	err := Patiently(func() error { return l.lowerCheckpoint(p) })
+	err := Patiently(func() error { return l.lowerCheckpointTo(p) })
 	if err := errors.Join(err, closeAll(files)); err != nil {
 		return err
 	}
@@ -136,22 +136,22 @@ func (l *Log) truncateFiles(p logPosition, removed []*segment) error {
 		return err
 	}
 	s := p.segment
-	file, _, err := l.openPinned(s)
+	file, _, err := l.openPinnedSegment(s)
 	if err != nil {
 		return err
 	}
-	if err := file.Truncate(p.pos); err != nil {
+	if err := file.Truncate(p.filePos); err != nil {
 		return err
 	}
 	if err := syncFile(file); err != nil {
 		return err
 	}
-	return errors.Join(l.unseal(s), l.removeSnapshotsAfter(p.end))
+	return errors.Join(l.unsealSegment(s), l.removeSnapshotsAfter(p.offset))
 }
 
-// unseal durably removes the seal, if any, of a segment that becomes the active one again.
-func (l *Log) unseal(s *segment) error {
-	err := l.fsys.Remove(s.sealPath())
+// unsealSegment durably removes the seal, if any, of a segment that becomes the active one again.
+func (l *Log) unsealSegment(s *segment) error {
+	err := l.fsys.Remove(s.sealFilePath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -162,14 +162,14 @@ func (l *Log) unseal(s *segment) error {
 	return l.syncDir()
 }
 
-// lowerCheckpoint ensures that the durable flushed end and recovery point are not above p.
-func (l *Log) lowerCheckpoint(p logPosition) error {
-	s := l.checkpoint.last
-	if s.end <= p.end {
-		return l.checkpoint.syncIfRecovered(l.cfg.Now())
+// lowerCheckpointTo ensures that the durable flushed end and recovery point are not above p.
+func (l *Log) lowerCheckpointTo(p logPosition) error {
+	s := l.checkpoint.lastSlot
+	if s.flushedEnd <= p.offset {
+		return l.checkpoint.syncIfFirstSinceOpen(l.cfg.Now())
 	}
-	s.end = p.end
-	if s.recoveryPoint > s.end {
+	s.flushedEnd = p.offset
+	if s.recoveryPoint > s.flushedEnd {
 		s = l.withRecoveryPoint(s, p)
 	}
 	if err := l.checkpoint.write(s); err != nil {
@@ -181,7 +181,7 @@ func (l *Log) lowerCheckpoint(p logPosition) error {
 // removeSegments durably removes the files of the given segments, newest first.
 func (l *Log) removeSegments(removed []*segment) error {
 	for i := len(removed) - 1; i >= 0; i-- {
-		if err := l.removeFiles(removed[i]); err != nil {
+		if err := l.removeSegmentFiles(removed[i]); err != nil {
 			return err
 		}
 	}
@@ -192,18 +192,18 @@ func (l *Log) removeSegments(removed []*segment) error {
 	return l.syncDir()
 }
 
-// removeFiles removes a segment's file and its sidecar files.
-func (l *Log) removeFiles(s *segment) error {
-	if err := l.removeSidecars(s); err != nil {
+// removeSegmentFiles removes a segment's file and its sidecar files.
+func (l *Log) removeSegmentFiles(s *segment) error {
+	if err := l.removeSidecarFiles(s); err != nil {
 		return err
 	}
 	return ignoreNotExist(l.fsys.Remove(s.path))
 }
 
-// removeSidecars removes a segment's sidecar files. The seal goes first, so that it never refers to
-// missing indexes.
-func (l *Log) removeSidecars(s *segment) error {
-	for _, name := range []string{s.sealPath(), s.indexPath(), s.timeIndexPath()} {
+// removeSidecarFiles removes a segment's sidecar files. The seal goes first, so that it never
+// refers to missing indexes.
+func (l *Log) removeSidecarFiles(s *segment) error {
+	for _, name := range []string{s.sealFilePath(), s.indexPath(), s.timeIndexPath()} {
 		if err := ignoreNotExist(l.fsys.Remove(name)); err != nil {
 			return err
 		}
@@ -228,36 +228,36 @@ func (l *Log) Reset(start Offset) error {
 	if start < 0 {
 		return fmt.Errorf("%w: start %d", ErrOutOfOrder, start)
 	}
-	if err := l.acquireBusy(); err != nil {
+	if err := l.acquireMaintenanceLock(); err != nil {
 		return err
 	}
-	defer l.releaseBusy()
+	defer l.releaseMaintenanceLock()
 	b := l.bounds
-	b.start, b.firstLive, b.compactedBelow, b.nextHorizon, b.reset = start, 0, 0, noHorizon, true
+	b.startOffset, b.firstUndeletedOffset, b.compactedBelow, b.nextDeleteHorizon, b.resetPending = start, 0, 0, noDeleteHorizon, true
 	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
-	if err := l.saveBounds(b); err != nil {
+	if err := l.saveLogBounds(b); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	st := &l.state
 	old := st.segments
-	st.truncations++
-	st.segments, st.cursors, st.lastUsed, st.epochs = nil, readCursors{}, nil, nil
-	st.tail.clear(false)
+	st.truncationCount++
+	st.segments, st.cursors, st.lastUsedSegment, st.epochs = nil, readCursors{}, nil, nil
+	st.tailCache.clear(false)
 	files := l.retireSegments(old)
 	l.flushedPos = logPosition{}
-	l.active = nil
-	l.end.Store(int64(start))
-	l.flushed.Store(int64(start))
-	l.start.Store(int64(start))
+	l.activeSegment = nil
+	l.endOffset.Store(int64(start))
+	l.flushedOffset.Store(int64(start))
+	l.startOffset.Store(int64(start))
 	l.mu.Unlock()
 	l.setEpochs(nil)
 	// Also remove any segments that an earlier deletion left on disk, because a log that restarts
 	// below them would eventually reach their offsets.
-	old = append(l.pendingRemoval, old...)
-	l.pendingRemoval = nil
+	old = append(l.segmentsPendingRemoval, old...)
+	l.segmentsPendingRemoval = nil
 	_ = closeAll(files) // they are about to be removed
 	return l.tryFinishReset(old)
 }
@@ -270,9 +270,9 @@ func (l *Log) tryFinishReset(old []*segment) error {
 		return l.failOnSyncError(err)
 	}
 	l.mu.Lock()
-	l.pendingRemoval = slices.Concat(old, l.state.segments) // the new segment may already have a file
+	l.segmentsPendingRemoval = slices.Concat(old, l.state.segments) // the new segment may already have a file
 	files := l.retireSegments(l.state.segments)
-	l.state.segments, l.active = nil, nil
+	l.state.segments, l.activeSegment = nil, nil
 	l.mu.Unlock()
 	return errors.Join(err, closeAll(files))
 }
@@ -281,14 +281,14 @@ func (l *Log) tryFinishReset(old []*segment) error {
 // interrupted attempt.
 func (l *Log) finishReset(old []*segment) error {
 	b := l.bounds
-	begin := initialSlot(b.start)
-	begin.hasProducers = b.start > 0 // the producers of the records below start are unknown
+	begin := emptyLogCheckpoint(b.startOffset)
+	begin.hasProducerState = b.startOffset > 0 // the producers of the records below start are unknown
 	if err := errors.Join(l.removeSegments(old), l.removeSnapshotsAfter(-1)); err != nil {
 		return err
 	}
 	fresh := newProducerTable()
-	if b.start > 0 {
-		fresh.setIncomplete()
+	if b.startOffset > 0 {
+		fresh.markMayMissProducers()
 	}
 	l.producers.replaceWith(fresh)
 	if l.checkpoint == nil {
@@ -302,17 +302,17 @@ func (l *Log) finishReset(old []*segment) error {
 	} else if err := errors.Join(l.checkpoint.write(begin), l.checkpoint.sync(l.cfg.Now())); err != nil {
 		return err
 	}
-	if err := l.addSegment(b.start); err != nil {
+	if err := l.addSegment(b.startOffset); err != nil {
 		return err
 	}
 	// Clear the epoch checkpoint. This also syncs the directory.
-	if err := WriteFile(l.fsys, filepath.Join(l.dir, epochsFile), epochsMagic, epochsVersion, epochCache(nil).encode()); err != nil {
+	if err := WriteFile(l.fsys, filepath.Join(l.dir, epochCheckpointFileName), epochCheckpointMagic, epochCheckpointVersion, epochCache(nil).encode()); err != nil {
 		return err
 	}
 	l.savedEpochs, l.dirDirty = nil, false
 	l.setEpochs(l.epochs()) // an epoch may have begun since an earlier attempt
-	b.reset = false
-	return l.saveBounds(b)
+	b.resetPending = false
+	return l.saveLogBounds(b)
 }
 
 // truncatedSuffix is the suffix of the files that [Log.SaveTail] writes.
@@ -352,7 +352,7 @@ func (l *Log) copyTail(f File, from Offset) error {
 			return syncFile(f)
 		}
 		if err == nil {
-			err = l.cfg.Space.charge(len(data))
+			err = l.cfg.Space.accountForWrite(len(data))
 		}
 		if err == nil {
 			_, err = f.WriteAt(data, pos)

@@ -10,9 +10,9 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func TestSaveTailKeepsRecordsThatAreTruncated(t *testing.T) {
-	d, _ := closedLog(t)
-	l := openLog(t, d, "d", smallSegments)
+func TestRecordsSavedToFileSurviveLogTruncation(t *testing.T) {
+	d, _ := diskWithClosedLog(t)
+	l := openLog(t, d, "d", smallSegmentsConfig)
 	next, end, before := l.Start(), l.End(), listFiles(t, d, "")
 	d.FailNth(logtest.Write, 2, syscall.ENOSPC)
 	_, err := l.SaveTail(next)

@@ -20,18 +20,18 @@ func openForValidation(t *testing.T) *Log {
 	return l
 }
 
-func singleRecord(codec Compression, valueBytes, headers int) Batch {
+func singleRecordBatch(codec Compression, valueBytes, headers int) Batch {
 	var b Builder
 	b.Append(1000, []byte("key"), make([]byte, valueBytes), make([]Header, headers))
 	return b.Compress(codec)
 }
 
-func TestHeaderLimitAppliesOnlyToNewBatches(t *testing.T) {
+func TestRecordHeaderCountLimitAppliesOnlyToNewBatches(t *testing.T) {
 	for _, codec := range []Compression{NoCompression, Zstd} {
 		l := openForValidation(t)
-		_, _, err := l.Validate(t.Context(), singleRecord(codec, 0, MaxHeaders), MaxInflatedBytes)
+		_, _, err := l.Validate(t.Context(), singleRecordBatch(codec, 0, MaxHeaders), MaxInflatedBytes)
 		require.NoError(t, err)
-		stored := singleRecord(codec, 0, MaxHeaders+1)
+		stored := singleRecordBatch(codec, 0, MaxHeaders+1)
 		_, _, err = l.Validate(t.Context(), stored, MaxInflatedBytes)
 		require.ErrorIs(t, err, ErrTooLarge)
 		require.ErrorContains(t, err, "65537 headers")
@@ -59,8 +59,8 @@ func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 	b.Append(7, []byte("key"), nil, nil)
 	for _, stated := range []int64{-1, 9, 100} {
 		sent := slices.Clone(b.Build())
-		binary.BigEndian.PutUint64(sent[atMaxTimestamp:], uint64(stated))
-		binary.BigEndian.PutUint32(sent[atCRC:], checksum(sent[atAttrs:]))
+		binary.BigEndian.PutUint64(sent[batchMaxTimestampPos:], uint64(stated))
+		binary.BigEndian.PutUint32(sent[batchCRCPos:], checksum(sent[batchAttributesPos:]))
 		valid, keyed, err := l.Validate(t.Context(), sent, MaxInflatedBytes)
 		require.NoError(t, err)
 		require.False(t, keyed)
@@ -69,8 +69,8 @@ func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 	}
 }
 
-func TestDecompressionWaitsForBudget(t *testing.T) {
-	large, small := singleRecord(Gzip, 2*maxSmallBatchBytes, 0), singleRecord(Gzip, 1000, 0)
+func TestDecompressionWaitsForMemoryBudget(t *testing.T) {
+	large, small := singleRecordBatch(Gzip, 2*maxSmallBatchBytes, 0), singleRecordBatch(Gzip, 1000, 0)
 	for name, decode := range map[string]func(context.Context, *Log) error{
 		"validation": func(ctx context.Context, l *Log) error {
 			_, _, err := l.Validate(ctx, large, MaxInflatedBytes)
@@ -98,7 +98,7 @@ func TestDecompressionWaitsForBudget(t *testing.T) {
 			require.NoError(t, l.Roll())
 			_, err = l.Flush()
 			require.NoError(t, err)
-			budget := l.cfg.Memory.inflateBudget.large
+			budget := l.cfg.Memory.decompressionBudget.largeBatches
 			require.True(t, budget.TryAcquire(MaxInflatedBytes))
 			done := make(chan error, 1)
 			go func() { done <- decode(t.Context(), l) }()
@@ -119,16 +119,16 @@ func TestDecompressionWaitsForBudget(t *testing.T) {
 	}
 }
 
-func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
-	records := singleRecord(NoCompression, 2*maxSmallBatchBytes, 0)[BatchOverhead:]
+func TestGzipBatchWithUnderstatedSizeCountsFullyAgainstMemoryBudget(t *testing.T) {
+	records := singleRecordBatch(NoCompression, 2*maxSmallBatchBytes, 0)[BatchOverhead:]
 	last := len(records) - 1
 	b := batchWithPayload(Gzip, 1, append(gzipped(t, records[:last]), gzipped(t, records[last:])...))
 	require.Equal(t, 1, b.InflatedSize())
-	budget, calls := newInflateBudget(), 0
-	require.NoError(t, budget.withRecords(t.Context(), b, MaxInflatedBytes, func(got []byte) error {
+	budget, calls := newDecompressionBudget(), 0
+	require.NoError(t, budget.withDecompressedRecords(t.Context(), b, MaxInflatedBytes, func(got []byte) error {
 		calls++
 		require.True(t, bytes.Equal(records, got))
-		require.False(t, budget.large.TryAcquire(MaxInflatedBytes-maxSmallBatchBytes))
+		require.False(t, budget.largeBatches.TryAcquire(MaxInflatedBytes-maxSmallBatchBytes))
 		return nil
 	}))
 	require.Equal(t, 1, calls)
@@ -138,13 +138,13 @@ func TestUnderstatedGzipSizeIsChargedInFull(t *testing.T) {
 // bound for all codecs but gzip.
 func FuzzInflatedSize(f *testing.F) {
 	for _, codec := range codecs {
-		f.Add(uint8(codec), []byte(singleRecord(codec, 500, 3)[BatchOverhead:]))
+		f.Add(uint8(codec), []byte(singleRecordBatch(codec, 500, 3)[BatchOverhead:]))
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, data []byte) {
 		const limit = 2 * maxSmallBatchBytes
 		b := batchWithPayload(Compression(codec%5), 1, data)
-		want, wantErr := inflate(b.Compression(), data, limit)
-		err := newInflateBudget().withRecords(t.Context(), b, limit, func(got []byte) error {
+		want, wantErr := decompress(b.Compression(), data, limit)
+		err := newDecompressionBudget().withDecompressedRecords(t.Context(), b, limit, func(got []byte) error {
 			require.True(t, bytes.Equal(want, got))
 			return nil
 		})

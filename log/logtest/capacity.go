@@ -6,11 +6,11 @@ import (
 	"syscall"
 )
 
-// capacity holds the settings of Disk.Limit and Disk.LimitNames.
-type capacity struct {
-	limited    bool
-	bytes      int64
-	limitNames bool // creating a file or directory fails while the disk is full
+// diskCapacity holds the settings of Disk.Limit and Disk.LimitNames.
+type diskCapacity struct {
+	hasLimit           bool
+	limitBytes         int64
+	failCreateWhenFull bool // creating a file or directory fails while the disk is full
 }
 
 // Limit sets the capacity of the disk in bytes. A negative value means no limit, which is the
@@ -23,14 +23,14 @@ type capacity struct {
 func (d *Disk) Limit(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.capacity.limited, d.capacity.bytes = bytes >= 0, bytes
+	d.capacity.hasLimit, d.capacity.limitBytes = bytes >= 0, bytes
 }
 
 // LimitNames sets whether creating a file or directory also fails while the disk is full.
 func (d *Disk) LimitNames(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.capacity.limitNames = on
+	d.capacity.failCreateWhenFull = on
 }
 
 // Room implements [log.Roomer]. It returns the number of free bytes, or [math.MaxInt64] if the disk
@@ -38,7 +38,7 @@ func (d *Disk) LimitNames(on bool) {
 func (d *Disk) Room(string) (int64, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.capacity.limited {
+	if !d.capacity.hasLimit {
 		return math.MaxInt64, nil
 	}
 	return d.freeBytes(), nil
@@ -54,11 +54,11 @@ func (d *Disk) Used() int64 {
 func (d *Disk) usedBytes() int64 {
 	held := map[*inode]bool{}
 	for _, dir := range d.dirs {
-		for _, n := range dir.current {
+		for _, n := range dir.currentEntries {
 			held[n] = true
 		}
 	}
-	for f := range d.handles {
+	for f := range d.openFiles {
 		held[f.inode] = true
 	}
 	sum := int64(0)
@@ -69,7 +69,7 @@ func (d *Disk) usedBytes() int64 {
 }
 
 // freeBytes returns the unused capacity. d.mu must be held.
-func (d *Disk) freeBytes() int64 { return max(d.capacity.bytes-d.usedBytes(), 0) }
+func (d *Disk) freeBytes() int64 { return max(d.capacity.limitBytes-d.usedBytes(), 0) }
 
 func noSpaceError(op, name string) error {
 	return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
@@ -79,7 +79,7 @@ func noSpaceError(op, name string) error {
 // ENOSPC error if that is fewer than count.
 func (d *Disk) writableBytes(n *inode, off int64, count int) (int, error) {
 	grow := off + int64(count) - n.size
-	if !d.capacity.limited || grow <= 0 {
+	if !d.capacity.hasLimit || grow <= 0 {
 		return count, nil
 	}
 	free := d.freeBytes()
@@ -91,7 +91,7 @@ func (d *Disk) writableBytes(n *inode, off int64, count int) (int, error) {
 
 // checkSpaceForSize returns an ENOSPC error if the disk is too full to resize n to size.
 func (d *Disk) checkSpaceForSize(n *inode, size int64) error {
-	if d.capacity.limited && size > n.size && size-n.size > d.freeBytes() {
+	if d.capacity.hasLimit && size > n.size && size-n.size > d.freeBytes() {
 		return noSpaceError("truncate", n.name)
 	}
 	return nil
@@ -99,7 +99,7 @@ func (d *Disk) checkSpaceForSize(n *inode, size int64) error {
 
 // checkSpaceForEntry returns an ENOSPC error if the disk is too full to create a file or directory.
 func (d *Disk) checkSpaceForEntry(op, name string) error {
-	if d.capacity.limited && d.capacity.limitNames && d.freeBytes() == 0 {
+	if d.capacity.hasLimit && d.capacity.failCreateWhenFull && d.freeBytes() == 0 {
 		return noSpaceError(op, name)
 	}
 	return nil

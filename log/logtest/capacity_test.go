@@ -13,7 +13,7 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func TestLimitTruncatesWritesAtCapacity(t *testing.T) {
+func TestWriteBeyondDiskCapacityStoresOnlyWhatFits(t *testing.T) {
 	d := newDisk(t)
 	createFile(t, d, "d/other", "1234567890", false)
 	f := createFile(t, d, "d/a", "", false)
@@ -66,7 +66,7 @@ func TestLimitTruncatesWritesAtCapacity(t *testing.T) {
 
 // Used equals the total size of the visible files after any sequence of operations and power
 // failures.
-func TestUsedEqualsTotalFileSize(t *testing.T) {
+func TestUsedDiskSpaceEqualsTotalFileSize(t *testing.T) {
 	for seed := range int64(30) {
 		rng := rand.New(rand.NewSource(seed))
 		under := log.NewMemFS()

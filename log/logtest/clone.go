@@ -20,7 +20,7 @@ func (d *Disk) Clone(dir string, onto log.FS) (*Disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := NewDisk(onto)
-	c.lastHiddenID = d.lastHiddenID
+	c.lastHiddenFileID = d.lastHiddenFileID
 	d.cloneUnsyncedDirs(filepath.Clean(dir), c)
 	return c, d.copyDir(filepath.Clean(dir), c)
 }
@@ -93,18 +93,18 @@ func (dir *dirState) clone() *dirState {
 		}
 		return out
 	}
-	out := &dirState{durable: names(dir.durable), current: names(dir.current), changes: slices.Clone(dir.changes)}
-	for i := range out.changes {
-		out.changes[i].inode = cloneOf(out.changes[i].inode)
+	out := &dirState{durableEntries: names(dir.durableEntries), currentEntries: names(dir.currentEntries), unsyncedChanges: slices.Clone(dir.unsyncedChanges)}
+	for i := range out.unsyncedChanges {
+		out.unsyncedChanges[i].inode = cloneOf(out.unsyncedChanges[i].inode)
 	}
 	return out
 }
 
 // clone returns a copy of n that shares the saved sectors, which are immutable.
 func (n *inode) clone() *inode {
-	c := &inode{path: n.path, name: n.name, size: n.size, serial: n.serial, refs: n.refs}
-	for _, l := range n.layers {
-		c.layers = append(c.layers, &undoLayer{serial: l.serial, size: l.size, oldSectors: maps.Clone(l.oldSectors)})
+	c := &inode{path: n.path, name: n.name, size: n.size, newestLayerSerial: n.newestLayerSerial, refCount: n.refCount}
+	for _, l := range n.undoLayers {
+		c.undoLayers = append(c.undoLayers, &undoLayer{serial: l.serial, oldFileSize: l.oldFileSize, oldSectors: maps.Clone(l.oldSectors)})
 	}
 	return c
 }

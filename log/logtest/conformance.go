@@ -42,8 +42,8 @@ func RunFS(t *testing.T, open func(t *testing.T) (fsys log.FS, dir string)) {
 		t.Run(c.name, func(t *testing.T) {
 			fsys, dir := open(t)
 			f := fsTester{t, fsys, filepath.Join(dir, "a", "b")}
-			f.must(fsys.MkdirAll(f.dir))
-			f.must(fsys.MkdirAll(f.dir))
+			f.requireNoError(fsys.MkdirAll(f.dir))
+			f.requireNoError(fsys.MkdirAll(f.dir))
 			c.run(f)
 		})
 	}
@@ -58,7 +58,7 @@ type fsTester struct {
 
 func (f fsTester) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f fsTester) must(err error) {
+func (f fsTester) requireNoError(err error) {
 	f.Helper()
 	if err != nil {
 		f.Fatal(err)
@@ -69,21 +69,21 @@ func (f fsTester) must(err error) {
 func (f fsTester) createFile(name, contents string) log.File {
 	f.Helper()
 	file, err := f.fsys.Create(f.path(name))
-	f.must(err)
+	f.requireNoError(err)
 	n, err := file.WriteAt([]byte(contents), 0)
-	f.must(err)
+	f.requireNoError(err)
 	if n != len(contents) {
 		f.Fatalf("wrote %d bytes of %d", n, len(contents))
 	}
-	f.must(file.Sync())
-	f.must(f.fsys.SyncDir(f.dir))
+	f.requireNoError(file.Sync())
+	f.requireNoError(f.fsys.SyncDir(f.dir))
 	return file
 }
 
 func (f fsTester) checkContents(file log.File, want string) {
 	f.Helper()
 	size, err := file.Size()
-	f.must(err)
+	f.requireNoError(err)
 	got := make([]byte, size)
 	if _, err := file.ReadAt(got, 0); err != nil && !errors.Is(err, io.EOF) {
 		f.Fatal(err)
@@ -96,9 +96,9 @@ func (f fsTester) checkContents(file log.File, want string) {
 func (f fsTester) openAndCheck(name, want string) {
 	f.Helper()
 	file, err := f.fsys.Open(f.path(name))
-	f.must(err)
+	f.requireNoError(err)
 	f.checkContents(file, want)
-	f.must(file.Close())
+	f.requireNoError(file.Close())
 }
 
 func (f fsTester) testNotExist() {
@@ -120,11 +120,11 @@ func (f fsTester) testWrite() {
 	file := f.createFile("x", "hello")
 	defer file.Close()
 	_, err := file.WriteAt([]byte("!"), 7)
-	f.must(err)
+	f.requireNoError(err)
 	f.checkContents(file, "hello\x00\x00!")
 	f.openAndCheck("x", "hello\x00\x00!")
 	_, err = file.WriteAt(nil, 1000)
-	f.must(err)
+	f.requireNoError(err)
 	f.checkContents(file, "hello\x00\x00!")
 	b := make([]byte, 4)
 	if n, err := file.ReadAt(b, 6); n != 2 || !errors.Is(err, io.EOF) {
@@ -135,7 +135,7 @@ func (f fsTester) testWrite() {
 	}
 	const far = 200_000
 	_, err = file.WriteAt([]byte("z"), far)
-	f.must(err)
+	f.requireNoError(err)
 	if _, err = file.ReadAt(b, far-3); err != nil || string(b) != "\x00\x00\x00z" {
 		f.Errorf("reading back a write far beyond the end returns %q, %v", b, err)
 	}
@@ -144,37 +144,37 @@ func (f fsTester) testWrite() {
 func (f fsTester) testTruncate() {
 	file := f.createFile("x", "hello")
 	defer file.Close()
-	f.must(file.Truncate(2))
+	f.requireNoError(file.Truncate(2))
 	f.checkContents(file, "he")
-	f.must(file.Truncate(6))
+	f.requireNoError(file.Truncate(6))
 	f.checkContents(file, "he\x00\x00\x00\x00")
 }
 
 func (f fsTester) testCreateTruncates() {
-	f.must(f.createFile("x", "hello").Close())
-	f.must(f.createFile("x", "ho").Close())
+	f.requireNoError(f.createFile("x", "hello").Close())
+	f.requireNoError(f.createFile("x", "ho").Close())
 	f.openAndCheck("x", "ho")
 }
 
 func (f fsTester) testRename() {
 	one, two := f.createFile("one", "1"), f.createFile("two", "2")
-	f.must(f.fsys.Rename(f.path("one"), f.path("two")))
-	f.must(f.fsys.SyncDir(f.dir))
+	f.requireNoError(f.fsys.Rename(f.path("one"), f.path("two")))
+	f.requireNoError(f.fsys.SyncDir(f.dir))
 	f.openAndCheck("two", "1")
 	f.checkContents(one, "1")
 	f.checkContents(two, "2")
 	_, err := two.WriteAt([]byte("X"), 0)
-	f.must(err)
+	f.requireNoError(err)
 	_, err = one.WriteAt([]byte("!"), 1)
-	f.must(err)
+	f.requireNoError(err)
 	f.checkContents(two, "X")
 	f.openAndCheck("two", "1!")
-	f.must(f.fsys.Rename(f.path("two"), f.path("two")))
+	f.requireNoError(f.fsys.Rename(f.path("two"), f.path("two")))
 	f.openAndCheck("two", "1!")
-	f.must(one.Close())
-	f.must(two.Close())
+	f.requireNoError(one.Close())
+	f.requireNoError(two.Close())
 	names, err := f.fsys.ReadDir(f.dir)
-	f.must(err)
+	f.requireNoError(err)
 	if !slices.Equal(names, []string{"two"}) {
 		f.Errorf("the directory holds %q", names)
 	}
@@ -182,21 +182,21 @@ func (f fsTester) testRename() {
 
 func (f fsTester) testRemove() {
 	file := f.createFile("x", "hello")
-	f.must(f.fsys.Remove(f.path("x")))
+	f.requireNoError(f.fsys.Remove(f.path("x")))
 	if _, err := f.fsys.Open(f.path("x")); !errors.Is(err, fs.ErrNotExist) {
 		f.Errorf("opening it returns %v; want fs.ErrNotExist", err)
 	}
 	f.checkContents(file, "hello")
-	f.must(file.Close())
+	f.requireNoError(file.Close())
 }
 
 func (f fsTester) testDirectory() {
 	for _, name := range []string{"c", "a", "b"} {
-		f.must(f.createFile(name, name).Close())
+		f.requireNoError(f.createFile(name, name).Close())
 	}
-	f.must(f.fsys.MkdirAll(f.path("aa")))
+	f.requireNoError(f.fsys.MkdirAll(f.path("aa")))
 	names, err := f.fsys.ReadDir(f.dir)
-	f.must(err)
+	f.requireNoError(err)
 	if want := []string{"a", "aa", "b", "c"}; !slices.Equal(names, want) {
 		f.Errorf("the directory holds %q; want %q", names, want)
 	}
@@ -204,11 +204,11 @@ func (f fsTester) testDirectory() {
 		f.Error("a directory with files in it was removed")
 	}
 	f.openAndCheck("c", "c")
-	f.must(f.fsys.Remove(f.path("aa")))
+	f.requireNoError(f.fsys.Remove(f.path("aa")))
 	for _, name := range []string{"c", "a", "b"} {
-		f.must(f.fsys.Remove(f.path(name)))
+		f.requireNoError(f.fsys.Remove(f.path(name)))
 	}
-	f.must(f.fsys.Remove(f.dir))
+	f.requireNoError(f.fsys.Remove(f.dir))
 	if _, err := f.fsys.ReadDir(f.dir); !errors.Is(err, fs.ErrNotExist) {
 		f.Errorf("the directory is gone, and listing it returns %v; want fs.ErrNotExist", err)
 	}
@@ -216,7 +216,7 @@ func (f fsTester) testDirectory() {
 
 func (f fsTester) testClosedFile() {
 	file := f.createFile("x", "hello")
-	f.must(file.Close())
+	f.requireNoError(file.Close())
 	_, read := file.ReadAt(make([]byte, 1), 0)
 	_, write := file.WriteAt([]byte("x"), 0)
 	_, size := file.Size()
@@ -232,32 +232,32 @@ func (f fsTester) testClosedFile() {
 // testNameReuse checks that an open file is unaffected when its name is reused for a new file.
 func (f fsTester) testNameReuse() {
 	old := f.createFile("x", "old")
-	f.must(f.fsys.Remove(f.path("x")))
+	f.requireNoError(f.fsys.Remove(f.path("x")))
 	fresh := f.createFile("x", "new")
 	_, err := old.WriteAt([]byte("OLD"), 0)
-	f.must(err)
-	f.must(old.Sync())
+	f.requireNoError(err)
+	f.requireNoError(old.Sync())
 	f.checkContents(old, "OLD")
 	f.checkContents(fresh, "new")
 	f.openAndCheck("x", "new")
-	f.must(old.Close())
-	f.must(fresh.Close())
+	f.requireNoError(old.Close())
+	f.requireNoError(fresh.Close())
 }
 
 func (f fsTester) testSharedHandles() {
 	one := f.createFile("x", "hello")
 	two, err := f.fsys.Open(f.path("x"))
-	f.must(err)
+	f.requireNoError(err)
 	_, err = one.WriteAt([]byte("J"), 0)
-	f.must(err)
+	f.requireNoError(err)
 	f.checkContents(two, "Jello")
-	f.must(two.Truncate(2))
+	f.requireNoError(two.Truncate(2))
 	f.checkContents(one, "Je")
-	f.must(one.Close())
+	f.requireNoError(one.Close())
 	f.checkContents(two, "Je")
-	f.must(f.createFile("x", "").Close()) // truncates the existing file
+	f.requireNoError(f.createFile("x", "").Close()) // truncates the existing file
 	f.checkContents(two, "")
-	f.must(two.Close())
+	f.requireNoError(two.Close())
 }
 
 // testConcurrentReads checks that readers see every completed write while a writer appends
@@ -307,8 +307,8 @@ func (f fsTester) testConcurrentReads() {
 }
 
 func (f fsTester) testFileTypeMismatch() {
-	f.must(f.fsys.MkdirAll(f.path("dir")))
-	f.must(f.createFile("file", "hello").Close())
+	f.requireNoError(f.fsys.MkdirAll(f.path("dir")))
+	f.requireNoError(f.createFile("file", "hello").Close())
 	_, createErr := f.fsys.Create(f.path("dir"))
 	_, openErr := f.fsys.Open(f.path("dir"))
 	_, listErr := f.fsys.ReadDir(f.path("file"))
@@ -366,29 +366,29 @@ func (f fsTester) testLock() {
 	if _, err := locker.Lock(f.path("none")); !errors.Is(err, fs.ErrNotExist) {
 		f.Errorf("locking a directory that is not there returns %v; want fs.ErrNotExist", err)
 	}
-	f.must(f.createFile("x", "hello").Close())
+	f.requireNoError(f.createFile("x", "hello").Close())
 	first, err := locker.Lock(f.dir)
-	f.must(err)
+	f.requireNoError(err)
 	f.checkLocked(locker, f.dir)
 	f.checkLocked(locker, f.dir+string(filepath.Separator)+".") // another path to the same directory
 
 	f.openAndCheck("x", "hello") // the lock is advisory
-	f.must(f.createFile("y", "new").Close())
-	f.must(f.fsys.MkdirAll(f.path("other")))
+	f.requireNoError(f.createFile("y", "new").Close())
+	f.requireNoError(f.fsys.MkdirAll(f.path("other")))
 	other, err := locker.Lock(f.path("other"))
-	f.must(err)
+	f.requireNoError(err)
 
-	f.must(first())
+	f.requireNoError(first())
 	second, err := locker.Lock(f.dir)
-	f.must(err)
-	f.must(first()) // a repeated unlock must not release the new holder's lock
+	f.requireNoError(err)
+	f.requireNoError(first()) // a repeated unlock must not release the new holder's lock
 	f.checkLocked(locker, f.dir)
 	f.checkLocked(locker, f.path("other"))
-	f.must(other())
-	f.must(second())
+	f.requireNoError(other())
+	f.requireNoError(second())
 	again, err := locker.Lock(f.dir)
-	f.must(err)
-	f.must(again())
+	f.requireNoError(err)
+	f.requireNoError(again())
 }
 
 func (f fsTester) testConcurrentLock() {

@@ -12,37 +12,37 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A dirChange is the effect of one call on a directory: it removes the entry drop, adds the entry
-// add, or both.
+// A dirChange is the effect of one call on a directory: it removes the entry removedName, adds the
+// entry addedName, or both.
 type dirChange struct {
-	drop, add string
-	inode     *inode // file that add refers to
+	removedName, addedName string
+	inode                  *inode // file that addedName refers to
 }
 
 func (c dirChange) apply(names map[string]*inode) {
-	if c.drop != "" {
-		delete(names, c.drop)
+	if c.removedName != "" {
+		delete(names, c.removedName)
 	}
-	if c.add != "" {
-		names[c.add] = c.inode
+	if c.addedName != "" {
+		names[c.addedName] = c.inode
 	}
 }
 
 // A dirState tracks the files of a directory: the durable entries, the unsynced changes, and the
 // current entries that result from both.
 type dirState struct {
-	durable      map[string]*inode
-	changes      []dirChange
-	current      map[string]*inode
-	syncFailedIn int // see inode.syncFailedIn
+	durableEntries        map[string]*inode
+	unsyncedChanges       []dirChange
+	currentEntries        map[string]*inode
+	syncFailedIncarnation int // see inode.syncFailedIncarnation
 }
 
-// record applies c to the current entries and adds it to the unsynced changes.
-func (dir *dirState) record(c dirChange) {
-	dir.changes = append(dir.changes, c)
-	c.apply(dir.current)
+// recordChange applies c to the current entries and adds it to the unsynced changes.
+func (dir *dirState) recordChange(c dirChange) {
+	dir.unsyncedChanges = append(dir.unsyncedChanges, c)
+	c.apply(dir.currentEntries)
 	if c.inode != nil {
-		c.inode.refs++
+		c.inode.refCount++
 	}
 }
 
@@ -74,7 +74,7 @@ func (d *Disk) loadDir(path string) (*dirState, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := &dirState{durable: map[string]*inode{}, current: map[string]*inode{}}
+	dir := &dirState{durableEntries: map[string]*inode{}, currentEntries: map[string]*inode{}}
 	for _, name := range names {
 		full := filepath.Join(path, name)
 		if _, err := d.underlying.ReadDir(full); err == nil {
@@ -84,8 +84,8 @@ func (d *Disk) loadDir(path string) (*dirState, error) {
 		if err != nil {
 			continue // ignore sockets, running executables and other users' files
 		}
-		n := &inode{path: full, name: full, size: size, refs: 1}
-		dir.durable[name], dir.current[name] = n, n
+		n := &inode{path: full, name: full, size: size, refCount: 1}
+		dir.durableEntries[name], dir.currentEntries[name] = n, n
 	}
 	d.dirs[path] = dir
 	return dir, nil
@@ -104,19 +104,19 @@ func (d *Disk) fileSize(path string) (int64, error) {
 // lose their last reference, because no power failure can restore them.
 func (d *Disk) commitChanges(dir *dirState, n int) error {
 	var lost []*inode
-	for _, c := range dir.changes[:n] {
-		for _, name := range []string{c.drop, c.add} {
-			old := dir.durable[name]
+	for _, c := range dir.unsyncedChanges[:n] {
+		for _, name := range []string{c.removedName, c.addedName} {
+			old := dir.durableEntries[name]
 			if old == nil {
 				continue
 			}
-			if old.refs--; old.refs == 0 {
+			if old.refCount--; old.refCount == 0 {
 				lost = append(lost, old)
 			}
 		}
-		c.apply(dir.durable)
+		c.apply(dir.durableEntries)
 	}
-	dir.changes = dir.changes[n:]
+	dir.unsyncedChanges = dir.unsyncedChanges[n:]
 	for _, old := range lost {
 		if err := d.underlying.Remove(old.path); err != nil {
 			return err
@@ -125,7 +125,7 @@ func (d *Disk) commitChanges(dir *dirState, n int) error {
 	return nil
 }
 
-func hiddenName(i int) string { return fmt.Sprintf("%s%06d", hiddenPrefix, i) }
+func hiddenFileName(i int) string { return fmt.Sprintf("%s%06d", hiddenFilePrefix, i) }
 
 // missingDirs returns those of path and its ancestors that do not exist.
 func (d *Disk) missingDirs(path string) []string {
@@ -155,7 +155,7 @@ func (d *Disk) unsyncedSubdirs(name string) []string {
 // reachable.
 func (d *Disk) dropUnsyncedDirs(failure powerFailure) error {
 	for _, path := range slices.Sorted(maps.Keys(d.unsyncedDirs)) { // parents sort before their children
-		if !d.unsyncedDirs[path] || failure.survives() {
+		if !d.unsyncedDirs[path] || failure.nextChangeSurvives() {
 			continue
 		}
 		if err := d.removeTree(path); err != nil {

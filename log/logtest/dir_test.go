@@ -49,40 +49,40 @@ func sortedContents(t *testing.T, under log.FS) []string {
 // A dirModel is a reference model of a directory whose files are identified by their contents. It
 // tracks the durable entries, the unsynced changes and the current entries.
 type dirModel struct {
-	durable, current map[string]string
-	changes          []modelChange
+	durableEntries, currentEntries map[string]string
+	unsyncedChanges                []modelDirChange
 }
 
-type modelChange struct{ drop, add, file string }
+type modelDirChange struct{ removedName, addedName, file string }
 
-func (r modelChange) apply(names map[string]string) {
-	delete(names, r.drop)
-	if r.add != "" {
-		names[r.add] = r.file
+func (r modelDirChange) apply(names map[string]string) {
+	delete(names, r.removedName)
+	if r.addedName != "" {
+		names[r.addedName] = r.file
 	}
 }
 
-func (n *dirModel) record(r modelChange) {
-	n.changes = append(n.changes, r)
-	r.apply(n.current)
+func (n *dirModel) recordChange(r modelDirChange) {
+	n.unsyncedChanges = append(n.unsyncedChanges, r)
+	r.apply(n.currentEntries)
 }
 
 func (n *dirModel) sync(upTo int) {
-	for _, r := range n.changes[:upTo] {
-		r.apply(n.durable)
+	for _, r := range n.unsyncedChanges[:upTo] {
+		r.apply(n.durableEntries)
 	}
-	n.changes = n.changes[upTo:]
+	n.unsyncedChanges = n.unsyncedChanges[upTo:]
 }
 
 // reachableFiles returns the files that have a name or could have one after a power failure.
 func (n *dirModel) reachableFiles() []string {
 	held := map[string]bool{}
-	for _, names := range []map[string]string{n.durable, n.current} {
+	for _, names := range []map[string]string{n.durableEntries, n.currentEntries} {
 		for _, file := range names {
 			held[file] = true
 		}
 	}
-	for _, r := range n.changes {
+	for _, r := range n.unsyncedChanges {
 		if r.file != "" {
 			held[r.file] = true
 		}
@@ -93,24 +93,24 @@ func (n *dirModel) reachableFiles() []string {
 // applyRandomChange applies the same random create, remove or rename to the disk and to the model.
 func (n *dirModel) applyRandomChange(t *testing.T, d *logtest.Disk, rng *rand.Rand, serial int) {
 	name, to := fmt.Sprint(rng.Intn(4)), fmt.Sprint(rng.Intn(4))
-	file := n.current[name]
+	file := n.currentEntries[name]
 	switch {
 	case file == "":
 		file = fmt.Sprint("file ", serial)
 		require.NoError(t, createFile(t, d, "d/"+name, file, true).Close())
-		n.record(modelChange{"", name, file})
+		n.recordChange(modelDirChange{"", name, file})
 	case rng.Intn(2) == 0:
 		require.NoError(t, d.Remove("d/"+name))
-		n.record(modelChange{name, "", ""})
+		n.recordChange(modelDirChange{name, "", ""})
 	case name != to:
 		require.NoError(t, d.Rename("d/"+name, "d/"+to))
-		n.record(modelChange{name, to, file})
+		n.recordChange(modelDirChange{name, to, file})
 	}
 }
 
 // After any sequence of creates, renames and removes, including some during a sync, the underlying
 // FS holds exactly the files that are visible or that a power failure could restore.
-func TestUnderlyingFSHoldsOnlyReachableFiles(t *testing.T) {
+func TestUnderlyingFSKeepsOnlyVisibleOrRestorableFiles(t *testing.T) {
 	for seed := range int64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewSource(seed))
@@ -119,11 +119,11 @@ func TestUnderlyingFSHoldsOnlyReachableFiles(t *testing.T) {
 			require.NoError(t, createFile(t, under, "d/0", "file before", true).Close())
 			d := logtest.NewDisk(under)
 			d.Delay(time.Second)
-			n := &dirModel{durable: map[string]string{"0": "file before"}, current: map[string]string{"0": "file before"}}
+			n := &dirModel{durableEntries: map[string]string{"0": "file before"}, currentEntries: map[string]string{"0": "file before"}}
 			for i := range 300 {
 				switch rng.Intn(12) {
 				case 0:
-					upTo, done := len(n.changes), make(chan error)
+					upTo, done := len(n.unsyncedChanges), make(chan error)
 					go func() { done <- d.SyncDir("d") }()
 					synctest.Wait()
 					for j := range rng.Intn(4) {
@@ -134,8 +134,8 @@ func TestUnderlyingFSHoldsOnlyReachableFiles(t *testing.T) {
 				case 1:
 					share := rng.Intn(2)
 					require.NoError(t, d.PowerFailKeeping(float64(share), nil))
-					n.sync(share * len(n.changes))
-					n.current, n.changes = maps.Clone(n.durable), nil
+					n.sync(share * len(n.unsyncedChanges))
+					n.currentEntries, n.unsyncedChanges = maps.Clone(n.durableEntries), nil
 				case 2:
 					copied := log.NewMemFS()
 					c, err := d.Clone("d", copied)
@@ -145,7 +145,7 @@ func TestUnderlyingFSHoldsOnlyReachableFiles(t *testing.T) {
 				default:
 					n.applyRandomChange(t, d, rng, i)
 				}
-				require.Equal(t, n.current, dirContents(t, d), "seed %d, step %d", seed, i)
+				require.Equal(t, n.currentEntries, dirContents(t, d), "seed %d, step %d", seed, i)
 				require.Equal(t, n.reachableFiles(), sortedContents(t, under), "seed %d, step %d", seed, i)
 			}
 		})

@@ -22,26 +22,26 @@ import (
 type Disk struct {
 	underlying log.FS
 
-	mu           sync.Mutex // guards the fields below; held during calls to underlying, but not while a call waits
-	dirs         map[string]*dirState
-	unsyncedDirs map[string]bool // directories whose entry in their parent has not been synced
-	incarnation  int             // number of simulated process deaths; older handles are invalid
-	downErr      error           // if non-nil, every call fails with this error
-	lastHiddenID int
-	mutations    int // number of mutating calls so far
-	handles      map[*file]bool
-	locks        []*heldLock
+	mu                 sync.Mutex // guards the fields below; held during calls to underlying, but not while a call waits
+	dirs               map[string]*dirState
+	unsyncedDirs       map[string]bool // directories whose entry in their parent has not been synced
+	processIncarnation int             // number of simulated process deaths; older handles are invalid
+	unavailableErr     error           // if non-nil, every call fails with this error
+	lastHiddenFileID   int
+	mutatingCallCount  int // number of mutating calls so far
+	openFiles          map[*diskFile]bool
+	locks              []*heldLock
 
-	delay      time.Duration
-	faults     []*activeFault
-	faultEnded sync.Cond // signaled when a fault ends or the process dies; uses mu
-	beforeHook func(op Op, name string)
-	capacity   capacity
+	syncDelay      time.Duration
+	faults         []*activeFault
+	faultEnded     sync.Cond // signaled when a fault ends or the process dies; uses mu
+	beforeCallHook func(op Op, name string)
+	capacity       diskCapacity
 }
 
 // NewDisk returns a Disk that stores its files on underlying.
 func NewDisk(underlying log.FS) *Disk {
-	d := &Disk{underlying: underlying, dirs: map[string]*dirState{}, unsyncedDirs: map[string]bool{}, handles: map[*file]bool{}}
+	d := &Disk{underlying: underlying, dirs: map[string]*dirState{}, unsyncedDirs: map[string]bool{}, openFiles: map[*diskFile]bool{}}
 	d.faultEnded.L = &d.mu
 	return d
 }
@@ -50,7 +50,7 @@ func NewDisk(underlying log.FS) *Disk {
 func (d *Disk) Mutations() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mutations
+	return d.mutatingCallCount
 }
 
 // Handles returns the sorted names of the open files. A file that is open twice is listed twice.
@@ -59,7 +59,7 @@ func (d *Disk) Handles() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	names := []string{}
-	for f := range d.handles {
+	for f := range d.openFiles {
 		names = append(names, f.inode.name)
 	}
 	slices.Sort(names)
@@ -92,14 +92,14 @@ func (d *Disk) Create(name string) (log.File, error) { return d.open(Create, nam
 func (d *Disk) open(op Op, name string) (log.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(op, name); err != nil {
+	if err := d.applyFaultsAndWait(op, name); err != nil {
 		return nil, err
 	}
 	dir, base, err := d.parentDir(name)
 	if err != nil {
 		return nil, err
 	}
-	n := dir.current[base]
+	n := dir.currentEntries[base]
 	var f log.File
 	switch {
 	case op == Open:
@@ -110,7 +110,7 @@ func (d *Disk) open(op Op, name string) (log.File, error) {
 		}
 		f, err = d.underlying.Create(name)
 	default:
-		f, err = d.truncateExisting(n)
+		f, err = d.truncateExistingFile(n)
 	}
 	if err != nil {
 		return nil, err
@@ -118,20 +118,20 @@ func (d *Disk) open(op Op, name string) (log.File, error) {
 	if n == nil {
 		path := filepath.Clean(name)
 		n = &inode{path: path, name: path}
-		dir.record(dirChange{add: base, inode: n})
+		dir.recordChange(dirChange{addedName: base, inode: n})
 	}
-	h := &file{disk: d, inode: n, underlying: f, incarnation: d.incarnation}
-	d.handles[h] = true
+	h := &diskFile{disk: d, inode: n, underlying: f, processIncarnation: d.processIncarnation}
+	d.openFiles[h] = true
 	return h, nil
 }
 
-// truncateExisting implements Create for a file that already exists.
-func (d *Disk) truncateExisting(n *inode) (log.File, error) {
+// truncateExistingFile implements Create for a file that already exists.
+func (d *Disk) truncateExistingFile(n *inode) (log.File, error) {
 	f, err := d.underlying.Open(n.path)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.saveTruncate(f, 0), f.Close()); err != nil {
+	if err := errors.Join(n.saveTruncatedSectorsForUndo(f, 0), f.Close()); err != nil {
 		return nil, err
 	}
 	n.size = 0
@@ -142,7 +142,7 @@ func (d *Disk) truncateExisting(n *inode) (log.File, error) {
 func (d *Disk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(Rename, from); err != nil {
+	if err := d.applyFaultsAndWait(Rename, from); err != nil {
 		return err
 	}
 	dir, a, err := d.parentDir(from)
@@ -153,7 +153,7 @@ func (d *Disk) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	n := dir.current[a]
+	n := dir.currentEntries[a]
 	if n == nil {
 		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
 	}
@@ -163,8 +163,8 @@ func (d *Disk) Rename(from, to string) error {
 	if a == b {
 		return nil
 	}
-	if old := dir.current[b]; old != nil {
-		if err := d.hideFile(old); err != nil {
+	if old := dir.currentEntries[b]; old != nil {
+		if err := d.hideRemovedFile(old); err != nil {
 			return err
 		}
 	}
@@ -173,7 +173,7 @@ func (d *Disk) Rename(from, to string) error {
 	}
 	n.path = filepath.Clean(to)
 	n.name = n.path
-	dir.record(dirChange{drop: a, add: b, inode: n})
+	dir.recordChange(dirChange{removedName: a, addedName: b, inode: n})
 	return nil
 }
 
@@ -181,21 +181,21 @@ func (d *Disk) Rename(from, to string) error {
 func (d *Disk) Remove(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(Remove, name); err != nil {
+	if err := d.applyFaultsAndWait(Remove, name); err != nil {
 		return err
 	}
 	dir, base, err := d.parentDir(name)
 	if err != nil {
 		return err
 	}
-	n := dir.current[base]
+	n := dir.currentEntries[base]
 	if n == nil {
 		return d.removeDir(name)
 	}
-	if err := d.hideFile(n); err != nil {
+	if err := d.hideRemovedFile(n); err != nil {
 		return err
 	}
-	dir.record(dirChange{drop: base})
+	dir.recordChange(dirChange{removedName: base})
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (d *Disk) removeDir(name string) error {
 	}
 	path := filepath.Clean(name)
 	if dir := d.dirs[path]; dir != nil && len(names) == 0 {
-		if err := d.commitChanges(dir, len(dir.changes)); err != nil {
+		if err := d.commitChanges(dir, len(dir.unsyncedChanges)); err != nil {
 			return err
 		}
 	}
@@ -220,12 +220,12 @@ func (d *Disk) removeDir(name string) error {
 	return nil
 }
 
-// hideFile renames a removed or replaced file to a hidden name. The file cannot be deleted yet,
-// because a power failure may restore it.
-func (d *Disk) hideFile(n *inode) error {
-	d.lastHiddenID++
+// hideRemovedFile renames a removed or replaced file to a hidden name. The file cannot be deleted
+// yet, because a power failure may restore it.
+func (d *Disk) hideRemovedFile(n *inode) error {
+	d.lastHiddenFileID++
 	parent, _ := filepath.Split(n.path)
-	hidden := parent + hiddenName(d.lastHiddenID)
+	hidden := parent + hiddenFileName(d.lastHiddenFileID)
 	if err := d.underlying.Rename(n.path, hidden); err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (d *Disk) hideFile(n *inode) error {
 func (d *Disk) MkdirAll(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(Mkdir, name); err != nil {
+	if err := d.applyFaultsAndWait(Mkdir, name); err != nil {
 		return err
 	}
 	created := d.missingDirs(filepath.Clean(name))
@@ -259,7 +259,7 @@ func (d *Disk) MkdirAll(name string) error {
 func (d *Disk) ReadDir(name string) ([]string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(Read, name); err != nil {
+	if err := d.applyFaultsAndWait(Read, name); err != nil {
 		return nil, err
 	}
 	return d.visibleNames(name)
@@ -267,43 +267,43 @@ func (d *Disk) ReadDir(name string) ([]string, error) {
 
 func (d *Disk) visibleNames(name string) ([]string, error) {
 	names, err := d.underlying.ReadDir(name)
-	return slices.DeleteFunc(names, isHidden), err
+	return slices.DeleteFunc(names, isHiddenFileName), err
 }
 
 // SyncDir implements [log.FS].
 func (d *Disk) SyncDir(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	incarnation := d.incarnation
+	incarnation := d.processIncarnation
 	o := d.applyFaults(SyncDir, name, incarnation)
-	if d.processErr(incarnation) != nil {
+	if d.checkProcessAlive(incarnation) != nil {
 		return o.err
 	}
 	dir, err := d.loadDir(name)
 	if err != nil {
 		return err
 	}
-	upTo, created := len(dir.changes), d.unsyncedSubdirs(name)
+	upTo, created := len(dir.unsyncedChanges), d.unsyncedSubdirs(name)
 	if err := d.waitForSync(o, incarnation); err != nil {
 		if !log.Transient(err) || log.NoRoom(err) { // otherwise the directory could not be opened, so no sync failed
-			dir.syncFailedIn = incarnation + 1
+			dir.syncFailedIncarnation = incarnation + 1
 		}
 		return err
 	}
-	if o.skipSync || dir.syncFailedIn == incarnation+1 {
+	if o.skipSync || dir.syncFailedIncarnation == incarnation+1 {
 		return nil
 	}
 	for _, path := range created {
 		delete(d.unsyncedDirs, path)
 	}
 	// A concurrent sync may already have committed some of these changes.
-	return d.commitChanges(dir, min(upTo, len(dir.changes)))
+	return d.commitChanges(dir, min(upTo, len(dir.unsyncedChanges)))
 }
 
-const hiddenPrefix = "~logtest-"
+const hiddenFilePrefix = "~logtest-"
 
-// isHidden reports whether name was generated by hideFile.
-func isHidden(name string) bool { return strings.HasPrefix(name, hiddenPrefix) }
+// isHiddenFileName reports whether name was generated by hideRemovedFile.
+func isHiddenFileName(name string) bool { return strings.HasPrefix(name, hiddenFilePrefix) }
 
 // A heldLock is a directory lock that the current incarnation of the process holds.
 type heldLock struct{ release func() error }
@@ -313,7 +313,7 @@ type heldLock struct{ release func() error }
 func (d *Disk) Lock(name string) (unlock func() error, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.beginCall(Lock, name); err != nil {
+	if err := d.applyFaultsAndWait(Lock, name); err != nil {
 		return nil, err
 	}
 	locker, ok := d.underlying.(log.Locker)

@@ -15,7 +15,7 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-func TestConformance(t *testing.T) {
+func TestAllFileSystemsSatisfyFSContract(t *testing.T) {
 	for name, open := range map[string]func(t *testing.T) (log.FS, string){
 		"OS":              func(t *testing.T) (log.FS, string) { return log.OS(), t.TempDir() },
 		"MemFS":           func(*testing.T) (log.FS, string) { return log.NewMemFS(), "data" },
@@ -203,7 +203,7 @@ func TestProcessDeathReleasesLocks(t *testing.T) {
 	}
 }
 
-func TestLockWithFaultsOrWithoutLocker(t *testing.T) {
+func TestLockReturnsInjectedErrorsAndIsNoOpIfUnsupported(t *testing.T) {
 	d := newDisk(t)
 	broken := errors.New("broken")
 	d.FailNth(logtest.Lock, 1, broken)
@@ -225,7 +225,7 @@ func TestLockWithFaultsOrWithoutLocker(t *testing.T) {
 	}
 }
 
-func TestBasicFaultsTakeEffect(t *testing.T) {
+func TestInjectedErrorsBitFlipsAndCrashesTakeEffect(t *testing.T) {
 	d := newDisk(t)
 	f := createFile(t, d, "d/a", "one", true)
 	broken := errors.New("broken")

@@ -75,13 +75,14 @@ type Fault struct {
 	Hold bool
 }
 
-// An activeFault is an injected Fault and its progress. countdown is the number of selected calls
-// up to and including the next affected one. If crash is set, the fault also kills the process.
+// An activeFault is an injected Fault and its progress. callsUntilTrigger is the number of selected
+// calls up to and including the next affected one. If crashesProcess is set, the fault also kills
+// the process.
 type activeFault struct {
 	Fault
-	countdown int
-	crash     bool
-	ended     bool
+	callsUntilTrigger int
+	crashesProcess    bool
+	ended             bool
 }
 
 // Inject activates a fault until end, [Disk.Revive] or [Disk.PowerFail] is called. Several faults
@@ -94,7 +95,7 @@ func (d *Disk) Inject(f Fault) (end func()) {
 	if f.Op == 0 {
 		f.Op = ^Op(0)
 	}
-	return d.addFault(&activeFault{Fault: f, countdown: max(f.Nth, 1)})
+	return d.addFault(&activeFault{Fault: f, callsUntilTrigger: max(f.Nth, 1)})
 }
 
 func (d *Disk) addFault(fault *activeFault) (end func()) {
@@ -133,7 +134,7 @@ func (d *Disk) Hold(op Op, name string) (release func()) {
 // stores the first half of its data. Any other call has no effect. That call and all later ones
 // return [ErrCrashed], until [Disk.Revive].
 func (d *Disk) Crash(n int) {
-	d.addFault(&activeFault{Fault: Fault{Op: Mutate, Err: ErrCrashed, Short: true}, countdown: n, crash: true})
+	d.addFault(&activeFault{Fault: Fault{Op: Mutate, Err: ErrCrashed, Short: true}, callsUntilTrigger: n, crashesProcess: true})
 }
 
 // Fail makes every call return err until [Disk.Revive], as if the process had been killed or the
@@ -147,13 +148,13 @@ func (d *Disk) Fail(err error) {
 // killProcess simulates the death of the process that uses the disk. Later calls fail with downErr
 // if it is not nil. d.mu must be held.
 func (d *Disk) killProcess(downErr error) {
-	d.incarnation++
-	d.downErr = downErr
+	d.processIncarnation++
+	d.unavailableErr = downErr
 	for _, l := range d.locks {
 		_ = l.release() // there is no caller to report the error to
 	}
 	d.locks = nil
-	clear(d.handles)
+	clear(d.openFiles)
 	d.faultEnded.Broadcast()
 }
 
@@ -162,7 +163,7 @@ func (d *Disk) killProcess(downErr error) {
 func (d *Disk) Revive() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.downErr = nil
+	d.unavailableErr = nil
 	d.endAllFaults()
 }
 
@@ -179,7 +180,7 @@ func (d *Disk) endAllFaults() {
 func (d *Disk) Delay(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.delay = delay
+	d.syncDelay = delay
 }
 
 // Before installs a hook that runs before each call takes effect, and receives the operation and
@@ -191,45 +192,45 @@ func (d *Disk) Delay(delay time.Duration) {
 func (d *Disk) Before(f func(op Op, name string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.beforeHook = f
+	d.beforeCallHook = f
 }
 
-// A callOutcome describes how the active faults affect one call.
-type callOutcome struct {
-	err        error        // error to return
-	shortWrite bool         // a write stores the first half of its data, even if it fails
-	skipSync   bool         // a sync makes nothing durable
-	heldBy     *activeFault // if non-nil, the call blocks until this fault ends
+// A faultEffect describes how the active faults affect one call.
+type faultEffect struct {
+	err           error        // error to return
+	shortWrite    bool         // a write stores the first half of its data, even if it fails
+	skipSync      bool         // a sync makes nothing durable
+	blockingFault *activeFault // if non-nil, the call blocks until this fault ends
 }
 
 // applyFaults runs the hook for a call made by the given incarnation of the process, counts the
 // call, and returns its outcome. d.mu must be held.
-func (d *Disk) applyFaults(op Op, name string, incarnation int) callOutcome {
-	if before := d.beforeHook; before != nil && d.processErr(incarnation) == nil {
+func (d *Disk) applyFaults(op Op, name string, incarnation int) faultEffect {
+	if before := d.beforeCallHook; before != nil && d.checkProcessAlive(incarnation) == nil {
 		d.callUnlocked(before, op, name)
 	}
-	if err := d.processErr(incarnation); err != nil {
-		return callOutcome{err: err}
+	if err := d.checkProcessAlive(incarnation); err != nil {
+		return faultEffect{err: err}
 	}
 	if op&Mutate != 0 {
-		d.mutations++
+		d.mutatingCallCount++
 	}
 	var triggered *activeFault
 	d.faults = slices.DeleteFunc(d.faults, func(fault *activeFault) bool {
-		if fault.triggers(op, name) && triggered == nil {
+		if fault.countCallAndMatch(op, name) && triggered == nil {
 			triggered = fault
 		}
-		return fault.countdown == 0
+		return fault.callsUntilTrigger == 0
 	})
 	if triggered == nil {
-		return callOutcome{}
+		return faultEffect{}
 	}
-	if triggered.crash {
+	if triggered.crashesProcess {
 		d.killProcess(triggered.Err)
 	}
-	o := callOutcome{err: triggered.Err, shortWrite: triggered.Short && op == Write, skipSync: triggered.Err == nil && !triggered.Hold}
+	o := faultEffect{err: triggered.Err, shortWrite: triggered.Short && op == Write, skipSync: triggered.Err == nil && !triggered.Hold}
 	if triggered.Hold {
-		o.heldBy = triggered
+		o.blockingFault = triggered
 	}
 	return o
 }
@@ -242,67 +243,68 @@ func (d *Disk) callUnlocked(f func(op Op, name string), op Op, name string) {
 	f(op, name)
 }
 
-// triggers counts a call and reports whether the fault affects it. Afterwards countdown is 0 if the
-// fault is exhausted and can be removed.
-func (f *activeFault) triggers(op Op, name string) bool {
+// countCallAndMatch counts a call and reports whether the fault affects it. Afterwards
+// callsUntilTrigger is 0 if the fault is exhausted and can be removed.
+func (f *activeFault) countCallAndMatch(op Op, name string) bool {
 	if f.Op&op == 0 {
 		return false
 	}
 	if ok, _ := filepath.Match(f.Name, filepath.Base(name)); !ok && f.Name != "" {
 		return false
 	}
-	f.countdown--
-	if f.countdown > 0 {
+	f.callsUntilTrigger--
+	if f.callsUntilTrigger > 0 {
 		return false
 	}
-	f.countdown = max(f.Every, 0)
-	if f.countdown == 0 && f.Hold {
-		f.countdown = math.MaxInt // never triggers again, but stays active to block the call
+	f.callsUntilTrigger = max(f.Every, 0)
+	if f.callsUntilTrigger == 0 && f.Hold {
+		f.callsUntilTrigger = math.MaxInt // never triggers again, but stays active to block the call
 	}
 	return true
 }
 
-// beginCall applies the active faults to an FS call other than SyncDir, and blocks if one holds the
-// call. If it returns an error, the call must have no effect. d.mu must be held.
-func (d *Disk) beginCall(op Op, name string) error {
-	incarnation := d.incarnation
+// applyFaultsAndWait applies the active faults to an FS call other than SyncDir, and blocks if one
+// holds the call. If it returns an error, the call must have no effect. d.mu must be held.
+func (d *Disk) applyFaultsAndWait(op Op, name string) error {
+	incarnation := d.processIncarnation
 	o := d.applyFaults(op, name, incarnation)
-	if err := d.waitForRelease(o.heldBy, incarnation); err != nil {
+	if err := d.waitForFaultEnd(o.blockingFault, incarnation); err != nil {
 		return err
 	}
 	return o.err
 }
 
-// waitForRelease blocks until fault has ended or the process has died. It does not block if fault
+// waitForFaultEnd blocks until fault has ended or the process has died. It does not block if fault
 // is nil. d.mu must be held.
-func (d *Disk) waitForRelease(fault *activeFault, incarnation int) error {
-	for fault != nil && !fault.ended && d.incarnation == incarnation {
+func (d *Disk) waitForFaultEnd(fault *activeFault, incarnation int) error {
+	for fault != nil && !fault.ended && d.processIncarnation == incarnation {
 		d.faultEnded.Wait()
 	}
-	return d.processErr(incarnation)
+	return d.checkProcessAlive(incarnation)
 }
 
 // waitForSync applies the configured delay and any hold to a sync, and returns the sync's error.
 // d.mu must be held, and is released while waiting.
-func (d *Disk) waitForSync(o callOutcome, incarnation int) error {
-	if o.err != nil && o.heldBy == nil {
+func (d *Disk) waitForSync(o faultEffect, incarnation int) error {
+	if o.err != nil && o.blockingFault == nil {
 		return o.err
 	}
-	if delay := d.delay; delay > 0 {
+	if delay := d.syncDelay; delay > 0 {
 		d.mu.Unlock()
 		time.Sleep(delay)
 		d.mu.Lock()
 	}
-	if err := d.waitForRelease(o.heldBy, incarnation); err != nil {
+	if err := d.waitForFaultEnd(o.blockingFault, incarnation); err != nil {
 		return err
 	}
 	return o.err
 }
 
-// processErr returns an error if the disk is down or the given incarnation of the process has died.
-func (d *Disk) processErr(incarnation int) error {
-	if d.incarnation != incarnation && d.downErr == nil {
+// checkProcessAlive returns an error if the disk is down or the given incarnation of the process
+// has died.
+func (d *Disk) checkProcessAlive(incarnation int) error {
+	if d.processIncarnation != incarnation && d.unavailableErr == nil {
 		return ErrCrashed
 	}
-	return d.downErr
+	return d.unavailableErr
 }

@@ -18,7 +18,7 @@ import (
 
 var errBroken = errors.New("broken")
 
-func TestFaultAffectsSelectedCalls(t *testing.T) {
+func TestInjectedFaultAffectsOnlyMatchingCalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault logtest.Fault
 		want  string // results of ten calls, where x is a failure
@@ -71,7 +71,7 @@ func TestOverlappingFaultsCountCallsIndependently(t *testing.T) {
 	}
 }
 
-func TestReviveAndPowerFailEndFaults(t *testing.T) {
+func TestDiskRestartAndPowerFailureEndInjectedFaults(t *testing.T) {
 	for name, end := range map[string]func(d *logtest.Disk) error{
 		"Revive":    func(d *logtest.Disk) error { d.Revive(); return nil },
 		"PowerFail": func(d *logtest.Disk) error { return d.PowerFail(nil) },
@@ -149,7 +149,7 @@ func TestSyncAfterFailedSyncMakesNothingDurable(t *testing.T) {
 	require.Equal(t, "new", readContents(t, d, "d/a"))
 }
 
-func TestHeldSyncBlocksUntilReleased(t *testing.T) {
+func TestPausedSyncBlocksUntilReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		f, other := createFile(t, d, "d/a", "one", true), createFile(t, d, "d/b", "", true)
@@ -177,7 +177,7 @@ func TestHeldSyncBlocksUntilReleased(t *testing.T) {
 	})
 }
 
-func TestHeldCallsResumeOnReleaseAndFailOnCrash(t *testing.T) {
+func TestPausedCallsResumeOnReleaseAndFailOnCrash(t *testing.T) {
 	for name, call := range map[string]func(d *logtest.Disk, f log.File) error{
 		"Write":   func(_ *logtest.Disk, f log.File) error { _, err := f.WriteAt([]byte("x"), 0); return err },
 		"Read":    func(_ *logtest.Disk, f log.File) error { _, err := f.ReadAt(make([]byte, 1), 0); return err },
@@ -218,7 +218,7 @@ func TestHeldCallsResumeOnReleaseAndFailOnCrash(t *testing.T) {
 	}
 }
 
-func TestBeforeHookSeesEachOperation(t *testing.T) {
+func TestHookRunsBeforeEachDiskOperation(t *testing.T) {
 	d := newDisk(t)
 	var calls []string
 	names := map[logtest.Op]string{
@@ -246,7 +246,7 @@ func TestBeforeHookSeesEachOperation(t *testing.T) {
 	require.Len(t, calls, 9)
 }
 
-func TestHandlesListsOpenFiles(t *testing.T) {
+func TestDiskListsOpenFileHandles(t *testing.T) {
 	d := newDisk(t)
 	require.Empty(t, d.Handles())
 	a, b := createFile(t, d, "d/b", "x", true), createFile(t, d, "d/a", "y", true)
@@ -324,7 +324,7 @@ func repeatByte(n int, c byte) []byte {
 	return b
 }
 
-func TestPowerFailKeepingNoneOrAll(t *testing.T) {
+func TestPowerFailureCanKeepNoneOrAllUnsyncedData(t *testing.T) {
 	for share, want := range map[float64][2]string{0: {"old", "(none)"}, 1: {"new", "x"}} {
 		d := newDisk(t)
 		f := createFile(t, d, "d/a", "old", true)

@@ -2,28 +2,28 @@ package logtest
 
 import "github.com/samsalog/samsa/log"
 
-// A file is an open file of a Disk. It is usable only until the process that opened it dies.
-type file struct {
-	disk        *Disk
-	inode       *inode
-	underlying  log.File
-	incarnation int
+// A diskFile is an open file of a Disk. It is usable only until the process that opened it dies.
+type diskFile struct {
+	disk               *Disk
+	inode              *inode
+	underlying         log.File
+	processIncarnation int
 }
 
 // applyFaults is Disk.applyFaults for a call on this file. It also blocks if a fault holds the
 // call, except for Sync, which waits later. f.disk.mu must be held.
-func (f *file) applyFaults(op Op) callOutcome {
-	o := f.disk.applyFaults(op, f.inode.name, f.incarnation)
+func (f *diskFile) applyFaults(op Op) faultEffect {
+	o := f.disk.applyFaults(op, f.inode.name, f.processIncarnation)
 	if op == Sync {
 		return o
 	}
-	if err := f.disk.waitForRelease(o.heldBy, f.incarnation); err != nil && !o.shortWrite {
+	if err := f.disk.waitForFaultEnd(o.blockingFault, f.processIncarnation); err != nil && !o.shortWrite {
 		o.err = err
 	}
 	return o
 }
 
-func (f *file) ReadAt(p []byte, off int64) (int, error) {
+func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	if o := f.applyFaults(Read); o.err != nil {
@@ -32,7 +32,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	return f.underlying.ReadAt(p, off)
 }
 
-func (f *file) WriteAt(p []byte, off int64) (int, error) {
+func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	o := f.applyFaults(Write)
@@ -50,7 +50,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 }
 
 // write writes as much of p as the disk's capacity allows.
-func (f *file) write(p []byte, off int64) (int, error) {
+func (f *diskFile) write(p []byte, off int64) (int, error) {
 	if off < 0 || len(p) == 0 {
 		return f.underlying.WriteAt(p, off)
 	}
@@ -58,7 +58,7 @@ func (f *file) write(p []byte, off int64) (int, error) {
 	if fit == 0 {
 		return 0, errFull
 	}
-	if err := f.inode.saveSectors(f.underlying, off, int64(fit)); err != nil {
+	if err := f.inode.saveSectorsForUndo(f.underlying, off, int64(fit)); err != nil {
 		return 0, err
 	}
 	n, err := f.underlying.WriteAt(p[:fit], off)
@@ -69,7 +69,7 @@ func (f *file) write(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (f *file) Truncate(size int64) error {
+func (f *diskFile) Truncate(size int64) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	if o := f.applyFaults(Truncate); o.err != nil {
@@ -81,7 +81,7 @@ func (f *file) Truncate(size int64) error {
 	if err := f.disk.checkSpaceForSize(f.inode, size); err != nil {
 		return err
 	}
-	if err := f.inode.saveTruncate(f.underlying, size); err != nil {
+	if err := f.inode.saveTruncatedSectorsForUndo(f.underlying, size); err != nil {
 		return err
 	}
 	if err := f.underlying.Truncate(size); err != nil {
@@ -91,11 +91,11 @@ func (f *file) Truncate(size int64) error {
 	return nil
 }
 
-func (f *file) Sync() error {
+func (f *diskFile) Sync() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	o := f.applyFaults(Sync)
-	if f.disk.processErr(f.incarnation) != nil {
+	if f.disk.checkProcessAlive(f.processIncarnation) != nil {
 		return o.err
 	}
 	n := f.inode
@@ -104,27 +104,27 @@ func (f *file) Sync() error {
 		return err
 	}
 	serial := 0
-	if len(n.layers) > 0 {
-		n.pushLayer(size)
-		serial = n.serial
+	if len(n.undoLayers) > 0 {
+		n.pushUndoLayer(size)
+		serial = n.newestLayerSerial
 	}
-	if err := f.disk.waitForSync(o, f.incarnation); err != nil {
-		n.syncFailedIn = f.incarnation + 1
+	if err := f.disk.waitForSync(o, f.processIncarnation); err != nil {
+		n.syncFailedIncarnation = f.processIncarnation + 1
 		return err
 	}
-	if o.skipSync || n.syncFailedIn == f.incarnation+1 {
+	if o.skipSync || n.syncFailedIncarnation == f.processIncarnation+1 {
 		return nil
 	}
-	n.dropLayersBefore(serial)
-	if len(n.layers) == 1 && len(n.layers[0].oldSectors) == 0 {
-		if current, err := f.underlying.Size(); err == nil && current == n.layers[0].size {
-			n.layers = nil
+	n.dropUndoLayersBefore(serial)
+	if len(n.undoLayers) == 1 && len(n.undoLayers[0].oldSectors) == 0 {
+		if current, err := f.underlying.Size(); err == nil && current == n.undoLayers[0].oldFileSize {
+			n.undoLayers = nil
 		}
 	}
 	return nil
 }
 
-func (f *file) Size() (int64, error) {
+func (f *diskFile) Size() (int64, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
 	if o := f.applyFaults(Read); o.err != nil {
@@ -135,10 +135,10 @@ func (f *file) Size() (int64, error) {
 
 // Close closes the underlying file even if the disk is down, because a process that dies leaks no
 // file descriptors.
-func (f *file) Close() error {
+func (f *diskFile) Close() error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	delete(f.disk.handles, f)
+	delete(f.disk.openFiles, f)
 	err := f.applyFaults(Close).err
 	if cerr := f.underlying.Close(); err == nil {
 		err = cerr

@@ -18,34 +18,34 @@ var zeroSector [sectorSize]byte
 // the first layer covers the writes since the last completed sync, and each later one the writes
 // since the start of a sync that is still in progress.
 type inode struct {
-	path         string // current path on the underlying FS, which may be a hidden name
-	name         string // most recent name that was visible to users of the Disk
-	size         int64
-	layers       []*undoLayer
-	serial       int // serial number of the newest layer
-	syncFailedIn int // 1 + the incarnation in which a sync last failed, or 0
-	refs         int // durable entries and pending changes that name the file; deleted at 0
+	path                  string // current path on the underlying FS, which may be a hidden name
+	name                  string // most recent name that was visible to users of the Disk
+	size                  int64
+	undoLayers            []*undoLayer
+	newestLayerSerial     int // serial number of the newest layer
+	syncFailedIncarnation int // 1 + the incarnation in which a sync last failed, or 0
+	refCount              int // durable entries and pending changes that name the file; deleted at 0
 }
 
 // An undoLayer holds a file's size at the time the layer was created, and the original contents of
 // the sectors that have been modified since.
 type undoLayer struct {
-	serial     int
-	size       int64
-	oldSectors map[int64][]byte // keyed by sector number
+	serial      int
+	oldFileSize int64
+	oldSectors  map[int64][]byte // keyed by sector number
 }
 
-// saveSectors records the sectors that overlap [off, off+count) in the newest layer, before they
-// are modified.
-func (n *inode) saveSectors(f log.File, off, count int64) error {
+// saveSectorsForUndo records the sectors that overlap [off, off+count) in the newest layer, before
+// they are modified.
+func (n *inode) saveSectorsForUndo(f log.File, off, count int64) error {
 	size, err := f.Size()
 	if err != nil {
 		return err
 	}
-	if len(n.layers) == 0 {
-		n.pushLayer(size)
+	if len(n.undoLayers) == 0 {
+		n.pushUndoLayer(size)
 	}
-	top := n.layers[len(n.layers)-1]
+	top := n.undoLayers[len(n.undoLayers)-1]
 	for s := off / sectorSize; s*sectorSize < off+count; s++ {
 		if _, ok := top.oldSectors[s]; ok {
 			continue
@@ -63,25 +63,25 @@ func (n *inode) saveSectors(f log.File, off, count int64) error {
 	return nil
 }
 
-func (n *inode) pushLayer(size int64) {
-	n.serial++
-	n.layers = append(n.layers, &undoLayer{serial: n.serial, size: size, oldSectors: map[int64][]byte{}})
+func (n *inode) pushUndoLayer(size int64) {
+	n.newestLayerSerial++
+	n.undoLayers = append(n.undoLayers, &undoLayer{serial: n.newestLayerSerial, oldFileSize: size, oldSectors: map[int64][]byte{}})
 }
 
-// saveTruncate records the sectors that resizing the file to size would discard.
-func (n *inode) saveTruncate(f log.File, size int64) error {
+// saveTruncatedSectorsForUndo records the sectors that resizing the file to size would discard.
+func (n *inode) saveTruncatedSectorsForUndo(f log.File, size int64) error {
 	oldSize, err := f.Size()
 	if err != nil {
 		return err
 	}
-	return n.saveSectors(f, min(size, oldSize), max(oldSize-size, 0))
+	return n.saveSectorsForUndo(f, min(size, oldSize), max(oldSize-size, 0))
 }
 
-// dropLayersBefore discards the layers older than the one that was created when a sync began,
+// dropUndoLayersBefore discards the layers older than the one that was created when a sync began,
 // because the sync has made their writes durable.
-func (n *inode) dropLayersBefore(serial int) {
-	for len(n.layers) > 0 && n.layers[0].serial < serial {
-		n.layers = n.layers[1:]
+func (n *inode) dropUndoLayersBefore(serial int) {
+	for len(n.undoLayers) > 0 && n.undoLayers[0].serial < serial {
+		n.undoLayers = n.undoLayers[1:]
 	}
 }
 
@@ -89,8 +89,8 @@ func (n *inode) dropLayersBefore(serial int) {
 // durable contents of the modified sectors.
 func (n *inode) durableState() (size int64, old map[int64][]byte) {
 	old = map[int64][]byte{}
-	for i := len(n.layers) - 1; i >= 0; i-- {
-		maps.Copy(old, n.layers[i].oldSectors)
+	for i := len(n.undoLayers) - 1; i >= 0; i-- {
+		maps.Copy(old, n.undoLayers[i].oldSectors)
 	}
-	return n.layers[0].size, old
+	return n.undoLayers[0].oldFileSize, old
 }

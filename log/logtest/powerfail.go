@@ -54,31 +54,31 @@ type powerFailure struct {
 	rng          *rand.Rand
 }
 
-// survives decides whether one unsynced sector, size or directory change is kept.
-func (c powerFailure) survives() bool {
+// nextChangeSurvives decides whether one unsynced sector, size or directory change is kept.
+func (c powerFailure) nextChangeSurvives() bool {
 	if c.rng == nil {
 		return c.keepFraction >= 1
 	}
 	return c.rng.Float64() < c.keepFraction
 }
 
-// oneIn returns true with probability 1/n, or always false if there is no rng.
-func (c powerFailure) oneIn(n int) bool { return c.rng != nil && c.rng.Intn(n) == 0 }
+// chanceOneIn returns true with probability 1/n, or always false if there is no rng.
+func (c powerFailure) chanceOneIn(n int) bool { return c.rng != nil && c.rng.Intn(n) == 0 }
 
 // revertDir applies a power failure to the entries of a directory and to its files.
 func (d *Disk) revertDir(path string, dir *dirState, failure powerFailure) error {
 	all := map[*inode]bool{}
-	for _, n := range dir.durable {
+	for _, n := range dir.durableEntries {
 		all[n] = true
 	}
-	for _, c := range dir.changes {
+	for _, c := range dir.unsyncedChanges {
 		if c.inode != nil {
 			all[c.inode] = true
 		}
 	}
-	surviving := maps.Clone(dir.durable)
-	for _, c := range dir.changes {
-		if failure.survives() {
+	surviving := maps.Clone(dir.durableEntries)
+	for _, c := range dir.unsyncedChanges {
+		if failure.nextChangeSurvives() {
 			c.apply(surviving)
 		}
 	}
@@ -98,8 +98,8 @@ func (d *Disk) revertDir(path string, dir *dirState, failure powerFailure) error
 		if err := d.revertFile(n, failure); err != nil {
 			return err
 		}
-		if !isHidden(filepath.Base(n.path)) {
-			if err := d.hideFile(n); err != nil {
+		if !isHiddenFileName(filepath.Base(n.path)) {
+			if err := d.hideRemovedFile(n); err != nil {
 				return err
 			}
 		}
@@ -115,46 +115,46 @@ func (d *Disk) revertDir(path string, dir *dirState, failure powerFailure) error
 		if err := d.underlying.Rename(n.path, to); err != nil {
 			return err
 		}
-		n.path, n.name, n.refs = to, to, 1
+		n.path, n.name, n.refCount = to, to, 1
 	}
-	dir.durable, dir.changes, dir.current = surviving, nil, maps.Clone(surviving)
+	dir.durableEntries, dir.unsyncedChanges, dir.currentEntries = surviving, nil, maps.Clone(surviving)
 	return nil
 }
 
 // revertFile applies a power failure to the contents of one file.
 func (d *Disk) revertFile(n *inode, failure powerFailure) error {
-	if len(n.layers) == 0 {
+	if len(n.undoLayers) == 0 {
 		return nil
 	}
 	f, err := d.underlying.Open(n.path)
 	if err != nil {
 		return err
 	}
-	n.size, err = failure.revert(f, n)
-	n.layers = nil
+	n.size, err = failure.revertLostSectors(f, n)
+	n.undoLayers = nil
 	return errors.Join(err, f.Close())
 }
 
-// revert restores the old contents of the sectors that do not survive, and returns the resulting
-// file size.
-func (c powerFailure) revert(f log.File, n *inode) (int64, error) {
+// revertLostSectors restores the old contents of the sectors that do not survive, and returns the
+// resulting file size.
+func (c powerFailure) revertLostSectors(f log.File, n *inode) (int64, error) {
 	oldSize, old := n.durableState()
 	newSize, err := f.Size()
 	if err != nil {
 		return 0, err
 	}
-	finalSize := c.survivingSize(oldSize, newSize)
+	finalSize := c.survivingFileSize(oldSize, newSize)
 	if err := f.Truncate(max(oldSize, newSize)); err != nil {
 		return 0, err
 	}
 	sectors := slices.Sorted(maps.Keys(old))
 	for i, s := range sectors {
 		at := 0 // position in the sector from which the old contents are restored
-		switch survives := c.survives(); {
-		case survives && (i < len(sectors)-1 || !c.oneIn(2)):
+		switch survives := c.nextChangeSurvives(); {
+		case survives && (i < len(sectors)-1 || !c.chanceOneIn(2)):
 			continue
-		case survives || c.oneIn(8): // torn sector: only its first bytes keep the new contents
-			if at, err = c.tearPoint(f, s, old[s]); err != nil {
+		case survives || c.chanceOneIn(8): // torn sector: only its first bytes keep the new contents
+			if at, err = c.pickTornWritePos(f, s, old[s]); err != nil {
 				return 0, err
 			}
 		}
@@ -165,8 +165,9 @@ func (c powerFailure) revert(f log.File, n *inode) (int64, error) {
 	return finalSize, f.Truncate(finalSize)
 }
 
-// tearPoint picks a random position within the modified bytes of sector s at which to tear it.
-func (c powerFailure) tearPoint(f log.File, s int64, old []byte) (int, error) {
+// pickTornWritePos picks a random position within the modified bytes of sector s at which to tear
+// it.
+func (c powerFailure) pickTornWritePos(f log.File, s int64, old []byte) (int, error) {
 	current := make([]byte, sectorSize)
 	if _, err := f.ReadAt(current, s*sectorSize); err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
@@ -181,17 +182,17 @@ func (c powerFailure) tearPoint(f log.File, s int64, old []byte) (int, error) {
 	return first + 1 + c.rng.Intn(last-first+1), nil
 }
 
-// survivingSize picks the size that a file has after the failure, given its durable and its current
-// size. A file that has grown may end up with any size in between.
-func (c powerFailure) survivingSize(oldSize, newSize int64) int64 {
+// survivingFileSize picks the size that a file has after the failure, given its durable and its
+// current size. A file that has grown may end up with any size in between.
+func (c powerFailure) survivingFileSize(oldSize, newSize int64) int64 {
 	low := oldSize
 	if c.keepFraction >= 1 {
 		low = max(oldSize, (newSize-1)/sectorSize*sectorSize) // only the last sector may be incomplete
 	}
 	switch {
-	case newSize > oldSize && c.oneIn(4):
+	case newSize > oldSize && c.chanceOneIn(4):
 		return low + c.rng.Int63n(newSize-low)
-	case c.survives():
+	case c.nextChangeSurvives():
 		return newSize
 	}
 	return oldSize

@@ -25,11 +25,11 @@ var (
 // was out of file descriptors or memory. The error of a sync is never transient, because the
 // unsynced data may have been lost.
 func Transient(err error) bool {
-	return (isFull(err) || fsutil.IsResourceShortage(err)) && !errors.Is(err, ErrFailed)
+	return (isNoSpaceError(err) || fsutil.IsResourceShortage(err)) && !errors.Is(err, ErrFailed)
 }
 
 // DiskFull reports whether err means that the disk is full. Such an error is also [Transient].
-func DiskFull(err error) bool { return isFull(err) && !errors.Is(err, ErrFailed) }
+func DiskFull(err error) bool { return isNoSpaceError(err) && !errors.Is(err, ErrFailed) }
 
 // Unreadable reports whether err, returned by an open or a read, means that stored data is lost
 // because it is corrupt or the disk cannot read it.
@@ -37,7 +37,7 @@ func Unreadable(err error) bool {
 	return (errors.Is(err, ErrCorrupt) || fsutil.IsDataLoss(err)) && !errors.Is(err, ErrFailed)
 }
 
-func isFull(err error) bool { return errors.Is(err, ErrFull) || fsutil.IsNoSpace(err) }
+func isNoSpaceError(err error) bool { return errors.Is(err, ErrFull) || fsutil.IsNoSpace(err) }
 
 // RetryTransient calls step, with exponential backoff of up to a second, until it returns nil or an
 // error that is not [Transient]. Use it for an operation that is partly done and cannot be rolled

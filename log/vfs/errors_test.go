@@ -18,10 +18,10 @@ import (
 type errorClass int
 
 const (
-	classFull     errorClass = iota // the disk is full
-	classShortage                   // the process is out of file descriptors or memory
-	classDataLoss                   // stored data is unreadable
-	classOther                      // anything else
+	classDiskFull         errorClass = iota // the disk is full
+	classResourceShortage                   // the process is out of file descriptors or memory
+	classDataLoss                           // stored data is unreadable
+	classOther                              // anything else
 )
 
 // A systemError is a test case: an error and its class. The cases that are specific to one
@@ -32,8 +32,8 @@ type systemError struct {
 }
 
 var posixErrors = []systemError{
-	{syscall.ENOSPC, classFull}, {syscall.EDQUOT, classFull},
-	{syscall.EMFILE, classShortage}, {syscall.ENFILE, classShortage}, {syscall.ENOMEM, classShortage},
+	{syscall.ENOSPC, classDiskFull}, {syscall.EDQUOT, classDiskFull},
+	{syscall.EMFILE, classResourceShortage}, {syscall.ENFILE, classResourceShortage}, {syscall.ENOMEM, classResourceShortage},
 	{syscall.EIO, classDataLoss}, {syscall.EBADMSG, classDataLoss}, {syscall.ESTALE, classDataLoss},
 	{syscall.EROFS, classOther}, {syscall.EACCES, classOther}, {syscall.ENOENT, classOther}, {syscall.EFBIG, classOther},
 }
@@ -52,11 +52,11 @@ func TestSystemErrorsAreClassified(t *testing.T) {
 			}
 			for _, op := range []logtest.Op{logtest.Create, logtest.Write, logtest.Rename} {
 				disk.FailNth(op, 1, e.err)
-				requireClass(log.WriteFile(disk, "d/x", 1, 1, nil), e.class == classFull || e.class == classShortage, e.class == classFull, e.class == classDataLoss)
+				requireClass(log.WriteFile(disk, "d/x", 1, 1, nil), e.class == classDiskFull || e.class == classResourceShortage, e.class == classDiskFull, e.class == classDataLoss)
 			}
 			disk.FailNth(logtest.Open, 1, e.err)
 			_, err := log.ReadFile(disk, "d/x", 1, 1)
-			requireClass(err, e.class == classFull || e.class == classShortage, e.class == classFull, e.class == classDataLoss)
+			requireClass(err, e.class == classDiskFull || e.class == classResourceShortage, e.class == classDiskFull, e.class == classDataLoss)
 
 			// A failed sync is a disk failure, whatever its cause.
 			disk.FailNth(logtest.Sync, 1, e.err)

@@ -36,22 +36,22 @@ func (osFS) Lock(dir string) (unlock func() error, err error) {
 	case err != nil:
 		return nil, errors.Join(&os.PathError{Op: "lock", Path: f.Name(), Err: err}, f.Close())
 	case !ok:
-		return nil, errors.Join(&LockedError{Dir: dir, Holder: readHolder(f)}, f.Close())
+		return nil, errors.Join(&LockedError{Dir: dir, Holder: readLockHolder(f)}, f.Close())
 	}
-	writeHolder(f)
+	writeLockHolder(f)
 	heldLockFiles.Store(f, struct{}{})
 	return sync.OnceValue(func() error {
 		heldLockFiles.Delete(f)
-		_ = f.Truncate(0) // best effort, as in writeHolder
+		_ = f.Truncate(0) // best effort, as in writeLockHolder
 		// Closing alone is not enough: a child process that is being started shares the descriptor
 		// until it calls exec.
 		return errors.Join(releaseLock(f), f.Close())
 	}), nil
 }
 
-// writeHolder records which process holds the lock. It ignores errors, such as a full disk, because
-// the lock works without this line.
-func writeHolder(f *os.File) {
+// writeLockHolder records which process holds the lock. It ignores errors, such as a full disk,
+// because the lock works without this line.
+func writeLockHolder(f *os.File) {
 	holder := fmt.Sprintf("process %d", os.Getpid())
 	if host, err := os.Hostname(); err == nil {
 		holder += " on " + host
@@ -61,8 +61,8 @@ func writeHolder(f *os.File) {
 	}
 }
 
-// readHolder returns the line that the holder wrote, or "" if it has not written one yet.
-func readHolder(f *os.File) string {
+// readLockHolder returns the line that the holder wrote, or "" if it has not written one yet.
+func readLockHolder(f *os.File) string {
 	b, _ := io.ReadAll(io.NewSectionReader(f, 0, maxLockFileSize))
 	line, _, _ := strings.Cut(string(b), "\n")
 	return strings.TrimSpace(line)

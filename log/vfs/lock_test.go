@@ -18,28 +18,28 @@ import (
 	"github.com/samsalog/samsa/log/vfs"
 )
 
-// A syncRecorder records the directories that are synced.
-type syncRecorder struct {
+// A dirSyncRecorder records the directories that are synced.
+type dirSyncRecorder struct {
 	vfs.FS
-	dirs []string
+	syncedDirs []string
 }
 
-func (s *syncRecorder) SyncDir(dir string) error {
-	s.dirs = append(s.dirs, filepath.ToSlash(dir))
+func (s *dirSyncRecorder) SyncDir(dir string) error {
+	s.syncedDirs = append(s.syncedDirs, filepath.ToSlash(dir))
 	return s.FS.SyncDir(dir)
 }
 
 func TestLockDirCreatesDirectoryDurably(t *testing.T) {
-	fsys := &syncRecorder{FS: vfs.NewMemFS()} // the wrapper hides Lock
+	fsys := &dirSyncRecorder{FS: vfs.NewMemFS()} // the wrapper hides Lock
 	require.NoError(t, fsys.MkdirAll("a"))
 	for _, synced := range [][]string{{".", "a", "a/b"}, {"a/b"}} { // the second call syncs in case the creator crashed
-		fsys.dirs = nil
+		fsys.syncedDirs = nil
 		unlock, err := vfs.LockDir(fsys, "a/b/c")
 		require.NoError(t, err, "an FS without locks is not an error")
 		names, err := fsys.ReadDir("a/b/c")
 		require.NoError(t, err)
 		require.Empty(t, names)
-		require.Equal(t, synced, fsys.dirs)
+		require.Equal(t, synced, fsys.syncedDirs)
 		require.NoError(t, unlock())
 	}
 }
@@ -66,7 +66,7 @@ func osLocker(t *testing.T) vfs.FS {
 	return vfs.OS()
 }
 
-func TestLockFileNamesHolder(t *testing.T) {
+func TestLockFileIdentifiesHoldingProcess(t *testing.T) {
 	fsys, dir := osLocker(t), filepath.Join(t.TempDir(), "a", "b")
 	unlock, err := vfs.LockDir(fsys, dir)
 	require.NoError(t, err)
@@ -90,7 +90,7 @@ func TestLockFileNamesHolder(t *testing.T) {
 }
 
 // The lock file is empty between a holder's taking the lock and writing its name.
-func TestLockedErrorWithUnknownHolder(t *testing.T) {
+func TestLockErrorIsDescriptiveWhenHolderIsUnknown(t *testing.T) {
 	fsys, dir := osLocker(t), t.TempDir()
 	unlock, err := vfs.LockDir(fsys, dir)
 	require.NoError(t, err)
@@ -100,12 +100,12 @@ func TestLockedErrorWithUnknownHolder(t *testing.T) {
 	require.NoError(t, unlock())
 }
 
-// holderEnv makes the test binary lock the named directory instead of running tests. It drops the
-// unlock function and runs the garbage collector, which must not release the lock.
-const holderEnv = "SAMSA_TEST_LOCK_DIR"
+// lockHolderDirEnv makes the test binary lock the named directory instead of running tests. It
+// drops the unlock function and runs the garbage collector, which must not release the lock.
+const lockHolderDirEnv = "SAMSA_TEST_LOCK_DIR"
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv(holderEnv); dir != "" {
+	if dir := os.Getenv(lockHolderDirEnv); dir != "" {
 		_, err := vfs.LockDir(vfs.OS(), dir)
 		for range 3 {
 			runtime.GC()
@@ -124,7 +124,7 @@ func lockInSubprocess(t *testing.T, dir string) (*exec.Cmd, string) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), holderEnv+"="+dir)
+	cmd.Env = append(os.Environ(), lockHolderDirEnv+"="+dir)
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()

@@ -17,12 +17,12 @@ import (
 // be closed and reopened, but does not survive the process. Syncs do nothing, and crashes are not
 // simulated. See [NewLimitedMemFS] for a MemFS with a capacity.
 type MemFS struct {
-	mu    sync.Mutex // guards dirs and locks; each file has a lock for its contents
-	dirs  map[string]memDir
-	locks map[string]bool // set of locked directories
+	mu         sync.Mutex // guards dirs and lockedDirs; each file has a lock for its contents
+	dirs       map[string]memDir
+	lockedDirs map[string]bool // set of locked directories
 
-	limit int64        // capacity that Room reports against
-	used  atomic.Int64 // bytes allocated by all files that have not been removed
+	limitBytes int64        // capacity that Room reports against
+	usedBytes  atomic.Int64 // bytes allocated by all files that have not been removed
 }
 
 // A memDir maps the names in a directory to their files, or to nil for subdirectories. Inserting
@@ -32,13 +32,13 @@ type memDir map[string]*memFile
 // NewMemFS returns an empty MemFS without a size limit.
 func NewMemFS() *MemFS {
 	return &MemFS{
-		dirs:  map[string]memDir{".": {}, string(filepath.Separator): {}},
-		locks: map[string]bool{},
-		limit: math.MaxInt64,
+		dirs:       map[string]memDir{".": {}, string(filepath.Separator): {}},
+		lockedDirs: map[string]bool{},
+		limitBytes: math.MaxInt64,
 	}
 }
 
-func memError(op, name string, err error) error {
+func newPathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
@@ -52,8 +52,8 @@ func splitPath(path string) (dir, name string) {
 	return filepath.Dir(path), filepath.Base(path)
 }
 
-// file returns the file at a cleaned path, or nil. m.mu must be held.
-func (m *MemFS) file(path string) *memFile {
+// lookupFile returns the file at a cleaned path, or nil. m.mu must be held.
+func (m *MemFS) lookupFile(path string) *memFile {
 	dir, name := splitPath(path)
 	return m.dirs[dir][name]
 }
@@ -62,9 +62,9 @@ func (m *MemFS) file(path string) *memFile {
 func (m *MemFS) Open(name string) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f := m.file(filepath.Clean(name))
+	f := m.lookupFile(filepath.Clean(name))
 	if f == nil {
-		return nil, memError("open", name, fs.ErrNotExist)
+		return nil, newPathError("open", name, fs.ErrNotExist)
 	}
 	return &memHandle{file: f, name: name}, nil
 }
@@ -77,14 +77,14 @@ func (m *MemFS) Create(name string) (File, error) {
 	parent, base := splitPath(path)
 	dir := m.dirs[parent]
 	if dir == nil {
-		return nil, memError("create", name, fs.ErrNotExist)
+		return nil, newPathError("create", name, fs.ErrNotExist)
 	}
 	if m.dirs[path] != nil {
-		return nil, memError("create", name, fs.ErrExist)
+		return nil, newPathError("create", name, fs.ErrExist)
 	}
 	f := dir[base]
 	if f == nil {
-		f = &memFile{fsUsed: &m.used}
+		f = &memFile{fsUsedBytes: &m.usedBytes}
 		dir[base] = f
 	}
 	f.truncate(0)
@@ -101,19 +101,19 @@ func (m *MemFS) Replace(name string, b []byte) error {
 	parent, base := splitPath(path)
 	dir := m.dirs[parent]
 	if dir == nil {
-		return memError("create", name, fs.ErrNotExist)
+		return newPathError("create", name, fs.ErrNotExist)
 	}
 	if m.dirs[path] != nil {
-		return memError("create", name, fs.ErrExist)
+		return newPathError("create", name, fs.ErrExist)
 	}
 	if old := dir[base]; old != nil {
 		old.unlink()
 	}
-	f := &memFile{fsUsed: &m.used, size: int64(len(b))}
+	f := &memFile{fsUsedBytes: &m.usedBytes, size: int64(len(b))}
 	for page := range slices.Chunk(b, memPageSize) {
 		f.pages = append(f.pages, page)
 	}
-	f.charge(len(b))
+	f.addMemoryUsage(len(b))
 	dir[base] = f
 	return nil
 }
@@ -127,10 +127,10 @@ func (m *MemFS) Rename(from, to string) error {
 	toDir, toName := splitPath(b)
 	f, dir := m.dirs[fromDir][fromName], m.dirs[toDir]
 	if f == nil || dir == nil {
-		return memError("rename", from, fs.ErrNotExist)
+		return newPathError("rename", from, fs.ErrNotExist)
 	}
 	if m.dirs[b] != nil {
-		return memError("rename", to, fs.ErrExist)
+		return newPathError("rename", to, fs.ErrExist)
 	}
 	if old := dir[toName]; old != nil && old != f {
 		old.unlink()
@@ -150,9 +150,9 @@ func (m *MemFS) Remove(name string) error {
 	f := m.dirs[parent][base]
 	switch {
 	case !isDir && f == nil:
-		return memError("remove", name, fs.ErrNotExist)
+		return newPathError("remove", name, fs.ErrNotExist)
 	case len(dir) > 0:
-		return memError("remove", name, errNotEmpty)
+		return newPathError("remove", name, errNotEmpty)
 	case f != nil:
 		f.unlink()
 	}
@@ -167,8 +167,8 @@ func (m *MemFS) MkdirAll(dir string) error {
 	defer m.mu.Unlock()
 	path := filepath.Clean(dir)
 	for p := path; m.dirs[p] == nil; p = filepath.Dir(p) {
-		if m.file(p) != nil {
-			return memError("mkdir", dir, fs.ErrExist)
+		if m.lookupFile(p) != nil {
+			return newPathError("mkdir", dir, fs.ErrExist)
 		}
 		if p == filepath.Dir(p) {
 			break // reached the root of a volume
@@ -197,7 +197,7 @@ func (m *MemFS) ReadDir(dir string) ([]string, error) {
 	path := filepath.Clean(dir)
 	entries, found := m.dirs[path]
 	if !found {
-		return nil, memError("readdir", dir, fs.ErrNotExist)
+		return nil, newPathError("readdir", dir, fs.ErrNotExist)
 	}
 	names := make([]string, 0, len(entries))
 	for name := range entries {
@@ -212,7 +212,7 @@ func (m *MemFS) SyncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.dirs[filepath.Clean(dir)] == nil {
-		return memError("syncdir", dir, fs.ErrNotExist)
+		return newPathError("syncdir", dir, fs.ErrNotExist)
 	}
 	return nil
 }
@@ -224,15 +224,15 @@ func (m *MemFS) Lock(dir string) (unlock func() error, err error) {
 	path := filepath.Clean(dir)
 	switch {
 	case m.dirs[path] == nil:
-		return nil, memError("lock", dir, fs.ErrNotExist)
-	case m.locks[path]:
+		return nil, newPathError("lock", dir, fs.ErrNotExist)
+	case m.lockedDirs[path]:
 		return nil, &LockedError{Dir: dir, Holder: "this process"}
 	}
-	m.locks[path] = true
+	m.lockedDirs[path] = true
 	return sync.OnceValue(func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.locks, path)
+		delete(m.lockedDirs, path)
 		return nil
 	}), nil
 }
@@ -247,18 +247,18 @@ const (
 // A memFile holds the contents of a file as a list of pages. A page may be nil or short, in which
 // case its missing bytes read as zeros.
 type memFile struct {
-	mu        sync.RWMutex // guards the fields below
-	pages     [][]byte
-	size      int64
-	allocated int64         // total size of the pages
-	fsUsed    *atomic.Int64 // points to MemFS.used, or nil once the file is unlinked
+	mu             sync.RWMutex // guards the fields below
+	pages          [][]byte
+	size           int64
+	allocatedBytes int64         // total size of the pages
+	fsUsedBytes    *atomic.Int64 // points to MemFS.usedBytes, or nil once the file is unlinked
 }
 
-// charge adds n bytes to the file's memory usage. f.mu must be held.
-func (f *memFile) charge(n int) {
-	f.allocated += int64(n)
-	if f.fsUsed != nil {
-		f.fsUsed.Add(int64(n))
+// addMemoryUsage adds n bytes to the file's memory usage. f.mu must be held.
+func (f *memFile) addMemoryUsage(n int) {
+	f.allocatedBytes += int64(n)
+	if f.fsUsedBytes != nil {
+		f.fsUsedBytes.Add(int64(n))
 	}
 }
 
@@ -266,8 +266,8 @@ func (f *memFile) charge(n int) {
 func (f *memFile) unlink() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fsUsed.Add(-f.allocated)
-	f.fsUsed = nil
+	f.fsUsedBytes.Add(-f.allocatedBytes)
+	f.fsUsedBytes = nil
 }
 
 // writePage writes p into page i at position at. f.mu must be held.
@@ -281,7 +281,7 @@ func (f *memFile) writePage(i int64, at int, p []byte) {
 		copy(old[at:], p)
 		return
 	case len(p) == memPageSize:
-		f.charge(memPageSize - len(old))
+		f.addMemoryUsage(memPageSize - len(old))
 		f.pages[i] = slices.Clone(p) // unlike make, Clone does not zero the memory first
 		return
 	}
@@ -292,7 +292,7 @@ func (f *memFile) writePage(i int64, at int, p []byte) {
 			size *= 2
 		}
 	}
-	f.charge(size - len(old))
+	f.addMemoryUsage(size - len(old))
 	grown := make([]byte, size)
 	copy(grown, old)
 	copy(grown[at:], p)
@@ -343,7 +343,7 @@ func (f *memFile) truncate(size int64) {
 	full := (size + memPageSize - 1) / memPageSize
 	if int64(len(f.pages)) > full {
 		for _, p := range f.pages[full:] {
-			f.charge(-len(p))
+			f.addMemoryUsage(-len(p))
 		}
 		clear(f.pages[full:])
 		f.pages = f.pages[:full]
@@ -361,20 +361,20 @@ type memHandle struct {
 	closed bool
 }
 
-func (h *memHandle) check(op string, off int64) error {
+func (h *memHandle) checkOpenAndOffset(op string, off int64) error {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	switch {
 	case h.closed:
-		return memError(op, h.name, fs.ErrClosed)
+		return newPathError(op, h.name, fs.ErrClosed)
 	case off < 0:
-		return memError(op, h.name, fmt.Errorf("negative offset %d", off))
+		return newPathError(op, h.name, fmt.Errorf("negative offset %d", off))
 	}
 	return nil
 }
 
 func (h *memHandle) ReadAt(p []byte, off int64) (int, error) {
-	if err := h.check("read", off); err != nil {
+	if err := h.checkOpenAndOffset("read", off); err != nil {
 		return 0, err
 	}
 	n := h.file.readAt(p, off)
@@ -385,7 +385,7 @@ func (h *memHandle) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (h *memHandle) WriteAt(p []byte, off int64) (int, error) {
-	if err := h.check("write", off); err != nil {
+	if err := h.checkOpenAndOffset("write", off); err != nil {
 		return 0, err
 	}
 	h.file.writeAt(p, off)
@@ -393,17 +393,17 @@ func (h *memHandle) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (h *memHandle) Truncate(size int64) error {
-	if err := h.check("truncate", size); err != nil {
+	if err := h.checkOpenAndOffset("truncate", size); err != nil {
 		return err
 	}
 	h.file.truncate(size)
 	return nil
 }
 
-func (h *memHandle) Sync() error { return h.check("sync", 0) }
+func (h *memHandle) Sync() error { return h.checkOpenAndOffset("sync", 0) }
 
 func (h *memHandle) Size() (int64, error) {
-	if err := h.check("stat", 0); err != nil {
+	if err := h.checkOpenAndOffset("stat", 0); err != nil {
 		return 0, err
 	}
 	h.file.mu.RLock()
@@ -415,7 +415,7 @@ func (h *memHandle) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
-		return memError("close", h.name, fs.ErrClosed)
+		return newPathError("close", h.name, fs.ErrClosed)
 	}
 	h.closed = true
 	return nil

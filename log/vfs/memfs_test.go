@@ -16,7 +16,7 @@ import (
 // Random writes and truncations leave pages that are fully written, partly written or absent. The
 // file must always read back like a flat byte slice.
 func TestMemFSFileMatchesByteArray(t *testing.T) {
-	eachSeed(t, 3, func(t *testing.T, seed int64) {
+	forEachSeed(t, 3, func(t *testing.T, seed int64) {
 		rng := rand.New(rand.NewSource(seed))
 		f, err := vfs.NewMemFS().Create("file")
 		require.NoError(t, err)
@@ -53,7 +53,7 @@ func TestMemFSFileMatchesByteArray(t *testing.T) {
 	})
 }
 
-func TestMemFSDirectoryOperations(t *testing.T) {
+func TestMemFSCreatesListsAndRemovesDirectoryEntries(t *testing.T) {
 	fsys := vfs.NewMemFS()
 	list := func(dir string) []string {
 		names, err := fsys.ReadDir(dir)
@@ -85,14 +85,14 @@ func TestMemFSDirectoryOperations(t *testing.T) {
 }
 
 var (
-	seedsFlag = flag.Int("log.seeds", 0, "run each random test with this many seeds, from log.first on; 0: its own number")
-	firstFlag = flag.Int64("log.first", 0, "the first seed of each random test, as it was printed by one that failed; 0: the time")
+	seedsFlag     = flag.Int("log.seeds", 0, "run each random test with this many seeds, from log.first on; 0: its own number")
+	firstSeedFlag = flag.Int64("log.first", 0, "the first seed of each random test, as it was printed by one that failed; 0: the time")
 )
 
-// eachSeed runs a randomized test once per seed, in subtests named after the seeds. To reproduce a
-// failure, pass its seed as -log.first.
-func eachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int64)) {
-	first, n := *firstFlag, *seedsFlag
+// forEachSeed runs a randomized test once per seed, in subtests named after the seeds. To reproduce
+// a failure, pass its seed as -log.first.
+func forEachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int64)) {
+	first, n := *firstSeedFlag, *seedsFlag
 	if first == 0 {
 		first = time.Now().UnixNano()
 	}

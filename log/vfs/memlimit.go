@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// memoryDivisor determines a MemFS's default share of the process's memory. The garbage collector
-// may let the heap grow to twice the live data, and the rest of the program needs memory too.
-const memoryDivisor = 4
+// processToMemFSSizeRatio determines a MemFS's default share of the process's memory. The garbage
+// collector may let the heap grow to twice the live data, and the rest of the program needs memory
+// too.
+const processToMemFSSizeRatio = 4
 
 // fallbackProcessMemory is assumed if the process's memory limit cannot be determined.
 const fallbackProcessMemory = 4 << 30
@@ -25,31 +26,31 @@ const fallbackProcessMemory = 4 << 30
 // Linux. On other systems, 4 GiB is assumed unless GOMEMLIMIT is set.
 func NewLimitedMemFS(bytes int64) *MemFS {
 	m := NewMemFS()
-	if m.limit = bytes; bytes <= 0 {
-		m.limit = processMemory(readText, debug.SetMemoryLimit(-1)) / memoryDivisor
+	if m.limitBytes = bytes; bytes <= 0 {
+		m.limitBytes = processMemoryLimit(readTextFile, debug.SetMemoryLimit(-1)) / processToMemFSSizeRatio
 	}
 	return m
 }
 
 // Room implements [SpaceReporter].
 func (m *MemFS) Room(string) (int64, error) {
-	if m.limit == math.MaxInt64 {
-		return m.limit, nil
+	if m.limitBytes == math.MaxInt64 {
+		return m.limitBytes, nil
 	}
-	return max(m.limit-m.used.Load(), 0), nil
+	return max(m.limitBytes-m.usedBytes.Load(), 0), nil
 }
 
 // Used returns the number of bytes of memory that the files occupy.
-func (m *MemFS) Used() int64 { return m.used.Load() }
+func (m *MemFS) Used() int64 { return m.usedBytes.Load() }
 
-func readText(name string) string {
+func readTextFile(name string) string {
 	b, _ := os.ReadFile(name) // a missing file imposes no limit
 	return string(b)
 }
 
-// processMemory returns the number of bytes available to this process. goLimit is GOMEMLIMIT, or
-// math.MaxInt64 if that is not set.
-func processMemory(read func(file string) string, goLimit int64) int64 {
+// processMemoryLimit returns the number of bytes available to this process. goLimit is GOMEMLIMIT,
+// or math.MaxInt64 if that is not set.
+func processMemoryLimit(read func(file string) string, goLimit int64) int64 {
 	limit := goLimit
 	for _, file := range cgroupLimitFiles(read("/proc/self/cgroup")) {
 		if n, err := strconv.ParseInt(strings.TrimSpace(read(file)), 10, 64); err == nil && n > 0 {

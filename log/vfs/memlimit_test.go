@@ -36,7 +36,7 @@ func TestProcessMemoryUsesLowestLimit(t *testing.T) {
 		}, math.MaxInt64, 256 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			require.Equal(t, tt.want, processMemory(func(file string) string { return tt.files[file] }, tt.goLimit))
+			require.Equal(t, tt.want, processMemoryLimit(func(file string) string { return tt.files[file] }, tt.goLimit))
 		})
 	}
 }
@@ -81,5 +81,5 @@ func TestMemFSTracksMemoryUsage(t *testing.T) {
 	unlimited, err := NewMemFS().Room("")
 	require.NoError(t, err)
 	require.EqualValues(t, math.MaxInt64, unlimited)
-	require.Positive(t, NewLimitedMemFS(0).limit)
+	require.Positive(t, NewLimitedMemFS(0).limitBytes)
 }

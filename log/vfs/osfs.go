@@ -22,18 +22,18 @@ type osFS struct{}
 // Open falls back to read-only access if the process may not write the file, which is enough for
 // log.View and log.Verify.
 func (osFS) Open(name string) (File, error) {
-	f, err := openOS(name, os.O_RDWR)
+	f, err := openOSFile(name, os.O_RDWR)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fsutil.ErrReadOnlyFS) {
-		return openOS(name, os.O_RDONLY)
+		return openOSFile(name, os.O_RDONLY)
 	}
 	return f, err
 }
 
 func (osFS) Create(name string) (File, error) {
-	return openOS(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	return openOSFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 }
 
-func openOS(name string, flag int) (File, error) {
+func openOSFile(name string, flag int) (File, error) {
 	f, err := openFile(name, flag)
 	if err != nil {
 		return nil, err

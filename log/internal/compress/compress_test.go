@@ -10,7 +10,7 @@ import (
 
 // A tiny input that declares a huge decompressed size must be rejected without allocating that
 // size.
-func TestDecodersDistrustDeclaredSizes(t *testing.T) {
+func TestDecodersRejectHugeDeclaredSizeWithoutAllocatingIt(t *testing.T) {
 	const limit = 32 << 20
 	size := binary.BigEndian.AppendUint32(nil, 30)
 	header := []byte(snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01")
@@ -31,8 +31,8 @@ func TestDecodersDistrustDeclaredSizes(t *testing.T) {
 	}{
 		"zstd: declared size":                     {DecodeZstd, frame(limit - 1)},
 		"gzip: declared size":                     {DecodeGzip, append(gzipped[:40], 0, 0, 0, 1)},
-		"lz4: declared size":                      {DecodeLZ4, lz4FrameDeclaring(limit - 1)},
-		"lz4: blocks of 4 MiB":                    {DecodeLZ4, lz4FrameDeclaring(1 << 20)},
+		"lz4: declared size":                      {DecodeLZ4, lz4FrameWithDeclaredSize(limit - 1)},
+		"lz4: blocks of 4 MiB":                    {DecodeLZ4, lz4FrameWithDeclaredSize(1 << 20)},
 		"snappy: declared size":                   {DecodeSnappy, append(huge[:len(huge):len(huge)], make([]byte, 26)...)},
 		"snappy: declared size of a framed block": {DecodeSnappy, append(append(append(header, size...), huge...), make([]byte, 26)...)},
 	} {
@@ -43,9 +43,9 @@ func TestDecodersDistrustDeclaredSizes(t *testing.T) {
 	}
 }
 
-// lz4FrameDeclaring returns a frame with one byte of content that declares the given content size
-// and a block size of 4 MiB.
-func lz4FrameDeclaring(size uint64) []byte {
+// lz4FrameWithDeclaredSize returns a frame with one byte of content that declares the given content
+// size and a block size of 4 MiB.
+func lz4FrameWithDeclaredSize(size uint64) []byte {
 	head := binary.LittleEndian.AppendUint64([]byte{0x68, 0x70}, size)
 	frame := append([]byte(lz4Header[:4]), head...)
 	return append(frame, byte(xxh32(head)>>8), 1, 0, 0, 0x80, 'x', 0, 0, 0, 0)

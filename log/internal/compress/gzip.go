@@ -11,21 +11,21 @@ import (
 )
 
 type gzipReader struct {
-	src     bytes.Reader
-	z       gzip.Reader
-	discard [4 << 10]byte
+	src          bytes.Reader
+	decompressor gzip.Reader
+	discardBuf   [4 << 10]byte
 }
 
 type gzipWriter struct {
-	out appendWriter
-	z   *gzip.Writer
+	out        appendWriter
+	compressor *gzip.Writer
 }
 
 var (
 	gzipReaders = sync.Pool{New: func() any { return new(gzipReader) }}
 	gzipWriters = sync.Pool{New: func() any {
 		w := new(gzipWriter)
-		w.z = gzip.NewWriter(&w.out)
+		w.compressor = gzip.NewWriter(&w.out)
 		return w
 	}}
 )
@@ -38,10 +38,10 @@ func DecodeGzip(dst, src []byte, limit int) ([]byte, error) {
 		gzipReaders.Put(r)
 	}()
 	dst = ensureCap(dst, GzipSize(src, limit)+1) // the extra byte leaves space for the read that returns EOF
-	size, err := r.read(dst[:cap(dst)], src, limit)
+	size, err := r.decompressInto(dst[:cap(dst)], src, limit)
 	if err == nil && size > cap(dst) { // the trailer understates the size of multi-member data
 		dst = ensureCap(dst, size+1)
-		size, err = r.read(dst[:cap(dst)], src, limit)
+		size, err = r.decompressInto(dst[:cap(dst)], src, limit)
 	}
 	if err != nil {
 		return nil, err
@@ -49,19 +49,20 @@ func DecodeGzip(dst, src []byte, limit int) ([]byte, error) {
 	return dst[:size], nil
 }
 
-// read decompresses src into dst, and returns the size of the whole content. Bytes that do not fit
-// are only counted, so that no memory is allocated for data that turns out to be above the limit.
-func (r *gzipReader) read(dst, src []byte, limit int) (size int, err error) {
+// decompressInto decompresses src into dst, and returns the size of the whole content. Bytes that
+// do not fit are only counted, so that no memory is allocated for data that turns out to be above
+// the limit.
+func (r *gzipReader) decompressInto(dst, src []byte, limit int) (size int, err error) {
 	r.src.Reset(src)
-	if err := r.z.Reset(&r.src); err != nil {
-		return 0, noEOF(err)
+	if err := r.decompressor.Reset(&r.src); err != nil {
+		return 0, eofAsUnexpected(err)
 	}
 	for {
-		into := r.discard[:]
+		into := r.discardBuf[:]
 		if size < len(dst) {
 			into = dst[size:]
 		}
-		n, err := r.z.Read(into)
+		n, err := r.decompressor.Read(into)
 		switch size += n; {
 		case size > limit:
 			return 0, ErrLimitExceeded
@@ -87,16 +88,16 @@ func GzipSize(src []byte, limit int) int {
 func EncodeGzip(dst, src []byte) ([]byte, error) {
 	w := gzipWriters.Get().(*gzipWriter)
 	w.out.b = dst
-	w.z.Reset(&w.out)
-	_, err := w.z.Write(src)
-	err = errors.Join(err, w.z.Close())
+	w.compressor.Reset(&w.out)
+	_, err := w.compressor.Write(src)
+	err = errors.Join(err, w.compressor.Close())
 	dst, w.out.b = w.out.b, nil
 	gzipWriters.Put(w)
 	return dst, err
 }
 
-// noEOF converts io.EOF to io.ErrUnexpectedEOF.
-func noEOF(err error) error {
+// eofAsUnexpected converts io.EOF to io.ErrUnexpectedEOF.
+func eofAsUnexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

@@ -31,15 +31,15 @@ import (
 // only one frame. This decoder has the same restrictions, so they can read everything that it
 // accepts.
 const (
-	lz4Header       = "\x04\x22\x4d\x18\x60\x40\x82" // independent blocks of 64 KiB, no checksums
-	lz4BlockSize    = 64 << 10                       // input bytes per block
-	lz4Uncompressed = 1 << 31
+	lz4Header               = "\x04\x22\x4d\x18\x60\x40\x82" // independent blocks of 64 KiB, no checksums
+	lz4BlockSize            = 64 << 10                       // input bytes per block
+	lz4UncompressedBlockBit = 1 << 31
 
-	lz4Version         = 0x40
-	lz4FlagIndependent = 0x20
-	lz4FlagBlockSums   = 0x10
-	lz4FlagSize        = 0x08
-	lz4FlagContentSum  = 0x04
+	lz4Version               = 0x40
+	lz4FlagIndependentBlocks = 0x20
+	lz4FlagBlockChecksums    = 0x10
+	lz4FlagContentSize       = 0x08
+	lz4FlagContentChecksum   = 0x04
 )
 
 var (
@@ -61,7 +61,7 @@ func EncodeLZ4(dst, src []byte) []byte {
 		length := uint32(n)
 		if err != nil || n == 0 || n >= len(block) { // incompressible, so store the block as it is
 			n = copy(dst[at:at+len(block)], block)
-			length = uint32(n) | lz4Uncompressed
+			length = uint32(n) | lz4UncompressedBlockBit
 		}
 		dst = binary.LittleEndian.AppendUint32(dst, length)[:at+n]
 	}
@@ -84,7 +84,7 @@ func DecodeLZ4(dst, src []byte, limit int) ([]byte, error) {
 		if b, rest, _ = f.cutBlock(rest); b.data == nil {
 			break
 		}
-		if f.flags&lz4FlagBlockSums != 0 && xxh32(b.data) != b.sum {
+		if f.flags&lz4FlagBlockChecksums != 0 && xxh32(b.data) != b.checksum {
 			return nil, errLZ4Checksum
 		}
 		if b.uncompressed {
@@ -100,7 +100,7 @@ func DecodeLZ4(dst, src []byte, limit int) ([]byte, error) {
 	if len(dst) != size {
 		return nil, errLZ4Size
 	}
-	if f.flags&lz4FlagContentSum != 0 && xxh32(dst) != f.sum {
+	if f.flags&lz4FlagContentChecksum != 0 && xxh32(dst) != f.contentChecksum {
 		return nil, errLZ4Checksum
 	}
 	return dst, nil
@@ -118,11 +118,11 @@ func LZ4Size(src []byte, limit int) (int, error) {
 
 // An lz4Frame is a frame whose header has been parsed.
 type lz4Frame struct {
-	flags        byte
-	maxBlockSize int    // maximum decompressed size of a block
-	size         uint64 // declared content size, if lz4FlagSize is set
-	blocks       []byte // the rest of the frame after the header
-	sum          uint32 // content checksum, if lz4FlagContentSum is set; filled in by decodedSize
+	flags           byte
+	maxBlockSize    int    // maximum decompressed size of a block
+	contentSize     uint64 // declared content size, if lz4FlagContentSize is set
+	blocks          []byte // the rest of the frame after the header
+	contentChecksum uint32 // content checksum, if lz4FlagContentChecksum is set; filled in by decodedSize
 }
 
 func readLZ4Header(src []byte) (f lz4Frame, err error) {
@@ -133,20 +133,20 @@ func readLZ4Header(src []byte) (f lz4Frame, err error) {
 	f.flags = src[magic]
 	block := src[magic+1]
 	end := magic + 2
-	if f.flags&lz4FlagSize != 0 {
+	if f.flags&lz4FlagContentSize != 0 {
 		end += 8
 	}
-	knownFlags := byte(lz4FlagIndependent | lz4FlagBlockSums | lz4FlagSize | lz4FlagContentSum)
+	knownFlags := byte(lz4FlagIndependentBlocks | lz4FlagBlockChecksums | lz4FlagContentSize | lz4FlagContentChecksum)
 	switch {
 	case f.flags&^knownFlags != lz4Version, block < 0x40, block&0x8f != 0, len(src) <= end:
 		return f, errLZ4Header
-	case f.flags&lz4FlagIndependent == 0:
+	case f.flags&lz4FlagIndependentBlocks == 0:
 		return f, errLZ4DependentBlocks
 	case byte(xxh32(src[magic:end])>>8) != src[end]:
 		return f, errLZ4Checksum
 	}
-	if f.flags&lz4FlagSize != 0 {
-		f.size = binary.LittleEndian.Uint64(src[magic+2:])
+	if f.flags&lz4FlagContentSize != 0 {
+		f.contentSize = binary.LittleEndian.Uint64(src[magic+2:])
 	}
 	f.maxBlockSize = 1 << (8 + 2*(block>>4))
 	f.blocks = src[end+1:]
@@ -177,14 +177,14 @@ func (f *lz4Frame) decodedSize(limit int) (int, error) {
 			return 0, ErrLimitExceeded
 		}
 	}
-	if f.flags&lz4FlagContentSum != 0 {
+	if f.flags&lz4FlagContentChecksum != 0 {
 		if len(rest) < 4 {
 			return 0, errLZ4Checksum
 		}
-		f.sum, rest = binary.LittleEndian.Uint32(rest), rest[4:]
+		f.contentChecksum, rest = binary.LittleEndian.Uint32(rest), rest[4:]
 	}
 	switch {
-	case f.flags&lz4FlagSize != 0 && f.size != uint64(total):
+	case f.flags&lz4FlagContentSize != 0 && f.contentSize != uint64(total):
 		return 0, errLZ4Size
 	case len(rest) > 0:
 		return 0, errLZ4TrailingData
@@ -196,7 +196,7 @@ func (f *lz4Frame) decodedSize(limit int) (int, error) {
 type lz4Block struct {
 	data         []byte // nil for the end marker
 	uncompressed bool   // data is stored without compression
-	sum          uint32 // block checksum, if lz4FlagBlockSums is set
+	checksum     uint32 // block checksum, if lz4FlagBlockChecksums is set
 }
 
 // cutBlock splits the first block off b.
@@ -208,10 +208,10 @@ func (f *lz4Frame) cutBlock(b []byte) (p lz4Block, rest []byte, err error) {
 	if b = b[4:]; length == 0 {
 		return p, b, nil
 	}
-	p.uncompressed = length&lz4Uncompressed != 0
-	length &^= lz4Uncompressed
+	p.uncompressed = length&lz4UncompressedBlockBit != 0
+	length &^= lz4UncompressedBlockBit
 	sum := 0
-	if f.flags&lz4FlagBlockSums != 0 {
+	if f.flags&lz4FlagBlockChecksums != 0 {
 		sum = 4
 	}
 	if length == 0 || int64(length) > int64(f.maxBlockSize) || int64(length) > int64(len(b)-sum) {
@@ -219,7 +219,7 @@ func (f *lz4Frame) cutBlock(b []byte) (p lz4Block, rest []byte, err error) {
 	}
 	p.data, b = b[:length], b[length:]
 	if sum > 0 {
-		p.sum = binary.LittleEndian.Uint32(b)
+		p.checksum = binary.LittleEndian.Uint32(b)
 	}
 	return p, b[sum:], nil
 }

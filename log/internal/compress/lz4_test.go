@@ -24,7 +24,7 @@ func libraryLZ4Frame(t *testing.T, data []byte, options ...lz4.Option) []byte {
 	return out.Bytes()
 }
 
-func TestXXH32(t *testing.T) {
+func TestXXHash32MatchesKnownValues(t *testing.T) {
 	for text, want := range map[string]uint32{
 		"": 0x02cc5d05, "a": 0x550d7456, "abc": 0x32d153ff, "Nobody inspects the spammish repetition": 0xe2293b2f,
 	} {
@@ -45,8 +45,8 @@ func TestEncodeLZ4MatchesJavaClientFraming(t *testing.T) {
 		if rest = rest[4:]; length == 0 {
 			break
 		}
-		plain = append(plain, length&lz4Uncompressed != 0)
-		rest = rest[length&^lz4Uncompressed:]
+		plain = append(plain, length&lz4UncompressedBlockBit != 0)
+		rest = rest[length&^lz4UncompressedBlockBit:]
 	}
 	require.Empty(t, rest)
 	require.Equal(t, []bool{false, false, true}, plain[:3])
@@ -96,7 +96,7 @@ func TestDecodeLZ4RejectsMalformedFrames(t *testing.T) {
 		{"no magic", flip(0), errLZ4Header},
 		{"unknown version", change(4, 0x80|good[4]&0x3f), errLZ4Header},
 		{"a dictionary", change(4, good[4]|1), errLZ4Header},
-		{"blocks that depend on each other", change(4, good[4]&^lz4FlagIndependent), errLZ4DependentBlocks},
+		{"blocks that depend on each other", change(4, good[4]&^lz4FlagIndependentBlocks), errLZ4DependentBlocks},
 		{"invalid block size", change(5, 0x30), errLZ4Header},
 		{"unknown bits", change(5, 0x41), errLZ4Header},
 		{"wrong content size", change(6, good[6]+1), errLZ4Size},

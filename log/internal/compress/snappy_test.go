@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSnappyFraming(t *testing.T) {
+func TestSnappyWritesJavaFramingAndRejectsMalformedInput(t *testing.T) {
 	data := []byte(strings.Repeat("samsa", 20_000))
 	out := EncodeSnappy(nil, data)
 	require.Equal(t, "\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01", string(out[:16]))

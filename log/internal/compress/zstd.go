@@ -21,8 +21,8 @@ func newZstdDecoder() *zstd.Decoder {
 }
 
 const (
-	zstdMaxBlockSize = 128 << 10 // maximum decompressed size of a block
-	zstdSlack        = 16        // spare capacity that lets the decoder copy in larger steps
+	zstdMaxBlockSize     = 128 << 10 // maximum decompressed size of a block
+	zstdDecodeSpareBytes = 16        // spare capacity that lets the decoder copy in larger steps
 )
 
 var (
@@ -36,7 +36,7 @@ func DecodeZstd(dst, src []byte, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	capacity := int(min(maxSize, uint64(limit))) + zstdSlack
+	capacity := int(min(maxSize, uint64(limit))) + zstdDecodeSpareBytes
 	if maxSize > uint64(limit) {
 		capacity += zstdMaxBlockSize // so that the block that crosses the limit is decoded and detected
 	}
@@ -116,20 +116,20 @@ func zstdBlocksSize(b []byte) (size uint64, rest []byte, err error) {
 }
 
 type zstdWriter struct {
-	out appendWriter
-	z   *zstd.Encoder
+	out     appendWriter
+	encoder *zstd.Encoder
 }
 
-// zstdWindow is the maximum match distance. Few batches are larger, and each encoder allocates this
-// much memory.
-const zstdWindow = 1 << 20
+// zstdWindowSize is the maximum match distance. Few batches are larger, and each encoder allocates
+// this much memory.
+const zstdWindowSize = 1 << 20
 
 // zstdWriters pools the encoders. They are used as single-threaded streams, which need no channel
 // and so can move between synctest bubbles; see zstdDecoder.
 var zstdWriters = sync.Pool{New: func() any {
 	w := new(zstdWriter)
-	w.z, _ = zstd.NewWriter(nil, // cannot fail with these options
-		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow), zstd.WithLowerEncoderMem(true),
+	w.encoder, _ = zstd.NewWriter(nil, // cannot fail with these options
+		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowSize), zstd.WithLowerEncoderMem(true),
 		zstd.WithEncoderCRC(false)) // the batch has its own checksum
 	return w
 }}
@@ -138,9 +138,9 @@ var zstdWriters = sync.Pool{New: func() any {
 func EncodeZstd(dst, src []byte) ([]byte, error) {
 	w := zstdWriters.Get().(*zstdWriter)
 	w.out.b = dst
-	w.z.ResetContentSize(&w.out, int64(len(src)))
-	_, err := w.z.Write(src)
-	err = errors.Join(err, w.z.Close())
+	w.encoder.ResetContentSize(&w.out, int64(len(src)))
+	_, err := w.encoder.Write(src)
+	err = errors.Join(err, w.encoder.Close())
 	dst, w.out.b = w.out.b, nil
 	zstdWriters.Put(w)
 	return dst, err

@@ -9,8 +9,8 @@ import (
 
 // These lists classify the errors of POSIX systems.
 var (
-	fullErrors     = []error{syscall.ENOSPC, syscall.EDQUOT}
-	shortageErrors = []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+	diskFullErrors         = []error{syscall.ENOSPC, syscall.EDQUOT}
+	resourceShortageErrors = []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
 	// NFS returns ESTALE for a file that the server no longer has.
 	dataLossErrors        = slices.Concat([]error{syscall.EIO, syscall.EBADMSG, syscall.ESTALE}, platformDataLossErrors)
 	syncUnsupportedErrors = []error{syscall.EINVAL, syscall.ENOTSUP, syscall.EOPNOTSUPP}

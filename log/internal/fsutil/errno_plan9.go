@@ -11,8 +11,8 @@ var (
 	ErrNoSpace    = errors.New("no space left on device")
 	ErrReadOnlyFS = errors.New("read-only file system")
 
-	fullErrors            = []error{ErrNoSpace}
-	shortageErrors        = []error{syscall.EMFILE}
-	dataLossErrors        = []error{syscall.EIO}
-	syncUnsupportedErrors []error
+	diskFullErrors         = []error{ErrNoSpace}
+	resourceShortageErrors = []error{syscall.EMFILE}
+	dataLossErrors         = []error{syscall.EIO}
+	syncUnsupportedErrors  []error
 )

@@ -5,13 +5,13 @@ import "syscall"
 // These lists classify the errors of Windows. The system never returns the POSIX values that
 // package syscall defines there, but another vfs.FS may.
 var (
-	fullErrors = []error{
+	diskFullErrors = []error{
 		syscall.ENOSPC, syscall.EDQUOT,
 		syscall.Errno(39),   // ERROR_HANDLE_DISK_FULL
 		syscall.Errno(112),  // ERROR_DISK_FULL
 		syscall.Errno(1295), // ERROR_DISK_QUOTA_EXCEEDED
 	}
-	shortageErrors = []error{
+	resourceShortageErrors = []error{
 		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 		syscall.Errno(4),    // ERROR_TOO_MANY_OPEN_FILES
 		syscall.Errno(8),    // ERROR_NOT_ENOUGH_MEMORY

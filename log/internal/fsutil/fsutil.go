@@ -15,11 +15,11 @@ import (
 var ErrFailed = errors.New("log: the disk has failed")
 
 // IsNoSpace reports whether err is a system error for a full disk or an exceeded quota.
-func IsNoSpace(err error) bool { return isOneOf(err, fullErrors) }
+func IsNoSpace(err error) bool { return isOneOf(err, diskFullErrors) }
 
 // IsResourceShortage reports whether err is a system error for a temporary lack of resources, such
 // as file descriptors or memory.
-func IsResourceShortage(err error) bool { return isOneOf(err, shortageErrors) }
+func IsResourceShortage(err error) bool { return isOneOf(err, resourceShortageErrors) }
 
 // IsDataLoss reports whether err is a system error for data that the disk cannot read.
 func IsDataLoss(err error) bool { return isOneOf(err, dataLossErrors) }
