@@ -49,25 +49,25 @@ func runAssignor(a Assignor, members []Subscriber, topics []Topic) (targets [][]
 	for i, ids := range targets {
 		for _, id := range ids {
 			t, exists := byID[id.Topic]
-			if !exists || !partitionExists(id, t) || assigned[id] || !subscribes(members[i], t) {
+			if !exists || !partitionExists(id, t) || assigned[id] || !subscribesToTopic(members[i], t) {
 				return nil, fmt.Errorf("partition %d of topic %q went to member %s, which cannot have it", id.Partition, t.Name, members[i].Member)
 			}
 			assigned[id] = true
 		}
-		targets[i] = sorted(ids)
+		targets[i] = sortedPartitionSet(ids)
 	}
 	return targets, nil
 }
 
-// previousTargets returns each member's previous target, without the partitions that no longer
-// exist or are no longer subscribed to. It is the fallback when an assignor fails.
-func previousTargets(members []Subscriber, topics []Topic) [][]partition.ID {
+// previousTargetAssignments returns each member's previous target, without the partitions that no
+// longer exist or are no longer subscribed to. It is the fallback when an assignor fails.
+func previousTargetAssignments(members []Subscriber, topics []Topic) [][]partition.ID {
 	byID := topicsByID(topics)
 	targets := make([][]partition.ID, len(members))
 	for i, m := range members {
-		targets[i] = filter(m.Target, func(id partition.ID) bool {
+		targets[i] = filterPartitions(m.Target, func(id partition.ID) bool {
 			t, exists := byID[id.Topic]
-			return exists && partitionExists(id, t) && subscribes(m, t)
+			return exists && partitionExists(id, t) && subscribesToTopic(m, t)
 		})
 	}
 	return targets
@@ -85,28 +85,28 @@ func partitionExists(id partition.ID, t Topic) bool {
 	return id.Partition >= 0 && int(id.Partition) < t.Partitions
 }
 
-func subscribes(m Subscriber, t Topic) bool {
+func subscribesToTopic(m Subscriber, t Topic) bool {
 	_, found := slices.BinarySearch(m.Topics, t.Name)
 	return found
 }
 
 // Names of the built-in assignors.
 const (
-	uniformName    = "uniform"
-	stickyName     = "cooperative-sticky" // Kafka's name for the same strategy as uniform
-	rangeName      = "range"
-	roundRobinName = "roundrobin"
+	uniformAssignorName    = "uniform"
+	stickyAssignorName     = "cooperative-sticky" // Kafka's name for the same strategy as uniform
+	rangeAssignorName      = "range"
+	roundRobinAssignorName = "roundrobin"
 )
 
 // BuiltIn reports whether name is a built-in assignor, which every coordinator has.
 func BuiltIn(name string) bool {
-	return slices.Contains([]string{"", uniformName, stickyName, rangeName, roundRobinName}, name)
+	return slices.Contains([]string{"", uniformAssignorName, stickyAssignorName, rangeAssignorName, roundRobinAssignorName}, name)
 }
 
 // canonicalAssignorName returns the name under which an assignor is stored in a group's records.
 // The default assignor is stored as the empty name.
 func canonicalAssignorName(name string) string {
-	if name == uniformName || name == stickyName {
+	if name == uniformAssignorName || name == stickyAssignorName {
 		return ""
 	}
 	return name
@@ -115,19 +115,19 @@ func canonicalAssignorName(name string) string {
 // assignorByName returns the assignor with the given name, or nil if there is none.
 func (c Config) assignorByName(name string) Assignor {
 	switch name {
-	case "", uniformName, stickyName:
+	case "", uniformAssignorName, stickyAssignorName:
 		return c.Assignor
-	case rangeName:
+	case rangeAssignorName:
 		return Range{}
-	case roundRobinName:
+	case roundRobinAssignorName:
 		return RoundRobin{}
 	}
 	return c.Assignors[name]
 }
 
-// assignorName returns the name of the assignor that most members have chosen. Ties go to the name
-// that sorts first.
-func (c *Coordinator) assignorName() string {
+// majorityAssignorName returns the name of the assignor that most members have chosen. Ties go to
+// the name that sorts first.
+func (c *Coordinator) majorityAssignorName() string {
 	votes := make(map[string]int)
 	best := ""
 	for _, id := range c.memberIDs {
@@ -181,19 +181,19 @@ type Range struct{}
 func (Range) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
 	first := make([]partition.PartitionID, len(members)) // lowest partition number in each member's target
 	for m := range members {
-		first[m] = maxList
+		first[m] = maxListLength
 		for _, id := range members[m].Target {
 			first[m] = min(first[m], id.Partition)
 		}
 	}
-	order := rankMembers(members)
+	order := sortedMemberIndices(members)
 	slices.SortStableFunc(order, func(m, n int) int { return cmp.Compare(first[m], first[n]) })
 	targets := make([][]partition.ID, len(members))
 	for _, t := range topics {
 		readers := subscribersOf(order, members, t)
 		next := 0
 		for i, m := range readers {
-			for range rangeSize(t.Partitions, len(readers), i) {
+			for range rangePartitionCount(t.Partitions, len(readers), i) {
 				targets[m] = append(targets[m], t.Partition(next))
 				next++
 			}
@@ -202,8 +202,9 @@ func (Range) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
 	return targets
 }
 
-// rangeSize returns how many of n partitions the i-th of the given number of members gets.
-func rangeSize(n, members, i int) int {
+// rangePartitionCount returns how many of n partitions the i-th of the given number of members
+// gets.
+func rangePartitionCount(n, members, i int) int {
 	if i < n%members {
 		return n/members + 1
 	}
@@ -217,7 +218,7 @@ type RoundRobin struct{}
 
 // Assign implements [Assignor].
 func (RoundRobin) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
-	order := rankMembers(members)
+	order := sortedMemberIndices(members)
 	targets := make([][]partition.ID, len(members))
 	turn := 0
 	for _, t := range topics {
@@ -225,7 +226,7 @@ func (RoundRobin) Assign(members []Subscriber, topics []Topic) [][]partition.ID 
 			continue
 		}
 		for p := range t.Partitions {
-			for !subscribes(members[order[turn%len(order)]], t) {
+			for !subscribesToTopic(members[order[turn%len(order)]], t) {
 				turn++
 			}
 			m := order[turn%len(order)]
@@ -236,10 +237,10 @@ func (RoundRobin) Assign(members []Subscriber, topics []Topic) [][]partition.ID 
 	return targets
 }
 
-// rankMembers returns the indices of members, with static members first, sorted by instance ID, and
-// the others after them, sorted by member ID. A static member therefore keeps its rank across
-// restarts.
-func rankMembers(members []Subscriber) []int {
+// sortedMemberIndices returns the indices of members, with static members first, sorted by instance
+// ID, and the others after them, sorted by member ID. A static member therefore keeps its rank
+// across restarts.
+func sortedMemberIndices(members []Subscriber) []int {
 	order := make([]int, len(members))
 	for m := range order {
 		order[m] = m
@@ -256,5 +257,5 @@ func rankMembers(members []Subscriber) []int {
 
 // subscribersOf returns the elements of order whose members subscribe to t.
 func subscribersOf(order []int, members []Subscriber, t Topic) []int {
-	return slices.DeleteFunc(slices.Clone(order), func(m int) bool { return !subscribes(members[m], t) })
+	return slices.DeleteFunc(slices.Clone(order), func(m int) bool { return !subscribesToTopic(members[m], t) })
 }

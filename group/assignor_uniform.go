@@ -19,62 +19,62 @@ type Uniform struct{}
 
 // Assign implements [Assignor].
 func (Uniform) Assign(members []Subscriber, topics []Topic) [][]partition.ID {
-	b := newBalancer(members, topics)
-	b.assignFree(b.retainPrevious())
-	for b.improveOnce() {
+	b := newUniformBalancer(members, topics)
+	b.assignFreePartitions(b.retainPreviousPartitions())
+	for b.improveBalanceOnce() {
 	}
-	for i := range b.assigned {
-		b.assigned[i] = sorted(b.assigned[i])
+	for i := range b.partitionsByMember {
+		b.partitionsByMember[i] = sortedPartitionSet(b.partitionsByMember[i])
 	}
-	return b.assigned
+	return b.partitionsByMember
 }
 
-// A balancer holds an assignment while Uniform computes it. Members and topics are identified by
-// index.
-type balancer struct {
-	members       []Subscriber
-	topics        []Topic
-	topicIndex    map[partition.UUID]int
-	subscriptions [][]int          // subscribed topics of each member
-	subscribers   [][]int          // subscribers of each topic
-	assigned      [][]partition.ID // partitions of each member
-	topicCounts   [][]int          // number of assigned partitions, by member and topic
+// A uniformBalancer holds an assignment while Uniform computes it. Members and topics are
+// identified by index.
+type uniformBalancer struct {
+	members                []Subscriber
+	topics                 []Topic
+	topicIndex             map[partition.UUID]int
+	topicsByMember         [][]int          // subscribed topics of each member
+	membersByTopic         [][]int          // subscribers of each topic
+	partitionsByMember     [][]partition.ID // partitions of each member
+	countsByMemberAndTopic [][]int          // number of assigned partitions, by member and topic
 }
 
-func newBalancer(members []Subscriber, topics []Topic) *balancer {
-	b := &balancer{
+func newUniformBalancer(members []Subscriber, topics []Topic) *uniformBalancer {
+	b := &uniformBalancer{
 		members: members, topics: topics, topicIndex: map[partition.UUID]int{},
-		subscriptions: make([][]int, len(members)), subscribers: make([][]int, len(topics)),
-		assigned: make([][]partition.ID, len(members)), topicCounts: make([][]int, len(members)),
+		topicsByMember: make([][]int, len(members)), membersByTopic: make([][]int, len(topics)),
+		partitionsByMember: make([][]partition.ID, len(members)), countsByMemberAndTopic: make([][]int, len(members)),
 	}
 	for t, topic := range topics {
 		b.topicIndex[topic.ID] = t
 		for m := range members {
-			if subscribes(members[m], topic) {
-				b.subscriptions[m] = append(b.subscriptions[m], t)
-				b.subscribers[t] = append(b.subscribers[t], m)
+			if subscribesToTopic(members[m], topic) {
+				b.topicsByMember[m] = append(b.topicsByMember[m], t)
+				b.membersByTopic[t] = append(b.membersByTopic[t], m)
 			}
 		}
 	}
 	for m := range members {
-		b.topicCounts[m] = make([]int, len(topics))
+		b.countsByMemberAndTopic[m] = make([]int, len(topics))
 	}
 	return b
 }
 
-func (b *balancer) addPartition(m int, id partition.ID) {
-	b.assigned[m] = append(b.assigned[m], id)
-	b.topicCounts[m][b.topicIndex[id.Topic]]++
+func (b *uniformBalancer) addPartition(m int, id partition.ID) {
+	b.partitionsByMember[m] = append(b.partitionsByMember[m], id)
+	b.countsByMemberAndTopic[m][b.topicIndex[id.Topic]]++
 }
 
-// retainPrevious lets each member keep its previous partitions, and returns the unassigned
-// partitions.
-func (b *balancer) retainPrevious() []partition.ID {
+// retainPreviousPartitions lets each member keep its previous partitions, and returns the
+// unassigned partitions.
+func (b *uniformBalancer) retainPreviousPartitions() []partition.ID {
 	taken := map[partition.ID]bool{}
 	for m := range b.members {
 		for _, id := range b.members[m].Target {
 			t, exists := b.topicIndex[id.Topic]
-			if exists && partitionExists(id, b.topics[t]) && subscribes(b.members[m], b.topics[t]) && !taken[id] {
+			if exists && partitionExists(id, b.topics[t]) && subscribesToTopic(b.members[m], b.topics[t]) && !taken[id] {
 				taken[id] = true
 				b.addPartition(m, id)
 			}
@@ -86,12 +86,12 @@ func (b *balancer) retainPrevious() []partition.ID {
 	for t := range order {
 		order[t] = t
 	}
-	slices.SortStableFunc(order, func(s, t int) int { return len(b.subscribers[s]) - len(b.subscribers[t]) })
+	slices.SortStableFunc(order, func(s, t int) int { return len(b.membersByTopic[s]) - len(b.membersByTopic[t]) })
 	var free []partition.ID
 	for _, t := range order {
 		for p := range b.topics[t].Partitions {
 			id := partition.ID{Topic: b.topics[t].ID, Partition: partition.PartitionID(p)}
-			if !taken[id] && len(b.subscribers[t]) > 0 {
+			if !taken[id] && len(b.membersByTopic[t]) > 0 {
 				free = append(free, id)
 			}
 		}
@@ -99,13 +99,13 @@ func (b *balancer) retainPrevious() []partition.ID {
 	return free
 }
 
-// assignFree assigns each free partition to the least loaded subscriber of its topic.
-func (b *balancer) assignFree(free []partition.ID) {
+// assignFreePartitions assigns each free partition to the least loaded subscriber of its topic.
+func (b *uniformBalancer) assignFreePartitions(free []partition.ID) {
 	for _, id := range free {
 		t := b.topicIndex[id.Topic]
-		best := b.subscribers[t][0]
-		for _, m := range b.subscribers[t] {
-			if b.lessLoaded(m, best, t) {
+		best := b.membersByTopic[t][0]
+		for _, m := range b.membersByTopic[t] {
+			if b.isLessLoadedMember(m, best, t) {
 				best = m
 			}
 		}
@@ -113,98 +113,103 @@ func (b *balancer) assignFree(free []partition.ID) {
 	}
 }
 
-// lessLoaded reports whether member m is a better choice than member n for a partition of topic t.
-func (b *balancer) lessLoaded(m, n, t int) bool {
-	if len(b.assigned[m]) != len(b.assigned[n]) {
-		return len(b.assigned[m]) < len(b.assigned[n])
+// isLessLoadedMember reports whether member m is a better choice than member n for a partition of
+// topic t.
+func (b *uniformBalancer) isLessLoadedMember(m, n, t int) bool {
+	if len(b.partitionsByMember[m]) != len(b.partitionsByMember[n]) {
+		return len(b.partitionsByMember[m]) < len(b.partitionsByMember[n])
 	}
-	return b.topicCounts[m][t] < b.topicCounts[n][t]
+	return b.countsByMemberAndTopic[m][t] < b.countsByMemberAndTopic[n][t]
 }
 
-// improveOnce reduces one member's load by moving partitions along one path, and reports whether it
-// found such a path.
-func (b *balancer) improveOnce() bool {
+// improveBalanceOnce reduces one member's load by moving partitions along one path, and reports
+// whether it found such a path.
+func (b *uniformBalancer) improveBalanceOnce() bool {
 	order := make([]int, len(b.members))
 	for m := range order {
 		order[m] = m
 	}
-	slices.SortStableFunc(order, func(m, n int) int { return len(b.assigned[n]) - len(b.assigned[m]) })
+	slices.SortStableFunc(order, func(m, n int) int { return len(b.partitionsByMember[n]) - len(b.partitionsByMember[m]) })
 	if len(order) == 0 {
 		return false
 	}
-	least := len(b.assigned[order[len(order)-1]])
-	searcher := newPathSearch(b) // shared: if a member was a dead end for one source, it is for less loaded ones
+	least := len(b.partitionsByMember[order[len(order)-1]])
+	searcher := newTransferPathSearch(b) // shared: if a member was a dead end for one source, it is for less loaded ones
 	for _, m := range order {
-		if len(b.assigned[m]) < least+2 {
+		if len(b.partitionsByMember[m]) < least+2 {
 			return false
 		}
-		if path := searcher.search(m); path != nil {
-			b.applyPath(path)
+		if path := searcher.findPathToLessLoadedMember(m); path != nil {
+			b.applyTransfers(path)
 			return true
 		}
 	}
 	return false
 }
 
-// applyPath performs each transfer of the path.
-func (b *balancer) applyPath(path []transfer) {
+// applyTransfers performs each transfer of the path.
+func (b *uniformBalancer) applyTransfers(path []partitionTransfer) {
 	for _, s := range path {
 		// Move the member's highest partition of the topic, so that it keeps the lowest ones.
 		at := -1
-		for i, id := range b.assigned[s.from] {
-			if b.topicIndex[id.Topic] == s.topic && (at < 0 || id.Partition > b.assigned[s.from][at].Partition) {
+		for i, id := range b.partitionsByMember[s.from] {
+			if b.topicIndex[id.Topic] == s.topic && (at < 0 || id.Partition > b.partitionsByMember[s.from][at].Partition) {
 				at = i
 			}
 		}
-		id := b.assigned[s.from][at]
-		b.assigned[s.from] = slices.Delete(b.assigned[s.from], at, at+1)
-		b.topicCounts[s.from][s.topic]--
+		id := b.partitionsByMember[s.from][at]
+		b.partitionsByMember[s.from] = slices.Delete(b.partitionsByMember[s.from], at, at+1)
+		b.countsByMemberAndTopic[s.from][s.topic]--
 		b.addPartition(s.to, id)
 	}
 }
 
-// A transfer moves one partition of a topic from one member to another.
-type transfer struct{ from, to, topic int }
+// A partitionTransfer moves one partition of a topic from one member to another.
+type partitionTransfer struct{ from, to, topic int }
 
-// A pathSearch is a breadth-first search for less loaded members.
-type pathSearch struct {
-	b              *balancer
-	reachedBy      []transfer // transfer by which each member was reached
-	visitedMembers []bool
-	visitedTopics  []bool
+// A transferPathSearch is a breadth-first search for less loaded members.
+type transferPathSearch struct {
+	balancer          *uniformBalancer
+	incomingTransfers []partitionTransfer // transfer by which each member was reached
+	visitedMembers    []bool
+	visitedTopics     []bool
 }
 
-func newPathSearch(b *balancer) *pathSearch {
-	return &pathSearch{b: b, reachedBy: make([]transfer, len(b.members)), visitedMembers: make([]bool, len(b.members)), visitedTopics: make([]bool, len(b.topics))}
+func newTransferPathSearch(b *uniformBalancer) *transferPathSearch {
+	return &transferPathSearch{
+		balancer: b, incomingTransfers: make([]partitionTransfer, len(b.members)),
+		visitedMembers: make([]bool, len(b.members)), visitedTopics: make([]bool, len(b.topics)),
+	}
 }
 
-// search returns a shortest path from the given member to one that has at least two partitions
-// fewer, or nil if there is none. Among equally close members, it picks the least loaded.
-func (s *pathSearch) search(from int) []transfer {
+// findPathToLessLoadedMember returns a shortest path from the given member to one that has at least
+// two partitions fewer, or nil if there is none. Among equally close members, it picks the least
+// loaded.
+func (s *transferPathSearch) findPathToLessLoadedMember(from int) []partitionTransfer {
 	if s.visitedMembers[from] {
 		return nil
 	}
-	limit := len(s.b.assigned[from]) - 2
+	limit := len(s.balancer.partitionsByMember[from]) - 2
 	s.visitedMembers[from] = true
-	s.reachedBy[from] = transfer{from: -1}
+	s.incomingTransfers[from] = partitionTransfer{from: -1}
 	level := []int{from}
 	for len(level) > 0 {
 		var next []int
 		best := -1
 		for _, m := range level {
-			for _, t := range s.b.subscriptions[m] {
-				if s.visitedTopics[t] || s.b.topicCounts[m][t] == 0 {
+			for _, t := range s.balancer.topicsByMember[m] {
+				if s.visitedTopics[t] || s.balancer.countsByMemberAndTopic[m][t] == 0 {
 					continue
 				}
 				s.visitedTopics[t] = true
-				for _, n := range s.b.subscribers[t] {
+				for _, n := range s.balancer.membersByTopic[t] {
 					if s.visitedMembers[n] {
 						continue
 					}
 					s.visitedMembers[n] = true
-					s.reachedBy[n] = transfer{from: m, to: n, topic: t}
+					s.incomingTransfers[n] = partitionTransfer{from: m, to: n, topic: t}
 					next = append(next, n)
-					if len(s.b.assigned[n]) <= limit && (best < 0 || len(s.b.assigned[n]) < len(s.b.assigned[best])) {
+					if len(s.balancer.partitionsByMember[n]) <= limit && (best < 0 || len(s.balancer.partitionsByMember[n]) < len(s.balancer.partitionsByMember[best])) {
 						best = n
 					}
 				}
@@ -218,9 +223,9 @@ func (s *pathSearch) search(from int) []transfer {
 	return nil
 }
 
-func (s *pathSearch) pathTo(to int) []transfer {
-	var path []transfer
-	for at := s.reachedBy[to]; at.from >= 0; at = s.reachedBy[at.from] {
+func (s *transferPathSearch) pathTo(to int) []partitionTransfer {
+	var path []partitionTransfer
+	for at := s.incomingTransfers[to]; at.from >= 0; at = s.incomingTransfers[at.from] {
 		path = append(path, at)
 	}
 	slices.Reverse(path)

@@ -37,7 +37,7 @@ func genMembers(t *rapid.T, topics []Topic, sameTopics bool) []Subscriber {
 
 // Every subscribed partition is assigned to exactly one subscriber, and no path of transfers
 // between members can make the loads more even.
-func TestUniformIsBalanced(t *testing.T) {
+func TestUniformAssignorBalancesPartitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		topics := genTopics(t)
 		sameTopics := rapid.Bool().Draw(t, "alike")
@@ -49,7 +49,7 @@ func TestUniformIsBalanced(t *testing.T) {
 
 		want, got := 0, len(slices.Concat(targets...))
 		for _, topic := range topics {
-			if slices.ContainsFunc(members, func(m Subscriber) bool { return subscribes(m, topic) }) {
+			if slices.ContainsFunc(members, func(m Subscriber) bool { return subscribesToTopic(m, topic) }) {
 				want += topic.Partitions
 			}
 		}
@@ -61,19 +61,19 @@ func TestUniformIsBalanced(t *testing.T) {
 			}
 			require.LessOrEqual(t, most-least, 1)
 		}
-		b := newBalancer(members, topics)
+		b := newUniformBalancer(members, topics)
 		for i, ids := range targets {
 			for _, id := range ids {
 				b.addPartition(i, id)
 			}
 		}
-		require.False(t, b.improveOnce(), "could be more even: %v", targets)
+		require.False(t, b.improveBalanceOnce(), "could be more even: %v", targets)
 	})
 }
 
 // With identical subscriptions, each member keeps as many of its partitions as its new share
 // allows.
-func TestUniformMinimizesPartitionMoves(t *testing.T) {
+func TestUniformAssignorMinimizesPartitionMoves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		topics := genTopics(t)
 		members := genMembers(t, topics, true)
@@ -93,7 +93,7 @@ func TestUniformMinimizesPartitionMoves(t *testing.T) {
 		kept, maxKept := 0, 0
 		share, remainder := len(free)/len(members), len(free)%len(members)
 		for i, m := range members {
-			kept += len(intersect(targets[i], sorted(m.Target)))
+			kept += len(intersectPartitions(targets[i], sortedPartitionSet(m.Target)))
 			maxKept += min(len(m.Target), share)
 			if len(m.Target) > share && remainder > 0 {
 				maxKept++
@@ -104,7 +104,7 @@ func TestUniformMinimizesPartitionMoves(t *testing.T) {
 	})
 }
 
-func TestUniformWithDifferentSubscriptionsMovesAlongAPath(t *testing.T) {
+func TestUniformAssignorBalancesMembersWithDifferentSubscriptions(t *testing.T) {
 	topics := []Topic{{"a", partition.UUID{1}, 2}, {"b", partition.UUID{2}, 1}}
 	members := []Subscriber{
 		{Member: "x", Topics: []string{"a"}, Target: []partition.ID{partitionID(1, 0), partitionID(1, 1)}},
@@ -120,7 +120,7 @@ type fakeAssignor func(members []Subscriber) [][]partition.ID
 
 func (f fakeAssignor) Assign(members []Subscriber, _ []Topic) [][]partition.ID { return f(members) }
 
-func TestRunAssignorRejectsInvalidResults(t *testing.T) {
+func TestInvalidAssignorResultsAreRejected(t *testing.T) {
 	topics := []Topic{{"a", partition.UUID{1}, 2}}
 	members := []Subscriber{{Member: "x", Topics: []string{"a"}}, {Member: "y"}}
 	for name, f := range map[string]fakeAssignor{

@@ -5,9 +5,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// deleteOffset is the offset with which a non-member deletes a partition's commit. An empty group
-// is deleted together with its last commit.
-const deleteOffset = -1
+// deleteCommitOffset is the offset with which a non-member deletes a partition's commit. An empty
+// group is deleted together with its last commit.
+const deleteCommitOffset = -1
 
 // handleCommit accepts a member's commit for the partitions that it holds. If the group is empty,
 // it accepts commits from non-members. The commit's epoch may be older than the member's, provided
@@ -22,13 +22,13 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 	for _, p := range r.Partitions {
 		code := partition.OK
 		switch {
-		case p.Offset < deleteOffset || p.ID.Partition < 0 || len(p.Metadata) > offsets.MaxMetadata:
+		case p.Offset < deleteCommitOffset || p.ID.Partition < 0 || len(p.Metadata) > offsets.MaxMetadata:
 			code = partition.Malformed
-		case m != nil && p.Offset == deleteOffset:
+		case m != nil && p.Offset == deleteCommitOffset:
 			code = partition.Malformed
 		case m != nil && !m.mayCommit(p.ID, r.MemberEpoch):
 			code = partition.StaleMember
-		case p.Offset == deleteOffset:
+		case p.Offset == deleteCommitOffset:
 			c.writeRecord(CommitRecord{Partition: p.ID})
 		default:
 			c.writeRecord(CommitRecord{Partition: p.ID, Commit: &offsets.Commit{
@@ -38,7 +38,7 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 		codes = append(codes, code)
 	}
 	if m == nil {
-		c.deleteIfUnused()
+		c.deleteGroupIfUnused()
 	}
 	c.reply(token, offsets.CommitResponse{Partitions: codes})
 }
@@ -56,7 +56,7 @@ func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, part
 	if m == nil {
 		return nil, partition.UnknownMember
 	}
-	if r.Sequence != 0 && r.MemberEpoch <= m.current.Epoch {
+	if r.Sequence != 0 && r.MemberEpoch <= m.currentAssignment.Epoch {
 		if r.Sequence <= m.commitSequence {
 			return nil, partition.TimedOut
 		}

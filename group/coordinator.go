@@ -126,8 +126,8 @@ func (c Config) withDefaults() Config {
 			*d = fallback
 		}
 	}
-	setDefault(&c.Interval, defaultInterval)
-	setDefault(&c.Session, defaultSession)
+	setDefault(&c.Interval, defaultHeartbeatInterval)
+	setDefault(&c.Session, defaultSessionTimeout)
 	setDefault(&c.Rebalance, 60*time.Second)
 	if c.Assignor == nil {
 		c.Assignor = Uniform{}
@@ -149,16 +149,16 @@ type Coordinator struct {
 	group string
 
 	// Durable state, rebuilt from the records, as are the record fields of each member.
-	epoch          GroupEpoch
+	groupEpoch     GroupEpoch
 	targetEpoch    GroupEpoch
 	epochChangedMs int64        // EpochRecord.Changed
 	groupRecord    *GroupRecord // nil until a member joins; earlier releases did not write it
 	topics         []Topic
 	commits        offsets.Table
 
-	members   map[string]*member
-	memberIDs []string // keys of members, sorted
-	owners    map[partition.ID]string
+	members             map[string]*member
+	memberIDs           []string // keys of members, sorted
+	memberIDByPartition map[partition.ID]string
 
 	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
 	deletedTopics  []partition.UUID
@@ -168,20 +168,20 @@ type Coordinator struct {
 	now            time.Time
 	latestTopics   []Topic // topic metadata from this step's input; nil if it has none
 	needsRebalance bool    // the group needs a new epoch and target assignment
-	out            Output
+	stepOutput     Output
 }
 
 // NewCoordinator returns a coordinator for a group that has no records yet.
 func NewCoordinator(group string, cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg.withDefaults(), group: group,
-		members: map[string]*member{}, owners: map[partition.ID]string{},
+		members: map[string]*member{}, memberIDByPartition: map[partition.ID]string{},
 	}
 }
 
 // Step processes one input and returns the resulting actions.
 func (c *Coordinator) Step(now time.Time, in Input) Output {
-	c.now, c.latestTopics, c.needsRebalance, c.out = now, nil, false, Output{}
+	c.now, c.latestTopics, c.needsRebalance, c.stepOutput = now, nil, false, Output{}
 	switch in := in.(type) {
 	case Loaded:
 		c.finishLoading()
@@ -195,20 +195,20 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	case Changed:
 		c.latestTopics = in.Topics
 		c.deletedTopics = in.Deleted
-		c.removeEndedMembers(in.Brokers)
+		c.removeMembersOfExitedProcesses(in.Brokers)
 	case Forget:
-		c.cancelHeartbeat(in.Token)
+		c.cancelDelayedHeartbeat(in.Token)
 	default:
 		panic(fmt.Sprintf("group: input of unknown type %T", in))
 	}
-	c.syncTopics()
+	c.updateTopicMetadata()
 	if c.needsRebalance {
-		c.computeTarget()
+		c.computeTargetAssignment()
 	}
 	c.reconcileMembers()
 	c.trackRevocationWait()
-	c.out.Wake = c.nextWake()
-	return c.out
+	c.stepOutput.Wake = c.nextTickDeadline()
+	return c.stepOutput
 }
 
 // Names returns the sorted union of the group's subscribed topics and added.
@@ -223,7 +223,7 @@ func (c *Coordinator) Names(added []string) []string {
 
 // Gone reports whether the group has no state left.
 func (c *Coordinator) Gone() bool {
-	return len(c.members) == 0 && c.commits.Len() == 0 && c.epoch == 0
+	return len(c.members) == 0 && c.commits.Len() == 0 && c.groupEpoch == 0
 }
 
 // Fetch returns the group's commits. Like a reply from Step, the response may be sent only once all
@@ -234,7 +234,7 @@ func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 		switch {
 		case m == nil:
 			return offsets.FetchResponse{Code: partition.UnknownMember}
-		case r.MemberEpoch > m.current.Epoch:
+		case r.MemberEpoch > m.currentAssignment.Epoch:
 			return offsets.FetchResponse{Code: partition.StaleMember}
 		}
 	}
@@ -243,12 +243,12 @@ func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 
 // writeRecord applies a record to the state and adds it to the step's output.
 func (c *Coordinator) writeRecord(rec Record) {
-	c.apply(rec)
-	c.out.Records = append(c.out.Records, rec)
+	c.applyRecord(rec)
+	c.stepOutput.Records = append(c.stepOutput.Records, rec)
 }
 
 func (c *Coordinator) reply(token uint64, response any) {
-	c.out.Replies = append(c.out.Replies, Reply{Token: token, Response: response})
+	c.stepOutput.Replies = append(c.stepOutput.Replies, Reply{Token: token, Response: response})
 }
 
 // rejectHeartbeat replies to a heartbeat with an error code.
@@ -256,9 +256,9 @@ func (c *Coordinator) rejectHeartbeat(token uint64, code partition.Code) {
 	c.reply(token, HeartbeatResponse{Code: code})
 }
 
-// syncTopics updates the group's stored metadata of its subscribed topics, and requests a rebalance
-// if that has changed.
-func (c *Coordinator) syncTopics() {
+// updateTopicMetadata updates the group's stored metadata of its subscribed topics, and requests a
+// rebalance if that has changed.
+func (c *Coordinator) updateTopicMetadata() {
 	latest := c.latestTopics
 	if latest == nil {
 		latest = c.topics
@@ -283,33 +283,33 @@ func (c *Coordinator) syncTopics() {
 	}
 }
 
-// computeTarget increments the group epoch and computes the target assignment for it. Both go into
-// the same batch.
-func (c *Coordinator) computeTarget() {
-	if c.epoch == math.MaxInt32 {
+// computeTargetAssignment increments the group epoch and computes the target assignment for it.
+// Both go into the same batch.
+func (c *Coordinator) computeTargetAssignment() {
+	if c.groupEpoch == math.MaxInt32 {
 		return // after two billion changes, stop assigning rather than overflow the epoch
 	}
-	c.writeRecord(EpochRecord{Epoch: c.epoch + 1, Changed: c.now.UnixMilli()})
+	c.writeRecord(EpochRecord{Epoch: c.groupEpoch + 1, Changed: c.now.UnixMilli()})
 	subscribers := make([]Subscriber, 0, len(c.memberIDs))
 	for _, id := range c.memberIDs {
 		m := c.members[id]
 		subscribers = append(subscribers, Subscriber{
 			Member: id, Instance: m.options.Instance, Client: m.record.Client, Rack: m.record.Rack,
-			Topics: m.record.Topics, Target: m.target,
+			Topics: m.record.Topics, Target: m.targetAssignment,
 		})
 	}
-	name := c.assignorName()
-	targets, err := assignGroup(c.group, c.cfg.assignorByName(name), subscribers, c.topics)
+	name := c.majorityAssignorName()
+	targets, err := assignGroupPartitions(c.group, c.cfg.assignorByName(name), subscribers, c.topics)
 	if err != nil {
-		c.out.Fault = fmt.Errorf("assignor %q: %w", name, err)
-		targets = previousTargets(subscribers, c.topics)
+		c.stepOutput.Fault = fmt.Errorf("assignor %q: %w", name, err)
+		targets = previousTargetAssignments(subscribers, c.topics)
 	}
 	for i, id := range c.memberIDs {
-		if !slices.Equal(targets[i], c.members[id].target) {
+		if !slices.Equal(targets[i], c.members[id].targetAssignment) {
 			c.writeRecord(TargetRecord{Member: id, Partitions: targets[i]})
 		}
 	}
-	c.writeRecord(TargetEpochRecord{Epoch: c.epoch})
+	c.writeRecord(TargetEpochRecord{Epoch: c.groupEpoch})
 }
 
 // reconcileMembers moves members towards their targets, then completes the delayed heartbeats of
@@ -319,14 +319,14 @@ func (c *Coordinator) reconcileMembers() {
 	for freed := true; freed; {
 		freed = false
 		for _, id := range c.memberIDs {
-			if m := c.members[id]; (m.delayed != nil && m.delayed.confirmed || m.options.Away) && c.reconcile(m) {
+			if m := c.members[id]; (m.delayedHeartbeat != nil && m.delayedHeartbeat.assignmentAcknowledged || m.options.Away) && c.reconcileMember(m) {
 				freed = true
 			}
 		}
 	}
 	for _, id := range c.memberIDs {
-		if m := c.members[id]; m.delayed != nil && m.delayed.version != m.current.Version {
-			c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
+		if m := c.members[id]; m.delayedHeartbeat != nil && m.delayedHeartbeat.assignmentVersion != m.currentAssignment.Version {
+			c.completeDelayedHeartbeat(m, c.heartbeatResponse(m, m.delayedHeartbeat.assignmentVersion))
 		}
 	}
 }
@@ -340,36 +340,36 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 	for _, id := range slices.Clone(c.memberIDs) {
 		m := c.members[id]
 		switch {
-		case !receivedUntil.Before(m.sessionDeadline) && m.hasClaimants():
-			c.markAway(m, takeoverGrace)
+		case !receivedUntil.Before(m.sessionDeadline) && m.hasInstanceIDClaimants():
+			c.markStaticMemberStopped(m, instanceIDTakeoverGrace)
 		case !receivedUntil.Before(m.sessionDeadline), !m.revokeDeadline.IsZero() && !receivedUntil.Before(m.revokeDeadline):
 			c.removeMember(m)
-		case m.delayed != nil && !c.now.Before(m.delayed.deadline):
-			c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
+		case m.delayedHeartbeat != nil && !c.now.Before(m.delayedHeartbeat.deadline):
+			c.completeDelayedHeartbeat(m, c.heartbeatResponse(m, m.delayedHeartbeat.assignmentVersion))
 		}
 	}
 	c.expireCommits()
 }
 
-// nextWake returns the coordinator's earliest deadline, or zero if it has none.
-func (c *Coordinator) nextWake() time.Time {
-	at := c.waitReportTime()
+// nextTickDeadline returns the coordinator's earliest deadline, or zero if it has none.
+func (c *Coordinator) nextTickDeadline() time.Time {
+	at := c.slowRevocationReportTime()
 	for _, id := range c.memberIDs {
 		m := c.members[id]
-		at = earlier(at, m.sessionDeadline)
-		at = earlier(at, m.revokeDeadline)
-		if m.delayed != nil {
-			at = earlier(at, m.delayed.deadline)
+		at = earlierDeadline(at, m.sessionDeadline)
+		at = earlierDeadline(at, m.revokeDeadline)
+		if m.delayedHeartbeat != nil {
+			at = earlierDeadline(at, m.delayedHeartbeat.deadline)
 		}
 	}
-	return earlier(at, c.nextExpiry())
+	return earlierDeadline(at, c.nextCommitExpiry())
 }
 
-// cancelHeartbeat drops the delayed heartbeat with the given token without replying to it.
-func (c *Coordinator) cancelHeartbeat(token uint64) {
+// cancelDelayedHeartbeat drops the delayed heartbeat with the given token without replying to it.
+func (c *Coordinator) cancelDelayedHeartbeat(token uint64) {
 	for _, m := range c.members {
-		if m.delayed != nil && m.delayed.token == token {
-			m.delayed = nil
+		if m.delayedHeartbeat != nil && m.delayedHeartbeat.requestToken == token {
+			m.delayedHeartbeat = nil
 		}
 	}
 }

@@ -17,31 +17,31 @@ import (
 // and topic b has two. Responses are formatted as "ok e<epoch> v<version> <partitions>", "empty",
 // "delayed" or the text of the error code.
 type coordinatorDriver struct {
-	t         *testing.T
-	c         *Coordinator
-	now       time.Time
-	topics    []Topic
-	sequence  map[string]int64
-	lastToken uint64
-	responses map[uint64]string
-	records   []Record
-	wake      time.Time
-	waiting   []Waiting
+	t                *testing.T
+	coordinator      *Coordinator
+	now              time.Time
+	topics           []Topic
+	sequenceByMember map[string]int64
+	lastToken        uint64
+	responses        map[uint64]string
+	records          []Record
+	nextTickAt       time.Time
+	blockingMembers  []Waiting
 }
 
 func newCoordinatorDriver(t *testing.T) *coordinatorDriver {
 	return &coordinatorDriver{
-		t: t, c: NewCoordinator("g", Config{}), now: time.Unix(1_700_000_000, 0),
-		topics:   []Topic{{"a", partition.UUID{1}, 4}, {"b", partition.UUID{2}, 2}},
-		sequence: map[string]int64{}, responses: map[uint64]string{},
+		t: t, coordinator: NewCoordinator("g", Config{}), now: time.Unix(1_700_000_000, 0),
+		topics:           []Topic{{"a", partition.UUID{1}, 4}, {"b", partition.UUID{2}, 2}},
+		sequenceByMember: map[string]int64{}, responses: map[uint64]string{},
 	}
 }
 
 func (s *coordinatorDriver) step(in Input) {
-	out := s.c.Step(s.now, in)
-	require.NoError(s.t, s.c.Check())
+	out := s.coordinator.Step(s.now, in)
+	require.NoError(s.t, s.coordinator.Check())
 	s.records = append(s.records, out.Records...)
-	s.wake, s.waiting = out.Wake, append(s.waiting, out.Waiting...)
+	s.nextTickAt, s.blockingMembers = out.Wake, append(s.blockingMembers, out.Waiting...)
 	for _, r := range out.Replies {
 		_, twice := s.responses[r.Token]
 		require.False(s.t, twice, "token %d got two replies", r.Token)
@@ -58,7 +58,7 @@ func formatResponse(response any) string {
 		case r.Assignment == nil:
 			return "empty"
 		}
-		return strings.TrimSpace(fmt.Sprintf("ok e%d v%d %s", r.Epoch, r.Assignment.Version, formatIDs(r.Assignment.Partitions)))
+		return strings.TrimSpace(fmt.Sprintf("ok e%d v%d %s", r.Epoch, r.Assignment.Version, formatPartitionIDs(r.Assignment.Partitions)))
 	case offsets.CommitResponse:
 		if r.Code != partition.OK {
 			return formatCode(r.Code)
@@ -74,7 +74,7 @@ func formatResponse(response any) string {
 
 func formatCode(c partition.Code) string { return strings.TrimPrefix(c.Error(), "partition: ") }
 
-func formatIDs(ids []partition.ID) string {
+func formatPartitionIDs(ids []partition.ID) string {
 	var all []string
 	for _, id := range ids {
 		all = append(all, fmt.Sprintf("%c%d", 'a'+id.Topic[0]-1, id.Partition))
@@ -82,8 +82,8 @@ func formatIDs(ids []partition.ID) string {
 	return strings.Join(all, " ")
 }
 
-// parseIDs parses a partition list such as "a0 b1".
-func parseIDs(text string) []partition.ID {
+// parsePartitionIDs parses a partition list such as "a0 b1".
+func parsePartitionIDs(text string) []partition.ID {
 	ids := []partition.ID{}
 	for _, f := range strings.Fields(text) {
 		ids = append(ids, partitionID(f[0]-'a'+1, int(f[1]-'0')))
@@ -91,18 +91,20 @@ func parseIDs(text string) []partition.ID {
 	return ids
 }
 
-func (s *coordinatorDriver) send(r HeartbeatRequest) uint64 {
+func (s *coordinatorDriver) sendHeartbeatRequest(r HeartbeatRequest) uint64 {
 	r.Group = "g"
 	if r.Sequence == 0 {
-		s.sequence[r.Member]++
-		r.Sequence = s.sequence[r.Member]
+		s.sequenceByMember[r.Member]++
+		r.Sequence = s.sequenceByMember[r.Member]
 	}
 	s.lastToken++
 	s.step(Heartbeat{Token: s.lastToken, Request: r, Topics: s.topics})
 	return s.lastToken
 }
 
-func (s *coordinatorDriver) call(r HeartbeatRequest) string { return s.response(s.send(r)) }
+func (s *coordinatorDriver) heartbeatRoundTrip(r HeartbeatRequest) string {
+	return s.response(s.sendHeartbeatRequest(r))
+}
 
 func (s *coordinatorDriver) response(token uint64) string {
 	if a, ok := s.responses[token]; ok {
@@ -112,22 +114,22 @@ func (s *coordinatorDriver) response(token uint64) string {
 }
 
 func (s *coordinatorDriver) join(member string, topics ...string) string {
-	return s.call(HeartbeatRequest{Member: member, Topics: append([]string{}, topics...)})
+	return s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Topics: append([]string{}, topics...)})
 }
 
 // heartbeat sends a heartbeat that reports the owned partitions, and returns the response.
 func (s *coordinatorDriver) heartbeat(member string, epoch MemberEpoch, version Version, owned string) string {
-	return s.call(HeartbeatRequest{Member: member, Epoch: epoch, Version: version, Owned: parseIDs(owned)})
+	return s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Epoch: epoch, Version: version, Owned: parsePartitionIDs(owned)})
 }
 
-func (s *coordinatorDriver) advance(d time.Duration) {
+func (s *coordinatorDriver) advanceClock(d time.Duration) {
 	s.now = s.now.Add(d)
 	s.step(Tick{})
 }
 
 func (s *coordinatorDriver) commit(member string, epoch MemberEpoch, ids string) string {
 	r := offsets.CommitRequest{Group: "g", Member: member, MemberEpoch: epoch}
-	for _, id := range parseIDs(ids) {
+	for _, id := range parsePartitionIDs(ids) {
 		r.Partitions = append(r.Partitions, offsets.PartitionCommit{ID: id, Offset: 7, Epoch: 1})
 	}
 	s.lastToken++
@@ -135,11 +137,11 @@ func (s *coordinatorDriver) commit(member string, epoch MemberEpoch, ids string)
 	return s.response(s.lastToken)
 }
 
-// reload replaces the coordinator with a new one that is loaded from the records.
-func (s *coordinatorDriver) reload() {
-	s.c = NewCoordinator("g", Config{})
+// reloadCoordinator replaces the coordinator with a new one that is loaded from the records.
+func (s *coordinatorDriver) reloadCoordinator() {
+	s.coordinator = NewCoordinator("g", Config{})
 	for _, rec := range s.records {
-		s.c.Load(rec)
+		s.coordinator.Load(rec)
 	}
 	s.step(Loaded{})
 }
@@ -155,7 +157,7 @@ func (s *coordinatorDriver) startRebalance() {
 	require.Equal(s.t, "delayed", s.heartbeat("y", 2, 1, ""))
 }
 
-func TestCoordinator(t *testing.T) {
+func TestCoordinatorHandlesMembershipChangesAndCommits(t *testing.T) {
 	const yDelayed = 4 // token of the heartbeat that y sends in startRebalance
 	tests := []struct {
 		name string
@@ -171,7 +173,7 @@ func TestCoordinator(t *testing.T) {
 		want: "unknown member",
 	}, {
 		name: "join without a subscription is malformed",
-		do:   func(s *coordinatorDriver) string { return s.call(HeartbeatRequest{Member: "x"}) },
+		do:   func(s *coordinatorDriver) string { return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x"}) },
 		want: "malformed request",
 	}, {
 		name: "epoch below -2 is unsupported",
@@ -180,23 +182,23 @@ func TestCoordinator(t *testing.T) {
 	}, {
 		name: "an assignor that the broker does not have is unsupported",
 		do: func(s *coordinatorDriver) string {
-			return s.call(HeartbeatRequest{Member: "x", Topics: []string{}, Assignor: "mine"})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{}, Assignor: "mine"})
 		},
 		want: "unsupported",
 	}, {
 		name: "cooperative-sticky is another name for uniform",
 		do: func(s *coordinatorDriver) string {
-			return s.call(HeartbeatRequest{Member: "x", Topics: []string{}, Assignor: "cooperative-sticky"})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{}, Assignor: "cooperative-sticky"})
 		},
 		want: "ok e1 v1",
 	}, {
 		name: "heartbeat without an update gets an empty response after the interval",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			token := s.send(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
-			s.advance(3*time.Second - 1)
+			token := s.sendHeartbeatRequest(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			s.advanceClock(3*time.Second - 1)
 			require.Equal(s.t, "delayed", s.response(token))
-			s.advance(1)
+			s.advanceClock(1)
 			return s.response(token)
 		},
 		want: "empty",
@@ -204,7 +206,7 @@ func TestCoordinator(t *testing.T) {
 		name: "newer heartbeat replaces the delayed one",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			first := s.send(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			first := s.sendHeartbeatRequest(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
 			return s.heartbeat("x", 1, 1, "a0 a1 a2 a3") + ", " + s.response(first)
 		},
 		want: "delayed, empty",
@@ -212,9 +214,9 @@ func TestCoordinator(t *testing.T) {
 		name: "canceled heartbeat gets no reply",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			token := s.send(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			token := s.sendHeartbeatRequest(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
 			s.step(Forget{Token: token})
-			s.advance(4 * time.Second)
+			s.advanceClock(4 * time.Second)
 			return s.response(token)
 		},
 		want: "delayed",
@@ -240,7 +242,7 @@ func TestCoordinator(t *testing.T) {
 		name: "member that sends no report is assumed to own its partitions",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
 			return s.response(yDelayed)
 		},
 		want: "delayed",
@@ -255,28 +257,28 @@ func TestCoordinator(t *testing.T) {
 		name: "leaving member frees all its partitions",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			return s.call(HeartbeatRequest{Member: "x", Epoch: Leave}) + ", " + s.response(yDelayed)
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave}) + ", " + s.response(yDelayed)
 		},
 		want: "empty, ok e3 v2 a0 a1 a2 a3",
 	}, {
 		name: "member without heartbeats is fenced after the session timeout",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			s.advance(29 * time.Second)
-			waiting := s.send(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parseIDs("")})
-			s.advance(time.Second - 1)
+			s.advanceClock(29 * time.Second)
+			waiting := s.sendHeartbeatRequest(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parsePartitionIDs("")})
+			s.advanceClock(time.Second - 1)
 			require.Equal(s.t, "delayed", s.response(waiting))
-			s.advance(1)
+			s.advanceClock(1)
 			return s.response(waiting)
 		},
 		want: "ok e3 v2 a0 a1 a2 a3",
 	}, {
 		name: "delaying a heartbeat does not extend the session",
 		do: func(s *coordinatorDriver) string {
-			s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, SessionMs: 6000})
-			s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
-			s.advance(2 * time.Second)
-			s.advance(4 * time.Second)
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, SessionMs: 6000})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			s.advanceClock(2 * time.Second)
+			s.advanceClock(4 * time.Second)
 			return s.heartbeat("x", 1, 1, "")
 		},
 		want: "unknown member",
@@ -287,7 +289,7 @@ func TestCoordinator(t *testing.T) {
 			for range 30 {
 				s.heartbeat("x", 1, 2, "a0 a1 a2 a3")
 				s.heartbeat("y", 2, 1, "")
-				s.advance(2 * time.Second)
+				s.advanceClock(2 * time.Second)
 			}
 			return s.heartbeat("x", 1, 2, "a0 a1 a2 a3")
 		},
@@ -295,10 +297,10 @@ func TestCoordinator(t *testing.T) {
 	}, {
 		name: "member that missed a revocation gets at least its session timeout",
 		do: func(s *coordinatorDriver) string {
-			s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, RebalanceMs: 5000})
-			s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, RebalanceMs: 5000})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
 			s.join("y", "a")
-			s.advance(29 * time.Second)
+			s.advanceClock(29 * time.Second)
 			return s.heartbeat("x", 1, 1, "a0 a1 a2 a3")
 		},
 		want: "ok e1 v2 a0 a1",
@@ -323,7 +325,7 @@ func TestCoordinator(t *testing.T) {
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
 			s.heartbeat("x", 1, 2, "a0 a1")
-			return s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
 		},
 		want: "fenced member epoch",
 	}, {
@@ -340,7 +342,7 @@ func TestCoordinator(t *testing.T) {
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
 			s.heartbeat("x", 1, 2, "a0 a1 a2 a3")
-			return s.call(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1}) + ", " + s.response(yDelayed)
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1}) + ", " + s.response(yDelayed)
 		},
 		want: "empty, delayed",
 	}, {
@@ -348,7 +350,7 @@ func TestCoordinator(t *testing.T) {
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
 			s.heartbeat("x", 1, 2, "a0 a1 a2 a3")
-			return s.call(HeartbeatRequest{Member: "x", Sequence: 2, Topics: []string{"a"}}) + ", " + s.response(yDelayed)
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Sequence: 2, Topics: []string{"a"}}) + ", " + s.response(yDelayed)
 		},
 		want: "empty, delayed",
 	}, {
@@ -356,15 +358,15 @@ func TestCoordinator(t *testing.T) {
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
 			s.join("x", "a")
-			s.reload()
-			return s.call(HeartbeatRequest{Member: "x", Sequence: 1, Topics: []string{"a"}}) + ", " + s.heartbeat("x", 2, 3, "a0 a1 a2 a3")
+			s.reloadCoordinator()
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Sequence: 1, Topics: []string{"a"}}) + ", " + s.heartbeat("x", 2, 3, "a0 a1 a2 a3")
 		},
 		want: "empty, delayed",
 	}, {
 		name: "duplicate join gets the same response",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			return s.call(HeartbeatRequest{Member: "x", Sequence: 1, Topics: []string{"a"}})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Sequence: 1, Topics: []string{"a"}})
 		},
 		want: "ok e1 v1 a0 a1 a2 a3",
 	}, {
@@ -378,7 +380,7 @@ func TestCoordinator(t *testing.T) {
 		name: "partition that returns to the target during revocation stays with its owner",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			s.call(HeartbeatRequest{Member: "y", Epoch: Leave})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "y", Epoch: Leave})
 			// x still holds a2 and a3 when they return to its target.
 			delayed := s.heartbeat("x", 1, 2, "a0 a1 a2 a3")
 			return delayed + ", " + s.heartbeat("x", 1, 2, "a0 a1") + ", " + s.join("z", "a")
@@ -388,21 +390,21 @@ func TestCoordinator(t *testing.T) {
 		name: "new subscription raises the group epoch",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			return s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1, Owned: parseIDs("a0 a1 a2 a3"), Topics: []string{"b", "a"}, SessionMs: -1, RebalanceMs: -1})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1, Owned: parsePartitionIDs("a0 a1 a2 a3"), Topics: []string{"b", "a"}, SessionMs: -1, RebalanceMs: -1})
 		},
 		want: "ok e2 v2 a0 a1 a2 a3 b0 b1",
 	}, {
 		name: "repeating the same subscription changes nothing",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a", "b")
-			return s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1, Topics: []string{"b", "a"}, SessionMs: -1, RebalanceMs: -1})
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1, Topics: []string{"b", "a"}, SessionMs: -1, RebalanceMs: -1})
 		},
 		want: "delayed",
 	}, {
 		name: "added partitions complete the delayed heartbeat",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "b")
-			token := s.send(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			token := s.sendHeartbeatRequest(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
 			s.topics = []Topic{{"b", partition.UUID{2}, 3}}
 			s.step(Changed{Topics: s.topics})
 			return s.response(token)
@@ -412,7 +414,7 @@ func TestCoordinator(t *testing.T) {
 		name: "lower partition count is ignored as stale metadata",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "b")
-			token := s.send(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
+			token := s.sendHeartbeatRequest(HeartbeatRequest{Member: "x", Epoch: 1, Version: 1})
 			s.step(Changed{Topics: []Topic{{"b", partition.UUID{2}, 1}}})
 			return s.response(token)
 		},
@@ -421,8 +423,8 @@ func TestCoordinator(t *testing.T) {
 		name: "members keep their assignments across a reload",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			s.reload()
-			waiting := s.send(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parseIDs("")})
+			s.reloadCoordinator()
+			waiting := s.sendHeartbeatRequest(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parsePartitionIDs("")})
 			s.heartbeat("x", 1, 2, "a0 a1")
 			return s.response(waiting)
 		},
@@ -431,9 +433,9 @@ func TestCoordinator(t *testing.T) {
 		name: "after a reload partitions count as owned until their owner reports otherwise",
 		do: func(s *coordinatorDriver) string {
 			s.startRebalance()
-			s.reload()
-			waiting := s.send(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parseIDs("")})
-			s.call(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
+			s.reloadCoordinator()
+			waiting := s.sendHeartbeatRequest(HeartbeatRequest{Member: "y", Epoch: 2, Version: 1, Owned: parsePartitionIDs("")})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: 1, Version: 2})
 			return s.response(waiting)
 		},
 		want: "delayed",
@@ -441,9 +443,9 @@ func TestCoordinator(t *testing.T) {
 		name: "reload restarts the session timeouts",
 		do: func(s *coordinatorDriver) string {
 			s.join("x", "a")
-			s.advance(29 * time.Second)
-			s.reload()
-			s.advance(29 * time.Second)
+			s.advanceClock(29 * time.Second)
+			s.reloadCoordinator()
+			s.advanceClock(29 * time.Second)
 			return s.heartbeat("x", 1, 1, "a0 a1 a2 a3")
 		},
 		want: "delayed",
@@ -451,11 +453,11 @@ func TestCoordinator(t *testing.T) {
 		name: "records left over from compaction do not create members",
 		do: func(s *coordinatorDriver) string {
 			s.records = []Record{
-				TargetRecord{Member: "x", Partitions: parseIDs("a0")},
+				TargetRecord{Member: "x", Partitions: parsePartitionIDs("a0")},
 				CurrentRecord{Member: "x", Epoch: 1, Version: 1, Assigned: []AssignedPartition{{partitionID(1, 0), 1}}},
 				CurrentRecord{Gone: true, Member: "w"}, EpochRecord{Epoch: 4}, TargetEpochRecord{Epoch: 4},
 			}
-			s.reload()
+			s.reloadCoordinator()
 			return s.heartbeat("x", 1, 1, "a0") + ", " + s.join("y", "a")
 		},
 		want: "unknown member, ok e5 v1 a0 a1 a2 a3",
@@ -466,7 +468,7 @@ func TestCoordinator(t *testing.T) {
 			s.records = append(s.records, MemberRecord{Member: "y", Joined: 1, Topics: []string{"a"}},
 				CurrentRecord{Member: "y", Epoch: 2, Version: 1, State: Unreleased, Assigned: []AssignedPartition{{partitionID(1, 0), 2}}},
 				EpochRecord{Epoch: 2}, TargetEpochRecord{Epoch: 2})
-			s.reload()
+			s.reloadCoordinator()
 			return s.heartbeat("x", 1, 1, "a0")
 		},
 		want: "unknown member",
@@ -531,26 +533,26 @@ func TestOutOfOrderCommitIsRejected(t *testing.T) {
 		}})
 		require.Equal(t, tt.want, s.response(uint64(100+i)))
 	}
-	got := s.c.Fetch(offsets.FetchRequest{Group: "g", Member: "x", MemberEpoch: 1})
+	got := s.coordinator.Fetch(offsets.FetchRequest{Group: "g", Member: "x", MemberEpoch: 1})
 	require.Equal(t, log.Offset(3), got.Partitions[0].Commit.Offset)
-	require.Equal(t, partition.UnknownMember, s.c.Fetch(offsets.FetchRequest{Member: "z", MemberEpoch: 1}).Code)
-	require.Equal(t, partition.StaleMember, s.c.Fetch(offsets.FetchRequest{Member: "x", MemberEpoch: 2}).Code)
+	require.Equal(t, partition.UnknownMember, s.coordinator.Fetch(offsets.FetchRequest{Member: "z", MemberEpoch: 1}).Code)
+	require.Equal(t, partition.StaleMember, s.coordinator.Fetch(offsets.FetchRequest{Member: "x", MemberEpoch: 2}).Code)
 }
 
-func TestEpochsMatchAfterLastMemberLeaves(t *testing.T) {
+func TestAssignmentEpochEqualsGroupEpochAfterLastMemberLeaves(t *testing.T) {
 	s := newCoordinatorDriver(t)
 	s.join("x", "a")
-	s.call(HeartbeatRequest{Member: "x", Epoch: Leave})
-	require.Equal(t, GroupEpoch(2), s.c.epoch)
-	require.Equal(t, GroupEpoch(2), s.c.targetEpoch)
-	require.Equal(t, Empty, s.c.Info().Status)
-	require.Empty(t, s.c.owners)
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave})
+	require.Equal(t, GroupEpoch(2), s.coordinator.groupEpoch)
+	require.Equal(t, GroupEpoch(2), s.coordinator.targetEpoch)
+	require.Equal(t, Empty, s.coordinator.Info().Status)
+	require.Empty(t, s.coordinator.memberIDByPartition)
 }
 
-func TestAssignorPanicKeepsPreviousTarget(t *testing.T) {
+func TestAssignorPanicKeepsPreviousAssignment(t *testing.T) {
 	s := newCoordinatorDriver(t)
 	s.join("x", "a")
-	s.c.cfg.Assignor = fakeAssignor(func([]Subscriber) [][]partition.ID { panic("boom") })
+	s.coordinator.cfg.Assignor = fakeAssignor(func([]Subscriber) [][]partition.ID { panic("boom") })
 	require.Equal(t, "ok e2 v1", s.join("y", "a"))
 	require.Equal(t, "ok e2 v2 a0 a1 a2 a3", s.heartbeat("x", 1, 1, "a0 a1 a2 a3"))
 }

@@ -43,7 +43,7 @@ func (c *Coordinator) commitExpiry(k offsets.Key, commit offsets.Commit) time.Ti
 		at = committedAt.Add(at.Sub(time.UnixMilli(c.epochChangedMs)))
 	}
 	if slices.Contains(c.deletedTopics, k.Partition.Topic) {
-		at = earlier(at, committedAt.Add(offsets.DeletedTopicRetention))
+		at = earlierDeadline(at, committedAt.Add(offsets.DeletedTopicRetention))
 	}
 	return at
 }
@@ -56,10 +56,10 @@ func (c *Coordinator) expiredCommits() (due []offsets.Key, next time.Time) {
 	return c.commits.Expired(c.now, c.commitExpiry)
 }
 
-func (c *Coordinator) nextExpiry() time.Time {
+func (c *Coordinator) nextCommitExpiry() time.Time {
 	_, next := c.expiredCommits()
-	if c.epoch > 0 && c.commits.Len() == 0 {
-		next = earlier(next, c.retentionDeadline())
+	if c.groupEpoch > 0 && c.commits.Len() == 0 {
+		next = earlierDeadline(next, c.retentionDeadline())
 	}
 	return next
 }
@@ -71,16 +71,16 @@ func (c *Coordinator) expireCommits() {
 	for _, k := range due {
 		c.writeRecord(CommitRecord{Partition: k.Partition})
 	}
-	c.out.Expired = len(due)
+	c.stepOutput.Expired = len(due)
 	at := c.retentionDeadline()
 	if len(due) > 0 || !at.IsZero() && !c.now.Before(at) {
-		c.deleteIfUnused()
+		c.deleteGroupIfUnused()
 	}
 }
 
-// deleteIfUnused deletes the group if it has neither members nor commits.
-func (c *Coordinator) deleteIfUnused() {
-	if c.epoch > 0 && !c.Used() {
+// deleteGroupIfUnused deletes the group if it has neither members nor commits.
+func (c *Coordinator) deleteGroupIfUnused() {
+	if c.groupEpoch > 0 && !c.Used() {
 		c.writeRecord(TopicsRecord{Gone: true})
 		c.writeRecord(TargetEpochRecord{Gone: true})
 		c.writeRecord(EpochRecord{Gone: true})

@@ -16,13 +16,13 @@ type Home struct {
 	Incarnation partition.UUID
 }
 
-// processEnded reports whether the process has certainly ended. That is the case once a later
+// processExited reports whether the process has certainly ended. That is the case once a later
 // incarnation has registered with the same directory, because only one process at a time can have a
 // directory open.
 //
 // Nothing weaker is proof. A fenced broker may be alive but unreachable, and its consumer may still
 // hold a lease. A broker with another directory may be running at the same time.
-func (h Home) processEnded(brokers []partition.Broker) bool {
+func (h Home) processExited(brokers []partition.Broker) bool {
 	i := slices.IndexFunc(brokers, func(b partition.Broker) bool { return b.ID == h.Broker })
 	return i >= 0 && h.Directory == brokers[i].Directory && h.Incarnation.Before(brokers[i].Incarnation)
 }
@@ -37,16 +37,16 @@ func decodeHome(r *wire.Reader) Home {
 	return Home{Broker: partition.BrokerID(r.Int32()), Directory: r.ID(), Incarnation: r.ID()}
 }
 
-// removeEndedMembers removes the members whose process has ended, so that the group need not wait
-// for their sessions to time out. A static member is marked as away instead, and keeps its
-// partitions in case its process restarts.
-func (c *Coordinator) removeEndedMembers(brokers []partition.Broker) {
+// removeMembersOfExitedProcesses removes the members whose process has ended, so that the group
+// need not wait for their sessions to time out. A static member is marked as away instead, and
+// keeps its partitions in case its process restarts.
+func (c *Coordinator) removeMembersOfExitedProcesses(brokers []partition.Broker) {
 	c.brokers = brokers
 	for _, id := range slices.Clone(c.memberIDs) {
 		switch m := c.members[id]; {
-		case !m.record.Home.processEnded(brokers) || m.options.Away:
+		case !m.record.Home.processExited(brokers) || m.options.Away:
 		case m.options.Instance != "":
-			c.markAway(m, c.sessionTimeout(m))
+			c.markStaticMemberStopped(m, c.sessionTimeout(m))
 		default:
 			c.removeMember(m)
 		}

@@ -11,7 +11,7 @@ import (
 
 func incarnation(n uint64) partition.UUID { return partition.UUID{9}.WithStartCount(n) }
 
-func TestMemberIsRemovedWhenItsProcessEnds(t *testing.T) {
+func TestMemberIsRemovedWhenItsProcessExits(t *testing.T) {
 	dir, other := partition.UUID{1}, partition.UUID{2}
 	registered := partition.Broker{ID: 1, Directory: dir, Incarnation: incarnation(2)}
 	tests := []struct {
@@ -32,8 +32,8 @@ func TestMemberIsRemovedWhenItsProcessEnds(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newCoordinatorDriver(t)
 			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{registered}})
-			require.Equal(t, "ok e1 v1 a0 a1 a2 a3", s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Home: tt.home}))
-			s.reload() // the Home must survive a reload
+			require.Equal(t, "ok e1 v1 a0 a1 a2 a3", s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Home: tt.home}))
+			s.reloadCoordinator() // the Home must survive a reload
 			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{tt.next}})
 			want := "ok e2 v1"
 			if tt.gone {
@@ -44,26 +44,26 @@ func TestMemberIsRemovedWhenItsProcessEnds(t *testing.T) {
 	}
 }
 
-func TestLateJoinFromEndedProcessIsRejected(t *testing.T) {
+func TestLateJoinFromExitedProcessIsRejected(t *testing.T) {
 	s := newCoordinatorDriver(t)
 	s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{{ID: 1, Incarnation: incarnation(3)}}})
-	require.Equal(t, "fenced member epoch", s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Home: Home{Broker: 1, Incarnation: incarnation(2)}}))
-	require.True(t, s.c.Gone())
+	require.Equal(t, "fenced member epoch", s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Home: Home{Broker: 1, Incarnation: incarnation(2)}}))
+	require.True(t, s.coordinator.Gone())
 }
 
-func TestCoordinatorReportsBlockingMembersOnce(t *testing.T) {
+func TestCoordinatorReportsMembersBlockingRebalanceOnce(t *testing.T) {
 	s := newCoordinatorDriver(t)
-	s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Client: "billing", Home: Home{Broker: 3}})
-	s.reload() // x sends no more heartbeats
+	s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Client: "billing", Home: Home{Broker: 3}})
+	s.reloadCoordinator() // x sends no more heartbeats
 	end := s.now.Add(30 * time.Second)
 	s.join("y", "a")
 	s.heartbeat("y", 2, 1, "")
-	s.advance(reportWaitAfter - 1)
-	require.Empty(t, s.waiting)
-	require.Equal(t, s.now.Add(1), s.wake)
-	s.advance(1)
-	require.Equal(t, []Waiting{{Member: "x", Client: "billing", Broker: 3, Until: end}}, s.waiting)
-	require.Equal(t, "billing of broker 3", s.waiting[0].String())
-	s.advance(time.Second)
-	require.Len(t, s.waiting, 1)
+	s.advanceClock(slowRevocationThreshold - 1)
+	require.Empty(t, s.blockingMembers)
+	require.Equal(t, s.now.Add(1), s.nextTickAt)
+	s.advanceClock(1)
+	require.Equal(t, []Waiting{{Member: "x", Client: "billing", Broker: 3, Until: end}}, s.blockingMembers)
+	require.Equal(t, "billing of broker 3", s.blockingMembers[0].String())
+	s.advanceClock(time.Second)
+	require.Len(t, s.blockingMembers, 1)
 }

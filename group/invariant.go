@@ -15,44 +15,44 @@ func (c *Coordinator) Check() error {
 	violation := func(format string, args ...any) {
 		violations = append(violations, fmt.Errorf("group: %s: %s", c.group, fmt.Sprintf(format, args...)))
 	}
-	if c.targetEpoch != c.epoch {
-		violation("assignment epoch %d, group epoch %d", c.targetEpoch, c.epoch)
+	if c.targetEpoch != c.groupEpoch {
+		violation("assignment epoch %d, group epoch %d", c.targetEpoch, c.groupEpoch)
 	}
 	holder := map[partition.ID]string{}
 	targetOwner := map[partition.ID]string{}
 	for _, id := range c.memberIDs {
 		m := c.members[id]
-		cur := m.current
+		cur := m.currentAssignment
 		if cur.Epoch > MemberEpoch(c.targetEpoch) || cur.Previous > cur.Epoch {
 			violation("%s: member epoch %d after %d, assignment epoch %d", id, cur.Epoch, cur.Previous, c.targetEpoch)
 		}
 		if (cur.State == Unrevoked) != (len(cur.Pending) > 0) {
 			violation("%s: %v with %d to revoke", id, cur.State, len(cur.Pending))
 		}
-		if cur.State == Stable && cur.Epoch == MemberEpoch(c.targetEpoch) && cur.Epoch > 0 && !slices.Equal(partitionIDs(cur.Assigned), sorted(m.target)) {
-			violation("%s: stable with %d partitions of %d", id, len(cur.Assigned), len(m.target))
+		if cur.State == Stable && cur.Epoch == MemberEpoch(c.targetEpoch) && cur.Epoch > 0 && !slices.Equal(partitionIDs(cur.Assigned), sortedPartitionSet(m.targetAssignment)) {
+			violation("%s: stable with %d partitions of %d", id, len(cur.Assigned), len(m.targetAssignment))
 		}
 		for _, g := range slices.Concat(cur.Assigned, cur.Pending) {
 			if other, twice := holder[g.ID]; twice {
 				violation("%v is held by %s and by %s", g.ID, other, id)
 			}
 			holder[g.ID] = id
-			if c.owners[g.ID] != id {
-				violation("%v is held by %s and noted as held by %q", g.ID, id, c.owners[g.ID])
+			if c.memberIDByPartition[g.ID] != id {
+				violation("%v is held by %s and noted as held by %q", g.ID, id, c.memberIDByPartition[g.ID])
 			}
 			if g.Epoch > cur.Epoch {
 				violation("%v is held by %s since epoch %d, later than %d", g.ID, id, g.Epoch, cur.Epoch)
 			}
 		}
-		for _, p := range m.target {
+		for _, p := range m.targetAssignment {
 			if other, twice := targetOwner[p]; twice {
 				violation("%v is meant for %s and for %s", p, other, id)
 			}
 			targetOwner[p] = id
 		}
 	}
-	if len(holder) != len(c.owners) {
-		violation("%d partitions are held, %d noted", len(holder), len(c.owners))
+	if len(holder) != len(c.memberIDByPartition) {
+		violation("%d partitions are held, %d noted", len(holder), len(c.memberIDByPartition))
 	}
 	return errors.Join(violations...)
 }

@@ -10,7 +10,7 @@ import (
 // Load applies one stored record, and must be called before the Loaded input. The log may have been
 // compacted, so each record simply replaces the previous one with the same key, and nothing is
 // inferred from their order until all are loaded (KAFKA-19862).
-func (c *Coordinator) Load(rec Record) { c.apply(rec) }
+func (c *Coordinator) Load(rec Record) { c.applyRecord(rec) }
 
 // finishLoading resolves inconsistencies in the loaded records, and restarts every member's
 // timeouts.
@@ -20,35 +20,35 @@ func (c *Coordinator) finishLoading() {
 			// The member was removed, but some of its other records remain.
 			c.writeRecord(CurrentRecord{Gone: true, Member: id})
 			c.writeRecord(TargetRecord{Gone: true, Member: id})
-			c.writeOptions(m, OptionsRecord{Member: id})
-			c.dropMember(id)
+			c.writeMemberOptions(m, OptionsRecord{Member: id})
+			c.deleteMemberState(id)
 		}
 	}
-	for _, id := range c.staleOwners() {
+	for _, id := range c.stalePartitionOwners() {
 		c.removeMember(c.members[id])
 	}
-	clear(c.owners)
+	clear(c.memberIDByPartition)
 	for _, id := range c.memberIDs {
 		m := c.members[id]
-		c.updateOwners(id, CurrentRecord{}, m.current)
-		m.sequence = m.record.Joined
-		m.ownedUnknown = !m.options.Away
+		c.updatePartitionOwners(id, CurrentRecord{}, m.currentAssignment)
+		m.heartbeatSequence = m.record.Joined
+		m.ownedPartitionsUnknown = !m.options.Away
 		m.sessionDeadline = c.now.Add(c.sessionTimeout(m))
-		if m.current.State == Unrevoked {
+		if m.currentAssignment.State == Unrevoked {
 			m.revokeDeadline = c.newRevokeDeadline(m)
 		}
 	}
-	if c.targetEpoch != c.epoch {
+	if c.targetEpoch != c.groupEpoch {
 		c.needsRebalance = true
 	}
 	c.expireCommits() // before a joining member can keep expired commits alive
 }
 
-// apply updates the state from one record. The latest record for each key wins.
-func (c *Coordinator) apply(rec Record) {
+// applyRecord updates the state from one record. The latest record for each key wins.
+func (c *Coordinator) applyRecord(rec Record) {
 	switch rec := rec.(type) {
 	case EpochRecord:
-		c.epoch, c.epochChangedMs = rec.Epoch, rec.Changed
+		c.groupEpoch, c.epochChangedMs = rec.Epoch, rec.Changed
 	case GroupRecord:
 		c.groupRecord = &rec
 		if rec.Gone {
@@ -60,7 +60,7 @@ func (c *Coordinator) apply(rec Record) {
 		c.targetEpoch = rec.Epoch
 	case MemberRecord:
 		if rec.Gone {
-			c.dropMember(rec.Member)
+			c.deleteMemberState(rec.Member)
 			return
 		}
 		c.getOrCreateMember(rec.Member).record = rec
@@ -71,14 +71,14 @@ func (c *Coordinator) apply(rec Record) {
 		}
 	case TargetRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
-			c.getOrCreateMember(rec.Member).target = rec.Partitions
+			c.getOrCreateMember(rec.Member).targetAssignment = rec.Partitions
 		}
 	case CurrentRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
 			m = c.getOrCreateMember(rec.Member)
-			c.updateOwners(rec.Member, m.current, rec)
-			m.current = rec
-			m.current.Gone = false
+			c.updatePartitionOwners(rec.Member, m.currentAssignment, rec)
+			m.currentAssignment = rec
+			m.currentAssignment.Gone = false
 		}
 	case CommitRecord:
 		c.commits.Apply(c.commitKey(rec.Partition), rec.Commit)
@@ -97,13 +97,13 @@ func (c *Coordinator) getOrCreateMember(id string) *member {
 	return m
 }
 
-// dropMember removes a member from the in-memory state and frees its partitions.
-func (c *Coordinator) dropMember(id string) {
+// deleteMemberState removes a member from the in-memory state and frees its partitions.
+func (c *Coordinator) deleteMemberState(id string) {
 	m := c.members[id]
 	if m == nil {
 		return
 	}
-	c.updateOwners(id, m.current, CurrentRecord{})
+	c.updatePartitionOwners(id, m.currentAssignment, CurrentRecord{})
 	delete(c.members, id)
 	at, _ := slices.BinarySearch(c.memberIDs, id)
 	c.memberIDs = slices.Delete(c.memberIDs, at, at+1)

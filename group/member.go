@@ -10,48 +10,50 @@ import (
 // member is the coordinator's state for one group member.
 type member struct {
 	// Durable state, rebuilt from the records.
-	record  MemberRecord
-	options OptionsRecord
-	target  []partition.ID
-	current CurrentRecord
+	record            MemberRecord
+	options           OptionsRecord
+	targetAssignment  []partition.ID
+	currentAssignment CurrentRecord
 
 	// In-memory state, which a new coordinator does not inherit.
-	sequence        int64          // of the latest heartbeat; at least record.Joined
-	commitSequence  int64          // of the latest commit
-	sessionDeadline time.Time      // the member is fenced at this time unless it sends a heartbeat
-	revokeDeadline  time.Time      // the member is fenced at this time if still Unrevoked; else zero
-	reportedOwned   []partition.ID // partitions that it reported as owned at current.Version
-	ownedUnknown    bool           // it has sent no such report yet, so it may own anything
-	delayed         *delayedHeartbeat
-	claimants       map[string]int // by member ID; see claimInstance
+	heartbeatSequence       int64          // sequence number of the latest heartbeat; at least record.Joined
+	commitSequence          int64          // sequence number of the latest commit
+	sessionDeadline         time.Time      // the member is fenced at this time unless it sends a heartbeat
+	revokeDeadline          time.Time      // the member is fenced at this time if still Unrevoked; else zero
+	reportedOwnedPartitions []partition.ID // partitions that the member reported as owned at currentAssignment.Version
+	ownedPartitionsUnknown  bool           // the member has not reported them yet, so it may own any
+	delayedHeartbeat        *delayedHeartbeat
+	instanceIDClaimants     map[string]int // by member ID; see claimInstanceID
 }
 
 // A delayedHeartbeat is a heartbeat whose response is held back until the member's assignment
 // changes or the heartbeat interval ends.
 type delayedHeartbeat struct {
-	token       uint64
-	version     Version   // assignment version in the request
-	confirmed   bool      // version was current, so the member may be reconciled further
-	wroteRecord bool      // the request changed the member's record, which the response confirms
-	deadline    time.Time // when to respond even if nothing has changed
+	requestToken           uint64
+	assignmentVersion      Version   // assignment version in the request
+	assignmentAcknowledged bool      // assignmentVersion was current, so the member may be reconciled further
+	wroteMemberRecord      bool      // the request changed the member's record, which the response confirms
+	deadline               time.Time // when to respond even if nothing has changed
 }
 
-// mayOwnAny reports whether the member may still own any of the partitions.
-func (m *member) mayOwnAny(ids []AssignedPartition) bool {
-	return slices.ContainsFunc(ids, func(g AssignedPartition) bool { return m.ownedUnknown || contains(m.reportedOwned, g.ID) })
+// mayOwnAnyPartition reports whether the member may still own any of the partitions.
+func (m *member) mayOwnAnyPartition(ids []AssignedPartition) bool {
+	return slices.ContainsFunc(ids, func(g AssignedPartition) bool {
+		return m.ownedPartitionsUnknown || containsPartition(m.reportedOwnedPartitions, g.ID)
+	})
 }
 
 // mayCommit reports whether the member may commit to the partition with the given epoch. It may if
 // it has held the partition continuously since that epoch.
 func (m *member) mayCommit(id partition.ID, epoch MemberEpoch) bool {
 	since := func(g AssignedPartition) bool { return g.ID == id && g.Epoch <= epoch }
-	return epoch <= m.current.Epoch &&
-		(slices.ContainsFunc(m.current.Assigned, since) || slices.ContainsFunc(m.current.Pending, since))
+	return epoch <= m.currentAssignment.Epoch &&
+		(slices.ContainsFunc(m.currentAssignment.Assigned, since) || slices.ContainsFunc(m.currentAssignment.Pending, since))
 }
 
 // sessionTimeout returns how long the member may go without a heartbeat.
 func (c *Coordinator) sessionTimeout(m *member) time.Duration {
-	return orDefault(m.record.SessionMs, c.cfg.Session)
+	return millisOrDefault(m.record.SessionMs, c.cfg.Session)
 }
 
 // newRevokeDeadline returns when to fence a member that is asked now to revoke partitions. The
@@ -63,7 +65,7 @@ func (c *Coordinator) newRevokeDeadline(m *member) time.Time {
 
 // rebalanceTimeout returns how long the member may take to revoke partitions.
 func (c *Coordinator) rebalanceTimeout(m *member) time.Duration {
-	return orDefault(m.record.RebalanceMs, c.cfg.Rebalance)
+	return millisOrDefault(m.record.RebalanceMs, c.cfg.Rebalance)
 }
 
 // heartbeatInterval returns how long the member's heartbeats are delayed. Three intervals fit into
@@ -72,7 +74,7 @@ func (c *Coordinator) heartbeatInterval(m *member) time.Duration {
 	return max(min(c.cfg.Interval, c.sessionTimeout(m)/3, c.rebalanceTimeout(m)/3).Truncate(time.Millisecond), time.Millisecond)
 }
 
-func orDefault(ms int32, fallback time.Duration) time.Duration {
+func millisOrDefault(ms int32, fallback time.Duration) time.Duration {
 	if ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
@@ -84,28 +86,28 @@ func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 	m := c.members[r.Member]
 	code := c.validateHeartbeat(r)
 	if code == partition.OK && r.Epoch == Join && r.Instance != "" {
-		code = c.claimInstance(r)
+		code = c.claimInstanceID(r)
 	}
 	if code != partition.OK {
 		c.rejectHeartbeat(token, code)
 		return
 	}
 	switch {
-	case r.Home.processEnded(c.brokers):
+	case r.Home.processExited(c.brokers):
 		c.rejectHeartbeat(token, partition.FencedMember) // a late request from a process that has ended
 	case m == nil && r.Epoch == Join:
-		tookOver := c.takeOverInstance(r)
+		tookOver := c.replaceStaticMember(r)
 		c.handleJoin(token, c.getOrCreateMember(r.Member), r, tookOver)
 	case m == nil:
 		c.rejectHeartbeat(token, partition.UnknownMember)
-	case r.Sequence < m.sequence:
+	case r.Sequence < m.heartbeatSequence:
 		// The request is late. Newer requests may have contradicted it, so ignore it.
-		c.out.Replies = append(c.out.Replies, Reply{Token: token, Response: HeartbeatResponse{Epoch: r.Epoch}, AtOnce: true})
-	case r.Sequence == m.sequence:
+		c.stepOutput.Replies = append(c.stepOutput.Replies, Reply{Token: token, Response: HeartbeatResponse{Epoch: r.Epoch}, AtOnce: true})
+	case r.Sequence == m.heartbeatSequence:
 		c.reply(token, c.heartbeatResponse(m, r.Version)) // duplicate request
 	case r.Epoch == LeaveForNow && m.options.Instance != "":
-		m.sequence = r.Sequence
-		c.markAway(m, c.sessionTimeout(m))
+		m.heartbeatSequence = r.Sequence
+		c.markStaticMemberStopped(m, c.sessionTimeout(m))
 		c.reply(token, HeartbeatResponse{Epoch: Leave})
 	case r.Epoch < Join:
 		c.removeMember(m)
@@ -123,7 +125,7 @@ func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 // validateHeartbeat rejects requests that are invalid regardless of the group's state.
 func (c *Coordinator) validateHeartbeat(r *HeartbeatRequest) partition.Code {
 	switch {
-	case r.Group == "" || r.Member == "" || len(r.Group) > maxName || len(r.Member) > maxName:
+	case r.Group == "" || r.Member == "" || len(r.Group) > maxDecodedNameBytes || len(r.Member) > maxDecodedNameBytes:
 		return partition.Malformed
 	case r.Sequence < 1 || r.Epoch == Join && r.Topics == nil || len(r.Topics) > maxTopics:
 		return partition.Malformed
@@ -138,18 +140,18 @@ func (c *Coordinator) validateHeartbeat(r *HeartbeatRequest) partition.Code {
 // response with the current epoch may have been lost. A request cannot be two epochs behind,
 // because a member gets a new epoch only after it has confirmed the last one.
 func (m *member) acceptsEpoch(r *HeartbeatRequest) bool {
-	if r.Epoch == m.current.Epoch {
+	if r.Epoch == m.currentAssignment.Epoch {
 		return true
 	}
-	held := union(partitionIDs(m.current.Assigned), partitionIDs(m.current.Pending))
-	return r.Epoch == m.current.Previous && r.Owned != nil && len(minus(sorted(r.Owned), held)) == 0
+	held := unionPartitions(partitionIDs(m.currentAssignment.Assigned), partitionIDs(m.currentAssignment.Pending))
+	return r.Epoch == m.currentAssignment.Previous && r.Owned != nil && len(subtractPartitions(sortedPartitionSet(r.Owned), held)) == 0
 }
 
 // resetForRejoin resets an existing member that joins again. Its partitions are freed immediately,
 // and its earlier requests become invalid.
 func (c *Coordinator) resetForRejoin(m *member) {
-	c.completeDelayed(m, HeartbeatResponse{Epoch: m.current.Epoch})
-	c.writeRecord(CurrentRecord{Member: m.record.Member, Version: m.current.Version + 1})
+	c.completeDelayedHeartbeat(m, HeartbeatResponse{Epoch: m.currentAssignment.Epoch})
+	c.writeRecord(CurrentRecord{Member: m.record.Member, Version: m.currentAssignment.Version + 1})
 }
 
 // handleJoin adds a member to the group. It increments the group epoch even for an existing member,
@@ -165,12 +167,12 @@ func (c *Coordinator) handleJoin(token uint64, m *member, r *HeartbeatRequest, t
 		c.needsRebalance = true
 	}
 	c.writeRecord(rec)
-	c.writeOptions(m, options)
-	m.sequence, m.commitSequence = r.Sequence, 0
+	c.writeMemberOptions(m, options)
+	m.heartbeatSequence, m.commitSequence = r.Sequence, 0
 	m.sessionDeadline, m.revokeDeadline = c.now.Add(c.sessionTimeout(m)), time.Time{}
-	m.reportedOwned, m.ownedUnknown, m.claimants = nil, false, nil
+	m.reportedOwnedPartitions, m.ownedPartitionsUnknown, m.instanceIDClaimants = nil, false, nil
 	// No assignment has version -1, so the response to a join always includes the assignment.
-	m.delayed = &delayedHeartbeat{token: token, version: -1, confirmed: true}
+	m.delayedHeartbeat = &delayedHeartbeat{requestToken: token, assignmentVersion: -1, assignmentAcknowledged: true}
 }
 
 // mergeMemberRecord returns rec updated with the member's settings from the request.
@@ -193,27 +195,27 @@ func (c *Coordinator) mergeMemberRecord(rec MemberRecord, r *HeartbeatRequest) M
 
 // handleRegularHeartbeat handles a heartbeat with a valid epoch that is neither a join nor a leave.
 func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *HeartbeatRequest) {
-	c.completeDelayed(m, HeartbeatResponse{Epoch: m.current.Epoch})
+	c.completeDelayedHeartbeat(m, HeartbeatResponse{Epoch: m.currentAssignment.Epoch})
 	rec := c.mergeMemberRecord(m.record, r)
 	if !slices.Equal(rec.Topics, m.record.Topics) {
 		c.needsRebalance = true
 	}
-	wrote := !equalMember(rec, m.record)
+	wrote := !equalMemberRecords(rec, m.record)
 	if wrote {
 		c.writeRecord(rec)
 	}
-	m.sequence = r.Sequence
+	m.heartbeatSequence = r.Sequence
 	m.sessionDeadline = c.now.Add(c.sessionTimeout(m))
-	m.noteHeartbeat()
+	m.countHeartbeatAgainstInstanceIDClaims()
 	p := &delayedHeartbeat{
-		token: token, version: r.Version, confirmed: r.Version == m.current.Version, wroteRecord: wrote,
+		requestToken: token, assignmentVersion: r.Version, assignmentAcknowledged: r.Version == m.currentAssignment.Version, wroteMemberRecord: wrote,
 		deadline: c.now.Add(c.heartbeatInterval(m)),
 	}
-	m.delayed = p
+	m.delayedHeartbeat = p
 	switch {
-	case p.confirmed && r.Owned != nil:
-		m.reportedOwned, m.ownedUnknown = sorted(r.Owned), false
-	case !p.confirmed && m.current.State == Unrevoked:
+	case p.assignmentAcknowledged && r.Owned != nil:
+		m.reportedOwnedPartitions, m.ownedPartitionsUnknown = sortedPartitionSet(r.Owned), false
+	case !p.assignmentAcknowledged && m.currentAssignment.State == Unrevoked:
 		// The member learns of the revocation only now, so restart its deadline.
 		m.revokeDeadline = c.newRevokeDeadline(m)
 	}
@@ -222,45 +224,45 @@ func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *Heartbe
 // heartbeatResponse builds the response for a member that has applied the given assignment version.
 func (c *Coordinator) heartbeatResponse(m *member, version Version) HeartbeatResponse {
 	r := HeartbeatResponse{
-		Epoch:      m.current.Epoch,
+		Epoch:      m.currentAssignment.Epoch,
 		IntervalMs: int32(c.heartbeatInterval(m).Milliseconds()),
 		SessionMs:  int32(c.sessionTimeout(m).Milliseconds()),
 	}
-	if m.current.State == Unrevoked {
+	if m.currentAssignment.State == Unrevoked {
 		r.RebalanceMs = int32(c.rebalanceTimeout(m).Milliseconds())
 	}
-	if version != m.current.Version {
-		r.Assignment = &Assignment{Version: m.current.Version, Partitions: partitionIDs(m.current.Assigned)}
+	if version != m.currentAssignment.Version {
+		r.Assignment = &Assignment{Version: m.currentAssignment.Version, Partitions: partitionIDs(m.currentAssignment.Assigned)}
 	}
 	return r
 }
 
-// completeDelayed replies to the member's delayed heartbeat, if it has one.
-func (c *Coordinator) completeDelayed(m *member, r HeartbeatResponse) {
-	if p := m.delayed; p != nil {
-		empty := r.Code == partition.OK && r.Assignment == nil && !p.wroteRecord
-		c.out.Replies = append(c.out.Replies, Reply{Token: p.token, Response: r, AtOnce: empty})
-		m.delayed = nil
+// completeDelayedHeartbeat replies to the member's delayed heartbeat, if it has one.
+func (c *Coordinator) completeDelayedHeartbeat(m *member, r HeartbeatResponse) {
+	if p := m.delayedHeartbeat; p != nil {
+		empty := r.Code == partition.OK && r.Assignment == nil && !p.wroteMemberRecord
+		c.stepOutput.Replies = append(c.stepOutput.Replies, Reply{Token: p.requestToken, Response: r, AtOnce: empty})
+		m.delayedHeartbeat = nil
 	}
 }
 
 // removeMember removes a member that has left or is being fenced, and frees its partitions.
 func (c *Coordinator) removeMember(m *member) {
-	c.completeDelayed(m, HeartbeatResponse{Code: partition.FencedMember})
-	c.writeTombstones(m)
+	c.completeDelayedHeartbeat(m, HeartbeatResponse{Code: partition.FencedMember})
+	c.writeMemberTombstones(m)
 	c.needsRebalance = true
 }
 
-// writeTombstones deletes all of a member's records.
-func (c *Coordinator) writeTombstones(m *member) {
+// writeMemberTombstones deletes all of a member's records.
+func (c *Coordinator) writeMemberTombstones(m *member) {
 	id := m.record.Member
-	c.writeOptions(m, OptionsRecord{Member: id})
+	c.writeMemberOptions(m, OptionsRecord{Member: id})
 	c.writeRecord(CurrentRecord{Gone: true, Member: id})
 	c.writeRecord(TargetRecord{Gone: true, Member: id})
 	c.writeRecord(MemberRecord{Gone: true, Member: id})
 }
 
-func equalMember(a, b MemberRecord) bool {
+func equalMemberRecords(a, b MemberRecord) bool {
 	return a.Joined == b.Joined && slices.Equal(a.Topics, b.Topics) && a.SessionMs == b.SessionMs &&
 		a.RebalanceMs == b.RebalanceMs && a.Rack == b.Rack && a.Client == b.Client && a.Home == b.Home
 }
@@ -271,5 +273,5 @@ func partitionIDs(assigned []AssignedPartition) []partition.ID {
 	for _, g := range assigned {
 		set = append(set, g.ID)
 	}
-	return sorted(set)
+	return sortedPartitionSet(set)
 }

@@ -129,10 +129,10 @@ const MaxName = 249
 
 // Limits that the decoders and the coordinator enforce.
 const (
-	maxName    = 1024
-	maxTopics  = 1 << 16
-	maxMembers = 1 << 16
-	maxList    = 1 << 20
+	maxDecodedNameBytes = 1024
+	maxTopics           = 1 << 16
+	maxMembers          = 1 << 16
+	maxListLength       = 1 << 20
 )
 
 // Encode appends the message to w.
@@ -161,20 +161,20 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 	r := wire.NewReader(b)
 	m := HeartbeatRequest{
-		Group:    r.String(maxName),
-		Member:   r.String(maxName),
+		Group:    r.String(maxDecodedNameBytes),
+		Member:   r.String(maxDecodedNameBytes),
 		Epoch:    MemberEpoch(r.Int32()),
 		Sequence: r.Int64(),
 		Version:  Version(r.Int64()),
 	}
-	m.Owned = optional(r.Bool(), partition.DecodeIDs(r, maxList))
-	m.Topics = optional(r.Bool(), decodeStrings(r, maxTopics))
+	m.Owned = listIfPresent(r.Bool(), partition.DecodeIDs(r, maxListLength))
+	m.Topics = listIfPresent(r.Bool(), decodeStrings(r, maxTopics))
 	m.SessionMs = r.Int32()
 	m.RebalanceMs = r.Int32()
-	m.Instance = r.String(maxName)
-	m.Assignor = r.String(maxName)
-	m.Rack = r.String(maxName)
-	m.Client = r.String(maxName)
+	m.Instance = r.String(maxDecodedNameBytes)
+	m.Assignor = r.String(maxDecodedNameBytes)
+	m.Rack = r.String(maxDecodedNameBytes)
+	m.Client = r.String(maxDecodedNameBytes)
 	m.Home = decodeHome(r)
 	m.Seen = log.Offset(r.Int64())
 	m.RetentionMs = r.Int64()
@@ -206,7 +206,7 @@ func DecodeHeartbeatResponse(b []byte) (HeartbeatResponse, error) {
 		RebalanceMs: r.Int32(),
 	}
 	if r.Bool() {
-		m.Assignment = &Assignment{Version: Version(r.Int64()), Partitions: partition.DecodeIDs(r, maxList)}
+		m.Assignment = &Assignment{Version: Version(r.Int64()), Partitions: partition.DecodeIDs(r, maxListLength)}
 	}
 	return m, r.Rest(nil)
 }
@@ -217,7 +217,7 @@ func (m *DescribeRequest) Encode(w *wire.Writer) { w.String(m.Group) }
 // DecodeDescribeRequest decodes a whole message.
 func DecodeDescribeRequest(b []byte) (DescribeRequest, error) {
 	r := wire.NewReader(b)
-	m := DescribeRequest{Group: r.String(maxName)}
+	m := DescribeRequest{Group: r.String(maxDecodedNameBytes)}
 	return m, r.Rest(nil)
 }
 
@@ -252,19 +252,19 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 	r := wire.NewReader(b)
 	m := DescribeResponse{Code: partition.Code(r.Int16())}
-	m.Info.Group = r.String(maxName)
+	m.Info.Group = r.String(maxDecodedNameBytes)
 	m.Info.Status = Status(r.Uint8())
 	m.Info.Epoch = GroupEpoch(r.Int32())
 	m.Info.AssignmentEpoch = GroupEpoch(r.Int32())
 	m.Info.Members = wire.List(r, maxMembers, 12, func() MemberInfo { return decodeMember(r) })
-	m.Info.Commits = wire.List(r, maxList, 43, func() offsets.FetchAnswer { return offsets.ReadFetchAnswer(r) })
+	m.Info.Commits = wire.List(r, maxListLength, 43, func() offsets.FetchAnswer { return offsets.ReadFetchAnswer(r) })
 	return m, r.Rest(func(field int, r *wire.Reader) {
 		if field != 1 {
 			return
 		}
-		m.Info.Assignor = r.String(maxName)
+		m.Info.Assignor = r.String(maxDecodedNameBytes)
 		for i := range m.Info.Members {
-			m.Info.Members[i].Instance, m.Info.Members[i].Away = r.String(maxName), r.Bool()
+			m.Info.Members[i].Instance, m.Info.Members[i].Away = r.String(maxDecodedNameBytes), r.Bool()
 		}
 	})
 }
@@ -283,15 +283,15 @@ func encodeMember(w *wire.Writer, m *MemberInfo) {
 
 func decodeMember(r *wire.Reader) MemberInfo {
 	return MemberInfo{
-		ID:       r.String(maxName),
-		Client:   r.String(maxName),
-		Rack:     r.String(maxName),
+		ID:       r.String(maxDecodedNameBytes),
+		Client:   r.String(maxDecodedNameBytes),
+		Rack:     r.String(maxDecodedNameBytes),
 		Epoch:    MemberEpoch(r.Int32()),
 		State:    State(r.Uint8()),
 		Topics:   decodeStrings(r, maxTopics),
-		Assigned: partition.DecodeIDs(r, maxList),
-		Revoking: partition.DecodeIDs(r, maxList),
-		Target:   partition.DecodeIDs(r, maxList),
+		Assigned: partition.DecodeIDs(r, maxListLength),
+		Revoking: partition.DecodeIDs(r, maxListLength),
+		Target:   partition.DecodeIDs(r, maxListLength),
 	}
 }
 
@@ -314,7 +314,7 @@ func (m *ListResponse) Encode(w *wire.Writer) {
 // DecodeListResponse decodes a whole message.
 func DecodeListResponse(b []byte) (ListResponse, error) {
 	r := wire.NewReader(b)
-	m := ListResponse{Code: partition.Code(r.Int16()), Groups: decodeStrings(r, maxList)}
+	m := ListResponse{Code: partition.Code(r.Int16()), Groups: decodeStrings(r, maxListLength)}
 	return m, r.Rest(nil)
 }
 
@@ -326,12 +326,12 @@ func encodeStrings(w *wire.Writer, all []string) {
 }
 
 func decodeStrings(r *wire.Reader, limit int) []string {
-	return wire.List(r, limit, 1, func() string { return r.String(maxName) })
+	return wire.List(r, limit, 1, func() string { return r.String(maxDecodedNameBytes) })
 }
 
-// optional returns nil for an absent list and a non-nil slice for a present one, even if it is
+// listIfPresent returns nil for an absent list and a non-nil slice for a present one, even if it is
 // empty.
-func optional[T any](present bool, list []T) []T {
+func listIfPresent[T any](present bool, list []T) []T {
 	if !present {
 		return nil
 	}

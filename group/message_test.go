@@ -62,7 +62,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 	require.Equal(t, names, gotNames)
 }
 
-func allRecords() []Record {
+func sampleRecordsOfEveryKind() []Record {
 	return []Record{
 		EpochRecord{Epoch: 3, Changed: 9}, EpochRecord{Gone: true},
 		GroupRecord{Began: 3, RetentionMs: 4}, GroupRecord{Gone: true},
@@ -80,7 +80,7 @@ func allRecords() []Record {
 }
 
 func TestRecordsRoundTrip(t *testing.T) {
-	for _, rec := range allRecords() {
+	for _, rec := range sampleRecordsOfEveryKind() {
 		key, value := EncodeRecord("grp", rec)
 		group, got, err := DecodeRecord(key, value)
 		require.NoError(t, err)
@@ -106,7 +106,7 @@ func TestDecodeRecordSkipsUnknownKindsAndRejectsNewerVersions(t *testing.T) {
 }
 
 func FuzzRecord(f *testing.F) {
-	for _, rec := range allRecords() {
+	for _, rec := range sampleRecordsOfEveryKind() {
 		key, value := EncodeRecord("grp", rec)
 		f.Add(key, value)
 	}

@@ -32,18 +32,18 @@ import (
 // known kind with a newer version or with trailing bytes. Any change to the format needs a new
 // value version.
 const (
-	kindEpoch       = 3
-	kindTopics      = 4
-	kindMember      = 5
-	kindTargetEpoch = 6
-	kindTarget      = 7
-	kindCurrent     = 8
-	kindGroup       = 9
-	kindOptions     = 10
-	kindBarrier     = 0x7ffe // no content; once it is committed, so are all earlier records
+	recordKindGroupEpoch        = 3
+	recordKindTopics            = 4
+	recordKindMember            = 5
+	recordKindTargetEpoch       = 6
+	recordKindTargetAssignment  = 7
+	recordKindCurrentAssignment = 8
+	recordKindGroup             = 9
+	recordKindMemberOptions     = 10
+	recordKindBarrier           = 0x7ffe // no content; once it is committed, so are all earlier records
 
-	valueVersion  = 1
-	memberVersion = 2 // version of kindMember; version 2 added Home
+	recordValueVersion  = 1
+	memberRecordVersion = 2 // version of recordKindMember; version 2 added Home
 )
 
 // ErrRecord is wrapped by the errors for group records that cannot be decoded.
@@ -60,27 +60,27 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 		}
 		return key, value
 	case EpochRecord:
-		key = encodeKey(kindEpoch, group, "")
+		key = encodeKey(recordKindGroupEpoch, group, "")
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.Int32(int32(rec.Epoch))
 		w.Int64(rec.Changed)
 	case GroupRecord:
-		key = encodeKey(kindGroup, group, "")
+		key = encodeKey(recordKindGroup, group, "")
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.Int64(int64(rec.Began))
 		w.Int64(rec.RetentionMs)
 	case TopicsRecord:
-		key = encodeKey(kindTopics, group, "")
+		key = encodeKey(recordKindTopics, group, "")
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.Count(len(rec.Topics))
 		for _, t := range rec.Topics {
 			w.String(t.Name)
@@ -88,11 +88,11 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 			w.Int32(int32(t.Partitions))
 		}
 	case MemberRecord:
-		key = encodeKey(kindMember, group, rec.Member)
+		key = encodeKey(recordKindMember, group, rec.Member)
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(memberVersion)
+		w.Int16(memberRecordVersion)
 		w.Int64(rec.Joined)
 		encodeStrings(w, rec.Topics)
 		w.Int32(rec.SessionMs)
@@ -101,34 +101,34 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 		w.String(rec.Client)
 		rec.Home.encode(w)
 	case OptionsRecord:
-		key = encodeKey(kindOptions, group, rec.Member)
+		key = encodeKey(recordKindMemberOptions, group, rec.Member)
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.String(rec.Instance)
 		w.Bool(rec.Away)
 		w.String(rec.Assignor)
 	case TargetEpochRecord:
-		key = encodeKey(kindTargetEpoch, group, "")
+		key = encodeKey(recordKindTargetEpoch, group, "")
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.Int32(int32(rec.Epoch))
 	case TargetRecord:
-		key = encodeKey(kindTarget, group, rec.Member)
+		key = encodeKey(recordKindTargetAssignment, group, rec.Member)
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		partition.EncodeIDs(w, rec.Partitions)
 	case CurrentRecord:
-		key = encodeKey(kindCurrent, group, rec.Member)
+		key = encodeKey(recordKindCurrentAssignment, group, rec.Member)
 		if rec.Gone {
 			return key, nil
 		}
-		w.Int16(valueVersion)
+		w.Int16(recordValueVersion)
 		w.Int64(int64(rec.Version))
 		w.Int32(int32(rec.Epoch))
 		w.Int32(int32(rec.Previous))
@@ -159,7 +159,7 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 	switch {
 	case kind == offsets.KeyVersion:
 		return decodeCommit(key, value)
-	case kind < kindEpoch || kind > kindOptions:
+	case kind < recordKindGroupEpoch || kind > recordKindMemberOptions:
 		return "", nil, nil
 	}
 	group, member, err := decodeKey(kind, key[2:])
@@ -167,12 +167,12 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 		return "", nil, err
 	}
 	if value == nil {
-		return group, tombstone(kind, member), nil
+		return group, tombstoneRecord(kind, member), nil
 	}
 	r := wire.NewReader(value)
-	v, newest := r.Int16(), int16(valueVersion)
-	if kind == kindMember {
-		newest = memberVersion
+	v, newest := r.Int16(), int16(recordValueVersion)
+	if kind == recordKindMember {
+		newest = memberRecordVersion
 	}
 	if r.Err() == nil && (v < 1 || v > newest) {
 		return "", nil, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, kind, v, newest)
@@ -202,29 +202,29 @@ func decodeCommit(key, value []byte) (string, Record, error) {
 
 func decodeValue(r *wire.Reader, kind, version int16, member string) Record {
 	switch kind {
-	case kindEpoch:
+	case recordKindGroupEpoch:
 		return EpochRecord{Epoch: GroupEpoch(r.Int32()), Changed: r.Int64()}
-	case kindGroup:
+	case recordKindGroup:
 		return GroupRecord{Began: log.Offset(r.Int64()), RetentionMs: r.Int64()}
-	case kindTopics:
+	case recordKindTopics:
 		return TopicsRecord{Topics: wire.List(r, maxTopics, 21, func() Topic {
-			return Topic{Name: r.String(maxName), ID: r.ID(), Partitions: int(r.Int32())}
+			return Topic{Name: r.String(maxDecodedNameBytes), ID: r.ID(), Partitions: int(r.Int32())}
 		})}
-	case kindMember:
+	case recordKindMember:
 		rec := MemberRecord{
 			Member: member, Joined: r.Int64(), Topics: decodeStrings(r, maxTopics),
-			SessionMs: r.Int32(), RebalanceMs: r.Int32(), Rack: r.String(maxName), Client: r.String(maxName),
+			SessionMs: r.Int32(), RebalanceMs: r.Int32(), Rack: r.String(maxDecodedNameBytes), Client: r.String(maxDecodedNameBytes),
 		}
-		if version >= memberVersion {
+		if version >= memberRecordVersion {
 			rec.Home = decodeHome(r)
 		}
 		return rec
-	case kindOptions:
-		return OptionsRecord{Member: member, Instance: r.String(maxName), Away: r.Bool(), Assignor: r.String(maxName)}
-	case kindTargetEpoch:
+	case recordKindMemberOptions:
+		return OptionsRecord{Member: member, Instance: r.String(maxDecodedNameBytes), Away: r.Bool(), Assignor: r.String(maxDecodedNameBytes)}
+	case recordKindTargetEpoch:
 		return TargetEpochRecord{Epoch: GroupEpoch(r.Int32())}
-	case kindTarget:
-		return TargetRecord{Member: member, Partitions: partition.DecodeIDs(r, maxList)}
+	case recordKindTargetAssignment:
+		return TargetRecord{Member: member, Partitions: partition.DecodeIDs(r, maxListLength)}
 	default:
 		return CurrentRecord{
 			Member: member, Version: Version(r.Int64()), Epoch: MemberEpoch(r.Int32()), Previous: MemberEpoch(r.Int32()),
@@ -233,21 +233,21 @@ func decodeValue(r *wire.Reader, kind, version int16, member string) Record {
 	}
 }
 
-func tombstone(kind int16, member string) Record {
+func tombstoneRecord(kind int16, member string) Record {
 	switch kind {
-	case kindEpoch:
+	case recordKindGroupEpoch:
 		return EpochRecord{Gone: true}
-	case kindGroup:
+	case recordKindGroup:
 		return GroupRecord{Gone: true}
-	case kindTopics:
+	case recordKindTopics:
 		return TopicsRecord{Gone: true}
-	case kindMember:
+	case recordKindMember:
 		return MemberRecord{Gone: true, Member: member}
-	case kindOptions:
+	case recordKindMemberOptions:
 		return OptionsRecord{Gone: true, Member: member}
-	case kindTargetEpoch:
+	case recordKindTargetEpoch:
 		return TargetEpochRecord{Gone: true}
-	case kindTarget:
+	case recordKindTargetAssignment:
 		return TargetRecord{Gone: true, Member: member}
 	default:
 		return CurrentRecord{Gone: true, Member: member}
@@ -256,26 +256,26 @@ func tombstone(kind int16, member string) Record {
 
 // barrierRecord returns a record without content, which DecodeRecord skips.
 func barrierRecord(timestamp int64) log.Record {
-	return log.Record{Timestamp: timestamp, Key: encodeKey(kindBarrier, "", "")}
+	return log.Record{Timestamp: timestamp, Key: encodeKey(recordKindBarrier, "", "")}
 }
 
-func isMemberKind(kind int16) bool {
-	return kind == kindMember || kind == kindTarget || kind == kindCurrent || kind == kindOptions
+func isPerMemberRecordKind(kind int16) bool {
+	return kind == recordKindMember || kind == recordKindTargetAssignment || kind == recordKindCurrentAssignment || kind == recordKindMemberOptions
 }
 
 func encodeKey(kind int16, group, member string) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(kind))
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(group))), group...)
-	if isMemberKind(kind) {
+	if isPerMemberRecordKind(kind) {
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(member))), member...)
 	}
 	return b
 }
 
 func decodeKey(kind int16, b []byte) (group, member string, err error) {
-	group, b, ok := cutString(b)
-	if ok && isMemberKind(kind) {
-		member, b, ok = cutString(b)
+	group, b, ok := cutLengthPrefixedString(b)
+	if ok && isPerMemberRecordKind(kind) {
+		member, b, ok = cutLengthPrefixedString(b)
 	}
 	if !ok || len(b) > 0 {
 		return "", "", fmt.Errorf("%w: key of kind %d", ErrRecord, kind)
@@ -283,7 +283,7 @@ func decodeKey(kind int16, b []byte) (group, member string, err error) {
 	return group, member, nil
 }
 
-func cutString(b []byte) (s string, rest []byte, ok bool) {
+func cutLengthPrefixedString(b []byte) (s string, rest []byte, ok bool) {
 	if len(b) < 2 {
 		return "", nil, false
 	}
@@ -303,7 +303,7 @@ func encodeAssignedPartitions(w *wire.Writer, all []AssignedPartition) {
 }
 
 func decodeAssignedPartitions(r *wire.Reader) []AssignedPartition {
-	return wire.List(r, maxList, 24, func() AssignedPartition {
+	return wire.List(r, maxListLength, 24, func() AssignedPartition {
 		return AssignedPartition{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
 	})
 }

@@ -14,16 +14,16 @@ import (
 
 var goldenTopic = partition.UUID{0xa1, 15: 0xa2}
 
-func goldenID(n int) partition.ID {
+func goldenPartitionID(n int) partition.ID {
 	return partition.ID{Topic: goldenTopic, Partition: partition.PartitionID(n)}
 }
 
 const goldenTopicHex = "a10000000000000000000000000000a2"
 
 // goldenRecords pins the encoding of every record kind, for group g. Existing data directories
-// contain these bytes. If TestRecordGolden fails, introduce a new value version and add an entry
-// for it; never edit an entry. All fields of a record have distinct values, so that a codec that
-// swaps two fields fails.
+// contain these bytes. If TestRecordEncodingMatchesGoldenBytes fails, introduce a new value version
+// and add an entry for it; never edit an entry. All fields of a record have distinct values, so
+// that a codec that swaps two fields fails.
 var goldenRecords = []struct {
 	rec        Record
 	key, value string
@@ -56,18 +56,18 @@ var goldenRecords = []struct {
 	rec: TargetEpochRecord{Epoch: 7},
 	key: "0006 0001 67", value: "0001 00000007",
 }, {
-	rec: TargetRecord{Member: "m", Partitions: []partition.ID{goldenID(8)}},
+	rec: TargetRecord{Member: "m", Partitions: []partition.ID{goldenPartitionID(8)}},
 	key: "0007 0001 67 0001 6d", value: "0001 01" + goldenTopicHex + "00000008",
 }, {
 	rec: CurrentRecord{
 		Member: "m", Version: 10, Epoch: 12, Previous: 11, State: Unrevoked,
-		Assigned: []AssignedPartition{{goldenID(13), 14}}, Pending: []AssignedPartition{{goldenID(15), 16}},
+		Assigned: []AssignedPartition{{goldenPartitionID(13), 14}}, Pending: []AssignedPartition{{goldenPartitionID(15), 16}},
 	},
 	key: "0008 0001 67 0001 6d",
 	value: "0001 000000000000000a 0000000c 0000000b 01" +
 		"01" + goldenTopicHex + "0000000d 0000000e" + "01" + goldenTopicHex + "0000000f 00000010",
 }, {
-	rec:   CommitRecord{Partition: goldenID(17), Commit: &offsets.Commit{Offset: 18, Epoch: 19, Metadata: "x", Timestamp: 20}},
+	rec:   CommitRecord{Partition: goldenPartitionID(17), Commit: &offsets.Commit{Offset: 18, Epoch: 19, Metadata: "x", Timestamp: 20}},
 	key:   "0001 0001 67 0020" + hex.EncodeToString([]byte(goldenTopicHex)) + "00000011",
 	value: "0003 0000000000000012 00000013 0001 78 0000000000000014",
 }}
@@ -78,7 +78,7 @@ func unhex(t *testing.T, s string) []byte {
 	return b
 }
 
-func TestRecordGolden(t *testing.T) {
+func TestRecordEncodingMatchesGoldenBytes(t *testing.T) {
 	pinned := map[reflect.Type]bool{}
 	for _, g := range goldenRecords {
 		key, value := unhex(t, g.key), unhex(t, g.value)
@@ -94,7 +94,7 @@ func TestRecordGolden(t *testing.T) {
 		require.Equal(t, hex.EncodeToString(key), hex.EncodeToString(gotKey), "key of %T", g.rec)
 		require.Equal(t, hex.EncodeToString(value), hex.EncodeToString(gotValue), "value of %T", g.rec)
 	}
-	for _, rec := range allRecords() {
+	for _, rec := range sampleRecordsOfEveryKind() {
 		require.True(t, pinned[reflect.TypeOf(rec)], "the bytes of %T are not pinned", rec)
 	}
 	require.Equal(t, "7ffe0000", hex.EncodeToString(barrierRecord(0).Key))

@@ -17,9 +17,9 @@ func IsRequeueTopic(group, topic string) bool {
 	return ok && (rest == "" || len(rest) == 17 && strings.TrimRight(rest, "0123456789abcdef") == "-")
 }
 
-// assignGroup is like runAssignor, but balances the group's requeue topics separately. They are
-// nearly always empty, so they must not count towards a member's load.
-func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic) ([][]partition.ID, error) {
+// assignGroupPartitions is like runAssignor, but balances the group's requeue topics separately.
+// They are nearly always empty, so they must not count towards a member's load.
+func assignGroupPartitions(group string, a Assignor, members []Subscriber, topics []Topic) ([][]partition.ID, error) {
 	var regular, requeue []Topic
 	for _, t := range topics {
 		if t.Partitions == 1 && IsRequeueTopic(group, t.Name) {
@@ -32,7 +32,7 @@ func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic)
 		return runAssignor(a, members, topics)
 	}
 	visible := slices.Clone(members)
-	for i, target := range previousTargets(members, regular) {
+	for i, target := range previousTargetAssignments(members, regular) {
 		visible[i].Target = target
 	}
 	targets, err := runAssignor(a, visible, regular)
@@ -40,15 +40,15 @@ func assignGroup(group string, a Assignor, members []Subscriber, topics []Topic)
 		return nil, err
 	}
 	for i, ids := range (Uniform{}).Assign(members, requeue) {
-		targets[i] = sorted(slices.Concat(targets[i], ids))
+		targets[i] = sortedPartitionSet(slices.Concat(targets[i], ids))
 	}
 	return targets, nil
 }
 
-// markReset removes the leader epoch, which Kafka's tools may send, from a non-member's commit to
-// the group's ".again" topic. Handlers recognize an offset reset by the missing epoch, and do not
-// let it skip requeued dead letters.
-func markReset(r offsets.CommitRequest, meta Metadata) offsets.CommitRequest {
+// clearRequeueEpochOnOffsetReset removes the leader epoch, which Kafka's tools may send, from a
+// non-member's commit to the group's ".again" topic. Handlers recognize an offset reset by the
+// missing epoch, and do not let it skip requeued dead letters.
+func clearRequeueEpochOnOffsetReset(r offsets.CommitRequest, meta Metadata) offsets.CommitRequest {
 	if r.MemberEpoch > offsets.NoMember {
 		return r
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// reportWaitAfter is how long a group waits for a revocation before the wait is reported. Most
-// partitions move much faster.
-const reportWaitAfter = time.Second
+// slowRevocationThreshold is how long a group waits for a revocation before the wait is reported.
+// Most partitions move much faster.
+const slowRevocationThreshold = time.Second
 
 // A Waiting describes a member that still holds partitions which are meant for other members. Until
 // is when the group will stop waiting and fence it.
@@ -37,36 +37,36 @@ type revocationWait struct {
 }
 
 // trackRevocationWait reports the blocking members in the step's output once the group has waited
-// for reportWaitAfter. Each wait is reported only once.
+// for slowRevocationThreshold. Each wait is reported only once.
 func (c *Coordinator) trackRevocationWait() {
-	holders := c.blockingMembers()
+	holders := c.membersBlockingRebalance()
 	switch {
 	case len(holders) == 0:
 		c.revocationWait = revocationWait{}
 	case c.revocationWait.since.IsZero():
 		c.revocationWait.since = c.now
-	case !c.revocationWait.reported && !c.now.Before(c.revocationWait.since.Add(reportWaitAfter)):
+	case !c.revocationWait.reported && !c.now.Before(c.revocationWait.since.Add(slowRevocationThreshold)):
 		c.revocationWait.reported = true
 		for _, id := range holders {
 			m := c.members[id]
-			c.out.Waiting = append(c.out.Waiting, Waiting{
-				Member: id, Client: m.record.Client, Broker: int32(m.record.Home.Broker), Until: earlier(m.sessionDeadline, m.revokeDeadline),
+			c.stepOutput.Waiting = append(c.stepOutput.Waiting, Waiting{
+				Member: id, Client: m.record.Client, Broker: int32(m.record.Home.Broker), Until: earlierDeadline(m.sessionDeadline, m.revokeDeadline),
 			})
 		}
 	}
 }
 
-// blockingMembers returns the sorted IDs of the members that hold partitions for which other
-// members are waiting.
-func (c *Coordinator) blockingMembers() []string {
+// membersBlockingRebalance returns the sorted IDs of the members that hold partitions for which
+// other members are waiting.
+func (c *Coordinator) membersBlockingRebalance() []string {
 	var holders []string
 	for _, id := range c.memberIDs {
 		m := c.members[id]
-		if m.current.State != Unreleased {
+		if m.currentAssignment.State != Unreleased {
 			continue
 		}
-		for _, p := range minus(m.target, partitionIDs(m.current.Assigned)) {
-			if owner, owned := c.owners[p]; owned && owner != id {
+		for _, p := range subtractPartitions(m.targetAssignment, partitionIDs(m.currentAssignment.Assigned)) {
+			if owner, owned := c.memberIDByPartition[p]; owned && owner != id {
 				holders = append(holders, owner)
 			}
 		}
@@ -75,11 +75,11 @@ func (c *Coordinator) blockingMembers() []string {
 	return slices.Compact(holders)
 }
 
-// waitReportTime returns when the current wait must be reported, or zero if there is nothing to
-// report.
-func (c *Coordinator) waitReportTime() time.Time {
+// slowRevocationReportTime returns when the current wait must be reported, or zero if there is
+// nothing to report.
+func (c *Coordinator) slowRevocationReportTime() time.Time {
 	if c.revocationWait.since.IsZero() || c.revocationWait.reported {
 		return time.Time{}
 	}
-	return c.revocationWait.since.Add(reportWaitAfter)
+	return c.revocationWait.since.Add(slowRevocationThreshold)
 }

@@ -41,36 +41,38 @@ type Service struct {
 	meta   Metadata
 	wakeup chan struct{} // capacity 1; makes Run recompute its next tick
 
-	mu       sync.Mutex // guards queue and draining; held only briefly
-	queue    []func()
-	draining bool // a goroutine is running the queued tasks
+	mu            sync.Mutex // guards taskQueue and drainingTasks; held only briefly
+	taskQueue     []func()
+	drainingTasks bool // a goroutine is running the queued tasks
 
 	// Only tasks may access the following fields.
-	term            *term // nil while not serving
+	currentTerm     *coordinatorTerm // nil while not serving
 	unavailableCode partition.Code
 	lastToken       uint64
 	pendingCalls    map[uint64]chan callResult
-	hasAppended     bool // an append was attempted, so the log may have uncommitted records
+	appendAttempted bool // an append was attempted, so the log may have uncommitted records
 }
 
-// A term is the period from one load of the coordinators to the next, together with its state.
-type term struct {
-	ctx         context.Context // canceled when the term ends
-	cancel      context.CancelFunc
-	groups      map[string]*Coordinator
-	timers      timerHeap
-	appendedEnd log.Offset // offset after the last appended record
-	backlog     backlog
+// A coordinatorTerm is the period from one load of the coordinators to the next, together with its
+// state.
+type coordinatorTerm struct {
+	ctx               context.Context // canceled when the term ends
+	cancel            context.CancelFunc
+	groups            map[string]*Coordinator
+	tickTimers        timerHeap
+	appendedEndOffset log.Offset // offset after the last appended record
+	backlog           appendBacklog
 
-	mu           sync.Mutex
-	committedEnd log.Offset // guarded by mu; all records below it are known to be committed
+	mu                 sync.Mutex
+	committedEndOffset log.Offset // guarded by mu; all records below it are known to be committed
 }
 
-// A callResult is a response that may be returned once all records below end are committed.
+// A callResult is a response that may be returned once all records below requiredEndOffset are
+// committed.
 type callResult struct {
-	response any
-	term     *term // nil if the response may be returned immediately
-	end      log.Offset
+	response          any
+	term              *coordinatorTerm // nil if the response may be returned immediately
+	requiredEndOffset log.Offset
 }
 
 // NewService returns a Service that responds with NotCoordinator until Run is called. A broker must
@@ -93,11 +95,11 @@ func (s *Service) Run(ctx context.Context) error {
 	lastLogged := "" // suppresses repeated logging of the same error
 	for backoff := minRetryBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
 		s.runTask(func() { s.unavailableCode = partition.CoordinatorLoading })
-		t, err := s.load(ctx)
+		t, err := s.loadCoordinators(ctx)
 		if err == nil {
 			backoff, lastLogged = minRetryBackoff, ""
 			s.runTask(func() { s.beginTerm(t) })
-			s.serve(t)
+			s.runTickLoop(t)
 		} else if ctx.Err() == nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
 			level := slog.LevelWarn
@@ -114,14 +116,14 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// load builds a new term from all committed records. Records that this Service appended earlier may
-// be in the log but not yet committed. It first waits for those, behind a barrier record, so that
-// they cannot become visible after the load.
-func (s *Service) load(ctx context.Context) (*term, error) {
+// loadCoordinators builds a new term from all committed records. Records that this Service appended
+// earlier may be in the log but not yet committed. It first waits for those, behind a barrier
+// record, so that they cannot become visible after the load.
+func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error) {
 	var end log.Offset
 	var err error
 	s.runTask(func() {
-		if s.hasAppended {
+		if s.appendAttempted {
 			end, err = s.store.Append([]log.Record{barrierRecord(time.Now().UnixMilli())})
 		}
 	})
@@ -133,7 +135,7 @@ func (s *Service) load(ctx context.Context) (*term, error) {
 			return nil, err
 		}
 	}
-	t := &term{groups: map[string]*Coordinator{}}
+	t := &coordinatorTerm{groups: map[string]*Coordinator{}}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	err = s.store.Scan(ctx, func(r log.Record) error {
 		group, rec, err := DecodeRecord(r.Key, r.Value)
@@ -148,8 +150,8 @@ func (s *Service) load(ctx context.Context) (*term, error) {
 	return t, err
 }
 
-// serve ticks each group when it is due, until the term ends.
-func (s *Service) serve(t *term) {
+// runTickLoop ticks each group when it is due, until the term ends.
+func (s *Service) runTickLoop(t *coordinatorTerm) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -182,9 +184,9 @@ func (s *Service) runTask(task func()) {
 // heartbeat interval ends.
 func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatResponse {
 	errorResponse := func(code partition.Code) any { return HeartbeatResponse{Code: code} }
-	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
-			s.step(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
+			s.stepCoordinator(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
 			return
 		}
 		s.queueReply(t, token, HeartbeatResponse{Code: partition.UnknownMember})
@@ -194,12 +196,12 @@ func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatRe
 // Commit commits offsets for a group.
 func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.CommitResponse {
 	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
-	if r.Group == "" || len(r.Group) > maxName {
+	if r.Group == "" || len(r.Group) > maxDecodedNameBytes {
 		return offsets.CommitResponse{Code: partition.Malformed}
 	}
-	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
-			s.step(t, r.Group, c, Commit{Token: token, Request: markReset(r, s.meta)})
+			s.stepCoordinator(t, r.Group, c, Commit{Token: token, Request: clearRequeueEpochOnOffsetReset(r, s.meta)})
 			return
 		}
 		s.queueReply(t, token, offsets.CommitResponse{Code: partition.UnknownMember})
@@ -209,19 +211,19 @@ func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.C
 // Fetch returns a group's commits. An unknown group has none.
 func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.FetchResponse {
 	errorResponse := func(code partition.Code) any { return offsets.FetchResponse{Code: code} }
-	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
 		c := t.coordinator(s.cfg.Config, r.Group, false)
 		if c == nil {
 			c = NewCoordinator(r.Group, s.cfg.Config)
 		}
-		s.queueReply(t, token, s.markYoungerPartitions(c, c.Fetch(r)))
+		s.queueReply(t, token, s.markPartitionsCreatedAfterGroup(c, c.Fetch(r)))
 	}).(offsets.FetchResponse)
 }
 
 // Describe returns the state of a group.
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 	errorResponse := func(code partition.Code) any { return DescribeResponse{Code: code} }
-	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil {
 			s.queueReply(t, token, DescribeResponse{Info: c.Info()})
 			return
@@ -233,7 +235,7 @@ func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 // List returns the names of the groups that have members or commits.
 func (s *Service) List(ctx context.Context) ListResponse {
 	errorResponse := func(code partition.Code) any { return ListResponse{Code: code} }
-	return s.call(ctx, errorResponse, func(t *term, token uint64) {
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
 		names := slices.Sorted(maps.Keys(t.groups))
 		s.queueReply(t, token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
 	}).(ListResponse)
@@ -242,31 +244,31 @@ func (s *Service) List(ctx context.Context) ListResponse {
 // MetadataChanged notifies the Service that the cluster metadata may have changed.
 func (s *Service) MetadataChanged() {
 	s.submitTask(func() {
-		if t := s.term; t != nil {
+		if t := s.currentTerm; t != nil {
 			s.refreshMetadata(t)
 		}
 	})
 }
 
-// call runs do as a task with a new token, waits for the response with that token, and then waits
-// until the records that the response depends on are committed. On failure it returns the response
-// that errorResponse builds.
-func (s *Service) call(ctx context.Context, errorResponse func(partition.Code) any, do func(t *term, token uint64)) any {
+// callCoordinator runs do as a task with a new token, waits for the response with that token, and
+// then waits until the records that the response depends on are committed. On failure it returns
+// the response that errorResponse builds.
+func (s *Service) callCoordinator(ctx context.Context, errorResponse func(partition.Code) any, do func(t *coordinatorTerm, token uint64)) any {
 	done := make(chan callResult, 1) // buffered, so that a task never blocks on a caller
 	var token uint64
 	s.submitTask(func() {
-		if s.term == nil {
+		if s.currentTerm == nil {
 			done <- callResult{response: errorResponse(s.unavailableCode)}
 			return
 		}
 		s.lastToken++
 		token = s.lastToken
 		s.pendingCalls[token] = done
-		do(s.term, token)
+		do(s.currentTerm, token)
 	})
 	select {
 	case result := <-done:
-		if result.response == nil || !s.awaitCommit(ctx, result) {
+		if result.response == nil || !s.awaitRecordsCommitted(ctx, result) {
 			return errorResponse(partition.NotCoordinator)
 		}
 		return result.response
@@ -276,15 +278,15 @@ func (s *Service) call(ctx context.Context, errorResponse func(partition.Code) a
 	}
 }
 
-// awaitCommit waits until the records that a result depends on are committed, and reports whether
-// the result may be returned. If the store fails, it ends the term.
-func (s *Service) awaitCommit(ctx context.Context, result callResult) bool {
+// awaitRecordsCommitted waits until the records that a result depends on are committed, and reports
+// whether the result may be returned. If the store fails, it ends the term.
+func (s *Service) awaitRecordsCommitted(ctx context.Context, result callResult) bool {
 	t := result.term
 	if t == nil {
 		return true
 	}
 	t.mu.Lock()
-	committed := result.end <= t.committedEnd
+	committed := result.requiredEndOffset <= t.committedEndOffset
 	t.mu.Unlock()
 	if committed {
 		return t.ctx.Err() == nil
@@ -292,11 +294,11 @@ func (s *Service) awaitCommit(ctx context.Context, result callResult) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	err := s.store.Wait(ctx, result.end)
+	err := s.store.Wait(ctx, result.requiredEndOffset)
 	switch {
 	case err == nil:
 		t.mu.Lock()
-		t.committedEnd = max(t.committedEnd, result.end)
+		t.committedEndOffset = max(t.committedEndOffset, result.requiredEndOffset)
 		t.mu.Unlock()
 		return t.ctx.Err() == nil
 	case ctx.Err() == nil:
@@ -308,18 +310,18 @@ func (s *Service) awaitCommit(ctx context.Context, result callResult) bool {
 // submitTask queues a task. If no other goroutine is draining the queue, the caller drains it.
 func (s *Service) submitTask(task func()) {
 	s.mu.Lock()
-	s.queue = append(s.queue, task)
-	drain := !s.draining
-	s.draining = true
+	s.taskQueue = append(s.taskQueue, task)
+	drain := !s.drainingTasks
+	s.drainingTasks = true
 	s.mu.Unlock()
 	if !drain {
 		return // the draining goroutine checks the queue again before it stops
 	}
 	for {
 		s.mu.Lock()
-		work := s.queue
-		s.queue = nil
-		s.draining = len(work) > 0
+		work := s.taskQueue
+		s.taskQueue = nil
+		s.drainingTasks = len(work) > 0
 		s.mu.Unlock()
 		if len(work) == 0 {
 			return
@@ -332,9 +334,9 @@ func (s *Service) submitTask(task func()) {
 
 // The methods below may be called only from tasks.
 
-// step passes one input to a coordinator and performs the resulting actions.
-func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
-	if s.term != t {
+// stepCoordinator passes one input to a coordinator and performs the resulting actions.
+func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinator, in Input) {
+	if s.currentTerm != t {
 		return
 	}
 	now := time.Now()
@@ -349,13 +351,13 @@ func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
 			t.backlog.replies = append(t.backlog.replies, r)
 		}
 	}
-	if !t.backlog.blocked {
+	if !t.backlog.awaitingRetry {
 		s.flushBacklog(t)
 	}
-	if s.term != t {
+	if s.currentTerm != t {
 		return
 	}
-	s.logWaiting(name, out.Waiting)
+	s.logMembersBlockingRebalance(name, out.Waiting)
 	if out.Fault != nil {
 		s.cfg.Logger.Error("group assignor failed; members keep their partitions", "group", name, "error", out.Fault)
 	}
@@ -365,29 +367,29 @@ func (s *Service) step(t *term, name string, c *Coordinator, in Input) {
 	if c.Gone() {
 		delete(t.groups, name)
 	}
-	if t.timers.set(name, out.Wake) {
-		s.wakeRun()
+	if t.tickTimers.setDeadline(name, out.Wake) {
+		s.wakeTickLoop()
 	}
 }
 
 // tickDueGroups ticks each due group once, and returns when it must be called next. All heartbeats
 // that arrived before receivedUntil have been handled.
-func (s *Service) tickDueGroups(t *term, receivedUntil time.Time) (next time.Time) {
+func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (next time.Time) {
 	var due []string
 	for now := time.Now(); ; {
 		var name string
-		if name, next = t.timers.popDue(now); name == "" {
+		if name, next = t.tickTimers.popDue(now); name == "" {
 			break
 		}
 		due = append(due, name)
 	}
-	if t.backlog.blocked {
+	if t.backlog.awaitingRetry {
 		s.flushBacklog(t)
-		next = earlier(next, time.Now().Add(backlogRetryInterval))
+		next = earlierDeadline(next, time.Now().Add(backlogRetryInterval))
 	}
 	for _, name := range due {
 		if c := t.groups[name]; c != nil {
-			s.step(t, name, c, Tick{Heard: receivedUntil}) // wakes Run if the group needs a tick before next
+			s.stepCoordinator(t, name, c, Tick{Heard: receivedUntil}) // wakes Run if the group needs a tick before next
 		}
 	}
 	return next
@@ -395,23 +397,23 @@ func (s *Service) tickDueGroups(t *term, receivedUntil time.Time) (next time.Tim
 
 // endTerm ends a term and fails the waiting calls with NotCoordinator. The Service may later reload
 // and serve again.
-func (s *Service) endTerm(t *term, operation string, err error) {
-	if s.term != t {
+func (s *Service) endTerm(t *coordinatorTerm, operation string, err error) {
+	if s.currentTerm != t {
 		return
 	}
 	if err != nil {
 		s.cfg.Logger.Warn("group coordinators dropped; loading them again", "after", operation, "error", err)
 	}
-	s.term, s.unavailableCode = nil, partition.NotCoordinator
+	s.currentTerm, s.unavailableCode = nil, partition.NotCoordinator
 	t.cancel()
 	for _, token := range slices.Sorted(maps.Keys(s.pendingCalls)) {
 		s.pendingCalls[token] <- callResult{}
 		delete(s.pendingCalls, token)
 	}
-	s.wakeRun()
+	s.wakeTickLoop()
 }
 
-func (s *Service) wakeRun() {
+func (s *Service) wakeTickLoop() {
 	select {
 	case s.wakeup <- struct{}{}:
 	default:

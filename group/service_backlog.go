@@ -8,16 +8,17 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A backlog queues the batches that the store has not accepted yet, in order, together with the
-// replies that depend on them. Meanwhile the groups keep running, and members keep their leases.
-type backlog struct {
-	batches [][]log.Record
-	replies []Reply
-	blocked bool // the store rejected the first batch, which awaits a retry
+// An appendBacklog queues the batches that the store has not accepted yet, in order, together with
+// the replies that depend on them. Meanwhile the groups keep running, and members keep their
+// leases.
+type appendBacklog struct {
+	batches       [][]log.Record
+	replies       []Reply
+	awaitingRetry bool // the store rejected the first batch, which awaits a retry
 }
 
 const (
-	maxBacklog           = 1 << 12 // maximum number of queued batches; exceeding it ends the term
+	maxBacklogBatches    = 1 << 12 // maximum number of queued batches; exceeding it ends the term
 	backlogRetryInterval = 100 * time.Millisecond
 )
 
@@ -29,45 +30,45 @@ func isRetriableAppendError(err error) bool {
 
 // flushBacklog appends the queued batches until the store rejects one. Once all are appended, it
 // sends the queued replies.
-func (s *Service) flushBacklog(t *term) {
+func (s *Service) flushBacklog(t *coordinatorTerm) {
 	b := &t.backlog
 	for len(b.batches) > 0 {
-		s.hasAppended = true
+		s.appendAttempted = true
 		end, err := s.store.Append(b.batches[0])
 		switch {
 		case err == nil:
-			t.appendedEnd, b.blocked = end, false
+			t.appendedEndOffset, b.awaitingRetry = end, false
 			b.batches = b.batches[1:]
 			continue
-		case !isRetriableAppendError(err) || len(b.batches) > maxBacklog:
+		case !isRetriableAppendError(err) || len(b.batches) > maxBacklogBatches:
 			s.endTerm(t, "append", err)
-		case !b.blocked:
-			b.blocked = true
+		case !b.awaitingRetry:
+			b.awaitingRetry = true
 			s.cfg.Logger.Warn("group records not written; trying again", "error", err)
-			s.wakeRun()
+			s.wakeTickLoop()
 		}
 		return
 	}
 	for _, r := range b.replies {
-		s.sendReply(t, r.Token, r.Response, t.appendedEnd)
+		s.sendReply(t, r.Token, r.Response, t.appendedEndOffset)
 	}
 	b.batches, b.replies = nil, nil
 }
 
 // queueReply queues a response to the call with the given token. The response depends on all
 // records written so far.
-func (s *Service) queueReply(t *term, token uint64, response any) {
+func (s *Service) queueReply(t *coordinatorTerm, token uint64, response any) {
 	t.backlog.replies = append(t.backlog.replies, Reply{Token: token, Response: response})
-	if !t.backlog.blocked {
+	if !t.backlog.awaitingRetry {
 		s.flushBacklog(t)
 	}
 }
 
 // sendReply passes a response to the call with the given token. The call returns it once all
 // records below end are committed.
-func (s *Service) sendReply(t *term, token uint64, response any, end log.Offset) {
+func (s *Service) sendReply(t *coordinatorTerm, token uint64, response any, end log.Offset) {
 	if done := s.pendingCalls[token]; done != nil {
 		delete(s.pendingCalls, token)
-		done <- callResult{response: response, term: t, end: end}
+		done <- callResult{response: response, term: t, requiredEndOffset: end}
 	}
 }

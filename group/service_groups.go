@@ -18,16 +18,16 @@ func PartitionOf(group string, partitions int) partition.PartitionID {
 
 // beginTerm starts serving the loaded groups. Their members get a full session timeout, and the
 // groups get the current metadata, which may have changed since their records were written.
-func (s *Service) beginTerm(t *term) {
-	s.term = t
-	s.stepAll(t, func(*Coordinator) Input { return Loaded{} })
+func (s *Service) beginTerm(t *coordinatorTerm) {
+	s.currentTerm = t
+	s.stepAllCoordinators(t, func(*Coordinator) Input { return Loaded{} })
 	s.refreshMetadata(t)
 }
 
 // refreshMetadata passes the current metadata to all groups.
-func (s *Service) refreshMetadata(t *term) {
+func (s *Service) refreshMetadata(t *coordinatorTerm) {
 	brokers := s.meta.Brokers()
-	s.stepAll(t, func(c *Coordinator) Input {
+	s.stepAllCoordinators(t, func(c *Coordinator) Input {
 		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
 			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})
 			return ok
@@ -36,10 +36,10 @@ func (s *Service) refreshMetadata(t *term) {
 	})
 }
 
-// markYoungerPartitions sets Younger for each partition without a commit that was created after the
-// group. If this broker's metadata lacks a partition, it returns CoordinatorLoading so that the
-// member retries.
-func (s *Service) markYoungerPartitions(c *Coordinator, r offsets.FetchResponse) offsets.FetchResponse {
+// markPartitionsCreatedAfterGroup sets Younger for each partition without a commit that was created
+// after the group. If this broker's metadata lacks a partition, it returns CoordinatorLoading so
+// that the member retries.
+func (s *Service) markPartitionsCreatedAfterGroup(c *Coordinator, r offsets.FetchResponse) offsets.FetchResponse {
 	for i, a := range r.Partitions {
 		if a.Found || c.groupRecord == nil {
 			continue
@@ -53,11 +53,11 @@ func (s *Service) markYoungerPartitions(c *Coordinator, r offsets.FetchResponse)
 	return r
 }
 
-// stepAll passes an input to every group, in name order.
-func (s *Service) stepAll(t *term, in func(*Coordinator) Input) {
+// stepAllCoordinators passes an input to every group, in name order.
+func (s *Service) stepAllCoordinators(t *coordinatorTerm, in func(*Coordinator) Input) {
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		c := t.groups[name]
-		s.step(t, name, c, in(c))
+		s.stepCoordinator(t, name, c, in(c))
 	}
 }
 
@@ -67,8 +67,8 @@ func (s *Service) cancelCall(token uint64) {
 		return
 	}
 	delete(s.pendingCalls, token)
-	if t := s.term; t != nil {
-		s.stepAll(t, func(*Coordinator) Input { return Forget{Token: token} })
+	if t := s.currentTerm; t != nil {
+		s.stepAllCoordinators(t, func(*Coordinator) Input { return Forget{Token: token} })
 	}
 }
 
@@ -83,8 +83,8 @@ func (s *Service) lookupTopics(names []string) []Topic {
 	return topics
 }
 
-// logWaiting logs the members that are holding up a group's rebalance.
-func (s *Service) logWaiting(group string, waiting []Waiting) {
+// logMembersBlockingRebalance logs the members that are holding up a group's rebalance.
+func (s *Service) logMembersBlockingRebalance(group string, waiting []Waiting) {
 	if len(waiting) == 0 {
 		return
 	}
@@ -100,7 +100,7 @@ func (s *Service) logWaiting(group string, waiting []Waiting) {
 
 // coordinator returns a group's coordinator. If there is none, it creates one if create is set, and
 // returns nil otherwise.
-func (t *term) coordinator(cfg Config, name string, create bool) *Coordinator {
+func (t *coordinatorTerm) coordinator(cfg Config, name string, create bool) *Coordinator {
 	c := t.groups[name]
 	if c == nil && create {
 		c = NewCoordinator(name, cfg)

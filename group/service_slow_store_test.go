@@ -16,7 +16,7 @@ import (
 func startService(t *testing.T, store *memStore) *Service {
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(stop)
-	s := NewService(ServiceConfig{}, store, ridesMetadata)
+	s := NewService(ServiceConfig{}, store, singleTopicMetadata)
 	go func() { _ = s.Run(ctx) }()
 	synctest.Wait()
 	return s
@@ -28,16 +28,16 @@ func joinGroup(t *testing.T, s *Service, group string) HeartbeatRequest {
 	return HeartbeatRequest{Group: group, Member: "m", Epoch: r.Epoch, Version: r.Assignment.Version, Sequence: 2}
 }
 
-func commitOne(t *testing.T, s *Service, group string) partition.Code {
+func commitOneOffset(t *testing.T, s *Service, group string) partition.Code {
 	return s.Commit(t.Context(), offsets.CommitRequest{Group: group, MemberEpoch: offsets.NoMember, Partitions: []offsets.PartitionCommit{{ID: partitionID(1, 0)}}}).Code
 }
 
-func TestSlowCommitDoesNotDelayLeaseRenewal(t *testing.T) {
+func TestSlowLogCommitDoesNotDelayHeartbeatResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memStore{commitDelay: 20 * time.Second}
 		s := startService(t, store)
 		heartbeat := joinGroup(t, s, "g")
-		go commitOne(t, s, "other")
+		go commitOneOffset(t, s, "other")
 		synctest.Wait()
 		began := time.Now()
 		require.Equal(t, partition.OK, s.Heartbeat(t.Context(), heartbeat).Code)
@@ -53,7 +53,7 @@ func TestSlowAppendDoesNotFenceMembers(t *testing.T) {
 		s := startService(t, store)
 		heartbeat := joinGroup(t, s, "g")
 		store.appendDelay = 40 * time.Second
-		go commitOne(t, s, "other")
+		go commitOneOffset(t, s, "other")
 		for range 12 {
 			time.Sleep(3 * time.Second)
 			go s.Heartbeat(t.Context(), heartbeat)
@@ -86,20 +86,20 @@ func TestSessionIncreasesTimeoutAfterLateResponse(t *testing.T) {
 
 // While there are too few in-sync replicas, nothing can be written. Members keep their leases, and
 // pending requests complete as soon as the store accepts appends again.
-func TestLeasesSurviveRetriableAppendErrors(t *testing.T) {
+func TestMembersStayInGroupDuringRetriableAppendErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memStore{}
 		s := startService(t, store)
 		heartbeat := joinGroup(t, s, "g")
-		store.fail(fmt.Errorf("append: %w", partition.NotEnoughReplicas))
+		store.setError(fmt.Errorf("append: %w", partition.NotEnoughReplicas))
 		done := make(chan partition.Code, 1)
-		go func() { done <- commitOne(t, s, "other") }()
+		go func() { done <- commitOneOffset(t, s, "other") }()
 		for range 30 {
 			require.Equal(t, partition.OK, s.Heartbeat(t.Context(), heartbeat).Code)
 			heartbeat.Sequence++
 		}
 		require.Empty(t, done)
-		store.fail(nil)
+		store.setError(nil)
 		time.Sleep(backlogRetryInterval)
 		synctest.Wait()
 		require.Equal(t, partition.OK, <-done)

@@ -64,7 +64,7 @@ func (s *memStore) Scan(_ context.Context, each func(log.Record) error) error {
 	return nil
 }
 
-func (s *memStore) fail(err error) {
+func (s *memStore) setError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
@@ -88,7 +88,7 @@ func (m memTopics) Topic(name string) (partition.UUID, int, bool) {
 	return t.ID, t.Partitions, ok
 }
 
-var ridesMetadata = memTopics{"rides": {ID: partition.UUID{1}, Partitions: 4}}
+var singleTopicMetadata = memTopics{"rides": {ID: partition.UUID{1}, Partitions: 4}}
 
 // runSession is a minimal driver for a Session. It completes every revocation immediately.
 func runSession(ctx context.Context, s *Service, x *Session, observe func(held []partition.ID)) {
@@ -131,7 +131,7 @@ func TestServiceRebalancesWithinOneHeartbeatInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		store := &memStore{commitDelay: time.Millisecond}
-		s := NewService(ServiceConfig{}, store, ridesMetadata)
+		s := NewService(ServiceConfig{}, store, singleTopicMetadata)
 		require.Equal(t, partition.NotCoordinator, s.List(ctx).Code, "before it runs")
 
 		var all sync.WaitGroup
@@ -172,10 +172,10 @@ func TestServiceRebalancesWithinOneHeartbeatInterval(t *testing.T) {
 	})
 }
 
-func TestServiceFailsDelayedHeartbeatsOnShutdown(t *testing.T) {
+func TestServiceFailsPendingHeartbeatsOnShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
-		s := NewService(ServiceConfig{}, &memStore{}, ridesMetadata)
+		s := NewService(ServiceConfig{}, &memStore{}, singleTopicMetadata)
 		var run sync.WaitGroup
 		run.Go(func() { _ = s.Run(ctx) })
 		synctest.Wait()
@@ -204,7 +204,7 @@ func TestServiceDropsCanceledHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		s := NewService(ServiceConfig{}, &memStore{}, ridesMetadata)
+		s := NewService(ServiceConfig{}, &memStore{}, singleTopicMetadata)
 		go func() { _ = s.Run(ctx) }()
 		synctest.Wait()
 		joined := s.Heartbeat(ctx, HeartbeatRequest{Group: "g", Member: "m", Sequence: 1, Topics: []string{"rides"}})
@@ -214,7 +214,7 @@ func TestServiceDropsCanceledHeartbeat(t *testing.T) {
 		require.NotEqual(t, partition.OK, got.Code)
 		synctest.Wait()
 		require.Empty(t, s.pendingCalls)
-		require.Nil(t, s.term.groups["g"].members["m"].delayed)
+		require.Nil(t, s.currentTerm.groups["g"].members["m"].delayedHeartbeat)
 	})
 }
 
@@ -225,7 +225,7 @@ func TestServiceReloadsAfterStoreFailure(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				store := &memStore{commitDelay: time.Millisecond}
-				s := NewService(ServiceConfig{}, store, ridesMetadata)
+				s := NewService(ServiceConfig{}, store, singleTopicMetadata)
 				go func() { _ = s.Run(ctx) }()
 				synctest.Wait()
 				commit := func(offset log.Offset) partition.Code {
@@ -239,12 +239,12 @@ func TestServiceReloadsAfterStoreFailure(t *testing.T) {
 				require.Equal(t, partition.OK, commit(5))
 				boom := errors.New("boom")
 				if appends {
-					store.fail(boom)
+					store.setError(boom)
 				} else {
-					time.AfterFunc(500*time.Microsecond, func() { store.fail(boom) })
+					time.AfterFunc(500*time.Microsecond, func() { store.setError(boom) })
 				}
 				require.Equal(t, partition.NotCoordinator, commit(6), "the outcome is unknown")
-				store.fail(nil)
+				store.setError(nil)
 				time.Sleep(time.Second)
 				got := s.Fetch(ctx, offsets.FetchRequest{Group: "g", MemberEpoch: offsets.NoMember})
 				require.Equal(t, partition.OK, got.Code)
@@ -285,7 +285,7 @@ func TestServiceKeepsNoStateForRejectedRequests(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		store := &memStore{}
-		s := NewService(ServiceConfig{}, store, ridesMetadata)
+		s := NewService(ServiceConfig{}, store, singleTopicMetadata)
 		go func() { _ = s.Run(ctx) }()
 		synctest.Wait()
 		for want, r := range map[partition.Code]HeartbeatRequest{

@@ -42,10 +42,10 @@ type SessionConfig struct {
 }
 
 const (
-	minRetryBackoff = 20 * time.Millisecond // doubles with each consecutive failure
-	maxRetryBackoff = time.Second
-	defaultInterval = 3 * time.Second // a Session uses this until the coordinator sends its interval
-	defaultSession  = 30 * time.Second
+	minRetryBackoff          = 20 * time.Millisecond // doubles with each consecutive failure
+	maxRetryBackoff          = time.Second
+	defaultHeartbeatInterval = 3 * time.Second // a Session uses this until the coordinator sends its interval
+	defaultSessionTimeout    = 30 * time.Second
 )
 
 // A Session is the member's side of the group protocol. It decides which heartbeats to send and
@@ -59,36 +59,36 @@ const (
 type Session struct {
 	cfg SessionConfig
 
-	epoch    MemberEpoch // Join while not a member
-	version  Version     // version of the latest applied assignment
-	assigned []partition.ID
-	owned    []partition.ID // partitions being delivered; a subset of assigned
-	revoking []partition.ID // partitions no longer delivered, but not yet released
+	epoch              MemberEpoch // Join while not a member
+	assignmentVersion  Version     // version of the latest applied assignment
+	assignedPartitions []partition.ID
+	ownedPartitions    []partition.ID // partitions being delivered; a subset of assignedPartitions
+	revokingPartitions []partition.ID // partitions no longer delivered, but not yet released
 
 	leaseEnd       time.Time // delivery must stop at this time
 	revokeDeadline time.Time // all partitions are lost at this time; zero if no revocation is pending
 
-	pace     pace.Pace // adapts the timeout for responses that wait for the coordinator's disk
-	sequence int64     // sequence number of the latest request
-	sentAt   time.Time // when the latest request was sent
-	inFlight bool      // the latest request has no response yet
-	sendAt   time.Time // when the next request is due, unless one is in flight
-	failures int       // consecutive failed requests
+	adaptiveTimeout     pace.Pace // adapts the timeout for responses that wait for the coordinator's disk
+	heartbeatSequence   int64     // sequence number of the latest request
+	lastHeartbeatAt     time.Time // when the latest request was sent
+	heartbeatInFlight   bool      // the latest request has no response yet
+	nextHeartbeatAt     time.Time // when the next request is due, unless one is in flight
+	consecutiveFailures int       // consecutive failed requests
 
-	topicsChanged bool // the coordinator has not confirmed the new subscription yet
+	subscriptionChanged bool // the coordinator has not confirmed the new subscription yet
 
-	interval       time.Duration // as reported by the coordinator, like sessionTimeout
-	sessionTimeout time.Duration
+	heartbeatInterval time.Duration // as reported by the coordinator, like sessionTimeout
+	sessionTimeout    time.Duration
 
-	quitAt time.Time // when the member began to leave, or zero
-	ended  bool
+	leaveStartedAt time.Time // when the member began to leave, or zero
+	ended          bool
 }
 
 // NewSession returns the session of a member that has not joined yet. The first Tick sends the join
 // request.
 func NewSession(c SessionConfig) *Session {
 	c.Topics = slices.Clone(c.Topics)
-	return &Session{cfg: c, interval: defaultInterval, pace: pace.New(pace.OneBatch, defaultInterval)}
+	return &Session{cfg: c, heartbeatInterval: defaultHeartbeatInterval, adaptiveTimeout: pace.New(pace.OneBatch, defaultHeartbeatInterval)}
 }
 
 // ResumeSession returns a session for an existing member whose heartbeats another process has sent
@@ -99,10 +99,10 @@ func NewSession(c SessionConfig) *Session {
 // The member loses its partitions unless the coordinator confirms it within the session timeout.
 func ResumeSession(now time.Time, c SessionConfig, m MemberInfo) *Session {
 	s := NewSession(c)
-	s.epoch, s.sequence = m.Epoch, now.UnixMilli()
-	s.owned = union(sorted(m.Assigned), sorted(m.Revoking))
-	s.assigned = s.owned
-	s.leaseEnd = now.Add(cmp.Or(c.Session, defaultSession))
+	s.epoch, s.heartbeatSequence = m.Epoch, now.UnixMilli()
+	s.ownedPartitions = unionPartitions(sortedPartitionSet(m.Assigned), sortedPartitionSet(m.Revoking))
+	s.assignedPartitions = s.ownedPartitions
+	s.leaseEnd = now.Add(cmp.Or(c.Session, defaultSessionTimeout))
 	return s
 }
 
@@ -117,11 +117,13 @@ func (s *Session) Lease() time.Time { return s.leaseEnd }
 // Holds reports whether a record of the partition may be delivered at now. Call it for every
 // delivery, because the process may have been suspended since the last Tick.
 func (s *Session) Holds(now time.Time, id partition.ID) bool {
-	return s.leaseValid(now) && contains(s.owned, id)
+	return s.leaseValid(now) && containsPartition(s.ownedPartitions, id)
 }
 
 // Held returns the partitions that the member holds, including those that it is revoking.
-func (s *Session) Held() []partition.ID { return union(s.owned, s.revoking) }
+func (s *Session) Held() []partition.ID {
+	return unionPartitions(s.ownedPartitions, s.revokingPartitions)
+}
 
 // Step processes one input and returns the resulting actions.
 func (s *Session) Step(now time.Time, in SessionInput) SessionOutput {
@@ -130,58 +132,58 @@ func (s *Session) Step(now time.Time, in SessionInput) SessionOutput {
 		return out
 	}
 	if s.epoch > Join && !s.leaseValid(now) {
-		s.loseAll(now, &out)
+		s.loseAllPartitions(now, &out)
 	}
 	urgent := false // send a heartbeat immediately
 	switch in := in.(type) {
 	case Tick:
 	case Answered:
-		if in.Sequence == s.sequence && s.inFlight {
+		if in.Sequence == s.heartbeatSequence && s.heartbeatInFlight {
 			s.handleResponse(now, in.Response, &out)
 		}
 	case Unanswered:
-		if in.Sequence == s.sequence && s.inFlight {
+		if in.Sequence == s.heartbeatSequence && s.heartbeatInFlight {
 			s.scheduleRetry(now)
 		}
 	case Revoked:
-		urgent = s.handleRevoked(in.Partitions, &out)
+		urgent = s.handlePartitionsRevoked(in.Partitions, &out)
 	case Subscribe:
-		s.cfg.Topics, s.topicsChanged = in.Topics, true
-		urgent = s.quitAt.IsZero()
+		s.cfg.Topics, s.subscriptionChanged = in.Topics, true
+		urgent = s.leaveStartedAt.IsZero()
 	case Quit:
 		urgent = s.handleQuit(now)
 	default:
 		panic(fmt.Sprintf("group: session input of unknown type %T", in))
 	}
-	s.maybeSend(now, urgent, &out)
-	out.Wake = s.nextWake()
+	s.maybeSendHeartbeat(now, urgent, &out)
+	out.Wake = s.nextTickDeadline()
 	return out
 }
 
 // leaseValid reports whether the member is in the group and has missed neither its lease nor its
 // revocation deadline.
 func (s *Session) leaseValid(now time.Time) bool {
-	return !s.ended && s.epoch > Join && beforeOnBothClocks(now, s.leaseEnd) && (s.revokeDeadline.IsZero() || beforeOnBothClocks(now, s.revokeDeadline))
+	return !s.ended && s.epoch > Join && beforeOnWallAndMonotonicClocks(now, s.leaseEnd) && (s.revokeDeadline.IsZero() || beforeOnWallAndMonotonicClocks(now, s.revokeDeadline))
 }
 
-// loseAll reports all held partitions as lost and schedules a rejoin.
-func (s *Session) loseAll(now time.Time, out *SessionOutput) {
+// loseAllPartitions reports all held partitions as lost and schedules a rejoin.
+func (s *Session) loseAllPartitions(now time.Time, out *SessionOutput) {
 	out.Lost = s.Held()
-	s.epoch, s.version = Join, 0
-	s.assigned, s.owned, s.revoking = nil, nil, nil
+	s.epoch, s.assignmentVersion = Join, 0
+	s.assignedPartitions, s.ownedPartitions, s.revokingPartitions = nil, nil, nil
 	s.revokeDeadline = time.Time{}
-	s.inFlight, s.sendAt = false, now
+	s.heartbeatInFlight, s.nextHeartbeatAt = false, now
 }
 
 func (s *Session) handleResponse(now time.Time, r HeartbeatResponse, out *SessionOutput) {
 	switch r.Code {
 	case partition.OK:
-		s.handleSuccess(now, r, out)
+		s.handleSuccessResponse(now, r, out)
 	case partition.UnknownMember, partition.FencedMember:
 		if s.endIfLeaving(out) {
 			return
 		}
-		s.loseAll(now, out)
+		s.loseAllPartitions(now, out)
 	case partition.Malformed, partition.Unsupported, partition.Denied, partition.InvalidTopic, partition.FencedInstance:
 		if s.endIfLeaving(out) {
 			return
@@ -191,7 +193,7 @@ func (s *Session) handleResponse(now time.Time, r HeartbeatResponse, out *Sessio
 			s.scheduleRetry(now)
 			return
 		}
-		s.loseAll(now, out)
+		s.loseAllPartitions(now, out)
 		out.Fatal, s.ended = r.Code, true
 	default:
 		s.scheduleRetry(now)
@@ -200,114 +202,114 @@ func (s *Session) handleResponse(now time.Time, r HeartbeatResponse, out *Sessio
 
 // endIfLeaving ends the session if the member was leaving anyway, and reports whether it did.
 func (s *Session) endIfLeaving(out *SessionOutput) bool {
-	if s.quitAt.IsZero() {
+	if s.leaveStartedAt.IsZero() {
 		return false
 	}
 	out.Left, s.ended = true, true
 	return true
 }
 
-func (s *Session) handleSuccess(now time.Time, r HeartbeatResponse, out *SessionOutput) {
+func (s *Session) handleSuccessResponse(now time.Time, r HeartbeatResponse, out *SessionOutput) {
 	if s.endIfLeaving(out) {
 		return
 	}
-	s.interval = time.Duration(r.IntervalMs) * time.Millisecond
+	s.heartbeatInterval = time.Duration(r.IntervalMs) * time.Millisecond
 	s.sessionTimeout = time.Duration(r.SessionMs) * time.Millisecond
-	lease := s.sentAt.Add(s.sessionTimeout)
-	if !beforeOnBothClocks(now, lease) || s.epoch == Join && r.Assignment == nil {
+	lease := s.lastHeartbeatAt.Add(s.sessionTimeout)
+	if !beforeOnWallAndMonotonicClocks(now, lease) || s.epoch == Join && r.Assignment == nil {
 		s.scheduleRetry(now) // the lease would already have expired, or a join got no assignment
 		return
 	}
-	s.leaseEnd, s.inFlight, s.failures, s.topicsChanged = lease, false, 0, false
-	switch newAssignment := r.Assignment != nil && r.Assignment.Version != s.version; {
+	s.leaseEnd, s.heartbeatInFlight, s.consecutiveFailures, s.subscriptionChanged = lease, false, 0, false
+	switch newAssignment := r.Assignment != nil && r.Assignment.Version != s.assignmentVersion; {
 	case r.RebalanceMs <= 0:
 		s.revokeDeadline = time.Time{}
 	case newAssignment || s.revokeDeadline.IsZero():
 		// The coordinator's deadline counts from its response, so this one expires first.
-		s.revokeDeadline = s.sentAt.Add(time.Duration(r.RebalanceMs) * time.Millisecond)
+		s.revokeDeadline = s.lastHeartbeatAt.Add(time.Duration(r.RebalanceMs) * time.Millisecond)
 	}
 	if r.Assignment == nil {
 		// Wait before the next request, so that early empty responses cannot cause a busy loop.
-		s.sendAt = s.sentAt.Add(s.interval / 2)
+		s.nextHeartbeatAt = s.lastHeartbeatAt.Add(s.heartbeatInterval / 2)
 		return
 	}
-	s.pace.Arrived(pace.OneBatch, now.Sub(s.sentAt))
-	s.epoch, s.sendAt = r.Epoch, now
+	s.adaptiveTimeout.Arrived(pace.OneBatch, now.Sub(s.lastHeartbeatAt))
+	s.epoch, s.nextHeartbeatAt = r.Epoch, now
 	s.applyAssignment(*r.Assignment, out)
 }
 
 // applyAssignment starts revoking the partitions that a new assignment removes, and takes ownership
 // of those that it adds.
 func (s *Session) applyAssignment(a Assignment, out *SessionOutput) {
-	if a.Version == s.version {
+	if a.Version == s.assignmentVersion {
 		return
 	}
-	s.version, s.assigned = a.Version, sorted(a.Partitions)
-	out.Revoke = minus(s.owned, s.assigned)
-	s.owned = intersect(s.owned, s.assigned)
-	s.revoking = union(s.revoking, out.Revoke)
+	s.assignmentVersion, s.assignedPartitions = a.Version, sortedPartitionSet(a.Partitions)
+	out.Revoke = subtractPartitions(s.ownedPartitions, s.assignedPartitions)
+	s.ownedPartitions = intersectPartitions(s.ownedPartitions, s.assignedPartitions)
+	s.revokingPartitions = unionPartitions(s.revokingPartitions, out.Revoke)
 	// A partition that is reassigned while it is being revoked is taken only once the revocation is
 	// complete.
-	out.Assigned = minus(minus(s.assigned, s.owned), s.revoking)
-	s.owned = union(s.owned, out.Assigned)
+	out.Assigned = subtractPartitions(subtractPartitions(s.assignedPartitions, s.ownedPartitions), s.revokingPartitions)
+	s.ownedPartitions = unionPartitions(s.ownedPartitions, out.Assigned)
 }
 
-// handleRevoked records that partitions have been released, and reports whether that completed the
-// last pending revocation.
-func (s *Session) handleRevoked(ids []partition.ID, out *SessionOutput) bool {
-	done := intersect(sorted(ids), s.revoking)
+// handlePartitionsRevoked records that partitions have been released, and reports whether that
+// completed the last pending revocation.
+func (s *Session) handlePartitionsRevoked(ids []partition.ID, out *SessionOutput) bool {
+	done := intersectPartitions(sortedPartitionSet(ids), s.revokingPartitions)
 	if len(done) == 0 {
 		return false // the partitions were lost in the meantime
 	}
-	s.revoking = minus(s.revoking, done)
-	out.Assigned = intersect(done, s.assigned)
-	s.owned = union(s.owned, out.Assigned)
+	s.revokingPartitions = subtractPartitions(s.revokingPartitions, done)
+	out.Assigned = intersectPartitions(done, s.assignedPartitions)
+	s.ownedPartitions = unionPartitions(s.ownedPartitions, out.Assigned)
 	// The revocation deadline stays in force until the coordinator acknowledges the report.
-	return len(s.revoking) == 0
+	return len(s.revokingPartitions) == 0
 }
 
 // handleQuit starts leaving the group, and reports whether the coordinator must be notified.
 func (s *Session) handleQuit(now time.Time) bool {
-	if !s.quitAt.IsZero() {
+	if !s.leaveStartedAt.IsZero() {
 		return false
 	}
-	s.assigned, s.owned, s.revoking = nil, nil, nil
+	s.assignedPartitions, s.ownedPartitions, s.revokingPartitions = nil, nil, nil
 	s.revokeDeadline = time.Time{}
-	s.quitAt = now
+	s.leaveStartedAt = now
 	return true
 }
 
 // scheduleRetry schedules the next request with exponential backoff.
 func (s *Session) scheduleRetry(now time.Time) {
-	s.inFlight = false
-	s.sendAt = now.Add(min(maxRetryBackoff, minRetryBackoff<<min(s.failures, 10)))
-	s.failures++
+	s.heartbeatInFlight = false
+	s.nextHeartbeatAt = now.Add(min(maxRetryBackoff, minRetryBackoff<<min(s.consecutiveFailures, 10)))
+	s.consecutiveFailures++
 }
 
-// maybeSend sends a heartbeat if one is due or urgent is set. A request that has timed out is
-// abandoned, because its response may have been lost.
-func (s *Session) maybeSend(now time.Time, urgent bool, out *SessionOutput) {
+// maybeSendHeartbeat sends a heartbeat if one is due or urgent is set. A request that has timed out
+// is abandoned, because its response may have been lost.
+func (s *Session) maybeSendHeartbeat(now time.Time, urgent bool, out *SessionOutput) {
 	if s.ended {
 		return
 	}
-	if !s.quitAt.IsZero() && (s.sequence == 0 || s.sessionTimeout > 0 && now.Sub(s.quitAt) >= s.sessionTimeout) {
+	if !s.leaveStartedAt.IsZero() && (s.heartbeatSequence == 0 || s.sessionTimeout > 0 && now.Sub(s.leaveStartedAt) >= s.sessionTimeout) {
 		out.Left, s.ended = true, true // the member never joined, or its session has timed out
 		return
 	}
-	due := s.sendAt
-	if s.inFlight {
-		due = s.sentAt.Add(s.requestTimeout())
+	due := s.nextHeartbeatAt
+	if s.heartbeatInFlight {
+		due = s.lastHeartbeatAt.Add(s.requestTimeout())
 	}
 	if !urgent && now.Before(due) {
 		return
 	}
-	if s.inFlight && !urgent {
-		s.failures++
-		s.pace.TimedOut()
+	if s.heartbeatInFlight && !urgent {
+		s.consecutiveFailures++
+		s.adaptiveTimeout.TimedOut()
 		out.Late = s.requestTimeout()
 	}
-	s.sequence++
-	s.sentAt, s.inFlight = now, true
+	s.heartbeatSequence++
+	s.lastHeartbeatAt, s.heartbeatInFlight = now, true
 	out.Send = s.buildRequest()
 }
 
@@ -316,25 +318,25 @@ func (s *Session) maybeSend(now time.Time, urgent bool, out *SessionOutput) {
 // by the session timeout, because a later response cannot extend the lease, and one heartbeat per
 // session timeout must get through.
 func (s *Session) requestTimeout() time.Duration {
-	session := cmp.Or(s.sessionTimeout, s.cfg.Session, defaultSession)
+	session := cmp.Or(s.sessionTimeout, s.cfg.Session, defaultSessionTimeout)
 	if s.epoch == Join { // the response to a join is never delayed
-		return min(s.pace.Limit(), session)
+		return min(s.adaptiveTimeout.Limit(), session)
 	}
-	slack := max(s.interval/2, 10*time.Millisecond)
-	if s.pace.Slow() {
-		slack = max(slack, min(s.pace.Limit(), session/2))
+	slack := max(s.heartbeatInterval/2, 10*time.Millisecond)
+	if s.adaptiveTimeout.Slow() {
+		slack = max(slack, min(s.adaptiveTimeout.Limit(), session/2))
 	}
-	return s.interval + slack
+	return s.heartbeatInterval + slack
 }
 
 // buildRequest builds the next heartbeat. It includes the subscription and settings when the member
 // joins, and whenever the coordinator may have missed them.
 func (s *Session) buildRequest() *HeartbeatRequest {
 	r := &HeartbeatRequest{
-		Group: s.cfg.Group, Member: s.cfg.Member, Sequence: s.sequence,
-		Epoch: s.epoch, Version: s.version, SessionMs: -1, RebalanceMs: -1,
+		Group: s.cfg.Group, Member: s.cfg.Member, Sequence: s.heartbeatSequence,
+		Epoch: s.epoch, Version: s.assignmentVersion, SessionMs: -1, RebalanceMs: -1,
 	}
-	if !s.quitAt.IsZero() {
+	if !s.leaveStartedAt.IsZero() {
 		if r.Epoch = Leave; s.cfg.Instance != "" {
 			r.Epoch = LeaveForNow
 		}
@@ -344,7 +346,7 @@ func (s *Session) buildRequest() *HeartbeatRequest {
 	if r.Owned == nil {
 		r.Owned = []partition.ID{}
 	}
-	if s.epoch == Join || s.failures > 0 || s.topicsChanged {
+	if s.epoch == Join || s.consecutiveFailures > 0 || s.subscriptionChanged {
 		r.Topics = append([]string{}, s.cfg.Topics...)
 		r.SessionMs = int32(s.cfg.Session.Milliseconds())
 		r.RebalanceMs = int32(s.cfg.Rebalance.Milliseconds())
@@ -357,26 +359,26 @@ func (s *Session) buildRequest() *HeartbeatRequest {
 	return r
 }
 
-func (s *Session) nextWake() time.Time {
+func (s *Session) nextTickDeadline() time.Time {
 	if s.ended {
 		return time.Time{}
 	}
-	at := s.sendAt
-	if s.inFlight {
-		at = s.sentAt.Add(s.requestTimeout())
+	at := s.nextHeartbeatAt
+	if s.heartbeatInFlight {
+		at = s.lastHeartbeatAt.Add(s.requestTimeout())
 	}
 	if s.epoch > Join {
-		at = earlier(at, s.leaseEnd)
-		at = earlier(at, s.revokeDeadline)
+		at = earlierDeadline(at, s.leaseEnd)
+		at = earlierDeadline(at, s.revokeDeadline)
 	}
-	if !s.quitAt.IsZero() && s.sessionTimeout > 0 {
-		at = earlier(at, s.quitAt.Add(s.sessionTimeout))
+	if !s.leaveStartedAt.IsZero() && s.sessionTimeout > 0 {
+		at = earlierDeadline(at, s.leaveStartedAt.Add(s.sessionTimeout))
 	}
 	return at
 }
 
-// earlier returns the earlier of two deadlines, where zero means no deadline.
-func earlier(a, b time.Time) time.Time {
+// earlierDeadline returns the earlier of two deadlines, where zero means no deadline.
+func earlierDeadline(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
 	}
@@ -455,9 +457,9 @@ type SessionOutput struct {
 	Wake time.Time
 }
 
-// beforeOnBothClocks reports whether now is before end on both the monotonic clock and the wall
-// clock. Leases need both: the monotonic clock may stop while the machine is suspended, and the
-// wall clock may be set back.
-func beforeOnBothClocks(now, end time.Time) bool {
+// beforeOnWallAndMonotonicClocks reports whether now is before end on both the monotonic clock and
+// the wall clock. Leases need both: the monotonic clock may stop while the machine is suspended,
+// and the wall clock may be set back.
+func beforeOnWallAndMonotonicClocks(now, end time.Time) bool {
 	return now.Before(end) && now.Round(0).Before(end.Round(0)) // Round(0) drops the monotonic reading
 }

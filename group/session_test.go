@@ -14,7 +14,7 @@ import (
 // assignmentResponse returns a response with an assignment. If revoke is set, the coordinator is
 // waiting for a revocation.
 func assignmentResponse(sequence int64, epoch MemberEpoch, version Version, owned string, revoke bool) Answered {
-	r := HeartbeatResponse{Epoch: epoch, IntervalMs: 3000, SessionMs: 9000, Assignment: &Assignment{Version: version, Partitions: parseIDs(owned)}}
+	r := HeartbeatResponse{Epoch: epoch, IntervalMs: 3000, SessionMs: 9000, Assignment: &Assignment{Version: version, Partitions: parsePartitionIDs(owned)}}
 	if revoke {
 		r.RebalanceMs = 5000
 	}
@@ -30,26 +30,26 @@ func errorResponse(sequence int64, code partition.Code) Answered {
 	return Answered{Sequence: sequence, Response: HeartbeatResponse{Code: code}}
 }
 
-// formatOutput formats an output as "lost ...; revoke ...; assigned ...; send #n e<epoch>
+// formatSessionOutput formats an output as "lost ...; revoke ...; assigned ...; send #n e<epoch>
 // v<version> [full] ...".
-func formatOutput(out SessionOutput) string {
+func formatSessionOutput(out SessionOutput) string {
 	var all []string
 	add := func(format string, args ...any) { all = append(all, strings.TrimSpace(fmt.Sprintf(format, args...))) }
 	if out.Lost != nil {
-		add("lost %s", formatIDs(out.Lost))
+		add("lost %s", formatPartitionIDs(out.Lost))
 	}
 	if out.Revoke != nil {
-		add("revoke %s", formatIDs(out.Revoke))
+		add("revoke %s", formatPartitionIDs(out.Revoke))
 	}
 	if out.Assigned != nil {
-		add("assigned %s", formatIDs(out.Assigned))
+		add("assigned %s", formatPartitionIDs(out.Assigned))
 	}
 	if r := out.Send; r != nil {
 		full := ""
 		if r.Topics != nil {
 			full = "full "
 		}
-		add("send #%d e%d v%d %s%s", r.Sequence, r.Epoch, r.Version, full, formatIDs(r.Owned))
+		add("send #%d e%d v%d %s%s", r.Sequence, r.Epoch, r.Version, full, formatPartitionIDs(r.Owned))
 	}
 	if out.Left {
 		add("left")
@@ -62,7 +62,7 @@ func formatOutput(out SessionOutput) string {
 
 // In each case, the member subscribes to topic a, the session timeout is 9 s and the heartbeat
 // interval is 3 s. A time.Duration among the inputs advances the clock and then sends a Tick.
-func TestSession(t *testing.T) {
+func TestMemberSessionHandlesResponsesAndTimeouts(t *testing.T) {
 	const s = time.Second
 	joined := []any{Tick{}, assignmentResponse(1, 1, 1, "a0 a1", false)} // sends #2
 	with := func(in ...any) []any { return append(append([]any{}, joined...), in...) }
@@ -120,15 +120,15 @@ func TestSession(t *testing.T) {
 		want: "revoke a1; send #3 e1 v2 a0 a1",
 	}, {
 		name: "reports a completed revocation immediately",
-		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parseIDs("a1")}),
+		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parsePartitionIDs("a1")}),
 		want: "send #4 e1 v2 a0",
 	}, {
 		name: "does not report a partial revocation",
-		in:   with(assignmentResponse(2, 1, 2, "", true), Revoked{parseIDs("a1")}),
+		in:   with(assignmentResponse(2, 1, 2, "", true), Revoked{parsePartitionIDs("a1")}),
 		want: "",
 	}, {
 		name: "partition reassigned during its revocation is taken afterwards",
-		in:   with(assignmentResponse(2, 1, 2, "a0", true), assignmentResponse(3, 2, 3, "a0 a1", false), Revoked{parseIDs("a1")}),
+		in:   with(assignmentResponse(2, 1, 2, "a0", true), assignmentResponse(3, 2, 3, "a0 a1", false), Revoked{parsePartitionIDs("a1")}),
 		want: "assigned a1; send #5 e2 v3 a0 a1",
 	}, {
 		name: "loses all partitions if a revocation times out",
@@ -140,15 +140,15 @@ func TestSession(t *testing.T) {
 		want: "lost a0 a1; send #4 e0 v0 full",
 	}, {
 		name: "loses all partitions if its report is not acknowledged in time",
-		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parseIDs("a1")}, 4*s+900*time.Millisecond, 100*time.Millisecond),
+		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parsePartitionIDs("a1")}, 4*s+900*time.Millisecond, 100*time.Millisecond),
 		want: "lost a0; send #6 e0 v0 full",
 	}, {
 		name: "acknowledged revocation clears the deadline",
-		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parseIDs("a1")}, assignmentResponse(4, 2, 3, "a0", false), 4*s, emptyResponse(5), 3*s),
+		in:   with(assignmentResponse(2, 1, 2, "a0", true), Revoked{parsePartitionIDs("a1")}, assignmentResponse(4, 2, 3, "a0", false), 4*s, emptyResponse(5), 3*s),
 		want: "",
 	}, {
 		name: "revocation of lost partitions is not reported",
-		in:   with(assignmentResponse(2, 1, 2, "a0", true), errorResponse(3, partition.FencedMember), Revoked{parseIDs("a1")}),
+		in:   with(assignmentResponse(2, 1, 2, "a0", true), errorResponse(3, partition.FencedMember), Revoked{parsePartitionIDs("a1")}),
 		want: "",
 	}, {
 		name: "lease starts when the last successful request was sent",
@@ -214,12 +214,12 @@ func TestSession(t *testing.T) {
 					got = x.Step(now, in)
 				}
 			}
-			require.Equal(t, tt.want, formatOutput(got))
+			require.Equal(t, tt.want, formatSessionOutput(got))
 		})
 	}
 }
 
-func TestSessionHoldsChecksLeaseAndRevocation(t *testing.T) {
+func TestMemberStopsHoldingPartitionOnLeaseExpiryOrRevocation(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	x := NewSession(SessionConfig{Group: "g", Member: "x", Topics: []string{"a"}})
 	x.Step(now, Tick{})
@@ -231,10 +231,10 @@ func TestSessionHoldsChecksLeaseAndRevocation(t *testing.T) {
 	require.False(t, x.Holds(now, partitionID(1, 2)))
 	x.Step(now.Add(time.Second), assignmentResponse(2, 1, 2, "a0", true))
 	require.False(t, x.Holds(now, partitionID(1, 1)), "a partition being revoked is not delivered")
-	require.Equal(t, parseIDs("a0 a1"), x.Held())
+	require.Equal(t, parsePartitionIDs("a0 a1"), x.Held())
 }
 
-func TestPartitionOf(t *testing.T) {
+func TestGroupNamesHashToStableOffsetsTopicPartitions(t *testing.T) {
 	require.Equal(t, partition.PartitionID(0), PartitionOf("any", 0))
 	require.Equal(t, partition.PartitionID(6), PartitionOf("payment", 8), "groups must not move")
 	seen := map[partition.PartitionID]bool{}
@@ -247,31 +247,31 @@ func TestPartitionOf(t *testing.T) {
 func TestSessionResendsSubscriptionUntilConfirmed(t *testing.T) {
 	now := time.Unix(100, 0)
 	x := NewSession(SessionConfig{Group: "g", Member: "x", Topics: []string{"a"}})
-	require.Equal(t, "send #1 e0 v0 full", formatOutput(x.Step(now, Tick{})))
-	require.Equal(t, "assigned a0; send #2 e1 v1 a0", formatOutput(x.Step(now, assignmentResponse(1, 1, 1, "a0", false))))
+	require.Equal(t, "send #1 e0 v0 full", formatSessionOutput(x.Step(now, Tick{})))
+	require.Equal(t, "assigned a0; send #2 e1 v1 a0", formatSessionOutput(x.Step(now, assignmentResponse(1, 1, 1, "a0", false))))
 	out := x.Step(now, Subscribe{Topics: []string{"b"}})
-	require.Equal(t, "send #3 e1 v1 full a0", formatOutput(out), "sent immediately, although a request is in flight")
+	require.Equal(t, "send #3 e1 v1 full a0", formatSessionOutput(out), "sent immediately, although a request is in flight")
 	require.Equal(t, []string{"b"}, out.Send.Topics)
-	require.Empty(t, formatOutput(x.Step(now, emptyResponse(2))), "the response to the previous request confirms nothing")
-	require.Equal(t, "send #4 e1 v1 full a0", formatOutput(x.Step(now.Add(5*time.Second), Tick{})), "until it is confirmed")
-	require.Empty(t, formatOutput(x.Step(now.Add(5*time.Second), emptyResponse(4))))
-	require.Equal(t, "send #5 e1 v1 a0", formatOutput(x.Step(now.Add(9*time.Second), Tick{})))
+	require.Empty(t, formatSessionOutput(x.Step(now, emptyResponse(2))), "the response to the previous request confirms nothing")
+	require.Equal(t, "send #4 e1 v1 full a0", formatSessionOutput(x.Step(now.Add(5*time.Second), Tick{})), "until it is confirmed")
+	require.Empty(t, formatSessionOutput(x.Step(now.Add(5*time.Second), emptyResponse(4))))
+	require.Equal(t, "send #5 e1 v1 a0", formatSessionOutput(x.Step(now.Add(9*time.Second), Tick{})))
 }
 
 // A member that is taken over from another process keeps its partitions, and learns which ones it
 // must revoke.
-func TestResumeSession(t *testing.T) {
+func TestResumedMemberSessionKeepsItsPartitions(t *testing.T) {
 	now := time.Unix(100, 0)
-	previous := MemberInfo{ID: "x", Epoch: 7, Assigned: parseIDs("a0 a1"), Revoking: parseIDs("a2")}
+	previous := MemberInfo{ID: "x", Epoch: 7, Assigned: parsePartitionIDs("a0 a1"), Revoking: parsePartitionIDs("a2")}
 	resume := func() *Session {
 		x := ResumeSession(now, SessionConfig{Group: "g", Member: "x", Topics: []string{"a"}, Session: 9 * time.Second}, previous)
-		require.Equal(t, parseIDs("a0 a1 a2"), x.Held())
-		require.Equal(t, "send #100001 e7 v0 a0 a1 a2", formatOutput(x.Step(now, Tick{})))
+		require.Equal(t, parsePartitionIDs("a0 a1 a2"), x.Held())
+		require.Equal(t, "send #100001 e7 v0 a0 a1 a2", formatSessionOutput(x.Step(now, Tick{})))
 		return x
 	}
-	require.Equal(t, "revoke a2; assigned a3; send #100002 e7 v5 a0 a1 a2 a3", formatOutput(resume().Step(now, assignmentResponse(100_001, 7, 5, "a0 a1 a3", true))))
-	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", formatOutput(resume().Step(now, errorResponse(100_001, partition.FencedMember))))
-	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", formatOutput(resume().Step(now.Add(9*time.Second), Tick{})), "the coordinator has not confirmed the member")
+	require.Equal(t, "revoke a2; assigned a3; send #100002 e7 v5 a0 a1 a2 a3", formatSessionOutput(resume().Step(now, assignmentResponse(100_001, 7, 5, "a0 a1 a3", true))))
+	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", formatSessionOutput(resume().Step(now, errorResponse(100_001, partition.FencedMember))))
+	require.Equal(t, "lost a0 a1 a2; send #100002 e0 v0 full", formatSessionOutput(resume().Step(now.Add(9*time.Second), Tick{})), "the coordinator has not confirmed the member")
 }
 
 func TestConstructorsCopyTheirConfiguration(t *testing.T) {
@@ -283,10 +283,10 @@ func TestConstructorsCopyTheirConfiguration(t *testing.T) {
 	require.NotNil(t, c.cfg.assignorByName("own"))
 }
 
-// afterSuspend returns the time after a suspension during which the monotonic clock stood still. It
-// relies on the wall clock's seconds starting at bit 30 of a Time's first word, and asserts that
-// they do.
-func afterSuspend(t *testing.T, now time.Time, seconds int) time.Time {
+// timeAfterSystemSuspend returns the time after a suspension during which the monotonic clock stood
+// still. It relies on the wall clock's seconds starting at bit 30 of a Time's first word, and
+// asserts that they do.
+func timeAfterSystemSuspend(t *testing.T, now time.Time, seconds int) time.Time {
 	later := now
 	*(*uint64)(unsafe.Pointer(&later)) += uint64(seconds) << 30
 	require.Zero(t, later.Sub(now), "the monotonic clock")
@@ -306,12 +306,12 @@ func TestLeaseExpiresDuringSystemSuspend(t *testing.T) {
 		Assignment: &Assignment{Version: 1, Partitions: []partition.ID{id}},
 	}})
 	require.Equal(t, []partition.ID{id}, out.Assigned)
-	require.True(t, s.Holds(afterSuspend(t, now, 29), id))
-	woken := afterSuspend(t, now, 3600)
+	require.True(t, s.Holds(timeAfterSystemSuspend(t, now, 29), id))
+	woken := timeAfterSystemSuspend(t, now, 3600)
 	require.False(t, s.Holds(woken, id))
 	require.Equal(t, []partition.ID{id}, s.Step(woken, Tick{}).Lost)
 
 	set := now.Add(time.Minute) // a minute passes, but the wall clock is set back by an hour
 	*(*uint64)(unsafe.Pointer(&set)) -= 3600 << 30
-	require.False(t, beforeOnBothClocks(set, now.Add(30*time.Second)))
+	require.False(t, beforeOnWallAndMonotonicClocks(set, now.Add(30*time.Second)))
 }

@@ -26,59 +26,59 @@ var (
 // and reorders messages, the coordinator and the members crash, and members are suspended. The
 // invariants are checked after every event. A run is determined by its seed.
 type sim struct {
-	t             testing.TB
-	rng           *rand.Rand
-	now           time.Time
-	queue         simQueue
-	serial        int
-	faultsStopped bool // fault injection has stopped
-	traceHash     uint64
+	t                  testing.TB
+	rng                *rand.Rand
+	now                time.Time
+	eventQueue         simQueue
+	lastSequenceNumber int
+	faultsStopped      bool // fault injection has stopped
+	traceHash          uint64
 
-	topics           []Topic
-	brokers          []partition.Broker // a restart keeps the directory and changes the incarnation
-	c                *Coordinator       // nil while the coordinator is down
-	term             int
-	log              [][]log.Record // appended batches
-	committedBatches int            // number of committed batches
-	pendingReplies   []simReply     // replies that wait for their records to be committed
-	wakeAt           time.Time
-	acked            map[partition.ID]log.Offset
-	lastAssignments  map[string]CurrentRecord
-	members          []*simMember
-	membersCreated   int
-	rejected         int // members rejected because their instance ID was in use
-	takeovers        int // members that took over an instance ID
+	topics              []Topic
+	brokers             []partition.Broker // a restart keeps the directory and changes the incarnation
+	coordinator         *Coordinator       // nil while the coordinator is down
+	coordinatorTerm     int
+	log                 [][]log.Record // appended batches
+	committedBatches    int            // number of committed batches
+	pendingReplies      []simReply     // replies that wait for their records to be committed
+	nextTickAt          time.Time
+	ackedOffsets        map[partition.ID]log.Offset
+	lastAssignments     map[string]CurrentRecord
+	members             []*simMember
+	membersCreated      int
+	rejectedMembers     int // members rejected because their instance ID was in use
+	instanceIDTakeovers int // members that took over an instance ID
 }
 
 type simReply struct {
-	batches int
-	reply   Reply
+	requiredBatches int
+	reply           Reply
 }
 
 type simMember struct {
-	id        string
-	s         *Session
-	home      Home
-	instance  string
-	dead      bool
-	suspended bool
-	leaving   bool
-	position  map[partition.ID]log.Offset // per assigned partition; absent until the commit is fetched
-	commits   int64
-	wakeAt    time.Time
+	id                string
+	session           *Session
+	hostBrokerProcess Home
+	instanceID        string
+	dead              bool
+	suspended         bool
+	leaving           bool
+	position          map[partition.ID]log.Offset // per assigned partition; absent until the commit is fetched
+	commitSequence    int64
+	nextTickAt        time.Time
 }
 
 type simEvent struct {
-	at     time.Time
-	serial int
-	do     func()
+	at             time.Time
+	sequenceNumber int
+	do             func()
 }
 
 type simQueue []simEvent
 
 func (q simQueue) Len() int { return len(q) }
 func (q simQueue) Less(i, j int) bool {
-	return cmp.Or(q[i].at.Compare(q[j].at), cmp.Compare(q[i].serial, q[j].serial)) < 0
+	return cmp.Or(q[i].at.Compare(q[j].at), cmp.Compare(q[i].sequenceNumber, q[j].sequenceNumber)) < 0
 }
 func (q simQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *simQueue) Push(x any)   { *q = append(*q, x.(simEvent)) }
@@ -88,9 +88,9 @@ func (q *simQueue) Pop() any {
 	return last
 }
 
-func (m *sim) after(d time.Duration, do func()) {
-	m.serial++
-	heap.Push(&m.queue, simEvent{m.now.Add(d), m.serial, do})
+func (m *sim) scheduleAfter(d time.Duration, do func()) {
+	m.lastSequenceNumber++
+	heap.Push(&m.eventQueue, simEvent{m.now.Add(d), m.lastSequenceNumber, do})
 }
 
 func (m *sim) randomDuration(limit time.Duration) time.Duration {
@@ -98,9 +98,9 @@ func (m *sim) randomDuration(limit time.Duration) time.Duration {
 }
 func (m *sim) withProbability(percent int) bool { return m.rng.IntN(100) < percent }
 
-// transmit delivers a message after a random delay. While faults are injected, it may drop or
-// duplicate the message.
-func (m *sim) transmit(deliver func()) {
+// sendOverFaultyNetwork delivers a message after a random delay. While faults are injected, it may
+// drop or duplicate the message.
+func (m *sim) sendOverFaultyNetwork(deliver func()) {
 	copies := 1
 	if !m.faultsStopped {
 		if m.withProbability(8) {
@@ -115,14 +115,14 @@ func (m *sim) transmit(deliver func()) {
 		if !m.faultsStopped && m.withProbability(5) {
 			delay = m.randomDuration(40 * time.Second)
 		}
-		m.after(delay, deliver)
+		m.scheduleAfter(delay, deliver)
 	}
 }
 
 func newSim(t testing.TB, seed uint64) *sim {
 	m := &sim{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_700_000_000, 0),
-		acked: map[partition.ID]log.Offset{}, lastAssignments: map[string]CurrentRecord{},
+		ackedOffsets: map[partition.ID]log.Offset{}, lastAssignments: map[string]CurrentRecord{},
 	}
 	for i := range 1 + m.rng.IntN(3) {
 		m.topics = append(m.topics, Topic{Name: fmt.Sprintf("t%d", i), ID: partition.UUID{byte(i + 1)}, Partitions: 1 + m.rng.IntN(5)})
@@ -139,7 +139,7 @@ func newSim(t testing.TB, seed uint64) *sim {
 // Coordinator side.
 
 func (m *sim) startCoordinator() {
-	m.term++
+	m.coordinatorTerm++
 	c := NewCoordinator("g", Config{})
 	for _, batch := range m.log[:m.committedBatches] {
 		for _, r := range batch {
@@ -149,86 +149,87 @@ func (m *sim) startCoordinator() {
 			c.Load(rec)
 		}
 	}
-	for id, offset := range m.acked {
+	for id, offset := range m.ackedOffsets {
 		got, _ := c.commits.Get(offsets.Key{Group: "g", Partition: id})
 		require.GreaterOrEqual(m.t, got.Offset, offset, "I28: an acknowledged commit of %v is lost", id)
 	}
-	m.c = c
-	m.step(Loaded{})
+	m.coordinator = c
+	m.stepCoordinator(Loaded{})
 	m.sendMetadata()
 }
 
-func (m *sim) sendMetadata() { m.step(Changed{Topics: m.topics, Brokers: m.brokers}) }
+func (m *sim) sendMetadata() { m.stepCoordinator(Changed{Topics: m.topics, Brokers: m.brokers}) }
 
 // restartBroker kills a broker's process, together with the members embedded in it, and starts the
 // next incarnation.
 func (m *sim) restartBroker(b int) {
 	for _, x := range m.members {
-		x.dead = x.dead || x.home.Broker == m.brokers[b].ID
+		x.dead = x.dead || x.hostBrokerProcess.Broker == m.brokers[b].ID
 	}
 	m.brokers = slices.Clone(m.brokers)
 	m.brokers[b].Incarnation = m.brokers[b].Incarnation.WithStartCount(uint64(m.membersCreated) + 2)
 	m.sendMetadata()
 }
 
-// checkEndedMembersRemoved checks that no active member belongs to a process that has ended.
-func (m *sim) checkEndedMembersRemoved() {
-	for _, id := range m.c.memberIDs {
-		if x := m.c.members[id]; x.record.Home.processEnded(m.c.brokers) && !x.options.Away {
+// checkMembersOfExitedProcessesRemoved checks that no active member belongs to a process that has
+// ended.
+func (m *sim) checkMembersOfExitedProcessesRemoved() {
+	for _, id := range m.coordinator.memberIDs {
+		if x := m.coordinator.members[id]; x.record.Home.processExited(m.coordinator.brokers) && !x.options.Away {
 			m.t.Fatalf("%s is a member, and its process has ended", id)
 		}
 	}
 }
 
 func (m *sim) crashCoordinator() {
-	if m.c == nil {
+	if m.coordinator == nil {
 		return
 	}
-	m.c, m.pendingReplies = nil, nil
-	m.term++
+	m.coordinator, m.pendingReplies = nil, nil
+	m.coordinatorTerm++
 	m.committedBatches += m.rng.IntN(len(m.log) - m.committedBatches + 1) // the next leader keeps a random part of the uncommitted tail
 	m.log = m.log[:m.committedBatches]
-	m.after(m.randomDuration(5*time.Second), m.startCoordinator)
+	m.scheduleAfter(m.randomDuration(5*time.Second), m.startCoordinator)
 }
 
-func (m *sim) step(in Input) {
-	if m.c == nil {
+func (m *sim) stepCoordinator(in Input) {
+	if m.coordinator == nil {
 		return
 	}
-	out := m.c.Step(m.now, in)
-	if err := m.c.Check(); err != nil {
+	out := m.coordinator.Step(m.now, in)
+	if err := m.coordinator.Check(); err != nil {
 		m.t.Fatalf("after %T: %v", in, err)
 	}
 	m.checkEpochsIncrease()
 	if _, loaded := in.(Loaded); !loaded {
-		m.checkEndedMembersRemoved()
+		m.checkMembersOfExitedProcessesRemoved()
 	}
 	if len(out.Records) > 0 {
 		m.log = append(m.log, encodeBatch("g", out.Records, m.now.UnixMilli()))
-		term, n := m.term, len(m.log)
-		m.after(m.randomDuration(20*time.Millisecond), func() {
-			if m.term == term {
-				m.advanceCommit(n)
+		term, n := m.coordinatorTerm, len(m.log)
+		m.scheduleAfter(m.randomDuration(20*time.Millisecond), func() {
+			if m.coordinatorTerm == term {
+				m.commitLogBatches(n)
 			}
 		})
 	}
 	for _, r := range out.Replies {
 		held := simReply{len(m.log), r}
 		if r.AtOnce {
-			held.batches = 0
+			held.requiredBatches = 0
 		}
 		m.pendingReplies = append(m.pendingReplies, held)
 	}
-	m.advanceCommit(m.committedBatches)
-	if out.Wake.IsZero() || out.Wake.Equal(m.wakeAt) {
+	m.commitLogBatches(m.committedBatches)
+	if out.Wake.IsZero() || out.Wake.Equal(m.nextTickAt) {
 		return
 	}
-	m.wakeAt = out.Wake
-	term := m.term
-	m.after(max(out.Wake.Sub(m.now), 0), func() {
-		if m.term == term && !m.now.Before(m.wakeAt) {
-			m.wakeAt = time.Time{}
-			m.step(Tick{})
+	m.nextTickAt = out.Wake
+	term := m.coordinatorTerm
+	m.scheduleAfter(max(out.Wake.Sub(m.now), 0), func() {
+		if m.coordinatorTerm == term && !m.now.Before(m.nextTickAt) {
+			m.nextTickAt = time.Time{}
+			m.stepCoordinator(Tick{})
 		}
 	})
 }
@@ -236,19 +237,19 @@ func (m *sim) step(in Input) {
 // evictDeadMember simulates an operator who removes a dead member.
 func (m *sim) evictDeadMember() {
 	for _, x := range m.members {
-		if x.dead && m.c != nil && m.c.members[x.id] != nil {
-			m.step(Heartbeat{Token: m.registerReply(func(any) {}), Request: HeartbeatRequest{Group: "g", Member: x.id, Epoch: Leave, Sequence: 1 << 62}, Topics: m.topics})
+		if x.dead && m.coordinator != nil && m.coordinator.members[x.id] != nil {
+			m.stepCoordinator(Heartbeat{Token: m.registerReplyHandler(func(any) {}), Request: HeartbeatRequest{Group: "g", Member: x.id, Epoch: Leave, Sequence: 1 << 62}, Topics: m.topics})
 			return
 		}
 	}
 }
 
-func (m *sim) advanceCommit(n int) {
+func (m *sim) commitLogBatches(n int) {
 	m.committedBatches = max(m.committedBatches, n)
 	waiting := m.pendingReplies
 	m.pendingReplies = nil
 	for _, h := range waiting {
-		if h.batches > m.committedBatches {
+		if h.requiredBatches > m.committedBatches {
 			m.pendingReplies = append(m.pendingReplies, h)
 			continue
 		}
@@ -260,24 +261,24 @@ func (m *sim) advanceCommit(n int) {
 
 // checkEpochsIncrease checks I27: a member's epoch never decreases until it joins again.
 func (m *sim) checkEpochsIncrease() {
-	for _, id := range m.c.memberIDs {
-		x := m.c.members[id]
+	for _, id := range m.coordinator.memberIDs {
+		x := m.coordinator.members[id]
 		key := fmt.Sprintf("%s/%d", id, x.record.Joined)
 		before := m.lastAssignments[key]
-		if x.current.Epoch < before.Epoch && before.Version < x.current.Version {
-			m.t.Fatalf("I27: epoch of %s falls from %d to %d", key, before.Epoch, x.current.Epoch)
+		if x.currentAssignment.Epoch < before.Epoch && before.Version < x.currentAssignment.Version {
+			m.t.Fatalf("I27: epoch of %s falls from %d to %d", key, before.Epoch, x.currentAssignment.Epoch)
 		}
-		m.lastAssignments[key] = x.current
+		m.lastAssignments[key] = x.currentAssignment
 	}
 }
 
 // replyHandlers holds the callback for each request token, per simulation.
 var replyHandlers = map[*sim]map[uint64]func(any){}
 
-func (m *sim) registerReply(f func(any)) uint64 {
-	m.serial++
-	replyHandlers[m][uint64(m.serial)] = f
-	return uint64(m.serial)
+func (m *sim) registerReplyHandler(f func(any)) uint64 {
+	m.lastSequenceNumber++
+	replyHandlers[m][uint64(m.lastSequenceNumber)] = f
+	return uint64(m.lastSequenceNumber)
 }
 
 // Member side.
@@ -286,7 +287,7 @@ func (m *sim) addMember() {
 	m.membersCreated++
 	x := &simMember{id: fmt.Sprintf("m%d", m.membersCreated), position: map[partition.ID]log.Offset{}}
 	if b := m.rng.IntN(2 * len(m.brokers)); b < len(m.brokers) {
-		x.home = Home{Broker: m.brokers[b].ID, Directory: m.brokers[b].Directory, Incarnation: m.brokers[b].Incarnation}
+		x.hostBrokerProcess = Home{Broker: m.brokers[b].ID, Directory: m.brokers[b].Directory, Incarnation: m.brokers[b].Incarnation}
 	}
 	var names []string
 	for _, t := range m.topics {
@@ -295,10 +296,10 @@ func (m *sim) addMember() {
 		}
 	}
 	if m.withProbability(50) { // the instance ID's previous member may be alive, away or dead
-		x.instance = fmt.Sprintf("i%d", m.rng.IntN(3))
+		x.instanceID = fmt.Sprintf("i%d", m.rng.IntN(3))
 	}
-	x.s = NewSession(SessionConfig{
-		Group: "g", Member: x.id, Topics: names, Home: x.home, Seen: log.Offset(m.membersCreated), Instance: x.instance,
+	x.session = NewSession(SessionConfig{
+		Group: "g", Member: x.id, Topics: names, Home: x.hostBrokerProcess, Seen: log.Offset(m.membersCreated), Instance: x.instanceID,
 		Assignor: []string{"", "range", "roundrobin"}[m.rng.IntN(3)],
 		Session:  time.Duration(6+m.rng.IntN(10)) * time.Second, Rebalance: time.Duration(4+m.rng.IntN(10)) * time.Second,
 	})
@@ -310,14 +311,14 @@ func (m *sim) stepMember(x *simMember, in SessionInput) {
 	if x.dead || x.suspended {
 		return
 	}
-	out := x.s.Step(m.now, in)
+	out := x.session.Step(m.now, in)
 	for _, id := range slices.Concat(out.Lost, out.Revoke) {
 		if slices.Contains(out.Lost, id) {
 			delete(x.position, id)
 		}
 	}
 	if len(out.Revoke) > 0 {
-		m.after(m.randomDuration(m.maxRevocationTime()), func() { m.finishRevocation(x, out.Revoke) })
+		m.scheduleAfter(m.randomDuration(m.maxRevocationTime()), func() { m.finishRevocation(x, out.Revoke) })
 	}
 	for _, id := range out.Assigned {
 		delete(x.position, id)
@@ -329,17 +330,17 @@ func (m *sim) stepMember(x *simMember, in SessionInput) {
 	if out.Left || out.Fatal != 0 {
 		if out.Fatal != 0 {
 			require.Equal(m.t, partition.FencedInstance, out.Fatal)
-			m.rejected++
-			require.True(m.t, slices.ContainsFunc(m.members, func(y *simMember) bool { return y != x && y.instance == x.instance }), "%s", x.id)
+			m.rejectedMembers++
+			require.True(m.t, slices.ContainsFunc(m.members, func(y *simMember) bool { return y != x && y.instanceID == x.instanceID }), "%s", x.id)
 		}
 		x.dead = true
 		return
 	}
-	if !out.Wake.IsZero() && !out.Wake.Equal(x.wakeAt) {
-		x.wakeAt = out.Wake
-		m.after(max(out.Wake.Sub(m.now), 0), func() {
-			if x.wakeAt.Equal(out.Wake) {
-				x.wakeAt = time.Time{}
+	if !out.Wake.IsZero() && !out.Wake.Equal(x.nextTickAt) {
+		x.nextTickAt = out.Wake
+		m.scheduleAfter(max(out.Wake.Sub(m.now), 0), func() {
+			if x.nextTickAt.Equal(out.Wake) {
+				x.nextTickAt = time.Time{}
 				m.stepMember(x, Tick{})
 			}
 		})
@@ -365,33 +366,33 @@ func (m *sim) finishRevocation(x *simMember, ids []partition.ID) {
 
 func (m *sim) sendHeartbeat(x *simMember, r HeartbeatRequest) {
 	w := encodeMessage(&r)
-	m.transmit(func() {
+	m.sendOverFaultyNetwork(func() {
 		in, err := DecodeHeartbeatRequest(w)
 		require.NoError(m.t, err)
-		if m.c == nil {
-			m.transmit(func() { m.stepMember(x, Unanswered{Sequence: r.Sequence}) })
+		if m.coordinator == nil {
+			m.sendOverFaultyNetwork(func() { m.stepMember(x, Unanswered{Sequence: r.Sequence}) })
 			return
 		}
-		token := m.registerReply(func(response any) {
+		token := m.registerReplyHandler(func(response any) {
 			resp := response.(HeartbeatResponse)
-			m.transmit(func() { m.stepMember(x, Answered{Sequence: r.Sequence, Response: resp}) })
+			m.sendOverFaultyNetwork(func() { m.stepMember(x, Answered{Sequence: r.Sequence, Response: resp}) })
 		})
-		before := m.c.memberByInstance(in.Instance)
-		m.step(Heartbeat{Token: token, Request: in, Topics: m.topics})
-		if in.Epoch == Join && in.Instance != "" && before != nil && before != m.c.memberByInstance(in.Instance) {
-			m.takeovers++
+		before := m.coordinator.memberByInstanceID(in.Instance)
+		m.stepCoordinator(Heartbeat{Token: token, Request: in, Topics: m.topics})
+		if in.Epoch == Join && in.Instance != "" && before != nil && before != m.coordinator.memberByInstanceID(in.Instance) {
+			m.instanceIDTakeovers++
 		}
 	})
 }
 
 func (m *sim) fetchOffset(x *simMember, id partition.ID) {
-	m.after(m.randomDuration(20*time.Millisecond), func() {
-		if m.c == nil {
-			m.after(50*time.Millisecond, func() { m.fetchOffset(x, id) })
+	m.scheduleAfter(m.randomDuration(20*time.Millisecond), func() {
+		if m.coordinator == nil {
+			m.scheduleAfter(50*time.Millisecond, func() { m.fetchOffset(x, id) })
 			return
 		}
-		resp := m.c.Fetch(offsets.FetchRequest{Group: "g", Member: x.id, MemberEpoch: x.s.Epoch(), Partitions: []partition.ID{id}})
-		if resp.Code == partition.OK && contains(x.s.owned, id) {
+		resp := m.coordinator.Fetch(offsets.FetchRequest{Group: "g", Member: x.id, MemberEpoch: x.session.Epoch(), Partitions: []partition.ID{id}})
+		if resp.Code == partition.OK && containsPartition(x.session.ownedPartitions, id) {
 			if _, known := x.position[id]; !known {
 				x.position[id] = resp.Partitions[0].Commit.Offset
 			}
@@ -402,27 +403,27 @@ func (m *sim) fetchOffset(x *simMember, id partition.ID) {
 // processAndCommit processes a few records of a partition that the member holds, and commits them.
 func (m *sim) processAndCommit(x *simMember, id partition.ID) {
 	at, known := x.position[id]
-	if !known || x.dead || x.suspended || !x.s.leaseValid(m.now) || m.c == nil {
+	if !known || x.dead || x.suspended || !x.session.leaseValid(m.now) || m.coordinator == nil {
 		return
 	}
 	at += log.Offset(m.rng.IntN(5))
 	x.position[id] = at
-	x.commits++
-	r := offsets.CommitRequest{Group: "g", Member: x.id, MemberEpoch: x.s.Epoch(), Sequence: x.commits,
+	x.commitSequence++
+	r := offsets.CommitRequest{Group: "g", Member: x.id, MemberEpoch: x.session.Epoch(), Sequence: x.commitSequence,
 		Partitions: []offsets.PartitionCommit{{ID: id, Offset: at, Epoch: log.NoEpoch}}}
-	term := m.term
-	m.transmit(func() {
-		if m.term != term || m.c == nil {
+	term := m.coordinatorTerm
+	m.sendOverFaultyNetwork(func() {
+		if m.coordinatorTerm != term || m.coordinator == nil {
 			return // the connection was closed when its broker crashed
 		}
-		before, _ := m.c.commits.Get(m.c.commitKey(id))
-		token := m.registerReply(func(response any) {
+		before, _ := m.coordinator.commits.Get(m.coordinator.commitKey(id))
+		token := m.registerReplyHandler(func(response any) {
 			if resp := response.(offsets.CommitResponse); resp.Code == partition.OK && resp.Partitions[0] == partition.OK {
-				m.acked[id] = max(m.acked[id], at)
+				m.ackedOffsets[id] = max(m.ackedOffsets[id], at)
 			}
 		})
-		m.step(Commit{Token: token, Request: r})
-		after, _ := m.c.commits.Get(m.c.commitKey(id))
+		m.stepCoordinator(Commit{Token: token, Request: r})
+		after, _ := m.coordinator.commits.Get(m.coordinator.commitKey(id))
 		if after.Offset < before.Offset {
 			m.t.Fatalf("I28: %s commits %v at %d, below %d", x.id, id, after.Offset, before.Offset)
 		}
@@ -433,10 +434,10 @@ func (m *sim) processAndCommit(x *simMember, id partition.ID) {
 func (m *sim) checkExclusiveOwnership() {
 	holder := map[partition.ID]string{}
 	for _, x := range m.members {
-		if x.dead || !x.s.leaseValid(m.now) {
+		if x.dead || !x.session.leaseValid(m.now) {
 			continue
 		}
-		for _, id := range x.s.Held() {
+		for _, id := range x.session.Held() {
 			if other := holder[id]; other != "" {
 				m.t.Fatalf("I26: %s and %s both hold %v", other, x.id, id)
 			}
@@ -464,7 +465,7 @@ func (m *sim) randomEvent() {
 		x.dead = true
 	case p < 28 && !x.suspended:
 		x.suspended = true
-		m.after(m.randomDuration(40*time.Second), func() {
+		m.scheduleAfter(m.randomDuration(40*time.Second), func() {
 			x.suspended = false
 			m.stepMember(x, Tick{})
 		})
@@ -481,17 +482,17 @@ func (m *sim) randomEvent() {
 		m.topics = slices.Clone(m.topics)
 		m.sendMetadata()
 	default:
-		for _, id := range sorted(x.s.owned) {
+		for _, id := range sortedPartitionSet(x.session.ownedPartitions) {
 			m.processAndCommit(x, id)
 		}
 	}
-	m.after(m.randomDuration(time.Second), m.randomEvent)
+	m.scheduleAfter(m.randomDuration(time.Second), m.randomEvent)
 }
 
 func (m *sim) run(until time.Duration) {
 	end := m.now.Add(until)
-	for len(m.queue) > 0 && m.queue[0].at.Before(end) {
-		e := heap.Pop(&m.queue).(simEvent)
+	for len(m.eventQueue) > 0 && m.eventQueue[0].at.Before(end) {
+		e := heap.Pop(&m.eventQueue).(simEvent)
 		m.now = e.at
 		e.do()
 		m.checkExclusiveOwnership()
@@ -503,21 +504,21 @@ func (m *sim) run(until time.Duration) {
 // checkConverged checks I29: without faults, every live member reaches its target assignment. It
 // also checks that loading the log reproduces the running coordinator's state.
 func (m *sim) checkConverged() {
-	require.NotNil(m.t, m.c)
+	require.NotNil(m.t, m.coordinator)
 	live := 0
 	for _, x := range m.members {
 		if x.dead {
 			continue
 		}
 		live++
-		got := m.c.members[x.id]
+		got := m.coordinator.members[x.id]
 		require.NotNil(m.t, got, "I29: %s is no member", x.id)
-		require.Equal(m.t, Stable, got.current.State, "I29: %s", x.id)
-		require.Equal(m.t, MemberEpoch(m.c.targetEpoch), got.current.Epoch, "I29: %s", x.id)
-		require.Equal(m.t, fmt.Sprint(got.target), fmt.Sprint(sorted(x.s.Held())), "I29: %s", x.id)
-		require.Equal(m.t, got.current.Epoch, x.s.Epoch(), "I29: %s", x.id)
+		require.Equal(m.t, Stable, got.currentAssignment.State, "I29: %s", x.id)
+		require.Equal(m.t, MemberEpoch(m.coordinator.targetEpoch), got.currentAssignment.Epoch, "I29: %s", x.id)
+		require.Equal(m.t, fmt.Sprint(got.targetAssignment), fmt.Sprint(sortedPartitionSet(x.session.Held())), "I29: %s", x.id)
+		require.Equal(m.t, got.currentAssignment.Epoch, x.session.Epoch(), "I29: %s", x.id)
 	}
-	require.Len(m.t, m.c.memberIDs, live)
+	require.Len(m.t, m.coordinator.memberIDs, live)
 	reloaded := NewCoordinator("g", Config{})
 	for _, batch := range m.log {
 		for _, r := range batch {
@@ -527,8 +528,8 @@ func (m *sim) checkConverged() {
 		}
 	}
 	require.Empty(m.t, reloaded.Step(m.now, Loaded{}).Records)
-	require.Equal(m.t, m.c.groupRecord, reloaded.groupRecord)
-	require.Equal(m.t, fmt.Sprintf("%+v", m.c.Info()), fmt.Sprintf("%+v", reloaded.Info()), "state rebuilt from the records")
+	require.Equal(m.t, m.coordinator.groupRecord, reloaded.groupRecord)
+	require.Equal(m.t, fmt.Sprintf("%+v", m.coordinator.Info()), fmt.Sprintf("%+v", reloaded.Info()), "state rebuilt from the records")
 }
 
 func simulate(t testing.TB, seed uint64) *sim {
@@ -543,7 +544,7 @@ func simulate(t testing.TB, seed uint64) *sim {
 	return m
 }
 
-func TestSimulation(t *testing.T) {
+func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
 	first, last := uint64(1), *simSeeds
 	if *simSeed != 0 {
 		first, last = *simSeed, *simSeed
@@ -552,7 +553,7 @@ func TestSimulation(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			m := simulate(t, seed)
-			takeovers, rejected = takeovers+m.takeovers, rejected+m.rejected
+			takeovers, rejected = takeovers+m.instanceIDTakeovers, rejected+m.rejectedMembers
 			if seed == first {
 				require.Equal(t, m.traceHash, simulate(t, seed).traceHash, "a seed must reproduce its run")
 			}

@@ -61,15 +61,15 @@ func (s Status) String() string {
 // once all records written so far are committed.
 func (c *Coordinator) Info() Info {
 	info := Info{
-		Group: c.group, Status: c.status(), Epoch: c.epoch, AssignmentEpoch: c.targetEpoch,
-		Assignor: cmp.Or(c.assignorName(), uniformName), Commits: c.commits.Lookup(c.group, nil),
+		Group: c.group, Status: c.status(), Epoch: c.groupEpoch, AssignmentEpoch: c.targetEpoch,
+		Assignor: cmp.Or(c.majorityAssignorName(), uniformAssignorName), Commits: c.commits.Lookup(c.group, nil),
 	}
 	for _, id := range c.memberIDs {
 		m := c.members[id]
 		info.Members = append(info.Members, MemberInfo{
 			ID: id, Instance: m.options.Instance, Away: m.options.Away, Client: m.record.Client, Rack: m.record.Rack, Topics: m.record.Topics,
-			Epoch: m.current.Epoch, State: m.current.State,
-			Assigned: partitionIDs(m.current.Assigned), Revoking: partitionIDs(m.current.Pending), Target: m.target,
+			Epoch: m.currentAssignment.Epoch, State: m.currentAssignment.State,
+			Assigned: partitionIDs(m.currentAssignment.Assigned), Revoking: partitionIDs(m.currentAssignment.Pending), Target: m.targetAssignment,
 		})
 	}
 	return info
@@ -79,11 +79,11 @@ func (c *Coordinator) status() Status {
 	switch {
 	case len(c.memberIDs) == 0:
 		return Empty
-	case c.targetEpoch != c.epoch:
+	case c.targetEpoch != c.groupEpoch:
 		return Assigning
 	}
 	for _, id := range c.memberIDs {
-		if cur := c.members[id].current; cur.State != Stable || cur.Epoch != MemberEpoch(c.targetEpoch) {
+		if cur := c.members[id].currentAssignment; cur.State != Stable || cur.Epoch != MemberEpoch(c.targetEpoch) {
 			return Reconciling
 		}
 	}

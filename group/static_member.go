@@ -15,15 +15,16 @@ import (
 // be alive: with UnreleasedInstance while that is uncertain, and with FencedInstance once a new
 // heartbeat has proved the first one alive.
 
-// takeoverGrace is how long the partitions of a timed-out static member stay reserved for a member
-// that has already claimed its instance ID. The claimant retries at least once in that time.
-const takeoverGrace = 2 * maxRetryBackoff
+// instanceIDTakeoverGrace is how long the partitions of a timed-out static member stay reserved for
+// a member that has already claimed its instance ID. The claimant retries at least once in that
+// time.
+const instanceIDTakeoverGrace = 2 * maxRetryBackoff
 
-// maxClaims limits the number of claimants that are tracked per instance ID.
-const maxClaims = 100
+// maxInstanceIDClaimants limits the number of claimants that are tracked per instance ID.
+const maxInstanceIDClaimants = 100
 
-// memberByInstance returns the member with the given instance ID, or nil.
-func (c *Coordinator) memberByInstance(instance string) *member {
+// memberByInstanceID returns the member with the given instance ID, or nil.
+func (c *Coordinator) memberByInstanceID(instance string) *member {
 	for _, id := range c.memberIDs {
 		if m := c.members[id]; m.options.Instance == instance {
 			return m
@@ -32,67 +33,70 @@ func (c *Coordinator) memberByInstance(instance string) *member {
 	return nil
 }
 
-// claimInstance decides whether a member may join with its instance ID. If another member has the
-// ID, that member's claimants map counts how many more of its heartbeats are needed to prove it
-// alive. A heartbeat that is already in flight proves nothing, because its sender may have died
-// since.
-func (c *Coordinator) claimInstance(r *HeartbeatRequest) partition.Code {
-	m := c.memberByInstance(r.Instance)
+// claimInstanceID decides whether a member may join with its instance ID. If another member has the
+// ID, that member's instanceIDClaimants map counts how many more of its heartbeats are needed to
+// prove it alive. A heartbeat that is already in flight proves nothing, because its sender may have
+// died since.
+func (c *Coordinator) claimInstanceID(r *HeartbeatRequest) partition.Code {
+	m := c.memberByInstanceID(r.Instance)
 	switch {
 	case m == nil || m.record.Member == r.Member:
 		return partition.OK
 	case m.options.Away && c.members[r.Member] == nil:
 		return partition.OK
 	}
-	missing, known := m.claimants[r.Member]
+	missing, known := m.instanceIDClaimants[r.Member]
 	switch {
 	case known && missing == 0:
-		delete(m.claimants, r.Member)
+		delete(m.instanceIDClaimants, r.Member)
 		return partition.FencedInstance
 	case known:
 		return partition.UnreleasedInstance
-	case len(m.claimants) >= maxClaims || m.claimants == nil:
-		m.claimants = make(map[string]int)
+	case len(m.instanceIDClaimants) >= maxInstanceIDClaimants || m.instanceIDClaimants == nil:
+		m.instanceIDClaimants = make(map[string]int)
 	}
-	m.claimants[r.Member] = 2
-	if m.delayed != nil { // no heartbeat is in flight, and responding prompts the next one
-		m.claimants[r.Member] = 1
-		c.completeDelayed(m, c.heartbeatResponse(m, m.delayed.version))
+	m.instanceIDClaimants[r.Member] = 2
+	if m.delayedHeartbeat != nil { // no heartbeat is in flight, and responding prompts the next one
+		m.instanceIDClaimants[r.Member] = 1
+		c.completeDelayedHeartbeat(m, c.heartbeatResponse(m, m.delayedHeartbeat.assignmentVersion))
 	}
 	return partition.UnreleasedInstance
 }
 
-// noteHeartbeat counts a heartbeat of the member against every claim on its instance ID.
-func (m *member) noteHeartbeat() {
-	for id, missing := range m.claimants {
-		m.claimants[id] = max(missing-1, 0)
+// countHeartbeatAgainstInstanceIDClaims counts a heartbeat of the member against every claim on its
+// instance ID.
+func (m *member) countHeartbeatAgainstInstanceIDClaims() {
+	for id, missing := range m.instanceIDClaimants {
+		m.instanceIDClaimants[id] = max(missing-1, 0)
 	}
 }
 
-// hasClaimants reports whether another member is waiting for this member's instance ID.
-func (m *member) hasClaimants() bool { return len(m.claimants) > 0 && !m.options.Away }
+// hasInstanceIDClaimants reports whether another member is waiting for this member's instance ID.
+func (m *member) hasInstanceIDClaimants() bool {
+	return len(m.instanceIDClaimants) > 0 && !m.options.Away
+}
 
-// markAway records that a static member has stopped and owns nothing. Its partitions stay reserved
-// for its instance ID for the given time.
-func (c *Coordinator) markAway(m *member, wait time.Duration) {
-	c.completeDelayed(m, HeartbeatResponse{Code: partition.FencedMember})
+// markStaticMemberStopped records that a static member has stopped and owns nothing. Its partitions
+// stay reserved for its instance ID for the given time.
+func (c *Coordinator) markStaticMemberStopped(m *member, wait time.Duration) {
+	c.completeDelayedHeartbeat(m, HeartbeatResponse{Code: partition.FencedMember})
 	options := m.options
 	options.Away = true
-	c.writeOptions(m, options)
-	m.reportedOwned, m.ownedUnknown, m.claimants = nil, false, nil
+	c.writeMemberOptions(m, options)
+	m.reportedOwnedPartitions, m.ownedPartitionsUnknown, m.instanceIDClaimants = nil, false, nil
 	m.sessionDeadline, m.revokeDeadline = c.now.Add(wait), time.Time{}
 }
 
-// takeOverInstance transfers the state of the instance ID's previous member to the joining member,
-// and reports whether there was a previous member.
-func (c *Coordinator) takeOverInstance(r *HeartbeatRequest) bool {
-	old := c.memberByInstance(r.Instance)
+// replaceStaticMember transfers the state of the instance ID's previous member to the joining
+// member, and reports whether there was a previous member.
+func (c *Coordinator) replaceStaticMember(r *HeartbeatRequest) bool {
+	old := c.memberByInstanceID(r.Instance)
 	if r.Instance == "" || old == nil {
 		return false
 	}
-	record, options, current := old.record, old.options, old.current
-	target := TargetRecord{Member: r.Member, Partitions: old.target}
-	c.writeTombstones(old)
+	record, options, current := old.record, old.options, old.currentAssignment
+	target := TargetRecord{Member: r.Member, Partitions: old.targetAssignment}
+	c.writeMemberTombstones(old)
 	record.Member, options.Member, current.Member = r.Member, r.Member, r.Member
 	current.Version++
 	m := c.getOrCreateMember(r.Member)
@@ -102,9 +106,9 @@ func (c *Coordinator) takeOverInstance(r *HeartbeatRequest) bool {
 	return true
 }
 
-// writeOptions writes a member's options if they have changed. Empty options are written as a
+// writeMemberOptions writes a member's options if they have changed. Empty options are written as a
 // tombstone.
-func (c *Coordinator) writeOptions(m *member, options OptionsRecord) {
+func (c *Coordinator) writeMemberOptions(m *member, options OptionsRecord) {
 	if options == m.options || options == (OptionsRecord{Member: options.Member}) && m.options == (OptionsRecord{}) {
 		return
 	}

@@ -12,17 +12,17 @@ import (
 
 // joinStatic makes a member join with an instance ID and a subscription to topic a.
 func (s *coordinatorDriver) joinStatic(member, instance string) string {
-	return s.call(HeartbeatRequest{Member: member, Topics: []string{"a"}, Instance: instance})
+	return s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Topics: []string{"a"}, Instance: instance})
 }
 
-// leaveForNow makes a static member leave temporarily.
-func (s *coordinatorDriver) leaveForNow(member string) string {
-	return s.call(HeartbeatRequest{Member: member, Epoch: LeaveForNow})
+// leaveTemporarily makes a static member leave temporarily.
+func (s *coordinatorDriver) leaveTemporarily(member string) string {
+	return s.heartbeatRoundTrip(HeartbeatRequest{Member: member, Epoch: LeaveForNow})
 }
 
-// setUpStaticPair makes x (instance i) and y (instance j) subscribers of topic a. Member x owns a0
-// and a1, and y owns a2 and a3.
-func (s *coordinatorDriver) setUpStaticPair() {
+// joinTwoStaticMembers makes x (instance i) and y (instance j) subscribers of topic a. Member x
+// owns a0 and a1, and y owns a2 and a3.
+func (s *coordinatorDriver) joinTwoStaticMembers() {
 	require.Equal(s.t, "ok e1 v1 a0 a1 a2 a3", s.joinStatic("x", "i"))
 	s.heartbeat("x", 1, 1, "a0 a1 a2 a3")
 	s.joinStatic("y", "j")
@@ -32,7 +32,7 @@ func (s *coordinatorDriver) setUpStaticPair() {
 	require.Equal(s.t, "delayed", s.heartbeat("y", 2, 2, "a2 a3"))
 }
 
-func TestStaticMembers(t *testing.T) {
+func TestCoordinatorReservesPartitionsForStaticMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		do   func(s *coordinatorDriver) string
@@ -40,34 +40,34 @@ func TestStaticMembers(t *testing.T) {
 	}{{
 		name: "returning instance gets its partitions without a rebalance",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
-			y, epoch := s.lastToken, s.c.epoch
-			require.Equal(s.t, "empty", s.leaveForNow("x"))
+			s.joinTwoStaticMembers()
+			y, epoch := s.lastToken, s.coordinator.groupEpoch
+			require.Equal(s.t, "empty", s.leaveTemporarily("x"))
 			back := s.joinStatic("z", "i")
-			require.Equal(s.t, epoch, s.c.epoch)
+			require.Equal(s.t, epoch, s.coordinator.groupEpoch)
 			return back + ", " + s.response(y)
 		},
 		want: "ok e2 v4 a0 a1, delayed",
 	}, {
 		name: "instance may return to another coordinator",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
-			s.leaveForNow("x")
-			s.reload()
+			s.joinTwoStaticMembers()
+			s.leaveTemporarily("x")
+			s.reloadCoordinator()
 			return s.joinStatic("z", "i")
 		},
 		want: "ok e2 v4 a0 a1",
 	}, {
 		name: "instance that does not return loses its partitions at the session timeout",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
-			s.leaveForNow("x")
-			s.advance(20 * time.Second)
+			s.joinTwoStaticMembers()
+			s.leaveTemporarily("x")
+			s.advanceClock(20 * time.Second)
 			s.heartbeat("y", 2, 2, "a2 a3")
-			s.advance(10*time.Second - 1)
+			s.advanceClock(10*time.Second - 1)
 			before := s.response(s.lastToken)
 			s.heartbeat("y", 2, 2, "a2 a3")
-			s.advance(1)
+			s.advanceClock(1)
 			return before + ", " + s.response(s.lastToken)
 		},
 		want: "empty, ok e3 v3 a0 a1 a2 a3",
@@ -75,7 +75,7 @@ func TestStaticMembers(t *testing.T) {
 		name: "away member releases partitions for other members immediately",
 		do: func(s *coordinatorDriver) string {
 			s.joinStatic("x", "i")
-			s.leaveForNow("x")
+			s.leaveTemporarily("x")
 			return s.join("y", "a")
 		},
 		want: "ok e2 v1 a2 a3",
@@ -83,24 +83,24 @@ func TestStaticMembers(t *testing.T) {
 		name: "takeover with other topics starts a new epoch",
 		do: func(s *coordinatorDriver) string {
 			s.joinStatic("x", "i")
-			s.leaveForNow("x")
-			return s.call(HeartbeatRequest{Member: "z", Topics: []string{"b"}, Instance: "i"})
+			s.leaveTemporarily("x")
+			return s.heartbeatRoundTrip(HeartbeatRequest{Member: "z", Topics: []string{"b"}, Instance: "i"})
 		},
 		want: "ok e2 v3 b0 b1",
 	}, {
 		name: "instance returns after its process has ended",
 		do: func(s *coordinatorDriver) string {
 			home := Home{Broker: 1, Directory: partition.UUID{1}, Incarnation: partition.UUID{}.WithStartCount(1)}
-			s.call(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Instance: "i", Home: home})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, Instance: "i", Home: home})
 			s.step(Changed{Topics: s.topics, Brokers: []partition.Broker{{ID: 1, Directory: home.Directory, Incarnation: partition.UUID{}.WithStartCount(2)}}})
-			require.Equal(s.t, GroupEpoch(1), s.c.epoch)
+			require.Equal(s.t, GroupEpoch(1), s.coordinator.groupEpoch)
 			return s.joinStatic("z", "i")
 		},
 		want: "ok e1 v2 a0 a1 a2 a3",
 	}, {
 		name: "second member of an instance is fenced once the first sends a heartbeat",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
+			s.joinTwoStaticMembers()
 			require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
 			require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
 			s.heartbeat("x", 2, 3, "a0 a1")
@@ -119,21 +119,21 @@ func TestStaticMembers(t *testing.T) {
 	}, {
 		name: "crashed instance is taken over at its session timeout",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
+			s.joinTwoStaticMembers()
 			for range 29 {
-				s.advance(time.Second)
+				s.advanceClock(time.Second)
 				s.heartbeat("y", 2, 2, "a2 a3")
 				require.Equal(s.t, "unreleased instance id", s.joinStatic("z", "i"))
 			}
-			s.advance(time.Second)
+			s.advanceClock(time.Second)
 			return s.joinStatic("z", "i")
 		},
 		want: "ok e2 v4 a0 a1",
 	}, {
 		name: "requests from a replaced member are rejected",
 		do: func(s *coordinatorDriver) string {
-			s.setUpStaticPair()
-			s.leaveForNow("x")
+			s.joinTwoStaticMembers()
+			s.leaveTemporarily("x")
 			away := s.heartbeat("x", 2, 3, "a0 a1")
 			s.joinStatic("z", "i")
 			return away + ", " + s.heartbeat("x", 2, 3, "a0 a1") + ", " + s.commit("x", 2, "a0") + ", " + s.commit("z", 2, "a0")
@@ -143,7 +143,7 @@ func TestStaticMembers(t *testing.T) {
 		name: "an operator removes the member of an instance",
 		do: func(s *coordinatorDriver) string {
 			s.joinStatic("x", "i")
-			s.call(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1 << 62})
+			s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave, Sequence: 1 << 62})
 			return s.join("y", "a")
 		},
 		want: "ok e3 v1 a0 a1 a2 a3",
@@ -151,15 +151,15 @@ func TestStaticMembers(t *testing.T) {
 		name: "an earlier release has removed the member, and compaction has left its options",
 		do: func(s *coordinatorDriver) string {
 			s.records = []Record{OptionsRecord{Member: "x", Instance: "i"}, EpochRecord{Epoch: 1}, TargetEpochRecord{Epoch: 1}}
-			s.reload()
-			require.Empty(s.t, s.c.memberIDs)
+			s.reloadCoordinator()
+			require.Empty(s.t, s.coordinator.memberIDs)
 			require.Contains(s.t, s.records, OptionsRecord{Gone: true, Member: "x"})
 			return s.joinStatic("y", "i")
 		},
 		want: "ok e2 v1 a0 a1 a2 a3",
 	}, {
 		name: "member without an instance leaves permanently",
-		do:   func(s *coordinatorDriver) string { s.join("x", "a"); s.leaveForNow("x"); return s.join("y", "a") },
+		do:   func(s *coordinatorDriver) string { s.join("x", "a"); s.leaveTemporarily("x"); return s.join("y", "a") },
 		want: "ok e3 v1 a0 a1 a2 a3",
 	}} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -168,7 +168,7 @@ func TestStaticMembers(t *testing.T) {
 	}
 }
 
-func TestStaticMemberSession(t *testing.T) {
+func TestStaticMemberJoinsAndLeavesWithInstanceID(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		in   []SessionInput // sent 10 s apart
@@ -187,7 +187,7 @@ func TestStaticMemberSession(t *testing.T) {
 			got := ""
 			for _, in := range tt.in {
 				out := x.Step(now, in)
-				if got = formatOutput(out); out.Send != nil {
+				if got = formatSessionOutput(out); out.Send != nil {
 					got = fmt.Sprintf("%d %q", out.Send.Epoch, out.Send.Instance)
 				}
 				now = now.Add(10 * time.Second)

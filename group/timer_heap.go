@@ -16,10 +16,11 @@ type timerEntry struct {
 	group string
 }
 
-// set schedules a group's next tick, or cancels it if at is zero, and reports whether it is the
-// earliest of all. If the group already has an earlier deadline, set keeps that one, so a group may
-// be ticked early. Most updates postpone a deadline, and ignoring them keeps the heap small.
-func (a *timerHeap) set(group string, at time.Time) (first bool) {
+// setDeadline schedules a group's next tick, or cancels it if at is zero, and reports whether it is
+// the earliest of all. If the group already has an earlier deadline, setDeadline keeps that one, so
+// a group may be ticked early. Most updates postpone a deadline, and ignoring them keeps the heap
+// small.
+func (a *timerHeap) setDeadline(group string, at time.Time) (first bool) {
 	if at.IsZero() {
 		delete(a.deadlines, group)
 		return false

@@ -66,7 +66,7 @@ type (
 
 // Limits that the decoders enforce.
 const (
-	maxName       = 1024    // bytes in a group name or member ID
+	maxNameBytes  = 1024    // bytes in a group name or member ID
 	maxPartitions = 1 << 20 // partitions in one message
 )
 
@@ -90,8 +90,8 @@ func (m *CommitRequest) Encode(w *wire.Writer) {
 func DecodeCommitRequest(b []byte) (CommitRequest, error) {
 	r := wire.NewReader(b)
 	m := CommitRequest{
-		Group:       r.String(maxName),
-		Member:      r.String(maxName),
+		Group:       r.String(maxNameBytes),
+		Member:      r.String(maxNameBytes),
 		MemberEpoch: MemberEpoch(r.Int32()),
 		Sequence:    r.Int64(),
 	}
@@ -136,8 +136,8 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 func DecodeFetchRequest(b []byte) (FetchRequest, error) {
 	r := wire.NewReader(b)
 	m := FetchRequest{
-		Group:       r.String(maxName),
-		Member:      r.String(maxName),
+		Group:       r.String(maxNameBytes),
+		Member:      r.String(maxNameBytes),
 		MemberEpoch: MemberEpoch(r.Int32()),
 	}
 	hasPartitions := r.Bool()

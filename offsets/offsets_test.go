@@ -20,7 +20,7 @@ func partitionID(topic byte, p int) partition.ID {
 
 // Existing logs on users' disks contain these bytes. If this test fails, introduce a new version
 // number instead of editing them.
-func TestRecordGolden(t *testing.T) {
+func TestCommitRecordEncodingMatchesGoldenBytes(t *testing.T) {
 	key := Key{Group: "pay", Partition: partition.ID{
 		Topic: partition.UUID{0xab, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 0xff}, Partition: 5,
 	}}
@@ -55,7 +55,7 @@ func TestDecodeRejectsMalformedRecords(t *testing.T) {
 	require.ErrorIs(t, err, ErrRecord, "another version")
 }
 
-func TestTableKeepsLatestCommitPerKey(t *testing.T) {
+func TestCommitTableKeepsLatestCommitPerKey(t *testing.T) {
 	var table Table
 	a, b := Key{"g", partitionID(1, 0)}, Key{"g", partitionID(2, 0)}
 	table.Apply(b, &Commit{Offset: 9})
@@ -80,7 +80,7 @@ func TestTableKeepsLatestCommitPerKey(t *testing.T) {
 	require.Equal(t, 2, table.Len())
 }
 
-func TestTableExpiredReturnsDueCommits(t *testing.T) {
+func TestCommitTableListsExpiredCommits(t *testing.T) {
 	start := time.UnixMilli(1_000_000)
 	var table Table
 	old, young := Key{"g", partitionID(1, 0)}, Key{"g", partitionID(1, 1)}
@@ -103,7 +103,7 @@ func TestTableExpiredReturnsDueCommits(t *testing.T) {
 	require.Zero(t, next)
 }
 
-func TestTableListsTopicsWithCommits(t *testing.T) {
+func TestCommitTableListsTopicsWithCommits(t *testing.T) {
 	var table Table
 	topics := func() []partition.UUID {
 		return slices.SortedFunc(table.Topics(), func(a, b partition.UUID) int { return int(a[0]) - int(b[0]) })
@@ -119,7 +119,7 @@ func TestTableListsTopicsWithCommits(t *testing.T) {
 	require.Equal(t, []partition.UUID{{1}}, topics())
 }
 
-func encode(m interface{ Encode(*wire.Writer) }) []byte {
+func encodeMessage(m interface{ Encode(*wire.Writer) }) []byte {
 	w := wire.NewWriter(nil)
 	m.Encode(w)
 	return w.Bytes()
@@ -129,20 +129,20 @@ func TestMessagesRoundTrip(t *testing.T) {
 	commit := CommitRequest{Group: "g", Member: "m", MemberEpoch: 3, Sequence: 8, Partitions: []PartitionCommit{
 		{ID: partitionID(1, 2), Offset: 10, Epoch: 4, Metadata: "x"}, {ID: partitionID(9, 0), Offset: 0, Epoch: log.NoEpoch},
 	}}
-	gotCommit, err := DecodeCommitRequest(encode(&commit))
+	gotCommit, err := DecodeCommitRequest(encodeMessage(&commit))
 	require.NoError(t, err)
 	require.Equal(t, commit, gotCommit)
 
 	for _, parts := range [][]partition.ID{nil, {}, {partitionID(1, 0), partitionID(1, 1)}} {
 		fetch := FetchRequest{Group: "g", MemberEpoch: NoMember, Partitions: parts}
-		got, err := DecodeFetchRequest(encode(&fetch))
+		got, err := DecodeFetchRequest(encodeMessage(&fetch))
 		require.NoError(t, err)
 		require.Equal(t, fetch, got)
 	}
 	resp := FetchResponse{Partitions: []FetchAnswer{
 		{ID: partitionID(1, 0), Found: true, Commit: Commit{1, 2, "m", 3}}, {ID: partitionID(1, 1)},
 	}}
-	gotResp, err := DecodeFetchResponse(encode(&resp))
+	gotResp, err := DecodeFetchResponse(encodeMessage(&resp))
 	require.NoError(t, err)
 	require.Equal(t, resp, gotResp)
 }
@@ -162,28 +162,28 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzMessages(f *testing.F) {
-	f.Add(encode(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: partitionID(1, 2), Offset: 10}}}))
-	f.Add(encode(&CommitResponse{Partitions: []partition.Code{1, 2}}))
-	f.Add(encode(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
-	f.Add(encode(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))
+	f.Add(encodeMessage(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: partitionID(1, 2), Offset: 10}}}))
+	f.Add(encodeMessage(&CommitResponse{Partitions: []partition.Code{1, 2}}))
+	f.Add(encodeMessage(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
+	f.Add(encodeMessage(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := DecodeCommitRequest(b); err == nil {
-			again, err := DecodeCommitRequest(encode(&m))
+			again, err := DecodeCommitRequest(encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
 		if m, err := DecodeCommitResponse(b); err == nil {
-			again, err := DecodeCommitResponse(encode(&m))
+			again, err := DecodeCommitResponse(encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
 		if m, err := DecodeFetchRequest(b); err == nil {
-			again, err := DecodeFetchRequest(encode(&m))
+			again, err := DecodeFetchRequest(encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}
 		if m, err := DecodeFetchResponse(b); err == nil {
-			again, err := DecodeFetchResponse(encode(&m))
+			again, err := DecodeFetchResponse(encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}

@@ -30,8 +30,8 @@ import (
 // number belongs to another record kind, which this codec does not handle. The decoder rejects
 // other value versions and trailing bytes. Any change to the format needs new version numbers.
 const (
-	KeyVersion   = 1
-	valueVersion = 3
+	KeyVersion         = 1
+	commitValueVersion = 3
 )
 
 // ErrRecord is wrapped by the errors for commit records that cannot be decoded.
@@ -50,25 +50,25 @@ func EncodeKey(k Key) []byte {
 // DecodeKey decodes a whole key.
 func DecodeKey(b []byte) (Key, error) {
 	var k Key
-	f := fieldReader{b: b}
+	f := fieldReader{remaining: b}
 	if v := f.int16(); v != KeyVersion {
-		f.fail("key version %d", v)
+		f.setErrorf("key version %d", v)
 	}
 	k.Group = f.string()
 	topic := f.string()
 	if len(topic) != 32 {
-		f.fail("topic id of %d digits", len(topic))
+		f.setErrorf("topic id of %d digits", len(topic))
 	} else if _, err := hex.Decode(k.Partition.Topic[:], []byte(topic)); err != nil {
-		f.fail("topic id: %v", err)
+		f.setErrorf("topic id: %v", err)
 	}
 	k.Partition.Partition = partition.PartitionID(f.int32())
-	return k, f.done()
+	return k, f.checkFullyRead()
 }
 
 // EncodeCommit encodes the value of a commit record.
 func EncodeCommit(c Commit) []byte {
 	b := make([]byte, 0, 2+8+4+2+len(c.Metadata)+8)
-	b = binary.BigEndian.AppendUint16(b, valueVersion)
+	b = binary.BigEndian.AppendUint16(b, commitValueVersion)
 	b = binary.BigEndian.AppendUint64(b, uint64(c.Offset))
 	b = binary.BigEndian.AppendUint32(b, uint32(c.Epoch))
 	b = appendString(b, c.Metadata)
@@ -78,65 +78,66 @@ func EncodeCommit(c Commit) []byte {
 // DecodeCommit decodes a whole value.
 func DecodeCommit(b []byte) (Commit, error) {
 	var c Commit
-	f := fieldReader{b: b}
-	if v := f.int16(); v != valueVersion {
-		f.fail("value version %d", v)
+	f := fieldReader{remaining: b}
+	if v := f.int16(); v != commitValueVersion {
+		f.setErrorf("value version %d", v)
 	}
 	c.Offset = log.Offset(f.int64())
 	c.Epoch = log.Epoch(f.int32())
 	c.Metadata = f.string()
 	c.Timestamp = f.int64()
-	return c, f.done()
+	return c, f.checkFullyRead()
 }
 
 func appendString(b []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
 }
 
-// fieldReader decodes values from the front of b. After the first error, it returns zero values.
+// fieldReader decodes values from the front of a byte slice. After the first error, it returns zero
+// values.
 type fieldReader struct {
-	b   []byte
-	err error
+	remaining []byte
+	err       error
 }
 
-func (f *fieldReader) fail(format string, args ...any) {
+func (f *fieldReader) setErrorf(format string, args ...any) {
 	if f.err == nil {
 		f.err = fmt.Errorf("%w: %s", ErrRecord, fmt.Sprintf(format, args...))
 	}
 }
 
-func (f *fieldReader) take(n int) []byte {
-	if f.err == nil && len(f.b) < n {
-		f.fail("%d bytes wanted, %d left", n, len(f.b))
+func (f *fieldReader) readBytes(n int) []byte {
+	if f.err == nil && len(f.remaining) < n {
+		f.setErrorf("%d bytes wanted, %d left", n, len(f.remaining))
 	}
 	if f.err != nil {
 		return make([]byte, min(n, 8))
 	}
-	b := f.b[:n]
-	f.b = f.b[n:]
+	b := f.remaining[:n]
+	f.remaining = f.remaining[n:]
 	return b
 }
 
-func (f *fieldReader) int16() int16 { return int16(binary.BigEndian.Uint16(f.take(2))) }
-func (f *fieldReader) int32() int32 { return int32(binary.BigEndian.Uint32(f.take(4))) }
-func (f *fieldReader) int64() int64 { return int64(binary.BigEndian.Uint64(f.take(8))) }
+func (f *fieldReader) int16() int16 { return int16(binary.BigEndian.Uint16(f.readBytes(2))) }
+func (f *fieldReader) int32() int32 { return int32(binary.BigEndian.Uint32(f.readBytes(4))) }
+func (f *fieldReader) int64() int64 { return int64(binary.BigEndian.Uint64(f.readBytes(8))) }
 
 func (f *fieldReader) string() string {
 	n := int(f.int16())
 	if n < 0 {
-		f.fail("string of length %d", n)
+		f.setErrorf("string of length %d", n)
 		return ""
 	}
-	b := f.take(n)
+	b := f.readBytes(n)
 	if f.err != nil {
 		return ""
 	}
 	return string(b)
 }
 
-func (f *fieldReader) done() error {
-	if f.err == nil && len(f.b) > 0 {
-		f.fail("%d bytes left over", len(f.b))
+func (f *fieldReader) checkFullyRead() error {
+	if f.err == nil && len(f.remaining) > 0 {
+		f.setErrorf("%d bytes left over", len(f.remaining))
 	}
 	return f.err
 }

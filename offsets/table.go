@@ -12,8 +12,8 @@ import (
 // A Table holds the latest commit for each key, and is built by applying commit records in order.
 // The zero Table is empty. A Table is not safe for concurrent use.
 type Table struct {
-	commits map[Key]Commit
-	topics  map[partition.UUID]int // number of commits per topic
+	commits            map[Key]Commit
+	commitCountByTopic map[partition.UUID]int // number of commits per topic
 }
 
 // Apply applies the next commit record. A nil commit is a tombstone, and deletes the key.
@@ -23,15 +23,15 @@ func (t *Table) Apply(k Key, c *Commit) {
 	switch {
 	case c == nil && existed:
 		delete(t.commits, k)
-		if t.topics[topic]--; t.topics[topic] == 0 {
-			delete(t.topics, topic)
+		if t.commitCountByTopic[topic]--; t.commitCountByTopic[topic] == 0 {
+			delete(t.commitCountByTopic, topic)
 		}
 	case c != nil:
 		if t.commits == nil {
-			t.commits, t.topics = map[Key]Commit{}, map[partition.UUID]int{}
+			t.commits, t.commitCountByTopic = map[Key]Commit{}, map[partition.UUID]int{}
 		}
 		if t.commits[k] = *c; !existed {
-			t.topics[topic]++
+			t.commitCountByTopic[topic]++
 		}
 	}
 }
@@ -46,7 +46,7 @@ func (t *Table) Get(k Key) (Commit, bool) {
 func (t *Table) Len() int { return len(t.commits) }
 
 // Topics yields the topics that have commits, in no particular order.
-func (t *Table) Topics() iter.Seq[partition.UUID] { return maps.Keys(t.topics) }
+func (t *Table) Topics() iter.Seq[partition.UUID] { return maps.Keys(t.commitCountByTopic) }
 
 // Keys returns the keys of all commits, sorted by group, topic and partition.
 func (t *Table) Keys() []Key {

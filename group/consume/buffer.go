@@ -2,23 +2,23 @@ package consume
 
 import "slices"
 
-// retainFactor times BufferBytes limits the buffered batches of paused partitions, and separately
-// the decompressed batches that Poll has not finished. Both could be dropped and recreated, but
-// handlers pause a busy partition several times per batch, and should not refetch or decompress the
-// batch each time.
-const retainFactor = 4
+// retainedBufferMultiplier times BufferBytes limits the buffered batches of paused partitions, and
+// separately the decompressed batches that Poll has only partly delivered. Both could be dropped
+// and recreated, but handlers pause a busy partition several times per batch, and should not
+// refetch or decompress the batch each time.
+const retainedBufferMultiplier = 4
 
-// recountBuffered recomputes the bytes that count against BufferBytes. Paused partitions are
+// recountBufferedBytes recomputes the bytes that count against BufferBytes. Paused partitions are
 // excluded. If they exceed their own limit, their batches are dropped, and fetched again after
 // Resume. The caller must hold mu.
-func (c *Consumer) recountBuffered() {
+func (c *Consumer) recountBufferedBytes() {
 	active, paused := 0, 0
 	for _, p := range c.partitions {
 		switch {
 		case !p.paused:
 			active += p.bufferedBytes
-		case p.bufferedBytes > 0 && (paused+p.bufferedBytes)/retainFactor > c.cfg.BufferBytes:
-			p.moveTo(p.nextOffset)
+		case p.bufferedBytes > 0 && (paused+p.bufferedBytes)/retainedBufferMultiplier > c.cfg.BufferBytes:
+			p.seekTo(p.nextOffset)
 		default:
 			paused += p.bufferedBytes
 		}
@@ -26,21 +26,21 @@ func (c *Consumer) recountBuffered() {
 	c.fetch.bufferedBytes = active
 }
 
-// addBuffered accounts for a change in the size of p's buffer. The caller must hold mu.
-func (c *Consumer) addBuffered(p *partitionState, bytes int) {
+// addBufferedBytes accounts for a change in the size of p's buffer. The caller must hold mu.
+func (c *Consumer) addBufferedBytes(p *partitionState, bytes int) {
 	if p.paused {
-		signal(c.checkAll) // run calls recountBuffered
+		signalNonBlocking(c.checkAllPartitions) // run calls recountBufferedBytes
 		return
 	}
 	c.fetch.bufferedBytes += bytes
 }
 
-// openReader starts decoding p's first batch for Poll. If other partitions hold too much
+// openBatchReader starts decoding p's first batch for Poll. If other partitions hold too much
 // decompressed data, the newest of their readers are evicted first. The caller must hold mu.
-func (c *Consumer) openReader(p *partitionState) {
+func (c *Consumer) openBatchReader(p *partitionState) {
 	held := 0
-	c.decompressed = slices.DeleteFunc(c.decompressed, func(other *partitionState) bool {
-		if other.reader == nil || other.removed || (held+other.decompressedBytes)/retainFactor > c.cfg.BufferBytes {
+	c.decompressedPartitions = slices.DeleteFunc(c.decompressedPartitions, func(other *partitionState) bool {
+		if other.reader == nil || other.removed || (held+other.decompressedBytes)/retainedBufferMultiplier > c.cfg.BufferBytes {
 			other.reader = nil
 			return true
 		}
@@ -50,6 +50,6 @@ func (c *Consumer) openReader(p *partitionState) {
 	reader := p.buffer[0].Reader()
 	p.reader, p.decompressedBytes = &reader, reader.Allocated()
 	if p.decompressedBytes > 0 {
-		c.decompressed = append(c.decompressed, p)
+		c.decompressedPartitions = append(c.decompressedPartitions, p)
 	}
 }

@@ -20,14 +20,14 @@ func fillPartitions(f *fakeCluster, n int, value []byte, headers []log.Header) (
 		}
 		batch := b.Compress(f.codec)
 		batch.Place(0, 1)
-		f.log(partID(i)).batches = []log.Batch{batch}
-		partitions = append(partitions, topicPart(i))
+		f.log(testPartitionID(i)).batches = []log.Batch{batch}
+		partitions = append(partitions, testTopicPartition(i))
 	}
 	return partitions
 }
 
-// heldBytes returns the size of the fetched and decompressed batches that c references.
-func heldBytes(c *Consumer) (n int) {
+// retainedBatchBytes returns the size of the fetched and decompressed batches that c references.
+func retainedBatchBytes(c *Consumer) (n int) {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,8 +56,8 @@ func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
 				p := recs[0].Partition
 				require.Equal(t, next[p], recs[0].Offset)
 				next[p]++
-				require.Less(t, heldBytes(c), (retainFactor+3)*buffer)
-				return topicPart(int(p))
+				require.Less(t, retainedBatchBytes(c), (retainedBufferMultiplier+3)*buffer)
+				return testTopicPartition(int(p))
 			}
 			for range partitions {
 				require.NoError(t, c.Pause(poll()))
@@ -70,7 +70,7 @@ func TestPausedPartitionsNeitherStarveOthersNorGrowMemory(t *testing.T) {
 	}
 }
 
-func TestPollBoundsDecodedBytes(t *testing.T) {
+func TestPollLimitsMemoryOfDecodedRecords(t *testing.T) {
 	for name, tc := range map[string]struct {
 		value      []byte
 		headers    []log.Header

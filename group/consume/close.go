@@ -13,12 +13,12 @@ import (
 // leave the group. It also limits the final commit of a loop.
 const shutdownTimeout = 5 * time.Second
 
-// Close waits until the loop body returns, commits the finished records, and leaves the group. It
+// Close waits until the loop body returns, commits the processed records, and leaves the group. It
 // takes at most 5 s, and returns early if ctx is done.
 //
 // Do not call Close from a loop body or a callback, because it would wait for its own caller until
 // it times out. If a loop body or callback is still running at the timeout, Close commits the
-// finished records and returns an error. The group then reassigns the partitions when the session
+// processed records and returns an error. The group then reassigns the partitions when the session
 // times out. All other goroutines that the consumer started have exited when Close returns.
 func (c *Consumer) Close(ctx context.Context) error {
 	c.mu.Lock()
@@ -35,10 +35,10 @@ func (c *Consumer) Close(ctx context.Context) error {
 	c.closed, c.closing = done, true
 	started := c.started
 	c.closeFetchSessions()
-	if c.member.cancelAutoCommit != nil {
-		c.member.cancelAutoCommit() // the final commit must not wait behind one that hangs
+	if c.membership.cancelAutoCommit != nil {
+		c.membership.cancelAutoCommit() // the final commit must not wait behind one that hangs
 	}
-	signal(c.wakeLoop)
+	signalNonBlocking(c.wakeDelivery)
 	c.mu.Unlock()
 	defer close(done)
 
@@ -51,16 +51,16 @@ func (c *Consumer) Close(ctx context.Context) error {
 		err = c.leaveGroup(ctx)
 	}
 	c.stop()
-	c.running.Wait()
+	c.goroutines.Wait()
 	return err
 }
 
 // leaveGroup shuts down a consumer that has started: it waits for the loop and, if the consumer is
 // in a group, commits and leaves.
 func (c *Consumer) leaveGroup(ctx context.Context) error {
-	c.awaitLoop(ctx)
+	c.awaitRecordLoopExit(ctx)
 	c.mu.Lock()
-	notMember, bodyAbandoned := c.member.session == nil || c.member.ended, c.bodyAbandoned
+	notMember, bodyAbandoned := c.membership.session == nil || c.membership.sessionEnded, c.closeAbandonedLoop
 	if notMember {
 		c.removePartitions(c.partitions)
 	}
@@ -70,31 +70,32 @@ func (c *Consumer) leaveGroup(ctx context.Context) error {
 	}
 	var err error
 	if !c.cfg.Manual {
-		err = c.commitFinished(ctx, nil)
+		err = c.commitProcessedOffsets(ctx, nil)
 	}
 	if bodyAbandoned {
-		return c.leaveError("a loop body still runs", cmp.Or(ctx.Err(), context.DeadlineExceeded))
+		return c.leaveGroupError("a loop body still runs", cmp.Or(ctx.Err(), context.DeadlineExceeded))
 	}
 	c.mu.Lock()
-	c.enqueueJob(func(int) { c.revokeAllAndQuit() })
+	c.enqueueRebalanceJob(func(int) { c.revokeAllAndLeaveGroup() })
 	c.mu.Unlock()
 	select {
-	case <-c.member.done:
+	case <-c.membership.done:
 		return err
 	case <-ctx.Done():
-		return c.leaveError("the group's coordinator or a call-back did not answer", ctx.Err())
+		return c.leaveGroupError("the group's coordinator or a call-back did not answer", ctx.Err())
 	}
 }
 
-// leaveError returns the error for a Close that failed to leave the group.
-func (c *Consumer) leaveError(reason string, err error) error {
+// leaveGroupError returns the error for a Close that failed to leave the group.
+func (c *Consumer) leaveGroupError(reason string, err error) error {
 	return fmt.Errorf("consumer did not leave group %q, because %s; its partitions go to others within %v: %w",
 		c.cfg.Group, reason, c.cfg.SessionTimeout, err)
 }
 
-// awaitLoop waits until the running loop or Poll has ended. Records that the caller is still
-// processing afterwards count as unfinished. It reserves a fifth of ctx's time for the commit.
-func (c *Consumer) awaitLoop(ctx context.Context) {
+// awaitRecordLoopExit waits until the running loop or Poll has ended. Records that the caller is
+// still processing afterwards count as unprocessed. It reserves a fifth of ctx's time for the
+// commit.
+func (c *Consumer) awaitRecordLoopExit(ctx context.Context) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/5*4)
@@ -102,8 +103,8 @@ func (c *Consumer) awaitLoop(ctx context.Context) {
 	}
 	c.mu.Lock()
 	released := make(chan struct{})
-	if c.inUse {
-		c.released = released
+	if c.loopOrPollActive {
+		c.loopOrPollDone = released
 	} else {
 		close(released)
 	}
@@ -113,19 +114,19 @@ func (c *Consumer) awaitLoop(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	c.mu.Lock()
-	c.bodyAbandoned = c.inUse && c.inBody
-	c.rewindUnfinished()
+	c.closeAbandonedLoop = c.loopOrPollActive && c.appProcessingRecords
+	c.rewindUnprocessedRecords()
 	c.mu.Unlock()
 }
 
-// revokeAllAndQuit is the last rebalance job. It releases all partitions and makes the session
-// leave the group.
-func (c *Consumer) revokeAllAndQuit() {
+// revokeAllAndLeaveGroup is the last rebalance job. It releases all partitions and makes the
+// session leave the group.
+func (c *Consumer) revokeAllAndLeaveGroup() {
 	c.mu.Lock()
 	var partitions []TopicPartition
 	for _, p := range c.partitions {
 		p.revoking = true
-		if !p.unannounced {
+		if !p.onAssignedNotCalled {
 			partitions = append(partitions, p.name)
 		}
 	}
@@ -134,7 +135,7 @@ func (c *Consumer) revokeAllAndQuit() {
 	c.mu.Lock()
 	c.removePartitions(c.partitions)
 	c.mu.Unlock()
-	c.stepSession(group.Quit{})
+	c.stepGroupSession(group.Quit{})
 }
 
 // runCallback runs an application callback and waits for it to return. If Close times out first,
@@ -152,7 +153,7 @@ func (c *Consumer) runCallback(callback func([]TopicPartition), partitions []Top
 	case <-done:
 	case <-c.closeTimedOut:
 		c.mu.Lock()
-		c.member.callbackStuck = true
+		c.membership.callbackStuck = true
 		c.mu.Unlock()
 	}
 }

@@ -15,8 +15,8 @@ import (
 func TestFinalCommitAndCloseTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		startTime := time.Now()
 		for rec, err := range c.Records(t.Context()) {
@@ -45,11 +45,11 @@ func TestFinalCommitAndCloseTimeOut(t *testing.T) {
 	})
 }
 
-func TestCloseEndsRunningLoop(t *testing.T) {
+func TestCloseEndsRunningRecordsLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 3)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 3)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		done := make(chan error)
 		var last error
@@ -72,7 +72,7 @@ func TestCloseEndsRunningLoop(t *testing.T) {
 		require.NoError(t, c.Close(t.Context()))
 		<-done
 		require.ErrorIs(t, last, ErrClosed)
-		require.EqualValues(t, 3, f.committed(partID(0)))
+		require.EqualValues(t, 3, f.committedOffset(testPartitionID(0)))
 		_, err := c.Poll(t.Context(), 1)
 		require.ErrorIs(t, err, ErrClosed)
 		require.ErrorIs(t, c.Commit(t.Context()), ErrClosed)
@@ -82,12 +82,12 @@ func TestCloseEndsRunningLoop(t *testing.T) {
 }
 
 // If Close gives up waiting for a loop body, it must not call OnRevoked while that body is running.
-func TestCloseSkipsOnRevokedWhileLoopBodyRuns(t *testing.T) {
+func TestCloseSkipsOnRevokedWhileRecordIsBeingProcessed(t *testing.T) {
 	for _, timeout := range []time.Duration{0, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
-			f.write(partID(0), 3)
-			f.assign(partID(0))
+			f.appendRecords(testPartitionID(0), 3)
+			f.assignPartitions(testPartitionID(0))
 			cfg := groupConfig()
 			var inBody atomic.Bool
 			cfg.OnRevoked = func([]TopicPartition) { require.False(t, inBody.Load()) }
@@ -113,10 +113,10 @@ func TestCloseSkipsOnRevokedWhileLoopBodyRuns(t *testing.T) {
 }
 
 // If no loop body is running, Close calls OnRevoked even if its context is already done.
-func TestCloseCallsOnRevokedWhenLoopIsIdle(t *testing.T) {
+func TestCloseCallsOnRevokedWhenNoRecordIsBeingProcessed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.assign(partID(0))
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		var revoked []TopicPartition
 		cfg.OnRevoked = func(partitions []TopicPartition) { revoked = partitions }
@@ -140,14 +140,14 @@ func TestCloseCallsOnRevokedWhenLoopIsIdle(t *testing.T) {
 }
 
 // Close must not be called from a loop body or callback. If a program does so anyway, Close returns
-// within 5 s, and the finished records are committed.
-func TestCloseFromLoopBodyOrCallbackTimesOut(t *testing.T) {
+// within 5 s, and the processed records are committed.
+func TestCloseFromRecordsLoopOrCallbackTimesOut(t *testing.T) {
 	for _, from := range []string{"loop body", "OnAssigned", "OnRevoked"} {
 		t.Run(from, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.write(partID(0), 3)
-				f.assign(partID(0))
+				f.appendRecords(testPartitionID(0), 3)
+				f.assignPartitions(testPartitionID(0))
 				cfg := groupConfig()
 				var c *Consumer
 				var closed time.Duration
@@ -158,7 +158,7 @@ func TestCloseFromLoopBodyOrCallbackTimesOut(t *testing.T) {
 				}
 				on := func(kind string) func([]TopicPartition) {
 					return func(partitions []TopicPartition) {
-						if kind == from && partitions[0] == topicPart(1) {
+						if kind == from && partitions[0] == testTopicPartition(1) {
 							closing()
 						}
 					}
@@ -174,17 +174,17 @@ func TestCloseFromLoopBodyOrCallbackTimesOut(t *testing.T) {
 					case rec.Offset == 2 && from == "loop body":
 						closing()
 					case rec.Offset == 0:
-						f.assign(partID(0), partID(1))
+						f.assignPartitions(testPartitionID(0), testPartitionID(1))
 					case rec.Offset == 1 && from == "OnRevoked":
 						synctest.Wait()
-						f.assign(partID(0))
+						f.assignPartitions(testPartitionID(0))
 					}
 				}
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				require.Positive(t, closed)
 				require.LessOrEqual(t, closed, shutdownTimeout)
-				require.Positive(t, f.committed(partID(0)))
+				require.Positive(t, f.committedOffset(testPartitionID(0)))
 			})
 		})
 	}
@@ -194,8 +194,8 @@ func TestCloseFromLoopBodyOrCallbackTimesOut(t *testing.T) {
 func TestCloseDoesNotWaitForHungAutoCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 3)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 3)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		_, err := c.Poll(t.Context(), 2)
 		require.NoError(t, err)
@@ -207,6 +207,6 @@ func TestCloseDoesNotWaitForHungAutoCommit(t *testing.T) {
 		startTime := time.Now()
 		require.NoError(t, c.Close(t.Context()))
 		require.Less(t, time.Since(startTime), 10*time.Millisecond)
-		require.EqualValues(t, 2, f.committed(partID(0)))
+		require.EqualValues(t, 2, f.committedOffset(testPartitionID(0)))
 	})
 }

@@ -13,39 +13,39 @@ import (
 
 // A pendingCommit is a position to commit for one partition.
 type pendingCommit struct {
-	state    *partitionState
-	position offsetEpoch
+	partition *partitionState
+	position  offsetEpoch
 }
 
 // Commit commits offsets, and returns once the group's coordinator has confirmed them. Given
-// records, it marks them and all earlier records of their partitions as finished, and commits
-// those. Given none, it commits all finished records, which excludes the loop's current record and
+// records, it marks them and all earlier records of their partitions as processed, and commits
+// those. Given none, it commits all processed records, which excludes the loop's current record and
 // the records of the last Poll. After Close has returned, Commit always fails with an error that
 // matches [ErrClosed].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
-	if c.member.session == nil {
+	if c.membership.session == nil {
 		return errNoGroup
 	}
 	if c.ctx.Err() != nil {
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}
 	if len(recs) == 0 {
-		return c.commitFinished(ctx, nil)
+		return c.commitProcessedOffsets(ctx, nil)
 	}
-	commits, err := c.finishRecords(recs)
+	commits, err := c.markRecordsProcessed(recs)
 	if err != nil {
 		return err
 	}
 	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) {
 		var remaining []pendingCommit
 		for _, pc := range commits {
-			if pc.state.removed {
-				return nil, &Error{pc.state.name, ErrNotAssigned}
+			if pc.partition.removed {
+				return nil, &Error{pc.partition.name, ErrNotAssigned}
 			}
 			if !c.cfg.Manual { // or the next automatic commit would override this one
-				pc.position = pc.state.progress.finished
+				pc.position = pc.partition.progress.processed
 			}
-			if pc.position.offset != pc.state.progress.committed.offset {
+			if pc.position.offset != pc.partition.progress.committed.offset {
 				remaining = append(remaining, pc)
 			}
 		}
@@ -53,9 +53,9 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	})
 }
 
-// finishRecords marks records as finished and returns the positions to commit. If any record is
-// invalid, it changes nothing.
-func (c *Consumer) finishRecords(recs []Record) ([]pendingCommit, error) {
+// markRecordsProcessed marks records as processed and returns the positions to commit. If any
+// record is invalid, it changes nothing.
+func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var commits []pendingCommit
@@ -67,7 +67,7 @@ func (c *Consumer) finishRecords(recs []Record) ([]pendingCommit, error) {
 			return nil, &Error{tp, ErrNotAssigned}
 		}
 		m := offsetEpoch{rec.Offset + 1, rec.Epoch}
-		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.state == p }); at >= 0 {
+		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p }); at >= 0 {
 			if m.offset > commits[at].position.offset {
 				commits[at].position = m
 			}
@@ -79,8 +79,8 @@ func (c *Consumer) finishRecords(recs []Record) ([]pendingCommit, error) {
 		commits = append(commits, pendingCommit{p, m})
 	}
 	for i, pc := range commits {
-		pc.state.progress.finishUpTo(pc.position)
-		commits[i].position = pc.state.progress.explicitlyFinished // an earlier record never moves the position back
+		pc.partition.progress.markProcessedUpTo(pc.position)
+		commits[i].position = pc.partition.progress.explicitlyProcessed // an earlier record never moves the position back
 	}
 	return commits, nil
 }
@@ -97,18 +97,18 @@ func (c *Consumer) partitionOf(rec *Record) *partitionState {
 	return nil
 }
 
-// commitFinished commits the finished records of the given partitions, or of all partitions if only
-// is nil.
-func (c *Consumer) commitFinished(ctx context.Context, only []*partitionState) error {
-	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) { return c.uncommitted(only), nil })
+// commitProcessedOffsets commits the processed records of the given partitions, or of all
+// partitions if only is nil.
+func (c *Consumer) commitProcessedOffsets(ctx context.Context, only []*partitionState) error {
+	return c.commitWithRetry(ctx, func() ([]pendingCommit, error) { return c.uncommittedPositions(only), nil })
 }
 
-// uncommitted returns the finished positions that differ from the committed ones, for the given
-// partitions or, if only is nil, for all. The caller must hold mu.
-func (c *Consumer) uncommitted(only []*partitionState) []pendingCommit {
+// uncommittedPositions returns the processed positions that differ from the committed ones, for the
+// given partitions or, if only is nil, for all. The caller must hold mu.
+func (c *Consumer) uncommittedPositions(only []*partitionState) []pendingCommit {
 	var commits []pendingCommit
 	for _, p := range c.partitions {
-		if m, ok := p.progress.uncommitted(); ok && p.hasPosition && (only == nil || slices.Contains(only, p)) {
+		if m, ok := p.progress.uncommittedPosition(); ok && p.hasPosition && (only == nil || slices.Contains(only, p)) {
 			commits = append(commits, pendingCommit{p, m})
 		}
 	}
@@ -116,7 +116,7 @@ func (c *Consumer) uncommitted(only []*partitionState) []pendingCommit {
 }
 
 // commitWithRetry retries a commit until the coordinator confirms or rejects it. It calls commits
-// with mu held before each attempt, because more records may have been finished, or the partitions
+// with mu held before each attempt, because more records may have been processed, or the partitions
 // lost. Only one commit is in flight at a time, so that an older one cannot overwrite a newer one.
 func (c *Consumer) commitWithRetry(ctx context.Context, commits func() ([]pendingCommit, error)) error {
 	return c.commitWithMetadata(ctx, nil, commits)
@@ -125,7 +125,7 @@ func (c *Consumer) commitWithRetry(ctx context.Context, commits func() ([]pendin
 // commitWithMetadata is like commitWithRetry, but attaches metadata[i] to the i-th partition. The
 // metadata may be nil.
 func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, commits func() ([]pendingCommit, error)) (result error) {
-	defer func() { c.countCommit(result) }()
+	defer func() { c.countCommitError(result) }()
 	commitErr := &CommitError{Group: c.cfg.Group}
 	select {
 	case c.commitSem <- struct{}{}:
@@ -134,7 +134,7 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 		commitErr.Err = ctx.Err()
 		return commitErr
 	}
-	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		c.mu.Lock()
 		current, err := commits()
 		req := c.commitRequest(current)
@@ -187,15 +187,15 @@ func (c *Consumer) attemptCommit(ctx context.Context, req offsets.CommitRequest)
 
 // commitRequest builds the next commit request. The caller must hold mu.
 func (c *Consumer) commitRequest(commits []pendingCommit) offsets.CommitRequest {
-	c.member.commitSequence++
+	c.membership.commitSequence++
 	req := offsets.CommitRequest{
 		Group: c.cfg.Group, Member: c.cfg.Member,
-		MemberEpoch: c.member.session.Epoch(), Sequence: c.member.commitSequence,
+		MemberEpoch: c.membership.session.Epoch(), Sequence: c.membership.commitSequence,
 		Partitions: make([]offsets.PartitionCommit, len(commits)),
 	}
 	for i, pc := range commits {
-		c.flushCounts(pc.state, 0)
-		req.Partitions[i] = offsets.PartitionCommit{ID: pc.state.id, Offset: pc.position.offset, Epoch: pc.position.epoch}
+		c.flushPartitionStats(pc.partition, 0)
+		req.Partitions[i] = offsets.PartitionCommit{ID: pc.partition.id, Offset: pc.position.offset, Epoch: pc.position.epoch}
 	}
 	return req
 }
@@ -207,9 +207,9 @@ func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendin
 	defer c.mu.Unlock()
 	for i, pc := range commits {
 		if codes[i] == partition.OK {
-			pc.state.progress.committed = pc.position
+			pc.partition.progress.committed = pc.position
 		} else if commitErr.Err == nil || len(commits) == 1 {
-			commitErr.Err = &Error{pc.state.name, codes[i]}
+			commitErr.Err = &Error{pc.partition.name, codes[i]}
 		}
 	}
 	if slices.IndexFunc(codes, func(code partition.Code) bool { return code != partition.OK }) < 0 {

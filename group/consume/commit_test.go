@@ -13,7 +13,7 @@ import (
 
 // Each case leaves the loop in a different way. The loop has received records 0 to 2, and its body
 // has returned from the first two.
-func TestLoopExitCommitsOnlyFinishedRecords(t *testing.T) {
+func TestLeavingRecordsLoopCommitsOnlyProcessedRecords(t *testing.T) {
 	errPanic := errors.New("panic in the loop body")
 	tests := []struct {
 		name      string
@@ -90,31 +90,31 @@ func TestLoopExitCommitsOnlyFinishedRecords(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.write(partID(0), 10)
-				f.assign(partID(0))
+				f.appendRecords(testPartitionID(0), 10)
+				f.assignPartitions(testPartitionID(0))
 				c := newTestConsumer(t, groupConfig(), f)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				tt.leave(c, ctx, cancel)
-				require.Equal(t, tt.committed, f.committed(partID(0)))
+				require.Equal(t, tt.committed, f.committedOffset(testPartitionID(0)))
 				require.Equal(t, tt.next, readRecords(t, t.Context(), c, 1)[0].Offset)
 			})
 		})
 	}
 }
 
-func TestFinishedRecordsAreAutoCommitted(t *testing.T) {
+func TestProcessedRecordsAreAutoCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 4 {
 				time.Sleep(1100 * time.Millisecond)
 				synctest.Wait()
-				require.EqualValues(t, 4, f.committed(partID(0)), "the current record is not finished")
+				require.EqualValues(t, 4, f.committedOffset(testPartitionID(0)), "the current record is not finished")
 				require.EqualValues(t, 1, f.commitRequests[0].Partitions[0].Epoch)
 				break
 			}
@@ -122,11 +122,11 @@ func TestFinishedRecordsAreAutoCommitted(t *testing.T) {
 	})
 }
 
-func TestManualDisablesAutoCommit(t *testing.T) {
+func TestManualCommitModeDisablesAutoCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		cfg.Manual = true
 		c := newTestConsumer(t, cfg, f)
@@ -137,22 +137,22 @@ func TestManualDisablesAutoCommit(t *testing.T) {
 				break
 			}
 		}
-		require.EqualValues(t, -1, f.committed(partID(0)))
+		require.EqualValues(t, -1, f.committedOffset(testPartitionID(0)))
 		recs, err := c.Poll(t.Context(), 100)
 		require.NoError(t, err)
 		require.Equal(t, []log.Offset{5, 6, 7, 8, 9}, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context(), recs[1], recs[0]))
-		require.EqualValues(t, 7, f.committed(partID(0)))
+		require.EqualValues(t, 7, f.committedOffset(testPartitionID(0)))
 		require.NoError(t, c.Close(t.Context()))
-		require.EqualValues(t, 7, f.committed(partID(0)))
+		require.EqualValues(t, 7, f.committedOffset(testPartitionID(0)))
 	})
 }
 
 func TestCommitOfEarlierRecordDoesNotRewindOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		var second Record
 		for rec, err := range c.Records(t.Context()) {
@@ -162,7 +162,7 @@ func TestCommitOfEarlierRecordDoesNotRewindOffset(t *testing.T) {
 			}
 			if rec.Offset == 5 {
 				require.NoError(t, c.Commit(t.Context(), second))
-				require.EqualValues(t, 5, f.committed(partID(0)))
+				require.EqualValues(t, 5, f.committedOffset(testPartitionID(0)))
 				break
 			}
 		}

@@ -63,7 +63,7 @@ type Config struct {
 
 	// Manual disables automatic commits, so that the caller must call Commit.
 	//
-	// By default, finished records are committed in the background, at the end of a loop, and by
+	// By default, processed records are committed in the background, at the end of a loop, and by
 	// Close.
 	Manual bool
 
@@ -132,7 +132,7 @@ type Config struct {
 	FetchBytes, BufferBytes int
 
 	// OnAssigned, OnRevoked and OnLost are callbacks for partitions that were assigned, that are
-	// being released (after their finished records were committed), and that may already belong to
+	// being released (after their processed records were committed), and that may already belong to
 	// other members. They never run concurrently with a loop body, so Close calls none of them if
 	// the body does not return in time. Delivery stops while a callback runs.
 	OnAssigned, OnRevoked, OnLost func([]TopicPartition)

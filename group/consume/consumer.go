@@ -26,39 +26,39 @@ type Record struct {
 // continues until Close. Only one loop or Poll may run at a time. All other methods are safe for
 // concurrent use.
 type Consumer struct {
-	cfg     Config
-	cluster Cluster
-	ctx     context.Context // canceled by Close
-	stop    context.CancelFunc
-	running sync.WaitGroup // tracks the consumer's goroutines
+	cfg        Config
+	cluster    Cluster
+	ctx        context.Context // canceled by Close
+	stop       context.CancelFunc
+	goroutines sync.WaitGroup // tracks the consumer's goroutines
 
-	wakeLoop      chan struct{} // capacity 1; wakes a loop or Poll that waits for records
-	checkAll      chan struct{} // capacity 1; makes run check all partitions
-	checkQueued   chan struct{} // capacity 1; makes run check the partitions in the fetch queue
-	bodyIdle      chan struct{} // capacity 1; wakes a job that waits for the loop body to return
-	commitSem     chan struct{} // capacity 1; a semaphore that allows one commit at a time
-	closeTimedOut chan struct{} // closed when Close stops waiting for callbacks
+	wakeDelivery       chan struct{} // capacity 1; wakes a loop or Poll that waits for records
+	checkAllPartitions chan struct{} // capacity 1; makes run check all partitions
+	checkFetchQueue    chan struct{} // capacity 1; makes run check the partitions in the fetch queue
+	appIdleSignal      chan struct{} // capacity 1; wakes a job that waits for the loop body to return
+	commitSem          chan struct{} // capacity 1; a semaphore that allows one commit at a time
+	closeTimedOut      chan struct{} // closed when Close stops waiting for callbacks
 
-	mu               sync.Mutex // guards the fields below; never held across a blocking call
-	started          bool
-	closing          bool
-	closed           chan struct{}     // nil until Close is called; closed when Close returns
-	inUse            bool              // a loop or Poll is running
-	released         chan struct{}     // if not nil, closed when the running loop or Poll ends
-	inBody           bool              // the application may be processing delivered records
-	bodyAbandoned    bool              // Close gave up waiting for the loop body
-	unfinished       []*partitionState // partitions with delivered but unfinished records
-	deliveryBlocked  bool              // a rebalance job has stopped delivery
-	pendingErr       error             // returned by the next request for records
-	partitions       []*partitionState // all partitions being read, in the order of their assignment
-	readyQueue       partitionQueue    // partitions with buffered records, in delivery order
-	decompressed     []*partitionState // partitions whose reader may hold a decompressed batch
-	fetch            fetchState
-	resolvingOffsets bool
-	timeouts         struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
-	member           membership
+	mu                     sync.Mutex // guards the fields below; never held across a blocking call
+	started                bool
+	closing                bool
+	closed                 chan struct{}     // nil until Close is called; closed when Close returns
+	loopOrPollActive       bool              // a loop or Poll is running
+	loopOrPollDone         chan struct{}     // if not nil, closed when the running loop or Poll ends
+	appProcessingRecords   bool              // the application may be processing delivered records
+	closeAbandonedLoop     bool              // Close gave up waiting for the loop body
+	partitionsInProcessing []*partitionState // partitions with delivered but unprocessed records
+	deliveryBlocked        bool              // a rebalance job has stopped delivery
+	pendingErr             error             // returned by the next request for records
+	partitions             []*partitionState // all partitions being read, in the order of their assignment
+	readyQueue             partitionQueue    // partitions with buffered records, in delivery order
+	decompressedPartitions []*partitionState // partitions whose reader may hold a decompressed batch
+	fetch                  fetchState
+	resolvingStartOffsets  bool
+	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
+	membership             membership
 
-	externalOutage outageState // errors of Config.External; not guarded by mu
+	externalStoreOutage externalStoreOutage // errors of Config.External; not guarded by mu
 }
 
 // New returns a consumer, or an error that lists all problems with cfg. It starts no goroutines.
@@ -69,20 +69,20 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	}
 	c := &Consumer{
 		cfg: cfg, cluster: cluster,
-		wakeLoop: make(chan struct{}, 1), checkAll: make(chan struct{}, 1), checkQueued: make(chan struct{}, 1), bodyIdle: make(chan struct{}, 1),
+		wakeDelivery: make(chan struct{}, 1), checkAllPartitions: make(chan struct{}, 1), checkFetchQueue: make(chan struct{}, 1), appIdleSignal: make(chan struct{}, 1),
 		commitSem: make(chan struct{}, 1), closeTimedOut: make(chan struct{}),
 	}
-	c.member.done = make(chan struct{})
+	c.membership.done = make(chan struct{})
 	c.timeouts.commit, c.timeouts.fetchOffsets, c.timeouts.leaderLookup, c.timeouts.external = newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout()
-	c.fetch.links = make(map[partition.BrokerID]*brokerLink)
+	c.fetch.brokerLimits = make(map[partition.BrokerID]*brokerFetchLimits)
 	c.fetch.sessions = make(map[partition.BrokerID]*fetchSession)
 	c.fetch.inFlight = make(map[partition.BrokerID][]*fetchRequest)
-	c.fetch.minSessionPartitions = minSessionPartitions
-	c.fetch.queue.queued = func(p *partitionState) *bool { return &p.inFetchQueue }
-	c.readyQueue.queued = func(p *partitionState) *bool { return &p.inReadyQueue }
+	c.fetch.minFetchSessionPartitions = minFetchSessionPartitions
+	c.fetch.queue.inQueueFlag = func(p *partitionState) *bool { return &p.inFetchQueue }
+	c.readyQueue.inQueueFlag = func(p *partitionState) *bool { return &p.inReadyQueue }
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	if cfg.Group != "" {
-		c.member.session = group.NewSession(group.SessionConfig{
+		c.membership.session = group.NewSession(group.SessionConfig{
 			Group: cfg.Group, Member: cfg.Member, Topics: cfg.Topics,
 			Session: cfg.SessionTimeout, Rebalance: cfg.RebalanceTimeout,
 			Assignor: cfg.Assignor, Instance: cfg.Instance, Rack: cfg.Rack, Client: cfg.Client, Home: cfg.Home, Seen: cfg.Seen, Retention: cfg.CommitRetention,
@@ -107,13 +107,13 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 // own type. The record is valid until the loop body returns.
 func (c *Consumer) Each(ctx context.Context) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
-		if err := c.acquire(); err != nil {
+		if err := c.acquireForReading(); err != nil {
 			yield(new(Record), err)
 			return
 		}
 		var loopErr error
 		func() {
-			defer c.endLoop(ctx) // also runs if the body panics
+			defer c.endRecordLoop(ctx) // also runs if the body panics
 			if loopErr = c.deliverLoop(ctx, yield); ctx.Err() != nil {
 				loopErr = nil
 			}
@@ -132,13 +132,13 @@ func (c *Consumer) deliverLoop(ctx context.Context, yield func(*Record, error) b
 		if err != nil {
 			return err
 		}
-		rec, reader := rb.state.newRecord(rb.batch.Epoch()), rb.batch.Reader()
+		rec, reader := rb.partition.newRecord(rb.batch.Epoch()), rb.batch.Reader()
 		stopped := false
 		for !stopped && reader.Next(&rec.Record) {
-			if rec.Offset < rb.from {
+			if rec.Offset < rb.startOffset {
 				continue
 			}
-			if stopped = !c.tryDeliver(ctx, rb, rec.Offset); !stopped && !yield(&rec, nil) {
+			if stopped = !c.tryDeliverRecord(ctx, rb, rec.Offset); !stopped && !yield(&rec, nil) {
 				return nil
 			}
 		}
@@ -152,7 +152,7 @@ func (c *Consumer) deliverLoop(ctx context.Context, yield func(*Record, error) b
 }
 
 // Poll waits until at least one record is available, and returns up to max records. It marks the
-// records of the previous Poll as finished. If ctx is done, it returns ctx's error.
+// records of the previous Poll as processed. If ctx is done, it returns ctx's error.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 	return Poll(ctx, c, max, func(r *Record) Record { return *r })
 }
@@ -160,10 +160,10 @@ func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 // Poll is like [Consumer.Poll], but converts each record to the caller's own type. The convert
 // function must not retain its argument or call the consumer.
 func Poll[R any](ctx context.Context, c *Consumer, max int, convert func(*Record) R) ([]R, error) {
-	if err := c.acquire(); err != nil {
+	if err := c.acquireForReading(); err != nil {
 		return nil, err
 	}
-	defer c.release()
+	defer c.releaseAfterReading()
 	for {
 		rb, err := c.nextBatch(ctx)
 		if err != nil {
@@ -190,10 +190,10 @@ func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 	if offset < 0 {
 		return &Error{tp, fmt.Errorf("%w: offset %d", partition.OutOfRange, offset)}
 	}
-	p.startAt(offsetEpoch{offset, log.NoEpoch})
-	p.hasUnfinished, p.seekCalled = false, true
-	signal(c.checkAll)
-	signal(c.wakeLoop)
+	p.resetPosition(offsetEpoch{offset, log.NoEpoch})
+	p.hasUnprocessedRecords, p.seekCalled = false, true
+	signalNonBlocking(c.checkAllPartitions)
+	signalNonBlocking(c.wakeDelivery)
 	return nil
 }
 
@@ -215,8 +215,8 @@ func (c *Consumer) setPaused(partitions []TopicPartition, paused bool) error {
 			return &Error{tp, ErrNotAssigned}
 		}
 		p.paused = paused
-		signal(c.checkAll) // inside the loop, because a later partition may cause an early return
-		signal(c.wakeLoop)
+		signalNonBlocking(c.checkAllPartitions) // inside the loop, because a later partition may cause an early return
+		signalNonBlocking(c.wakeDelivery)
 	}
 	return nil
 }
@@ -234,49 +234,49 @@ func (c *Consumer) Assigned() []TopicPartition {
 	return partitions
 }
 
-// acquire reserves the consumer for one loop or Poll until release is called. The first call starts
-// the run goroutine.
-func (c *Consumer) acquire() error {
+// acquireForReading reserves the consumer for one loop or Poll until releaseAfterReading is called.
+// The first call starts the run goroutine.
+func (c *Consumer) acquireForReading() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closing:
 		return ErrClosed
-	case c.inUse:
+	case c.loopOrPollActive:
 		return ErrInUse
 	}
-	c.inUse = true
+	c.loopOrPollActive = true
 	if !c.started {
 		c.started = true
-		c.running.Go(c.run)
+		c.goroutines.Go(c.run)
 	}
 	return nil
 }
 
-// release ends the reservation made by acquire.
-func (c *Consumer) release() {
+// releaseAfterReading ends the reservation made by acquireForReading.
+func (c *Consumer) releaseAfterReading() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inUse = false
-	if c.released != nil {
-		close(c.released)
-		c.released = nil
+	c.loopOrPollActive = false
+	if c.loopOrPollDone != nil {
+		close(c.loopOrPollDone)
+		c.loopOrPollDone = nil
 	}
 }
 
-// endLoop runs when a loop ends. It rewinds to the first unfinished record and, unless commits are
-// manual, commits the finished ones.
-func (c *Consumer) endLoop(ctx context.Context) {
-	defer c.release()
+// endRecordLoop runs when a loop ends. It rewinds to the first unprocessed record and, unless
+// commits are manual, commits the processed ones.
+func (c *Consumer) endRecordLoop(ctx context.Context) {
+	defer c.releaseAfterReading()
 	c.mu.Lock()
-	c.rewindUnfinished()
+	c.rewindUnprocessedRecords()
 	c.mu.Unlock()
-	if c.member.session == nil || c.cfg.Manual || c.ctx.Err() != nil {
+	if c.membership.session == nil || c.cfg.Manual || c.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if err := c.commitFinished(ctx, nil); err != nil {
+	if err := c.commitProcessedOffsets(ctx, nil); err != nil {
 		c.cfg.Logger.Warn("last commit of a loop failed", "error", err)
 	}
 }
@@ -291,8 +291,8 @@ func (c *Consumer) findPartition(tp TopicPartition) *partitionState {
 	return c.partitions[i]
 }
 
-// signal sends on ch without blocking. It does nothing if a signal is already pending.
-func signal(ch chan struct{}) {
+// signalNonBlocking sends on ch without blocking. It does nothing if a signal is already pending.
+func signalNonBlocking(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default:

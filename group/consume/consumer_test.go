@@ -16,10 +16,10 @@ func TestRecordsArriveInOrderWithoutGapsOrDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		for range 10 {
-			f.write(partID(0), 7)
-			f.write(partID(1), 3)
+			f.appendRecords(testPartitionID(0), 7)
+			f.appendRecords(testPartitionID(1), 3)
 		}
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1)}, FetchBytes: 500}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(1)}, FetchBytes: 500}, f)
 		next := map[partition.PartitionID]log.Offset{}
 		n := 0
 		for rec, err := range c.Records(t.Context()) {
@@ -30,7 +30,7 @@ func TestRecordsArriveInOrderWithoutGapsOrDuplicates(t *testing.T) {
 			require.EqualValues(t, 1, rec.Epoch)
 			next[rec.Partition]++
 			if n++; n == 100 {
-				f.write(partID(1), 1) // the consumer has to wait for this record
+				f.appendRecords(testPartitionID(1), 1) // the consumer has to wait for this record
 			}
 			if n == 101 {
 				break
@@ -40,11 +40,11 @@ func TestRecordsArriveInOrderWithoutGapsOrDuplicates(t *testing.T) {
 	})
 }
 
-func TestConcurrentLoopOrPollReturnsErrInUse(t *testing.T) {
+func TestConcurrentReadsOfOneConsumerReturnErrInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
+		f.appendRecords(testPartitionID(0), 10)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 		for range c.Records(t.Context()) {
 			_, err := c.Poll(t.Context(), 1)
 			require.ErrorIs(t, err, ErrInUse)
@@ -61,40 +61,40 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"Partitions":     {},
 		"Topics":         {Group: "g"},
-		"both set":       {Group: "g", Topics: []string{"a"}, Partitions: []TopicPartition{topicPart(0)}},
-		"Topics and":     {Topics: []string{"a"}, Partitions: []TopicPartition{topicPart(0)}},
+		"both set":       {Group: "g", Topics: []string{"a"}, Partitions: []TopicPartition{testTopicPartition(0)}},
+		"Topics and":     {Topics: []string{"a"}, Partitions: []TopicPartition{testTopicPartition(0)}},
 		"needs Partit":   {Topics: []string{"a"}, Start: At, AllPartitions: true},
 		"without Group":  {Topics: []string{"a"}},
 		"and no Group":   {Group: "g", Topics: []string{"a"}, AllPartitions: true},
-		"needs Topics":   {Partitions: []TopicPartition{topicPart(0)}, AllPartitions: true},
-		"Start":          {Partitions: []TopicPartition{topicPart(0)}, Start: 7},
-		"CommitInterval": {Partitions: []TopicPartition{topicPart(0)}, CommitInterval: -1},
+		"needs Topics":   {Partitions: []TopicPartition{testTopicPartition(0)}, AllPartitions: true},
+		"Start":          {Partitions: []TopicPartition{testTopicPartition(0)}, Start: 7},
+		"CommitInterval": {Partitions: []TopicPartition{testTopicPartition(0)}, CommitInterval: -1},
 		"SessionTimeout": {Group: "g", Topics: []string{"a"}, SessionTimeout: 1000 * time.Hour},
-		"From":           {Partitions: []TopicPartition{topicPart(0)}, Start: At, From: -1},
+		"From":           {Partitions: []TopicPartition{testTopicPartition(0)}, Start: At, From: -1},
 		"a b":            {Group: "g", Topics: []string{"a b"}},
 		"b/-1":           {Partitions: []TopicPartition{{"b", -1}}},
 		"Client has 250": {Group: "g", Topics: []string{"a"}, Client: strings.Repeat("c", 250)},
-		"FetchBytes":     {Partitions: []TopicPartition{topicPart(0)}, FetchBytes: -1},
+		"FetchBytes":     {Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: -1},
 	} {
 		_, err := New(cfg, newFakeCluster())
 		require.ErrorContains(t, err, name)
 		require.NotContains(t, err.Error(), "consume:", "errors do not name internal packages")
 	}
-	_, err := New(Config{Partitions: []TopicPartition{topicPart(0)}, Start: 7}, newFakeCluster())
+	_, err := New(Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: 7}, newFakeCluster())
 	require.ErrorIs(t, err, partition.Unsupported)
 }
 
 func TestDuplicatePartitionInConfigIsReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 2)
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(0)}}, f)
+		f.appendRecords(testPartitionID(0), 2)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(0)}}, f)
 		require.Len(t, readRecords(t, t.Context(), c, 2), 2)
-		require.Equal(t, []TopicPartition{topicPart(0)}, c.Assigned())
-		f.recreate(1)
+		require.Equal(t, []TopicPartition{testTopicPartition(0)}, c.Assigned())
+		f.recreateTopics(1)
 		synctest.Wait()
 		require.Equal(t, []log.Offset{0}, offsetsOf(readRecords(t, t.Context(), c, 1)))
-		require.Equal(t, []TopicPartition{topicPart(0)}, c.Assigned())
+		require.Equal(t, []TopicPartition{testTopicPartition(0)}, c.Assigned())
 	})
 }
 
@@ -103,10 +103,10 @@ func TestPollResumesWherePreviousPollStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		for range 10 {
-			f.write(partID(0), 7)
-			f.write(partID(1), 3)
+			f.appendRecords(testPartitionID(0), 7)
+			f.appendRecords(testPartitionID(1), 3)
 		}
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1)}}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(1)}}, f)
 		var all []Record
 		for len(all) < 100 {
 			recs, err := c.Poll(t.Context(), 1+len(all)%9)

@@ -8,31 +8,31 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// A readyBatch is the next batch to deliver. Records below the offset from are skipped.
+// A readyBatch is the next batch to deliver. Records below startOffset are skipped.
 type readyBatch struct {
-	state      *partitionState
-	generation int
-	batch      log.Batch
-	from       log.Offset
+	partition           *partitionState
+	partitionGeneration int
+	batch               log.Batch
+	startOffset         log.Offset
 }
 
-// nextBatch marks all delivered records as finished, and waits until a batch can be delivered.
+// nextBatch marks all delivered records as processed, and waits until a batch can be delivered.
 func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 	for {
 		c.mu.Lock()
-		c.finishDelivered()
+		c.markDeliveredAsProcessed()
 		if err := c.deliveryError(ctx); err != nil {
 			c.mu.Unlock()
 			return readyBatch{}, err
 		}
-		if p := c.nextReady(c.leaseTime()); p != nil {
+		if p := c.nextReadyPartition(c.nowForLeaseCheck()); p != nil {
 			rb := readyBatch{p, p.generation, p.buffer[0], p.nextOffset}
 			c.mu.Unlock()
 			return rb, nil
 		}
 		c.mu.Unlock()
 		select {
-		case <-c.wakeLoop:
+		case <-c.wakeDelivery:
 		case <-ctx.Done():
 		}
 	}
@@ -48,15 +48,15 @@ func (c *Consumer) deliveryError(ctx context.Context) error {
 		return err
 	}
 	err := c.pendingErr
-	if !c.member.ended {
+	if !c.membership.sessionEnded {
 		c.pendingErr = nil // report it once, because the next call may succeed
 	}
 	return err
 }
 
-// nextReady returns the partition to deliver from next, or nil. Partitions take turns, one batch
-// each. The caller must hold mu.
-func (c *Consumer) nextReady(now time.Time) *partitionState {
+// nextReadyPartition returns the partition to deliver from next, or nil. Partitions take turns, one
+// batch each. The caller must hold mu.
+func (c *Consumer) nextReadyPartition(now time.Time) *partitionState {
 	if c.deliveryBlocked {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (c *Consumer) nextReady(now time.Time) *partitionState {
 			c.readyQueue.pop() // it is queued again when it has new records or is no longer suspended
 			continue
 		}
-		if c.deliverable(p, now) {
+		if c.canDeliverFrom(p, now) {
 			return p
 		}
 		c.readyQueue.push(c.readyQueue.pop())
@@ -74,39 +74,39 @@ func (c *Consumer) nextReady(now time.Time) *partitionState {
 	return nil
 }
 
-// leaseTime returns the time to check the member's lease against. Without a group there is no
-// lease, and it returns zero, because reading the clock for every record would take a fifth of the
-// consumer's CPU time.
-func (c *Consumer) leaseTime() time.Time {
-	if c.member.session == nil {
+// nowForLeaseCheck returns the time to check the member's lease against. Without a group there is
+// no lease, and it returns zero, because reading the clock for every record would take a fifth of
+// the consumer's CPU time.
+func (c *Consumer) nowForLeaseCheck() time.Time {
+	if c.membership.session == nil {
 		return time.Time{}
 	}
 	return time.Now()
 }
 
-// deliverable reports whether a record of p may be delivered at now. It checks the lease every
+// canDeliverFrom reports whether a record of p may be delivered at now. It checks the lease every
 // time, because the process may have been suspended for longer than the lease.
-func (c *Consumer) deliverable(p *partitionState, now time.Time) bool {
+func (c *Consumer) canDeliverFrom(p *partitionState, now time.Time) bool {
 	if p.suspended() {
 		return false
 	}
-	if c.member.session == nil || c.member.session.Holds(now, p.id) {
+	if c.membership.session == nil || c.membership.session.Holds(now, p.id) {
 		return true
 	}
-	c.member.tickAt = now // the lease has expired; tick the session so that it rejoins
-	signal(c.checkAll)
+	c.membership.nextTickAt = now // the lease has expired; tick the session so that it rejoins
+	signalNonBlocking(c.checkAllPartitions)
 	return false
 }
 
-// tryDeliver marks the previous record as finished and the record at offset as delivered. If that
-// record may not be delivered, it returns false, and the loop must call nextBatch again.
-func (c *Consumer) tryDeliver(ctx context.Context, rb readyBatch, offset log.Offset) bool {
+// tryDeliverRecord marks the previous record as processed and the record at offset as delivered. If
+// that record may not be delivered, it returns false, and the loop must call nextBatch again.
+func (c *Consumer) tryDeliverRecord(ctx context.Context, rb readyBatch, offset log.Offset) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.finishDelivered()
-	p := rb.state
-	if c.deliveryBlocked || c.closing || c.pendingErr != nil || p.generation != rb.generation || ctx.Err() != nil ||
-		!c.deliverable(p, c.leaseTime()) {
+	c.markDeliveredAsProcessed()
+	p := rb.partition
+	if c.deliveryBlocked || c.closing || c.pendingErr != nil || p.generation != rb.partitionGeneration || ctx.Err() != nil ||
+		!c.canDeliverFrom(p, c.nowForLeaseCheck()) {
 		return false
 	}
 	c.markDelivered(p, offset, rb.batch.Epoch())
@@ -119,63 +119,63 @@ func (c *Consumer) tryDeliver(ctx context.Context, rb readyBatch, offset log.Off
 func (c *Consumer) markDelivered(p *partitionState, offset log.Offset, epoch log.Epoch) {
 	p.progress.markDelivered(offset, epoch)
 	p.nextOffset = offset + 1
-	p.uncountedRecords++
-	c.inBody = true
-	if !p.hasUnfinished {
-		p.hasUnfinished = true
-		c.unfinished = append(c.unfinished, p)
+	p.recordsNotYetInStats++
+	c.appProcessingRecords = true
+	if !p.hasUnprocessedRecords {
+		p.hasUnprocessedRecords = true
+		c.partitionsInProcessing = append(c.partitionsInProcessing, p)
 	}
 }
 
-// finishDelivered marks all delivered records as finished, because the application has requested
-// more. The caller must hold mu.
-func (c *Consumer) finishDelivered() {
-	if !c.inBody {
+// markDeliveredAsProcessed marks all delivered records as processed, because the application has
+// requested more. The caller must hold mu.
+func (c *Consumer) markDeliveredAsProcessed() {
+	if !c.appProcessingRecords {
 		return
 	}
-	c.bodyDone()
-	for _, p := range c.unfinished {
-		p.progress.finishDelivered()
-		p.hasUnfinished = false
+	c.markAppIdle()
+	for _, p := range c.partitionsInProcessing {
+		p.progress.markDeliveredAsProcessed()
+		p.hasUnprocessedRecords = false
 	}
-	c.unfinished = c.unfinished[:0]
+	c.partitionsInProcessing = c.partitionsInProcessing[:0]
 	if c.deliveryBlocked {
-		signal(c.bodyIdle)
+		signalNonBlocking(c.appIdleSignal)
 	}
 }
 
-// rewindUnfinished arranges for the unfinished records to be delivered again, because the
+// rewindUnprocessedRecords arranges for the unprocessed records to be delivered again, because the
 // application has left the loop. The caller must hold mu.
-func (c *Consumer) rewindUnfinished() {
-	for _, p := range c.unfinished { // no other partition has unfinished records
-		p.hasUnfinished = false
-		c.flushCounts(p, 0)
-		if at, moved := p.progress.rewind(); moved && p.hasPosition && !p.removed {
+func (c *Consumer) rewindUnprocessedRecords() {
+	for _, p := range c.partitionsInProcessing { // no other partition has unprocessed records
+		p.hasUnprocessedRecords = false
+		c.flushPartitionStats(p, 0)
+		if at, moved := p.progress.rewindUnprocessed(); moved && p.hasPosition && !p.removed {
 			c.refetchFrom(p, at)
 		}
 	}
-	c.unfinished = nil
-	c.bodyDone()
-	signal(c.bodyIdle)
+	c.partitionsInProcessing = nil
+	c.markAppIdle()
+	signalNonBlocking(c.appIdleSignal)
 }
 
 // refetchFrom discards p's buffer and schedules a fetch from off, which becomes the next offset to
 // deliver. The caller must hold mu.
 func (c *Consumer) refetchFrom(p *partitionState, off log.Offset) {
-	c.addBuffered(p, -p.bufferedBytes)
-	p.moveTo(off)
+	c.addBufferedBytes(p, -p.bufferedBytes)
+	p.seekTo(off)
 	c.fetch.queue.push(p)
-	signal(c.checkQueued)
+	signalNonBlocking(c.checkFetchQueue)
 }
 
 // finishBatch is called when the loop body has returned from the last record of a batch. It marks
-// that record as finished and drops the batch.
+// that record as processed and drops the batch.
 func (c *Consumer) finishBatch(rb readyBatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.finishDelivered()
-	if rb.state.generation == rb.generation {
-		c.dropFirstBatch(rb.state)
+	c.markDeliveredAsProcessed()
+	if rb.partition.generation == rb.partitionGeneration {
+		c.dropFirstBatch(rb.partition)
 	}
 }
 
@@ -183,10 +183,10 @@ func (c *Consumer) finishBatch(rb readyBatch) {
 // queue, and schedules a fetch if the buffer is running low. The caller must hold mu.
 func (c *Consumer) dropFirstBatch(p *partitionState) {
 	p.progress.skipTo(offsetEpoch{p.buffer[0].Next(), p.buffer[0].Epoch()})
-	c.flushCounts(p, len(p.buffer[0]))
+	c.flushPartitionStats(p, len(p.buffer[0]))
 	before, totalBefore := p.bufferedBytes, c.fetch.bufferedBytes
-	p.dropBatch()
-	c.addBuffered(p, p.bufferedBytes-before)
+	p.dropFirstBatch()
+	c.addBufferedBytes(p, p.bufferedBytes-before)
 	if c.readyQueue.first() == p {
 		c.readyQueue.pop()
 	}
@@ -199,7 +199,7 @@ func (c *Consumer) dropFirstBatch(p *partitionState) {
 		c.fetch.queue.push(p)
 	}
 	if c.fetch.bufferedBytes < limit && (needsFetch || totalBefore >= limit) { // other partitions may be waiting for buffer space
-		signal(c.checkQueued)
+		signalNonBlocking(c.checkFetchQueue)
 	}
 }
 
@@ -208,9 +208,9 @@ func (c *Consumer) dropFirstBatch(p *partitionState) {
 func (c *Consumer) reportCorruptBatch(rb readyBatch, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if rb.state.generation == rb.generation {
-		c.pendingErr = &Error{rb.state.name, err}
-		c.refetchFrom(rb.state, rb.state.nextOffset)
+	if rb.partition.generation == rb.partitionGeneration {
+		c.pendingErr = &Error{rb.partition.name, err}
+		c.refetchFrom(rb.partition, rb.partition.nextOffset)
 	}
 }
 
@@ -221,15 +221,15 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var recs []R
-	now := c.leaseTime()
-	if rb.state.generation != rb.generation || c.deliveryBlocked || !c.deliverable(rb.state, now) {
+	now := c.nowForLeaseCheck()
+	if rb.partition.generation != rb.partitionGeneration || c.deliveryBlocked || !c.canDeliverFrom(rb.partition, now) {
 		return nil, nil
 	}
 	limit = max(limit, 1)
 	decompressed, headers := 0, 0
-	for p := rb.state; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReady(now) {
+	for p := rb.partition; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReadyPartition(now) {
 		if p.reader == nil {
-			c.openReader(p)
+			c.openBatchReader(p)
 		}
 		decompressed += p.decompressedBytes
 		rec, reader := p.newRecord(p.buffer[0].Epoch()), p.reader

@@ -13,46 +13,46 @@ import (
 // writeCompactedLog writes 30 offsets, of which only 10 to 14 and 20 to 22 have survived
 // compaction.
 func writeCompactedLog(f *fakeCluster) {
-	f.writeCompacted(partID(0), 5, 0)
-	f.writeCompacted(partID(0), 5, 0)
-	f.write(partID(0), 5)
-	f.writeCompacted(partID(0), 5, 0)
-	f.writeCompacted(partID(0), 5, 3)
-	f.writeCompacted(partID(0), 5, 0)
+	f.appendCompactedBatch(testPartitionID(0), 5, 0)
+	f.appendCompactedBatch(testPartitionID(0), 5, 0)
+	f.appendRecords(testPartitionID(0), 5)
+	f.appendCompactedBatch(testPartitionID(0), 5, 0)
+	f.appendCompactedBatch(testPartitionID(0), 5, 3)
+	f.appendCompactedBatch(testPartitionID(0), 5, 0)
 }
 
-var survivingOffsets = []log.Offset{10, 11, 12, 13, 14, 20, 21, 22}
+var offsetsAfterCompaction = []log.Offset{10, 11, 12, 13, 14, 20, 21, 22}
 
 func TestEmptyBatchesAreSkipped(t *testing.T) {
 	for _, bytes := range []int{1, 1 << 20} { // one batch per fetch, then all batches at once
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
 			writeCompactedLog(f)
-			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: bytes}, f)
-			require.Equal(t, survivingOffsets, offsetsOf(readRecords(t, t.Context(), c, len(survivingOffsets))))
-			f.write(partID(0), 2)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: bytes}, f)
+			require.Equal(t, offsetsAfterCompaction, offsetsOf(readRecords(t, t.Context(), c, len(offsetsAfterCompaction))))
+			f.appendRecords(testPartitionID(0), 2)
 			require.Equal(t, []log.Offset{22, 30, 31}, offsetsOf(readRecords(t, t.Context(), c, 3)), "the unfinished last record is delivered again")
 		})
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
 			writeCompactedLog(f)
-			f.write(partID(0), 2)
-			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: bytes}, f)
+			f.appendRecords(testPartitionID(0), 2)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: bytes}, f)
 			var got []Record
-			for len(got) < len(survivingOffsets)+2 {
+			for len(got) < len(offsetsAfterCompaction)+2 {
 				recs, err := c.Poll(t.Context(), 4)
 				require.NoError(t, err)
 				require.NotEmpty(t, recs)
 				got = append(got, recs...)
 			}
-			require.Equal(t, append(survivingOffsets[:len(survivingOffsets):len(survivingOffsets)], 30, 31), offsetsOf(got))
+			require.Equal(t, append(offsetsAfterCompaction[:len(offsetsAfterCompaction):len(offsetsAfterCompaction)], 30, 31), offsetsOf(got))
 		})
 	}
 }
 
 // A group must commit up to the end of a log whose last offsets have no records. Otherwise it would
 // show lag forever.
-func TestOffsetsWithoutRecordsAreCommitted(t *testing.T) {
+func TestCommitAdvancesOverOffsetsRemovedByCompaction(t *testing.T) {
 	loop := func(ctx context.Context, c *Consumer) {
 		for range c.Records(ctx) {
 		}
@@ -73,36 +73,36 @@ func TestOffsetsWithoutRecordsAreCommitted(t *testing.T) {
 					if records {
 						writeCompactedLog(f)
 					} else {
-						f.writeCompacted(partID(0), 30, 0)
+						f.appendCompactedBatch(testPartitionID(0), 30, 0)
 					}
-					f.assign(partID(0))
+					f.assignPartitions(testPartitionID(0))
 					c := newTestConsumer(t, groupConfig(), f)
 					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 					defer cancel()
 					read(ctx, c)
-					require.EqualValues(t, 30, f.committed(partID(0)))
+					require.EqualValues(t, 30, f.committedOffset(testPartitionID(0)))
 				})
 			}
 		})
 	}
 }
 
-// Poll moves past empty batches while the records that it returns are still unfinished.
-func TestSkippedOffsetsAreNotCommittedBeforeUnfinishedRecords(t *testing.T) {
+// Poll moves past empty batches while the records that it returns are still unprocessed.
+func TestSkippingEmptyBatchesDoesNotCommitUnprocessedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		writeCompactedLog(f)
-		f.assign(partID(0))
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		recs, err := c.Poll(t.Context(), 100)
 		require.NoError(t, err)
-		require.Equal(t, survivingOffsets, offsetsOf(recs))
+		require.Equal(t, offsetsAfterCompaction, offsetsOf(recs))
 		require.NoError(t, c.Commit(t.Context()))
-		require.EqualValues(t, 10, f.committed(partID(0)), "all before the first record, and no more")
+		require.EqualValues(t, 10, f.committedOffset(testPartitionID(0)), "all before the first record, and no more")
 		require.NoError(t, c.Commit(t.Context(), recs[3]))
-		require.EqualValues(t, 14, f.committed(partID(0)))
+		require.EqualValues(t, 14, f.committedOffset(testPartitionID(0)))
 		require.NoError(t, c.Commit(t.Context(), recs[7]))
-		require.EqualValues(t, 23, f.committed(partID(0)), "an explicit commit is not extended over skipped offsets")
+		require.EqualValues(t, 23, f.committedOffset(testPartitionID(0)), "an explicit commit is not extended over skipped offsets")
 	})
 }
 
@@ -111,9 +111,9 @@ func TestCompressedBatchesAreRead(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
 			f.codec = codec
-			f.write(partID(0), 500)
-			require.Equal(t, codec, f.log(partID(0)).batches[0].Compression())
-			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: At, From: 100}, f)
+			f.appendRecords(testPartitionID(0), 500)
+			require.Equal(t, codec, f.log(testPartitionID(0)).batches[0].Compression())
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: At, From: 100}, f)
 			recs := readRecords(t, t.Context(), c, 200)
 			require.EqualValues(t, 100, recs[0].Offset)
 			recs, err := c.Poll(t.Context(), 1000)

@@ -41,9 +41,9 @@ func (p *partitionState) storedPartition() StoredPartition {
 	return StoredPartition{Topic: p.name.Topic, TopicID: p.id.Topic.String(), Partition: p.id.Partition}
 }
 
-// outageState tracks the errors of [ExternalOffsets]. Only the goroutine that runs
+// externalStoreOutage tracks the errors of [ExternalOffsets]. Only the goroutine that runs
 // resolveStartOffsets uses it.
-type outageState struct {
+type externalStoreOutage struct {
 	everAvailable bool      // the database has worked at least once
 	failingSince  time.Time // first error since the last success or the last report; zero if none
 	lastLogged    time.Time // time of the last warning
@@ -51,14 +51,14 @@ type outageState struct {
 }
 
 const (
-	startupOutageLimit = 10 * time.Second // allows for a database that starts after the application
-	outageLogInterval  = time.Minute      // minimum time between warnings
+	externalStoreStartupTimeout = 10 * time.Second // allows for a database that starts after the application
+	outageLogInterval           = time.Minute      // minimum time between warnings
 )
 
-// noteExternalError logs an error from the application's database, with rate limiting. If the
-// database has never worked, it passes the error to the loop after startupOutageLimit.
-func (c *Consumer) noteExternalError(err error) {
-	o, now := &c.externalOutage, time.Now()
+// recordExternalStoreError logs an error from the application's database, with rate limiting. If
+// the database has never worked, it passes the error to the loop after externalStoreStartupTimeout.
+func (c *Consumer) recordExternalStoreError(err error) {
+	o, now := &c.externalStoreOutage, time.Now()
 	if c.ctx.Err() != nil {
 		return // the consumer is closing
 	}
@@ -69,7 +69,7 @@ func (c *Consumer) noteExternalError(err error) {
 	if o.failingSince.IsZero() {
 		o.failingSince = now
 	}
-	if o.everAvailable || now.Sub(o.failingSince) < startupOutageLimit {
+	if o.everAvailable || now.Sub(o.failingSince) < externalStoreStartupTimeout {
 		return
 	}
 	c.mu.Lock()
@@ -77,19 +77,19 @@ func (c *Consumer) noteExternalError(err error) {
 	if c.pendingErr == nil {
 		o.failingSince, o.reportedErr = time.Time{}, fmt.Errorf("external offsets of group %q: %w", c.cfg.Group, err)
 		c.pendingErr = o.reportedErr
-		signal(c.wakeLoop)
+		signalNonBlocking(c.wakeDelivery)
 	}
 }
 
-// noteExternalSuccess records that the application's database works, and withdraws an error that no
-// loop has received yet.
-func (c *Consumer) noteExternalSuccess() {
+// recordExternalStoreSuccess records that the application's database works, and withdraws an error
+// that no loop has received yet.
+func (c *Consumer) recordExternalStoreSuccess() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pendingErr == c.externalOutage.reportedErr {
+	if c.pendingErr == c.externalStoreOutage.reportedErr {
 		c.pendingErr = nil
 	}
-	c.externalOutage = outageState{everAvailable: true, lastLogged: c.externalOutage.lastLogged}
+	c.externalStoreOutage = externalStoreOutage{everAvailable: true, lastLogged: c.externalStoreOutage.lastLogged}
 }
 
 // readExternalOffsets reads the partitions' offsets from the application's database, and reports
@@ -108,7 +108,7 @@ func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpo
 		err = fmt.Errorf("%d offsets for %d partitions", len(next), len(parts))
 	}
 	if err != nil {
-		c.noteExternalError(err)
+		c.recordExternalStoreError(err)
 		return false
 	}
 	for i, at := range next {
@@ -117,24 +117,24 @@ func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpo
 	return true
 }
 
-// storeExternalStarts stores start offsets in the application's database, and positions each
+// storeExternalStartOffsets stores start offsets in the application's database, and positions each
 // partition at the offset that the database returns. It reports whether all calls succeeded.
-func (c *Consumer) storeExternalStarts(starts []pendingCommit) bool {
+func (c *Consumer) storeExternalStartOffsets(starts []pendingCommit) bool {
 	for _, pc := range starts {
 		var at log.Offset
 		err := c.callWithTimeout(c.ctx, &c.timeouts.external, "write of an external offset", func(ctx context.Context) (err error) {
-			at, err = c.cfg.External.Begin(ctx, c.cfg.Group, pc.state.storedPartition(), pc.position.offset)
+			at, err = c.cfg.External.Begin(ctx, c.cfg.Group, pc.partition.storedPartition(), pc.position.offset)
 			return err
 		})
 		if err == nil && at < 0 {
-			err = fmt.Errorf("offset %d of %v", at, pc.state.name)
+			err = fmt.Errorf("offset %d of %v", at, pc.partition.name)
 		}
 		if err != nil {
-			c.noteExternalError(err)
+			c.recordExternalStoreError(err)
 			return false
 		}
-		c.initPosition(pc.state, offsetEpoch{at, log.NoEpoch}, unknownOffset)
+		c.initPosition(pc.partition, offsetEpoch{at, log.NoEpoch}, unknownOffset)
 	}
-	c.noteExternalSuccess()
+	c.recordExternalStoreSuccess()
 	return true
 }

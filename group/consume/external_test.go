@@ -19,8 +19,8 @@ import (
 
 // fakeDatabase is an in-memory ExternalOffsets.
 type fakeDatabase struct {
-	mu          sync.Mutex // guards next, down and beforeBegin
-	next        map[StoredPartition]log.Offset
+	mu          sync.Mutex // guards nextOffsets, down and beforeBegin
+	nextOffsets map[StoredPartition]log.Offset
 	down        bool
 	beforeBegin func(p StoredPartition) // hook that runs inside Begin, before the offset is stored
 
@@ -45,7 +45,7 @@ func (d *fakeDatabase) Next(ctx context.Context, group string, ps []StoredPartit
 	}
 	var list []log.Offset
 	for _, p := range ps {
-		at, ok := d.next[p]
+		at, ok := d.nextOffsets[p]
 		if !ok {
 			at = -1
 		}
@@ -63,18 +63,18 @@ func (d *fakeDatabase) Begin(_ context.Context, _ string, p StoredPartition, fir
 	if d.beforeBegin != nil {
 		d.beforeBegin(p)
 	}
-	if at, ok := d.next[p]; ok {
+	if at, ok := d.nextOffsets[p]; ok {
 		return at, nil
 	}
-	d.next[p] = first
+	d.nextOffsets[p] = first
 	return first, nil
 }
 
-func storedPart(n int) StoredPartition {
-	return StoredPartition{Topic: "a", TopicID: partID(n).Topic.String(), Partition: partition.PartitionID(n)}
+func testStoredPartition(n int) StoredPartition {
+	return StoredPartition{Topic: "a", TopicID: testPartitionID(n).Topic.String(), Partition: partition.PartitionID(n)}
 }
 
-func TestGroupResumesAtExternalOffset(t *testing.T) {
+func TestGroupResumesAtExternallyStoredOffset(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		start  Start
@@ -82,20 +82,20 @@ func TestGroupResumesAtExternalOffset(t *testing.T) {
 		before func(*fakeDatabase) func(StoredPartition)
 		want   log.Offset
 	}{
-		{"with an offset", Earliest, map[StoredPartition]log.Offset{storedPart(0): 7}, nil, 7},
+		{"with an offset", Earliest, map[StoredPartition]log.Offset{testStoredPartition(0): 7}, nil, 7},
 		{"without one", Earliest, map[StoredPartition]log.Offset{}, nil, 0},
 		{"without one, at the newest record", Latest, map[StoredPartition]log.Offset{}, nil, 10},
 		{"another consumer stored an offset first", Earliest, map[StoredPartition]log.Offset{}, func(d *fakeDatabase) func(StoredPartition) {
-			return func(p StoredPartition) { d.next[p] = 4 }
+			return func(p StoredPartition) { d.nextOffsets[p] = 4 }
 		}, 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.write(partID(0), 10)
-				f.commits[partID(0)] = 2 // the group's own commit must be ignored
-				f.assign(partID(0))
-				d := &fakeDatabase{next: tt.next, down: true}
+				f.appendRecords(testPartitionID(0), 10)
+				f.commits[testPartitionID(0)] = 2 // the group's own commit must be ignored
+				f.assignPartitions(testPartitionID(0))
+				d := &fakeDatabase{nextOffsets: tt.next, down: true}
 				if tt.before != nil {
 					d.beforeBegin = tt.before(d)
 				}
@@ -103,24 +103,24 @@ func TestGroupResumesAtExternalOffset(t *testing.T) {
 				cfg.External, cfg.Start = d, tt.start
 				c := newTestConsumer(t, cfg, f)
 				time.AfterFunc(time.Second, func() { d.setDown(false) })
-				time.AfterFunc(5*time.Second, func() { f.write(partID(0), 1) })
+				time.AfterFunc(5*time.Second, func() { f.appendRecords(testPartitionID(0), 1) })
 				recs := readRecords(t, t.Context(), c, 1)
 				require.Equal(t, tt.want, recs[0].Offset)
-				require.Equal(t, tt.want, d.next[storedPart(0)])
+				require.Equal(t, tt.want, d.nextOffsets[testStoredPartition(0)])
 				require.NoError(t, c.Commit(t.Context(), recs[0]))
-				require.Equal(t, tt.want+1, f.committed(partID(0)), "the group shows its lag")
+				require.Equal(t, tt.want+1, f.committedOffset(testPartitionID(0)), "the group shows its lag")
 			})
 		})
 	}
 }
 
-func TestExternalOffsetPastLogEndIsAnError(t *testing.T) {
+func TestExternallyStoredOffsetPastLogEndIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
-		cfg.External = &fakeDatabase{next: map[StoredPartition]log.Offset{storedPart(0): 50}}
+		cfg.External = &fakeDatabase{nextOffsets: map[StoredPartition]log.Offset{testStoredPartition(0): 50}}
 		c := newTestConsumer(t, cfg, f)
 		for range 2 {
 			_, err := c.Poll(t.Context(), 1)
@@ -142,13 +142,13 @@ func (n *warningCounter) Write(line []byte) (int, error) {
 
 // A database that fails from the start, for example because a table is missing, ends the loop. Once
 // it has worked, an outage of any length is tolerated.
-func TestExternalOutageEndsLoopOnlyAtStartup(t *testing.T) {
+func TestOffsetDatabaseOutageFailsConsumerOnlyAtStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 1)
-		f.write(partID(1), 1)
-		f.assign(partID(0))
-		d := &fakeDatabase{next: map[StoredPartition]log.Offset{}, down: true}
+		f.appendRecords(testPartitionID(0), 1)
+		f.appendRecords(testPartitionID(1), 1)
+		f.assignPartitions(testPartitionID(0))
+		d := &fakeDatabase{nextOffsets: map[StoredPartition]log.Offset{}, down: true}
 		var warnings warningCounter
 		cfg := groupConfig()
 		cfg.External, cfg.Logger = d, slog.New(slog.NewTextHandler(&warnings, nil))
@@ -169,7 +169,7 @@ func TestExternalOutageEndsLoopOnlyAtStartup(t *testing.T) {
 
 		d.setDown(true)
 		warnings.Store(0)
-		f.assign(partID(0), partID(1))
+		f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		_, err := c.Poll(ctx, 1) // redelivers the record at which the loop ended
@@ -182,7 +182,7 @@ func TestExternalOutageEndsLoopOnlyAtStartup(t *testing.T) {
 
 // A database that hangs is treated like one that returns errors, and a read-only database like one
 // without the table.
-func TestHangingOrReadOnlyDatabaseEndsLoop(t *testing.T) {
+func TestHangingOrReadOnlyOffsetDatabaseFailsConsumer(t *testing.T) {
 	for name, refuse := range map[string]func(d *fakeDatabase){
 		"hangs":          func(d *fakeDatabase) { d.hangs = true },
 		"refuses writes": func(d *fakeDatabase) { d.readOnly = true },
@@ -190,9 +190,9 @@ func TestHangingOrReadOnlyDatabaseEndsLoop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.write(partID(0), 1)
-				f.assign(partID(0))
-				d := &fakeDatabase{next: map[StoredPartition]log.Offset{}}
+				f.appendRecords(testPartitionID(0), 1)
+				f.assignPartitions(testPartitionID(0))
+				d := &fakeDatabase{nextOffsets: map[StoredPartition]log.Offset{}}
 				refuse(d)
 				cfg := groupConfig()
 				cfg.External = d

@@ -19,15 +19,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sessionless makes all fake clusters decline to open fetch sessions.
-var sessionless bool
+// fetchSessionsDisabled makes all fake clusters decline to open fetch sessions.
+var fetchSessionsDisabled bool
 
 // TestMain runs all tests twice, with and without fetch sessions, because a broker may have no free
 // session slot.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
-		sessionless = true
+		fetchSessionsDisabled = true
 		code = m.Run()
 	}
 	os.Exit(code)
@@ -38,35 +38,35 @@ func TestMain(m *testing.M) {
 type fakeCluster struct {
 	injectFault func(kind string) (partition.Code, error) // called for every request, with mu held
 
-	mu                  sync.Mutex // guards the fields below
-	partitions          int        // partitions per topic
-	recreations         byte       // number of times that the topics were recreated
-	metadataChanged     chan struct{}
-	leader              map[partition.ID]Leader
-	logs                map[partition.ID]*fakeLog
-	wakeFetches         chan struct{} // closed to wake delayed fetches
-	reads               int
-	sessions            map[int64]*fakeSession
-	sessionsOpened      int64         // number of sessions opened
-	sessionless         bool          // decline to open sessions
-	staleLeader         bool          // fetch responses carry leader epoch 0
-	leaderLookups       int           // calls of Leaders since the test reset this field
-	partitionsLookedUp  int           // total partitions passed to Leaders
-	partitionsRequested int           // total partitions listed in fetch requests
-	readDelay           time.Duration // latency of a fetch response
-	bytesPerSecond      int           // bandwidth of fetch responses; 0 means unlimited
-	diskDelay           time.Duration // latency of Commit and FetchOffsets
-	codec               log.Compression
-	commits             map[partition.ID]log.Offset
-	commitRequests      []offsets.CommitRequest
+	mu                    sync.Mutex // guards the fields below
+	partitions            int        // partitions per topic
+	topicRecreations      byte       // number of times that the topics were recreated
+	metadataChanged       chan struct{}
+	leader                map[partition.ID]Leader
+	logs                  map[partition.ID]*fakeLog
+	wakeFetches           chan struct{} // closed to wake delayed fetches
+	fetchCount            int
+	sessions              map[int64]*fakeSession
+	sessionsOpened        int64         // number of sessions opened
+	fetchSessionsDisabled bool          // decline to open sessions
+	staleLeader           bool          // fetch responses carry leader epoch 0
+	leaderLookups         int           // calls of Leaders since the test reset this field
+	partitionsLookedUp    int           // total partitions passed to Leaders
+	partitionsRequested   int           // total partitions listed in fetch requests
+	readDelay             time.Duration // latency of a fetch response
+	bytesPerSecond        int           // bandwidth of fetch responses; 0 means unlimited
+	diskDelay             time.Duration // latency of Commit and FetchOffsets
+	codec                 log.Compression
+	commits               map[partition.ID]log.Offset
+	commitRequests        []offsets.CommitRequest
 
-	epoch          group.MemberEpoch
-	target         group.Assignment
-	fenced         bool
-	heartbeats     []group.HeartbeatRequest
-	groupChanged   chan struct{} // closed to wake delayed heartbeats
-	dropHeartbeats bool          // heartbeats get no response
-	sessionMs      int32
+	memberEpoch      group.MemberEpoch
+	targetAssignment group.Assignment
+	memberFenced     bool
+	heartbeats       []group.HeartbeatRequest
+	groupChanged     chan struct{} // closed to wake delayed heartbeats
+	dropHeartbeats   bool          // heartbeats get no response
+	sessionMs        int32
 }
 
 type fakeLog struct {
@@ -85,14 +85,14 @@ func newFakeCluster() *fakeCluster {
 	return &fakeCluster{
 		partitions: 4, metadataChanged: make(chan struct{}), wakeFetches: make(chan struct{}), groupChanged: make(chan struct{}),
 		leader: make(map[partition.ID]Leader), logs: make(map[partition.ID]*fakeLog),
-		sessions: make(map[int64]*fakeSession), sessionless: sessionless,
+		sessions: make(map[int64]*fakeSession), fetchSessionsDisabled: fetchSessionsDisabled,
 		commits: make(map[partition.ID]log.Offset), sessionMs: 30_000,
 	}
 }
 
-func partID(n int) partition.ID { return topicPartID("a", n) }
+func testPartitionID(n int) partition.ID { return testPartitionIDInTopic("a", n) }
 
-func topicPartID(topic string, n int) partition.ID {
+func testPartitionIDInTopic(topic string, n int) partition.ID {
 	return partition.ID{Topic: partition.UUID{topic[0]}, Partition: partition.PartitionID(n)}
 }
 
@@ -105,8 +105,8 @@ func (f *fakeCluster) log(id partition.ID) *fakeLog {
 	return l
 }
 
-// write appends one batch. Each record's value is its offset in decimal.
-func (f *fakeCluster) write(id partition.ID, records int) {
+// appendRecords appends one batch. Each record's value is its offset in decimal.
+func (f *fakeCluster) appendRecords(id partition.ID, records int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.log(id)
@@ -122,10 +122,10 @@ func (f *fakeCluster) write(id partition.ID, records int) {
 	f.wakeFetches = make(chan struct{})
 }
 
-// writeCompacted appends a compacted batch that spans the given number of offsets, and of which
-// only the first remaining records are left, possibly none.
-func (f *fakeCluster) writeCompacted(id partition.ID, offsets, remaining int) {
-	f.write(id, max(remaining, 1))
+// appendCompactedBatch appends a compacted batch that spans the given number of offsets, and of
+// which only the first remaining records are left, possibly none.
+func (f *fakeCluster) appendCompactedBatch(id partition.ID, offsets, remaining int) {
+	f.appendRecords(id, max(remaining, 1))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.log(id)
@@ -141,12 +141,12 @@ func (f *fakeCluster) writeCompacted(id partition.ID, offsets, remaining int) {
 	l.batches[len(l.batches)-1] = b
 }
 
-// assign sets the member's target assignment.
-func (f *fakeCluster) assign(ids ...partition.ID) {
+// assignPartitions sets the member's target assignment.
+func (f *fakeCluster) assignPartitions(ids ...partition.ID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	slices.SortFunc(ids, offsets.CompareID)
-	f.target = group.Assignment{Version: f.target.Version + 1, Partitions: ids}
+	f.targetAssignment = group.Assignment{Version: f.targetAssignment.Version + 1, Partitions: ids}
 	f.wakeHeartbeats()
 }
 
@@ -162,13 +162,13 @@ func (f *fakeCluster) withLock(do func()) {
 	do()
 }
 
-// recreate deletes and recreates all topics, and writes the given number of records to partition 0
-// of topic a.
-func (f *fakeCluster) recreate(records int) partition.ID {
-	f.withLock(func() { f.recreations++ })
-	id := partID(0)
-	id.Topic[1] = f.recreations
-	f.write(id, records)
+// recreateTopics deletes and recreates all topics, and writes the given number of records to
+// partition 0 of topic a.
+func (f *fakeCluster) recreateTopics(records int) partition.ID {
+	f.withLock(func() { f.topicRecreations++ })
+	id := testPartitionID(0)
+	id.Topic[1] = f.topicRecreations
+	f.appendRecords(id, records)
 	f.withLock(func() {
 		close(f.metadataChanged)
 		f.metadataChanged = make(chan struct{})
@@ -188,8 +188,8 @@ func (f *fakeCluster) Topics(names []string) ([]Topic, <-chan struct{}) {
 	defer f.mu.Unlock()
 	var topics []Topic
 	for _, name := range names {
-		id := topicPartID(name, 0).Topic
-		id[1] = f.recreations
+		id := testPartitionIDInTopic(name, 0).Topic
+		id[1] = f.topicRecreations
 		topics = append(topics, Topic{Name: name, ID: id, Partitions: f.partitions})
 	}
 	return topics, f.metadataChanged
@@ -215,9 +215,9 @@ func (f *fakeCluster) Leaders(ids []partition.ID) ([]Leader, <-chan struct{}) {
 
 // A fakeSession is the broker's side of a fetch session.
 type fakeSession struct {
-	id    int64
-	epoch int32
-	parts []fakeSessionPartition
+	id         int64
+	epoch      int32
+	partitions []fakeSessionPartition
 }
 
 // A fakeSessionPartition is a partition in a session. Only the request that listed it, or a later
@@ -239,18 +239,18 @@ func (f *fakeCluster) updateSession(req partition.SessionRequest) *fakeSession {
 	default:
 		delete(f.sessions, req.Session)
 		k = &fakeSession{}
-		if req.Epoch == 0 && !f.sessionless {
+		if req.Epoch == 0 && !f.fetchSessionsDisabled {
 			f.sessionsOpened++
 			k.id = f.sessionsOpened
 			f.sessions[k.id] = k
 		}
 	}
 	for _, id := range req.Forgotten {
-		k.parts = slices.DeleteFunc(k.parts, func(p fakeSessionPartition) bool { return p.ID == id })
+		k.partitions = slices.DeleteFunc(k.partitions, func(p fakeSessionPartition) bool { return p.ID == id })
 	}
 	for _, p := range req.Partitions {
-		k.parts = slices.DeleteFunc(k.parts, func(q fakeSessionPartition) bool { return q.ID == p.ID })
-		k.parts = append(k.parts, fakeSessionPartition{p, max(req.Epoch, 0)})
+		k.partitions = slices.DeleteFunc(k.partitions, func(q fakeSessionPartition) bool { return q.ID == p.ID })
+		k.partitions = append(k.partitions, fakeSessionPartition{p, max(req.Epoch, 0)})
 	}
 	return k
 }
@@ -275,7 +275,7 @@ func (f *fakeCluster) Read(ctx context.Context, _ partition.BrokerID, req partit
 	}
 	for {
 		f.mu.Lock()
-		f.reads++
+		f.fetchCount++
 		code, err := f.checkFault("read")
 		if err != nil {
 			f.mu.Unlock()
@@ -314,11 +314,11 @@ func (f *fakeCluster) EndSession(_ partition.BrokerID, session int64) {
 func (f *fakeCluster) buildResponse(k *fakeSession, epoch int32, code partition.Code, budget *int) (partition.SessionResponse, [][]byte) {
 	resp := partition.SessionResponse{Session: k.id}
 	var data [][]byte
-	k.parts = slices.DeleteFunc(k.parts, func(p fakeSessionPartition) bool {
+	k.partitions = slices.DeleteFunc(k.partitions, func(p fakeSessionPartition) bool {
 		if p.requestEpoch > epoch {
 			return false
 		}
-		a, d := f.readOne(p.ReadPartition, code, budget)
+		a, d := f.readPartition(p.ReadPartition, code, budget)
 		if a.Code == partition.OK && len(d) == 0 {
 			return false
 		}
@@ -343,8 +343,8 @@ func sleepContext(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// readOne reads one partition of a request, and subtracts the bytes read from budget.
-func (f *fakeCluster) readOne(p partition.ReadPartition, code partition.Code, budget *int) (partition.ReadAnswer, []byte) {
+// readPartition reads one partition of a request, and subtracts the bytes read from budget.
+func (f *fakeCluster) readPartition(p partition.ReadPartition, code partition.Code, budget *int) (partition.ReadAnswer, []byte) {
 	l := f.log(p.ID)
 	a := partition.ReadAnswer{Code: code, Start: l.start, HighWatermark: l.end(), Epoch: 1, Leader: 1}
 	if f.staleLeader {
@@ -409,21 +409,21 @@ func (f *fakeCluster) Heartbeat(ctx context.Context, req group.HeartbeatRequest)
 		return group.HeartbeatResponse{}, ctx.Err()
 	}
 	if req.Epoch == group.Join {
-		f.epoch++
-		f.fenced = false
+		f.memberEpoch++
+		f.memberFenced = false
 	}
 	maxDelay := time.After(3 * time.Second)
 	for {
-		resp := group.HeartbeatResponse{Epoch: f.epoch, IntervalMs: 3000, SessionMs: f.sessionMs}
-		if slices.ContainsFunc(req.Owned, func(id partition.ID) bool { return !slices.Contains(f.target.Partitions, id) }) {
+		resp := group.HeartbeatResponse{Epoch: f.memberEpoch, IntervalMs: 3000, SessionMs: f.sessionMs}
+		if slices.ContainsFunc(req.Owned, func(id partition.ID) bool { return !slices.Contains(f.targetAssignment.Partitions, id) }) {
 			resp.RebalanceMs = 60_000
 		}
-		if f.fenced {
+		if f.memberFenced {
 			f.mu.Unlock()
 			return group.HeartbeatResponse{Code: partition.FencedMember}, nil
 		}
-		if req.Version != f.target.Version && req.Epoch != group.Leave {
-			target := f.target
+		if req.Version != f.targetAssignment.Version && req.Epoch != group.Leave {
+			target := f.targetAssignment
 			resp.Assignment = &target
 		}
 		changed := f.groupChanged
@@ -451,7 +451,7 @@ func (f *fakeCluster) Commit(ctx context.Context, req offsets.CommitRequest) (of
 	if code, err := f.checkFault("commit"); code != partition.OK || err != nil {
 		return offsets.CommitResponse{Code: code}, err
 	}
-	if f.fenced || req.MemberEpoch != f.epoch {
+	if f.memberFenced || req.MemberEpoch != f.memberEpoch {
 		return offsets.CommitResponse{Code: partition.FencedMember}, nil
 	}
 	f.commitRequests = append(f.commitRequests, req)
@@ -490,8 +490,8 @@ func (f *fakeCluster) FetchOffsets(ctx context.Context, req offsets.FetchRequest
 	return resp, nil
 }
 
-// committed returns a partition's committed offset, or -1 if there is none.
-func (f *fakeCluster) committed(id partition.ID) log.Offset {
+// committedOffset returns a partition's committed offset, or -1 if there is none.
+func (f *fakeCluster) committedOffset(id partition.ID) log.Offset {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if off, ok := f.commits[id]; ok {
@@ -504,16 +504,16 @@ func newTestConsumer(t *testing.T, cfg Config, f *fakeCluster) *Consumer {
 	t.Helper()
 	c, err := New(cfg, f)
 	require.NoError(t, err)
-	c.fetch.minSessionPartitions = 0 // use sessions even in tests with few partitions
+	c.fetch.minFetchSessionPartitions = 0 // use sessions even in tests with few partitions
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return c
 }
 
 func groupConfig() Config { return Config{Group: "g", Member: "m", Topics: []string{"a"}} }
 
-func topicPart(n int) TopicPartition { return TopicPartition{"a", partition.PartitionID(n)} }
+func testTopicPartition(n int) TopicPartition { return TopicPartition{"a", partition.PartitionID(n)} }
 
-// readRecords runs a loop and breaks out of it at the n-th record, which stays unfinished.
+// readRecords runs a loop and breaks out of it at the n-th record, which stays unprocessed.
 func readRecords(t *testing.T, ctx context.Context, c *Consumer, n int) []Record {
 	t.Helper()
 	var recs []Record

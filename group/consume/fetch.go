@@ -15,10 +15,10 @@ import (
 // for data at the leader.
 const minLongPollAge = 2 * time.Millisecond
 
-// minSessionPartitions is the number of partitions on one broker from which a fetch session pays
-// off. Fetching one or two costs the same without a session, and leaves the broker's session slot
-// to another consumer.
-const minSessionPartitions = 3
+// minFetchSessionPartitions is the number of partitions on one broker from which a fetch session
+// pays off. Fetching one or two costs the same without a session, and leaves the broker's session
+// slot to another consumer.
+const minFetchSessionPartitions = 3
 
 // errResponseMismatch reports a response that does not match its request.
 var errResponseMismatch = errors.New("the answer does not fit the request")
@@ -28,57 +28,57 @@ var errResponseMismatch = errors.New("the answer does not fit the request")
 //
 // The cost per record must not grow with the number of partitions. A partition is therefore
 // examined only while it is in a queue, which it enters when its state changes. Only
-// [Consumer.scanAndFetch] examines all partitions, after rare events such as a metadata change, a
-// rebalance, an error or an application call.
+// [Consumer.scanPartitionsAndFetch] examines all partitions, after rare events such as a metadata
+// change, a rebalance, an error or an application call.
 type fetchState struct {
-	links                map[partition.BrokerID]*brokerLink
-	sessions             map[partition.BrokerID]*fetchSession
-	inFlight             map[partition.BrokerID][]*fetchRequest // at most two per leader, oldest first
-	metadataChanged      <-chan struct{}                        // closed when leaders may have changed
-	recheckAt            time.Time                              // when an in-flight request may be superseded by a new one
-	retryAt              time.Time                              // earliest retry of a failed partition, or zero
-	queue                partitionQueue                         // partitions that may need a new request
-	bufferedBytes        int                                    // bytes buffered for partitions that are not paused
-	minSessionPartitions int                                    // fewer partitions than this are fetched without a session
+	brokerLimits              map[partition.BrokerID]*brokerFetchLimits
+	sessions                  map[partition.BrokerID]*fetchSession
+	inFlight                  map[partition.BrokerID][]*fetchRequest // at most two per leader, oldest first
+	metadataChanged           <-chan struct{}                        // closed when leaders may have changed
+	supersedeCheckAt          time.Time                              // when an in-flight request may be superseded by a new one
+	retryAt                   time.Time                              // earliest retry of a failed partition, or zero
+	queue                     partitionQueue                         // partitions that may need a new request
+	bufferedBytes             int                                    // bytes buffered for partitions that are not paused
+	minFetchSessionPartitions int                                    // fewer partitions than this are fetched without a session
 }
 
-// A brokerLink holds the adaptive request size and timeout for one broker.
-type brokerLink struct {
+// A brokerFetchLimits holds the adaptive request size and timeout for one broker.
+type brokerFetchLimits struct {
 	pace.Pace
 	transferTime time.Duration // duration of the last full response; halved by each smaller one
 }
 
 // A fetchRequest is one in-flight request to a leader.
 type fetchRequest struct {
-	broker     partition.BrokerID
-	link       *brokerLink
-	session    *fetchSession
-	generation int // session.generation when the request was sent
-	request    partition.SessionRequest
-	started    time.Time
-	ctx        context.Context
-	cancel     context.CancelFunc
-	abandoned  bool // the consumer canceled the request
-	timedOut   bool
+	broker             partition.BrokerID
+	limits             *brokerFetchLimits
+	session            *fetchSession
+	sessionGeneration  int // session.generation when the request was sent
+	request            partition.SessionRequest
+	started            time.Time
+	ctx                context.Context
+	cancel             context.CancelFunc
+	canceledByConsumer bool // the consumer canceled the request
+	timedOut           bool
 }
 
-// scanAndFetch examines all partitions and sends the fetch requests that they need. It is safe for
-// concurrent use.
-func (c *Consumer) scanAndFetch() {
+// scanPartitionsAndFetch examines all partitions and sends the fetch requests that they need. It is
+// safe for concurrent use.
+func (c *Consumer) scanPartitionsAndFetch() {
 	c.mu.Lock()
-	c.recountBuffered()
+	c.recountBufferedBytes()
 	c.fetch.retryAt = time.Time{}
 	anyPositioned := false
 	for _, p := range c.partitions {
 		anyPositioned = anyPositioned || p.hasPosition
 		c.fetch.queue.push(p)
 		if len(p.buffer) > 0 && !p.suspended() && c.readyQueue.push(p) {
-			signal(c.wakeLoop)
+			signalNonBlocking(c.wakeDelivery)
 		}
 	}
 	for _, s := range c.fetch.sessions {
 		if s.id != 0 {
-			s.removeSuspended()
+			s.removeSuspendedPartitions()
 		}
 	}
 	if !anyPositioned {
@@ -91,7 +91,7 @@ func (c *Consumer) scanAndFetch() {
 // sendQueuedFetches sends the requests that the partitions in the fetch queue need.
 func (c *Consumer) sendQueuedFetches() {
 	for _, f := range c.planFetches() {
-		c.running.Go(func() { c.runFetch(f) })
+		c.goroutines.Go(func() { c.runFetch(f) })
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *Consumer) runFetch(f *fetchRequest) {
 				f = g // reuse this goroutine, whose stack has already grown
 				continue
 			}
-			c.running.Go(func() { c.runFetch(g) })
+			c.goroutines.Go(func() { c.runFetch(g) })
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 	defer c.mu.Unlock()
 	if len(parts) > 0 && c.fetch.metadataChanged != changed {
 		c.fetch.metadataChanged = changed
-		signal(c.checkAll) // run must watch the new channel, and recheck all leaders
+		signalNonBlocking(c.checkAllPartitions) // run must watch the new channel, and recheck all leaders
 	}
 	if c.closing {
 		return nil
@@ -155,7 +155,7 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 		p.leader = leaders[i]
 	}
 	for _, b := range brokers {
-		if c.maySend(b, now) {
+		if c.maySendFetch(b, now) {
 			requests = append(requests, c.prepareFetch(b, wanted[b], now))
 			continue
 		}
@@ -164,27 +164,28 @@ func (c *Consumer) planFetches() (requests []*fetchRequest) {
 		}
 	}
 	for b, s := range c.fetch.sessions {
-		if !full && len(s.pending) > 0 && len(c.fetch.inFlight[b]) == 0 {
+		if !full && len(s.pendingPartitions) > 0 && len(c.fetch.inFlight[b]) == 0 {
 			requests = append(requests, c.prepareFetch(b, nil, now))
 		}
 	}
 	return requests
 }
 
-// maySend reports whether a new request may be sent to a broker now. A session allows two requests
-// in flight, and the broker stops delaying the first when the second arrives. Without a session, a
-// delayed request is canceled, and replaced once it has returned. The caller must hold mu.
-func (c *Consumer) maySend(b partition.BrokerID, now time.Time) bool {
+// maySendFetch reports whether a new request may be sent to a broker now. A session allows two
+// requests in flight, and the broker stops delaying the first when the second arrives. Without a
+// session, a delayed request is canceled, and replaced once it has returned. The caller must hold
+// mu.
+func (c *Consumer) maySendFetch(b partition.BrokerID, now time.Time) bool {
 	requests := c.fetch.inFlight[b]
 	if len(requests) == 0 {
 		return true
 	}
 	f := requests[0]
-	if len(requests) > 1 || f.generation != f.session.generation || !c.canSupersede(f, now) {
+	if len(requests) > 1 || f.sessionGeneration != f.session.generation || !c.canSupersedeFetch(f, now) {
 		return false
 	}
 	if f.session.id == 0 {
-		f.abandon()
+		f.cancelByConsumer()
 		return false
 	}
 	return true
@@ -211,12 +212,12 @@ func (c *Consumer) shouldFetch(p *partitionState, l Leader, now time.Time) bool 
 	if p.removed || l.Broker == partition.NoBroker {
 		return false
 	}
-	if s := p.pendingSession; s != nil && p.leader != l { // the leader changed, and the old one may never respond
+	if s := p.pendingFetchSession; s != nil && p.leader != l { // the leader changed, and the old one may never respond
 		if s.id != 0 {
-			s.remove(p)
+			s.removePartition(p)
 		}
-		if s.id == 0 || len(s.pending) == 0 {
-			c.abandonFetches(p.leader.Broker)
+		if s.id == 0 || len(s.pendingPartitions) == 0 {
+			c.cancelFetches(p.leader.Broker)
 		}
 		if s.id == 0 {
 			return false
@@ -228,7 +229,7 @@ func (c *Consumer) shouldFetch(p *partitionState, l Leader, now time.Time) bool 
 	if now.Before(p.retryAt) && l == p.failedLeader {
 		if at := c.fetch.retryAt; at.IsZero() || p.retryAt.Before(at) {
 			c.fetch.retryAt = p.retryAt
-			signal(c.checkQueued)
+			signalNonBlocking(c.checkFetchQueue)
 		}
 		return false
 	}
@@ -240,42 +241,43 @@ func (c *Consumer) prefetchLimit() int {
 	return max(1, min(c.cfg.FetchBytes, c.cfg.BufferBytes/max(1, len(c.partitions))))
 }
 
-// canSupersede reports whether a request is presumably waiting for data at its broker, or none of
-// its partitions needs the response any more. A response that may be in transit is worth waiting
+// canSupersedeFetch reports whether a request is presumably waiting for data at its broker, or none
+// of its partitions needs the response any more. A response that may be in transit is worth waiting
 // for: on a slow link, a new response would queue behind it, or transfer the same data again. The
 // caller must hold mu.
-func (c *Consumer) canSupersede(f *fetchRequest, now time.Time) bool {
-	at := f.started.Add(max(minLongPollAge, 2*f.link.transferTime))
+func (c *Consumer) canSupersedeFetch(f *fetchRequest, now time.Time) bool {
+	at := f.started.Add(max(minLongPollAge, 2*f.limits.transferTime))
 	if !now.Before(at) || !f.session.hasPendingFetch() {
 		return true
 	}
 	// Wake run only for a deadline earlier than the scheduled one. This code also runs on the run
 	// goroutine, and two requests must not keep waking it in turn.
-	if scheduled := c.fetch.recheckAt; !now.Before(scheduled) || at.Before(scheduled) {
-		c.fetch.recheckAt = at
-		signal(c.checkQueued)
+	if scheduled := c.fetch.supersedeCheckAt; !now.Before(scheduled) || at.Before(scheduled) {
+		c.fetch.supersedeCheckAt = at
+		signalNonBlocking(c.checkFetchQueue)
 	}
 	return false
 }
 
-// abandonFetches cancels all requests to a broker. The caller must hold mu.
-func (c *Consumer) abandonFetches(b partition.BrokerID) {
+// cancelFetches cancels all requests to a broker. The caller must hold mu.
+func (c *Consumer) cancelFetches(b partition.BrokerID) {
 	for _, f := range c.fetch.inFlight[b] {
-		f.abandon()
+		f.cancelByConsumer()
 	}
 }
 
-func (f *fetchRequest) abandon() {
-	f.abandoned = true
+func (f *fetchRequest) cancelByConsumer() {
+	f.canceledByConsumer = true
 	f.cancel()
 }
 
-// linkTo returns the brokerLink for a broker, and creates it if necessary. The caller must hold mu.
-func (c *Consumer) linkTo(broker partition.BrokerID) *brokerLink {
-	l := c.fetch.links[broker]
+// fetchLimitsFor returns the brokerFetchLimits for a broker, and creates it if necessary. The
+// caller must hold mu.
+func (c *Consumer) fetchLimitsFor(broker partition.BrokerID) *brokerFetchLimits {
+	l := c.fetch.brokerLimits[broker]
 	if l == nil {
-		l = &brokerLink{Pace: pace.New(c.cfg.FetchBytes, baseTimeout)}
-		c.fetch.links[broker] = l
+		l = &brokerFetchLimits{Pace: pace.New(c.cfg.FetchBytes, baseRequestTimeout)}
+		c.fetch.brokerLimits[broker] = l
 	}
 	return l
 }
@@ -288,17 +290,17 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 		s = newFetchSession()
 		c.fetch.sessions[b] = s
 	}
-	f := &fetchRequest{broker: b, link: c.linkTo(b), session: s, generation: s.generation, started: now}
-	maxBytes := int32(min(c.prefetchLimit(), f.link.Bytes()))
+	f := &fetchRequest{broker: b, limits: c.fetchLimitsFor(b), session: s, sessionGeneration: s.generation, started: now}
+	maxBytes := int32(min(c.prefetchLimit(), f.limits.Bytes()))
 	listed := make([]partition.ReadPartition, len(parts))
 	for i, p := range parts {
-		s.add(p)
+		s.addPartition(p)
 		listed[i] = partition.ReadPartition{ID: p.id, Epoch: p.leader.Epoch, From: p.fetchOffset, MaxBytes: maxBytes}
 	}
-	f.request = s.nextRequest(len(parts) < c.fetch.minSessionPartitions)
-	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.link.Bytes())
+	f.request = s.nextRequest(len(parts) < c.fetch.minFetchSessionPartitions)
+	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.limits.Bytes())
 	f.request.Partitions = listed
-	f.ctx, f.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.link.Limit())
+	f.ctx, f.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.limits.Limit())
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
 	return f
 }
@@ -316,13 +318,13 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 	requests := c.fetch.inFlight
 	requests[f.broker] = slices.DeleteFunc(requests[f.broker], func(g *fetchRequest) bool { return g == f })
 	now := time.Now()
-	c.updateLink(f, data, now, err)
+	c.adaptFetchLimits(f, data, now, err)
 	s := f.session
-	if f.generation != s.generation {
+	if f.sessionGeneration != s.generation {
 		return // the session was reset while this request was in flight
 	}
 	if err != nil || resp.Lost {
-		c.resetSession(f, now, !f.abandoned)
+		c.resetFetchSession(f, now, !f.canceledByConsumer)
 		return
 	}
 	if resp.Session != 0 {
@@ -330,7 +332,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 	}
 	var filled []*partitionState
 	for i, a := range resp.Partitions {
-		p := s.takePending(f.request.Epoch, a.ID)
+		p := s.takePendingPartition(f.request.Epoch, a.ID)
 		if p == nil {
 			continue
 		}
@@ -342,7 +344,7 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 			c.fetch.queue.push(p)
 			continue
 		}
-		c.addBuffered(p, p.bufferedBytes-before)
+		c.addBufferedBytes(p, p.bufferedBytes-before)
 		c.readyQueue.push(p)
 		filled = append(filled, p)
 	}
@@ -350,15 +352,16 @@ func (c *Consumer) handleFetchResponse(f *fetchRequest, resp partition.SessionRe
 		c.fetch.queue.push(p) // after the partitions that received nothing
 	}
 	if resp.Session == 0 {
-		c.resetSession(f, now, false)
+		c.resetFetchSession(f, now, false)
 	}
-	signal(c.wakeLoop)
+	signalNonBlocking(c.wakeDelivery)
 }
 
-// resetSession ends f's session and queues its pending partitions for a new request, with a backoff
-// if failed is set. Responses to the session's other requests are ignored. The caller must hold mu.
-func (c *Consumer) resetSession(f *fetchRequest, now time.Time, failed bool) {
-	c.abandonFetches(f.broker)
+// resetFetchSession ends f's session and queues its pending partitions for a new request, with a
+// backoff if failed is set. Responses to the session's other requests are ignored. The caller must
+// hold mu.
+func (c *Consumer) resetFetchSession(f *fetchRequest, now time.Time, failed bool) {
+	c.cancelFetches(f.broker)
 	for _, p := range f.session.reset() {
 		if failed && !p.removed && p.generation == p.requestGeneration {
 			p.delayRetry(now, p.leader)
@@ -367,10 +370,10 @@ func (c *Consumer) resetSession(f *fetchRequest, now time.Time, failed bool) {
 	}
 }
 
-// updateLink adapts the broker's request size and timeout to the outcome of f. The caller must hold
-// mu.
-func (c *Consumer) updateLink(f *fetchRequest, data [][]byte, now time.Time, err error) {
-	l := f.link
+// adaptFetchLimits adapts the broker's request size and timeout to the outcome of f. The caller
+// must hold mu.
+func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Time, err error) {
+	l := f.limits
 	switch {
 	case err == nil:
 		bytes := 0
@@ -382,7 +385,7 @@ func (c *Consumer) updateLink(f *fetchRequest, data [][]byte, now time.Time, err
 			l.transferTime = now.Sub(f.started)
 		}
 		l.Arrived(bytes, now.Sub(f.started))
-	case f.abandoned || c.ctx.Err() != nil:
+	case f.canceledByConsumer || c.ctx.Err() != nil:
 	case f.timedOut:
 		l.TimedOut()
 		c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", now.Sub(f.started),

@@ -23,7 +23,7 @@ func (c *Consumer) handlePartitionResponse(p *partitionState, a partition.ReadAn
 		}
 	case a.Code == partition.OutOfRange && a.Epoch < p.progress.delivered.epoch:
 		p.delayRetry(now, p.leader) // a deposed leader, whose epoch is older than records already read
-	case a.Code == partition.OutOfRange && len(p.buffer) == 0 && !p.hasUnfinished:
+	case a.Code == partition.OutOfRange && len(p.buffer) == 0 && !p.hasUnprocessedRecords:
 		c.resetOffset(p, a)
 	case a.Code.Retriable(), a.Code == partition.OutOfRange:
 		p.delayRetry(now, p.leader)
@@ -40,7 +40,7 @@ func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 	if c.cfg.Start == At {
 		c.pendingErr = &Error{p.name, fmt.Errorf("%w: offset %d; the partition has the offsets from %d up to, not including, %d", partition.OutOfRange, p.fetchOffset, a.Start, a.HighWatermark)}
 		p.removed = true
-		signal(c.wakeLoop)
+		signalNonBlocking(c.wakeDelivery)
 		return
 	}
 	if c.cfg.External != nil && p.fetchOffset > a.HighWatermark {
@@ -49,17 +49,17 @@ func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 		return
 	}
 	to := a.Start
-	if c.cfg.Start == Latest && (c.member.session == nil || p.fetchOffset > a.HighWatermark) {
+	if c.cfg.Start == Latest && (c.membership.session == nil || p.fetchOffset > a.HighWatermark) {
 		to = a.HighWatermark
 	}
 	attrs := []any{"topic", p.name.Topic, "partition", p.name.Partition, "offset", p.fetchOffset, "start", a.Start, "end", a.HighWatermark, "next_offset", to}
 	switch {
 	case p.fetchOffset > 0 || to < p.fetchOffset:
 		c.cfg.Logger.Warn("records not found at the consumer's offset", attrs...)
-	case c.member.session != nil && to > 0 && !p.seekCalled: // the group may be new, or may have been down for too long
+	case c.membership.session != nil && to > 0 && !p.seekCalled: // the group may be new, or may have been down for too long
 		c.cfg.Logger.Warn("records deleted before the group's first read", attrs...)
 	}
-	p.startAt(offsetEpoch{to, log.NoEpoch})
+	p.resetPosition(offsetEpoch{to, log.NoEpoch})
 }
 
 // splitBatches splits fetched data into batches and verifies them. On error, it also returns the

@@ -20,41 +20,42 @@ type fetchSession struct {
 	previousID int64 // session that the next request closes, or 0
 	generation int   // incremented by reset; responses from earlier generations are ignored
 
-	pending   map[partition.ID]*partitionState // requested partitions that await a response
-	forgotten []partition.ID                   // partitions that the next request removes from the session
+	pendingPartitions   map[partition.ID]*partitionState // requested partitions that await a response
+	forgottenPartitions []partition.ID                   // partitions that the next request removes from the session
 }
 
 func newFetchSession() *fetchSession {
-	return &fetchSession{pending: make(map[partition.ID]*partitionState)}
+	return &fetchSession{pendingPartitions: make(map[partition.ID]*partitionState)}
 }
 
-// add records that the next request lists p.
-func (s *fetchSession) add(p *partitionState) {
-	s.pending[p.id] = p
-	p.pendingSession, p.requestGeneration, p.requestEpoch = s, p.generation, s.epoch
+// addPartition records that the next request lists p.
+func (s *fetchSession) addPartition(p *partitionState) {
+	s.pendingPartitions[p.id] = p
+	p.pendingFetchSession, p.requestGeneration, p.requestEpoch = s, p.generation, s.epoch
 }
 
-// remove removes p from the session, because it is suspended or has moved to another broker.
-func (s *fetchSession) remove(p *partitionState) {
-	if s.pending[p.id] == p {
-		delete(s.pending, p.id)
-		s.forgotten = append(s.forgotten, p.id)
+// removePartition removes p from the session, because it is suspended or has moved to another
+// broker.
+func (s *fetchSession) removePartition(p *partitionState) {
+	if s.pendingPartitions[p.id] == p {
+		delete(s.pendingPartitions, p.id)
+		s.forgottenPartitions = append(s.forgottenPartitions, p.id)
 	}
-	p.pendingSession = nil
+	p.pendingFetchSession = nil
 }
 
-// removeSuspended removes all suspended partitions from the session.
-func (s *fetchSession) removeSuspended() {
-	for _, p := range s.pending {
+// removeSuspendedPartitions removes all suspended partitions from the session.
+func (s *fetchSession) removeSuspendedPartitions() {
+	for _, p := range s.pendingPartitions {
 		if p.suspended() {
-			s.remove(p)
+			s.removePartition(p)
 		}
 	}
 }
 
 // hasPendingFetch reports whether any partition is waiting for a response that it can still use.
 func (s *fetchSession) hasPendingFetch() bool {
-	for _, p := range s.pending {
+	for _, p := range s.pendingPartitions {
 		if p.fetchPending() {
 			return true
 		}
@@ -65,7 +66,7 @@ func (s *fetchSession) hasPendingFetch() bool {
 // nextRequest returns the next request, without its partitions. If noSession is set, a first
 // request does not open a session.
 func (s *fetchSession) nextRequest(noSession bool) partition.SessionRequest {
-	req := partition.SessionRequest{Session: s.id, Epoch: s.epoch, Forgotten: s.forgotten}
+	req := partition.SessionRequest{Session: s.id, Epoch: s.epoch, Forgotten: s.forgottenPartitions}
 	slices.SortFunc(req.Forgotten, partition.ID.Compare)
 	if s.epoch == 0 {
 		req.Session, s.previousID = s.previousID, 0
@@ -74,36 +75,36 @@ func (s *fetchSession) nextRequest(noSession bool) partition.SessionRequest {
 		}
 	}
 	s.epoch++
-	s.forgotten = nil
+	s.forgottenPartitions = nil
 	return req
 }
 
-// takePending returns the partition that a response with the given request epoch is for, and marks
-// it as no longer pending. It returns nil if the response is stale.
-func (s *fetchSession) takePending(epoch int32, id partition.ID) *partitionState {
-	p := s.pending[id]
+// takePendingPartition returns the partition that a response with the given request epoch is for,
+// and marks it as no longer pending. It returns nil if the response is stale.
+func (s *fetchSession) takePendingPartition(epoch int32, id partition.ID) *partitionState {
+	p := s.pendingPartitions[id]
 	if p == nil || p.requestEpoch > max(epoch, 0) {
 		return nil
 	}
-	delete(s.pending, id)
-	p.pendingSession = nil
+	delete(s.pendingPartitions, id)
+	p.pendingFetchSession = nil
 	return p
 }
 
 // reset ends the current session. It returns the partitions that were still pending, sorted by ID.
 func (s *fetchSession) reset() []*partitionState {
-	s.previousID, s.id, s.epoch, s.forgotten = s.id, 0, 0, nil
+	s.previousID, s.id, s.epoch, s.forgottenPartitions = s.id, 0, 0, nil
 	s.generation++
-	if len(s.pending) == 0 {
+	if len(s.pendingPartitions) == 0 {
 		return nil
 	}
-	parts := make([]*partitionState, 0, len(s.pending))
-	for _, p := range s.pending {
-		p.pendingSession = nil
+	parts := make([]*partitionState, 0, len(s.pendingPartitions))
+	for _, p := range s.pendingPartitions {
+		p.pendingFetchSession = nil
 		parts = append(parts, p)
 	}
 	slices.SortFunc(parts, func(a, b *partitionState) int { return a.id.Compare(b.id) })
-	clear(s.pending)
+	clear(s.pendingPartitions)
 	return parts
 }
 
@@ -111,7 +112,7 @@ func (s *fetchSession) reset() []*partitionState {
 // caller must hold mu and have set closing.
 func (c *Consumer) closeFetchSessions() {
 	for b, s := range c.fetch.sessions {
-		c.abandonFetches(b)
+		c.cancelFetches(b)
 		if id := cmp.Or(s.id, s.previousID); id != 0 {
 			c.cluster.EndSession(b, id)
 		}

@@ -28,25 +28,25 @@ func TestTransientErrorsAreRetried(t *testing.T) {
 			}
 			return partition.NotCoordinator, nil
 		}
-		f.write(partID(0), 50)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 50)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		recs := readRecords(t, t.Context(), c, 50)
 		require.Len(t, recs, 50)
-		require.EqualValues(t, 49, f.committed(partID(0)))
+		require.EqualValues(t, 49, f.committedOffset(testPartitionID(0)))
 	})
 }
 
 func TestFetchStartsWhenLeaderIsElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.leader[partID(0)] = Leader{}
-		f.write(partID(0), 1)
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
+		f.leader[testPartitionID(0)] = Leader{}
+		f.appendRecords(testPartitionID(0), 1)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 		go func() {
 			time.Sleep(time.Minute)
 			f.withLock(func() {
-				f.leader[partID(0)] = Leader{Broker: 2, Epoch: 2}
+				f.leader[testPartitionID(0)] = Leader{Broker: 2, Epoch: 2}
 				close(f.metadataChanged)
 				f.metadataChanged = make(chan struct{})
 			})
@@ -54,7 +54,7 @@ func TestFetchStartsWhenLeaderIsElected(t *testing.T) {
 		startTime := time.Now()
 		for _, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
-			f.withLock(func() { require.Less(t, f.reads, 3) }) // breaking out of the loop would fetch the record again
+			f.withLock(func() { require.Less(t, f.fetchCount, 3) }) // breaking out of the loop would fetch the record again
 			break
 		}
 		require.Equal(t, time.Minute, time.Since(startTime))
@@ -64,10 +64,10 @@ func TestFetchStartsWhenLeaderIsElected(t *testing.T) {
 func TestCorruptBatchErrorNamesPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 2)
-		f.write(partID(0), 2)
-		f.logs[partID(0)].batches[1][70] ^= 1
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
+		f.appendRecords(testPartitionID(0), 2)
+		f.appendRecords(testPartitionID(0), 2)
+		f.logs[testPartitionID(0)].batches[1][70] ^= 1
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 		n := 0
 		var loopErr error
 		for _, err := range c.Records(t.Context()) {
@@ -78,23 +78,23 @@ func TestCorruptBatchErrorNamesPartition(t *testing.T) {
 		require.ErrorIs(t, loopErr, log.ErrCorrupt)
 		var e *Error
 		require.ErrorAs(t, loopErr, &e)
-		require.Equal(t, topicPart(0), e.Place)
-		f.logs[partID(0)].batches[1][70] ^= 1
+		require.Equal(t, testTopicPartition(0), e.Place)
+		f.logs[testPartitionID(0)].batches[1][70] ^= 1
 		require.Len(t, readRecords(t, t.Context(), c, 4-n), 4-n)
 	})
 }
 
-func TestBufferIsBounded(t *testing.T) {
+func TestFetchBufferStaysWithinLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		for range 100 {
-			f.write(partID(0), 10)
+			f.appendRecords(testPartitionID(0), 10)
 		}
-		size := len(f.logs[partID(0)].batches[0])
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: 4 * size, BufferBytes: 8 * size}, f)
-		wide := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, FetchBytes: 4 * size, BufferBytes: 1000 * size}, f)
+		size := len(f.logs[testPartitionID(0)].batches[0])
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: 4 * size, BufferBytes: 8 * size}, f)
+		wide := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, FetchBytes: 4 * size, BufferBytes: 1000 * size}, f)
 		for _, c := range []*Consumer{c, wide} {
-			f.withLock(func() { f.reads = 0 })
+			f.withLock(func() { f.fetchCount = 0 })
 			for range c.Records(t.Context()) {
 				time.Sleep(time.Second)
 				synctest.Wait()
@@ -102,7 +102,7 @@ func TestBufferIsBounded(t *testing.T) {
 				buffered := c.fetch.bufferedBytes
 				c.mu.Unlock()
 				require.LessOrEqual(t, buffered, 8*size)
-				f.withLock(func() { require.LessOrEqual(t, f.reads, 3) })
+				f.withLock(func() { require.LessOrEqual(t, f.fetchCount, 3) })
 				break
 			}
 			require.Len(t, readRecords(t, t.Context(), c, 1000), 1000)
@@ -114,14 +114,14 @@ func TestBufferIsBounded(t *testing.T) {
 func TestNewPartitionDoesNotWaitForLongPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(1), 1)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(1), 1)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		cfg.MaxWait = time.Minute
 		c := newTestConsumer(t, cfg, f)
 		go func() {
 			time.Sleep(time.Second)
-			f.assign(partID(0), partID(1))
+			f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		}()
 		startTime := time.Now()
 		readRecords(t, t.Context(), c, 1)
@@ -135,18 +135,18 @@ func TestTwoLongPollsCauseNoBusyLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		for n := range 4 {
-			f.leader[partID(n)] = Leader{Broker: partition.BrokerID(1 + n%2), Epoch: 1}
+			f.leader[testPartitionID(n)] = Leader{Broker: partition.BrokerID(1 + n%2), Epoch: 1}
 		}
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1), topicPart(2), topicPart(3)}, MaxWait: time.Minute}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(1), testTopicPartition(2), testTopicPartition(3)}, MaxWait: time.Minute}, f)
 		go func() {
 			time.Sleep(time.Second)
-			_ = c.Pause(topicPart(2), topicPart(3))
+			_ = c.Pause(testTopicPartition(2), testTopicPartition(3))
 			for _, n := range []int{2, 3, 0, 1} { // the last two fetches are sent at different times
-				f.write(partID(n), 1)
+				f.appendRecords(testPartitionID(n), 1)
 				time.Sleep(500 * time.Microsecond)
 			}
 			f.withLock(func() { f.leaderLookups = 0 })
-			_ = c.Resume(topicPart(2), topicPart(3))
+			_ = c.Resume(testTopicPartition(2), testTopicPartition(3))
 		}()
 		startTime := time.Now()
 		require.Len(t, readRecords(t, t.Context(), c, 4), 4)
@@ -157,23 +157,23 @@ func TestTwoLongPollsCauseNoBusyLoop(t *testing.T) {
 
 // A fetch is long-polling on an idle partition. An action that invalidates it, or needs another
 // fetch, must not wait for it to return.
-func TestRepositioningDoesNotWaitForLongPoll(t *testing.T) {
+func TestPositionChangeDoesNotWaitForLongPollingFetch(t *testing.T) {
 	for name, act := range map[string]func(t *testing.T, c *Consumer){
 		"a loop that is left": func(*testing.T, *Consumer) {},
-		"Seek":                func(t *testing.T, c *Consumer) { require.NoError(t, c.Seek(topicPart(0), 1)) },
+		"Seek":                func(t *testing.T, c *Consumer) { require.NoError(t, c.Seek(testTopicPartition(0), 1)) },
 		"SeekTime":            func(t *testing.T, c *Consumer) { require.NoError(t, c.SeekTime(t.Context(), 0)) },
 		"Pause, Seek, Resume": func(t *testing.T, c *Consumer) {
-			require.NoError(t, c.Pause(topicPart(0)))
-			require.NoError(t, c.Seek(topicPart(0), 1))
+			require.NoError(t, c.Pause(testTopicPartition(0)))
+			require.NoError(t, c.Seek(testTopicPartition(0), 1))
 			time.Sleep(time.Second)
-			require.NoError(t, c.Resume(topicPart(0)))
+			require.NoError(t, c.Resume(testTopicPartition(0)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.write(partID(0), 3)
-				f.assign(partID(0), partID(1))
+				f.appendRecords(testPartitionID(0), 3)
+				f.assignPartitions(testPartitionID(0), testPartitionID(1))
 				cfg := groupConfig()
 				cfg.MaxWait = time.Hour
 				c := newTestConsumer(t, cfg, f)
@@ -191,7 +191,7 @@ func TestRepositioningDoesNotWaitForLongPoll(t *testing.T) {
 // The cost of a record must not depend on the number of partitions, so neither fetch requests nor
 // leader lookups may include idle partitions.
 func TestFetchCostIsIndependentOfIdlePartitions(t *testing.T) {
-	if sessionless {
+	if fetchSessionsDisabled {
 		t.Skip("each request names all partitions")
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -200,11 +200,11 @@ func TestFetchCostIsIndependentOfIdlePartitions(t *testing.T) {
 		f.partitions = partitions
 		var tps []TopicPartition
 		for n := range partitions {
-			tps = append(tps, topicPart(n))
+			tps = append(tps, testTopicPartition(n))
 		}
 		c := newTestConsumer(t, Config{Partitions: tps}, f)
 		for n := range records {
-			f.write(partID(7*n%partitions), 1)
+			f.appendRecords(testPartitionID(7*n%partitions), 1)
 			recs, err := c.Poll(t.Context(), 1)
 			require.NoError(t, err)
 			require.EqualValues(t, 7*n%partitions, recs[0].Partition)

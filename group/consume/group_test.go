@@ -55,7 +55,7 @@ func (s *memoryStore) Scan(_ context.Context, each func(log.Record) error) error
 type singleTopicMetadata struct{ partitions int }
 
 func (o singleTopicMetadata) Topic(name string) (partition.UUID, int, bool) {
-	return topicPartID(name, 0).Topic, o.partitions, name == "a"
+	return testPartitionIDInTopic(name, 0).Topic, o.partitions, name == "a"
 }
 
 func (o singleTopicMetadata) Brokers() []partition.Broker { return nil }
@@ -119,7 +119,7 @@ func runGroupWithChurn(t *testing.T, seed uint64) {
 	running.Go(func() { _ = g.service.Run(ctx) })
 	for n := range partitions {
 		for range records / 10 {
-			g.write(partID(n), 10)
+			g.appendRecords(testPartitionID(n), 10)
 		}
 	}
 
@@ -139,7 +139,7 @@ func runGroupWithChurn(t *testing.T, seed uint64) {
 		mu.Lock()
 		defer mu.Unlock()
 		delete(busy, rec.Partition)
-		p := topicPart(int(rec.Partition))
+		p := testTopicPartition(int(rec.Partition))
 		if seen[p] == nil {
 			seen[p] = map[log.Offset]bool{}
 		}

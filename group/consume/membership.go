@@ -15,21 +15,21 @@ import (
 // membership is the consumer's group state. It is guarded by the consumer's mu, except for the
 // session pointer and done, which are set only once.
 type membership struct {
-	session          *group.Session // nil without a group
-	started          bool
-	tickAt           time.Time
-	cancelHeartbeat  context.CancelFunc      // cancels the latest heartbeat
-	deferredJoin     *group.HeartbeatRequest // join held back until the loop body returns; see sendHeartbeat
-	ended            bool                    // the session has ended
-	done             chan struct{}           // closed when the session ends
-	generation       int                     // incremented whenever all partitions are lost
-	jobs             []rebalanceJob
-	workerRunning    bool
-	callbackStuck    bool               // a callback was abandoned, so no further jobs run
-	autoCommitting   bool               // an automatic commit is in progress
-	cancelAutoCommit context.CancelFunc // cancels the latest automatic commit
-	nextAutoCommit   time.Time
-	commitSequence   int64 // sequence number of the latest commit
+	session                *group.Session // nil without a group
+	started                bool
+	nextTickAt             time.Time
+	cancelHeartbeat        context.CancelFunc      // cancels the latest heartbeat
+	deferredJoin           *group.HeartbeatRequest // join held back until the loop body returns; see sendHeartbeat
+	sessionEnded           bool                    // the session has ended
+	done                   chan struct{}           // closed when the session ends
+	generation             int                     // incremented whenever all partitions are lost
+	rebalanceJobs          []rebalanceJob
+	rebalanceWorkerRunning bool
+	callbackStuck          bool               // a callback was abandoned, so no further jobs run
+	autoCommitting         bool               // an automatic commit is in progress
+	cancelAutoCommit       context.CancelFunc // cancels the latest automatic commit
+	nextAutoCommit         time.Time
+	commitSequence         int64 // sequence number of the latest commit
 }
 
 // A rebalanceJob is a change of partitions that may have to wait for the loop body. Jobs run one at
@@ -39,12 +39,12 @@ type rebalanceJob struct {
 	do         func(generation int)
 }
 
-// stepSession passes one input to the group session and performs the resulting actions.
-func (c *Consumer) stepSession(in group.SessionInput) {
+// stepGroupSession passes one input to the group session and performs the resulting actions.
+func (c *Consumer) stepGroupSession(in group.SessionInput) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := &c.member
-	if m.ended {
+	m := &c.membership
+	if m.sessionEnded {
 		return
 	}
 	out := m.session.Step(time.Now(), in)
@@ -52,13 +52,13 @@ func (c *Consumer) stepSession(in group.SessionInput) {
 		c.countRebalance()
 	}
 	if len(out.Lost) > 0 || out.Fatal != partition.OK {
-		c.loseAll()
+		c.loseAllPartitions()
 	}
 	if len(out.Revoke) > 0 {
 		c.beginRevoke(out.Revoke)
 	}
 	if ids := out.Assigned; len(ids) > 0 {
-		c.enqueueJob(func(generation int) { c.assign(generation, ids) })
+		c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
 	}
 	if out.Late > 0 && m.deferredJoin == nil {
 		c.cfg.Logger.Warn("heartbeat timed out", "next_limit", out.Late)
@@ -67,19 +67,19 @@ func (c *Consumer) stepSession(in group.SessionInput) {
 		c.sendHeartbeat(*out.Send)
 	}
 	if out.Fatal != partition.OK {
-		c.pendingErr = c.rejectionError(out.Fatal)
+		c.pendingErr = c.groupRejectionError(out.Fatal)
 	}
 	if out.Left || out.Fatal != partition.OK {
-		m.ended = true
+		m.sessionEnded = true
 		close(m.done)
 	}
-	m.tickAt = out.Wake
-	signal(c.checkAll)
-	signal(c.wakeLoop)
+	m.nextTickAt = out.Wake
+	signalNonBlocking(c.checkAllPartitions)
+	signalNonBlocking(c.wakeDelivery)
 }
 
-// rejectionError returns the error for a consumer that its group has permanently rejected.
-func (c *Consumer) rejectionError(code partition.Code) error {
+// groupRejectionError returns the error for a consumer that its group has permanently rejected.
+func (c *Consumer) groupRejectionError(code partition.Code) error {
 	hint := ""
 	switch {
 	case code == partition.FencedInstance:
@@ -96,92 +96,92 @@ func (c *Consumer) rejectionError(code partition.Code) error {
 // A consumer that has lost its partitions rejoins only after the loop body has returned. If the
 // body hangs, rejoining would only keep partitions from other members.
 func (c *Consumer) sendHeartbeat(req group.HeartbeatRequest) {
-	c.member.deferredJoin = nil
-	if req.Epoch == group.Join && c.inBody {
-		c.member.deferredJoin = &req
+	c.membership.deferredJoin = nil
+	if req.Epoch == group.Join && c.appProcessingRecords {
+		c.membership.deferredJoin = &req
 		return
 	}
-	if c.member.cancelHeartbeat != nil {
-		c.member.cancelHeartbeat()
+	if c.membership.cancelHeartbeat != nil {
+		c.membership.cancelHeartbeat()
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.SessionTimeout)
-	c.member.cancelHeartbeat = cancel
-	c.running.Go(func() {
+	c.membership.cancelHeartbeat = cancel
+	c.goroutines.Go(func() {
 		defer cancel()
 		resp, err := c.cluster.Heartbeat(ctx, req)
 		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group is damaged
 			c.mu.Lock()
 			c.pendingErr = fmt.Errorf("group %s: %w", req.Group, err)
-			signal(c.wakeLoop)
+			signalNonBlocking(c.wakeDelivery)
 			c.mu.Unlock()
 		}
 		if err != nil {
-			c.stepSession(group.Unanswered{Sequence: req.Sequence})
+			c.stepGroupSession(group.Unanswered{Sequence: req.Sequence})
 			return
 		}
 		if resp.Code == partition.UnreleasedInstance && req.Sequence == 1 {
 			c.cfg.Logger.Info("consumer waits until its instance id is free", "instance", req.Instance)
 		}
-		c.stepSession(group.Answered{Sequence: req.Sequence, Response: resp})
+		c.stepGroupSession(group.Answered{Sequence: req.Sequence, Response: resp})
 	})
 }
 
-// bodyDone records that no loop body is running, and sends a deferred join. The caller must hold
+// markAppIdle records that no loop body is running, and sends a deferred join. The caller must hold
 // mu.
-func (c *Consumer) bodyDone() {
-	c.inBody = false
-	if req := c.member.deferredJoin; req != nil && !c.closing {
+func (c *Consumer) markAppIdle() {
+	c.appProcessingRecords = false
+	if req := c.membership.deferredJoin; req != nil && !c.closing {
 		c.sendHeartbeat(*req)
 	}
 }
 
-// enqueueJob queues a rebalance job, and starts the worker goroutine if necessary. The caller must
-// hold mu.
-func (c *Consumer) enqueueJob(do func(generation int)) {
-	m := &c.member
-	m.jobs = append(m.jobs, rebalanceJob{m.generation, do})
-	if !m.workerRunning {
-		m.workerRunning = true
-		c.running.Go(c.runJobs)
+// enqueueRebalanceJob queues a rebalance job, and starts the worker goroutine if necessary. The
+// caller must hold mu.
+func (c *Consumer) enqueueRebalanceJob(do func(generation int)) {
+	m := &c.membership
+	m.rebalanceJobs = append(m.rebalanceJobs, rebalanceJob{m.generation, do})
+	if !m.rebalanceWorkerRunning {
+		m.rebalanceWorkerRunning = true
+		c.goroutines.Go(c.runRebalanceJobs)
 	}
 }
 
-func (c *Consumer) runJobs() {
+func (c *Consumer) runRebalanceJobs() {
 	for {
 		c.mu.Lock()
-		m := &c.member
+		m := &c.membership
 		if m.callbackStuck {
 			c.mu.Unlock()
 			return
 		}
-		if len(m.jobs) == 0 {
-			m.workerRunning = false
+		if len(m.rebalanceJobs) == 0 {
+			m.rebalanceWorkerRunning = false
 			c.mu.Unlock()
 			return
 		}
-		j := m.jobs[0]
-		m.jobs = m.jobs[1:]
+		j := m.rebalanceJobs[0]
+		m.rebalanceJobs = m.rebalanceJobs[1:]
 		c.mu.Unlock()
 		j.do(j.generation)
 	}
 }
 
-// loseAll drops all partitions immediately. Only the OnLost callback waits for the loop body. The
-// caller must hold mu.
-func (c *Consumer) loseAll() {
-	c.member.generation++
+// loseAllPartitions drops all partitions immediately. Only the OnLost callback waits for the loop
+// body. The caller must hold mu.
+func (c *Consumer) loseAllPartitions() {
+	c.membership.generation++
 	var partitions []TopicPartition
 	for _, p := range c.partitions {
-		if !p.unannounced {
+		if !p.onAssignedNotCalled {
 			partitions = append(partitions, p.name)
 		}
 		p.removed, p.reader = true, nil
 		p.generation++
 	}
-	c.partitions, c.unfinished = nil, nil
-	signal(c.bodyIdle) // a job that waits for the loop body may be obsolete now
+	c.partitions, c.partitionsInProcessing = nil, nil
+	signalNonBlocking(c.appIdleSignal) // a job that waits for the loop body may be obsolete now
 	if len(partitions) > 0 && c.cfg.OnLost != nil {
-		c.enqueueJob(func(int) {
+		c.enqueueRebalanceJob(func(int) {
 			if c.blockDelivery(func() bool { return true }) {
 				c.runCallback(c.cfg.OnLost, partitions)
 			}
@@ -198,16 +198,16 @@ func (c *Consumer) beginRevoke(ids []partition.ID) {
 			p.revoking = true
 		}
 	}
-	c.enqueueJob(func(generation int) { c.revoke(generation, ids) })
+	c.enqueueRebalanceJob(func(generation int) { c.revokePartitions(generation, ids) })
 }
 
-// revoke releases partitions. It waits until the application has finished their delivered records,
-// commits those, calls OnRevoked, and then notifies the group.
-func (c *Consumer) revoke(generation int, ids []partition.ID) {
-	parts, partitions, ok := c.quiesce(generation, ids)
+// revokePartitions releases partitions. It waits until the application has processed their
+// delivered records, commits those, calls OnRevoked, and then notifies the group.
+func (c *Consumer) revokePartitions(generation int, ids []partition.ID) {
+	parts, partitions, ok := c.quiescePartitions(generation, ids)
 	if ok && !c.cfg.Manual {
 		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.RebalanceTimeout)
-		if err := c.commitFinished(ctx, parts); err != nil && c.ctx.Err() == nil {
+		if err := c.commitProcessedOffsets(ctx, parts); err != nil && c.ctx.Err() == nil {
 			c.cfg.Logger.Warn("commit of revoked partitions failed", "error", err)
 		}
 		cancel()
@@ -217,34 +217,34 @@ func (c *Consumer) revoke(generation int, ids []partition.ID) {
 	}
 	c.unblockDelivery()
 	c.mu.Lock()
-	if ok = ok && c.member.generation == generation; ok {
+	if ok = ok && c.membership.generation == generation; ok {
 		c.removePartitions(parts)
 	}
 	c.mu.Unlock()
 	if ok {
-		c.stepSession(group.Revoked{Partitions: ids})
+		c.stepGroupSession(group.Revoked{Partitions: ids})
 	}
 }
 
-// quiesce waits until the application has no unfinished records of the partitions. If OnRevoked is
-// set, it waits until no loop body is running at all. It returns the partitions, the names to pass
-// to OnRevoked, and whether the revocation should proceed.
-func (c *Consumer) quiesce(generation int, ids []partition.ID) (parts []*partitionState, partitions []TopicPartition, ok bool) {
+// quiescePartitions waits until the application has no unprocessed records of the partitions. If
+// OnRevoked is set, it waits until no loop body is running at all. It returns the partitions, the
+// names to pass to OnRevoked, and whether the revocation should proceed.
+func (c *Consumer) quiescePartitions(generation int, ids []partition.ID) (parts []*partitionState, partitions []TopicPartition, ok bool) {
 	c.mu.Lock()
 	mustWait := c.cfg.OnRevoked != nil
 	for _, p := range c.partitions {
 		if slices.Contains(ids, p.id) {
 			parts = append(parts, p)
-			mustWait = mustWait || p.hasUnfinished
-			if !p.unannounced {
+			mustWait = mustWait || p.hasUnprocessedRecords
+			if !p.onAssignedNotCalled {
 				partitions = append(partitions, p.name)
 			}
 		}
 	}
-	ok = c.member.generation == generation
+	ok = c.membership.generation == generation
 	c.mu.Unlock()
 	if ok && mustWait {
-		ok = c.blockDelivery(func() bool { return c.member.generation == generation })
+		ok = c.blockDelivery(func() bool { return c.membership.generation == generation })
 	}
 	return parts, partitions, ok
 }
@@ -261,7 +261,7 @@ func (c *Consumer) removePartitions(parts []*partitionState) {
 func (c *Consumer) isCurrentGeneration(generation int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.member.generation == generation
+	return c.membership.generation == generation
 }
 
 // blockDelivery stops delivery and waits until no loop body is running, or until wanted, which is
@@ -271,10 +271,10 @@ func (c *Consumer) blockDelivery(wanted func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.deliveryBlocked = true
-	for c.inBody && wanted() {
+	for c.appProcessingRecords && wanted() {
 		c.mu.Unlock()
 		select {
-		case <-c.bodyIdle:
+		case <-c.appIdleSignal:
 		case <-c.ctx.Done():
 		}
 		c.mu.Lock()
@@ -282,7 +282,7 @@ func (c *Consumer) blockDelivery(wanted func() bool) bool {
 			return false
 		}
 	}
-	return wanted() && !c.bodyAbandoned
+	return wanted() && !c.closeAbandonedLoop
 }
 
 // unblockDelivery resumes delivery after blockDelivery.
@@ -290,18 +290,19 @@ func (c *Consumer) unblockDelivery() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.deliveryBlocked = false
-	signal(c.wakeLoop)
+	signalNonBlocking(c.wakeDelivery)
 }
 
-// assign adds newly assigned partitions once their topic names are known, and calls OnAssigned.
-func (c *Consumer) assign(generation int, ids []partition.ID) {
+// assignPartitions adds newly assigned partitions once their topic names are known, and calls
+// OnAssigned.
+func (c *Consumer) assignPartitions(generation int, ids []partition.ID) {
 	var parts []*partitionState
 	var partitions []TopicPartition
 	for _, f := range c.awaitTopicNames(generation, ids) {
 		c.mu.Lock()
-		if c.member.generation == generation {
+		if c.membership.generation == generation {
 			p := c.addPartition(f.name, f.id)
-			p.assigning, p.unannounced = true, true
+			p.awaitingOnAssignedReturn, p.onAssignedNotCalled = true, true
 			parts = append(parts, p)
 			partitions = append(partitions, f.name)
 		}
@@ -312,16 +313,16 @@ func (c *Consumer) assign(generation int, ids []partition.ID) {
 	}
 	announced := c.cfg.OnAssigned == nil
 	if !announced {
-		if announced = c.blockDelivery(func() bool { return c.member.generation == generation }); announced {
-			c.updatePartitions(parts, func(p *partitionState) { p.unannounced = false }) // a loss during the callback must reach OnLost
+		if announced = c.blockDelivery(func() bool { return c.membership.generation == generation }); announced {
+			c.updatePartitions(parts, func(p *partitionState) { p.onAssignedNotCalled = false }) // a loss during the callback must reach OnLost
 			c.runCallback(c.cfg.OnAssigned, partitions)
 		}
 		c.unblockDelivery()
 	}
 	if announced {
-		c.updatePartitions(parts, func(p *partitionState) { p.assigning, p.unannounced = false, false })
+		c.updatePartitions(parts, func(p *partitionState) { p.awaitingOnAssignedReturn, p.onAssignedNotCalled = false, false })
 	}
-	signal(c.checkAll)
+	signalNonBlocking(c.checkAllPartitions)
 }
 
 func (c *Consumer) updatePartitions(parts []*partitionState, do func(*partitionState)) {
@@ -350,7 +351,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 		var resolved []namedPartition
 		missing := false
 		c.mu.Lock()
-		if c.member.generation != generation || c.ctx.Err() != nil {
+		if c.membership.generation != generation || c.ctx.Err() != nil {
 			c.mu.Unlock()
 			return nil
 		}
@@ -362,7 +363,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 		for _, id := range ids {
 			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Partitions > 0 && t.ID == id.Topic })
 			switch {
-			case !c.member.session.Holds(now, id): // revoked in the meantime
+			case !c.membership.session.Holds(now, id): // revoked in the meantime
 			case tracked[id]: // revoked and reassigned while one of the two jobs was postponed
 			case i < 0:
 				missing = true
@@ -370,8 +371,8 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 				resolved = append(resolved, namedPartition{TopicPartition{topics[i].Name, id.Partition}, id})
 			}
 		}
-		if missing && waited && len(c.member.jobs) > 0 {
-			c.enqueueJob(func(generation int) { c.assign(generation, ids) })
+		if missing && waited && len(c.membership.rebalanceJobs) > 0 {
+			c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
 			c.mu.Unlock()
 			return nil
 		}
@@ -392,7 +393,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 // addPartition starts tracking a partition, which has no position yet. The caller must hold mu.
 func (c *Consumer) addPartition(tp TopicPartition, id partition.ID) *partitionState {
 	p := &partitionState{name: tp, id: id}
-	p.progress = progress{delivered: unknownOffset, finished: unknownOffset, committed: unknownOffset}
+	p.progress = offsetProgress{delivered: unknownOffset, processed: unknownOffset, committed: unknownOffset}
 	p.leader, p.failedLeader = Leader{Epoch: log.NoEpoch}, Leader{Epoch: log.NoEpoch}
 	c.partitions = append(c.partitions, p)
 	return p

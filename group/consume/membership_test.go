@@ -16,40 +16,40 @@ import (
 
 // If the process is suspended, the lease may expire without any timer firing before the loop
 // requests its next record.
-func TestLeaseIsCheckedAtDelivery(t *testing.T) {
+func TestMemberLeaseIsCheckedBeforeEachRecordIsDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.assign(partID(0))
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
-		c.stepSession(group.Tick{}) // run is not started, so no timer fires
+		c.stepGroupSession(group.Tick{}) // run is not started, so no timer fires
 		synctest.Wait()
 		f.withLock(func() { f.dropHeartbeats = true })
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		p := c.partitions[0]
-		p.startAt(offsetEpoch{0, log.NoEpoch})
+		p.resetPosition(offsetEpoch{0, log.NoEpoch})
 		p.addBatch(make(log.Batch, log.BatchOverhead))
 		c.readyQueue.push(p)
-		require.Equal(t, p, c.nextReady(time.Now().Add(29*time.Second)))
+		require.Equal(t, p, c.nextReadyPartition(time.Now().Add(29*time.Second)))
 		over := time.Now().Add(30 * time.Second)
-		require.Nil(t, c.nextReady(over))
-		require.Equal(t, over, c.member.tickAt, "the session is ticked immediately")
+		require.Nil(t, c.nextReadyPartition(over))
+		require.Equal(t, over, c.membership.nextTickAt, "the session is ticked immediately")
 	})
 }
 
 func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.write(partID(1), 10)
-		f.assign(partID(0), partID(1))
+		f.appendRecords(testPartitionID(0), 10)
+		f.appendRecords(testPartitionID(1), 10)
+		f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		cfg := groupConfig()
 		var events []string
 		inBody := false
 		recordEvent := func(kind string) func([]TopicPartition) {
 			return func(partitions []TopicPartition) {
 				require.False(t, inBody, "no callback runs concurrently with a loop body")
-				events = append(events, fmt.Sprint(kind, partitions, f.committed(partID(0))))
+				events = append(events, fmt.Sprint(kind, partitions, f.committedOffset(testPartitionID(0))))
 			}
 		}
 		cfg.OnAssigned, cfg.OnRevoked, cfg.OnLost = recordEvent("assigned"), recordEvent("revoked"), recordEvent("lost")
@@ -60,11 +60,11 @@ func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 			inBody = true
 			seen[rec.Partition]++
 			if rec.Partition == 0 && rec.Offset == 3 {
-				f.assign(partID(1))
+				f.assignPartitions(testPartitionID(1))
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
 				owned := f.heartbeats[len(f.heartbeats)-1].Owned
-				require.Contains(t, owned, partID(0), "the partition is held while the body processes its record")
+				require.Contains(t, owned, testPartitionID(0), "the partition is held while the body processes its record")
 			}
 			inBody = false
 			if seen[1] == 10 && seen[0] > 0 {
@@ -74,7 +74,7 @@ func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 		require.Equal(t, 4, seen[0], "nothing is delivered from a partition being revoked")
 		require.Equal(t, []string{"assigned[a/0 a/1] -1", "revoked[a/0] 4"}, events)
 		synctest.Wait()
-		require.Equal(t, []partition.ID{partID(1)}, f.heartbeats[len(f.heartbeats)-1].Owned)
+		require.Equal(t, []partition.ID{testPartitionID(1)}, f.heartbeats[len(f.heartbeats)-1].Owned)
 		require.NoError(t, c.Close(t.Context()))
 		require.Equal(t, "revoked[a/1] 4", events[2])
 		require.EqualValues(t, -1, f.heartbeats[len(f.heartbeats)-1].Epoch)
@@ -84,26 +84,26 @@ func TestRevocationCommitsBeforeOnRevoked(t *testing.T) {
 func TestRevocationWaitsOnlyForPartitionBeingProcessed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0), partID(1))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		c := newTestConsumer(t, groupConfig(), f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Offset == 3 {
-				f.assign(partID(0)) // the body is not processing a record of partition 1
+				f.assignPartitions(testPartitionID(0)) // the body is not processing a record of partition 1
 				synctest.Wait()
-				require.Equal(t, []partition.ID{partID(0)}, f.heartbeats[len(f.heartbeats)-1].Owned)
-				f.assign(partID(2))
+				require.Equal(t, []partition.ID{testPartitionID(0)}, f.heartbeats[len(f.heartbeats)-1].Owned)
+				f.assignPartitions(testPartitionID(2))
 				time.Sleep(20 * time.Second)
 				synctest.Wait()
-				require.Contains(t, f.heartbeats[len(f.heartbeats)-1].Owned, partID(0))
-				time.AfterFunc(time.Second, func() { f.write(partID(2), 1) })
+				require.Contains(t, f.heartbeats[len(f.heartbeats)-1].Owned, testPartitionID(0))
+				time.AfterFunc(time.Second, func() { f.appendRecords(testPartitionID(2), 1) })
 			}
 			if rec.Partition == 2 {
 				break
 			}
 		}
-		require.EqualValues(t, 4, f.committed(partID(0)))
+		require.EqualValues(t, 4, f.committedOffset(testPartitionID(0)))
 	})
 }
 
@@ -112,36 +112,36 @@ func TestRevocationWaitsOnlyForPartitionBeingProcessed(t *testing.T) {
 func TestRebalanceTimeoutLosesAllPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		lost := make(chan []TopicPartition, 1)
 		cfg := groupConfig()
 		cfg.OnLost = func(partitions []TopicPartition) { lost <- partitions }
 		c := newTestConsumer(t, cfg, f)
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
-			f.assign()
+			f.assignPartitions()
 			time.Sleep(61 * time.Second)
 			require.ErrorIs(t, c.Commit(t.Context(), rec), ErrNotAssigned)
 			require.Empty(t, lost)
 			break
 		}
-		require.Equal(t, []TopicPartition{topicPart(0)}, <-lost)
+		require.Equal(t, []TopicPartition{testTopicPartition(0)}, <-lost)
 	})
 }
 
-func TestRevocationWithoutLoopCompletesImmediately(t *testing.T) {
+func TestRevocationCompletesImmediatelyWhenConsumerIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		readRecords(t, t.Context(), c, 3)
-		f.assign()
+		f.assignPartitions()
 		synctest.Wait()
 		require.Empty(t, f.heartbeats[len(f.heartbeats)-1].Owned)
 		require.Empty(t, c.Assigned())
-		f.assign(partID(0))
+		f.assignPartitions(testPartitionID(0))
 		require.EqualValues(t, 2, readRecords(t, t.Context(), c, 1)[0].Offset, "resumes at the committed offset")
 	})
 }
@@ -149,8 +149,8 @@ func TestRevocationWithoutLoopCompletesImmediately(t *testing.T) {
 func TestFencedMemberLosesPartitionsAndRejoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		lost := 0
 		cfg.OnLost = func(partitions []TopicPartition) { lost += len(partitions) }
@@ -161,8 +161,8 @@ func TestFencedMemberLosesPartitionsAndRejoins(t *testing.T) {
 			offs = append(offs, rec.Offset)
 			if len(offs) == 3 {
 				f.withLock(func() {
-					f.fenced = true
-					f.target.Version++
+					f.memberFenced = true
+					f.targetAssignment.Version++
 					f.wakeHeartbeats()
 				})
 				synctest.Wait()
@@ -180,18 +180,18 @@ func TestFencedMemberLosesPartitionsAndRejoins(t *testing.T) {
 }
 
 // Partitions may be lost while OnAssigned is still running.
-func TestLossDuringOnAssignedCallsOnLost(t *testing.T) {
+func TestPartitionLossDuringOnAssignedCallsOnLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		var events []string
 		cfg.OnAssigned = func([]TopicPartition) {
 			if events = append(events, "assigned"); len(events) == 1 {
 				f.withLock(func() {
-					f.fenced = true
-					f.target.Version++
+					f.memberFenced = true
+					f.targetAssignment.Version++
 					f.wakeHeartbeats()
 				})
 				synctest.Wait()
@@ -204,11 +204,11 @@ func TestLossDuringOnAssignedCallsOnLost(t *testing.T) {
 	})
 }
 
-func TestDeliveryStopsWhenLeaseExpires(t *testing.T) {
+func TestDeliveryStopsWhenMemberLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 1000)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 1000)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		n := 0
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -248,24 +248,24 @@ var deletedPartition = partition.ID{Topic: partition.UUID{0xff}}
 func TestUnknownTopicDoesNotBlockRevocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		c := newTestConsumer(t, groupConfig(), f)
 		readRecords(t, t.Context(), c, 1)
 		assign := func(ids ...partition.ID) {
-			f.assign(ids...)
+			f.assignPartitions(ids...)
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
-		assign(partID(0), partID(1), deletedPartition)
+		assign(testPartitionID(0), testPartitionID(1), deletedPartition)
 		assign(deletedPartition)
 		require.Equal(t, []partition.ID{deletedPartition}, f.heartbeats[len(f.heartbeats)-1].Owned)
 
-		assign(partID(1), deletedPartition)
-		assign(partID(1))
-		require.Equal(t, []TopicPartition{topicPart(1)}, c.Assigned(), "the postponed assignment adds no duplicate")
+		assign(testPartitionID(1), deletedPartition)
+		assign(testPartitionID(1))
+		require.Equal(t, []TopicPartition{testTopicPartition(1)}, c.Assigned(), "the postponed assignment adds no duplicate")
 
-		assign(partID(1), deletedPartition)
+		assign(testPartitionID(1), deletedPartition)
 		require.NoError(t, c.Close(t.Context()))
 	})
 }

@@ -40,71 +40,73 @@ func ConvertPartitions[To, From like](all []From) []To {
 }
 
 const (
-	firstBackoff = 5 * time.Millisecond
-	maxBackoff   = 250 * time.Millisecond
+	initialBackoff = 5 * time.Millisecond
+	maxBackoff     = 250 * time.Millisecond
 )
 
 // partitionState is the consumer's state for one partition. All fields are guarded by the
 // consumer's mu.
 type partitionState struct {
-	name          TopicPartition
-	id            partition.ID
-	progress      progress
-	paused        bool
-	seekCalled    bool // Seek was called, so offset 0 stands for the oldest record
-	revoking      bool // the partition is being revoked, and delivery has stopped
-	hasUnfinished bool // some delivered records are not finished yet
-	assigning     bool // OnAssigned has not returned yet
-	unannounced   bool // OnAssigned has not been called yet
-	removed       bool // the partition is no longer read
+	name                     TopicPartition
+	id                       partition.ID
+	progress                 offsetProgress
+	paused                   bool
+	seekCalled               bool // Seek was called, so offset 0 stands for the oldest record
+	revoking                 bool // the partition is being revoked, and delivery has stopped
+	hasUnprocessedRecords    bool // some delivered records are not processed yet
+	awaitingOnAssignedReturn bool // OnAssigned has not returned yet
+	onAssignedNotCalled      bool // OnAssigned has not been called yet
+	removed                  bool // the partition is no longer read
 
-	hasPosition       bool       // nextOffset and fetchOffset are valid
-	nextOffset        log.Offset // offset of the next record to deliver
-	fetchOffset       log.Offset // offset of the next fetch, after the buffered batches
-	buffer            []log.Batch
-	reader            *log.RecordReader // Poll's reader for buffer[0], or nil
-	decompressedBytes int               // bytes that reader has decompressed
-	bufferedBytes     int               // total size of buffer
-	uncountedRecords  int64             // delivered records not yet added to the statistics
+	hasPosition          bool       // nextOffset and fetchOffset are valid
+	nextOffset           log.Offset // offset of the next record to deliver
+	fetchOffset          log.Offset // offset of the next fetch, after the buffered batches
+	buffer               []log.Batch
+	reader               *log.RecordReader // Poll's reader for buffer[0], or nil
+	decompressedBytes    int               // bytes that reader has decompressed
+	bufferedBytes        int               // total size of buffer
+	recordsNotYetInStats int64             // delivered records not yet added to the statistics
 
 	inFetchQueue bool
 	inReadyQueue bool
 
-	pendingSession    *fetchSession // session in which a fetch is pending, or nil
-	requestGeneration int           // generation when the pending fetch was sent
-	requestEpoch      int32         // session epoch of the pending fetch
-	leader            Leader        // leader to which the last fetch was sent
-	generation        int           // incremented to invalidate pending fetches and the current batch
-	backoff           time.Duration
-	retryAt           time.Time // no fetch is sent to failedLeader before this time
-	failedLeader      Leader    // leader that caused the current backoff
+	pendingFetchSession *fetchSession // session in which a fetch is pending, or nil
+	requestGeneration   int           // generation when the pending fetch was sent
+	requestEpoch        int32         // session epoch of the pending fetch
+	leader              Leader        // leader to which the last fetch was sent
+	generation          int           // incremented to invalidate pending fetches and the current batch
+	backoff             time.Duration
+	retryAt             time.Time // no fetch is sent to failedLeader before this time
+	failedLeader        Leader    // leader that caused the current backoff
 }
 
 // fetchPending reports whether p is waiting for a fetch response that it can still use.
 func (p *partitionState) fetchPending() bool {
-	return p.pendingSession != nil && p.requestGeneration == p.generation && !p.removed
+	return p.pendingFetchSession != nil && p.requestGeneration == p.generation && !p.removed
 }
 
 // suspended reports whether fetching and delivery are currently stopped for p.
-func (p *partitionState) suspended() bool { return p.paused || p.revoking || p.assigning || p.removed }
+func (p *partitionState) suspended() bool {
+	return p.paused || p.revoking || p.awaitingOnAssignedReturn || p.removed
+}
 
 // newRecord returns a Record with only its topic, partition and epoch set.
 func (p *partitionState) newRecord(epoch log.Epoch) Record {
 	return Record{Topic: p.name.Topic, TopicID: p.id.Topic, Partition: p.name.Partition, Epoch: epoch}
 }
 
-// moveTo makes off the next offset to fetch and deliver, and discards the buffer.
-func (p *partitionState) moveTo(off log.Offset) {
+// seekTo makes off the next offset to fetch and deliver, and discards the buffer.
+func (p *partitionState) seekTo(off log.Offset) {
 	p.hasPosition, p.nextOffset, p.fetchOffset = true, off, off
 	p.buffer, p.reader, p.bufferedBytes = nil, nil, 0
 	p.generation++
 	p.backoff, p.retryAt = 0, time.Time{}
 }
 
-// startAt moves p to m and resets its progress to that position.
-func (p *partitionState) startAt(m offsetEpoch) {
+// resetPosition moves p to m and resets its progress to that position.
+func (p *partitionState) resetPosition(m offsetEpoch) {
 	p.progress.reset(m)
-	p.moveTo(m.offset)
+	p.seekTo(m.offset)
 }
 
 // addBatch appends a fetched batch to the buffer.
@@ -117,8 +119,8 @@ func (p *partitionState) addBatch(b log.Batch) {
 	p.fetchOffset = b.Next()
 }
 
-// dropBatch removes the first batch from the buffer after it has been delivered.
-func (p *partitionState) dropBatch() {
+// dropFirstBatch removes the first batch from the buffer after it has been delivered.
+func (p *partitionState) dropFirstBatch() {
 	p.nextOffset = max(p.nextOffset, p.buffer[0].Next())
 	p.bufferedBytes -= len(p.buffer[0])
 	p.buffer[0], p.reader = nil, nil
@@ -130,7 +132,7 @@ func (p *partitionState) dropBatch() {
 
 // delayRetry postpones the next fetch with exponential backoff, which a successful fetch resets.
 func (p *partitionState) delayRetry(now time.Time, cause Leader) {
-	p.backoff = min(max(2*p.backoff, firstBackoff), maxBackoff)
+	p.backoff = min(max(2*p.backoff, initialBackoff), maxBackoff)
 	p.retryAt = now.Add(p.backoff)
 	p.failedLeader = cause
 }

@@ -1,16 +1,16 @@
 package consume
 
-// A partitionQueue is a FIFO queue that holds each partition at most once. The queued function
+// A partitionQueue is a FIFO queue that holds each partition at most once. The inQueueFlag function
 // returns the flag that records whether a partition is in this queue.
 type partitionQueue struct {
-	items  []*partitionState
-	head   int // index of the first element; earlier slots are free
-	queued func(*partitionState) *bool
+	items       []*partitionState
+	head        int // index of the first element; earlier slots are free
+	inQueueFlag func(*partitionState) *bool
 }
 
 // push appends p to the queue. It returns false if p is already queued.
 func (q *partitionQueue) push(p *partitionState) bool {
-	queued := q.queued(p)
+	queued := q.inQueueFlag(p)
 	if *queued {
 		return false
 	}
@@ -36,7 +36,7 @@ func (q *partitionQueue) first() *partitionState {
 func (q *partitionQueue) pop() *partitionState {
 	p := q.first()
 	if p != nil {
-		*q.queued(p) = false
+		*q.inQueueFlag(p) = false
 		q.items[q.head] = nil
 		q.head++
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestPartitionQueueDeduplicatesAndReusesMemory(t *testing.T) {
-	q := partitionQueue{queued: func(p *partitionState) *bool { return &p.inFetchQueue }}
+	q := partitionQueue{inQueueFlag: func(p *partitionState) *bool { return &p.inFetchQueue }}
 	require.Nil(t, q.pop())
 	parts := []*partitionState{{}, {}, {}}
 	for _, p := range parts {

@@ -11,9 +11,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// errManual is returned by CommitAt without Config.Manual, because an automatic commit would
-// overwrite the position.
-var errManual = fmt.Errorf("commit of a position without Manual: %w; set Manual", partition.Unsupported)
+// errManualCommitRequired is returned by CommitAt without Config.Manual, because an automatic
+// commit would overwrite the position.
+var errManualCommitRequired = fmt.Errorf("commit of a position without Manual: %w; set Manual", partition.Unsupported)
 
 // A Position is a group's committed position in one partition.
 type Position struct {
@@ -27,7 +27,7 @@ type Position struct {
 // for all assigned partitions if none are given. It retries until the coordinator responds or ctx
 // is done. It may be called from a callback.
 func (c *Consumer) Committed(ctx context.Context, partitions ...TopicPartition) ([]Position, error) {
-	if c.member.session == nil {
+	if c.membership.session == nil {
 		return nil, errNoGroup
 	}
 	if len(partitions) == 0 {
@@ -35,7 +35,7 @@ func (c *Consumer) Committed(ctx context.Context, partitions ...TopicPartition) 
 			return nil, nil
 		}
 	}
-	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		positions, err := c.fetchPositions(ctx, partitions)
 		switch {
 		case err == nil || errors.Is(err, ErrNotAssigned) || errors.Is(err, partition.Denied) || errors.Is(err, partition.ReplicaDamaged):
@@ -68,7 +68,7 @@ func (c *Consumer) fetchPositions(ctx context.Context, partitions []TopicPartiti
 		}
 		req.Partitions[i] = p.id
 	}
-	req.MemberEpoch = c.member.session.Epoch()
+	req.MemberEpoch = c.membership.session.Epoch()
 	c.mu.Unlock()
 	var resp offsets.FetchResponse
 	err := c.callWithTimeout(ctx, &c.timeouts.fetchOffsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
@@ -99,10 +99,10 @@ func (c *Consumer) fetchPositions(ctx context.Context, partitions []TopicPartiti
 // because an automatic commit would overwrite the metadata.
 func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 	switch {
-	case c.member.session == nil:
+	case c.membership.session == nil:
 		return errNoGroup
 	case !c.cfg.Manual:
-		return errManual
+		return errManualCommitRequired
 	case c.ctx.Err() != nil:
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}

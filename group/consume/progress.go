@@ -12,81 +12,81 @@ type offsetEpoch struct {
 // unknownOffset is the position that stands for no known offset.
 var unknownOffset = offsetEpoch{offset: -1, epoch: log.NoEpoch}
 
-// progress tracks how far a partition's records have been delivered, finished and committed. It
-// alone determines which offset may be committed. Unless the application commits records
+// offsetProgress tracks how far a partition's records have been delivered, processed and committed.
+// It alone determines which offset may be committed. Unless the application commits records
 // explicitly or seeks backwards:
 //
-//	committed <= delivered and finished <= delivered
-type progress struct {
+//	committed <= delivered and processed <= delivered
+type offsetProgress struct {
 	delivered offsetEpoch // position after the last delivered record
-	finished  offsetEpoch // position after the last processed record
+	processed offsetEpoch // position after the last processed record
 	committed offsetEpoch // position that the coordinator has confirmed
 
-	startOffset        log.Offset  // offset of the last reset
-	maxDelivered       log.Offset  // highest delivered position since the last reset
-	explicitlyFinished offsetEpoch // highest position that the application has passed to Commit
+	startOffset         log.Offset  // offset of the last reset
+	maxDeliveredOffset  log.Offset  // highest delivered position since the last reset
+	explicitlyProcessed offsetEpoch // highest position that the application has passed to Commit
 }
 
-// reset restarts at the given position and forgets unfinished records. It keeps the committed
+// reset restarts at the given position and forgets unprocessed records. It keeps the committed
 // position.
-func (p *progress) reset(at offsetEpoch) {
-	p.delivered, p.finished, p.explicitlyFinished = at, at, offsetEpoch{offset: -1, epoch: log.NoEpoch}
-	p.startOffset, p.maxDelivered = at.offset, at.offset
+func (p *offsetProgress) reset(at offsetEpoch) {
+	p.delivered, p.processed, p.explicitlyProcessed = at, at, offsetEpoch{offset: -1, epoch: log.NoEpoch}
+	p.startOffset, p.maxDeliveredOffset = at.offset, at.offset
 }
 
 // markDelivered records that the record at offset has been passed to the application.
-func (p *progress) markDelivered(offset log.Offset, epoch log.Epoch) {
+func (p *offsetProgress) markDelivered(offset log.Offset, epoch log.Epoch) {
 	p.delivered = offsetEpoch{offset + 1, epoch}
-	p.maxDelivered = max(p.maxDelivered, p.delivered.offset)
+	p.maxDeliveredOffset = max(p.maxDeliveredOffset, p.delivered.offset)
 }
 
 // skipTo advances over offsets below m that have no records, for example because compaction removed
-// the end of a batch. The skipped offsets are finished together with the unfinished records, or
+// the end of a batch. The skipped offsets are processed together with the unprocessed records, or
 // immediately if there are none.
-func (p *progress) skipTo(m offsetEpoch) {
+func (p *offsetProgress) skipTo(m offsetEpoch) {
 	if m.offset <= p.delivered.offset {
 		return
 	}
-	if p.finished.offset >= p.delivered.offset && p.finished.offset < m.offset {
-		p.finished = m
+	if p.processed.offset >= p.delivered.offset && p.processed.offset < m.offset {
+		p.processed = m
 	}
 	p.delivered = m
 }
 
 // wasDelivered reports whether the record just before m has been delivered since the last reset.
 // That rules out records from an earlier assignment, and records that the application made up.
-func (p *progress) wasDelivered(m offsetEpoch) bool {
-	return m.offset > p.startOffset && m.offset <= p.maxDelivered
+func (p *offsetProgress) wasDelivered(m offsetEpoch) bool {
+	return m.offset > p.startOffset && m.offset <= p.maxDeliveredOffset
 }
 
-// finishDelivered marks all delivered records as finished.
-func (p *progress) finishDelivered() {
-	if p.delivered.offset > p.finished.offset {
-		p.finished = p.delivered
+// markDeliveredAsProcessed marks all delivered records as processed.
+func (p *offsetProgress) markDeliveredAsProcessed() {
+	if p.delivered.offset > p.processed.offset {
+		p.processed = p.delivered
 	}
 }
 
-// rewind undoes the delivery of the unfinished records. It returns the next offset to deliver, and
-// whether that offset has changed.
-func (p *progress) rewind() (log.Offset, bool) {
-	moved := p.finished.offset < p.delivered.offset
+// rewindUnprocessed undoes the delivery of the unprocessed records. It returns the next offset to
+// deliver, and whether that offset has changed.
+func (p *offsetProgress) rewindUnprocessed() (log.Offset, bool) {
+	moved := p.processed.offset < p.delivered.offset
 	if moved {
-		p.delivered = p.finished
+		p.delivered = p.processed
 	}
 	return p.delivered.offset, moved
 }
 
-// finishUpTo records that the application has explicitly finished all records before m.
-func (p *progress) finishUpTo(m offsetEpoch) {
-	if m.offset > p.explicitlyFinished.offset {
-		p.explicitlyFinished = m
+// markProcessedUpTo records that the application has explicitly processed all records before m.
+func (p *offsetProgress) markProcessedUpTo(m offsetEpoch) {
+	if m.offset > p.explicitlyProcessed.offset {
+		p.explicitlyProcessed = m
 	}
-	if m.offset > p.finished.offset {
-		p.finished = m
+	if m.offset > p.processed.offset {
+		p.processed = m
 	}
 }
 
-// uncommitted returns the finished position, and whether it needs to be committed.
-func (p *progress) uncommitted() (offsetEpoch, bool) {
-	return p.finished, p.finished.offset >= 0 && p.finished.offset != p.committed.offset
+// uncommittedPosition returns the processed position, and whether it needs to be committed.
+func (p *offsetProgress) uncommittedPosition() (offsetEpoch, bool) {
+	return p.processed, p.processed.offset >= 0 && p.processed.offset != p.committed.offset
 }

@@ -14,17 +14,17 @@ import (
 // run is the consumer's main goroutine. It watches timers and metadata, and starts heartbeats,
 // commits and fetches when they are due.
 func (c *Consumer) run() {
-	if c.member.session == nil {
-		c.running.Go(c.watchTopics)
+	if c.membership.session == nil {
+		c.goroutines.Go(c.watchTopics)
 	}
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for all := true; c.ctx.Err() == nil; {
 		now := time.Now()
-		c.tickSession(now)
+		c.tickGroupSession(now)
 		if all {
 			c.startBackgroundWork(now)
-			c.scanAndFetch()
+			c.scanPartitionsAndFetch()
 		} else {
 			c.sendQueuedFetches()
 		}
@@ -34,26 +34,26 @@ func (c *Consumer) run() {
 		select {
 		case <-timer.C:
 			all = !time.Now().Before(next)
-		case <-c.checkQueued:
+		case <-c.checkFetchQueue:
 			all = false
-		case <-c.checkAll:
+		case <-c.checkAllPartitions:
 		case <-changed:
 		case <-c.ctx.Done():
 		}
 	}
 }
 
-// tickSession sends the group session its first Tick, and later ones when they are due.
-func (c *Consumer) tickSession(now time.Time) {
-	if c.member.session == nil {
+// tickGroupSession sends the group session its first Tick, and later ones when they are due.
+func (c *Consumer) tickGroupSession(now time.Time) {
+	if c.membership.session == nil {
 		return
 	}
 	c.mu.Lock()
-	due := !c.member.ended && (!c.member.started || !c.member.tickAt.IsZero() && !now.Before(c.member.tickAt))
-	c.member.started = true
+	due := !c.membership.sessionEnded && (!c.membership.started || !c.membership.nextTickAt.IsZero() && !now.Before(c.membership.nextTickAt))
+	c.membership.started = true
 	c.mu.Unlock()
 	if due {
-		c.stepSession(group.Tick{})
+		c.stepGroupSession(group.Tick{})
 	}
 }
 
@@ -62,30 +62,30 @@ func (c *Consumer) tickSession(now time.Time) {
 func (c *Consumer) startBackgroundWork(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.resolvingOffsets && len(c.withoutPosition()) > 0 {
-		c.resolvingOffsets = true
-		c.running.Go(c.resolveStartOffsets)
+	if !c.resolvingStartOffsets && len(c.partitionsWithoutPosition()) > 0 {
+		c.resolvingStartOffsets = true
+		c.goroutines.Go(c.resolveStartOffsets)
 	}
-	m := &c.member
+	m := &c.membership
 	if m.session == nil || c.cfg.Manual || m.autoCommitting || c.closing || now.Before(m.nextAutoCommit) {
 		return
 	}
 	m.nextAutoCommit = now.Add(c.cfg.CommitInterval)
-	if len(c.uncommitted(nil)) == 0 {
+	if len(c.uncommittedPositions(nil)) == 0 {
 		return
 	}
 	m.autoCommitting = true
 	ctx, cancel := context.WithCancel(c.ctx)
 	m.cancelAutoCommit = cancel
-	c.running.Go(func() {
+	c.goroutines.Go(func() {
 		defer cancel()
-		if err := c.commitFinished(ctx, nil); err != nil && ctx.Err() == nil {
+		if err := c.commitProcessedOffsets(ctx, nil); err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Debug("background commit failed", "error", err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.member.autoCommitting = false
-		signal(c.checkAll)
+		c.membership.autoCommitting = false
+		signalNonBlocking(c.checkAllPartitions)
 	})
 }
 
@@ -100,9 +100,9 @@ func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, change
 			next = at
 		}
 	}
-	if m := &c.member; m.session != nil {
-		if !m.ended {
-			soonest(m.tickAt)
+	if m := &c.membership; m.session != nil {
+		if !m.sessionEnded {
+			soonest(m.nextTickAt)
 		}
 		if !c.cfg.Manual && !m.autoCommitting && !c.closing {
 			soonest(m.nextAutoCommit)
@@ -110,7 +110,7 @@ func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, change
 	}
 	soonest(c.fetch.retryAt)
 	recheckAt = next
-	if at := c.fetch.recheckAt; now.Before(at) && at.Before(next) {
+	if at := c.fetch.supersedeCheckAt; now.Before(at) && at.Before(next) {
 		recheckAt = at
 	}
 	return next, recheckAt, c.fetch.metadataChanged
@@ -145,7 +145,7 @@ func (c *Consumer) watchTopics() {
 			}
 		}
 		c.mu.Unlock()
-		signal(c.checkAll)
+		signalNonBlocking(c.checkAllPartitions)
 		select {
 		case <-changed:
 		case <-c.ctx.Done():
@@ -162,7 +162,7 @@ func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t To
 	case old == nil:
 		parts[tp] = c.addPartition(tp, partitionIDOf(t, tp.Partition))
 	case old.id.Topic != t.ID:
-		parts[tp] = c.replaceRecreated(old, partitionIDOf(t, tp.Partition))
+		parts[tp] = c.replaceRecreatedPartition(old, partitionIDOf(t, tp.Partition))
 	}
 }
 
@@ -175,20 +175,21 @@ func (c *Consumer) trackTopic(parts map[TopicPartition]*partitionState, t Topic)
 		added := known && parts[tp] == nil
 		c.trackPartition(parts, t, tp)
 		if added && c.cfg.Start == Latest {
-			parts[tp].startAt(offsetEpoch{0, log.NoEpoch})
+			parts[tp].resetPosition(offsetEpoch{0, log.NoEpoch})
 		}
 	}
 }
 
-// replaceRecreated switches to the new partition of a topic that was deleted and recreated, and
-// reads it from the start. If Start is At, it reports an error instead, because the offset belongs
-// to the old topic. It returns the state to use from now on. The caller must hold mu.
-func (c *Consumer) replaceRecreated(old *partitionState, id partition.ID) *partitionState {
+// replaceRecreatedPartition switches to the new partition of a topic that was deleted and
+// recreated, and reads it from the start. If Start is At, it reports an error instead, because the
+// offset belongs to the old topic. It returns the state to use from now on. The caller must hold
+// mu.
+func (c *Consumer) replaceRecreatedPartition(old *partitionState, id partition.ID) *partitionState {
 	if c.cfg.Start == At {
 		if !old.removed {
 			c.pendingErr = &Error{old.name, fmt.Errorf("%w any more; another one with its name was created, whose offsets begin anew", partition.UnknownTopic)}
 			old.removed = true
-			signal(c.wakeLoop)
+			signalNonBlocking(c.wakeDelivery)
 		}
 		return old
 	}
@@ -196,6 +197,6 @@ func (c *Consumer) replaceRecreated(old *partitionState, id partition.ID) *parti
 	c.removePartitions([]*partitionState{old})
 	p := c.addPartition(old.name, id)
 	p.paused = old.paused
-	p.startAt(offsetEpoch{0, log.NoEpoch})
+	p.resetPosition(offsetEpoch{0, log.NoEpoch})
 	return p
 }

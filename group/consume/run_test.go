@@ -17,20 +17,20 @@ func TestConsumerFollowsRecreatedTopic(t *testing.T) {
 	for _, from := range []Start{Earliest, Latest, AtTime} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
-			f.write(partID(0), 5)
-			c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: from}, f)
+			f.appendRecords(testPartitionID(0), 5)
+			c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: from}, f)
 			go func() {
 				time.Sleep(time.Second)
-				f.write(partID(0), 5)
+				f.appendRecords(testPartitionID(0), 5)
 				time.Sleep(time.Minute)
-				f.recreate(3)
+				f.recreateTopics(3)
 			}()
 			old := 5
 			if from != Latest {
 				old = 10
 			}
 			recs := readRecords(t, t.Context(), c, old)
-			recs = append(recs, readRecords(t, t.Context(), c, 4)...) // the first of these is the unfinished record again
+			recs = append(recs, readRecords(t, t.Context(), c, 4)...) // the first of these is the unprocessed record again
 			require.EqualValues(t, 9, recs[old].Offset)
 			for i, rec := range recs[old+1:] {
 				require.EqualValues(t, i, rec.Offset)
@@ -44,11 +44,11 @@ func TestConsumerFollowsRecreatedTopic(t *testing.T) {
 func TestStartAtOffsetFailsWhenTopicIsRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 5)
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Start: At, From: 4}, f)
+		f.appendRecords(testPartitionID(0), 5)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Start: At, From: 4}, f)
 		_, err := c.Poll(t.Context(), 1)
 		require.NoError(t, err)
-		f.recreate(10)
+		f.recreateTopics(10)
 		_, err = c.Poll(t.Context(), 1)
 		require.ErrorIs(t, err, partition.UnknownTopic)
 	})
@@ -58,8 +58,8 @@ func TestStartAtOffsetFailsWhenTopicIsRecreated(t *testing.T) {
 func TestCommitOfRecordFromDeletedTopicIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 1)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 1)
+		f.assignPartitions(testPartitionID(0))
 		cfg := groupConfig()
 		cfg.Manual = true
 		c := newTestConsumer(t, cfg, f)
@@ -69,33 +69,33 @@ func TestCommitOfRecordFromDeletedTopicIsRejected(t *testing.T) {
 			return recs[0]
 		}
 		old := next()
-		id := f.recreate(1)
-		f.assign(id)
+		id := f.recreateTopics(1)
+		f.assignPartitions(id)
 		now := next()
 		require.ErrorIs(t, c.Commit(t.Context(), old), ErrNotAssigned)
 		require.ErrorIs(t, c.Commit(t.Context(), now, old), ErrNotAssigned)
-		require.EqualValues(t, -1, f.committed(id))
+		require.EqualValues(t, -1, f.committedOffset(id))
 		now.TopicID = partition.UUID{} // as in a record built by the caller
 		require.NoError(t, c.Commit(t.Context(), now))
-		require.EqualValues(t, 1, f.committed(id))
+		require.EqualValues(t, 1, f.committedOffset(id))
 	})
 }
 
 // While a consumer without a group reads a topic, two partitions are added, and one gets records
 // before the consumer learns of it. Latest skips only the records that existed when the consumer
 // started.
-func TestAllPartitionsReadsAddedPartitions(t *testing.T) {
+func TestConsumerWithoutGroupReadsNewlyAddedPartitions(t *testing.T) {
 	for from, old := range map[Start]int{Earliest: 10, Latest: 0, AtTime: 10} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeCluster()
 			f.partitions = 2
-			f.write(partID(0), 5)
-			f.write(partID(1), 5)
+			f.appendRecords(testPartitionID(0), 5)
+			f.appendRecords(testPartitionID(1), 5)
 			c := newTestConsumer(t, Config{Topics: []string{"a"}, AllPartitions: true, Start: from}, f)
 			go func() {
 				time.Sleep(time.Second)
-				f.write(partID(1), 1)
-				f.write(partID(3), 2)
+				f.appendRecords(testPartitionID(1), 1)
+				f.appendRecords(testPartitionID(3), 2)
 				f.withLock(func() {
 					f.partitions = 4
 					close(f.metadataChanged)
@@ -110,12 +110,12 @@ func TestAllPartitionsReadsAddedPartitions(t *testing.T) {
 				require.NoError(t, err)
 				got[TopicPartition{recs[0].Topic, recs[0].Partition}] = recs[0].Offset
 			}
-			want := map[TopicPartition]log.Offset{topicPart(1): 5, topicPart(3): 1}
+			want := map[TopicPartition]log.Offset{testTopicPartition(1): 5, testTopicPartition(3): 1}
 			if old > 0 {
-				want[topicPart(0)] = 4
+				want[testTopicPartition(0)] = 4
 			}
 			require.Equal(t, want, got)
-			require.Equal(t, []TopicPartition{topicPart(0), topicPart(1), topicPart(2), topicPart(3)}, c.Assigned())
+			require.Equal(t, []TopicPartition{testTopicPartition(0), testTopicPartition(1), testTopicPartition(2), testTopicPartition(3)}, c.Assigned())
 		})
 	}
 }

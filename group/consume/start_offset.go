@@ -13,21 +13,21 @@ import (
 // resolveStartOffsets determines the start offsets of the partitions that have no position, and
 // retries until none is left. At most one goroutine runs it at a time.
 func (c *Consumer) resolveStartOffsets() {
-	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, firstBackoff), maxBackoff) {
+	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, initialBackoff), maxBackoff) {
 		if !c.sleep(backoff) {
 			return
 		}
 		c.mu.Lock()
-		parts := c.withoutPosition()
-		c.resolvingOffsets = len(parts) > 0
+		parts := c.partitionsWithoutPosition()
+		c.resolvingStartOffsets = len(parts) > 0
 		c.mu.Unlock()
 		if len(parts) == 0 {
 			return
 		}
-		if c.tryResolveOffsets(parts) {
+		if c.tryResolveStartOffsets(parts) {
 			backoff = 0
 		}
-		c.scanAndFetch()
+		c.scanPartitionsAndFetch()
 	}
 }
 
@@ -46,26 +46,27 @@ func (c *Consumer) sleep(d time.Duration) bool {
 	}
 }
 
-// withoutPosition returns the partitions that need a start offset. The caller must hold mu.
-func (c *Consumer) withoutPosition() []*partitionState {
+// partitionsWithoutPosition returns the partitions that need a start offset. The caller must hold
+// mu.
+func (c *Consumer) partitionsWithoutPosition() []*partitionState {
 	var parts []*partitionState
 	for _, p := range c.partitions {
-		if !p.hasPosition && !p.assigning && !p.revoking {
+		if !p.hasPosition && !p.awaitingOnAssignedReturn && !p.revoking {
 			parts = append(parts, p)
 		}
 	}
 	return parts
 }
 
-// tryResolveOffsets makes one attempt to position the partitions, and reports whether it succeeded
-// for all of them.
-func (c *Consumer) tryResolveOffsets(parts []*partitionState) bool {
+// tryResolveStartOffsets makes one attempt to position the partitions, and reports whether it
+// succeeded for all of them.
+func (c *Consumer) tryResolveStartOffsets(parts []*partitionState) bool {
 	committed := make([]offsetEpoch, len(parts))
 	for i := range committed {
 		committed[i] = unknownOffset
 	}
 	younger := make([]bool, len(parts))
-	if c.member.session != nil && !c.fetchCommitted(parts, committed, younger) {
+	if c.membership.session != nil && !c.fetchCommittedOffsets(parts, committed, younger) {
 		return false
 	}
 	external := c.cfg.External != nil
@@ -87,14 +88,14 @@ func (c *Consumer) tryResolveOffsets(parts []*partitionState) bool {
 		switch {
 		case !ok:
 			allResolved = false
-		case external || c.member.session != nil && (c.cfg.Start == Latest || c.cfg.Start == AtTime):
+		case external || c.membership.session != nil && (c.cfg.Start == Latest || c.cfg.Start == AtTime):
 			starts = append(starts, pendingCommit{p, at})
 		default:
 			c.initPosition(p, at, unknownOffset)
 		}
 	}
 	if external {
-		return c.storeExternalStarts(starts) && allResolved
+		return c.storeExternalStartOffsets(starts) && allResolved
 	}
 	return c.commitStartOffsets(starts) && allResolved
 }
@@ -104,7 +105,7 @@ func (c *Consumer) initPosition(p *partitionState, at, committed offsetEpoch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !p.removed && !p.hasPosition {
-		p.startAt(at)
+		p.resetPosition(at)
 		p.progress.committed = committed
 	}
 }
@@ -118,7 +119,7 @@ func (c *Consumer) commitStartOffsets(starts []pendingCommit) bool {
 	}
 	err := c.commitWithRetry(c.ctx, func() (remaining []pendingCommit, _ error) {
 		for _, pc := range starts {
-			if !pc.state.removed && !pc.state.hasPosition {
+			if !pc.partition.removed && !pc.partition.hasPosition {
 				remaining = append(remaining, pc)
 			}
 		}
@@ -129,24 +130,24 @@ func (c *Consumer) commitStartOffsets(starts []pendingCommit) bool {
 	}
 	for _, pc := range starts {
 		c.mu.Lock()
-		committed := pc.state.progress.committed == pc.position
+		committed := pc.partition.progress.committed == pc.position
 		c.mu.Unlock()
 		if committed {
-			c.initPosition(pc.state, pc.position, pc.position)
+			c.initPosition(pc.partition, pc.position, pc.position)
 		}
 	}
 	return err == nil
 }
 
-// fetchCommitted fetches the group's committed offsets, and which of the partitions are younger
-// than the group. It reports whether it succeeded.
-func (c *Consumer) fetchCommitted(parts []*partitionState, into []offsetEpoch, younger []bool) bool {
+// fetchCommittedOffsets fetches the group's committed offsets, and which of the partitions are
+// younger than the group. It reports whether it succeeded.
+func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetEpoch, younger []bool) bool {
 	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(parts))}
 	for i, p := range parts {
 		req.Partitions[i] = p.id
 	}
 	c.mu.Lock()
-	req.MemberEpoch = c.member.session.Epoch()
+	req.MemberEpoch = c.membership.session.Epoch()
 	c.mu.Unlock()
 	var resp offsets.FetchResponse
 	err := c.callWithTimeout(c.ctx, &c.timeouts.fetchOffsets, "fetch of committed offsets", func(ctx context.Context) (err error) {
@@ -199,7 +200,7 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 		return err
 	})
 	if err != nil || info.Code != partition.OK {
-		c.reportUnreadable(p.id, info.Code)
+		c.reportUnreadablePartition(p.id, info.Code)
 		return unknownOffset, false
 	}
 	return offsetEpoch{info.HighWatermark, log.NoEpoch}, true
@@ -219,13 +220,13 @@ func (c *Consumer) offsetForTime(ctx context.Context, id partition.ID, t int64) 
 	if err != nil {
 		return unknownOffset, partition.NotAvailable
 	}
-	c.reportUnreadable(id, resp.Code)
+	c.reportUnreadablePartition(id, resp.Code)
 	return offsetEpoch{resp.Offset, log.NoEpoch}, resp.Code
 }
 
-// reportUnreadable passes an error to the application if code means that access to the partition is
-// denied or its replica is damaged.
-func (c *Consumer) reportUnreadable(id partition.ID, code partition.Code) {
+// reportUnreadablePartition passes an error to the application if code means that access to the
+// partition is denied or its replica is damaged.
+func (c *Consumer) reportUnreadablePartition(id partition.ID, code partition.Code) {
 	if code != partition.Denied && code != partition.ReplicaDamaged {
 		return
 	}
@@ -234,7 +235,7 @@ func (c *Consumer) reportUnreadable(id partition.ID, code partition.Code) {
 	for _, p := range c.partitions {
 		if p.id == id {
 			c.pendingErr = &Error{p.name, code}
-			signal(c.wakeLoop)
+			signalNonBlocking(c.wakeDelivery)
 		}
 	}
 }
@@ -252,7 +253,7 @@ func (c *Consumer) SeekTime(ctx context.Context, t int64) error {
 }
 
 func (c *Consumer) seekTime(ctx context.Context, tp TopicPartition, t int64) error {
-	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		c.mu.Lock()
 		p := c.findPartition(tp)
 		if p == nil || p.revoking {

@@ -14,9 +14,9 @@ func TestConsumerWaitsForTopicCreation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		f.partitions = 0
-		f.write(partID(0), 1)
-		f.assign(partID(0))
-		for _, cfg := range []Config{{Partitions: []TopicPartition{topicPart(0)}}, groupConfig()} {
+		f.appendRecords(testPartitionID(0), 1)
+		f.assignPartitions(testPartitionID(0))
+		for _, cfg := range []Config{{Partitions: []TopicPartition{testTopicPartition(0)}}, groupConfig()} {
 			f.withLock(func() { f.partitions = 0 })
 			c := newTestConsumer(t, cfg, f)
 			go func() {
@@ -34,7 +34,7 @@ func TestConsumerWaitsForTopicCreation(t *testing.T) {
 	})
 }
 
-func TestStartOffsetSelection(t *testing.T) {
+func TestConsumerStartsAtCommittedOffsetOrAppliesResetPolicy(t *testing.T) {
 	tests := []struct {
 		name      string
 		start     Start
@@ -52,18 +52,18 @@ func TestStartOffsetSelection(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster()
-				f.log(partID(0)).start = 5
-				f.write(partID(0), 5)
+				f.log(testPartitionID(0)).start = 5
+				f.appendRecords(testPartitionID(0), 5)
 				if tt.committed >= 0 {
-					f.commits[partID(0)] = tt.committed
+					f.commits[testPartitionID(0)] = tt.committed
 				}
-				f.assign(partID(0))
+				f.assignPartitions(testPartitionID(0))
 				cfg := groupConfig()
 				cfg.Start = tt.start
 				c := newTestConsumer(t, cfg, f)
 				go func() {
 					time.Sleep(time.Second)
-					f.write(partID(0), 1)
+					f.appendRecords(testPartitionID(0), 1)
 				}()
 				require.Equal(t, tt.want, readRecords(t, t.Context(), c, 1)[0].Offset)
 				time.Sleep(time.Second)
@@ -72,29 +72,29 @@ func TestStartOffsetSelection(t *testing.T) {
 	}
 }
 
-func TestSeekPauseResume(t *testing.T) {
+func TestSeekPauseAndResumeControlDeliveredRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 100)
-		f.write(partID(1), 100)
-		f.assign(partID(0), partID(1))
+		f.appendRecords(testPartitionID(0), 100)
+		f.appendRecords(testPartitionID(1), 100)
+		f.assignPartitions(testPartitionID(0), testPartitionID(1))
 		c := newTestConsumer(t, groupConfig(), f)
-		require.ErrorIs(t, c.Seek(topicPart(0), 5), ErrNotAssigned)
+		require.ErrorIs(t, c.Seek(testTopicPartition(0), 5), ErrNotAssigned)
 		n := 0
 		var want log.Offset
 		for rec, err := range c.Records(t.Context()) {
 			require.NoError(t, err)
 			if rec.Partition == 1 {
-				require.NoError(t, c.Pause(topicPart(1)))
+				require.NoError(t, c.Pause(testTopicPartition(1)))
 				continue
 			}
 			switch n++; {
 			case n == 1:
-				require.NoError(t, c.Seek(topicPart(0), 50))
+				require.NoError(t, c.Seek(testTopicPartition(0), 50))
 				want = 50
 				continue
 			case n == 3:
-				require.NoError(t, c.Seek(topicPart(0), 10))
+				require.NoError(t, c.Seek(testTopicPartition(0), 10))
 				want = 10
 				continue
 			}
@@ -102,49 +102,49 @@ func TestSeekPauseResume(t *testing.T) {
 			want++
 			if n == 20 {
 				require.NoError(t, c.Commit(t.Context()))
-				require.Equal(t, rec.Offset, f.committed(partID(0)), "Seek may move the committed offset back")
+				require.Equal(t, rec.Offset, f.committedOffset(testPartitionID(0)), "Seek may move the committed offset back")
 				break
 			}
 		}
-		require.NoError(t, c.Pause(topicPart(0)))
-		require.NoError(t, c.Resume(topicPart(1)))
+		require.NoError(t, c.Pause(testTopicPartition(0)))
+		require.NoError(t, c.Resume(testTopicPartition(1)))
 		require.EqualValues(t, 1, readRecords(t, t.Context(), c, 1)[0].Partition)
-		require.Equal(t, []TopicPartition{topicPart(0), topicPart(1)}, c.Assigned())
+		require.Equal(t, []TopicPartition{testTopicPartition(0), testTopicPartition(1)}, c.Assigned())
 	})
 }
 
 func TestSeekInvalidatesInFlightFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 100)
-		f.write(partID(0), 100)
-		f.commits[partID(0)] = 100
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 100)
+		f.appendRecords(testPartitionID(0), 100)
+		f.commits[testPartitionID(0)] = 100
+		f.assignPartitions(testPartitionID(0))
 		f.readDelay = time.Second
 		c := newTestConsumer(t, groupConfig(), f)
-		time.AfterFunc(time.Second/2, func() { require.NoError(t, c.Seek(topicPart(0), 10)) })
+		time.AfterFunc(time.Second/2, func() { require.NoError(t, c.Seek(testTopicPartition(0), 10)) })
 		require.EqualValues(t, 10, readRecords(t, t.Context(), c, 1)[0].Offset)
 	})
 }
 
 // A deposed leader that has not noticed yet may report a log that ends before the consumer's
 // offset. The consumer must not mistake that for a truncation.
-func TestDeposedLeaderCausesNoReset(t *testing.T) {
+func TestStaleLeaderResponseCausesNoOffsetReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.write(partID(0), 3)
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
+		f.appendRecords(testPartitionID(0), 3)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var got []log.Offset
 		for rec, err := range c.Records(ctx) {
 			require.NoError(t, err)
 			if got = append(got, rec.Offset); len(got) == 3 {
-				whole := f.logs[partID(0)]
-				f.withLock(func() { f.staleLeader, f.logs[partID(0)] = true, &fakeLog{} })
+				whole := f.logs[testPartitionID(0)]
+				f.withLock(func() { f.staleLeader, f.logs[testPartitionID(0)] = true, &fakeLog{} })
 				time.AfterFunc(10*time.Second, func() {
-					f.withLock(func() { f.staleLeader, f.logs[partID(0)] = false, whole })
-					f.write(partID(0), 1)
+					f.withLock(func() { f.staleLeader, f.logs[testPartitionID(0)] = false, whole })
+					f.appendRecords(testPartitionID(0), 1)
 				})
 			}
 			if len(got) == 4 {

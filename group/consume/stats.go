@@ -73,17 +73,17 @@ func Total(all ...*Counts) *Stats {
 // Counts returns the counters that c updates.
 func (c *Consumer) Counts() *Counts { return c.cfg.Counts }
 
-// flushCounts adds the given bytes, and the records of p delivered since the last call, to the
-// statistics. Updating them per record would be too slow, because consumers share the counters. The
-// caller must hold mu.
-func (c *Consumer) flushCounts(p *partitionState, bytes int) {
-	if p.uncountedRecords == 0 && bytes == 0 {
+// flushPartitionStats adds the given bytes, and the records of p delivered since the last call, to
+// the statistics. Updating them per record would be too slow, because consumers share the counters.
+// The caller must hold mu.
+func (c *Consumer) flushPartitionStats(p *partitionState, bytes int) {
+	if p.recordsNotYetInStats == 0 && bytes == 0 {
 		return
 	}
 	t := c.cfg.Counts.topics.At(groupTopic{c.cfg.Group, p.name.Topic}, groupTopic{metrics.Other, metrics.Other})
-	t.records.Add(p.uncountedRecords)
+	t.records.Add(p.recordsNotYetInStats)
 	t.bytes.Add(int64(bytes))
-	p.uncountedRecords = 0
+	p.recordsNotYetInStats = 0
 }
 
 // countRebalance counts a change of the consumer's partitions.
@@ -91,8 +91,8 @@ func (c *Consumer) countRebalance() {
 	c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).rebalances.Add(1)
 }
 
-// countCommit counts a commit that failed with err, unless err is nil or a cancellation.
-func (c *Consumer) countCommit(err error) {
+// countCommitError counts a commit that failed with err, unless err is nil or a cancellation.
+func (c *Consumer) countCommitError(err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		c.cfg.Counts.groups.At(c.cfg.Group, metrics.Other).commitErrors.Add(1)
 	}

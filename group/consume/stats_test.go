@@ -11,11 +11,11 @@ import (
 )
 
 // Shared counts include the activity of all consumers, even closed ones.
-func TestSharedCountsAccumulateAcrossConsumers(t *testing.T) {
+func TestSharedStatsAccumulateAcrossConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, counts := newFakeCluster(), new(Counts)
-		f.assign(partID(0))
-		f.write(partID(0), 5)
+		f.assignPartitions(testPartitionID(0))
+		f.appendRecords(testPartitionID(0), 5)
 		cfg := groupConfig()
 		cfg.Counts = counts
 		require.Nil(t, Total(counts), "nothing was read")
@@ -30,7 +30,7 @@ func TestSharedCountsAccumulateAcrossConsumers(t *testing.T) {
 		require.Len(t, recs, 3, "the unfinished record is delivered again")
 		require.NoError(t, c.Close(t.Context()))
 
-		alone := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}, Counts: counts}, f)
+		alone := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}, Counts: counts}, f)
 		readRecords(t, t.Context(), alone, 1)
 		s = Total(counts)
 		require.Positive(t, s.Topics[1].Bytes)
@@ -43,8 +43,8 @@ func TestSharedCountsAccumulateAcrossConsumers(t *testing.T) {
 func TestStatsCountFailedCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
-		f.assign(partID(0))
-		f.write(partID(0), 5)
+		f.assignPartitions(testPartitionID(0))
+		f.appendRecords(testPartitionID(0), 5)
 		c := newTestConsumer(t, groupConfig(), f)
 		readRecords(t, t.Context(), c, 1)
 		failed := func() int64 { return Total(c.Counts()).Groups[0].CommitErrors }

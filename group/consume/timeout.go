@@ -7,16 +7,16 @@ import (
 	"github.com/samsalog/samsa/partition/pace"
 )
 
-// baseTimeout is the timeout of one call to a coordinator or leader while the network and the disk
-// are healthy.
-const baseTimeout = 5 * time.Second
+// baseRequestTimeout is the timeout of one call to a coordinator or leader while the network and
+// the disk are healthy.
+const baseRequestTimeout = 5 * time.Second
 
 // An adaptiveTimeout is the timeout for one kind of call. It grows while calls time out, because
 // with a slow disk or network, a fixed timeout might never let a call succeed.
 type adaptiveTimeout struct{ pace.Pace }
 
 func newAdaptiveTimeout() adaptiveTimeout {
-	return adaptiveTimeout{pace.New(pace.OneBatch, baseTimeout)}
+	return adaptiveTimeout{pace.New(pace.OneBatch, baseRequestTimeout)}
 }
 
 // callWithTimeout makes one call with the given adaptive timeout. The call is also canceled when

@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// writeLarge appends one batch of about size bytes to partition 0.
-func (f *fakeCluster) writeLarge(records, size int) {
+// appendLargeBatch appends one batch of about size bytes to partition 0.
+func (f *fakeCluster) appendLargeBatch(records, size int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l := f.log(partID(0))
+	l := f.log(testPartitionID(0))
 	var b log.Builder
 	for range records {
 		b.Append(0, nil, make([]byte, size/records), nil)
@@ -35,9 +35,9 @@ func TestFetchProgressesOnSlowLink(t *testing.T) {
 				f := newFakeCluster()
 				f.bytesPerSecond = perSecond
 				for range batches {
-					f.writeLarge(10, size)
+					f.appendLargeBatch(10, size)
 				}
-				c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0)}}, f)
+				c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0)}}, f)
 				startTime := time.Now()
 				readRecords(t, t.Context(), c, 10*batches)
 				ideal := time.Duration(batches*size/perSecond) * time.Second
@@ -49,23 +49,23 @@ func TestFetchProgressesOnSlowLink(t *testing.T) {
 
 // On a slow link, a response is in transit for a long time. Another partition that needs a fetch
 // must not cause that response to be sent again.
-func TestSlowResponseIsNotRequestedAgain(t *testing.T) {
+func TestSlowFetchResponseIsNotRequestedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		f.bytesPerSecond = 1_000_000
 		for range 4 {
-			f.writeLarge(10, 1_000_000)
+			f.appendLargeBatch(10, 1_000_000)
 		}
-		c := newTestConsumer(t, Config{Partitions: []TopicPartition{topicPart(0), topicPart(1)}}, f)
+		c := newTestConsumer(t, Config{Partitions: []TopicPartition{testTopicPartition(0), testTopicPartition(1)}}, f)
 		readRecords(t, t.Context(), c, 1) // the first fetch measures the transfer time
-		require.NoError(t, c.Seek(topicPart(1), 0))
+		require.NoError(t, c.Seek(testTopicPartition(1), 0))
 		time.Sleep(time.Millisecond)
-		f.withLock(func() { f.reads = 0 })
+		f.withLock(func() { f.fetchCount = 0 })
 		for range 5 {
-			require.NoError(t, c.Seek(topicPart(1), 0))
+			require.NoError(t, c.Seek(testTopicPartition(1), 0))
 			time.Sleep(100 * time.Millisecond)
 		}
-		f.withLock(func() { require.Zero(t, f.reads) })
+		f.withLock(func() { require.Zero(t, f.fetchCount) })
 	})
 }
 
@@ -75,8 +75,8 @@ func TestTimeoutGrowsForSlowCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster()
 		f.diskDelay = 17 * time.Second
-		f.write(partID(0), 10)
-		f.assign(partID(0))
+		f.appendRecords(testPartitionID(0), 10)
+		f.assignPartitions(testPartitionID(0))
 		var logs bytes.Buffer
 		cfg := groupConfig()
 		cfg.Logger = slog.New(slog.NewTextHandler(&logs, nil))
@@ -85,7 +85,7 @@ func TestTimeoutGrowsForSlowCoordinator(t *testing.T) {
 		readRecords(t, t.Context(), c, 10)
 		require.Less(t, time.Since(startTime), time.Minute)
 		require.NoError(t, c.Commit(t.Context()))
-		require.EqualValues(t, 9, f.committed(partID(0)))
+		require.EqualValues(t, 9, f.committedOffset(testPartitionID(0)))
 		f.withLock(func() { f.diskDelay = 0 })
 		require.NoError(t, c.Close(t.Context()))
 		require.Contains(t, logs.String(), `level=WARN msg="fetch of committed offsets timed out" group=g limit=5s next_limit=10s`)

@@ -49,8 +49,8 @@ func startMariaDB(t *testing.T) *sql.DB {
 	return db
 }
 
-func TestCompetingOwnersOnMariaDB(t *testing.T) {
-	testCompetingOwners(t, startMariaDB(t), "bigint PRIMARY KEY AUTO_INCREMENT")
+func TestCompetingConsumersProcessExactlyOnceOnMariaDB(t *testing.T) {
+	testCompetingConsumers(t, startMariaDB(t), "bigint PRIMARY KEY AUTO_INCREMENT")
 }
 
 func TestGroupNamesAreComparedExactlyOnMariaDB(t *testing.T) {

@@ -24,11 +24,11 @@ type Offsets struct {
 	db    *sql.DB
 	group string
 
-	mu            sync.Mutex                             // guards the fields below
-	next          map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets
-	failed        map[samsa.StoredPartition]*failedRecords
-	calls         map[samsa.StoredPartition][]*call // calls in progress, oldest first
-	questionMarks bool                              // the driver's placeholder is ? rather than $1
+	mu                       sync.Mutex                             // guards the fields below
+	nextOffsets              map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets
+	failedByPartition        map[samsa.StoredPartition]*failedRecords
+	activeCalls              map[samsa.StoredPartition][]*processingCall // calls in progress, oldest first
+	questionMarkPlaceholders bool                                        // the driver's placeholder is ? rather than $1
 }
 
 var _ samsa.ExternalOffsets = (*Offsets)(nil)
@@ -36,8 +36,8 @@ var _ samsa.ExternalOffsets = (*Offsets)(nil)
 // New returns the Offsets for a group. It does not access the database.
 func New(db *sql.DB, group string) *Offsets {
 	return &Offsets{
-		db: db, group: group, next: make(map[samsa.StoredPartition]samsa.Offset),
-		failed: make(map[samsa.StoredPartition]*failedRecords), calls: make(map[samsa.StoredPartition][]*call),
+		db: db, group: group, nextOffsets: make(map[samsa.StoredPartition]samsa.Offset),
+		failedByPartition: make(map[samsa.StoredPartition]*failedRecords), activeCalls: make(map[samsa.StoredPartition][]*processingCall),
 	}
 }
 
@@ -70,11 +70,11 @@ func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(t
 		return err
 	}
 	for {
-		updates, unprocessed, err := o.planUpdates(recs)
+		updates, unprocessed, err := o.planOffsetUpdates(recs)
 		if err != nil || len(unprocessed) == 0 {
 			return err
 		}
-		if orderErr := o.checkOrder(c, updates); orderErr != nil {
+		if orderErr := o.checkNoFailedRecordSkipped(c, updates); orderErr != nil {
 			if advanced, err := o.refreshOffsets(ctx, updates); !advanced {
 				return errors.Join(orderErr, err)
 			}
@@ -82,7 +82,7 @@ func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(t
 		}
 		done, err := o.runTransaction(ctx, updates, func(tx *sql.Tx) error { return process(tx, unprocessed) })
 		if done {
-			o.markOvertaken(c, updates)
+			o.failCallsWithSkippedRecords(c, updates)
 		}
 		if done || err != nil {
 			return err
@@ -96,14 +96,14 @@ type offsetUpdate struct {
 	before, after samsa.Offset
 }
 
-// planUpdates returns the records that are still unprocessed according to the cached offsets, and
-// the updates that processing them requires.
-func (o *Offsets) planUpdates(recs []samsa.Record) (updates []offsetUpdate, unprocessed []samsa.Record, err error) {
+// planOffsetUpdates returns the records that are still unprocessed according to the cached offsets,
+// and the updates that processing them requires.
+func (o *Offsets) planOffsetUpdates(recs []samsa.Record) (updates []offsetUpdate, unprocessed []samsa.Record, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, rec := range recs {
 		p := rec.StoredPartition()
-		next, known := o.next[p]
+		next, known := o.nextOffsets[p]
 		switch {
 		case !known:
 			return nil, nil, fmt.Errorf("sqloffsets: %v has no offset here: set ConsumerConfig.ExternalOffsets, and process records as they were received", p)
@@ -159,7 +159,7 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, pr
 	}
 	err = tx.Commit()
 	if err == nil {
-		o.cacheUpdates(updates)
+		o.cacheOffsetUpdates(updates)
 		return true, nil
 	}
 	// The commit may have succeeded and only its response been lost. In that case the rows have
@@ -170,11 +170,11 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, pr
 	return false, fmt.Errorf("sqloffsets: commit: %w", err)
 }
 
-// cacheUpdates records committed updates in o.next.
-func (o *Offsets) cacheUpdates(updates []offsetUpdate) {
+// cacheOffsetUpdates records committed updates in o.nextOffsets.
+func (o *Offsets) cacheOffsetUpdates(updates []offsetUpdate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, u := range updates {
-		o.next[u.partition] = u.after
+		o.nextOffsets[u.partition] = u.after
 	}
 }

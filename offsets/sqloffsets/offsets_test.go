@@ -26,20 +26,20 @@ func openSQLite(t *testing.T) *sql.DB {
 	return db
 }
 
-// brokerWithRides starts a broker whose single-partition topic "rides" holds the given number of
-// records, and returns its client.
-func brokerWithRides(t *testing.T, records int) *samsa.Client {
+// startBrokerWithRecords starts a broker whose single-partition topic "rides" holds the given
+// number of records, and returns its client.
+func startBrokerWithRecords(t *testing.T, records int) *samsa.Client {
 	t.Helper()
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
 	client := broker.Client()
 	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "rides"}))
-	sendRides(t, client, records)
+	produceRecords(t, client, records)
 	return client
 }
 
-func sendRides(t *testing.T, client *samsa.Client, records int) {
+func produceRecords(t *testing.T, client *samsa.Client, records int) {
 	t.Helper()
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -74,13 +74,13 @@ func consumeRecords(t *testing.T, client *samsa.Client, offsets *Offsets, n int)
 	return recs
 }
 
-func TestCompetingOwnersOnSQLite(t *testing.T) {
-	testCompetingOwners(t, openSQLite(t), "integer PRIMARY KEY AUTOINCREMENT")
+func TestCompetingConsumersProcessExactlyOnceOnSQLite(t *testing.T) {
+	testCompetingConsumers(t, openSQLite(t), "integer PRIMARY KEY AUTOINCREMENT")
 }
 
-// testCompetingOwners runs three consumers that each believe they own the same partition and are
+// testCompetingConsumers runs three consumers that each believe they own the same partition and are
 // killed at random. Every record must take effect exactly once, in order.
-func testCompetingOwners(t *testing.T, db *sql.DB, serial string) {
+func testCompetingConsumers(t *testing.T, db *sql.DB, serial string) {
 	const records = 1000
 	ctx := t.Context()
 	_, err := db.ExecContext(ctx, "CREATE TABLE bills (id "+serial+", ride bigint NOT NULL)")
@@ -88,7 +88,7 @@ func testCompetingOwners(t *testing.T, db *sql.DB, serial string) {
 	first := New(db, "billing")
 	require.NoError(t, first.CreateTable(ctx))
 	require.NoError(t, first.CreateTable(ctx), "CreateTable is idempotent")
-	recs := consumeRecords(t, brokerWithRides(t, records), first, records)
+	recs := consumeRecords(t, startBrokerWithRecords(t, records), first, records)
 
 	var tried, kills atomic.Int64
 	var running sync.WaitGroup
@@ -160,7 +160,7 @@ func processFromStoredOffset(ctx context.Context, offsets *Offsets, recs []samsa
 }
 
 func TestConsumerResumesAtStoredOffset(t *testing.T) {
-	db, client := openSQLite(t), brokerWithRides(t, 10)
+	db, client := openSQLite(t), startBrokerWithRecords(t, 10)
 	require.NoError(t, New(db, "billing").CreateTable(t.Context()))
 	var got []samsa.Offset
 	failed := errors.New("no such driver")
@@ -190,7 +190,7 @@ func TestConsumerResumesAtStoredOffset(t *testing.T) {
 }
 
 func TestOffsetsRejectMisuseAndRewoundOffset(t *testing.T) {
-	ctx, db, client := t.Context(), openSQLite(t), brokerWithRides(t, 5)
+	ctx, db, client := t.Context(), openSQLite(t), startBrokerWithRecords(t, 5)
 	offsets := New(db, "billing")
 	process := func(*sql.Tx) error { return errors.New("must not be called") }
 
@@ -216,14 +216,14 @@ func TestOffsetsRejectMisuseAndRewoundOffset(t *testing.T) {
 }
 
 func TestRecreatedTopicGetsNewOffsets(t *testing.T) {
-	ctx, db, client := t.Context(), openSQLite(t), brokerWithRides(t, 5)
+	ctx, db, client := t.Context(), openSQLite(t), startBrokerWithRecords(t, 5)
 	offsets := New(db, "billing")
 	require.NoError(t, offsets.CreateTable(ctx))
 	old := consumeRecords(t, client, offsets, 5)
 	require.NoError(t, offsets.DoAll(ctx, old, func(*sql.Tx, []samsa.Record) error { return nil }))
 	require.NoError(t, client.DeleteTopic(ctx, "rides"))
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
-	sendRides(t, client, 2)
+	produceRecords(t, client, 2)
 	again := consumeRecords(t, client, offsets, 2)
 	require.Zero(t, again[0].Offset)
 	n := 0

@@ -15,11 +15,11 @@ import (
 // single stored offset, so processing a record skips all earlier ones.
 var ErrOutOfOrder = errors.New("sqloffsets: record is out of order")
 
-// A call represents a DoAll call in progress.
-type call struct {
-	offsets   map[samsa.StoredPartition][]samsa.Offset // offsets of its records, ascending; immutable
-	done      chan struct{}
-	overtaken error // set if a concurrent call skipped one of its records; guarded by Offsets.mu
+// A processingCall represents a DoAll call in progress.
+type processingCall struct {
+	offsets          map[samsa.StoredPartition][]samsa.Offset // offsets of its records, ascending; immutable
+	done             chan struct{}
+	skippedRecordErr error // set if a concurrent call skipped one of its records; guarded by Offsets.mu
 }
 
 // A failedRecords holds the offsets in one partition for which Do has failed.
@@ -29,26 +29,26 @@ type call struct {
 // deleted the failed records. They are therefore forgotten when a consumer restarts, is rejected
 // without having retried the first of them, and restarts again.
 type failedRecords struct {
-	offsets   []samsa.Offset // ascending
-	restarted bool           // a consumer has started since offsets[0] was last tried
-	rejected  bool           // a call has been rejected since that restart
+	offsets              []samsa.Offset // ascending
+	consumerRestarted    bool           // a consumer has started since offsets[0] was last tried
+	rejectedSinceRestart bool           // a call has been rejected since that restart
 }
 
-// recordRestart records that a consumer is starting at the stored offset of p. The caller must hold
-// o.mu.
-func (o *Offsets) recordRestart(p samsa.StoredPartition) {
-	switch f := o.failed[p]; {
+// recordConsumerRestart records that a consumer is starting at the stored offset of p. The caller
+// must hold o.mu.
+func (o *Offsets) recordConsumerRestart(p samsa.StoredPartition) {
+	switch f := o.failedByPartition[p]; {
 	case f == nil:
-	case f.rejected:
-		delete(o.failed, p)
+	case f.rejectedSinceRestart:
+		delete(o.failedByPartition, p)
 	default:
-		f.restarted = true
+		f.consumerRestarted = true
 	}
 }
 
-// firstSkipped returns the first of the ascending offsets that u would skip without c processing
-// it.
-func (c *call) firstSkipped(u offsetUpdate, offsets []samsa.Offset) (samsa.Offset, bool) {
+// firstSkippedOffset returns the first of the ascending offsets that u would skip without c
+// processing it.
+func (c *processingCall) firstSkippedOffset(u offsetUpdate, offsets []samsa.Offset) (samsa.Offset, bool) {
 	for _, at := range offsets {
 		if at >= u.after {
 			break
@@ -62,20 +62,20 @@ func (c *call) firstSkipped(u offsetUpdate, offsets []samsa.Offset) (samsa.Offse
 
 // beginCall registers a call and waits for the earlier calls for the same partitions, since those
 // may still fail. The caller must call endCall, even after an error.
-func (o *Offsets) beginCall(ctx context.Context, recs []samsa.Record) (*call, error) {
-	c := &call{offsets: make(map[samsa.StoredPartition][]samsa.Offset), done: make(chan struct{})}
+func (o *Offsets) beginCall(ctx context.Context, recs []samsa.Record) (*processingCall, error) {
+	c := &processingCall{offsets: make(map[samsa.StoredPartition][]samsa.Offset), done: make(chan struct{})}
 	for _, rec := range recs {
 		p := rec.StoredPartition()
 		c.offsets[p] = append(c.offsets[p], rec.Offset)
 	}
-	var earlier []*call
+	var earlier []*processingCall
 	o.mu.Lock()
 	for p, offsets := range c.offsets {
 		slices.Sort(offsets)
-		if offsets[len(offsets)-1] >= o.next[p] { // a call with only processed records need not wait
-			earlier = append(earlier, o.calls[p]...)
+		if offsets[len(offsets)-1] >= o.nextOffsets[p] { // a call with only processed records need not wait
+			earlier = append(earlier, o.activeCalls[p]...)
 		}
-		o.calls[p] = append(o.calls[p], c)
+		o.activeCalls[p] = append(o.activeCalls[p], c)
 	}
 	o.mu.Unlock()
 	for _, other := range earlier {
@@ -87,20 +87,20 @@ func (o *Offsets) beginCall(ctx context.Context, recs []samsa.Record) (*call, er
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return c, c.overtaken
+	return c, c.skippedRecordErr
 }
 
 // endCall unregisters a call and marks its unprocessed records as failed.
-func (o *Offsets) endCall(c *call) {
+func (o *Offsets) endCall(c *processingCall) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer close(c.done)
 	for p, offsets := range c.offsets {
-		if o.calls[p] = slices.DeleteFunc(o.calls[p], func(other *call) bool { return other == c }); len(o.calls[p]) == 0 {
-			delete(o.calls, p)
+		if o.activeCalls[p] = slices.DeleteFunc(o.activeCalls[p], func(other *processingCall) bool { return other == c }); len(o.activeCalls[p]) == 0 {
+			delete(o.activeCalls, p)
 		}
-		next, known := o.next[p]
-		f := cmp.Or(o.failed[p], new(failedRecords))
+		next, known := o.nextOffsets[p]
+		f := cmp.Or(o.failedByPartition[p], new(failedRecords))
 		stored, _ := slices.BinarySearch(f.offsets, next)
 		f.offsets = f.offsets[stored:]
 		for _, at := range offsets {
@@ -109,27 +109,27 @@ func (o *Offsets) endCall(c *call) {
 			}
 		}
 		if len(f.offsets) == 0 {
-			delete(o.failed, p)
+			delete(o.failedByPartition, p)
 			continue
 		}
 		if slices.Contains(offsets, f.offsets[0]) { // the first failed record was retried, so it still exists
-			f.restarted, f.rejected = false, false
+			f.consumerRestarted, f.rejectedSinceRestart = false, false
 		}
-		o.failed[p] = f
+		o.failedByPartition[p] = f
 	}
 }
 
-// checkOrder returns an error if one of the updates would skip a failed record.
-func (o *Offsets) checkOrder(c *call, updates []offsetUpdate) error {
+// checkNoFailedRecordSkipped returns an error if one of the updates would skip a failed record.
+func (o *Offsets) checkNoFailedRecordSkipped(c *processingCall, updates []offsetUpdate) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, u := range updates {
-		f := o.failed[u.partition]
+		f := o.failedByPartition[u.partition]
 		if f == nil {
 			continue
 		}
-		if at, ok := c.firstSkipped(u, f.offsets); ok {
-			f.rejected = f.restarted
+		if at, ok := c.firstSkippedOffset(u, f.offsets); ok {
+			f.rejectedSinceRestart = f.consumerRestarted
 			return fmt.Errorf("%w: offset %d of %v has failed, and offset %d would skip it; call Do for it again first, or restart the consumer",
 				ErrOutOfOrder, at, u.partition, u.after-1)
 		}
@@ -137,14 +137,14 @@ func (o *Offsets) checkOrder(c *call, updates []offsetUpdate) error {
 	return nil
 }
 
-// markOvertaken fails the waiting calls whose records c has just skipped.
-func (o *Offsets) markOvertaken(c *call, updates []offsetUpdate) {
+// failCallsWithSkippedRecords fails the waiting calls whose records c has just skipped.
+func (o *Offsets) failCallsWithSkippedRecords(c *processingCall, updates []offsetUpdate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, u := range updates {
-		for _, other := range o.calls[u.partition] {
-			if at, ok := c.firstSkipped(u, other.offsets[u.partition]); ok {
-				other.overtaken = fmt.Errorf("%w: offset %d of %v was skipped by a concurrent call for offset %d; process a partition's records one after another",
+		for _, other := range o.activeCalls[u.partition] {
+			if at, ok := c.firstSkippedOffset(u, other.offsets[u.partition]); ok {
+				other.skippedRecordErr = fmt.Errorf("%w: offset %d of %v was skipped by a concurrent call for offset %d; process a partition's records one after another",
 					ErrOutOfOrder, at, u.partition, u.after-1)
 			}
 		}

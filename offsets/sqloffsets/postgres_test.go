@@ -89,7 +89,7 @@ func serverCommand(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	return c
 }
 
-func TestCompetingOwnersOnPostgres(t *testing.T) {
+func TestCompetingConsumersProcessExactlyOnceOnPostgres(t *testing.T) {
 	for _, level := range []string{"read committed", "serializable"} {
 		t.Run(level, func(t *testing.T) {
 			db := startPostgres(t)
@@ -97,7 +97,7 @@ func TestCompetingOwnersOnPostgres(t *testing.T) {
 			require.NoError(t, err)
 			db.SetMaxIdleConns(0) // close idle connections, which keep the old isolation level
 			db.SetMaxIdleConns(3)
-			testCompetingOwners(t, db, "bigserial PRIMARY KEY")
+			testCompetingConsumers(t, db, "bigserial PRIMARY KEY")
 		})
 	}
 }

@@ -21,14 +21,14 @@ const Schema = `CREATE TABLE IF NOT EXISTS samsa_offsets (
 	PRIMARY KEY (grp, topic_id, part)
 )`
 
-// maxGroupBytes is the width of the column grp. Some databases would silently truncate a longer
+// maxGroupNameBytes is the width of the column grp. Some databases would silently truncate a longer
 // name.
-const maxGroupBytes = 249
+const maxGroupNameBytes = 249
 
 const (
-	selectRows = `SELECT topic_id, part, next FROM samsa_offsets WHERE grp = $1`
-	insertRow  = `INSERT INTO samsa_offsets (grp, topic, topic_id, part, next) VALUES ($1, $2, $3, $4, $5)`
-	updateRow  = `UPDATE samsa_offsets SET next = $1 WHERE grp = $2 AND topic_id = $3 AND part = $4 AND next = $5`
+	selectOffsetsSQL = `SELECT topic_id, part, next FROM samsa_offsets WHERE grp = $1`
+	insertOffsetSQL  = `INSERT INTO samsa_offsets (grp, topic, topic_id, part, next) VALUES ($1, $2, $3, $4, $5)`
+	updateOffsetSQL  = `UPDATE samsa_offsets SET next = $1 WHERE grp = $2 AND topic_id = $3 AND part = $4 AND next = $5`
 )
 
 // CreateTable creates the table samsa_offsets if it does not exist. Several processes may call it
@@ -48,8 +48,8 @@ func (o *Offsets) CreateTable(ctx context.Context) error {
 // implements [samsa.ExternalOffsets], and is normally called only by the consumer. The group must
 // be the one passed to [New].
 func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.StoredPartition) ([]samsa.Offset, error) {
-	if n := max(len(group), len(o.group)); n > maxGroupBytes {
-		return nil, fmt.Errorf("sqloffsets: the group's name has %d bytes; the limit is %d", n, maxGroupBytes)
+	if n := max(len(group), len(o.group)); n > maxGroupNameBytes {
+		return nil, fmt.Errorf("sqloffsets: the group's name has %d bytes; the limit is %d", n, maxGroupNameBytes)
 	}
 	if group != o.group {
 		return nil, fmt.Errorf("sqloffsets: these are the offsets of group %q, and the consumer's group is %q", o.group, group)
@@ -67,8 +67,8 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 			list[i] = -1
 			continue
 		}
-		list[i], o.next[p] = at, at
-		o.recordRestart(p)
+		list[i], o.nextOffsets[p] = at, at
+		o.recordConsumerRestart(p)
 	}
 	return list, nil
 }
@@ -82,7 +82,7 @@ func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartiti
 	if _, err := o.Next(ctx, group, nil); err != nil {
 		return 0, err
 	}
-	_, insertErr := o.db.ExecContext(ctx, o.rebind(insertRow), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
+	_, insertErr := o.db.ExecContext(ctx, o.rewritePlaceholders(insertOffsetSQL), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {
 	case err != nil:
@@ -106,12 +106,12 @@ func rowKeyOf(p samsa.StoredPartition) rowKey { return rowKey{p.TopicID, int64(p
 // readOffsets reads all of the group's offsets. If the query fails with $1 placeholders, it retries
 // with ? and remembers if that works.
 func (o *Offsets) readOffsets(ctx context.Context) (map[rowKey]samsa.Offset, error) {
-	rows, err := o.db.QueryContext(ctx, o.rebind(selectRows), o.group)
-	if err != nil && ctx.Err() == nil && !o.usesQuestionMarks() {
+	rows, err := o.db.QueryContext(ctx, o.rewritePlaceholders(selectOffsetsSQL), o.group)
+	if err != nil && ctx.Err() == nil && !o.usesQuestionMarkPlaceholders() {
 		var retryErr error
-		if rows, retryErr = o.db.QueryContext(ctx, toQuestionMarks(selectRows), o.group); retryErr == nil {
+		if rows, retryErr = o.db.QueryContext(ctx, toQuestionMarkPlaceholders(selectOffsetsSQL), o.group); retryErr == nil {
 			o.mu.Lock()
-			o.questionMarks = true
+			o.questionMarkPlaceholders = true
 			o.mu.Unlock()
 			err = nil
 		}
@@ -154,7 +154,7 @@ func (o *Offsets) refreshOffsets(ctx context.Context, updates []offsetUpdate) (b
 		case at < u.before:
 			return false, fmt.Errorf("%w: that of %v was %d, and is %d", ErrMovedBack, u.partition, u.before, at)
 		case at > u.before:
-			o.next[u.partition], advanced = at, true
+			o.nextOffsets[u.partition], advanced = at, true
 		}
 	}
 	return advanced, nil
@@ -162,7 +162,7 @@ func (o *Offsets) refreshOffsets(ctx context.Context, updates []offsetUpdate) (b
 
 // applyUpdate executes an update and reports whether the row had the expected offset.
 func (o *Offsets) applyUpdate(ctx context.Context, tx *sql.Tx, u offsetUpdate) (bool, error) {
-	res, err := tx.ExecContext(ctx, o.rebind(updateRow), int64(u.after), o.group, u.partition.TopicID, int64(u.partition.Partition), int64(u.before))
+	res, err := tx.ExecContext(ctx, o.rewritePlaceholders(updateOffsetSQL), int64(u.after), o.group, u.partition.TopicID, int64(u.partition.Partition), int64(u.before))
 	if err != nil {
 		return false, err
 	}
@@ -170,22 +170,23 @@ func (o *Offsets) applyUpdate(ctx context.Context, tx *sql.Tx, u offsetUpdate) (
 	return n == 1, err
 }
 
-func (o *Offsets) usesQuestionMarks() bool {
+func (o *Offsets) usesQuestionMarkPlaceholders() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.questionMarks
+	return o.questionMarkPlaceholders
 }
 
-// rebind rewrites a statement for the driver's placeholder style.
-func (o *Offsets) rebind(statement string) string {
-	if o.usesQuestionMarks() {
-		return toQuestionMarks(statement)
+// rewritePlaceholders rewrites a statement for the driver's placeholder style.
+func (o *Offsets) rewritePlaceholders(statement string) string {
+	if o.usesQuestionMarkPlaceholders() {
+		return toQuestionMarkPlaceholders(statement)
 	}
 	return statement
 }
 
-// toQuestionMarks replaces the placeholders $1 to $5 with ?. They must appear in ascending order.
-func toQuestionMarks(statement string) string {
+// toQuestionMarkPlaceholders replaces the placeholders $1 to $5 with ?. They must appear in
+// ascending order.
+func toQuestionMarkPlaceholders(statement string) string {
 	for _, n := range "12345" {
 		statement = strings.Replace(statement, "$"+string(n), "?", 1)
 	}

@@ -17,108 +17,109 @@ import (
 // An attemptResult is the outcome of one attempt. It must be computed without holding runner.mu,
 // because doing so calls application code.
 type attemptResult struct {
-	failed    bool
-	errText   string        // error message, truncated to fit in a dead letter
-	reason    Reason        // why the failure is permanent; empty if a retry may succeed
-	postponed bool          // the attempt does not count toward Config.Attempts
-	wait      time.Duration // delay before the next attempt
+	failed           bool
+	errText          string        // error message, truncated to fit in a dead letter
+	deadLetterReason Reason        // why the failure is permanent; empty if a retry may succeed
+	postponed        bool          // the attempt does not count toward Config.Attempts
+	retryDelay       time.Duration // delay before the next attempt
 
-	forwarded bool // the dead letter was moved to a forward topic; no handler was called
+	forwardedToOtherMember bool // the dead letter was moved to a forward topic; no handler was called
 }
 
-// notStarted is the result of an attempt that was canceled while waiting at the gate.
-var notStarted = attemptResult{failed: true, postponed: true}
+// resultNotStarted is the result of an attempt that was canceled while waiting for the isolation
+// lock.
+var resultNotStarted = attemptResult{failed: true, postponed: true}
 
 const (
-	maxStagger        = 10 * time.Second // maximum random delay in runIsolated
-	fastLetterRetries = 5                // failed dead-letter writes before exponential backoff starts
+	maxIsolationJitter            = 10 * time.Second // maximum random delay in runCrashSuspectAlone
+	deadLetterWritesBeforeBackoff = 5                // failed dead-letter writes before exponential backoff starts
 )
 
-// resultOf converts the error of an attempt into its result.
-func (r *runner) resultOf(it *window.Item, err error) attemptResult {
+// attemptResultFromError converts the error of an attempt into its result.
+func (r *runner) attemptResultFromError(it *window.Item, err error) attemptResult {
 	if err == nil {
 		return attemptResult{}
 	}
-	res := attemptResult{failed: true, errText: errorText(err)}
+	res := attemptResult{failed: true, errText: truncatedErrorText(err)}
 	var permanent *permanentError
 	var postponed *postponedError
 	switch {
 	case errors.As(err, &permanent):
-		res.reason = permanent.reason
+		res.deadLetterReason = permanent.reason
 	case errors.As(err, &postponed):
-		res.postponed, res.wait = true, postponed.wait
+		res.postponed, res.retryDelay = true, postponed.wait
 		return res
 	}
-	res.wait = r.cfg.Backoff(it.Attempt)
+	res.retryDelay = r.cfg.Backoff(it.Attempt)
 	return res
 }
 
-// runAttempt waits until the gate admits an attempt, then runs it.
-func (r *runner) runAttempt(s *partitionState, it *window.Item) {
+// admitAndRunAttempt acquires the isolation lock and runs an attempt.
+func (r *runner) admitAndRunAttempt(s *partitionState, it *window.Item) {
 	if it.Alone {
-		r.runIsolated(s, it)
+		r.runCrashSuspectAlone(s, it)
 		return
 	}
-	generation, ok := r.gate.enter(s.admitCtx)
+	generation, ok := r.isolationLock.lockShared(s.attemptStartCtx)
 	if !ok {
-		r.finishAttempt(s, it, notStarted)
+		r.finishAttempt(s, it, resultNotStarted)
 		return
 	}
-	defer r.gate.leave(generation)
-	r.attempt(s, it)
+	defer r.isolationLock.unlockShared(generation)
+	r.runAttempt(s, it)
 }
 
-// runIsolated runs a crash suspect while no other handler of the client runs. The attempt is
-// committed first, so that it counts if the process crashes. Its result is committed before any
+// runCrashSuspectAlone runs a crash suspect while no other handler of the client runs. The attempt
+// is committed first, so that it counts if the process crashes. Its result is committed before any
 // other handler can crash the process.
-func (r *runner) runIsolated(s *partitionState, it *window.Item) {
-	release := r.gate.isolate(s.admitCtx)
+func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) {
+	release := r.isolationLock.lockExclusive(s.attemptStartCtx)
 	defer release()
 	defer context.AfterFunc(s.ctx, release)() // release even if the handler ignores its context
-	if it.Attempt > 1 && r.staggered.CompareAndSwap(false, true) {
-		// Other clients in this process have their own gates. A random delay keeps their suspects
-		// from overlapping with this one after every restart.
+	if it.Attempt > 1 && r.isolationJitterApplied.CompareAndSwap(false, true) {
+		// Other clients in this process have their own isolation locks. A random delay keeps their
+		// crash suspects from overlapping with this one after every restart.
 		select {
-		case <-time.After(1 + rand.N(maxStagger)):
-		case <-s.admitCtx.Done():
+		case <-time.After(1 + rand.N(maxIsolationJitter)):
+		case <-s.attemptStartCtx.Done():
 		}
 	}
-	if s.admitCtx.Err() != nil {
-		r.finishAttempt(s, it, notStarted)
+	if s.attemptStartCtx.Err() != nil {
+		r.finishAttempt(s, it, resultNotStarted)
 		return
 	}
 	commit := func() {
-		if err := r.commit(s.ctx, s); err != nil {
+		if err := r.commitPositions(s.ctx, s); err != nil {
 			r.cfg.Logger.Debug("commit of an isolated attempt failed", "topic", s.tp.Topic, "partition", s.tp.Partition, "error", err)
 		}
 	}
 	r.mu.Lock()
-	s.window.CountAttempt(it, true)
+	s.window.SetAttemptCountsOnCrash(it, true)
 	r.mu.Unlock()
 	commit()
 	defer commit()
-	r.attempt(s, it)
+	r.runAttempt(s, it)
 }
 
-// attempt makes one attempt for a record and records its result, even if the handler calls
+// runAttempt makes one attempt for a record and records its result, even if the handler calls
 // runtime.Goexit.
-func (r *runner) attempt(s *partitionState, it *window.Item) {
-	if r.needsForwarding(s, it) {
-		r.finishAttempt(s, it, r.forward(s, it))
+func (r *runner) runAttempt(s *partitionState, it *window.Item) {
+	if r.needsForwardingToOtherMember(s, it) {
+		r.finishAttempt(s, it, r.forwardDeadLetter(s, it))
 		return
 	}
 	r.mu.Lock()
 	crashed := s.window.Crashed(it)
 	r.mu.Unlock()
 	if crashed {
-		r.finishAttempt(s, it, r.resultOf(it, errCrashed))
+		r.finishAttempt(s, it, r.attemptResultFromError(it, errCrashed))
 		return
 	}
 	var res attemptResult
 	returned := false
 	defer func() {
 		if !returned {
-			res = r.resultOf(it, errGoexit)
+			res = r.attemptResultFromError(it, errGoexit)
 		}
 		r.finishAttempt(s, it, res)
 	}()
@@ -131,14 +132,14 @@ func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptRes
 	defer func() {
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
-			res = r.resultOf(it, err)
+			res = r.attemptResultFromError(it, err)
 			r.cfg.Logger.Warn("handler panicked", "topic", it.Record.Topic, "partition", it.Record.Partition, "offset", it.Record.Offset,
 				"error", err, "stack", string(debug.Stack()))
 		}
 	}()
 	defer s.counters.startTimer()()
-	ctx := context.WithValue(s.ctx, currentKey{}, &currentAttempt{it.Record, it.Attempt})
-	return r.resultOf(it, r.handler(ctx, it.Record))
+	ctx := context.WithValue(s.ctx, attemptContextKey{}, &currentAttempt{it.Record, it.Attempt})
+	return r.attemptResultFromError(it, r.handler(ctx, it.Record))
 }
 
 // finishAttempt applies the result of an attempt: it writes a dead letter if one is due, updates
@@ -151,52 +152,52 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	defer r.mu.Unlock()
 	now := time.Now()
 	counted := outcomePostponed
-	writeFailures := s.letterWriteFailures[it]
-	delete(s.letterWriteFailures, it)
+	writeFailures := s.deadLetterWriteFailures[it]
+	delete(s.deadLetterWriteFailures, it)
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
-		if source := r.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.isRequeue {
-			source.window.KeySucceeded(it.Record.Key)
+		if source := r.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.isRequeueTopic {
+			source.window.ClearKeyFailure(it.Record.Key)
 		}
 		counted = outcomeHandled
 	case written:
-		s.window.DeadLettered(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)
+		s.window.MarkDeadLettered(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)
 		counted = outcomeDeadLettered
 	case letter == nil && s.ctx.Err() != nil: // the handler was canceled
 		s.window.Postponed(now, it, 0)
 	case letter != nil:
-		s.letterWriteFailures[it] = writeFailures + 1
-		if writeFailures >= fastLetterRetries {
-			res.wait = max(res.wait, defaultBackoff(writeFailures-fastLetterRetries+2))
+		s.deadLetterWriteFailures[it] = writeFailures + 1
+		if writeFailures >= deadLetterWritesBeforeBackoff {
+			res.retryDelay = max(res.retryDelay, defaultBackoff(writeFailures-deadLetterWritesBeforeBackoff+2))
 		}
-		s.window.Postponed(now, it, res.wait)
+		s.window.Postponed(now, it, res.retryDelay)
 	case res.postponed:
-		s.window.Postponed(now, it, res.wait)
+		s.window.Postponed(now, it, res.retryDelay)
 	default:
-		s.window.Failed(now, it, res.wait)
+		s.window.Failed(now, it, res.retryDelay)
 		counted = outcomeRetried
 	}
 	if !res.failed || written {
-		r.chargeBytes(s, -it.Bytes)
+		r.addMemoryUsage(s, -it.Bytes)
 	}
-	if s.dropped && counted != outcomeDeadLettered { // the partition's new owner will get the record
+	if s.noLongerAssigned && counted != outcomeDeadLettered { // the partition's new owner will get the record
 		counted = outcomePostponed
 	}
-	if !res.forwarded {
+	if !res.forwardedToOtherMember {
 		s.counters.add(counted)
 	}
-	r.running--
+	r.runningAttempts--
 	if r.runningByPartition[s.tp]--; r.runningByPartition[s.tp] == 0 {
 		delete(r.runningByPartition, s.tp)
 	}
 	if next := r.partitions[s.tp]; next != nil && next != s && next.staleHandlers > 0 {
 		next.staleHandlers--
-		r.enqueue(next)
+		r.enqueuePartition(next)
 	}
-	r.updatePause(s)
-	r.enqueue(s)
-	r.dispatch()
+	r.pauseOrResumePartition(s)
+	r.enqueuePartition(s)
+	r.dispatchToWorkers()
 	r.attemptEnded.Broadcast()
 }
 
@@ -205,10 +206,10 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptResult) *Letter {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !res.failed || res.postponed || s.dropped || s.ctx.Err() != nil || res.reason == "" && !s.window.Exhausted(it) {
+	if !res.failed || res.postponed || s.noLongerAssigned || s.ctx.Err() != nil || res.deadLetterReason == "" && !s.window.AttemptsExhausted(it) {
 		return nil
 	}
-	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.reason, ReasonAttempts), Error: res.errText, Returns: it.Returns}
+	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.deadLetterReason, ReasonAttempts), Error: res.errText, Returns: it.Returns}
 	if l.Reason == ReasonCrash {
 		l.Attempts-- // the current attempt never called the handler
 	}
@@ -217,17 +218,17 @@ func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptRe
 
 // writeDeadLetter gives l a unique ID, appends it to the dead-letter topic and logs the outcome.
 func (r *runner) writeDeadLetter(s *partitionState, l *Letter) error {
-	ctx, cancel := context.WithTimeout(s.ctx, letterTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
-	topic := r.cfg.Group + deadSuffix
-	err := r.letterIDs.reserve(ctx, l)
+	topic := r.cfg.Group + deadLetterTopicSuffix
+	err := r.deadLetterIDs.reserveUniqueID(ctx, l)
 	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator deleted the topic
 		if err = createTopic(ctx, r.client, r.cfg.Group, topic); err == nil {
-			err = r.letterIDs.reserve(ctx, l)
+			err = r.deadLetterIDs.reserveUniqueID(ctx, l)
 		}
 	}
 	if err == nil {
-		err = r.appendLetter(s.ctx, topic, l)
+		err = r.appendDeadLetter(s.ctx, topic, l)
 	}
 	attrs := []any{
 		"group", r.cfg.Group, "topic", l.Record.Topic, "partition", l.Record.Partition, "offset", l.Record.Offset,
@@ -245,14 +246,14 @@ func (r *runner) writeDeadLetter(s *partitionState, l *Letter) error {
 	return nil
 }
 
-// appendLetter appends a dead letter to the group's dead-letter topic or to a requeue topic.
-func (r *runner) appendLetter(ctx context.Context, topic string, l *Letter) error {
+// appendDeadLetter appends a dead letter to the group's dead-letter topic or to a requeue topic.
+func (r *runner) appendDeadLetter(ctx context.Context, topic string, l *Letter) error {
 	rec := l.encode(r.cfg.Group)
 	rec.Topic = topic
-	alterCtx, cancel := context.WithTimeout(ctx, letterTimeout)
+	alterCtx, cancel := context.WithTimeout(ctx, deadLetterWriteTimeout)
 	defer cancel()
-	return growIfTooLarge(alterCtx, r.client, topic, func() error {
-		_, err := r.letterProducer.Send(ctx, rec)
+	return sendRaisingBatchLimit(alterCtx, r.client, topic, func() error {
+		_, err := r.deadLetterProducer.Send(ctx, rec)
 		return err
 	})
 }

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	auditInterval   = 10 * time.Second // also the timeout for auditing one partition
-	handoverTimeout = time.Second      // timeout for auditing revoked partitions
+	maintenanceInterval   = 10 * time.Second // also the timeout of one maintainPartition call
+	revokedCleanupTimeout = time.Second      // timeout of cleanUpRevokedPartitions
 )
 
-// auditLoop does the background work that no record triggers: it looks for new forward topics,
-// trims requeue topics and detects expired records. It runs periodically and after each assignment
-// until ctx is done, and makes no requests for idle partitions.
-func (r *runner) auditLoop(ctx context.Context) {
-	ticker := time.NewTicker(auditInterval)
+// maintenanceLoop does the background work that no record triggers: it checks for new forward
+// topics, trims requeue topics and detects expired records. It runs periodically and after each
+// assignment until ctx is done, and makes no requests for idle partitions.
+func (r *runner) maintenanceLoop(ctx context.Context) {
+	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
 			r.resubscribeIfNeeded()
-		case <-r.auditNow:
+		case <-r.maintenanceTrigger:
 		case <-ctx.Done():
 			return
 		}
@@ -33,7 +33,7 @@ func (r *runner) auditLoop(ctx context.Context) {
 		states := slices.Collect(maps.Values(r.partitions))
 		r.mu.Unlock()
 		for _, s := range states {
-			r.audit(ctx, s)
+			r.maintainPartition(ctx, s)
 		}
 	}
 }
@@ -42,18 +42,18 @@ func (r *runner) partitionHandle(s *partitionState) *samsa.Partition {
 	return r.client.Topic(s.tp.Topic).Partition(s.tp.Partition)
 }
 
-// audit trims a requeue topic and reports the open records that have been deleted from their
-// partition. After an error, the next audit tries again.
-func (r *runner) audit(ctx context.Context, s *partitionState) {
-	ctx, cancel := context.WithTimeout(ctx, auditInterval)
+// maintainPartition trims a requeue topic and reports the unfinished records that have been deleted
+// from their partition. After an error, the next call tries again.
+func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
+	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
 	defer cancel()
-	if s.isRequeue {
-		r.trimRequeue(ctx, s)
+	if s.isRequeueTopic {
+		r.trimRequeueTopic(ctx, s)
 	}
 	r.mu.Lock()
-	unread, inherited := s.window.FirstUnread()
+	unread, inherited := s.window.FirstUnreadInheritedOffset()
 	inherited = inherited && !s.paused // if paused, the record may be in the consumer's buffer
-	needed := inherited || !s.window.Due().IsZero() || s.window.Isolating()
+	needed := inherited || !s.window.Due().IsZero() || s.window.IsolatingCrashSuspects()
 	r.mu.Unlock()
 	if !needed {
 		return
@@ -72,41 +72,41 @@ func (r *runner) audit(ctx context.Context, s *partitionState) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.dropped {
+	if s.noLongerAssigned {
 		return
 	}
-	s.window.LimitSuspects(info.HighWatermark)
-	r.reportExpired(s, s.window.Expire(unread))
-	overtaken := slices.DeleteFunc(s.window.Offsets(), func(at samsa.Offset) bool { return at < s.warnedBelow || at >= info.Start })
+	s.window.LimitCrashSuspects(info.HighWatermark)
+	r.reportExpiredRecords(s, s.window.DropInheritedBefore(unread))
+	overtaken := slices.DeleteFunc(s.window.UnfinishedOffsets(), func(at samsa.Offset) bool { return at < s.retentionWarnedOffset || at >= info.Start })
 	if n := len(overtaken); n > 0 {
-		s.warnedBelow = overtaken[n-1] + 1
+		s.retentionWarnedOffset = overtaken[n-1] + 1
 		r.cfg.Logger.Warn("retention overtook open records; their attempts continue until the next restart or rebalance",
 			"topic", s.tp.Topic, "partition", s.tp.Partition, "records", n, "offsets", overtaken, "group", r.cfg.Group)
 	}
 }
 
-// auditRevoked trims revoked requeue topics. It also reports the open records of deleted topics,
-// because those have no next owner to report them.
-func (r *runner) auditRevoked(states []*partitionState) {
-	ctx, cancel := context.WithTimeout(context.Background(), handoverTimeout)
+// cleanUpRevokedPartitions trims revoked requeue topics. It also reports the unfinished records of
+// deleted topics, because those have no next owner to report them.
+func (r *runner) cleanUpRevokedPartitions(states []*partitionState) {
+	ctx, cancel := context.WithTimeout(context.Background(), revokedCleanupTimeout)
 	defer cancel()
 	for _, s := range states {
-		if s.isRequeue {
-			r.trimRequeue(ctx, s)
+		if s.isRequeueTopic {
+			r.trimRequeueTopic(ctx, s)
 		}
 		r.mu.Lock()
-		open, topicID := s.window.Offsets(), s.topicID
+		open, topicID := s.window.UnfinishedOffsets(), s.topicID
 		r.mu.Unlock()
-		if len(open) > 0 && wasDeleted(ctx, r.partitionHandle(s), topicID, open[0]) {
-			r.reportExpired(s, open)
+		if len(open) > 0 && topicWasDeleted(ctx, r.partitionHandle(s), topicID, open[0]) {
+			r.reportExpiredRecords(s, open)
 		}
 	}
 }
 
-// wasDeleted reports whether the topic with the given ID, from which the offset read was consumed,
-// is known to have been deleted. Another topic may have the same name by now.
-func wasDeleted(ctx context.Context, p *samsa.Partition, topicID string, read samsa.Offset) bool {
-	info, err := awaitOffsets(ctx, p)
+// topicWasDeleted reports whether the topic with the given ID, from which the offset read was
+// consumed, is known to have been deleted. Another topic may have the same name by now.
+func topicWasDeleted(ctx context.Context, p *samsa.Partition, topicID string, read samsa.Offset) bool {
+	info, err := awaitHighWatermark(ctx, p)
 	if err == nil && info.HighWatermark <= read {
 		return true
 	}
@@ -120,8 +120,9 @@ func wasDeleted(ctx context.Context, p *samsa.Partition, topicID string, read sa
 	return errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition)
 }
 
-// reportExpired logs and counts open records that can no longer be passed to any handler.
-func (r *runner) reportExpired(s *partitionState, offsets []samsa.Offset) {
+// reportExpiredRecords logs and counts unfinished records that can no longer be passed to any
+// handler.
+func (r *runner) reportExpiredRecords(s *partitionState, offsets []samsa.Offset) {
 	if len(offsets) == 0 {
 		return
 	}

@@ -11,16 +11,16 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-func postpone(context.Context, samsa.Record) error { return handle.Later(time.Hour, nil) }
+func postponingHandler(context.Context, samsa.Record) error { return handle.Later(time.Hour, nil) }
 
-func TestExpiredOpenRecordsAreReportedOnce(t *testing.T) {
+func TestUnfinishedRecordsDeletedByRetentionAreReportedOnce(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "a")
 		f.send("orders", "b")
-		cfg := mailConfig("orders")
+		cfg := mailGroupConfig("orders")
 		cfg.Stats = new(handle.Stats)
-		f.run(cfg, postpone)
-		stop := f.start(cfg, postpone)
+		f.runHandlersBriefly(cfg, postponingHandler)
+		stop := f.startHandlers(cfg, postponingHandler)
 		time.Sleep(time.Minute)
 		f.requireLogged(0, "level=")
 		_, err := f.client.Topic("orders").Partition(0).DeleteBefore(f.Context(), -1)
@@ -30,20 +30,20 @@ func TestExpiredOpenRecordsAreReportedOnce(t *testing.T) {
 		f.requireLogged(1, `level=WARN msg="retention overtook open records`)
 		f.requireLogged(0, "level=ERROR")
 		for range 2 {
-			f.run(cfg, noopHandler)
+			f.runHandlersBriefly(cfg, noopHandler)
 			f.requireLogged(1, `level=ERROR msg="open records expired" topic=orders partition=0 records=2 offsets="[0 1]"`)
 		}
 		require.EqualValues(f, 2, cfg.Stats.Topics()[1].Expired)
 	})
 }
 
-func TestOpenRecordsOfDeletedTopicAreReported(t *testing.T) {
+func TestUnfinishedRecordsOfDeletedTopicAreReported(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "a")
 		f.send("refunds", "b")
-		f.start(mailConfig("orders", "refunds"), postpone)
+		f.startHandlers(mailGroupConfig("orders", "refunds"), postponingHandler)
 		time.Sleep(time.Second)
-		f.recreate("orders")
+		f.recreateTopic("orders")
 		f.send("orders", "c")
 		require.NoError(f, f.client.DeleteTopic(f.Context(), "refunds"))
 		time.Sleep(time.Minute)

@@ -12,10 +12,10 @@ import (
 )
 
 // The records decompress to 128 MiB. They first wait for a worker and then for a retry.
-func TestOpenRecordsStayWithinMemoryBudget(t *testing.T) {
+func TestUnfinishedRecordsStayWithinMemoryBudget(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		const partitions, films = 8, 128
-		f.create(samsa.TopicConfig{Name: "films", Partitions: partitions, MaxBatchBytes: 2 << 20})
+		f.createTopics(samsa.TopicConfig{Name: "films", Partitions: partitions, MaxBatchBytes: 2 << 20})
 		p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, Compression: samsa.LZ4})
 		require.NoError(f, err)
 		film := make([]byte, 1<<20)
@@ -23,12 +23,12 @@ func TestOpenRecordsStayWithinMemoryBudget(t *testing.T) {
 			_, err := p.Send(f.Context(), samsa.Record{Topic: "films", Partition: i % partitions, Value: film})
 			require.NoError(f, err)
 		}
-		cfg, begun := mailConfig("films", "orders"), time.Now()
+		cfg, begun := mailGroupConfig("films", "orders"), time.Now()
 		cfg.Workers, cfg.Stats = 2, new(handle.Stats)
-		f.start(cfg, func(ctx context.Context, rec samsa.Record) error {
+		f.startHandlers(cfg, func(ctx context.Context, rec samsa.Record) error {
 			time.Sleep(time.Until(begun.Add(10 * time.Second)))
 			if rec.Topic == "orders" {
-				return f.accept("")(ctx, rec)
+				return f.recordingHandler("")(ctx, rec)
 			}
 			if time.Since(begun) < 20*time.Second {
 				return handle.Later(15*time.Second, nil)

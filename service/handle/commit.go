@@ -21,7 +21,7 @@ func (r *runner) commitLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := r.commit(ctx); err != nil && ctx.Err() == nil {
+		if err := r.commitPositions(ctx); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Debug("commit failed", "group", r.cfg.Group, "error", err)
 		}
 	}
@@ -29,15 +29,15 @@ func (r *runner) commitLoop(ctx context.Context) {
 
 // A pendingCommit is a position to commit, together with the window version that it reflects.
 type pendingCommit struct {
-	state    *partitionState
-	position samsa.Position
-	version  int
+	partition       *partitionState
+	position        samsa.Position
+	positionVersion int
 }
 
-// commit commits the changed positions of the given partitions, or of all partitions if none are
-// given. It reads the positions only after acquiring commitLock, so an older position never
-// overwrites a newer one.
-func (r *runner) commit(ctx context.Context, states ...*partitionState) error {
+// commitPositions commits the changed positions of the given partitions, or of all partitions if
+// none are given. It reads the positions only after acquiring commitLock, so an older position
+// never overwrites a newer one.
+func (r *runner) commitPositions(ctx context.Context, states ...*partitionState) error {
 	r.commitLock <- struct{}{}
 	defer func() { <-r.commitLock }()
 	pending := r.pendingCommits(states)
@@ -75,7 +75,7 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 	}
 	now := time.Now()
 	for _, s := range states {
-		if s.dropped || s.committedVersion == s.window.Version() {
+		if s.noLongerAssigned || s.committedPositionVersion == s.window.Version() {
 			continue
 		}
 		if pos := s.window.Position(now); pos.Offset >= 0 {
@@ -83,7 +83,7 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 		}
 	}
 	slices.SortFunc(pending, func(a, b pendingCommit) int {
-		return cmp.Or(strings.Compare(a.state.tp.Topic, b.state.tp.Topic), cmp.Compare(a.state.tp.Partition, b.state.tp.Partition))
+		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
 	return pending
 }
@@ -102,10 +102,10 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 	switch {
 	case err == nil:
 		for _, d := range pending {
-			d.state.committedVersion, d.state.committedOffset = d.version, d.position.Offset
+			d.partition.committedPositionVersion, d.partition.committedOffset = d.positionVersion, d.position.Offset
 		}
 	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned):
-		r.dropPartition(pending[0].state)
+		r.dropPartition(pending[0].partition)
 	}
 	return err
 }

@@ -37,14 +37,14 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
 		s := r.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
-		s.window.Take(s.wakeAt, 0, 0, &window.Item{})
+		s.window.Take(s.retryWakeupAt, 0, 0, &window.Item{})
 		states = append(states, s)
 	}
-	require.ErrorIs(t, r.commit(ctx), samsa.ErrNotAssigned)
-	require.True(t, states[0].dropped)
+	require.ErrorIs(t, r.commitPositions(ctx), samsa.ErrNotAssigned)
+	require.True(t, states[0].noLongerAssigned)
 	require.ErrorIs(t, states[0].ctx.Err(), context.Canceled)
-	require.False(t, states[1].dropped)
-	require.NoError(t, r.commit(ctx))
+	require.False(t, states[1].noLongerAssigned)
+	require.NoError(t, r.commitPositions(ctx))
 	got, err := r.consumer.Committed(ctx)
 	require.NoError(t, err)
 	require.EqualValues(t, 0, got[0].Offset)

@@ -37,8 +37,8 @@ type Config struct {
 	// attempts, the delays add up to 21 minutes.
 	Backoff func(attempt int) time.Duration
 
-	// Grace is how long running handlers may continue after Run is told to stop or their partition
-	// is revoked. Their contexts are then canceled. Grace must be shorter than
+	// Grace is how long running handlers may continue after the context of Run is done or their
+	// partition is revoked. Their contexts are then canceled. Grace must be shorter than
 	// Consumer.RebalanceTimeout.
 	//
 	// Zero means 10 s.
@@ -74,12 +74,12 @@ func (c Config) withDefaults() (Config, error) {
 	check(c.Group == "", "Group is missing")
 	check(len(c.Topics) == 0, "Topics are missing")
 	if c.Group != "" {
-		errs = append(errs, checkName("Group", c.Group, againSuffix))
+		errs = append(errs, checkTopicName("Group", c.Group, requeueTopicSuffix))
 	}
 	c.Topics = slices.Clone(c.Topics)
 	for _, topic := range c.Topics {
-		errs = append(errs, checkName("topic", topic, ""))
-		check(topic == c.Group+deadSuffix || topic == c.Group+againSuffix,
+		errs = append(errs, checkTopicName("topic", topic, ""))
+		check(topic == c.Group+deadLetterTopicSuffix || topic == c.Group+requeueTopicSuffix,
 			"Topics has %q, which belongs to this group's dead letters; read them with another group", topic)
 	}
 	check(c.Workers < 0, "Workers is %d; give 1 or more, or 0 for 16", c.Workers)

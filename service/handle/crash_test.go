@@ -15,7 +15,7 @@ import (
 // One order crashes the process on every attempt, while slower handlers for another topic and
 // another group would be running. With Attempts set to 1, a single wrongly counted crash would
 // produce a dead letter.
-func TestCrashCountsOnlyAgainstCrashingRecord(t *testing.T) {
+func TestProcessCrashCountsAsAttemptOnlyForRecordThatCausedIt(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "poison")
 		f.send("refunds", "healthy")
@@ -32,8 +32,8 @@ func TestCrashCountsOnlyAgainstCrashingRecord(t *testing.T) {
 				time.Sleep(200 * time.Millisecond)
 				return nil
 			}
-			stopMail := f.start(handle.Config{Group: "mail", Topics: []string{"orders", "refunds"}, Attempts: 1}, fn)
-			stopTax := f.start(handle.Config{Group: "tax", Topics: []string{"refunds"}, Attempts: 1}, fn)
+			stopMail := f.startHandlers(handle.Config{Group: "mail", Topics: []string{"orders", "refunds"}, Attempts: 1}, fn)
+			stopTax := f.startHandlers(handle.Config{Group: "tax", Topics: []string{"refunds"}, Attempts: 1}, fn)
 			select {
 			case <-crash:
 				crashes++
@@ -69,7 +69,7 @@ func TestCrashingRecordBecomesDeadLetter(t *testing.T) {
 		crashes := 0
 		for died := true; died; {
 			died = false
-			m := &member{done: make(chan error, 1)}
+			m := &groupMember{done: make(chan error, 1)}
 			process, end := context.WithCancel(ctx)
 			d := &eventLog{}
 			go func() {
@@ -105,7 +105,7 @@ func TestCrashingRecordBecomesDeadLetter(t *testing.T) {
 		}
 		require.Equal(t, 3+2, crashes)
 		require.Len(t, handled, 49)
-		letters := listLetters(t, ctx, client)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, handle.ReasonCrash, letters[0].Reason)
 		require.Equal(t, 2, letters[0].Attempts)

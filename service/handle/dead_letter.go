@@ -38,11 +38,12 @@ type Letter struct {
 	Variant int
 }
 
-// The number after "#" in an ID is Variant*variantUnit + Returns. Earlier releases interpret the
-// whole number as Returns, so they can still list, drop and requeue every dead letter.
+// The number after "#" in an ID is Variant*deadLetterVariantMultiplier + Returns. Earlier releases
+// interpret the whole number as Returns, so they can still list, drop and requeue every dead
+// letter.
 const (
-	variantUnit = 1000
-	maxVariant  = 1_999_999 // keeps the number within 31 bits
+	deadLetterVariantMultiplier = 1000
+	maxDeadLetterVariant        = 1_999_999 // keeps the number within 31 bits
 )
 
 // ID returns an identifier that is unique among the group's dead letters. It consists of the
@@ -54,15 +55,15 @@ const (
 // previous dead letter.
 func (l Letter) ID() string {
 	key := fmt.Sprintf("%s/%d@%d", l.Record.Topic, l.Record.Partition, l.Record.Offset)
-	if n := l.Variant*variantUnit + l.Returns; n > 0 {
+	if n := l.Variant*deadLetterVariantMultiplier + l.Returns; n > 0 {
 		key += fmt.Sprintf("#%d", n)
 	}
 	return key
 }
 
-// parseKey sets the topic, partition, offset and Returns from an ID, and reports whether the ID is
+// parseID sets the topic, partition, offset and Returns from an ID, and reports whether the ID is
 // well formed. l.Variant must already be set.
-func (l *Letter) parseKey(key string) bool {
+func (l *Letter) parseID(key string) bool {
 	slash := strings.LastIndexByte(key, '/')
 	if slash < 0 {
 		return false
@@ -77,25 +78,25 @@ func (l *Letter) parseKey(key string) bool {
 	if returned {
 		l.Returns, err3 = strconv.Atoi(returns)
 	}
-	if l.Variant < 0 || l.Variant > l.Returns/variantUnit {
+	if l.Variant < 0 || l.Variant > l.Returns/deadLetterVariantMultiplier {
 		l.Variant = 0
 	}
-	l.Returns -= l.Variant * variantUnit
+	l.Returns -= l.Variant * deadLetterVariantMultiplier
 	return errors.Join(err1, err2, err3) == nil
 }
 
 // Header keys of a stored dead letter. These headers follow the original record's, starting with
 // headerGroup.
 const (
-	headerPrefix    = "dead."
-	headerGroup     = headerPrefix + "group"
-	headerTime      = headerPrefix + "time" // timestamp of the original record
-	headerKey       = headerPrefix + "key"  // key of the original record; absent if that is nil
-	headerTombstone = headerPrefix + "tombstone"
-	headerAttempts  = headerPrefix + "attempts"
-	headerReason    = headerPrefix + "reason"
-	headerError     = headerPrefix + "error"
-	headerVariant   = headerPrefix + "variant" // absent if Variant is 0
+	deadLetterHeaderPrefix = "dead."
+	headerGroup            = deadLetterHeaderPrefix + "group"
+	headerTime             = deadLetterHeaderPrefix + "time" // timestamp of the original record
+	headerKey              = deadLetterHeaderPrefix + "key"  // key of the original record; absent if that is nil
+	headerTombstone        = deadLetterHeaderPrefix + "tombstone"
+	headerAttempts         = deadLetterHeaderPrefix + "attempts"
+	headerReason           = deadLetterHeaderPrefix + "reason"
+	headerError            = deadLetterHeaderPrefix + "error"
+	headerVariant          = deadLetterHeaderPrefix + "variant" // absent if Variant is 0
 )
 
 // encode returns the record that stores the dead letter. The caller must set its topic.
@@ -122,8 +123,8 @@ func (l *Letter) encode(group string) samsa.Record {
 	return rec
 }
 
-// decodeLetter is the inverse of [Letter.encode]. It returns false if rec is not a dead letter.
-func decodeLetter(rec samsa.Record) (Letter, bool) {
+// decodeDeadLetter is the inverse of [Letter.encode]. It returns false if rec is not a dead letter.
+func decodeDeadLetter(rec samsa.Record) (Letter, bool) {
 	first := len(rec.Headers) - 1
 	for first >= 0 && rec.Headers[first].Key != headerGroup {
 		first--
@@ -155,13 +156,13 @@ func decodeLetter(rec samsa.Record) (Letter, bool) {
 		}
 	}
 	l.Record.Time = l.Record.Time.Local()
-	ok := l.parseKey(string(rec.Key))
+	ok := l.parseID(string(rec.Key))
 	return l, ok
 }
 
-// errorText returns the message of err as valid UTF-8, truncated to the 1,000 bytes that a dead
-// letter stores.
-func errorText(err error) string {
+// truncatedErrorText returns the message of err as valid UTF-8, truncated to the 1,000 bytes that a
+// dead letter stores.
+func truncatedErrorText(err error) string {
 	text := err.Error()
 	return strings.ToValidUTF8(text[:min(len(text), 1000)], "")
 }

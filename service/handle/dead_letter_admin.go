@@ -39,7 +39,7 @@ func Letters(ctx context.Context, client *samsa.Client, group string) iter.Seq2[
 				fail(err)
 				return
 			}
-			if l, ok := decodeLetter(rec); ok && newest[string(rec.Key)] == rec.Offset && !yield(l, nil) {
+			if l, ok := decodeDeadLetter(rec); ok && newest[string(rec.Key)] == rec.Offset && !yield(l, nil) {
 				return
 			}
 		}
@@ -61,7 +61,7 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 			return found, err
 		}
 		seen := make(map[string]bool) // keys for which a newer record has been read
-		for end, step := info.HighWatermark, samsa.Offset(firstChunkOffsets); end > info.Start; {
+		for end, step := info.HighWatermark, samsa.Offset(initialScanChunkOffsets); end > info.Start; {
 			begin := max(end-step, info.Start)
 			var recs []samsa.Record
 			size := 1
@@ -74,19 +74,19 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 				size += len(rec.Value)
 			}
 			for _, rec := range slices.Backward(recs) {
-				l, ok := decodeLetter(rec)
+				l, ok := decodeDeadLetter(rec)
 				if ok && !seen[string(rec.Key)] && !yield(l, nil) {
 					return
 				}
 				seen[string(rec.Key)] = true
 			}
-			end, step = begin, min(2*step, maxChunkOffsets)
+			end, step = begin, min(2*step, maxScanChunkOffsets)
 			if len(recs) > 0 {
-				step = min(step, max(1, samsa.Offset(maxChunkBytes*len(recs)/size)))
+				step = min(step, max(1, samsa.Offset(maxScanChunkBytes*len(recs)/size)))
 				continue
 			}
-			step = firstChunkOffsets
-			if end, err = gaps.SkipBack(info.Start, end, occupied); err != nil {
+			step = initialScanChunkOffsets
+			if end, err = gaps.SkipEmptyOffsetsBackward(info.Start, end, occupied); err != nil {
 				yieldErrorFunc(group, yield)(err)
 				return
 			}
@@ -96,40 +96,40 @@ func NewestLetters(ctx context.Context, client *samsa.Client, group string) iter
 
 // NewestLetters scans backward in chunks that grow within these limits.
 const (
-	firstChunkOffsets = 32
-	maxChunkOffsets   = 16 << 10
-	maxChunkBytes     = 4 << 20 // approximate; a single record may be larger
+	initialScanChunkOffsets = 32
+	maxScanChunkOffsets     = 16 << 10
+	maxScanChunkBytes       = 4 << 20 // approximate; a single record may be larger
 )
 
 var (
-	errNoLeader = errors.New("the topic has no leader now; try again later")
-	errNeverRun = fmt.Errorf("no handlers have run for this group: %w", samsa.ErrUnknownTopic)
+	errNoLeader         = errors.New("the topic has no leader now; try again later")
+	errHandlersNeverRan = fmt.Errorf("no handlers have run for this group: %w", samsa.ErrUnknownTopic)
 )
 
 // deadLetterPartition returns the partition that stores a group's dead letters, and its offsets. It
 // waits for the partition to have a leader.
 func deadLetterPartition(ctx context.Context, client *samsa.Client, group string) (*samsa.Partition, samsa.PartitionInfo, error) {
-	if err := checkGroup(group); err != nil {
+	if err := checkGroupName(group); err != nil {
 		return nil, samsa.PartitionInfo{}, err
 	}
-	part := client.Topic(group + deadSuffix).Partition(0)
-	info, err := awaitOffsets(ctx, part)
+	part := client.Topic(group + deadLetterTopicSuffix).Partition(0)
+	info, err := awaitHighWatermark(ctx, part)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
-		err = errNeverRun
+		err = errHandlersNeverRan
 	}
 	return part, info, err
 }
 
-// checkGroup returns an error if group is not a valid name for a handler group.
-func checkGroup(group string) error {
-	if err := checkName("name", group, deadSuffix); err != nil {
-		return fmt.Errorf("%w; %w", err, errNeverRun)
+// checkGroupName returns an error if group is not a valid name for a handler group.
+func checkGroupName(group string) error {
+	if err := checkTopicName("name", group, deadLetterTopicSuffix); err != nil {
+		return fmt.Errorf("%w; %w", err, errHandlersNeverRan)
 	}
 	return nil
 }
 
-// awaitOffsets returns a partition's info once it has a leader that knows its high watermark.
-func awaitOffsets(ctx context.Context, part *samsa.Partition) (samsa.PartitionInfo, error) {
+// awaitHighWatermark returns a partition's info once it has a leader that knows its high watermark.
+func awaitHighWatermark(ctx context.Context, part *samsa.Partition) (samsa.PartitionInfo, error) {
 	info, err := part.Info(ctx)
 	for err == nil && info.HighWatermark < 0 { // unknown, for example just after a broker has started
 		if _, err := part.OffsetAt(ctx, time.Time{}); err != nil {
@@ -157,22 +157,22 @@ func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 // If SendBack returns an error, some of the dead letters may have been requeued. Call it again with
 // those that [Letters] still returns.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return modifyLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
-		if err := createTopics(ctx, client, group); err != nil { // an operator may have deleted one of them
+	return modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
+		if err := createDeadLetterTopics(ctx, client, group); err != nil { // an operator may have deleted one of them
 			return err
 		}
 		// A client without permission to alter the topic can still requeue. Run warns if the
 		// retention limit remains.
-		if err := disableRetention(ctx, client, group+againSuffix); err != nil && !errors.Is(err, samsa.ErrDenied) {
+		if err := disableRetention(ctx, client, group+requeueTopicSuffix); err != nil && !errors.Is(err, samsa.ErrDenied) {
 			return err
 		}
 		requeued := make([]samsa.Record, len(letters))
 		for i, l := range letters {
 			l.Returns++
 			requeued[i] = l.encode(group)
-			requeued[i].Topic = group + againSuffix
+			requeued[i].Topic = group + requeueTopicSuffix
 		}
-		err := growIfTooLarge(ctx, client, group+againSuffix, func() (err error) {
+		err := sendRaisingBatchLimit(ctx, client, group+requeueTopicSuffix, func() (err error) {
 			requeued, err = sendAll(ctx, p, requeued)
 			return err
 		})
@@ -200,24 +200,24 @@ func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (faile
 // Drop permanently deletes dead letters of a group, as returned by [Letters] or [NewestLetters]. If
 // [Run] has never been called for the group, the error matches [samsa.ErrUnknownTopic].
 func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
-	return modifyLetters(ctx, client, group, letters, func(p *samsa.Producer) error { return writeTombstones(ctx, client, p, group, letters) })
+	return modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error { return writeTombstones(ctx, client, p, group, letters) })
 }
 
-// modifyLetters checks that the group exists and that every dead letter has a record, then calls do
-// with a temporary producer.
-func modifyLetters(ctx context.Context, client *samsa.Client, group string, letters []Letter, do func(*samsa.Producer) error) error {
-	if err := checkGroup(group); err != nil {
+// modifyDeadLetters checks that the group exists and that every dead letter has a record, then
+// calls do with a temporary producer.
+func modifyDeadLetters(ctx context.Context, client *samsa.Client, group string, letters []Letter, do func(*samsa.Producer) error) error {
+	if err := checkGroupName(group); err != nil {
 		return fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)
 	}
-	_, err := client.Topic(group + deadSuffix).Info(ctx)
+	_, err := client.Topic(group + deadLetterTopicSuffix).Info(ctx)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownTopic):
-		err = errNeverRun
+		err = errHandlersNeverRan
 	case slices.ContainsFunc(letters, func(l Letter) bool { return l.Record.Topic == "" }):
 		err = errors.New("a letter has no record; take letters from Letters")
 	case err == nil:
 		var p *samsa.Producer
-		if p, err = newLetterProducer(client, samsa.ProducerConfig{}); err == nil {
+		if p, err = newDeadLetterProducer(client, samsa.ProducerConfig{}); err == nil {
 			err = errors.Join(do(p), p.Close())
 		}
 	}
@@ -235,10 +235,10 @@ func writeTombstones(ctx context.Context, client *samsa.Client, p *samsa.Produce
 	for ; len(letters) > 0; letters = letters[min(batchSize, len(letters)):] {
 		var batch []samsa.Record
 		for _, l := range letters[:min(batchSize, len(letters))] {
-			batch = append(batch, samsa.Record{Topic: group + deadSuffix, Key: []byte(l.ID())})
+			batch = append(batch, samsa.Record{Topic: group + deadLetterTopicSuffix, Key: []byte(l.ID())})
 		}
-		batch = append(batch, samsa.Record{Topic: group + deadSuffix, Key: []byte("end"), Value: []byte{}})
-		err := growIfTooLarge(ctx, client, group+deadSuffix, func() error {
+		batch = append(batch, samsa.Record{Topic: group + deadLetterTopicSuffix, Key: []byte("end"), Value: []byte{}})
+		err := sendRaisingBatchLimit(ctx, client, group+deadLetterTopicSuffix, func() error {
 			_, err := p.SendTogether(ctx, batch)
 			return err
 		})

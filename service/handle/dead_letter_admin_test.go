@@ -18,7 +18,7 @@ import (
 
 // An operator requeues one dead letter and drops another. A requeued record keeps its original
 // topic and offset.
-func TestSendBackAndDrop(t *testing.T) {
+func TestDeadLettersCanBeRequeuedAndDropped(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		_, err := client.Topic("orders").Info(ctx)
 		require.NoError(t, err)
@@ -28,25 +28,25 @@ func TestSendBackAndDrop(t *testing.T) {
 		}
 		send("ann 1", "bob 1", "bob 2")
 		broken := func(context.Context, samsa.Record) error { return handle.Permanent(errors.New("mailbox is full")) }
-		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		letters := listLetters(t, ctx, client)
+		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, broken)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, 3)
 
 		require.NoError(t, handle.SendBack(ctx, client, "mail", letters[0]))
 		require.NoError(t, handle.Drop(ctx, client, "mail", letters[1]))
-		require.Len(t, listLetters(t, ctx, client), 1)
+		require.Len(t, listDeadLetters(t, ctx, client), 1)
 
-		runFor(t, ctx, client, time.Second, handle.Config{}, broken)
-		left := listLetters(t, ctx, client)
+		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, broken)
+		left := listDeadLetters(t, ctx, client)
 		require.Len(t, left, 2)
 		require.Equal(t, letters[2], left[0])
 		require.Equal(t, 1, left[1].Returns)
 		require.Equal(t, letters[0].Record, left[1].Record, "with its original topic, offset and headers")
 
 		require.NoError(t, handle.SendBack(ctx, client, "mail", left...))
-		require.Empty(t, listLetters(t, ctx, client))
+		require.Empty(t, listDeadLetters(t, ctx, client))
 		d := &eventLog{start: time.Now()}
-		runFor(t, ctx, client, time.Second, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
 			_, attempt := handle.Current(ctx)
 			d.add("%s/%d@%d %s %s, attempt %d", rec.Topic, rec.Partition, rec.Offset, rec.Key, rec.Value, attempt)
 			return nil
@@ -56,12 +56,12 @@ func TestSendBackAndDrop(t *testing.T) {
 			want = append(want, fmt.Sprintf("0.0 orders/0@%d %s %s, attempt 1", l.Record.Offset, l.Record.Key, l.Record.Value))
 		}
 		require.ElementsMatch(t, want, d.drain())
-		require.Empty(t, listLetters(t, ctx, client))
+		require.Empty(t, listDeadLetters(t, ctx, client))
 	})
 }
 
 // NewestLetters yields the newest dead letter first and omits those that were requeued or dropped.
-func TestNewestLetters(t *testing.T) {
+func TestDeadLettersCanBeListedNewestFirst(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		for _, err := range handle.NewestLetters(ctx, client, "mail") {
 			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
@@ -71,10 +71,10 @@ func TestNewestLetters(t *testing.T) {
 			send(fmt.Sprint(i, " bad"))
 		}
 		run := func(err error) {
-			runFor(t, ctx, client, time.Minute, handle.Config{Workers: 1}, func(context.Context, samsa.Record) error { return err })
+			runHandlerFor(t, ctx, client, time.Minute, handle.Config{Workers: 1}, func(context.Context, samsa.Record) error { return err })
 		}
 		run(handle.Permanent(errors.New("no mailbox")))
-		letters := listLetters(t, ctx, client)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, all)
 		require.Equal(t, "orders/0@3", letters[3].ID())
 		require.NoError(t, handle.Drop(ctx, client, "mail", letters[3], letters[all-1]))
@@ -99,13 +99,13 @@ func TestNewestLetters(t *testing.T) {
 }
 
 // A misspelled group name fails immediately and creates no topics.
-func TestSendBackAndDropRejectInvalidArguments(t *testing.T) {
+func TestRequeuingAndDroppingDeadLettersRejectInvalidArguments(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1")
-		runFor(t, ctx, client, time.Minute, handle.Config{}, func(context.Context, samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{}, func(context.Context, samsa.Record) error {
 			return handle.Permanent(errors.New("no"))
 		})
-		letters := listLetters(t, ctx, client)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		begun := time.Now()
 		for name, err := range map[string]error{
@@ -126,13 +126,13 @@ func TestSendBackAndDropRejectInvalidArguments(t *testing.T) {
 			_, err := client.Topic("mial" + end).Info(ctx)
 			require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		}
-		require.Equal(t, letters, listLetters(t, ctx, client))
+		require.Equal(t, letters, listDeadLetters(t, ctx, client))
 	})
 }
 
 // Just after a broker starts, no partition has a leader. Listing dead letters must wait for one
 // instead of failing.
-func TestLettersWaitsForLeaderAfterRestart(t *testing.T) {
+func TestListingDeadLettersWaitsForLeaderAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 1)
 		ctx, client := t.Context(), cluster.Client()
@@ -161,12 +161,12 @@ func TestLettersWaitsForLeaderAfterRestart(t *testing.T) {
 	})
 }
 
-func TestNewestLettersSkipsCompactedGaps(t *testing.T) {
+func TestListingNewestDeadLettersSkipsCompactedGaps(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.create(quicklyCompacted("mail.dead"))
+		f.createTopics(fastCompactionTopicConfig("mail.dead"))
 		for _, value := range []string{"a", "b"} {
 			f.send("orders", value)
-			f.run(mailConfig("orders"), reject)
+			f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler)
 			f.produce(slices.Repeat([]samsa.Record{{Topic: "mail.dead", Key: []byte("dropped")}}, 5000)...)
 		}
 		f.awaitCompaction("mail.dead", 2)
@@ -176,6 +176,6 @@ func TestNewestLettersSkipsCompactedGaps(t *testing.T) {
 			oldestFirst = slices.Insert(oldestFirst, 0, l)
 		}
 		require.Len(f, oldestFirst, 2)
-		require.Equal(f, f.letters(), oldestFirst)
+		require.Equal(f, f.deadLetters(), oldestFirst)
 	})
 }

@@ -10,86 +10,88 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// indexLifetime is how long an idIndex is used before it is rebuilt. Rebuilding drops the dead
-// letters that compaction has removed.
-const indexLifetime = 24 * time.Hour
+// idIndexRebuildInterval is how long a deadLetterIDIndex is used before it is rebuilt. Rebuilding
+// drops the dead letters that compaction has removed.
+const idIndexRebuildInterval = 24 * time.Hour
 
-// An idIndex prevents the dead letters of two different records from getting the same ID. Offsets
-// repeat when a topic is recreated or truncated, and since the ID is the key in a compacted topic,
-// one dead letter would overwrite the other.
+// A deadLetterIDIndex prevents the dead letters of two different records from getting the same ID.
+// Offsets repeat when a topic is recreated or truncated, and since the ID is the key in a compacted
+// topic, one dead letter would overwrite the other.
 //
 // The index reads the whole dead-letter topic on first use, and only new records after that. It
 // ignores tombstones, so that repeating a Drop cannot delete a newer dead letter.
-type idIndex struct {
-	part *samsa.Partition
+type deadLetterIDIndex struct {
+	partition *samsa.Partition
 
-	lock    chan struct{}     // capacity 1; guards the fields below
-	taken   map[uint64]uint64 // maps the hash of an ID to the fingerprint of its record
-	next    samsa.Offset      // first offset that has not been indexed
-	builtAt time.Time
+	lock                chan struct{}     // capacity 1; guards the fields below
+	fingerprintByIDHash map[uint64]uint64 // maps the hash of an ID to the fingerprint of its record
+	nextOffset          samsa.Offset      // first offset that has not been indexed
+	builtAt             time.Time
 }
 
-func newIDIndex(client *samsa.Client, group string) *idIndex {
-	return &idIndex{part: client.Topic(group + deadSuffix).Partition(0), lock: make(chan struct{}, 1)}
+func newDeadLetterIDIndex(client *samsa.Client, group string) *deadLetterIDIndex {
+	return &deadLetterIDIndex{partition: client.Topic(group + deadLetterTopicSuffix).Partition(0), lock: make(chan struct{}, 1)}
 }
 
-// reserve sets l.Variant so that no other record's dead letter has the same ID. The variant is
-// derived from the record, so two members that write the same dead letter choose the same ID.
-func (x *idIndex) reserve(ctx context.Context, l *Letter) error {
+// reserveUniqueID sets l.Variant so that no other record's dead letter has the same ID. The variant
+// is derived from the record, so two members that write the same dead letter choose the same ID.
+func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) error {
 	select {
 	case x.lock <- struct{}{}:
 		defer func() { <-x.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	own := fingerprint(l.Record)
+	own := recordFingerprint(l.Record)
 	variant := *l
-	variant.Variant = int(own%maxVariant) + 1
-	switch err := x.catchUp(ctx); {
+	variant.Variant = int(own%maxDeadLetterVariant) + 1
+	switch err := x.indexNewDeadLetters(ctx); {
 	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the topic is unreadable, so the plain ID may be taken
 		*l = variant
 	case err != nil:
 		return err
-	case x.taken[hashID(variant.ID())] == own:
+	case x.fingerprintByIDHash[hashID(variant.ID())] == own:
 		*l = variant
 	}
 	for {
 		id := hashID(l.ID())
-		if holder, ok := x.taken[id]; !ok || holder == own {
-			x.taken[id] = own
+		if holder, ok := x.fingerprintByIDHash[id]; !ok || holder == own {
+			x.fingerprintByIDHash[id] = own
 			return nil
 		}
 		*l = variant
-		variant.Variant = variant.Variant%maxVariant + 1
+		variant.Variant = variant.Variant%maxDeadLetterVariant + 1
 	}
 }
 
-// catchUp indexes the dead letters written since the last call. It keeps its progress after an
-// error.
-func (x *idIndex) catchUp(ctx context.Context) error {
-	if time.Since(x.builtAt) > indexLifetime {
+// indexNewDeadLetters indexes the dead letters written since the last call. It keeps its progress
+// after an error.
+func (x *deadLetterIDIndex) indexNewDeadLetters(ctx context.Context) error {
+	if time.Since(x.builtAt) > idIndexRebuildInterval {
 		x.reset()
 	}
-	info, err := awaitOffsets(ctx, x.part)
+	info, err := awaitHighWatermark(ctx, x.partition)
 	if err != nil {
 		return err
 	}
-	if info.HighWatermark < x.next { // the topic was recreated
+	if info.HighWatermark < x.nextOffset { // the topic was recreated
 		x.reset()
 	}
-	for rec, err := range x.part.Range(ctx, max(x.next, info.Start), info.HighWatermark) {
+	for rec, err := range x.partition.Range(ctx, max(x.nextOffset, info.Start), info.HighWatermark) {
 		if err != nil {
 			return err
 		}
-		if l, ok := decodeLetter(rec); ok {
-			x.taken[hashID(string(rec.Key))] = fingerprint(l.Record)
+		if l, ok := decodeDeadLetter(rec); ok {
+			x.fingerprintByIDHash[hashID(string(rec.Key))] = recordFingerprint(l.Record)
 		}
-		x.next = rec.Offset + 1
+		x.nextOffset = rec.Offset + 1
 	}
 	return nil
 }
 
-func (x *idIndex) reset() { x.taken, x.next, x.builtAt = make(map[uint64]uint64), 0, time.Now() }
+func (x *deadLetterIDIndex) reset() {
+	x.fingerprintByIDHash, x.nextOffset, x.builtAt = make(map[uint64]uint64), 0, time.Now()
+}
 
 func hashID(id string) uint64 {
 	h := fnv.New64a()
@@ -97,9 +99,9 @@ func hashID(id string) uint64 {
 	return h.Sum64()
 }
 
-// fingerprint hashes the timestamp and contents of a record. The result is the same in every
+// recordFingerprint hashes the timestamp and contents of a record. The result is the same in every
 // process.
-func fingerprint(rec samsa.Record) uint64 {
+func recordFingerprint(rec samsa.Record) uint64 {
 	h := fnv.New64a()
 	number := func(n int64) { _, _ = h.Write(binary.AppendVarint(nil, n)) }
 	field := func(b []byte) {

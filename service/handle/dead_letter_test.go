@@ -18,7 +18,7 @@ import (
 
 type order struct{ Cents int }
 
-var orders = samsa.JSON[order]("orders")
+var ordersTopic = samsa.JSON[order]("orders")
 
 func TestDeadLettersRecordReasonAndError(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
@@ -28,7 +28,7 @@ func TestDeadLettersRecordReasonAndError(t *testing.T) {
 		require.NoError(t, err)
 		_, err = producer.Send(ctx, samsa.Record{Topic: "orders"})
 		require.NoError(t, err)
-		runFor(t, ctx, client, time.Minute, handle.Config{Attempts: 2}, handle.Typed(orders, func(ctx context.Context, o order) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{Attempts: 2}, handle.Typed(ordersTopic, func(ctx context.Context, o order) error {
 			switch o.Cents {
 			case 0:
 				return handle.Permanent(errors.New("there is no order"))
@@ -47,7 +47,7 @@ func TestDeadLettersRecordReasonAndError(t *testing.T) {
 			return handle.Permanent(nil)
 		}))
 		got := make(map[string]handle.Letter)
-		for _, l := range listLetters(t, ctx, client) {
+		for _, l := range listDeadLetters(t, ctx, client) {
 			require.Equal(t, "orders", l.Record.Topic)
 			require.True(t, l.Record.Time.Equal(sent), l.Record.Time)
 			require.WithinDuration(t, sent, l.Time, time.Second)
@@ -87,7 +87,7 @@ func TestLargestRecordFitsInDeadLetter(t *testing.T) {
 		require.NoError(t, handle.Run(running, client, handle.Config{Group: "mail", Topics: []string{"films"}}, func(context.Context, samsa.Record) error {
 			return handle.Permanent(errors.New(strings.Repeat("é", 2000)))
 		}))
-		letters := listLetters(t, ctx, client)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, film, letters[0].Record.Value)
 		require.Equal(t, strings.Repeat("é", 500), letters[0].Error)
@@ -112,20 +112,20 @@ func TestRunUsesExistingDeadLetterTopics(t *testing.T) {
 		for _, cfg := range []samsa.TopicConfig{{Name: "orders"}, {Name: "mail.dead", Compact: true}, {Name: "mail.again"}, {Name: "tax.dead"}} {
 			require.NoError(t, client.CreateTopic(ctx, cfg))
 		}
-		runFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
+		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
 		err = handle.Run(ctx, client, handle.Config{Group: "tax", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrTopicExists)
 		require.ErrorContains(t, err, `handle: group "tax" needs topic "tax.dead": `)
 
 		strict.Store(true)
-		runFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
+		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
 		err = handle.Run(ctx, client, handle.Config{Group: "new", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrDenied)
 	})
 }
 
-// While writes to the dead-letter topic are denied, the record stays open and is retried.
-func TestRecordStaysOpenUntilDeadLetterIsWritten(t *testing.T) {
+// While writes to the dead-letter topic are denied, the record stays unfinished and is retried.
+func TestRecordIsRetriedUntilDeadLetterIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -145,12 +145,12 @@ func TestRecordStaysOpenUntilDeadLetterIsWritten(t *testing.T) {
 		_, err = producer.Send(ctx, samsa.Record{Topic: "orders"})
 		require.NoError(t, err)
 		calls := 0
-		runFor(t, ctx, client, time.Minute, handle.Config{Attempts: 1}, func(context.Context, samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{Attempts: 1}, func(context.Context, samsa.Record) error {
 			calls++
 			return errors.New("mailbox is full")
 		})
 		require.Equal(t, 6, calls, "every 200 ms, until the letter is written")
-		letters := listLetters(t, ctx, client)
+		letters := listDeadLetters(t, ctx, client)
 		require.Len(t, letters, 1)
 		require.Equal(t, 1, letters[0].Attempts)
 	})

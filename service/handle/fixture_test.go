@@ -21,13 +21,13 @@ import (
 // time.
 type fixture struct {
 	*testing.T
-	cluster *samsatest.Cluster
-	client  *samsa.Client
-	denied  sync.Map // denied operations, such as "read mail.dead", or "create" for all topics
+	cluster          *samsatest.Cluster
+	client           *samsa.Client
+	deniedOperations sync.Map // denied operations, such as "read mail.dead", or "create" for all topics
 
-	mu      sync.Mutex // guards the fields below
-	log     strings.Builder
-	handled []string
+	mu            sync.Mutex // guards the fields below
+	log           strings.Builder
+	handledValues []string
 }
 
 func withFixture(t *testing.T, test func(*fixture)) {
@@ -35,8 +35,8 @@ func withFixture(t *testing.T, test func(*fixture)) {
 		f := &fixture{T: t}
 		var err error
 		f.cluster, err = samsatest.New(t.Context(), samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
-			_, all := f.denied.Load(string(r.Operation))
-			if _, one := f.denied.Load(string(r.Operation) + " " + r.Topic); one || all {
+			_, all := f.deniedOperations.Load(string(r.Operation))
+			if _, one := f.deniedOperations.Load(string(r.Operation) + " " + r.Topic); one || all {
 				return errors.New("not allowed")
 			}
 			return nil
@@ -44,20 +44,20 @@ func withFixture(t *testing.T, test func(*fixture)) {
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, f.cluster.Close()) })
 		f.client = f.cluster.Client()
-		f.create(samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "refunds"})
+		f.createTopics(samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "refunds"})
 		test(f)
 	})
 }
 
-func (f *fixture) create(topics ...samsa.TopicConfig) {
+func (f *fixture) createTopics(topics ...samsa.TopicConfig) {
 	for _, cfg := range topics {
 		require.NoError(f, f.client.CreateTopic(f.Context(), cfg))
 	}
 }
 
-func (f *fixture) recreate(topic string) {
+func (f *fixture) recreateTopic(topic string) {
 	require.NoError(f, f.client.DeleteTopic(f.Context(), topic))
-	f.create(samsa.TopicConfig{Name: topic})
+	f.createTopics(samsa.TopicConfig{Name: topic})
 }
 
 func (f *fixture) produce(recs ...samsa.Record) {
@@ -71,11 +71,13 @@ func (f *fixture) send(topic, value string) {
 	f.produce(samsa.Record{Topic: topic, Value: []byte(value)})
 }
 
-// mailConfig returns the configuration for a member of the group "mail".
-func mailConfig(topics ...string) handle.Config { return handle.Config{Group: "mail", Topics: topics} }
+// mailGroupConfig returns the configuration for a member of the group "mail".
+func mailGroupConfig(topics ...string) handle.Config {
+	return handle.Config{Group: "mail", Topics: topics}
+}
 
-// start runs handlers in the background until stop is called or the test ends.
-func (f *fixture) start(cfg handle.Config, fn handle.Func) (stop func() error) {
+// startHandlers runs handlers in the background until stop is called or the test ends.
+func (f *fixture) startHandlers(cfg handle.Config, fn handle.Func) (stop func() error) {
 	cfg.Logger = slog.New(slog.NewTextHandler(f, nil))
 	ctx, cancel := context.WithCancel(f.Context())
 	ended := make(chan error, 1)
@@ -85,22 +87,24 @@ func (f *fixture) start(cfg handle.Config, fn handle.Func) (stop func() error) {
 	return stop
 }
 
-// run runs handlers for five seconds.
-func (f *fixture) run(cfg handle.Config, fn handle.Func) {
-	stop := f.start(cfg, fn)
+// runHandlersBriefly runs handlers for five seconds.
+func (f *fixture) runHandlersBriefly(cfg handle.Config, fn handle.Func) {
+	stop := f.startHandlers(cfg, fn)
 	time.Sleep(5 * time.Second)
 	require.NoError(f, stop())
 }
 
-func reject(context.Context, samsa.Record) error { return handle.Permanent(errors.New("rejected")) }
+func rejectingHandler(context.Context, samsa.Record) error {
+	return handle.Permanent(errors.New("rejected"))
+}
 
-// accept returns a handler that succeeds and records each value, with prefix prepended, in
-// f.handled.
-func (f *fixture) accept(prefix string) handle.Func {
+// recordingHandler returns a handler that succeeds and records each value, with prefix prepended,
+// in f.handledValues.
+func (f *fixture) recordingHandler(prefix string) handle.Func {
 	return func(_ context.Context, rec samsa.Record) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.handled = append(f.handled, prefix+string(rec.Value))
+		f.handledValues = append(f.handledValues, prefix+string(rec.Value))
 		return nil
 	}
 }
@@ -109,13 +113,13 @@ func (f *fixture) requireHandled(want ...string) {
 	f.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	require.ElementsMatch(f, want, f.handled)
+	require.ElementsMatch(f, want, f.handledValues)
 }
 
-func (f *fixture) letters() []handle.Letter { return listLetters(f.T, f.Context(), f.client) }
+func (f *fixture) deadLetters() []handle.Letter { return listDeadLetters(f.T, f.Context(), f.client) }
 
-func (f *fixture) sendBack() {
-	require.NoError(f, handle.SendBack(f.Context(), f.client, "mail", f.letters()...))
+func (f *fixture) requeueDeadLetters() {
+	require.NoError(f, handle.SendBack(f.Context(), f.client, "mail", f.deadLetters()...))
 }
 
 func (f *fixture) Write(line []byte) (int, error) {
@@ -173,8 +177,8 @@ func withCluster(t *testing.T, test func(ctx context.Context, client *samsa.Clie
 	})
 }
 
-// runFor runs fn as the group "mail" on the topic "orders" for the duration d.
-func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Duration, cfg handle.Config, fn handle.Func) {
+// runHandlerFor runs fn as the group "mail" on the topic "orders" for the duration d.
+func runHandlerFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Duration, cfg handle.Config, fn handle.Func) {
 	t.Helper()
 	cfg.Group, cfg.Topics = "mail", []string{"orders"}
 	ctx, cancel := context.WithTimeout(ctx, d)
@@ -184,7 +188,7 @@ func runFor(t *testing.T, ctx context.Context, client *samsa.Client, d time.Dura
 
 func noopHandler(context.Context, samsa.Record) error { return nil }
 
-func listLetters(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
+func listDeadLetters(t *testing.T, ctx context.Context, client *samsa.Client) (letters []handle.Letter) {
 	t.Helper()
 	for l, err := range handle.Letters(ctx, client, "mail") {
 		require.NoError(t, err)
@@ -207,8 +211,8 @@ func (f *fixture) awaitCompaction(topic string, want int) {
 	require.Equal(f, want, left)
 }
 
-// quicklyCompacted returns the configuration of a topic that drops overwritten records and
+// fastCompactionTopicConfig returns the configuration of a topic that drops overwritten records and
 // tombstones within minutes.
-func quicklyCompacted(name string) samsa.TopicConfig {
+func fastCompactionTopicConfig(name string) samsa.TopicConfig {
 	return samsa.TopicConfig{Name: name, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
 }

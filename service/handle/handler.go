@@ -81,7 +81,7 @@ var (
 	errCrashed = &permanentError{ReasonCrash, errors.New("the process has ended during each of the last attempts")}
 )
 
-type currentKey struct{}
+type attemptContextKey struct{}
 
 type currentAttempt struct {
 	rec     samsa.Record
@@ -91,7 +91,7 @@ type currentAttempt struct {
 // Current returns the record being handled and the attempt number, starting at 1. If ctx is not a
 // handler's context or derived from one, it returns a zero record and attempt 0.
 func Current(ctx context.Context) (rec samsa.Record, attempt int) {
-	if c, ok := ctx.Value(currentKey{}).(*currentAttempt); ok {
+	if c, ok := ctx.Value(attemptContextKey{}).(*currentAttempt); ok {
 		return c.rec, c.attempt
 	}
 	return samsa.Record{}, 0

@@ -20,7 +20,7 @@ type Lag struct {
 
 // LagOf returns the lag of a group for each of its topics, sorted by topic. Obtain info from
 // [samsa.Group.Info]. Records that handlers have finished do not count, even if an earlier record
-// of their partition is still open. To determine ages, LagOf reads from the leaders of the
+// of their partition is still unfinished. To determine ages, LagOf reads from the leaders of the
 // partitions that are behind; ctx bounds those requests.
 //
 // Ages are based on record timestamps. If the oldest record's timestamp is missing or in the
@@ -30,14 +30,14 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 	parts := slices.Clone(info.Partitions)
 	slices.SortStableFunc(parts, func(a, b samsa.GroupPartition) int { return cmp.Compare(a.Topic, b.Topic) })
 	var all []Lag
-	ages := ageReader{client: client}
+	ages := lagAgeEstimator{client: client}
 	for _, p := range parts {
 		if last := len(all) - 1; last < 0 || all[last].Topic != p.Topic && last < maxLagTopics {
 			all = append(all, Lag{Topic: p.Topic})
 		}
 		l := &all[len(all)-1]
 		if len(all) > maxLagTopics {
-			l.Topic = otherTopics
+			l.Topic = otherTopicsLabel
 		}
 		first, records := window.Lag(p)
 		if records == 0 {
@@ -50,34 +50,34 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 		}
 	}
 	for i, l := range all {
-		all[i].Age = capAge(ctx, client, l)
+		all[i].Age = capAgeAtRetention(ctx, client, l)
 	}
 	return all, nil
 }
 
-// Topics beyond the first maxLagTopics are reported together as otherTopics. Client and broker
+// Topics beyond the first maxLagTopics are reported together as otherTopicsLabel. Client and broker
 // statistics follow the same rule.
 const (
-	maxLagTopics = 200
-	otherTopics  = "_other"
+	maxLagTopics     = 200
+	otherTopicsLabel = "_other"
 )
 
 const (
-	maxTimestampAhead = time.Hour // how far in the future a broker allows a timestamp to be
-	sampleRecords     = 1000      // maximum number of records in one sample
-	sampleBytes       = 256 << 10
-	totalSampleBytes  = 8 << 20 // bytes that LagOf samples before it falls back to the time index
+	maxTimestampAhead      = time.Hour // how far in the future a broker allows a timestamp to be
+	maxRecordsPerAgeSample = 1000      // maximum number of records in one sample
+	maxBytesPerAgeSample   = 256 << 10
+	maxTotalAgeSampleBytes = 8 << 20 // bytes that LagOf samples before it falls back to the time index
 )
 
-// An ageReader estimates how long records have been waiting by sampling their timestamps.
-type ageReader struct {
-	client *samsa.Client
-	bytes  int // bytes sampled so far
+// A lagAgeEstimator estimates how long records have been waiting by sampling their timestamps.
+type lagAgeEstimator struct {
+	client       *samsa.Client
+	sampledBytes int // bytes sampled so far
 }
 
 // maxAge returns the greater of age and the age of the partition's backlog, which starts at offset
 // from. A backlog age of up to one second is ignored.
-func (a *ageReader) maxAge(ctx context.Context, age time.Duration, gp samsa.GroupPartition, from samsa.Offset) (time.Duration, error) {
+func (a *lagAgeEstimator) maxAge(ctx context.Context, age time.Duration, gp samsa.GroupPartition, from samsa.Offset) (time.Duration, error) {
 	p, now := a.client.Topic(gp.Topic).Partition(gp.Partition), time.Now()
 	// The time index saves a read, but a single future timestamp makes all later records look
 	// recent.
@@ -85,12 +85,12 @@ func (a *ageReader) maxAge(ctx context.Context, age time.Duration, gp samsa.Grou
 		younger, err := p.OffsetAt(ctx, now.Add(-max(age, time.Second)))
 		return err == nil && younger <= from
 	}
-	if a.bytes > totalSampleBytes && age > 0 && looksRecent() {
+	if a.sampledBytes > maxTotalAgeSampleBytes && age > 0 && looksRecent() {
 		return age, nil
 	}
 	// If a sample has no timestamp in the past, take the next one halfway to the end.
 	for at := from; at < gp.End; at += (gp.End - at) / 2 {
-		sent, next, err := a.sample(ctx, p, at, gp.End, now)
+		sent, next, err := a.sampleSendTime(ctx, p, at, gp.End, now)
 		switch {
 		case errors.Is(err, samsa.ErrOutOfRange), errors.Is(err, samsa.ErrUnknownTopic): // deleted in the meantime
 			return age, nil
@@ -98,7 +98,7 @@ func (a *ageReader) maxAge(ctx context.Context, age time.Duration, gp samsa.Grou
 			return age, nil
 		case err != nil:
 			return age, err
-		case sent.IsZero() && a.bytes <= totalSampleBytes:
+		case sent.IsZero() && a.sampledBytes <= maxTotalAgeSampleBytes:
 			at = next
 		case sent.IsZero() || now.Sub(sent) <= time.Second:
 			return age, nil
@@ -109,15 +109,16 @@ func (a *ageReader) maxAge(ctx context.Context, age time.Duration, gp samsa.Grou
 	return age, nil
 }
 
-// sample estimates when the first record in [from, to) was sent, and returns the offset after the
-// last record that it read. The time is zero if no sampled record has a timestamp in the past.
+// sampleSendTime estimates when the first record in [from, to) was sent, and returns the offset
+// after the last record that it read. The time is zero if no sampled record has a timestamp in the
+// past.
 //
 // The first record arrived before the others, so an earlier timestamp among them shows that its own
 // was too late. If the difference exceeds maxTimestampAhead, the earlier timestamp belongs to a
 // backfilled record and is ignored.
-func (a *ageReader) sample(ctx context.Context, p *samsa.Partition, from, to samsa.Offset, now time.Time) (sent time.Time, next samsa.Offset, err error) {
+func (a *lagAgeEstimator) sampleSendTime(ctx context.Context, p *samsa.Partition, from, to samsa.Offset, now time.Time) (sent time.Time, next samsa.Offset, err error) {
 	var floor time.Time
-	records, limit := 0, a.bytes+sampleBytes
+	records, limit := 0, a.sampledBytes+maxBytesPerAgeSample
 	for rec, err := range p.Range(ctx, from, to) {
 		switch {
 		case err != nil:
@@ -128,19 +129,19 @@ func (a *ageReader) sample(ctx context.Context, p *samsa.Partition, from, to sam
 		case rec.Time.Before(sent) && !rec.Time.Before(floor):
 			sent = rec.Time
 		}
-		a.bytes += len(rec.Key) + len(rec.Value)
-		if records++; records == sampleRecords || a.bytes >= limit {
-			a.bytes = max(a.bytes, limit) // charge a full sample, since the response was larger
+		a.sampledBytes += len(rec.Key) + len(rec.Value)
+		if records++; records == maxRecordsPerAgeSample || a.sampledBytes >= limit {
+			a.sampledBytes = max(a.sampledBytes, limit) // charge a full sample, since the response was larger
 			return sent, rec.Offset + 1, nil
 		}
 	}
 	return sent, to, nil
 }
 
-// capAge limits the age of a topic's backlog to the topic's Retention if the timestamp is too old
-// to be an arrival time, because the record would have expired long ago.
-func capAge(ctx context.Context, client *samsa.Client, l Lag) time.Duration {
-	if l.Age < 24*time.Hour || l.Topic == otherTopics { // not worth an extra request
+// capAgeAtRetention limits the age of a topic's backlog to the topic's Retention if the timestamp
+// is too old to be an arrival time, because the record would have expired long ago.
+func capAgeAtRetention(ctx context.Context, client *samsa.Client, l Lag) time.Duration {
+	if l.Age < 24*time.Hour || l.Topic == otherTopicsLabel { // not worth an extra request
 		return l.Age
 	}
 	info, err := client.Topic(l.Topic).Info(ctx)

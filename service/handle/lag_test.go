@@ -13,10 +13,10 @@ import (
 )
 
 // Of five records, one is waiting for a retry, one is queued behind it, and three are handled.
-func TestLagCountsOnlyOpenRecords(t *testing.T) {
+func TestLagCountsOnlyUnfinishedRecords(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "cat 1", "bob 2", "ann 2")
-		runFor(t, ctx, client, time.Minute, handle.Config{Backoff: func(int) time.Duration { return time.Hour }}, func(_ context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{Backoff: func(int) time.Duration { return time.Hour }}, func(_ context.Context, rec samsa.Record) error {
 			if string(rec.Key) == "ann" {
 				return errors.New("mailbox is full")
 			}
@@ -38,8 +38,8 @@ func TestLagCountsOnlyOpenRecords(t *testing.T) {
 	})
 }
 
-// lagFrom commits an offset for the group "mail" and returns the resulting lag.
-func (f *fixture) lagFrom(topic string, offset samsa.Offset) handle.Lag {
+// lagAfterCommit commits an offset for the group "mail" and returns the resulting lag.
+func (f *fixture) lagAfterCommit(topic string, offset samsa.Offset) handle.Lag {
 	g := f.client.Group("mail")
 	require.NoError(f, g.Commit(f.Context(), samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: offset}))
 	info, err := g.Info(f.Context())
@@ -50,7 +50,7 @@ func (f *fixture) lagFrom(topic string, offset samsa.Offset) handle.Lag {
 	return lags[0]
 }
 
-func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
+func TestLagAgeToleratesFutureMissingAndBackfilledTimestamps(t *testing.T) {
 	now := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the time at which a synctest bubble starts
 	future, ancient := now.Add(50*time.Minute), now.AddDate(-10, 0, 0)
 	for name, c := range map[string]struct {
@@ -72,7 +72,7 @@ func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
 				}
 				f.produce(recs...)
 				time.Sleep(3 * time.Minute)
-				require.Equal(f, c.want, f.lagFrom("orders", 1).Age.Round(time.Minute))
+				require.Equal(f, c.want, f.lagAfterCommit("orders", 1).Age.Round(time.Minute))
 			})
 		})
 	}
@@ -80,22 +80,22 @@ func TestLagAgeWithMisleadingTimestamps(t *testing.T) {
 
 func TestLagIgnoresOffsetsWithoutRecords(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.create(quicklyCompacted("users"))
+		f.createTopics(fastCompactionTopicConfig("users"))
 		f.produce(samsa.Record{Topic: "users", Key: []byte("ann"), Value: []byte("1")})
 		f.produce(slices.Repeat([]samsa.Record{{Topic: "users", Key: []byte("bob")}}, 100)...)
 		f.awaitCompaction("users", 1)
-		require.Equal(f, handle.Lag{Topic: "users"}, f.lagFrom("users", 1))
+		require.Equal(f, handle.Lag{Topic: "users"}, f.lagAfterCommit("users", 1))
 		f.produce(samsa.Record{Topic: "users", Key: []byte("cyd"), Value: []byte("1")})
-		require.Equal(f, handle.Lag{Topic: "users", Records: 1}, f.lagFrom("users", 1))
+		require.Equal(f, handle.Lag{Topic: "users", Records: 1}, f.lagAfterCommit("users", 1))
 	})
 }
 
-func TestLagCountsUntouchedPartitionsWhileTheGroupIsDown(t *testing.T) {
+func TestLagIncludesNeverConsumedPartitionsWhileGroupIsEmpty(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "tea")
-		f.run(mailConfig("orders", "refunds"), reject)
+		f.runHandlersBriefly(mailGroupConfig("orders", "refunds"), rejectingHandler)
 		f.send("refunds", "coffee")
-		f.sendBack()
+		f.requeueDeadLetters()
 		info, err := f.client.Group("mail").Info(f.Context())
 		require.NoError(f, err)
 		lags, err := handle.LagOf(f.Context(), f.client, info)

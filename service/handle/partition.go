@@ -12,36 +12,36 @@ import (
 // A partitionState is a runner's state for one assigned partition. Its mutable fields are guarded
 // by runner.mu.
 type partitionState struct {
-	tp               samsa.TopicPartition
-	window           *window.Window
-	counters         *topicCounters  // nil if Config.Stats is nil
-	ctx              context.Context // context of this partition's handlers
-	cancel           context.CancelFunc
-	takeoverStarted  bool // the commit that records the takeover has been started
-	takeoverDone     bool // that commit has returned, so handlers may start
-	revoking         bool // the partition is being handed over; no new attempts start
-	dropped          bool // the partition is no longer owned; results are not committed
-	paused           bool
-	inRunQueue       bool
-	staleHandlers    int // handlers from an earlier assignment that must return before new ones start
-	committedVersion int // window version at the last commit; -1 forces a commit
-	timer            *time.Timer
-	wakeAt           time.Time
+	tp                       samsa.TopicPartition
+	window                   *window.Window
+	counters                 *topicCounters  // nil if Config.Stats is nil
+	ctx                      context.Context // context of this partition's handlers
+	cancel                   context.CancelFunc
+	initialCommitStarted     bool // the commit that records the new owner has been started
+	initialCommitDone        bool // that commit has returned, so handlers may start
+	revoking                 bool // the partition is being handed over; no new attempts start
+	noLongerAssigned         bool // the partition is no longer owned; results are not committed
+	paused                   bool
+	inRunQueue               bool
+	staleHandlers            int // handlers from an earlier assignment that must return before new ones start
+	committedPositionVersion int // window version at the last commit; -1 forces a commit
+	timer                    *time.Timer
+	retryWakeupAt            time.Time
 
-	bytes               int             // total size of the open records
-	admitCtx            context.Context // canceled when attempts waiting at the gate must not start
-	stopAdmitting       context.CancelFunc
-	topicID             string               // ID of the topic that the records were read from
-	warnedBelow         samsa.Offset         // the retention warning has been logged for open records below this offset
-	letterWriteFailures map[*window.Item]int // failed dead-letter writes per record
+	unfinishedBytes         int             // total size of the unfinished records
+	attemptStartCtx         context.Context // canceled when attempts waiting for the isolation lock must not start
+	stopStartingAttempts    context.CancelFunc
+	topicID                 string               // ID of the topic that the records were read from
+	retentionWarnedOffset   samsa.Offset         // the retention warning has been logged for unfinished records below this offset
+	deadLetterWriteFailures map[*window.Item]int // failed dead-letter writes per record
 
-	isRequeue       bool         // the partition belongs to a requeue topic; immutable
+	isRequeueTopic  bool         // the partition belongs to a requeue topic; immutable
 	committedOffset samsa.Offset // last committed offset
 	trimmedOffset   samsa.Offset // requeued dead letters below this offset have been deleted
 }
 
-func (s *partitionState) startable() bool {
-	return s.takeoverDone && !s.revoking && !s.dropped && s.staleHandlers == 0
+func (s *partitionState) canStartAttempts() bool {
+	return s.initialCommitDone && !s.revoking && !s.noLongerAssigned && s.staleHandlers == 0
 }
 
 // onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
@@ -59,23 +59,23 @@ func (r *runner) onAssigned(tps []samsa.TopicPartition) {
 	for _, pos := range positions {
 		start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
 		switch {
-		case r.isRequeueTopic(pos.Topic) && r.skipsLetters(pos):
+		case r.isRequeueTopic(pos.Topic) && r.wouldSkipRequeuedDeadLetters(pos):
 			// Finished dead letters are deleted, so the log starts at the first unfinished one. The
 			// position is committed for the sake of members from earlier releases, which would
 			// otherwise apply Start.
 			if r.consumer.Seek(pos.TopicPartition, 0) == nil { // Seek fails only if the partition is being lost
-				r.addPartition(start).committedVersion = -1
+				r.addPartition(start).committedPositionVersion = -1
 			}
 		case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
 			// Force a commit. Without one, the partition would show no lag while the group has no
 			// members.
-			r.addPartition(start).committedVersion = -1
+			r.addPartition(start).committedPositionVersion = -1
 		default:
 			r.addPartition(pos)
 		}
 	}
 	select {
-	case r.auditNow <- struct{}{}:
+	case r.maintenanceTrigger <- struct{}{}:
 	default:
 	}
 }
@@ -88,27 +88,27 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 		r.dropPartition(old)
 	}
 	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), staleHandlers: r.runningByPartition[pos.TopicPartition]}
-	s.isRequeue, s.committedOffset, s.letterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
+	s.isRequeueTopic, s.committedOffset, s.deadLetterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
 	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
 	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
-	s.admitCtx, s.stopAdmitting = context.WithCancel(s.ctx)
+	s.attemptStartCtx, s.stopStartingAttempts = context.WithCancel(s.ctx)
 	r.partitions[s.tp] = s
-	r.updatePause(s)
+	r.pauseOrResumePartition(s)
 	if s.staleHandlers > 0 {
 		s.timer = time.AfterFunc(r.cfg.Grace, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			s.staleHandlers = 0
-			r.enqueue(s)
-			r.dispatch()
+			r.enqueuePartition(s)
+			r.dispatchToWorkers()
 		})
 	}
 	return s
 }
 
-// rewind resets a partition's state after the consumer has moved backward because the cluster lost
-// records. The caller must hold r.mu.
-func (r *runner) rewind(s *partitionState, to samsa.Offset) *partitionState {
+// rewindPartition resets a partition's state after the consumer has moved backward because the
+// cluster lost records. The caller must hold r.mu.
+func (r *runner) rewindPartition(s *partitionState, to samsa.Offset) *partitionState {
 	next := r.addPartition(samsa.Position{TopicPartition: s.tp, Offset: to, Epoch: -1})
 	next.paused = next.paused || s.paused // the consumer still has the partition paused
 	return next
@@ -122,7 +122,7 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 	for _, tp := range tps {
 		if s := r.partitions[tp]; s != nil {
 			s.revoking = true
-			s.stopAdmitting()
+			s.stopStartingAttempts()
 			revoking = append(revoking, s)
 		}
 	}
@@ -144,10 +144,10 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 		s.window.Release()
 	}
 	r.mu.Unlock()
-	if err := r.commit(context.Background(), revoking...); err != nil {
+	if err := r.commitPositions(context.Background(), revoking...); err != nil {
 		r.cfg.Logger.Warn("last commit of partitions failed", "group", r.cfg.Group, "error", err)
 	}
-	r.auditRevoked(revoking)
+	r.cleanUpRevokedPartitions(revoking)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range revoking {
@@ -169,8 +169,8 @@ func (r *runner) onLost(tps []samsa.TopicPartition) {
 
 // dropPartition discards a partition's state and cancels its handlers. The caller must hold r.mu.
 func (r *runner) dropPartition(s *partitionState) {
-	r.chargeBytes(s, -s.bytes)
-	s.dropped = true
+	r.addMemoryUsage(s, -s.unfinishedBytes)
+	s.noLongerAssigned = true
 	s.cancel()
 	if s.timer != nil {
 		s.timer.Stop()
@@ -178,26 +178,26 @@ func (r *runner) dropPartition(s *partitionState) {
 	if r.partitions[s.tp] == s {
 		delete(r.partitions, s.tp)
 	}
-	r.enforceBudget()
+	r.enforceMemoryBudget()
 }
 
-// enqueue adds a partition to the run queue unless it is already there. The caller must hold r.mu
-// and call dispatch afterwards.
-func (r *runner) enqueue(s *partitionState) {
+// enqueuePartition adds a partition to the run queue unless it is already there. The caller must
+// hold r.mu and call dispatchToWorkers afterwards.
+func (r *runner) enqueuePartition(s *partitionState) {
 	if !s.inRunQueue {
 		s.inRunQueue = true
 		r.runQueue = append(r.runQueue, s)
 	}
 }
 
-// scheduleWakeup arranges for a partition to be enqueued when its earliest retry is due. The caller
-// must hold r.mu.
-func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
+// scheduleRetryWakeup arranges for a partition to be enqueued when its earliest retry is due. The
+// caller must hold r.mu.
+func (r *runner) scheduleRetryWakeup(s *partitionState, now time.Time) {
 	due := s.window.Due()
-	if due.Equal(s.wakeAt) {
+	if due.Equal(s.retryWakeupAt) {
 		return
 	}
-	s.wakeAt = due
+	s.retryWakeupAt = due
 	if s.timer != nil {
 		s.timer.Stop()
 	}
@@ -207,18 +207,18 @@ func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
 	s.timer = time.AfterFunc(due.Sub(now), func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		s.wakeAt = time.Time{}
-		r.enqueue(s)
-		r.dispatch()
+		s.retryWakeupAt = time.Time{}
+		r.enqueuePartition(s)
+		r.dispatchToWorkers()
 	})
 }
 
-// updatePause pauses or resumes a partition according to its window and the memory budget. The
-// caller must hold r.mu, so that an older decision cannot overwrite a newer one. That is safe
-// because Pause and Resume do not block.
-func (r *runner) updatePause(s *partitionState) {
-	full := s.window.Full() || r.budget.shouldPause(s.bytes, len(r.partitions))
-	if full == s.paused || s.dropped {
+// pauseOrResumePartition pauses or resumes a partition according to its window and the memory
+// budget. The caller must hold r.mu, so that an older decision cannot overwrite a newer one. That
+// is safe because Pause and Resume do not block.
+func (r *runner) pauseOrResumePartition(s *partitionState) {
+	full := s.window.Full() || r.memoryBudget.shouldPause(s.unfinishedBytes, len(r.partitions))
+	if full == s.paused || s.noLongerAssigned {
 		return
 	}
 	s.paused = full

@@ -18,7 +18,7 @@ import (
 // A member is disconnected long enough to lose its partition, and then gets it back. One handler
 // from the first assignment ignores cancellation. New attempts wait for that handler, but no longer
 // than Grace.
-func TestReassignedPartitionWaitsForStaleHandlers(t *testing.T) {
+func TestReassignedPartitionWaitsForHandlersOfPreviousAssignment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -35,7 +35,7 @@ func TestReassignedPartitionWaitsForStaleHandlers(t *testing.T) {
 		time.AfterFunc(time.Second, func() { cluster.Isolate(1) })
 		time.AfterFunc(61*time.Second, cluster.Heal)
 		calls := 0
-		runFor(t, ctx, cluster.Broker(1).Client(), 5*time.Minute, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, cluster.Broker(1).Client(), 5*time.Minute, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
 			d.mu.Lock()
 			calls++
 			first := calls <= 2
@@ -65,6 +65,6 @@ func TestReassignedPartitionWaitsForStaleHandlers(t *testing.T) {
 		}
 		require.ElementsMatch(t, []string{"stuck begins", "cooperative begins", "stuck ends", "cooperative ends"}, again)
 		require.Equal(t, "200.0 stuck ends", lines[7])
-		require.Empty(t, listLetters(t, ctx, client))
+		require.Empty(t, listDeadLetters(t, ctx, client))
 	})
 }

@@ -21,17 +21,17 @@ import (
 // forward topic.
 var errResubscribe = errors.New("a forward topic was created")
 
-// forwardCheckInterval is the minimum time between two checks of the same forward topic.
-const forwardCheckInterval = time.Minute
+// forwardTopicCheckInterval is the minimum time between two checks of the same forward topic.
+const forwardTopicCheckInterval = time.Minute
 
 // requeueTopics returns the requeue topics that a member must subscribe to. Forward topics are
 // included only once they exist, so a group whose members all handle the same topics needs no
 // permission for them.
 func requeueTopics(client *samsa.Client, cfg Config) []string {
-	names := []string{cfg.Group + againSuffix}
+	names := []string{cfg.Group + requeueTopicSuffix}
 	existing := client.Topics()
 	for _, topic := range cfg.Topics {
-		name := forwardTopic(cfg.Group, topic)
+		name := forwardTopicName(cfg.Group, topic)
 		if _, ok := slices.BinarySearch(existing, name); ok {
 			names = append(names, name)
 		}
@@ -59,59 +59,59 @@ func disableRetentionOrWarn(ctx context.Context, client *samsa.Client, cfg Confi
 	}
 }
 
-// skipsLetters reports whether reading a requeue topic from pos could skip unhandled dead letters.
-// That is the case if pos was committed by an offset reset rather than by a runner, or if there is
-// no commit and Start would apply.
-func (r *runner) skipsLetters(pos samsa.Position) bool {
+// wouldSkipRequeuedDeadLetters reports whether reading a requeue topic from pos could skip
+// unhandled dead letters. That is the case if pos was committed by an offset reset rather than by a
+// runner, or if there is no commit and Start would apply.
+func (r *runner) wouldSkipRequeuedDeadLetters(pos samsa.Position) bool {
 	if pos.Offset < 0 {
 		return r.cfg.Consumer.Start != samsa.StartEarliest
 	}
 	return pos.Offset > 0 && pos.Epoch < 0 && pos.Metadata == ""
 }
 
-// needsForwarding reports whether an item is a requeued dead letter from a topic that this member
-// does not handle.
-func (r *runner) needsForwarding(s *partitionState, it *window.Item) bool {
-	return s.isRequeue && it.Record.Topic != s.tp.Topic && !slices.Contains(r.cfg.Topics, it.Record.Topic)
+// needsForwardingToOtherMember reports whether an item is a requeued dead letter from a topic that
+// this member does not handle.
+func (r *runner) needsForwardingToOtherMember(s *partitionState, it *window.Item) bool {
+	return s.isRequeueTopic && it.Record.Topic != s.tp.Topic && !slices.Contains(r.cfg.Topics, it.Record.Topic)
 }
 
-// forward moves a requeued dead letter to the forward topic of its original topic. A failure counts
-// as a failed attempt, so the record eventually becomes a dead letter again.
-func (r *runner) forward(s *partitionState, it *window.Item) attemptResult {
-	ctx, cancel := context.WithTimeout(s.ctx, letterTimeout)
+// forwardDeadLetter moves a requeued dead letter to the forward topic of its original topic. A
+// failure counts as a failed attempt, so the record eventually becomes a dead letter again.
+func (r *runner) forwardDeadLetter(s *partitionState, it *window.Item) attemptResult {
+	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
 	source := it.Record.Topic
 	l := Letter{Record: it.Record, Returns: it.Returns}
-	err := r.prepareForward(ctx, source)
+	err := r.ensureForwardTopic(ctx, source)
 	if err == nil {
-		err = r.appendLetter(ctx, forwardTopic(r.cfg.Group, source), &l)
+		err = r.appendDeadLetter(ctx, forwardTopicName(r.cfg.Group, source), &l)
 	}
 	if err == nil {
-		return attemptResult{forwarded: true}
+		return attemptResult{forwardedToOtherMember: true}
 	}
 	err = fmt.Errorf("forward the letter to a handler of topic %q: %w", source, err)
 	if errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrInvalidTopic) {
 		err = Permanent(err)
 	}
-	return r.resultOf(it, err)
+	return r.attemptResultFromError(it, err)
 }
 
-// prepareForward creates the forward topic for a source topic, and warns if no member consumes the
-// source topic.
-func (r *runner) prepareForward(ctx context.Context, source string) error {
+// ensureForwardTopic creates the forward topic for a source topic, and warns if no member consumes
+// the source topic.
+func (r *runner) ensureForwardTopic(ctx context.Context, source string) error {
 	r.mu.Lock()
-	checked := r.forwardChecked[source]
+	checked := r.forwardTopicCheckedAt[source]
 	r.mu.Unlock()
-	if time.Since(checked) < forwardCheckInterval {
+	if time.Since(checked) < forwardTopicCheckInterval {
 		return nil
 	}
-	name := forwardTopic(r.cfg.Group, source)
+	name := forwardTopicName(r.cfg.Group, source)
 	if err := createTopic(ctx, r.client, r.cfg.Group, name); err != nil {
 		return err
 	}
 	r.mu.Lock()
-	first := r.forwardChecked[source].Equal(checked)
-	r.forwardChecked[source] = time.Now()
+	first := r.forwardTopicCheckedAt[source].Equal(checked)
+	r.forwardTopicCheckedAt[source] = time.Now()
 	r.mu.Unlock()
 	if !first {
 		return nil
@@ -126,8 +126,8 @@ func (r *runner) prepareForward(ctx context.Context, source string) error {
 	return nil
 }
 
-// trimRequeue deletes the finished records from a partition of a requeue topic.
-func (r *runner) trimRequeue(ctx context.Context, s *partitionState) {
+// trimRequeueTopic deletes the finished records from a partition of a requeue topic.
+func (r *runner) trimRequeueTopic(ctx context.Context, s *partitionState) {
 	r.mu.Lock()
 	finished, trimmed := s.committedOffset, s.trimmedOffset
 	r.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// requireDrained checks that the group has the given number of requeue topics, all empty and
-// without retention limits.
-func (f *fixture) requireDrained(topics int) {
+// requireRequeueTopicsEmpty checks that the group has the given number of requeue topics, all empty
+// and without retention limits.
+func (f *fixture) requireRequeueTopicsEmpty(topics int) {
 	f.Helper()
 	for _, name := range f.client.Topics() {
 		if !group.IsRequeueTopic("mail", name) {
@@ -32,45 +32,45 @@ func (f *fixture) requireDrained(topics int) {
 	require.Zero(f, topics)
 }
 
-func TestRequeuedLetterReachesHandlerOfItsTopic(t *testing.T) {
+func TestRequeuedDeadLetterReachesHandlerOfItsTopic(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "order")
 		f.send("refunds", "refund")
-		f.run(mailConfig("orders", "refunds"), reject)
+		f.runHandlersBriefly(mailGroupConfig("orders", "refunds"), rejectingHandler)
 		for _, topic := range []string{"orders", "refunds"} {
-			cfg := mailConfig(topic)
+			cfg := mailGroupConfig(topic)
 			cfg.Consumer.InstanceID, cfg.Consumer.Start = topic, samsa.StartLatest
-			f.start(cfg, f.accept(topic+": "))
+			f.startHandlers(cfg, f.recordingHandler(topic+": "))
 		}
 		time.Sleep(5 * time.Second)
-		f.sendBack()
+		f.requeueDeadLetters()
 		time.Sleep(30 * time.Second)
 		f.requireHandled("orders: order", "refunds: refund")
-		f.requireDrained(2)
+		f.requireRequeueTopicsEmpty(2)
 		f.requireLogged(0, "level=WARN")
 	})
 }
 
-func TestRequeuedLetterWaitsForHandlerOfItsTopic(t *testing.T) {
+func TestRequeuedDeadLetterWaitsForHandlerOfItsTopic(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.send("refunds", "refund")
-		f.run(mailConfig("refunds"), reject)
-		f.denied.Store("create", true)
-		f.sendBack()
-		f.run(mailConfig("orders"), f.accept("wrong: "))
-		require.Len(f, f.letters(), 1, "it cannot be forwarded")
-		require.Contains(f, f.letters()[0].Error, `needs topic "mail.again-`)
+		f.runHandlersBriefly(mailGroupConfig("refunds"), rejectingHandler)
+		f.deniedOperations.Store("create", true)
+		f.requeueDeadLetters()
+		f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler("wrong: "))
+		require.Len(f, f.deadLetters(), 1, "it cannot be forwarded")
+		require.Contains(f, f.deadLetters()[0].Error, `needs topic "mail.again-`)
 
-		f.denied.Clear()
-		f.sendBack()
-		f.run(mailConfig("orders"), f.accept("wrong: "))
+		f.deniedOperations.Clear()
+		f.requeueDeadLetters()
+		f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler("wrong: "))
 		f.requireLogged(1, `wait for a handler of their topic" group=mail topic=refunds`)
-		f.run(mailConfig("refunds"), f.accept(""))
+		f.runHandlersBriefly(mailGroupConfig("refunds"), f.recordingHandler(""))
 		f.requireHandled("refund")
 	})
 }
 
-func TestResetNeitherSkipsNorRepeatsRequeuedLetters(t *testing.T) {
+func TestOffsetResetNeitherSkipsNorRepeatsRequeuedDeadLetters(t *testing.T) {
 	for name, reset := range map[string]func(context.Context, *samsa.Group) error{
 		"latest": func(ctx context.Context, g *samsa.Group) error { return g.Reset(ctx, samsa.StartLatest) },
 		"named":  func(ctx context.Context, g *samsa.Group) error { return g.Reset(ctx, samsa.StartLatest, "mail.again") },
@@ -85,50 +85,50 @@ func TestResetNeitherSkipsNorRepeatsRequeuedLetters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(f *fixture) {
 				f.send("orders", "order")
-				cfg := mailConfig("orders")
+				cfg := mailGroupConfig("orders")
 				for range 2 {
-					f.run(cfg, reject)
-					f.sendBack()
+					f.runHandlersBriefly(cfg, rejectingHandler)
+					f.requeueDeadLetters()
 				}
 				require.NoError(f, reset(f.Context(), f.client.Group("mail")))
 				cfg.Consumer.Start = samsa.StartLatest
-				f.run(cfg, f.accept(""))
+				f.runHandlersBriefly(cfg, f.recordingHandler(""))
 				f.requireHandled("order")
-				f.requireDrained(1)
+				f.requireRequeueTopicsEmpty(1)
 			})
 		})
 	}
 }
 
-func TestRunLiftsLimitsOfExistingDeadLetterTopics(t *testing.T) {
+func TestRunRaisesLimitsOfExistingDeadLetterTopics(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.create(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000},
+		f.createTopics(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000},
 			samsa.TopicConfig{Name: "mail.again", Retention: time.Minute, MaxBatchBytes: 1000})
 		large := strings.Repeat("x", 2000)
 		f.send("orders", "small")
 		f.send("orders", large)
-		f.run(mailConfig("orders"), reject)
-		require.Len(f, f.letters(), 2)
-		f.sendBack()
+		f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler)
+		require.Len(f, f.deadLetters(), 2)
+		f.requeueDeadLetters()
 		time.Sleep(10 * time.Minute)
-		f.run(mailConfig("orders"), f.accept(""))
+		f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler(""))
 		f.requireHandled("small", large)
-		f.requireDrained(1)
+		f.requireRequeueTopicsEmpty(1)
 	})
 }
 
 func TestOversizedDeadLetterIsRetriedWithBackoff(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.create(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000}, samsa.TopicConfig{Name: "mail.again"})
-		f.denied.Store("alter", true)
+		f.createTopics(samsa.TopicConfig{Name: "mail.dead", Compact: true, MaxBatchBytes: 1000}, samsa.TopicConfig{Name: "mail.again"})
+		f.deniedOperations.Store("alter", true)
 		f.send("orders", strings.Repeat("x", 2000))
-		f.start(mailConfig("orders"), reject)
+		f.startHandlers(mailGroupConfig("orders"), rejectingHandler)
 		time.Sleep(time.Minute)
 		f.requireLogged(1, "letters that are sent back can expire")
 		f.requireLogged(10, `level=ERROR msg="dead letter not written`)
-		f.denied.Clear()
+		f.deniedOperations.Clear()
 		time.Sleep(time.Minute)
-		require.Len(f, f.letters(), 1)
+		require.Len(f, f.deadLetters(), 1)
 	})
 }
 
@@ -136,60 +136,60 @@ func TestRecreatedTopicDoesNotOverwriteDeadLetters(t *testing.T) {
 	for _, writeOnly := range []bool{false, true} {
 		withFixture(t, func(f *fixture) {
 			if writeOnly {
-				f.denied.Store("read mail.dead", true)
-				f.denied.Store("describe mail.dead", true)
+				f.deniedOperations.Store("read mail.dead", true)
+				f.deniedOperations.Store("describe mail.dead", true)
 			}
 			for _, value := range []string{"a", "b", "c"} {
-				f.recreate("orders")
+				f.recreateTopic("orders")
 				f.send("orders", value)
-				f.run(mailConfig("orders"), reject)
+				f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler)
 				require.NoError(f, f.client.Group("mail").Reset(f.Context(), samsa.StartEarliest))
-				f.run(mailConfig("orders"), reject) // the same record must not produce a second dead letter
+				f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler) // the same record must not produce a second dead letter
 			}
-			f.denied.Clear()
+			f.deniedOperations.Clear()
 			for returns := range 2 {
-				require.Len(f, f.letters(), 3)
-				for _, l := range f.letters() {
+				require.Len(f, f.deadLetters(), 3)
+				for _, l := range f.deadLetters() {
 					require.Equal(f, returns, l.Returns)
 				}
-				f.sendBack()
-				f.run(mailConfig("orders"), reject)
+				f.requeueDeadLetters()
+				f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler)
 			}
-			f.sendBack()
-			f.run(mailConfig("orders"), f.accept(""))
+			f.requeueDeadLetters()
+			f.runHandlersBriefly(mailGroupConfig("orders"), f.recordingHandler(""))
 			f.requireHandled("a", "b", "c")
-			require.Empty(f, f.letters())
+			require.Empty(f, f.deadLetters())
 		})
 	}
 }
 
 func TestDeletedDeadLetterTopicsAreRecreated(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.start(mailConfig("orders"), reject)
+		f.startHandlers(mailGroupConfig("orders"), rejectingHandler)
 		for range 2 {
 			f.send("orders", "order")
 			time.Sleep(3 * time.Second)
-			f.sendBack()
+			f.requeueDeadLetters()
 			time.Sleep(15 * time.Second)
-			require.Len(f, f.letters(), 1)
-			require.Equal(f, 1, f.letters()[0].Returns)
+			require.Len(f, f.deadLetters(), 1)
+			require.Equal(f, 1, f.deadLetters()[0].Returns)
 			require.NoError(f, f.client.DeleteTopic(f.Context(), "mail.dead"))
 			require.NoError(f, f.client.DeleteTopic(f.Context(), "mail.again"))
 		}
 	})
 }
 
-func TestHandledDeadLetterRestoresAttemptsOfItsKey(t *testing.T) {
+func TestSuccessfulRequeuedDeadLetterReenablesRetriesForItsKey(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		var calls sync.Map // call counts by record value
-		cfg := mailConfig("orders")
+		cfg := mailGroupConfig("orders")
 		cfg.Attempts = 2
-		f.start(cfg, func(ctx context.Context, rec samsa.Record) error {
+		f.startHandlers(cfg, func(ctx context.Context, rec samsa.Record) error {
 			n, _ := calls.LoadOrStore(string(rec.Value), new(atomic.Int32))
 			if failures := map[string]int32{"letter": 2, "later": 1}[string(rec.Value)]; n.(*atomic.Int32).Add(1) <= failures {
 				return errors.New("unavailable")
 			}
-			return f.accept("")(ctx, rec)
+			return f.recordingHandler("")(ctx, rec)
 		})
 		send := func(key, value string) {
 			f.produce(samsa.Record{Topic: "orders", Key: []byte(key), Value: []byte(value)})
@@ -197,7 +197,7 @@ func TestHandledDeadLetterRestoresAttemptsOfItsKey(t *testing.T) {
 		}
 		send("ann", "letter")
 		send("bob", "other")
-		f.sendBack()
+		f.requeueDeadLetters()
 		time.Sleep(time.Minute)
 		send("ann", "later")
 		f.requireHandled("other", "letter", "later")

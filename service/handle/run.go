@@ -14,40 +14,40 @@ import (
 )
 
 const (
-	cancelTimeout     = time.Second      // time for a handler to return after its context is canceled
-	baseCommitTimeout = 10 * time.Second // initial value of runner.commitTimeout, which doubles after a failure
-	letterTimeout     = 10 * time.Second // for writing a dead letter; afterwards the record stays open
+	handlerCancelTimeout   = time.Second      // time for a handler to return after its context is canceled
+	baseCommitTimeout      = 10 * time.Second // initial value of runner.commitTimeout, which doubles after a failure
+	deadLetterWriteTimeout = 10 * time.Second // for writing a dead letter; afterwards the record stays unfinished
 )
 
 // A runner holds the state of one group membership of Run.
 type runner struct {
-	cfg            Config
-	handler        Func
-	client         *samsa.Client
-	requeueTopics  []string // requeue topics that this member subscribes to
-	letterIDs      *idIndex
-	gate           *isolationGate
-	staggered      atomic.Bool   // the random delay in runIsolated has been applied
-	auditNow       chan struct{} // triggers an audit; capacity 1
-	consumer       *samsa.Consumer
-	letterProducer *samsa.Producer
-	readCtx        context.Context         // canceled with the context of Run, or by abort
-	abort          context.CancelCauseFunc // stops the runner with an error
-	handlerCtx     context.Context         // parent of all handler contexts
-	commitLock     chan struct{}           // capacity 1; serializes commits
-	commitTimeout  time.Duration           // timeout of the next commit; guarded by commitLock
+	cfg                    Config
+	handler                Func
+	client                 *samsa.Client
+	requeueTopics          []string // requeue topics that this member subscribes to
+	deadLetterIDs          *deadLetterIDIndex
+	isolationLock          *handlerIsolationLock
+	isolationJitterApplied atomic.Bool   // the random delay in runCrashSuspectAlone has been applied
+	maintenanceTrigger     chan struct{} // wakes maintenanceLoop; capacity 1
+	consumer               *samsa.Consumer
+	deadLetterProducer     *samsa.Producer
+	readCtx                context.Context         // canceled with the context of Run, or by abort
+	abort                  context.CancelCauseFunc // stops the runner with an error
+	handlerCtx             context.Context         // parent of all handler contexts
+	commitLock             chan struct{}           // capacity 1; serializes commits
+	commitTimeout          time.Duration           // timeout of the next commit; guarded by commitLock
 
 	mu                 sync.Mutex // guards the fields below; never held across a blocking call
 	attemptEnded       *sync.Cond // broadcast when an attempt ends
 	partitions         map[samsa.TopicPartition]*partitionState
 	runQueue           []*partitionState // partitions that may have runnable records, served round-robin
-	running            int               // attempts in progress
+	runningAttempts    int               // attempts in progress
 	runningByPartition map[samsa.TopicPartition]int
 	stopping           bool // no new attempts may start
 	shutdownWaitDone   bool // shutdown has finished waiting for handlers
 
-	budget         memoryBudget
-	forwardChecked map[string]time.Time // time of the last check by source topic; see prepareForward
+	memoryBudget          memoryBudget
+	forwardTopicCheckedAt map[string]time.Time // time of the last check by source topic; see ensureForwardTopic
 }
 
 // Run joins the consumer group and calls fn for each record of the configured topics until ctx is
@@ -72,28 +72,28 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	if fn == nil {
 		return errors.New("handle: the handler is nil")
 	}
-	if err := createTopics(ctx, client, cfg.Group); err != nil {
+	if err := createDeadLetterTopics(ctx, client, cfg.Group); err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return err
 	}
-	disableRetentionOrWarn(ctx, client, cfg, cfg.Group+againSuffix)
-	gate, release := acquireGate(client)
+	disableRetentionOrWarn(ctx, client, cfg, cfg.Group+requeueTopicSuffix)
+	isolationLock, release := isolationLockFor(client)
 	defer release()
 	for {
-		if err := runMember(ctx, client, cfg, fn, gate); !errors.Is(err, errResubscribe) {
+		if err := runGroupMember(ctx, client, cfg, fn, isolationLock); !errors.Is(err, errResubscribe) {
 			return err
 		}
 	}
 }
 
-// runMember joins the group and handles records until ctx is done, an error occurs, or the
+// runGroupMember joins the group and handles records until ctx is done, an error occurs, or the
 // subscription must change (errResubscribe).
-func runMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, gate *isolationGate) (err error) {
+func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, isolationLock *handlerIsolationLock) (err error) {
 	r := &runner{
-		client: client, requeueTopics: requeueTopics(client, cfg), letterIDs: newIDIndex(client, cfg.Group), gate: gate,
-		auditNow: make(chan struct{}, 1), forwardChecked: make(map[string]time.Time),
+		client: client, requeueTopics: requeueTopics(client, cfg), deadLetterIDs: newDeadLetterIDIndex(client, cfg.Group), isolationLock: isolationLock,
+		maintenanceTrigger: make(chan struct{}, 1), forwardTopicCheckedAt: make(map[string]time.Time),
 		cfg: cfg, handler: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
 		partitions: make(map[samsa.TopicPartition]*partitionState), runningByPartition: make(map[samsa.TopicPartition]int),
 	}
@@ -104,12 +104,12 @@ func runMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, g
 	r.readCtx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
 
-	r.letterProducer, err = newLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: letterTimeout})
+	r.deadLetterProducer, err = newDeadLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: deadLetterWriteTimeout})
 	if err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
-	defer func() { _ = r.letterProducer.Close() }() // every write has completed, or its record stays open
-	defer cfg.Stats.register(r)()
+	defer func() { _ = r.deadLetterProducer.Close() }() // every write has completed, or its record stays unfinished
+	defer cfg.Stats.registerRunner(r)()
 	consumerCfg := cfg.Consumer
 	consumerCfg.Group, consumerCfg.Topics, consumerCfg.Manual = cfg.Group, slices.Concat(r.requeueTopics, cfg.Topics), true
 	consumerCfg.OnAssigned, consumerCfg.OnRevoked, consumerCfg.OnLost = r.onAssigned, r.onRevoked, r.onLost
@@ -125,16 +125,16 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 	loopCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var committer, auditor sync.WaitGroup
 	defer auditor.Wait()
-	auditor.Go(func() { r.auditLoop(loopCtx) })
+	auditor.Go(func() { r.maintenanceLoop(loopCtx) })
 	committer.Go(func() { r.commitLoop(loopCtx) })
 	err := r.pollLoop()
 
 	r.mu.Lock()
 	r.stopping = true
 	for _, s := range r.partitions {
-		s.stopAdmitting()
+		s.stopStartingAttempts()
 	}
-	stuck := r.awaitHandlers(cancelHandlers, func() int { return r.running })
+	stuck := r.awaitHandlers(cancelHandlers, func() int { return r.runningAttempts })
 	r.shutdownWaitDone = true
 	r.mu.Unlock()
 	stop()
@@ -165,7 +165,7 @@ func (r *runner) pollLoop() error {
 	for {
 		maxRecords := window.Limit / 2
 		r.mu.Lock()
-		if r.budget.exceeded { // a partition may exceed its share of the budget by at most one record
+		if r.memoryBudget.exceeded { // a partition may exceed its share of the budget by at most one record
 			maxRecords = 1
 		}
 		r.mu.Unlock()
@@ -180,15 +180,15 @@ func (r *runner) pollLoop() error {
 		if len(takenOver) == 0 {
 			continue
 		}
-		if err := r.commit(r.readCtx, takenOver...); err != nil { // commit the takeover before any handler starts
+		if err := r.commitPositions(r.readCtx, takenOver...); err != nil { // commit the takeover before any handler starts
 			r.cfg.Logger.Debug("commit of a take-over failed", "group", r.cfg.Group, "error", err)
 		}
 		r.mu.Lock()
 		for _, s := range takenOver {
-			s.takeoverDone = true
-			r.enqueue(s)
+			s.initialCommitDone = true
+			r.enqueuePartition(s)
 		}
-		r.dispatch()
+		r.dispatchToWorkers()
 		r.mu.Unlock()
 	}
 }
@@ -204,77 +204,78 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 		if s == nil {
 			continue // the partition is no longer owned; its new owner gets the record
 		}
-		if !s.window.Accepts(rec.Offset) {
-			s = r.rewind(s, rec.Offset)
+		if !s.window.AcceptsOffset(rec.Offset) {
+			s = r.rewindPartition(s, rec.Offset)
 		}
-		r.reportExpired(s, s.window.Expire(rec.Offset))
-		it := s.newItem(rec)
+		r.reportExpiredRecords(s, s.window.DropInheritedBefore(rec.Offset))
+		it := s.newWindowItem(rec)
 		it.Bytes = recordSize(&it.Record)
 		before, _ := s.window.Open()
 		s.window.Take(now, rec.Offset, rec.Epoch, it)
 		if after, _ := s.window.Open(); after > before { // otherwise an earlier owner has finished the record
-			r.chargeBytes(s, it.Bytes)
+			r.addMemoryUsage(s, it.Bytes)
 		}
-		if !s.takeoverDone && !s.takeoverStarted {
-			s.takeoverStarted, s.topicID = true, rec.StoredPartition().TopicID
+		if !s.initialCommitDone && !s.initialCommitStarted {
+			s.initialCommitStarted, s.topicID = true, rec.StoredPartition().TopicID
 			takenOver = append(takenOver, s)
 		}
-		r.enqueue(s)
+		r.enqueuePartition(s)
 	}
-	r.dispatch()
+	r.dispatchToWorkers()
 	for _, rec := range recs {
 		if s := r.partitions[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]; s != nil {
-			r.updatePause(s)
+			r.pauseOrResumePartition(s)
 		}
 	}
 	return takenOver
 }
 
-// newItem returns the window item for rec. A requeued dead letter is unwrapped to its original
-// record.
-func (s *partitionState) newItem(rec samsa.Record) *window.Item {
-	if s.isRequeue {
-		if l, ok := decodeLetter(rec); ok {
+// newWindowItem returns the window item for rec. A requeued dead letter is unwrapped to its
+// original record.
+func (s *partitionState) newWindowItem(rec samsa.Record) *window.Item {
+	if s.isRequeueTopic {
+		if l, ok := decodeDeadLetter(rec); ok {
 			return &window.Item{Record: l.Record, Returns: l.Returns}
 		}
 	}
 	return &window.Item{Record: rec}
 }
 
-// dispatch starts attempts on idle workers, taking partitions round-robin. The caller must hold
-// r.mu.
-func (r *runner) dispatch() {
+// dispatchToWorkers starts attempts on idle workers, taking partitions round-robin. The caller must
+// hold r.mu.
+func (r *runner) dispatchToWorkers() {
 	now := time.Now()
-	for r.running < r.cfg.Workers && len(r.runQueue) > 0 && !r.stopping {
+	for r.runningAttempts < r.cfg.Workers && len(r.runQueue) > 0 && !r.stopping {
 		s := r.runQueue[0]
 		r.runQueue = r.runQueue[1:]
 		s.inRunQueue = false
-		if !s.startable() {
+		if !s.canStartAttempts() {
 			continue
 		}
 		it := s.window.Start(now)
 		if it == nil {
-			r.scheduleWakeup(s, now)
+			r.scheduleRetryWakeup(s, now)
 			continue
 		}
 		if it.Alone {
-			s.window.CountAttempt(it, false) // not counted until the other partitions' handlers have returned
+			s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
 		}
-		r.running++
+		r.runningAttempts++
 		r.runningByPartition[s.tp]++
-		r.enqueue(s)
-		go r.runAttempt(s, it)
+		r.enqueuePartition(s)
+		go r.admitAndRunAttempt(s, it)
 	}
-	r.enforceBudget()
+	r.enforceMemoryBudget()
 }
 
 // awaitHandlers waits until running returns 0. It calls cancel after Config.Grace and gives up
-// cancelTimeout later. It returns the number of handlers still running. The caller must hold r.mu.
+// handlerCancelTimeout later. It returns the number of handlers still running. The caller must hold
+// r.mu.
 func (r *runner) awaitHandlers(cancel func(), running func() int) int {
 	timedOut := false
 	grace := time.AfterFunc(r.cfg.Grace, cancel)
 	defer grace.Stop()
-	deadline := time.AfterFunc(r.cfg.Grace+cancelTimeout, func() {
+	deadline := time.AfterFunc(r.cfg.Grace+handlerCancelTimeout, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		timedOut = true

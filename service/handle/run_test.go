@@ -20,7 +20,7 @@ func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "ann 2", "bob 2")
 		d := &eventLog{start: time.Now()}
-		runFor(t, ctx, client, time.Minute, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{}, func(ctx context.Context, rec samsa.Record) error {
 			same, attempt := handle.Current(ctx)
 			require.Equal(t, rec, same)
 			d.add("%s %s, attempt %d", rec.Key, rec.Value, attempt)
@@ -35,11 +35,11 @@ func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
 			"0.0 ann 1, attempt 1", "0.0 bob 1, attempt 1", "0.0 bob 2, attempt 1",
 			"0.2 ann 1, attempt 2", "0.8 ann 1, attempt 3", "2.6 ann 1, attempt 4", "2.6 ann 2, attempt 1",
 		}, lines)
-		runFor(t, ctx, client, time.Minute, handle.Config{}, func(context.Context, samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, handle.Config{}, func(context.Context, samsa.Record) error {
 			t.Error("a record is repeated after a clean stop")
 			return nil
 		})
-		require.Empty(t, listLetters(t, ctx, client))
+		require.Empty(t, listDeadLetters(t, ctx, client))
 	})
 }
 
@@ -47,7 +47,7 @@ func TestFailingRecordBlocksOnlyItsKey(t *testing.T) {
 func TestRunAppliesConsumerConfig(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
 		cfg := handle.Config{Consumer: samsa.ConsumerConfig{InstanceID: "mail-0", Assignor: "range"}}
-		runFor(t, ctx, client, 10*time.Second, cfg, noopHandler)
+		runHandlerFor(t, ctx, client, 10*time.Second, cfg, noopHandler)
 		info, err := client.Group("mail").Info(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "range", info.Assignor)
@@ -94,7 +94,7 @@ func TestDownstreamOutagePausesReading(t *testing.T) {
 		}
 		begun, tried, next := time.Now(), make(map[string]bool), make(map[string]samsa.Offset)
 		d := &eventLog{}
-		runFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			if time.Since(begun) < 10*time.Minute {
@@ -108,7 +108,7 @@ func TestDownstreamOutagePausesReading(t *testing.T) {
 		require.GreaterOrEqual(t, len(tried), 150)
 		require.Less(t, len(tried), 300)
 		require.Len(t, next, 700)
-		require.Empty(t, listLetters(t, ctx, client))
+		require.Empty(t, listDeadLetters(t, ctx, client))
 	})
 }
 
@@ -118,7 +118,7 @@ func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
 		send("ann fine", "bob panics", "cyd fails")
 		var out bytes.Buffer
 		cfg := handle.Config{Attempts: 2, Logger: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo}))}
-		runFor(t, ctx, client, time.Minute, cfg, func(_ context.Context, rec samsa.Record) error {
+		runHandlerFor(t, ctx, client, time.Minute, cfg, func(_ context.Context, rec samsa.Record) error {
 			switch string(rec.Key) {
 			case "bob":
 				panic("no bob")
@@ -140,7 +140,7 @@ func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
 }
 
 // A group that consumed its own dead letters could produce new ones forever.
-func TestRunRejectsOwnDeadLetterTopics(t *testing.T) {
+func TestGroupCannotConsumeItsOwnDeadLetterTopics(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, _ func(...string)) {
 		for _, topic := range []string{"mail.dead", "mail.again"} {
 			err := handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders", topic}}, noopHandler)
@@ -149,14 +149,14 @@ func TestRunRejectsOwnDeadLetterTopics(t *testing.T) {
 	})
 }
 
-func TestInvalidNamesFailWithoutCluster(t *testing.T) {
+func TestInvalidNamesAreRejectedWithoutContactingCluster(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		require.NoError(f, f.cluster.Kill(1))
 		ctx, cancel := context.WithTimeout(f.Context(), time.Second)
 		defer cancel()
 		for _, name := range []string{"a b", strings.Repeat("x", 250), strings.Repeat("x", 1<<20)} {
 			errs := []error{
-				handle.Run(ctx, f.client, mailConfig(name), noopHandler),
+				handle.Run(ctx, f.client, mailGroupConfig(name), noopHandler),
 				handle.Run(ctx, f.client, handle.Config{Group: name, Topics: []string{"orders"}}, noopHandler),
 				handle.SendBack(ctx, f.client, name),
 			}
@@ -168,7 +168,7 @@ func TestInvalidNamesFailWithoutCluster(t *testing.T) {
 				require.Less(f, len(err.Error()), 1000)
 			}
 		}
-		cfg := mailConfig("orders")
+		cfg := mailGroupConfig("orders")
 		cfg.Consumer.InstanceID = strings.Repeat("x", 250)
 		require.ErrorContains(f, handle.Run(ctx, f.client, cfg, noopHandler), "InstanceID")
 		require.ErrorIs(f, f.client.Group("").Reset(ctx, samsa.StartLatest, "orders"), samsa.ErrUnknownGroup)

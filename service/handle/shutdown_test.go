@@ -15,7 +15,7 @@ import (
 
 // Run stops while records are waiting for retries. The next Run resumes them on the original
 // schedule.
-func TestRestartPreservesAttemptsAndDelays(t *testing.T) {
+func TestRestartPreservesAttemptCountsAndRetryDelays(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann 1", "bob 1", "cat 1", "ann 2")
 		d := &eventLog{start: time.Now()}
@@ -31,9 +31,9 @@ func TestRestartPreservesAttemptsAndDelays(t *testing.T) {
 			}
 			return nil
 		}
-		runFor(t, ctx, client, 5*time.Second, cfg, fn)
+		runHandlerFor(t, ctx, client, 5*time.Second, cfg, fn)
 		require.ElementsMatch(t, []string{"0.0 ann 1, attempt 1", "0.0 bob 1, attempt 1", "0.0 cat 1, attempt 1"}, d.drain())
-		runFor(t, ctx, client, time.Minute, cfg, fn)
+		runHandlerFor(t, ctx, client, time.Minute, cfg, fn)
 		require.ElementsMatch(t, []string{ // delays are stored in whole seconds
 			"11.0 ann 1, attempt 2", "21.5 ann 1, attempt 3", "21.5 ann 2, attempt 1", "32.0 ann 2, attempt 2", "42.5 ann 2, attempt 3",
 			"31.0 bob 1, attempt 1",

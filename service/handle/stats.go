@@ -24,8 +24,8 @@ type statsKey struct{ group, topic string }
 // statsKey returns the key under which a partition is counted. All requeue topics count as
 // "<group>.again".
 func (r *runner) statsKey(s *partitionState) statsKey {
-	if s.isRequeue {
-		return statsKey{r.cfg.Group, r.cfg.Group + againSuffix}
+	if s.isRequeueTopic {
+		return statsKey{r.cfg.Group, r.cfg.Group + requeueTopicSuffix}
 	}
 	return statsKey{r.cfg.Group, s.tp.Topic}
 }
@@ -45,10 +45,10 @@ type TopicStats struct {
 
 	Running int                 // handlers currently running
 	Open    int                 // records that were read but are neither handled nor dead letters
-	Oldest  time.Time           // timestamp of the oldest open record; zero if there is none
-	Paused  []samsa.PartitionID // partitions that Run has paused until fewer records are open
+	Oldest  time.Time           // timestamp of the oldest record counted in Open; zero if there is none
+	Paused  []samsa.PartitionID // partitions that Run has paused until fewer records are unfinished
 
-	Expired int64 // open records that were lost because they were deleted from their topic before their next attempt
+	Expired int64 // unfinished records that were lost because they were deleted from their topic before their next attempt
 }
 
 // Topics returns a snapshot of the statistics, sorted by group and topic. The counters remain
@@ -75,8 +75,8 @@ func (s *Stats) Topics() []TopicStats {
 	return sorted
 }
 
-// register adds a runner to s until unregister is called. It does nothing if s is nil.
-func (s *Stats) register(r *runner) (unregister func()) {
+// registerRunner adds a runner to s until unregister is called. It does nothing if s is nil.
+func (s *Stats) registerRunner(r *runner) (unregister func()) {
 	if s == nil {
 		return func() {}
 	}
@@ -109,11 +109,11 @@ func (s *Stats) countersFor(key statsKey) *topicCounters {
 	return c
 }
 
-// An outcome is the category under which an attempt or an expired record is counted.
-type outcome int
+// An attemptOutcome is the category under which an attempt or an expired record is counted.
+type attemptOutcome int
 
 const (
-	outcomeHandled outcome = iota
+	outcomeHandled attemptOutcome = iota
 	outcomeRetried
 	outcomePostponed
 	outcomeDeadLettered
@@ -124,18 +124,18 @@ const (
 // topicCounters counts the attempts for one group and topic. Its add and startTimer methods do
 // nothing on a nil receiver.
 type topicCounters struct {
-	mu        sync.Mutex // guards the fields below
-	results   [numOutcomes]int64
-	durations samsa.Durations
+	mu              sync.Mutex // guards the fields below
+	countsByOutcome [numOutcomes]int64
+	durations       samsa.Durations
 }
 
-func (c *topicCounters) add(o outcome) {
+func (c *topicCounters) add(o attemptOutcome) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.results[o]++
+	c.countsByOutcome[o]++
 }
 
 // startTimer returns a function that records the time elapsed since this call.
@@ -161,12 +161,13 @@ func (c *topicCounters) snapshot(key statsKey) *TopicStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return &TopicStats{
-		Group: key.group, Topic: key.topic, Handled: c.results[outcomeHandled], Retried: c.results[outcomeRetried], Postponed: c.results[outcomePostponed], Dead: c.results[outcomeDeadLettered], Took: c.durations,
-		Expired: c.results[outcomeExpired],
+		Group: key.group, Topic: key.topic, Handled: c.countsByOutcome[outcomeHandled], Retried: c.countsByOutcome[outcomeRetried],
+		Postponed: c.countsByOutcome[outcomePostponed], Dead: c.countsByOutcome[outcomeDeadLettered], Took: c.durations,
+		Expired: c.countsByOutcome[outcomeExpired],
 	}
 }
 
-// addGauges adds the runner's current numbers of running handlers, open records and paused
+// addGauges adds the runner's current numbers of running handlers, unfinished records and paused
 // partitions to all.
 func (r *runner) addGauges(all map[statsKey]*TopicStats) {
 	r.mu.Lock()

@@ -25,7 +25,7 @@ func TestStatsCountAttemptsByResult(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			runFor(t, ctx, client, time.Minute, handle.Config{Stats: &stats, Workers: 1}, func(_ context.Context, rec samsa.Record) error {
+			runHandlerFor(t, ctx, client, time.Minute, handle.Config{Stats: &stats, Workers: 1}, func(_ context.Context, rec samsa.Record) error {
 				value := string(rec.Value)
 				time.Sleep(3 * time.Millisecond)
 				switch seen[value]++; {
@@ -58,7 +58,7 @@ func TestStatsCountAttemptsByResult(t *testing.T) {
 		require.Equal(t, want, got)
 		require.Zero(t, find("mail.again").Handled)
 		<-done
-		want.Open = 0 // the runner has stopped, so it holds no open records
+		want.Open = 0 // the runner has stopped, so it holds no unfinished records
 		got = find("orders")
 		got.Took = samsa.Durations{}
 		require.Equal(t, want, got)
@@ -76,7 +76,7 @@ func TestStatsListPausedPartitions(t *testing.T) {
 		running, done := make(chan struct{}, 200), make(chan struct{})
 		go func() {
 			defer close(done)
-			runFor(t, ctx, client, time.Hour, handle.Config{Stats: &stats}, func(ctx context.Context, _ samsa.Record) error {
+			runHandlerFor(t, ctx, client, time.Hour, handle.Config{Stats: &stats}, func(ctx context.Context, _ samsa.Record) error {
 				running <- struct{}{}
 				<-ctx.Done()
 				return nil

@@ -19,29 +19,29 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-const stressKeys = 500
+const stressKeyCount = 500
 
 // A handlerHistory records the work of all members' handlers. Records are numbered from 0, and
-// record n has the key n%stressKeys.
+// record n has the key n%stressKeyCount.
 type handlerHistory struct {
-	mu          sync.Mutex        // guards the fields below
-	handled     []int             // successful attempts per record
-	running     map[int]*member   // the member that is currently handling each key
-	overtakenAt map[int]time.Time // when a later record with the same key started before this one was handled
-	keyOverlaps int
-	duplicates  int
+	mu                     sync.Mutex           // guards the fields below
+	successCounts          []int                // successful attempts per record
+	activeMemberByKey      map[int]*groupMember // the member that is currently handling each key
+	outOfOrderAt           map[int]time.Time    // when a later record with the same key started before this one was handled
+	concurrentSameKeyCalls int
+	duplicates             int
 }
 
-func (l *handlerHistory) recordStart(n int, m *member) {
+func (l *handlerHistory) recordStart(n int, m *groupMember) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other := l.running[n%stressKeys]; other != nil && !other.crashed.Load() {
-		l.keyOverlaps++
+	if other := l.activeMemberByKey[n%stressKeyCount]; other != nil && !other.crashed.Load() {
+		l.concurrentSameKeyCalls++
 	}
-	l.running[n%stressKeys] = m
-	for before := n % stressKeys; before < n; before += stressKeys {
-		if _, known := l.overtakenAt[before]; !known && l.handled[before] == 0 {
-			l.overtakenAt[before] = time.Now()
+	l.activeMemberByKey[n%stressKeyCount] = m
+	for before := n % stressKeyCount; before < n; before += stressKeyCount {
+		if _, known := l.outOfOrderAt[before]; !known && l.successCounts[before] == 0 {
+			l.outOfOrderAt[before] = time.Now()
 		}
 	}
 }
@@ -49,23 +49,23 @@ func (l *handlerHistory) recordStart(n int, m *member) {
 func (l *handlerHistory) recordEnd(n int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.running[n%stressKeys] = nil
+	l.activeMemberByKey[n%stressKeyCount] = nil
 	if ok {
-		if l.handled[n]++; l.handled[n] > 1 {
+		if l.successCounts[n]++; l.successCounts[n] > 1 {
 			l.duplicates++
 		}
 	}
 }
 
-// A member simulates one process that runs handlers.
-type member struct {
+// A groupMember simulates one process that runs handlers.
+type groupMember struct {
 	client  *samsa.Client
 	stop    context.CancelFunc
 	done    chan error
 	crashed atomic.Bool // the process has crashed, so its handlers have no effect
 }
 
-var errMailbox = errors.New("mailbox is full")
+var errMailboxFull = errors.New("mailbox is full")
 
 // A stressTest runs a group while its brokers and members fail and restart.
 type stressTest struct {
@@ -74,18 +74,18 @@ type stressTest struct {
 	history handlerHistory
 }
 
-// join starts a member that uses the given client.
-func (s *stressTest) join(ctx context.Context, client *samsa.Client) *member {
-	m := &member{client: client, done: make(chan error, 1)}
+// startMember starts a member that uses the given client.
+func (s *stressTest) startMember(ctx context.Context, client *samsa.Client) *groupMember {
+	m := &groupMember{client: client, done: make(chan error, 1)}
 	ctx, m.stop = context.WithCancel(ctx)
 	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Attempts: 5, Backoff: func(n int) time.Duration { return 100 * time.Millisecond << n }}
 	go func() {
-		m.done <- handle.Run(ctx, client, cfg, func(_ context.Context, rec samsa.Record) error { return s.handle(m, rec) })
+		m.done <- handle.Run(ctx, client, cfg, func(_ context.Context, rec samsa.Record) error { return s.handleRecord(m, rec) })
 	}()
 	return m
 }
 
-func (s *stressTest) handle(m *member, rec samsa.Record) error {
+func (s *stressTest) handleRecord(m *groupMember, rec samsa.Record) error {
 	n, err := strconv.Atoi(string(rec.Value))
 	if err != nil {
 		return handle.Permanent(err)
@@ -102,14 +102,15 @@ func (s *stressTest) handle(m *member, rec samsa.Record) error {
 	ok := n%499 != 7 && rand.N(100) >= 5
 	s.history.recordEnd(n, ok)
 	if !ok {
-		return errMailbox
+		return errMailboxFull
 	}
 	return nil
 }
 
-// crash kills a member and its broker as if they were one process, and restarts both. It
-// disconnects the broker first, so that the member's shutdown has no effect on the cluster.
-func (s *stressTest) crash(ctx context.Context, m *member, id samsa.BrokerID) *member {
+// crashMemberAndBroker kills a member and its broker as if they were one process, and restarts
+// both. It disconnects the broker first, so that the member's shutdown has no effect on the
+// cluster.
+func (s *stressTest) crashMemberAndBroker(ctx context.Context, m *groupMember, id samsa.BrokerID) *groupMember {
 	m.crashed.Store(true)
 	s.cluster.Isolate(id)
 	m.stop()
@@ -117,14 +118,14 @@ func (s *stressTest) crash(ctx context.Context, m *member, id samsa.BrokerID) *m
 	require.NoError(s.t, s.cluster.Kill(id))
 	s.cluster.Heal()
 	require.NoError(s.t, s.cluster.Restart(ctx, id))
-	return s.join(ctx, s.cluster.Broker(id).Client())
+	return s.startMember(ctx, s.cluster.Broker(id).Client())
 }
 
 // restartCleanly stops a member gracefully and starts a replacement.
-func (s *stressTest) restartCleanly(ctx context.Context, m *member) *member {
+func (s *stressTest) restartCleanly(ctx context.Context, m *groupMember) *groupMember {
 	m.stop()
 	require.NoError(s.t, <-m.done)
-	return s.join(ctx, m.client)
+	return s.startMember(ctx, m.client)
 }
 
 // Handlers fail, brokers crash, and members leave or crash with their brokers. Every record must be
@@ -141,23 +142,23 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	s := &stressTest{t: t, cluster: samsatest.Start(t, 3)}
-	s.history = handlerHistory{handled: make([]int, records), running: make(map[int]*member), overtakenAt: make(map[int]time.Time)}
+	s.history = handlerHistory{successCounts: make([]int, records), activeMemberByKey: make(map[int]*groupMember), outOfOrderAt: make(map[int]time.Time)}
 	client := s.cluster.Client()
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 12}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	for n := range records {
-		producer.SendAsync(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n%stressKeys), 10), Value: strconv.AppendInt(nil, int64(n), 10)}, nil)
+		producer.SendAsync(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n%stressKeyCount), 10), Value: strconv.AppendInt(nil, int64(n), 10)}, nil)
 	}
 	require.NoError(t, producer.Close())
 
-	members := make([]*member, 3)
+	members := make([]*groupMember, 3)
 	for i := range members {
 		memberClient := client
 		if crashes {
 			memberClient = s.cluster.Broker(samsa.BrokerID(i + 1)).Client()
 		}
-		members[i] = s.join(ctx, memberClient)
+		members[i] = s.startMember(ctx, memberClient)
 	}
 	begun, changes := time.Now(), 0
 	for ; ; changes++ {
@@ -171,7 +172,7 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 		id := samsa.BrokerID(i + 1)
 		switch {
 		case crashes:
-			members[i] = s.crash(ctx, members[i], id)
+			members[i] = s.crashMemberAndBroker(ctx, members[i], id)
 		case changes%3 == 0:
 			members[i] = s.restartCleanly(ctx, members[i])
 		case changes%3 == 1:
@@ -190,7 +191,7 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 		m.stop()
 		require.NoError(t, <-m.done)
 	}
-	s.verify(ctx, client, crashes)
+	s.verifyDeliveryGuarantees(ctx, client, crashes)
 	t.Logf("%d records in %v of virtual time, with %d changes: %d handled again", records, took.Round(time.Second), changes, s.history.duplicates)
 }
 
@@ -204,7 +205,7 @@ func totalLag(info samsa.GroupInfo) (lag samsa.Offset) {
 	return lag
 }
 
-func (s *stressTest) verify(ctx context.Context, client *samsa.Client, crashes bool) {
+func (s *stressTest) verifyDeliveryGuarantees(ctx context.Context, client *samsa.Client, crashes bool) {
 	dead := make(map[int]time.Time) // when each record's first dead letter was written
 	for l, err := range handle.Letters(ctx, client, "mail") {
 		require.NoError(s.t, err)
@@ -226,19 +227,19 @@ func (s *stressTest) verify(ctx context.Context, client *samsa.Client, crashes b
 			break
 		}
 	}
-	for n, times := range s.history.handled {
+	for n, times := range s.history.successCounts {
 		if _, deadLettered := dead[n]; times == 0 && !deadLettered {
 			s.t.Errorf("record %d is lost", n)
 		}
 	}
-	for n, at := range s.history.overtakenAt {
+	for n, at := range s.history.outOfOrderAt {
 		if deadLettered, ok := dead[n]; !ok || deadLettered.After(at) {
 			s.t.Errorf("a later record of its key was handled before record %d", n)
 		}
 	}
-	require.Zero(s.t, s.history.keyOverlaps, "two records of a key at the same time")
+	require.Zero(s.t, s.history.concurrentSameKeyCalls, "two records of a key at the same time")
 	if !crashes {
 		require.Zero(s.t, s.history.duplicates)
 	}
-	require.Less(s.t, len(dead), len(s.history.handled)/100)
+	require.Less(s.t, len(dead), len(s.history.successCounts)/100)
 }

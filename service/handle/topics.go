@@ -11,27 +11,27 @@ import (
 
 // Suffixes that turn a group's name into the names of its topics.
 const (
-	deadSuffix  = ".dead"  // dead letters, keyed by ID
-	againSuffix = ".again" // dead letters requeued by SendBack
+	deadLetterTopicSuffix = ".dead"  // dead letters, keyed by ID
+	requeueTopicSuffix    = ".again" // dead letters requeued by SendBack
 )
 
 const (
-	initialBatchBytes = 32 << 20 // MaxBatchBytes with which a group's topics are created
-	maxBatchBytes     = 64 << 20 // the highest MaxBatchBytes that a broker accepts
-	maxNameBytes      = 249
+	initialMaxBatchBytes = 32 << 20 // MaxBatchBytes with which a group's topics are created
+	maxBatchBytes        = 64 << 20 // the highest MaxBatchBytes that a broker accepts
+	maxNameBytes         = 249
 )
 
-// forwardTopic returns the name of the topic that receives the requeued dead letters of a source
-// topic when the owner of ".again" does not handle that topic. The hash bounds the length and
-// avoids collisions with the application's topics. Keep the format in sync with
+// forwardTopicName returns the name of the topic that receives the requeued dead letters of a
+// source topic when the owner of ".again" does not handle that topic. The hash bounds the length
+// and avoids collisions with the application's topics. Keep the format in sync with
 // group.IsRequeueTopic.
-func forwardTopic(group, source string) string {
+func forwardTopicName(group, source string) string {
 	sum := sha256.Sum256([]byte(source))
-	return fmt.Sprintf("%s%s-%x", group, againSuffix, sum[:8])
+	return fmt.Sprintf("%s%s-%x", group, requeueTopicSuffix, sum[:8])
 }
 
-// checkName returns an error if name+suffix is not a valid topic name.
-func checkName(what, name, suffix string) error {
+// checkTopicName returns an error if name+suffix is not a valid topic name.
+func checkTopicName(what, name, suffix string) error {
 	limit := maxNameBytes - len(suffix)
 	valid := name != "" && len(name) <= limit && name+suffix != "." && name+suffix != ".."
 	for i := 0; valid && i < len(name); i++ {
@@ -44,21 +44,21 @@ func checkName(what, name, suffix string) error {
 	return nil
 }
 
-// createTopics creates the group's ".dead" and ".again" topics if they do not exist.
-func createTopics(ctx context.Context, client *samsa.Client, group string) error {
-	if err := createTopic(ctx, client, group, group+deadSuffix); err != nil {
+// createDeadLetterTopics creates the group's ".dead" and ".again" topics if they do not exist.
+func createDeadLetterTopics(ctx context.Context, client *samsa.Client, group string) error {
+	if err := createTopic(ctx, client, group, group+deadLetterTopicSuffix); err != nil {
 		return err
 	}
-	return createTopic(ctx, client, group, group+againSuffix)
+	return createTopic(ctx, client, group, group+requeueTopicSuffix)
 }
 
 // createTopic creates one of a group's topics if it does not exist.
 func createTopic(ctx context.Context, client *samsa.Client, group, name string) error {
-	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == group+deadSuffix}
+	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == group+deadLetterTopicSuffix}
 	cfg := required
-	cfg.MaxBatchBytes = initialBatchBytes
+	cfg.MaxBatchBytes = initialMaxBatchBytes
 	if !cfg.Compact {
-		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeue deletes the finished records
+		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeueTopic deletes the finished records
 	}
 	err := client.CreateTopic(ctx, cfg)
 	if errors.Is(err, samsa.ErrTopicExists) { // accept an existing topic with different limits
@@ -85,15 +85,15 @@ func disableRetention(ctx context.Context, client *samsa.Client, name string) er
 	return client.AlterTopic(ctx, samsa.TopicConfig{Name: name, Retention: -1, RetentionBytes: -1})
 }
 
-// newLetterProducer returns a producer whose buffer can hold the largest possible dead letter.
-func newLetterProducer(client *samsa.Client, cfg samsa.ProducerConfig) (*samsa.Producer, error) {
+// newDeadLetterProducer returns a producer whose buffer can hold the largest possible dead letter.
+func newDeadLetterProducer(client *samsa.Client, cfg samsa.ProducerConfig) (*samsa.Producer, error) {
 	cfg.Partitioner, cfg.BufferBytes = samsa.Manual, maxBatchBytes
 	return client.NewProducer(cfg)
 }
 
-// growIfTooLarge calls send. If that fails because the topic's MaxBatchBytes is too small, it
-// raises the limit and calls send once more.
-func growIfTooLarge(ctx context.Context, client *samsa.Client, topic string, send func() error) error {
+// sendRaisingBatchLimit calls send. If that fails because the topic's MaxBatchBytes is too small,
+// it raises the limit and calls send once more.
+func sendRaisingBatchLimit(ctx context.Context, client *samsa.Client, topic string, send func() error) error {
 	err := send()
 	if !errors.Is(err, samsa.ErrTooLarge) {
 		return err

@@ -11,7 +11,7 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 	if len(topics) == 0 {
 		return
 	}
-	var results, running, open, oldest, paused, expired []sample
+	var results, running, open, oldest, paused, expired []metricSample
 	var durations []histogramSample
 	for _, h := range topics {
 		labels := []string{"group", h.Group, "topic", h.Topic}
@@ -19,24 +19,24 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 			result string
 			count  int64
 		}{{"ok", h.Handled}, {"retry", h.Retried}, {"later", h.Postponed}, {"dead", h.Dead}} {
-			results = append(results, sample{float64(r.count), append(labels[:4:4], "result", r.result)})
+			results = append(results, metricSample{float64(r.count), append(labels[:4:4], "result", r.result)})
 		}
 		age := 0.0
 		if !h.Oldest.IsZero() {
 			age = max(0, time.Since(h.Oldest).Seconds())
 		}
-		running = append(running, sample{float64(h.Running), labels})
-		open = append(open, sample{float64(h.Open), labels})
-		oldest = append(oldest, sample{age, labels})
-		paused = append(paused, sample{float64(len(h.Paused)), labels})
-		expired = append(expired, sample{float64(h.Expired), labels})
+		running = append(running, metricSample{float64(h.Running), labels})
+		open = append(open, metricSample{float64(h.Open), labels})
+		oldest = append(oldest, metricSample{age, labels})
+		paused = append(paused, metricSample{float64(len(h.Paused)), labels})
+		expired = append(expired, metricSample{float64(h.Expired), labels})
 		durations = append(durations, histogramSample{&h.Took, labels})
 	}
-	w.writeMetric("samsa_handler_results_total", counter, "Attempts to handle a record, by what has become of them.", results)
+	w.writeMetric("samsa_handler_results_total", metricTypeCounter, "Attempts to handle a record, by what has become of them.", results)
 	w.writeHistograms("samsa_handler_duration_seconds", "How long attempts to handle a record took.", durations)
-	w.writeMetric("samsa_handler_running", gauge, "Handlers that run now.", running)
-	w.writeMetric("samsa_handler_open_records", gauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
-	w.writeMetric("samsa_handler_oldest_seconds", gauge, "Age of the oldest open record.", oldest)
-	w.writeMetric("samsa_handler_paused_partitions", gauge, "Partitions that are not read until fewer of their records are open.", paused)
-	w.writeMetric("samsa_handler_expired_records_total", counter, "Open records that were deleted from their topic before their next attempt.", expired)
+	w.writeMetric("samsa_handler_running", metricTypeGauge, "Handlers that run now.", running)
+	w.writeMetric("samsa_handler_open_records", metricTypeGauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
+	w.writeMetric("samsa_handler_oldest_seconds", metricTypeGauge, "Age of the oldest open record.", oldest)
+	w.writeMetric("samsa_handler_paused_partitions", metricTypeGauge, "Partitions that are not read until fewer of their records are open.", paused)
+	w.writeMetric("samsa_handler_expired_records_total", metricTypeCounter, "Open records that were deleted from their topic before their next attempt.", expired)
 }

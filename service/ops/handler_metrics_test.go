@@ -28,7 +28,7 @@ func TestMetricsReportHandlerStats(t *testing.T) {
 		}
 		var stats handle.Stats
 		metrics := ops.Metrics(ops.MetricsConfig{Client: client, Handlers: &stats})
-		require.NotContains(t, scrape(t, metrics), `samsa_handler_open_records{group="mail",topic="orders"}`)
+		require.NotContains(t, scrapeMetrics(t, metrics), `samsa_handler_open_records{group="mail",topic="orders"}`)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
@@ -43,7 +43,7 @@ func TestMetricsReportHandlerStats(t *testing.T) {
 			})
 		}()
 		time.Sleep(10 * time.Minute)
-		got := scrape(t, metrics)
+		got := scrapeMetrics(t, metrics)
 		for name, want := range map[string]float64{
 			`samsa_handler_results_total{group="mail",topic="orders",result="ok"}`:        2,
 			`samsa_handler_results_total{group="mail",topic="orders",result="retry"}`:     1,

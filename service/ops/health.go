@@ -9,9 +9,9 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// readyTimeout is how long [Ready] waits for the controller. It is longer than an election takes
-// with the default settings.
-const readyTimeout = 3 * time.Second
+// readinessCheckTimeout is how long [Ready] waits for the controller. It is longer than an election
+// takes with the default settings.
+const readinessCheckTimeout = 3 * time.Second
 
 // Live returns a handler for a liveness probe. It responds with 200 while the broker is running.
 // Once [samsa.Broker.Done] is closed, only restarting the process can help, so it responds with 503
@@ -35,7 +35,7 @@ func Live(broker *samsa.Broker) http.Handler {
 // It waits for up to 3 s, so set the probe's timeout to at least 4 s.
 func Ready(broker *samsa.Broker) http.Handler {
 	return healthCheck(func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+		ctx, cancel := context.WithTimeout(ctx, readinessCheckTimeout)
 		defer cancel()
 		return broker.Ready(ctx)
 	})

@@ -13,8 +13,8 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// get sends a GET request to h and returns the response.
-func get(h http.Handler) *httptest.ResponseRecorder {
+// serveGET sends a GET request to h and returns the response.
+func serveGET(h http.Handler) *httptest.ResponseRecorder {
 	resp := httptest.NewRecorder()
 	h.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/", nil))
 	return resp
@@ -25,24 +25,24 @@ func TestBrokerWithoutQuorumIsLiveButNotReady(t *testing.T) {
 		cluster := samsatest.Start(t, 3)
 		broker := cluster.Broker(1)
 		require.NoError(t, broker.Ready(t.Context()))
-		require.Equal(t, http.StatusOK, get(ops.Ready(broker)).Code)
-		require.Equal(t, http.StatusOK, get(ops.Live(broker)).Code)
+		require.Equal(t, http.StatusOK, serveGET(ops.Ready(broker)).Code)
+		require.Equal(t, http.StatusOK, serveGET(ops.Live(broker)).Code)
 
 		cluster.Kill(2)
 		cluster.Kill(3)
-		resp := get(ops.Ready(broker))
+		resp := serveGET(ops.Ready(broker))
 		require.Equal(t, http.StatusServiceUnavailable, resp.Code)
 		require.Contains(t, resp.Body.String(), "more than half of its 3 voters must run")
-		require.Equal(t, http.StatusOK, get(ops.Live(broker)).Code)
+		require.Equal(t, http.StatusOK, serveGET(ops.Live(broker)).Code)
 	})
 }
 
-func TestClosedBrokerFailsBothProbes(t *testing.T) {
+func TestClosedBrokerFailsLivenessAndReadinessChecks(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
 	for _, h := range []http.Handler{ops.Live(broker), ops.Ready(broker)} {
-		resp := get(h)
+		resp := serveGET(h)
 		require.Equal(t, http.StatusServiceUnavailable, resp.Code)
 		require.Contains(t, resp.Body.String(), "closed")
 	}

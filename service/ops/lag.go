@@ -50,12 +50,12 @@ func (w *promWriter) writeLagMetrics(lags []groupLag, errs []error) {
 			w.writeComment("No lag: " + err.Error())
 		}
 	}
-	var records, ages []sample
+	var records, ages []metricSample
 	for _, l := range lags {
 		labels := []string{"group", l.group, "topic", l.Topic}
-		records = append(records, sample{float64(l.Records), labels})
-		ages = append(ages, sample{l.Age.Seconds(), labels})
+		records = append(records, metricSample{float64(l.Records), labels})
+		ages = append(ages, metricSample{l.Age.Seconds(), labels})
 	}
-	w.writeMetric("samsa_consumer_lag_records", gauge, "Records that a group has still to read.", records)
-	w.writeMetric("samsa_consumer_lag_seconds", gauge, "Age of the oldest record that a group has still to read.", ages)
+	w.writeMetric("samsa_consumer_lag_records", metricTypeGauge, "Records that a group has still to read.", records)
+	w.writeMetric("samsa_consumer_lag_seconds", metricTypeGauge, "Age of the oldest record that a group has still to read.", ages)
 }

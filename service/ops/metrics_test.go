@@ -20,11 +20,11 @@ import (
 	"github.com/samsalog/samsa/service/ops"
 )
 
-// scrape requests the metrics from h, validates their format, and returns the values keyed by name
-// and labels.
-func scrape(t *testing.T, h http.Handler) map[string]float64 {
+// scrapeMetrics requests the metrics from h, validates their format, and returns the values keyed
+// by name and labels.
+func scrapeMetrics(t *testing.T, h http.Handler) map[string]float64 {
 	t.Helper()
-	resp := get(h)
+	resp := serveGET(h)
 	require.Equal(t, http.StatusOK, resp.Code, resp.Body)
 	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", resp.Header().Get("Content-Type"))
 	samples, metric := make(map[string]float64), ""
@@ -55,11 +55,11 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 		client := broker.Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Replicas: 3, MinISR: 2}))
 		metrics := ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail", "unknown"}})
-		idle := scrape(t, metrics)
+		idle := scrapeMetrics(t, metrics)
 		require.Equal(t, 1.0, idle["samsa_cluster_has_controller"])
 		require.Equal(t, 3.0, idle[`samsa_cluster_brokers{state="live"}`])
 		require.NotContains(t, idle, "samsa_producer_send_duration_seconds_count")
-		require.Contains(t, get(metrics).Body.String(), "\n# No lag: samsa: group \"unknown\": unknown group\n")
+		require.Contains(t, serveGET(metrics).Body.String(), "\n# No lag: samsa: group \"unknown\": unknown group\n")
 
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
@@ -80,7 +80,7 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 
-		got := scrape(t, metrics)
+		got := scrapeMetrics(t, metrics)
 		for name, want := range map[string]float64{
 			`samsa_producer_records_total{topic="orders"}`:                  10,
 			`samsa_producer_errors_total{topic="orders",outcome="failed"}`:  1,
@@ -99,7 +99,7 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 		require.InDelta(t, 600, got[`samsa_consumer_lag_seconds{group="mail",topic="orders"}`], 1)
 		leader, err := cluster.Leader(ctx, "orders", 0)
 		require.NoError(t, err)
-		leaderMetrics := scrape(t, ops.Metrics(ops.MetricsConfig{Broker: cluster.Broker(leader)}))
+		leaderMetrics := scrapeMetrics(t, ops.Metrics(ops.MetricsConfig{Broker: cluster.Broker(leader)}))
 		require.Equal(t, 10.0, leaderMetrics[`samsa_broker_produced_records_total{topic="orders"}`])
 		require.Positive(t, leaderMetrics["samsa_broker_flush_duration_seconds_count"])
 		require.Positive(t, leaderMetrics[`samsa_broker_read_bytes_total{topic="orders"}`])
@@ -107,7 +107,7 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 		// Counters survive closing the producer and the consumer.
 		require.NoError(t, producer.Close())
 		require.NoError(t, consumer.Close())
-		closed := scrape(t, metrics)
+		closed := scrapeMetrics(t, metrics)
 		for _, name := range []string{`samsa_producer_records_total{topic="orders"}`, `samsa_consumer_records_total{group="mail",topic="orders"}`} {
 			require.Equal(t, got[name], closed[name], name)
 		}
@@ -117,7 +117,7 @@ func TestMetricsReportClientBrokerAndClusterState(t *testing.T) {
 		require.NoError(t, cluster.Kill(3))
 		time.Sleep(time.Minute)
 		begun := time.Now()
-		lost := scrape(t, metrics)
+		lost := scrapeMetrics(t, metrics)
 		require.LessOrEqual(t, time.Since(begun), 5*time.Second)
 		require.Zero(t, lost["samsa_cluster_has_controller"])
 		require.Equal(t, 2.0, lost[`samsa_cluster_brokers{state="fenced"}`])
@@ -128,7 +128,7 @@ func TestMetricsAreServedAfterBrokerCloses(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	require.NoError(t, broker.Close())
-	require.Contains(t, scrape(t, ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}})), "samsa_cluster_has_controller")
+	require.Contains(t, scrapeMetrics(t, ops.Metrics(ops.MetricsConfig{Broker: broker, Groups: []string{"mail"}})), "samsa_cluster_has_controller")
 }
 
 // Compaction has removed the record at the group's committed offset. The age must come from the
@@ -152,7 +152,7 @@ func TestLagAgeSkipsCompactedRecords(t *testing.T) {
 			break
 		}
 		lag := func() float64 {
-			return scrape(t, ops.Metrics(ops.MetricsConfig{Client: client, Groups: []string{"mail"}}))[`samsa_consumer_lag_seconds{group="mail",topic="seats"}`]
+			return scrapeMetrics(t, ops.Metrics(ops.MetricsConfig{Client: client, Groups: []string{"mail"}}))[`samsa_consumer_lag_seconds{group="mail",topic="seats"}`]
 		}
 		time.Sleep(time.Minute)
 		require.InDelta(t, 60, lag(), 1)
@@ -184,7 +184,7 @@ func TestMetricsLimitTopicLabelCardinality(t *testing.T) {
 			require.NoError(t, err)
 			break
 		}
-		got := scrape(t, ops.Metrics(ops.MetricsConfig{Client: client, Groups: []string{"mail"}}))
+		got := scrapeMetrics(t, ops.Metrics(ops.MetricsConfig{Client: client, Groups: []string{"mail"}}))
 		require.Equal(t, 1.0, got[`samsa_consumer_lag_records{group="mail",topic="orders-199"}`])
 		require.Equal(t, 5.0, got[`samsa_consumer_lag_records{group="mail",topic="_other"}`])
 		sent := 0
@@ -199,7 +199,7 @@ func TestMetricsLimitTopicLabelCardinality(t *testing.T) {
 }
 
 func TestMetricsRequireBrokerOrClient(t *testing.T) {
-	resp := get(ops.Metrics(ops.MetricsConfig{}))
+	resp := serveGET(ops.Metrics(ops.MetricsConfig{}))
 	require.Equal(t, http.StatusInternalServerError, resp.Code)
 	require.Contains(t, resp.Body.String(), "set one of them")
 }
@@ -215,8 +215,8 @@ func TestMetricsReportDiskUsage(t *testing.T) {
 	_, err = producer.Send(t.Context(), samsa.Record{Topic: "orders", Value: make([]byte, 1000)})
 	require.NoError(t, err)
 	metrics := ops.Metrics(ops.MetricsConfig{Broker: broker})
-	require.Eventually(t, func() bool { return scrape(t, metrics)["samsa_broker_log_bytes"] > 1000 }, 10*time.Second, time.Millisecond)
-	require.Greater(t, scrape(t, metrics)["samsa_broker_disk_free_bytes"], 1e6)
+	require.Eventually(t, func() bool { return scrapeMetrics(t, metrics)["samsa_broker_log_bytes"] > 1000 }, 10*time.Second, time.Millisecond)
+	require.Greater(t, scrapeMetrics(t, metrics)["samsa_broker_disk_free_bytes"], 1e6)
 }
 
 // docs/metrics.md must list exactly the metrics that this package exports.

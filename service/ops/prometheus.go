@@ -21,18 +21,18 @@ type promWriter struct{ strings.Builder }
 
 const promContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// A sample is one value of a metric. Its labels alternate between names and values.
-type sample struct {
+// A metricSample is one value of a metric. Its labels alternate between names and values.
+type metricSample struct {
 	value  float64
 	labels []string
 }
 
-// unlabeled returns a single sample without labels.
-func unlabeled(value float64) []sample { return []sample{{value: value}} }
+// unlabeledSample returns a single sample without labels.
+func unlabeledSample(value float64) []metricSample { return []metricSample{{value: value}} }
 
 // writeMetric writes a metric, or nothing if there are no samples. Of several samples with the same
 // labels, it writes only the first.
-func (w *promWriter) writeMetric(name, kind, help string, samples []sample) {
+func (w *promWriter) writeMetric(name, kind, help string, samples []metricSample) {
 	if len(samples) == 0 {
 		return
 	}
@@ -76,17 +76,17 @@ func (w *promWriter) writeHistograms(name, help string, all []histogramSample) {
 }
 
 var (
-	helpEscapes  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
-	labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+	helpTextEscaper   = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
+	labelValueEscaper = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 )
 
 func (w *promWriter) writeHeader(name, kind, help string) {
-	w.WriteString("# HELP " + name + " " + helpEscapes.Replace(help) + "\n# TYPE " + name + " " + kind + "\n")
+	w.WriteString("# HELP " + name + " " + helpTextEscaper.Replace(help) + "\n# TYPE " + name + " " + kind + "\n")
 }
 
 // writeComment writes a comment line, which Prometheus ignores.
 func (w *promWriter) writeComment(s string) {
-	w.WriteString("# " + helpEscapes.Replace(strings.ToValidUTF8(s, "\uFFFD")) + "\n")
+	w.WriteString("# " + helpTextEscaper.Replace(strings.ToValidUTF8(s, "\uFFFD")) + "\n")
 }
 
 func (w *promWriter) writeSample(series string, value float64) {
@@ -99,7 +99,7 @@ func formatLabels(labels []string) string {
 	var pairs []string
 	for pair := range slices.Chunk(labels, 2) {
 		value := strings.ToValidUTF8(pair[1], "\uFFFD")
-		pairs = append(pairs, pair[0]+`="`+labelEscapes.Replace(value)+`"`)
+		pairs = append(pairs, pair[0]+`="`+labelValueEscaper.Replace(value)+`"`)
 	}
 	if len(pairs) == 0 {
 		return ""

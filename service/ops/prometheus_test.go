@@ -10,33 +10,35 @@ import (
 )
 
 // Each case checks one rule from the documentation of the Prometheus text format.
-func TestTextFormat(t *testing.T) {
+func TestMetricsOutputFollowsPrometheusTextFormat(t *testing.T) {
 	tests := []struct {
 		rule string
 		add  func(*promWriter)
 		want string
 	}{{
 		"comments come first, and each line ends with a line feed",
-		func(w *promWriter) { w.writeMetric("m", gauge, "Help.", unlabeled(1.5)) },
+		func(w *promWriter) { w.writeMetric("m", metricTypeGauge, "Help.", unlabeledSample(1.5)) },
 		"# HELP m Help.\n# TYPE m gauge\nm 1.5\n",
 	}, {
 		"help texts escape backslashes and line feeds, but no quotes",
-		func(w *promWriter) { w.writeMetric("m", counter, "a\\b\n\"c\"", unlabeled(1)) },
+		func(w *promWriter) { w.writeMetric("m", metricTypeCounter, "a\\b\n\"c\"", unlabeledSample(1)) },
 		"# HELP m a\\\\b\\n\"c\"\n# TYPE m counter\nm 1\n",
 	}, {
 		"label values escape backslashes, line feeds and quotes",
 		func(w *promWriter) {
-			w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "a\\b\n\"c\"", "topic", "{x=1, é}"}}})
+			w.writeMetric("m", metricTypeGauge, "h", []metricSample{{1, []string{"group", "a\\b\n\"c\"", "topic", "{x=1, é}"}}})
 		},
 		"# HELP m h\n# TYPE m gauge\nm{group=\"a\\\\b\\n\\\"c\\\"\",topic=\"{x=1, é}\"} 1\n",
 	}, {
 		"label values are UTF-8",
-		func(w *promWriter) { w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "a\xffb"}}}) },
+		func(w *promWriter) {
+			w.writeMetric("m", metricTypeGauge, "h", []metricSample{{1, []string{"group", "a\xffb"}}})
+		},
 		"# HELP m h\n# TYPE m gauge\nm{group=\"a\uFFFDb\"} 1\n",
 	}, {
 		"no two samples have the same name and labels",
 		func(w *promWriter) {
-			w.writeMetric("m", gauge, "h", []sample{{1, []string{"group", "\xfe"}}, {2, []string{"group", "\xff"}}, {3, []string{"group", ""}}})
+			w.writeMetric("m", metricTypeGauge, "h", []metricSample{{1, []string{"group", "\xfe"}}, {2, []string{"group", "\xff"}}, {3, []string{"group", ""}}})
 		},
 		"# HELP m h\n# TYPE m gauge\nm{group=\"\uFFFD\"} 1\nm{group=\"\"} 3\n",
 	}, {
@@ -45,11 +47,13 @@ func TestTextFormat(t *testing.T) {
 		"# a\\nb 1\uFFFD\n",
 	}, {
 		"a metric without samples has no comments either",
-		func(w *promWriter) { w.writeMetric("m", gauge, "h", nil) },
+		func(w *promWriter) { w.writeMetric("m", metricTypeGauge, "h", nil) },
 		"",
 	}, {
 		"large counts are written without an exponent",
-		func(w *promWriter) { w.writeMetric("m", counter, "h", unlabeled(9_007_199_254_740_991)) },
+		func(w *promWriter) {
+			w.writeMetric("m", metricTypeCounter, "h", unlabeledSample(9_007_199_254_740_991))
+		},
 		"# HELP m h\n# TYPE m counter\nm 9007199254740991\n",
 	}, {
 		"histogram buckets are cumulative",

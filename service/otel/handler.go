@@ -16,7 +16,7 @@ import (
 )
 
 var processDuration = sync.OnceValue(func() messagingconv.ProcessDuration {
-	return handleError(messagingconv.NewProcessDuration(otel.Meter(scopeName)))
+	return reportInstrumentError(messagingconv.NewProcessDuration(otel.Meter(instrumentationScopeName)))
 })
 
 // panicError is the error recorded for a handler that did not return.
@@ -32,7 +32,7 @@ func (panicError) ErrorType() string { return "panic" }
 // error.type attribute names the error's type. If fn panics, error.type is "panic".
 func Handler(fn handle.Func) handle.Func {
 	return func(ctx context.Context, rec samsa.Record) (err error) {
-		attrs := positionAttributes(rec)
+		attrs := partitionOffsetAttributes(rec)
 		if _, attempt := handle.Current(ctx); attempt > 0 {
 			attrs = append(attrs, attribute.Int("messaging.samsa.delivery_attempt", attempt))
 		}
@@ -49,9 +49,9 @@ func Handler(fn handle.Func) handle.Func {
 			var failure attribute.KeyValue
 			if err != nil {
 				failure = semconv.ErrorType(err)
-				markFailed(span, failure, err.Error())
+				markSpanFailed(span, failure, err.Error())
 			}
-			processDuration().Record(ctx, secondsSince(begin), "process", systemName, durationAttributes(rec.Topic, failure)...)
+			processDuration().Record(ctx, secondsSince(begin), "process", messagingSystemName, durationAttributes(rec.Topic, failure)...)
 		}()
 		return fn(ctx, rec)
 	}

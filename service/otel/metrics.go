@@ -53,32 +53,32 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	errs = append(errs, err)
 	consumed, err := messagingconv.NewClientConsumedMessagesObservable(meter)
 	errs = append(errs, err)
-	m.sent, m.consumed = sent.Inst(), consumed.Inst()
+	m.sentRecords, m.consumedRecords = sent.Inst(), consumed.Inst()
 	m.sentBytes = counter("samsa.producer.bytes", "By", "Bytes of acknowledged batches, after compression.")
-	m.buffered = gauge("samsa.producer.buffered.bytes", "By", "Records that wait to be sent or acknowledged.")
+	m.bufferedBytes = gauge("samsa.producer.buffered.bytes", "By", "Records that wait to be sent or acknowledged.")
 	m.rebalances = counter("samsa.consumer.rebalances", "{rebalance}", "How often partitions were assigned to a consumer, revoked or lost.")
 	m.commitErrors = counter("samsa.consumer.commit_errors", "{error}", "Commits that have failed for good.")
 	m.lag = gauge("samsa.consumer.lag.records", "{record}", "Records that a group has still to read.")
 	m.lagAge, err = meter.Float64ObservableGauge("samsa.consumer.lag.age", metric.WithUnit("s"), metric.WithDescription("Age of the oldest record that a group has still to read."))
 	errs = append(errs, err)
 	m.hasController = gauge("samsa.cluster.has_controller", "", "1 if the cluster has a controller, 0 if not.")
-	m.offline = gauge("samsa.cluster.offline_partitions", "{partition}", "Partitions without a leader.")
-	m.belowMinISR = gauge("samsa.cluster.below_min_isr_partitions", "{partition}", "Partitions that refuse writes with AcksAll.")
-	m.underReplicated = gauge("samsa.cluster.under_replicated_partitions", "{partition}", "Partitions with a replica that is not in sync.")
+	m.offlinePartitions = gauge("samsa.cluster.offline_partitions", "{partition}", "Partitions without a leader.")
+	m.partitionsBelowMinISR = gauge("samsa.cluster.below_min_isr_partitions", "{partition}", "Partitions that refuse writes with AcksAll.")
+	m.underReplicatedPartitions = gauge("samsa.cluster.under_replicated_partitions", "{partition}", "Partitions with a replica that is not in sync.")
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("otel: %w", err)
 	}
-	return meter.RegisterCallback(m.observe, m.sent, m.consumed, m.sentBytes, m.buffered, m.rebalances, m.commitErrors,
-		m.lag, m.lagAge, m.hasController, m.offline, m.belowMinISR, m.underReplicated)
+	return meter.RegisterCallback(m.observe, m.sentRecords, m.consumedRecords, m.sentBytes, m.bufferedBytes, m.rebalances, m.commitErrors,
+		m.lag, m.lagAge, m.hasController, m.offlinePartitions, m.partitionsBelowMinISR, m.underReplicatedPartitions)
 }
 
 type clientMetrics struct {
 	client *samsa.Client
 	groups []string // groups whose lag is reported
 
-	sent, consumed, sentBytes, rebalances, commitErrors                 metric.Int64ObservableCounter
-	buffered, lag, hasController, offline, belowMinISR, underReplicated metric.Int64ObservableGauge
-	lagAge                                                              metric.Float64ObservableGauge
+	sentRecords, consumedRecords, sentBytes, rebalances, commitErrors                                      metric.Int64ObservableCounter
+	bufferedBytes, lag, hasController, offlinePartitions, partitionsBelowMinISR, underReplicatedPartitions metric.Int64ObservableGauge
+	lagAge                                                                                                 metric.Float64ObservableGauge
 }
 
 // observe reports all metrics. It returns an error if the lag of a group could not be determined.
@@ -92,22 +92,22 @@ func (m *clientMetrics) observe(ctx context.Context, o metric.Observer) error {
 		hasController = 1
 	}
 	o.ObserveInt64(m.hasController, hasController)
-	o.ObserveInt64(m.offline, int64(len(info.Offline)))
-	o.ObserveInt64(m.belowMinISR, int64(len(info.BelowMinISR)))
-	o.ObserveInt64(m.underReplicated, int64(len(info.UnderReplicated)))
+	o.ObserveInt64(m.offlinePartitions, int64(len(info.Offline)))
+	o.ObserveInt64(m.partitionsBelowMinISR, int64(len(info.BelowMinISR)))
+	o.ObserveInt64(m.underReplicatedPartitions, int64(len(info.UnderReplicated)))
 	return m.observeLag(ctx, o)
 }
 
 func (m *clientMetrics) observeProducers(o metric.Observer, stats samsa.ClientStats) {
-	o.ObserveInt64(m.buffered, int64(stats.Buffered))
+	o.ObserveInt64(m.bufferedBytes, int64(stats.Buffered))
 	if stats.Sent == nil {
 		return
 	}
 	for _, t := range stats.Sent.Topics {
 		topic := semconv.MessagingDestinationName(t.Topic)
-		o.ObserveInt64(m.sent, t.Records, operationAttributes("send", topic))
-		o.ObserveInt64(m.sent, t.Failed, operationAttributes("send", topic, errorTypeFailed))
-		o.ObserveInt64(m.sent, t.Unknown, operationAttributes("send", topic, errorTypeUnknown))
+		o.ObserveInt64(m.sentRecords, t.Records, operationAttributes("send", topic))
+		o.ObserveInt64(m.sentRecords, t.Failed, operationAttributes("send", topic, errorTypeFailed))
+		o.ObserveInt64(m.sentRecords, t.Unknown, operationAttributes("send", topic, errorTypeUnknown))
 		o.ObserveInt64(m.sentBytes, t.Bytes, metric.WithAttributes(topic))
 	}
 }
@@ -117,7 +117,7 @@ func (m *clientMetrics) observeConsumers(o metric.Observer, stats samsa.ClientSt
 		return
 	}
 	for _, t := range stats.Read.Topics {
-		o.ObserveInt64(m.consumed, t.Records, operationAttributes("receive", groupAttribute(t.Group), semconv.MessagingDestinationName(t.Topic)))
+		o.ObserveInt64(m.consumedRecords, t.Records, operationAttributes("receive", groupAttribute(t.Group), semconv.MessagingDestinationName(t.Topic)))
 	}
 	for _, g := range stats.Read.Groups {
 		o.ObserveInt64(m.rebalances, g.Rebalances, metric.WithAttributes(groupAttribute(g.Group)))
@@ -130,16 +130,16 @@ func groupAttribute(name string) attribute.KeyValue { return semconv.MessagingCo
 // operationAttributes returns the given attributes plus those that the semantic conventions require
 // for a messaging operation.
 func operationAttributes(operation string, more ...attribute.KeyValue) metric.MeasurementOption {
-	return metric.WithAttributes(append(more, semconv.MessagingSystemNameKey.String(systemName), semconv.MessagingOperationName(operation))...)
+	return metric.WithAttributes(append(more, semconv.MessagingSystemNameKey.String(messagingSystemName), semconv.MessagingOperationName(operation))...)
 }
 
-// lagTimeout is how long a collection waits for the lag of the groups.
-const lagTimeout = 5 * time.Second
+// lagFetchTimeout is how long a collection waits for the lag of the groups.
+const lagFetchTimeout = 5 * time.Second
 
 // observeLag reports the lag of each group by topic. Groups that do not exist are skipped without
 // an error.
 func (m *clientMetrics) observeLag(ctx context.Context, o metric.Observer) error {
-	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lagFetchTimeout)
 	defer cancel()
 	found, errs := make([][]handle.Lag, len(m.groups)), make([]error, len(m.groups))
 	var wg sync.WaitGroup

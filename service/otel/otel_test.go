@@ -21,21 +21,22 @@ import (
 
 // The global providers are set only once, because instruments stay bound to the first provider.
 var (
-	spans  = tracetest.NewSpanRecorder()
-	reader = metric.NewManualReader()
-	meters = metric.NewMeterProvider(metric.WithReader(reader))
+	spanRecorder  = tracetest.NewSpanRecorder()
+	metricReader  = metric.NewManualReader()
+	meterProvider = metric.NewMeterProvider(metric.WithReader(metricReader))
 )
 
 func TestMain(m *testing.M) {
-	global.SetTracerProvider(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))
-	global.SetMeterProvider(meters)
+	global.SetTracerProvider(trace.NewTracerProvider(trace.WithSpanProcessor(spanRecorder)))
+	global.SetMeterProvider(meterProvider)
 	m.Run()
 }
 
-// orders starts a broker with the topic "orders" and returns a client and a producer for it.
-func orders(t *testing.T) (*samsa.Client, *samsa.Producer) {
+// startBrokerWithOrdersTopic starts a broker with the topic "orders" and returns a client and a
+// producer for it.
+func startBrokerWithOrdersTopic(t *testing.T) (*samsa.Client, *samsa.Producer) {
 	t.Helper()
-	spans.Reset()
+	spanRecorder.Reset()
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, broker.Close()) })
@@ -46,7 +47,7 @@ func orders(t *testing.T) (*samsa.Client, *samsa.Producer) {
 	return client, producer
 }
 
-func attributes(span trace.ReadOnlySpan) map[string]any {
+func spanAttributes(span trace.ReadOnlySpan) map[string]any {
 	all := make(map[string]any)
 	for _, a := range span.Attributes() {
 		all[string(a.Key)] = a.Value.AsInterface()
@@ -54,12 +55,12 @@ func attributes(span trace.ReadOnlySpan) map[string]any {
 	return all
 }
 
-// collect returns the values of all sums and gauges and the counts of all histograms, keyed by name
-// and attributes.
-func collect(t *testing.T) map[string]int64 {
+// collectMetrics returns the values of all sums and gauges and the counts of all histograms, keyed
+// by name and attributes.
+func collectMetrics(t *testing.T) map[string]int64 {
 	t.Helper()
 	var got metricdata.ResourceMetrics
-	require.NoError(t, reader.Collect(t.Context(), &got))
+	require.NoError(t, metricReader.Collect(t.Context(), &got))
 	all := make(map[string]int64)
 	name := func(m metricdata.Metrics, set attribute.Set) string {
 		return m.Name + " " + set.Encoded(attribute.DefaultEncoder())
@@ -91,8 +92,8 @@ func collect(t *testing.T) map[string]int64 {
 
 // A record fails twice and then succeeds. All of its spans must belong to one trace.
 func TestSendAndHandlerSpansShareTrace(t *testing.T) {
-	client, producer := orders(t)
-	before := collect(t)
+	client, producer := startBrokerWithOrdersTopic(t)
+	before := collectMetrics(t)
 	sent, err := otel.Send(t.Context(), producer, samsa.Record{Topic: "orders", Value: []byte("a lamp")})
 	require.NoError(t, err)
 	require.Empty(t, sent.Key)
@@ -100,7 +101,7 @@ func TestSendAndHandlerSpansShareTrace(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	calls := 0
 	var stats handle.Stats
-	registration, err := otel.HandlerMetrics(meters.Meter("test"), &stats)
+	registration, err := otel.HandlerMetrics(meterProvider.Meter("test"), &stats)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, registration.Unregister()) }()
 	cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Stats: &stats}
@@ -115,26 +116,26 @@ func TestSendAndHandlerSpansShareTrace(t *testing.T) {
 		return nil
 	})))
 
-	ended := spans.Ended()
+	ended := spanRecorder.Ended()
 	require.Len(t, ended, 4)
 	send := ended[0]
 	require.Equal(t, "send orders", send.Name())
 	require.Equal(t, map[string]any{
 		"messaging.system.name": "samsa", "messaging.operation.name": "send", "messaging.operation.type": "send",
 		"messaging.destination.name": "orders", "messaging.destination.partition.id": "0", "messaging.samsa.offset": int64(0),
-	}, attributes(send))
+	}, spanAttributes(send))
 	for i, attempt := range ended[1:] {
 		require.Equal(t, "process orders", attempt.Name())
 		require.Equal(t, send.SpanContext().SpanID(), attempt.Parent().SpanID())
 		require.Equal(t, send.SpanContext().TraceID(), attempt.SpanContext().TraceID())
-		require.Equal(t, int64(i+1), attributes(attempt)["messaging.samsa.delivery_attempt"])
+		require.Equal(t, int64(i+1), spanAttributes(attempt)["messaging.samsa.delivery_attempt"])
 	}
 	require.Equal(t, trace.Status{Code: codes.Error, Description: "busy"}, ended[1].Status())
-	require.Equal(t, "panic", attributes(ended[2])["error.type"])
+	require.Equal(t, "panic", spanAttributes(ended[2])["error.type"])
 	require.Len(t, ended[2].Events(), 1, "the panic")
 	require.Equal(t, codes.Unset, ended[3].Status().Code)
 
-	got := collect(t)
+	got := collectMetrics(t)
 	for result, want := range map[string]int64{"ok": 1, "retry": 2, "later": 0, "dead": 0} {
 		require.Equal(t, want, got["samsa.handler.results messaging.consumer.group.name=mail,messaging.destination.name=orders,result="+result], result)
 	}
@@ -144,13 +145,13 @@ func TestSendAndHandlerSpansShareTrace(t *testing.T) {
 	}
 }
 
-func TestSendMarksSpanAsFailed(t *testing.T) {
-	_, producer := orders(t)
+func TestFailedSendMarksSpanAsFailed(t *testing.T) {
+	_, producer := startBrokerWithOrdersTopic(t)
 	require.NoError(t, producer.Close())
 	_, err := otel.Send(t.Context(), producer, samsa.Record{Topic: "orders"})
 	require.ErrorIs(t, err, samsa.ErrClosed)
-	require.Equal(t, "failed", attributes(spans.Ended()[0])["error.type"])
-	require.Equal(t, codes.Error, spans.Ended()[0].Status().Code)
+	require.Equal(t, "failed", spanAttributes(spanRecorder.Ended()[0])["error.type"])
+	require.Equal(t, codes.Error, spanRecorder.Ended()[0].Status().Code)
 }
 
 func TestInjectAndExtractPropagateTrace(t *testing.T) {
@@ -169,9 +170,9 @@ func TestInjectAndExtractPropagateTrace(t *testing.T) {
 	require.Equal(t, span.SpanContext().TraceID(), child.SpanContext().TraceID())
 }
 
-func TestMetricsReportClientLagAndCluster(t *testing.T) {
-	client, producer := orders(t)
-	registration, err := otel.Metrics(meters.Meter("test"), client, "mail", "no such group")
+func TestMetricsReportClientStatsLagAndClusterHealth(t *testing.T) {
+	client, producer := startBrokerWithOrdersTopic(t)
+	registration, err := otel.Metrics(meterProvider.Meter("test"), client, "mail", "no such group")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, registration.Unregister()) }()
 	for range 5 {
@@ -184,7 +185,7 @@ func TestMetricsReportClientLagAndCluster(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, consumer.Commit(t.Context(), recs...))
 
-	got := collect(t)
+	got := collectMetrics(t)
 	topic := "messaging.destination.name=orders,"
 	require.Equal(t, int64(5), got["messaging.client.sent.messages "+topic+"messaging.operation.name=send,messaging.system.name=samsa"])
 	require.Equal(t, int64(len(recs)), got["messaging.client.consumed.messages messaging.consumer.group.name=mail,"+topic+"messaging.operation.name=receive,messaging.system.name=samsa"])

@@ -22,7 +22,7 @@ var (
 )
 
 var sendDuration = sync.OnceValue(func() messagingconv.ClientOperationDuration {
-	return handleError(messagingconv.NewClientOperationDuration(otel.Meter(scopeName)))
+	return reportInstrumentError(messagingconv.NewClientOperationDuration(otel.Meter(instrumentationScopeName)))
 })
 
 // Send is like [samsa.Producer.Send], but runs in a span and injects the trace context into the
@@ -38,15 +38,15 @@ func Send(ctx context.Context, producer *samsa.Producer, rec samsa.Record) (sams
 	var failure attribute.KeyValue
 	switch {
 	case err == nil:
-		span.SetAttributes(positionAttributes(sent)...)
+		span.SetAttributes(partitionOffsetAttributes(sent)...)
 	case errors.Is(err, samsa.ErrOutcomeUnknown):
 		failure = errorTypeUnknown
 	default:
 		failure = errorTypeFailed
 	}
 	if err != nil {
-		markFailed(span, failure, err.Error())
+		markSpanFailed(span, failure, err.Error())
 	}
-	sendDuration().Record(ctx, secondsSince(begin), "send", systemName, durationAttributes(rec.Topic, failure)...)
+	sendDuration().Record(ctx, secondsSince(begin), "send", messagingSystemName, durationAttributes(rec.Topic, failure)...)
 	return sent, err
 }

@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	scopeName  = "github.com/samsalog/samsa/service/otel" // instrumentation scope
-	systemName = "samsa"
+	instrumentationScopeName = "github.com/samsalog/samsa/service/otel" // instrumentation scope
+	messagingSystemName      = "samsa"
 )
 
 // startSpan starts the span for an operation on a record.
 func startSpan(ctx context.Context, kind trace.SpanKind, operation string, rec samsa.Record, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	opts = append(opts, trace.WithSpanKind(kind), trace.WithAttributes(
-		semconv.MessagingSystemNameKey.String(systemName),
+		semconv.MessagingSystemNameKey.String(messagingSystemName),
 		semconv.MessagingOperationName(operation),
 		semconv.MessagingOperationTypeKey.String(operation),
 		semconv.MessagingDestinationName(rec.Topic),
 	))
-	return otel.Tracer(scopeName).Start(ctx, operation+" "+rec.Topic, opts...)
+	return otel.Tracer(instrumentationScopeName).Start(ctx, operation+" "+rec.Topic, opts...)
 }
 
-// positionAttributes returns the partition and offset of a record as attributes.
-func positionAttributes(rec samsa.Record) []attribute.KeyValue {
+// partitionOffsetAttributes returns the partition and offset of a record as attributes.
+func partitionOffsetAttributes(rec samsa.Record) []attribute.KeyValue {
 	return []attribute.KeyValue{
 		semconv.MessagingDestinationPartitionID(strconv.Itoa(int(rec.Partition))),
 		attribute.Int64("messaging.samsa.offset", int64(rec.Offset)),
 	}
 }
 
-// markFailed sets a span's error.type attribute and error status.
-func markFailed(span trace.Span, kind attribute.KeyValue, text string) {
+// markSpanFailed sets a span's error.type attribute and error status.
+func markSpanFailed(span trace.Span, kind attribute.KeyValue, text string) {
 	span.SetAttributes(kind)
 	span.SetStatus(codes.Error, text)
 }
@@ -54,9 +54,9 @@ func durationAttributes(topic string, failure attribute.KeyValue) []attribute.Ke
 	return all
 }
 
-// handleError passes a non-nil err to OpenTelemetry's error handler, and returns the instrument. An
-// instrument that could not be created is a no-op.
-func handleError[T any](instrument T, err error) T {
+// reportInstrumentError passes a non-nil err to OpenTelemetry's error handler, and returns the
+// instrument. An instrument that could not be created is a no-op.
+func reportInstrumentError[T any](instrument T, err error) T {
 	if err != nil {
 		otel.Handle(err)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	maxNameBytes  = 249             // limit for a group name or an instance ID
-	lookupTimeout = 5 * time.Second // for fetching the members of a group
+	maxNameBytes        = 249             // limit for a group name or an instance ID
+	memberLookupTimeout = 5 * time.Second // for fetching the members of a group
 )
 
 // claimInstanceID returns an instance ID that no other subscription of this subscriber will use
@@ -28,24 +28,24 @@ func (s *Subscriber) claimInstanceID(ctx context.Context, topic string) (id stri
 	if base == "" || s.cfg.Group == "" {
 		return base, func() {}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, memberLookupTimeout)
 	defer cancel()
 	info, _ := s.client.Group(s.cfg.Group).Info(ctx) // on error, partitions may stay idle until SessionTimeout
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for n := 0; id == "" || s.instances[id]; n++ {
+	for n := 0; id == "" || s.instanceIDsInUse[id]; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", base, topic, n))
 		id = fmt.Sprintf("%s-%x", strings.ToValidUTF8(base[:min(len(base), maxNameBytes-17)], ""), sum[:8])
 	}
-	if !s.instances[base] && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool { return m.InstanceID == id }) {
+	if !s.instanceIDsInUse[base] && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool { return m.InstanceID == id }) {
 		id = base
 	}
-	s.instances[id] = true
+	s.instanceIDsInUse[id] = true
 	return id, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.instances, id)
+		delete(s.instanceIDsInUse, id)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestInstanceIDsAreStableInAnySubscriptionOrder(t *testing.T) {
 	})
 }
 
-func TestStartLatestBeginsWhenSubscribeReturns(t *testing.T) {
+func TestLatestStartOffsetIsFixedWhenSubscribeReturns(t *testing.T) {
 	for _, group := range []string{"", "mail"} {
 		synctest.Test(t, func(t *testing.T) {
 			client := openClient(t)

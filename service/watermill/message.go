@@ -15,12 +15,12 @@ import (
 // same name. It cannot be used as a metadata key.
 const UUIDHeader = "_watermill_message_uuid"
 
-type recordKey struct{}
+type recordContextKey struct{}
 
 // Record returns the record behind a received message, including its partition, offset, timestamp
 // and key. If ctx is not the message's context or derived from it, ok is false.
 func Record(ctx context.Context) (rec samsa.Record, ok bool) {
-	rec, ok = ctx.Value(recordKey{}).(samsa.Record)
+	rec, ok = ctx.Value(recordContextKey{}).(samsa.Record)
 	return rec, ok
 }
 

@@ -69,9 +69,9 @@ type Subscriber struct {
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 
-	mu            sync.Mutex      // serializes Subscribe with Close, and guards instances
-	instances     map[string]bool // instance IDs of the active subscriptions
-	subscriptions sync.WaitGroup
+	mu               sync.Mutex      // serializes Subscribe with Close, and guards instanceIDsInUse
+	instanceIDsInUse map[string]bool // instance IDs of the active subscriptions
+	subscriptions    sync.WaitGroup
 }
 
 // NewSubscriber returns a Subscriber that receives through client, or an error if cfg is invalid.
@@ -83,7 +83,7 @@ func NewSubscriber(client *samsa.Client, cfg SubscriberConfig) (*Subscriber, err
 	cfg.ResendDelay = cmp.Or(cfg.ResendDelay, 100*time.Millisecond)
 	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	s := &Subscriber{client: client, cfg: cfg, instances: make(map[string]bool)}
+	s := &Subscriber{client: client, cfg: cfg, instanceIDsInUse: make(map[string]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -173,7 +173,7 @@ func (s *Subscriber) startSubscription(ctx context.Context, cfg samsa.ConsumerCo
 	out := make(chan *message.Message)
 	s.subscriptions.Go(func() {
 		defer close(out)
-		cleanup(s.receive(ctx, consumer, cfg.Topics[0], out))
+		cleanup(s.runSubscription(ctx, consumer, cfg.Topics[0], out))
 	})
 	return out, nil
 }
@@ -200,11 +200,11 @@ func (s *Subscriber) consumerConfig(topic string) samsa.ConsumerConfig {
 	return cfg
 }
 
-// receive delivers the consumer's records until ctx is done or the consumer fails, and then closes
-// the consumer.
-func (s *Subscriber) receive(ctx context.Context, consumer *samsa.Consumer, topic string, out chan<- *message.Message) (err error) {
+// runSubscription delivers the consumer's records until ctx is done or the consumer fails, and then
+// closes the consumer.
+func (s *Subscriber) runSubscription(ctx context.Context, consumer *samsa.Consumer, topic string, out chan<- *message.Message) (err error) {
 	for err == nil && ctx.Err() == nil {
-		err = s.deliverAll(ctx, consumer, out)
+		err = s.deliverAllRecords(ctx, consumer, out)
 	}
 	if err != nil && !errors.Is(err, samsa.ErrClosed) { // ErrClosed means that the client was closed first
 		s.cfg.Logger.Error("subscription ended", "topic", topic, "group", s.cfg.Group, "error", err)
@@ -215,20 +215,21 @@ func (s *Subscriber) receive(ctx context.Context, consumer *samsa.Consumer, topi
 	return err
 }
 
-// deliverAll delivers records until one is left unacknowledged. Advancing the iterator marks the
-// previous record as processed, whereas leaving the loop causes the current one to be redelivered.
-func (s *Subscriber) deliverAll(ctx context.Context, consumer *samsa.Consumer, out chan<- *message.Message) error {
+// deliverAllRecords delivers records until one is left unacknowledged. Advancing the iterator marks
+// the previous record as processed, whereas leaving the loop causes the current one to be
+// redelivered.
+func (s *Subscriber) deliverAllRecords(ctx context.Context, consumer *samsa.Consumer, out chan<- *message.Message) error {
 	for rec, err := range consumer.Records(ctx) {
-		if err != nil || !s.deliver(ctx, consumer, rec, out) {
+		if err != nil || !s.deliverUntilAcked(ctx, consumer, rec, out) {
 			return err
 		}
 	}
 	return nil
 }
 
-// deliver redelivers a record until it is acknowledged. It returns false if ctx is done first, or
-// if the partition is revoked or lost.
-func (s *Subscriber) deliver(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
+// deliverUntilAcked redelivers a record until it is acknowledged. It returns false if ctx is done
+// first, or if the partition is revoked or lost.
+func (s *Subscriber) deliverUntilAcked(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
 	for !s.deliverOnce(ctx, consumer, rec, out) {
 		for resend := time.Now().Add(s.cfg.ResendDelay); ; {
 			if ctx.Err() != nil || !ownsPartition(consumer, rec) {
@@ -240,17 +241,17 @@ func (s *Subscriber) deliver(ctx context.Context, consumer *samsa.Consumer, rec 
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(min(left, ownershipInterval)):
+			case <-time.After(min(left, partitionOwnershipCheckInterval)):
 			}
 		}
 	}
 	return true
 }
 
-// ownershipInterval is how often a subscription with an undelivered message checks that it still
-// owns the partition. The consumer's rebalance callbacks cannot be used for this, because they wait
-// for the loop body to finish.
-const ownershipInterval = time.Second
+// partitionOwnershipCheckInterval is how often a subscription with an undelivered message checks
+// that it still owns the partition. The consumer's rebalance callbacks cannot be used for this,
+// because they wait for the loop body to finish.
+const partitionOwnershipCheckInterval = time.Second
 
 func ownsPartition(consumer *samsa.Consumer, rec samsa.Record) bool {
 	return slices.Contains(consumer.Assigned(), samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition})
@@ -260,7 +261,7 @@ func ownsPartition(consumer *samsa.Consumer, rec samsa.Record) bool {
 // is canceled when deliverOnce returns. If ctx is done after delivery, the receiver still has Grace
 // to acknowledge the message.
 func (s *Subscriber) deliverOnce(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record, out chan<- *message.Message) bool {
-	msgCtx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), recordKey{}, rec))
+	msgCtx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), recordContextKey{}, rec))
 	defer cancel()
 	msg := toMessage(rec)
 	msg.SetContext(msgCtx)
@@ -270,7 +271,7 @@ func (s *Subscriber) deliverOnce(ctx context.Context, consumer *samsa.Consumer, 
 			sent = true
 		case <-ctx.Done():
 			return false
-		case <-time.After(ownershipInterval):
+		case <-time.After(partitionOwnershipCheckInterval):
 			if !ownsPartition(consumer, rec) {
 				return false
 			}

@@ -84,7 +84,7 @@ func TestUnacknowledgedMessageIsRedelivered(t *testing.T) {
 	again.Ack()
 }
 
-func TestRecordReturnsUnderlyingRecord(t *testing.T) {
+func TestMessageContextCarriesUnderlyingRecord(t *testing.T) {
 	client := openClient(t)
 	_, msgs := subscribeToOrders(t, client, time.Millisecond)
 	key := func(_ string, msg *message.Message) []byte { return []byte(msg.Metadata.Get("customer")) }
@@ -106,7 +106,7 @@ func TestRecordReturnsUnderlyingRecord(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestPublishErrors(t *testing.T) {
+func TestPublishReportsCanceledContextAndReservedHeader(t *testing.T) {
 	client := openClient(t)
 	subscribeToOrders(t, client, time.Millisecond)
 	p := newPublisher(t, client, PublisherConfig{})
@@ -124,7 +124,7 @@ func TestPublishErrors(t *testing.T) {
 	require.ErrorContains(t, p.Publish("orders", msgs[1]), UUIDHeader)
 }
 
-func TestSubscriberErrors(t *testing.T) {
+func TestSubscriberRejectsInvalidConfigAndUseAfterClose(t *testing.T) {
 	client := openClient(t)
 	_, err := NewSubscriber(client, SubscriberConfig{
 		Consumer: samsa.ConsumerConfig{Group: "mail", Manual: true}, ResendDelay: -1,

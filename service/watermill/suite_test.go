@@ -38,18 +38,19 @@ func pubSubConstructor(client *samsa.Client) tests.ConsumerGroupPubSubConstructo
 	}
 }
 
-// features lists the suite's features that apply both with and without a group. These are disabled:
+// suiteFeatures lists the suite's features that apply both with and without a group. These are
+// disabled:
 //   - ExactlyOnceDelivery: a message may be redelivered after a failure.
 //   - RequireSingleInstance: Samsa does not need this restriction.
 //   - ContextPreserved: a publisher's context cannot be stored in a log.
 //   - RestartServiceCommand: the suite's test reads a list that is still being appended to, which
 //     the race detector reports. TestMessagesSurviveBrokerRestarts replaces it.
-var features = tests.Features{GuaranteedOrder: true, Persistent: true}
+var suiteFeatures = tests.Features{GuaranteedOrder: true, Persistent: true}
 
 // NewSubscriberReceivesOldMessages is disabled, because the subscribers of a group share the
 // messages.
-func TestWatermillSuiteWithGroup(t *testing.T) {
-	features := features
+func TestPubSubPassesWatermillSuiteWithConsumerGroup(t *testing.T) {
+	features := suiteFeatures
 	features.ConsumerGroups = true
 	constructor := pubSubConstructor(samsatest.Start(t, 3).Client())
 	tests.TestPubSub(t, features, func(t *testing.T) (message.Publisher, message.Subscriber) {
@@ -59,8 +60,8 @@ func TestWatermillSuiteWithGroup(t *testing.T) {
 
 // ConsumerGroups is disabled, because these subscribers have no group. The ordering test uses a
 // single subscriber, since several would each receive all messages.
-func TestWatermillSuiteWithoutGroup(t *testing.T) {
-	features := features
+func TestPubSubPassesWatermillSuiteWithoutConsumerGroup(t *testing.T) {
+	features := suiteFeatures
 	features.NewSubscriberReceivesOldMessages = true
 	features.GuaranteedOrderWithSingleSubscriber = true
 	constructor := pubSubConstructor(openClient(t))

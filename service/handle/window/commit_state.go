@@ -11,69 +11,69 @@ import (
 )
 
 const (
-	metadataPrefix     = "h1" // identifies the format of the commit metadata
-	maxMetadataBytes   = 4096 // maximum size of commit metadata in bytes
-	maxEncodedAttempts = 1<<14 - 1
-	maxEncodedDelay    = 1<<21 - 1 // in seconds; about 24 days
+	commitMetadataPrefix   = "h1" // identifies the format of the commit metadata
+	maxMetadataBytes       = 4096 // maximum size of commit metadata in bytes
+	maxEncodedAttempts     = 1<<14 - 1
+	maxEncodedDelaySeconds = 1<<21 - 1 // in seconds; about 24 days
 )
 
 // A commitState is the state of a partition that is stored in the commit metadata.
 //
-// The encoding is metadataPrefix followed by a base64 sequence of uvarints: next minus the
-// committed offset, time in Unix milliseconds, owners, and then one or three numbers for each open
-// record (see [openEntry]).
+// The encoding is commitMetadataPrefix followed by a base64 sequence of uvarints: nextOffset minus
+// the committed offset, committedAt in Unix milliseconds, uncleanTakeovers, and then one or three
+// numbers for each unfinished record (see [unfinishedRecord]).
 type commitState struct {
-	next   samsa.Offset // lower offsets have been read, and are finished unless listed in open
-	time   time.Time    // time of the commit
-	owners int          // owners since the last clean handover or the last progress
-	open   []openEntry  // sorted by offset
+	nextOffset        samsa.Offset       // lower offsets have been read, and are finished unless in unfinishedRecords
+	committedAt       time.Time          // time of the commit
+	uncleanTakeovers  int                // the partition's owners since its last clean handover or progress
+	unfinishedRecords []unfinishedRecord // sorted by offset
 }
 
-// An openEntry describes one open record in a commitState.
+// An unfinishedRecord describes one unfinished record in a commitState.
 //
 // Its first encoded number is twice the distance from the previous entry's offset, or from the
 // committed offset for the first entry. If the record has failed attempts or a pending delay, the
 // low bit of that number is set, and the attempt count and the remaining delay in seconds follow.
-type openEntry struct {
-	offset   samsa.Offset
-	attempts int       // failed attempts so far
-	due      time.Time // time of the next attempt; zero means immediately
+type unfinishedRecord struct {
+	offset         samsa.Offset
+	failedAttempts int       // failed attempts so far
+	nextAttemptAt  time.Time // time of the next attempt; zero means immediately
 }
 
 // encode returns the metadata for a commit at offset from. It returns "" if the offset alone
 // describes the state, or if the encoding is too long. In the latter case the next owner handles
 // some records again.
 func (s commitState) encode(from samsa.Offset) string {
-	if len(s.open) == 0 && s.owners == 0 {
+	if len(s.unfinishedRecords) == 0 && s.uncleanTakeovers == 0 {
 		return ""
 	}
-	b := binary.AppendUvarint(nil, uint64(s.next-from))
-	b = binary.AppendUvarint(b, uint64(max(s.time.UnixMilli(), 0)))
-	b = binary.AppendUvarint(b, uint64(s.owners))
+	b := binary.AppendUvarint(nil, uint64(s.nextOffset-from))
+	b = binary.AppendUvarint(b, uint64(max(s.committedAt.UnixMilli(), 0)))
+	b = binary.AppendUvarint(b, uint64(s.uncleanTakeovers))
 	prev := from
-	for _, e := range s.open {
+	for _, e := range s.unfinishedRecords {
 		gap := uint64(e.offset-prev) << 1
 		prev = e.offset
-		wait := max(e.due.Sub(s.time), 0)
-		if e.attempts == 0 && wait == 0 {
+		wait := max(e.nextAttemptAt.Sub(s.committedAt), 0)
+		if e.failedAttempts == 0 && wait == 0 {
 			b = binary.AppendUvarint(b, gap)
 			continue
 		}
 		b = binary.AppendUvarint(b, gap|1)
-		b = binary.AppendUvarint(b, uint64(min(e.attempts, maxEncodedAttempts)))
-		b = binary.AppendUvarint(b, uint64(min((wait+time.Second-1)/time.Second, maxEncodedDelay)))
+		b = binary.AppendUvarint(b, uint64(min(e.failedAttempts, maxEncodedAttempts)))
+		b = binary.AppendUvarint(b, uint64(min((wait+time.Second-1)/time.Second, maxEncodedDelaySeconds)))
 	}
-	text := metadataPrefix + base64.RawStdEncoding.EncodeToString(b)
+	text := commitMetadataPrefix + base64.RawStdEncoding.EncodeToString(b)
 	if len(text) > maxMetadataBytes {
 		return ""
 	}
 	return text
 }
 
-// decodeState parses the metadata that was committed with offset from. It returns ok == false if the
-// metadata is empty or was not produced by [commitState.encode].
-func decodeState(metadata string, from samsa.Offset) (s commitState, ok bool) {
-	text, ok := strings.CutPrefix(metadata, metadataPrefix)
+// decodeCommitState parses the metadata that was committed with offset from. It returns ok == false
+// if the metadata is empty or was not produced by [commitState.encode].
+func decodeCommitState(metadata string, from samsa.Offset) (s commitState, ok bool) {
+	text, ok := strings.CutPrefix(metadata, commitMetadataPrefix)
 	if !ok {
 		return commitState{}, false
 	}
@@ -82,24 +82,24 @@ func decodeState(metadata string, from samsa.Offset) (s commitState, ok bool) {
 		return commitState{}, false
 	}
 	r := uvarintReader{buf: b}
-	s.next = from + samsa.Offset(r.read(math.MaxInt64-uint64(from)))
-	s.time = time.UnixMilli(int64(r.read(math.MaxInt64)))
-	s.owners = int(r.read(math.MaxInt32))
+	s.nextOffset = from + samsa.Offset(r.read(math.MaxInt64-uint64(from)))
+	s.committedAt = time.UnixMilli(int64(r.read(math.MaxInt64)))
+	s.uncleanTakeovers = int(r.read(math.MaxInt32))
 	prev := from
 	for len(r.buf) > 0 && !r.failed {
 		gap := r.read(math.MaxUint64)
-		e := openEntry{offset: prev + samsa.Offset(gap>>1)}
-		if e.offset < prev || e.offset >= s.next || e.offset == prev && len(s.open) > 0 {
+		e := unfinishedRecord{offset: prev + samsa.Offset(gap>>1)}
+		if e.offset < prev || e.offset >= s.nextOffset || e.offset == prev && len(s.unfinishedRecords) > 0 {
 			return commitState{}, false
 		}
 		if gap&1 == 1 {
-			e.attempts = int(r.read(maxEncodedAttempts))
-			if wait := r.read(maxEncodedDelay); wait > 0 {
-				e.due = s.time.Add(time.Duration(wait) * time.Second)
+			e.failedAttempts = int(r.read(maxEncodedAttempts))
+			if wait := r.read(maxEncodedDelaySeconds); wait > 0 {
+				e.nextAttemptAt = s.committedAt.Add(time.Duration(wait) * time.Second)
 			}
 		}
 		prev = e.offset
-		s.open = append(s.open, e)
+		s.unfinishedRecords = append(s.unfinishedRecords, e)
 	}
 	if r.failed {
 		return commitState{}, false

@@ -6,17 +6,19 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Reads is the former name of [Window.Accepts].
+// Reads is the former name of [Window.AcceptsOffset].
 //
-// Deprecated: Use Accepts.
-func (w *Window) Reads(offset samsa.Offset) bool { return w.Accepts(offset) }
+// Deprecated: Use AcceptsOffset.
+func (w *Window) Reads(offset samsa.Offset) bool { return w.AcceptsOffset(offset) }
 
-// Spent is the former name of [Window.Exhausted].
+// Spent is the former name of [Window.AttemptsExhausted].
 //
-// Deprecated: Use Exhausted.
-func (w *Window) Spent(it *Item) bool { return w.Exhausted(it) }
+// Deprecated: Use AttemptsExhausted.
+func (w *Window) Spent(it *Item) bool { return w.AttemptsExhausted(it) }
 
-// Buried is the former name of [Window.DeadLettered].
+// Buried is the former name of [Window.MarkDeadLettered].
 //
-// Deprecated: Use DeadLettered.
-func (w *Window) Buried(now time.Time, it *Item, exhausted bool) { w.DeadLettered(now, it, exhausted) }
+// Deprecated: Use MarkDeadLettered.
+func (w *Window) Buried(now time.Time, it *Item, exhausted bool) {
+	w.MarkDeadLettered(now, it, exhausted)
+}

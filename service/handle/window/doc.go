@@ -2,19 +2,19 @@
 // which records may be passed to a handler and which position the group commits. Applications
 // should not import this package; only the parts that package handle documents are stable.
 //
-// A record is open from the time it is read until it has been handled successfully or has become a
-// dead letter. A [Window] holds the open records of one partition. The owner of a partition is the
-// group member to which it is assigned.
+// A record is unfinished, or open, from the time it is read until it has been handled successfully
+// or has become a dead letter. A [Window] holds the unfinished records of one partition. The owner
+// of a partition is the group member to which it is assigned.
 //
 // # Rules
 //
 //   - Each key has a queue, and only the record at its head may run or wait for a retry. Records
 //     without a key are not queued.
-//   - The committed offset is that of the oldest open record. The commit metadata lists the open
-//     records with their attempt counts and remaining delays, so the next owner skips the finished
-//     records and resumes the retries.
-//   - A partition has at most [Limit] open records, because their state must fit in the commit
-//     metadata.
+//   - The committed offset is that of the oldest unfinished record. The commit metadata lists the
+//     open records with their attempt counts and remaining delays, so the next owner skips the
+//     finished records and resumes the retries.
+//   - A partition has at most [Limit] unfinished records, because their state must fit in the
+//     commit metadata.
 //   - If an attempt crashes the process, the partition gets a new owner. The commit metadata counts
 //     the owners that ended without a clean handover. After three of them, the records that may
 //     have caused the crashes run one at a time, and each attempt is committed before it starts.

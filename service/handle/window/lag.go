@@ -7,16 +7,16 @@ import (
 )
 
 // Lag returns the offset of the first record that a group has yet to handle in a partition, and the
-// number of such records. If the commit metadata does not list the open records, as for a group
-// that does not use package handle, every record from the committed offset on counts.
+// number of such records. If the commit metadata does not list the unfinished records, as for a
+// group that does not use package handle, every record from the committed offset on counts.
 func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	first = p.End - p.Lag
-	s, ok := decodeState(p.Metadata, p.Committed)
+	s, ok := decodeCommitState(p.Metadata, p.Committed)
 	if !ok || p.Lag == 0 {
 		return first, p.Lag
 	}
-	open := slices.DeleteFunc(s.open, func(e openEntry) bool { return e.offset < first || e.offset >= p.End })
-	first = max(first, s.next)
+	open := slices.DeleteFunc(s.unfinishedRecords, func(e unfinishedRecord) bool { return e.offset < first || e.offset >= p.End })
+	first = max(first, s.nextOffset)
 	records = samsa.Offset(len(open)) + max(p.End-first, 0)
 	if len(open) > 0 {
 		first = open[0].offset

@@ -10,9 +10,9 @@ import (
 
 func TestLagExcludesHandledRecords(t *testing.T) {
 	open := func(next samsa.Offset, offsets ...samsa.Offset) string {
-		s := commitState{next: next, time: now}
+		s := commitState{nextOffset: next, committedAt: now}
 		for _, off := range offsets {
-			s.open = append(s.open, openEntry{offset: off})
+			s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{offset: off})
 		}
 		return s.encode(700)
 	}

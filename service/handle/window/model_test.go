@@ -14,73 +14,75 @@ import (
 
 var (
 	firstSeed = flag.Uint64("window.first", 1, "the first seed of the model")
-	seeds     = flag.Int("window.seeds", 1000, "how many seeds the model runs")
+	seedCount = flag.Int("window.seeds", 1000, "how many seeds the model runs")
 )
 
-// A model simulates one partition and its committed position while owners take it over, hand it
-// over or crash.
-type model struct {
-	t            *testing.T
-	rng          *rand.Rand
-	now          time.Time
-	log          []samsa.Record
-	poisonOffset samsa.Offset // offset of a record that crashes every owner that attempts it, or -1
-	commit       samsa.Position
-	window       *Window
-	next         samsa.Offset // next offset that the consumer reads
-	running      []*Item
+// A partitionModel simulates one partition and its committed position while owners take it over,
+// hand it over or crash.
+type partitionModel struct {
+	t                 *testing.T
+	rng               *rand.Rand
+	now               time.Time
+	log               []samsa.Record
+	poisonOffset      samsa.Offset // offset of a record that crashes every owner that attempts it, or -1
+	committedPosition samsa.Position
+	window            *Window
+	nextOffset        samsa.Offset // next offset that the consumer reads
+	running           []*Item
 
-	handled        map[samsa.Offset]int // number of successful attempts per record
-	deadLettered   map[samsa.Offset]bool
-	uncommitted    map[samsa.Offset]bool // records completed since the last commit
-	mayRepeat      map[samsa.Offset]bool // records that may be handled again because an owner crashed
-	ranDuringCrash map[samsa.Offset]bool // records that were running during a crash
+	successCounts        map[samsa.Offset]int // number of successful attempts per record
+	deadLettered         map[samsa.Offset]bool
+	completedSinceCommit map[samsa.Offset]bool // records completed since the last commit
+	mayBeHandledAgain    map[samsa.Offset]bool // records that may be handled again because an owner crashed
+	ranDuringCrash       map[samsa.Offset]bool // records that were running during a crash
 }
 
-func (m *model) isOpen(at samsa.Offset) bool { return m.handled[at] == 0 && !m.deadLettered[at] }
+func (m *partitionModel) isUnfinished(at samsa.Offset) bool {
+	return m.successCounts[at] == 0 && !m.deadLettered[at]
+}
 
-func (m *model) commitPosition() {
+func (m *partitionModel) commitPosition() {
 	if pos := m.window.Position(m.now); pos.Offset >= 0 {
 		require.LessOrEqual(m.t, len(pos.Metadata), maxMetadataBytes)
-		require.True(m.t, len(pos.Metadata) > 0 || len(m.window.open) == 0)
-		m.commit = pos
-		clear(m.uncommitted)
+		require.True(m.t, len(pos.Metadata) > 0 || len(m.window.unfinishedItems) == 0)
+		m.committedPosition = pos
+		clear(m.completedSinceCommit)
 	}
 }
 
-// takeOver starts a new owner from the last commit.
-func (m *model) takeOver() {
-	m.window, m.running = New(m.commit, 3), nil
-	m.next = max(m.commit.Offset, 0)
+// takeOverPartition starts a new owner from the last commit.
+func (m *partitionModel) takeOverPartition() {
+	m.window, m.running = New(m.committedPosition, 3), nil
+	m.nextOffset = max(m.committedPosition.Offset, 0)
 }
 
-func (m *model) crash() {
+func (m *partitionModel) crashConsumer() {
 	for _, it := range m.running {
 		m.ranDuringCrash[it.offset] = true
 	}
-	for at := range m.uncommitted {
-		m.mayRepeat[at] = true
+	for at := range m.completedSinceCommit {
+		m.mayBeHandledAgain[at] = true
 	}
-	clear(m.uncommitted)
-	m.takeOver()
+	clear(m.completedSinceCommit)
+	m.takeOverPartition()
 }
 
-// read adds some records to the window, and commits the takeover before any handler starts.
-func (m *model) read() {
-	first := m.next == max(m.commit.Offset, 0)
+// readRecords adds some records to the window, and commits the takeover before any handler starts.
+func (m *partitionModel) readRecords() {
+	first := m.nextOffset == max(m.committedPosition.Offset, 0)
 	for range m.rng.IntN(Limit / 2) {
-		if int(m.next) < len(m.log) {
-			require.Zero(m.t, m.window.Take(m.now, m.next, 0, &Item{Record: m.log[m.next]}))
-			m.next++
+		if int(m.nextOffset) < len(m.log) {
+			require.Zero(m.t, m.window.Take(m.now, m.nextOffset, 0, &Item{Record: m.log[m.nextOffset]}))
+			m.nextOffset++
 		}
 	}
-	require.LessOrEqual(m.t, len(m.window.open)+len(m.window.inherited), Limit)
+	require.LessOrEqual(m.t, len(m.window.unfinishedItems)+len(m.window.inheritedRecords), Limit)
 	if first {
 		m.commitPosition()
 	}
 }
 
-func (m *model) startAttempt() {
+func (m *partitionModel) startAttempt() {
 	it := m.window.Start(m.now)
 	if it == nil {
 		return
@@ -89,7 +91,7 @@ func (m *model) startAttempt() {
 		m.commitPosition()
 	}
 	for at := range it.offset { // all earlier records with the same key must be complete
-		if key := m.log[at].Key; key != nil && string(key) == string(it.Record.Key) && m.isOpen(at) {
+		if key := m.log[at].Key; key != nil && string(key) == string(it.Record.Key) && m.isUnfinished(at) {
 			require.Fail(m.t, "order", "offset %d runs before %d", it.offset, at)
 		}
 	}
@@ -103,22 +105,22 @@ func (m *model) startAttempt() {
 	}
 	switch {
 	case m.window.Crashed(it):
-		require.True(m.t, m.ranDuringCrash[it.offset] || !m.isOpen(it.offset), "offset %d was not running during any crash", it.offset)
-		m.deadLetter(it, true)
+		require.True(m.t, m.ranDuringCrash[it.offset] || !m.isUnfinished(it.offset), "offset %d was not running during any crash", it.offset)
+		m.deadLetterRecord(it, true)
 	case it.offset == m.poisonOffset:
 		m.running = append(m.running, it)
-		m.crash()
+		m.crashConsumer()
 	default:
 		m.running = append(m.running, it)
 	}
 }
 
-func (m *model) deadLetter(it *Item, exhausted bool) {
-	m.deadLettered[it.offset], m.uncommitted[it.offset] = true, true
-	m.window.DeadLettered(m.now, it, exhausted)
+func (m *partitionModel) deadLetterRecord(it *Item, exhausted bool) {
+	m.deadLettered[it.offset], m.completedSinceCommit[it.offset] = true, true
+	m.window.MarkDeadLettered(m.now, it, exhausted)
 }
 
-func (m *model) finishAttempt() {
+func (m *partitionModel) finishAttempt() {
 	if len(m.running) == 0 {
 		return
 	}
@@ -129,36 +131,37 @@ func (m *model) finishAttempt() {
 	case 0:
 		m.window.Postponed(m.now, it, time.Duration(m.rng.IntN(5000))*time.Millisecond)
 	case 1, 2:
-		if m.window.Exhausted(it) {
-			m.deadLetter(it, true)
+		if m.window.AttemptsExhausted(it) {
+			m.deadLetterRecord(it, true)
 			return
 		}
 		require.Less(m.t, it.Attempt, 3)
 		m.window.Failed(m.now, it, time.Duration(m.rng.IntN(5000))*time.Millisecond)
 	default:
-		if !m.isOpen(it.offset) {
-			require.True(m.t, m.mayRepeat[it.offset], "offset %d is handled again without a reason", it.offset)
+		if !m.isUnfinished(it.offset) {
+			require.True(m.t, m.mayBeHandledAgain[it.offset], "offset %d is handled again without a reason", it.offset)
 		}
-		m.handled[it.offset]++
-		m.uncommitted[it.offset] = true
+		m.successCounts[it.offset]++
+		m.completedSinceCommit[it.offset] = true
 		m.window.Handled(m.now, it)
 	}
 }
 
-// TestModel runs random handovers, crashes and handler failures. Every record must be handled or
-// dead-lettered, in order per key. A record may be handled twice only if its owner crashed before
-// committing it.
-func TestModel(t *testing.T) {
+// TestModelHandlesEveryRecordInKeyOrderDespiteCrashes runs random handovers, crashes and handler
+// failures. Every record must be handled or dead-lettered, in order per key. A record may be
+// handled twice only if its owner crashed before committing it.
+func TestModelHandlesEveryRecordInKeyOrderDespiteCrashes(t *testing.T) {
 	seed := *firstSeed
 	defer func() {
 		if t.Failed() {
 			t.Logf("seed %d: go test ./service/handle/window -run Model -window.first=%d -window.seeds=1", seed, seed)
 		}
 	}()
-	for ; seed < *firstSeed+uint64(sample.Of(*seeds)); seed++ {
-		m := &model{
-			t: t, rng: rand.New(rand.NewPCG(seed, 0)), now: now, commit: samsa.Position{Offset: -1}, poisonOffset: -1,
-			handled: map[samsa.Offset]int{}, deadLettered: map[samsa.Offset]bool{}, uncommitted: map[samsa.Offset]bool{}, mayRepeat: map[samsa.Offset]bool{}, ranDuringCrash: map[samsa.Offset]bool{},
+	for ; seed < *firstSeed+uint64(sample.Of(*seedCount)); seed++ {
+		m := &partitionModel{
+			t: t, rng: rand.New(rand.NewPCG(seed, 0)), now: now, committedPosition: samsa.Position{Offset: -1}, poisonOffset: -1,
+			successCounts: map[samsa.Offset]int{}, deadLettered: map[samsa.Offset]bool{}, completedSinceCommit: map[samsa.Offset]bool{},
+			mayBeHandledAgain: map[samsa.Offset]bool{}, ranDuringCrash: map[samsa.Offset]bool{},
 		}
 		for i := range samsa.Offset(100 + m.rng.IntN(500)) {
 			rec := samsa.Record{Offset: i}
@@ -170,14 +173,14 @@ func TestModel(t *testing.T) {
 		if m.rng.IntN(2) == 0 {
 			m.poisonOffset = samsa.Offset(m.rng.IntN(len(m.log)))
 		}
-		m.takeOver()
+		m.takeOverPartition()
 		crashes := 1 + m.rng.IntN(100)
-		for steps := 0; int(m.commit.Offset) < len(m.log); steps++ {
+		for steps := 0; int(m.committedPosition.Offset) < len(m.log); steps++ {
 			require.Less(t, steps, 1_000_000, "no progress")
 			switch n := m.rng.IntN(1000); {
 			case n < 2 && crashes > 0:
 				crashes--
-				m.crash()
+				m.crashConsumer()
 			case n < 4 && crashes > 0:
 				crashes--
 				for _, it := range m.running { // the handlers' contexts are canceled
@@ -185,11 +188,11 @@ func TestModel(t *testing.T) {
 				}
 				m.window.Release()
 				m.commitPosition()
-				m.takeOver()
+				m.takeOverPartition()
 			case n < 20:
 				m.commitPosition()
 			case n < 100 && !m.window.Full():
-				m.read()
+				m.readRecords()
 			case n < 200:
 				m.now = m.now.Add(time.Duration(m.rng.IntN(1000)) * time.Millisecond)
 			case n < 600:
@@ -199,7 +202,7 @@ func TestModel(t *testing.T) {
 			}
 		}
 		for _, rec := range m.log {
-			require.False(t, m.isOpen(rec.Offset), "offset %d is lost", rec.Offset)
+			require.False(t, m.isUnfinished(rec.Offset), "offset %d is lost", rec.Offset)
 		}
 	}
 }

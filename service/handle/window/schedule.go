@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// A schedule orders the open records for execution.
-type schedule struct {
-	queues      map[string][]*Item // open records by key; only the head of a queue runs or waits
-	ready       []*Item            // records that may run now, in FIFO order
-	waiting     []*Item            // records whose retry is not due yet
-	earliestDue time.Time          // earliest retry time in waiting, or zero if waiting is empty
+// An attemptScheduler orders the unfinished records for execution.
+type attemptScheduler struct {
+	queuesByKey     map[string][]*Item // unfinished records by key; only the head of a queue runs or waits
+	ready           []*Item            // records that may run now, in FIFO order
+	awaitingRetry   []*Item            // records whose retry is not due yet
+	earliestRetryAt time.Time          // earliest retry time in awaitingRetry, or zero if that is empty
 }
 
 // add schedules a new record, or queues it behind earlier records with the same key.
-func (s *schedule) add(now time.Time, it *Item) {
+func (s *attemptScheduler) add(now time.Time, it *Item) {
 	if it.Record.Key != nil {
-		if s.queues == nil {
-			s.queues = make(map[string][]*Item)
+		if s.queuesByKey == nil {
+			s.queuesByKey = make(map[string][]*Item)
 		}
 		key := string(it.Record.Key)
-		queue := append(s.queues[key], it)
-		s.queues[key] = queue
+		queue := append(s.queuesByKey[key], it)
+		s.queuesByKey[key] = queue
 		if len(queue) > 1 {
 			return
 		}
@@ -29,25 +29,25 @@ func (s *schedule) add(now time.Time, it *Item) {
 	s.enqueue(now, it)
 }
 
-// enqueue appends a record to ready if it is due, and to waiting otherwise.
-func (s *schedule) enqueue(now time.Time, it *Item) {
-	if !it.nextAttempt.After(now) {
+// enqueue appends a record to ready if it is due, and to awaitingRetry otherwise.
+func (s *attemptScheduler) enqueue(now time.Time, it *Item) {
+	if !it.nextAttemptAt.After(now) {
 		s.ready = append(s.ready, it)
 		return
 	}
-	s.waiting = append(s.waiting, it)
-	if s.earliestDue.IsZero() || it.nextAttempt.Before(s.earliestDue) {
-		s.earliestDue = it.nextAttempt
+	s.awaitingRetry = append(s.awaitingRetry, it)
+	if s.earliestRetryAt.IsZero() || it.nextAttemptAt.Before(s.earliestRetryAt) {
+		s.earliestRetryAt = it.nextAttemptAt
 	}
 }
 
-// promoteDue moves the records that have become due from waiting to ready.
-func (s *schedule) promoteDue(now time.Time) {
-	if s.earliestDue.IsZero() || now.Before(s.earliestDue) {
+// promoteDueRetries moves the records that have become due from awaitingRetry to ready.
+func (s *attemptScheduler) promoteDueRetries(now time.Time) {
+	if s.earliestRetryAt.IsZero() || now.Before(s.earliestRetryAt) {
 		return
 	}
-	waiting := s.waiting
-	s.waiting, s.earliestDue = nil, time.Time{}
+	waiting := s.awaitingRetry
+	s.awaitingRetry, s.earliestRetryAt = nil, time.Time{}
 	for _, it := range waiting {
 		s.enqueue(now, it)
 	}
@@ -55,16 +55,16 @@ func (s *schedule) promoteDue(now time.Time) {
 
 // remove removes a completed record from its key's queue and schedules the next record with that
 // key.
-func (s *schedule) remove(now time.Time, it *Item) {
+func (s *attemptScheduler) remove(now time.Time, it *Item) {
 	if it.Record.Key == nil {
 		return
 	}
 	key := string(it.Record.Key)
-	queue := slices.Delete(s.queues[key], 0, 1)
+	queue := slices.Delete(s.queuesByKey[key], 0, 1)
 	if len(queue) == 0 {
-		delete(s.queues, key)
+		delete(s.queuesByKey, key)
 		return
 	}
-	s.queues[key] = queue
+	s.queuesByKey[key] = queue
 	s.enqueue(now, queue[0])
 }

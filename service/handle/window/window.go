@@ -9,11 +9,11 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Limit is the maximum number of open records in a partition.
+// Limit is the maximum number of unfinished records in a partition.
 const Limit = 300
 
-// An Item is one open record. The caller sets Record, Returns and Bytes; the window sets the other
-// fields.
+// An Item is one unfinished record. The caller sets Record, Returns and Bytes; the window sets the
+// other fields.
 type Item struct {
 	Record  samsa.Record // the record as it is passed to the handler
 	Returns int          // number of times the record was requeued from the dead-letter topic
@@ -21,11 +21,11 @@ type Item struct {
 	Attempt int          // number of the current attempt, starting at 1
 	Alone   bool         // the record is a crash suspect; commit the position before calling the handler
 
-	offset         samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
-	failedAttempts int          // attempts that count toward the limit
-	nextAttempt    time.Time    // earliest time of the next attempt
-	sentAt         time.Time    // Record.Time, or the time of reading if that is missing or in the future
-	survived       bool         // an attempt under this owner ended without a crash
+	offset                   samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
+	failedAttempts           int          // attempts that count toward the limit
+	nextAttemptAt            time.Time    // earliest time of the next attempt
+	sentAt                   time.Time    // Record.Time, or the time of reading if that is missing or in the future
+	attemptEndedWithoutCrash bool         // an attempt under this owner ended without a crash
 }
 
 // copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
@@ -50,102 +50,103 @@ func copyRecordData(rec *samsa.Record) {
 	}
 }
 
-// A Window holds the open records of one partition. It is not safe for concurrent use.
+// A Window holds the unfinished records of one partition. It is not safe for concurrent use.
 type Window struct {
-	partition      samsa.TopicPartition
-	maxAttempts    int          // attempts per record, or -1 for no limit
-	nextOffset     samsa.Offset // all lower offsets have been read; -1 if nothing was read or committed
-	epoch          samsa.Epoch  // leader epoch of the last record read
-	inheritedEnd   samsa.Offset // records below this offset are finished unless they are in inherited
-	inherited      []openEntry  // open records of earlier owners that this owner has not read yet
-	open           []*Item      // sorted by offset
-	running        int
-	suspectRunning bool // a crash suspect is running, so no other record may start
-	full           bool
-	version        int
+	partition              samsa.TopicPartition
+	maxAttempts            int                // attempts per record, or -1 for no limit
+	nextOffset             samsa.Offset       // all lower offsets have been read; -1 if nothing was read or committed
+	leaderEpoch            samsa.Epoch        // leader epoch of the last record read
+	previousOwnerEndOffset samsa.Offset       // records below this offset are finished unless they are in inheritedRecords
+	inheritedRecords       []unfinishedRecord // unfinished records of earlier owners that this owner has not read yet
+	unfinishedItems        []*Item            // sorted by offset
+	runningAttempts        int
+	crashSuspectRunning    bool // a crash suspect is running, so no other record may start
+	full                   bool
+	positionVersion        int
 
-	schedule    schedule
-	crashGuard  crashGuard
-	failingKeys failingKeys
+	scheduler      attemptScheduler
+	poisonDetector poisonRecordDetector
+	failingKeys    failingKeys
 }
 
 // New returns the window for a newly assigned partition, resuming from the group's committed
 // position. Each record gets the given number of attempts; -1 means no limit.
 func New(committed samsa.Position, attempts int) *Window {
-	w := &Window{partition: committed.TopicPartition, maxAttempts: attempts, nextOffset: committed.Offset, epoch: committed.Epoch}
-	w.inheritedEnd = committed.Offset
-	s, ok := decodeState(committed.Metadata, committed.Offset)
+	w := &Window{partition: committed.TopicPartition, maxAttempts: attempts, nextOffset: committed.Offset, leaderEpoch: committed.Epoch}
+	w.previousOwnerEndOffset = committed.Offset
+	s, ok := decodeCommitState(committed.Metadata, committed.Offset)
 	if ok {
-		w.inheritedEnd, w.inherited = s.next, s.open
+		w.previousOwnerEndOffset, w.inheritedRecords = s.nextOffset, s.unfinishedRecords
 	}
-	w.crashGuard = crashGuard{owners: s.owners + 1, startOffset: committed.Offset, suspectEnd: w.inheritedEnd + Limit}
+	w.poisonDetector = poisonRecordDetector{uncleanTakeovers: s.uncleanTakeovers + 1, startOffset: committed.Offset, crashSuspectEndOffset: w.previousOwnerEndOffset + Limit}
 	return w
 }
 
-// Accepts reports whether offset lies after every record read so far. If it does not, the partition
-// has lost records or the consumer has been rewound.
-func (w *Window) Accepts(offset samsa.Offset) bool { return offset >= w.nextOffset }
+// AcceptsOffset reports whether offset lies after every record read so far. If it does not, the
+// partition has lost records or the consumer has been rewound.
+func (w *Window) AcceptsOffset(offset samsa.Offset) bool { return offset >= w.nextOffset }
 
 // Take adds the next record of the partition, unless an earlier owner has finished it. The offset
 // and epoch are those in this partition, and may differ from those in it.Record. Take returns the
-// number of inherited open records that the partition no longer contains.
+// number of inherited unfinished records that the partition no longer contains.
 func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it *Item) (expired int) {
 	if w.nextOffset < 0 {
-		w.crashGuard.startOffset, w.crashGuard.suspectEnd = offset, offset+Limit
+		w.poisonDetector.startOffset, w.poisonDetector.crashSuspectEndOffset = offset, offset+Limit
 	}
-	w.nextOffset, w.epoch = offset+1, epoch
-	w.version++
-	expired = len(w.Expire(offset))
+	w.nextOffset, w.leaderEpoch = offset+1, epoch
+	w.positionVersion++
+	expired = len(w.DropInheritedBefore(offset))
 	it.offset, it.sentAt = offset, it.Record.Time
 	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
 		it.sentAt = now
 	}
-	if offset < w.inheritedEnd {
-		if len(w.inherited) == 0 || w.inherited[0].offset > offset {
+	if offset < w.previousOwnerEndOffset {
+		if len(w.inheritedRecords) == 0 || w.inheritedRecords[0].offset > offset {
 			return expired // an earlier owner finished this record
 		}
-		it.failedAttempts, it.nextAttempt = w.inherited[0].attempts, w.inherited[0].due
-		w.inherited = w.inherited[1:]
+		it.failedAttempts, it.nextAttemptAt = w.inheritedRecords[0].failedAttempts, w.inheritedRecords[0].nextAttemptAt
+		w.inheritedRecords = w.inheritedRecords[1:]
 	}
 	copyRecordData(&it.Record)
-	w.open = append(w.open, it)
-	w.schedule.add(now, it)
+	w.unfinishedItems = append(w.unfinishedItems, it)
+	w.scheduler.add(now, it)
 	return expired
 }
 
-// FirstUnread returns the offset of the first open record that this owner has inherited but not
-// read yet, if there is one.
-func (w *Window) FirstUnread() (offset samsa.Offset, ok bool) {
-	if len(w.inherited) == 0 {
+// FirstUnreadInheritedOffset returns the offset of the first unfinished record that this owner has
+// inherited but not read yet, if there is one.
+func (w *Window) FirstUnreadInheritedOffset() (offset samsa.Offset, ok bool) {
+	if len(w.inheritedRecords) == 0 {
 		return -1, false
 	}
-	return w.inherited[0].offset, true
+	return w.inheritedRecords[0].offset, true
 }
 
-// Expire drops the inherited, unread open records below the given offset and returns their offsets.
-// Call it when the partition no longer contains those records.
-func (w *Window) Expire(before samsa.Offset) (expired []samsa.Offset) {
-	for len(w.inherited) > 0 && w.inherited[0].offset < before {
-		expired = append(expired, w.inherited[0].offset)
-		w.inherited = w.inherited[1:]
-		w.version++
+// DropInheritedBefore drops the inherited, unread unfinished records below the given offset and
+// returns their offsets. Call it when the partition no longer contains those records.
+func (w *Window) DropInheritedBefore(before samsa.Offset) (expired []samsa.Offset) {
+	for len(w.inheritedRecords) > 0 && w.inheritedRecords[0].offset < before {
+		expired = append(expired, w.inheritedRecords[0].offset)
+		w.inheritedRecords = w.inheritedRecords[1:]
+		w.positionVersion++
 	}
 	return expired
 }
 
-// Offsets returns the offsets of the open records that this owner has read, in ascending order.
-func (w *Window) Offsets() []samsa.Offset {
-	offsets := make([]samsa.Offset, len(w.open))
-	for i, it := range w.open {
+// UnfinishedOffsets returns the offsets of the unfinished records that this owner has read, in
+// ascending order.
+func (w *Window) UnfinishedOffsets() []samsa.Offset {
+	offsets := make([]samsa.Offset, len(w.unfinishedItems))
+	for i, it := range w.unfinishedItems {
 		offsets[i] = it.offset
 	}
 	return offsets
 }
 
 // Full reports whether the caller should stop reading the partition. It becomes true at Limit/2
-// open records and stays true until there are fewer than Limit/4.
+// unfinished records and stays true until there are fewer than Limit/4.
 func (w *Window) Full() bool {
-	switch n := len(w.open); {
+	switch n := len(w.unfinishedItems); {
 	case n >= Limit/2:
 		w.full = true
 	case n < Limit/4:
@@ -157,39 +158,39 @@ func (w *Window) Full() bool {
 // Start begins an attempt for the next runnable record and returns that record, or nil if none may
 // run now.
 func (w *Window) Start(now time.Time) *Item {
-	w.schedule.promoteDue(now)
-	if len(w.schedule.ready) == 0 || w.suspectRunning {
+	w.scheduler.promoteDueRetries(now)
+	if len(w.scheduler.ready) == 0 || w.crashSuspectRunning {
 		return nil
 	}
-	it := w.schedule.ready[0]
-	alone := w.crashGuard.mustIsolate(it)
-	if alone && w.running > 0 {
+	it := w.scheduler.ready[0]
+	alone := w.poisonDetector.mustRunAlone(it)
+	if alone && w.runningAttempts > 0 {
 		return nil
 	}
-	w.schedule.ready = w.schedule.ready[1:]
-	w.running++
-	it.Attempt, it.Alone, it.nextAttempt = it.failedAttempts+1, alone, time.Time{}
+	w.scheduler.ready = w.scheduler.ready[1:]
+	w.runningAttempts++
+	it.Attempt, it.Alone, it.nextAttemptAt = it.failedAttempts+1, alone, time.Time{}
 	if alone {
-		w.suspectRunning = true
+		w.crashSuspectRunning = true
 		it.failedAttempts = it.Attempt // count the attempt in advance, because the process may crash
-		w.version++
+		w.positionVersion++
 	}
 	return it
 }
 
 // Due returns the time of the earliest pending retry, or the zero time if there is none.
-func (w *Window) Due() time.Time { return w.schedule.earliestDue }
+func (w *Window) Due() time.Time { return w.scheduler.earliestRetryAt }
 
 // Running returns the number of attempts in progress.
-func (w *Window) Running() int { return w.running }
+func (w *Window) Running() int { return w.runningAttempts }
 
-// Open returns the number of open records that this owner has read, and the timestamp of the one
-// with the lowest offset.
+// Open returns the number of unfinished records that this owner has read, and the timestamp of the
+// one with the lowest offset.
 func (w *Window) Open() (n int, oldest time.Time) {
-	if len(w.open) > 0 {
-		oldest = w.open[0].sentAt
+	if len(w.unfinishedItems) > 0 {
+		oldest = w.unfinishedItems[0].sentAt
 	}
-	return len(w.open), oldest
+	return len(w.unfinishedItems), oldest
 }
 
 // Crashed reports whether a record returned by [Window.Start] has exhausted its attempts by
@@ -198,24 +199,24 @@ func (w *Window) Crashed(it *Item) bool {
 	return it.Alone && w.maxAttempts > 0 && it.Attempt > w.maxAttempts
 }
 
-// Exhausted reports whether a record whose attempt has just failed has no attempts left.
-func (w *Window) Exhausted(it *Item) bool {
-	return w.maxAttempts > 0 && (it.Attempt >= w.maxAttempts || w.failingKeys.limitsAttempts(it))
+// AttemptsExhausted reports whether a record whose attempt has just failed has no attempts left.
+func (w *Window) AttemptsExhausted(it *Item) bool {
+	return w.maxAttempts > 0 && (it.Attempt >= w.maxAttempts || w.failingKeys.limitsToOneAttempt(it))
 }
 
 // Handled completes a record whose attempt has succeeded.
 func (w *Window) Handled(now time.Time, it *Item) {
 	w.failingKeys.recordSuccess(it)
-	w.complete(now, it)
+	w.completeRecord(now, it)
 }
 
-// DeadLettered completes a record that has been written to the dead-letter topic. If exhausted is
-// true, the record used up its attempts, and its key is marked as failing.
-func (w *Window) DeadLettered(now time.Time, it *Item, exhausted bool) {
+// MarkDeadLettered completes a record that has been written to the dead-letter topic. If exhausted
+// is true, the record used up its attempts, and its key is marked as failing.
+func (w *Window) MarkDeadLettered(now time.Time, it *Item, exhausted bool) {
 	if exhausted {
-		w.failingKeys.add(it)
+		w.failingKeys.markFailing(it)
 	}
-	w.complete(now, it)
+	w.completeRecord(now, it)
 }
 
 // Failed counts the current attempt as failed and schedules a retry after wait.
@@ -232,48 +233,51 @@ func (w *Window) Postponed(now time.Time, it *Item, wait time.Duration) {
 
 func (w *Window) scheduleRetry(now time.Time, it *Item, wait time.Duration) {
 	w.endAttempt(it)
-	it.nextAttempt = now.Add(wait)
-	w.schedule.enqueue(now, it)
+	it.nextAttemptAt = now.Add(wait)
+	w.scheduler.enqueue(now, it)
 }
 
-func (w *Window) complete(now time.Time, it *Item) {
+func (w *Window) completeRecord(now time.Time, it *Item) {
 	w.endAttempt(it)
-	at, _ := slices.BinarySearchFunc(w.open, it.offset, func(it *Item, at samsa.Offset) int { return cmp.Compare(it.offset, at) })
-	w.open = slices.Delete(w.open, at, at+1)
-	w.schedule.remove(now, it)
+	at, _ := slices.BinarySearchFunc(w.unfinishedItems, it.offset, func(it *Item, at samsa.Offset) int { return cmp.Compare(it.offset, at) })
+	w.unfinishedItems = slices.Delete(w.unfinishedItems, at, at+1)
+	w.scheduler.remove(now, it)
 }
 
 // endAttempt records that the running attempt for an item has ended.
 func (w *Window) endAttempt(it *Item) {
-	w.version++
-	w.running--
-	w.suspectRunning = w.suspectRunning && !it.Alone
-	it.survived = true
+	w.positionVersion++
+	w.runningAttempts--
+	w.crashSuspectRunning = w.crashSuspectRunning && !it.Alone
+	it.attemptEndedWithoutCrash = true
 }
 
 // Release marks a clean handover of the partition, which resets the crash count in the next
 // committed position.
 func (w *Window) Release() {
-	w.crashGuard.owners = 0
-	w.version++
+	w.poisonDetector.uncleanTakeovers = 0
+	w.positionVersion++
 }
 
 // Version returns a counter that increases whenever the position to commit may have changed.
-func (w *Window) Version() int { return w.version }
+func (w *Window) Version() int { return w.positionVersion }
 
 // Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
 // partition had no committed offset and no record has been read.
 func (w *Window) Position(now time.Time) samsa.Position {
-	s := commitState{next: max(w.nextOffset, w.inheritedEnd), time: now, open: make([]openEntry, 0, len(w.open)+len(w.inherited))}
-	for _, it := range w.open {
-		s.open = append(s.open, openEntry{it.offset, it.failedAttempts, it.nextAttempt})
+	s := commitState{
+		nextOffset: max(w.nextOffset, w.previousOwnerEndOffset), committedAt: now,
+		unfinishedRecords: make([]unfinishedRecord, 0, len(w.unfinishedItems)+len(w.inheritedRecords)),
 	}
-	s.open = append(s.open, w.inherited...)
-	offset := s.next
-	if len(s.open) > 0 {
-		offset = s.open[0].offset
+	for _, it := range w.unfinishedItems {
+		s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{it.offset, it.failedAttempts, it.nextAttemptAt})
 	}
-	w.crashGuard.recordProgress(offset)
-	s.owners = w.crashGuard.owners
-	return samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.epoch, Metadata: s.encode(offset)}
+	s.unfinishedRecords = append(s.unfinishedRecords, w.inheritedRecords...)
+	offset := s.nextOffset
+	if len(s.unfinishedRecords) > 0 {
+		offset = s.unfinishedRecords[0].offset
+	}
+	w.poisonDetector.resetCrashCountOnProgress(offset)
+	s.uncleanTakeovers = w.poisonDetector.uncleanTakeovers
+	return samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.leaderEpoch, Metadata: s.encode(offset)}
 }

@@ -14,8 +14,9 @@ import (
 // record.
 func newWindow() *Window { return New(samsa.Position{Offset: -1}, 3) }
 
-// addKeys adds one record for each space-separated key. The key "-" stands for a nil key.
-func addKeys(w *Window, keys string) {
+// addRecordsWithKeys adds one record for each space-separated key. The key "-" stands for a nil
+// key.
+func addRecordsWithKeys(w *Window, keys string) {
 	for _, key := range strings.Fields(keys) {
 		rec := samsa.Record{Offset: max(w.nextOffset, 0), Key: []byte(key)}
 		if key == "-" {
@@ -25,38 +26,38 @@ func addKeys(w *Window, keys string) {
 	}
 }
 
-// startAll starts every record that may run at the given time, and returns the items and their
-// offsets.
-func startAll(w *Window, now time.Time) (items []*Item, offsets []samsa.Offset) {
+// startRunnableRecords starts every record that may run at the given time, and returns the items
+// and their offsets.
+func startRunnableRecords(w *Window, now time.Time) (items []*Item, offsets []samsa.Offset) {
 	for it := w.Start(now); it != nil; it = w.Start(now) {
 		items, offsets = append(items, it), append(offsets, it.offset)
 	}
 	return items, offsets
 }
 
-func TestWindowRunsOneRecordPerKey(t *testing.T) {
+func TestRecordsWithSameKeyRunOneAtATime(t *testing.T) {
 	w := newWindow()
-	addKeys(w, "a b a - a - b")
-	items, offsets := startAll(w, now)
+	addRecordsWithKeys(w, "a b a - a - b")
+	items, offsets := startRunnableRecords(w, now)
 	require.Equal(t, []samsa.Offset{0, 1, 3, 5}, offsets)
 
 	w.Handled(now, items[0])
 	w.Failed(now, items[1], time.Minute)
-	items, offsets = startAll(w, now)
+	items, offsets = startRunnableRecords(w, now)
 	require.Equal(t, []samsa.Offset{2}, offsets, "the retry of b blocks only key b")
 	require.Equal(t, now.Add(time.Minute), w.Due())
 
-	w.DeadLettered(now, items[0], false)
-	_, offsets = startAll(w, now.Add(time.Minute))
+	w.MarkDeadLettered(now, items[0], false)
+	_, offsets = startRunnableRecords(w, now.Add(time.Minute))
 	require.Equal(t, []samsa.Offset{4, 1}, offsets)
 	require.Zero(t, w.Due())
 }
 
-func TestNextOwnerResumesRetries(t *testing.T) {
+func TestRetriesResumeAfterPartitionIsReassigned(t *testing.T) {
 	w := newWindow()
 	require.EqualValues(t, -1, w.Position(now).Offset, "nothing to commit")
-	addKeys(w, "a b c d a b")
-	items, _ := startAll(w, now)
+	addRecordsWithKeys(w, "a b c d a b")
+	items, _ := startRunnableRecords(w, now)
 	w.Handled(now, items[0])
 	w.Failed(now, items[1], time.Minute)
 	w.Postponed(now, items[2], time.Hour)
@@ -64,61 +65,61 @@ func TestNextOwnerResumesRetries(t *testing.T) {
 	w.Release()
 
 	next := New(w.Position(now), 3)
-	addKeys(next, "b c d a b e") // the consumer resumes at the oldest open record
-	items, offsets := startAll(next, now.Add(time.Second))
+	addRecordsWithKeys(next, "b c d a b e") // the consumer resumes at the oldest unfinished record
+	items, offsets := startRunnableRecords(next, now.Add(time.Second))
 	require.Equal(t, []samsa.Offset{4, 6}, offsets)
 	require.Equal(t, 1, items[0].Attempt)
-	items, offsets = startAll(next, now.Add(time.Minute))
+	items, offsets = startRunnableRecords(next, now.Add(time.Minute))
 	require.Equal(t, []samsa.Offset{1}, offsets)
 	require.Equal(t, 2, items[0].Attempt)
-	items, _ = startAll(next, now.Add(time.Hour))
+	items, _ = startRunnableRecords(next, now.Add(time.Hour))
 	require.Equal(t, 1, items[0].Attempt, "an attempt that was postponed does not count")
 }
 
-// Several owners leave before they have read the open records that they inherited.
-func TestUnreadOpenRecordsSurviveHandovers(t *testing.T) {
+// Several owners leave before they have read the unfinished records that they inherited.
+func TestUnfinishedRecordsSurviveRepeatedRebalances(t *testing.T) {
 	w := newWindow()
-	addKeys(w, "a b c d e")
-	items, _ := startAll(w, now)
+	addRecordsWithKeys(w, "a b c d e")
+	items, _ := startRunnableRecords(w, now)
 	w.Handled(now, items[0])
 	w.Handled(now, items[2])
 	pos := w.Position(now)
 	for range 3 {
 		next := New(pos, 3)
-		addKeys(next, "b")
+		addRecordsWithKeys(next, "b")
 		next.Release()
 		pos = next.Position(now)
 	}
 	last := New(pos, 3)
-	addKeys(last, "b c d e f")
-	_, offsets := startAll(last, now)
+	addRecordsWithKeys(last, "b c d e f")
+	_, offsets := startRunnableRecords(last, now)
 	require.Equal(t, []samsa.Offset{1, 3, 4, 5}, offsets)
 }
 
-func TestTakeCountsExpiredRecords(t *testing.T) {
+func TestUnfinishedRecordsMissingFromLogCountAsExpired(t *testing.T) {
 	w := newWindow()
-	addKeys(w, "a b c d")
+	addRecordsWithKeys(w, "a b c d")
 	next := New(w.Position(now), 3)
 	require.Equal(t, 3, next.Take(now, 3, 0, &Item{}))
 	require.EqualValues(t, 3, next.Position(now).Offset)
-	require.False(t, next.Accepts(3))
-	require.True(t, next.Accepts(9))
+	require.False(t, next.AcceptsOffset(3))
+	require.True(t, next.AcceptsOffset(9))
 }
 
-func TestFullHasHysteresis(t *testing.T) {
+func TestReadingPausesAndResumesAtDifferentThresholds(t *testing.T) {
 	w := newWindow()
-	addKeys(w, strings.Repeat("- ", Limit/2-1))
+	addRecordsWithKeys(w, strings.Repeat("- ", Limit/2-1))
 	require.False(t, w.Full())
-	addKeys(w, "-")
+	addRecordsWithKeys(w, "-")
 	require.True(t, w.Full())
-	items, _ := startAll(w, now)
+	items, _ := startRunnableRecords(w, now)
 	for i, it := range items {
 		require.Equal(t, i <= Limit/4, w.Full(), i)
 		w.Handled(now, it)
 	}
 }
 
-func TestWaitingRecordsDoNotAliasTheirBatch(t *testing.T) {
+func TestQueuedRecordsDoNotShareMemoryWithTheirBatch(t *testing.T) {
 	batch := []byte("kv")
 	take := func(w *Window) {
 		w.Take(now, max(w.nextOffset, 0), 0, &Item{Record: samsa.Record{Key: batch[:1:1], Value: batch[1:2:2], Headers: []samsa.Header{{Value: batch}}}})
@@ -138,27 +139,27 @@ func TestWaitingRecordsDoNotAliasTheirBatch(t *testing.T) {
 
 // After a record has exhausted its attempts, the next record with its key gets only one, provided
 // that other keys succeed.
-func TestFailingKeyGetsOneAttemptPerRecord(t *testing.T) {
+func TestRecordIsNotRetriedAfterEarlierRecordWithSameKeyExhaustedRetries(t *testing.T) {
 	for _, others := range []bool{true, false} {
 		w := newWindow()
-		addKeys(w, "bad bad bad bad ok")
+		addRecordsWithKeys(w, "bad bad bad bad ok")
 		ok := w.Start(now)
 		ok, bad := w.Start(now), ok
 		for attempt := 1; attempt < 3; attempt++ {
-			require.False(t, w.Exhausted(bad))
+			require.False(t, w.AttemptsExhausted(bad))
 			w.Failed(now, bad, 0)
 			bad = w.Start(now)
 		}
-		require.True(t, w.Exhausted(bad))
-		w.DeadLettered(now, bad, true)
+		require.True(t, w.AttemptsExhausted(bad))
+		w.MarkDeadLettered(now, bad, true)
 		if others {
 			w.Handled(now, ok)
 		}
 		bad = w.Start(now)
 		require.Equal(t, 1, bad.Attempt)
-		require.Equal(t, others, w.Exhausted(bad))
+		require.Equal(t, others, w.AttemptsExhausted(bad))
 		w.Handled(now, bad)
-		require.False(t, w.Exhausted(w.Start(now)), "a success clears the key")
+		require.False(t, w.AttemptsExhausted(w.Start(now)), "a success clears the key")
 	}
 }
 
@@ -183,7 +184,7 @@ func TestCrashingRecordIsIsolatedAndDeadLettered(t *testing.T) {
 			switch {
 			case w.Crashed(it):
 				require.EqualValues(t, 0, it.offset)
-				w.DeadLettered(now, it, true)
+				w.MarkDeadLettered(now, it, true)
 			case it.offset == 0:
 				crashed = true
 			default:
@@ -200,7 +201,7 @@ func TestCrashingRecordIsIsolatedAndDeadLettered(t *testing.T) {
 	require.Len(t, handled, 8)
 }
 
-func TestTakeCopiesRecordOutOfItsBatch(t *testing.T) {
+func TestAddedRecordIsCopiedOutOfItsBatch(t *testing.T) {
 	w, batch := newWindow(), []byte("v")
 	w.Take(now, 0, 0, &Item{Record: samsa.Record{Key: batch[:0], Value: batch, Headers: []samsa.Header{{Key: "nil"}}}})
 	clear(batch)

@@ -4,16 +4,17 @@ package gaps
 
 import "github.com/samsalog/samsa"
 
-// precision is the maximum number of empty offsets that SkipBack may leave unskipped.
-const precision = 32
+// maxUnskippedOffsets is the maximum number of empty offsets that SkipEmptyOffsetsBackward may
+// leave unskipped.
+const maxUnskippedOffsets = 32
 
-// SkipBack skips the empty offsets just below high. It returns an offset end such that [end, high)
-// contains no record, and either end is low or a record lies shortly before end. The occupied
-// function reports whether [from, to) contains a record; the number of calls is logarithmic in the
-// size of the gap. Even after an error, [end, high) is known to be empty.
-func SkipBack(low, high samsa.Offset, occupied func(from, to samsa.Offset) (bool, error)) (end samsa.Offset, err error) {
+// SkipEmptyOffsetsBackward skips the empty offsets just below high. It returns an offset end such
+// that [end, high) contains no record, and either end is low or a record lies shortly before end.
+// The occupied function reports whether [from, to) contains a record; the number of calls is
+// logarithmic in the size of the gap. Even after an error, [end, high) is known to be empty.
+func SkipEmptyOffsetsBackward(low, high samsa.Offset, occupied func(from, to samsa.Offset) (bool, error)) (end samsa.Offset, err error) {
 	bisecting := false // true once [low, high) is known to contain a record
-	for step := samsa.Offset(precision); high > low && (!bisecting || high-low > precision); step *= 2 {
+	for step := samsa.Offset(maxUnskippedOffsets); high > low && (!bisecting || high-low > maxUnskippedOffsets); step *= 2 {
 		if bisecting {
 			step = (high - low) / 2
 		}

@@ -47,8 +47,8 @@ func (p *server) performAction(ctx context.Context, r *http.Request) (next strin
 	form := r.PostForm
 	a := Action{Kind: Kind(form.Get("action")), Group: form.Get("group"), Topic: form.Get("topic"), Member: form.Get("member")}
 	do, ok := map[Kind]func(context.Context, query) error{
-		SendBack:    func(ctx context.Context, form query) error { return p.applyToLetters(ctx, form, handle.SendBack) },
-		Drop:        func(ctx context.Context, form query) error { return p.applyToLetters(ctx, form, handle.Drop) },
+		SendBack:    func(ctx context.Context, form query) error { return p.applyToDeadLetters(ctx, form, handle.SendBack) },
+		Drop:        func(ctx context.Context, form query) error { return p.applyToDeadLetters(ctx, form, handle.Drop) },
 		ResetGroup:  p.resetGroup,
 		DeleteGroup: func(ctx context.Context, _ query) error { return p.Client.Group(a.Group).Delete(ctx) },
 		EvictMember: func(ctx context.Context, _ query) error { return p.Client.Group(a.Group).Evict(ctx, a.Member) },

@@ -19,9 +19,9 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// allow enables changes, except to the group "tax", and returns the list of actions passed to
-// Config.Allow.
-func (s *site) allow() *[]page.Action {
+// allowActions enables changes, except to the group "tax", and returns the list of actions passed
+// to Config.Allow.
+func (s *testSite) allowActions() *[]page.Action {
 	actions := new([]page.Action)
 	s.Handler = page.New(page.Config{Client: s.client, Allow: func(_ *http.Request, a page.Action) error {
 		*actions = append(*actions, a)
@@ -33,13 +33,13 @@ func (s *site) allow() *[]page.Action {
 	return actions
 }
 
-func TestSendBackAndDropActions(t *testing.T) {
-	inBubble(t, func(s *site, _ *samsatest.Cluster) {
-		s.create(samsa.TopicConfig{Name: "orders"})
+func TestDeadLettersCanBeRequeuedAndDroppedFromUI(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
 		for i := range 5 {
-			s.send(samsa.Record{Topic: "orders", Key: []byte("ann"), Value: fmt.Append(nil, "<b>", i)})
+			s.produceRecords(samsa.Record{Topic: "orders", Key: []byte("ann"), Value: fmt.Append(nil, "<b>", i)})
 		}
-		s.handle(errors.New("<i>mailbox</i> is full"))
+		s.runFailingHandler(errors.New("<i>mailbox</i> is full"))
 		html := s.get(200, "letters", "mail")
 		require.Contains(s, html, "5 dead letters")
 		require.Contains(s, html, "&lt;i&gt;mailbox&lt;/i&gt; is full")
@@ -47,7 +47,7 @@ func TestSendBackAndDropActions(t *testing.T) {
 		require.NotContains(s, html, "<button name")
 		require.Contains(s, s.get(200, "group", "mail"), `href="?letters=mail"`)
 
-		actions := s.allow()
+		actions := s.allowActions()
 		ids := regexp.MustCompile(`name="letter" value="([^"]+@[^"]+)"`).FindAllStringSubmatch(s.get(200, "letters", "mail"), -1)
 		require.Len(s, ids, 5)
 		require.Equal(s, http.StatusBadRequest, s.post("?letters=mail", url.Values{"action": {"drop"}, "group": {"mail"}}).Code)
@@ -68,13 +68,14 @@ func TestSendBackAndDropActions(t *testing.T) {
 		resp = s.post("?letters=mail", all)
 		require.Equal(s, http.StatusSeeOther, resp.Code, resp.Body.String())
 		require.Contains(s, s.get(200, "letters", "mail"), "0 dead letters")
-		s.handle(errors.New("still full"))
+		s.runFailingHandler(errors.New("still full"))
 		require.Contains(s, s.get(200, "letters", "mail"), "3 dead letters")
 	})
 }
 
-// handle runs the group "mail" for one second with a handler that fails permanently with err.
-func (s *site) handle(err error) {
+// runFailingHandler runs the group "mail" for one second with a handler that fails permanently with
+// err.
+func (s *testSite) runFailingHandler(err error) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
 	defer cancel()
@@ -82,11 +83,11 @@ func (s *site) handle(err error) {
 		func(context.Context, samsa.Record) error { return handle.Permanent(err) }))
 }
 
-func TestResetAndDeleteGroupActions(t *testing.T) {
-	s := open(t)
-	s.allow()
-	s.create(samsa.TopicConfig{Name: "orders"})
-	s.send(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
+func TestGroupCanBeResetAndDeletedFromUI(t *testing.T) {
+	s := newTestSite(t)
+	s.allowActions()
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
+	s.produceRecords(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
 	require.NoError(t, s.client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
 	for _, c := range []struct {
 		to   string
@@ -105,10 +106,10 @@ func TestResetAndDeleteGroupActions(t *testing.T) {
 	s.get(404, "group", "mail")
 }
 
-func TestMembersAreShownAndEvicted(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
-	s.send(samsa.Record{Topic: "orders"})
+func TestGroupMembersAreShownAndCanBeEvicted(t *testing.T) {
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 2})
+	s.produceRecords(samsa.Record{Topic: "orders"})
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, InstanceID: "<mail>-0", Client: "host-a"})
 	require.NoError(t, err)
 	_, err = consumer.Poll(t.Context(), 1)
@@ -124,7 +125,7 @@ func TestMembersAreShownAndEvicted(t *testing.T) {
 	require.NoError(t, err)
 	evict := url.Values{"action": {"evict-member"}, "group": {"mail"}, "member": {info.Members[0].ID}}
 	require.Equal(t, http.StatusForbidden, s.post("?group=mail", evict).Code)
-	actions := s.allow()
+	actions := s.allowActions()
 	require.Contains(t, s.get(200, "group", "mail"), `<option value="`+info.Members[0].ID+`">&lt;mail&gt;-0 `)
 	resp := s.post("?group=mail", evict)
 	require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())
@@ -135,8 +136,8 @@ func TestMembersAreShownAndEvicted(t *testing.T) {
 }
 
 func TestActionsRequirePermission(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
 	for _, group := range []string{"mail", "tax"} {
 		require.NoError(t, s.client.Group(group).Reset(t.Context(), samsa.StartEarliest, "orders"))
 	}
@@ -145,7 +146,7 @@ func TestActionsRequirePermission(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, resp.Code)
 	require.Contains(t, resp.Body.String(), "Its program allows no changes.")
 
-	actions := s.allow()
+	actions := s.allowActions()
 	resp = s.post("", remove("tax"))
 	require.Equal(t, http.StatusForbidden, resp.Code)
 	require.Contains(t, resp.Body.String(), "ask the tax team")
@@ -164,10 +165,10 @@ func TestActionsRequirePermission(t *testing.T) {
 	s.get(200, "group", "tax")
 }
 
-func TestMoveLeaderAction(t *testing.T) {
-	s := open(t)
-	s.allow()
-	s.create(samsa.TopicConfig{Name: "orders"})
+func TestPartitionLeaderCanBeMovedFromUI(t *testing.T) {
+	s := newTestSite(t)
+	s.allowActions()
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
 	move := url.Values{"action": {"move-leader"}, "topic": {"orders"}, "partition": {"0"}, "to": {"1"}}
 	resp := s.post("?topic=orders", move)
 	require.Equal(t, http.StatusSeeOther, resp.Code, resp.Body.String())

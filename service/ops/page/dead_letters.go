@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	maxLetters        = 100 // dead letters per view, and per call of a letterAction
-	errorPreviewBytes = 100 // bytes of an error that are shown without expanding it
+	maxDeadLettersPerPage = 100 // dead letters per view, and per call of a deadLetterAction
+	errorPreviewBytes     = 100 // bytes of an error that are shown without expanding it
 )
 
-// lettersData is the data of the "letters" template.
-type lettersData struct {
+// deadLettersPageData is the data of the "letters" template.
+type deadLettersPageData struct {
 	Group  string
-	Count  int         // total number of dead letters
-	LastID string      // ID of the newest dead letter
-	Found  []letterRow // the oldest dead letters, up to maxLetters
+	Count  int             // total number of dead letters
+	LastID string          // ID of the newest dead letter
+	Rows   []deadLetterRow // the oldest dead letters, up to maxDeadLettersPerPage
 }
 
-type letterRow struct {
+type deadLetterRow struct {
 	handle.Letter
 	ID             string
 	Value          recordRow
@@ -30,40 +30,40 @@ type letterRow struct {
 	ErrorRemainder string // remainder of a long error text, or empty
 }
 
-func (p *server) lettersView(ctx context.Context, group string) (view, error) {
-	l := lettersData{Group: group}
+func (p *server) deadLettersView(ctx context.Context, group string) (view, error) {
+	l := deadLettersPageData{Group: group}
 	for found, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil {
 			return view{}, err
 		}
 		l.LastID = found.ID()
-		if l.Count++; l.Count <= maxLetters {
-			row := letterRow{Letter: found, ID: found.ID(), Value: newRecordRow(found.Record)}
+		if l.Count++; l.Count <= maxDeadLettersPerPage {
+			row := deadLetterRow{Letter: found, ID: found.ID(), Value: newRecordRow(found.Record)}
 			start := truncateUTF8([]byte(found.Error), errorPreviewBytes)
 			row.ErrorPreview, row.ErrorRemainder = escapeLine(start), escapeLine(found.Error[len(start):])
-			l.Found = append(l.Found, row)
+			l.Rows = append(l.Rows, row)
 		}
 	}
-	return view{Name: "letters", Title: "Dead letters of " + group, Data: l}, nil
+	return view{TemplateName: "letters", Title: "Dead letters of " + group, Data: l}, nil
 }
 
-// formatReason describes why a record became a dead letter. If it exhausted its attempts, the
-// result is their number.
-func formatReason(l letterRow) string {
+// formatDeadLetterReason describes why a record became a dead letter. If it exhausted its attempts,
+// the result is their number.
+func formatDeadLetterReason(l deadLetterRow) string {
 	if l.Reason == handle.ReasonAttempts {
 		return fmt.Sprintf("%d attempts", l.Attempts)
 	}
 	return escapeLine(string(l.Reason))
 }
 
-// A letterAction is [handle.SendBack] or [handle.Drop].
-type letterAction func(ctx context.Context, client *samsa.Client, group string, letters ...handle.Letter) error
+// A deadLetterAction is [handle.SendBack] or [handle.Drop].
+type deadLetterAction func(ctx context.Context, client *samsa.Client, group string, letters ...handle.Letter) error
 
-// applyToLetters applies an action, in batches, to the dead letters selected in a form.
-func (p *server) applyToLetters(ctx context.Context, form query, do letterAction) error {
+// applyToDeadLetters applies an action, in batches, to the dead letters selected in a form.
+func (p *server) applyToDeadLetters(ctx context.Context, form query, do deadLetterAction) error {
 	group, ids, last := form.Get("group"), form["letter"], form.Get("last")
 	all := slices.Contains(ids, "all")
-	switch lastExists, err := p.hasLetter(ctx, group, last); {
+	switch lastExists, err := p.hasDeadLetter(ctx, group, last); {
 	case len(ids) == 0:
 		return inputError("Choose dead letters first.")
 	case err != nil:
@@ -79,7 +79,7 @@ func (p *server) applyToLetters(ctx context.Context, form query, do letterAction
 		if all || slices.Contains(ids, l.ID()) {
 			batch = append(batch, l)
 		}
-		if len(batch) == maxLetters {
+		if len(batch) == maxDeadLettersPerPage {
 			if err := do(ctx, p.Client, group, batch...); err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func (p *server) applyToLetters(ctx context.Context, form query, do letterAction
 	return do(ctx, p.Client, group, batch...)
 }
 
-func (p *server) hasLetter(ctx context.Context, group, id string) (bool, error) {
+func (p *server) hasDeadLetter(ctx context.Context, group, id string) (bool, error) {
 	for l, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil || l.ID() == id {
 			return err == nil, err

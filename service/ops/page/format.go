@@ -12,12 +12,12 @@ import (
 
 // escapeLine returns text as a single line. Non-printing and bidirectional formatting characters
 // are replaced by escapes such as \u202e.
-func escapeLine(text any) string { return escape(text, "") }
+func escapeLine(text any) string { return escapeNonPrintable(text, "") }
 
 // escapeMultiline is like escapeLine but preserves newlines and tabs.
-func escapeMultiline(text any) string { return escape(text, "\n\t") }
+func escapeMultiline(text any) string { return escapeNonPrintable(text, "\n\t") }
 
-func escape(text any, keep string) string {
+func escapeNonPrintable(text any, keep string) string {
 	s, ok := text.(string)
 	if b, isBytes := text.([]byte); isBytes {
 		s = string(b)

@@ -11,31 +11,31 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// groupData is the data of the "group" template.
-type groupData struct {
+// groupPageData is the data of the "group" template.
+type groupPageData struct {
 	samsa.GroupInfo
 	Lag            samsa.Offset // sum over all partitions
-	Age            string       // age of the oldest unconsumed record
-	Graph          lagGraph
+	LagAge         string       // age of the oldest unconsumed record
+	LagGraph       lagGraph
 	Partitions     []groupPartitionRow
 	HasDeadLetters bool                // the group has a dead-letter topic
-	Handlers       []handle.TopicStats // statistics of this process's handlers
+	HandlerStats   []handle.TopicStats // statistics of this process's handlers
 }
 
 // A groupPartitionRow shows a group's progress in one partition.
 type groupPartitionRow struct {
 	samsa.GroupPartition
-	Member memberLabel // zero if the partition is unassigned
-	Paused bool        // paused by this process's handlers
+	Member memberDisplayName // zero if the partition is unassigned
+	Paused bool              // paused by this process's handlers
 }
 
-// A memberLabel identifies a group member. Name is the member's instance ID or client name,
+// A memberDisplayName identifies a group member. Name is the member's instance ID or client name,
 // followed by the first 8 bytes of its ID.
-type memberLabel struct{ Name, ID string }
+type memberDisplayName struct{ Name, ID string }
 
-func newMemberLabel(m samsa.MemberInfo) memberLabel {
+func newMemberDisplayName(m samsa.MemberInfo) memberDisplayName {
 	start := string(truncateUTF8([]byte(m.ID), 8))
-	return memberLabel{strings.TrimSpace(cmp.Or(m.InstanceID, m.Client) + " " + start), m.ID}
+	return memberDisplayName{strings.TrimSpace(cmp.Or(m.InstanceID, m.Client) + " " + start), m.ID}
 }
 
 func (p *server) groupView(ctx context.Context, name string) (view, error) {
@@ -43,19 +43,19 @@ func (p *server) groupView(ctx context.Context, name string) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	members := make(map[samsa.TopicPartition]memberLabel)
+	members := make(map[samsa.TopicPartition]memberDisplayName)
 	for _, m := range info.Members {
 		for _, part := range m.Assigned {
-			members[part] = newMemberLabel(m)
+			members[part] = newMemberDisplayName(m)
 		}
 	}
-	g := groupData{GroupInfo: info, Lag: totalLag(info)}
+	g := groupPageData{GroupInfo: info, Lag: totalLag(info)}
 	if past := p.history.samplesFor(name, g.Lag); len(past) > 1 {
-		g.Graph = newLagGraph(past)
+		g.LagGraph = newLagGraph(past)
 	}
-	g.Age = p.lagAge(ctx, info)
+	g.LagAge = p.lagAge(ctx, info)
 	topics, paused := p.handlerStats(name)
-	g.Handlers = topics
+	g.HandlerStats = topics
 	slices.SortFunc(info.Partitions, func(a, b samsa.GroupPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -64,5 +64,5 @@ func (p *server) groupView(ctx context.Context, name string) (view, error) {
 		g.Partitions = append(g.Partitions, groupPartitionRow{part, members[part.TopicPartition], paused[part.TopicPartition]})
 	}
 	g.HasDeadLetters = len(p.Client.Topic(name+".dead").Partitions()) > 0
-	return view{Name: "group", Title: "Group " + name, AutoRefresh: true, Data: g}, nil
+	return view{TemplateName: "group", Title: "Group " + name, AutoRefresh: true, Data: g}, nil
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// A group's lag is sampled every sampleInterval, and samples are kept for historyLength. Sampling
-// stops historyLength after the last request for the group.
+// A group's lag is sampled every lagSampleInterval, and samples are kept for lagHistoryDuration.
+// Sampling stops lagHistoryDuration after the last request for the group.
 const (
-	sampleInterval = 10 * time.Second
-	historyLength  = time.Hour
+	lagSampleInterval  = 10 * time.Second
+	lagHistoryDuration = time.Hour
 )
 
 // A lagHistory records the lag of recently viewed groups. It uses timers instead of a long-lived
@@ -48,33 +48,34 @@ func (h *lagHistory) samplesFor(group string, lag samsa.Offset) []lagSample {
 	if s == nil {
 		s = new(lagSeries)
 		h.groups[group] = s
-		time.AfterFunc(sampleInterval, func() { h.takeSample(group) })
+		time.AfterFunc(lagSampleInterval, func() { h.takeSample(group) })
 	}
 	s.lastViewed = now
 	return append(s.samples[:len(s.samples):len(s.samples)], lagSample{now, lag})
 }
 
 // takeSample records the current lag of a group and schedules the next sample. It stops if the
-// group no longer exists, the client is closed, or the group has not been viewed for historyLength.
+// group no longer exists, the client is closed, or the group has not been viewed for
+// lagHistoryDuration.
 func (h *lagHistory) takeSample(group string) {
-	ctx, cancel := context.WithTimeout(context.Background(), sampleInterval/2)
+	ctx, cancel := context.WithTimeout(context.Background(), lagSampleInterval/2)
 	defer cancel()
 	info, err := h.client.Group(group).Info(ctx)
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.groups[group]
-	if errors.Is(err, samsa.ErrClosed) || errors.Is(err, samsa.ErrUnknownGroup) || now.Sub(s.lastViewed) > historyLength {
+	if errors.Is(err, samsa.ErrClosed) || errors.Is(err, samsa.ErrUnknownGroup) || now.Sub(s.lastViewed) > lagHistoryDuration {
 		delete(h.groups, group)
 		return
 	}
-	for len(s.samples) > 0 && now.Sub(s.samples[0].at) > historyLength {
+	for len(s.samples) > 0 && now.Sub(s.samples[0].at) > lagHistoryDuration {
 		s.samples = s.samples[1:]
 	}
 	if err == nil {
 		s.samples = append(s.samples, lagSample{now, totalLag(info)})
 	}
-	time.AfterFunc(sampleInterval, func() { h.takeSample(group) })
+	time.AfterFunc(lagSampleInterval, func() { h.takeSample(group) })
 }
 
 func totalLag(info samsa.GroupInfo) (lag samsa.Offset) {

@@ -13,19 +13,19 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-var pointsPattern = regexp.MustCompile(`points="([^"]*)"`)
+var graphPointsPattern = regexp.MustCompile(`points="([^"]*)"`)
 
 func TestGroupViewGraphsLagOfLastHour(t *testing.T) {
-	inBubble(t, func(s *site, cluster *samsatest.Cluster) {
-		s.create(samsa.TopicConfig{Name: "orders"})
+	withSiteInVirtualTime(t, func(s *testSite, cluster *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
 		require.NoError(s, s.client.Group("mail").Reset(context.Background(), samsa.StartEarliest, "orders"))
 		graphPoints := func() []string {
-			return strings.Fields(pointsPattern.FindStringSubmatch(s.get(200, "group", "mail") + `points=""`)[1])
+			return strings.Fields(graphPointsPattern.FindStringSubmatch(s.get(200, "group", "mail") + `points=""`)[1])
 		}
 		require.Empty(s, graphPoints(), "a single sample draws no graph")
 
 		time.Sleep(time.Minute)
-		s.send(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
+		s.produceRecords(samsa.Record{Topic: "orders"}, samsa.Record{Topic: "orders"})
 		got := graphPoints()
 		require.InDelta(s, 7, len(got), 1)
 		require.Regexp(s, `,59\.0$`, got[0])

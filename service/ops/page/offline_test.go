@@ -31,10 +31,10 @@ func testOfflinePartition(t *testing.T, fault func(*samsatest.Cluster, samsa.Bro
 		cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: 3})
 		require.NoError(t, err)
 		client := cluster.Client()
-		s := &site{t, client, page.New(page.Config{Client: client})}
-		s.create(samsa.TopicConfig{Name: "orders", Partitions: 3, Replicas: 1})
+		s := &testSite{t, client, page.New(page.Config{Client: client})}
+		s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 3, Replicas: 1})
 		for i := range 30 {
-			s.send(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
+			s.produceRecords(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
 		}
 		require.NoError(t, client.Group("mail").Reset(ctx, samsa.StartEarliest, "orders"))
 		lost, err := cluster.Leader(ctx, "orders", 1)

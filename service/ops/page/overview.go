@@ -10,48 +10,48 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// overviewData is the data of the "overview" template.
-type overviewData struct {
+// overviewPageData is the data of the "overview" template.
+type overviewPageData struct {
 	Info        samsa.ClusterInfo
 	LocalBroker samsa.BrokerID // ID of this process's broker, or 0 if there is none
 	FreeBytes   int64          // free disk space of that broker in bytes, or 0 if unknown
 	Problems    []clusterProblem
 	Filter      string // substring by which topics and groups are filtered
-	Topics      nameList
-	Groups      nameList
+	Topics      truncatedNameList
+	Groups      truncatedNameList
 	GroupsErr   error
 }
 
-// maxNames is the maximum number of topics, and of groups, in the overview.
-const maxNames = 500
+// maxListedNames is the maximum number of topics, and of groups, in the overview.
+const maxListedNames = 500
 
-type nameList struct {
-	All  []string
-	More int // number of matching names that are omitted
+type truncatedNameList struct {
+	Names        []string
+	OmittedCount int // number of matching names that are omitted
 }
 
-func filterNames(part string, all []string) nameList {
+func filterNames(part string, all []string) truncatedNameList {
 	all = slices.DeleteFunc(all, func(name string) bool { return !strings.Contains(name, part) })
-	n := min(len(all), maxNames)
-	return nameList{all[:n], len(all) - n}
+	n := min(len(all), maxListedNames)
+	return truncatedNameList{all[:n], len(all) - n}
 }
 
 // A clusterProblem is a warning about the cluster's health.
 type clusterProblem struct {
-	Text   string
-	Topics []affectedTopic // the first 20 affected topics
-	More   int             // number of affected topics that are omitted
+	Text         string
+	Topics       []affectedTopic // the first 20 affected topics
+	OmittedCount int             // number of affected topics that are omitted
 }
 
 // An affectedTopic summarizes the partitions of one topic that have a problem.
 type affectedTopic struct {
 	Topic          string
 	FirstPartition samsa.PartitionID
-	Count          int
+	PartitionCount int
 }
 
 func (p *server) overviewView(ctx context.Context, find string) view {
-	o := overviewData{Filter: find}
+	o := overviewPageData{Filter: find}
 	var wg sync.WaitGroup
 	wg.Go(func() { o.Info = p.Client.Cluster() })
 	wg.Go(func() {
@@ -72,7 +72,7 @@ func (p *server) overviewView(ctx context.Context, find string) view {
 	})
 	wg.Wait()
 	o.Problems = clusterProblems(o.Info)
-	return view{Name: "overview", Title: "Cluster", AutoRefresh: true, Data: o}
+	return view{TemplateName: "overview", Title: "Cluster", AutoRefresh: true, Data: o}
 }
 
 func clusterProblems(info samsa.ClusterInfo) []clusterProblem {
@@ -105,7 +105,7 @@ func groupByTopic(parts []samsa.TopicPartition) []affectedTopic {
 		if n := len(all); n == 0 || all[n-1].Topic != p.Topic {
 			all = append(all, affectedTopic{p.Topic, p.Partition, 0})
 		}
-		all[len(all)-1].Count++
+		all[len(all)-1].PartitionCount++
 	}
 	return all
 }

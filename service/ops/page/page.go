@@ -51,7 +51,7 @@ type server struct {
 
 // A view is the input of a page template.
 type view struct {
-	Name         string // name of the template
+	TemplateName string // name of the template
 	Title        string
 	Topic        string // topic to link to in the breadcrumb, if any
 	AutoRefresh  bool   // page.js reloads the view every 2 s
@@ -61,8 +61,8 @@ type view struct {
 
 // These timeouts limit how long a request waits for the cluster.
 const (
-	requestTimeout = 8 * time.Second
-	lettersTimeout = 30 * time.Second // longer, because each request reads all dead letters
+	requestTimeout     = 8 * time.Second
+	deadLettersTimeout = 30 * time.Second // longer, because each request reads all dead letters
 )
 
 func (p *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -73,7 +73,7 @@ func (p *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	timeout := requestTimeout
 	if q.Has("letters") {
-		timeout = lettersTimeout
+		timeout = deadLettersTimeout
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
@@ -105,7 +105,7 @@ func (p *server) buildView(ctx context.Context, q query) (view, error) {
 	case q.Has("group"):
 		return p.groupView(ctx, q.Get("group"))
 	case q.Has("letters"):
-		return p.lettersView(ctx, q.Get("letters"))
+		return p.deadLettersView(ctx, q.Get("letters"))
 	case q.Has("records"):
 		return p.recordsView(ctx, q)
 	case q.Has("topic"):

@@ -18,33 +18,33 @@ import (
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
-// A site is a test fixture that serves the UI for an in-memory cluster.
-type site struct {
+// A testSite is a test fixture that serves the UI for an in-memory cluster.
+type testSite struct {
 	*testing.T
 	client *samsa.Client
 	http.Handler
 }
 
-// open returns a read-only site for a new single-broker cluster.
-func open(t *testing.T) *site {
+// newTestSite returns a read-only site for a new single-broker cluster.
+func newTestSite(t *testing.T) *testSite {
 	client := samsatest.Start(t, 1).Client()
-	return &site{t, client, page.New(page.Config{Client: client})}
+	return &testSite{t, client, page.New(page.Config{Client: client})}
 }
 
-// inBubble runs test against a new site in a synctest bubble, where time is virtual.
-func inBubble(t *testing.T, test func(*site, *samsatest.Cluster)) {
+// withSiteInVirtualTime runs test against a new site in a synctest bubble, where time is virtual.
+func withSiteInVirtualTime(t *testing.T, test func(*testSite, *samsatest.Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cluster, err := samsatest.New(t.Context(), samsatest.Config{Brokers: 1})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, cluster.Close()) }()
 		client := cluster.Client()
-		test(&site{t, client, page.New(page.Config{Client: client})}, cluster)
+		test(&testSite{t, client, page.New(page.Config{Client: client})}, cluster)
 	})
 }
 
 // post submits a form to a view as a browser would, and returns the response.
-func (s *site) post(view string, form url.Values) *httptest.ResponseRecorder {
+func (s *testSite) post(view string, form url.Values) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodPost, "/samsa"+view, strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Sec-Fetch-Site", "same-origin")
@@ -55,17 +55,17 @@ func (s *site) post(view string, form url.Values) *httptest.ResponseRecorder {
 
 // get requests the view with the given alternating query names and values, checks the status code
 // and returns the body.
-func (s *site) get(code int, pairs ...string) string {
+func (s *testSite) get(code int, pairs ...string) string {
 	s.Helper()
 	q := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {
 		q.Set(pairs[i], pairs[i+1])
 	}
-	return s.follow(code, "?"+q.Encode())
+	return s.followLink(code, "?"+q.Encode())
 }
 
-// follow is like get but takes a link as it appears in the HTML.
-func (s *site) follow(code int, link string) string {
+// followLink is like get but takes a link as it appears in the HTML.
+func (s *testSite) followLink(code int, link string) string {
 	s.Helper()
 	resp := httptest.NewRecorder()
 	s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa"+link, nil))
@@ -73,12 +73,12 @@ func (s *site) follow(code int, link string) string {
 	return resp.Body.String()
 }
 
-func (s *site) create(cfg samsa.TopicConfig) {
+func (s *testSite) createTopic(cfg samsa.TopicConfig) {
 	s.Helper()
 	require.NoError(s, s.client.CreateTopic(s.Context(), cfg))
 }
 
-func (s *site) send(recs ...samsa.Record) []samsa.Record {
+func (s *testSite) produceRecords(recs ...samsa.Record) []samsa.Record {
 	s.Helper()
 	producer, err := s.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(s, err)
@@ -89,10 +89,10 @@ func (s *site) send(recs ...samsa.Record) []samsa.Record {
 }
 
 func TestOverviewLinksToTopicsAndGroups(t *testing.T) {
-	s := open(t)
+	s := newTestSite(t)
 	require.Contains(t, s.get(200), "No topic.")
-	s.create(samsa.TopicConfig{Name: "orders", Partitions: 3})
-	s.send(samsa.Record{Topic: "orders", Key: []byte("ann"), Value: []byte("tea")})
+	s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 3})
+	s.produceRecords(samsa.Record{Topic: "orders", Key: []byte("ann"), Value: []byte("tea")})
 	require.NoError(t, s.client.Group("mail & tax").Reset(t.Context(), samsa.StartEarliest, "orders"))
 
 	html := s.get(200)
@@ -105,19 +105,19 @@ func TestOverviewLinksToTopicsAndGroups(t *testing.T) {
 	require.Contains(t, html, "No group.")
 	require.Contains(t, s.get(200, "find", "<b>"), `value="&lt;b&gt;"`)
 
-	html = s.follow(200, "?topic=orders")
+	html = s.followLink(200, "?topic=orders")
 	require.Contains(t, html, "3 partitions · 1 replica · keeps records for 7 days")
 	require.Contains(t, html, `href="?topic=orders&amp;records&amp;partition=2"`)
 
-	html = s.follow(200, "?group=mail%20%26%20tax")
+	html = s.followLink(200, "?group=mail%20%26%20tax")
 	require.Contains(t, html, "empty · 0 members · lag 1")
 	require.Regexp(t, `href="\?topic=orders&amp;records&amp;partition=\d&amp;from=0"`, html)
 }
 
 func TestGroupViewShowsMembers(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
-	s.send(samsa.Record{Topic: "orders"})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
+	s.produceRecords(samsa.Record{Topic: "orders"})
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}})
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -135,8 +135,8 @@ func TestGroupViewShowsMembers(t *testing.T) {
 }
 
 func TestInvalidRequestsGetErrorStatus(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 2})
 	require.Contains(t, s.get(404, "topic", "oders"), "Back to the cluster")
 	s.get(404, "group", "mial")
 	s.get(404, "file", "page.html")
@@ -160,8 +160,8 @@ func TestInvalidRequestsGetErrorStatus(t *testing.T) {
 
 // Keys, values and headers are rendered as text, whatever they contain.
 func TestRecordContentsAreEscaped(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
 	for _, c := range []struct{ text, want string }{
 		{"<script>alert(1)</script>", "&lt;script&gt;alert(1)&lt;/script&gt;"},
 		{"</pre></textarea><img src=x onerror=alert(1)>", "&lt;/pre&gt;&lt;/textarea&gt;&lt;img src=x onerror=alert(1)&gt;"},
@@ -171,7 +171,7 @@ func TestRecordContentsAreEscaped(t *testing.T) {
 		{"\x1b[31m\x00\r\xff", `\x1b[31m\x00\r\xff`},
 		{"Grüße 🍵", "Grüße 🍵"},
 	} {
-		sent := s.send(samsa.Record{Topic: "orders", Key: []byte(c.text), Value: []byte(c.text),
+		sent := s.produceRecords(samsa.Record{Topic: "orders", Key: []byte(c.text), Value: []byte(c.text),
 			Headers: []samsa.Header{{Key: c.text, Value: []byte(c.text)}}})
 		html := s.get(200, "topic", "orders", "records", "", "partition", "0", "from", fmt.Sprint(sent[0].Offset))
 		require.Contains(t, html, `<td class="key">`+c.want)
@@ -186,11 +186,11 @@ func TestRecordContentsAreEscaped(t *testing.T) {
 }
 
 func TestGroupAndTopicNamesAreEscaped(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
 	group := `"><script>alert(1)</script>` + "\u202e"
 	require.NoError(t, s.client.Group(group).Reset(t.Context(), samsa.StartEarliest, "orders"))
-	s.allow()
+	s.allowActions()
 	for _, html := range []string{s.get(200), s.get(200, "group", group), s.get(404, "group", group+"?"), s.get(404, "topic", group)} {
 		require.Contains(t, html, `alert(1)&lt;/script&gt;\u202e`)
 		require.NotContains(t, html, "<script>")
@@ -198,10 +198,10 @@ func TestGroupAndTopicNamesAreEscaped(t *testing.T) {
 }
 
 func TestLongKeysAndValuesAreTruncated(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
 	long := []byte(strings.Repeat("é", 100_000))
-	s.send(samsa.Record{Topic: "orders", Key: long, Value: long})
+	s.produceRecords(samsa.Record{Topic: "orders", Key: long, Value: long})
 	html := s.get(200, "topic", "orders", "records", "")
 	require.Contains(t, html, "<summary>"+strings.Repeat("é", 100)+"…</summary>")
 	require.Contains(t, html, "<pre>"+strings.Repeat("é", 2048)+"</pre>")
@@ -210,9 +210,9 @@ func TestLongKeysAndValuesAreTruncated(t *testing.T) {
 }
 
 func TestResponsesForbidInlineScripts(t *testing.T) {
-	s := open(t)
-	s.create(samsa.TopicConfig{Name: "orders"})
-	s.send(samsa.Record{Topic: "orders", Value: []byte("<script>")})
+	s := newTestSite(t)
+	s.createTopic(samsa.TopicConfig{Name: "orders"})
+	s.produceRecords(samsa.Record{Topic: "orders", Value: []byte("<script>")})
 	resp := httptest.NewRecorder()
 	s.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, "/samsa?topic=nothing", nil))
 	require.Contains(t, resp.Header().Get("Content-Security-Policy"), "default-src 'none'")

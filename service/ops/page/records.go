@@ -19,48 +19,51 @@ type query = url.Values
 
 // Limits of a record search.
 const (
-	searchTimeout       = 2 * time.Second
-	maxResults          = 50      // records per page
-	maxValueBytes       = 4 << 10 // bytes of a value that are displayed
-	maxSearchPartitions = 200     // partitions searched unless the visitor selects one
+	searchTimeout          = 2 * time.Second
+	maxSearchResults       = 50      // records per page
+	maxDisplayedValueBytes = 4 << 10 // bytes of a value that are displayed
+	maxSearchPartitions    = 200     // partitions searched unless the visitor selects one
 )
 
-// recordsData is the data of the "records" template: the search parameters and the results.
-type recordsData struct {
-	Topic      string
-	Partition  string // a partition number, "all", or empty to choose automatically
-	From       string
-	Key, Text  string
-	Partitions []samsa.PartitionInfo
-	keyHash    samsa.KeyHash
+// recordsPageData is the data of the "records" template: the search parameters and the results.
+type recordsPageData struct {
+	Topic         string
+	Partition     string // a partition number, "all", or empty to choose automatically
+	StartPosition string
+	Key, Text     string
+	Partitions    []samsa.PartitionInfo
+	keyHash       samsa.KeyHash
 
-	Found      []recordRow
-	InputError string // describes invalid search parameters, if any
-	Note       string
-	Searched   samsa.Offset
-	Remaining  samsa.Offset
-	Next       template.URL // link that continues the search; empty if it is complete
+	Rows             []recordRow
+	InputError       string // describes invalid search parameters, if any
+	ResultNote       string
+	SearchedOffsets  samsa.Offset
+	RemainingOffsets samsa.Offset
+	NextPageURL      template.URL // link that continues the search; empty if it is complete
 }
 
 // A recordRow is a record prepared for display.
 type recordRow struct {
 	samsa.Record
-	NoKey     string // "none" or "empty" if there is no key to show
-	NoValue   string // "tombstone" or "empty" if there is no value to show
-	ValueText string // the escaped value, truncated to maxValueBytes
-	Size      int    // size of the value in bytes
+	KeyPlaceholder   string // "none" or "empty" if there is no key to show
+	ValuePlaceholder string // "tombstone" or "empty" if there is no value to show
+	ValueText        string // the escaped value, truncated to maxDisplayedValueBytes
+	ValueSize        int    // size of the value in bytes
 }
 
 func (p *server) recordsView(ctx context.Context, q query) (view, error) {
-	r := recordsData{Topic: q.Get("topic"), Partition: q.Get("partition"), From: strings.TrimSpace(q.Get("from")), Key: q.Get("key"), Text: q.Get("text")}
+	r := recordsPageData{Topic: q.Get("topic"), Partition: q.Get("partition"), StartPosition: strings.TrimSpace(q.Get("from")), Key: q.Get("key"), Text: q.Get("text")}
 	info, err := p.describeTopic(ctx, r.Topic)
 	if err != nil {
 		return view{}, err
 	}
 	r.Partitions, r.keyHash = info.Partitions, info.Config.KeyHash
-	s := search{topic: p.Client.Topic(r.Topic), key: []byte(r.Key), text: []byte(r.Text), oldestFirst: r.From != "", limit: maxResults, firstStep: defaultFirstStep}
+	s := recordSearch{
+		topic: p.Client.Topic(r.Topic), key: []byte(r.Key), valueSubstring: []byte(r.Text),
+		oldestFirst: r.StartPosition != "", limit: maxSearchResults, initialChunkOffsets: defaultSearchChunkOffsets,
+	}
 	if n, err := strconv.Atoi(q.Get("step")); err == nil && n > 0 {
-		s.firstStep = min(samsa.Offset(n), defaultFirstStep)
+		s.initialChunkOffsets = min(samsa.Offset(n), defaultSearchChunkOffsets)
 	}
 	parts, err := r.selectPartitions()
 	if err != nil {
@@ -68,31 +71,31 @@ func (p *server) recordsView(ctx context.Context, q query) (view, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	if s.ranges, err = r.initialRanges(ctx, s.topic, parts, q.Get("at")); err != nil {
+	if s.ranges, err = r.initialSearchRanges(ctx, s.topic, parts, q.Get("at")); err != nil {
 		return r.errorView(err)
 	}
-	before := s.remaining()
+	before := s.remainingOffsets()
 	found, err := s.run(ctx)
 	if err != nil {
 		return view{}, err
 	}
 	for _, rec := range found {
-		r.Found = append(r.Found, newRecordRow(rec))
+		r.Rows = append(r.Rows, newRecordRow(rec))
 	}
-	if r.Remaining = s.remaining(); r.Remaining > 0 {
-		r.Next = r.continueURL(s)
+	if r.RemainingOffsets = s.remainingOffsets(); r.RemainingOffsets > 0 {
+		r.NextPageURL = r.continueURL(s)
 	}
-	r.Searched = before - r.Remaining
+	r.SearchedOffsets = before - r.RemainingOffsets
 	return r.view(), nil
 }
 
-func (r *recordsData) view() view {
-	return view{Name: "records", Title: "Records of " + r.Topic, Topic: r.Topic, Data: r}
+func (r *recordsPageData) view() view {
+	return view{TemplateName: "records", Title: "Records of " + r.Topic, Topic: r.Topic, Data: r}
 }
 
 // errorView returns the view for a failed search. For invalid input, that is the search form with a
 // message, so that the visitor can correct it.
-func (r *recordsData) errorView(err error) (view, error) {
+func (r *recordsPageData) errorView(err error) (view, error) {
 	if invalid, ok := errors.AsType[inputError](err); ok {
 		r.InputError = string(invalid)
 		return r.view(), err
@@ -102,7 +105,7 @@ func (r *recordsData) errorView(err error) (view, error) {
 
 // selectPartitions returns the partitions to search. A search by key covers only the partition that
 // the key hashes to, unless the visitor has selected another partition or all of them.
-func (r *recordsData) selectPartitions() ([]samsa.PartitionInfo, error) {
+func (r *recordsPageData) selectPartitions() ([]samsa.PartitionInfo, error) {
 	all := r.Partitions
 	switch n, err := strconv.Atoi(r.Partition); {
 	case err == nil && n >= 0 && n < len(all):
@@ -111,23 +114,23 @@ func (r *recordsData) selectPartitions() ([]samsa.PartitionInfo, error) {
 		return nil, inputError(fmt.Sprintf("Topic %s has no partition %q. Its last one is %d.", r.Topic, r.Partition, len(all)-1))
 	case r.Partition == "" && r.Key != "":
 		own, _ := r.keyHash.Partition([]byte(r.Key), len(all))
-		r.Note = fmt.Sprintf("Searched only partition %d, where producers put this key by default.", own)
+		r.ResultNote = fmt.Sprintf("Searched only partition %d, where producers put this key by default.", own)
 		return all[own : own+1], nil
 	case len(all) > maxSearchPartitions:
-		r.Note = fmt.Sprintf("Searched only the first %d partitions. Choose one to see the others.", maxSearchPartitions)
+		r.ResultNote = fmt.Sprintf("Searched only the first %d partitions. Choose one to see the others.", maxSearchPartitions)
 		return all[:maxSearchPartitions], nil
 	}
 	return all, nil
 }
 
-// initialRanges returns the offset ranges to search. They start at the position that the visitor
-// entered or, if the cursor at is not empty, where the previous request stopped.
-func (r *recordsData) initialRanges(ctx context.Context, topic *samsa.Topic, parts []samsa.PartitionInfo, at string) ([]offsetRange, error) {
+// initialSearchRanges returns the offset ranges to search. They start at the position that the
+// visitor entered or, if the cursor at is not empty, where the previous request stopped.
+func (r *recordsPageData) initialSearchRanges(ctx context.Context, topic *samsa.Topic, parts []samsa.PartitionInfo, at string) ([]offsetRange, error) {
 	stopped, err := parseCursor(at)
 	if err != nil {
 		return nil, err
 	}
-	from, err := parseStartPosition(r.From)
+	from, err := parseStartPosition(r.StartPosition)
 	if err != nil {
 		return nil, err
 	}
@@ -137,13 +140,13 @@ func (r *recordsData) initialRanges(ctx context.Context, topic *samsa.Topic, par
 	var ranges []offsetRange
 	for _, part := range parts {
 		if part.HighWatermark < 0 {
-			r.Note += fmt.Sprintf(" Partition %d has no leader now, so its records are missing.", part.ID)
+			r.ResultNote += fmt.Sprintf(" Partition %d has no leader now, so its records are missing.", part.ID)
 			continue
 		}
 		s := offsetRange{part.ID, part.Start, part.HighWatermark}
 		stop, ok := stopped[part.ID]
 		switch {
-		case ok && r.From == "":
+		case ok && r.StartPosition == "":
 			s.high = min(s.high, stop)
 		case ok:
 			s.low = max(s.low, stop)
@@ -162,7 +165,7 @@ func (r *recordsData) initialRanges(ctx context.Context, topic *samsa.Topic, par
 
 // rangesFromTime advances each range to its first record at or after t. Partitions that do not
 // respond in time are omitted, with a note.
-func (r *recordsData) rangesFromTime(ctx context.Context, topic *samsa.Topic, ranges []offsetRange, t time.Time) ([]offsetRange, error) {
+func (r *recordsPageData) rangesFromTime(ctx context.Context, topic *samsa.Topic, ranges []offsetRange, t time.Time) ([]offsetRange, error) {
 	errs := make([]error, len(ranges))
 	var wg sync.WaitGroup
 	for i := range ranges {
@@ -178,7 +181,7 @@ func (r *recordsData) rangesFromTime(ctx context.Context, topic *samsa.Topic, ra
 		case errs[i] == nil:
 			responded = append(responded, s)
 		case ctx.Err() != nil:
-			r.Note += fmt.Sprintf(" Partition %d does not answer, so its records are missing.", s.partition)
+			r.ResultNote += fmt.Sprintf(" Partition %d does not answer, so its records are missing.", s.partition)
 		default:
 			return nil, errs[i]
 		}
@@ -187,7 +190,7 @@ func (r *recordsData) rangesFromTime(ctx context.Context, topic *samsa.Topic, ra
 }
 
 // continueURL returns the relative URL that continues a search.
-func (r *recordsData) continueURL(s search) template.URL {
+func (r *recordsPageData) continueURL(s recordSearch) template.URL {
 	var stops []string
 	for _, rng := range s.ranges {
 		stop := rng.high
@@ -199,13 +202,13 @@ func (r *recordsData) continueURL(s search) template.URL {
 		}
 	}
 	q := query{"topic": {r.Topic}, "records": {""}, "at": {strings.Join(stops, "_")}}
-	for name, value := range map[string]string{"partition": r.Partition, "from": r.From, "key": r.Key, "text": r.Text} {
+	for name, value := range map[string]string{"partition": r.Partition, "from": r.StartPosition, "key": r.Key, "text": r.Text} {
 		if value != "" {
 			q.Set(name, value)
 		}
 	}
-	if s.noProgress {
-		q.Set("step", fmt.Sprint(max(1, s.firstStep/8)))
+	if s.timedOutWithoutProgress {
+		q.Set("step", fmt.Sprint(max(1, s.initialChunkOffsets/8)))
 	}
 	return template.URL("?" + q.Encode())
 }
@@ -256,16 +259,16 @@ func parseStartPosition(text string) (startPosition, error) {
 }
 
 func newRecordRow(rec samsa.Record) recordRow {
-	r := recordRow{Record: rec, Size: len(rec.Value)}
-	r.ValueText = escapeMultiline(truncateUTF8(rec.Value, maxValueBytes))
-	r.NoKey = emptyLabel(rec.Key, "none")
-	r.NoValue = emptyLabel(rec.Value, "tombstone")
+	r := recordRow{Record: rec, ValueSize: len(rec.Value)}
+	r.ValueText = escapeMultiline(truncateUTF8(rec.Value, maxDisplayedValueBytes))
+	r.KeyPlaceholder = placeholderIfEmpty(rec.Key, "none")
+	r.ValuePlaceholder = placeholderIfEmpty(rec.Value, "tombstone")
 	return r
 }
 
-// emptyLabel returns the placeholder to display for b: word if b is nil, "empty" if it has length
-// zero, and "" otherwise.
-func emptyLabel(b []byte, word string) string {
+// placeholderIfEmpty returns the placeholder to display for b: word if b is nil, "empty" if it has
+// length zero, and "" otherwise.
+func placeholderIfEmpty(b []byte, word string) string {
 	switch {
 	case b == nil:
 		return word

@@ -8,7 +8,7 @@ import (
 )
 
 //go:embed files
-var files embed.FS
+var embeddedFiles embed.FS
 
 // contentSecurityPolicy allows the browser to load only this handler's own files. Scripts and
 // styles in a record cannot take effect even if a template fails to escape them.
@@ -16,20 +16,20 @@ const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 
 
 func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"abbreviate":        abbreviate,
-		"escapeLine":        escapeLine,
-		"formatBrokerIDs":   formatBrokerIDs,
-		"formatBrokerState": formatBrokerState,
-		"formatBytes":       formatBytes,
-		"formatMinute":      formatMinute,
-		"formatOffset":      formatOffset,
-		"formatRate":        formatRate,
-		"formatReason":      formatReason,
-		"formatRetention":   formatRetention,
-		"formatTime":        formatTime,
-		"newMemberLabel":    newMemberLabel,
-		"timeZoneName":      timeZoneName,
-	}).ParseFS(files, "files/*.html"))
+		"abbreviate":             abbreviate,
+		"escapeLine":             escapeLine,
+		"formatBrokerIDs":        formatBrokerIDs,
+		"formatBrokerState":      formatBrokerState,
+		"formatBytes":            formatBytes,
+		"formatMinute":           formatMinute,
+		"formatOffset":           formatOffset,
+		"formatRate":             formatRate,
+		"formatDeadLetterReason": formatDeadLetterReason,
+		"formatRetention":        formatRetention,
+		"formatTime":             formatTime,
+		"newMemberDisplayName":   newMemberDisplayName,
+		"timeZoneName":           timeZoneName,
+	}).ParseFS(embeddedFiles, "files/*.html"))
 }
 
 // render writes v with the status code for err. If err is non-nil and v is empty, it writes the
@@ -37,11 +37,11 @@ func parseTemplates() *template.Template {
 func (p *server) render(w http.ResponseWriter, v view, err error) {
 	code := httpStatus(err)
 	v.AllowChanges = p.Allow != nil
-	if err != nil && v.Name == "" {
-		v = view{Name: "error", Title: http.StatusText(code), Data: err.Error()}
+	if err != nil && v.TemplateName == "" {
+		v = view{TemplateName: "error", Title: http.StatusText(code), Data: err.Error()}
 	}
 	var b bytes.Buffer
-	if err := p.templates.ExecuteTemplate(&b, v.Name, v); err != nil {
+	if err := p.templates.ExecuteTemplate(&b, v.TemplateName, v); err != nil {
 		http.Error(w, "page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -63,5 +63,5 @@ func serveFile(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	w.Header().Set("Cache-Control", "no-store") // the files are small and must match the HTML after an upgrade
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	http.ServeFileFS(w, r, files, "files/"+name)
+	http.ServeFileFS(w, r, embeddedFiles, "files/"+name)
 }

@@ -16,42 +16,42 @@ type offsetRange struct {
 	low, high samsa.Offset
 }
 
-// A search finds records in some partitions of a topic, either newest first or oldest first. It
-// reads the partitions round-robin, in steps of increasing size.
-type search struct {
-	topic       *samsa.Topic
-	key         []byte // exact key to match; empty matches any
-	text        []byte // substring of the value; empty matches any
-	oldestFirst bool
-	limit       int          // maximum number of results
-	firstStep   samsa.Offset // number of offsets in the first step
-	noProgress  bool         // the search timed out before completing a single step
+// A recordSearch finds records in some partitions of a topic, either newest first or oldest first.
+// It reads the partitions round-robin, in chunks of increasing size.
+type recordSearch struct {
+	topic                   *samsa.Topic
+	key                     []byte // exact key to match; empty matches any
+	valueSubstring          []byte // substring of the value; empty matches any
+	oldestFirst             bool
+	limit                   int          // maximum number of results
+	initialChunkOffsets     samsa.Offset // number of offsets in the first chunk
+	timedOutWithoutProgress bool         // the search timed out before reading a single chunk
 
-	ranges []offsetRange
-	found  [][]samsa.Record // matches for each range, in search order
+	ranges         []offsetRange
+	matchesByRange [][]samsa.Record // matches for each range, in search order
 }
 
-// defaultFirstStep is the number of offsets in the first step, unless an earlier request timed out.
-// It is at least maxResults, so an unfiltered search needs only one step. maxStep limits the work
-// that is wasted when a step times out.
+// defaultSearchChunkOffsets is the number of offsets in the first chunk, unless an earlier request
+// timed out. It is at least maxSearchResults, so an unfiltered search needs only one chunk.
+// maxSearchChunkOffsets limits the work that is wasted when reading a chunk times out.
 const (
-	defaultFirstStep = 64
-	maxStep          = 16 << 10
+	defaultSearchChunkOffsets = 64
+	maxSearchChunkOffsets     = 16 << 10
 )
 
 // run searches until it has found enough records, has read everything, or ctx is done. Afterwards
 // s.ranges holds the offsets that remain to be searched.
-func (s *search) run(ctx context.Context) ([]samsa.Record, error) {
-	s.found = make([][]samsa.Record, len(s.ranges))
-	s.noProgress = true
+func (s *recordSearch) run(ctx context.Context) ([]samsa.Record, error) {
+	s.matchesByRange = make([][]samsa.Record, len(s.ranges))
+	s.timedOutWithoutProgress = true
 	total := 0
-	for step := s.firstStep; total < s.limit; step = min(2*step, maxStep) {
+	for step := s.initialChunkOffsets; total < s.limit; step = min(2*step, maxSearchChunkOffsets) {
 		read := false
 		for i := range s.ranges {
-			if s.ranges[i].low >= s.ranges[i].high || len(s.found[i]) >= s.limit {
+			if s.ranges[i].low >= s.ranges[i].high || len(s.matchesByRange[i]) >= s.limit {
 				continue
 			}
-			n, err := s.step(ctx, i, step)
+			n, err := s.searchNextChunk(ctx, i, step)
 			if err != nil && ctx.Err() == nil {
 				return nil, err
 			}
@@ -59,19 +59,19 @@ func (s *search) run(ctx context.Context) ([]samsa.Record, error) {
 				read = false
 				break
 			}
-			read, s.noProgress = true, false
+			read, s.timedOutWithoutProgress = true, false
 			total += n
 		}
 		if !read {
 			break
 		}
 	}
-	return s.merge(), nil
+	return s.mergeMatchesByTime(), nil
 }
 
-// step reads the next size offsets of range i and returns the number of matches. If it fails, the
-// range is unchanged.
-func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error) {
+// searchNextChunk reads the next size offsets of range i and returns the number of matches. If it
+// fails, the range is unchanged.
+func (s *recordSearch) searchNextChunk(ctx context.Context, i int, size samsa.Offset) (int, error) {
 	rng := &s.ranges[i]
 	from, to := max(rng.low, rng.high-size), rng.high
 	if s.oldestFirst {
@@ -82,7 +82,7 @@ func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error
 	part := s.topic.Partition(rng.partition)
 	for rec, err := range part.Range(ctx, from, to) {
 		if errors.Is(err, samsa.ErrOutOfRange) {
-			return 0, s.clampToLog(ctx, rng)
+			return 0, s.clampRangeToLog(ctx, rng)
 		}
 		if err != nil {
 			return 0, err
@@ -116,16 +116,16 @@ func (s *search) step(ctx context.Context, i int, size samsa.Offset) (int, error
 	if !s.oldestFirst {
 		slices.Reverse(found)
 	}
-	s.found[i] = append(s.found[i], found...)
+	s.matchesByRange[i] = append(s.matchesByRange[i], found...)
 	if empty {
-		s.skipGap(ctx, rng)
+		s.skipEmptyOffsets(ctx, rng)
 	}
 	return len(found), nil
 }
 
-// skipGap shrinks a range past offsets that have no records. It stops at an error, which the next
-// step will encounter again.
-func (s *search) skipGap(ctx context.Context, rng *offsetRange) {
+// skipEmptyOffsets shrinks a range past offsets that have no records. It stops at an error, which
+// the next searchNextChunk call will encounter again.
+func (s *recordSearch) skipEmptyOffsets(ctx context.Context, rng *offsetRange) {
 	first := func(from, to samsa.Offset) (samsa.Offset, error) {
 		for rec, err := range s.topic.Partition(rng.partition).Range(ctx, from, to) {
 			return max(from, rec.Offset), err
@@ -136,14 +136,15 @@ func (s *search) skipGap(ctx context.Context, rng *offsetRange) {
 		rng.low, _ = first(rng.low, rng.high)
 		return
 	}
-	rng.high, _ = gaps.SkipBack(rng.low, rng.high, func(from, to samsa.Offset) (bool, error) {
+	rng.high, _ = gaps.SkipEmptyOffsetsBackward(rng.low, rng.high, func(from, to samsa.Offset) (bool, error) {
 		at, err := first(from, to)
 		return at < to, err
 	})
 }
 
-// clampToLog shrinks a range to exclude the records that have been deleted since the search began.
-func (s *search) clampToLog(ctx context.Context, rng *offsetRange) error {
+// clampRangeToLog shrinks a range to exclude the records that have been deleted since the search
+// began.
+func (s *recordSearch) clampRangeToLog(ctx context.Context, rng *offsetRange) error {
 	info, err := s.topic.Partition(rng.partition).Info(ctx)
 	if err != nil {
 		return err
@@ -156,29 +157,29 @@ func (s *search) clampToLog(ctx context.Context, rng *offsetRange) error {
 	return nil
 }
 
-func (s *search) matches(rec samsa.Record) bool {
-	return (len(s.key) == 0 || bytes.Equal(s.key, rec.Key)) && bytes.Contains(rec.Value, s.text)
+func (s *recordSearch) matches(rec samsa.Record) bool {
+	return (len(s.key) == 0 || bytes.Equal(s.key, rec.Key)) && bytes.Contains(rec.Value, s.valueSubstring)
 }
 
-// merge merges the matches of all partitions by timestamp, preserving the order within each
-// partition, and returns up to s.limit of them. The offsets of the surplus matches are returned to
-// their ranges.
-func (s *search) merge() []samsa.Record {
+// mergeMatchesByTime merges the matches of all partitions by timestamp, preserving the order within
+// each partition, and returns up to s.limit of them. The offsets of the surplus matches are
+// returned to their ranges.
+func (s *recordSearch) mergeMatchesByTime() []samsa.Record {
 	var all []samsa.Record
 	for len(all) < s.limit {
 		next := -1
-		for i, found := range s.found {
-			if len(found) > 0 && (next < 0 || s.before(found[0], s.found[next][0])) {
+		for i, found := range s.matchesByRange {
+			if len(found) > 0 && (next < 0 || s.sortsBefore(found[0], s.matchesByRange[next][0])) {
 				next = i
 			}
 		}
 		if next < 0 {
 			return all
 		}
-		all = append(all, s.found[next][0])
-		s.found[next] = s.found[next][1:]
+		all = append(all, s.matchesByRange[next][0])
+		s.matchesByRange[next] = s.matchesByRange[next][1:]
 	}
-	for i, found := range s.found {
+	for i, found := range s.matchesByRange {
 		switch {
 		case len(found) == 0:
 		case s.oldestFirst:
@@ -190,15 +191,15 @@ func (s *search) merge() []samsa.Record {
 	return all
 }
 
-func (s *search) before(a, b samsa.Record) bool {
+func (s *recordSearch) sortsBefore(a, b samsa.Record) bool {
 	if s.oldestFirst {
 		return a.Time.Before(b.Time)
 	}
 	return a.Time.After(b.Time)
 }
 
-// remaining returns the number of offsets that have not been searched yet.
-func (s *search) remaining() (n samsa.Offset) {
+// remainingOffsets returns the number of offsets that have not been searched yet.
+func (s *recordSearch) remainingOffsets() (n samsa.Offset) {
 	for _, rng := range s.ranges {
 		n += max(0, rng.high-rng.low)
 	}

@@ -17,10 +17,10 @@ import (
 
 // Twenty records arrive within 10 s, followed by a minute without any.
 func TestTopicViewShowsRecordRate(t *testing.T) {
-	inBubble(t, func(s *site, _ *samsatest.Cluster) {
-		s.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders", Partitions: 2})
 		for i := range 20 {
-			s.send(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
+			s.produceRecords(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
 			time.Sleep(499 * time.Millisecond)
 		}
 		require.Contains(s, s.get(200, "topic", "orders"), "2.0 records a second")
@@ -32,10 +32,10 @@ func TestTopicViewShowsRecordRate(t *testing.T) {
 // All handlers hang. The group view must show the age of the oldest record and the paused
 // partition.
 func TestGroupViewShowsHandlerStats(t *testing.T) {
-	inBubble(t, func(s *site, _ *samsatest.Cluster) {
-		s.create(samsa.TopicConfig{Name: "orders"})
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
 		for i := range 400 {
-			s.send(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
+			s.produceRecords(samsa.Record{Topic: "orders", Key: fmt.Append(nil, i)})
 		}
 		var stats handle.Stats
 		s.Handler = page.New(page.Config{Client: s.client, Handlers: &stats})
@@ -66,7 +66,7 @@ func TestOverviewShowsFreeDiskSpace(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, broker.Close()) }()
-	s := &site{t, broker.Client(), page.New(page.Config{Client: broker.Client(), Broker: broker})}
+	s := &testSite{t, broker.Client(), page.New(page.Config{Client: broker.Client(), Broker: broker})}
 	require.Eventually(t, func() bool { // disk usage is measured asynchronously
 		return freeDiskPattern.MatchString(s.get(200))
 	}, 10*time.Second, time.Millisecond)

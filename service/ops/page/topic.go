@@ -12,18 +12,18 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// topicData is the data of the "topic" template.
-type topicData struct {
-	Config      samsa.TopicConfig
-	Rate        float64 // records per second
-	HasProblems bool    // at least one partition has a problem
-	Partitions  []partitionRow
+// topicPageData is the data of the "topic" template.
+type topicPageData struct {
+	Config           samsa.TopicConfig
+	RecordsPerSecond float64 // records per second
+	HasProblems      bool    // at least one partition has a problem
+	Partitions       []partitionRow
 }
 
 type partitionRow struct {
 	samsa.PartitionInfo
-	Rate    float64 // records per second, or -1 if unknown
-	Problem string  // empty if the partition is healthy
+	RecordsPerSecond float64 // records per second, or -1 if unknown
+	Problem          string  // empty if the partition is healthy
 }
 
 func (p *server) topicView(ctx context.Context, name string) (view, error) {
@@ -31,15 +31,15 @@ func (p *server) topicView(ctx context.Context, name string) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	t := topicData{Config: info.Config}
+	t := topicPageData{Config: info.Config}
 	rates := p.recordRates(ctx, name, info.Partitions)
 	for i, part := range info.Partitions {
-		t.Rate += max(0, rates[i])
+		t.RecordsPerSecond += max(0, rates[i])
 		row := partitionRow{part, rates[i], partitionProblem(part)}
 		t.HasProblems = t.HasProblems || row.Problem != ""
 		t.Partitions = append(t.Partitions, row)
 	}
-	return view{Name: "topic", Title: "Topic " + name, AutoRefresh: true, Data: t}, nil
+	return view{TemplateName: "topic", Title: "Topic " + name, AutoRefresh: true, Data: t}, nil
 }
 
 // describeTopic returns a topic's configuration and partitions. The offsets of a partition are -1
