@@ -19,43 +19,43 @@ type sendQueue chan time.Time
 // If a call is aborted, the remainder of its frame is discarded and the next frame starts
 // immediately. A request to an address that has no node consumes no bandwidth.
 func (n *Network) Bandwidth(from, to Addr, bitsPerSecond int) {
-	n.updateLink(from, to, func(r *linkFaults) {
-		r.rate, r.queue = max(bitsPerSecond, 0), nil
-		if r.rate > 0 {
-			r.queue = n.queueFor(link{from, to})
+	n.updateLinkFaults(from, to, func(r *linkFaults) {
+		r.bitsPerSecond, r.queue = max(bitsPerSecond, 0), nil
+		if r.bitsPerSecond > 0 {
+			r.queue = n.sendQueueFor(link{from, to})
 		}
 	})
 }
 
-// queueFor returns the send queue of a link, creating it if necessary. A link keeps the same queue
-// for the lifetime of the network, because frames may still be waiting in it when one limit is
-// removed and another is set. The caller must hold n.mu.
-func (n *Network) queueFor(key link) sendQueue {
-	q := n.queues[key]
+// sendQueueFor returns the send queue of a link, creating it if necessary. A link keeps the same
+// queue for the lifetime of the network, because frames may still be waiting in it when one limit
+// is removed and another is set. The caller must hold n.mu.
+func (n *Network) sendQueueFor(key link) sendQueue {
+	q := n.sendQueues[key]
 	if q == nil {
 		q = make(sendQueue, 1)
 		q <- time.Time{}
-		if n.queues == nil {
-			n.queues = make(map[link]sendQueue)
+		if n.sendQueues == nil {
+			n.sendQueues = make(map[link]sendQueue)
 		}
-		n.queues[key] = q
+		n.sendQueues[key] = q
 	}
 	return q
 }
 
-// throttle applies the link's bandwidth limit, if any. It blocks until the frame has been
+// applyBandwidthLimit applies the link's bandwidth limit, if any. It blocks until the frame has been
 // transmitted or the call is aborted.
-func (c *call) throttle(from, to Addr, f Frame) {
-	state := c.source.network.state.Load()
+func (c *call) applyBandwidthLimit(from, to Addr, f Frame) {
+	state := c.callerNode.network.state.Load()
 	q := state.faults.forLink(from, to).queue
 	if q == nil {
 		return
 	}
 	peer := state.nodes[c.to]
-	if peer == nil || !peer.addIncoming(c, 0) {
+	if peer == nil || !peer.addIncomingCall(c, 0) {
 		return
 	}
-	defer peer.removeIncoming(c, 0) // while the call is registered, closing the peer cancels c.ctx
+	defer peer.removeIncomingCall(c, 0) // while the call is registered, closing the peer cancels c.ctx
 
 	begin := time.Now()
 	select {
@@ -63,17 +63,17 @@ func (c *call) throttle(from, to Addr, f Frame) {
 		if idleSince.After(begin) {
 			begin = idleSince // rather than time.Now, so that late timers do not reduce the throughput
 		}
-		q <- c.transmit(from, to, f.bits(), begin)
+		q <- c.sleepForTransmission(from, to, f.sizeInBits(), begin)
 	case <-c.ctx.Done():
 	}
 }
 
-// transmit blocks for the time needed to send bits starting at begin, following any changes of the
-// link's rate. It returns the time at which the link became idle.
-func (c *call) transmit(from, to Addr, bits float64, begin time.Time) time.Time {
+// sleepForTransmission blocks for the time needed to send bits starting at begin, following any
+// changes of the link's rate. It returns the time at which the link became idle.
+func (c *call) sleepForTransmission(from, to Addr, bits float64, begin time.Time) time.Time {
 	for {
-		state := c.source.network.state.Load()
-		rate := float64(state.faults.forLink(from, to).rate)
+		state := c.callerNode.network.state.Load()
+		rate := float64(state.faults.forLink(from, to).bitsPerSecond)
 		if rate == 0 {
 			return begin
 		}
@@ -94,8 +94,8 @@ func (c *call) transmit(from, to Addr, bits float64, begin time.Time) time.Time 
 	}
 }
 
-// bits returns the size of the frame's Head and Data in bits.
-func (f Frame) bits() float64 {
+// sizeInBits returns the size of the frame's Head and Data in bits.
+func (f Frame) sizeInBits() float64 {
 	n := len(f.Head)
 	for _, d := range f.Data {
 		n += len(d)

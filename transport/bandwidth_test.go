@@ -21,23 +21,23 @@ type timedCall struct {
 	startAt           time.Duration // when to send the request, relative to the start of the test
 	timeout           time.Duration // 0 means one hour
 	reqSize, respSize int
-	doneAt            time.Duration // when the call must return, relative to the start of the test
+	wantDoneAt        time.Duration // when the call must return, relative to the start of the test
 	wantErr           error
 }
 
-// megabits returns a payload of n megabits.
-func megabits(n int) []byte { return make([]byte, n*mbit/8) }
+// payloadOfMegabits returns a payload of n megabits.
+func payloadOfMegabits(n int) []byte { return make([]byte, n*mbit/8) }
 
-// runCalls makes the given calls from "a" to "b" and checks their results. It returns the indexes
-// of the calls in the order in which their requests arrived.
-func runCalls(t *testing.T, network *transport.Network, calls []timedCall) (arrived []int) {
+// runTimedCalls makes the given calls from "a" to "b" and checks their results. It returns the
+// indexes of the calls in the order in which their requests arrived.
+func runTimedCalls(t *testing.T, network *transport.Network, calls []timedCall) (arrived []int) {
 	var mu sync.Mutex // guards arrived
 	b, err := network.Join("b", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		i := int(req.Kind)
 		mu.Lock()
 		defer mu.Unlock()
 		arrived = append(arrived, i)
-		return transport.Frame{Data: [][]byte{megabits(calls[i].respSize)}}, nil
+		return transport.Frame{Data: [][]byte{payloadOfMegabits(calls[i].respSize)}}, nil
 	})
 	require.NoError(t, err)
 	a, err := network.Join("a", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
@@ -54,12 +54,12 @@ func runCalls(t *testing.T, network *transport.Network, calls []timedCall) (arri
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), l.timeout)
 			defer cancel()
-			_, err := a.Call(ctx, "b", transport.Frame{Kind: transport.Kind(i), Head: megabits(l.reqSize)})
+			_, err := a.Call(ctx, "b", transport.Frame{Kind: transport.Kind(i), Head: payloadOfMegabits(l.reqSize)})
 			if l.wantErr == nil && err != nil || l.wantErr != nil && err == nil {
 				t.Errorf("call %d: error %v, want %v", i, err, l.wantErr)
 			}
-			if took := time.Since(start); took.Round(time.Millisecond) != l.doneAt {
-				t.Errorf("call %d returned after %v, want %v", i, took, l.doneAt)
+			if took := time.Since(start); took.Round(time.Millisecond) != l.wantDoneAt {
+				t.Errorf("call %d returned after %v, want %v", i, took, l.wantDoneAt)
 			}
 		}()
 	}
@@ -87,41 +87,41 @@ func TestBandwidthLimitsAndQueuesFrames(t *testing.T) {
 	}{
 		{"unlimited link adds no delay", limitRequests(0), []timedCall{{reqSize: 100, respSize: 100}}, []int{0}},
 		{"negative limit means unlimited", limitRequests(-1), []timedCall{{reqSize: 100, respSize: 100}}, []int{0}},
-		{"request takes time proportional to its size", limitRequests(1), []timedCall{{reqSize: 3, respSize: 100, doneAt: 3 * s}}, []int{0}},
-		{"response takes time proportional to its size", limitResponses(1), []timedCall{{reqSize: 100, respSize: 3, doneAt: 3 * s}}, []int{0}},
-		{"ten times the rate takes a tenth of the time", limitResponses(10), []timedCall{{respSize: 3, doneAt: 300 * time.Millisecond}}, []int{0}},
-		{"a heartbeat waits behind a long request", limitRequests(1), []timedCall{{reqSize: 8, doneAt: 8 * s}, {startAt: s, doneAt: 8 * s}}, []int{0, 1}},
-		{"a heartbeat waits behind a long response", limitResponses(1), []timedCall{{respSize: 8, doneAt: 8 * s}, {startAt: s, doneAt: 8 * s}}, []int{0, 1}},
-		{"directions are independent", limitRequests(1), []timedCall{{reqSize: 8, doneAt: 8 * s}, {startAt: 8 * s, respSize: 9, doneAt: 8 * s}}, []int{0, 1}},
-		{"frames are sent in FIFO order", limitRequests(1), []timedCall{{reqSize: 2, doneAt: 2 * s}, {reqSize: 1, doneAt: 3 * s}, {reqSize: 4, doneAt: 7 * s}}, []int{0, 1, 2}},
-		{"idle time does not accumulate credit", limitRequests(1), []timedCall{{reqSize: 1, doneAt: s}, {startAt: 5 * s, reqSize: 2, doneAt: 7 * s}}, []int{0, 1}},
+		{"request takes time proportional to its size", limitRequests(1), []timedCall{{reqSize: 3, respSize: 100, wantDoneAt: 3 * s}}, []int{0}},
+		{"response takes time proportional to its size", limitResponses(1), []timedCall{{reqSize: 100, respSize: 3, wantDoneAt: 3 * s}}, []int{0}},
+		{"ten times the rate takes a tenth of the time", limitResponses(10), []timedCall{{respSize: 3, wantDoneAt: 300 * time.Millisecond}}, []int{0}},
+		{"a heartbeat waits behind a long request", limitRequests(1), []timedCall{{reqSize: 8, wantDoneAt: 8 * s}, {startAt: s, wantDoneAt: 8 * s}}, []int{0, 1}},
+		{"a heartbeat waits behind a long response", limitResponses(1), []timedCall{{respSize: 8, wantDoneAt: 8 * s}, {startAt: s, wantDoneAt: 8 * s}}, []int{0, 1}},
+		{"directions are independent", limitRequests(1), []timedCall{{reqSize: 8, wantDoneAt: 8 * s}, {startAt: 8 * s, respSize: 9, wantDoneAt: 8 * s}}, []int{0, 1}},
+		{"frames are sent in FIFO order", limitRequests(1), []timedCall{{reqSize: 2, wantDoneAt: 2 * s}, {reqSize: 1, wantDoneAt: 3 * s}, {reqSize: 4, wantDoneAt: 7 * s}}, []int{0, 1, 2}},
+		{"idle time does not accumulate credit", limitRequests(1), []timedCall{{reqSize: 1, wantDoneAt: s}, {startAt: 5 * s, reqSize: 2, wantDoneAt: 7 * s}}, []int{0, 1}},
 		{"latency is added after transmission and blocks no other frame", func(n *transport.Network) {
 			limitRequests(1)(n)
 			n.Delay("a", "b", 10*s)
-		}, []timedCall{{reqSize: 1, doneAt: 11 * s}, {reqSize: 1, doneAt: 12 * s}}, []int{0, 1}},
+		}, []timedCall{{reqSize: 1, wantDoneAt: 11 * s}, {reqSize: 1, wantDoneAt: 12 * s}}, []int{0, 1}},
 		{"timeout discards the unsent part of the request", limitRequests(1), []timedCall{
-			{reqSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
-			{reqSize: 1, doneAt: 3 * s},
+			{reqSize: 8, timeout: 2 * s, wantDoneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{reqSize: 1, wantDoneAt: 3 * s},
 		}, []int{1}},
 		{"timeout removes a queued request", limitRequests(1), []timedCall{
-			{reqSize: 4, doneAt: 4 * s},
-			{reqSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
-			{reqSize: 1, doneAt: 5 * s},
+			{reqSize: 4, wantDoneAt: 4 * s},
+			{reqSize: 8, timeout: 2 * s, wantDoneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{reqSize: 1, wantDoneAt: 5 * s},
 		}, []int{0, 2}},
 		{"timeout discards the unsent part of the response", limitResponses(1), []timedCall{
-			{respSize: 8, timeout: 2 * s, doneAt: 2 * s, wantErr: context.DeadlineExceeded},
-			{respSize: 1, doneAt: 3 * s},
+			{respSize: 8, timeout: 2 * s, wantDoneAt: 2 * s, wantErr: context.DeadlineExceeded},
+			{respSize: 1, wantDoneAt: 3 * s},
 		}, []int{0, 1}},
 		{"dropped frame uses no bandwidth", func(n *transport.Network) {
 			limitRequests(1)(n)
 			n.Lose(func(_, _ transport.Addr, f transport.Frame) bool { return f.Kind == 0 && len(f.Head) > 0 })
-		}, []timedCall{{reqSize: 8, timeout: 9 * s, doneAt: 9 * s, wantErr: context.DeadlineExceeded}, {reqSize: 1, doneAt: s}}, []int{1}},
+		}, []timedCall{{reqSize: 8, timeout: 9 * s, wantDoneAt: 9 * s, wantErr: context.DeadlineExceeded}, {reqSize: 1, wantDoneAt: s}}, []int{1}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := transport.NewNetwork()
 				tt.set(network)
-				require.Equal(t, tt.order, runCalls(t, network, tt.calls))
+				require.Equal(t, tt.order, runTimedCalls(t, network, tt.calls))
 			})
 		})
 	}
@@ -153,7 +153,7 @@ func TestBandwidthChangeAppliesToFramesInFlight(t *testing.T) {
 					time.Sleep(2 * s)
 					tt.change(network)
 				}()
-				runCalls(t, network, []timedCall{{reqSize: 8, doneAt: tt.first}, {reqSize: 2, doneAt: tt.second}})
+				runTimedCalls(t, network, []timedCall{{reqSize: 8, wantDoneAt: tt.first}, {reqSize: 2, wantDoneAt: tt.second}})
 			})
 		})
 	}
@@ -180,7 +180,7 @@ func TestBandwidthIsFreedWhenCallIsAborted(t *testing.T) {
 					p.wantError(r, transport.ErrBroken, time.Second)
 					if name == "detach" {
 						p.wantError(p.startCall(p.a, "b", kindEcho), transport.ErrRefused, 0)
-						p.b = p.join("b")
+						p.b = p.joinNetwork("b")
 					}
 					p.wantResponse(p.startCall(p.a, "b", kindEcho), 5*time.Second)
 				})
@@ -194,7 +194,7 @@ func TestBandwidthIsFreedWhenCallIsAborted(t *testing.T) {
 			time.Sleep(time.Second)
 			require.NoError(t, p.a.Close())
 			p.wantError(r, transport.ErrClosed, time.Second)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 		})
 	})
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// benchPair creates a network with an echo node at "b", and returns a second node to call it from.
-func benchPair(tb testing.TB) transport.Node {
+// newEchoCaller creates a network with an echo node at "b", and returns a second node to call it
+// from.
+func newEchoCaller(tb testing.TB) transport.Node {
 	network := transport.NewNetwork()
 	b, err := network.Join("b", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		return req, nil
@@ -33,7 +34,7 @@ func BenchmarkNetworkCall(b *testing.B) {
 	defer cancel()
 	for name, ctx := range map[string]context.Context{"background": context.Background(), "cancellable": cancelable} {
 		b.Run(name, func(b *testing.B) {
-			a := benchPair(b)
+			a := newEchoCaller(b)
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := a.Call(ctx, "b", req); err != nil {
@@ -42,7 +43,7 @@ func BenchmarkNetworkCall(b *testing.B) {
 			}
 		})
 		b.Run(name+" parallel", func(b *testing.B) {
-			a := benchPair(b)
+			a := newEchoCaller(b)
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
@@ -58,8 +59,8 @@ func BenchmarkNetworkCall(b *testing.B) {
 
 // Every batch exchanged between brokers in one process goes through Call, so any additional
 // allocation should be deliberate.
-func TestCallAllocations(t *testing.T) {
-	a := benchPair(t)
+func TestInProcessCallAllocatesAtMostThreeTimes(t *testing.T) {
+	a := newEchoCaller(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	req := transport.Frame{Kind: 1, Head: []byte("head")}

@@ -15,14 +15,14 @@ type link struct{ from, to Addr }
 
 // linkFaults holds the faults of one link. The zero value is a healthy link.
 type linkFaults struct {
-	cut   bool
-	delay time.Duration
-	rate  int       // bits per second; 0 means unlimited
-	queue sendQueue // nil if the rate is unlimited
+	dropsAllTraffic bool
+	delay           time.Duration
+	bitsPerSecond   int       // bits per second; 0 means unlimited
+	queue           sendQueue // nil if the rate is unlimited
 }
 
-// with returns a copy of f modified by edit, or nil if the copy contains no faults.
-func (f *faultSet) with(edit func(*faultSet)) *faultSet {
+// cloneWithEdit returns a copy of f modified by edit, or nil if the copy contains no faults.
+func (f *faultSet) cloneWithEdit(edit func(*faultSet)) *faultSet {
 	next := new(faultSet)
 	if f != nil {
 		*next = *f
@@ -42,9 +42,9 @@ func (f *faultSet) forLink(from, to Addr) linkFaults {
 	return f.links[link{from, to}]
 }
 
-// drops reports whether a frame sent over the link at this moment is lost.
-func (f *faultSet) drops(from, to Addr, frame Frame) bool {
-	return f != nil && (f.forLink(from, to).cut || f.dropFilter != nil && f.dropFilter(from, to, frame))
+// dropsFrame reports whether a frame sent over the link at this moment is lost.
+func (f *faultSet) dropsFrame(from, to Addr, frame Frame) bool {
+	return f != nil && (f.forLink(from, to).dropsAllTraffic || f.dropFilter != nil && f.dropFilter(from, to, frame))
 }
 
 func (f *faultSet) isPaused(from, to Addr) bool {
@@ -59,8 +59,8 @@ func (f *faultSet) isPaused(from, to Addr) bool {
 // address, Detach does nothing.
 func (n *Network) Detach(addr Addr) {
 	if m := n.state.Load().nodes[addr]; m != nil {
-		m.shutdown() // before remove clears the pause, or a paused node could still send
-		n.remove(m)
+		m.shutdown() // before removeNode clears the pause, or a paused node could still send
+		n.removeNode(m)
 	}
 }
 
@@ -73,7 +73,7 @@ func (n *Network) Break(a, b Addr) {
 			continue
 		}
 		for _, c := range m.callsInFlight() {
-			if (c.source.addr == a && c.to == b) || (c.source.addr == b && c.to == a) {
+			if (c.callerNode.addr == a && c.to == b) || (c.callerNode.addr == b && c.to == a) {
 				c.cancel(ErrBroken)
 			}
 		}
@@ -90,16 +90,16 @@ func (n *Network) Break(a, b Addr) {
 // A caller's cancellation reaches the handler even across a cut link, because the handler runs on
 // the caller's goroutine.
 func (n *Network) Cut(from, to Addr) {
-	n.updateLink(from, to, func(r *linkFaults) { r.cut = true })
+	n.updateLinkFaults(from, to, func(r *linkFaults) { r.dropsAllTraffic = true })
 }
 
 // Delay adds a latency of d to all traffic from one address to another. A d of zero removes the
 // latency. Frames already in transit keep their original delay.
 func (n *Network) Delay(from, to Addr, d time.Duration) {
-	n.updateLink(from, to, func(r *linkFaults) { r.delay = max(d, 0) })
+	n.updateLinkFaults(from, to, func(r *linkFaults) { r.delay = max(d, 0) })
 }
 
-func (n *Network) updateLink(from, to Addr, edit func(*linkFaults)) {
+func (n *Network) updateLinkFaults(from, to Addr, edit func(*linkFaults)) {
 	n.updateFaults(func(f *faultSet) {
 		key := link{from, to}
 		r := f.links[key]
@@ -142,5 +142,5 @@ func (n *Network) Heal() {
 }
 
 func (n *Network) updateFaults(edit func(*faultSet)) {
-	n.update(func(s *networkState) { s.faults = s.faults.with(edit) })
+	n.updateState(func(s *networkState) { s.faults = s.faults.cloneWithEdit(edit) })
 }

@@ -16,47 +16,47 @@ import (
 
 // A nodePair is a test fixture with two nodes, "a" and "b", on a network inside a synctest bubble.
 // Both nodes respond by echoing the request's Head: immediately for kindEcho, and once the
-// handler's context is done for kindBlock.
+// handler's context is done for kindBlockUntilCanceled.
 type nodePair struct {
 	*testing.T
-	network *transport.Network
-	a, b    transport.Node
-	handled atomic.Int32 // number of requests that have reached either handler
+	network         *transport.Network
+	a, b            transport.Node
+	handledRequests atomic.Int32 // number of requests that have reached either handler
 
-	mu     sync.Mutex // guards causes
-	causes []error    // context causes seen by the handlers of kindBlock requests
+	mu           sync.Mutex // guards cancelCauses
+	cancelCauses []error    // context causes seen by the handlers of kindBlockUntilCanceled requests
 }
 
 const (
-	kindEcho  transport.Kind = 1
-	kindBlock transport.Kind = 2
+	kindEcho               transport.Kind = 1
+	kindBlockUntilCanceled transport.Kind = 2
 )
 
 // withNodePair runs a test against a new nodePair, and closes both nodes afterwards.
 func withNodePair(t *testing.T, run func(p *nodePair)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &nodePair{T: t, network: transport.NewNetwork()}
-		p.a = p.join("a")
-		p.b = p.join("b")
+		p.a = p.joinNetwork("a")
+		p.b = p.joinNetwork("b")
 		run(p)
 		require.NoError(t, p.a.Close())
 		require.NoError(t, p.b.Close())
 	})
 }
 
-func (p *nodePair) join(addr transport.Addr) transport.Node {
-	n, err := p.network.Join(addr, p.handle)
+func (p *nodePair) joinNetwork(addr transport.Addr) transport.Node {
+	n, err := p.network.Join(addr, p.handleRequest)
 	require.NoError(p, err)
 	return n
 }
 
-func (p *nodePair) handle(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
-	p.handled.Add(1)
-	if req.Kind == kindBlock {
+func (p *nodePair) handleRequest(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+	p.handledRequests.Add(1)
+	if req.Kind == kindBlockUntilCanceled {
 		<-ctx.Done()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.causes = append(p.causes, context.Cause(ctx))
+		p.cancelCauses = append(p.cancelCauses, context.Cause(ctx))
 	}
 	return transport.Frame{Head: req.Head}, nil
 }
@@ -96,7 +96,7 @@ func (p *nodePair) startCall(n transport.Node, to transport.Addr, kind transport
 
 func (p *nodePair) wantResponse(r *callResult, elapsed time.Duration) {
 	p.Helper()
-	p.waitFor(r)
+	p.waitForResult(r)
 	require.NoError(p, r.err)
 	require.Equal(p, "hello", string(r.resp.Head))
 	require.Equal(p, elapsed, r.elapsed)
@@ -104,13 +104,13 @@ func (p *nodePair) wantResponse(r *callResult, elapsed time.Duration) {
 
 func (p *nodePair) wantError(r *callResult, want error, elapsed time.Duration) {
 	p.Helper()
-	p.waitFor(r)
+	p.waitForResult(r)
 	require.ErrorIs(p, r.err, want)
 	require.Equal(p, transport.Frame{}, r.resp)
 	require.Equal(p, elapsed, r.elapsed)
 }
 
-func (p *nodePair) waitFor(r *callResult) {
+func (p *nodePair) waitForResult(r *callResult) {
 	p.Helper()
 	select {
 	case <-r.done:
@@ -119,14 +119,14 @@ func (p *nodePair) waitFor(r *callResult) {
 	}
 }
 
-func TestCutDropsTrafficInOneDirection(t *testing.T) {
+func TestCutLinkDropsTrafficInOneDirection(t *testing.T) {
 	t.Run("dropped request is not delivered after Heal", func(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("a", "b")
 			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Heal()
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 			p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 		})
 	})
@@ -134,7 +134,7 @@ func TestCutDropsTrafficInOneDirection(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Cut("b", "a")
 			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
-			require.EqualValues(t, 1, p.handled.Load())
+			require.EqualValues(t, 1, p.handledRequests.Load())
 		})
 	})
 	t.Run("cut during the handler drops the response", func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestCutDropsTrafficInOneDirection(t *testing.T) {
 			p.network.Detach("b")
 			p.wantError(lost, transport.ErrBroken, 0)
 
-			b := p.join("b")
+			b := p.joinNetwork("b")
 			p.network.Cut("b", "a")
 			isolated := p.startCall(p.a, "b", kindEcho)
 			require.NoError(t, b.Close())
@@ -190,11 +190,11 @@ func TestCutDropsTrafficInOneDirection(t *testing.T) {
 	})
 	t.Run("closing the callee cancels the handler without notifying the caller", func(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
-			r := p.startCall(p.a, "b", kindBlock)
+			r := p.startCall(p.a, "b", kindBlockUntilCanceled)
 			p.network.Cut("b", "a")
 			require.NoError(t, p.b.Close())
-			require.Len(t, p.causes, 1)
-			require.ErrorIs(t, p.causes[0], transport.ErrClosed)
+			require.Len(t, p.cancelCauses, 1)
+			require.ErrorIs(t, p.cancelCauses[0], transport.ErrClosed)
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
 		})
 	})
@@ -207,7 +207,7 @@ func TestCutDropsTrafficInOneDirection(t *testing.T) {
 	})
 }
 
-func TestDelayAddsLatency(t *testing.T) {
+func TestLinkDelayAddsLatency(t *testing.T) {
 	t.Run("each direction has its own delay", func(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", 2*time.Second)
@@ -215,10 +215,10 @@ func TestDelayAddsLatency(t *testing.T) {
 			r := p.startCall(p.a, "b", kindEcho)
 			time.Sleep(2*time.Second - 1)
 			synctest.Wait()
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 			time.Sleep(1)
 			synctest.Wait()
-			require.EqualValues(t, 1, p.handled.Load())
+			require.EqualValues(t, 1, p.handledRequests.Load())
 			p.wantResponse(r, 5*time.Second)
 			p.wantResponse(p.startCall(p.b, "a", kindEcho), 5*time.Second)
 			p.wantError(p.startCall(p.b, "nobody", kindEcho), transport.ErrRefused, 0)
@@ -232,11 +232,11 @@ func TestDelayAddsLatency(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("a", "b", time.Hour)
 			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 			p.network.Heal()
 			p.network.Delay("b", "a", time.Hour)
 			p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
-			require.EqualValues(t, 1, p.handled.Load())
+			require.EqualValues(t, 1, p.handledRequests.Load())
 		})
 	})
 	t.Run("cut drops a frame in transit", func(t *testing.T) {
@@ -245,7 +245,7 @@ func TestDelayAddsLatency(t *testing.T) {
 			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Cut("a", "b")
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 		})
 	})
 	t.Run("frame dropped at send time stays lost if the link heals during the delay", func(t *testing.T) {
@@ -255,7 +255,7 @@ func TestDelayAddsLatency(t *testing.T) {
 			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Heal()
 			p.wantError(r, context.DeadlineExceeded, time.Minute)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 		})
 	})
 	t.Run("request is not handled if the link breaks in transit", func(t *testing.T) {
@@ -264,7 +264,7 @@ func TestDelayAddsLatency(t *testing.T) {
 			r := p.startCall(p.a, "b", kindEcho)
 			p.network.Break("a", "b")
 			p.wantError(r, transport.ErrBroken, time.Second)
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 		})
 	})
 	t.Run("request in transit to a closed node is refused, or handled by its successor", func(t *testing.T) {
@@ -274,7 +274,7 @@ func TestDelayAddsLatency(t *testing.T) {
 			require.NoError(t, p.b.Close())
 			p.wantError(refused, transport.ErrRefused, time.Second)
 			r := p.startCall(p.a, "b", kindEcho)
-			p.b = p.join("b")
+			p.b = p.joinNetwork("b")
 			p.wantResponse(r, time.Second)
 		})
 	})
@@ -282,7 +282,7 @@ func TestDelayAddsLatency(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Delay("b", "a", time.Second)
 			p.network.Delay("a", "b", time.Nanosecond)
-			r := p.startCall(p.a, "b", kindBlock)
+			r := p.startCall(p.a, "b", kindBlockUntilCanceled)
 			time.Sleep(1)
 			p.network.Break("a", "b")
 			p.wantError(r, transport.ErrBroken, time.Second+1)
@@ -290,7 +290,7 @@ func TestDelayAddsLatency(t *testing.T) {
 	})
 }
 
-func TestPauseHoldsTrafficUntilResume(t *testing.T) {
+func TestTrafficOfPausedNodeIsHeldUntilResume(t *testing.T) {
 	t.Run("requests wait at either end, and none is lost", func(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Pause("b")
@@ -298,7 +298,7 @@ func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 			p.network.Heal() // Heal does not end a pause
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
-			require.Zero(t, p.handled.Load())
+			require.Zero(t, p.handledRequests.Load())
 			p.network.Resume("b")
 			p.wantResponse(in, 10*time.Second)
 			p.wantResponse(out, 10*time.Second)
@@ -313,7 +313,7 @@ func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 				p.network.Delay("b", "a", time.Second)
 				time.Sleep(1)
 				synctest.Wait()
-				require.EqualValues(t, 1, p.handled.Load())
+				require.EqualValues(t, 1, p.handledRequests.Load())
 				p.network.Pause(paused)
 				time.Sleep(10 * time.Second)
 				require.False(t, r.isDone())
@@ -350,7 +350,7 @@ func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 			p.network.Detach("b")
 			p.wantError(in, transport.ErrRefused, 0)
 			p.wantError(out, transport.ErrClosed, 0)
-			successor := p.join("b")
+			successor := p.joinNetwork("b")
 			p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 			require.NoError(t, successor.Close())
 		})
@@ -358,7 +358,7 @@ func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 	t.Run("closing a detached node does not end its successor's pause", func(t *testing.T) {
 		withNodePair(t, func(p *nodePair) {
 			p.network.Detach("b")
-			successor := p.join("b")
+			successor := p.joinNetwork("b")
 			p.network.Pause("b")
 			require.NoError(t, p.b.Close())
 			r := p.startCall(p.a, "b", kindEcho)
@@ -370,21 +370,21 @@ func TestPauseHoldsTrafficUntilResume(t *testing.T) {
 	})
 }
 
-func TestDetachFailsCallsAndFreesAddress(t *testing.T) {
+func TestDetachingNodeFailsCallsAndFreesAddress(t *testing.T) {
 	withNodePair(t, func(p *nodePair) {
 		p.network.Detach("nobody")
-		in, out := p.startCall(p.a, "b", kindBlock), p.startCall(p.b, "a", kindBlock)
+		in, out := p.startCall(p.a, "b", kindBlockUntilCanceled), p.startCall(p.b, "a", kindBlockUntilCanceled)
 		p.network.Detach("b")
 		p.wantError(in, transport.ErrBroken, 0)
 		p.wantError(out, transport.ErrClosed, 0)
-		require.Len(t, p.causes, 2)
+		require.Len(t, p.cancelCauses, 2)
 		for _, want := range []error{transport.ErrClosed, transport.ErrBroken} { // in either order
-			require.True(t, errors.Is(p.causes[0], want) || errors.Is(p.causes[1], want), "causes %v", p.causes)
+			require.True(t, errors.Is(p.cancelCauses[0], want) || errors.Is(p.cancelCauses[1], want), "causes %v", p.cancelCauses)
 		}
 		p.wantError(p.startCall(p.a, "b", kindEcho), transport.ErrRefused, 0)
 		p.wantError(p.startCall(p.b, "a", kindEcho), transport.ErrClosed, 0)
 
-		successor := p.join("b")
+		successor := p.joinNetwork("b")
 		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 		p.wantError(p.startCall(p.b, "a", kindEcho), transport.ErrClosed, 0)
 		require.NoError(t, p.b.Close()) // closing the detached node must not release its successor's address
@@ -393,7 +393,7 @@ func TestDetachFailsCallsAndFreesAddress(t *testing.T) {
 	})
 }
 
-func TestCloseAfterDetachWaitsForHandlers(t *testing.T) {
+func TestClosingDetachedNodeWaitsForHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
 		var returned atomic.Bool
@@ -408,7 +408,7 @@ func TestCloseAfterDetachWaitsForHandlers(t *testing.T) {
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
-			_, err := a.Call(t.Context(), "b", transport.Frame{Kind: kindBlock})
+			_, err := a.Call(t.Context(), "b", transport.Frame{Kind: kindBlockUntilCanceled})
 			result <- err
 		}()
 		synctest.Wait()
@@ -420,9 +420,9 @@ func TestCloseAfterDetachWaitsForHandlers(t *testing.T) {
 	})
 }
 
-func TestBreakFailsOnlyCallsInFlight(t *testing.T) {
+func TestBreakingLinkFailsOnlyCallsInFlight(t *testing.T) {
 	withNodePair(t, func(p *nodePair) {
-		aToB, bToA, self := p.startCall(p.a, "b", kindBlock), p.startCall(p.b, "a", kindBlock), p.startCall(p.a, "a", kindBlock)
+		aToB, bToA, self := p.startCall(p.a, "b", kindBlockUntilCanceled), p.startCall(p.b, "a", kindBlockUntilCanceled), p.startCall(p.a, "a", kindBlockUntilCanceled)
 		p.network.Cut("a", "b")
 		lost := p.startCall(p.a, "b", kindEcho)
 		p.network.Heal()
@@ -438,18 +438,18 @@ func TestBreakFailsOnlyCallsInFlight(t *testing.T) {
 	})
 }
 
-func TestLoseDropsMatchingFrames(t *testing.T) {
+func TestLossFilterDropsMatchingFrames(t *testing.T) {
 	withNodePair(t, func(p *nodePair) {
 		p.network.Lose(func(from, to transport.Addr, f transport.Frame) bool {
-			return from == "a" && to == "b" && f.Kind == kindBlock
+			return from == "a" && to == "b" && f.Kind == kindBlockUntilCanceled
 		})
-		p.wantError(p.startCall(p.a, "b", kindBlock), context.DeadlineExceeded, time.Minute)
-		require.Zero(t, p.handled.Load())
+		p.wantError(p.startCall(p.a, "b", kindBlockUntilCanceled), context.DeadlineExceeded, time.Minute)
+		require.Zero(t, p.handledRequests.Load())
 		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 
 		p.network.Lose(func(from, _ transport.Addr, _ transport.Frame) bool { return from == "b" })
 		p.wantError(p.startCall(p.a, "b", kindEcho), context.DeadlineExceeded, time.Minute)
-		require.EqualValues(t, 2, p.handled.Load())
+		require.EqualValues(t, 2, p.handledRequests.Load())
 		p.network.Lose(nil)
 		p.wantResponse(p.startCall(p.a, "b", kindEcho), 0)
 
@@ -461,7 +461,7 @@ func TestLoseDropsMatchingFrames(t *testing.T) {
 
 // Faults are set and cleared concurrently with calls. Each call must succeed or fail with a
 // permitted error, and calls must succeed again once the faults are cleared.
-func TestFaultsChangeConcurrentlyWithCalls(t *testing.T) {
+func TestInjectingFaultsDuringCallsIsSafe(t *testing.T) {
 	withNodePair(t, func(p *nodePair) {
 		stop := make(chan struct{})
 		var calls sync.WaitGroup

@@ -24,9 +24,9 @@ import (
 // persists when another node takes over the address. The exception is a pause, which ends when its
 // node closes. The empty address stands for all client-only nodes.
 type Network struct {
-	mu     sync.Mutex // serializes updates of state, and guards queues
-	state  atomic.Pointer[networkState]
-	queues map[link]sendQueue // one for each link that has ever had a bandwidth limit
+	mu         sync.Mutex // serializes updates of state, and guards sendQueues
+	state      atomic.Pointer[networkState]
+	sendQueues map[link]sendQueue // one for each link that has ever had a bandwidth limit
 }
 
 // A networkState is an immutable snapshot of a network's nodes and faults. Updates replace the
@@ -53,12 +53,12 @@ func (n *Network) Join(addr Addr, handler Handler) (Node, error) {
 	case addr != "" && handler == nil:
 		return nil, fmt.Errorf("transport: join %q: an address needs a handler", addr)
 	}
-	m := &node{network: n, addr: addr, handler: handler, done: make(chan struct{}), drained: make(chan struct{})}
+	m := &node{network: n, addr: addr, handler: handler, done: make(chan struct{}), handlersDone: make(chan struct{})}
 	if addr == "" {
 		return m, nil
 	}
 	inUse := false
-	n.update(func(s *networkState) {
+	n.updateState(func(s *networkState) {
 		if inUse = s.nodes[addr] != nil; inUse {
 			return
 		}
@@ -71,25 +71,25 @@ func (n *Network) Join(addr Addr, handler Handler) (Node, error) {
 	return m, nil
 }
 
-// remove releases the address of m and clears any pause on it. Closing a paused node models killing
-// a suspended process, so the pause must not carry over to the next node.
-func (n *Network) remove(m *node) {
+// removeNode releases the address of m and clears any pause on it. Closing a paused node models
+// killing a suspended process, so the pause must not carry over to the next node.
+func (n *Network) removeNode(m *node) {
 	if m.addr == "" {
 		return
 	}
-	n.update(func(s *networkState) {
+	n.updateState(func(s *networkState) {
 		if s.nodes[m.addr] != m {
 			return
 		}
 		s.nodes = cloneMap(s.nodes)
 		delete(s.nodes, m.addr)
-		s.faults = s.faults.with(func(f *faultSet) { delete(f.paused, m.addr) })
+		s.faults = s.faults.cloneWithEdit(func(f *faultSet) { delete(f.paused, m.addr) })
 	})
 }
 
-// update applies edit to a shallow copy of the current state, publishes the copy, and wakes the
+// updateState applies edit to a shallow copy of the current state, publishes the copy, and wakes the
 // calls that are waiting for a change. The edit function must clone any map that it modifies.
-func (n *Network) update(edit func(*networkState)) {
+func (n *Network) updateState(edit func(*networkState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	old := n.state.Load()

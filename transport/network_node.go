@@ -9,23 +9,23 @@ import (
 
 // A node implements [Node] for a [Network].
 type node struct {
-	network *Network
-	addr    Addr
-	handler Handler
-	done    chan struct{} // closed when the node is closed or detached
-	drained chan struct{} // closed after done, once all handlers have returned
+	network      *Network
+	addr         Addr
+	handler      Handler
+	done         chan struct{} // closed when the node is closed or detached
+	handlersDone chan struct{} // closed after done, once all handlers have returned
 
-	mu                 sync.Mutex // guards the fields below; never held while blocking
-	closed             bool
-	runningHandlers    int
-	outgoing, incoming []*call // calls in flight; each call records its own index
+	mu                           sync.Mutex // guards the fields below; never held while blocking
+	closed                       bool
+	runningHandlers              int
+	outgoingCalls, incomingCalls []*call // calls in flight; each call records its own index
 }
 
 // Close implements [Node].
 func (m *node) Close() error {
-	m.shutdown() // before remove clears the pause, or a paused node could still send
-	m.network.remove(m)
-	<-m.drained
+	m.shutdown() // before removeNode clears the pause, or a paused node could still send
+	m.network.removeNode(m)
+	<-m.handlersDone
 	return nil
 }
 
@@ -37,10 +37,10 @@ func (m *node) shutdown() {
 		return
 	}
 	m.closed = true
-	out, in := slices.Clone(m.outgoing), slices.Clone(m.incoming)
+	out, in := slices.Clone(m.outgoingCalls), slices.Clone(m.incomingCalls)
 	close(m.done)
 	if m.runningHandlers == 0 {
-		close(m.drained)
+		close(m.handlersDone)
 	}
 	m.mu.Unlock()
 
@@ -65,55 +65,55 @@ func (m *node) isClosed() bool {
 func (m *node) callsInFlight() []*call {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Concat(m.outgoing, m.incoming)
+	return slices.Concat(m.outgoingCalls, m.incomingCalls)
 }
 
-// addOutgoing registers a call made by m. It returns false if m is closed.
-func (m *node) addOutgoing(c *call) bool {
+// addOutgoingCall registers a call made by m. It returns false if m is closed.
+func (m *node) addOutgoingCall(c *call) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return false
 	}
-	c.outIndex = len(m.outgoing)
-	m.outgoing = append(m.outgoing, c)
+	c.outgoingIndex = len(m.outgoingCalls)
+	m.outgoingCalls = append(m.outgoingCalls, c)
 	return true
 }
 
-func (m *node) removeOutgoing(c *call) {
+func (m *node) removeOutgoingCall(c *call) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.outgoing[len(m.outgoing)-1]
-	m.outgoing[c.outIndex], last.outIndex = last, c.outIndex
-	m.outgoing[len(m.outgoing)-1] = nil
-	m.outgoing = m.outgoing[:len(m.outgoing)-1]
+	last := m.outgoingCalls[len(m.outgoingCalls)-1]
+	m.outgoingCalls[c.outgoingIndex], last.outgoingIndex = last, c.outgoingIndex
+	m.outgoingCalls[len(m.outgoingCalls)-1] = nil
+	m.outgoingCalls = m.outgoingCalls[:len(m.outgoingCalls)-1]
 }
 
-// addIncoming registers a call to m, so that closing m aborts the call. The handlers argument is 1
-// if the call is about to run the handler, which Close must wait for, and 0 otherwise. It returns
-// false if m is closed.
-func (m *node) addIncoming(c *call, handlers int) bool {
+// addIncomingCall registers a call to m, so that closing m aborts the call. The handlers argument
+// is 1 if the call is about to run the handler, which Close must wait for, and 0 otherwise. It
+// returns false if m is closed.
+func (m *node) addIncomingCall(c *call, handlers int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return false
 	}
 	m.runningHandlers += handlers
-	c.inIndex = len(m.incoming)
-	m.incoming = append(m.incoming, c)
+	c.incomingIndex = len(m.incomingCalls)
+	m.incomingCalls = append(m.incomingCalls, c)
 	return true
 }
 
-// removeIncoming undoes addIncoming, and must be given the same value of handlers.
-func (m *node) removeIncoming(c *call, handlers int) {
+// removeIncomingCall undoes addIncomingCall, and must be given the same value of handlers.
+func (m *node) removeIncomingCall(c *call, handlers int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.incoming[len(m.incoming)-1]
-	m.incoming[c.inIndex], last.inIndex = last, c.inIndex
-	m.incoming[len(m.incoming)-1] = nil
-	m.incoming = m.incoming[:len(m.incoming)-1]
+	last := m.incomingCalls[len(m.incomingCalls)-1]
+	m.incomingCalls[c.incomingIndex], last.incomingIndex = last, c.incomingIndex
+	m.incomingCalls[len(m.incomingCalls)-1] = nil
+	m.incomingCalls = m.incomingCalls[:len(m.incomingCalls)-1]
 	if m.runningHandlers -= handlers; m.closed && m.runningHandlers == 0 && handlers > 0 {
-		close(m.drained)
+		close(m.handlersDone)
 	}
 }
 
@@ -131,12 +131,12 @@ func (m *node) Call(ctx context.Context, to Addr, req Frame) (Frame, error) {
 	if err := ctx.Err(); err != nil {
 		return Frame{}, fmt.Errorf("transport: call of %q: %w", to, err)
 	}
-	c := &call{source: m, to: to, callerCtx: ctx}
+	c := &call{callerNode: m, to: to, callerCtx: ctx}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	defer c.cancel(nil)
-	if !m.addOutgoing(c) {
+	if !m.addOutgoingCall(c) {
 		return Frame{}, c.wrapErr(ErrClosed)
 	}
-	defer m.removeOutgoing(c)
-	return c.run(req)
+	defer m.removeOutgoingCall(c)
+	return c.sendAndHandle(req)
 }

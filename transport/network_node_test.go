@@ -10,7 +10,7 @@ import (
 // wrappedNode hides the Direct method of a node, as a wrapper that observes or delays calls must.
 type wrappedNode struct{ Node }
 
-func TestDirectRequiresLiveNodesAndNoFaults(t *testing.T) {
+func TestTransportBypassRequiresOpenNodesAndNoFaults(t *testing.T) {
 	n := NewNetwork()
 	echo := func(_ context.Context, _ Addr, f Frame) (Frame, error) { return f, nil }
 	a, err := n.Join("a", echo)

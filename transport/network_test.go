@@ -7,7 +7,7 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestNetworkConformance(t *testing.T) {
+func TestInProcessNetworkPassesConformanceSuite(t *testing.T) {
 	open := func(*testing.T) transport.Transport { return transport.NewNetwork() }
 	t.Run("in real time", func(t *testing.T) { transporttest.Run(t, open) })
 	t.Run("in a bubble", func(t *testing.T) { transporttest.RunInBubble(t, open) })
@@ -15,7 +15,7 @@ func TestNetworkConformance(t *testing.T) {
 
 // A fault on any link sends every call through the fault-injection code path, which must not change
 // the behavior of healthy links.
-func TestNetworkConformanceWithUnrelatedFaults(t *testing.T) {
+func TestHealthyLinksPassConformanceSuiteWhileOthersAreFaulty(t *testing.T) {
 	transporttest.RunInBubble(t, func(*testing.T) transport.Transport {
 		n := transport.NewNetwork()
 		n.Cut("elsewhere", "nowhere")

@@ -152,17 +152,17 @@ type Peer struct {
 	Certificates [][]byte
 }
 
-type peerKey struct{}
+type peerContextKey struct{}
 
 // WithPeer returns a copy of ctx that carries p. A transport that authenticates callers uses it to
 // build the context for a [Handler].
 func WithPeer(ctx context.Context, p Peer) context.Context {
-	return context.WithValue(ctx, peerKey{}, p)
+	return context.WithValue(ctx, peerContextKey{}, p)
 }
 
 // PeerOf returns the authenticated caller from the context passed to a [Handler]. It returns false
 // if the transport does not authenticate callers, as is the case for [Network].
 func PeerOf(ctx context.Context) (Peer, bool) {
-	p, ok := ctx.Value(peerKey{}).(Peer)
+	p, ok := ctx.Value(peerContextKey{}).(Peer)
 	return p, ok
 }

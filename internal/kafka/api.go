@@ -6,66 +6,67 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// apis lists every request that the listener serves, in the order of the ApiVersions response.
-// Clients do not send requests that are missing here, such as those for transactions. Each version
-// range includes the lowest version that Kafka 4 supports, and those that older clients need.
+// supportedAPIs lists every request that the listener serves, in the order of the ApiVersions
+// response. Clients do not send requests that are missing here, such as those for transactions.
+// Each version range includes the lowest version that Kafka 4 supports, and those that older
+// clients need.
 //
 // To add a request, write its handler in a file api_<request>.go, state at the top of that file which
 // versions and behavior it implements, and add a row here. The handler must check the client's
 // permissions itself.
-var apis = []api{
+var supportedAPIs = []apiHandler{
 	// Producers, consumers and connection setup.
-	newAPI(0, 11, (*conn).handleProduce), // see minProduceVersion
-	newAPI(4, 17, (*conn).handleFetch),
-	newAPI(1, 6, (*conn).handleListOffsets),
-	newAPI(0, 12, (*conn).handleMetadata),
-	newAPI(2, 9, (*conn).handleOffsetCommit),
-	newAPI(1, 9, (*conn).handleOffsetFetch),
-	newAPI(0, 4, (*conn).handleFindCoordinator),
-	newAPI(2, 7, (*conn).handleJoinGroup),
-	newAPI(0, 4, (*conn).handleHeartbeat),
-	newAPI(0, 4, (*conn).handleLeaveGroup),
-	newAPI(0, 5, (*conn).handleSyncGroup),
-	newAPI(0, 1, (*conn).handleConsumerGroupHeartbeat),
-	newAPI(0, maxAPIVersionsVersion, (*conn).handleAPIVersions),
-	newAPI(2, 7, (*conn).handleCreateTopics),
-	newAPI(0, 4, (*conn).handleInitProducerID),
-	newAPI(1, 1, (*conn).handleSASLHandshake),
-	newAPI(0, 2, (*conn).handleSASLAuthenticate),
+	newAPIHandler(0, 11, (*conn).handleProduce), // see minProduceVersion
+	newAPIHandler(4, 17, (*conn).handleFetch),
+	newAPIHandler(1, 6, (*conn).handleListOffsets),
+	newAPIHandler(0, 12, (*conn).handleMetadata),
+	newAPIHandler(2, 9, (*conn).handleOffsetCommit),
+	newAPIHandler(1, 9, (*conn).handleOffsetFetch),
+	newAPIHandler(0, 4, (*conn).handleFindCoordinator),
+	newAPIHandler(2, 7, (*conn).handleJoinGroup),
+	newAPIHandler(0, 4, (*conn).handleHeartbeat),
+	newAPIHandler(0, 4, (*conn).handleLeaveGroup),
+	newAPIHandler(0, 5, (*conn).handleSyncGroup),
+	newAPIHandler(0, 1, (*conn).handleConsumerGroupHeartbeat),
+	newAPIHandler(0, maxAPIVersionsVersion, (*conn).handleAPIVersions),
+	newAPIHandler(2, 7, (*conn).handleCreateTopics),
+	newAPIHandler(0, 4, (*conn).handleInitProducerID),
+	newAPIHandler(1, 1, (*conn).handleSASLHandshake),
+	newAPIHandler(0, 2, (*conn).handleSASLAuthenticate),
 
 	// Admin clients and tools.
-	newAPI(1, 6, (*conn).handleDeleteTopics),
-	newAPI(0, 2, (*conn).handleDeleteRecords),
-	newAPI(0, 3, (*conn).handleCreatePartitions),
-	newAPI(2, 4, (*conn).handleOffsetForLeaderEpoch),
-	newAPI(1, 4, (*conn).handleDescribeConfigs),
-	newAPI(0, 2, (*conn).handleAlterConfigs),
-	newAPI(0, 1, (*conn).handleIncrementalAlterConfigs),
-	newAPI(0, 1, (*conn).handleDescribeCluster),
-	newAPI(0, 4, (*conn).handleDescribeLogDirs),
-	newAPI(0, 5, (*conn).handleListGroups),
-	newAPI(0, 5, (*conn).handleDescribeGroups),
-	newAPI(0, 2, (*conn).handleDeleteGroups),
-	newAPI(0, 0, (*conn).handleOffsetDelete),
-	newAPI(0, 1, (*conn).handleConsumerGroupDescribe),
-	newAPI(0, 0, (*conn).handleDescribeTopicPartitions),
+	newAPIHandler(1, 6, (*conn).handleDeleteTopics),
+	newAPIHandler(0, 2, (*conn).handleDeleteRecords),
+	newAPIHandler(0, 3, (*conn).handleCreatePartitions),
+	newAPIHandler(2, 4, (*conn).handleOffsetForLeaderEpoch),
+	newAPIHandler(1, 4, (*conn).handleDescribeConfigs),
+	newAPIHandler(0, 2, (*conn).handleAlterConfigs),
+	newAPIHandler(0, 1, (*conn).handleIncrementalAlterConfigs),
+	newAPIHandler(0, 1, (*conn).handleDescribeCluster),
+	newAPIHandler(0, 4, (*conn).handleDescribeLogDirs),
+	newAPIHandler(0, 5, (*conn).handleListGroups),
+	newAPIHandler(0, 5, (*conn).handleDescribeGroups),
+	newAPIHandler(0, 2, (*conn).handleDeleteGroups),
+	newAPIHandler(0, 0, (*conn).handleOffsetDelete),
+	newAPIHandler(0, 1, (*conn).handleConsumerGroupDescribe),
+	newAPIHandler(0, 0, (*conn).handleDescribeTopicPartitions),
 
 	// Cluster operations.
-	newAPI(0, 2, (*conn).handleElectLeaders),
-	newAPI(0, 1, (*conn).handleAlterPartitionAssignments),
-	newAPI(0, 0, (*conn).handleListPartitionReassignments),
-	newAPI(1, 2, (*conn).handleAlterReplicaLogDirs),
-	newAPI(1, 3, (*conn).handleDescribeACLs),
-	newAPI(1, 3, (*conn).handleCreateACLs),
-	newAPI(1, 3, (*conn).handleDeleteACLs),
-	newAPI(0, 1, (*conn).handleDescribeClientQuotas),
-	newAPI(0, 1, (*conn).handleAlterClientQuotas),
-	newAPI(0, 0, (*conn).handleDescribeUserSCRAMCredentials),
-	newAPI(0, 0, (*conn).handleAlterUserSCRAMCredentials),
+	newAPIHandler(0, 2, (*conn).handleElectLeaders),
+	newAPIHandler(0, 1, (*conn).handleAlterPartitionAssignments),
+	newAPIHandler(0, 0, (*conn).handleListPartitionReassignments),
+	newAPIHandler(1, 2, (*conn).handleAlterReplicaLogDirs),
+	newAPIHandler(1, 3, (*conn).handleDescribeACLs),
+	newAPIHandler(1, 3, (*conn).handleCreateACLs),
+	newAPIHandler(1, 3, (*conn).handleDeleteACLs),
+	newAPIHandler(0, 1, (*conn).handleDescribeClientQuotas),
+	newAPIHandler(0, 1, (*conn).handleAlterClientQuotas),
+	newAPIHandler(0, 0, (*conn).handleDescribeUserSCRAMCredentials),
+	newAPIHandler(0, 0, (*conn).handleAlterUserSCRAMCredentials),
 }
 
-// An api describes one Kafka request: its key, its supported versions and its handler.
-type api struct {
+// An apiHandler describes one Kafka request: its key, its supported versions and its handler.
+type apiHandler struct {
 	key                    int16
 	minVersion, maxVersion int16
 
@@ -74,10 +75,10 @@ type api struct {
 	handle func(*conn, context.Context, kmsg.Request) kmsg.Response
 }
 
-// newAPI returns a row of apis. The API key follows from the handler's request type.
-func newAPI[Req kmsg.Request](minVersion, maxVersion int16, handle func(*conn, context.Context, Req) kmsg.Response) api {
+// newAPIHandler returns a row of supportedAPIs. The API key follows from the handler's request type.
+func newAPIHandler[Req kmsg.Request](minVersion, maxVersion int16, handle func(*conn, context.Context, Req) kmsg.Response) apiHandler {
 	var zero Req // a nil pointer, on which kmsg's Key methods work
-	return api{
+	return apiHandler{
 		key:        zero.Key(),
 		minVersion: minVersion,
 		maxVersion: maxVersion,
@@ -87,30 +88,30 @@ func newAPI[Req kmsg.Request](minVersion, maxVersion int16, handle func(*conn, c
 	}
 }
 
-// findAPI returns the row of apis with the given key, or nil.
-func findAPI(key int16) *api {
-	for i := range apis {
-		if apis[i].key == key {
-			return &apis[i]
+// findAPIHandler returns the row of supportedAPIs with the given key, or nil.
+func findAPIHandler(key int16) *apiHandler {
+	for i := range supportedAPIs {
+		if supportedAPIs[i].key == key {
+			return &supportedAPIs[i]
 		}
 	}
 	return nil
 }
 
-// isSupported reports whether the listener serves that version of a request.
-func isSupported(key, version int16) bool {
+// isVersionSupported reports whether the listener serves that version of a request.
+func isVersionSupported(key, version int16) bool {
 	if key == int16(kmsg.Produce) && version < minProduceVersion {
 		return false
 	}
-	a := findAPI(key)
+	a := findAPIHandler(key)
 	return a != nil && version >= a.minVersion && version <= a.maxVersion
 }
 
 // advertisedAPIs returns the version ranges for the ApiVersions response. The listener computes them
-// once, because a handler that referred to apis would cause an initialization cycle.
+// once, because a handler that referred to supportedAPIs would cause an initialization cycle.
 func advertisedAPIs(withSASL bool) []kmsg.ApiVersionsResponseApiKey {
 	var keys []kmsg.ApiVersionsResponseApiKey
-	for _, a := range apis {
+	for _, a := range supportedAPIs {
 		if !withSASL && (a.key == int16(kmsg.SASLHandshake) || a.key == int16(kmsg.SASLAuthenticate)) {
 			continue
 		}

@@ -14,7 +14,7 @@ import (
 // IncrementalAlterConfigs.
 
 func (c *conn) handleAlterConfigs(ctx context.Context, req *kmsg.AlterConfigsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	for _, resource := range req.Resources {

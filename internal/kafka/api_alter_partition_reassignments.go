@@ -21,7 +21,7 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 	defer cancel()
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
-	c.l.refreshMetadata(ctx)
+	c.listener.refreshMetadata(ctx)
 	for _, reqTopic := range req.Topics {
 		t, code := c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(reqPart kmsg.AlterPartitionAssignmentsRequestTopicPartition) int32 { return reqPart.Partition })
@@ -32,7 +32,7 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 			reqPart, respPart := &reqTopic.Partitions[i], &respTopic.Partitions[i]
 			respPart.Default()
 			if respPart.Partition, respPart.ErrorCode = reqPart.Partition, partitionError(t, reqPart.Partition, code); respPart.ErrorCode == 0 {
-				respPart.ErrorCode, respPart.ErrorMessage = c.l.reassignPartition(ctx, t, reqPart.Partition, reqPart.Replicas, req.AllowReplicationFactorChange)
+				respPart.ErrorCode, respPart.ErrorMessage = c.listener.reassignPartition(ctx, t, reqPart.Partition, reqPart.Replicas, req.AllowReplicationFactorChange)
 			}
 		})
 		resp.Topics = append(resp.Topics, respTopic)
@@ -48,10 +48,10 @@ func (l *Listener) reassignPartition(ctx context.Context, t partition.Topic, n i
 		if st.Target == nil {
 			return errcode.WithMessage(errcode.NoReassignmentInProgress, fmt.Sprintf("partition %s/%d is not being moved", t.Config.Name, n))
 		}
-		return assignmentError(l.cfg.Client.CancelReassign(ctx, t.Config.Name, p))
+		return replicaAssignmentError(l.cfg.Client.CancelReassign(ctx, t.Config.Name, p))
 	}
 	if current := replicationFactor(st); !allowResize && len(replicas) != current {
 		return errcode.WithMessage(errcode.InvalidReplicationFactor, fmt.Sprintf("partition %s/%d has %d replicas, and the request names %d brokers", t.Config.Name, n, current, len(replicas)))
 	}
-	return assignmentError(l.cfg.Client.Reassign(ctx, t.Config.Name, p, toBrokerIDs(replicas)))
+	return replicaAssignmentError(l.cfg.Client.Reassign(ctx, t.Config.Name, p, toBrokerIDs(replicas)))
 }

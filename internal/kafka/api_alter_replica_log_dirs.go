@@ -18,11 +18,11 @@ import (
 // reassignment back. It requires OpOperate on the topic.
 
 func (c *conn) handleAlterReplicaLogDirs(ctx context.Context, req *kmsg.AlterReplicaLogDirsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	for _, d := range req.Dirs {
-		known := slices.ContainsFunc(c.l.router.View.Brokers(), func(b partition.Broker) bool { return d.Dir == fmt.Sprintf("broker-%d", b.ID) })
+		known := slices.ContainsFunc(c.listener.router.View.Brokers(), func(b partition.Broker) bool { return d.Dir == fmt.Sprintf("broker-%d", b.ID) })
 		for _, reqTopic := range d.Topics {
 			t, code := c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic)
 			if code == 0 && !known {

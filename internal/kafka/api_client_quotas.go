@@ -18,7 +18,7 @@ const msgNoQuotas = "quotas are not offered"
 
 func (c *conn) handleDescribeClientQuotas(_ context.Context, _ *kmsg.DescribeClientQuotasRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
-	if !c.authorized(samsa.OpOperate, "", "") {
+	if !c.isAuthorized(samsa.OpOperate, "", "") {
 		resp.ErrorCode = errcode.ClusterAuthorizationFailed
 	}
 	return resp
@@ -27,7 +27,7 @@ func (c *conn) handleDescribeClientQuotas(_ context.Context, _ *kmsg.DescribeCli
 func (c *conn) handleAlterClientQuotas(_ context.Context, req *kmsg.AlterClientQuotasRequest) kmsg.Response {
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
 	resp.Entries = make([]kmsg.AlterClientQuotasResponseEntry, len(req.Entries))
-	allowed := c.authorized(samsa.OpOperate, "", "")
+	allowed := c.isAuthorized(samsa.OpOperate, "", "")
 	code, text := errcode.WithMessage(errcode.InvalidRequest, msgNoQuotas)
 	for i, entry := range req.Entries {
 		result := &resp.Entries[i]

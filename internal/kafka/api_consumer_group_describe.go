@@ -13,10 +13,10 @@ import (
 // client-assigned group gets GROUP_ID_NOT_FOUND.
 
 func (c *conn) handleConsumerGroupDescribe(ctx context.Context, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
-	req.Groups = distinctBy(req.Groups, identityKey)
+	req.Groups = distinctBy(req.Groups, stringAsKey)
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(req.Groups))
 	forEachParallel(len(req.Groups), func(i int) {
 		out := &resp.Groups[i]
@@ -24,7 +24,7 @@ func (c *conn) handleConsumerGroupDescribe(ctx context.Context, req *kmsg.Consum
 		out.Group = req.Groups[i]
 		info, code := c.authorizedGroup(ctx, out.Group)
 		if out.ErrorCode = code; code == 0 {
-			c.l.groups.DescribeConsumer(info, out)
+			c.listener.groups.DescribeConsumerGroup(info, out)
 		}
 	})
 	return resp

@@ -14,5 +14,5 @@ import (
 // client-assigned group cannot be joined in this way.
 
 func (c *conn) handleConsumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
-	return c.l.groups.ConsumerGroupHeartbeat(ctx, groupClient{c}, req)
+	return c.listener.groups.ConsumerGroupHeartbeat(ctx, groupClient{c}, req)
 }

@@ -52,15 +52,15 @@ func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRe
 		if len(assignment) != int(topic.Count)-oldCount {
 			return errcode.WithMessage(errcode.InvalidReplicaAssignment, fmt.Sprintf("topic %q gets %d new partitions, and the request has brokers for %d", topic.Topic, int(topic.Count)-oldCount, len(assignment)))
 		}
-		if code, text := c.checkAssignment(topic.Topic, assignment, replicationFactor(t.Partitions[0])); code != 0 {
+		if code, text := c.checkReplicaAssignment(topic.Topic, assignment, replicationFactor(t.Partitions[0])); code != 0 {
 			return code, text
 		}
 	}
 	if validateOnly {
 		return 0, nil
 	}
-	if code, text := adminError(c.l.cfg.Client.AddPartitions(ctx, topic.Topic, int(topic.Count))); code != 0 || assignment == nil {
+	if code, text := adminError(c.listener.cfg.Client.AddPartitions(ctx, topic.Topic, int(topic.Count))); code != 0 || assignment == nil {
 		return code, text
 	}
-	return c.l.applyAssignment(ctx, topic.Topic, oldCount, assignment)
+	return c.listener.applyReplicaAssignment(ctx, topic.Topic, oldCount, assignment)
 }

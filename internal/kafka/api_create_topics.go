@@ -36,7 +36,7 @@ func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsReq
 			return
 		}
 		respTopic.ErrorCode, respTopic.ErrorMessage = c.createTopic(ctx, reqTopic, req.ValidateOnly)
-		if t, ok := c.l.router.View.Topic(reqTopic.Topic); ok && respTopic.ErrorCode == 0 {
+		if t, ok := c.listener.router.View.Topic(reqTopic.Topic); ok && respTopic.ErrorCode == 0 {
 			respTopic.TopicID = t.ID
 			respTopic.NumPartitions = int32(t.Config.Partitions)
 			respTopic.ReplicationFactor = int16(t.Config.Replicas)
@@ -55,17 +55,17 @@ func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsReq
 // createTopic validates one topic of a CreateTopics request, and creates it unless validateOnly is
 // set.
 func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestTopic, validateOnly bool) (int16, *string) {
-	if !c.authorized(samsa.OpCreate, topic.Topic, "") {
+	if !c.isAuthorized(samsa.OpCreate, topic.Topic, "") {
 		return errcode.TopicAuthorizationFailed, nil
 	}
-	if _, code := c.l.topicByName(ctx, topic.Topic); code == 0 {
+	if _, code := c.listener.topicByName(ctx, topic.Topic); code == 0 {
 		return errcode.WithMessage(errcode.TopicAlreadyExists, fmt.Sprintf("topic %q exists", topic.Topic))
 	}
 	var assignment [][]int32
 	if len(topic.ReplicaAssignment) > 0 {
 		var code int16
 		var text *string
-		if assignment, code, text = c.manualAssignment(topic); code != 0 {
+		if assignment, code, text = c.manualReplicaAssignment(topic); code != 0 {
 			return code, text
 		}
 		topic.NumPartitions, topic.ReplicationFactor = int32(len(assignment)), int16(len(assignment[0]))
@@ -89,8 +89,8 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
 		}
 	}
-	cfg = c.adaptToMetadataLevel(ctx, samsa.TopicConfig{}, cfg)
-	brokers := len(c.l.router.View.Brokers())
+	cfg = c.adaptConfigToMetadataLevel(ctx, samsa.TopicConfig{}, cfg)
+	brokers := len(c.listener.router.View.Brokers())
 	toError := adminError
 	if newTopicConfig(topic.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid, so blame the config
 		toError = configError
@@ -98,15 +98,15 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 	if validateOnly {
 		return toError(cfg.WithDefaults(brokers, false).Validate())
 	}
-	if code, text := toError(c.l.cfg.Client.CreateTopic(ctx, cfg)); code != 0 || assignment == nil {
+	if code, text := toError(c.listener.cfg.Client.CreateTopic(ctx, cfg)); code != 0 || assignment == nil {
 		return code, text
 	}
-	return c.l.applyAssignment(ctx, topic.Topic, 0, assignment)
+	return c.listener.applyReplicaAssignment(ctx, topic.Topic, 0, assignment)
 }
 
-// manualAssignment validates the replica assignment of a new topic, and returns the brokers of each
-// partition.
-func (c *conn) manualAssignment(topic *kmsg.CreateTopicsRequestTopic) ([][]int32, int16, *string) {
+// manualReplicaAssignment validates the replica assignment of a new topic, and returns the brokers
+// of each partition.
+func (c *conn) manualReplicaAssignment(topic *kmsg.CreateTopicsRequestTopic) ([][]int32, int16, *string) {
 	if topic.NumPartitions != -1 || topic.ReplicationFactor != -1 {
 		code, text := errcode.WithMessage(errcode.InvalidRequest, "the request names the brokers of each partition: set the number of partitions and the replication factor to -1")
 		return nil, code, text
@@ -122,6 +122,6 @@ func (c *conn) manualAssignment(topic *kmsg.CreateTopicsRequestTopic) ([][]int32
 		}
 		all[i] = entry.Replicas
 	}
-	code, text := c.checkAssignment(topic.Topic, all, 0)
+	code, text := c.checkReplicaAssignment(topic.Topic, all, 0)
 	return all, code, text
 }

@@ -13,13 +13,13 @@ import (
 // Deletes groups that have no members, with their commits, and requires OpJoin on each.
 
 func (c *conn) handleDeleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	for _, name := range req.Groups {
 		result := kmsg.NewDeleteGroupsResponseGroup()
-		if result.Group, result.ErrorCode = name, errcode.GroupAuthorizationFailed; c.authorized(samsa.OpJoin, "", name) {
-			result.ErrorCode, _ = adminError(c.l.router.DeleteGroup(ctx, name))
+		if result.Group, result.ErrorCode = name, errcode.GroupAuthorizationFailed; c.isAuthorized(samsa.OpJoin, "", name) {
+			result.ErrorCode, _ = adminError(c.listener.router.DeleteGroup(ctx, name))
 		}
 		resp.Groups = append(resp.Groups, result)
 	}

@@ -37,7 +37,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 			if respPart.ErrorCode != 0 {
 				return
 			}
-			start, err := c.l.cfg.Client.Topic(reqTopic.Topic).Partition(samsa.PartitionID(reqPart.Partition)).DeleteBefore(ctx, samsa.Offset(reqPart.Offset))
+			start, err := c.listener.cfg.Client.Topic(reqTopic.Topic).Partition(samsa.PartitionID(reqPart.Partition)).DeleteBefore(ctx, samsa.Offset(reqPart.Offset))
 			if respPart.ErrorCode, _ = adminError(err); err == nil {
 				respPart.LowWatermark = int64(start)
 			}

@@ -27,17 +27,17 @@ func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsReq
 		respTopic.Topic, respTopic.TopicID = reqTopic.Topic, reqTopic.TopicID
 		var t partition.Topic
 		if reqTopic.Topic != nil {
-			t, respTopic.ErrorCode = c.l.topicByName(ctx, *reqTopic.Topic)
-		} else if t, respTopic.ErrorCode = c.l.topicByID(ctx, reqTopic.TopicID); respTopic.ErrorCode == 0 {
+			t, respTopic.ErrorCode = c.listener.topicByName(ctx, *reqTopic.Topic)
+		} else if t, respTopic.ErrorCode = c.listener.topicByID(ctx, reqTopic.TopicID); respTopic.ErrorCode == 0 {
 			respTopic.Topic = &t.Config.Name
 		}
 		switch {
 		case respTopic.ErrorCode != 0:
-		case !c.authorized(samsa.OpDelete, t.Config.Name, ""):
+		case !c.isAuthorized(samsa.OpDelete, t.Config.Name, ""):
 			respTopic.ErrorCode = errcode.TopicAuthorizationFailed
 		default:
 			respTopic.TopicID = t.ID
-			respTopic.ErrorCode, respTopic.ErrorMessage = adminError(c.l.cfg.Client.DeleteTopic(ctx, t.Config.Name))
+			respTopic.ErrorCode, respTopic.ErrorMessage = adminError(c.listener.cfg.Client.DeleteTopic(ctx, t.Config.Name))
 		}
 	})
 	return resp

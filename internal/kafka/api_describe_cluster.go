@@ -12,9 +12,9 @@ import (
 
 func (c *conn) handleDescribeCluster(_ context.Context, _ *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	nodes := c.l.onlineNodes()
-	resp.ClusterID = c.l.router.View.Cluster().String()
-	resp.ControllerID = int32(c.l.nodeFor(nodes, c.l.router.View.Controller()).id)
+	nodes := c.listener.advertisedBrokers()
+	resp.ClusterID = c.listener.router.View.Cluster().String()
+	resp.ControllerID = int32(c.listener.advertisedBrokerFor(nodes, c.listener.router.View.Controller()).id)
 	for _, n := range nodes {
 		b := kmsg.NewDescribeClusterResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = int32(n.id), n.host, n.port, n.rack

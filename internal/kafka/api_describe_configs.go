@@ -35,7 +35,7 @@ func (c *conn) handleDescribeConfigs(ctx context.Context, req *kmsg.DescribeConf
 				all = topicConfigEntries(t.Config)
 			}
 		case kmsg.ConfigResourceTypeBroker:
-			all = c.l.brokerConfigEntries()
+			all = c.listener.brokerConfigEntries()
 		default:
 			result.ErrorCode, result.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "only topics and brokers have configurations")
 		}
@@ -51,11 +51,11 @@ func (c *conn) handleDescribeConfigs(ctx context.Context, req *kmsg.DescribeConf
 
 // A configEntry is one config of a topic or broker, as DescribeConfigs reports it.
 type configEntry struct {
-	name, value  string
-	defaultValue string
-	configType   kmsg.ConfigType
-	readOnly     bool
-	doc          string
+	name, value   string
+	defaultValue  string
+	configType    kmsg.ConfigType
+	readOnly      bool
+	documentation string
 }
 
 // toResponse converts the entry, and adds documentation and synonyms if req asks for them.
@@ -70,7 +70,7 @@ func (s configEntry) toResponse(req *kmsg.DescribeConfigsRequest) kmsg.DescribeC
 		config.Source = kmsg.ConfigSourceDefaultConfig
 	}
 	if req.IncludeDocumentation {
-		config.Documentation = &s.doc
+		config.Documentation = &s.documentation
 	}
 	if req.IncludeSynonyms { // the override, if any, and then the default
 		add := func(value string, source kmsg.ConfigSource) {
@@ -98,7 +98,7 @@ func (l *Listener) brokerConfigEntries() []configEntry {
 func topicConfigEntries(c samsa.TopicConfig) (all []configEntry) {
 	for _, s := range topicSettings {
 		readOnly := s.name == "compression.type" || s.name == "message.timestamp.type"
-		all = append(all, configEntry{s.name, s.format(c), s.format(defaultTopicConfig(c.Replicas)), s.configType, readOnly, s.doc})
+		all = append(all, configEntry{s.name, s.format(c), s.format(defaultTopicConfig(c.Replicas)), s.configType, readOnly, s.documentation})
 	}
 	return all
 }

@@ -13,10 +13,10 @@ import (
 // requires OpDescribe on each. A member's host is known only if this listener serves its client.
 
 func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDescribeGroupsResponse()
-	req.Groups = distinctBy(req.Groups, identityKey)
+	req.Groups = distinctBy(req.Groups, stringAsKey)
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))
 	forEachParallel(len(req.Groups), func(i int) {
 		out := &resp.Groups[i]
@@ -25,7 +25,7 @@ func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroup
 		info, code := c.authorizedGroup(ctx, out.Group)
 		switch code {
 		case 0:
-			c.l.groups.DescribeClassic(info, out)
+			c.listener.groups.DescribeClassicGroup(info, out)
 		case errcode.GroupIDNotFound:
 			out.State = "Dead" // Kafka's state for a group that does not exist
 		default:

@@ -20,16 +20,16 @@ import (
 // them.
 
 func (c *conn) handleDescribeLogDirs(ctx context.Context, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	nodes := c.l.onlineNodes()
-	for _, b := range c.l.router.View.Brokers() {
+	nodes := c.listener.advertisedBrokers()
+	for _, b := range c.listener.router.View.Brokers() {
 		reporter := nodes[0].id
-		if slices.ContainsFunc(nodes, func(n node) bool { return n.id == b.ID }) {
+		if slices.ContainsFunc(nodes, func(n advertisedBroker) bool { return n.id == b.ID }) {
 			reporter = b.ID
 		}
-		if reporter == c.l.self && !b.Fenced {
+		if reporter == c.listener.localBrokerID && !b.Fenced {
 			resp.Dirs = append(resp.Dirs, c.describeLogDir(ctx, b.ID, c.requestedReplicas(req, b.ID)))
 		}
 	}
@@ -43,9 +43,9 @@ func (c *conn) requestedReplicas(req *kmsg.DescribeLogDirsRequest, broker partit
 	for _, reqTopic := range req.Topics {
 		wanted[reqTopic.Topic] = append(wanted[reqTopic.Topic], reqTopic.Partitions...)
 	}
-	for _, t := range c.l.router.View.Topics() {
+	for _, t := range c.listener.router.View.Topics() {
 		ns, named := wanted[t.Config.Name]
-		if req.Topics != nil && !named || !c.authorized(samsa.OpDescribe, t.Config.Name, "") {
+		if req.Topics != nil && !named || !c.isAuthorized(samsa.OpDescribe, t.Config.Name, "") {
 			continue
 		}
 		for n, st := range t.Partitions {
@@ -65,7 +65,7 @@ func (c *conn) describeLogDir(ctx context.Context, broker partition.BrokerID, id
 	sizes := make([]kmsg.DescribeLogDirsResponseDirTopicPartition, len(ids))
 	var mu sync.Mutex
 	forEachParallel(len(ids), func(i int) {
-		size, lag, err := c.l.replicaSizeAndLag(ctx, broker, ids[i])
+		size, lag, err := c.listener.replicaSizeAndLag(ctx, broker, ids[i])
 		sizes[i].Partition, sizes[i].Size, sizes[i].OffsetLag = int32(ids[i].Partition), size, lag
 		if err != nil {
 			mu.Lock()
@@ -78,7 +78,7 @@ func (c *conn) describeLogDir(ctx context.Context, broker partition.BrokerID, id
 	}
 	for i, id := range ids {
 		if i == 0 || ids[i-1].Topic != id.Topic {
-			t, _ := c.l.router.View.TopicByID(id.Topic)
+			t, _ := c.listener.router.View.TopicByID(id.Topic)
 			dir.Topics = append(dir.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Config.Name})
 		}
 		last := &dir.Topics[len(dir.Topics)-1]

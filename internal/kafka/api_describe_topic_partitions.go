@@ -25,13 +25,13 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 		names = append(names, reqTopic.Topic)
 	}
 	if len(req.Topics) == 0 {
-		c.l.refreshMetadata(ctx)
-		for _, t := range c.l.router.View.Topics() {
+		c.listener.refreshMetadata(ctx)
+		for _, t := range c.listener.router.View.Topics() {
 			names = append(names, t.Config.Name)
 		}
 	}
 	slices.Sort(names)
-	nodes, left := c.l.onlineNodes(), min(max(int(req.ResponsePartitionLimit), 1), maxPartitionsPerPage)
+	nodes, left := c.listener.advertisedBrokers(), min(max(int(req.ResponsePartitionLimit), 1), maxPartitionsPerPage)
 	for _, name := range names {
 		from := 0
 		if req.Cursor != nil {
@@ -46,9 +46,9 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name}
 			return resp
 		}
-		t, code := c.l.topicByName(ctx, name)
+		t, code := c.listener.topicByName(ctx, name)
 		respTopic := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		all := c.l.topicMetadata(nodes, t)
+		all := c.listener.topicMetadata(nodes, t)
 		respTopic.Topic = &name
 		respTopic.TopicID = all.TopicID
 		respTopic.IsInternal = all.IsInternal

@@ -31,10 +31,10 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 		resp.ErrorCode = errcode.InvalidRequest
 		return resp
 	}
-	c.l.refreshMetadata(ctx)
+	c.listener.refreshMetadata(ctx)
 	all := req.Topics == nil
 	if all {
-		if req.Topics = c.operablePartitions(); len(req.Topics) == 0 && !c.authorized(samsa.OpOperate, "", "") {
+		if req.Topics = c.partitionsWithOperatePermission(); len(req.Topics) == 0 && !c.isAuthorized(samsa.OpOperate, "", "") {
 			resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		}
 	}
@@ -46,7 +46,7 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 			respPart := &results[i]
 			respPart.Default()
 			if respPart.Partition, respPart.ErrorCode = reqTopic.Partitions[i], partitionError(t, reqTopic.Partitions[i], code); respPart.ErrorCode == 0 {
-				respPart.ErrorCode, respPart.ErrorMessage = c.l.electLeader(ctx, t, respPart.Partition, req.ElectionType)
+				respPart.ErrorCode, respPart.ErrorMessage = c.listener.electLeader(ctx, t, respPart.Partition, req.ElectionType)
 			}
 		})
 		respTopic := kmsg.NewElectLeadersResponseTopic()
@@ -63,10 +63,11 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 	return resp
 }
 
-// operablePartitions lists all partitions of the topics for which the client has OpOperate.
-func (c *conn) operablePartitions() (all []kmsg.ElectLeadersRequestTopic) {
-	for _, t := range c.l.router.View.Topics() {
-		if !c.authorized(samsa.OpOperate, t.Config.Name, "") {
+// partitionsWithOperatePermission lists all partitions of the topics for which the client has
+// OpOperate.
+func (c *conn) partitionsWithOperatePermission() (all []kmsg.ElectLeadersRequestTopic) {
+	for _, t := range c.listener.router.View.Topics() {
+		if !c.isAuthorized(samsa.OpOperate, t.Config.Name, "") {
 			continue
 		}
 		topic := kmsg.ElectLeadersRequestTopic{Topic: t.Config.Name}

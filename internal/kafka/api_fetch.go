@@ -31,16 +31,16 @@ const (
 
 // A fetchPartition is the state of one partition during a full fetch.
 type fetchPartition struct {
-	read         partition.ReadPartition
-	resp         *kmsg.FetchResponseTopicPartition
-	done         bool // resp is filled in
-	skippedEmpty bool // the leader returned only empty batches, and more data follows at read.From
-	allowMarker  bool // the client may be sent a marker; see dropEmptyBatches
+	readRequest         partition.ReadPartition
+	resp                *kmsg.FetchResponseTopicPartition
+	responseFilled      bool // resp is filled in
+	skippedEmptyBatches bool // the leader returned only empty batches, and more data follows at readRequest.From
+	allowCommitMarker   bool // the client may be sent a commit marker; see dropEmptyBatches
 }
 
 func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response {
 	wait := min(max(time.Duration(req.MaxWaitMillis)*time.Millisecond, 0), maxFetchWait)
-	s, code := c.sessionFor(req)
+	s, code := c.fetchSessionFor(req)
 	var resp *kmsg.FetchResponse
 	switch {
 	case code != 0:
@@ -48,12 +48,12 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 		resp.ErrorCode, resp.Topics = code, []kmsg.FetchResponseTopic{}
 	case s != nil:
 		if resp = s.incrementalFetch(ctx, c, req, wait); resp.SessionID == 0 {
-			c.closeSession()
+			c.closeFetchSession()
 		}
 	default:
 		resp = c.fullFetch(ctx, req, wait)
 		if req.Version >= 7 && req.SessionEpoch == initialSessionEpoch {
-			resp.SessionID = c.openSession(req)
+			resp.SessionID = c.openFetchSession(req)
 		}
 	}
 	size := 0
@@ -62,10 +62,10 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 			size += len(resp.Topics[i].Partitions[k].RecordBatches)
 		}
 		if s != nil { // these partitions were not charged with the request
-			size += len(resp.Topics[i].Partitions) * costPerElement / 2
+			size += len(resp.Topics[i].Partitions) * memoryPerProduceElement / 2
 		}
 	}
-	c.l.memory.resize(&c.reservation, c.reservation.bytes+min(size, maxResponseCharge)) // held until the response is written
+	c.listener.memory.resizeReservation(&c.requestMemory, c.requestMemory.bytes+min(size, maxResponseReservationBytes)) // held until the response is written
 	return resp
 }
 
@@ -88,7 +88,7 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 				wait = 0 // report the error without delay
 				continue
 			}
-			parts = append(parts, &fetchPartition{resp: respPart, allowMarker: clientSkipsMarkers(req), read: partition.ReadPartition{
+			parts = append(parts, &fetchPartition{resp: respPart, allowCommitMarker: clientSkipsTransactionMarkers(req), readRequest: partition.ReadPartition{
 				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
 				Epoch: log.NoEpoch, From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
 			}})
@@ -111,7 +111,7 @@ func newFetchPartitionResponse(n int32, code int16) kmsg.FetchResponseTopicParti
 
 // setFetchResult copies a leader's result into a partition response.
 func setFetchResult(resp *kmsg.FetchResponseTopicPartition, result partition.ReadAnswer, records []byte) {
-	resp.ErrorCode = errcode.Of(result.Code)
+	resp.ErrorCode = errcode.FromSamsaCode(result.Code)
 	resp.HighWatermark = int64(result.HighWatermark)
 	resp.LastStableOffset = int64(result.HighWatermark)
 	resp.LogStartOffset = int64(result.Start)
@@ -125,29 +125,29 @@ func setFetchResult(resp *kmsg.FetchResponseTopicPartition, result partition.Rea
 func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req partition.ReadRequest, wait time.Duration) {
 	start, found := time.Now(), false
 	for round := 0; ; round++ {
-		_, changed := c.l.router.View.Changed()
+		_, changed := c.listener.router.View.Changed()
 		remaining := max(wait-time.Since(start), 0)
-		pending, leaders := c.pendingByLeader(parts)
+		pending, leaders := c.pendingPartitionsByLeader(parts)
 		switch {
 		case pending == 0 && (found || remaining < time.Millisecond):
 			return
 		case pending == 0: // no partition had records, so read again and let the leaders wait
 			for _, p := range parts {
-				p.done = false
+				p.responseFilled = false
 			}
-			_, leaders = c.pendingByLeader(parts)
+			_, leaders = c.pendingPartitionsByLeader(parts)
 		case len(leaders) != 1 || pending < len(parts):
 			remaining = 0
 		}
 		req.MaxWaitMs = int32(remaining / time.Millisecond)
 		found = c.readFromLeaders(ctx, leaders, req) || found
 		found = c.readPastEmptyBatches(ctx, parts, req.MaxBytes) || found
-		if pending, _ = c.pendingByLeader(parts); pending == 0 || found && remaining > 0 {
+		if pending, _ = c.pendingPartitionsByLeader(parts); pending == 0 || found && remaining > 0 {
 			continue
 		}
-		if found || time.Since(start) > max(wait, leaderFailoverWait) || c.l.router.Pause(ctx, changed) != nil {
+		if found || time.Since(start) > max(wait, leaderFailoverWait) || c.listener.router.Pause(ctx, changed) != nil {
 			for _, p := range parts {
-				if !p.done {
+				if !p.responseFilled {
 					p.resp.ErrorCode = errcode.NotLeaderOrFollower
 				}
 			}
@@ -163,7 +163,7 @@ func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition
 		var skipped []*fetchPartition
 		size := 0
 		for _, p := range parts {
-			if size += len(p.resp.RecordBatches); p.skippedEmpty {
+			if size += len(p.resp.RecordBatches); p.skippedEmptyBatches {
 				skipped = append(skipped, p)
 			}
 		}
@@ -171,24 +171,24 @@ func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition
 			return found
 		}
 		for _, p := range skipped {
-			p.skippedEmpty, p.done = false, false
+			p.skippedEmptyBatches, p.responseFilled = false, false
 		}
-		_, leaders := c.pendingByLeader(skipped)
+		_, leaders := c.pendingPartitionsByLeader(skipped)
 		found = c.readFromLeaders(ctx, leaders, partition.ReadRequest{MaxBytes: maxBytes - int32(size)}) || found
 	}
 }
 
-// pendingByLeader returns the number of partitions that are not done, and groups those that have a
-// leader by their leader. It completes the partitions of deleted topics with an error.
-func (c *conn) pendingByLeader(parts []*fetchPartition) (pending int, leaders map[partition.BrokerID][]*fetchPartition) {
+// pendingPartitionsByLeader returns the number of partitions that are not done, and groups those
+// that have a leader by their leader. It completes the partitions of deleted topics with an error.
+func (c *conn) pendingPartitionsByLeader(parts []*fetchPartition) (pending int, leaders map[partition.BrokerID][]*fetchPartition) {
 	leaders = make(map[partition.BrokerID][]*fetchPartition)
 	for _, p := range parts {
-		if p.done {
+		if p.responseFilled {
 			continue
 		}
-		st, ok := c.l.router.View.State(p.read.ID)
+		st, ok := c.listener.router.View.State(p.readRequest.ID)
 		if !ok { // the topic has been deleted
-			p.resp.ErrorCode, p.done = errcode.UnknownTopicOrPartition, true
+			p.resp.ErrorCode, p.responseFilled = errcode.UnknownTopicOrPartition, true
 			continue
 		}
 		pending++
@@ -211,16 +211,16 @@ func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.Broker
 		read := func() {
 			leaderReq := req
 			for _, p := range parts {
-				leaderReq.Partitions = append(leaderReq.Partitions, p.read)
+				leaderReq.Partitions = append(leaderReq.Partitions, p.readRequest)
 			}
-			resp, data, err := c.l.router.Fetch(ctx, leader, leaderReq)
+			resp, data, err := c.listener.router.Fetch(ctx, leader, leaderReq)
 			if err != nil {
 				return // the leader is unreachable, or another one had records first
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			for i, p := range parts {
-				found = p.applyResult(resp.Partitions[i], data[i]) || found
+				found = p.applyReadResult(resp.Partitions[i], data[i]) || found
 			}
 			if found && req.MaxWaitMs > 0 {
 				cancel()
@@ -236,17 +236,17 @@ func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.Broker
 	return found
 }
 
-// applyResult records a leader's result, and reports whether it has records or an error for the
+// applyReadResult records a leader's result, and reports whether it has records or an error for the
 // client. The partition stays pending if its leader is changing.
-func (p *fetchPartition) applyResult(result partition.ReadAnswer, data []byte) bool {
+func (p *fetchPartition) applyReadResult(result partition.ReadAnswer, data []byte) bool {
 	if isLeaderChange(result.Code) {
 		return false
 	}
-	records, next := dropEmptyBatches(data, result.HighWatermark, p.allowMarker)
-	if len(records) == 0 && next > p.read.From {
-		p.read.From, p.skippedEmpty = next, next < result.HighWatermark
+	records, next := dropEmptyBatches(data, result.HighWatermark, p.allowCommitMarker)
+	if len(records) == 0 && next > p.readRequest.From {
+		p.readRequest.From, p.skippedEmptyBatches = next, next < result.HighWatermark
 	}
-	p.done = true
+	p.responseFilled = true
 	setFetchResult(p.resp, result, records)
 	return len(records) > 0 || result.Code != partition.OK
 }

@@ -28,22 +28,22 @@ var msgNoTransactions = "transactions are not offered: remove the transactional 
 
 func (c *conn) handleFindCoordinator(_ context.Context, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	resp := kmsg.NewPtrFindCoordinatorResponse()
-	nodes := c.l.onlineNodes()
-	find := func(name string) (node, int16, *string) {
+	nodes := c.listener.advertisedBrokers()
+	find := func(name string) (advertisedBroker, int16, *string) {
 		switch {
 		case req.CoordinatorType != coordinatorTypeGroup:
 			c.log(slog.LevelWarn, "transaction refused; remove the client's transactional id")
-			return node{id: -1}, errcode.UnsupportedVersion, &msgNoTransactions
-		case !c.authorized(samsa.OpDescribe, "", name):
-			return node{id: -1}, errcode.GroupAuthorizationFailed, nil
+			return advertisedBroker{id: -1}, errcode.UnsupportedVersion, &msgNoTransactions
+		case !c.isAuthorized(samsa.OpDescribe, "", name):
+			return advertisedBroker{id: -1}, errcode.GroupAuthorizationFailed, nil
 		}
-		t, _ := c.l.router.View.Topic(control.OffsetsTopic) // does not exist until the first group does
+		t, _ := c.listener.router.View.Topic(control.OffsetsTopic) // does not exist until the first group does
 		if len(t.Partitions) == 0 {
-			return c.l.nodeFor(nodes, c.l.self), 0, nil
+			return c.listener.advertisedBrokerFor(nodes, c.listener.localBrokerID), 0, nil
 		}
-		return c.l.nodeFor(nodes, t.Partitions[group.PartitionOf(name, len(t.Partitions))].Leader), 0, nil
+		return c.listener.advertisedBrokerFor(nodes, t.Partitions[group.PartitionOf(name, len(t.Partitions))].Leader), 0, nil
 	}
-	for _, key := range distinctBy(req.CoordinatorKeys, identityKey) {
+	for _, key := range distinctBy(req.CoordinatorKeys, stringAsKey) {
 		coordinator := kmsg.NewFindCoordinatorResponseCoordinator()
 		n, code, text := find(key)
 		coordinator.Key = key
@@ -65,12 +65,12 @@ func (c *conn) handleFindCoordinator(_ context.Context, req *kmsg.FindCoordinato
 	return resp
 }
 
-// isCoordinator reports whether FindCoordinator directs the clients of a group to this listener.
-func (l *Listener) isCoordinator(name string) bool {
+// isGroupCoordinator reports whether FindCoordinator directs the clients of a group to this listener.
+func (l *Listener) isGroupCoordinator(name string) bool {
 	t, _ := l.router.View.Topic(control.OffsetsTopic)
-	if len(l.addrs) == 1 || len(t.Partitions) == 0 {
+	if len(l.advertisedAddrs) == 1 || len(t.Partitions) == 0 {
 		return true
 	}
 	leader := t.Partitions[group.PartitionOf(name, len(t.Partitions))].Leader
-	return leader == l.self || l.nodeFor(l.onlineNodes(), leader).id == l.self
+	return leader == l.localBrokerID || l.advertisedBrokerFor(l.advertisedBrokers(), leader).id == l.localBrokerID
 }

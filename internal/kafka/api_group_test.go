@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func joinRequest(protocol string, topics ...string) *kmsg.JoinGroupRequest {
+func newJoinGroupRequest(protocol string, topics ...string) *kmsg.JoinGroupRequest {
 	sub := kmsg.ConsumerMemberMetadata{Topics: topics}
 	return &kmsg.JoinGroupRequest{
 		Version: 2, Group: "g", SessionTimeoutMillis: 60_000, ProtocolType: "consumer",
@@ -20,7 +20,7 @@ func joinRequest(protocol string, topics ...string) *kmsg.JoinGroupRequest {
 	}
 }
 
-func commitCode(t *testing.T, c *conn, group, member string) int16 {
+func commitErrorCode(t *testing.T, c *conn, group, member string) int16 {
 	req := &kmsg.OffsetCommitRequest{Group: group, MemberID: member, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
 		{Topic: "a", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)},
 	}}
@@ -36,31 +36,31 @@ func TestGroupRequestsFailAfterPermissionIsRevoked(t *testing.T) {
 			}
 			return nil
 		}})
-		joined := c.handleJoinGroup(t.Context(), joinRequest(protocol, "a")).(*kmsg.JoinGroupResponse)
+		joined := c.handleJoinGroup(t.Context(), newJoinGroupRequest(protocol, "a")).(*kmsg.JoinGroupResponse)
 		require.Zero(t, joined.ErrorCode)
 		revoked.Store(true)
 		synced := c.handleSyncGroup(t.Context(), &kmsg.SyncGroupRequest{Group: "g", MemberID: joined.MemberID, Generation: joined.Generation})
 		require.Equal(t, errcode.GroupAuthorizationFailed, synced.(*kmsg.SyncGroupResponse).ErrorCode)
 		beat := c.handleHeartbeat(t.Context(), &kmsg.HeartbeatRequest{Group: "g", MemberID: joined.MemberID, Generation: joined.Generation})
 		require.Equal(t, errcode.GroupAuthorizationFailed, beat.(*kmsg.HeartbeatResponse).ErrorCode)
-		require.Equal(t, errcode.GroupAuthorizationFailed, commitCode(t, c, "g", joined.MemberID))
+		require.Equal(t, errcode.GroupAuthorizationFailed, commitErrorCode(t, c, "g", joined.MemberID))
 	}
 }
 
 func TestGroupRequestsRejectOrTruncateLongNames(t *testing.T) {
 	ctx, c, long := t.Context(), newTestConn(t, Config{}), strings.Repeat("x", 300)
-	require.Equal(t, errcode.InvalidGroupID, commitCode(t, c, long, ""))
-	require.Equal(t, errcode.UnknownMemberID, commitCode(t, c, "g", long))
+	require.Equal(t, errcode.InvalidGroupID, commitErrorCode(t, c, long, ""))
+	require.Equal(t, errcode.UnknownMemberID, commitErrorCode(t, c, "g", long))
 	require.Equal(t, errcode.InvalidGroupID, c.fetchGroupOffsets(ctx, kmsg.OffsetFetchRequestGroup{Group: long}).ErrorCode)
 	join := func(r *kmsg.JoinGroupRequest) int16 {
 		return c.handleJoinGroup(ctx, r).(*kmsg.JoinGroupResponse).ErrorCode
 	}
-	require.Equal(t, errcode.InvalidTopic, join(joinRequest("range", long)))
-	static := joinRequest("range", "a")
+	require.Equal(t, errcode.InvalidTopic, join(newJoinGroupRequest("range", long)))
+	static := newJoinGroupRequest("range", "a")
 	static.InstanceID = &long
 	require.Equal(t, errcode.InvalidRequest, join(static))
 	beat := c.handleConsumerGroupHeartbeat(ctx, &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: long, SubscribedTopicNames: []string{"a"}})
 	require.Equal(t, errcode.InvalidRequest, beat.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
 	c.clientID = long
-	require.Zero(t, join(joinRequest("range", "a")))
+	require.Zero(t, join(newJoinGroupRequest("range", "a")))
 }

@@ -13,5 +13,5 @@ import (
 // changed, its client-assigned group is rebalancing, or it has failed over from another listener.
 
 func (c *conn) handleHeartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) kmsg.Response {
-	return c.l.groups.Heartbeat(ctx, groupClient{c}, req)
+	return c.listener.groups.Heartbeat(ctx, groupClient{c}, req)
 }

@@ -17,7 +17,7 @@ import (
 // and SUBTRACT are rejected, and so are changes to broker configs.
 
 func (c *conn) handleIncrementalAlterConfigs(ctx context.Context, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	for _, resource := range req.Resources {
@@ -29,9 +29,9 @@ func (c *conn) handleIncrementalAlterConfigs(ctx context.Context, req *kmsg.Incr
 	return resp
 }
 
-// throttleConfigs lists the replication throttles. They are not supported, but deleting them must
-// succeed, because kafka-reassign-partitions.sh does so after every reassignment.
-var throttleConfigs = []string{
+// replicationThrottleConfigs lists the replication throttles. They are not supported, but deleting
+// them must succeed, because kafka-reassign-partitions.sh does so after every reassignment.
+var replicationThrottleConfigs = []string{
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second",
 	"leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 }
@@ -40,7 +40,7 @@ var throttleConfigs = []string{
 // validateOnly is set.
 func (c *conn) alterResourceConfigs(ctx context.Context, resource kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) (int16, *string) {
 	resource.Configs = slices.DeleteFunc(resource.Configs, func(s kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
-		return s.Op == kmsg.IncrementalAlterConfigOpDelete && slices.Contains(throttleConfigs, s.Name)
+		return s.Op == kmsg.IncrementalAlterConfigOpDelete && slices.Contains(replicationThrottleConfigs, s.Name)
 	})
 	switch {
 	case resource.ResourceType == kmsg.ConfigResourceTypeBroker && len(resource.Configs) == 0:
@@ -56,12 +56,12 @@ func (c *conn) alterResourceConfigs(ctx context.Context, resource kmsg.Increment
 	if err != nil {
 		return errcode.WithMessage(errcode.InvalidConfig, err.Error())
 	}
-	change = c.adaptToMetadataLevel(ctx, t.Config, change)
+	change = c.adaptConfigToMetadataLevel(ctx, t.Config, change)
 	if validateOnly {
 		next, err := t.Config.With(change)
 		return configError(cmp.Or(err, next.Validate()))
 	}
-	return configError(c.l.cfg.Client.AlterTopic(ctx, change))
+	return configError(c.listener.cfg.Client.AlterTopic(ctx, change))
 }
 
 // topicConfigChange translates config operations into the argument of Client.AlterTopic.
@@ -87,7 +87,7 @@ func topicConfigChange(current samsa.TopicConfig, configs []kmsg.IncrementalAlte
 		}
 	}
 	if resetMaxLag {
-		change.MaxCompactionLag = defaultMaxLag(cmp.Or(change.MinCompactionLag, current.MinCompactionLag))
+		change.MaxCompactionLag = defaultMaxCompactionLag(cmp.Or(change.MinCompactionLag, current.MinCompactionLag))
 	}
 	return change, nil
 }

@@ -14,5 +14,5 @@ import (
 // and rebalances as in Kafka. Package groups explains both paths.
 
 func (c *conn) handleJoinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) kmsg.Response {
-	return c.l.groups.JoinGroup(ctx, groupClient{c}, req)
+	return c.listener.groups.JoinGroup(ctx, groupClient{c}, req)
 }

@@ -12,5 +12,5 @@ import (
 // Version 3 takes a list of members, which may be identified by instance ID alone.
 
 func (c *conn) handleLeaveGroup(ctx context.Context, req *kmsg.LeaveGroupRequest) kmsg.Response {
-	return c.l.groups.LeaveGroup(ctx, groupClient{c}, req)
+	return c.listener.groups.LeaveGroup(ctx, groupClient{c}, req)
 }

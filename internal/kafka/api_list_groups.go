@@ -18,14 +18,14 @@ import (
 // type "classic". Version 4 filters by state, and version 5 by type.
 
 func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrListGroupsResponse()
-	if !c.authorized(samsa.OpDescribe, "", "") {
+	if !c.isAuthorized(samsa.OpDescribe, "", "") {
 		resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		return resp
 	}
-	names, err := c.l.router.GroupNames(ctx)
+	names, err := c.listener.router.GroupNames(ctx)
 	if err != nil {
 		resp.ErrorCode = errcode.CoordinatorNotAvailable
 		return resp
@@ -38,10 +38,10 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 		g := &all[i]
 		g.Default()
 		g.Group, g.GroupType = names[i], "classic"
-		if info, err := c.l.router.DescribeGroup(ctx, names[i]); err == nil {
-			groups.Summarize(&info, g)
+		if info, err := c.listener.router.DescribeGroup(ctx, names[i]); err == nil {
+			groups.FillListGroupsEntry(&info, g)
 		} else {
-			groups.Summarize(nil, g)
+			groups.FillListGroupsEntry(nil, g)
 		}
 	})
 	for _, g := range all {

@@ -23,7 +23,7 @@ const (
 )
 
 func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
@@ -39,7 +39,7 @@ func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsReque
 			respPart.Partition = reqPart.Partition
 			respPart.ErrorCode = partitionError(topic, reqPart.Partition, code)
 			if respPart.ErrorCode == 0 {
-				c.l.lookUpOffset(ctx, reqTopic.Topic, reqPart, respPart)
+				c.listener.lookUpOffset(ctx, reqTopic.Topic, reqPart, respPart)
 			}
 		})
 	}
@@ -52,7 +52,7 @@ func (l *Listener) lookUpOffset(ctx context.Context, topic string, reqPart *kmsg
 	if reqPart.Timestamp == latestTimestamp || reqPart.Timestamp == earliestTimestamp {
 		id, start, end, err := l.router.Bounds(ctx, topic, n)
 		if err != nil {
-			respPart.ErrorCode = errcode.Of(codeOfError(err))
+			respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
 			return
 		}
 		if respPart.Offset = int64(end); reqPart.Timestamp == earliestTimestamp {
@@ -74,7 +74,7 @@ func (l *Listener) lookUpOffset(ctx context.Context, topic string, reqPart *kmsg
 	})
 	switch {
 	case err != nil:
-		respPart.ErrorCode = errcode.Of(codeOfError(err))
+		respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
 	case result.Found:
 		respPart.Offset = int64(result.Offset)
 		respPart.Timestamp = reqPart.Timestamp
@@ -106,7 +106,7 @@ func (l *Listener) timestampAt(ctx context.Context, topic string, n partition.Pa
 	if err != nil || batch.Check() != nil {
 		return 0, false
 	}
-	for rec, err := range l.decompression.Keys(ctx, batch) {
+	for rec, err := range l.decompressionBudget.Keys(ctx, batch) {
 		if err == nil && rec.Offset == offset {
 			return rec.Timestamp, true
 		}

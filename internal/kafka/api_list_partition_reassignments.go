@@ -14,12 +14,12 @@ import (
 
 func (c *conn) handleListPartitionReassignments(ctx context.Context, req *kmsg.ListPartitionReassignmentsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
-	c.l.refreshMetadata(ctx)
+	c.listener.refreshMetadata(ctx)
 	wanted := make(map[string][]int32, len(req.Topics))
 	for _, reqTopic := range req.Topics {
 		wanted[reqTopic.Topic] = append(wanted[reqTopic.Topic], reqTopic.Partitions...)
 	}
-	for _, t := range c.l.router.View.Topics() {
+	for _, t := range c.listener.router.View.Topics() {
 		respTopic := kmsg.NewListPartitionReassignmentsResponseTopic()
 		respTopic.Topic = t.Config.Name
 		for n, st := range t.Partitions {
@@ -31,7 +31,7 @@ func (c *conn) handleListPartitionReassignments(ctx context.Context, req *kmsg.L
 			respPart.AddingReplicas, respPart.RemovingReplicas = toInt32s(st.Adding()), toInt32s(st.Removing())
 			respTopic.Partitions = append(respTopic.Partitions, respPart)
 		}
-		if len(respTopic.Partitions) > 0 && c.authorized(samsa.OpDescribe, respTopic.Topic, "") {
+		if len(respTopic.Partitions) > 0 && c.isAuthorized(samsa.OpDescribe, respTopic.Topic, "") {
 			resp.Topics = append(resp.Topics, respTopic)
 		}
 	}

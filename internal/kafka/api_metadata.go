@@ -19,20 +19,20 @@ import (
 
 func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := kmsg.NewPtrMetadataResponse()
-	nodes := c.l.onlineNodes()
+	nodes := c.listener.advertisedBrokers()
 	for _, n := range nodes {
 		b := kmsg.NewMetadataResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = int32(n.id), n.host, n.port, n.rack
 		resp.Brokers = append(resp.Brokers, b)
 	}
-	view := c.l.router.View
-	resp.ControllerID = int32(c.l.nodeFor(nodes, view.Controller()).id)
+	view := c.listener.router.View
+	resp.ControllerID = int32(c.listener.advertisedBrokerFor(nodes, view.Controller()).id)
 	cluster := view.Cluster().String()
 	resp.ClusterID = &cluster
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
-		c.l.refreshMetadata(ctx)
+		c.listener.refreshMetadata(ctx)
 		for _, t := range view.Topics() {
-			resp.Topics = append(resp.Topics, c.l.topicMetadata(nodes, t))
+			resp.Topics = append(resp.Topics, c.listener.topicMetadata(nodes, t))
 		}
 		return resp
 	}
@@ -46,15 +46,15 @@ func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) km
 		var t partition.Topic
 		var code int16
 		if reqTopic.Topic != nil {
-			t, code = c.l.topicByName(ctx, *reqTopic.Topic)
-			if code == errcode.UnknownTopicOrPartition && c.l.cfg.AutoCreate && (req.AllowAutoTopicCreation || req.Version < 4) {
+			t, code = c.listener.topicByName(ctx, *reqTopic.Topic)
+			if code == errcode.UnknownTopicOrPartition && c.listener.cfg.AutoCreate && (req.AllowAutoTopicCreation || req.Version < 4) {
 				t, code = c.autoCreateTopic(ctx, *reqTopic.Topic)
 			}
 			t.Config.Name = *reqTopic.Topic
-		} else if t, code = c.l.topicByID(ctx, reqTopic.TopicID); code != 0 {
+		} else if t, code = c.listener.topicByID(ctx, reqTopic.TopicID); code != 0 {
 			t.ID = reqTopic.TopicID
 		}
-		topic := c.l.topicMetadata(nodes, t)
+		topic := c.listener.topicMetadata(nodes, t)
 		topic.ErrorCode = code
 		resp.Topics = append(resp.Topics, topic)
 	}
@@ -63,20 +63,20 @@ func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) km
 
 // autoCreateTopic creates a missing topic that a Metadata request names.
 func (c *conn) autoCreateTopic(ctx context.Context, name string) (partition.Topic, int16) {
-	if !c.authorized(samsa.OpCreate, name, "") {
+	if !c.isAuthorized(samsa.OpCreate, name, "") {
 		return partition.Topic{}, errcode.TopicAuthorizationFailed
 	}
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
-	if err := c.l.cfg.Client.CreateTopic(ctx, newTopicConfig(name)); err != nil {
+	if err := c.listener.cfg.Client.CreateTopic(ctx, newTopicConfig(name)); err != nil {
 		return partition.Topic{}, errcode.UnknownTopicOrPartition
 	}
-	return c.l.topicByName(ctx, name)
+	return c.listener.topicByName(ctx, name)
 }
 
 // topicMetadata converts a topic for a Metadata response. It names a listener from nodes as each
 // partition's leader.
-func (l *Listener) topicMetadata(nodes []node, t partition.Topic) kmsg.MetadataResponseTopic {
+func (l *Listener) topicMetadata(nodes []advertisedBroker, t partition.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	if t.Config.Name != "" {
 		out.Topic = &t.Config.Name
@@ -87,7 +87,7 @@ func (l *Listener) topicMetadata(nodes []node, t partition.Topic) kmsg.MetadataR
 		p := &out.Partitions[i]
 		p.Default()
 		p.Partition, p.LeaderEpoch = int32(i), int32(st.Epoch)
-		p.Leader = int32(l.nodeFor(nodes, st.Leader).id) // without a leader this listener, which waits for one
+		p.Leader = int32(l.advertisedBrokerFor(nodes, st.Leader).id) // without a leader this listener, which waits for one
 		p.Replicas, p.ISR = toInt32s(st.Replicas), toInt32s(st.ISR)
 		for _, id := range st.Replicas {
 			if b, known := l.router.View.Broker(id); !known || b.Fenced {

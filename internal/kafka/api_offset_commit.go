@@ -22,17 +22,17 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	commit := offsets.CommitRequest{Group: req.Group}
-	var identity groups.CommitIdentity
+	var identity groups.CommitIdentityFunc
 	var staleCode, groupCode int16
 	switch {
-	case !c.authorized(samsa.OpJoin, "", req.Group): // checked first, because looking up a member extends its session
+	case !c.isAuthorized(samsa.OpJoin, "", req.Group): // checked first, because looking up a member extends its session
 		groupCode = errcode.GroupAuthorizationFailed
 	case groups.NameTooLong(req.Group):
 		groupCode = errcode.InvalidGroupID
 	case groups.NameTooLong(req.MemberID):
 		groupCode = errcode.UnknownMemberID
 	default:
-		identity, staleCode, groupCode = c.l.groups.Committer(ctx, req)
+		identity, staleCode, groupCode = c.listener.groups.ValidateCommitSender(ctx, req)
 	}
 	var accepted []*kmsg.OffsetCommitResponseTopicPartition // parallel to commit.Partitions
 	for i := range req.Topics {
@@ -42,7 +42,7 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 		respTopic.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(reqTopic.Partitions))
 		topic, code := partition.Topic{}, groupCode
 		if code == 0 {
-			topic, code = c.l.topicByName(ctx, reqTopic.Topic)
+			topic, code = c.listener.topicByName(ctx, reqTopic.Topic)
 		}
 		for k := range reqTopic.Partitions {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
@@ -72,16 +72,16 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 	}
 	var result offsets.CommitResponse
 	send := func() int16 {
-		return errcode.OfGroup(c.l.retryCoordinator(ctx, func() (_ partition.Code, err error) {
+		return errcode.FromSamsaGroupCode(c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
 			commit.Member, commit.MemberEpoch, commit.Sequence = identity() // each attempt needs a new sequence number
-			result, err = c.l.router.Commit(ctx, commit)
+			result, err = c.listener.router.Commit(ctx, commit)
 			return result.Code, err
 		}))
 	}
-	groupCode = c.l.groups.Commit(ctx, req, commit.Partitions, send)
+	groupCode = c.listener.groups.CommitOffsets(ctx, req, commit.Partitions, send)
 	for i, respPart := range accepted {
 		if respPart.ErrorCode = groupCode; groupCode == 0 {
-			respPart.ErrorCode = errcode.OfGroup(result.Partitions[i])
+			respPart.ErrorCode = errcode.FromSamsaGroupCode(result.Partitions[i])
 		}
 		if respPart.ErrorCode == errcode.IllegalGeneration {
 			respPart.ErrorCode = staleCode

@@ -15,14 +15,14 @@ import (
 // Deletes committed offsets of a group that has no members, and requires OpJoin on the group.
 
 func (c *conn) handleOffsetDelete(ctx context.Context, req *kmsg.OffsetDeleteRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	var commits []offsets.PartitionCommit
 	for _, reqTopic := range req.Topics {
 		respTopic := kmsg.NewOffsetDeleteResponseTopic()
 		respTopic.Topic = reqTopic.Topic
-		t, code := c.l.topicByName(ctx, reqTopic.Topic)
+		t, code := c.listener.topicByName(ctx, reqTopic.Topic)
 		for _, p := range reqTopic.Partitions {
 			respPart := kmsg.NewOffsetDeleteResponseTopicPartition()
 			respPart.Partition, respPart.ErrorCode = p.Partition, code
@@ -33,8 +33,8 @@ func (c *conn) handleOffsetDelete(ctx context.Context, req *kmsg.OffsetDeleteReq
 		}
 		resp.Topics = append(resp.Topics, respTopic)
 	}
-	if resp.ErrorCode = errcode.GroupAuthorizationFailed; c.authorized(samsa.OpJoin, "", req.Group) {
-		resp.ErrorCode, _ = adminError(c.l.router.CommitFor(ctx, req.Group, commits))
+	if resp.ErrorCode = errcode.GroupAuthorizationFailed; c.isAuthorized(samsa.OpJoin, "", req.Group) {
+		resp.ErrorCode, _ = adminError(c.listener.router.CommitFor(ctx, req.Group, commits))
 	}
 	return resp
 }

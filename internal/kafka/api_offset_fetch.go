@@ -59,7 +59,7 @@ func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchReque
 func (c *conn) fetchGroupOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.NewOffsetFetchResponseGroup()
 	resp.Group = req.Group
-	if !c.authorized(samsa.OpDescribe, "", req.Group) {
+	if !c.isAuthorized(samsa.OpDescribe, "", req.Group) {
 		resp.ErrorCode = errcode.GroupAuthorizationFailed
 		return resp
 	}
@@ -68,11 +68,11 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, req kmsg.OffsetFetchReques
 		return resp
 	}
 	var result offsets.FetchResponse
-	code := c.l.retryCoordinator(ctx, func() (_ partition.Code, err error) {
-		result, err = c.l.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember})
+	code := c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
+		result, err = c.listener.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember})
 		return result.Code, err
 	})
-	if resp.ErrorCode = errcode.OfGroup(code); resp.ErrorCode != 0 {
+	if resp.ErrorCode = errcode.FromSamsaGroupCode(code); resp.ErrorCode != 0 {
 		return resp
 	}
 	commits := make(map[partition.ID]offsets.Commit)
@@ -85,7 +85,7 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, req kmsg.OffsetFetchReques
 	}
 	if req.Topics == nil {
 		for id, partitions := range topics {
-			if t, code := c.l.topicByID(ctx, id); code == 0 {
+			if t, code := c.listener.topicByID(ctx, id); code == 0 {
 				entry := kmsg.NewOffsetFetchRequestGroupTopic()
 				entry.Topic, entry.Partitions = t.Config.Name, partitions
 				req.Topics = append(req.Topics, entry)
@@ -96,7 +96,7 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, req kmsg.OffsetFetchReques
 		entry := kmsg.NewOffsetFetchResponseGroupTopic()
 		entry.Topic = t.Topic
 		entry.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(t.Partitions))
-		topic, _ := c.l.router.View.Topic(t.Topic)
+		topic, _ := c.listener.router.View.Topic(t.Topic)
 		for i, p := range t.Partitions {
 			respPart, none := &entry.Partitions[i], ""
 			respPart.Default()

@@ -17,7 +17,7 @@ import (
 // listener finds it by searching the epochs of the committed records.
 
 func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetForLeaderEpochRequest) kmsg.Response {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
@@ -35,9 +35,9 @@ func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetF
 			if respPart.ErrorCode != 0 || reqPart.LeaderEpoch < 0 {
 				return
 			}
-			epoch, end, err := c.l.epochEndOffset(ctx, reqTopic.Topic, partition.PartitionID(reqPart.Partition), log.Epoch(reqPart.LeaderEpoch))
+			epoch, end, err := c.listener.epochEndOffset(ctx, reqTopic.Topic, partition.PartitionID(reqPart.Partition), log.Epoch(reqPart.LeaderEpoch))
 			if err != nil {
-				respPart.ErrorCode = errcode.Of(codeOfError(err))
+				respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
 				return
 			}
 			respPart.LeaderEpoch, respPart.EndOffset = int32(epoch), int64(end)
@@ -53,7 +53,7 @@ func (l *Listener) epochEndOffset(ctx context.Context, topic string, n partition
 	if err != nil {
 		return 0, 0, err
 	}
-	return searchEpochEnd(wanted, start, end, func(from log.Offset) (log.Epoch, log.Offset, error) {
+	return searchEpochEndOffset(wanted, start, end, func(from log.Offset) (log.Epoch, log.Offset, error) {
 		for rec, err := range l.router.Range(ctx, topic, n, from, end) {
 			return rec.Epoch, rec.Offset, err
 		}
@@ -61,11 +61,11 @@ func (l *Listener) epochEndOffset(ctx context.Context, topic string, n partition
 	})
 }
 
-// searchEpochEnd implements epochEndOffset for the offsets in [start, end), relying on epochs never
-// decreasing along the log. firstRecord returns the epoch and offset of the first record at or
-// after an offset, or end if there is none. The search gallops backwards from the end before it
+// searchEpochEndOffset implements epochEndOffset for the offsets in [start, end), relying on epochs
+// never decreasing along the log. firstRecord returns the epoch and offset of the first record at
+// or after an offset, or end if there is none. The search gallops backwards from the end before it
 // bisects, because most clients ask about a recent epoch.
-func searchEpochEnd(wanted log.Epoch, start, end log.Offset, firstRecord func(log.Offset) (log.Epoch, log.Offset, error)) (log.Epoch, log.Offset, error) {
+func searchEpochEndOffset(wanted log.Epoch, start, end log.Offset, firstRecord func(log.Offset) (log.Epoch, log.Offset, error)) (log.Epoch, log.Offset, error) {
 	found, next := wanted, end
 	low, high := start, end // records below low have epochs <= wanted, those from high on have later ones
 	for step := log.Offset(1); low < high; step *= 2 {

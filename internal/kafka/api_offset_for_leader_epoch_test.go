@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSearchEpochEnd(t *testing.T) {
+func TestLeaderEpochEndOffsetIsFoundInLog(t *testing.T) {
 	type record struct {
 		offset log.Offset
 		epoch  log.Epoch
@@ -39,7 +39,7 @@ func TestSearchEpochEnd(t *testing.T) {
 		{"gaps: the last", compacted, 2, 20, 7, 7, 20, 10},
 	} {
 		calls := 0
-		epoch, end, err := searchEpochEnd(tt.wanted, tt.start, tt.end, func(at log.Offset) (log.Epoch, log.Offset, error) {
+		epoch, end, err := searchEpochEndOffset(tt.wanted, tt.start, tt.end, func(at log.Offset) (log.Epoch, log.Offset, error) {
 			calls++
 			i, _ := slices.BinarySearchFunc(tt.records, at, func(r record, at log.Offset) int { return int(r.offset - at) })
 			if i == len(tt.records) {

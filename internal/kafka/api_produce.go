@@ -32,15 +32,15 @@ const (
 	maxProduceTimeout = 30 * time.Second
 )
 
-// Attribute bits of a record batch. attrControl marks a batch that holds a transaction marker.
+// Attribute bits of a record batch. batchAttrControl marks a batch that holds a transaction marker.
 const (
-	attrTransactional = 1 << 4
-	attrControl       = 1 << 5
+	batchAttrTransactional = 1 << 4
+	batchAttrControl       = 1 << 5
 )
 
 func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg.Response {
-	ctx = c.deadline.start(ctx, min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, minProduceTimeout), maxProduceTimeout))
-	defer c.deadline.stop()
+	ctx = c.requestDeadline.start(ctx, min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, minProduceTimeout), maxProduceTimeout))
+	defer c.requestDeadline.stop()
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	var writes []partitionWrite
@@ -69,7 +69,7 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 	if len(writes) == 1 { // the common case needs no goroutines and no closure
 		c.producePartition(ctx, req, writes[0])
 	} else {
-		forEachLimited(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
+		forEachWithWorkers(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
 	}
 	if req.Acks == 0 {
 		return nil // the client would mistake a response for that of its next request
@@ -96,9 +96,9 @@ func (c *conn) producePartition(ctx context.Context, req *kmsg.ProduceRequest, w
 		ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
 		Epoch: log.NoEpoch, Acks: acksByValue[req.Acks], TimeoutMs: req.TimeoutMillis,
 	}
-	result := c.l.appendWithRetry(ctx, appendReq, batch)
+	result := c.listener.appendWithRetry(ctx, appendReq, batch)
 	if result.Code != partition.OK {
-		respPart.ErrorCode = errcode.Of(result.Code)
+		respPart.ErrorCode = errcode.FromSamsaCode(result.Code)
 		if text := result.Code.Error(); respPart.ErrorCode != 0 {
 			respPart.ErrorMessage = &text
 		}
@@ -110,10 +110,10 @@ func (c *conn) producePartition(ctx context.Context, req *kmsg.ProduceRequest, w
 		}
 	} else {
 		respPart.BaseOffset = int64(result.First)
-		c.checkKeyPartitions(ctx, *topic, appendReq.ID.Partition, batch)
+		c.warnIfKeysMispartitioned(ctx, *topic, appendReq.ID.Partition, batch)
 	}
 	if result.Code == partition.UnknownProducer { // the Java client recovers only if it learns the log start offset
-		if _, start, _, err := c.l.router.Bounds(ctx, topic.Config.Name, appendReq.ID.Partition); err == nil {
+		if _, start, _, err := c.listener.router.Bounds(ctx, topic.Config.Name, appendReq.ID.Partition); err == nil {
 			respPart.LogStartOffset = int64(start)
 		}
 	}
@@ -135,7 +135,7 @@ func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, 
 		return reject(errcode.UnsupportedForMessageFormat, "record format 2 is needed: use a client for Kafka 0.11 or later")
 	}
 	batch := log.Batch(records) // the leader validates the rest
-	if req.TransactionID != nil || batch.Attributes()&(attrTransactional|attrControl) != 0 {
+	if req.TransactionID != nil || batch.Attributes()&(batchAttrTransactional|batchAttrControl) != 0 {
 		return reject(errcode.InvalidRequest, msgNoTransactions)
 	}
 	return batch, 0, nil

@@ -12,7 +12,7 @@ import (
 // oversized when read as a newer version.
 func TestOldProduceVersionIsRejected(t *testing.T) {
 	h := requestHeader{key: int16(kmsg.Produce), version: 2, body: []byte{0, 1, 0, 0, 0, 100, 0x7f, 0xff, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff, 0x7f, 0xff}}
-	_, err := h.decodeCost()
+	_, err := h.estimateDecodeMemory()
 	require.NoError(t, err)
 	_, err = h.decodeBody()
 	require.ErrorContains(t, err, "Produce of version 2")
@@ -27,7 +27,7 @@ func TestOldAndMissingTimestampsAreKept(t *testing.T) {
 			{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}},
 		}})
 		require.Zero(t, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
-		stored, ok := c.l.timestampAt(t.Context(), "a", 0, log.Offset(offset))
+		stored, ok := c.listener.timestampAt(t.Context(), "a", 0, log.Offset(offset))
 		require.True(t, ok)
 		require.Equal(t, timestamp, stored)
 	}

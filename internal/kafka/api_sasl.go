@@ -21,7 +21,7 @@ import (
 
 func (c *conn) handleSASLHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	resp := kmsg.NewPtrSASLHandshakeResponse()
-	resp.SupportedMechanisms = c.l.saslMechanisms()
+	resp.SupportedMechanisms = c.listener.saslMechanisms()
 	c.auth.mechanism, c.auth.scram, c.auth.tokenErr = req.Mechanism, nil, nil
 	if !slices.Contains(resp.SupportedMechanisms, req.Mechanism) {
 		resp.ErrorCode = errcode.UnsupportedSASLMechanism
@@ -51,7 +51,7 @@ func (c *conn) handleSASLAuthenticate(ctx context.Context, req *kmsg.SASLAuthent
 	}
 	resp.SASLAuthBytes = []byte(reply)
 	if user != "" {
-		c.auth.authenticated, c.auth.expires, c.peer.Name = true, id.Expires, user
+		c.auth.authenticated, c.auth.expiresAt, c.peer.Name = true, id.Expires, user
 		if !id.Expires.IsZero() { // KIP-368: the client reauthenticates within this time
 			resp.SessionLifetimeMillis = max(time.Until(id.Expires).Milliseconds(), 1)
 		}
@@ -65,27 +65,27 @@ func (c *conn) saslStep(ctx context.Context, msg string) (reply string, id sasl.
 	switch s := c.auth.scram; {
 	case c.auth.mechanism == "":
 		return "", id, errors.New("the client has chosen no SASL mechanism")
-	case c.auth.mechanism == sasl.Plain:
+	case c.auth.mechanism == sasl.MechanismPlain:
 		c.auth.mechanism = ""
-		id.User, err = c.l.verifyPlain(ctx, msg)
+		id.User, err = c.listener.verifyPlain(ctx, msg)
 		return "", id, err
 	case c.auth.tokenErr != nil:
 		c.auth.mechanism = ""
 		return "", id, fmt.Errorf("invalid_token: %w", c.auth.tokenErr) // the wording of Kafka's brokers
-	case c.auth.mechanism == sasl.OAuthBearer:
-		if id, c.auth.tokenErr = sasl.VerifyBearer(ctx, msg, c.l.cfg.VerifyToken); c.auth.tokenErr == nil {
+	case c.auth.mechanism == sasl.MechanismOAuthBearer:
+		if id, c.auth.tokenErr = sasl.VerifyBearer(ctx, msg, c.listener.cfg.VerifyToken); c.auth.tokenErr == nil {
 			c.auth.mechanism = ""
 			return "", id, nil
 		}
 		return sasl.InvalidTokenChallenge, sasl.Identity{}, nil
 	case s != nil:
 		c.auth.mechanism, c.auth.scram = "", nil
-		reply, err = s.Final(msg)
+		reply, err = s.HandleClientFinal(msg)
 		id.User = s.User()
 		return reply, id, err
 	}
-	c.auth.scram = sasl.NewSCRAM(c.auth.mechanism, c.l.cfg.Secrets)
-	reply, err = c.auth.scram.First(msg)
+	c.auth.scram = sasl.NewSCRAMExchange(c.auth.mechanism, c.listener.cfg.Secrets)
+	reply, err = c.auth.scram.HandleClientFirst(msg)
 	return reply, id, err
 }
 

@@ -13,5 +13,5 @@ import (
 // request carries all assignments and the other members wait for it.
 
 func (c *conn) handleSyncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) kmsg.Response {
-	return c.l.groups.SyncGroup(ctx, groupClient{c}, req)
+	return c.listener.groups.SyncGroup(ctx, groupClient{c}, req)
 }

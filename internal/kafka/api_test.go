@@ -14,8 +14,8 @@ func encodeRequest(req kmsg.Request) []byte {
 	return b[4:]
 }
 
-func TestEverySupportedVersionDecodes(t *testing.T) {
-	for _, a := range apis {
+func TestEverySupportedRequestVersionDecodes(t *testing.T) {
+	for _, a := range supportedAPIs {
 		for v := a.minVersion; v <= a.maxVersion; v++ {
 			req := kmsg.RequestForKey(a.key)
 			require.LessOrEqual(t, v, req.MaxVersion())
@@ -31,8 +31,8 @@ func TestEverySupportedVersionDecodes(t *testing.T) {
 			require.NoError(t, err, "%s of version %d", kmsg.NameForKey(a.key), v)
 			require.Equal(t, v, got.GetVersion())
 		}
-		require.False(t, isSupported(a.key, a.minVersion-1))
-		require.False(t, isSupported(a.key, a.maxVersion+1))
+		require.False(t, isVersionSupported(a.key, a.minVersion-1))
+		require.False(t, isVersionSupported(a.key, a.maxVersion+1))
 	}
 }
 
@@ -42,8 +42,8 @@ func TestNewerAPIVersionsRequestGetsVersion0Response(t *testing.T) {
 	require.NoError(t, err)
 	req, err := h.decodeBody()
 	require.NoError(t, err)
-	c := &conn{l: &Listener{advertisedAPIs: advertisedAPIs(false)}}
-	got := c.handle(t.Context(), req).(*kmsg.ApiVersionsResponse)
+	c := &conn{listener: &Listener{advertisedAPIs: advertisedAPIs(false)}}
+	got := c.dispatchRequest(t.Context(), req).(*kmsg.ApiVersionsResponse)
 	require.Equal(t, errcode.UnsupportedVersion, got.ErrorCode)
 	require.Zero(t, got.Version)
 	require.Greater(t, len(got.ApiKeys), 20)
@@ -51,7 +51,7 @@ func TestNewerAPIVersionsRequestGetsVersion0Response(t *testing.T) {
 
 // Decoding must return a supported request or an error for any input.
 func FuzzRequest(f *testing.F) {
-	for _, a := range apis {
+	for _, a := range supportedAPIs {
 		req := kmsg.RequestForKey(a.key)
 		req.SetVersion(a.maxVersion)
 		f.Add(encodeRequest(req))
@@ -68,7 +68,7 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if h.key != int16(kmsg.ApiVersions) && !isSupported(h.key, req.GetVersion()) {
+		if h.key != int16(kmsg.ApiVersions) && !isVersionSupported(h.key, req.GetVersion()) {
 			t.Errorf("request %d of version %d was read", h.key, h.version)
 		}
 		req.AppendTo(nil)

@@ -19,10 +19,10 @@ const msgNoCredentialStore = "the program that runs the listener keeps the passw
 func (c *conn) handleDescribeUserSCRAMCredentials(_ context.Context, req *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
 	switch {
-	case !c.authorized(samsa.OpOperate, "", ""):
+	case !c.isAuthorized(samsa.OpOperate, "", ""):
 		resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		return resp
-	case c.l.cfg.Secrets != nil:
+	case c.listener.cfg.Secrets != nil:
 		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, msgNoCredentialStore)
 		return resp
 	}
@@ -44,10 +44,10 @@ func (c *conn) handleAlterUserSCRAMCredentials(_ context.Context, req *kmsg.Alte
 		users = append(users, change.Name)
 	}
 	code, text := errcode.ClusterAuthorizationFailed, (*string)(nil)
-	if c.authorized(samsa.OpOperate, "", "") {
+	if c.isAuthorized(samsa.OpOperate, "", "") {
 		code, text = errcode.WithMessage(errcode.InvalidRequest, msgNoCredentialStore)
 	}
-	users = distinctBy(users, identityKey)
+	users = distinctBy(users, stringAsKey)
 	resp.Results = make([]kmsg.AlterUserSCRAMCredentialsResponseResult, len(users))
 	for i, name := range users {
 		resp.Results[i].User, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = name, code, text

@@ -19,7 +19,7 @@ const maxAPIVersionsVersion = 3
 
 func (c *conn) handleAPIVersions(_ context.Context, req *kmsg.ApiVersionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
-	resp.ApiKeys = slices.Clone(c.l.advertisedAPIs)
+	resp.ApiKeys = slices.Clone(c.listener.advertisedAPIs)
 	if req.Version > maxAPIVersionsVersion {
 		resp.ErrorCode = errcode.UnsupportedVersion
 		req.Version = 0 // selects the version of the response; every client can read version 0

@@ -17,9 +17,9 @@ import (
 type authState struct {
 	authenticated bool
 	mechanism     string
-	scram         *sasl.SCRAM // nil unless a SCRAM exchange is in progress
-	tokenErr      error       // why the token was rejected; see sasl.InvalidTokenChallenge
-	expires       time.Time   // when the client must have reauthenticated; zero if never
+	scram         *sasl.SCRAMExchange // nil unless a SCRAM exchange is in progress
+	tokenErr      error               // why the token was rejected; see sasl.InvalidTokenChallenge
+	expiresAt     time.Time           // when the client must have reauthenticated; zero if never
 }
 
 var (
@@ -32,21 +32,21 @@ var (
 func (l *Listener) saslMechanisms() []string {
 	var all []string
 	if l.cfg.Secrets != nil {
-		all = append(all, sasl.SCRAMSHA256, sasl.SCRAMSHA512)
+		all = append(all, sasl.MechanismSCRAMSHA256, sasl.MechanismSCRAMSHA512)
 	}
 	if l.cfg.TLS != nil && (l.cfg.Secrets != nil || l.cfg.Authenticate != nil) {
-		all = append(all, sasl.Plain)
+		all = append(all, sasl.MechanismPlain)
 	}
 	if l.cfg.VerifyToken != nil { // configure has checked for TLS or Config.Plain
-		all = append(all, sasl.OAuthBearer)
+		all = append(all, sasl.MechanismOAuthBearer)
 	}
 	return all
 }
 
-// checkRequest returns an error if the client must authenticate, or reauthenticate, before it sends
-// a request with that API key.
-func (s *authState) checkRequest(key int16) error {
-	expired := !s.expires.IsZero() && !time.Now().Before(s.expires)
+// checkRequestAllowed returns an error if the client must authenticate, or reauthenticate, before
+// it sends a request with that API key.
+func (s *authState) checkRequestAllowed(key int16) error {
+	expired := !s.expiresAt.IsZero() && !time.Now().Before(s.expiresAt)
 	switch {
 	case s.authenticated && !expired, slices.Contains([]kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate}, kmsg.Key(key)):
 		return nil
@@ -56,15 +56,15 @@ func (s *authState) checkRequest(key int16) error {
 	return errNotAuthenticated
 }
 
-// authorized reports whether the client may perform op. Permission to read a topic or to join a
+// isAuthorized reports whether the client may perform op. Permission to read a topic or to join a
 // group implies permission to describe it.
-func (c *conn) authorized(op samsa.Operation, topic, group string) bool {
+func (c *conn) isAuthorized(op samsa.Operation, topic, group string) bool {
 	permits := func(op samsa.Operation) bool {
 		switch {
-		case c.l.cfg.Authorize != nil:
-			return c.l.cfg.Authorize(samsa.Request{Peer: c.peer, Operation: op, Topic: topic, Group: group}) == nil
-		case c.l.backend.Authorize != nil:
-			return c.l.backend.Authorize(c.peer, string(op), topic, group) == nil
+		case c.listener.cfg.Authorize != nil:
+			return c.listener.cfg.Authorize(samsa.Request{Peer: c.peer, Operation: op, Topic: topic, Group: group}) == nil
+		case c.listener.clientInternals.Authorize != nil:
+			return c.listener.clientInternals.Authorize(c.peer, string(op), topic, group) == nil
 		}
 		return true
 	}

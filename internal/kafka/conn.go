@@ -23,33 +23,33 @@ import (
 )
 
 const (
-	idleTimeout     = 10 * time.Minute // a connection without requests is closed after this, as in Kafka
-	authTimeout     = 10 * time.Second // for the TLS handshake and SASL together
-	maxReusedBuffer = 4 << 10          // a larger response buffer is not kept
+	idleTimeout          = 10 * time.Minute // a connection without requests is closed after this, as in Kafka
+	authTimeout          = 10 * time.Second // for the TLS handshake and SASL together
+	maxReusedBufferBytes = 4 << 10          // a larger response buffer is not kept
 )
 
 // A conn is one client connection. Like a Kafka broker, it handles one request at a time, because
 // producers rely on the order.
 type conn struct {
-	l           *Listener
-	socket      net.Conn
-	reader      *bufio.Reader
-	readTimeout time.Duration // applies to each read once the client has authenticated
-	peer        transport.Peer
-	auth        authState
-	closeErr    error  // if set, the connection is closed after the current response
-	clientID    string // from the header of the latest request
-	keysMu      sync.Mutex
-	keysChecked map[partition.UUID]int // records sampled by checkKeyPartitions, by topic; guarded by keysMu
-	session     *fetchSession          // nil if the client has no fetch session
-	deadline    reusableDeadline       // times out the current request
-	writeBuf    []byte                 // reused for responses of up to maxReusedBuffer bytes
-	reservation reservation            // memory of the current request and its response
-	certExpiry  time.Time              // zero if the client has no verified certificate
+	listener           *Listener
+	socket             net.Conn
+	reader             *bufio.Reader
+	readTimeout        time.Duration // applies to each read once the client has authenticated
+	peer               transport.Peer
+	auth               authState
+	closeErr           error  // if set, the connection is closed after the current response
+	clientID           string // from the header of the latest request
+	keySamplesMu       sync.Mutex
+	sampledKeysByTopic map[partition.UUID]int // records sampled by warnIfKeysMispartitioned, by topic; guarded by keySamplesMu
+	fetchSession       *fetchSession          // nil if the client has no fetch session
+	requestDeadline    reusableDeadline       // times out the current request
+	writeBuf           []byte                 // reused for responses of up to maxReusedBufferBytes bytes
+	requestMemory      memoryReservation      // memory of the current request and its response
+	certExpiry         time.Time              // zero if the client has no verified certificate
 }
 
 func newConn(l *Listener, socket net.Conn) *conn {
-	c := &conn{l: l, socket: socket, peer: transport.Peer{Remote: socket.RemoteAddr().String()}}
+	c := &conn{listener: l, socket: socket, peer: transport.Peer{Remote: socket.RemoteAddr().String()}}
 	c.auth.authenticated = l.cfg.Authenticate == nil && l.cfg.Secrets == nil && l.cfg.VerifyToken == nil
 	return c
 }
@@ -65,9 +65,9 @@ func (c *conn) run(ctx context.Context) {
 			c.log(slog.LevelError, "request failed", "error", fmt.Sprint(p), "stack", string(debug.Stack()))
 		}
 		_ = c.socket.Close()
-		c.closeSession()
+		c.closeFetchSession()
 	}()
-	err := c.setUp(ctx)
+	err := c.initDeadlineAndTLS(ctx)
 	for err == nil {
 		err = c.serveRequest(ctx)
 	}
@@ -79,15 +79,15 @@ func (c *conn) run(ctx context.Context) {
 // log logs a message with the client's address, client ID and user name.
 func (c *conn) log(level slog.Level, event string, args ...any) {
 	args = append(args, "remote", c.peer.Remote, "client", c.clientID, "user", c.peer.Name)
-	c.l.cfg.Logger.Log(context.Background(), level, event, args...)
+	c.listener.cfg.Logger.Log(context.Background(), level, event, args...)
 }
 
-// setUp starts the authentication deadline, performs the TLS handshake if TLS is configured, and
-// records the identity in the client's certificate.
-func (c *conn) setUp(ctx context.Context) error {
+// initDeadlineAndTLS starts the authentication deadline, performs the TLS handshake if TLS is
+// configured, and records the identity in the client's certificate.
+func (c *conn) initDeadlineAndTLS(ctx context.Context) error {
 	_ = c.socket.SetDeadline(time.Now().Add(authTimeout))
-	if c.l.cfg.TLS != nil {
-		tlsConn := tls.Server(c.socket, c.l.cfg.TLS)
+	if c.listener.cfg.TLS != nil {
+		tlsConn := tls.Server(c.socket, c.listener.cfg.TLS)
 		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			return fmt.Errorf("TLS: %w", err)
 		}
@@ -103,7 +103,8 @@ func (c *conn) setUp(ctx context.Context) error {
 }
 
 // Read reads from the socket. After authentication each read gets a fresh deadline, so a client may
-// be slow as long as it makes progress. Before that, the single deadline from setUp applies.
+// be slow as long as it makes progress. Before that, the single deadline from initDeadlineAndTLS
+// applies.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.auth.authenticated {
 		_ = c.socket.SetReadDeadline(time.Now().Add(c.readTimeout))
@@ -114,13 +115,13 @@ func (c *conn) Read(b []byte) (int, error) {
 // serveRequest reads and handles one request, and writes the response. It returns io.EOF if the
 // client has disconnected.
 func (c *conn) serveRequest(ctx context.Context) error {
-	defer c.l.memory.resize(&c.reservation, 0)
+	defer c.listener.memory.resizeReservation(&c.requestMemory, 0)
 	c.readTimeout = idleTimeout
 	var size [4]byte
 	if _, err := io.ReadFull(c.reader, size[:]); err != nil {
 		return eofIfDisconnected(err)
 	}
-	c.readTimeout = stallTimeout
+	c.readTimeout = stalledRequestTimeout
 	req, correlationID, err := c.readRequest(ctx, size)
 	if err != nil {
 		return err
@@ -128,7 +129,7 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if !c.certExpiry.IsZero() && time.Now().After(c.certExpiry) {
 		return fmt.Errorf("the client's certificate expired at %s; it must connect again with a new one", c.certExpiry.Format(time.RFC3339))
 	}
-	resp := c.handle(ctx, req)
+	resp := c.dispatchRequest(ctx, req)
 	if resp == nil {
 		return ctx.Err() // Produce with acks=0 has no response
 	}
@@ -160,7 +161,7 @@ func (c *conn) readRequest(ctx context.Context, size [4]byte) (kmsg.Request, [4]
 	if n < minHeaderSize || n > limit {
 		return nil, [4]byte{}, fmt.Errorf("request of %d bytes; %d to %d are served: is this a client of Kafka, and does it use TLS as Config.TLS says?", n, minHeaderSize, limit)
 	}
-	body, err := c.l.memory.readRequest(ctx, &c.reservation, c.reader, n)
+	body, err := c.listener.memory.readRequest(ctx, &c.requestMemory, c.reader, n)
 	if err != nil {
 		return nil, [4]byte{}, err
 	}
@@ -169,22 +170,22 @@ func (c *conn) readRequest(ctx context.Context, size [4]byte) (kmsg.Request, [4]
 		return nil, [4]byte{}, err
 	}
 	c.clientID = h.clientID
-	if err := c.auth.checkRequest(h.key); err != nil {
+	if err := c.auth.checkRequestAllowed(h.key); err != nil {
 		return nil, h.correlationID, err
 	}
 	if h.key != int16(kmsg.Produce) && n > maxRequestBytes {
 		return nil, h.correlationID, fmt.Errorf("request %s of %d bytes; the limit is %d", kmsg.NameForKey(h.key), n, maxRequestBytes)
 	}
-	cost, err := h.decodeCost()
+	cost, err := h.estimateDecodeMemory()
 	if err == nil {
-		err = c.l.memory.reserve(ctx, &c.reservation, memoryClaim{bytes: cost})
+		err = c.listener.memory.reserve(ctx, &c.requestMemory, memoryClaim{bytes: cost})
 	}
 	if err != nil {
 		return nil, h.correlationID, fmt.Errorf("request %s of %d bytes: %w", kmsg.NameForKey(h.key), n, err)
 	}
 	req, err := h.decodeBody()
 	if f, ok := req.(*kmsg.FetchRequest); ok && err == nil { // a fetch may wait, so release the overestimate
-		c.l.memory.resize(&c.reservation, n+min(cost, fetchCost(f)))
+		c.listener.memory.resizeReservation(&c.requestMemory, n+min(cost, estimateFetchMemory(f)))
 	}
 	return req, h.correlationID, err
 }
@@ -196,15 +197,15 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response) error {
 		b = append(b, 0) // no tagged fields in the header
 	}
 	b = resp.AppendTo(b)
-	if binary.BigEndian.PutUint32(b, uint32(len(b)-4)); cap(b) <= maxReusedBuffer {
+	if binary.BigEndian.PutUint32(b, uint32(len(b)-4)); cap(b) <= maxReusedBufferBytes {
 		c.writeBuf = b
 	}
-	if n := min(len(b), maxResponseCharge); n > c.reservation.bytes { // charge the buffer, as the client may read slowly
-		c.l.memory.resize(&c.reservation, n)
+	if n := min(len(b), maxResponseReservationBytes); n > c.requestMemory.bytes { // charge the buffer, as the client may read slowly
+		c.listener.memory.resizeReservation(&c.requestMemory, n)
 	}
 	for len(b) > 0 { // a deadline per chunk tolerates a slow reader but not a stalled one
 		chunk := b[:min(len(b), 1<<20)]
-		_ = c.socket.SetWriteDeadline(time.Now().Add(stallTimeout))
+		_ = c.socket.SetWriteDeadline(time.Now().Add(stalledRequestTimeout))
 		if _, err := c.socket.Write(chunk); err != nil {
 			return fmt.Errorf("answer not sent: %w", eofIfDisconnected(err))
 		}
@@ -213,10 +214,10 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response) error {
 	return nil
 }
 
-// handle passes a decoded request to its handler, and prepares the response for encoding. It
+// dispatchRequest passes a decoded request to its handler, and prepares the response for encoding. It
 // returns nil if the client expects no response.
-func (c *conn) handle(ctx context.Context, req kmsg.Request) kmsg.Response {
-	resp := findAPI(req.Key()).handle(c, ctx, req)
+func (c *conn) dispatchRequest(ctx context.Context, req kmsg.Request) kmsg.Response {
+	resp := findAPIHandler(req.Key()).handle(c, ctx, req)
 	if resp == nil {
 		return nil
 	}
@@ -261,8 +262,8 @@ type groupClient struct{ c *conn }
 
 func (g groupClient) ID() string     { return g.c.clientID }
 func (g groupClient) Host() string   { return g.c.peer.Remote }
-func (g groupClient) ReleaseMemory() { g.c.l.memory.resize(&g.c.reservation, 0) }
+func (g groupClient) ReleaseMemory() { g.c.listener.memory.resizeReservation(&g.c.requestMemory, 0) }
 
 func (g groupClient) Authorized(op samsa.Operation, topic, groupID string) bool {
-	return g.c.authorized(op, topic, groupID)
+	return g.c.isAuthorized(op, topic, groupID)
 }

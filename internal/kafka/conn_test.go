@@ -33,7 +33,7 @@ func newTestConn(t *testing.T, cfg Config) *conn {
 	l, err := Listen(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
-	return &conn{l: l}
+	return &conn{listener: l}
 }
 
 func TestConnectionEndsWhenClientCertificateExpires(t *testing.T) {
@@ -59,14 +59,14 @@ func TestConnectionEndsWhenClientCertificateExpires(t *testing.T) {
 		for _, want := range []error{nil, io.EOF} {
 			_, err = client.Write(kmsg.NewRequestFormatter().AppendRequest(nil, new(kmsg.ApiVersionsRequest), 1))
 			require.NoError(t, err)
-			_, err = client.Read(make([]byte, maxReusedBuffer))
+			_, err = client.Read(make([]byte, maxReusedBufferBytes))
 			require.Equal(t, want, err)
 			time.Sleep(2 * time.Minute)
 		}
 	})
 }
 
-func TestReplaceNilSlicesReachesNestedSlices(t *testing.T) {
+func TestNestedNilSlicesInResponseBecomeEmpty(t *testing.T) {
 	a := kmsg.NewPtrMetadataResponse()
 	a.Topics = make([]kmsg.MetadataResponseTopic, 1)
 	a.Topics[0].Partitions = make([]kmsg.MetadataResponseTopicPartition, 1)

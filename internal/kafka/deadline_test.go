@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReusableDeadlineKeepsContextUntilItExpires(t *testing.T) {
+func TestRequestContextIsReusedUntilTimeoutExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l reusableDeadline
 		parent, cancel := context.WithCancel(t.Context())

@@ -13,10 +13,10 @@ import (
 // transaction marker at the last offset instead: clients skip the marker, their position reaches
 // the high watermark, and their lag becomes 0.
 
-// clientSkipsMarkers reports whether the client hides transaction markers from its application.
-// kafka-go's Reader would deliver one as a record. It is the only tested client that fetches with
-// version 10 and no session.
-func clientSkipsMarkers(req *kmsg.FetchRequest) bool {
+// clientSkipsTransactionMarkers reports whether the client hides transaction markers from its
+// application. kafka-go's Reader would deliver one as a record. It is the only tested client that
+// fetches with version 10 and no session.
+func clientSkipsTransactionMarkers(req *kmsg.FetchRequest) bool {
 	return req.Version != 10 || req.SessionEpoch != sessionlessEpoch
 }
 
@@ -33,7 +33,7 @@ func dropEmptyBatches(data []byte, highWatermark log.Offset, addMarker bool) (ou
 		if next = b.Next(); b.Count() == 0 {
 			out, done = append(out, data[done:pos]...), pos+len(b)
 			if addMarker && next >= highWatermark {
-				out = append(out, commitMarker(b)...)
+				out = append(out, newCommitMarkerBatch(b)...)
 			}
 		}
 		pos += len(b)
@@ -44,8 +44,8 @@ func dropEmptyBatches(data []byte, highWatermark log.Offset, addMarker bool) (ou
 	return append(out, data[done:]...), next
 }
 
-// commitMarker returns a commit marker without a producer ID, at the last offset of b.
-func commitMarker(b log.Batch) log.Batch {
+// newCommitMarkerBatch returns a commit marker without a producer ID, at the last offset of b.
+func newCommitMarkerBatch(b log.Batch) log.Batch {
 	const crcPos, attributesPos = 17, 21 // byte offsets in the batch header
 	key := []byte{0, 0, 0, 1}            // version 0, commit
 	value := make([]byte, 6)             // version 0, coordinator epoch 0
@@ -53,7 +53,7 @@ func commitMarker(b log.Batch) log.Batch {
 	builder.Append(b.MaxTimestamp(), key, value, nil)
 	m := builder.Build()
 	m.Place(b.Last(), b.Epoch())
-	binary.BigEndian.PutUint16(m[attributesPos:], attrTransactional|attrControl)
+	binary.BigEndian.PutUint16(m[attributesPos:], batchAttrTransactional|batchAttrControl)
 	binary.BigEndian.PutUint32(m[crcPos:], crc32.Checksum(m[attributesPos:], crc32.MakeTable(crc32.Castagnoli)))
 	return m
 }

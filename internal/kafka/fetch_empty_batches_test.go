@@ -20,7 +20,7 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 				req := &kmsg.FetchRequest{Version: 11, MaxBytes: maxBytes, SessionEpoch: epoch}
 				got := []int64{}
 				for at := start; at < compacttest.End; {
-					data := fetchCompacted(t, c, req, at)
+					data := fetchCompactedTopic(t, c, req, at)
 					require.NotEmpty(t, data, "offset %d", at)
 					for len(data) > 0 {
 						b, rest, err := log.SplitBatch(data)
@@ -29,7 +29,7 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 						require.Positive(t, b.Count())
 						for rec, err := range b.Records() {
 							require.NoError(t, err)
-							if b.Attributes()&attrControl != 0 {
+							if b.Attributes()&batchAttrControl != 0 {
 								require.EqualValues(t, compacttest.End-1, rec.Offset)
 							} else if int64(rec.Offset) >= at {
 								got = append(got, int64(rec.Offset))
@@ -43,11 +43,12 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 		}
 	}
 	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: sessionlessEpoch}
-	require.Empty(t, fetchCompacted(t, c, kafkaGo, compacttest.End-2), "this client would deliver the marker")
+	require.Empty(t, fetchCompactedTopic(t, c, kafkaGo, compacttest.End-2), "this client would deliver the marker")
 }
 
-// fetchCompacted fetches the compacted topic from an offset, and advances the session epoch in req.
-func fetchCompacted(t *testing.T, c *conn, req *kmsg.FetchRequest, offset int64) []byte {
+// fetchCompactedTopic fetches the compacted topic from an offset, and advances the session epoch in
+// req.
+func fetchCompactedTopic(t *testing.T, c *conn, req *kmsg.FetchRequest, offset int64) []byte {
 	t.Helper()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: compacttest.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
 		{FetchOffset: offset, PartitionMaxBytes: req.MaxBytes},

@@ -21,9 +21,9 @@ import (
 // A session belongs to one connection. A client that reconnects gets FETCH_SESSION_ID_NOT_FOUND and
 // opens a new one.
 
-// revalidateInterval is how often a session rechecks the client's permissions and its partitions'
-// leaders if the metadata has not changed.
-const revalidateInterval = time.Second
+// sessionRevalidationInterval is how often a session rechecks the client's permissions and its
+// partitions' leaders if the metadata has not changed.
+const sessionRevalidationInterval = time.Second
 
 // Special session epochs: a fetch without a session, and one that opens a session.
 const (
@@ -33,22 +33,22 @@ const (
 
 // A fetchSession holds the partitions that a client reads and its offsets in them.
 type fetchSession struct {
-	mu           sync.Mutex // held while a request is served, because another connection may evict the session
-	id           int32
-	epoch        int32 // epoch expected in the next request
-	usesTopicIDs bool  // the client identifies topics by ID (version 13 and later)
-	slot         *sessionSlot
-	topics       map[string]*sessionTopic         // by topicKey; nil once the session is released
-	topicsByID   map[partition.UUID]*sessionTopic // the readable topics
-	size         int                              // number of partitions
+	mu             sync.Mutex // held while a request is served, because another connection may evict the session
+	id             int32
+	epoch          int32 // epoch expected in the next request
+	usesTopicIDs   bool  // the client identifies topics by ID (version 13 and later)
+	cacheEntry     *sessionCacheEntry
+	topics         map[string]*sessionTopic         // by topicKey; nil once the session is released
+	topicsByID     map[partition.UUID]*sessionTopic // the readable topics
+	partitionCount int                              // number of partitions
 
-	leaders      map[partition.BrokerID]*leaderSession
-	queued       []*sessionPartition // partitions waiting to be attached to a leader session
-	results      []*sessionPartition // partitions in the current or latest response
-	viewChanged  <-chan struct{}     // identifies the metadata that revalidate last saw
-	revalidateAt time.Time
-	declined     bool // a leader declined to open a session, so this one ends too
-	skippedEmpty bool // in the latest round, some partition returned only empty batches
+	leaderSessions        map[partition.BrokerID]*leaderFetchSession
+	queuedPartitions      []*sessionPartition // partitions waiting to be attached to a leader session
+	responsePartitions    []*sessionPartition // partitions in the current or latest response
+	metadataChanged       <-chan struct{}     // identifies the metadata that revalidateTopicsAndLeaders last saw
+	revalidateAt          time.Time
+	leaderDeclinedSession bool // a leader declined to open a session, so this one ends too
+	skippedEmptyBatches   bool // in the latest read from the leaders, a partition returned only empty batches
 }
 
 // A sessionTopic is one topic of a fetch session.
@@ -56,22 +56,22 @@ type sessionTopic struct {
 	name       string
 	id         partition.UUID
 	topic      partition.Topic
-	code       int16 // Kafka error code; 0 if the topic exists and the client may read it
+	errorCode  int16 // Kafka error code; 0 if the topic exists and the client may read it
 	partitions map[int32]*sessionPartition
 }
 
 // A sessionPartition is one partition of a fetch session.
 type sessionPartition struct {
-	topic     *sessionTopic
-	index     int32
-	read      partition.ReadPartition
-	leader    *leaderSession // the session that awaits its records, or nil
-	queued    bool           // it is in fetchSession.queued
-	forgotten bool           // the client has removed it from the session
+	topic           *sessionTopic
+	index           int32
+	readRequest     partition.ReadPartition
+	leaderSession   *leaderFetchSession // the session that awaits its records, or nil
+	queuedForLeader bool                // it is in fetchSession.queuedPartitions
+	removedByClient bool                // the client has removed it from the session
 
-	code    int16 // this and the fields below hold the result for the next response
-	result  partition.ReadAnswer
-	records []byte
+	errorCode int16 // this and the fields below hold the result for the next response
+	result    partition.ReadAnswer
+	records   []byte
 }
 
 // topicKey returns the topic's name or ID, whichever the client uses.
@@ -90,15 +90,15 @@ func nextSessionEpoch(n int32) int32 {
 	return n + 1
 }
 
-// sessionFor returns the session that an incremental fetch continues, or an error code. For a full
-// fetch it returns nil, and closes the connection's previous session.
-func (c *conn) sessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
-	s := c.session
+// fetchSessionFor returns the session that an incremental fetch continues, or an error code. For a
+// full fetch it returns nil, and closes the connection's previous session.
+func (c *conn) fetchSessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
+	s := c.fetchSession
 	switch {
 	case req.Version < 7:
 		return nil, 0
 	case req.SessionEpoch <= initialSessionEpoch:
-		c.closeSession()
+		c.closeFetchSession()
 		return nil, 0
 	case s == nil || s.id != req.SessionID:
 		return nil, errcode.FetchSessionIDNotFound
@@ -110,52 +110,52 @@ func (c *conn) sessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
 	return s, 0
 }
 
-// openSession creates a session with the partitions of a full fetch, and returns its ID. It returns
-// 0 if there are no partitions or the cache is full.
-func (c *conn) openSession(req *kmsg.FetchRequest) int32 {
+// openFetchSession creates a session with the partitions of a full fetch, and returns its ID. It
+// returns 0 if there are no partitions or the cache is full.
+func (c *conn) openFetchSession(req *kmsg.FetchRequest) int32 {
 	s := &fetchSession{
-		id:           rand.Int32N(math.MaxInt32) + 1,
-		epoch:        initialSessionEpoch + 1,
-		usesTopicIDs: req.Version >= 13,
-		topics:       make(map[string]*sessionTopic),
-		topicsByID:   make(map[partition.UUID]*sessionTopic),
-		leaders:      make(map[partition.BrokerID]*leaderSession),
+		id:             rand.Int32N(math.MaxInt32) + 1,
+		epoch:          initialSessionEpoch + 1,
+		usesTopicIDs:   req.Version >= 13,
+		topics:         make(map[string]*sessionTopic),
+		topicsByID:     make(map[partition.UUID]*sessionTopic),
+		leaderSessions: make(map[partition.BrokerID]*leaderFetchSession),
 	}
 	s.updatePartitions(req.Topics)
-	s.slot = &sessionSlot{size: s.size, release: func() { s.release(c.l) }}
-	if s.size == 0 {
+	s.cacheEntry = &sessionCacheEntry{partitionCount: s.partitionCount, onEvict: func() { s.releaseResources(c.listener) }}
+	if s.partitionCount == 0 {
 		return 0
 	}
-	evicted, ok := c.l.sessions.add(s.slot, time.Now())
+	evicted, ok := c.listener.fetchSessions.add(s.cacheEntry, time.Now())
 	if !ok {
 		return 0
 	}
 	if evicted != nil {
-		c.l.wg.Go(evicted.release)
+		c.listener.wg.Go(evicted.onEvict)
 	}
-	c.session = s
+	c.fetchSession = s
 	return s.id
 }
 
-// closeSession closes the connection's fetch session, if it has one.
-func (c *conn) closeSession() {
-	if s := c.session; s != nil {
-		c.session = nil
-		c.l.sessions.remove(s.slot)
-		s.release(c.l)
+// closeFetchSession closes the connection's fetch session, if it has one.
+func (c *conn) closeFetchSession() {
+	if s := c.fetchSession; s != nil {
+		c.fetchSession = nil
+		c.listener.fetchSessions.remove(s.cacheEntry)
+		s.releaseResources(c.listener)
 	}
 }
 
-// release frees the session's memory, here and at the leaders.
-func (s *fetchSession) release(l *Listener) {
+// releaseResources frees the session's memory, here and at the leaders.
+func (s *fetchSession) releaseResources(l *Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, ls := range s.leaders {
+	for _, ls := range s.leaderSessions {
 		if ls.id != 0 {
 			l.router.EndSession(ls.broker, ls.id)
 		}
 	}
-	s.topics, s.topicsByID, s.leaders, s.queued, s.results = nil, nil, nil, nil, nil
+	s.topics, s.topicsByID, s.leaderSessions, s.queuedPartitions, s.responsePartitions = nil, nil, nil, nil, nil
 }
 
 // incrementalFetch serves a request that continues the session. The response has session ID 0 if
@@ -169,17 +169,17 @@ func (s *fetchSession) incrementalFetch(ctx context.Context, c *conn, req *kmsg.
 		s.forgetPartitions(req.ForgottenTopics)
 		s.updatePartitions(req.Topics)
 	}
-	if !c.l.sessions.touch(s.slot, s.size, time.Now()) {
+	if !c.listener.fetchSessions.markUsed(s.cacheEntry, s.partitionCount, time.Now()) {
 		resp.ErrorCode = errcode.FetchSessionIDNotFound
 		return resp
 	}
 	s.epoch = nextSessionEpoch(s.epoch)
 	s.awaitResults(ctx, c, req, wait)
-	if !s.declined {
+	if !s.leaderDeclinedSession {
 		resp.SessionID = s.id
 	}
 	topicIndex := make(map[*sessionTopic]int)
-	for _, p := range s.results {
+	for _, p := range s.responsePartitions {
 		i, known := topicIndex[p.topic]
 		if !known {
 			i = len(resp.Topics)
@@ -188,8 +188,8 @@ func (s *fetchSession) incrementalFetch(ctx context.Context, c *conn, req *kmsg.
 			respTopic.Topic, respTopic.TopicID = p.topic.name, p.topic.id
 			resp.Topics = append(resp.Topics, respTopic)
 		}
-		respPart := newFetchPartitionResponse(p.index, p.code)
-		if p.code == 0 {
+		respPart := newFetchPartitionResponse(p.index, p.errorCode)
+		if p.errorCode == 0 {
 			setFetchResult(&respPart, p.result, p.records)
 		}
 		resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, respPart)
@@ -209,20 +209,20 @@ func (s *fetchSession) updatePartitions(topics []kmsg.FetchRequestTopic) {
 		if t == nil {
 			t = &sessionTopic{name: reqTopic.Topic, id: reqTopic.TopicID, partitions: make(map[int32]*sessionPartition)}
 			s.topics[key] = t
-			s.viewChanged = nil // make revalidate resolve the topic
+			s.metadataChanged = nil // make revalidateTopicsAndLeaders resolve the topic
 		}
 		for _, reqPart := range reqTopic.Partitions {
 			p := t.partitions[reqPart.Partition]
 			if p == nil {
 				p = &sessionPartition{topic: t, index: reqPart.Partition}
 				t.partitions[reqPart.Partition] = p
-				s.size++
+				s.partitionCount++
 			}
-			p.read.Epoch = log.NoEpoch
-			p.read.From = log.Offset(reqPart.FetchOffset)
-			p.read.MaxBytes = reqPart.PartitionMaxBytes
-			s.detach(p)
-			s.enqueue(p)
+			p.readRequest.Epoch = log.NoEpoch
+			p.readRequest.From = log.Offset(reqPart.FetchOffset)
+			p.readRequest.MaxBytes = reqPart.PartitionMaxBytes
+			s.removeFromLeaderSession(p)
+			s.queueForLeader(p)
 		}
 	}
 }
@@ -237,10 +237,10 @@ func (s *fetchSession) forgetPartitions(topics []kmsg.FetchRequestForgottenTopic
 		}
 		for _, n := range reqTopic.Partitions {
 			if p := t.partitions[n]; p != nil {
-				s.detach(p)
-				p.forgotten = true
+				s.removeFromLeaderSession(p)
+				p.removedByClient = true
 				delete(t.partitions, n)
-				s.size--
+				s.partitionCount--
 			}
 		}
 		if len(t.partitions) == 0 {
@@ -250,30 +250,30 @@ func (s *fetchSession) forgetPartitions(topics []kmsg.FetchRequestForgottenTopic
 	}
 }
 
-// enqueue schedules p for the next request to its leader.
-func (s *fetchSession) enqueue(p *sessionPartition) {
-	if !p.queued {
-		p.queued = true
-		s.queued = append(s.queued, p)
+// queueForLeader schedules p for the next request to its leader.
+func (s *fetchSession) queueForLeader(p *sessionPartition) {
+	if !p.queuedForLeader {
+		p.queuedForLeader = true
+		s.queuedPartitions = append(s.queuedPartitions, p)
 	}
 }
 
-// revalidate resolves and authorizes the session's topics again if the metadata has changed or
-// revalidateInterval has passed. It requeues the partitions whose topic, permission or leader has
-// changed.
-func (s *fetchSession) revalidate(ctx context.Context, c *conn) {
-	_, changed := c.l.router.View.Changed()
-	if now := time.Now(); changed != s.viewChanged || !now.Before(s.revalidateAt) {
-		s.viewChanged, s.revalidateAt = changed, now.Add(revalidateInterval)
+// revalidateTopicsAndLeaders resolves and authorizes the session's topics again if the metadata has
+// changed or sessionRevalidationInterval has passed. It requeues the partitions whose topic,
+// permission or leader has changed.
+func (s *fetchSession) revalidateTopicsAndLeaders(ctx context.Context, c *conn) {
+	_, changed := c.listener.router.View.Changed()
+	if now := time.Now(); changed != s.metadataChanged || !now.Before(s.revalidateAt) {
+		s.metadataChanged, s.revalidateAt = changed, now.Add(sessionRevalidationInterval)
 		for _, t := range s.topics {
 			delete(s.topicsByID, t.topic.ID)
-			if t.topic, t.code = c.readableTopic(ctx, s.usesTopicIDs, t.name, t.id); t.code == 0 {
+			if t.topic, t.errorCode = c.readableTopic(ctx, s.usesTopicIDs, t.name, t.id); t.errorCode == 0 {
 				s.topicsByID[t.topic.ID] = t
 			}
 			for _, p := range t.partitions {
-				if p.leader != nil && (t.code != 0 || p.read.ID.Topic != t.topic.ID || p.leader.broker != c.l.leaderOf(p.read.ID)) {
-					s.detach(p)
-					s.enqueue(p)
+				if p.leaderSession != nil && (t.errorCode != 0 || p.readRequest.ID.Topic != t.topic.ID || p.leaderSession.broker != c.listener.leaderOf(p.readRequest.ID)) {
+					s.removeFromLeaderSession(p)
+					s.queueForLeader(p)
 				}
 			}
 		}

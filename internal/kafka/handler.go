@@ -14,9 +14,9 @@ import (
 // This file has the helpers that the request handlers in api_*.go share.
 
 const (
-	// backendTimeout limits how long a request waits for leaders and coordinators. It is below the
-	// request timeouts of clients, which are 10 s or more.
-	backendTimeout = 8 * time.Second
+	// brokerRequestTimeout limits how long a request waits for leaders and coordinators. It is
+	// below the request timeouts of clients, which are 10 s or more.
+	brokerRequestTimeout = 8 * time.Second
 	// defaultParallelism is how many topics, partitions or groups of one request are handled
 	// concurrently.
 	defaultParallelism = 32
@@ -37,7 +37,7 @@ func adminError(err error) (int16, *string) {
 		return 0, nil
 	}
 	if code, ok := errors.AsType[partition.Code](err); ok {
-		return errcode.WithMessage(errcode.Of(code), err.Error())
+		return errcode.WithMessage(errcode.FromSamsaCode(code), err.Error())
 	}
 	return errcode.WithMessage(errcode.RequestTimedOut, err.Error())
 }
@@ -51,10 +51,10 @@ func codeOfError(err error) partition.Code {
 	return partition.TimedOut
 }
 
-// retryCoordinator calls attempt, a call to a group coordinator, until it returns a code that is
-// not retriable or backendTimeout has passed. It returns the last code.
-func (l *Listener) retryCoordinator(ctx context.Context, attempt func() (partition.Code, error)) partition.Code {
-	ctx, cancel := context.WithTimeout(ctx, backendTimeout)
+// retryCoordinatorCall calls attempt, a call to a group coordinator, until it returns a code that is
+// not retriable or brokerRequestTimeout has passed. It returns the last code.
+func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt func() (partition.Code, error)) partition.Code {
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	for {
 		_, changed := l.router.View.Changed()
@@ -71,12 +71,12 @@ func (l *Listener) retryCoordinator(ctx context.Context, attempt func() (partiti
 	}
 }
 
-// forEachParallel is forEachLimited with defaultParallelism.
-func forEachParallel(n int, fn func(i int)) { forEachLimited(n, defaultParallelism, fn) }
+// forEachParallel is forEachWithWorkers with defaultParallelism.
+func forEachParallel(n int, fn func(i int)) { forEachWithWorkers(n, defaultParallelism, fn) }
 
-// forEachLimited calls fn for each i in [0, n) on at most the given number of goroutines, and waits
-// for all calls to return.
-func forEachLimited(n, workers int, fn func(i int)) {
+// forEachWithWorkers calls fn for each i in [0, n) on at most the given number of goroutines, and
+// waits for all calls to return.
+func forEachWithWorkers(n, workers int, fn func(i int)) {
 	if n == 1 {
 		fn(0)
 		return
@@ -106,8 +106,8 @@ func distinctBy[T any, K comparable](all []T, key func(T) K) []T {
 	return unique
 }
 
-// identityKey is the key function of distinctBy for elements that are their own key.
-func identityKey(s string) string { return s }
+// stringAsKey is the key function of distinctBy for elements that are their own key.
+func stringAsKey(s string) string { return s }
 
 // nilIfEmpty converts s for a nullable field of a response.
 func nilIfEmpty(s string) *string {

@@ -16,26 +16,26 @@ func newTopicConfig(name string) samsa.TopicConfig {
 }
 
 const (
-	keySampleSize  = 20   // records checked per connection and topic
-	maxKeyWarnings = 1000 // distinct warnings per listener, to bound memory
+	keySampleSize          = 20   // records checked per connection and topic
+	maxPartitionerWarnings = 1000 // distinct warnings per listener, to bound memory
 )
 
-// checkKeyPartitions samples the first records that a connection writes to a topic. If the client
-// puts a key in another partition than Samsa's producers would, the key can end up in two
+// warnIfKeysMispartitioned samples the first records that a connection writes to a topic. If the
+// client puts a key in another partition than Samsa's producers would, the key can end up in two
 // partitions, so this logs a warning, once per client ID and topic. The leader must have accepted
 // the batch.
-func (c *conn) checkKeyPartitions(ctx context.Context, t partition.Topic, actual partition.PartitionID, batch log.Batch) {
-	c.keysMu.Lock()
-	defer c.keysMu.Unlock()
-	if len(t.Partitions) < 2 || c.keysChecked[t.ID] >= keySampleSize {
+func (c *conn) warnIfKeysMispartitioned(ctx context.Context, t partition.Topic, actual partition.PartitionID, batch log.Batch) {
+	c.keySamplesMu.Lock()
+	defer c.keySamplesMu.Unlock()
+	if len(t.Partitions) < 2 || c.sampledKeysByTopic[t.ID] >= keySampleSize {
 		return
 	}
-	if c.keysChecked == nil {
-		c.keysChecked = make(map[partition.UUID]int)
+	if c.sampledKeysByTopic == nil {
+		c.sampledKeysByTopic = make(map[partition.UUID]int)
 	}
 	misplaced := false
-	for rec, err := range c.l.decompression.Keys(ctx, batch) {
-		if c.keysChecked[t.ID]++; err != nil || c.keysChecked[t.ID] > keySampleSize {
+	for rec, err := range c.listener.decompressionBudget.Keys(ctx, batch) {
+		if c.sampledKeysByTopic[t.ID]++; err != nil || c.sampledKeysByTopic[t.ID] > keySampleSize {
 			break
 		}
 		if rec.Key != nil {
@@ -43,20 +43,20 @@ func (c *conn) checkKeyPartitions(ctx context.Context, t partition.Topic, actual
 			misplaced = misplaced || want != actual
 		}
 	}
-	if misplaced && c.l.shouldWarnAboutKeys(c.clientID+"\x00"+t.Config.Name) {
+	if misplaced && c.listener.shouldLogPartitionerWarning(c.clientID+"\x00"+t.Config.Name) {
 		c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
 			"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
 	}
 }
 
-// shouldWarnAboutKeys returns true the first time that it is called for a key, for up to
-// maxKeyWarnings keys.
-func (l *Listener) shouldWarnAboutKeys(key string) bool {
+// shouldLogPartitionerWarning returns true the first time that it is called for a key, for up to
+// maxPartitionerWarnings keys.
+func (l *Listener) shouldLogPartitionerWarning(key string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.keyWarnings[key] || len(l.keyWarnings) >= maxKeyWarnings {
+	if l.loggedPartitionerWarnings[key] || len(l.loggedPartitionerWarnings) >= maxPartitionerWarnings {
 		return false
 	}
-	l.keyWarnings[key] = true
+	l.loggedPartitionerWarnings[key] = true
 	return true
 }

@@ -39,26 +39,26 @@ type Config struct {
 
 // A Listener serves Kafka clients until it or its Samsa client is closed.
 type Listener struct {
-	cfg             Config
-	backend         cluster.ClientInternals
-	router          *cluster.Router
-	addrs           map[samsa.BrokerID]address // advertised addresses of all listeners, including this one under self
-	self            samsa.BrokerID             // partition.NoBroker if the client is from samsa.Dial
-	memory          *memoryBudget
-	decompression   *log.Memory // memory budget for the batches that the listener decompresses
-	sessions        sessionCache
-	peerStatus      peerStatus
-	stopAdvertising func() // makes other listeners stop sending clients here
-	groups          *groups.Manager
-	advertisedAPIs  []kmsg.ApiVersionsResponseApiKey
+	cfg                 Config
+	clientInternals     cluster.ClientInternals
+	router              *cluster.Router
+	advertisedAddrs     map[samsa.BrokerID]address // advertised addresses of all listeners, including this one under localBrokerID
+	localBrokerID       samsa.BrokerID             // partition.NoBroker if the client is from samsa.Dial
+	memory              *memoryBudget
+	decompressionBudget *log.Memory // memory budget for the batches that the listener decompresses
+	fetchSessions       fetchSessionCache
+	peerListeners       peerListenerCache
+	stopAdvertising     func() // makes other listeners stop sending clients here
+	groups              *groups.Manager
+	advertisedAPIs      []kmsg.ApiVersionsResponseApiKey
 
 	ctx    context.Context // canceled when the listener stops
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // all goroutines, including those of groups
 
-	mu          sync.Mutex // guards the fields below
-	conns       map[*conn]struct{}
-	keyWarnings map[string]bool // client and topic pairs that checkKeyPartitions has warned about
+	mu                        sync.Mutex // guards the fields below
+	conns                     map[*conn]struct{}
+	loggedPartitionerWarnings map[string]bool // client and topic pairs that warnIfKeysMispartitioned has warned about
 }
 
 // An address is the advertised address of a listener.
@@ -68,30 +68,30 @@ type address struct {
 }
 
 // Listen validates cfg and starts serving Kafka clients in the background.
-func Listen(cfg Config) (*Listener, error) { return listen(cfg, memoryBudgetBytes) }
+func Listen(cfg Config) (*Listener, error) { return listenWithMemoryBudget(cfg, memoryBudgetBytes) }
 
-// listen is like Listen, but takes the size of the memory budget in bytes.
-func listen(cfg Config, memory int) (*Listener, error) {
+// listenWithMemoryBudget is like Listen, but takes the size of the memory budget in bytes.
+func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	l := &Listener{
-		cfg:           cfg,
-		memory:        newMemoryBudget(memory),
-		decompression: log.NewMemory(0),
-		conns:         make(map[*conn]struct{}),
-		keyWarnings:   make(map[string]bool),
+		cfg:                       cfg,
+		memory:                    newMemoryBudget(memory),
+		decompressionBudget:       log.NewMemory(0),
+		conns:                     make(map[*conn]struct{}),
+		loggedPartitionerWarnings: make(map[string]bool),
 	}
-	if err := l.configure(); err != nil {
+	if err := l.applyConfig(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
 	l.ctx, l.cancel = context.WithCancel(l.router.Context())
 	l.advertisedAPIs = advertisedAPIs(len(l.saslMechanisms()) > 0)
 	l.groups = groups.NewManager(l.ctx, groups.Config{
-		Router:        l.router,
-		Logger:        cfg.Logger,
-		IsCoordinator: l.isCoordinator,
-		Go:            l.wg.Go,
+		Router:         l.router,
+		Logger:         cfg.Logger,
+		IsCoordinator:  l.isGroupCoordinator,
+		StartGoroutine: l.wg.Go,
 	})
 	context.AfterFunc(l.ctx, func() { _ = cfg.Listener.Close() })
 	l.stopAdvertising = l.router.RegisterListener()
@@ -99,16 +99,16 @@ func listen(cfg Config, memory int) (*Listener, error) {
 	return l, nil
 }
 
-// configure validates l.cfg and initializes the fields that derive from it.
-func (l *Listener) configure() error {
+// applyConfig validates l.cfg and initializes the fields that derive from it.
+func (l *Listener) applyConfig() error {
 	cfg := &l.cfg
 	if cfg.Client == nil || cfg.Listener == nil {
 		return errors.New("Config.Client and Config.Listener are needed")
 	}
-	if l.backend = cluster.Of(cfg.Client); l.backend.Router == nil {
+	if l.clientInternals = cluster.Of(cfg.Client); l.clientInternals.Router == nil {
 		return errors.New("Config.Client is not from Broker.Client or samsa.Dial")
 	}
-	l.router, l.self = l.backend.Router, l.backend.Home.Broker
+	l.router, l.localBrokerID = l.clientInternals.Router, l.clientInternals.Home.Broker
 	if cfg.TLS == nil && !cfg.Plain && !isLocalAddr(cfg.Listener.Addr()) {
 		return fmt.Errorf("%v is reached from other machines: set Config.TLS, or Config.Plain if the network is safe", cfg.Listener.Addr())
 	}
@@ -124,7 +124,7 @@ func (l *Listener) configure() error {
 		}
 		cfg.Advertise = cfg.Listener.Addr().String()
 	}
-	l.addrs = make(map[samsa.BrokerID]address)
+	l.advertisedAddrs = make(map[samsa.BrokerID]address)
 	for id, text := range cfg.Peers {
 		if id < 1 {
 			return fmt.Errorf("Config.Peers names broker %d; broker ids begin at 1", id)
@@ -133,14 +133,14 @@ func (l *Listener) configure() error {
 		if err != nil {
 			return fmt.Errorf("Config.Peers of broker %d: %w", id, err)
 		}
-		l.addrs[id] = addr
+		l.advertisedAddrs[id] = addr
 	}
 	cfg.Peers = nil // do not retain the caller's map
 	addr, err := parseAddress(cfg.Advertise)
 	if err != nil {
 		return fmt.Errorf("Config.Advertise: %w", err)
 	}
-	l.addrs[l.self] = addr
+	l.advertisedAddrs[l.localBrokerID] = addr
 	return nil
 }
 
@@ -176,7 +176,7 @@ func (l *Listener) Addr() string { return l.cfg.Advertise }
 // they have to, while their heartbeats can still be sent. Only then is the context canceled.
 func (l *Listener) Close() error {
 	l.stopAdvertising()
-	l.groups.Drain(func() bool { return len(l.onlineNodes()) == 1 })
+	l.groups.Drain(func() bool { return len(l.advertisedBrokers()) == 1 })
 	l.cancel()
 	l.groups.Close()
 	l.wg.Wait()

@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A slowSender is a reader that sleeps for its duration in each Read.
-type slowSender time.Duration
+// A slowReader is a reader that sleeps for its duration in each Read.
+type slowReader time.Duration
 
-func (s slowSender) Read(b []byte) (int, error) {
+func (s slowReader) Read(b []byte) (int, error) {
 	time.Sleep(time.Duration(s))
 	return len(b), nil
 }
 
-func TestOverlappingRequestsNeverDeadlock(t *testing.T) {
+func TestConcurrentRequestsNeverDeadlockOnMemoryBudget(t *testing.T) {
 	const size = 1 << 20
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -32,20 +32,20 @@ func TestOverlappingRequestsNeverDeadlock(t *testing.T) {
 			for range 40 {
 				n, weight, delay := 1+rng.IntN(size/2), rng.IntN(size/2), time.Duration(1+rng.IntN(9))*time.Millisecond
 				requests.Go(func() {
-					var res reservation
-					defer budget.resize(&res, 0)
-					_, err := budget.readRequest(t.Context(), &res, slowSender(delay), n)
+					var res memoryReservation
+					defer budget.resizeReservation(&res, 0)
+					_, err := budget.readRequest(t.Context(), &res, slowReader(delay), n)
 					assert.NoError(t, err)
 					assert.NoError(t, budget.reserve(t.Context(), &res, memoryClaim{bytes: weight}))
 					budget.mu.Lock()
-					assert.LessOrEqual(t, budget.used, size)
+					assert.LessOrEqual(t, budget.usedBytes, size)
 					budget.mu.Unlock()
 					time.Sleep(delay)
 				})
 			}
 			requests.Wait()
-			require.Zero(t, budget.used)
-			require.Zero(t, budget.undecoded)
+			require.Zero(t, budget.usedBytes)
+			require.Zero(t, budget.undecodedRequestBytes)
 		})
 	}
 }
@@ -59,46 +59,46 @@ func TestStalledLargeRequestsDoNotDelayOrdinaryOnes(t *testing.T) {
 		defer hangUp.Close()
 		for range 10 {
 			requests.Go(func() {
-				var res reservation
-				defer budget.resize(&res, 0)
-				_, err := budget.readRequest(t.Context(), &res, io.MultiReader(io.LimitReader(slowSender(0), 2<<20), stalled), 4<<20)
+				var res memoryReservation
+				defer budget.resizeReservation(&res, 0)
+				_, err := budget.readRequest(t.Context(), &res, io.MultiReader(io.LimitReader(slowReader(0), 2<<20), stalled), 4<<20)
 				assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 			})
 			synctest.Wait()
 		}
 		began := time.Now()
-		_, err := budget.readRequest(t.Context(), new(reservation), slowSender(0), maxRequestBytes)
+		_, err := budget.readRequest(t.Context(), new(memoryReservation), slowReader(0), maxRequestBytes)
 		require.NoError(t, err)
 		require.Zero(t, time.Since(began))
 	})
 }
 
-func TestRequestsWaitWhileResponsesExceedBudget(t *testing.T) {
+func TestRequestsWaitWhileResponsesExceedMemoryBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget := newMemoryBudget(100)
-		var response reservation
-		budget.resize(&response, 150)
-		require.ErrorIs(t, budget.reserve(t.Context(), new(reservation), memoryClaim{bytes: 1}), errMemoryExhausted)
-		time.AfterFunc(time.Second, func() { budget.resize(&response, 0) })
-		require.NoError(t, budget.reserve(t.Context(), new(reservation), memoryClaim{bytes: 100}))
+		var response memoryReservation
+		budget.resizeReservation(&response, 150)
+		require.ErrorIs(t, budget.reserve(t.Context(), new(memoryReservation), memoryClaim{bytes: 1}), errMemoryExhausted)
+		time.AfterFunc(time.Second, func() { budget.resizeReservation(&response, 0) })
+		require.NoError(t, budget.reserve(t.Context(), new(memoryReservation), memoryClaim{bytes: 100}))
 	})
 }
 
 func TestMemoryIsReservedAsBytesArrive(t *testing.T) {
 	budget := newMemoryBudget(memoryBudgetBytes)
-	var res reservation
+	var res memoryReservation
 	_, err := budget.readRequest(t.Context(), &res, bytes.NewReader(make([]byte, 1000)), maxProduceBytes)
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	require.Equal(t, firstReadBytes, budget.used)
-	budget.resize(&res, 0)
+	require.Equal(t, initialReadBufferBytes, budget.usedBytes)
+	budget.resizeReservation(&res, 0)
 
-	whole := bytes.Repeat([]byte{1, 2, 3}, firstReadBytes)
+	whole := bytes.Repeat([]byte{1, 2, 3}, initialReadBufferBytes)
 	b, err := budget.readRequest(t.Context(), &res, bytes.NewReader(whole), len(whole))
 	require.NoError(t, err)
 	require.Equal(t, whole, b)
-	require.Equal(t, len(whole), budget.used)
+	require.Equal(t, len(whole), budget.usedBytes)
 	require.NoError(t, budget.reserve(t.Context(), &res, memoryClaim{bytes: memoryBudgetBytes - res.bytes}))
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("closed"))
-	require.EqualError(t, budget.reserve(ctx, new(reservation), memoryClaim{bytes: 1}), "closed", "the budget is exhausted")
+	require.EqualError(t, budget.reserve(ctx, new(memoryReservation), memoryClaim{bytes: 1}), "closed", "the budget is exhausted")
 }

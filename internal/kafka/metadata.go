@@ -53,8 +53,8 @@ func (l *Listener) topicByID(ctx context.Context, id partition.UUID) (partition.
 
 // authorizedTopic returns a topic on which the client may perform op, or an error code.
 func (c *conn) authorizedTopic(ctx context.Context, op samsa.Operation, name string) (partition.Topic, int16) {
-	t, code := c.l.topicByName(ctx, name)
-	if code == 0 && !c.authorized(op, name, "") {
+	t, code := c.listener.topicByName(ctx, name)
+	if code == 0 && !c.isAuthorized(op, name, "") {
 		code = errcode.TopicAuthorizationFailed
 	}
 	return t, code
@@ -63,11 +63,11 @@ func (c *conn) authorizedTopic(ctx context.Context, op samsa.Operation, name str
 // readableTopic returns a topic that the client may read, or an error code.
 func (c *conn) readableTopic(ctx context.Context, byID bool, name string, id partition.UUID) (topic partition.Topic, code int16) {
 	if byID {
-		topic, code = c.l.topicByID(ctx, id)
+		topic, code = c.listener.topicByID(ctx, id)
 	} else {
-		topic, code = c.l.topicByName(ctx, name)
+		topic, code = c.listener.topicByName(ctx, name)
 	}
-	if code == 0 && !c.authorized(samsa.OpRead, topic.Config.Name, "") {
+	if code == 0 && !c.isAuthorized(samsa.OpRead, topic.Config.Name, "") {
 		code = errcode.TopicAuthorizationFailed
 	}
 	return topic, code
@@ -99,12 +99,12 @@ func isLeaderChange(c partition.Code) bool {
 
 // authorizedGroup returns a group that the client may describe, or an error code.
 func (c *conn) authorizedGroup(ctx context.Context, name string) (group.Info, int16) {
-	if !c.authorized(samsa.OpDescribe, "", name) {
+	if !c.isAuthorized(samsa.OpDescribe, "", name) {
 		return group.Info{}, errcode.GroupAuthorizationFailed
 	}
-	info, err := c.l.router.DescribeGroup(ctx, name)
+	info, err := c.listener.router.DescribeGroup(ctx, name)
 	if err != nil {
-		return info, errcode.OfGroup(codeOfError(err))
+		return info, errcode.FromSamsaGroupCode(codeOfError(err))
 	}
 	return info, 0
 }

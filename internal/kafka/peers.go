@@ -10,36 +10,36 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A node is a listener as Kafka clients see it: a broker ID with an address.
-type node struct {
+// An advertisedBroker is a listener as Kafka clients see it: a broker ID with an address.
+type advertisedBroker struct {
 	id samsa.BrokerID
 	address
 	rack *string
 }
 
-// onlineNodes returns the listeners that clients may use, sorted by ID. It always includes this
+// advertisedBrokers returns the listeners that clients may use, sorted by ID. It always includes this
 // one.
-func (l *Listener) onlineNodes() []node {
-	var all []node
-	closed := l.closedPeers()
-	for id, addr := range l.addrs {
+func (l *Listener) advertisedBrokers() []advertisedBroker {
+	var all []advertisedBroker
+	closed := l.closedPeerListeners()
+	for id, addr := range l.advertisedAddrs {
 		b, known := l.router.View.Broker(id)
-		if id != l.self && (!known || b.Fenced || closed[id]) {
+		if id != l.localBrokerID && (!known || b.Fenced || closed[id]) {
 			continue
 		}
-		all = append(all, node{id: id, address: addr, rack: nilIfEmpty(b.Rack)})
+		all = append(all, advertisedBroker{id: id, address: addr, rack: nilIfEmpty(b.Rack)})
 	}
-	slices.SortFunc(all, func(a, b node) int { return int(a.id - b.id) })
+	slices.SortFunc(all, func(a, b advertisedBroker) int { return int(a.id - b.id) })
 	return all
 }
 
-// nodeFor returns the listener at the given broker, or this listener if nodes has none there. Any
-// listener can serve any request; the one at the right broker saves a network hop.
-func (l *Listener) nodeFor(nodes []node, id samsa.BrokerID) node {
-	if i := slices.IndexFunc(nodes, func(n node) bool { return n.id == id }); i >= 0 {
+// advertisedBrokerFor returns the listener at the given broker, or this listener if nodes has none
+// there. Any listener can serve any request; the one at the right broker saves a network hop.
+func (l *Listener) advertisedBrokerFor(nodes []advertisedBroker, id samsa.BrokerID) advertisedBroker {
+	if i := slices.IndexFunc(nodes, func(n advertisedBroker) bool { return n.id == id }); i >= 0 {
 		return nodes[i]
 	}
-	return nodes[slices.IndexFunc(nodes, func(n node) bool { return n.id == l.self })]
+	return nodes[slices.IndexFunc(nodes, func(n advertisedBroker) bool { return n.id == l.localBrokerID })]
 }
 
 const (
@@ -51,27 +51,27 @@ const (
 	peerPollTimeout = time.Second            // how long a poll waits for a broker
 )
 
-// peerStatus caches which running brokers have no open listener. The brokers are polled only when a
-// request needs the list of listeners. The zero value is ready to use.
-type peerStatus struct {
-	mu       sync.Mutex // guards the fields below
-	closed   map[samsa.BrokerID]bool
-	polledAt time.Time     // when the latest poll started
-	pollDone chan struct{} // closed when the running poll ends; nil if none is running
+// peerListenerCache caches which running brokers have no open listener. The brokers are polled only
+// when a request needs the list of listeners. The zero value is ready to use.
+type peerListenerCache struct {
+	mu              sync.Mutex // guards the fields below
+	closedListeners map[samsa.BrokerID]bool
+	polledAt        time.Time     // when the latest poll started
+	pollDone        chan struct{} // closed when the running poll ends; nil if none is running
 }
 
-// closedPeers returns the brokers that have no open listener, polling them if the cache is stale.
-// It returns nil if this listener uses a client from samsa.Dial: its peers may use such clients
-// too, and then no broker knows about them.
-func (l *Listener) closedPeers() map[samsa.BrokerID]bool {
-	if l.self == partition.NoBroker || len(l.addrs) == 1 {
+// closedPeerListeners returns the brokers that have no open listener, polling them if the cache is
+// stale. It returns nil if this listener uses a client from samsa.Dial: its peers may use such
+// clients too, and then no broker knows about them.
+func (l *Listener) closedPeerListeners() map[samsa.BrokerID]bool {
+	if l.localBrokerID == partition.NoBroker || len(l.advertisedAddrs) == 1 {
 		return nil
 	}
-	p := &l.peerStatus
+	p := &l.peerListeners
 	p.mu.Lock()
 	if now := time.Now(); p.pollDone == nil && now.Sub(p.polledAt) >= peerStatusTTL {
 		p.polledAt, p.pollDone = now, make(chan struct{})
-		l.wg.Go(l.pollPeers)
+		l.wg.Go(l.pollPeerListeners)
 	}
 	done, remaining := p.pollDone, time.Until(p.polledAt.Add(peerPollWait))
 	p.mu.Unlock()
@@ -85,22 +85,22 @@ func (l *Listener) closedPeers() map[samsa.BrokerID]bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := make(map[samsa.BrokerID]bool, len(p.closed))
-	for id, closed := range p.closed {
+	all := make(map[samsa.BrokerID]bool, len(p.closedListeners))
+	for id, closed := range p.closedListeners {
 		all[id] = closed
 	}
 	return all
 }
 
-// pollPeers asks every peer's broker whether its listener is open. A broker that does not respond
-// keeps its previous status.
-func (l *Listener) pollPeers() {
+// pollPeerListeners asks every peer's broker whether its listener is open. A broker that does not
+// respond keeps its previous status.
+func (l *Listener) pollPeerListeners() {
 	ctx, cancel := context.WithTimeout(l.ctx, peerPollTimeout)
 	defer cancel()
-	p := &l.peerStatus
+	p := &l.peerListeners
 	var wg sync.WaitGroup
-	for id := range l.addrs {
-		if id == l.self {
+	for id := range l.advertisedAddrs {
+		if id == l.localBrokerID {
 			continue
 		}
 		wg.Go(func() {
@@ -110,10 +110,10 @@ func (l *Listener) pollPeers() {
 			}
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			if p.closed == nil {
-				p.closed = make(map[samsa.BrokerID]bool)
+			if p.closedListeners == nil {
+				p.closedListeners = make(map[samsa.BrokerID]bool)
 			}
-			p.closed[id] = !open
+			p.closedListeners[id] = !open
 		})
 	}
 	wg.Wait()

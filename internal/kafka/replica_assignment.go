@@ -11,13 +11,13 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// checkAssignment checks that the client may choose the replicas of new partitions, and that its
-// choice is valid.
-func (c *conn) checkAssignment(topic string, partitions [][]int32, size int) (int16, *string) {
-	if !c.authorized(samsa.OpOperate, topic, "") {
+// checkReplicaAssignment checks that the client may choose the replicas of new partitions, and that
+// its choice is valid.
+func (c *conn) checkReplicaAssignment(topic string, partitions [][]int32, size int) (int16, *string) {
+	if !c.isAuthorized(samsa.OpOperate, topic, "") {
 		return errcode.WithMessage(errcode.TopicAuthorizationFailed, "only clients that may operate the topic choose its brokers: give the number of partitions alone")
 	}
-	if err := validateReplicas(c.l.router.View.Brokers(), partitions, size); err != nil {
+	if err := validateReplicas(c.listener.router.View.Brokers(), partitions, size); err != nil {
 		return errcode.WithMessage(errcode.InvalidReplicaAssignment, err.Error())
 	}
 	return 0, nil
@@ -50,24 +50,24 @@ func validateReplicas(brokers []partition.Broker, partitions [][]int32, size int
 	return nil
 }
 
-// applyAssignment moves newly created partitions, numbered from first, to the brokers that the
+// applyReplicaAssignment moves newly created partitions, numbered from first, to the brokers that the
 // client has chosen, and waits until they are there.
-func (l *Listener) applyAssignment(ctx context.Context, topic string, first int, partitions [][]int32) (int16, *string) {
+func (l *Listener) applyReplicaAssignment(ctx context.Context, topic string, first int, partitions [][]int32) (int16, *string) {
 	errs := make([]error, len(partitions))
 	forEachParallel(len(partitions), func(i int) {
-		errs[i] = l.placePartition(ctx, topic, samsa.PartitionID(first+i), toBrokerIDs(partitions[i]))
+		errs[i] = l.movePartitionToBrokers(ctx, topic, samsa.PartitionID(first+i), toBrokerIDs(partitions[i]))
 	})
 	for i, err := range errs {
 		if err != nil {
-			code, _ := assignmentError(err)
+			code, _ := replicaAssignmentError(err)
 			return errcode.WithMessage(code, fmt.Sprintf("partition %s/%d exists, but not at the brokers %v: %v", topic, first+i, partitions[i], err))
 		}
 	}
 	return 0, nil
 }
 
-// placePartition reassigns one partition, and makes the first of its brokers the leader.
-func (l *Listener) placePartition(ctx context.Context, topic string, p samsa.PartitionID, brokers []samsa.BrokerID) error {
+// movePartitionToBrokers reassigns one partition, and makes the first of its brokers the leader.
+func (l *Listener) movePartitionToBrokers(ctx context.Context, topic string, p samsa.PartitionID, brokers []samsa.BrokerID) error {
 	client := l.cfg.Client
 	if err := client.Reassign(ctx, topic, p, brokers); err != nil {
 		return err
@@ -90,8 +90,9 @@ func replicationFactor(st *partition.State) int {
 	return len(st.Replicas)
 }
 
-// assignmentError is like adminError, but reports unsuitable brokers as INVALID_REPLICA_ASSIGNMENT.
-func assignmentError(err error) (int16, *string) {
+// replicaAssignmentError is like adminError, but reports unsuitable brokers as
+// INVALID_REPLICA_ASSIGNMENT.
+func replicaAssignmentError(err error) (int16, *string) {
 	if errors.Is(err, partition.InvalidReplicas) || errors.Is(err, partition.NotEnoughReplicas) {
 		return errcode.WithMessage(errcode.InvalidReplicaAssignment, err.Error())
 	}

@@ -19,28 +19,28 @@ import (
 )
 
 // The smallest elements of a request take the most memory per wire byte. Decoding may use half of
-// costPerByte, which leaves the rest for the response.
-func TestDecodeCostCoversEveryRequest(t *testing.T) {
-	for _, a := range apis {
+// memoryPerRequestByte, which leaves the rest for the response.
+func TestMemoryEstimateCoversDecodingOfEveryRequest(t *testing.T) {
+	for _, a := range supportedAPIs {
 		if a.key == int16(kmsg.Produce) {
 			continue
 		}
 		for v := a.minVersion; v <= a.maxVersion; v++ {
 			req := kmsg.RequestForKey(a.key)
 			req.SetVersion(v)
-			measureElements(req, reflect.ValueOf(req).Elem(), func(field string, size, wire int) {
-				require.LessOrEqual(t, size, costPerByte/2*wire, "%s.%s of version %d", kmsg.NameForKey(a.key), field, v)
+			measureArrayElementSizes(req, reflect.ValueOf(req).Elem(), func(field string, size, wire int) {
+				require.LessOrEqual(t, size, memoryPerRequestByte/2*wire, "%s.%s of version %d", kmsg.NameForKey(a.key), field, v)
 			})
 		}
 	}
-	require.LessOrEqual(t, maxRequestBytes*costPerByte, memoryBudgetBytes/2)
-	require.Less(t, maxProduceElements*costPerElement+produceParallelism*costPerWrite, memoryBudgetBytes/2)
+	require.LessOrEqual(t, maxRequestBytes*memoryPerRequestByte, memoryBudgetBytes/2)
+	require.Less(t, maxProduceElements*memoryPerProduceElement+produceParallelism*memoryPerPartitionWrite, memoryBudgetBytes/2)
 	require.Less(t, maxProduceBytes+memoryBudgetBytes/16, memoryBudgetBytes/2)
 }
 
-// measureElements reports, for each array in a request, the size of one empty element in memory and
-// on the wire.
-func measureElements(req kmsg.Request, v reflect.Value, found func(field string, size, wire int)) {
+// measureArrayElementSizes reports, for each array in a request, the size of one empty element in
+// memory and on the wire.
+func measureArrayElementSizes(req kmsg.Request, v reflect.Value, found func(field string, size, wire int)) {
 	for i := range v.NumField() {
 		f := v.Field(i)
 		if f.Kind() != reflect.Slice || f.Type().Elem().Kind() == reflect.Uint8 {
@@ -53,7 +53,7 @@ func measureElements(req kmsg.Request, v reflect.Value, found func(field string,
 		if wire := bytesOf(2) - bytesOf(1); wire > 0 { // 0 if this version lacks the field
 			found(v.Type().Field(i).Name, int(f.Type().Elem().Size()), wire)
 			if f.Type().Elem().Kind() == reflect.Struct {
-				measureElements(req, f.Index(0), found)
+				measureArrayElementSizes(req, f.Index(0), found)
 			}
 		}
 		f.SetZero()
@@ -74,7 +74,7 @@ func newProduceRequest(version int16, topics, partitions int) *kmsg.ProduceReque
 	return req
 }
 
-func TestCountProduceElements(t *testing.T) {
+func TestProduceTopicsAndPartitionsAreCountedBeforeDecoding(t *testing.T) {
 	id := "x"
 	for v := int16(minProduceVersion); v <= 11; v++ {
 		for _, transaction := range []*string{nil, &id} {
@@ -95,7 +95,7 @@ func TestCountProduceElements(t *testing.T) {
 		many := newProduceRequest(v, 2, maxProduceElements/2)
 		h, err := parseHeader(encodeRequest(many))
 		require.NoError(t, err)
-		_, err = h.decodeCost()
+		_, err = h.estimateDecodeMemory()
 		require.ErrorContains(t, err, "more than 100000 topics and partitions")
 	}
 }
@@ -109,7 +109,7 @@ func TestRequestOverMemoryBudgetClosesConnection(t *testing.T) {
 	require.NoError(t, err)
 	var text bytes.Buffer
 	const memory = 4 << 20
-	l, err := listen(Config{Client: cluster.Client(), Listener: port, Logger: slog.New(slog.NewTextHandler(&text, nil))}, memory)
+	l, err := listenWithMemoryBudget(Config{Client: cluster.Client(), Listener: port, Logger: slog.New(slog.NewTextHandler(&text, nil))}, memory)
 	require.NoError(t, err)
 
 	names := kmsg.NewPtrMetadataRequest()
@@ -129,7 +129,7 @@ func TestRequestOverMemoryBudgetClosesConnection(t *testing.T) {
 	}
 	produceOneRecord(t, l.Addr(), "a")
 	require.NoError(t, l.Close())
-	require.Zero(t, l.memory.used, "all memory is free again")
+	require.Zero(t, l.memory.usedBytes, "all memory is free again")
 	require.Equal(t, len(heavy), strings.Count(text.String(), "connection closed"), "%s", &text)
 	require.Equal(t, len(heavy), strings.Count(text.String(), "bytes of memory; the limit of all clients together is 4194304"), "%s", &text)
 }

@@ -48,7 +48,7 @@ func (h requestHeader) decodeBody() (kmsg.Request, error) {
 		req.Version = version
 		return req, nil
 	}
-	if !isSupported(h.key, version) {
+	if !isVersionSupported(h.key, version) {
 		return nil, fmt.Errorf("request %s of version %d is not offered", kmsg.NameForKey(h.key), version)
 	}
 	req := kmsg.RequestForKey(h.key)

@@ -17,11 +17,11 @@ import (
 
 // A topicSetting maps one Kafka topic config to fields of a samsa.TopicConfig.
 type topicSetting struct {
-	name       string
-	configType kmsg.ConfigType
-	format     func(samsa.TopicConfig) string
-	parse      func(*samsa.TopicConfig, string) error // fields that stay zero mean the default, or no change
-	doc        string
+	name          string
+	configType    kmsg.ConfigType
+	format        func(samsa.TopicConfig) string
+	parse         func(*samsa.TopicConfig, string) error // fields that stay zero mean the default, or no change
+	documentation string
 }
 
 // topicSettings lists the supported topic configs, in the order in which they are described to
@@ -53,14 +53,14 @@ var topicSettings = []topicSetting{
 		},
 		"delete drops old segments. compact keeps the newest record of each key. Both can be combined. Neither can be taken from a compacted topic.",
 	},
-	fixedSetting("compression.type", "producer", "Batches stay as the producer has compressed them."),
+	singleValueSetting("compression.type", "producer", "Batches stay as the producer has compressed them."),
 	{
 		"max.message.bytes", kmsg.ConfigTypeInt,
 		func(c samsa.TopicConfig) string { return strconv.Itoa(c.MaxBatchBytes) },
 		func(c *samsa.TopicConfig, v string) error { return parseNonZeroInt(v, 1, &c.MaxBatchBytes) },
 		"The largest batch that the topic takes. It can be raised, but not lowered.",
 	},
-	fixedSetting("message.timestamp.type", "CreateTime", "A record has the time that its producer gives it."),
+	singleValueSetting("message.timestamp.type", "CreateTime", "A record has the time that its producer gives it."),
 	{
 		"min.insync.replicas", kmsg.ConfigTypeInt,
 		func(c samsa.TopicConfig) string { return strconv.Itoa(c.MinISR) },
@@ -137,8 +137,8 @@ var topicSettings = []topicSetting{
 	},
 }
 
-// fixedSetting returns a setting that accepts only one value.
-func fixedSetting(name, value, doc string) topicSetting {
+// singleValueSetting returns a setting that accepts only one value.
+func singleValueSetting(name, value, doc string) topicSetting {
 	return topicSetting{
 		name, kmsg.ConfigTypeString,
 		func(samsa.TopicConfig) string { return value },

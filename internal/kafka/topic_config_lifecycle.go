@@ -32,7 +32,7 @@ type durationField func(*samsa.TopicConfig) *time.Duration
 // which is 0 if -1 means "none" and math.MaxInt64 if it means "no limit".
 func durationSetting(name string, field durationField, minusOne int64, doc string) topicSetting {
 	format := func(c samsa.TopicConfig) string {
-		if d := *field(new(withLifecycleDefaults(c))); d >= 0 {
+		if d := *field(new(withCleanupDefaults(c))); d >= 0 {
 			return strconv.FormatInt(d.Milliseconds(), 10)
 		}
 		return strconv.FormatInt(minusOne, 10)
@@ -52,43 +52,44 @@ func durationSetting(name string, field durationField, minusOne int64, doc strin
 	return topicSetting{name, kmsg.ConfigTypeLong, format, parse, doc}
 }
 
-// withLifecycleDefaults replaces the zero lifecycle settings of c with the defaults that they stand
+// withCleanupDefaults replaces the zero lifecycle settings of c with the defaults that they stand
 // for.
-func withLifecycleDefaults(c samsa.TopicConfig) samsa.TopicConfig {
+func withCleanupDefaults(c samsa.TopicConfig) samsa.TopicConfig {
 	c.SegmentAge = cmp.Or(c.SegmentAge, -1)
 	c.MinCompactionLag = cmp.Or(c.MinCompactionLag, -1)
-	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, defaultMaxLag(c.MinCompactionLag))
+	c.MaxCompactionLag = cmp.Or(c.MaxCompactionLag, defaultMaxCompactionLag(c.MinCompactionLag))
 	c.TombstoneRetention = cmp.Or(c.TombstoneRetention, partition.DefaultTombstoneRetention)
 	return c
 }
 
-func defaultMaxLag(minLag time.Duration) time.Duration {
+func defaultMaxCompactionLag(minLag time.Duration) time.Duration {
 	return max(max(minLag, 0)+partition.DefaultMaxCompactionLag, -1) // -1 after an overflow
 }
 
-// withoutUnchangedLifecycle clears the lifecycle settings in change that the topic already has, so
-// that repeating a default needs no higher metadata level. For a new topic, current is zero.
-func withoutUnchangedLifecycle(current, change samsa.TopicConfig) samsa.TopicConfig {
+// withoutUnchangedCleanupSettings clears the lifecycle settings in change that the topic already
+// has, so that repeating a default needs no higher metadata level. For a new topic, current is
+// zero.
+func withoutUnchangedCleanupSettings(current, change samsa.TopicConfig) samsa.TopicConfig {
 	clearIf := func(field *time.Duration, same time.Duration) {
 		if *field == same {
 			*field = 0
 		}
 	}
-	effective := withLifecycleDefaults(current)
+	effective := withCleanupDefaults(current)
 	clearIf(&change.SegmentAge, effective.SegmentAge)
 	clearIf(&change.MinCompactionLag, effective.MinCompactionLag)
 	clearIf(&change.TombstoneRetention, effective.TombstoneRetention)
 	current.MinCompactionLag = cmp.Or(change.MinCompactionLag, current.MinCompactionLag) // the default maximum depends on it
-	clearIf(&change.MaxCompactionLag, withLifecycleDefaults(current).MaxCompactionLag)
+	clearIf(&change.MaxCompactionLag, withCleanupDefaults(current).MaxCompactionLag)
 	return change
 }
 
-// adaptToMetadataLevel adapts a new topic, or a change to current, for a cluster that is still
+// adaptConfigToMetadataLevel adapts a new topic, or a change to current, for a cluster that is still
 // being upgraded. Earlier releases accept some lifecycle settings and ignore them. Below the
 // lifecycle level such a request is treated in the same way, so that it neither fails nor rules out
 // a downgrade. Any other request is left as it is, and either raises the level or is rejected.
-func (c *conn) adaptToMetadataLevel(ctx context.Context, current, change samsa.TopicConfig) samsa.TopicConfig {
-	change = withoutUnchangedLifecycle(current, change)
+func (c *conn) adaptConfigToMetadataLevel(ctx context.Context, current, change samsa.TopicConfig) samsa.TopicConfig {
+	change = withoutUnchangedCleanupSettings(current, change)
 	compatible := change
 	if compatible.CompactAndDelete && !current.Compact {
 		compatible.Compact, compatible.CompactAndDelete = false, false
@@ -99,7 +100,7 @@ func (c *conn) adaptToMetadataLevel(ctx context.Context, current, change samsa.T
 			compatible.TombstoneRetention = 0
 		}
 	}
-	if compatible == change || compatible.Level() >= partition.LevelOfLifecycle || c.l.hasLifecycleLevel(ctx) {
+	if compatible == change || compatible.Level() >= partition.LevelOfLifecycle || c.listener.clusterSupportsCleanupSettings(ctx) {
 		return change
 	}
 	c.log(slog.LevelWarn, "topic settings ignored during an upgrade; set them again when it is complete",
@@ -107,9 +108,9 @@ func (c *conn) adaptToMetadataLevel(ctx context.Context, current, change samsa.T
 	return compatible
 }
 
-// hasLifecycleLevel reports whether the cluster has reached the lifecycle level. It refreshes the
-// metadata before it reports false.
-func (l *Listener) hasLifecycleLevel(ctx context.Context) bool {
+// clusterSupportsCleanupSettings reports whether the cluster has reached the lifecycle level. It
+// refreshes the metadata before it reports false.
+func (l *Listener) clusterSupportsCleanupSettings(ctx context.Context) bool {
 	if l.router.MetadataLevel() < partition.LevelOfLifecycle {
 		l.refreshMetadata(ctx)
 	}

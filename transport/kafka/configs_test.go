@@ -17,7 +17,7 @@ import (
 // unless the topic would not behave as the application expects.
 func TestCreateTopicsAcceptsHarmlessKafkaConfigs(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	adm, ctx := kadm.NewClient(dial(t, cluster.Addr())), within(t, 20*time.Second)
+	adm, ctx := kadm.NewClient(newKafkaClient(t, cluster.Addr())), contextWithTimeout(t, 20*time.Second)
 	text := kadm.StringPtr
 	_, err := adm.CreateTopic(ctx, 1, 1, map[string]*string{ // as Kafka Streams sets for a windowed table
 		"cleanup.policy": text("compact, delete"), "retention.ms": text("3600000"), "segment.ms": text("600000"),
@@ -36,11 +36,11 @@ func TestCreateTopicsAcceptsHarmlessKafkaConfigs(t *testing.T) {
 	}
 }
 
-func TestDescribeAndAlterTopicConfigs(t *testing.T) {
+func TestTopicConfigsCanBeDescribedAndAltered(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
-	create(t, cl, "a", 1)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
+	createReplicatedTopic(t, cl, "a", 1)
 	show := func() string {
 		got, err := adm.DescribeTopicConfigs(ctx, "a")
 		require.NoError(t, err)
@@ -108,8 +108,8 @@ func TestDescribeAndAlterTopicConfigs(t *testing.T) {
 
 func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 	_, err := adm.CreateTopic(ctx, 1, 3, map[string]*string{"retention.ms": kadm.StringPtr("1000"), "cleanup.policy": kadm.StringPtr("compact")}, "a")
 	require.NoError(t, err)
 	got, err := adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "retention.bytes", Value: kadm.StringPtr("5000")}}, "a")
@@ -131,8 +131,8 @@ func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
 // set none.
 func TestThrottleConfigsCanBeDeletedButNotSet(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 	for op, want := range map[kadm.IncrementalOp][2]error{kadm.DeleteConfig: {}, kadm.SetConfig: {kerr.InvalidRequest, kerr.InvalidConfig}} {
 		got, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}, 0)

@@ -17,11 +17,11 @@ func partitionSet(topic string, partitions ...int32) (all kadm.TopicsSet) {
 	return all
 }
 
-func TestElectPreferredLeaders(t *testing.T) {
+func TestPreferredElectionMovesLeadershipToPreferredReplica(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx, cl := within(t, 30*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 30*time.Second), newKafkaClient(t, cluster.Addr())
 	adm := kadm.NewClient(cl)
-	create(t, cl, "a", 2)
+	createReplicatedTopic(t, cl, "a", 2)
 	require.NoError(t, cluster.WaitISR(ctx, "a", 3))
 	info, err := cluster.Client().Topic("a").Partition(1).Info(ctx)
 	require.NoError(t, err)
@@ -57,9 +57,9 @@ func TestElectPreferredLeaders(t *testing.T) {
 
 // The last complete replica is permanently lost, so an operator gives up the records that only it
 // had.
-func TestElectUncleanLeader(t *testing.T) {
+func TestUncleanElectionPicksOutOfSyncReplica(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx, cl := within(t, 60*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 60*time.Second), newKafkaClient(t, cluster.Addr())
 	adm := kadm.NewClient(cl)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Replicas: 2, MinISR: 1, KeyHash: samsa.Murmur2}))
 	require.NoError(t, cluster.WaitISR(ctx, "a", 2))
@@ -75,7 +75,7 @@ func TestElectUncleanLeader(t *testing.T) {
 	last, lagging := info.Replicas[0], info.Replicas[1]
 	require.NoError(t, cluster.Kill(lagging))
 	require.NoError(t, cluster.WaitISR(ctx, "a", 1))
-	send(t, cl, "a", 0, 1)
+	produceNumberedRecords(t, cl, "a", 0, 1)
 	require.NoError(t, cluster.Kill(last))
 	require.NoError(t, cluster.Restart(ctx, lagging))
 	require.NoError(t, cluster.Broker(lagging).Ready(ctx))

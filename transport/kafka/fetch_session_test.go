@@ -27,7 +27,7 @@ func newSessionFetcher(t *testing.T, cluster *kafkatest.Cluster, version int16) 
 	r.Version, r.MaxBytes, r.MaxWaitMillis, r.MinBytes, r.SessionEpoch = version, 1<<20, 200, 1, 0
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.Fetch), version)
-	return &sessionFetcher{t, dial(t, cluster.Addr(), kgo.MaxVersions(versions)).SeedBrokers()[0], r}
+	return &sessionFetcher{t, newKafkaClient(t, cluster.Addr(), kgo.MaxVersions(versions)).SeedBrokers()[0], r}
 }
 
 // addPartitions adds partitions of topic "a" to the next request, to be read from the given offset.
@@ -46,7 +46,7 @@ func (f *sessionFetcher) addPartitions(id [16]byte, from int64, ns ...int32) {
 // records of partition 0.
 func (f *sessionFetcher) fetch() string {
 	f.t.Helper()
-	resp, err := f.broker.RetriableRequest(within(f.t, 20*time.Second), f.req)
+	resp, err := f.broker.RetriableRequest(contextWithTimeout(f.t, 20*time.Second), f.req)
 	require.NoError(f.t, err)
 	a := resp.(*kmsg.FetchResponse)
 	if a.ErrorCode != 0 {
@@ -92,7 +92,7 @@ func TestFetchSessionReturnsOnlyChangedPartitions(t *testing.T) {
 			t.Run(fmt.Sprintf("%d brokers, version %d", brokers, version), func(t *testing.T) {
 				cluster := kafkatest.Start(t, brokers)
 				require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 4}))
-				topics, err := kadm.NewClient(dial(t, cluster.Addr())).ListTopics(t.Context(), "a")
+				topics, err := kadm.NewClient(newKafkaClient(t, cluster.Addr())).ListTopics(t.Context(), "a")
 				require.NoError(t, err)
 				id, put := [16]byte(topics["a"].ID), newRecordWriter(t, cluster)
 				f := newSessionFetcher(t, cluster, version)
@@ -137,11 +137,11 @@ func TestFetchSessionReturnsOnlyChangedPartitions(t *testing.T) {
 
 func TestFetchSessionSurvivesLeaderFailovers(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr(), kgo.ConsumeTopics("a"))
-	create(t, cl, "a", 30)
-	ctx, seen := within(t, 30*time.Second), make(map[string]bool)
+	cl := newKafkaClient(t, cluster.Addr(), kgo.ConsumeTopics("a"))
+	createReplicatedTopic(t, cl, "a", 30)
+	ctx, seen := contextWithTimeout(t, 30*time.Second), make(map[string]bool)
 	for round := 1; round <= 3; round++ {
-		send(t, cl, "a", 200*(round-1), 200*round)
+		produceNumberedRecords(t, cl, "a", 200*(round-1), 200*round)
 		for len(seen) < 200*round {
 			fs := cl.PollFetches(ctx)
 			require.NoError(t, fs.Err())

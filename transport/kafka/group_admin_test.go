@@ -15,9 +15,9 @@ import (
 
 // kafka-consumer-groups.sh --list filters by the types "Classic" and "Consumer", which other
 // clients write in lower case.
-func TestListGroupsIgnoresCase(t *testing.T) {
+func TestListGroupsFilterIgnoresCase(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 20*time.Second), newKafkaClient(t, cluster.Addr())
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 	require.NoError(t, cluster.Client().Group("g").Reset(ctx, samsa.Start{}, "a"))
 	for _, c := range []struct {
@@ -40,10 +40,10 @@ func TestListGroupsIgnoresCase(t *testing.T) {
 
 func TestAdminClientManagesGroupsAndOffsets(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
-	create(t, cl, "a", 2)
-	send(t, cl, "a", 0, 10)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
+	createReplicatedTopic(t, cl, "a", 2)
+	produceNumberedRecords(t, cl, "a", 0, 10)
 
 	var to kadm.Offsets
 	to.AddOffset("a", 0, 1, -1)
@@ -58,7 +58,7 @@ func TestAdminClientManagesGroupsAndOffsets(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, info.Partitions, 2, "Samsa's own clients see the commits")
 
-	m := member(t, cluster, "a")
+	m := newGroupConsumer(t, cluster, "a")
 	go m.PollFetches(ctx)
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
 	groups, err := adm.DescribeGroups(ctx, "g", "none")
@@ -99,12 +99,12 @@ func TestAdminClientManagesGroupsAndOffsets(t *testing.T) {
 	require.Empty(t, listed)
 }
 
-func TestDescribeConsumerGroups(t *testing.T) {
+func TestDescribeConsumerGroupsReportsMembersAndAssignments(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
-	create(t, cl, "a", 3)
-	dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"))
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
+	createReplicatedTopic(t, cl, "a", 3)
+	newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"))
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
 
 	groups, err := adm.DescribeConsumerGroups(ctx, "g", "none")

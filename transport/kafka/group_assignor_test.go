@@ -22,11 +22,11 @@ func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 	sticky, cooperative := kgo.Balancers(kgo.StickyBalancer()), kgo.Balancers(kgo.CooperativeStickyBalancer())
 	java := kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()) // the Java client's default
 	cluster := kafkatest.Start(t, 1)
-	ctx := within(t, 60*time.Second)
+	ctx := contextWithTimeout(t, 60*time.Second)
 	for _, topic := range []string{"a", "b"} {
 		require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 5}))
 	}
-	adm := kadm.NewClient(dial(t, cluster.Addr()))
+	adm := kadm.NewClient(newKafkaClient(t, cluster.Addr()))
 	for name, tt := range map[string]struct {
 		members [][]kgo.Opt
 		want    string
@@ -44,7 +44,7 @@ func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for _, opts := range tt.members {
-				dial(t, cluster.Addr(), append(opts, kgo.ConsumerGroup(name), kgo.ConsumeTopics("a", "b"), kgo.HeartbeatInterval(100*time.Millisecond))...)
+				newKafkaClient(t, cluster.Addr(), append(opts, kgo.ConsumerGroup(name), kgo.ConsumeTopics("a", "b"), kgo.HeartbeatInterval(100*time.Millisecond))...)
 			}
 			require.NoError(t, cluster.WaitAssigned(ctx, name, len(tt.members)))
 			info, err := cluster.Client().Group(name).Info(ctx)
@@ -72,12 +72,12 @@ func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 // error for one that the cluster lacks.
 func TestConsumerProtocolSelectsCustomServerAssignor(t *testing.T) {
 	own := func(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int { return [][]int{{0, -1}} }
-	ctx := within(t, 20*time.Second)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	cluster, err := kafkatest.New(ctx, samsatest.Config{Brokers: 1, Broker: samsa.Config{Assignors: map[string]samsa.Assignor{"own": own}}})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Close() })
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
-	cl := dial(t, cluster.Addr())
+	cl := newKafkaClient(t, cluster.Addr())
 	for name, problem := range map[string]string{
 		"own":                     "",
 		"mine":                    `the cluster has no assignor "mine"; use uniform or range`,

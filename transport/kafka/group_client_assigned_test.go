@@ -22,8 +22,8 @@ import (
 // greedyBalancer is a custom assignor that the coordinator does not have. It gives all partitions
 // to the member with the greatest user data.
 type greedyBalancer struct {
-	userData string
-	plans    *atomic.Int32
+	userData     string
+	balanceCalls *atomic.Int32
 }
 
 func (greedyBalancer) ProtocolName() string { return "greedy" }
@@ -41,7 +41,7 @@ func (g greedyBalancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (
 	return b, b.MemberTopics(), err
 }
 func (g greedyBalancer) Balance(b *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
-	g.plans.Add(1)
+	g.balanceCalls.Add(1)
 	var last, id string
 	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		if userData := string(meta.UserData); userData > last {
@@ -59,21 +59,21 @@ func (g greedyBalancer) Balance(b *kgo.ConsumerBalancer, topics map[string]int32
 
 // If the coordinator has none of the clients' assignors, one client assigns, based on the metadata
 // of all members.
-func TestClientAssignedGroupUsesCustomAssignor(t *testing.T) {
+func TestGroupLeaderRunsCustomClientSideAssignor(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx, all := within(t, 40*time.Second), newReadCounter()
+	ctx, all := contextWithTimeout(t, 40*time.Second), newReadCounter()
 	ctx, stop := context.WithCancel(ctx)
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer stop()
 	var plans atomic.Int32
 	reader := func(userData string) *kgo.Client {
-		cl := member(t, cluster, "a", kgo.Balancers(greedyBalancer{userData, &plans}))
-		readers.Go(func() { consume(ctx, cl, userData, all) })
+		cl := newGroupConsumer(t, cluster, "a", kgo.Balancers(greedyBalancer{userData, &plans}))
+		readers.Go(func() { consumeAndCount(ctx, cl, userData, all) })
 		return cl
 	}
-	admin := dial(t, cluster.Addr())
-	create(t, admin, "a", 4)
+	admin := newKafkaClient(t, cluster.Addr())
+	createReplicatedTopic(t, admin, "a", 4)
 	reader("m")
 	last := reader("z")
 	reader("b")
@@ -85,18 +85,18 @@ func TestClientAssignedGroupUsesCustomAssignor(t *testing.T) {
 	}
 	require.Eventually(t, stable(3), 10*time.Second, 10*time.Millisecond)
 	require.Positive(t, plans.Load())
-	send(t, admin, "a", 0, 1000)
-	require.Eventually(t, func() bool { return all.distinct() == 1000 }, 10*time.Second, 5*time.Millisecond)
+	produceNumberedRecords(t, admin, "a", 0, 1000)
+	require.Eventually(t, func() bool { return all.distinctKeys() == 1000 }, 10*time.Second, 5*time.Millisecond)
 	all.mu.Lock()
-	require.Equal(t, map[string]int{"z": 1000}, all.perConsumer)
+	require.Equal(t, map[string]int{"z": 1000}, all.readsByConsumer)
 	all.mu.Unlock()
 
 	last.CloseAllowingRebalance() // commits and leaves
 	require.Eventually(t, stable(2), 10*time.Second, 10*time.Millisecond)
-	send(t, admin, "a", 1000, 2000)
-	require.Eventually(t, func() bool { return all.distinct() == 2000 }, 10*time.Second, 5*time.Millisecond)
+	produceNumberedRecords(t, admin, "a", 1000, 2000)
+	require.Eventually(t, func() bool { return all.distinctKeys() == 2000 }, 10*time.Second, 5*time.Millisecond)
 	all.mu.Lock()
-	require.Equal(t, map[string]int{"z": 1000, "m": 1000}, all.perConsumer)
+	require.Equal(t, map[string]int{"z": 1000, "m": 1000}, all.readsByConsumer)
 	all.mu.Unlock()
 
 	lag, err := kadm.NewClient(admin).Lag(ctx, "g")
@@ -104,9 +104,9 @@ func TestClientAssignedGroupUsesCustomAssignor(t *testing.T) {
 	require.Len(t, lag["g"].Members, 2)
 }
 
-// connectJoinRequest returns a JoinGroup request like that of a Kafka Connect worker, whose
+// kafkaConnectJoinRequest returns a JoinGroup request like that of a Kafka Connect worker, whose
 // metadata is opaque to the listener.
-func connectJoinRequest(name, member, metadata string) *kmsg.JoinGroupRequest {
+func kafkaConnectJoinRequest(name, member, metadata string) *kmsg.JoinGroupRequest {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Group, r.MemberID, r.ProtocolType, r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = name, member, "connect", 2000, 5000
 	p := kmsg.NewJoinGroupRequestProtocol()
@@ -117,19 +117,19 @@ func connectJoinRequest(name, member, metadata string) *kmsg.JoinGroupRequest {
 
 // A client-assigned group follows Kafka's rules for a member without an ID, one without a common
 // protocol, and one with a stale generation.
-func TestClientAssignedGroupRejectsInvalidRequests(t *testing.T) {
+func TestGroupWithClientSideAssignorRejectsInvalidRequests(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	cl, ctx := dial(t, cluster.Addr()), within(t, 20*time.Second)
-	first, err := connectJoinRequest("workers", "", "one").RequestWith(ctx, cl)
+	cl, ctx := newKafkaClient(t, cluster.Addr()), contextWithTimeout(t, 20*time.Second)
+	first, err := kafkaConnectJoinRequest("workers", "", "one").RequestWith(ctx, cl)
 	require.NoError(t, err)
 	require.ErrorIs(t, kerr.ErrorForCode(first.ErrorCode), kerr.MemberIDRequired)
-	one, err := connectJoinRequest("workers", first.MemberID, "one").RequestWith(ctx, cl)
+	one, err := kafkaConnectJoinRequest("workers", first.MemberID, "one").RequestWith(ctx, cl)
 	require.NoError(t, err)
 	require.NoError(t, kerr.ErrorForCode(one.ErrorCode))
 	require.Equal(t, one.MemberID, one.LeaderID)
 	require.Equal(t, []byte("one"), one.Members[0].ProtocolMetadata)
 
-	for name, r := range map[string]*kmsg.JoinGroupRequest{"type": connectJoinRequest("workers", "", "x"), "name": connectJoinRequest("workers", "", "x")} {
+	for name, r := range map[string]*kmsg.JoinGroupRequest{"type": kafkaConnectJoinRequest("workers", "", "x"), "name": kafkaConnectJoinRequest("workers", "", "x")} {
 		if r.ProtocolType = "connect"; name == "type" {
 			r.ProtocolType = "other"
 		}
@@ -155,18 +155,18 @@ func TestClientAssignedGroupRejectsInvalidRequests(t *testing.T) {
 }
 
 // Either the coordinator or a client assigns in a group, never both.
-func TestClientAssignedAndCoordinatorAssignedMembersDoNotMix(t *testing.T) {
+func TestGroupCannotMixClientSideAndServerSideAssignors(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	cl, ctx := dial(t, cluster.Addr()), within(t, 20*time.Second)
+	cl, ctx := newKafkaClient(t, cluster.Addr()), contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
-	reader := dial(t, cluster.Addr(), kgo.ConsumerGroup("shop"), kgo.ConsumeTopics("a"))
-	send(t, cl, "a", 0, 1)
+	reader := newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("shop"), kgo.ConsumeTopics("a"))
+	produceNumberedRecords(t, cl, "a", 0, 1)
 	require.NoError(t, reader.PollFetches(ctx).Err())
-	got, err := connectJoinRequest("shop", "", "one").RequestWith(ctx, cl)
+	got, err := kafkaConnectJoinRequest("shop", "", "one").RequestWith(ctx, cl)
 	require.NoError(t, err)
 	require.ErrorIs(t, kerr.ErrorForCode(got.ErrorCode), kerr.InconsistentGroupProtocol)
 
-	r := connectJoinRequest("workers", "", "one")
+	r := kafkaConnectJoinRequest("workers", "", "one")
 	r.InstanceID = new(string)
 	*r.InstanceID = "i"
 	got, err = r.RequestWith(ctx, cl)
@@ -184,10 +184,10 @@ func TestClientAssignedAndCoordinatorAssignedMembersDoNotMix(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, kerr.ErrorForCode(got.ErrorCode))
 	r.MemberID = got.MemberID
-	other := connectJoinRequest("mine", "", "two")
+	other := kafkaConnectJoinRequest("mine", "", "two")
 	other.ProtocolType, other.InstanceID = "consumer", kadm.StringPtr("j")
 	other.Protocols = append([]kmsg.JoinGroupRequestProtocol{{Name: "range"}}, r.Protocols...)
-	joined, second := make(chan *kmsg.JoinGroupResponse, 1), dial(t, cluster.Addr())
+	joined, second := make(chan *kmsg.JoinGroupResponse, 1), newKafkaClient(t, cluster.Addr())
 	go func() {
 		got, _ := other.RequestWith(ctx, second)
 		joined <- got
@@ -206,11 +206,11 @@ func TestClientAssignedAndCoordinatorAssignedMembersDoNotMix(t *testing.T) {
 
 // Samsa consumers bypass the listener, so the coordinator lets them join a client-assigned group.
 // The listener must then give the group up, or each partition would have two owners.
-func TestClientAssignedGroupEndsWhenSamsaConsumerJoins(t *testing.T) {
+func TestGroupWithClientSideAssignorEndsWhenSamsaConsumerJoins(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	cl, ctx := dial(t, cluster.Addr()), within(t, 30*time.Second)
+	cl, ctx := newKafkaClient(t, cluster.Addr()), contextWithTimeout(t, 30*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
-	r, instance := connectJoinRequest("workers", "", "one"), "i"
+	r, instance := kafkaConnectJoinRequest("workers", "", "one"), "i"
 	r.InstanceID, r.SessionTimeoutMillis = &instance, 60_000
 	join := func() error {
 		got, err := r.RequestWith(ctx, cl)
@@ -222,7 +222,7 @@ func TestClientAssignedGroupEndsWhenSamsaConsumerJoins(t *testing.T) {
 	own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "workers", Topics: []string{"a"}})
 	require.NoError(t, err)
 	defer own.Close()
-	send(t, cl, "a", 0, 1)
+	produceNumberedRecords(t, cl, "a", 0, 1)
 	for _, err := range own.Records(ctx) {
 		require.NoError(t, err)
 		require.Eventually(t, func() bool { return errors.Is(join(), kerr.InconsistentGroupProtocol) }, 10*time.Second, 20*time.Millisecond)
@@ -232,44 +232,44 @@ func TestClientAssignedGroupEndsWhenSamsaConsumerJoins(t *testing.T) {
 
 // If the listener that runs a client-assigned group closes or its broker dies, the clients rejoin
 // at another one. They reread uncommitted records and skip none.
-func TestClientAssignedGroupFailsOver(t *testing.T) {
+func TestGroupWithClientSideAssignorFailsOverToAnotherListener(t *testing.T) {
 	for name, end := range map[string]func(*samsatest.Cluster, *kafka.Listener, samsa.BrokerID) error{
 		"closed": func(_ *samsatest.Cluster, l *kafka.Listener, _ samsa.BrokerID) error { return l.Close() },
 		"killed": func(c *samsatest.Cluster, _ *kafka.Listener, id samsa.BrokerID) error { return c.Kill(id) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
-			ctx, all := within(t, 50*time.Second), newReadCounter()
-			peers, listeners := serveEach(t, cluster)
+			ctx, all := contextWithTimeout(t, 50*time.Second), newReadCounter()
+			peers, listeners := startListenerPerBroker(t, cluster)
 			seeds := []string{peers[1], peers[2], peers[3]}
-			admin := dial(t, peers[1], kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond))
-			create(t, admin, "a", 4)
+			admin := newKafkaClient(t, peers[1], kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond))
+			createReplicatedTopic(t, admin, "a", 4)
 			ctx, stop := context.WithCancel(ctx)
 			var readers sync.WaitGroup
 			defer readers.Wait()
 			defer stop()
 			var plans atomic.Int32
 			for i, userData := range []string{"b", "z", "m"} {
-				cl := dial(t, seeds[i], kgo.SeedBrokers(seeds[i:]...), kgo.SeedBrokers(seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.Balancers(greedyBalancer{userData, &plans}),
+				cl := newKafkaClient(t, seeds[i], kgo.SeedBrokers(seeds[i:]...), kgo.SeedBrokers(seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.Balancers(greedyBalancer{userData, &plans}),
 					kgo.HeartbeatInterval(100*time.Millisecond), kgo.SessionTimeout(3*time.Second), kgo.AutoCommitInterval(100*time.Millisecond),
 					kgo.BlockRebalanceOnPoll(), kgo.MetadataMinAge(50*time.Millisecond))
-				readers.Go(func() { consume(ctx, cl, userData, all) })
+				readers.Go(func() { consumeAndCount(ctx, cl, userData, all) })
 			}
 			stable := func() bool {
 				g, err := kadm.NewClient(admin).DescribeGroups(ctx, "g")
 				return err == nil && g["g"].State == "Stable" && len(g["g"].Members) == 3
 			}
 			require.Eventually(t, stable, 15*time.Second, 20*time.Millisecond)
-			send(t, admin, "a", 0, 1000)
-			require.Eventually(t, func() bool { return all.distinct() == 1000 }, 15*time.Second, 5*time.Millisecond)
+			produceNumberedRecords(t, admin, "a", 0, 1000)
+			require.Eventually(t, func() bool { return all.distinctKeys() == 1000 }, 15*time.Second, 5*time.Millisecond)
 
 			at := kadm.NewClient(admin).FindGroupCoordinators(ctx, "g")
 			require.NoError(t, at.Error())
 			id := samsa.BrokerID(at["g"].NodeID)
 			start := time.Now()
 			require.NoError(t, end(cluster, listeners[id], id))
-			send(t, admin, "a", 1000, 2000)
-			require.Eventually(t, func() bool { return all.distinct() == 2000 }, 20*time.Second, 5*time.Millisecond)
+			produceNumberedRecords(t, admin, "a", 1000, 2000)
+			require.Eventually(t, func() bool { return all.distinctKeys() == 2000 }, 20*time.Second, 5*time.Millisecond)
 			t.Log("read after", time.Since(start))
 			require.Eventually(t, stable, 15*time.Second, 20*time.Millisecond)
 			t.Log("settled after", time.Since(start), "plans", plans.Load())

@@ -18,7 +18,7 @@ import (
 
 // A member of the consumer protocol continues at another listener with the same epoch and
 // partitions, although its heartbeats carry only changes.
-func TestConsumerProtocolMemberIsAdoptedByAnotherListener(t *testing.T) {
+func TestConsumerProtocolMemberKeepsPartitionsAtAnotherListener(t *testing.T) {
 	for name, tt := range map[string]struct {
 		instance *string
 		closes   bool // the first listener closes cleanly rather than dying
@@ -27,14 +27,14 @@ func TestConsumerProtocolMemberIsAdoptedByAnotherListener(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 1)
-			ctx := within(t, 30*time.Second)
+			ctx := contextWithTimeout(t, 30*time.Second)
 			for _, topic := range []string{"orders-a", "payments"} {
 				require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 3}))
 			}
 			samsaClient, err := cluster.Dial(ctx)
 			require.NoError(t, err)
-			first := listenWith(t, samsaClient)
-			one, two := dial(t, first.Addr()), dial(t, listenWith(t, cluster.Client()).Addr())
+			first := startListenerWithClient(t, samsaClient)
+			one, two := newKafkaClient(t, first.Addr()), newKafkaClient(t, startListenerWithClient(t, cluster.Client()).Addr())
 			heartbeat := func(cl *kgo.Client, epoch int32, edit func(*kmsg.ConsumerGroupHeartbeatRequest)) *kmsg.ConsumerGroupHeartbeatResponse {
 				r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 				r.Group, r.MemberID, r.MemberEpoch, r.RebalanceTimeoutMillis = "g", "member", epoch, -1
@@ -86,7 +86,7 @@ func TestConsumerProtocolMemberIsAdoptedByAnotherListener(t *testing.T) {
 			require.Equal(t, kerr.FencedMemberEpoch.Code, heartbeat(two, next.MemberEpoch, func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "other" }).ErrorCode)
 			left := heartbeat(two, -1, nil)
 			require.Zero(t, left.ErrorCode)
-			require.Empty(t, members(ctx, t, cluster.Client()))
+			require.Empty(t, groupMembers(ctx, t, cluster.Client()))
 		})
 	}
 }
@@ -98,11 +98,11 @@ func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
-			ctx, peers, lost := within(t, 60*time.Second), serveAll(t, cluster), make(chan map[string][]int32, 100)
+			ctx, peers, lost := contextWithTimeout(t, 60*time.Second), startListenersAndGetAddrs(t, cluster), make(chan map[string][]int32, 100)
 			position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
 			require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the client looks for it
 			onLost := func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }
-			cl := dial(t, peers[1], append(opts, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"),
+			cl := newKafkaClient(t, peers[1], append(opts, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"),
 				kgo.ServerSideBalancer(), kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond), kgo.OnPartitionsLost(onLost), kgo.OnPartitionsRevoked(onLost))...)
 			read := 0
 			readAll := func(n int) {
@@ -112,20 +112,20 @@ func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 					read += fs.NumRecords()
 				}
 			}
-			other := dial(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]))
-			send(t, other, "a", 0, 60)
+			other := newKafkaClient(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]))
+			produceNumberedRecords(t, other, "a", 0, 60)
 			readAll(60)
-			before := members(ctx, t, cluster.Client())[0]
+			before := groupMembers(ctx, t, cluster.Client())[0]
 			at := kadm.NewClient(other).FindGroupCoordinators(ctx, "g")
 			require.NoError(t, at.Error())
 			require.NoError(t, cluster.Kill(samsa.BrokerID(at["g"].NodeID)))
-			send(t, other, "a", 60, 120)
+			produceNumberedRecords(t, other, "a", 60, 120)
 			readAll(120)
 			require.Eventually(t, func() bool { // a host is shown once heartbeats reach another listener
 				g, err := kadm.NewClient(other).DescribeConsumerGroups(ctx, "g")
 				return err == nil && len(g["g"].Members) == 1 && g["g"].Members[0].ClientHost != ""
 			}, 20*time.Second, 10*time.Millisecond)
-			require.Equal(t, []samsa.MemberInfo{before}, members(ctx, t, cluster.Client()))
+			require.Equal(t, []samsa.MemberInfo{before}, groupMembers(ctx, t, cluster.Client()))
 			require.Empty(t, lost)
 		})
 	}
@@ -135,7 +135,7 @@ func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 // listener, so no other member may get them until it has released them.
 func TestCooperativeClientKeepsPartitionsDuringFailover(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
-	ctx := within(t, 20*time.Second)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
 	listener := func(samsaClient *samsa.Client) *kgo.Client {
 		port, err := net.Listen("tcp", "127.0.0.1:0")
@@ -143,7 +143,7 @@ func TestCooperativeClientKeepsPartitionsDuringFailover(t *testing.T) {
 		l, err := kafka.Listen(kafka.Config{Client: samsaClient, Listener: port})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = l.Close() })
-		return dial(t, l.Addr())
+		return newKafkaClient(t, l.Addr())
 	}
 	join := func(cl *kgo.Client, id string, owned ...int32) (string, int32) {
 		sub := kmsg.NewConsumerMemberMetadata()
@@ -207,17 +207,17 @@ func TestConsumersFailOverFromClosedListener(t *testing.T) {
 	for name, protocol := range groupProtocols {
 		t.Run(name, func(t *testing.T) {
 			cluster := samsatest.Start(t, 3)
-			ctx := within(t, 30*time.Second)
+			ctx := contextWithTimeout(t, 30*time.Second)
 			require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 3, Replicas: 3}))
 			require.NoError(t, cluster.Client().Group("g").Commit(ctx, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}))
-			peers, listeners := serveEach(t, cluster)
+			peers, listeners := startListenerPerBroker(t, cluster)
 			lost := make(chan map[string][]int32, 100)
-			cl := dial(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), protocol,
+			cl := newKafkaClient(t, peers[1], kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), protocol,
 				kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond),
 				kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) { lost <- ps }))
 			read := 0
 			produceAndRead := func() {
-				send(t, cl, "a", 0, 100)
+				produceNumberedRecords(t, cl, "a", 0, 100)
 				for end := read + 100; read < end; {
 					fs := cl.PollFetches(ctx)
 					require.NoError(t, fs.Err0())
@@ -228,10 +228,10 @@ func TestConsumersFailOverFromClosedListener(t *testing.T) {
 			at := kadm.NewClient(cl).FindGroupCoordinators(ctx, "g")
 			require.NoError(t, at.Error())
 			require.NoError(t, listeners[samsa.BrokerID(at["g"].NodeID)].Close())
-			require.Len(t, members(ctx, t, cluster.Client()), 1)
+			require.Len(t, groupMembers(ctx, t, cluster.Client()), 1)
 			produceAndRead()
 			require.Eventually(t, func() bool { // a host is shown once another listener serves the client
-				g, err := kadm.NewClient(dial(t, peers[1], kgo.SeedBrokers(peers[2], peers[3]))).DescribeGroups(ctx, "g")
+				g, err := kadm.NewClient(newKafkaClient(t, peers[1], kgo.SeedBrokers(peers[2], peers[3]))).DescribeGroups(ctx, "g")
 				return err == nil && len(g["g"].Members) == 1 && g["g"].Members[0].ClientHost != ""
 			}, 10*time.Second, 20*time.Millisecond)
 			produceAndRead()

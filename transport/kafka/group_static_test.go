@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// staticMember returns a consumer with an instance ID. It sends the number of partitions that it
+// newStaticConsumer returns a consumer with an instance ID. It sends the number of partitions that it
 // gains, or the negated number that it loses, to changes.
-func staticMember(t *testing.T, addr, instance string, changes chan<- int, opts ...kgo.Opt) *kgo.Client {
+func newStaticConsumer(t *testing.T, addr, instance string, changes chan<- int, opts ...kgo.Opt) *kgo.Client {
 	report := func(sign int) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
 			if len(ps["a"]) > 0 {
@@ -27,14 +27,14 @@ func staticMember(t *testing.T, addr, instance string, changes chan<- int, opts 
 			}
 		}
 	}
-	return dial(t, addr, append([]kgo.Opt{
+	return newKafkaClient(t, addr, append([]kgo.Opt{
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID(instance), kgo.HeartbeatInterval(50 * time.Millisecond), kgo.SessionTimeout(20 * time.Second),
 		kgo.OnPartitionsAssigned(report(1)), kgo.OnPartitionsRevoked(report(-1)), kgo.OnPartitionsLost(report(-1)),
 	}, opts...)...)
 }
 
-// awaitPartitions waits until the changes that it receives add up to n.
-func awaitPartitions(t *testing.T, changes <-chan int, n int) {
+// awaitAssignedPartitionCount waits until the changes that it receives add up to n.
+func awaitAssignedPartitionCount(t *testing.T, changes <-chan int, n int) {
 	t.Helper()
 	for held := 0; held != n || len(changes) > 0; {
 		select {
@@ -53,14 +53,14 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cluster := kafkatest.Start(t, 1)
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-			ctx, own, others := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
-			first := staticMember(t, cluster.Addr(), "i", own, protocol)
-			staticMember(t, cluster.Addr(), "j", others, protocol)
+			ctx, own, others := contextWithTimeout(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
+			first := newStaticConsumer(t, cluster.Addr(), "i", own, protocol)
+			newStaticConsumer(t, cluster.Addr(), "j", others, protocol)
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
-			awaitPartitions(t, own, 3)
-			awaitPartitions(t, others, 3)
+			awaitAssignedPartitionCount(t, own, 3)
+			awaitAssignedPartitionCount(t, others, 3)
 			held := func(instance string) []samsa.TopicPartition {
-				for _, m := range members(ctx, t, cluster.Client()) {
+				for _, m := range groupMembers(ctx, t, cluster.Client()) {
 					if m.InstanceID == instance {
 						return m.Assigned
 					}
@@ -69,7 +69,7 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 			}
 			mine := held("i")
 			require.Len(t, mine, 3)
-			adm := kadm.NewClient(dial(t, cluster.Addr()))
+			adm := kadm.NewClient(newKafkaClient(t, cluster.Addr()))
 			epoch := func() int32 {
 				g, err := adm.DescribeConsumerGroups(ctx, "g")
 				require.NoError(t, err)
@@ -78,10 +78,10 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 			before := epoch()
 			for range 3 {
 				first.Close()
-				awaitPartitions(t, own, -3)
+				awaitAssignedPartitionCount(t, own, -3)
 				start := time.Now()
-				first = staticMember(t, cluster.Addr(), "i", own, protocol)
-				awaitPartitions(t, own, 3)
+				first = newStaticConsumer(t, cluster.Addr(), "i", own, protocol)
+				awaitAssignedPartitionCount(t, own, 3)
 				t.Log("partitions are back after", time.Since(start))
 				require.Equal(t, mine, held("i"))
 				require.Equal(t, before, epoch())
@@ -96,9 +96,9 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 func TestStaticMemberAtAnotherListenerFencesPredecessor(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-	ctx, changes, later := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
-	one, two := listen(t, cluster, kafka.Config{}), listen(t, cluster, kafka.Config{})
-	first, failed := staticMember(t, one.Addr(), "i", changes), make(chan error, 1)
+	ctx, changes, later := contextWithTimeout(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
+	one, two := startListener(t, cluster, kafka.Config{}), startListener(t, cluster, kafka.Config{})
+	first, failed := newStaticConsumer(t, one.Addr(), "i", changes), make(chan error, 1)
 	go func() {
 		for {
 			if err := first.PollFetches(ctx).Err(); err != nil {
@@ -107,11 +107,11 @@ func TestStaticMemberAtAnotherListenerFencesPredecessor(t *testing.T) {
 			}
 		}
 	}()
-	awaitPartitions(t, changes, 6)
-	staticMember(t, two.Addr(), "i", later)
-	awaitPartitions(t, later, 6)
+	awaitAssignedPartitionCount(t, changes, 6)
+	newStaticConsumer(t, two.Addr(), "i", later)
+	awaitAssignedPartitionCount(t, later, 6)
 	require.ErrorIs(t, <-failed, kerr.FencedInstanceID)
-	require.Len(t, members(ctx, t, cluster.Client()), 1)
+	require.Len(t, groupMembers(ctx, t, cluster.Client()), 1)
 }
 
 // With the consumer protocol, a second client with the same instance ID is rejected until the first
@@ -119,12 +119,12 @@ func TestStaticMemberAtAnotherListenerFencesPredecessor(t *testing.T) {
 func TestConsumerProtocolRejectsUnreleasedInstanceID(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	cl := dial(t, cluster.Addr())
+	cl := newKafkaClient(t, cluster.Addr())
 	heartbeat := func(id string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		r.Group, r.MemberID, r.MemberEpoch, r.InstanceID, r.SubscribedTopicNames = "g", id, epoch, kmsg.StringPtr("i"), []string{"a"}
 		r.RebalanceTimeoutMillis, r.Topics = 10_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		a, err := r.RequestWith(within(t, 10*time.Second), cl)
+		a, err := r.RequestWith(contextWithTimeout(t, 10*time.Second), cl)
 		require.NoError(t, err)
 		return a
 	}
@@ -144,12 +144,12 @@ func TestConsumerProtocolRejectsUnreleasedInstanceID(t *testing.T) {
 func TestLeaveGroupRemovesMemberByInstanceID(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-	ctx, changes, others := within(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
-	first := staticMember(t, cluster.Addr(), "i", changes)
-	staticMember(t, cluster.Addr(), "j", others)
+	ctx, changes, others := contextWithTimeout(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
+	first := newStaticConsumer(t, cluster.Addr(), "i", changes)
+	newStaticConsumer(t, cluster.Addr(), "j", others)
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 	first.Close()
-	adm := kadm.NewClient(dial(t, cluster.Addr()))
+	adm := kadm.NewClient(newKafkaClient(t, cluster.Addr()))
 	left, err := adm.LeaveGroup(ctx, kadm.LeaveGroup("g").InstanceIDs("i", "none"))
 	require.NoError(t, err)
 	require.NoError(t, left["i"].Err)
@@ -162,29 +162,29 @@ func TestLeaveGroupRemovesMemberByInstanceID(t *testing.T) {
 func TestStaticMembersKeepPartitionsDuringFailover(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6, Replicas: 3}))
-	ctx, peers := within(t, 60*time.Second), serveAll(t, cluster)
+	ctx, peers := contextWithTimeout(t, 60*time.Second), startListenersAndGetAddrs(t, cluster)
 	position := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "a"}}
 	require.NoError(t, cluster.Client().Group("g").Commit(ctx, position)) // creates the coordinator before the clients look for it
-	send(t, dial(t, peers[1]), "a", 0, 60)
+	produceNumberedRecords(t, newKafkaClient(t, peers[1]), "a", 0, 60)
 	var clients []chan int
 	var readers []*kgo.Client
 	for _, instance := range []string{"i", "j"} {
 		changes := make(chan int, 100)
-		cl := staticMember(t, peers[1], instance, changes, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.MetadataMinAge(50*time.Millisecond))
+		cl := newStaticConsumer(t, peers[1], instance, changes, kgo.SeedBrokers(peers[1], peers[2], peers[3]), kgo.MetadataMinAge(50*time.Millisecond))
 		clients, readers = append(clients, changes), append(readers, cl)
 	}
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 	for i, changes := range clients {
-		awaitPartitions(t, changes, 3)
+		awaitAssignedPartitionCount(t, changes, 3)
 		require.NotEmpty(t, readers[i].PollFetches(ctx).Records(), "a client that is still connecting would rejoin")
 	}
-	before := members(ctx, t, cluster.Client())
-	at := kadm.NewClient(dial(t, peers[1])).FindGroupCoordinators(ctx, "g")
+	before := groupMembers(ctx, t, cluster.Client())
+	at := kadm.NewClient(newKafkaClient(t, peers[1])).FindGroupCoordinators(ctx, "g")
 	require.NoError(t, at.Error())
 	require.NoError(t, cluster.Kill(samsa.BrokerID(at["g"].NodeID)))
 	for _, was := range before {
 		require.Eventually(t, func() bool {
-			for _, m := range members(ctx, t, cluster.Client()) {
+			for _, m := range groupMembers(ctx, t, cluster.Client()) {
 				if m.InstanceID == was.InstanceID {
 					require.Equal(t, was.Assigned, m.Assigned)
 					return !m.Away && m.ID != was.ID
@@ -202,7 +202,7 @@ func TestStaticMembersKeepPartitionsDuringFailover(t *testing.T) {
 func TestKafkaClientCannotTakeInstanceIDOfSamsaConsumer(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
-	ctx := within(t, 30*time.Second)
+	ctx := contextWithTimeout(t, 30*time.Second)
 	own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}, InstanceID: "i"})
 	require.NoError(t, err)
 	defer own.Close()
@@ -214,20 +214,20 @@ func TestKafkaClientCannotTakeInstanceIDOfSamsaConsumer(t *testing.T) {
 		}
 	}()
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
-	first := staticMember(t, cluster.Addr(), "i", make(chan int, 100))
+	first := newStaticConsumer(t, cluster.Addr(), "i", make(chan int, 100))
 	require.ErrorIs(t, first.PollFetches(ctx).Err(), kerr.FencedInstanceID)
-	require.Len(t, members(ctx, t, cluster.Client())[0].Assigned, 6)
+	require.Len(t, groupMembers(ctx, t, cluster.Client())[0].Assigned, 6)
 	require.NoError(t, own.Close())
 	changes := make(chan int, 100)
-	staticMember(t, cluster.Addr(), "i", changes)
-	awaitPartitions(t, changes, 6)
+	newStaticConsumer(t, cluster.Addr(), "i", changes)
+	awaitAssignedPartitionCount(t, changes, 6)
 }
 
 func TestDuplicateInstanceIDFencesFirstClient(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	ctx, failed := within(t, 20*time.Second), make(chan error, 1)
-	first := dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"), kgo.HeartbeatInterval(100*time.Millisecond),
+	ctx, failed := contextWithTimeout(t, 20*time.Second), make(chan error, 1)
+	first := newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"), kgo.HeartbeatInterval(100*time.Millisecond),
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) {}))
 	go func() {
 		for {
@@ -238,6 +238,6 @@ func TestDuplicateInstanceIDFencesFirstClient(t *testing.T) {
 		}
 	}()
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
-	dial(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"))
+	newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.InstanceID("i"))
 	require.ErrorIs(t, <-failed, kerr.FencedInstanceID)
 }

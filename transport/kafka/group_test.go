@@ -23,21 +23,21 @@ func TestKafkaAndSamsaConsumersShareGroup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := kafkatest.Start(t, 3)
-			ctx, all := within(t, 30*time.Second), newReadCounter()
+			ctx, all := contextWithTimeout(t, 30*time.Second), newReadCounter()
 			var readers sync.WaitGroup
 			defer readers.Wait()
 			ctx, stop := context.WithCancel(ctx)
 			defer stop()
 
-			one := member(t, cluster, "a", protocol)
-			create(t, one, "a", 6)
-			send(t, one, "a", 0, 1000)
-			readers.Go(func() { consume(ctx, one, "one", all) })
-			require.Eventually(t, func() bool { return all.distinct() == 1000 }, 10*time.Second, 5*time.Millisecond)
+			one := newGroupConsumer(t, cluster, "a", protocol)
+			createReplicatedTopic(t, one, "a", 6)
+			produceNumberedRecords(t, one, "a", 0, 1000)
+			readers.Go(func() { consumeAndCount(ctx, one, "one", all) })
+			require.Eventually(t, func() bool { return all.distinctKeys() == 1000 }, 10*time.Second, 5*time.Millisecond)
 
 			start := time.Now()
-			two := member(t, cluster, "a", protocol)
-			readers.Go(func() { consume(ctx, two, "two", all) })
+			two := newGroupConsumer(t, cluster, "a", protocol)
+			readers.Go(func() { consumeAndCount(ctx, two, "two", all) })
 			own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}, CommitInterval: 50 * time.Millisecond})
 			require.NoError(t, err)
 			readers.Go(func() {
@@ -48,28 +48,28 @@ func TestKafkaAndSamsaConsumersShareGroup(t *testing.T) {
 						}
 						return
 					}
-					all.add("samsa", string(rec.Key))
+					all.recordRead("samsa", string(rec.Key))
 				}
 			})
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 3))
 			t.Log("three members after", time.Since(start))
-			send(t, one, "a", 1000, 4000)
-			require.Eventually(t, func() bool { return all.distinct() == 4000 }, 10*time.Second, 5*time.Millisecond)
+			produceNumberedRecords(t, one, "a", 1000, 4000)
+			require.Eventually(t, func() bool { return all.distinctKeys() == 4000 }, 10*time.Second, 5*time.Millisecond)
 			all.mu.Lock()
 			for _, who := range []string{"one", "two", "samsa"} {
-				require.Greater(t, all.perConsumer[who], 500, "%s of %v", who, all.perConsumer)
+				require.Greater(t, all.readsByConsumer[who], 500, "%s of %v", who, all.readsByConsumer)
 			}
 			all.mu.Unlock()
 
 			require.NoError(t, own.Close())
 			two.CloseAllowingRebalance()
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
-			send(t, one, "a", 4000, 5000)
-			require.Eventually(t, func() bool { return all.distinct() == 5000 }, 10*time.Second, 5*time.Millisecond)
+			produceNumberedRecords(t, one, "a", 4000, 5000)
+			require.Eventually(t, func() bool { return all.distinctKeys() == 5000 }, 10*time.Second, 5*time.Millisecond)
 			all.mu.Lock()
 			defer all.mu.Unlock()
 			for i := range 5000 {
-				require.Equal(t, 1, all.seen[strconv.Itoa(i)], "record %d", i)
+				require.Equal(t, 1, all.readsByKey[strconv.Itoa(i)], "record %d", i)
 			}
 		})
 	}
@@ -79,11 +79,11 @@ func TestKafkaAndSamsaConsumersShareGroup(t *testing.T) {
 // later.
 func TestPatternSubscriptionMatchesNewTopics(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx := within(t, 20*time.Second)
-	cl := member(t, cluster, "orders-.*", kgo.ConsumeRegex(), kgo.ServerSideBalancer(), kgo.MetadataMinAge(100*time.Millisecond))
+	ctx := contextWithTimeout(t, 20*time.Second)
+	cl := newGroupConsumer(t, cluster, "orders-.*", kgo.ConsumeRegex(), kgo.ServerSideBalancer(), kgo.MetadataMinAge(100*time.Millisecond))
 	for _, topic := range []string{"orders-a", "other", "orders-b"} {
-		create(t, cl, topic, 1)
-		send(t, cl, topic, 0, 1)
+		createReplicatedTopic(t, cl, topic, 1)
+		produceNumberedRecords(t, cl, topic, 0, 1)
 		if topic == "other" {
 			continue
 		}
@@ -101,9 +101,9 @@ func TestPatternSubscriptionMatchesNewTopics(t *testing.T) {
 
 // A member is assigned a partition and loses it again between two heartbeats. Its client never
 // learns of the partition and so never reports releasing it, yet the next member must get it.
-func TestUnannouncedPartitionIsReleasedWithoutReport(t *testing.T) {
+func TestPartitionRevokedBeforeClientLearnsOfItIsReassigned(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 20*time.Second), newKafkaClient(t, cluster.Addr())
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
 	heartbeat := func(change func(*kmsg.ConsumerGroupHeartbeatRequest)) *kmsg.ConsumerGroupHeartbeatResponse {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()

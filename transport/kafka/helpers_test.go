@@ -25,8 +25,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// dial returns a Kafka client that is closed when the test ends.
-func dial(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
+// newKafkaClient returns a Kafka client that is closed when the test ends.
+func newKafkaClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(addr)}, opts...)...)
 	require.NoError(t, err)
@@ -34,33 +34,34 @@ func dial(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// within returns a context with the timeout d.
-func within(t *testing.T, d time.Duration) context.Context {
+// contextWithTimeout returns a context with the timeout d.
+func contextWithTimeout(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// create creates a topic with three replicas.
-func create(t *testing.T, cl *kgo.Client, topic string, partitions int32) {
+// createReplicatedTopic creates a topic with three replicas.
+func createReplicatedTopic(t *testing.T, cl *kgo.Client, topic string, partitions int32) {
 	t.Helper()
-	_, err := kadm.NewClient(cl).CreateTopic(within(t, 10*time.Second), partitions, 3, nil, topic)
+	_, err := kadm.NewClient(cl).CreateTopic(contextWithTimeout(t, 10*time.Second), partitions, 3, nil, topic)
 	require.NoError(t, err)
 }
 
-// send produces one record for each number in [from, to), with that number as its key.
-func send(t *testing.T, cl *kgo.Client, topic string, from, to int) {
+// produceNumberedRecords produces one record for each number in [from, to), with that number as its
+// key.
+func produceNumberedRecords(t *testing.T, cl *kgo.Client, topic string, from, to int) {
 	t.Helper()
 	var recs []*kgo.Record
 	for i := from; i < to; i++ {
 		recs = append(recs, &kgo.Record{Topic: topic, Key: []byte(strconv.Itoa(i)), Value: []byte(fmt.Sprint("value ", i))})
 	}
-	require.NoError(t, cl.ProduceSync(within(t, 20*time.Second), recs...).FirstErr())
+	require.NoError(t, cl.ProduceSync(contextWithTimeout(t, 20*time.Second), recs...).FirstErr())
 }
 
-// listen starts a listener that uses the client of broker 1.
-func listen(t *testing.T, cluster *samsatest.Cluster, cfg kafka.Config) *kafka.Listener {
+// startListener starts a listener that uses the client of broker 1.
+func startListener(t *testing.T, cluster *samsatest.Cluster, cfg kafka.Config) *kafka.Listener {
 	t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -71,8 +72,8 @@ func listen(t *testing.T, cluster *samsatest.Cluster, cfg kafka.Config) *kafka.L
 	return l
 }
 
-// listenWith starts a listener that uses the given Samsa client.
-func listenWith(t *testing.T, samsaClient *samsa.Client) *kafka.Listener {
+// startListenerWithClient starts a listener that uses the given Samsa client.
+func startListenerWithClient(t *testing.T, samsaClient *samsa.Client) *kafka.Listener {
 	t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -82,16 +83,16 @@ func listenWith(t *testing.T, samsaClient *samsa.Client) *kafka.Listener {
 	return l
 }
 
-// serveAll starts a listener at each broker, as if each ran in its own process, and returns their
-// addresses.
-func serveAll(t *testing.T, cluster *samsatest.Cluster) map[samsa.BrokerID]string {
+// startListenersAndGetAddrs starts a listener at each broker, as if each ran in its own process,
+// and returns their addresses.
+func startListenersAndGetAddrs(t *testing.T, cluster *samsatest.Cluster) map[samsa.BrokerID]string {
 	t.Helper()
-	peers, _ := serveEach(t, cluster)
+	peers, _ := startListenerPerBroker(t, cluster)
 	return peers
 }
 
-// serveEach is like serveAll, but also returns the listeners.
-func serveEach(t *testing.T, cluster *samsatest.Cluster) (map[samsa.BrokerID]string, map[samsa.BrokerID]*kafka.Listener) {
+// startListenerPerBroker is like startListenersAndGetAddrs, but also returns the listeners.
+func startListenerPerBroker(t *testing.T, cluster *samsatest.Cluster) (map[samsa.BrokerID]string, map[samsa.BrokerID]*kafka.Listener) {
 	t.Helper()
 	all := make(map[samsa.BrokerID]*kafka.Listener)
 	peers, ports := make(map[samsa.BrokerID]string), make(map[samsa.BrokerID]net.Listener)
@@ -109,8 +110,9 @@ func serveEach(t *testing.T, cluster *samsatest.Cluster) (map[samsa.BrokerID]str
 	return peers, all
 }
 
-// certificate returns a self-signed certificate for 127.0.0.1 and name, and a pool that trusts it.
-func certificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
+// selfSignedCertificate returns a self-signed certificate for 127.0.0.1 and name, and a pool that
+// trusts it.
+func selfSignedCertificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
@@ -131,16 +133,16 @@ var groupProtocols = map[string]kgo.Opt{
 	"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()), "eager": kgo.Balancers(kgo.RangeBalancer()), "KIP-848": kgo.ServerSideBalancer(),
 }
 
-// member returns a consumer of the topic in group "g", with short intervals.
-func member(t *testing.T, cluster *kafkatest.Cluster, topic string, opts ...kgo.Opt) *kgo.Client {
-	return dial(t, cluster.Addr(), append([]kgo.Opt{
+// newGroupConsumer returns a consumer of the topic in group "g", with short intervals.
+func newGroupConsumer(t *testing.T, cluster *kafkatest.Cluster, topic string, opts ...kgo.Opt) *kgo.Client {
+	return newKafkaClient(t, cluster.Addr(), append([]kgo.Opt{
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic), kgo.HeartbeatInterval(100 * time.Millisecond),
 		kgo.SessionTimeout(3 * time.Second), kgo.BlockRebalanceOnPoll(), kgo.AutoCommitInterval(100 * time.Millisecond),
 	}, opts...)...)
 }
 
-// members returns the members of group "g".
-func members(ctx context.Context, t *testing.T, client *samsa.Client) []samsa.MemberInfo {
+// groupMembers returns the members of group "g".
+func groupMembers(ctx context.Context, t *testing.T, client *samsa.Client) []samsa.MemberInfo {
 	t.Helper()
 	info, err := client.Group("g").Info(ctx)
 	require.NoError(t, err)
@@ -149,33 +151,33 @@ func members(ctx context.Context, t *testing.T, client *samsa.Client) []samsa.Me
 
 // A readCounter counts how often each record was read, and how many records each consumer read.
 type readCounter struct {
-	mu          sync.Mutex
-	seen        map[string]int
-	perConsumer map[string]int // by consumer name
+	mu              sync.Mutex
+	readsByKey      map[string]int
+	readsByConsumer map[string]int // by consumer name
 }
 
 func newReadCounter() *readCounter {
-	return &readCounter{seen: make(map[string]int), perConsumer: make(map[string]int)}
+	return &readCounter{readsByKey: make(map[string]int), readsByConsumer: make(map[string]int)}
 }
 
-func (s *readCounter) add(consumer, key string) {
+func (s *readCounter) recordRead(consumer, key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seen[key]++
-	s.perConsumer[consumer]++
+	s.readsByKey[key]++
+	s.readsByConsumer[consumer]++
 }
 
-func (s *readCounter) distinct() int {
+func (s *readCounter) distinctKeys() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.seen)
+	return len(s.readsByKey)
 }
 
-// consume polls cl and counts the records under the given name, until ctx is canceled.
-func consume(ctx context.Context, cl *kgo.Client, name string, into *readCounter) {
+// consumeAndCount polls cl and counts the records under the given name, until ctx is canceled.
+func consumeAndCount(ctx context.Context, cl *kgo.Client, name string, into *readCounter) {
 	for ctx.Err() == nil {
 		fs := cl.PollFetches(ctx)
-		fs.EachRecord(func(r *kgo.Record) { into.add(name, string(r.Key)) })
+		fs.EachRecord(func(r *kgo.Record) { into.recordRead(name, string(r.Key)) })
 		cl.AllowRebalance()
 	}
 }

@@ -21,12 +21,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestProduceAndFetch(t *testing.T) {
+func TestKafkaClientFetchesProducedRecords(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr(), kgo.ConsumeTopics("a"))
-	create(t, cl, "a", 3)
-	send(t, cl, "a", 0, 1000)
-	ctx, seen := within(t, 10*time.Second), make(map[string]bool)
+	cl := newKafkaClient(t, cluster.Addr(), kgo.ConsumeTopics("a"))
+	createReplicatedTopic(t, cl, "a", 3)
+	produceNumberedRecords(t, cl, "a", 0, 1000)
+	ctx, seen := contextWithTimeout(t, 10*time.Second), make(map[string]bool)
 	for len(seen) < 1000 {
 		fs := cl.PollFetches(ctx)
 		require.NoError(t, fs.Err())
@@ -36,9 +36,9 @@ func TestProduceAndFetch(t *testing.T) {
 
 func TestClientContinuesAfterLeaderFailover(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr(), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"))
-	create(t, cl, "a", 1)
-	ctx := within(t, 20*time.Second)
+	cl := newKafkaClient(t, cluster.Addr(), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"))
+	createReplicatedTopic(t, cl, "a", 1)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	next := 0
 	read := func(until int) {
 		for next < until {
@@ -50,13 +50,13 @@ func TestClientContinuesAfterLeaderFailover(t *testing.T) {
 			})
 		}
 	}
-	send(t, cl, "a", 0, 100)
+	produceNumberedRecords(t, cl, "a", 0, 100)
 	read(100)
 	leader, err := cluster.Leader(ctx, "a", 0)
 	require.NoError(t, err)
 	start := time.Now()
 	require.NoError(t, cluster.Kill(leader))
-	send(t, cl, "a", 100, 200)
+	produceNumberedRecords(t, cl, "a", 100, 200)
 	t.Log("sent after", time.Since(start))
 	read(200)
 	t.Log("read after", time.Since(start))
@@ -64,11 +64,11 @@ func TestClientContinuesAfterLeaderFailover(t *testing.T) {
 
 // An idempotent producer resends a batch if the leader dies before responding. The next leader must
 // detect the duplicate.
-func TestFailoverStoresRecordsOnce(t *testing.T) {
+func TestLeaderFailoverCreatesNoDuplicateRecords(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr(), kgo.DefaultProduceTopic("a"), kgo.ProducerLinger(0))
-	create(t, cl, "a", 1)
-	ctx := within(t, 30*time.Second)
+	cl := newKafkaClient(t, cluster.Addr(), kgo.DefaultProduceTopic("a"), kgo.ProducerLinger(0))
+	createReplicatedTopic(t, cl, "a", 1)
+	ctx := contextWithTimeout(t, 30*time.Second)
 	sent, killed := 0, 0
 	for ; killed < 3 || sent%500 != 0; sent++ {
 		cl.Produce(ctx, &kgo.Record{Value: []byte(strconv.Itoa(sent))}, func(_ *kgo.Record, err error) {
@@ -98,20 +98,20 @@ func TestFailoverStoresRecordsOnce(t *testing.T) {
 
 func TestTransactionsAreRefused(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	cl := dial(t, cluster.Addr(), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("a"), kgo.RecordRetries(1))
+	cl := newKafkaClient(t, cluster.Addr(), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("a"), kgo.RecordRetries(1))
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
 	require.ErrorIs(t, cl.BeginTransaction(), kerr.UnsupportedVersion)
 }
 
-func TestDescribeClusterAndACLs(t *testing.T) {
+func TestDescribeClusterSucceedsAndACLsAreDisabled(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
+	cl := newKafkaClient(t, cluster.Addr())
 	r := kmsg.NewPtrDescribeClusterRequest()
-	got, err := r.RequestWith(within(t, 10*time.Second), cl)
+	got, err := r.RequestWith(contextWithTimeout(t, 10*time.Second), cl)
 	require.NoError(t, err)
 	require.Len(t, got.Brokers, 1)
 	require.NotEmpty(t, got.ClusterID)
-	acls, err := kmsg.NewPtrDescribeACLsRequest().RequestWith(within(t, 10*time.Second), cl)
+	acls, err := kmsg.NewPtrDescribeACLsRequest().RequestWith(contextWithTimeout(t, 10*time.Second), cl)
 	require.NoError(t, err)
 	require.Equal(t, kerr.SecurityDisabled.Code, acls.ErrorCode)
 }
@@ -146,7 +146,7 @@ func TestListenRejectsInvalidConfig(t *testing.T) {
 func TestMalformedRequestsCloseConnection(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	var text bytes.Buffer
-	l := listen(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})
+	l := startListener(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})
 	for _, sent := range []string{
 		"GET / HTTP/1.1\r\n\r\n",
 		"\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x7f\xff\xff\xff", // invalid sizes
@@ -176,12 +176,12 @@ func TestMalformedRequestsCloseConnection(t *testing.T) {
 // client that rejoins during that wait must not leave an orphaned member behind.
 func TestClosingListenerRejectsNewMembers(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
-	ctx := within(t, 30*time.Second)
+	ctx := contextWithTimeout(t, 30*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2, Replicas: 3}))
 	samsaClient, err := cluster.Dial(ctx)
 	require.NoError(t, err)
-	closing := listenWith(t, samsaClient) // has no peers, so its members leave on Close
-	cl := dial(t, serveAll(t, cluster)[1])
+	closing := startListenerWithClient(t, samsaClient) // has no peers, so its members leave on Close
+	cl := newKafkaClient(t, startListenersAndGetAddrs(t, cluster)[1])
 	names := make(map[samsa.BrokerID]string) // a group for each coordinator
 	for i := 0; len(names) < 3; i++ {
 		name := fmt.Sprint("g", i)
@@ -190,7 +190,7 @@ func TestClosingListenerRejectsNewMembers(t *testing.T) {
 		require.NoError(t, at.Error())
 		names[samsa.BrokerID(at[name].NodeID)] = name
 	}
-	one := dial(t, closing.Addr()).Broker(0)
+	one := newKafkaClient(t, closing.Addr()).Broker(0)
 	join := func(group string) *kmsg.JoinGroupResponse {
 		sub := kmsg.NewConsumerMemberMetadata()
 		sub.Topics = []string{"a"}

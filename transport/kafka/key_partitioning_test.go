@@ -18,12 +18,12 @@ import (
 
 // Kafka clients and Samsa producers put a key in the same partition if a Kafka client created the
 // topic. Otherwise they do not, and the listener warns once.
-func TestKeyPartitioningMatchesOrLogsWarning(t *testing.T) {
+func TestKafkaAndSamsaPartitionKeysAlikeOrWarningIsLogged(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	var text bytes.Buffer
-	l := listen(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})
-	ctx := within(t, 20*time.Second)
-	cl := dial(t, l.Addr(), kgo.ClientID("shop"))
+	l := startListener(t, cluster, kafka.Config{Logger: slog.New(slog.NewTextHandler(&text, nil))})
+	ctx := contextWithTimeout(t, 20*time.Second)
+	cl := newKafkaClient(t, l.Addr(), kgo.ClientID("shop"))
 	_, err := kadm.NewClient(cl).CreateTopic(ctx, 16, 1, nil, "theirs")
 	require.NoError(t, err)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "ours", Partitions: 16}))

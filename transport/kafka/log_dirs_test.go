@@ -14,9 +14,9 @@ import (
 )
 
 // Every replica is reported exactly once, even if some brokers have no listener.
-func TestDescribeLogDirs(t *testing.T) {
+func TestDescribeLogDirsReportsEveryReplicaOnce(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
-	ctx := within(t, 20*time.Second)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2, Replicas: 3, KeyHash: samsa.Murmur2}))
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "empty", Replicas: 1}))
 	peers, ports := make(map[samsa.BrokerID]string), make(map[samsa.BrokerID]net.Listener)
@@ -30,7 +30,7 @@ func TestDescribeLogDirs(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 	}
-	cl := dial(t, peers[1], kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	cl := newKafkaClient(t, peers[1], kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	require.NoError(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "a", Partition: 1, Value: make([]byte, 5000)}).FirstErr())
 	adm := kadm.NewClient(cl)
 	require.Eventually(t, func() bool {

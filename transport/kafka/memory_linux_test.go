@@ -28,17 +28,17 @@ import (
 )
 
 const (
-	memoryCap       = 1 << 30
-	childProcessEnv = "SAMSA_TEST_MEMORY_CAP"
-	widePartitions  = 64
+	processMemoryLimit  = 1 << 30
+	childProcessEnv     = "SAMSA_TEST_MEMORY_CAP"
+	topicPartitionCount = 64
 )
 
 // Each load runs in a child process that is limited to 1 GiB and holds the broker, both ports and
 // the clients. The race detector multiplies memory use, so this test cannot run under it.
-func TestMemoryCap(t *testing.T) {
-	for name, load := range map[string]func(cappedBroker, *testing.T){
-		"headers": cappedBroker.manyHeaders, "kafka": cappedBroker.gzipOnKafkaPort,
-		"native": cappedBroker.compressedOnNativePort, "overlap": cappedBroker.overlappingRequests,
+func TestBrokerStaysWithinMemoryLimitUnderHeavyRequests(t *testing.T) {
+	for name, load := range map[string]func(memoryLimitedBroker, *testing.T){
+		"headers": memoryLimitedBroker.produceRecordsWithManyHeaders, "kafka": memoryLimitedBroker.sendGzipBatchesOverKafkaProtocol,
+		"native": memoryLimitedBroker.sendCompressedBatchesOverSamsaProtocol, "overlap": memoryLimitedBroker.sendConcurrentLargeRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if os.Getenv(childProcessEnv) == "" {
@@ -50,12 +50,12 @@ func TestMemoryCap(t *testing.T) {
 				t.Logf("%s", out)
 				return
 			}
-			require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryCap, Max: memoryCap}))
+			require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: processMemoryLimit, Max: processMemoryLimit}))
 			brokers, err := samsatest.New(t.Context(), samsatest.Config{Brokers: 1, TCP: true})
 			require.NoError(t, err)
 			defer brokers.Close()
-			require.NoError(t, brokers.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "wide", Partitions: widePartitions}))
-			load(cappedBroker{brokers.Client(), listen(t, brokers, kafka.Config{}).Addr()}, t)
+			require.NoError(t, brokers.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "wide", Partitions: topicPartitionCount}))
+			load(memoryLimitedBroker{brokers.Client(), startListener(t, brokers, kafka.Config{}).Addr()}, t)
 
 			status, err := os.ReadFile("/proc/self/status")
 			require.NoError(t, err)
@@ -64,17 +64,17 @@ func TestMemoryCap(t *testing.T) {
 			_, err = fmt.Sscan(rest, &kib)
 			require.NoError(t, err)
 			fmt.Printf("peak: %d MiB\n", kib>>10)
-			require.Less(t, kib<<10, memoryCap/4*3)
+			require.Less(t, kib<<10, processMemoryLimit/4*3)
 		})
 	}
 }
 
-type cappedBroker struct {
-	native *samsa.Client // connected over TCP
-	kafka  string
+type memoryLimitedBroker struct {
+	samsaClient *samsa.Client // connected over TCP
+	kafkaAddr   string
 }
 
-func concurrently(n int, do func(i int)) {
+func runConcurrently(n int, do func(i int)) {
 	var all sync.WaitGroup
 	for i := range n {
 		all.Go(func() { do(i) })
@@ -82,10 +82,10 @@ func concurrently(n int, do func(i int)) {
 	all.Wait()
 }
 
-// exchange sends a request in pieces, calling between after each but the last, and decodes the
-// response.
-func (b cappedBroker) exchange(resp kmsg.Response, between func(), pieces ...[]byte) error {
-	socket, err := net.Dial("tcp", b.kafka)
+// sendRequestInPieces sends a request in pieces, calling between after each but the last, and
+// decodes the response.
+func (b memoryLimitedBroker) sendRequestInPieces(resp kmsg.Response, between func(), pieces ...[]byte) error {
+	socket, err := net.Dial("tcp", b.kafkaAddr)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (b cappedBroker) exchange(resp kmsg.Response, between func(), pieces ...[]b
 	return resp.ReadFrom(body[4:])
 }
 
-func encodedProduce(batch []byte, partitions int32) []byte {
+func encodeProduceRequest(batch []byte, partitions int32) []byte {
 	topic := kmsg.ProduceRequestTopic{Topic: "wide"}
 	for p := range partitions {
 		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: batch})
@@ -118,28 +118,28 @@ func encodedProduce(batch []byte, partitions int32) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
 }
 
-func (b cappedBroker) produceKafka(t *testing.T, want error, between func(), pieces ...[]byte) {
+func (b memoryLimitedBroker) produceOverKafkaProtocol(t *testing.T, want error, between func(), pieces ...[]byte) {
 	resp := &kmsg.ProduceResponse{Version: 7}
-	if assert.NoError(t, b.exchange(resp, between, pieces...)) {
+	if assert.NoError(t, b.sendRequestInPieces(resp, between, pieces...)) {
 		for _, p := range resp.Topics[0].Partitions {
 			assert.Equal(t, want, kerr.ErrorForCode(p.ErrorCode))
 		}
 	}
 }
 
-func (b cappedBroker) produceNative(t *testing.T, want partition.Code, batch log.Batch) {
-	router := cluster.Of(b.native).Router
+func (b memoryLimitedBroker) produceOverSamsaProtocol(t *testing.T, want partition.Code, batch log.Batch) {
+	router := cluster.Of(b.samsaClient).Router
 	topic, _ := router.View.Topic("wide")
-	concurrently(widePartitions, func(i int) {
+	runConcurrently(topicPartitionCount, func(i int) {
 		resp, err := router.Produce(t.Context(), partition.ProduceRequest{ID: partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)}}, batch)
 		assert.NoError(t, err)
 		assert.Equal(t, want, resp.Code)
 	})
 }
 
-// compressible returns a batch with the given number of identical records, which compresses to a
-// few KiB.
-func compressible(codec log.Compression, records, valueBytes, headers int) log.Batch {
+// newCompressibleBatch returns a batch with the given number of identical records, which compresses
+// to a few KiB.
+func newCompressibleBatch(codec log.Compression, records, valueBytes, headers int) log.Batch {
 	var b log.Builder
 	value, empty := make([]byte, valueBytes), make([]log.Header, headers)
 	for range records {
@@ -148,40 +148,40 @@ func compressible(codec log.Compression, records, valueBytes, headers int) log.B
 	return b.Compress(codec)
 }
 
-func (b cappedBroker) manyHeaders(t *testing.T) {
-	batch := compressible(log.Zstd, 7, 0, 1_000_000)
-	concurrently(32, func(int) { b.produceKafka(t, kerr.MessageTooLarge, nil, encodedProduce(batch, 1)) })
-	b.produceNative(t, partition.BatchTooLarge, batch)
+func (b memoryLimitedBroker) produceRecordsWithManyHeaders(t *testing.T) {
+	batch := newCompressibleBatch(log.Zstd, 7, 0, 1_000_000)
+	runConcurrently(32, func(int) { b.produceOverKafkaProtocol(t, kerr.MessageTooLarge, nil, encodeProduceRequest(batch, 1)) })
+	b.produceOverSamsaProtocol(t, partition.BatchTooLarge, batch)
 }
 
-func (b cappedBroker) gzipOnKafkaPort(t *testing.T) {
-	b.produceKafka(t, nil, nil, encodedProduce(compressible(log.Gzip, 15, 1<<20, 0), widePartitions))
-	concurrently(widePartitions, func(i int) { // a lookup by timestamp decompresses too
+func (b memoryLimitedBroker) sendGzipBatchesOverKafkaProtocol(t *testing.T) {
+	b.produceOverKafkaProtocol(t, nil, nil, encodeProduceRequest(newCompressibleBatch(log.Gzip, 15, 1<<20, 0), topicPartitionCount))
+	runConcurrently(topicPartitionCount, func(i int) { // a lookup by timestamp decompresses too
 		req := &kmsg.ListOffsetsRequest{Version: 1, Topics: []kmsg.ListOffsetsRequestTopic{
 			{Topic: "wide", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: int32(i), Timestamp: 1}}},
 		}}
-		assert.NoError(t, b.exchange(req.ResponseKind(), nil, kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)))
+		assert.NoError(t, b.sendRequestInPieces(req.ResponseKind(), nil, kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)))
 	})
 }
 
-func (b cappedBroker) compressedOnNativePort(t *testing.T) {
-	b.produceNative(t, partition.OK, compressible(log.Gzip, 15, 1<<20, 0))
-	consumer, err := b.native.NewConsumer(samsa.ConsumerConfig{Topics: []string{"wide"}, AllPartitions: true})
+func (b memoryLimitedBroker) sendCompressedBatchesOverSamsaProtocol(t *testing.T) {
+	b.produceOverSamsaProtocol(t, partition.OK, newCompressibleBatch(log.Gzip, 15, 1<<20, 0))
+	consumer, err := b.samsaClient.NewConsumer(samsa.ConsumerConfig{Topics: []string{"wide"}, AllPartitions: true})
 	require.NoError(t, err)
 	defer consumer.Close()
-	for left := 15 * widePartitions; left > 0; {
+	for left := 15 * topicPartitionCount; left > 0; {
 		recs, err := consumer.Poll(t.Context(), left)
 		require.NoError(t, err)
 		left -= len(recs)
 	}
-	batch := compressible(log.Zstd, 15, 1<<20, 0) // zstd allocates before it waits for a decoder
-	concurrently(3, func(int) { b.produceNative(t, partition.OK, batch) })
+	batch := newCompressibleBatch(log.Zstd, 15, 1<<20, 0) // zstd allocates before it waits for a decoder
+	runConcurrently(3, func(int) { b.produceOverSamsaProtocol(t, partition.OK, batch) })
 }
 
-func (b cappedBroker) overlappingRequests(t *testing.T) {
-	request := encodedProduce(compressible(log.NoCompression, 1, 17<<20, 0), 1)
+func (b memoryLimitedBroker) sendConcurrentLargeRequests(t *testing.T) {
+	request := encodeProduceRequest(newCompressibleBatch(log.NoCompression, 1, 17<<20, 0), 1)
 	resumeAt := time.Now().Add(time.Second) // the pause makes the requests overlap; the result does not depend on it
-	concurrently(16, func(int) {
-		b.produceKafka(t, kerr.MessageTooLarge, func() { <-time.After(time.Until(resumeAt)) }, request[:5<<20], request[5<<20:])
+	runConcurrently(16, func(int) {
+		b.produceOverKafkaProtocol(t, kerr.MessageTooLarge, func() { <-time.After(time.Until(resumeAt)) }, request[:5<<20], request[5<<20:])
 	})
 }

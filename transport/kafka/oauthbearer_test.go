@@ -37,16 +37,16 @@ func verifyToken(_ context.Context, token string) (kafka.Identity, error) {
 	return id, nil
 }
 
-func TestOAuthBearerAuthentication(t *testing.T) {
+func TestOAuthBearerAcceptsOnlyValidTokens(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	cert, pool := certificate(t, "server")
+	cert, pool := selfSignedCertificate(t, "server")
 	names := make(chan string, 100)
-	encrypted := listen(t, cluster, kafka.Config{VerifyToken: verifyToken, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Authorize: func(r samsa.Request) error {
+	encrypted := startListener(t, cluster, kafka.Config{VerifyToken: verifyToken, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Authorize: func(r samsa.Request) error {
 		names <- r.Peer.Name
 		return nil
 	}}).Addr()
-	unencrypted := listen(t, cluster, kafka.Config{VerifyToken: verifyToken, Plain: true}).Addr()
+	unencrypted := startListener(t, cluster, kafka.Config{VerifyToken: verifyToken, Plain: true}).Addr()
 	secured := kgo.DialTLSConfig(&tls.Config{RootCAs: pool})
 	for _, tt := range []struct {
 		name, addr string
@@ -62,8 +62,8 @@ func TestOAuthBearerAuthentication(t *testing.T) {
 		{"for another user", encrypted, oauth.Auth{Token: "shop", Zid: "mail"}, secured, `the token does not allow to act for user "mail"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cl := dial(t, tt.addr, tt.opt, kgo.SASL(tt.auth.AsMechanism()), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second))
-			_, err := kadm.NewClient(cl).ListStartOffsets(within(t, 5*time.Second), "a")
+			cl := newKafkaClient(t, tt.addr, tt.opt, kgo.SASL(tt.auth.AsMechanism()), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second))
+			_, err := kadm.NewClient(cl).ListStartOffsets(contextWithTimeout(t, 5*time.Second), "a")
 			if tt.want != "" {
 				require.ErrorContains(t, err, tt.want)
 				return
@@ -77,15 +77,15 @@ func TestOAuthBearerAuthentication(t *testing.T) {
 // A client reauthenticates on the same connection before its token expires.
 func TestClientReauthenticatesBeforeTokenExpires(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
-	addr := listen(t, cluster, kafka.Config{VerifyToken: verifyToken, Plain: true}).Addr()
+	addr := startListener(t, cluster, kafka.Config{VerifyToken: verifyToken, Plain: true}).Addr()
 	var tokens atomic.Int32
 	var conns connectionCounter
-	cl := dial(t, addr, kgo.WithHooks(&conns), kgo.SASL(oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+	cl := newKafkaClient(t, addr, kgo.WithHooks(&conns), kgo.SASL(oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 		tokens.Add(1)
 		return oauth.Auth{Token: "shop/1500ms"}, nil
 	})))
 	require.Eventually(t, func() bool {
-		require.NoError(t, cl.Ping(within(t, 5*time.Second)))
+		require.NoError(t, cl.Ping(contextWithTimeout(t, 5*time.Second)))
 		return tokens.Load() >= 6
 	}, 20*time.Second, 5*time.Millisecond)
 	require.LessOrEqual(t, conns.Load(), int32(2), "one connection to the bootstrap address, and one to the advertised address")

@@ -12,16 +12,16 @@ import (
 )
 
 // After a leader failover, OffsetForLeaderEpoch shows a client that no records were lost.
-func TestOffsetForLeaderEpochAfterFailover(t *testing.T) {
+func TestOffsetForLeaderEpochShowsNoLossAfterFailover(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	ctx := within(t, 20*time.Second)
-	create(t, cl, "a", 1)
-	send(t, cl, "a", 0, 10)
+	cl := newKafkaClient(t, cluster.Addr())
+	ctx := contextWithTimeout(t, 20*time.Second)
+	createReplicatedTopic(t, cl, "a", 1)
+	produceNumberedRecords(t, cl, "a", 0, 10)
 	before, err := cluster.Client().Topic("a").Partition(0).Info(ctx)
 	require.NoError(t, err)
 	require.NoError(t, cluster.Kill(before.Leader))
-	send(t, cl, "a", 10, 15)
+	produceNumberedRecords(t, cl, "a", 10, 15)
 	end := func(partition, epoch int32) (kadm.OffsetForLeaderEpoch, error) {
 		var r kadm.OffsetForLeaderEpochRequest
 		r.Add("a", partition, epoch)
@@ -39,11 +39,11 @@ func TestOffsetForLeaderEpochAfterFailover(t *testing.T) {
 	require.ErrorContains(t, err, "UNKNOWN_TOPIC_OR_PARTITION")
 }
 
-func TestListOffsetsAfterDeleteRecords(t *testing.T) {
+func TestListOffsetsReflectsDeletedRecords(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
-	create(t, cl, "a", 1)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
+	createReplicatedTopic(t, cl, "a", 1)
 	at := time.Now().Add(-time.Hour).Truncate(time.Millisecond)
 	for i := range 10 { // one batch per record
 		r := &kgo.Record{Topic: "a", Value: []byte("x"), Timestamp: at.Add(time.Duration(i) * time.Minute)}

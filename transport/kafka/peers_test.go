@@ -19,11 +19,11 @@ import (
 // broker dies.
 func TestClientFailsOverToPeerListener(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
-	ctx := within(t, 30*time.Second)
-	peers := serveAll(t, cluster)
-	cl := dial(t, peers[1], kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(200*time.Millisecond),
+	ctx := contextWithTimeout(t, 30*time.Second)
+	peers := startListenersAndGetAddrs(t, cluster)
+	cl := newKafkaClient(t, peers[1], kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(200*time.Millisecond),
 		kgo.AutoCommitInterval(100*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond))
-	create(t, cl, "a", 3)
+	createReplicatedTopic(t, cl, "a", 3)
 	meta, err := kadm.NewClient(cl).Metadata(ctx, "a")
 	require.NoError(t, err)
 	require.Len(t, meta.Brokers, 3)
@@ -41,11 +41,11 @@ func TestClientFailsOverToPeerListener(t *testing.T) {
 			fs.EachRecord(func(r *kgo.Record) { seen[string(r.Key)]++ })
 		}
 	}
-	send(t, cl, "a", 0, 300)
+	produceNumberedRecords(t, cl, "a", 0, 300)
 	read(300)
 	start := time.Now()
 	require.NoError(t, cluster.Kill(1))
-	send(t, cl, "a", 300, 600)
+	produceNumberedRecords(t, cl, "a", 300, 600)
 	t.Log("sent after", time.Since(start))
 	read(600)
 	t.Log("read after", time.Since(start))
@@ -57,15 +57,15 @@ func TestClientFailsOverToPeerListener(t *testing.T) {
 // When a listener closes while its broker keeps running, the other listeners stop advertising it.
 func TestClosedListenerIsNotAdvertised(t *testing.T) {
 	cluster := samsatest.Start(t, 3)
-	ctx := within(t, 30*time.Second)
+	ctx := contextWithTimeout(t, 30*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 3, Replicas: 3}))
-	peers, listeners := serveEach(t, cluster)
-	cl := dial(t, peers[2], kgo.MetadataMinAge(50*time.Millisecond))
+	peers, listeners := startListenerPerBroker(t, cluster)
+	cl := newKafkaClient(t, peers[2], kgo.MetadataMinAge(50*time.Millisecond))
 	awaitAdvertised := func(at samsa.BrokerID, want ...int32) {
 		t.Helper()
 		start := time.Now()
 		require.Eventually(t, func() bool {
-			meta, err := kadm.NewClient(dial(t, peers[at])).Metadata(ctx, "a")
+			meta, err := kadm.NewClient(newKafkaClient(t, peers[at])).Metadata(ctx, "a")
 			if err != nil || !slices.Equal(meta.Brokers.NodeIDs(), want) {
 				return false
 			}
@@ -77,10 +77,10 @@ func TestClosedListenerIsNotAdvertised(t *testing.T) {
 		t.Log(want, "after", time.Since(start))
 	}
 	awaitAdvertised(2, 1, 2, 3)
-	send(t, cl, "a", 0, 100)
+	produceNumberedRecords(t, cl, "a", 0, 100)
 	require.NoError(t, listeners[1].Close())
 	awaitAdvertised(2, 2, 3)
-	send(t, cl, "a", 100, 200)
+	produceNumberedRecords(t, cl, "a", 100, 200)
 
 	require.NoError(t, cluster.Kill(1))
 	require.NoError(t, cluster.Restart(ctx, 1))

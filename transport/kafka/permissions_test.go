@@ -19,7 +19,7 @@ import (
 // ACLs, quotas and SCRAM credentials are up to the host program, and the errors say so.
 func TestACLQuotaAndCredentialChangesAreRejected(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
-	ctx, adm := within(t, 20*time.Second), kadm.NewClient(dial(t, listen(t, cluster, kafka.Config{}).Addr()))
+	ctx, adm := contextWithTimeout(t, 20*time.Second), kadm.NewClient(newKafkaClient(t, startListener(t, cluster, kafka.Config{}).Addr()))
 
 	acls := kadm.NewACLs().AllowHosts("*").Allow("User:a").Topics("a").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
 	created, err := adm.CreateACLs(ctx, acls)
@@ -61,12 +61,12 @@ func TestACLQuotaAndCredentialChangesAreRejected(t *testing.T) {
 	require.Contains(t, set["a"].ErrMessage, "Config.Secrets")
 }
 
-func TestOperatorRequestsRequireOpOperate(t *testing.T) {
+func TestClusterAdminRequestsRequireOperatePermission(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
-	ctx := within(t, 20*time.Second)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 	secret := kafka.NewSecret("password")
-	l := listen(t, cluster, kafka.Config{
+	l := startListener(t, cluster, kafka.Config{
 		Secrets: func(string) (kafka.Secret, error) { return secret, nil },
 		Authorize: func(r samsa.Request) error {
 			if r.Peer.Name == "operator" || r.Operation != samsa.OpOperate {
@@ -76,7 +76,7 @@ func TestOperatorRequestsRequireOpOperate(t *testing.T) {
 		},
 	})
 	sendAs := func(user string, req kmsg.Request) kmsg.Response {
-		cl := dial(t, l.Addr(), kgo.SASL(scram.Auth{User: user, Pass: "password"}.AsSha256Mechanism()))
+		cl := newKafkaClient(t, l.Addr(), kgo.SASL(scram.Auth{User: user, Pass: "password"}.AsSha256Mechanism()))
 		resp, err := cl.Request(ctx, req)
 		require.NoError(t, err)
 		return resp

@@ -40,7 +40,7 @@ func BenchmarkProduceOne(b *testing.B) {
 			require.NoError(b, cl.ProduceSync(b.Context(), &kgo.Record{Value: value}).FirstErr())
 		}
 	})
-	b.Run("request", func(b *testing.B) { benchmarkRequest(b, cluster.Addr(), singleRecordProduce(value)) })
+	b.Run("request", func(b *testing.B) { benchmarkRequest(b, cluster.Addr(), newSingleRecordProduceRequest(value)) })
 	b.Run("heartbeat", func(b *testing.B) { // the cost of a round trip alone
 		r := kmsg.NewPtrHeartbeatRequest()
 		r.Version = 4
@@ -48,8 +48,8 @@ func BenchmarkProduceOne(b *testing.B) {
 	})
 }
 
-// singleRecordProduce returns a Produce request with one record for topic "a".
-func singleRecordProduce(value []byte) *kmsg.ProduceRequest {
+// newSingleRecordProduceRequest returns a Produce request with one record for topic "a".
+func newSingleRecordProduceRequest(value []byte) *kmsg.ProduceRequest {
 	rec := kmsg.NewRecord()
 	rec.Value = value
 	rec.Length = int32(len(rec.AppendTo(nil)) - 1)

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestReassignPartitions(t *testing.T) {
+func TestPartitionReassignmentsCanBeStartedListedAndCanceled(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx, cl := within(t, 30*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 30*time.Second), newKafkaClient(t, cluster.Addr())
 	adm := kadm.NewClient(cl)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Replicas: 1, KeyHash: samsa.Murmur2}))
-	send(t, cl, "a", 0, 100)
+	produceNumberedRecords(t, cl, "a", 0, 100)
 	p := cluster.Client().Topic("a").Partition(0)
 	info, err := p.Info(ctx)
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestReassignPartitions(t *testing.T) {
 // back.
 func TestAlterReplicaLogDirsAcceptsOnlyBrokerDirectory(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	ctx, cl := within(t, 20*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 20*time.Second), newKafkaClient(t, cluster.Addr())
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
 	for dir, want := range map[string][]int16{"broker-1": {0, kerr.UnknownTopicOrPartition.Code}, "/data": {kerr.LogDirNotFound.Code, kerr.LogDirNotFound.Code}} {
 		req := kmsg.NewPtrAlterReplicaLogDirsRequest()

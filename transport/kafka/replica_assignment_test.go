@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestManualReplicaAssignment(t *testing.T) {
+func TestManualReplicaAssignmentIsValidatedAndApplied(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	ctx, cl := within(t, 30*time.Second), dial(t, cluster.Addr())
+	ctx, cl := contextWithTimeout(t, 30*time.Second), newKafkaClient(t, cluster.Addr())
 	createTopic := func(topic string, validateOnly bool, change func(*kmsg.CreateTopicsRequestTopic), brokers ...[]int32) (int16, string) {
 		q := kmsg.NewCreateTopicsRequestTopic()
 		q.Topic, q.NumPartitions, q.ReplicationFactor = topic, -1, -1

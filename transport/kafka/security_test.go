@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-func TestSASLPasswordAuthentication(t *testing.T) {
+func TestSASLAcceptsOnlyCorrectPasswords(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
 	secret := kafka.NewSecret("s3cret, or not")
@@ -32,12 +32,12 @@ func TestSASLPasswordAuthentication(t *testing.T) {
 		}
 		return secret, nil
 	}
-	cert, pool := certificate(t, "server")
+	cert, pool := selfSignedCertificate(t, "server")
 	var text bytes.Buffer
-	first := listen(t, cluster, kafka.Config{Secrets: secrets, Logger: slog.New(slog.NewTextHandler(&text, nil))})
+	first := startListener(t, cluster, kafka.Config{Secrets: secrets, Logger: slog.New(slog.NewTextHandler(&text, nil))})
 	unencrypted := first.Addr()
-	encrypted := listen(t, cluster, kafka.Config{Secrets: secrets, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}}).Addr()
-	own := listen(t, cluster, kafka.Config{TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Authenticate: func(_ context.Context, user, password string) error {
+	encrypted := startListener(t, cluster, kafka.Config{Secrets: secrets, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}}).Addr()
+	own := startListener(t, cluster, kafka.Config{TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Authenticate: func(_ context.Context, user, password string) error {
 		if user != "shop" || password != "s3cret, or not" {
 			return errors.New("the directory does not know you")
 		}
@@ -76,7 +76,7 @@ func TestSASLPasswordAuthentication(t *testing.T) {
 			if tt.tls {
 				opts = append(opts, kgo.DialTLSConfig(&tls.Config{RootCAs: pool}))
 			}
-			_, err := kadm.NewClient(dial(t, tt.addr, opts...)).ListTopics(within(t, 5*time.Second))
+			_, err := kadm.NewClient(newKafkaClient(t, tt.addr, opts...)).ListTopics(contextWithTimeout(t, 5*time.Second))
 			if !tt.ok {
 				require.Error(t, err)
 				return
@@ -91,7 +91,7 @@ func TestSASLPasswordAuthentication(t *testing.T) {
 
 // The broker's Config.Authorize decides, based on the name in the client's certificate.
 func TestAuthorizeUsesClientCertificateName(t *testing.T) {
-	ctx := within(t, 20*time.Second)
+	ctx := contextWithTimeout(t, 20*time.Second)
 	cluster, err := samsatest.New(ctx, samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
 		if r.Peer.Name == "reader" && (r.Operation == samsa.OpRead && r.Topic == "a" || r.Operation == samsa.OpJoin && r.Group == "g") {
 			return nil
@@ -106,11 +106,11 @@ func TestAuthorizeUsesClientCertificateName(t *testing.T) {
 	for _, topic := range []string{"a", "b"} {
 		require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: topic}))
 	}
-	cert, _ := certificate(t, "server")
-	mine, clients := certificate(t, "reader")
-	l := listen(t, cluster, kafka.Config{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients}})
+	cert, _ := selfSignedCertificate(t, "server")
+	mine, clients := selfSignedCertificate(t, "reader")
+	l := startListener(t, cluster, kafka.Config{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients}})
 	defer l.Close()
-	cl := dial(t, l.Addr(), kgo.DialTLSConfig(&tls.Config{Certificates: []tls.Certificate{mine}, InsecureSkipVerify: true}))
+	cl := newKafkaClient(t, l.Addr(), kgo.DialTLSConfig(&tls.Config{Certificates: []tls.Certificate{mine}, InsecureSkipVerify: true}))
 	adm := kadm.NewClient(cl)
 
 	require.ErrorIs(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "a"}).FirstErr(), kerr.TopicAuthorizationFailed)

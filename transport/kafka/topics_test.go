@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestCreateExpandAndDeleteTopics(t *testing.T) {
+func TestTopicsCanBeCreatedExpandedAndDeleted(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
-	adm, ctx := kadm.NewClient(cl), within(t, 20*time.Second)
+	cl := newKafkaClient(t, cluster.Addr())
+	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 
 	created, err := adm.CreateTopic(ctx, 2, -1, map[string]*string{"retention.ms": kadm.StringPtr("3600000"), "cleanup.policy": kadm.StringPtr("compact")}, "a")
 	require.NoError(t, err)
@@ -87,16 +87,16 @@ func TestCreateExpandAndDeleteTopics(t *testing.T) {
 func TestTopicsAreAutoCreatedOnlyIfEnabled(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
 	record := func(topic string) *kgo.Record { return &kgo.Record{Topic: topic, Value: []byte("x")} }
-	strict := dial(t, listen(t, cluster, kafka.Config{}).Addr(), kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(0))
-	require.ErrorIs(t, strict.ProduceSync(within(t, 10*time.Second), record("a")).FirstErr(), kerr.UnknownTopicOrPartition)
-	cl := dial(t, listen(t, cluster, kafka.Config{AutoCreate: true}).Addr(), kgo.AllowAutoTopicCreation())
-	require.NoError(t, cl.ProduceSync(within(t, 10*time.Second), record("b")).FirstErr())
+	strict := newKafkaClient(t, startListener(t, cluster, kafka.Config{}).Addr(), kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(0))
+	require.ErrorIs(t, strict.ProduceSync(contextWithTimeout(t, 10*time.Second), record("a")).FirstErr(), kerr.UnknownTopicOrPartition)
+	cl := newKafkaClient(t, startListener(t, cluster, kafka.Config{AutoCreate: true}).Addr(), kgo.AllowAutoTopicCreation())
+	require.NoError(t, cl.ProduceSync(contextWithTimeout(t, 10*time.Second), record("b")).FirstErr())
 	require.Equal(t, []string{"b"}, cluster.Client().Topics())
 }
 
 func TestCreateTopicsDistinguishesInvalidNameFromInvalidConfig(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
-	adm, ctx := kadm.NewClient(dial(t, cluster.Addr())), within(t, 20*time.Second)
+	adm, ctx := kadm.NewClient(newKafkaClient(t, cluster.Addr())), contextWithTimeout(t, 20*time.Second)
 	small := map[string]*string{"segment.bytes": kadm.StringPtr("200")}
 	_, err := adm.CreateTopic(ctx, 1, 1, small, "a")
 	require.ErrorIs(t, err, kerr.InvalidConfig)
@@ -106,9 +106,9 @@ func TestCreateTopicsDistinguishesInvalidNameFromInvalidConfig(t *testing.T) {
 
 func TestDescribeTopicPartitionsPaginates(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
-	cl := dial(t, cluster.Addr())
+	cl := newKafkaClient(t, cluster.Addr())
 	for i, name := range []string{"c", "a", "b"} {
-		create(t, cl, name, int32(i+2))
+		createReplicatedTopic(t, cl, name, int32(i+2))
 	}
 	describe := func(limit int32, topics ...string) (found []string, pages int) {
 		r := kmsg.NewPtrDescribeTopicPartitionsRequest()
@@ -117,7 +117,7 @@ func TestDescribeTopicPartitionsPaginates(t *testing.T) {
 			r.Topics = append(r.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 		}
 		for {
-			a, err := r.RequestWith(within(t, 10*time.Second), cl)
+			a, err := r.RequestWith(contextWithTimeout(t, 10*time.Second), cl)
 			require.NoError(t, err)
 			pages++
 			for _, x := range a.Topics {

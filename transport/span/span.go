@@ -23,23 +23,23 @@ type Span struct {
 // End cancels s.Ctx with the given cause. It has no effect if the context is already canceled.
 func (s *Span) End(cause error) { s.cancel(cause) }
 
-// maxIdle is the maximum number of idle spans in a Stock.
-const maxIdle = 32
+// maxIdleSpans is the maximum number of idle spans in a Stock.
+const maxIdleSpans = 32
 
 // A Stock is a pool of idle spans, keyed by their parent context. The zero value is an empty pool.
 // A Stock is not safe for concurrent use.
 //
 // Returning a span to the pool does not cancel it, so use spans only for handlers that leave no
 // background work tied to their context.
-type Stock struct{ idle []*Span } // least recently used first
+type Stock struct{ idleSpans []*Span } // least recently used first
 
 // Take returns a span derived from ctx, reusing an idle span of the same ctx if there is one.
 func (s *Stock) Take(ctx context.Context) *Span {
 	// Comparing contexts of other types with == could panic.
 	canCompare := reflect.TypeOf(ctx).Kind() == reflect.Pointer || ctx == context.Background()
-	for i := len(s.idle) - 1; i >= 0 && canCompare; i-- {
-		if p := s.idle[i]; p.parent == ctx {
-			s.idle = slices.Delete(s.idle, i, i+1)
+	for i := len(s.idleSpans) - 1; i >= 0 && canCompare; i-- {
+		if p := s.idleSpans[i]; p.parent == ctx {
+			s.idleSpans = slices.Delete(s.idleSpans, i, i+1)
 			if p.Ctx.Err() == nil {
 				return p
 			}
@@ -57,20 +57,20 @@ func (s *Stock) Give(p *Span) {
 	if p.Ctx.Err() != nil {
 		return
 	}
-	if len(s.idle) == maxIdle {
-		s.idle = slices.DeleteFunc(s.idle, func(p *Span) bool { return p.Ctx.Err() != nil })
+	if len(s.idleSpans) == maxIdleSpans {
+		s.idleSpans = slices.DeleteFunc(s.idleSpans, func(p *Span) bool { return p.Ctx.Err() != nil })
 	}
-	if len(s.idle) == maxIdle {
-		s.idle[0].cancel(nil)
-		s.idle = slices.Delete(s.idle, 0, 1)
+	if len(s.idleSpans) == maxIdleSpans {
+		s.idleSpans[0].cancel(nil)
+		s.idleSpans = slices.Delete(s.idleSpans, 0, 1)
 	}
-	s.idle = append(s.idle, p)
+	s.idleSpans = append(s.idleSpans, p)
 }
 
 // Clear cancels and removes all idle spans.
 func (s *Stock) Clear() {
-	for _, p := range s.idle {
+	for _, p := range s.idleSpans {
 		p.cancel(nil)
 	}
-	s.idle = nil
+	s.idleSpans = nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/samsalog/samsa/transport/span"
 )
 
-func TestStockReusesSpanForSameContext(t *testing.T) {
+func TestPoolReusesChildContextForSameParent(t *testing.T) {
 	var s span.Stock
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -33,7 +33,7 @@ func (l incomparableContext) Done() <-chan struct{}       { return l[0].Done() }
 func (l incomparableContext) Err() error                  { return l[0].Err() }
 func (l incomparableContext) Value(key any) any           { return l[0].Value(key) }
 
-func TestStockHandlesIncomparableContext(t *testing.T) {
+func TestPoolAcceptsParentContextOfIncomparableType(t *testing.T) {
 	var s span.Stock
 	ctx := incomparableContext{t.Context()}
 	first := s.Take(ctx)
@@ -42,7 +42,7 @@ func TestStockHandlesIncomparableContext(t *testing.T) {
 	require.NotNil(t, s.Take(t.Context()), "comparing with the pooled incomparable context must not panic")
 }
 
-func TestSpanIsCanceledWithParent(t *testing.T) {
+func TestPooledContextIsCanceledWithParent(t *testing.T) {
 	var s span.Stock
 	ctx, cancel := context.WithCancelCause(t.Context())
 	used, idle := s.Take(ctx), s.Take(ctx)
@@ -55,7 +55,7 @@ func TestSpanIsCanceledWithParent(t *testing.T) {
 	require.Error(t, again.Ctx.Err())
 }
 
-func TestStockDiscardsEndedSpan(t *testing.T) {
+func TestPoolDiscardsCanceledContext(t *testing.T) {
 	var s span.Stock
 	p := s.Take(t.Context())
 	broken := errors.New("broken")
@@ -67,7 +67,7 @@ func TestStockDiscardsEndedSpan(t *testing.T) {
 	require.NoError(t, again.Ctx.Err())
 }
 
-func TestStockEvictsLeastRecentlyUsed(t *testing.T) {
+func TestPoolEvictsLeastRecentlyUsedContext(t *testing.T) {
 	var s span.Stock
 	var all []*span.Span
 	var cancels []context.CancelFunc

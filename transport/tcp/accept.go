@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// maxHandshakes is the maximum number of accepted connections that may be in the handshake at
-	// once.
-	maxHandshakes    = 256
-	handshakeTimeout = 5 * time.Second
-	maxAcceptBackoff = time.Second // maximum delay after a failed Accept
+	// maxConcurrentHandshakes is the maximum number of accepted connections that may be in the
+	// handshake at once.
+	maxConcurrentHandshakes = 256
+	handshakeTimeout        = 5 * time.Second
+	maxAcceptBackoff        = time.Second // maximum delay after a failed Accept
 )
 
 // acceptLoop accepts connections until the node or its listener closes.
@@ -48,9 +48,9 @@ func (n *node) acceptLoop() {
 	}
 }
 
-// trackHandshake registers a newly accepted connection. If maxHandshakes are already in progress,
-// it closes the oldest, so that idle connections cannot lock out legitimate peers. If the node has
-// closed, it closes raw and returns false.
+// trackHandshake registers a newly accepted connection. If maxConcurrentHandshakes are already in
+// progress, it closes the oldest, so that idle connections cannot lock out legitimate peers. If the
+// node has closed, it closes raw and returns false.
 func (n *node) trackHandshake(raw net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -58,11 +58,11 @@ func (n *node) trackHandshake(raw net.Conn) bool {
 		raw.Close()
 		return false
 	}
-	if len(n.handshaking) == maxHandshakes {
-		n.handshaking[0].Close()
-		n.handshaking = slices.Delete(n.handshaking, 0, 1)
+	if len(n.handshakingConns) == maxConcurrentHandshakes {
+		n.handshakingConns[0].Close()
+		n.handshakingConns = slices.Delete(n.handshakingConns, 0, 1)
 	}
-	n.handshaking = append(n.handshaking, raw)
+	n.handshakingConns = append(n.handshakingConns, raw)
 	return true
 }
 
@@ -72,9 +72,9 @@ func (n *node) serveConn(raw net.Conn) {
 	s, err := n.acceptHandshake(raw)
 
 	n.mu.Lock()
-	n.handshaking = slices.DeleteFunc(n.handshaking, func(c net.Conn) bool { return c == raw })
+	n.handshakingConns = slices.DeleteFunc(n.handshakingConns, func(c net.Conn) bool { return c == raw })
 	if err == nil && !n.closed {
-		n.incoming[s] = true
+		n.incomingConns[s] = true
 	} else {
 		raw.Close()
 	}
@@ -93,11 +93,11 @@ func (n *node) serveConn(raw net.Conn) {
 	}
 	s.onClosed = func(err error) {
 		stop()
-		if errors.Is(err, errProtocol) || errors.Is(err, errExpired) {
+		if errors.Is(err, errProtocolViolation) || errors.Is(err, errConnOrCertExpired) {
 			n.errorLog.warn("connection closed", raw.RemoteAddr(), err)
 		}
 		n.mu.Lock()
-		delete(n.incoming, s)
+		delete(n.incomingConns, s)
 		n.mu.Unlock()
 	}
 	s.readLoop()
@@ -113,19 +113,19 @@ func (n *node) acceptHandshake(raw net.Conn) (*incomingConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply := preface{from: n.addr, maxMessage: n.tcp.cfg.MaxMessage, software: softwareName}
+	reply := preface{from: n.addr, maxMessageBytes: n.tcp.cfg.MaxMessage, softwareName: softwareName}
 	if hello.from != "" && hello.to != n.addr {
-		reply.refusal = fmt.Sprintf("%q leads to the node of %q", hello.to, n.addr)
+		reply.refusalText = fmt.Sprintf("%q leads to the node of %q", hello.to, n.addr)
 	}
 	peer, expiresAt, err := n.tcp.authenticate(conn, hello.from)
 	if err != nil {
-		reply.refusal = err.Error()
+		reply.refusalText = err.Error()
 	}
-	if _, err := conn.Write(reply.append(nil)); err != nil {
+	if _, err := conn.Write(reply.appendEncoded(nil)); err != nil {
 		return nil, err
 	}
-	if reply.refusal != "" {
-		return nil, errors.New(reply.refusal)
+	if reply.refusalText != "" {
+		return nil, errors.New(reply.refusalText)
 	}
 	if err := raw.SetDeadline(time.Time{}); err != nil {
 		return nil, err
@@ -141,17 +141,17 @@ func (n *node) acceptHandshake(raw net.Conn) (*incomingConn, error) {
 type rateLimitedLog struct {
 	logger *slog.Logger
 
-	mu         sync.Mutex
-	lastLogged time.Time
-	count      int // errors since the last log message
+	mu                 sync.Mutex
+	lastLogged         time.Time
+	errorsSinceLastLog int // errors since the last log message
 }
 
 func (l *rateLimitedLog) warn(event string, remote net.Addr, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.count++
+	l.errorsSinceLastLog++
 	if now := time.Now(); now.Sub(l.lastLogged) >= time.Second {
-		l.logger.Warn(event, "remote", remote, "error", err, "count", l.count)
-		l.lastLogged, l.count = now, 0
+		l.logger.Warn(event, "remote", remote, "error", err, "count", l.errorsSinceLastLog)
+		l.lastLogged, l.errorsSinceLastLog = now, 0
 	}
 }

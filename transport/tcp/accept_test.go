@@ -16,12 +16,14 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// clientPreface returns a valid preface from a client-only node.
-func clientPreface() []byte { return preface{maxMessage: 1 << 20, software: "test"}.append(nil) }
+// validClientHandshake returns a valid preface from a client-only node.
+func validClientHandshake() []byte {
+	return preface{maxMessageBytes: 1 << 20, softwareName: "test"}.appendEncoded(nil)
+}
 
-func rawFragment(h header, payload string) []byte {
-	var b [headerSize]byte
-	h.put(&b)
+func rawFragment(h fragmentHeader, payload string) []byte {
+	var b [fragmentHeaderSize]byte
+	h.encodeTo(&b)
 	return append(b[:], payload...)
 }
 
@@ -32,12 +34,12 @@ var invalidInputs = map[string][]byte{
 	"zeros":                   make([]byte, 100_000),
 	"a preface of 64 KiB":     []byte("SMSA\x01\x00\xff\xff" + strings.Repeat("x", 1<<16)),
 	"an unknown wire version": []byte("SMSA\x63\x00\x00\x00\x00\x00\x00\x00"),
-	"a fragment of 2 GiB":     append(clientPreface(), rawFragment(header{typ: typeRequest, length: 1<<31 - 1, totalLen: 1<<31 - 1}, "")...),
-	"a message of 2 GiB":      append(clientPreface(), rawFragment(header{typ: typeRequest, length: maxFragmentSize, totalLen: 1<<31 - 1}, "\x00")...),
-	"a table of 2 GiB":        append(clientPreface(), rawFragment(header{typ: typeRequest, length: 9, totalLen: 9}, "\x00\xff\xff\xff\xff\x07xx")...),
-	"a response":              append(clientPreface(), rawFragment(header{typ: typeResponse, length: 2, totalLen: 2, end: true}, "\x00\x00")...),
-	"a flipped bit":           append(clientPreface(), rawFragment(header{typ: typeRequest, length: 3, totalLen: 3, checksum: 1, end: true}, "\x01\x00x")...),
-	"a duplicate call ID":     append(clientPreface(), encodeMessages(nil, newOutMessage(typeRequest, 1, transport.Frame{Kind: 2}), newOutMessage(typeRequest, 1, transport.Frame{Kind: 2}))...),
+	"a fragment of 2 GiB":     append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentRequest, length: 1<<31 - 1, messageLen: 1<<31 - 1}, "")...),
+	"a message of 2 GiB":      append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentRequest, length: maxFragmentSize, messageLen: 1<<31 - 1}, "\x00")...),
+	"a table of 2 GiB":        append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentRequest, length: 9, messageLen: 9}, "\x00\xff\xff\xff\xff\x07xx")...),
+	"a response":              append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentResponse, length: 2, messageLen: 2, isLastFragment: true}, "\x00\x00")...),
+	"a flipped bit":           append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentRequest, length: 3, messageLen: 3, checksum: 1, isLastFragment: true}, "\x01\x00x")...),
+	"a duplicate call ID":     append(validClientHandshake(), encodeMessages(nil, newOutgoingMessage(fragmentRequest, 1, transport.Frame{Kind: 2}), newOutgoingMessage(fragmentRequest, 1, transport.Frame{Kind: 2}))...),
 }
 
 func TestInvalidInputClosesConnection(t *testing.T) {
@@ -49,13 +51,13 @@ func TestInvalidInputClosesConnection(t *testing.T) {
 	addr := ln.Addr().String()
 	release := make(chan struct{})
 	defer close(release)
-	joinAt(t, tr, transport.Addr(addr), func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+	joinNode(t, tr, transport.Addr(addr), func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
 			<-release
 		}
 		return req, nil
 	})
-	good := joinAt(t, tr, "", nil)
+	good := joinNode(t, tr, "", nil)
 	for name, b := range invalidInputs {
 		c, err := net.Dial("tcp", addr)
 		require.NoError(t, err)
@@ -77,7 +79,7 @@ func TestStalledConnectionsUseLittleMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		joinAt(t, tr, "b:1", echo)
+		joinNode(t, tr, "b:1", echo)
 		before := memoryInUse()
 		var conns []net.Conn
 		open := func(b []byte) {
@@ -88,14 +90,14 @@ func TestStalledConnectionsUseLittleMemory(t *testing.T) {
 			go func() { _, _ = c.Write(b) }()
 		}
 		for range 2000 {
-			open(clientPreface()[:10]) // an incomplete preface
+			open(validClientHandshake()[:10]) // an incomplete preface
 		}
 		for range 100 {
-			open(append(clientPreface(), rawFragment(header{typ: typeRequest, length: maxFragmentSize, totalLen: 1<<20 + 5}, "\x00\x01\x80\x80\x40")...))
+			open(append(validClientHandshake(), rawFragment(fragmentHeader{typ: fragmentRequest, length: maxFragmentSize, messageLen: 1<<20 + 5}, "\x00\x01\x80\x80\x40")...))
 		}
 		synctest.Wait()
 		require.Less(t, memoryInUse()-before, 50<<20)
-		_, err := joinAt(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1})
+		_, err := joinNode(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
 		time.Sleep(handshakeTimeout + time.Second)
 		synctest.Wait()
@@ -118,11 +120,11 @@ func memoryInUse() int {
 func TestSlowHandshakeTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
-		joinAt(t, m.newTCP(t, Config{}), "b:1", echo)
+		joinNode(t, m.newTCP(t, Config{}), "b:1", echo)
 		c, err := m.dial(t.Context(), "b:1")
 		require.NoError(t, err)
 		begun := time.Now()
-		for _, b := range clientPreface() {
+		for _, b := range validClientHandshake() {
 			time.Sleep(time.Second)
 			if _, err = c.Write([]byte{b}); err != nil {
 				break
@@ -139,21 +141,21 @@ func TestCallerThatNeverReadsIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		var handled sync.Map
-		joinAt(t, m.newTCP(t, Config{}), "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, m.newTCP(t, Config{}), "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			handled.Store(string(req.Head), true)
 			return req, nil
 		})
 		c, err := m.dial(t.Context(), "b:1")
 		require.NoError(t, err)
-		_, err = c.Write(clientPreface())
+		_, err = c.Write(validClientHandshake())
 		require.NoError(t, err)
 		_, err = readPreface(c)
 		require.NoError(t, err)
 		sent := 0
-		for ; err == nil && sent < 10*maxCalls; sent++ {
-			_, err = c.Write(encodeMessages(t, newOutMessage(typeRequest, uint32(sent+1), transport.Frame{Kind: 1})))
+		for ; err == nil && sent < 10*maxCallsPerConn; sent++ {
+			_, err = c.Write(encodeMessages(t, newOutgoingMessage(fragmentRequest, uint32(sent+1), transport.Frame{Kind: 1})))
 		}
 		require.Error(t, err)
-		require.Less(t, sent, 4*maxCalls)
+		require.Less(t, sent, 4*maxCallsPerConn)
 	})
 }

@@ -103,21 +103,21 @@ func serveEcho(string) error {
 	if err != nil {
 		return err
 	}
-	go echoBare(bare)
+	go serveBareSocketEcho(bare)
 	fmt.Println("ready", at, bare.Addr())
 	return nil
 }
 
-// echoBare echoes length-prefixed messages on one connection. It is the baseline for the small-call
-// benchmarks.
-func echoBare(ln net.Listener) {
+// serveBareSocketEcho echoes length-prefixed messages on one connection. It is the baseline for the
+// small-call benchmarks.
+func serveBareSocketEcho(ln net.Listener) {
 	c, err := ln.Accept()
 	if err != nil {
 		return
 	}
 	defer c.Close()
 	for in := bufio.NewReader(c); ; {
-		m, err := readBare(in)
+		m, err := readLengthPrefixed(in)
 		if err != nil {
 			return
 		}
@@ -127,7 +127,7 @@ func echoBare(ln net.Listener) {
 	}
 }
 
-func readBare(in *bufio.Reader) ([]byte, error) {
+func readLengthPrefixed(in *bufio.Reader) ([]byte, error) {
 	length, err := in.Peek(4)
 	if err != nil {
 		return nil, err

@@ -22,8 +22,8 @@ func benchCall(b *testing.B, handler transport.Handler, req transport.Frame) {
 	tr, err := New(Config{Listener: ln})
 	require.NoError(b, err)
 	at := transport.Addr(ln.Addr().String())
-	joinAt(b, tr, at, handler)
-	n := joinAt(b, tr, "", nil)
+	joinNode(b, tr, at, handler)
+	n := joinNode(b, tr, "", nil)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := n.Call(b.Context(), at, req); err != nil {
@@ -61,27 +61,27 @@ func benchUnderLoad(b *testing.B, percent int, limit float64, startLoad func(tr 
 	require.NoError(b, err)
 	at := transport.Addr(ln.Addr().String())
 	large := transport.Frame{Kind: 2, Data: [][]byte{make([]byte, 8<<20)}}
-	joinAt(b, tr, at, func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+	joinNode(b, tr, at, func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
 			return large, nil
 		}
 		return req, nil
 	})
-	n := joinAt(b, tr, "", nil)
+	n := joinNode(b, tr, "", nil)
 	const calls = 20_000
 	var alone, loaded []float64
 	for b.Loop() {
-		alone = append(alone, latencyPercentile(b, calls, percent, func() error { return callSmall(b, n, at) }))
+		alone = append(alone, latencyPercentile(b, calls, percent, func() error { return makeSmallCall(b, n, at) }))
 		stop := startLoad(tr, at)
-		loaded = append(loaded, latencyPercentile(b, calls, percent, func() error { return callSmall(b, n, at) }))
+		loaded = append(loaded, latencyPercentile(b, calls, percent, func() error { return makeSmallCall(b, n, at) }))
 		stop()
 	}
-	reportRatio(b, "alone", alone, "beside", loaded, limit)
+	reportMedianRatio(b, "alone", alone, "beside", loaded, limit)
 }
 
-// reportRatio reports the medians of two alternately sampled measurements, the median ratio of the
-// second to the first, and the acceptable limit for that ratio.
-func reportRatio(b *testing.B, first string, base []float64, second string, all []float64, limit float64) {
+// reportMedianRatio reports the medians of two alternately sampled measurements, the median ratio
+// of the second to the first, and the acceptable limit for that ratio.
+func reportMedianRatio(b *testing.B, first string, base []float64, second string, all []float64, limit float64) {
 	ratios := make([]float64, len(all))
 	for i := range all {
 		ratios[i] = all[i] / base[i]
@@ -101,7 +101,7 @@ func reportRatio(b *testing.B, first string, base []float64, second string, all 
 // MiB responses.
 func BenchmarkHeartbeatBesideBulk(b *testing.B) {
 	benchUnderLoad(b, 50, 10, func(tr *TCP, at transport.Addr) func() {
-		n := joinAt(b, tr, "", nil)
+		n := joinNode(b, tr, "", nil)
 		stop := make(chan struct{})
 		var running sync.WaitGroup
 		for range 8 {
@@ -142,11 +142,11 @@ func BenchmarkSmallCall(b *testing.B) {
 	tr, err := New(Config{Listener: ln})
 	require.NoError(b, err)
 	at := transport.Addr(ln.Addr().String())
-	joinAt(b, tr, at, echo)
+	joinNode(b, tr, at, echo)
 	bare, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
 	defer bare.Close()
-	go echoBare(bare)
+	go serveBareSocketEcho(bare)
 	benchAgainstBareSocket(b, at, bare.Addr().String())
 }
 
@@ -161,7 +161,7 @@ func BenchmarkSmallCallToProcess(b *testing.B) {
 func benchAgainstBareSocket(b *testing.B, at transport.Addr, bareAddr string) {
 	tr, err := New(Config{})
 	require.NoError(b, err)
-	n := joinAt(b, tr, "", nil)
+	n := joinNode(b, tr, "", nil)
 	c, err := net.Dial("tcp", bareAddr)
 	require.NoError(b, err)
 	defer c.Close()
@@ -171,22 +171,22 @@ func benchAgainstBareSocket(b *testing.B, at transport.Addr, bareAddr string) {
 		if _, err := c.Write(m[:smallCallBytes]); err != nil {
 			return err
 		}
-		_, err := readBare(in)
+		_, err := readLengthPrefixed(in)
 		return err
 	}
 	const calls = 2000
 	var bare, call []float64
 	for b.Loop() {
 		bare = append(bare, latencyPercentile(b, calls, 50, message))
-		call = append(call, latencyPercentile(b, calls, 50, func() error { return callSmall(b, n, at) }))
+		call = append(call, latencyPercentile(b, calls, 50, func() error { return makeSmallCall(b, n, at) }))
 	}
-	reportRatio(b, "bare", bare, "call", call, 2)
+	reportMedianRatio(b, "bare", bare, "call", call, 2)
 }
 
 // smallCallBytes is the size of a small call on the wire.
-const smallCallBytes = headerSize + 2 + 76
+const smallCallBytes = fragmentHeaderSize + 2 + 76
 
-func callSmall(b *testing.B, n transport.Node, at transport.Addr) error {
+func makeSmallCall(b *testing.B, n transport.Node, at transport.Addr) error {
 	_, err := n.Call(b.Context(), at, transport.Frame{Kind: 1, Head: make([]byte, 76)})
 	return err
 }

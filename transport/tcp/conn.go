@@ -13,57 +13,57 @@ import (
 // then watches the socket. If nothing arrives in the meantime, the same goroutine or the next
 // caller acquires the role again. A small call therefore needs no handoff to another goroutine.
 type connection struct {
-	w         writer
+	writer    messageWriter
 	keepalive keepaliveReader
-	r         reader
+	reader    messageReader
 
 	// startReader starts a goroutine that takes over the reader role.
 	startReader func()
 	// These hooks are set by poller.add. If armPoller is nil, the connection is not polled and
 	// always has a reader.
-	armPoller, disarmPoller, unregister func()
-	// noReader is true while no goroutine has the reader role.
-	noReader atomic.Bool
-	// releasedAtTick is the poller tick at which the reader role was last released.
-	releasedAtTick atomic.Int64
-	// holdCount is the number of upcoming attempts to release the reader role that will be denied.
-	// Only the current reader accesses it.
-	holdCount int
+	armPoller, disarmPoller, unregisterFromPoller func()
+	// noGoroutineReading is true while no goroutine has the reader role.
+	noGoroutineReading atomic.Bool
+	// readerReleasedAtTick is the poller tick at which the reader role was last released.
+	readerReleasedAtTick atomic.Int64
+	// readerReleasesToSkip is the number of upcoming attempts to release the reader role that will
+	// be denied. Only the current reader accesses it.
+	readerReleasesToSkip int
 }
 
-// holdAfterConcurrency is the number of messages for which a connection keeps a dedicated reader
-// after it has had several calls in flight at once.
-const holdAfterConcurrency = 256
+// dedicatedReaderMessageCount is the number of messages for which a connection keeps a dedicated
+// reader after it has had several calls in flight at once.
+const dedicatedReaderMessageCount = 256
 
 // newConnection returns a connection over conn, which is either raw itself or a TLS connection on
 // top of raw. If acceptor is true, the connection receives requests; otherwise it receives
 // responses.
 func newConnection(raw, conn net.Conn, cfg *Config, acceptor bool) *connection {
 	limitUnsent(raw)
-	c := &connection{w: writer{raw: raw, conn: conn, interleave: acceptor}, unregister: func() {}}
-	c.w.idle.L = &c.w.mu
-	c.keepalive = keepaliveReader{conn: conn, tick: cfg.Silence / 3, w: &c.w}
-	c.r = reader{in: bufio.NewReaderSize(&c.keepalive, readBufferSize), maxMessage: cfg.MaxMessage, expectRequests: acceptor, partial: make(map[uint32]*inMessage)}
+	c := &connection{writer: messageWriter{rawConn: raw, conn: conn, interleaveLargeMessages: acceptor}, unregisterFromPoller: func() {}}
+	c.writer.idle.L = &c.writer.mu
+	c.keepalive = keepaliveReader{conn: conn, tickInterval: cfg.Silence / 3, writer: &c.writer}
+	c.reader = messageReader{in: bufio.NewReaderSize(&c.keepalive, readBufferSize), maxMessageBytes: cfg.MaxMessage, expectRequests: acceptor, partialMessages: make(map[uint32]*incomingMessage)}
 	return c
 }
 
-// releaseReader tries to give up the reader role. It returns false if the caller must keep reading,
-// because the connection is not polled, or more data has already arrived or is likely to.
-func (c *connection) releaseReader() bool {
-	if c.armPoller == nil || c.r.in.Buffered() > 0 || len(c.r.partial) > 0 {
+// tryReleaseReaderRole tries to give up the reader role. It returns false if the caller must keep
+// reading, because the connection is not polled, or more data has already arrived or is likely to.
+func (c *connection) tryReleaseReaderRole() bool {
+	if c.armPoller == nil || c.reader.in.Buffered() > 0 || len(c.reader.partialMessages) > 0 {
 		return false
 	}
-	if c.holdCount > 0 {
-		c.holdCount--
+	if c.readerReleasesToSkip > 0 {
+		c.readerReleasesToSkip--
 		return false
 	}
 	c.armPoller()
 	return true
 }
 
-// acquireReader tries to take the reader role. It returns false if another goroutine has it.
-func (c *connection) acquireReader() bool {
-	if !c.noReader.CompareAndSwap(true, false) {
+// tryAcquireReaderRole tries to take the reader role. It returns false if another goroutine has it.
+func (c *connection) tryAcquireReaderRole() bool {
+	if !c.noGoroutineReading.CompareAndSwap(true, false) {
 		return false
 	}
 	c.disarmPoller()

@@ -15,21 +15,21 @@ import (
 // responses.
 type outgoingConn struct {
 	*connection
-	peerMaxMessage int         // size of the largest request that the peer accepts
-	expiresAt      time.Time   // after this time, new calls use a new connection
-	stopCloseHook  func() bool // cancels the callback that closes the connection when the node closes
+	peerMaxMessageBytes int         // size of the largest request that the peer accepts
+	expiresAt           time.Time   // after this time, new calls use a new connection
+	stopCloseHook       func() bool // cancels the callback that closes the connection when the node closes
 
-	mu          sync.Mutex // guards the fields below
-	calls       map[uint32]*pendingCall
-	lastID      uint32       // ID of the most recent call
-	retired     bool         // true if the connection accepts no new calls
-	readingCall *pendingCall // the call whose goroutine has the reader role, if any
+	mu                sync.Mutex // guards the fields below
+	calls             map[uint32]*pendingCall
+	lastCallID        uint32       // ID of the most recent call
+	rejectsNewCalls   bool         // true if the connection accepts no new calls
+	callReadingSocket *pendingCall // the call whose goroutine has the reader role, if any
 }
 
 // A pendingCall is a call that is waiting for its response.
 type pendingCall struct {
 	id      uint32
-	request *outMessage
+	request *outgoingMessage
 	result  chan callResult // has capacity 1, so sending never blocks
 }
 
@@ -39,10 +39,11 @@ type callResult struct {
 	err  error
 }
 
-// errRetired means that the connection accepts no new calls. The request was not sent.
-var errRetired = errors.New("the connection is closing")
+// errConnClosing means that the connection accepts no new calls. The request was not sent.
+var errConnClosing = errors.New("the connection is closing")
 
-// errConnFull means that the connection already has maxCalls in flight. The request was not sent.
+// errConnFull means that the connection already has maxCallsPerConn in flight. The request was not
+// sent.
 var errConnFull = errors.New("the connection has too many calls")
 
 // call sends a request and waits until the response arrives, ctx is done, or nodeClosed is closed.
@@ -51,10 +52,10 @@ func (o *outgoingConn) call(ctx context.Context, nodeClosed <-chan struct{}, req
 	if err != nil {
 		return transport.Frame{}, err
 	}
-	isReader := o.acquireReader()
-	o.w.sendRequest(p.request)
+	isReader := o.tryAcquireReaderRole()
+	o.writer.sendRequest(p.request)
 	if isReader {
-		o.readInline(ctx, p)
+		o.readOnCallerGoroutine(ctx, p)
 	}
 	select {
 	case out := <-p.result:
@@ -67,11 +68,11 @@ func (o *outgoingConn) call(ctx context.Context, nodeClosed <-chan struct{}, req
 	case <-ctx.Done():
 	}
 	completed := !o.removeCall(p.id)
-	if o.w.abandon(p.request) {
+	if o.writer.abandonMessage(p.request) {
 		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, ctx.Err())
 	}
 	if !completed {
-		o.w.sendAsync(newControl(typeCancel, p.id))
+		o.writer.sendAsync(newControlFragment(fragmentCancel, p.id))
 	}
 	return transport.Frame{}, ctx.Err()
 }
@@ -87,23 +88,23 @@ func isClosed(c <-chan struct{}) bool {
 
 // addCall assigns a call ID to req and registers the call, so that its response can be matched.
 func (o *outgoingConn) addCall(req transport.Frame) (*pendingCall, error) {
-	p := &pendingCall{request: newOutMessage(typeRequest, 0, req), result: make(chan callResult, 1)}
-	if p.request.totalLen > o.peerMaxMessage || len(p.request.table) > maxFragmentSize {
+	p := &pendingCall{request: newOutgoingMessage(fragmentRequest, 0, req), result: make(chan callResult, 1)}
+	if p.request.totalLen > o.peerMaxMessageBytes || len(p.request.lengthTable) > maxFragmentSize {
 		return nil, fmt.Errorf("%w: a request of %d bytes with %d elements is too large", transport.ErrRefused, p.request.totalLen, len(req.Data))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.retired {
-		return nil, errRetired
+	if o.rejectsNewCalls {
+		return nil, errConnClosing
 	}
-	if len(o.calls) >= maxCalls {
+	if len(o.calls) >= maxCallsPerConn {
 		return nil, errConnFull
 	}
-	for o.lastID++; o.lastID == 0 || o.calls[o.lastID] != nil; o.lastID++ { // IDs wrap around; skip 0 and any still in use
+	for o.lastCallID++; o.lastCallID == 0 || o.calls[o.lastCallID] != nil; o.lastCallID++ { // IDs wrap around; skip 0 and any still in use
 	}
-	p.id, p.request.callID = o.lastID, o.lastID
+	p.id, p.request.callID = o.lastCallID, o.lastCallID
 	o.calls[p.id] = p
-	o.keepalive.inFlight.Add(1)
+	o.keepalive.callsInFlight.Add(1)
 	return p, nil
 }
 
@@ -120,129 +121,130 @@ func (o *outgoingConn) removeCallLocked(id uint32) *pendingCall {
 	p := o.calls[id]
 	if p != nil {
 		delete(o.calls, id)
-		o.keepalive.inFlight.Add(-1)
+		o.keepalive.callsInFlight.Add(-1)
 		o.closeIfDrained()
 	}
 	return p
 }
 
-// admit implements [admitter]. It skips responses to calls that are no longer pending.
-func (o *outgoingConn) admit(h header, _ int) refusal {
+// admitMessage implements [messageAdmitter]. It skips responses to calls that are no longer pending.
+func (o *outgoingConn) admitMessage(h fragmentHeader, _ int) refusalReason {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.calls[h.callID] == nil {
-		return refusedAbandoned
+		return refusedCallAbandoned
 	}
 	return 0
 }
 
-// release implements [admitter]. Responses are not charged to a memory budget.
-func (o *outgoingConn) release(int) {}
+// releaseMemory implements [messageAdmitter]. Responses are not charged to a memory budget.
+func (o *outgoingConn) releaseMemory(int) {}
 
 // readLoop delivers responses until the connection breaks, or until no calls are pending and it can
 // release the reader role.
 func (o *outgoingConn) readLoop() {
 	for {
-		m, err := o.r.next()
+		m, err := o.reader.nextMessage()
 		if err == nil {
-			err = o.receive(m)
+			err = o.handleMessage(m)
 		}
 		if err != nil {
-			o.readFailed(err)
+			o.handleReadError(err)
 			return
 		}
-		if o.keepalive.inFlight.Load() == 0 && o.releaseReader() {
+		if o.keepalive.callsInFlight.Load() == 0 && o.tryReleaseReaderRole() {
 			return
 		}
 	}
 }
 
-// readInline reads on the calling goroutine until p has its result or ctx is done, which saves a
-// goroutine handoff for the response. It also stops at a fragment that is too large for the read
-// buffer. The caller must have the reader role, which readInline releases or passes on.
-func (o *outgoingConn) readInline(ctx context.Context, p *pendingCall) {
+// readOnCallerGoroutine reads on the calling goroutine until p has its result or ctx is done, which
+// saves a goroutine handoff for the response. It also stops at a fragment that is too large for the
+// read buffer. The caller must have the reader role, which readOnCallerGoroutine releases or passes
+// on.
+func (o *outgoingConn) readOnCallerGoroutine(ctx context.Context, p *pendingCall) {
 	o.mu.Lock()
-	o.readingCall = p
+	o.callReadingSocket = p
 	o.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if o.readingCall == p {
+		if o.callReadingSocket == p {
 			o.keepalive.interrupt()
 		}
 	})
 	var err error
 	for err == nil && len(p.result) == 0 {
-		var m *inMessage
-		if err = o.r.peekFragment(); err == nil {
-			m, err = o.r.readFragment()
+		var m *incomingMessage
+		if err = o.reader.peekFragment(); err == nil {
+			m, err = o.reader.readFragment()
 		}
 		if m != nil {
-			err = o.receive(m)
+			err = o.handleMessage(m)
 		}
 	}
 	stop()
 	o.mu.Lock()
-	o.readingCall = nil
+	o.callReadingSocket = nil
 	o.keepalive.interrupted.Store(false)
 	noCalls := len(o.calls) == 0
 	o.mu.Unlock()
 	switch {
-	case err != nil && err != errInterrupted && err != errFragmentTooLong:
-		o.readFailed(err)
+	case err != nil && err != errReadInterrupted && err != errFragmentTooLong:
+		o.handleReadError(err)
 	case !noCalls:
-		o.holdCount = holdAfterConcurrency
+		o.readerReleasesToSkip = dedicatedReaderMessageCount
 		o.startReader()
-	case !o.releaseReader():
+	case !o.tryReleaseReaderRole():
 		o.startReader()
 	}
 }
 
-// readFailed tears down the connection after a read error, and fails all pending calls.
-func (o *outgoingConn) readFailed(err error) {
+// handleReadError tears down the connection after a read error, and fails all pending calls.
+func (o *outgoingConn) handleReadError(err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("the other node closed the connection")
 	}
-	o.failCalls(o.w.fail(err))
-	o.w.waitIdle()
-	o.unregister()
+	o.failCalls(o.writer.closeWithError(err))
+	o.writer.waitIdle()
+	o.unregisterFromPoller()
 	o.stopCloseHook()
 }
 
-// receive processes one message or control fragment from the peer.
-func (o *outgoingConn) receive(m *inMessage) error {
+// handleMessage processes one message or control fragment from the peer.
+func (o *outgoingConn) handleMessage(m *incomingMessage) error {
 	switch m.typ {
-	case typePing:
-		o.w.sendKeepalive(typePong)
-	case typePong:
-	case typeGoaway:
+	case fragmentPing:
+		o.writer.sendKeepalive(fragmentPong)
+	case fragmentPong:
+	case fragmentGoaway:
 		o.handleGoaway(m.callID)
-	case typeResponse, typeError, typeRefused:
-		if m.refusal != 0 {
+	case fragmentResponse, fragmentError, fragmentRefused:
+		if m.refusalReason != 0 {
 			return nil
 		}
 		o.mu.Lock()
 		p := o.removeCallLocked(m.callID)
 		o.mu.Unlock()
 		if p != nil {
-			p.result <- m.result()
+			p.result <- m.toCallResult()
 		}
 	default:
-		return fmt.Errorf("%w: unexpected fragment of type %d", errProtocol, m.typ)
+		return fmt.Errorf("%w: unexpected fragment of type %d", errProtocolViolation, m.typ)
 	}
 	return nil
 }
 
-// result converts a response, error or refusal message into the result of its call.
-func (m *inMessage) result() callResult {
-	f := m.frame()
+// toCallResult converts a response, error or refusal message into the result of its call.
+func (m *incomingMessage) toCallResult() callResult {
+	f := m.toFrame()
 	switch m.typ {
-	case typeError:
+	case fragmentError:
 		return callResult{err: &transport.RemoteError{Text: string(f.Head)}}
-	case typeRefused:
-		reason := refusal(0)
+	case fragmentRefused:
+		reason := refusalReason(0)
 		if len(f.Head) == 1 {
-			reason = refusal(f.Head[0])
+			reason = refusalReason(f.Head[0])
 		}
 		if reason == refusedUnknownKind {
 			return callResult{err: transport.ErrUnknownKind}
@@ -258,7 +260,7 @@ func (m *inMessage) result() callResult {
 func (o *outgoingConn) handleGoaway(last uint32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.retired = true
+	o.rejectsNewCalls = true
 	defer o.closeIfDrained()
 	for id := range o.calls {
 		if int32(id-last) > 0 {
@@ -271,32 +273,32 @@ func (o *outgoingConn) handleGoaway(last uint32) {
 func (o *outgoingConn) failCalls(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.retired = true
+	o.rejectsNewCalls = true
 	for id, p := range o.calls {
 		kind := transport.ErrBroken
-		if o.w.abandon(p.request) {
+		if o.writer.abandonMessage(p.request) {
 			kind = transport.ErrRefused // the request was not fully written, so it cannot have been handled
 		}
 		o.removeCallLocked(id).result <- callResult{err: fmt.Errorf("%w: %w", kind, err)}
 	}
 }
 
-// usable reports whether the connection accepts new calls. It first retires the connection if it
-// has expired by now.
-func (o *outgoingConn) usable(now time.Time) bool {
+// acceptsNewCalls reports whether the connection accepts new calls. It first retires the connection
+// if it has expired by now.
+func (o *outgoingConn) acceptsNewCalls(now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.retired && now.After(o.expiresAt) {
-		o.retired = true
+	if !o.rejectsNewCalls && now.After(o.expiresAt) {
+		o.rejectsNewCalls = true
 		o.closeIfDrained()
 	}
-	return !o.retired
+	return !o.rejectsNewCalls
 }
 
 // closeIfDrained closes the connection if it is retired and has no pending calls. The caller must
 // hold o.mu.
 func (o *outgoingConn) closeIfDrained() {
-	if o.retired && len(o.calls) == 0 {
-		_ = o.w.fail(errRetired)
+	if o.rejectsNewCalls && len(o.calls) == 0 {
+		_ = o.writer.closeWithError(errConnClosing)
 	}
 }

@@ -18,17 +18,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// A stallingConn discards everything that it reads while silent is set, which simulates a peer that
-// stops responding without closing the connection.
+// A stallingConn discards everything that it reads while discardReads is set, which simulates a
+// peer that stops responding without closing the connection.
 type stallingConn struct {
 	net.Conn
-	silent atomic.Bool
+	discardReads atomic.Bool
 }
 
 func (s *stallingConn) Read(b []byte) (int, error) {
 	for {
 		n, err := s.Conn.Read(b)
-		if err != nil || !s.silent.Load() {
+		if err != nil || !s.discardReads.Load() {
 			return n, err
 		}
 	}
@@ -37,24 +37,24 @@ func (s *stallingConn) Read(b []byte) (int, error) {
 func TestKeepaliveDetectsSilentPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var conn *stallingConn
-		m := &memNetwork{wrap: func(c net.Conn) net.Conn { conn = &stallingConn{Conn: c}; return conn }}
+		m := &memNetwork{wrapDialedConn: func(c net.Conn) net.Conn { conn = &stallingConn{Conn: c}; return conn }}
 		tr := m.newTCP(t, Config{})
-		joinAt(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				<-ctx.Done()
 			}
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
 
-		conn.silent.Store(true)
+		conn.discardReads.Store(true)
 		begun := time.Now()
 		_, err = n.Call(t.Context(), "b:1", transport.Frame{Kind: 2})
 		require.ErrorIs(t, err, transport.ErrBroken)
-		require.ErrorIs(t, err, errSilent)
-		require.InDelta(t, defaultSilence, time.Since(begun), float64(defaultSilence)/3+1)
+		require.ErrorIs(t, err, errPeerUnresponsive)
+		require.InDelta(t, defaultKeepaliveTimeout, time.Since(begun), float64(defaultKeepaliveTimeout)/3+1)
 
 		_, err = n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err, "the next call dials again")
@@ -66,17 +66,17 @@ func TestKeepaliveToleratesSlowHandlerAndIdleConn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			time.Sleep(time.Minute)
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		for range 2 {
 			_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 			require.NoError(t, err)
 			time.Sleep(10 * time.Minute)
 		}
-		require.Equal(t, 1, m.dials)
+		require.Equal(t, 1, m.dialCount)
 	})
 }
 
@@ -85,14 +85,14 @@ func TestDialBacksOffWhilePeerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		for range 60_000 {
 			_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 			require.ErrorIs(t, err, transport.ErrGone)
 			time.Sleep(time.Millisecond)
 		}
-		require.InDelta(t, 240, m.dials, 30, "dials in a minute")
-		joinAt(t, tr, "b:1", echo)
+		require.InDelta(t, 240, m.dialCount, 30, "dials in a minute")
+		joinNode(t, tr, "b:1", echo)
 		time.Sleep(maxDialBackoff * 5 / 4)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
@@ -101,7 +101,7 @@ func TestDialBacksOffWhilePeerIsDown(t *testing.T) {
 
 // Eight 8 MiB responses take 16 s on a 32 Mbit/s link. They must not delay a small call, whether it
 // uses the urgent connection or shares their bulk connection.
-func TestSmallCallOvertakesLargeResponses(t *testing.T) {
+func TestSmallCallIsNotDelayedByLargeResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
@@ -110,13 +110,13 @@ func TestSmallCallOvertakesLargeResponses(t *testing.T) {
 			return slowListener{ln}, err
 		}
 		large := make([]byte, 8<<20)
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				return transport.Frame{Data: [][]byte{large}}, nil
 			}
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		var largeCalls sync.WaitGroup
 		var arrived atomic.Int32
 		for range 8 {
@@ -143,15 +143,15 @@ func TestSmallCallOvertakesLargeResponses(t *testing.T) {
 // requests and responses must still get through at 8 Mbit/s.
 func TestKeepaliveToleratesSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memNetwork{wrap: func(c net.Conn) net.Conn { return newBufferedConn(c, 1<<20) }}
+		m := &memNetwork{wrapDialedConn: func(c net.Conn) net.Conn { return newBufferedConn(c, 1<<20) }}
 		tr := m.newTCP(t, Config{})
 		tr.netListen = func(addr string) (net.Listener, error) {
 			ln, err := m.listen(addr)
 			return bufferedListener{ln}, err
 		}
-		joinAt(t, tr, "b:1", echo)
+		joinNode(t, tr, "b:1", echo)
 		begun := time.Now()
-		resp, err := joinAt(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 16<<20)}})
+		resp, err := joinNode(t, tr, "", nil).Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 16<<20)}})
 		require.NoError(t, err)
 		require.Len(t, resp.Data[0], 16<<20)
 		require.InDelta(t, 32, time.Since(begun).Seconds(), 1)
@@ -187,7 +187,7 @@ func TestRequestsStayWithinMemoryBudget(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{RequestBytes: limit})
 		var running, peak atomic.Int32
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				return transport.Frame{}, nil
 			}
@@ -201,7 +201,7 @@ func TestRequestsStayWithinMemoryBudget(t *testing.T) {
 		data := [][]byte{make([]byte, size)}
 		var calls sync.WaitGroup
 		for range 4 {
-			n := joinAt(t, tr, "", nil)
+			n := joinNode(t, tr, "", nil)
 			for range 5 {
 				calls.Go(func() {
 					_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: data, Bulk: true})
@@ -215,7 +215,7 @@ func TestRequestsStayWithinMemoryBudget(t *testing.T) {
 		calls.Wait()
 		require.EqualValues(t, limit*5/8/size-1, peak.Load()) // one fewer, because of the per-request overhead
 
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 2*limit)}})
 		require.NoError(t, err, "a request larger than the limit is handled alone")
 	})
@@ -226,15 +226,15 @@ func TestTooManyCallsAreRefused(t *testing.T) {
 		tr := new(memNetwork).newTCP(t, Config{})
 		release := make(chan struct{})
 		var handled atomic.Int32
-		joinAt(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 			handled.Add(1)
 			<-release // keep running after the caller cancels
 			return transport.Frame{}, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		var calls sync.WaitGroup
-		for range maxCalls {
+		for range maxCallsPerConn {
 			calls.Go(func() {
 				_, err := n.Call(ctx, "b:1", transport.Frame{Kind: 1})
 				require.ErrorIs(t, err, context.Canceled)
@@ -251,7 +251,7 @@ func TestTooManyCallsAreRefused(t *testing.T) {
 		synctest.Wait()
 		_, err = n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
-		require.EqualValues(t, maxCalls+1, handled.Load())
+		require.EqualValues(t, maxCallsPerConn+1, handled.Load())
 	})
 }
 
@@ -260,18 +260,18 @@ func TestHandshakeRejectsWrongBrokerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
-		joinAt(t, tr, "b:1", echo)
+		joinNode(t, tr, "b:1", echo)
 		m.listeners["old:1"] = m.listeners["b:1"]
-		_, err := joinAt(t, tr, "a:1", echo).Call(t.Context(), "old:1", transport.Frame{Kind: 1})
+		_, err := joinNode(t, tr, "a:1", echo).Call(t.Context(), "old:1", transport.Frame{Kind: 1})
 		require.ErrorIs(t, err, transport.ErrRefused)
 		require.NotErrorIs(t, err, transport.ErrGone)
 		require.ErrorContains(t, err, `"old:1" leads to the node of "b:1"`)
-		_, err = joinAt(t, tr, "", nil).Call(t.Context(), "old:1", transport.Frame{Kind: 1})
+		_, err = joinNode(t, tr, "", nil).Call(t.Context(), "old:1", transport.Frame{Kind: 1})
 		require.NoError(t, err, "a client may bootstrap through a load balancer")
 	})
 }
 
-// A closing node keeps sending completed responses for up to closeGrace.
+// A closing node keeps sending completed responses for up to closeGracePeriod.
 func TestCloseFlushesCompletedResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(memNetwork)
@@ -280,10 +280,10 @@ func TestCloseFlushesCompletedResponses(t *testing.T) {
 			ln, err := m.listen(addr)
 			return slowListener{ln}, err // 4 MiB per second
 		}
-		b := joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		b := joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			return transport.Frame{Data: [][]byte{make([]byte, int(req.Kind)<<10)}}, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		var calls sync.WaitGroup
 		calls.Go(func() {
 			resp, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 250}) // takes 61 ms
@@ -293,11 +293,11 @@ func TestCloseFlushesCompletedResponses(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		begun := time.Now()
 		require.NoError(t, b.Close())
-		require.Less(t, time.Since(begun), closeGrace)
+		require.Less(t, time.Since(begun), closeGracePeriod)
 		calls.Wait()
 		synctest.Wait() // the caller must see the connection close, or it would send the next request on it
 
-		b = joinAt(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+		b = joinNode(t, tr, "b:1", func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 			return transport.Frame{Data: [][]byte{make([]byte, 8<<20)}}, nil
 		})
 		calls.Go(func() {
@@ -307,7 +307,7 @@ func TestCloseFlushesCompletedResponses(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		begun = time.Now()
 		require.NoError(t, b.Close())
-		require.Less(t, time.Since(begun), 2*closeGrace)
+		require.Less(t, time.Since(begun), 2*closeGracePeriod)
 		calls.Wait()
 	})
 }
@@ -317,13 +317,13 @@ func TestConnectionIsReplacedAfterMaxAge(t *testing.T) {
 		m := new(memNetwork)
 		tr := m.newTCP(t, Config{})
 		release := make(chan struct{})
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				<-release
 			}
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		long := make(chan error, 1)
 		go func() {
 			_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2})
@@ -332,7 +332,7 @@ func TestConnectionIsReplacedAfterMaxAge(t *testing.T) {
 		time.Sleep(maxConnAge + time.Second)
 		_, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 1})
 		require.NoError(t, err)
-		require.Equal(t, 2, m.dials)
+		require.Equal(t, 2, m.dialCount)
 		close(release)
 		require.NoError(t, <-long, "calls on the old connection are not disturbed")
 	})
@@ -342,11 +342,11 @@ func TestConnectionIsReplacedAfterMaxAge(t *testing.T) {
 // middle of a fragment.
 type breakingConn struct {
 	net.Conn
-	remaining atomic.Int64
+	bytesUntilBreak atomic.Int64
 }
 
 func (c *breakingConn) Write(b []byte) (int, error) {
-	if left := c.remaining.Add(-int64(len(b))); left < 0 {
+	if left := c.bytesUntilBreak.Add(-int64(len(b))); left < 0 {
 		n, _ := c.Conn.Write(b[:max(0, int64(len(b))+left)])
 		c.Close()
 		return n, errors.New("torn")
@@ -356,7 +356,7 @@ func (c *breakingConn) Write(b []byte) (int, error) {
 
 func (c *breakingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if left := c.remaining.Add(-int64(n)); left < 0 {
+	if left := c.bytesUntilBreak.Add(-int64(n)); left < 0 {
 		c.Close()
 		return 0, errors.New("torn")
 	}
@@ -366,18 +366,18 @@ func (c *breakingConn) Read(b []byte) (int, error) {
 // A bitFlipConn flips one bit after a given number of bytes in either direction.
 type bitFlipConn struct {
 	net.Conn
-	mu        sync.Mutex
-	remaining int
+	mu             sync.Mutex
+	bytesUntilFlip int
 }
 
 func (c *bitFlipConn) corrupt(b []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if at := c.remaining; at >= 0 && at < len(b) {
+	if at := c.bytesUntilFlip; at >= 0 && at < len(b) {
 		b = bytes.Clone(b)
 		b[at] ^= 0x04
 	}
-	c.remaining -= len(b)
+	c.bytesUntilFlip -= len(b)
 	return b
 }
 
@@ -396,35 +396,35 @@ func TestCallErrorsReportWhetherRequestWasHandled(t *testing.T) {
 	t.Run("torn", func(t *testing.T) {
 		checkCallResults(t, 20_000, func(c net.Conn) net.Conn {
 			cut := &breakingConn{Conn: c}
-			cut.remaining.Store(200 + rng.Int64N(60_000))
+			cut.bytesUntilBreak.Store(200 + rng.Int64N(60_000))
 			return cut
 		})
 	})
 	t.Run("flipped", func(t *testing.T) { // Data is not checksummed, because batches have their own CRCs, so send none
-		checkCallResults(t, 1, func(c net.Conn) net.Conn { return &bitFlipConn{Conn: c, remaining: rng.IntN(5000)} })
+		checkCallResults(t, 1, func(c net.Conn) net.Conn { return &bitFlipConn{Conn: c, bytesUntilFlip: rng.IntN(5000)} })
 	})
 }
 
-// checkCallResults makes concurrent calls, each with less than dataLimit bytes of Data, over
+// checkCallResults makes concurrent calls, each with less than data bytes of Data, over
 // connections wrapped by wrap. It checks each result against the number of times that the request
 // was handled.
 func checkCallResults(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		m := &memNetwork{wrap: func(c net.Conn) net.Conn {
+		m := &memNetwork{wrapDialedConn: func(c net.Conn) net.Conn {
 			mu.Lock()
 			defer mu.Unlock()
 			return wrap(c)
 		}}
 		tr := m.newTCP(t, Config{})
 		handled := make(map[string]int)
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			handled[string(req.Head)]++
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		var refused, unknown, succeeded atomic.Int32
 		var callers sync.WaitGroup
 		for c := range 8 {
@@ -462,7 +462,7 @@ func checkCallResults(t *testing.T, data int, wrap func(net.Conn) net.Conn) {
 				t.Errorf("%q was handled %d times", head, times)
 			}
 		}
-		t.Logf("%d succeeded, %d refused, %d unknown, %d dials", succeeded.Load(), refused.Load(), unknown.Load(), m.dials)
+		t.Logf("%d succeeded, %d refused, %d unknown, %d dials", succeeded.Load(), refused.Load(), unknown.Load(), m.dialCount)
 		require.NotZero(t, succeeded.Load())
 		require.NotZero(t, refused.Load())
 		require.NotZero(t, unknown.Load())

@@ -15,19 +15,19 @@ import (
 
 // A connKey identifies one of a node's outgoing connections.
 type connKey struct {
-	addr  transport.Addr
-	class trafficClass
-	index int // above 0 for overflow connections, used when the lower indexes have maxCalls in flight
+	addr          transport.Addr
+	class         trafficClass
+	overflowIndex int // above 0 for overflow connections, used when the lower indexes have maxCallsPerConn in flight
 }
 
-// A connSlot holds the current connection for a connKey, and the state needed to redial it. It is
-// guarded by node.mu.
-type connSlot struct {
-	conn     *outgoingConn // nil until a dial succeeds, and after one fails
-	dial     *dialAttempt  // nil if no dial is in progress
-	failures int           // consecutive failed dials
-	retryAt  time.Time     // before this time, calls fail with err instead of dialing
-	err      error         // result of the last dial
+// A connDialState holds the current connection for a connKey, and the state needed to redial it. It
+// is guarded by node.mu.
+type connDialState struct {
+	conn                *outgoingConn // nil until a dial succeeds, and after one fails
+	dial                *dialAttempt  // nil if no dial is in progress
+	consecutiveFailures int           // consecutive failed dials
+	retryAt             time.Time     // before this time, calls fail with lastDialErr instead of dialing
+	lastDialErr         error         // result of the last dial
 }
 
 // A dialAttempt is a dial in progress, shared by all calls that are waiting for the connection.
@@ -38,34 +38,34 @@ type dialAttempt struct {
 }
 
 const (
-	dialTimeout        = time.Second
-	dialsBeforeBackoff = 3 // consecutive failed dials after which the backoff starts
-	minDialBackoff     = 10 * time.Millisecond
-	maxDialBackoff     = 250 * time.Millisecond
+	dialTimeout              = time.Second
+	failedDialsBeforeBackoff = 3 // consecutive failed dials after which the backoff starts
+	minDialBackoff           = 10 * time.Millisecond
+	maxDialBackoff           = 250 * time.Millisecond
 )
 
-// connect returns a usable connection for key, starting a dial or joining one in progress if
+// getOrDialConn returns a usable connection for key, starting a dial or joining one in progress if
 // necessary. During the backoff after repeated failures, it returns the last dial error
 // immediately.
-func (n *node) connect(ctx context.Context, key connKey) (*outgoingConn, error) {
+func (n *node) getOrDialConn(ctx context.Context, key connKey) (*outgoingConn, error) {
 	n.mu.Lock()
 	if n.closed {
 		n.mu.Unlock()
 		return nil, transport.ErrClosed
 	}
-	slot := n.slots[key]
+	slot := n.dialStates[key]
 	if slot == nil {
-		slot = new(connSlot)
-		n.slots[key] = slot
+		slot = new(connDialState)
+		n.dialStates[key] = slot
 	}
-	if slot.conn != nil && slot.conn.usable(time.Now()) {
+	if slot.conn != nil && slot.conn.acceptsNewCalls(time.Now()) {
 		defer n.mu.Unlock()
 		return slot.conn, nil
 	}
 	d := slot.dial
 	if d == nil && time.Now().Before(slot.retryAt) {
 		defer n.mu.Unlock()
-		return nil, slot.err
+		return nil, slot.lastDialErr
 	}
 	if d == nil {
 		d = &dialAttempt{done: make(chan struct{})}
@@ -85,17 +85,17 @@ func (n *node) connect(ctx context.Context, key connKey) (*outgoingConn, error) 
 
 // runDial performs one dial attempt and publishes its result. If the dial succeeds, the goroutine
 // becomes the new connection's reader.
-func (n *node) runDial(key connKey, slot *connSlot, d *dialAttempt) {
+func (n *node) runDial(key connKey, slot *connDialState, d *dialAttempt) {
 	d.conn, d.err = n.dialConn(key)
 
 	n.mu.Lock()
-	slot.dial, slot.conn, slot.err = nil, d.conn, d.err
+	slot.dial, slot.conn, slot.lastDialErr = nil, d.conn, d.err
 	if d.err == nil {
-		slot.failures = 0
-	} else if slot.failures++; slot.failures >= dialsBeforeBackoff {
-		slot.retryAt = time.Now().Add(dialBackoff(slot.failures - dialsBeforeBackoff))
+		slot.consecutiveFailures = 0
+	} else if slot.consecutiveFailures++; slot.consecutiveFailures >= failedDialsBeforeBackoff {
+		slot.retryAt = time.Now().Add(dialBackoff(slot.consecutiveFailures - failedDialsBeforeBackoff))
 	}
-	failures, closed := slot.failures, n.closed
+	failures, closed := slot.consecutiveFailures, n.closed
 	n.mu.Unlock()
 	close(d.done)
 	switch {
@@ -109,7 +109,7 @@ func (n *node) runDial(key connKey, slot *connSlot, d *dialAttempt) {
 // logDialFailure logs a failed dial, but only at 3, 6, 12, 24, ... consecutive failures. A peer
 // that is simply down is not a problem of this node, and is logged at level Info.
 func (n *node) logDialFailure(to transport.Addr, failures int, err error) {
-	if times := failures / dialsBeforeBackoff; failures%dialsBeforeBackoff != 0 || times&(times-1) != 0 {
+	if times := failures / failedDialsBeforeBackoff; failures%failedDialsBeforeBackoff != 0 || times&(times-1) != 0 {
 		return
 	}
 	level := slog.LevelWarn
@@ -165,8 +165,8 @@ func (n *node) dialHandshake(ctx context.Context, raw net.Conn, key connKey) (*o
 	if err != nil {
 		return nil, err
 	}
-	hello := preface{from: n.addr, to: key.addr, maxMessage: n.tcp.cfg.MaxMessage, software: softwareName, class: key.class}
-	if _, err := conn.Write(hello.append(nil)); err != nil {
+	hello := preface{from: n.addr, to: key.addr, maxMessageBytes: n.tcp.cfg.MaxMessage, softwareName: softwareName, class: key.class}
+	if _, err := conn.Write(hello.appendEncoded(nil)); err != nil {
 		return nil, err
 	}
 	reply, err := readPreface(conn)
@@ -178,23 +178,23 @@ func (n *node) dialHandshake(ctx context.Context, raw net.Conn, key connKey) (*o
 	case err != nil:
 		return nil, fmt.Errorf("no answer of a Samsa node: %w", err)
 	}
-	if reply.refusal != "" {
-		return nil, fmt.Errorf("the node refuses the connection: %s", reply.refusal)
+	if reply.refusalText != "" {
+		return nil, fmt.Errorf("the node refuses the connection: %s", reply.refusalText)
 	}
 	_, expiresAt, err := n.tcp.authenticate(conn, key.addr)
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoingConn{connection: newConnection(raw, conn, &n.tcp.cfg, false), peerMaxMessage: reply.maxMessage, expiresAt: expiresAt, calls: make(map[uint32]*pendingCall)}
-	o.r.admitter = o
-	o.startReader = func() { n.spawn(o.readLoop) }
-	o.stopCloseHook = context.AfterFunc(n.ctx, func() { _ = o.w.fail(transport.ErrClosed) })
+	o := &outgoingConn{connection: newConnection(raw, conn, &n.tcp.cfg, false), peerMaxMessageBytes: reply.maxMessageBytes, expiresAt: expiresAt, calls: make(map[uint32]*pendingCall)}
+	o.reader.admitter = o
+	o.startReader = func() { n.startGoroutine(o.readLoop) }
+	o.stopCloseHook = context.AfterFunc(n.ctx, func() { _ = o.writer.closeWithError(transport.ErrClosed) })
 	n.registerWithPoller(o.connection, conn)
 	return o, nil
 }
 
-// spawn runs f on a goroutine tracked by n.wg, unless the node has closed.
-func (n *node) spawn(f func()) {
+// startGoroutine runs f on a goroutine tracked by n.wg, unless the node has closed.
+func (n *node) startGoroutine(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.closed {

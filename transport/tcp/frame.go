@@ -26,100 +26,100 @@ import (
 //
 // A sender abandons a message by sending its last fragment before the total length is reached.
 const (
-	headerSize      = 24
-	maxFragmentSize = 256 << 10
-	flagEnd         = 1
+	fragmentHeaderSize = 24
+	maxFragmentSize    = 256 << 10
+	flagLastFragment   = 1
 )
 
-// A fragmentType identifies the purpose of a fragment. The types up to typeRefused start a message.
-// Those after typeContinuation are control fragments, which have no payload.
+// A fragmentType identifies the purpose of a fragment. The types up to fragmentRefused start a
+// message. Those after fragmentContinuation are control fragments, which have no payload.
 type fragmentType uint8
 
 const (
-	typeRequest fragmentType = 1 + iota
-	typeResponse
-	typeError        // Head is the text of the handler's error
-	typeRefused      // Head is one byte, the refusal
-	typeContinuation // a later fragment of a message
-	typeCancel       // the caller has abandoned the call
-	typePing
-	typePong
-	typeGoaway // the node accepts no more calls on this connection
+	fragmentRequest fragmentType = 1 + iota
+	fragmentResponse
+	fragmentError        // Head is the text of the handler's error
+	fragmentRefused      // Head is one byte, the refusal
+	fragmentContinuation // a later fragment of a message
+	fragmentCancel       // the caller has abandoned the call
+	fragmentPing
+	fragmentPong
+	fragmentGoaway // the node accepts no more calls on this connection
 )
 
 // startsMessage reports whether t is the type of a message's first fragment.
-func (t fragmentType) startsMessage() bool { return t >= typeRequest && t <= typeRefused }
+func (t fragmentType) startsMessage() bool { return t >= fragmentRequest && t <= fragmentRefused }
 
-// A header is a decoded fragment header.
-type header struct {
-	length   int
-	typ      fragmentType
-	kind     uint8
-	end      bool // last fragment of its message
-	callID   uint32
-	totalLen int
-	checksum uint32
+// A fragmentHeader is a decoded fragment header.
+type fragmentHeader struct {
+	length         int
+	typ            fragmentType
+	messageKind    uint8
+	isLastFragment bool // last fragment of its message
+	callID         uint32
+	messageLen     int
+	checksum       uint32
 }
 
-// errProtocol is wrapped by every error caused by invalid bytes from a peer.
-var errProtocol = errors.New("the peer does not keep to the protocol")
+// errProtocolViolation is wrapped by every error caused by invalid bytes from a peer.
+var errProtocolViolation = errors.New("the peer does not keep to the protocol")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// put encodes h into b, including the header checksum.
-func (h header) put(b *[headerSize]byte) {
+// encodeTo encodes h into b, including the header checksum.
+func (h fragmentHeader) encodeTo(b *[fragmentHeaderSize]byte) {
 	binary.BigEndian.PutUint32(b[0:], uint32(h.length))
-	b[4], b[5] = byte(h.typ), h.kind
+	b[4], b[5] = byte(h.typ), h.messageKind
 	flags := uint16(0)
-	if h.end {
-		flags = flagEnd
+	if h.isLastFragment {
+		flags = flagLastFragment
 	}
 	binary.BigEndian.PutUint16(b[6:], flags)
 	binary.BigEndian.PutUint32(b[8:], h.callID)
-	binary.BigEndian.PutUint32(b[12:], uint32(h.totalLen))
+	binary.BigEndian.PutUint32(b[12:], uint32(h.messageLen))
 	binary.BigEndian.PutUint32(b[16:], h.checksum)
 	binary.BigEndian.PutUint32(b[20:], crc32.Checksum(b[:20], castagnoli))
 }
 
-// parseHeader decodes and validates a fragment header.
-func parseHeader(b *[headerSize]byte) (header, error) {
+// parseFragmentHeader decodes and validates a fragment header.
+func parseFragmentHeader(b *[fragmentHeaderSize]byte) (fragmentHeader, error) {
 	if crc32.Checksum(b[:20], castagnoli) != binary.BigEndian.Uint32(b[20:]) {
-		return header{}, fmt.Errorf("%w: bad checksum of a header", errProtocol)
+		return fragmentHeader{}, fmt.Errorf("%w: bad checksum of a header", errProtocolViolation)
 	}
 	length, totalLen := binary.BigEndian.Uint32(b[0:]), binary.BigEndian.Uint32(b[12:])
 	flags := binary.BigEndian.Uint16(b[6:])
-	h := header{
-		length: int(min(length, maxFragmentSize)), typ: fragmentType(b[4]), kind: b[5], end: flags&flagEnd != 0,
-		callID: binary.BigEndian.Uint32(b[8:]), totalLen: int(min(totalLen, 1<<31-1)), checksum: binary.BigEndian.Uint32(b[16:]),
+	h := fragmentHeader{
+		length: int(min(length, maxFragmentSize)), typ: fragmentType(b[4]), messageKind: b[5], isLastFragment: flags&flagLastFragment != 0,
+		callID: binary.BigEndian.Uint32(b[8:]), messageLen: int(min(totalLen, 1<<31-1)), checksum: binary.BigEndian.Uint32(b[16:]),
 	}
 	switch {
 	case length > maxFragmentSize:
-		return header{}, fmt.Errorf("%w: fragment of %d bytes", errProtocol, length)
-	case h.typ < typeRequest || h.typ > typeGoaway:
-		return header{}, fmt.Errorf("%w: fragment of unknown type %d", errProtocol, h.typ)
-	case flags&^flagEnd != 0:
-		return header{}, fmt.Errorf("%w: unknown flags %#x", errProtocol, flags)
-	case h.typ.startsMessage() && h.totalLen < h.length, !h.typ.startsMessage() && h.totalLen != 0:
-		return header{}, fmt.Errorf("%w: message of %d bytes in a fragment of %d bytes", errProtocol, totalLen, length)
-	case h.typ > typeContinuation && h.length != 0:
-		return header{}, fmt.Errorf("%w: fragment of type %d has %d bytes", errProtocol, h.typ, length)
+		return fragmentHeader{}, fmt.Errorf("%w: fragment of %d bytes", errProtocolViolation, length)
+	case h.typ < fragmentRequest || h.typ > fragmentGoaway:
+		return fragmentHeader{}, fmt.Errorf("%w: fragment of unknown type %d", errProtocolViolation, h.typ)
+	case flags&^flagLastFragment != 0:
+		return fragmentHeader{}, fmt.Errorf("%w: unknown flags %#x", errProtocolViolation, flags)
+	case h.typ.startsMessage() && h.messageLen < h.length, !h.typ.startsMessage() && h.messageLen != 0:
+		return fragmentHeader{}, fmt.Errorf("%w: message of %d bytes in a fragment of %d bytes", errProtocolViolation, totalLen, length)
+	case h.typ > fragmentContinuation && h.length != 0:
+		return fragmentHeader{}, fmt.Errorf("%w: fragment of type %d has %d bytes", errProtocolViolation, h.typ, length)
 	}
 	return h, nil
 }
 
-// A refusal is the reason why a node did not handle a request. Zero means that the request was not
-// refused.
-type refusal uint8
+// A refusalReason is the reason why a node did not handle a request. Zero means that the request
+// was not refused.
+type refusalReason uint8
 
 const (
-	refusedBusy refusal = 1 + iota
+	refusedBusy refusalReason = 1 + iota
 	refusedTooLarge
 	refusedClosing
-	refusedAbandoned // local only, never sent: the caller no longer waits for this response
+	refusedCallAbandoned // local only, never sent: the caller no longer waits for this response
 	refusedUnknownKind
 )
 
-func (r refusal) String() string {
+func (r refusalReason) String() string {
 	switch r {
 	case refusedBusy:
 		return "the node is busy"

@@ -18,20 +18,20 @@ import (
 
 // A memNetwork is an in-memory network built on net.Pipe, which lets tests run in synctest bubbles.
 type memNetwork struct {
-	wrap func(net.Conn) net.Conn // if set, wraps the dialer's end of each connection
+	wrapDialedConn func(net.Conn) net.Conn // if set, wraps the dialer's end of each connection
 
 	mu        sync.Mutex
 	listeners map[string]*memListener
-	dials     int
+	dialCount int
 	lastPort  int
 }
 
 type memListener struct {
-	m      *memNetwork
-	addr   string
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
+	network *memNetwork
+	addr    string
+	conns   chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
 }
 
 func (l *memListener) Accept() (net.Conn, error) {
@@ -45,9 +45,9 @@ func (l *memListener) Accept() (net.Conn, error) {
 
 func (l *memListener) Close() error {
 	l.once.Do(func() {
-		l.m.mu.Lock()
-		delete(l.m.listeners, l.addr)
-		l.m.mu.Unlock()
+		l.network.mu.Lock()
+		delete(l.network.listeners, l.addr)
+		l.network.mu.Unlock()
 		close(l.closed)
 	})
 	return nil
@@ -64,13 +64,13 @@ func (m *memNetwork) listen(addr string) (net.Listener, error) {
 	if m.listeners == nil {
 		m.listeners = make(map[string]*memListener)
 	}
-	m.listeners[addr] = &memListener{m: m, addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
+	m.listeners[addr] = &memListener{network: m, addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
 	return m.listeners[addr], nil
 }
 
 func (m *memNetwork) dial(ctx context.Context, addr string) (net.Conn, error) {
 	m.mu.Lock()
-	m.dials++
+	m.dialCount++
 	l := m.listeners[addr]
 	m.mu.Unlock()
 	if l == nil {
@@ -84,8 +84,8 @@ func (m *memNetwork) dial(ctx context.Context, addr string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if m.wrap != nil {
-		near = m.wrap(near)
+	if m.wrapDialedConn != nil {
+		near = m.wrapDialedConn(near)
 	}
 	return near, nil
 }
@@ -98,8 +98,8 @@ func (m *memNetwork) newTCP(t testing.TB, cfg Config) *TCP {
 	return tr
 }
 
-// joinAt creates a node that is closed when the test ends.
-func joinAt(t testing.TB, tr *TCP, addr transport.Addr, h transport.Handler) transport.Node {
+// joinNode creates a node that is closed when the test ends.
+func joinNode(t testing.TB, tr *TCP, addr transport.Addr, h transport.Handler) transport.Node {
 	n, err := tr.Join(addr, h)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
@@ -113,29 +113,29 @@ func echo(_ context.Context, _ transport.Addr, req transport.Frame) (transport.F
 // memTransport supplies the conformance suite with addresses on a memNetwork.
 type memTransport struct {
 	*TCP
-	m *memNetwork
+	network *memNetwork
 }
 
 func (a memTransport) FreeAddr() (transport.Addr, error) {
-	a.m.lastPort++
-	return transport.Addr(fmt.Sprintf("node:%d", a.m.lastPort)), nil
+	a.network.lastPort++
+	return transport.Addr(fmt.Sprintf("node:%d", a.network.lastPort)), nil
 }
 
-func TestTCPConformanceInMemory(t *testing.T) {
+func TestTCPPassesConformanceSuiteOverInMemoryPipes(t *testing.T) {
 	transporttest.RunInBubble(t, func(t *testing.T) transport.Transport {
 		m := new(memNetwork)
 		return memTransport{m.newTCP(t, Config{}), m}
 	})
 }
 
-// A slowConn limits writes to rate bytes per second.
+// A slowConn limits writes to bytesPerSecond.
 type slowConn struct {
 	net.Conn
-	rate int
+	bytesPerSecond int
 }
 
 func (s slowConn) Write(b []byte) (int, error) {
-	time.Sleep(time.Duration(len(b)) * time.Second / time.Duration(s.rate))
+	time.Sleep(time.Duration(len(b)) * time.Second / time.Duration(s.bytesPerSecond))
 	return s.Conn.Write(b)
 }
 

@@ -18,28 +18,28 @@ type node struct {
 	handler  transport.Handler
 	listener net.Listener // nil for a client-only node
 
-	ctx       context.Context // canceled when the node closes
-	cancel    context.CancelFunc
-	wg        sync.WaitGroup            // tracks the node's goroutines, including all that may run the handler
-	budgets   [numClasses]*memoryBudget // request memory for each traffic class
-	errorLog  rateLimitedLog
-	getPoller func() *poller // starts the poller on first use; returns nil if polling is unavailable
+	ctx           context.Context // canceled when the node closes
+	cancel        context.CancelFunc
+	wg            sync.WaitGroup                   // tracks the node's goroutines, including all that may run the handler
+	memoryBudgets [numTrafficClasses]*memoryBudget // request memory for each traffic class
+	errorLog      rateLimitedLog
+	getPoller     func() *poller // starts the poller on first use; returns nil if polling is unavailable
 
-	mu          sync.Mutex // guards the fields below
-	closed      bool
-	slots       map[connKey]*connSlot
-	handshaking []net.Conn // accepted connections that have not finished the handshake, oldest first
-	incoming    map[*incomingConn]bool
+	mu               sync.Mutex // guards the fields below
+	closed           bool
+	dialStates       map[connKey]*connDialState
+	handshakingConns []net.Conn // accepted connections that have not finished the handshake, oldest first
+	incomingConns    map[*incomingConn]bool
 }
 
-// closeGrace is how long a closing node keeps writing the responses that are already queued.
-const closeGrace = 100 * time.Millisecond
+// closeGracePeriod is how long a closing node keeps writing the responses that are already queued.
+const closeGracePeriod = 100 * time.Millisecond
 
 func newNode(t *TCP, addr transport.Addr, handler transport.Handler, ln net.Listener) *node {
-	n := &node{tcp: t, addr: addr, handler: handler, listener: ln, slots: make(map[connKey]*connSlot), incoming: make(map[*incomingConn]bool)}
+	n := &node{tcp: t, addr: addr, handler: handler, listener: ln, dialStates: make(map[connKey]*connDialState), incomingConns: make(map[*incomingConn]bool)}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	small, reads := t.cfg.RequestBytes/4, t.cfg.RequestBytes/8
-	n.budgets = [numClasses]*memoryBudget{newMemoryBudget(small), newMemoryBudget(t.cfg.RequestBytes - small - reads), newMemoryBudget(reads)}
+	n.memoryBudgets = [numTrafficClasses]*memoryBudget{newMemoryBudget(small), newMemoryBudget(t.cfg.RequestBytes - small - reads), newMemoryBudget(reads)}
 	n.errorLog.logger = t.cfg.Logger
 	n.getPoller = sync.OnceValue(n.startPoller)
 	return n
@@ -86,23 +86,23 @@ func (n *node) call(ctx context.Context, to transport.Addr, req transport.Frame)
 	if err := ctx.Err(); err != nil {
 		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, err)
 	}
-	key := connKey{addr: to, class: classOf(req)}
+	key := connKey{addr: to, class: trafficClassOf(req)}
 	for tries := 0; tries < 3; {
-		o, err := n.connect(ctx, key)
+		o, err := n.getOrDialConn(ctx, key)
 		if err != nil {
 			return transport.Frame{}, err
 		}
 		resp, err := o.call(ctx, n.ctx.Done(), req)
 		switch err {
 		case errConnFull:
-			key.index++
-		case errRetired:
+			key.overflowIndex++
+		case errConnClosing:
 			tries++
 		default:
 			return resp, err
 		}
 	}
-	return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, errRetired)
+	return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, errConnClosing)
 }
 
 // A trafficClass is the kind of request that a connection carries. A node uses separate connections
@@ -115,24 +115,24 @@ func (n *node) call(ctx context.Context, to transport.Addr, req transport.Frame)
 type trafficClass uint8
 
 const (
-	classUrgent trafficClass = iota // small requests and responses, such as heartbeats
-	classWrite                      // bulk requests with Data, such as produce requests
-	classRead                       // bulk requests without Data, such as fetches, whose responses may be large
-	numClasses
+	classUrgent    trafficClass = iota // small requests and responses, such as heartbeats
+	classBulkWrite                     // bulk requests with Data, such as produce requests
+	classBulkRead                      // bulk requests without Data, such as fetches, whose responses may be large
+	numTrafficClasses
 )
 
-// bulkThreshold is the size in bytes above which a request is treated as bulk even if Frame.Bulk is
-// not set.
-const bulkThreshold = 1 << 20
+// bulkThresholdBytes is the size in bytes above which a request is treated as bulk even if
+// Frame.Bulk is not set.
+const bulkThresholdBytes = 1 << 20
 
-func classOf(req transport.Frame) trafficClass {
+func trafficClassOf(req transport.Frame) trafficClass {
 	switch {
-	case !req.Bulk && frameSize(req) <= bulkThreshold:
+	case !req.Bulk && frameSize(req) <= bulkThresholdBytes:
 		return classUrgent
 	case len(req.Data) > 0:
-		return classWrite
+		return classBulkWrite
 	}
-	return classRead
+	return classBulkRead
 }
 
 func frameSize(f transport.Frame) int {
@@ -165,16 +165,16 @@ func (n *node) shutdown() {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, c := range n.handshaking {
+	for _, c := range n.handshakingConns {
 		c.Close()
 	}
-	for _, slot := range n.slots {
+	for _, slot := range n.dialStates {
 		if slot.conn != nil {
-			_ = slot.conn.w.fail(transport.ErrClosed)
+			_ = slot.conn.writer.closeWithError(transport.ErrClosed)
 		}
 	}
-	for s := range n.incoming {
+	for s := range n.incomingConns {
 		s.shutdown()
-		time.AfterFunc(closeGrace, func() { _ = s.w.fail(transport.ErrClosed) })
+		time.AfterFunc(closeGracePeriod, func() { _ = s.writer.closeWithError(transport.ErrClosed) })
 	}
 }

@@ -19,7 +19,7 @@ func TestReadsAreNotBlockedByWaitingWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tr := new(memNetwork).newTCP(t, Config{RequestBytes: 8 << 20})
 		read := make(chan struct{})
-		joinAt(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if len(req.Data) == 0 {
 				close(read)
 				return transport.Frame{Data: [][]byte{make([]byte, 8<<20)}}, nil
@@ -30,7 +30,7 @@ func TestReadsAreNotBlockedByWaitingWrites(t *testing.T) {
 			}
 			return transport.Frame{}, ctx.Err()
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var calls sync.WaitGroup
@@ -52,16 +52,16 @@ func TestCallsBeyondLimitOpenAnotherConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tr := new(memNetwork).newTCP(t, Config{})
 		release := make(chan struct{})
-		joinAt(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, tr, "b:1", func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			if req.Kind == 2 {
 				<-release
 			}
 			return req, nil
 		})
-		n := joinAt(t, tr, "", nil)
+		n := joinNode(t, tr, "", nil)
 		var failed atomic.Int32
 		var calls sync.WaitGroup
-		for range 5 * maxCalls / 2 {
+		for range 5 * maxCallsPerConn / 2 {
 			calls.Go(func() {
 				if _, err := n.Call(t.Context(), "b:1", transport.Frame{Kind: 2, Bulk: true}); err != nil {
 					failed.Add(1)
@@ -74,6 +74,6 @@ func TestCallsBeyondLimitOpenAnotherConnection(t *testing.T) {
 		calls.Wait()
 		require.NoError(t, err)
 		require.Zero(t, failed.Load())
-		require.Len(t, n.(*node).slots, 3)
+		require.Len(t, n.(*node).dialStates, 3)
 	})
 }

@@ -16,15 +16,15 @@ import (
 // whereas waking another goroutine for every message would take as long as all the rest of a small
 // call.
 type poller struct {
-	fd       int
-	epoll    *os.File
-	rawEpoll syscall.RawConn
-	tick     time.Duration
-	ticks    atomic.Int64
+	epollFD      int
+	epoll        *os.File
+	rawEpoll     syscall.RawConn
+	tickInterval time.Duration
+	tickCount    atomic.Int64
 
-	mu     sync.Mutex // guards the fields below
-	conns  map[int32]*connection
-	lastID int32
+	mu         sync.Mutex // guards the fields below
+	conns      map[int32]*connection
+	lastConnID int32
 }
 
 // maxTicksWithoutReader is the number of poller ticks for which a connection may have no reader.
@@ -38,7 +38,7 @@ func newPoller(maxIdle time.Duration) *poller {
 		return nil
 	}
 	_ = syscall.SetNonblock(fd, true) // SetReadDeadline works only on a non-blocking descriptor
-	p := &poller{fd: fd, epoll: os.NewFile(uintptr(fd), "epoll"), tick: maxIdle / maxTicksWithoutReader, conns: make(map[int32]*connection)}
+	p := &poller{epollFD: fd, epoll: os.NewFile(uintptr(fd), "epoll"), tickInterval: maxIdle / maxTicksWithoutReader, conns: make(map[int32]*connection)}
 	if p.rawEpoll, err = p.epoll.SyscallConn(); err != nil || p.epoll.SetReadDeadline(time.Time{}) != nil {
 		p.epoll.Close()
 		return nil
@@ -55,13 +55,13 @@ func (p *poller) add(c *connection, tcpConn *net.TCPConn) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.lastID++; p.conns[p.lastID] != nil; p.lastID++ { // IDs wrap around; skip any still in use
+	for p.lastConnID++; p.conns[p.lastConnID] != nil; p.lastConnID++ { // IDs wrap around; skip any still in use
 	}
-	id := p.lastID
+	id := p.lastConnID
 	epollCtl := func(op int, events uint32) error {
 		var ctlErr error
 		err := socket.Control(func(fd uintptr) {
-			ctlErr = syscall.EpollCtl(p.fd, op, int(fd), &syscall.EpollEvent{Events: events | syscall.EPOLLONESHOT, Fd: id})
+			ctlErr = syscall.EpollCtl(p.epollFD, op, int(fd), &syscall.EpollEvent{Events: events | syscall.EPOLLONESHOT, Fd: id})
 		})
 		if err != nil {
 			return err
@@ -75,12 +75,12 @@ func (p *poller) add(c *connection, tcpConn *net.TCPConn) {
 	// Arming and disarming fail only if the socket or the node is closed. If the socket is closed,
 	// a later tick starts a reader, which detects that.
 	c.armPoller = func() {
-		c.releasedAtTick.Store(p.ticks.Load())
-		c.noReader.Store(true)
+		c.readerReleasedAtTick.Store(p.tickCount.Load())
+		c.noGoroutineReading.Store(true)
 		_ = epollCtl(syscall.EPOLL_CTL_MOD, syscall.EPOLLIN|syscall.EPOLLRDHUP)
 	}
 	c.disarmPoller = func() { _ = epollCtl(syscall.EPOLL_CTL_MOD, 0) }
-	c.unregister = func() {
+	c.unregisterFromPoller = func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		delete(p.conns, id)
@@ -93,8 +93,8 @@ func (p *poller) run() {
 	next := time.Now()
 	for {
 		if now := time.Now(); !now.Before(next) {
-			next = now.Add(p.tick)
-			p.onTick()
+			next = now.Add(p.tickInterval)
+			p.startOverdueReaders()
 		}
 		if p.epoll.SetReadDeadline(next) != nil {
 			return
@@ -108,9 +108,9 @@ func (p *poller) run() {
 			p.mu.Lock()
 			c := p.conns[e.Fd]
 			p.mu.Unlock()
-			if c != nil && c.noReader.CompareAndSwap(true, false) {
-				if c.keepalive.inFlight.Load() > 0 { // a call is still in flight, so expect concurrent calls
-					c.holdCount = holdAfterConcurrency
+			if c != nil && c.noGoroutineReading.CompareAndSwap(true, false) {
+				if c.keepalive.callsInFlight.Load() > 0 { // a call is still in flight, so expect concurrent calls
+					c.readerReleasesToSkip = dedicatedReaderMessageCount
 				}
 				c.startReader()
 			}
@@ -118,20 +118,20 @@ func (p *poller) run() {
 	}
 }
 
-// onTick starts a reader for each connection that has been without one for too long.
-func (p *poller) onTick() {
-	now := p.ticks.Add(1)
+// startOverdueReaders starts a reader for each connection that has been without one for too long.
+func (p *poller) startOverdueReaders() {
+	now := p.tickCount.Add(1)
 	var overdue []*connection
 	p.mu.Lock()
 	for _, c := range p.conns {
-		if c.noReader.Load() && now-c.releasedAtTick.Load() > maxTicksWithoutReader {
+		if c.noGoroutineReading.Load() && now-c.readerReleasedAtTick.Load() > maxTicksWithoutReader {
 			overdue = append(overdue, c)
 		}
 	}
 	p.mu.Unlock()
 	for _, c := range overdue {
-		if c.acquireReader() {
-			_ = c.keepalive.onSilentTick() // the connection has been silent for one keepalive tick
+		if c.tryAcquireReaderRole() {
+			_ = c.keepalive.onTickWithoutData() // the connection has been silent for one keepalive tick
 			c.startReader()
 		}
 	}

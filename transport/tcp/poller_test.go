@@ -22,24 +22,25 @@ func warmedUpClient(t *testing.T, cfg Config, handler transport.Handler) (transp
 	tr, err := New(cfg)
 	require.NoError(t, err)
 	at := transport.Addr(ln.Addr().String())
-	joinAt(t, tr, at, handler)
-	n := joinAt(t, tr, "", nil)
-	for range 2 * holdAfterConcurrency {
+	joinNode(t, tr, at, handler)
+	n := joinNode(t, tr, "", nil)
+	for range 2 * dedicatedReaderMessageCount {
 		_, err := n.Call(t.Context(), at, transport.Frame{Kind: 1})
 		require.NoError(t, err)
 	}
 	return n, at
 }
 
-// noTimeouts makes the poller's tick so long that only arriving data can start a reader.
-var noTimeouts = Config{Silence: time.Hour}
+// noTimeoutsConfig makes the poller's tick so long that only arriving data can start a reader.
+var noTimeoutsConfig = Config{Silence: time.Hour}
 
-// kindBlock is the request kind for which blockingHandler blocks until its context is done.
-const kindBlock = 2
+// kindBlockUntilCanceled is the request kind for which blockingHandler blocks until its context is
+// done.
+const kindBlockUntilCanceled = 2
 
 func blockingHandler(begun chan<- struct{}, ended chan<- error) transport.Handler {
 	return func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
-		if req.Kind == kindBlock {
+		if req.Kind == kindBlockUntilCanceled {
 			begun <- struct{}{}
 			<-ctx.Done()
 			ended <- context.Cause(ctx)
@@ -48,18 +49,18 @@ func blockingHandler(begun chan<- struct{}, ended chan<- error) transport.Handle
 	}
 }
 
-func TestBlockedInlineHandlerDoesNotDelayOtherRequests(t *testing.T) {
+func TestHandlerBlockingReaderGoroutineDoesNotDelayOtherRequests(t *testing.T) {
 	begun, ended := make(chan struct{}, 1), make(chan error, 1)
-	n, at := warmedUpClient(t, noTimeouts, blockingHandler(begun, ended))
+	n, at := warmedUpClient(t, noTimeoutsConfig, blockingHandler(begun, ended))
 	for range 20 {
 		ctx, cancel := context.WithCancel(t.Context())
 		slow := make(chan error, 1)
 		go func() {
-			_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlock})
+			_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlockUntilCanceled})
 			slow <- err
 		}()
 		<-begun
-		for range 2 * holdAfterConcurrency {
+		for range 2 * dedicatedReaderMessageCount {
 			soon, end := context.WithTimeout(t.Context(), 20*time.Second)
 			_, err := n.Call(soon, at, transport.Frame{Kind: 1})
 			end()
@@ -72,16 +73,16 @@ func TestBlockedInlineHandlerDoesNotDelayOtherRequests(t *testing.T) {
 }
 
 // A call that is reading its own response can be canceled, and the connection remains usable.
-func TestInlineReadCanBeCanceled(t *testing.T) {
+func TestCallCanBeCanceledWhileReadingItsResponse(t *testing.T) {
 	begun, ended := make(chan struct{}, 1), make(chan error, 1)
-	n, at := warmedUpClient(t, noTimeouts, blockingHandler(begun, ended))
+	n, at := warmedUpClient(t, noTimeoutsConfig, blockingHandler(begun, ended))
 	for range 50 {
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
 			<-begun
 			cancel()
 		}()
-		_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlock})
+		_, err := n.Call(ctx, at, transport.Frame{Kind: kindBlockUntilCanceled})
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorIs(t, <-ended, context.Canceled)
 		_, err = n.Call(t.Context(), at, transport.Frame{Kind: 1})
@@ -99,20 +100,20 @@ func TestPollerDetectsClosedConnection(t *testing.T) {
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	tr, err := New(Config{Listener: ln, Silence: noTimeouts.Silence})
+	tr, err := New(Config{Listener: ln, Silence: noTimeoutsConfig.Silence})
 	require.NoError(t, err)
 	at := transport.Addr(ln.Addr().String())
 	b, err := tr.Join(at, count)
 	require.NoError(t, err)
-	n := joinAt(t, tr, "", nil)
+	n := joinNode(t, tr, "", nil)
 	for range 10 {
 		for range 3 {
 			_, err := n.Call(t.Context(), at, transport.Frame{Kind: 1})
 			require.NoError(t, err)
 		}
-		o := n.(*node).slots[connKey{addr: at}].conn
+		o := n.(*node).dialStates[connKey{addr: at}].conn
 		require.NoError(t, b.Close())
-		require.Eventually(t, func() bool { return !o.usable(time.Now()) }, 20*time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return !o.acceptsNewCalls(time.Now()) }, 20*time.Second, time.Millisecond)
 		b, err = tr.Join(at, count)
 		require.NoError(t, err)
 	}
@@ -122,19 +123,19 @@ func TestPollerDetectsClosedConnection(t *testing.T) {
 
 // A silent caller must be detected even while the connection's reader is running the handler
 // inline.
-func TestSilentCallerIsDetectedDuringInlineHandler(t *testing.T) {
+func TestUnresponsiveCallerIsDetectedWhileHandlerRuns(t *testing.T) {
 	const silence = 300 * time.Millisecond
 	ended := make(chan error, 1)
 	_, at := warmedUpClient(t, Config{Silence: silence}, blockingHandler(make(chan struct{}, 1), ended))
 	c, err := net.Dial("tcp", string(at))
 	require.NoError(t, err)
 	defer c.Close()
-	_, err = c.Write(clientPreface())
+	_, err = c.Write(validClientHandshake())
 	require.NoError(t, err)
 	_, err = readPreface(c)
 	require.NoError(t, err)
 	begun := time.Now()
-	_, err = c.Write(encodeMessages(t, newOutMessage(typeRequest, 1, transport.Frame{Kind: kindBlock})))
+	_, err = c.Write(encodeMessages(t, newOutgoingMessage(fragmentRequest, 1, transport.Frame{Kind: kindBlockUntilCanceled})))
 	require.NoError(t, err)
 	require.ErrorIs(t, <-ended, transport.ErrBroken)
 	require.Greater(t, time.Since(begun), silence*9/10)

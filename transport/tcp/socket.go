@@ -7,12 +7,12 @@ import (
 	"syscall"
 )
 
-// unsentLimit is the maximum number of unsent bytes in a socket's send buffer. It keeps a ping or a
-// small message from queuing behind megabytes of bulk data.
-const unsentLimit = 128 << 10
+// maxUnsentSocketBytes is the maximum number of unsent bytes in a socket's send buffer. It keeps a
+// ping or a small message from queuing behind megabytes of bulk data.
+const maxUnsentSocketBytes = 128 << 10
 
-// limitUnsent sets TCP_NOTSENT_LOWAT, so that writes block while more than unsentLimit bytes are
-// unsent.
+// limitUnsent sets TCP_NOTSENT_LOWAT, so that writes block while more than maxUnsentSocketBytes
+// bytes are unsent.
 func limitUnsent(c net.Conn) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -23,6 +23,6 @@ func limitUnsent(c net.Conn) {
 		return // the first read will report the problem
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, notSentLowat, unsentLimit) // best effort: a failure only increases latency
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, notSentLowat, maxUnsentSocketBytes) // best effort: a failure only increases latency
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLimitUnsentSetsSocketOption(t *testing.T) {
+func TestSocketOptionLimitsUnsentBytes(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer ln.Close()
@@ -21,6 +21,6 @@ func TestLimitUnsentSetsSocketOption(t *testing.T) {
 	require.NoError(t, raw.Control(func(fd uintptr) {
 		limit, err := syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, notSentLowat)
 		require.NoError(t, err)
-		require.Equal(t, unsentLimit, limit)
+		require.Equal(t, maxUnsentSocketBytes, limit)
 	}))
 }

@@ -84,24 +84,24 @@ type Config struct {
 // not need to be closed, and holds no resources once its nodes are closed.
 type TCP struct {
 	cfg      Config
-	identity identity
+	identity tlsIdentity
 
 	// Tests replace dial and netListen with an in-memory network.
 	dial      func(ctx context.Context, addr string) (net.Conn, error)
 	netListen func(addr string) (net.Listener, error)
 
-	warnedWildcards sync.Map // set of the wildcard certificate names that have already been logged
+	warnedWildcardCerts sync.Map // set of the wildcard certificate names that have already been logged
 
 	mu       sync.Mutex
 	listener net.Listener // Config.Listener, or nil once a node has taken it
 }
 
 const (
-	defaultSilence      = 3 * time.Second
-	minSilence          = 30 * time.Millisecond
-	defaultRequestBytes = 64 << 20
-	defaultMaxMessage   = 80 << 20
-	maxAddrLen          = 1 << 10
+	defaultKeepaliveTimeout   = 3 * time.Second
+	minKeepaliveTimeout       = 30 * time.Millisecond
+	defaultRequestBudgetBytes = 64 << 20
+	defaultMaxMessageBytes    = 80 << 20
+	maxAddrLen                = 1 << 10
 )
 
 // New validates cfg and returns a TCP transport. It does not open connections or start goroutines.
@@ -110,22 +110,22 @@ func New(cfg Config) (*TCP, error) {
 		return nil, fmt.Errorf("tcp: Silence is %v, RequestBytes is %d, MaxMessage is %d; give values from 0 up, and at most 1 GiB as MaxMessage",
 			cfg.Silence, cfg.RequestBytes, cfg.MaxMessage)
 	}
-	if cfg.Silence > 0 && cfg.Silence < minSilence {
-		return nil, fmt.Errorf("tcp: Silence is %v; give at least %v", cfg.Silence, minSilence)
+	if cfg.Silence > 0 && cfg.Silence < minKeepaliveTimeout {
+		return nil, fmt.Errorf("tcp: Silence is %v; give at least %v", cfg.Silence, minKeepaliveTimeout)
 	}
 	if cfg.Silence == 0 {
-		cfg.Silence = defaultSilence
+		cfg.Silence = defaultKeepaliveTimeout
 	}
 	if cfg.RequestBytes == 0 {
-		cfg.RequestBytes = defaultRequestBytes
+		cfg.RequestBytes = defaultRequestBudgetBytes
 	}
 	if cfg.MaxMessage == 0 {
-		cfg.MaxMessage = defaultMaxMessage
+		cfg.MaxMessage = defaultMaxMessageBytes
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	t := &TCP{cfg: cfg, listener: cfg.Listener, identity: identity{tls: cfg.TLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
+	t := &TCP{cfg: cfg, listener: cfg.Listener, identity: tlsIdentity{loadTLSConfig: cfg.TLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
 	d := &net.Dialer{}
 	if t.loopbackOnly() {
 		d.ControlContext = func(_ context.Context, _, address string, _ syscall.RawConn) error { return requireLoopback(address) }
@@ -163,7 +163,7 @@ func (t *TCP) Join(addr transport.Addr, handler transport.Handler) (transport.No
 		return nil, fmt.Errorf("tcp: join %q: an address needs a handler", addr)
 	case addr == "":
 		if t.cfg.TLS != nil {
-			if err := t.identity.selfCheck("", t.identity.baseConfig); err != nil {
+			if err := t.identity.verifyOwnCertificate("", t.identity.baseConfig); err != nil {
 				return nil, fmt.Errorf("tcp: TLS: %w", err)
 			}
 		}

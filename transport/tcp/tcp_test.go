@@ -27,10 +27,10 @@ func (loopbackTransport) FreeAddr() (transport.Addr, error) {
 	return "", fmt.Errorf("no free port")
 }
 
-func openPlain(t *testing.T) transport.Transport {
+func newPlaintextTransport(t *testing.T) transport.Transport {
 	tr, err := New(Config{})
 	require.NoError(t, err)
 	return loopbackTransport{tr}
 }
 
-func TestTCPConformance(t *testing.T) { transporttest.Run(t, openPlain) }
+func TestTCPPassesConformanceSuite(t *testing.T) { transporttest.Run(t, newPlaintextTransport) }

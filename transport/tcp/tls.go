@@ -58,7 +58,7 @@ func (t *TCP) tlsAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
 // handshakeError annotates a TLS handshake error with the likely misconfiguration.
 func handshakeError(err error) error {
 	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		if string(plain.RecordHeader[:len(magic)]) == magic {
+		if string(plain.RecordHeader[:len(prefaceMagic)]) == prefaceMagic {
 			return fmt.Errorf("TLS: the other node does not use it; set Config.TLS there: %w", err)
 		}
 		return fmt.Errorf("TLS: the other end does not speak it: %w", err)
@@ -88,13 +88,13 @@ func (t *TCP) authenticate(conn net.Conn, claimed transport.Addr) (*transport.Pe
 	state := tlsConn.ConnectionState()
 	p, err := t.identity.verifyPeer(state, claimed)
 	if err == nil && claimed != "" {
-		err = t.checkWildcard(state.PeerCertificates[0], claimed)
+		err = t.checkWildcardCertificate(state.PeerCertificates[0], claimed)
 	}
 	if err != nil {
 		return nil, deadline, fmt.Errorf("TLS: %w", err)
 	}
 	p.Remote = conn.RemoteAddr().String()
-	if expires := validUntil(state.VerifiedChains); expires.Before(deadline) {
+	if expires := chainsValidUntil(state.VerifiedChains); expires.Before(deadline) {
 		deadline = expires
 	}
 	return &p, deadline, nil

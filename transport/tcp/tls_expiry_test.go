@@ -20,14 +20,14 @@ func TestIncomingConnExpiresWithPeerCertificate(t *testing.T) {
 		ca, m := newTestCA(t), new(memNetwork)
 		var own atomic.Pointer[tls.Certificate]
 		own.Store(new(ca.issue("billing", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(validity) })))
-		joinAt(t, m.newTCP(t, mutualTLSConfig(ca, ca.issue("b"))), "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		joinNode(t, m.newTCP(t, mutualTLSConfig(ca, ca.issue("b"))), "b:1", func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			select {
 			case <-time.After(time.Duration(req.Kind) * time.Second):
 			case <-ctx.Done():
 			}
 			return req, nil
 		})
-		n := joinAt(t, m.newTCP(t, Config{TLS: func() (*tls.Config, error) { return mutualTLSConfig(ca, *own.Load()).TLS() }}), "", nil)
+		n := joinNode(t, m.newTCP(t, Config{TLS: func() (*tls.Config, error) { return mutualTLSConfig(ca, *own.Load()).TLS() }}), "", nil)
 		start := func(seconds transport.Kind) <-chan error {
 			done := make(chan error, 1)
 			go func() {
@@ -38,13 +38,13 @@ func TestIncomingConnExpiresWithPeerCertificate(t *testing.T) {
 		}
 		short, long := start(20), start(200)
 		require.NoError(t, <-start(1))
-		old, err := n.(*node).connect(t.Context(), connKey{addr: "b:1"})
+		old, err := n.(*node).getOrDialConn(t.Context(), connKey{addr: "b:1"})
 		require.NoError(t, err)
 
 		time.Sleep(validity)
 		require.ErrorIs(t, <-start(1), transport.ErrRefused)
 		old.mu.Lock()
-		old.retired = false // simulate a peer that ignores the goaway
+		old.rejectsNewCalls = false // simulate a peer that ignores the goaway
 		old.mu.Unlock()
 		_, err = old.call(t.Context(), nil, transport.Frame{Kind: 1})
 		require.ErrorIs(t, err, transport.ErrRefused)
@@ -56,7 +56,7 @@ func TestIncomingConnExpiresWithPeerCertificate(t *testing.T) {
 	})
 }
 
-func TestValidUntilConsidersWholeChains(t *testing.T) {
+func TestCertificateExpiryConsidersWholeChains(t *testing.T) {
 	until := func(s int64) *x509.Certificate { return &x509.Certificate{NotAfter: time.Unix(s, 0)} }
-	require.Equal(t, time.Unix(5, 0), validUntil([][]*x509.Certificate{{until(9), until(3)}, {until(9), until(5), until(7)}}))
+	require.Equal(t, time.Unix(5, 0), chainsValidUntil([][]*x509.Certificate{{until(9), until(3)}, {until(9), until(5), until(7)}}))
 }

@@ -22,13 +22,13 @@ import (
 // corrupt, expired or mismatched, the function keeps returning the last valid configuration,
 // together with an error the first time that it sees each problem.
 func Files(cert, key, ca string) func() (*tls.Config, error) {
-	f := &fileLoader{cert: cert, key: key, ca: ca}
+	f := &tlsFileLoader{certFile: cert, keyFile: key, caFile: ca}
 	return f.config
 }
 
-// A fileLoader loads a TLS configuration from PEM files and caches it.
-type fileLoader struct {
-	cert, key, ca string
+// A tlsFileLoader loads a TLS configuration from PEM files and caches it.
+type tlsFileLoader struct {
+	certFile, keyFile, caFile string
 
 	mu        sync.Mutex  // guards the fields below
 	loadedAt  time.Time   // time of the last load; zero before the first
@@ -36,7 +36,7 @@ type fileLoader struct {
 	err       error       // error from the last load, if any
 }
 
-func (f *fileLoader) config() (*tls.Config, error) {
+func (f *tlsFileLoader) config() (*tls.Config, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.loadedAt.IsZero() && time.Since(f.loadedAt) < time.Second {
@@ -60,8 +60,8 @@ func (f *fileLoader) config() (*tls.Config, error) {
 }
 
 // load reads and validates the files, and builds a configuration from them.
-func (f *fileLoader) load() (*tls.Config, error) {
-	authorities, _, err := readCertificates(f.ca)
+func (f *tlsFileLoader) load() (*tls.Config, error) {
+	authorities, _, err := readCertificates(f.caFile)
 	if err != nil {
 		return nil, err
 	}
@@ -69,26 +69,26 @@ func (f *fileLoader) load() (*tls.Config, error) {
 	for _, c := range authorities {
 		pool.AddCert(c)
 	}
-	chain, chainPEM, err := readCertificates(f.cert)
+	chain, chainPEM, err := readCertificates(f.certFile)
 	if err != nil {
 		return nil, err
 	}
 	switch now := time.Now(); {
 	case now.After(chain[0].NotAfter):
-		return nil, fmt.Errorf("%s: the certificate expired at %s", f.cert, chain[0].NotAfter.Format(time.RFC3339))
+		return nil, fmt.Errorf("%s: the certificate expired at %s", f.certFile, chain[0].NotAfter.Format(time.RFC3339))
 	case now.Before(chain[0].NotBefore):
-		return nil, fmt.Errorf("%s: the certificate is not valid before %s", f.cert, chain[0].NotBefore.Format(time.RFC3339))
+		return nil, fmt.Errorf("%s: the certificate is not valid before %s", f.certFile, chain[0].NotBefore.Format(time.RFC3339))
 	}
-	keyPEM, err := os.ReadFile(f.key)
+	keyPEM, err := os.ReadFile(f.keyFile)
 	if err != nil {
 		return nil, err
 	}
 	if block, _ := pem.Decode(keyPEM); block == nil {
-		return nil, fmt.Errorf("%s: the file has no private key in PEM form", f.key)
+		return nil, fmt.Errorf("%s: the file has no private key in PEM form", f.keyFile)
 	}
 	pair, err := tls.X509KeyPair(chainPEM, keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("%s does not fit %s: %w", f.key, f.cert, err)
+		return nil, fmt.Errorf("%s does not fit %s: %w", f.keyFile, f.certFile, err)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool}, nil
 }

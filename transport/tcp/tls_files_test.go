@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFilesReloadsRotatedCertificates(t *testing.T) {
+func TestRotatedCertificateFilesAreReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca, next := newTestCA(t), newTestCA(t)
 		dir := t.TempDir()
@@ -74,7 +74,7 @@ func TestFilesReloadsRotatedCertificates(t *testing.T) {
 	})
 }
 
-func TestFilesErrorNamesFileAndCause(t *testing.T) {
+func TestCertificateLoadErrorNamesFileAndCause(t *testing.T) {
 	ca := newTestCA(t)
 	good := ca.issue("a.test")
 	for name, tt := range map[string]struct {

@@ -16,18 +16,18 @@ import (
 // alpnProtocol is the application protocol that both sides must negotiate in the TLS handshake.
 const alpnProtocol = "samsa/1"
 
-// An identity builds this node's TLS configurations and verifies the certificates of its peers.
+// A tlsIdentity builds this node's TLS configurations and verifies the certificates of its peers.
 // Both sides of a connection present a certificate. A peer that has an address is a broker, and its
 // certificate must contain brokerName, or the host of that address if brokerName is empty.
-type identity struct {
-	tls        func() (*tls.Config, error) // Config.TLS
-	brokerName string                      // Config.BrokerName
-	logger     *slog.Logger
+type tlsIdentity struct {
+	loadTLSConfig func() (*tls.Config, error) // Config.TLS
+	brokerName    string                      // Config.BrokerName
+	logger        *slog.Logger
 }
 
 // clientConfig returns the TLS configuration for dialing the broker at address to.
-func (id identity) clientConfig(to transport.Addr) (*tls.Config, error) {
-	name, err := id.expectedName(to)
+func (id tlsIdentity) clientConfig(to transport.Addr) (*tls.Config, error) {
+	name, err := id.expectedCertificateName(to)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (id identity) clientConfig(to transport.Addr) (*tls.Config, error) {
 }
 
 // serverConfig returns the TLS configuration for an accepted connection.
-func (id identity) serverConfig() (*tls.Config, error) {
+func (id tlsIdentity) serverConfig() (*tls.Config, error) {
 	cfg, err := id.baseConfig()
 	if err != nil {
 		return nil, err
@@ -60,8 +60,8 @@ func (id identity) serverConfig() (*tls.Config, error) {
 
 // baseConfig returns a copy of the user's TLS configuration, with the settings enforced that apply
 // to both dialed and accepted connections.
-func (id identity) baseConfig() (*tls.Config, error) {
-	userCfg, err := id.tls()
+func (id tlsIdentity) baseConfig() (*tls.Config, error) {
+	userCfg, err := id.loadTLSConfig()
 	switch {
 	case userCfg == nil && err == nil:
 		return nil, errors.New("Config.TLS returned no configuration")
@@ -97,7 +97,7 @@ func (id identity) baseConfig() (*tls.Config, error) {
 // verifyPeer checks a completed handshake and returns the authenticated peer. The claimed address
 // is the one that was dialed or that the peer announced, and is empty for a client. The caller must
 // fill in Peer.Remote.
-func (id identity) verifyPeer(state tls.ConnectionState, claimed transport.Addr) (transport.Peer, error) {
+func (id tlsIdentity) verifyPeer(state tls.ConnectionState, claimed transport.Addr) (transport.Peer, error) {
 	if state.NegotiatedProtocol != alpnProtocol {
 		return transport.Peer{}, fmt.Errorf("the peer speaks %q, not %q", state.NegotiatedProtocol, alpnProtocol)
 	}
@@ -110,7 +110,7 @@ func (id identity) verifyPeer(state tls.ConnectionState, claimed transport.Addr)
 			return transport.Peer{}, fmt.Errorf("the peer is not the broker at %q: %w", claimed, err)
 		}
 	}
-	peer := transport.Peer{Addr: claimed, Name: firstName(leaf)}
+	peer := transport.Peer{Addr: claimed, Name: certificateName(leaf)}
 	for _, c := range state.PeerCertificates {
 		peer.Certificates = append(peer.Certificates, c.Raw)
 	}
@@ -118,21 +118,21 @@ func (id identity) verifyPeer(state tls.ConnectionState, claimed transport.Addr)
 }
 
 // verifyBroker returns an error unless leaf is a valid certificate for the broker at addr.
-func (id identity) verifyBroker(leaf *x509.Certificate, addr transport.Addr) error {
-	name, err := id.expectedName(addr)
+func (id tlsIdentity) verifyBroker(leaf *x509.Certificate, addr transport.Addr) error {
+	name, err := id.expectedCertificateName(addr)
 	if err != nil {
 		return err
 	}
 	// When a broker dials, the handshake checks only the client key usage. A broker's certificate
 	// must allow server authentication too.
-	if !allowsUsage(leaf, x509.ExtKeyUsageServerAuth) {
+	if !allowsExtKeyUsage(leaf, x509.ExtKeyUsageServerAuth) {
 		return errors.New("its certificate is for clients only")
 	}
 	return leaf.VerifyHostname(name)
 }
 
-// expectedName returns the name that the certificate of the broker at addr must contain.
-func (id identity) expectedName(addr transport.Addr) (string, error) {
+// expectedCertificateName returns the name that the certificate of the broker at addr must contain.
+func (id tlsIdentity) expectedCertificateName(addr transport.Addr) (string, error) {
 	host, _, err := net.SplitHostPort(string(addr))
 	switch {
 	case err != nil:
@@ -145,9 +145,9 @@ func (id identity) expectedName(addr transport.Addr) (string, error) {
 	return strings.TrimSuffix(host, "."), nil
 }
 
-// firstName returns a certificate's first DNS name, URI or IP address, in that order of preference,
-// or else its common name.
-func firstName(c *x509.Certificate) string {
+// certificateName returns a certificate's first DNS name, URI or IP address, in that order of
+// preference, or else its common name.
+func certificateName(c *x509.Certificate) string {
 	switch {
 	case len(c.DNSNames) > 0:
 		return c.DNSNames[0]
@@ -159,11 +159,11 @@ func firstName(c *x509.Certificate) string {
 	return c.Subject.CommonName
 }
 
-// checkWildcard applies the wildcard policy to a certificate that is already known to be valid for
-// the broker at addr. If the name matches only through a wildcard, it returns an error under
-// Config.StrictNames, and otherwise logs one warning per distinct list of names.
-func (t *TCP) checkWildcard(leaf *x509.Certificate, addr transport.Addr) error {
-	name, err := t.identity.expectedName(addr)
+// checkWildcardCertificate applies the wildcard policy to a certificate that is already known to be
+// valid for the broker at addr. If the name matches only through a wildcard, it returns an error
+// under Config.StrictNames, and otherwise logs one warning per distinct list of names.
+func (t *TCP) checkWildcardCertificate(leaf *x509.Certificate, addr transport.Addr) error {
+	name, err := t.identity.expectedCertificateName(addr)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (t *TCP) checkWildcard(leaf *x509.Certificate, addr transport.Addr) error {
 		return fmt.Errorf("the certificate for %q matches broker name %q only by a wildcard, which Config.StrictNames forbids; issue one with the exact name", leaf.DNSNames, name)
 	}
 	names := strings.Join(leaf.DNSNames, ",") // the CA controls these names, so a peer cannot grow the map at will
-	if _, warned := t.warnedWildcards.LoadOrStore(names, true); !warned {
+	if _, warned := t.warnedWildcardCerts.LoadOrStore(names, true); !warned {
 		t.cfg.Logger.Warn("wildcard certificate accepted as a broker; issue exact names and set tcp.Config.StrictNames",
 			"address", addr, "name", name, "certificate", names)
 	}

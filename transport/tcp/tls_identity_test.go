@@ -17,7 +17,7 @@ import (
 
 // A testPeer is an identity together with the address that it claims.
 type testPeer struct {
-	identity
+	tlsIdentity
 	addr transport.Addr
 }
 
@@ -77,7 +77,7 @@ func handshakePeers(t *testing.T, dialer testPeer, to transport.Addr, acceptor t
 	return callee, caller, err
 }
 
-func TestIdentityAcceptsOnlyValidCertificates(t *testing.T) {
+func TestTLSHandshakeAcceptsOnlyValidCertificates(t *testing.T) {
 	ca, other := newTestCA(t), newTestCA(t)
 	const brokers, a, b = "brokers.test", "a.test:7070", "b.test:7070"
 	none := tls.Certificate{}
@@ -139,7 +139,7 @@ func TestIdentityAcceptsOnlyValidCertificates(t *testing.T) {
 				if own.Leaf != nil {
 					cfg.Certificates = []tls.Certificate{own}
 				}
-				return testPeer{identity{func() (*tls.Config, error) { return cfg, nil }, tt.brokerName, slog.New(slog.DiscardHandler)}, addr}
+				return testPeer{tlsIdentity{func() (*tls.Config, error) { return cfg, nil }, tt.brokerName, slog.New(slog.DiscardHandler)}, addr}
 			}
 			callee, caller, err := handshakePeers(t, newPeer(tt.dialer, tt.from), tt.to, newPeer(tt.acceptor, tt.to))
 			if tt.want != "" {
@@ -147,8 +147,8 @@ func TestIdentityAcceptsOnlyValidCertificates(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			require.Equal(t, transport.Peer{Addr: tt.to, Name: firstName(tt.acceptor.Leaf), Certificates: tt.acceptor.Certificate}, callee)
-			require.Equal(t, transport.Peer{Addr: tt.from, Name: firstName(tt.dialer.Leaf), Certificates: tt.dialer.Certificate}, caller)
+			require.Equal(t, transport.Peer{Addr: tt.to, Name: certificateName(tt.acceptor.Leaf), Certificates: tt.acceptor.Certificate}, callee)
+			require.Equal(t, transport.Peer{Addr: tt.from, Name: certificateName(tt.dialer.Leaf), Certificates: tt.dialer.Certificate}, caller)
 		})
 	}
 }
@@ -157,8 +157,8 @@ func TestUserTLSConfigCannotWeakenSecurity(t *testing.T) {
 	ca := newTestCA(t)
 	own := []tls.Certificate{ca.issue("a.test")}
 	var logged bytes.Buffer
-	newIdentity := func(cfg *tls.Config, err error) identity {
-		return identity{func() (*tls.Config, error) { return cfg, err }, "", slog.New(slog.NewTextHandler(&logged, nil))}
+	newIdentity := func(cfg *tls.Config, err error) tlsIdentity {
+		return tlsIdentity{func() (*tls.Config, error) { return cfg, err }, "", slog.New(slog.NewTextHandler(&logged, nil))}
 	}
 
 	cfg := &tls.Config{
@@ -178,7 +178,7 @@ func TestUserTLSConfigCannotWeakenSecurity(t *testing.T) {
 	require.True(t, accepting.SessionTicketsDisabled)
 	require.Equal(t, before.MaxVersion, cfg.MaxVersion, "the user's configuration was modified")
 
-	for want, id := range map[string]identity{
+	for want, id := range map[string]tlsIdentity{
 		"InsecureSkipVerify":       newIdentity(&tls.Config{Certificates: own, RootCAs: ca.pool(), InsecureSkipVerify: true}, nil),
 		"no certificate authority": newIdentity(&tls.Config{Certificates: own}, nil),
 		"no configuration":         newIdentity(nil, nil),
@@ -196,10 +196,10 @@ func TestUserTLSConfigCannotWeakenSecurity(t *testing.T) {
 	require.Contains(t, logged.String(), "kept the old one")
 }
 
-func TestVerifyPeerRequiresALPNAndCertificate(t *testing.T) {
-	_, err := identity{}.verifyPeer(tls.ConnectionState{NegotiatedProtocol: "h2"}, "")
+func TestPeerVerificationRequiresALPNAndCertificate(t *testing.T) {
+	_, err := tlsIdentity{}.verifyPeer(tls.ConnectionState{NegotiatedProtocol: "h2"}, "")
 	require.EqualError(t, err, `the peer speaks "h2", not "samsa/1"`)
-	_, err = identity{}.verifyPeer(tls.ConnectionState{NegotiatedProtocol: alpnProtocol}, "")
+	_, err = tlsIdentity{}.verifyPeer(tls.ConnectionState{NegotiatedProtocol: alpnProtocol}, "")
 	require.EqualError(t, err, "the peer has shown no certificate")
 }
 

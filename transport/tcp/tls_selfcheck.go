@@ -11,26 +11,27 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// selfCheck returns an error if other nodes would reject this node's certificate. The node is the
-// broker at addr, or a client if addr is empty, and configure returns its TLS configuration.
-// Without this check, only the logs of other nodes would explain why a broker never becomes ready.
-func (id identity) selfCheck(addr transport.Addr, configure func() (*tls.Config, error)) error {
+// verifyOwnCertificate returns an error if other nodes would reject this node's certificate. The
+// node is the broker at addr, or a client if addr is empty, and configure returns its TLS
+// configuration. Without this check, only the logs of other nodes would explain why a broker never
+// becomes ready.
+func (id tlsIdentity) verifyOwnCertificate(addr transport.Addr, configure func() (*tls.Config, error)) error {
 	cfg, err := configure()
 	if err != nil {
 		return err
 	}
-	leaf, err := leafOf(cfg)
+	leaf, err := leafCertificate(cfg)
 	switch {
 	case leaf == nil || err != nil:
 		return err
-	case !allowsUsage(leaf, x509.ExtKeyUsageClientAuth):
+	case !allowsExtKeyUsage(leaf, x509.ExtKeyUsageClientAuth):
 		return errors.New("the certificate of this process is for servers only; issue one with the extended key usage for clients, which brokers need too")
 	case addr == "":
 		return nil
-	case !allowsUsage(leaf, x509.ExtKeyUsageServerAuth):
+	case !allowsExtKeyUsage(leaf, x509.ExtKeyUsageServerAuth):
 		return errors.New("the certificate of this broker is for clients only; issue one with the extended key usages for servers and clients")
 	}
-	name, err := id.expectedName(addr)
+	name, err := id.expectedCertificateName(addr)
 	if err != nil {
 		return err
 	}
@@ -51,9 +52,9 @@ func (id identity) selfCheck(addr transport.Addr, configure func() (*tls.Config,
 	return nil
 }
 
-// leafOf returns the certificate that a node with configuration cfg presents. It returns nil if the
-// certificate is chosen per connection.
-func leafOf(cfg *tls.Config) (*x509.Certificate, error) {
+// leafCertificate returns the certificate that a node with configuration cfg presents. It returns
+// nil if the certificate is chosen per connection.
+func leafCertificate(cfg *tls.Config) (*x509.Certificate, error) {
 	switch {
 	case len(cfg.Certificates) > 1 || cfg.GetCertificate != nil || cfg.GetClientCertificate != nil:
 		return nil, nil
@@ -65,42 +66,42 @@ func leafOf(cfg *tls.Config) (*x509.Certificate, error) {
 	return x509.ParseCertificate(cfg.Certificates[0].Certificate[0])
 }
 
-// allowsUsage reports whether a certificate permits an extended key usage. A certificate that lists
-// none permits all.
-func allowsUsage(c *x509.Certificate, use x509.ExtKeyUsage) bool {
+// allowsExtKeyUsage reports whether a certificate permits an extended key usage. A certificate that
+// lists none permits all.
+func allowsExtKeyUsage(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
 		slices.ContainsFunc(c.ExtKeyUsage, func(u x509.ExtKeyUsage) bool { return u == use || u == x509.ExtKeyUsageAny })
 }
 
-// checkOwnCertificate runs selfCheck and checkWildcard on the certificate of the local broker at
-// addr.
+// checkOwnCertificate runs verifyOwnCertificate and checkWildcardCertificate on the certificate of
+// the local broker at addr.
 func (t *TCP) checkOwnCertificate(addr transport.Addr) error {
 	cfg, err := t.identity.serverConfig()
 	if err != nil {
 		return err
 	}
-	if err := t.identity.selfCheck(addr, func() (*tls.Config, error) { return cfg, nil }); err != nil {
+	if err := t.identity.verifyOwnCertificate(addr, func() (*tls.Config, error) { return cfg, nil }); err != nil {
 		return err
 	}
-	leaf, err := leafOf(cfg)
+	leaf, err := leafCertificate(cfg)
 	if leaf == nil || err != nil {
 		return err
 	}
-	return t.checkWildcard(leaf, addr)
+	return t.checkWildcardCertificate(leaf, addr)
 }
 
 // certificateCheckInterval is how often a node checks its own certificate.
 const certificateCheckInterval = time.Minute
 
-// A renewalMonitor gives early warning that the node's certificate has not been renewed, or has
+// A certRenewalMonitor gives early warning that the node's certificate has not been renewed, or has
 // been replaced by an invalid one. Connections last for hours, so the next handshake might not
 // reveal the problem until much later.
-type renewalMonitor struct {
-	id   identity
-	addr transport.Addr // the broker's address; empty for a client
+type certRenewalMonitor struct {
+	identity tlsIdentity
+	addr     transport.Addr // the broker's address; empty for a client
 
-	lastError       string        // text of the last logged error; empty if the certificate is valid
-	warnedRemaining time.Duration // remaining validity at the last expiry warning; zero if none was logged
+	lastError             string        // text of the last logged error; empty if the certificate is valid
+	validityAtLastWarning time.Duration // remaining validity at the last expiry warning; zero if none was logged
 }
 
 // watchCertificate starts a goroutine that checks the node's certificate periodically until the
@@ -110,13 +111,13 @@ func (n *node) watchCertificate() {
 		return
 	}
 	n.wg.Go(func() {
-		r := renewalMonitor{id: n.tcp.identity, addr: n.addr}
+		r := certRenewalMonitor{identity: n.tcp.identity, addr: n.addr}
 		tick := time.NewTicker(certificateCheckInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				r.check(time.Now())
+				r.checkCertificate(time.Now())
 			case <-n.ctx.Done():
 				return
 			}
@@ -124,34 +125,34 @@ func (n *node) watchCertificate() {
 	})
 }
 
-// check validates the current certificate, and logs an error unless it repeats the previous one. It
-// also warns of expiry when a fifth of the validity period remains, and again each time the
-// remaining time halves.
-func (r *renewalMonitor) check(now time.Time) {
+// checkCertificate validates the current certificate, and logs an error unless it repeats the
+// previous one. It also warns of expiry when a fifth of the validity period remains, and again each
+// time the remaining time halves.
+func (r *certRenewalMonitor) checkCertificate(now time.Time) {
 	var cfg *tls.Config
-	err := r.id.selfCheck(r.addr, func() (_ *tls.Config, err error) {
-		cfg, err = r.id.baseConfig() // baseConfig logs reload failures itself
+	err := r.identity.verifyOwnCertificate(r.addr, func() (_ *tls.Config, err error) {
+		cfg, err = r.identity.baseConfig() // baseConfig logs reload failures itself
 		return cfg, err
 	})
 	if err != nil {
 		if r.lastError != err.Error() {
-			r.id.logger.Error("TLS certificate renewal failed", "error", err)
+			r.identity.logger.Error("TLS certificate renewal failed", "error", err)
 		}
 		r.lastError = err.Error()
 		return
 	}
 	r.lastError = ""
-	leaf, err := leafOf(cfg)
+	leaf, err := leafCertificate(cfg)
 	if leaf == nil || err != nil {
 		return
 	}
 	left := leaf.NotAfter.Sub(now)
 	switch {
 	case left > leaf.NotAfter.Sub(leaf.NotBefore)/5:
-		r.warnedRemaining = 0
-	case r.warnedRemaining == 0 || left <= r.warnedRemaining/2:
-		r.warnedRemaining = max(left, 1)
-		r.id.logger.Error("TLS certificate renewal failed", "error",
-			fmt.Errorf("the certificate of %s has not been renewed, and expires at %s", firstName(leaf), leaf.NotAfter.Format(time.RFC3339)))
+		r.validityAtLastWarning = 0
+	case r.validityAtLastWarning == 0 || left <= r.validityAtLastWarning/2:
+		r.validityAtLastWarning = max(left, 1)
+		r.identity.logger.Error("TLS certificate renewal failed", "error",
+			fmt.Errorf("the certificate of %s has not been renewed, and expires at %s", certificateName(leaf), leaf.NotAfter.Format(time.RFC3339)))
 	}
 }

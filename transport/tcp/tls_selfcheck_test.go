@@ -16,7 +16,7 @@ import (
 
 // A certificate that is about to expire, or was replaced by an invalid one, must be reported in the
 // log while the existing connections still work.
-func TestRenewalMonitorLogsExpiringOrInvalidCertificate(t *testing.T) {
+func TestExpiringOrInvalidOwnCertificateIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the fake clock starts at midnight on 1 January 2000
 		ca := newTestCA(t)
 		const brokers = "brokers.test"
@@ -36,7 +36,7 @@ func TestRenewalMonitorLogsExpiringOrInvalidCertificate(t *testing.T) {
 			}
 			return cfg, nil
 		}})
-		joinAt(t, tr, "b:1", echo)
+		joinNode(t, tr, "b:1", echo)
 		logAfter := func(after time.Duration) string {
 			time.Sleep(after)
 			log.mu.Lock()

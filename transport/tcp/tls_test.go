@@ -18,7 +18,7 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestTCPConformanceWithTLS(t *testing.T) {
+func TestTCPPassesConformanceSuiteWithTLS(t *testing.T) {
 	ca := newTestCA(t)
 	cfg := mutualTLSConfig(ca, ca.issue("127.0.0.1"))
 	transporttest.Run(t, func(t *testing.T) transport.Transport { return loopbackTransport{mustNew(t, cfg)} })
@@ -30,9 +30,9 @@ func mutualTLSConfig(trusted *testCA, own ...tls.Certificate) Config {
 	return Config{TLS: func() (*tls.Config, error) { return cfg, nil }}
 }
 
-// skipSelfCheck wraps a Config.TLS function so that [identity.selfCheck] cannot see the
-// certificate. This lets a test start a node with an invalid certificate.
-func skipSelfCheck(config func() (*tls.Config, error)) func() (*tls.Config, error) {
+// skipOwnCertificateCheck wraps a Config.TLS function so that [tlsIdentity.verifyOwnCertificate]
+// cannot see the certificate. This lets a test start a node with an invalid certificate.
+func skipOwnCertificateCheck(config func() (*tls.Config, error)) func() (*tls.Config, error) {
 	if config == nil {
 		return nil
 	}
@@ -99,7 +99,7 @@ func TestNodesRejectInvalidCertificates(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tt.caller.BrokerName, tt.broker.BrokerName = brokers, brokers
-			tt.caller.TLS, tt.broker.TLS = skipSelfCheck(tt.caller.TLS), skipSelfCheck(tt.broker.TLS)
+			tt.caller.TLS, tt.broker.TLS = skipOwnCertificateCheck(tt.caller.TLS), skipOwnCertificateCheck(tt.broker.TLS)
 			var peers []transport.Peer
 			_, to := joinLoopback(t, tt.broker, func(ctx context.Context, from transport.Addr, _ transport.Frame) (transport.Frame, error) {
 				p, _ := transport.PeerOf(ctx)
@@ -199,7 +199,7 @@ func TestTLSMismatchIsLoggedOnBothSides(t *testing.T) {
 			tt.broker.Logger, tt.caller.Logger = slog.New(slog.NewTextHandler(&brokerLog, nil)), slog.New(slog.NewTextHandler(&callerLog, nil))
 			_, to := joinLoopback(t, tt.broker, echo)
 			caller, _ := joinLoopback(t, tt.caller, nil)
-			for range dialsBeforeBackoff {
+			for range failedDialsBeforeBackoff {
 				require.ErrorContains(t, tryCall(t, caller, to), tt.wantCaller)
 			}
 			require.Eventually(t, func() bool { return strings.Contains(brokerLog.String(), tt.wantBroker) }, 10*time.Second, time.Millisecond)
@@ -227,7 +227,7 @@ func (l *logBuffer) String() string {
 	return l.Builder.String()
 }
 
-func TestCertificateRotationWithoutRestart(t *testing.T) {
+func TestCertificatesCanBeRotatedWithoutRestart(t *testing.T) {
 	old, next := newTestCA(t), newTestCA(t)
 	const brokers = "brokers.test"
 	var current atomic.Pointer[tls.Config]

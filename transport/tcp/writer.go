@@ -6,18 +6,18 @@ import (
 	"sync/atomic"
 )
 
-// A writer queues messages and writes them to a connection. It has no permanent goroutine: the
+// A messageWriter queues messages and writes them to a connection. It has no permanent goroutine: the
 // sender that finds the connection idle becomes responsible for writing its own message, and any
 // that others queue in the meantime.
 //
 // Each write contains the queued small messages followed by one fragment of one large message, so a
 // small message never waits for the whole of a large one.
-type writer struct {
-	raw        net.Conn // the underlying socket
-	conn       net.Conn // raw itself, or a TLS connection on top of it
-	interleave bool     // send large messages round-robin, rather than one after another
+type messageWriter struct {
+	rawConn                 net.Conn // the underlying socket
+	conn                    net.Conn // rawConn itself, or a TLS connection on top of it
+	interleaveLargeMessages bool     // send large messages round-robin, rather than one after another
 
-	bytesSinceRead atomic.Int64 // bytes written since data last arrived from the peer
+	bytesWrittenSinceLastRead atomic.Int64 // bytes written since data last arrived from the peer
 
 	mu                       sync.Mutex // guards the fields below; never held during a write
 	writing                  bool       // a goroutine is responsible for writing the queued messages
@@ -26,28 +26,28 @@ type writer struct {
 	writeClosed              bool       // the write side is closed
 	err                      error
 	pingPending, pongPending bool
-	smallQueue, largeQueue   []*outMessage
+	smallQueue, largeQueue   []*outgoingMessage
 
 	buf writeBuffer // accessed only by the goroutine that is writing
 }
 
 const (
-	// maxSmallMessage is the size in bytes of the largest message that goes in the small queue.
-	maxSmallMessage = 16 << 10
-	// nonblockingBytes is the number of bytes that a socket buffer is assumed to accept without
-	// blocking, provided that the peer is reading.
-	nonblockingBytes = 16 << 10
+	// maxSmallMessageBytes is the size in bytes of the largest message that goes in the small queue.
+	maxSmallMessageBytes = 16 << 10
+	// maxNonblockingWriteBytes is the number of bytes that a socket buffer is assumed to accept
+	// without blocking, provided that the peer is reading.
+	maxNonblockingWriteBytes = 16 << 10
 )
 
-// enqueue queues a message, and reports whether the caller must call drain. The message is
+// enqueue queues a message, and reports whether the caller must call drainQueues. The message is
 // discarded if the connection has failed or its write side is closed.
-func (w *writer) enqueue(m *outMessage) (mustDrain bool) {
+func (w *messageWriter) enqueue(m *outgoingMessage) (mustDrain bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil || w.writeClosed {
 		return false
 	}
-	if m.totalLen <= maxSmallMessage {
+	if m.totalLen <= maxSmallMessageBytes {
 		w.smallQueue = append(w.smallQueue, m)
 	} else {
 		w.largeQueue = append(w.largeQueue, m)
@@ -55,26 +55,26 @@ func (w *writer) enqueue(m *outMessage) (mustDrain bool) {
 	return w.startWritingLocked()
 }
 
-// startWritingLocked sets w.writing, and reports whether the caller must call drain because no
+// startWritingLocked sets w.writing, and reports whether the caller must call drainQueues because no
 // other goroutine was writing. The caller must hold w.mu.
-func (w *writer) startWritingLocked() bool {
+func (w *messageWriter) startWritingLocked() bool {
 	mustDrain := !w.writing
 	w.writing = true
 	return mustDrain
 }
 
 // sendAsync queues a message and never blocks on the connection.
-func (w *writer) sendAsync(m *outMessage) {
+func (w *messageWriter) sendAsync(m *outgoingMessage) {
 	if w.enqueue(m) {
-		go w.drain()
+		go w.drainQueues()
 	}
 }
 
 // sendKeepalive sends a ping or a pong without blocking. At most one of each is pending, however
 // slowly the peer reads.
-func (w *writer) sendKeepalive(t fragmentType) {
+func (w *messageWriter) sendKeepalive(t fragmentType) {
 	w.mu.Lock()
-	if t == typePing {
+	if t == fragmentPing {
 		w.pingPending = true
 	} else {
 		w.pongPending = true
@@ -82,19 +82,19 @@ func (w *writer) sendKeepalive(t fragmentType) {
 	mustDrain := w.err == nil && !w.writeClosed && w.startWritingLocked()
 	w.mu.Unlock()
 	if mustDrain {
-		go w.drain()
+		go w.drainQueues()
 	}
 }
 
 // sendRequest sends a message without blocking on the socket, so that the caller can still react to
 // cancellation. It writes on the calling goroutine only if the message is certain to fit in the
 // socket buffer.
-func (w *writer) sendRequest(m *outMessage) {
+func (w *messageWriter) sendRequest(m *outgoingMessage) {
 	if !w.enqueue(m) {
 		return
 	}
-	if w.bytesSinceRead.Load()+int64(m.totalLen) > nonblockingBytes {
-		go w.drain()
+	if w.bytesWrittenSinceLastRead.Load()+int64(m.totalLen) > maxNonblockingWriteBytes {
+		go w.drainQueues()
 		return
 	}
 	w.mu.Lock()
@@ -104,15 +104,15 @@ func (w *writer) sendRequest(m *outMessage) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closing || w.pingPending || w.pongPending || len(w.smallQueue)+len(w.largeQueue) > 0 {
-		go w.drain()
+		go w.drainQueues()
 		return
 	}
 	w.stopWritingLocked()
 }
 
-// drain writes until the queues are empty or the connection fails. After sendLast, it then closes
-// the write side.
-func (w *writer) drain() {
+// drainQueues writes until the queues are empty or the connection fails. After sendAndCloseWrite,
+// it then closes the write side.
+func (w *messageWriter) drainQueues() {
 	for {
 		w.mu.Lock()
 		more := w.err == nil && w.fillBuffer(false)
@@ -133,32 +133,32 @@ func (w *writer) drain() {
 }
 
 // stopWritingLocked clears w.writing and wakes waitIdle. The caller must hold w.mu.
-func (w *writer) stopWritingLocked() {
+func (w *messageWriter) stopWritingLocked() {
 	w.writing = false
 	w.idle.Broadcast()
 }
 
 // flush writes w.buf to the connection.
-func (w *writer) flush() {
-	w.bytesSinceRead.Add(int64(w.buf.size))
+func (w *messageWriter) flush() {
+	w.bytesWrittenSinceLastRead.Add(int64(w.buf.size))
 	if err := w.buf.writeTo(w.conn); err != nil {
-		_ = w.fail(err)
+		_ = w.closeWithError(err)
 	}
 }
 
 // fillBuffer moves the fragments for the next write into w.buf, and reports whether there is
 // anything to write. If nonblocking is true, it skips large messages and stops once it has
-// nonblockingBytes. The caller must hold w.mu.
-func (w *writer) fillBuffer(nonblocking bool) bool {
+// maxNonblockingWriteBytes. The caller must hold w.mu.
+func (w *messageWriter) fillBuffer(nonblocking bool) bool {
 	limit := maxFragmentSize
 	if nonblocking {
-		limit = nonblockingBytes
+		limit = maxNonblockingWriteBytes
 	}
 	if w.pingPending {
-		w.buf.addHeader(header{typ: typePing, end: true})
+		w.buf.addHeader(fragmentHeader{typ: fragmentPing, isLastFragment: true})
 	}
 	if w.pongPending {
-		w.buf.addHeader(header{typ: typePong, end: true})
+		w.buf.addHeader(fragmentHeader{typ: fragmentPong, isLastFragment: true})
 	}
 	w.pingPending, w.pongPending = false, false
 	taken := 0
@@ -170,10 +170,10 @@ func (w *writer) fillBuffer(nonblocking bool) bool {
 	for before := w.buf.size; !nonblocking && len(w.largeQueue) > 0 && w.buf.size == before; { // an abandoned message may produce no fragment
 		m := w.largeQueue[0]
 		m.appendFragment(&w.buf)
-		if m.remaining == 0 || w.interleave {
+		if m.remainingBytes == 0 || w.interleaveLargeMessages {
 			w.largeQueue = popFront(w.largeQueue, 1)
 		}
-		if m.remaining > 0 && w.interleave {
+		if m.remainingBytes > 0 && w.interleaveLargeMessages {
 			w.largeQueue = append(w.largeQueue, m)
 		}
 	}
@@ -182,18 +182,18 @@ func (w *writer) fillBuffer(nonblocking bool) bool {
 
 // popFront removes the first n messages from queue, and clears the vacated slots so that the
 // messages can be garbage collected.
-func popFront(queue []*outMessage, n int) []*outMessage {
+func popFront(queue []*outgoingMessage, n int) []*outgoingMessage {
 	rest := copy(queue, queue[n:])
 	clear(queue[rest:])
 	return queue[:rest]
 }
 
-// abandon stops sending m. It returns true if m had not been fully written, in which case the peer
-// cannot handle it.
-func (w *writer) abandon(m *outMessage) bool {
+// abandonMessage stops sending m. It returns true if m had not been fully written, in which case
+// the peer cannot handle it.
+func (w *messageWriter) abandonMessage(m *outgoingMessage) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if m.remaining == 0 {
+	if m.remainingBytes == 0 {
 		return false
 	}
 	m.abandoned = true
@@ -201,7 +201,7 @@ func (w *writer) abandon(m *outMessage) bool {
 }
 
 // abandonResponse stops sending the response to a call, if it is large and still queued.
-func (w *writer) abandonResponse(callID uint32) {
+func (w *messageWriter) abandonResponse(callID uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, m := range w.largeQueue {
@@ -210,48 +210,48 @@ func (w *writer) abandonResponse(callID uint32) {
 }
 
 // queueLen returns the number of queued messages.
-func (w *writer) queueLen() int {
+func (w *messageWriter) queueLen() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.smallQueue) + len(w.largeQueue)
 }
 
-// sendLast queues m, and closes the write side of the connection once the queues are empty.
-func (w *writer) sendLast(m *outMessage) {
+// sendAndCloseWrite queues m, and closes the write side of the connection once the queues are empty.
+func (w *messageWriter) sendAndCloseWrite(m *outgoingMessage) {
 	w.mu.Lock()
 	w.closing = true
 	w.smallQueue = append(w.smallQueue, m)
 	mustDrain := w.err == nil && w.startWritingLocked()
 	w.mu.Unlock()
 	if mustDrain {
-		go w.drain()
+		go w.drainQueues()
 	}
 }
 
 // closeWrite half-closes the connection, so that the peer sees EOF after the data already sent. If
 // that is not possible, it closes the socket.
-func (w *writer) closeWrite() {
+func (w *messageWriter) closeWrite() {
 	if c, ok := w.conn.(interface{ CloseWrite() error }); !ok || c.CloseWrite() != nil {
-		w.raw.Close()
+		w.rawConn.Close()
 	}
 }
 
-// fail closes the socket, which also unblocks the reader, and discards the queued messages. It
-// returns the first error with which it was called.
-func (w *writer) fail(err error) error {
+// closeWithError closes the socket, which also unblocks the reader, and discards the queued
+// messages. It returns the first error with which it was called.
+func (w *messageWriter) closeWithError(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err == nil {
 		w.err = err
 		w.smallQueue, w.largeQueue = nil, nil
-		w.raw.Close()
+		w.rawConn.Close()
 	}
 	return w.err
 }
 
-// waitIdle blocks until no write is in progress. Call it after fail, so that no new write can
-// start.
-func (w *writer) waitIdle() {
+// waitIdle blocks until no write is in progress. Call it after closeWithError, so that no new write
+// can start.
+func (w *messageWriter) waitIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.writing {
@@ -260,7 +260,7 @@ func (w *writer) waitIdle() {
 }
 
 // isWriting reports whether a write is in progress.
-func (w *writer) isWriting() bool {
+func (w *messageWriter) isWriting() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.writing

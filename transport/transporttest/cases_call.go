@@ -36,7 +36,7 @@ func (s *suite) wantFrame(got, want transport.Frame) {
 	}
 }
 
-func (s *suite) testRoundTrip() {
+func (s *suite) testFramesArriveUnchanged() {
 	a, b := s.freeAddr(), s.freeAddr()
 	type request struct {
 		from  transport.Addr
@@ -44,11 +44,11 @@ func (s *suite) testRoundTrip() {
 	}
 	got := make(chan request, 1)
 	want := transport.Frame{Kind: 9, Head: []byte("answer"), Data: [][]byte{[]byte("x"), {}, []byte("yz")}}
-	s.join(b, func(_ context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(_ context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		got <- request{from, req}
 		return want, nil
 	})
-	caller := s.join(a, echo)
+	caller := s.joinNode(a, echo)
 
 	for _, sent := range []transport.Frame{
 		{Kind: 1},
@@ -56,7 +56,7 @@ func (s *suite) testRoundTrip() {
 		{Kind: 255, Head: []byte{0}, Data: [][]byte{{1, 2}, {}, {3}}},
 	} {
 		s.wantFrame(s.mustCall(caller, b, sent), want)
-		r := await(s, "the request", got)
+		r := receiveWithTimeout(s, "the request", got)
 		s.wantFrame(r.frame, sent)
 		if r.from != a {
 			s.Errorf("from = %q, want %q", r.from, a)
@@ -64,10 +64,10 @@ func (s *suite) testRoundTrip() {
 	}
 }
 
-func (s *suite) testLargeData() {
+func (s *suite) testLargeDataArrivesIntact() {
 	b := s.freeAddr()
-	s.join(b, echo)
-	caller := s.join("", nil)
+	s.joinNode(b, echo)
+	caller := s.joinNode("", nil)
 
 	big := make([]byte, 8<<20)
 	for i := range big {
@@ -83,30 +83,30 @@ func (s *suite) testLargeData() {
 	}
 }
 
-func (s *suite) testClientOnlyNode() {
+func (s *suite) testClientOnlyNodeHasEmptyAddress() {
 	b := s.freeAddr()
-	s.join(b, func(_ context.Context, from transport.Addr, _ transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(_ context.Context, from transport.Addr, _ transport.Frame) (transport.Frame, error) {
 		return transport.Frame{Head: []byte(from)}, nil
 	})
 	for range 3 { // any number of nodes can have the empty address
-		if from := s.mustCall(s.join("", nil), b, transport.Frame{Kind: 1}).Head; len(from) != 0 {
+		if from := s.mustCall(s.joinNode("", nil), b, transport.Frame{Kind: 1}).Head; len(from) != 0 {
 			s.Errorf("from = %q, want none", from)
 		}
 	}
 }
 
-func (s *suite) testNestedCalls() {
+func (s *suite) testHandlerCanMakeNestedCalls() {
 	a, b := s.freeAddr(), s.freeAddr()
 	var nodeA, nodeB transport.Node
 	joined := make(chan struct{}) // orders the assignments to left and right before their use in the handlers
-	nodeA = s.join(a, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	nodeA = s.joinNode(a, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		<-joined
 		if req.Kind == 1 {
 			return nodeA.Call(ctx, a, transport.Frame{Kind: 2, Head: req.Head})
 		}
 		return echo(ctx, from, req)
 	})
-	nodeB = s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	nodeB = s.joinNode(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		<-joined
 		return nodeB.Call(ctx, from, req)
 	})
@@ -115,12 +115,12 @@ func (s *suite) testNestedCalls() {
 	s.wantFrame(resp, transport.Frame{Kind: 3, Head: []byte("round")})
 }
 
-func (s *suite) testRemoteError() {
+func (s *suite) testHandlerErrorBecomesRemoteError() {
 	b := s.freeAddr()
-	s.join(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 		return transport.Frame{Head: []byte("not to be seen")}, errors.New("no such thing")
 	})
-	resp, err := s.join("", nil).Call(context.Background(), b, transport.Frame{Kind: 1})
+	resp, err := s.joinNode("", nil).Call(context.Background(), b, transport.Frame{Kind: 1})
 	remote, ok := errors.AsType[*transport.RemoteError](err)
 	if !ok || remote.Text != "no such thing" {
 		s.Errorf("error = %v, want a RemoteError with the handler's text", err)
@@ -131,15 +131,15 @@ func (s *suite) testRemoteError() {
 	s.wantFrame(resp, transport.Frame{})
 }
 
-func (s *suite) testUnknownKind() {
+func (s *suite) testUnknownMessageKindIsRefused() {
 	b := s.freeAddr()
-	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
 			return transport.Frame{Head: []byte("not to be seen")}, transport.ErrUnknownKind
 		}
 		return echo(ctx, from, req)
 	})
-	caller := s.join("", nil)
+	caller := s.joinNode("", nil)
 	resp, err := caller.Call(context.Background(), b, transport.Frame{Kind: 2})
 	if err == nil {
 		s.Error("error = nil, want the handler's")
@@ -151,9 +151,9 @@ func (s *suite) testUnknownKind() {
 	s.mustCall(caller, b, transport.Frame{Kind: 1})
 }
 
-func (s *suite) testRefused() {
+func (s *suite) testCallToUnusedAddressIsRefused() {
 	a, b := s.freeAddr(), s.freeAddr()
-	caller := s.join(a, echo)
+	caller := s.joinNode(a, echo)
 	call := func() error {
 		_, err := caller.Call(context.Background(), b, transport.Frame{Kind: 1})
 		return err
@@ -161,7 +161,7 @@ func (s *suite) testRefused() {
 	if err := call(); !errors.Is(err, transport.ErrRefused) {
 		s.Errorf("before a node has joined: %v, want ErrRefused", err)
 	}
-	n := s.join(b, echo)
+	n := s.joinNode(b, echo)
 	if err := call(); err != nil {
 		s.Errorf("while joined: %v", err)
 	}
@@ -174,16 +174,17 @@ func (s *suite) testRefused() {
 	if err := call(); !errors.Is(err, transport.ErrRefused) {
 		s.Errorf("after it has closed: %v, want ErrRefused", err)
 	}
-	s.join(b, echo)
+	s.joinNode(b, echo)
 	if err := call(); err != nil {
 		s.Errorf("after another has joined: %v", err)
 	}
 }
 
-// testGone applies only to transports that distinguish a closed node from a busy one.
-func (s *suite) testGone() {
+// testCallWithoutListenerReturnsErrGone applies only to transports that distinguish a closed node
+// from a busy one.
+func (s *suite) testCallWithoutListenerReturnsErrGone() {
 	b := s.freeAddr()
-	caller := s.join("", nil)
+	caller := s.joinNode("", nil)
 	if !transport.ReportsGone(caller) {
 		s.Skip("the transport does not distinguish a closed node from a busy one")
 	}
@@ -195,7 +196,7 @@ func (s *suite) testGone() {
 		}
 	}
 	want("before a node has joined")
-	n := s.join(b, echo)
+	n := s.joinNode(b, echo)
 	s.mustCall(caller, b, transport.Frame{Kind: 1})
 	if err := n.Close(); err != nil {
 		s.Errorf("Close: %v", err)
@@ -204,15 +205,16 @@ func (s *suite) testGone() {
 	want("after the node has closed")
 }
 
-// testPeer checks the address in the handler's Peer, if the transport provides one.
-func (s *suite) testPeer() {
+// testHandlerSeesRealCallerAddress checks the address in the handler's Peer, if the transport
+// provides one.
+func (s *suite) testHandlerSeesRealCallerAddress() {
 	a, b := s.freeAddr(), s.freeAddr()
 	type caller struct {
 		peer transport.Peer
 		ok   bool
 	}
 	got := make(chan caller, 1)
-	s.join(b, func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 		p, ok := transport.PeerOf(ctx)
 		got <- caller{p, ok}
 		return req, nil
@@ -222,28 +224,28 @@ func (s *suite) testPeer() {
 		if from == "" {
 			handler = nil
 		}
-		n := s.join(from, handler)
+		n := s.joinNode(from, handler)
 		s.mustCall(n, b, transport.Frame{Kind: 1})
-		if c := await(s, "the request", got); c.ok && c.peer.Addr != from {
+		if c := receiveWithTimeout(s, "the request", got); c.ok && c.peer.Addr != from {
 			s.Errorf("the handler sees a caller at %q, want %q", c.peer.Addr, from)
 		}
 	}
 }
 
-func (s *suite) testAddressInUse() {
+func (s *suite) testJoinRejectsAddressInUse() {
 	a := s.freeAddr()
-	first := s.join(a, echo)
+	first := s.joinNode(a, echo)
 	if _, err := s.transport.Join(a, echo); !errors.Is(err, transport.ErrInUse) {
 		s.Errorf("second Join: %v, want ErrInUse", err)
 	}
-	s.mustCall(s.join("", nil), a, transport.Frame{Kind: 1}) // the failed Join must not affect the first node
+	s.mustCall(s.joinNode("", nil), a, transport.Frame{Kind: 1}) // the failed Join must not affect the first node
 	if err := first.Close(); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	s.join(a, echo)
+	s.joinNode(a, echo)
 }
 
-func (s *suite) testInvalidJoin() {
+func (s *suite) testJoinRejectsInvalidArguments() {
 	if n, err := s.transport.Join("", echo); err == nil {
 		s.nodes = append(s.nodes, n)
 		s.Error("Join accepted a handler without an address")
@@ -262,7 +264,7 @@ func (s *suite) testBlockedCallsDoNotBlockOthers() {
 		gates[i] = make(chan struct{})
 	}
 	running := make(chan byte, blocked)
-	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 1 {
 			i := req.Head[0]
 			running <- i
@@ -273,7 +275,7 @@ func (s *suite) testBlockedCallsDoNotBlockOthers() {
 		}
 		return echo(ctx, from, req)
 	})
-	caller := s.join("", nil)
+	caller := s.joinNode("", nil)
 
 	var results [blocked]chan error
 	for i := range results {
@@ -284,24 +286,24 @@ func (s *suite) testBlockedCallsDoNotBlockOthers() {
 		}()
 	}
 	for range blocked {
-		await(s, "the handlers to run", running)
+		receiveWithTimeout(s, "the handlers to run", running)
 	}
 	s.mustCall(caller, b, transport.Frame{Kind: 2})
 	for i := blocked - 1; i >= 0; i-- { // release the handlers in reverse order
 		close(gates[i])
-		if err := await(s, "a response", results[i]); err != nil {
+		if err := receiveWithTimeout(s, "a response", results[i]); err != nil {
 			s.Errorf("call %d: %v", i, err)
 		}
 	}
 }
 
-func (s *suite) testManyCallers() {
+func (s *suite) testConcurrentCallersGetOwnResponses() {
 	b := s.freeAddr()
-	s.join(b, echo)
+	s.joinNode(b, echo)
 	const callers, calls = 8, 100
 	var wg sync.WaitGroup
 	for c := range callers {
-		n := s.join("", nil)
+		n := s.joinNode("", nil)
 		wg.Go(func() {
 			for i := range calls {
 				head := binary.BigEndian.AppendUint64(nil, uint64(c*calls+i))

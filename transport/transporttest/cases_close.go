@@ -12,18 +12,18 @@ import (
 // A blockingHandler signals on started when it is called, blocks until its context is done, and
 // then sends the context's cause on causes.
 type blockingHandler struct {
-	started chan struct{}
-	causes  chan error
+	started      chan struct{}
+	cancelCauses chan error
 }
 
 func newBlockingHandler() *blockingHandler {
-	return &blockingHandler{started: make(chan struct{}, 1), causes: make(chan error, 1)}
+	return &blockingHandler{started: make(chan struct{}, 1), cancelCauses: make(chan error, 1)}
 }
 
 func (p *blockingHandler) handle(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
 	p.started <- struct{}{}
 	<-ctx.Done()
-	p.causes <- context.Cause(ctx)
+	p.cancelCauses <- context.Cause(ctx)
 	return transport.Frame{Head: []byte("too late")}, nil
 }
 
@@ -49,47 +49,47 @@ func (s *suite) wantUnknownOutcome(err, want error) {
 	}
 }
 
-func (s *suite) testCanceledBeforeSend() {
+func (s *suite) testCallCanceledBeforeSendIsNotHandled() {
 	b := s.freeAddr()
-	s.join(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) {
 		s.Error("the handler ran for a call that was already canceled")
 		return transport.Frame{}, nil
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_, err := s.join("", nil).Call(ctx, b, transport.Frame{Kind: 1})
+	_, err := s.joinNode("", nil).Call(ctx, b, transport.Frame{Kind: 1})
 	if !errors.Is(err, context.Canceled) {
 		s.Errorf("error = %v, want context.Canceled", err)
 	}
 }
 
-func (s *suite) testCanceledInHandler() {
+func (s *suite) testCancelingCallCancelsHandler() {
 	b, p := s.freeAddr(), newBlockingHandler()
-	s.join(b, p.handle)
+	s.joinNode(b, p.handle)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	result := startCall(ctx, s.join("", nil), b)
-	await(s, "the handler to run", p.started)
+	result := startCall(ctx, s.joinNode("", nil), b)
+	receiveWithTimeout(s, "the handler to run", p.started)
 	cancel()
-	s.wantUnknownOutcome(await(s, "the call to end", result), context.Canceled)
-	if cause := await(s, "the handler's ctx to end", p.causes); !errors.Is(cause, context.Canceled) {
+	s.wantUnknownOutcome(receiveWithTimeout(s, "the call to end", result), context.Canceled)
+	if cause := receiveWithTimeout(s, "the handler's ctx to end", p.cancelCauses); !errors.Is(cause, context.Canceled) {
 		s.Errorf("cause = %v, want context.Canceled", cause)
 	}
 }
 
-func (s *suite) testDeadlineInHandler() {
+func (s *suite) testDeadlineExpiresWhileHandlerRuns() {
 	b, p := s.freeAddr(), newBlockingHandler()
-	s.join(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		if req.Kind == 2 {
 			return req, nil
 		}
 		return p.handle(ctx, from, req)
 	})
-	caller := s.join("", nil)
+	caller := s.joinNode("", nil)
 	s.mustCall(caller, b, transport.Frame{Kind: 2}) // connect first, so that the deadline expires in the handler rather than while dialing
 	for limit, began := 20*time.Millisecond, false; !began; limit *= 2 {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		s.wantUnknownOutcome(await(s, "the call to end", startCall(ctx, caller, b)), context.DeadlineExceeded)
+		s.wantUnknownOutcome(receiveWithTimeout(s, "the call to end", startCall(ctx, caller, b)), context.DeadlineExceeded)
 		cancel()
 		select {
 		case <-p.started:
@@ -97,35 +97,35 @@ func (s *suite) testDeadlineInHandler() {
 		default: // the deadline expired before the handler started; retry with a longer one
 		}
 	}
-	await(s, "the handler's ctx to end", p.causes)
+	receiveWithTimeout(s, "the handler's ctx to end", p.cancelCauses)
 }
 
-func (s *suite) testContextDoneAfterResponse() {
+func (s *suite) testHandlerContextEndsAfterResponse() {
 	b := s.freeAddr()
 	ended := make(chan (<-chan struct{}), 1)
-	s.join(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
+	s.joinNode(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
 		ended <- ctx.Done()
 		return transport.Frame{}, nil
 	})
-	s.mustCall(s.join("", nil), b, transport.Frame{Kind: 1})
-	await(s, "the handler's ctx to end", await(s, "the handler", ended))
+	s.mustCall(s.joinNode("", nil), b, transport.Frame{Kind: 1})
+	receiveWithTimeout(s, "the handler's ctx to end", receiveWithTimeout(s, "the handler", ended))
 }
 
-func (s *suite) testCalleeCloses() {
+func (s *suite) testClosingCalleeAbortsCall() {
 	b := s.freeAddr()
 	started, causes, release := make(chan struct{}, 1), make(chan error, 1), make(chan struct{})
-	callee := s.join(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
+	callee := s.joinNode(b, func(ctx context.Context, _ transport.Addr, _ transport.Frame) (transport.Frame, error) {
 		started <- struct{}{}
 		<-ctx.Done()
 		causes <- context.Cause(ctx)
 		<-release // simulate a handler that is slow to return
 		return transport.Frame{}, nil
 	})
-	result := startCall(context.Background(), s.join("", nil), b)
-	await(s, "the handler to run", started)
+	result := startCall(context.Background(), s.joinNode("", nil), b)
+	receiveWithTimeout(s, "the handler to run", started)
 	closed := make(chan error, 1)
 	go func() { closed <- callee.Close() }()
-	if cause := await(s, "the handler's ctx to end", causes); !errors.Is(cause, transport.ErrClosed) {
+	if cause := receiveWithTimeout(s, "the handler's ctx to end", causes); !errors.Is(cause, transport.ErrClosed) {
 		s.Errorf("cause = %v, want ErrClosed", cause)
 	}
 	pause := time.NewTimer(20 * time.Millisecond)
@@ -136,39 +136,39 @@ func (s *suite) testCalleeCloses() {
 	case <-pause.C:
 	}
 	close(release)
-	if err := await(s, "Close to return", closed); err != nil {
+	if err := receiveWithTimeout(s, "Close to return", closed); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	s.wantUnknownOutcome(await(s, "the call to end", result), transport.ErrBroken)
+	s.wantUnknownOutcome(receiveWithTimeout(s, "the call to end", result), transport.ErrBroken)
 }
 
-func (s *suite) testCallerCloses() {
+func (s *suite) testClosingCallerAbortsCall() {
 	b, p := s.freeAddr(), newBlockingHandler()
-	s.join(b, p.handle)
-	caller := s.join(s.freeAddr(), echo)
+	s.joinNode(b, p.handle)
+	caller := s.joinNode(s.freeAddr(), echo)
 	result := startCall(context.Background(), caller, b)
-	await(s, "the handler to run", p.started)
+	receiveWithTimeout(s, "the handler to run", p.started)
 	if err := caller.Close(); err != nil {
 		s.Errorf("Close: %v", err)
 	}
-	if cause := await(s, "the handler's ctx to end", p.causes); !errors.Is(cause, transport.ErrBroken) {
+	if cause := receiveWithTimeout(s, "the handler's ctx to end", p.cancelCauses); !errors.Is(cause, transport.ErrBroken) {
 		s.Errorf("cause = %v, want ErrBroken: a closed caller looks like a broken link to the handler", cause)
 	}
-	s.wantUnknownOutcome(await(s, "the call to end", result), transport.ErrClosed)
-	s.mustCall(s.join("", nil), s.echoAddr(), transport.Frame{Kind: 1}) // other nodes are not affected
+	s.wantUnknownOutcome(receiveWithTimeout(s, "the call to end", result), transport.ErrClosed)
+	s.mustCall(s.joinNode("", nil), s.startEchoNode(), transport.Frame{Kind: 1}) // other nodes are not affected
 }
 
-// echoAddr creates an echo node and returns its address.
-func (s *suite) echoAddr() transport.Addr {
+// startEchoNode creates an echo node and returns its address.
+func (s *suite) startEchoNode() transport.Addr {
 	s.Helper()
 	addr := s.freeAddr()
-	s.join(addr, echo)
+	s.joinNode(addr, echo)
 	return addr
 }
 
-func (s *suite) testCallAfterClose() {
-	b := s.echoAddr()
-	for _, n := range []transport.Node{s.join(s.freeAddr(), echo), s.join("", nil)} {
+func (s *suite) testCallAfterCloseReturnsErrClosed() {
+	b := s.startEchoNode()
+	for _, n := range []transport.Node{s.joinNode(s.freeAddr(), echo), s.joinNode("", nil)} {
 		s.mustCall(n, b, transport.Frame{Kind: 1})
 		if err := n.Close(); err != nil {
 			s.Errorf("Close: %v", err)
@@ -179,28 +179,28 @@ func (s *suite) testCallAfterClose() {
 	}
 }
 
-func (s *suite) testConcurrentClose() {
-	n := s.join(s.freeAddr(), echo)
+func (s *suite) testConcurrentCloseIsSafe() {
+	n := s.joinNode(s.freeAddr(), echo)
 	errs := make(chan error, 4)
 	for range cap(errs) {
 		go func() { errs <- n.Close() }()
 	}
 	for range cap(errs) {
-		if err := await(s, "Close to return", errs); err != nil {
+		if err := receiveWithTimeout(s, "Close to return", errs); err != nil {
 			s.Errorf("Close: %v", err)
 		}
 	}
 }
 
-// testCloseRace closes the callee while calls are in flight. Each call must succeed or fail with a
-// permitted error, and no handler may run after Close has returned.
-func (s *suite) testCloseRace() {
+// testCloseDuringCallsIsSafe closes the callee while calls are in flight. Each call must succeed or
+// fail with a permitted error, and no handler may run after Close has returned.
+func (s *suite) testCloseDuringCallsIsSafe() {
 	for range 20 {
 		b := s.freeAddr()
 		var mu sync.Mutex
 		closed := false
 		begun := make(chan struct{}, 1)
-		callee := s.join(b, func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
+		callee := s.joinNode(b, func(_ context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {
 			select {
 			case begun <- struct{}{}:
 			default:
@@ -212,7 +212,7 @@ func (s *suite) testCloseRace() {
 			}
 			return req, nil
 		})
-		caller := s.join("", nil)
+		caller := s.joinNode("", nil)
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
@@ -224,7 +224,7 @@ func (s *suite) testCloseRace() {
 				}
 			})
 		}
-		await(s, "the calls to begin", begun)
+		receiveWithTimeout(s, "the calls to begin", begun)
 		if err := callee.Close(); err != nil {
 			s.Errorf("Close: %v", err)
 		}

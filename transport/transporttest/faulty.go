@@ -41,9 +41,9 @@ type Plan struct {
 // Faulty is a Transport that wraps another Transport and injects the faults specified by a [Plan].
 // Create one with [NewFaulty].
 type Faulty struct {
-	inner  transport.Transport
-	plan   Plan
-	healed atomic.Bool
+	inner          transport.Transport
+	faultPlan      Plan
+	faultsDisabled atomic.Bool
 
 	mu         sync.Mutex
 	callCounts map[link]uint64 // number of calls made on each link
@@ -59,11 +59,11 @@ type callFaults struct {
 
 // NewFaulty returns a Transport that forwards calls to inner and injects faults according to plan.
 func NewFaulty(inner transport.Transport, plan Plan) *Faulty {
-	return &Faulty{inner: inner, plan: plan, callCounts: make(map[link]uint64)}
+	return &Faulty{inner: inner, faultPlan: plan, callCounts: make(map[link]uint64)}
 }
 
 // Heal disables fault injection for all subsequent calls.
-func (f *Faulty) Heal() { f.healed.Store(true) }
+func (f *Faulty) Heal() { f.faultsDisabled.Store(true) }
 
 // Join implements [transport.Transport].
 func (f *Faulty) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
@@ -71,7 +71,7 @@ func (f *Faulty) Join(addr transport.Addr, handler transport.Handler) (transport
 	if err != nil {
 		return nil, err
 	}
-	n := &faultyNode{faulty: f, addr: addr, inner: inner}
+	n := &faultyNode{faultyTransport: f, addr: addr, inner: inner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n, nil
 }
@@ -87,31 +87,31 @@ func (f *Faulty) nextFaults(from, to transport.Addr) callFaults {
 
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%q %q %d", from, to, n)
-	rng := rand.New(rand.NewPCG(f.plan.Seed, h.Sum64()))
+	rng := rand.New(rand.NewPCG(f.faultPlan.Seed, h.Sum64()))
 	upTo := func(d time.Duration) time.Duration {
 		return time.Duration(rng.Float64() * float64(max(d, 0)))
 	}
 	return callFaults{
-		loseRequest:    rng.Float64() < f.plan.LoseRequest,
-		loseResponse:   rng.Float64() < f.plan.LoseAnswer,
-		duplicate:      rng.Float64() < f.plan.Repeat,
-		requestDelay:   upTo(f.plan.Delay),
-		responseDelay:  upTo(f.plan.Delay),
-		duplicateDelay: upTo(2 * f.plan.Delay),
+		loseRequest:    rng.Float64() < f.faultPlan.LoseRequest,
+		loseResponse:   rng.Float64() < f.faultPlan.LoseAnswer,
+		duplicate:      rng.Float64() < f.faultPlan.Repeat,
+		requestDelay:   upTo(f.faultPlan.Delay),
+		responseDelay:  upTo(f.faultPlan.Delay),
+		duplicateDelay: upTo(2 * f.faultPlan.Delay),
 	}
 }
 
 // A faultyNode injects faults into the outgoing calls of a node.
 type faultyNode struct {
-	faulty *Faulty
-	addr   transport.Addr
-	inner  transport.Node
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
+	faultyTransport *Faulty
+	addr            transport.Addr
+	inner           transport.Node
+	ctx             context.Context // canceled by Close
+	cancel          context.CancelFunc
 
-	mu         sync.Mutex // guards closed, so that no duplicate is started after Close
-	closed     bool
-	duplicates sync.WaitGroup
+	mu             sync.Mutex // guards closed, so that no duplicate is started after Close
+	closed         bool
+	duplicateCalls sync.WaitGroup
 }
 
 // Close implements [transport.Node].
@@ -121,7 +121,7 @@ func (n *faultyNode) Close() error {
 	n.mu.Unlock()
 	n.cancel()
 	err := n.inner.Close()
-	n.duplicates.Wait()
+	n.duplicateCalls.Wait()
 	return err
 }
 
@@ -130,10 +130,10 @@ func (n *faultyNode) ReportsGone() bool { return transport.ReportsGone(n.inner) 
 
 // Call implements [transport.Node].
 func (n *faultyNode) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
-	if n.faulty.healed.Load() {
+	if n.faultyTransport.faultsDisabled.Load() {
 		return n.inner.Call(ctx, to, req)
 	}
-	faults := n.faulty.nextFaults(n.addr, to)
+	faults := n.faultyTransport.nextFaults(n.addr, to)
 	if faults.duplicate {
 		n.sendDuplicate(faults.duplicateDelay, to, req)
 	}
@@ -157,7 +157,7 @@ func (n *faultyNode) sendDuplicate(d time.Duration, to transport.Addr, req trans
 	if n.closed {
 		return
 	}
-	n.duplicates.Go(func() {
+	n.duplicateCalls.Go(func() {
 		if n.awaitDelivery(n.ctx, to, d, false) == nil {
 			_, _ = n.inner.Call(n.ctx, to, req) // the duplicate's result is discarded
 		}

@@ -15,13 +15,13 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestFaultyConformanceWithEmptyPlan(t *testing.T) {
+func TestFaultInjectorWithoutFaultsPassesConformanceSuite(t *testing.T) {
 	transporttest.Run(t, func(*testing.T) transport.Transport {
 		return transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{})
 	})
 }
 
-func TestFaultyConformanceWhenDelayedOrHealed(t *testing.T) {
+func TestFaultInjectorPassesConformanceSuiteWhenDelayingOrDisabled(t *testing.T) {
 	transporttest.RunInBubble(t, func(*testing.T) transport.Transport {
 		return transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{Seed: 3, Delay: time.Microsecond})
 	})
@@ -39,9 +39,9 @@ type callOutcome struct {
 	elapsed   time.Duration
 }
 
-// runPlan makes 300 sequential calls under plan. It returns their outcomes and the total number of
-// handler invocations.
-func runPlan(t *testing.T, plan transporttest.Plan) (outcomes []callOutcome, handled int) {
+// runCallsWithFaultPlan makes 300 sequential calls under plan. It returns their outcomes and the
+// total number of handler invocations.
+func runCallsWithFaultPlan(t *testing.T, plan transporttest.Plan) (outcomes []callOutcome, handled int) {
 	synctest.Test(t, func(t *testing.T) {
 		faulty := transporttest.NewFaulty(transport.NewNetwork(), plan)
 		var mu sync.Mutex
@@ -79,7 +79,7 @@ func nopHandler(context.Context, transport.Addr, transport.Frame) (transport.Fra
 	return transport.Frame{}, nil
 }
 
-func TestFaultyFollowsPlan(t *testing.T) {
+func TestFaultInjectorAppliesConfiguredFaults(t *testing.T) {
 	count := func(outcomes []callOutcome, f func(callOutcome) bool) (n int) {
 		for _, o := range outcomes {
 			if f(o) {
@@ -92,40 +92,40 @@ func TestFaultyFollowsPlan(t *testing.T) {
 	handled := func(o callOutcome) bool { return o.handled }
 
 	t.Run("lost requests are not handled", func(t *testing.T) {
-		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 0.5})
+		got, runs := runCallsWithFaultPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 0.5})
 		require.InDelta(t, 150, runs, 50)
 		require.Equal(t, runs, count(got, responded))
 	})
 	t.Run("requests are handled even if their responses are lost", func(t *testing.T) {
-		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseAnswer: 0.5})
+		got, runs := runCallsWithFaultPlan(t, transporttest.Plan{Seed: 1, LoseAnswer: 0.5})
 		require.Equal(t, 300, runs)
 		require.InDelta(t, 150, count(got, responded), 50)
 		require.Equal(t, 300, count(got, handled))
 	})
 	t.Run("a duplicated request is handled twice and returns one response", func(t *testing.T) {
-		got, runs := runPlan(t, transporttest.Plan{Seed: 1, Repeat: 1, Delay: time.Second})
+		got, runs := runCallsWithFaultPlan(t, transporttest.Plan{Seed: 1, Repeat: 1, Delay: time.Second})
 		require.Equal(t, 300, count(got, responded))
 		require.InDelta(t, 600, runs, 5) // Close cancels the last few duplicates
 	})
 	t.Run("the duplicate of a lost request is still handled", func(t *testing.T) {
-		got, runs := runPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 1, Repeat: 1})
+		got, runs := runCallsWithFaultPlan(t, transporttest.Plan{Seed: 1, LoseRequest: 1, Repeat: 1})
 		require.Zero(t, count(got, responded))
 		require.Equal(t, 300, runs)
 	})
 	t.Run("delays are within the plan", func(t *testing.T) {
-		got, _ := runPlan(t, transporttest.Plan{Seed: 1, Delay: time.Second})
+		got, _ := runCallsWithFaultPlan(t, transporttest.Plan{Seed: 1, Delay: time.Second})
 		require.Zero(t, count(got, func(o callOutcome) bool { return o.elapsed > 2*time.Second }))
 		require.Greater(t, count(got, func(o callOutcome) bool { return o.elapsed > time.Second }), 50)
 	})
 }
 
-func TestFaultyIsDeterministicPerSeed(t *testing.T) {
+func TestInjectedFaultsAreDeterministicPerSeed(t *testing.T) {
 	plan := transporttest.Plan{Seed: 7, LoseRequest: 0.2, LoseAnswer: 0.2, Repeat: 0.2, Delay: time.Second}
-	first, _ := runPlan(t, plan)
-	second, _ := runPlan(t, plan)
+	first, _ := runCallsWithFaultPlan(t, plan)
+	second, _ := runCallsWithFaultPlan(t, plan)
 	require.Equal(t, first, second)
 	plan.Seed++
-	other, _ := runPlan(t, plan)
+	other, _ := runCallsWithFaultPlan(t, plan)
 	require.NotEqual(t, first, other)
 }
 
@@ -151,7 +151,7 @@ func TestCloseAbortsLostAndDuplicatedCalls(t *testing.T) {
 }
 
 // The original request is dropped, so only its duplicate reaches the handler.
-func TestCloseWaitsForDuplicates(t *testing.T) {
+func TestCloseWaitsForDuplicatedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faulty := transporttest.NewFaulty(transport.NewNetwork(), transporttest.Plan{LoseRequest: 1, Repeat: 1})
 		var returned atomic.Bool

@@ -24,11 +24,11 @@ type Addresser interface {
 //
 // A case also fails if it leaks goroutines after its nodes are closed.
 func Run(t *testing.T, open func(t *testing.T) transport.Transport) {
-	for _, c := range cases {
+	for _, c := range conformanceCases {
 		t.Run(c.name, func(t *testing.T) {
 			before := runtime.NumGoroutine()
 			runCase(t, open, c.run)
-			awaitGoroutines(t, before)
+			waitForGoroutinesToExit(t, before)
 		})
 	}
 }
@@ -37,39 +37,39 @@ func Run(t *testing.T, open func(t *testing.T) transport.Transport) {
 // if the Transport never blocks in a way that keeps the bubble's clock from advancing, such as on a
 // socket, or on a mutex whose holder is waiting.
 func RunInBubble(t *testing.T, open func(t *testing.T) transport.Transport) {
-	for _, c := range cases {
+	for _, c := range conformanceCases {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runCase(t, open, c.run) })
 		})
 	}
 }
 
-var cases = []struct {
+var conformanceCases = []struct {
 	name string
 	run  func(s *suite)
 }{
-	{"request and response arrive unchanged", (*suite).testRoundTrip},
-	{"large or many-element Data arrives intact", (*suite).testLargeData},
-	{"client-only node has an empty address", (*suite).testClientOnlyNode},
-	{"handler can call its own node and its caller", (*suite).testNestedCalls},
-	{"handler error becomes a RemoteError", (*suite).testRemoteError},
-	{"call to an unused address is refused", (*suite).testRefused},
-	{"call to an unused or closed address returns ErrGone", (*suite).testGone},
-	{"unknown kind is refused", (*suite).testUnknownKind},
-	{"PeerOf returns the real caller or none", (*suite).testPeer},
-	{"Join rejects an address in use", (*suite).testAddressInUse},
-	{"Join requires both handler and address, or neither", (*suite).testInvalidJoin},
-	{"call canceled before sending is not handled", (*suite).testCanceledBeforeSend},
-	{"canceling a call cancels the handler's context", (*suite).testCanceledInHandler},
-	{"deadline expires while the handler runs", (*suite).testDeadlineInHandler},
-	{"handler's context is canceled after it returns", (*suite).testContextDoneAfterResponse},
-	{"callee closes while its handler runs", (*suite).testCalleeCloses},
-	{"caller closes during a call", (*suite).testCallerCloses},
-	{"call from a closed node returns ErrClosed", (*suite).testCallAfterClose},
-	{"Close is idempotent and safe for concurrent use", (*suite).testConcurrentClose},
+	{"request and response arrive unchanged", (*suite).testFramesArriveUnchanged},
+	{"large or many-element Data arrives intact", (*suite).testLargeDataArrivesIntact},
+	{"client-only node has an empty address", (*suite).testClientOnlyNodeHasEmptyAddress},
+	{"handler can call its own node and its caller", (*suite).testHandlerCanMakeNestedCalls},
+	{"handler error becomes a RemoteError", (*suite).testHandlerErrorBecomesRemoteError},
+	{"call to an unused address is refused", (*suite).testCallToUnusedAddressIsRefused},
+	{"call to an unused or closed address returns ErrGone", (*suite).testCallWithoutListenerReturnsErrGone},
+	{"unknown kind is refused", (*suite).testUnknownMessageKindIsRefused},
+	{"PeerOf returns the real caller or none", (*suite).testHandlerSeesRealCallerAddress},
+	{"Join rejects an address in use", (*suite).testJoinRejectsAddressInUse},
+	{"Join requires both handler and address, or neither", (*suite).testJoinRejectsInvalidArguments},
+	{"call canceled before sending is not handled", (*suite).testCallCanceledBeforeSendIsNotHandled},
+	{"canceling a call cancels the handler's context", (*suite).testCancelingCallCancelsHandler},
+	{"deadline expires while the handler runs", (*suite).testDeadlineExpiresWhileHandlerRuns},
+	{"handler's context is canceled after it returns", (*suite).testHandlerContextEndsAfterResponse},
+	{"callee closes while its handler runs", (*suite).testClosingCalleeAbortsCall},
+	{"caller closes during a call", (*suite).testClosingCallerAbortsCall},
+	{"call from a closed node returns ErrClosed", (*suite).testCallAfterCloseReturnsErrClosed},
+	{"Close is idempotent and safe for concurrent use", (*suite).testConcurrentCloseIsSafe},
 	{"blocked call does not delay other calls", (*suite).testBlockedCallsDoNotBlockOthers},
-	{"concurrent callers get their own responses", (*suite).testManyCallers},
-	{"Close races with calls", (*suite).testCloseRace},
+	{"concurrent callers get their own responses", (*suite).testConcurrentCallersGetOwnResponses},
+	{"Close races with calls", (*suite).testCloseDuringCallsIsSafe},
 }
 
 // A suite holds the state of one running test case.
@@ -82,11 +82,11 @@ type suite struct {
 
 func runCase(t *testing.T, open func(t *testing.T) transport.Transport, run func(*suite)) {
 	s := &suite{T: t, transport: open(t)}
-	defer s.closeAll()
+	defer s.closeAllNodes()
 	run(s)
 }
 
-func (s *suite) closeAll() {
+func (s *suite) closeAllNodes() {
 	for _, n := range s.nodes {
 		if err := n.Close(); err != nil {
 			s.Errorf("Close: %v", err)
@@ -109,8 +109,8 @@ func (s *suite) freeAddr() transport.Addr {
 	return addr
 }
 
-// join creates a node that is closed when the case ends.
-func (s *suite) join(addr transport.Addr, h transport.Handler) transport.Node {
+// joinNode creates a node that is closed when the case ends.
+func (s *suite) joinNode(addr transport.Addr, h transport.Handler) transport.Node {
 	s.Helper()
 	n, err := s.transport.Join(addr, h)
 	if err != nil {
@@ -124,8 +124,8 @@ func (s *suite) join(addr transport.Addr, h transport.Handler) transport.Node {
 // heavily loaded machine.
 const waitTimeout = 30 * time.Second
 
-// await receives from ch, and fails the test if that takes longer than waitTimeout.
-func await[T any](s *suite, what string, ch <-chan T) (v T) {
+// receiveWithTimeout receives from ch, and fails the test if that takes longer than waitTimeout.
+func receiveWithTimeout[T any](s *suite, what string, ch <-chan T) (v T) {
 	s.Helper()
 	timer := time.NewTimer(waitTimeout)
 	defer timer.Stop()
@@ -137,9 +137,9 @@ func await[T any](s *suite, what string, ch <-chan T) (v T) {
 	return v
 }
 
-// awaitGoroutines waits until at most before goroutines are running, and fails the test with a
-// stack dump if that takes longer than waitTimeout.
-func awaitGoroutines(t *testing.T, before int) {
+// waitForGoroutinesToExit waits until at most before goroutines are running, and fails the test
+// with a stack dump if that takes longer than waitTimeout.
+func waitForGoroutinesToExit(t *testing.T, before int) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

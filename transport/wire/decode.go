@@ -13,13 +13,13 @@ var ErrMalformed = errors.New("wire: malformed message")
 // A Reader decodes the fields of a message in order. After the first error, all further reads
 // return zero values.
 type Reader struct {
-	b   []byte
+	buf []byte
 	off int
 	err error
 }
 
 // NewReader returns a Reader for b. Byte slices returned by the Reader alias b.
-func NewReader(b []byte) *Reader { return &Reader{b: b} }
+func NewReader(b []byte) *Reader { return &Reader{buf: b} }
 
 // Err returns the first error encountered, or nil.
 func (r *Reader) Err() error { return r.err }
@@ -27,8 +27,8 @@ func (r *Reader) Err() error { return r.err }
 // Done finishes decoding and returns the first error encountered, or nil. It treats unread trailing
 // bytes as an error.
 func (r *Reader) Done() error {
-	if r.err == nil && r.off != len(r.b) {
-		r.fail("%d bytes left over", len(r.b)-r.off)
+	if r.err == nil && r.off != len(r.buf) {
+		r.recordError("%d bytes left over", len(r.buf)-r.off)
 	}
 	return r.err
 }
@@ -40,16 +40,16 @@ func (r *Reader) Done() error {
 // either all of the content or none of it. Reading nothing skips the field, which is how fields
 // added by newer releases are ignored. If known is nil, all fields are skipped.
 func (r *Reader) Rest(known func(field int, content *Reader)) error {
-	for last := uint64(0); r.err == nil && r.off != len(r.b); {
-		number, size := r.uvarint(), r.uvarint()
-		if r.err == nil && (number <= last || number > maxField || size > uint64(r.Left())) {
-			r.fail("field %d of %d bytes, after field %d; %d bytes are left", number, size, last, r.Left())
+	for last := uint64(0); r.err == nil && r.off != len(r.buf); {
+		number, size := r.readUvarint(), r.readUvarint()
+		if r.err == nil && (number <= last || number > maxFieldNumber || size > uint64(r.Left())) {
+			r.recordError("field %d of %d bytes, after field %d; %d bytes are left", number, size, last, r.Left())
 		}
 		if r.err != nil {
 			break
 		}
 		last = number
-		content := NewReader(r.take(int(size)))
+		content := NewReader(r.consumeBytes(int(size)))
 		if known == nil {
 			continue
 		}
@@ -61,37 +61,37 @@ func (r *Reader) Rest(known func(field int, content *Reader)) error {
 	return r.err
 }
 
-// maxField is the highest valid number of an optional field.
-const maxField = 1 << 16
+// maxFieldNumber is the highest valid number of an optional field.
+const maxFieldNumber = 1 << 16
 
 // Left returns the number of unread bytes.
-func (r *Reader) Left() int { return len(r.b) - r.off }
+func (r *Reader) Left() int { return len(r.buf) - r.off }
 
-// fail records an error at the current offset, unless one is already recorded.
-func (r *Reader) fail(format string, args ...any) {
+// recordError records an error at the current offset, unless one is already recorded.
+func (r *Reader) recordError(format string, args ...any) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: byte %d: %s", ErrMalformed, r.off, fmt.Sprintf(format, args...))
 	}
 }
 
-// take consumes the next n bytes, or returns nil on error. The capacity of the result is clipped,
-// so appending to it cannot overwrite the message.
-func (r *Reader) take(n int) []byte {
+// consumeBytes consumes the next n bytes, or returns nil on error. The capacity of the result is
+// clipped, so appending to it cannot overwrite the message.
+func (r *Reader) consumeBytes(n int) []byte {
 	if r.err != nil {
 		return nil
 	}
-	if n > len(r.b)-r.off {
-		r.fail("%d bytes wanted, %d left", n, len(r.b)-r.off)
+	if n > len(r.buf)-r.off {
+		r.recordError("%d bytes wanted, %d left", n, len(r.buf)-r.off)
 		return nil
 	}
-	b := r.b[r.off : r.off+n : r.off+n]
+	b := r.buf[r.off : r.off+n : r.off+n]
 	r.off += n
 	return b
 }
 
 // Uint8 reads one byte.
 func (r *Reader) Uint8() uint8 {
-	if b := r.take(1); b != nil {
+	if b := r.consumeBytes(1); b != nil {
 		return b[0]
 	}
 	return 0
@@ -105,7 +105,7 @@ func (r *Reader) Bool() bool {
 	case 1:
 		return true
 	default:
-		r.fail("%d is not a bool", v)
+		r.recordError("%d is not a bool", v)
 		return false
 	}
 }
@@ -114,7 +114,7 @@ func (r *Reader) Bool() bool {
 func (r *Reader) Flags(known uint8) uint8 {
 	v := r.Uint8()
 	if v&^known != 0 {
-		r.fail("flags of %#x; those known are %#x", v, known)
+		r.recordError("flags of %#x; those known are %#x", v, known)
 		return 0
 	}
 	return v
@@ -122,7 +122,7 @@ func (r *Reader) Flags(known uint8) uint8 {
 
 // Int16 reads a big-endian 16-bit integer.
 func (r *Reader) Int16() int16 {
-	if b := r.take(2); b != nil {
+	if b := r.consumeBytes(2); b != nil {
 		return int16(binary.BigEndian.Uint16(b))
 	}
 	return 0
@@ -130,7 +130,7 @@ func (r *Reader) Int16() int16 {
 
 // Int32 reads a big-endian 32-bit integer.
 func (r *Reader) Int32() int32 {
-	if b := r.take(4); b != nil {
+	if b := r.consumeBytes(4); b != nil {
 		return int32(binary.BigEndian.Uint32(b))
 	}
 	return 0
@@ -138,7 +138,7 @@ func (r *Reader) Int32() int32 {
 
 // Int64 reads a big-endian 64-bit integer.
 func (r *Reader) Int64() int64 {
-	if b := r.take(8); b != nil {
+	if b := r.consumeBytes(8); b != nil {
 		return int64(binary.BigEndian.Uint64(b))
 	}
 	return 0
@@ -148,12 +148,12 @@ func (r *Reader) Int64() int64 {
 // elements of minSize bytes each would not fit in the unread bytes. A minSize below 1 is treated as
 // 1.
 func (r *Reader) Count(limit, minSize int) int {
-	n := r.uvarint()
+	n := r.readUvarint()
 	if r.err != nil {
 		return 0
 	}
 	if n > clampLimit(limit) || n > uint64(r.Left()/max(minSize, 1)) {
-		r.fail("%d elements; the limit is %d, and %d bytes are left", n, limit, r.Left())
+		r.recordError("%d elements; the limit is %d, and %d bytes are left", n, limit, r.Left())
 		return 0
 	}
 	return int(n)
@@ -179,48 +179,48 @@ func List[T any](r *Reader, limit, minSize int, readElem func() T) []T {
 // Blob reads a length-prefixed byte slice of at most limit bytes. The result aliases the message,
 // and is nil if a nil slice was written.
 func (r *Reader) Blob(limit int) []byte {
-	n := r.uvarint()
+	n := r.readUvarint()
 	if r.err != nil || n == 0 {
 		return nil
 	}
 	n--
 	if n > clampLimit(limit) || n > uint64(r.Left()) {
-		r.fail("blob of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
+		r.recordError("blob of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
 		return nil
 	}
-	return r.take(int(n))
+	return r.consumeBytes(int(n))
 }
 
 // String reads a length-prefixed string of at most limit bytes.
 func (r *Reader) String(limit int) string {
-	n := r.uvarint()
+	n := r.readUvarint()
 	if r.err != nil {
 		return ""
 	}
 	if n > clampLimit(limit) || n > uint64(r.Left()) {
-		r.fail("string of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
+		r.recordError("string of %d bytes; the limit is %d, and %d are left", n, limit, r.Left())
 		return ""
 	}
-	return string(r.take(int(n)))
+	return string(r.consumeBytes(int(n)))
 }
 
 // ID reads a 16-byte identifier.
 func (r *Reader) ID() (id [16]byte) {
-	copy(id[:], r.take(16))
+	copy(id[:], r.consumeBytes(16))
 	return id
 }
 
-func (r *Reader) uvarint() uint64 {
+func (r *Reader) readUvarint() uint64 {
 	if r.err != nil {
 		return 0
 	}
-	v, n := binary.Uvarint(r.b[r.off:])
+	v, n := binary.Uvarint(r.buf[r.off:])
 	if n <= 0 {
-		r.fail("bad varint")
+		r.recordError("bad varint")
 		return 0
 	}
-	if n > 1 && r.b[r.off+n-1] == 0 { // reject padding, so that each value has exactly one encoding
-		r.fail("varint longer than need be")
+	if n > 1 && r.buf[r.off+n-1] == 0 { // reject padding, so that each value has exactly one encoding
+		r.recordError("varint longer than need be")
 		return 0
 	}
 	r.off += n

@@ -6,19 +6,19 @@ import (
 )
 
 // A Writer encodes a message by appending fields to a buffer. The zero value is ready to use.
-type Writer struct{ b []byte }
+type Writer struct{ buf []byte }
 
 // NewWriter returns a Writer that appends to b, which may be nil.
-func NewWriter(b []byte) *Writer { return &Writer{b: b} }
+func NewWriter(b []byte) *Writer { return &Writer{buf: b} }
 
 // Bytes returns the encoded message. The slice is valid until the next write.
-func (w *Writer) Bytes() []byte { return w.b }
+func (w *Writer) Bytes() []byte { return w.buf }
 
 // Grow ensures that n more bytes can be written without another allocation.
-func (w *Writer) Grow(n int) { w.b = slices.Grow(w.b, n) }
+func (w *Writer) Grow(n int) { w.buf = slices.Grow(w.buf, n) }
 
 // Uint8 appends one byte.
-func (w *Writer) Uint8(v uint8) { w.b = append(w.b, v) }
+func (w *Writer) Uint8(v uint8) { w.buf = append(w.buf, v) }
 
 // Bool appends 1 for true and 0 for false.
 func (w *Writer) Bool(v bool) {
@@ -30,16 +30,16 @@ func (w *Writer) Bool(v bool) {
 }
 
 // Int16 appends a big-endian 16-bit integer.
-func (w *Writer) Int16(v int16) { w.b = binary.BigEndian.AppendUint16(w.b, uint16(v)) }
+func (w *Writer) Int16(v int16) { w.buf = binary.BigEndian.AppendUint16(w.buf, uint16(v)) }
 
 // Int32 appends a big-endian 32-bit integer.
-func (w *Writer) Int32(v int32) { w.b = binary.BigEndian.AppendUint32(w.b, uint32(v)) }
+func (w *Writer) Int32(v int32) { w.buf = binary.BigEndian.AppendUint32(w.buf, uint32(v)) }
 
 // Int64 appends a big-endian 64-bit integer.
-func (w *Writer) Int64(v int64) { w.b = binary.BigEndian.AppendUint64(w.b, uint64(v)) }
+func (w *Writer) Int64(v int64) { w.buf = binary.BigEndian.AppendUint64(w.buf, uint64(v)) }
 
 // Count appends the length of a list as an unsigned varint. The length must not be negative.
-func (w *Writer) Count(n int) { w.b = binary.AppendUvarint(w.b, uint64(n)) }
+func (w *Writer) Count(n int) { w.buf = binary.AppendUvarint(w.buf, uint64(n)) }
 
 // Blob appends a length-prefixed byte slice. The prefix is 0 for a nil slice and len(b)+1
 // otherwise, so a reader can distinguish nil from empty.
@@ -49,17 +49,17 @@ func (w *Writer) Blob(b []byte) {
 		return
 	}
 	w.Count(len(b) + 1)
-	w.b = append(w.b, b...)
+	w.buf = append(w.buf, b...)
 }
 
 // String appends a length-prefixed string.
 func (w *Writer) String(s string) {
 	w.Count(len(s))
-	w.b = append(w.b, s...)
+	w.buf = append(w.buf, s...)
 }
 
 // ID appends a 16-byte identifier, with no length prefix.
-func (w *Writer) ID(id [16]byte) { w.b = append(w.b, id[:]...) }
+func (w *Writer) ID(id [16]byte) { w.buf = append(w.buf, id[:]...) }
 
 // Field appends an optional field, similar to a Kafka tagged field: its number, its length, and the
 // content produced by write. If write produces nothing, the field is omitted.
@@ -68,9 +68,9 @@ func (w *Writer) ID(id [16]byte) { w.b = append(w.b, id[:]...) }
 // numbers, which start at 1. A number must never be reused with a different meaning.
 func (w *Writer) Field(number int, write func(*Writer)) {
 	var content Writer
-	if write(&content); len(content.b) > 0 {
+	if write(&content); len(content.buf) > 0 {
 		w.Count(number)
-		w.Count(len(content.b))
-		w.b = append(w.b, content.b...)
+		w.Count(len(content.buf))
+		w.buf = append(w.buf, content.buf...)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRestSkipsUnknownFields(t *testing.T) {
+func TestReaderSkipsUnknownOptionalFields(t *testing.T) {
 	var w Writer
 	w.Int32(7)
 	w.Field(1, func(w *Writer) { w.String("known") })
@@ -33,7 +33,7 @@ func TestRestSkipsUnknownFields(t *testing.T) {
 	require.NoError(t, r.Rest(nil))
 }
 
-func TestRestRejectsMalformedFields(t *testing.T) {
+func TestReaderRejectsMalformedOptionalFields(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"field 0":                      {0, 0},
 		"no length":                    {1},

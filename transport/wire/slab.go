@@ -5,25 +5,25 @@ package wire
 // message indefinitely. The zero value is ready to use. A Slab is not safe for concurrent use.
 type Slab struct{ free []byte }
 
-// slabBytes is the size of a chunk. Retaining one message keeps its whole chunk alive.
-const slabBytes = 4 << 10
+// slabChunkBytes is the size of a chunk. Retaining one message keeps its whole chunk alive.
+const slabChunkBytes = 4 << 10
 
 // Writer returns a Writer for the next message. Call [Slab.Take] before calling Writer again.
 func (s *Slab) Writer() Writer {
 	if len(s.free) == 0 {
-		s.free = make([]byte, slabBytes)
+		s.free = make([]byte, slabChunkBytes)
 	}
-	return Writer{b: s.free[:0]}
+	return Writer{buf: s.free[:0]}
 }
 
 // Take returns the message encoded by w. The slab never writes to that memory again.
 func (s *Slab) Take(w *Writer) []byte {
-	n := len(w.b)
+	n := len(w.buf)
 	switch {
-	case n > 0 && n <= len(s.free) && &w.b[0] == &s.free[0]:
+	case n > 0 && n <= len(s.free) && &w.buf[0] == &s.free[0]:
 		s.free = s.free[n:]
-	case n <= slabBytes/4:
+	case n <= slabChunkBytes/4:
 		s.free = nil // a small message did not fit, so start a new chunk next time
 	}
-	return w.b[:n:n]
+	return w.buf[:n:n]
 }

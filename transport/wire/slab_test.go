@@ -9,11 +9,11 @@ import (
 
 // A message taken from a slab must not be overwritten by later messages, or by appends to earlier
 // ones.
-func TestSlabNeverOverwritesMessages(t *testing.T) {
+func TestSlabAllocatorNeverOverwritesMessages(t *testing.T) {
 	var s Slab
 	var taken, want [][]byte
 	for i := range 1000 {
-		size := []int{0, 1, 100, 700, slabBytes / 4, slabBytes, 2 * slabBytes}[i%7]
+		size := []int{0, 1, 100, 700, slabChunkBytes / 4, slabChunkBytes, 2 * slabChunkBytes}[i%7]
 		w := s.Writer()
 		for range size {
 			w.Uint8(uint8(i))
@@ -26,7 +26,7 @@ func TestSlabNeverOverwritesMessages(t *testing.T) {
 	require.Equal(t, want, taken)
 }
 
-func TestSlabAmortizesAllocations(t *testing.T) {
+func TestSlabAllocatorAmortizesAllocations(t *testing.T) {
 	var s Slab
 	write := func(size int) {
 		w := s.Writer()
@@ -38,7 +38,7 @@ func TestSlabAmortizesAllocations(t *testing.T) {
 	require.Less(t, testing.AllocsPerRun(1000, func() { write(100) }), 1.0)
 	write(100)
 	left := len(s.free)
-	write(slabBytes) // a large message is allocated separately, and leaves the chunk untouched
+	write(slabChunkBytes) // a large message is allocated separately, and leaves the chunk untouched
 	require.Len(t, s.free, left)
 	require.Positive(t, left)
 }

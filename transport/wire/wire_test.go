@@ -58,7 +58,7 @@ func TestWriterReaderRoundTrip(t *testing.T) {
 }
 
 // This encoding is used both on disk and on the network, so it must never change.
-func TestGoldenBytes(t *testing.T) {
+func TestEncodingMatchesGoldenBytes(t *testing.T) {
 	var w Writer
 	w.Uint8(1)
 	w.Bool(true)
@@ -152,7 +152,7 @@ func TestReaderKeepsFirstError(t *testing.T) {
 	require.Same(t, first, r.Done())
 }
 
-func TestDoneRejectsTrailingBytes(t *testing.T) {
+func TestReaderRejectsTrailingBytes(t *testing.T) {
 	r := NewReader([]byte{1, 2})
 	r.Uint8()
 	require.NoError(t, r.Err())
@@ -160,7 +160,7 @@ func TestDoneRejectsTrailingBytes(t *testing.T) {
 }
 
 // Appending to a decoded blob must not overwrite the bytes that follow it in the message.
-func TestBlobCapacityIsClipped(t *testing.T) {
+func TestDecodedByteSliceHasNoSpareCapacity(t *testing.T) {
 	var w Writer
 	w.Blob([]byte("one"))
 	w.Blob([]byte("two"))

@@ -22,8 +22,8 @@ const (
 // after them, and the last batch with a record has lost its final record.
 func Offsets() []int64 { return []int64{3, 6, 8} }
 
-// batches lists the keys of each batch. A minus sign marks a tombstone.
-var batches = []string{"a b", "x", "a", "x", "x", "b", "x", "c x", "x x", "-x"}
+// keysPerBatch lists the keys of each batch. A minus sign marks a tombstone.
+var keysPerBatch = []string{"a b", "x", "a", "x", "x", "b", "x", "c x", "x x", "-x"}
 
 // Record returns the record to write at an offset. Its header "n" holds the offset, and a key with
 // a leading minus sign makes it a tombstone.
@@ -57,7 +57,7 @@ func Open(t *testing.T) *samsa.Broker {
 
 	l, _, err := log.Open(log.OS(), filepath.Join(cfg.Dir, Topic+"-0"), log.Config{})
 	must(err)
-	for i, keys := range batches {
+	for i, keys := range keysPerBatch {
 		var b log.Builder
 		if i%3 != 2 { // compaction keeps the header of a producer's last batch, so these stay as separate empty batches
 			b.Identify(int64(i), 0, 0)

@@ -74,9 +74,9 @@ const (
 	InvalidRegularExpression     int16 = 128
 )
 
-// byCode maps every Samsa code to a Kafka error code. The choice depends on how Kafka clients react
-// to an error, which is not always what its name suggests.
-var byCode = map[partition.Code]int16{
+// kafkaCodeBySamsaCode maps every Samsa code to a Kafka error code. The choice depends on how Kafka
+// clients react to an error, which is not always what its name suggests.
+var kafkaCodeBySamsaCode = map[partition.Code]int16{
 	partition.OK:          0,
 	partition.Internal:    RequestTimedOut, // the outcome is unknown
 	partition.Malformed:   InvalidRequest,
@@ -137,22 +137,22 @@ var byCode = map[partition.Code]int16{
 	partition.DuplicateBroker:     UnknownServerError,
 }
 
-// Of returns the Kafka error code for a Samsa code. A code from a newer release maps to
+// FromSamsaCode returns the Kafka error code for a Samsa code. A code from a newer release maps to
 // UnknownServerError.
-func Of(c partition.Code) int16 {
-	if n, ok := byCode[c]; ok {
+func FromSamsaCode(c partition.Code) int16 {
+	if n, ok := kafkaCodeBySamsaCode[c]; ok {
 		return n
 	}
 	return UnknownServerError
 }
 
-// OfGroup is like Of for the result of a group request, in which a denial concerns the group rather
-// than a topic.
-func OfGroup(code partition.Code) int16 {
+// FromSamsaGroupCode is like FromSamsaCode for the result of a group request, in which a denial
+// concerns the group rather than a topic.
+func FromSamsaGroupCode(code partition.Code) int16 {
 	if code == partition.Denied {
 		return GroupAuthorizationFailed
 	}
-	return Of(code)
+	return FromSamsaCode(code)
 }
 
 // WithMessage returns its arguments as the ErrorCode and ErrorMessage fields of a response.

@@ -8,11 +8,11 @@ import (
 )
 
 // A new Samsa code needs a Kafka error code that makes clients react correctly.
-func TestEverySamsaCodeIsMapped(t *testing.T) {
+func TestEverySamsaErrorCodeMapsToKafkaErrorCode(t *testing.T) {
 	for c := range partition.Code(500) {
-		if _, ok := byCode[c]; !ok {
+		if _, ok := kafkaCodeBySamsaCode[c]; !ok {
 			require.Contains(t, c.Error(), "unknown error code", "code %d has no number", c)
 		}
 	}
-	require.Equal(t, UnknownServerError, Of(499))
+	require.Equal(t, UnknownServerError, FromSamsaCode(499))
 }

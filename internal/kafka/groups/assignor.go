@@ -33,12 +33,12 @@ func chooseAssignor(list []kmsg.JoinGroupRequestProtocol) string {
 	return ""
 }
 
-// prepareFallbackSession creates a second session that names no assignor. A coordinator that runs
-// an earlier release rejects names such as "range", and the member then joins with the second
+// prepareSessionWithoutAssignor creates a second session that names no assignor. A coordinator that
+// runs an earlier release rejects names such as "range", and the member then joins with the second
 // session.
-func (m *memberProxy) prepareFallbackSession(params joinParams) {
+func (m *memberProxy) prepareSessionWithoutAssignor(params joinParams) {
 	if params.assignor != "" && group.BuiltIn(params.assignor) {
 		params.assignor = ""
-		m.fallback = group.NewSession(m.mgr.sessionConfig(m.id, params))
+		m.sessionWithoutAssignor = group.NewSession(m.mgr.sessionConfig(m.id, params))
 	}
 }

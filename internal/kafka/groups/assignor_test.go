@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestChooseAssignorPicksFirstSupported(t *testing.T) {
+func TestFirstAssignorThatCoordinatorSupportsIsChosen(t *testing.T) {
 	for _, tt := range []struct {
 		names []string
 		want  string
@@ -36,19 +36,19 @@ func TestChooseAssignorPicksFirstSupported(t *testing.T) {
 // then join without naming one.
 func TestMemberJoinsWithoutAssignorOnOlderCoordinator(t *testing.T) {
 	mgr, client := newTestManager(t)
-	params := joinParams{group: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute, assignor: "range"}
+	params := joinParams{groupID: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute, assignor: "range"}
 	m := &memberProxy{
-		mgr: mgr, id: mgr.newMemberID(), group: "g", sessionTimeout: params.sessionTimeout, lastSeen: time.Now(),
-		wake: make(chan struct{}, 1), joined: make(chan struct{}), assignedGrown: make(chan struct{}),
+		mgr: mgr, id: mgr.newMemberID(), groupID: "g", sessionTimeout: params.sessionTimeout, lastSeen: time.Now(),
+		wakeRunLoop: make(chan struct{}, 1), joinCompleted: make(chan struct{}), partitionsAdded: make(chan struct{}),
 	}
 	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
-	m.session = group.NewSession(mgr.sessionConfig(m.id, params))
-	m.prepareFallbackSession(params)
-	first := m.session.Step(time.Now(), group.Tick{}).Send
+	m.coordinatorSession = group.NewSession(mgr.sessionConfig(m.id, params))
+	m.prepareSessionWithoutAssignor(params)
+	first := m.coordinatorSession.Step(time.Now(), group.Tick{}).Send
 	require.Equal(t, "range", first.Assignor)
 
-	m.step(group.Answered{Sequence: first.Sequence, Response: group.HeartbeatResponse{Code: partition.Unsupported}})
-	mgr.spawn(m.run)
+	m.stepCoordinatorSession(group.Answered{Sequence: first.Sequence, Response: group.HeartbeatResponse{Code: partition.Unsupported}})
+	mgr.startGoroutine(m.run)
 	require.Zero(t, m.awaitJoined(t.Context()))
 	info, err := client.Group("g").Info(t.Context())
 	require.NoError(t, err)

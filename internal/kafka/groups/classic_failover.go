@@ -16,22 +16,22 @@ import (
 //	SyncGroup   returns no partitions, so the client releases all and commits as its previous member
 //	JoinGroup   the client joins without partitions, and its previous member is removed
 
-// A previousMember identifies the member that a client was at another listener. Its id is empty
+// A preFailoverMember identifies the member that a client was at another listener. Its id is empty
 // unless the client still owns partitions from there.
-type previousMember struct {
+type preFailoverMember struct {
 	id    string
 	epoch group.MemberEpoch
 }
 
-// trackPreviousMember remembers the previous member of a client that joins with partitions from
+// trackPreFailoverMember remembers the previous member of a client that joins with partitions from
 // another listener, and removes that member once the client joins without any. It returns an error
 // code if the client has already lost its partitions.
-func (m *memberProxy) trackPreviousMember(ctx context.Context, previousID string, ownsPartitions bool) int16 {
+func (m *memberProxy) trackPreFailoverMember(ctx context.Context, previousID string, ownsPartitions bool) int16 {
 	switch {
 	case !ownsPartitions:
-		m.removePreviousMember(ctx)
-	case m.mgr.isForeignID(previousID):
-		info, err := m.mgr.router.DescribeGroup(ctx, m.group)
+		m.removePreFailoverMember(ctx)
+	case m.mgr.isMemberIDFromOtherListener(previousID):
+		info, err := m.mgr.router.DescribeGroup(ctx, m.groupID)
 		if err != nil {
 			return errcode.CoordinatorNotAvailable
 		}
@@ -41,18 +41,18 @@ func (m *memberProxy) trackPreviousMember(ctx context.Context, previousID string
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.classic.previous = previousMember{id: previousID, epoch: info.Members[i].Epoch}
+		m.classic.preFailoverMember = preFailoverMember{id: previousID, epoch: info.Members[i].Epoch}
 	}
 	return 0
 }
 
-// removePreviousMember removes the client's previous member from the group, if it has one.
-func (m *memberProxy) removePreviousMember(ctx context.Context) {
+// removePreFailoverMember removes the client's previous member from the group, if it has one.
+func (m *memberProxy) removePreFailoverMember(ctx context.Context) {
 	m.mu.Lock()
-	old := m.classic.previous.id
-	m.classic.previous = previousMember{}
+	old := m.classic.preFailoverMember.id
+	m.classic.preFailoverMember = preFailoverMember{}
 	m.mu.Unlock()
 	if old != "" {
-		m.mgr.removeAtCoordinator(ctx, m.group, old, group.Leave)
+		m.mgr.removeMemberAtCoordinator(ctx, m.groupID, old, group.Leave)
 	}
 }

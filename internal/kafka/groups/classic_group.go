@@ -54,59 +54,59 @@ type classicGroup struct {
 	protocolType                string // for example "connect"
 	generation                  int32
 	protocol                    string // chosen by vote for the current generation
-	leader                      string
+	leaderID                    string
 	members                     []*classicMember // in join order
 	joinNotBefore, joinDeadline time.Time        // earliest and latest end of the join phase
 }
 
 // A classicMember is a member of a classicGroup.
 type classicMember struct {
-	id, instance, clientID, host     string
-	sessionTimeout, rebalanceTimeout time.Duration
-	protocols                        []kmsg.JoinGroupRequestProtocol // supported protocols with their metadata, preferred first
-	lastSeen                         time.Time
-	assignment                       []byte
-	pendingJoin                      chan rebalanceResult // nil unless a JoinGroup request is waiting
-	pendingSync                      chan rebalanceResult // nil unless a SyncGroup request is waiting
+	id, instanceID, clientID, clientHost string
+	sessionTimeout, rebalanceTimeout     time.Duration
+	protocols                            []kmsg.JoinGroupRequestProtocol // supported protocols with their metadata, preferred first
+	lastSeen                             time.Time
+	assignment                           []byte
+	pendingJoin                          chan rebalanceResult // nil unless a JoinGroup request is waiting
+	pendingSync                          chan rebalanceResult // nil unless a SyncGroup request is waiting
 }
 
 // A rebalanceResult is the outcome of a JoinGroup or SyncGroup request.
 type rebalanceResult struct {
-	code       int16
+	errorCode  int16
 	generation int32
 	protocol   string
-	leader     string
+	leaderID   string
 	members    []kmsg.JoinGroupResponseMember // set only for the leader
 	assignment []byte
 }
 
-// completePending sends the result to the request that waits on *c, if there is one, and clears *c.
-// The channel is buffered, so it never blocks.
-func completePending(c *chan rebalanceResult, result rebalanceResult) {
+// completePendingRequest sends the result to the request that waits on *c, if there is one, and
+// clears *c. The channel is buffered, so it never blocks.
+func completePendingRequest(c *chan rebalanceResult, result rebalanceResult) {
 	if *c != nil {
 		*c <- result
 		*c = nil
 	}
 }
 
-func (g *classicGroup) member(id string) *classicMember {
+func (g *classicGroup) memberByID(id string) *classicMember {
 	if i := slices.IndexFunc(g.members, func(m *classicMember) bool { return m.id == id }); i >= 0 {
 		return g.members[i]
 	}
 	return nil
 }
 
-// memberByInstance returns the static member with the given instance ID, or nil.
-func (g *classicGroup) memberByInstance(instance string) *classicMember {
-	i := slices.IndexFunc(g.members, func(m *classicMember) bool { return instance != "" && m.instance == instance })
+// memberByInstanceID returns the static member with the given instance ID, or nil.
+func (g *classicGroup) memberByInstanceID(instance string) *classicMember {
+	i := slices.IndexFunc(g.members, func(m *classicMember) bool { return instance != "" && m.instanceID == instance })
 	if i < 0 {
 		return nil
 	}
 	return g.members[i]
 }
 
-// metadataSize returns the total size of the members' protocol metadata in bytes.
-func metadataSize(members ...*classicMember) int {
+// protocolMetadataBytes returns the total size of the members' protocol metadata in bytes.
+func protocolMetadataBytes(members ...*classicMember) int {
 	n := 0
 	for _, m := range members {
 		for _, p := range m.protocols {
@@ -116,14 +116,14 @@ func metadataSize(members ...*classicMember) int {
 	return n
 }
 
-// checkJoin returns an error code if the joining member has no protocol in common with the others,
-// or if its metadata would exceed the group's limit.
-func (g *classicGroup) checkJoin(protocolType string, joining *classicMember) int16 {
+// validateJoiningMember returns an error code if the joining member has no protocol in common with
+// the others, or if its metadata would exceed the group's limit.
+func (g *classicGroup) validateJoiningMember(protocolType string, joining *classicMember) int16 {
 	others := slices.DeleteFunc(slices.Clone(g.members), func(m *classicMember) bool { return m.id == joining.id })
 	switch {
 	case len(others) > 0 && (protocolType != g.protocolType || len(commonProtocols(append(others, joining))) == 0):
 		return errcode.InconsistentGroupProtocol
-	case metadataSize(others...)+metadataSize(joining) > maxGroupMetadataBytes:
+	case protocolMetadataBytes(others...)+protocolMetadataBytes(joining) > maxGroupMetadataBytes:
 		return errcode.GroupMaxSizeReached
 	}
 	return 0
@@ -133,64 +133,64 @@ func (g *classicGroup) checkJoin(protocolType string, joining *classicMember) in
 func commonProtocols(members []*classicMember) []string {
 	var names []string
 	for _, p := range members[0].protocols {
-		if !slices.ContainsFunc(members, func(m *classicMember) bool { return !m.supports(p.Name) }) {
+		if !slices.ContainsFunc(members, func(m *classicMember) bool { return !m.supportsProtocol(p.Name) }) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-func (m *classicMember) supports(protocol string) bool {
+func (m *classicMember) supportsProtocol(protocol string) bool {
 	return slices.ContainsFunc(m.protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })
 }
 
-// metadata returns the member's metadata for a protocol, which it must support.
-func (m *classicMember) metadata(protocol string) []byte {
+// protocolMetadata returns the member's metadata for a protocol, which it must support.
+func (m *classicMember) protocolMetadata(protocol string) []byte {
 	return m.protocols[slices.IndexFunc(m.protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return p.Name == protocol })].Metadata
 }
 
-// join handles a member that joins or rejoins. If that requires a rebalance, the result is
+// handleJoinGroup handles a member that joins or rejoins. If that requires a rebalance, the result is
 // delivered when the join phase ends, and otherwise at once. initialDelay applies if the group is
 // empty.
-func (g *classicGroup) join(now time.Time, protocolType string, joining *classicMember, initialDelay time.Duration) <-chan rebalanceResult {
+func (g *classicGroup) handleJoinGroup(now time.Time, protocolType string, joining *classicMember, initialDelay time.Duration) <-chan rebalanceResult {
 	result := make(chan rebalanceResult, 1)
-	if code := g.checkJoin(protocolType, joining); code != 0 {
-		result <- rebalanceResult{code: code}
+	if code := g.validateJoiningMember(protocolType, joining); code != 0 {
+		result <- rebalanceResult{errorCode: code}
 		return result
 	}
-	m, needsRebalance := g.member(joining.id), true
+	m, needsRebalance := g.memberByID(joining.id), true
 	// A restarted static member replaces its predecessor.
-	if old := g.memberByInstance(joining.instance); m == nil && old != nil {
+	if old := g.memberByInstanceID(joining.instanceID); m == nil && old != nil {
 		needsRebalance = g.state != stateStable || !sameProtocols(old, joining)
-		completePending(&old.pendingJoin, rebalanceResult{code: errcode.FencedInstanceID})
-		completePending(&old.pendingSync, rebalanceResult{code: errcode.FencedInstanceID})
+		completePendingRequest(&old.pendingJoin, rebalanceResult{errorCode: errcode.FencedInstanceID})
+		completePendingRequest(&old.pendingSync, rebalanceResult{errorCode: errcode.FencedInstanceID})
 		if !needsRebalance {
 			// Respond with the old leader ID, so that a restarted leader does not reassign.
-			result <- rebalanceResult{generation: g.generation, protocol: g.protocol, leader: g.leader}
+			result <- rebalanceResult{generation: g.generation, protocol: g.protocol, leaderID: g.leaderID}
 		}
-		if g.leader == old.id {
-			g.leader = joining.id
+		if g.leaderID == old.id {
+			g.leaderID = joining.id
 		}
 		m, old.id = old, joining.id
 	} else if m != nil {
-		needsRebalance = g.state == statePreparingRebalance || g.leader == m.id && g.state == stateStable || !sameProtocols(m, joining)
+		needsRebalance = g.state == statePreparingRebalance || g.leaderID == m.id && g.state == stateStable || !sameProtocols(m, joining)
 		if !needsRebalance { // the member missed its earlier response
 			result <- g.joinResult(m)
 		}
 	}
 	if m == nil {
-		m = &classicMember{id: joining.id, instance: joining.instance}
+		m = &classicMember{id: joining.id, instanceID: joining.instanceID}
 		g.members = append(g.members, m)
 	}
 	m.clientID = joining.clientID
-	m.host = joining.host
+	m.clientHost = joining.clientHost
 	m.sessionTimeout = joining.sessionTimeout
 	m.rebalanceTimeout = joining.rebalanceTimeout
 	m.protocols = joining.protocols
 	m.lastSeen = now
 	if needsRebalance {
 		g.protocolType = protocolType
-		completePending(&m.pendingJoin, rebalanceResult{code: errcode.UnknownMemberID})
+		completePendingRequest(&m.pendingJoin, rebalanceResult{errorCode: errcode.UnknownMemberID})
 		m.pendingJoin = result
 		g.prepareRebalance(now, initialDelay)
 	}
@@ -208,7 +208,7 @@ func sameProtocols(a, b *classicMember) bool {
 func (g *classicGroup) prepareRebalance(now time.Time, initialDelay time.Duration) {
 	if g.state != statePreparingRebalance {
 		for _, m := range g.members {
-			completePending(&m.pendingSync, rebalanceResult{code: errcode.RebalanceInProgress})
+			completePendingRequest(&m.pendingSync, rebalanceResult{errorCode: errcode.RebalanceInProgress})
 		}
 		if g.joinNotBefore = now; g.state == stateEmpty {
 			g.joinNotBefore = now.Add(initialDelay)
@@ -230,7 +230,7 @@ func (g *classicGroup) maybeCompleteJoin(now time.Time) {
 	if g.state != statePreparingRebalance || now.Before(g.joinNotBefore) || slices.ContainsFunc(g.members, absent) && now.Before(g.joinDeadline) {
 		return
 	}
-	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool { return absent(m) && m.instance == "" })
+	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool { return absent(m) && m.instanceID == "" })
 	joined := slices.DeleteFunc(slices.Clone(g.members), absent)
 	if len(joined) == 0 {
 		if g.joinDeadline = now.Add(failoverRebalanceDelay); len(g.members) == 0 {
@@ -238,8 +238,8 @@ func (g *classicGroup) maybeCompleteJoin(now time.Time) {
 		}
 		return
 	}
-	if !slices.ContainsFunc(joined, func(m *classicMember) bool { return m.id == g.leader }) {
-		g.leader = joined[0].id
+	if !slices.ContainsFunc(joined, func(m *classicMember) bool { return m.id == g.leaderID }) {
+		g.leaderID = joined[0].id
 	}
 	g.generation++
 	g.protocol, g.state = g.selectProtocol(), stateCompletingRebalance
@@ -248,7 +248,7 @@ func (g *classicGroup) maybeCompleteJoin(now time.Time) {
 	}
 	for _, m := range joined {
 		m.lastSeen = now
-		completePending(&m.pendingJoin, g.joinResult(m))
+		completePendingRequest(&m.pendingJoin, g.joinResult(m))
 	}
 }
 
@@ -269,15 +269,15 @@ func (g *classicGroup) selectProtocol() string {
 // joinResult returns the JoinGroup result for m in the current generation. The leader's includes
 // the metadata of all members.
 func (g *classicGroup) joinResult(m *classicMember) rebalanceResult {
-	result := rebalanceResult{generation: g.generation, protocol: g.protocol, leader: g.leader}
-	if m.id != g.leader {
+	result := rebalanceResult{generation: g.generation, protocol: g.protocol, leaderID: g.leaderID}
+	if m.id != g.leaderID {
 		return result
 	}
 	for _, other := range g.members {
 		entry := kmsg.NewJoinGroupResponseMember()
 		entry.MemberID = other.id
-		entry.InstanceID = nilIfEmpty(other.instance)
-		entry.ProtocolMetadata = other.metadata(g.protocol)
+		entry.InstanceID = nilIfEmpty(other.instanceID)
+		entry.ProtocolMetadata = other.protocolMetadata(g.protocol)
 		result.members = append(result.members, entry)
 	}
 	return result
@@ -286,7 +286,7 @@ func (g *classicGroup) joinResult(m *classicMember) rebalanceResult {
 // validateMember returns an error code unless the request comes from a member of the current
 // generation.
 func (g *classicGroup) validateMember(id, instance string, generation int32) int16 {
-	m, holder := g.member(id), g.memberByInstance(instance)
+	m, holder := g.memberByID(id), g.memberByInstanceID(instance)
 	switch {
 	case holder != nil && holder.id != id:
 		return errcode.FencedInstanceID
@@ -298,21 +298,21 @@ func (g *classicGroup) validateMember(id, instance string, generation int32) int
 	return 0
 }
 
-// sync handles a SyncGroup request of a validated member. The leader's request distributes the
-// assignments, and the requests of other members wait for it.
-func (g *classicGroup) sync(now time.Time, id string, assignments []kmsg.SyncGroupRequestGroupAssignment) <-chan rebalanceResult {
-	m, result := g.member(id), make(chan rebalanceResult, 1)
+// handleSyncGroup handles a SyncGroup request of a validated member. The leader's request
+// distributes the assignments, and the requests of other members wait for it.
+func (g *classicGroup) handleSyncGroup(now time.Time, id string, assignments []kmsg.SyncGroupRequestGroupAssignment) <-chan rebalanceResult {
+	m, result := g.memberByID(id), make(chan rebalanceResult, 1)
 	m.lastSeen = now
 	switch g.state {
 	case stateStable:
 		result <- rebalanceResult{assignment: m.assignment}
 	case stateCompletingRebalance:
-		completePending(&m.pendingSync, rebalanceResult{code: errcode.UnknownMemberID})
-		if m.pendingSync = result; id != g.leader {
+		completePendingRequest(&m.pendingSync, rebalanceResult{errorCode: errcode.UnknownMemberID})
+		if m.pendingSync = result; id != g.leaderID {
 			break
 		}
 		for _, s := range assignments {
-			if to := g.member(s.MemberID); to != nil {
+			if to := g.memberByID(s.MemberID); to != nil {
 				to.assignment = bytes.Clone(s.MemberAssignment)
 			}
 		}
@@ -321,19 +321,19 @@ func (g *classicGroup) sync(now time.Time, id string, assignments []kmsg.SyncGro
 			if m.pendingSync != nil {
 				m.lastSeen = now
 			}
-			completePending(&m.pendingSync, rebalanceResult{assignment: m.assignment})
+			completePendingRequest(&m.pendingSync, rebalanceResult{assignment: m.assignment})
 		}
 	default:
-		result <- rebalanceResult{code: errcode.RebalanceInProgress}
+		result <- rebalanceResult{errorCode: errcode.RebalanceInProgress}
 	}
 	return result
 }
 
-// leave removes a member and starts a rebalance.
-func (g *classicGroup) leave(now time.Time, id string) {
+// removeMemberAndRebalance removes a member and starts a rebalance.
+func (g *classicGroup) removeMemberAndRebalance(now time.Time, id string) {
 	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool {
 		if m.id == id {
-			m.failPending(errcode.UnknownMemberID)
+			m.failPendingRequests(errcode.UnknownMemberID)
 		}
 		return m.id == id
 	})
@@ -342,18 +342,18 @@ func (g *classicGroup) leave(now time.Time, id string) {
 	}
 }
 
-// failPending fails the member's waiting JoinGroup or SyncGroup request, if it has one.
-func (m *classicMember) failPending(code int16) {
-	completePending(&m.pendingJoin, rebalanceResult{code: code})
-	completePending(&m.pendingSync, rebalanceResult{code: code})
+// failPendingRequests fails the member's waiting JoinGroup or SyncGroup request, if it has one.
+func (m *classicMember) failPendingRequests(code int16) {
+	completePendingRequest(&m.pendingJoin, rebalanceResult{errorCode: code})
+	completePendingRequest(&m.pendingSync, rebalanceResult{errorCode: code})
 }
 
-// tick removes members whose sessions have expired, and completes a join phase that is due. It
-// returns the time of the next call.
-func (g *classicGroup) tick(now time.Time) time.Time {
+// processTimeouts removes members whose sessions have expired, and completes a join phase that is
+// due. It returns the time of the next call.
+func (g *classicGroup) processTimeouts(now time.Time) time.Time {
 	for _, m := range slices.Clone(g.members) {
 		if m.pendingJoin == nil && m.pendingSync == nil && !now.Before(m.lastSeen.Add(m.sessionTimeout)) {
-			g.leave(now, m.id)
+			g.removeMemberAndRebalance(now, m.id)
 		}
 	}
 	g.maybeCompleteJoin(now)

@@ -10,7 +10,7 @@ import (
 )
 
 func newClassicMember(id, instance string, protocols ...string) *classicMember {
-	m := &classicMember{id: id, instance: instance, sessionTimeout: 10 * time.Second, rebalanceTimeout: 60 * time.Second}
+	m := &classicMember{id: id, instanceID: instance, sessionTimeout: 10 * time.Second, rebalanceTimeout: 60 * time.Second}
 	for _, name := range protocols {
 		m.protocols = append(m.protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: []byte(id + name)})
 	}
@@ -33,20 +33,20 @@ func newStableGroup(t *testing.T, now time.Time, members ...*classicMember) *cla
 	t.Helper()
 	g, results := &classicGroup{}, []<-chan rebalanceResult{}
 	for _, m := range members {
-		results = append(results, g.join(now, "x", m, initialRebalanceDelay))
+		results = append(results, g.handleJoinGroup(now, "x", m, initialRebalanceDelay))
 	}
 	require.Nil(t, tryReceive(results[0]), "the first generation waits for members")
-	g.tick(now.Add(initialRebalanceDelay))
+	g.processTimeouts(now.Add(initialRebalanceDelay))
 	var assignments []kmsg.SyncGroupRequestGroupAssignment
 	for i, c := range results {
 		a := tryReceive(c)
 		require.NotNil(t, a)
-		require.Equal(t, members[0].id, a.leader)
+		require.Equal(t, members[0].id, a.leaderID)
 		require.Len(t, a.members, map[bool]int{true: len(members)}[i == 0], "only the leader learns of the members")
 		assignments = append(assignments, kmsg.SyncGroupRequestGroupAssignment{MemberID: members[i].id, MemberAssignment: []byte(members[i].id)})
 	}
 	for i := len(members) - 1; i >= 0; i-- { // the leader syncs last
-		c := g.sync(now, members[i].id, assignments)
+		c := g.handleSyncGroup(now, members[i].id, assignments)
 		if i == 0 {
 			require.Equal(t, members[0].id, string(tryReceive(c).assignment))
 		}
@@ -55,61 +55,61 @@ func newStableGroup(t *testing.T, now time.Time, members ...*classicMember) *cla
 	return g
 }
 
-func TestClassicGroupRebalance(t *testing.T) {
+func TestClassicGroupRebalancesByKafkaRules(t *testing.T) {
 	now := time.Now()
 	t.Run("a static member that restarts keeps its assignment", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "one", "p"), newClassicMember("b", "two", "p"))
 		restarted := newClassicMember("c", "one", "p")
 		restarted.protocols[0].Metadata = []byte("ap")
-		a := tryReceive(g.join(now, "x", restarted, initialRebalanceDelay))
+		a := tryReceive(g.handleJoinGroup(now, "x", restarted, initialRebalanceDelay))
 		require.NotNil(t, a)
 		require.EqualValues(t, 1, a.generation)
-		require.NotEqual(t, "c", a.leader, "the restarted leader must not reassign")
-		require.Equal(t, "a", string(tryReceive(g.sync(now, "c", nil)).assignment))
+		require.NotEqual(t, "c", a.leaderID, "the restarted leader must not reassign")
+		require.Equal(t, "a", string(tryReceive(g.handleSyncGroup(now, "c", nil)).assignment))
 		require.Equal(t, errcode.FencedInstanceID, g.validateMember("a", "one", 1))
 		require.Equal(t, errcode.UnknownMemberID, g.validateMember("a", "", 1))
 	})
 	t.Run("a leader whose session expires is replaced", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
-		g.member("b").lastSeen = now.Add(9 * time.Second)
-		g.tick(now.Add(11 * time.Second))
+		g.memberByID("b").lastSeen = now.Add(9 * time.Second)
+		g.processTimeouts(now.Add(11 * time.Second))
 		require.Equal(t, statePreparingRebalance, g.state)
-		require.Nil(t, g.member("a"))
-		require.Equal(t, "b", tryReceive(g.join(now.Add(11*time.Second), "x", newClassicMember("b", "", "p"), 0)).leader)
+		require.Nil(t, g.memberByID("a"))
+		require.Equal(t, "b", tryReceive(g.handleJoinGroup(now.Add(11*time.Second), "x", newClassicMember("b", "", "p"), 0)).leaderID)
 	})
 	t.Run("a member that does not rejoin is removed", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
-		c := g.join(now, "x", newClassicMember("c", "", "p"), 0)
-		d := g.join(now, "x", newClassicMember("a", "", "p"), 0)
+		c := g.handleJoinGroup(now, "x", newClassicMember("c", "", "p"), 0)
+		d := g.handleJoinGroup(now, "x", newClassicMember("a", "", "p"), 0)
 		for at := now; at.Before(now.Add(59 * time.Second)); at = at.Add(5 * time.Second) {
-			g.member("b").lastSeen = at // b keeps sending heartbeats
-			g.tick(at)
+			g.memberByID("b").lastSeen = at // b keeps sending heartbeats
+			g.processTimeouts(at)
 			require.Nil(t, tryReceive(c))
 		}
-		g.member("b").lastSeen = now.Add(time.Minute)
-		g.tick(now.Add(time.Minute))
+		g.memberByID("b").lastSeen = now.Add(time.Minute)
+		g.processTimeouts(now.Add(time.Minute))
 		require.EqualValues(t, 2, tryReceive(c).generation)
 		require.Len(t, tryReceive(d).members, 2)
 	})
 	t.Run("the common protocol with the most votes is selected", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "", "p", "q", "r"), newClassicMember("b", "", "r", "q"), newClassicMember("c", "", "s", "q", "r"))
 		require.Equal(t, "q", g.protocol)
-		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.join(now, "x", newClassicMember("d", "", "p"), 0)).code)
-		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.join(now, "y", newClassicMember("d", "", "q"), 0)).code)
+		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.handleJoinGroup(now, "x", newClassicMember("d", "", "p"), 0)).errorCode)
+		require.Equal(t, errcode.InconsistentGroupProtocol, tryReceive(g.handleJoinGroup(now, "y", newClassicMember("d", "", "q"), 0)).errorCode)
 	})
 	t.Run("a new member fails the waiting SyncGroup of a follower", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "", "p"), newClassicMember("b", "", "p"))
-		g.join(now, "x", newClassicMember("a", "", "p"), 0)
-		g.join(now, "x", newClassicMember("b", "", "p"), 0)
+		g.handleJoinGroup(now, "x", newClassicMember("a", "", "p"), 0)
+		g.handleJoinGroup(now, "x", newClassicMember("b", "", "p"), 0)
 		require.Equal(t, stateCompletingRebalance, g.state)
-		pending := g.sync(now, "b", nil)
-		g.join(now, "x", newClassicMember("c", "", "p"), 0)
-		require.Equal(t, errcode.RebalanceInProgress, tryReceive(pending).code)
+		pending := g.handleSyncGroup(now, "b", nil)
+		g.handleJoinGroup(now, "x", newClassicMember("c", "", "p"), 0)
+		require.Equal(t, errcode.RebalanceInProgress, tryReceive(pending).errorCode)
 	})
 	t.Run("member metadata is limited", func(t *testing.T) {
 		g := newStableGroup(t, now, newClassicMember("a", "", "p"))
 		oversized := newClassicMember("b", "", "p")
 		oversized.protocols[0].Metadata = make([]byte, maxGroupMetadataBytes)
-		require.Equal(t, errcode.GroupMaxSizeReached, tryReceive(g.join(now, "x", oversized, 0)).code)
+		require.Equal(t, errcode.GroupMaxSizeReached, tryReceive(g.handleJoinGroup(now, "x", oversized, 0)).errorCode)
 	})
 }

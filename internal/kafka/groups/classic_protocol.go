@@ -40,16 +40,16 @@ const (
 
 // classicProtocolState tracks what a client of the classic protocol has been told.
 type classicProtocolState struct {
-	generation int32
-	version    int16          // the version in which to encode its assignments
-	owned      []partition.ID // as reported in JoinGroup, or as last sent in SyncGroup
-	synced     bool           // the client has received an assignment
-	previous   previousMember
+	generation                int32
+	assignmentEncodingVersion int16          // the version in which to encode its assignments
+	ownedPartitions           []partition.ID // as reported in JoinGroup, or as last sent in SyncGroup
+	assignmentSent            bool           // the client has received an assignment
+	preFailoverMember         preFailoverMember
 }
 
 // needsRejoin reports whether the client's assignment is out of date. The caller must hold m.mu.
 func (m *memberProxy) needsRejoin() bool {
-	return m.classic.previous.id != "" || len(m.revoking) > 0 || len(m.assigned) != len(m.classic.owned) || len(without(m.assigned, m.classic.owned)) > 0
+	return m.classic.preFailoverMember.id != "" || len(m.partitionsToRevoke) > 0 || len(m.assignedPartitions) != len(m.classic.ownedPartitions) || len(subtractPartitions(m.assignedPartitions, m.classic.ownedPartitions)) > 0
 }
 
 // JoinGroup handles a JoinGroup request. It creates a member for a new client, or records the
@@ -68,7 +68,7 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 		resp.ErrorCode = errcode.InvalidSessionTimeout
 	case req.ProtocolType == "" || len(req.Protocols) == 0:
 		resp.ErrorCode = errcode.InconsistentGroupProtocol
-	case needsClientAssignment(req) || mgr.findProxy(req.Group) != nil:
+	case needsClientAssignment(req) || mgr.findGroupProxy(req.Group) != nil:
 		return mgr.joinClassicGroup(ctx, client, req, resp)
 	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)):
 		resp.ErrorCode = errcode.InvalidRequest
@@ -83,17 +83,17 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 	if resp.ErrorCode != 0 {
 		return resp
 	}
-	m := mgr.touchMember(req.MemberID, req.Group)
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
 	if m == nil {
 		if m, resp.ErrorCode = mgr.addClassicMember(ctx, client, req, sub, session); m == nil {
 			return resp
 		}
 	}
 	if resp.ErrorCode = m.awaitJoined(ctx); resp.ErrorCode == 0 {
-		resp.ErrorCode = m.trackPreviousMember(ctx, req.MemberID, req.InstanceID == nil && len(sub.OwnedPartitions) > 0)
+		resp.ErrorCode = m.trackPreFailoverMember(ctx, req.MemberID, req.InstanceID == nil && len(sub.OwnedPartitions) > 0)
 	}
 	if resp.ErrorCode != 0 {
-		m.leave(0)
+		m.leaveGroup(0)
 		return resp
 	}
 	var owned []partition.ID
@@ -101,7 +101,7 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 		owned = append(owned, mgr.partitionIDs(t.Topic, t.Partitions)...)
 	}
 	m.subscribe(sub.Topics)
-	m.reportOwned(owned)
+	m.reportOwnedPartitions(owned)
 	resp.MemberID, resp.Generation = m.id, m.startGeneration(owned, sub.Version)
 	protocolType := consumerProtocolType
 	resp.Protocol, resp.ProtocolType = &req.Protocols[0].Name, &protocolType
@@ -112,16 +112,16 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 // an error code.
 func (mgr *Manager) addClassicMember(ctx context.Context, client Client, req *kmsg.JoinGroupRequest, sub kmsg.ConsumerMemberMetadata, session time.Duration) (*memberProxy, int16) {
 	params := joinParams{
-		group:          req.Group,
+		groupID:        req.Group,
 		clientID:       client.ID(),
-		host:           client.Host(),
+		clientHost:     client.Host(),
 		topics:         sub.Topics,
 		sessionTimeout: session,
 		assignor:       chooseAssignor(req.Protocols),
 	}
 	params.rebalanceTimeout = max(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, session)
 	if req.InstanceID != nil {
-		params.instance = *req.InstanceID
+		params.instanceID = *req.InstanceID
 	}
 	if sub.Rack != nil {
 		params.rack = *sub.Rack
@@ -131,12 +131,12 @@ func (mgr *Manager) addClassicMember(ctx context.Context, client Client, req *km
 			return nil, code
 		}
 		// The client has failed over from another listener. Remove its old member, unless it is a
-		// dynamic member that still owns partitions; see trackPreviousMember.
+		// dynamic member that still owns partitions; see trackPreFailoverMember.
 		if req.InstanceID != nil || len(sub.OwnedPartitions) == 0 {
-			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, params.failoverLeaveEpoch())
+			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, params.failoverLeaveEpoch())
 		}
 	}
-	if code := mgr.takeOverInstance(ctx, params, false); code != 0 {
+	if code := mgr.takeOverInstanceID(ctx, params, false); code != 0 {
 		return nil, code
 	}
 	return mgr.newMember(mgr.newMemberID(), params)
@@ -165,8 +165,8 @@ func decodeSubscription(b []byte) (kmsg.ConsumerMemberMetadata, error) {
 func (m *memberProxy) startGeneration(owned []partition.ID, version int16) int32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.classic.generation = int32(m.session.Epoch())
-	m.classic.owned, m.classic.version = owned, version
+	m.classic.generation = int32(m.coordinatorSession.Epoch())
+	m.classic.ownedPartitions, m.classic.assignmentEncodingVersion = owned, version
 	return m.classic.generation
 }
 
@@ -178,39 +178,39 @@ func (mgr *Manager) SyncGroup(ctx context.Context, client Client, req *kmsg.Sync
 		resp.ErrorCode = errcode.GroupAuthorizationFailed
 		return resp
 	}
-	if p := mgr.findProxy(req.Group); p != nil {
+	if p := mgr.findGroupProxy(req.Group); p != nil {
 		return mgr.syncClassicGroup(ctx, client, p, req, resp)
 	}
-	m := mgr.touchMember(req.MemberID, req.Group)
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
 	if m == nil {
 		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
 		return resp
 	}
 	m.awaitFirstAssignment(ctx)
 	m.mu.Lock()
-	owned := m.classic.owned
+	owned := m.classic.ownedPartitions
 	m.mu.Unlock()
-	m.reportOwned(owned) // release revoked partitions that the client never received
+	m.reportOwnedPartitions(owned) // release revoked partitions that the client never received
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if req.Generation != m.classic.generation {
 		resp.ErrorCode = errcode.IllegalGeneration
 		return resp
 	}
-	if m.classic.previous.id != "" {
-		m.classic.owned, resp.MemberAssignment = nil, mgr.encodeAssignment(nil, m.classic.version)
+	if m.classic.preFailoverMember.id != "" {
+		m.classic.ownedPartitions, resp.MemberAssignment = nil, mgr.encodeAssignment(nil, m.classic.assignmentEncodingVersion)
 		return resp
 	}
-	m.classic.owned, m.classic.synced = slices.Clone(m.assigned), true
+	m.classic.ownedPartitions, m.classic.assignmentSent = slices.Clone(m.assignedPartitions), true
 	m.lastSeen = time.Now()
-	resp.MemberAssignment = mgr.encodeAssignment(m.assigned, m.classic.version)
+	resp.MemberAssignment = mgr.encodeAssignment(m.assignedPartitions, m.classic.assignmentEncodingVersion)
 	return resp
 }
 
 // awaitFirstAssignment waits briefly for a new member to be assigned partitions.
 func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
 	m.mu.Lock()
-	grown, wait := m.assignedGrown, !m.classic.synced && len(m.assigned) == 0 && m.classic.previous.id == ""
+	grown, wait := m.partitionsAdded, !m.classic.assignmentSent && len(m.assignedPartitions) == 0 && m.classic.preFailoverMember.id == ""
 	m.mu.Unlock()
 	if !wait {
 		return
@@ -245,11 +245,11 @@ func (mgr *Manager) Heartbeat(ctx context.Context, client Client, req *kmsg.Hear
 		resp.ErrorCode = errcode.GroupAuthorizationFailed
 		return resp
 	}
-	if p := mgr.findProxy(req.Group); p != nil {
-		resp.ErrorCode = p.heartbeat(req)
+	if p := mgr.findGroupProxy(req.Group); p != nil {
+		resp.ErrorCode = p.handleHeartbeat(req)
 		return resp
 	}
-	m := mgr.touchMember(req.MemberID, req.Group)
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
 	if m == nil {
 		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
 		return resp
@@ -274,40 +274,40 @@ func (mgr *Manager) LeaveGroup(ctx context.Context, client Client, req *kmsg.Lea
 		return resp
 	}
 	if req.Version < 3 {
-		resp.ErrorCode = mgr.leaveMember(ctx, req.Group, req.MemberID, nil)
+		resp.ErrorCode = mgr.removeMemberFromGroup(ctx, req.Group, req.MemberID, nil)
 	}
 	for _, member := range req.Members {
 		result := kmsg.NewLeaveGroupResponseMember()
 		result.MemberID = member.MemberID
 		result.InstanceID = member.InstanceID
-		result.ErrorCode = mgr.leaveMember(ctx, req.Group, member.MemberID, member.InstanceID)
+		result.ErrorCode = mgr.removeMemberFromGroup(ctx, req.Group, member.MemberID, member.InstanceID)
 		resp.Members = append(resp.Members, result)
 	}
 	return resp
 }
 
-// leaveMember removes a member from its group permanently. Admin tools identify a static member by
-// its instance ID alone.
-func (mgr *Manager) leaveMember(ctx context.Context, groupID, id string, instance *string) int16 {
-	if p := mgr.findProxy(groupID); p != nil {
-		return p.leave(id, instance)
+// removeMemberFromGroup removes a member from its group permanently. Admin tools identify a static
+// member by its instance ID alone.
+func (mgr *Manager) removeMemberFromGroup(ctx context.Context, groupID, id string, instance *string) int16 {
+	if p := mgr.findGroupProxy(groupID); p != nil {
+		return p.handleLeaveGroup(id, instance)
 	}
 	if id == "" && instance != nil {
-		holder, err := mgr.instanceMember(ctx, groupID, *instance)
+		holder, err := mgr.fetchMemberByInstanceID(ctx, groupID, *instance)
 		if err != nil {
 			return errcode.CoordinatorNotAvailable
 		}
 		id = holder.ID
 	}
-	m := mgr.touchMember(id, groupID)
+	m := mgr.extendMemberSession(id, groupID)
 	switch {
-	case m == nil && mgr.isForeignID(id):
-		mgr.removeAtCoordinator(mgr.ctx, groupID, id, group.Leave)
+	case m == nil && mgr.isMemberIDFromOtherListener(id):
+		mgr.removeMemberAtCoordinator(mgr.ctx, groupID, id, group.Leave)
 		return 0
 	case m == nil:
 		return errcode.UnknownMemberID
 	}
-	m.removePreviousMember(mgr.ctx)
-	m.leave(leaveTimeout)
+	m.removePreFailoverMember(mgr.ctx)
+	m.leaveGroup(leaveTimeout)
 	return 0
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A CommitIdentity returns the member ID, member epoch and sequence number for one attempt at an
+// A CommitIdentityFunc returns the member ID, member epoch and sequence number for one attempt at an
 // offset commit. Each attempt must call it again.
-type CommitIdentity func() (memberID string, epoch group.MemberEpoch, sequence int64)
+type CommitIdentityFunc func() (memberID string, epoch group.MemberEpoch, sequence int64)
 
-// Committer validates the member and generation of an OffsetCommit request, and extends the
-// member's session. It returns the identity to commit with, and the error code with which the
+// ValidateCommitSender validates the member and generation of an OffsetCommit request, and extends
+// the member's session. It returns the identity to commit with, and the error code with which the
 // client's protocol reports a stale generation or epoch. If code is not 0, the commit must be
 // rejected with it.
-func (mgr *Manager) Committer(ctx context.Context, req *kmsg.OffsetCommitRequest) (identity CommitIdentity, staleCode, code int16) {
-	if p := mgr.findProxy(req.Group); p != nil && req.MemberID != "" {
+func (mgr *Manager) ValidateCommitSender(ctx context.Context, req *kmsg.OffsetCommitRequest) (identity CommitIdentityFunc, staleCode, code int16) {
+	if p := mgr.findGroupProxy(req.Group); p != nil && req.MemberID != "" {
 		return p.member.commitIdentity, errcode.IllegalGeneration, 0
 	}
-	m := mgr.touchMember(req.MemberID, req.Group)
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
 	switch {
 	case req.MemberID == "" && req.Generation < 0:
 		return func() (string, group.MemberEpoch, int64) { return "", offsets.NoMember, 0 }, errcode.IllegalGeneration, 0
-	case m == nil && mgr.isForeignID(req.MemberID):
+	case m == nil && mgr.isMemberIDFromOtherListener(req.MemberID):
 		return func() (string, group.MemberEpoch, int64) { return req.MemberID, group.MemberEpoch(req.Generation), 0 }, errcode.IllegalGeneration, 0
 	case m == nil:
 		return nil, 0, mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
@@ -33,24 +33,24 @@ func (mgr *Manager) Committer(ctx context.Context, req *kmsg.OffsetCommitRequest
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
-	case m.consumer.responded:
+	case m.consumer.heartbeatResponseSent:
 		return m.commitIdentity, errcode.StaleMemberEpoch, 0
 	case req.Generation != m.classic.generation:
 		return nil, 0, errcode.IllegalGeneration
-	case m.classic.previous.id != "":
-		old := m.classic.previous
+	case m.classic.preFailoverMember.id != "":
+		old := m.classic.preFailoverMember
 		return func() (string, group.MemberEpoch, int64) { return old.id, old.epoch, 0 }, errcode.IllegalGeneration, 0
 	}
 	return m.commitIdentity, errcode.IllegalGeneration, 0
 }
 
-// Commit calls send, which passes the commits of a request that Committer has accepted to the
-// coordinator. It returns the error code for the request as a whole. For a member of a
-// client-assigned group, it first validates the generation and acquires the partitions.
-func (mgr *Manager) Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
+// CommitOffsets calls send, which passes the commits of a request that ValidateCommitSender has
+// accepted to the coordinator. It returns the error code for the request as a whole. For a member
+// of a client-assigned group, it first validates the generation and acquires the partitions.
+func (mgr *Manager) CommitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
 	var code int16
-	if p := mgr.findProxy(req.Group); p != nil && req.MemberID != "" {
-		code = p.commit(ctx, req, commits, send)
+	if p := mgr.findGroupProxy(req.Group); p != nil && req.MemberID != "" {
+		code = p.handleOffsetCommit(ctx, req, commits, send)
 	} else {
 		code = send()
 	}

@@ -29,12 +29,12 @@ const (
 // consumerProtocolState tracks what a client of the consumer protocol has reported and been told.
 // Heartbeats and their responses carry only changes.
 type consumerProtocolState struct {
-	names            []string       // topics subscribed by name
-	pattern          *regexp.Regexp // nil if the client subscribes only by name
-	lastSent         []partition.ID // the assignment as of the last response
-	owned            []partition.ID // the client's last report, plus the partitions sent to it since
-	responded        bool           // the client has been sent a successful response
-	resendAssignment bool           // the member was adopted, and this listener has not sent its assignment yet
+	subscribedTopicNames  []string       // topics subscribed by name
+	topicPattern          *regexp.Regexp // nil if the client subscribes only by name
+	lastSentAssignment    []partition.ID // the assignment as of the last response
+	ownedPartitions       []partition.ID // the client's last report, plus the partitions sent to it since
+	heartbeatResponseSent bool           // the client has been sent a successful response
+	resendAssignment      bool           // the member was adopted, and this listener has not sent its assignment yet
 }
 
 // heartbeatErrorMessages has the messages for errors in the heartbeat of an existing member.
@@ -57,7 +57,7 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 		return fail(errcode.InvalidGroupID, "the group has no name, or one that is too long")
 	case !client.Authorized(samsa.OpJoin, "", req.Group):
 		return fail(errcode.GroupAuthorizationFailed, "")
-	case req.MemberEpoch >= 0 && mgr.findProxy(req.Group) != nil:
+	case req.MemberEpoch >= 0 && mgr.findGroupProxy(req.Group) != nil:
 		return fail(errcode.GroupIDNotFound, "the clients of this group assign partitions by themselves, in the classic protocol")
 	case req.MemberEpoch == 0 && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
 		return fail(errcode.InvalidRequest, "a member that joins must name its topics")
@@ -72,33 +72,33 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 	var pattern *regexp.Regexp
 	if req.SubscribedTopicRegex != nil && *req.SubscribedTopicRegex != "" {
 		var err error
-		if pattern, err = regexp.Compile(patternPrefix + *req.SubscribedTopicRegex + patternSuffix); err != nil {
+		if pattern, err = regexp.Compile(topicPatternPrefix + *req.SubscribedTopicRegex + topicPatternSuffix); err != nil {
 			return fail(errcode.InvalidRegularExpression, err.Error())
 		}
 	}
-	m := mgr.touchMember(req.MemberID, req.Group)
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
 	switch {
 	case req.MemberEpoch < 0:
 		switch {
 		case m == nil:
-			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, group.MemberEpoch(max(req.MemberEpoch, int32(group.LeaveForNow))))
+			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, group.MemberEpoch(max(req.MemberEpoch, int32(group.LeaveForNow))))
 		case req.MemberEpoch == int32(group.Leave):
-			m.leave(leaveTimeout)
+			m.leaveGroup(leaveTimeout)
 		default:
-			m.leaveTemporarily(leaveTimeout)
+			m.leaveGroupTemporarily(leaveTimeout)
 		}
 		resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
 		return resp
 	case req.MemberEpoch == 0:
-		if m != nil && !m.noConsumerResponseYet() { // an established member rejoins because it has lost its partitions
-			m.leave(leaveTimeout)
+		if m != nil && !m.awaitsFirstHeartbeatResponse() { // an established member rejoins because it has lost its partitions
+			m.leaveGroup(leaveTimeout)
 			m = nil
 		}
 		if m == nil {
-			mgr.removeAtCoordinator(ctx, req.Group, req.MemberID, group.Leave)
+			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, group.Leave)
 			params := consumerJoinParams(client, req, mgr.expandSubscription(req.SubscribedTopicNames, pattern))
-			if code := mgr.takeOverInstance(ctx, params, true); code != 0 {
-				return fail(code, fmt.Sprintf("another member has the instance id %q", params.instance))
+			if code := mgr.takeOverInstanceID(ctx, params, true); code != 0 {
+				return fail(code, fmt.Sprintf("another member has the instance id %q", params.instanceID))
 			}
 			var code int16
 			if m, code = mgr.newMember(req.MemberID, params); code != 0 {
@@ -106,7 +106,7 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 			}
 		}
 		if code := m.awaitJoined(ctx); code != 0 {
-			m.leave(0)
+			m.leaveGroup(0)
 			if code == errcode.UnsupportedVersion && req.ServerAssignor != nil {
 				return fail(errcode.UnsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *req.ServerAssignor))
 			}
@@ -116,7 +116,7 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 	default:
 		var code int16
 		if m == nil {
-			m, code = mgr.adoptMember(ctx, client, req)
+			m, code = mgr.adoptFailedOverMember(ctx, client, req)
 		}
 		if code == 0 {
 			code = m.awaitJoined(ctx)
@@ -126,11 +126,11 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 		}
 	}
 	mgr.updateSubscription(m, req, pattern)
-	return mgr.completeHeartbeat(m, req, resp)
+	return mgr.completeHeartbeatResponse(m, req, resp)
 }
 
 // expandSubscription returns the subscription to send to the coordinator: names and, if there is a
-// pattern, the topics that match it and the pattern's own text (see patternPrefix).
+// pattern, the topics that match it and the pattern's own text (see topicPatternPrefix).
 func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) []string {
 	all := append([]string{}, names...)
 	if pattern == nil {
@@ -141,7 +141,7 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 			all = append(all, name)
 		}
 	}
-	if text := pattern.String(); len(text) <= maxStoredPattern {
+	if text := pattern.String(); len(text) <= maxTopicPatternBytes {
 		all = append(all, text)
 	}
 	return all
@@ -152,28 +152,28 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 func (mgr *Manager) updateSubscription(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) {
 	m.mu.Lock()
 	if req.SubscribedTopicNames != nil {
-		m.consumer.names = req.SubscribedTopicNames
+		m.consumer.subscribedTopicNames = req.SubscribedTopicNames
 	}
 	if req.SubscribedTopicRegex != nil {
-		m.consumer.pattern = pattern
+		m.consumer.topicPattern = pattern
 	}
-	names := m.consumer.names
-	pattern = m.consumer.pattern
+	names := m.consumer.subscribedTopicNames
+	pattern = m.consumer.topicPattern
 	m.mu.Unlock()
 	m.subscribe(mgr.expandSubscription(names, pattern))
 }
 
 func consumerJoinParams(client Client, req *kmsg.ConsumerGroupHeartbeatRequest, topics []string) joinParams {
 	params := joinParams{
-		group:          req.Group,
+		groupID:        req.Group,
 		clientID:       client.ID(),
-		host:           client.Host(),
+		clientHost:     client.Host(),
 		topics:         topics,
 		sessionTimeout: consumerSessionTimeout,
 	}
 	params.rebalanceTimeout = time.Duration(max(req.RebalanceTimeoutMillis, 1000)) * time.Millisecond
 	if req.InstanceID != nil {
-		params.instance = *req.InstanceID
+		params.instanceID = *req.InstanceID
 	}
 	if req.RackID != nil {
 		params.rack = *req.RackID
@@ -184,52 +184,52 @@ func consumerJoinParams(client Client, req *kmsg.ConsumerGroupHeartbeatRequest, 
 	return params
 }
 
-// noConsumerResponseYet reports whether the client has never received a successful
+// awaitsFirstHeartbeatResponse reports whether the client has never received a successful
 // ConsumerGroupHeartbeat response. That is the case for a classic member, and for one that is still
 // joining.
-func (m *memberProxy) noConsumerResponseYet() bool {
+func (m *memberProxy) awaitsFirstHeartbeatResponse() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return !m.consumer.responded
+	return !m.consumer.heartbeatResponseSent
 }
 
-// completeHeartbeat records the partitions that the client reports, and fills in the response. The
-// assignment is included only if the client may not know it.
-func (mgr *Manager) completeHeartbeat(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
+// completeHeartbeatResponse records the partitions that the client reports, and fills in the
+// response. The assignment is included only if the client may not know it.
+func (mgr *Manager) completeHeartbeatResponse(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.mu.Lock()
 	if req.Topics != nil {
-		m.consumer.owned = nil
+		m.consumer.ownedPartitions = nil
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
-				m.consumer.owned = append(m.consumer.owned, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
+				m.consumer.ownedPartitions = append(m.consumer.ownedPartitions, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
 			}
 		}
 	}
-	owned := m.consumer.owned
+	owned := m.consumer.ownedPartitions
 	m.mu.Unlock()
-	m.reportOwned(owned) // even without a report, since a client never reports a partition that it was not told about
+	m.reportOwnedPartitions(owned) // even without a report, since a client never reports a partition that it was not told about
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.leaving {
+	if m.leavingGroup {
 		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.FencedMemberEpoch, "the member has lost its partitions; join again")
 		return resp
 	}
-	resp.MemberID, resp.MemberEpoch = &m.id, int32(m.session.Epoch())
+	resp.MemberID, resp.MemberEpoch = &m.id, int32(m.coordinatorSession.Epoch())
 	resp.HeartbeatIntervalMillis = int32(min(heartbeatInterval, m.sessionTimeout/3) / time.Millisecond)
-	if len(m.revoking) > 0 {
+	if len(m.partitionsToRevoke) > 0 {
 		resp.HeartbeatIntervalMillis = int32(revokingHeartbeatInterval / time.Millisecond)
 	}
-	changed := len(m.assigned) != len(m.consumer.lastSent) || len(without(m.assigned, m.consumer.lastSent)) > 0
+	changed := len(m.assignedPartitions) != len(m.consumer.lastSentAssignment) || len(subtractPartitions(m.assignedPartitions, m.consumer.lastSentAssignment)) > 0
 	// A client that sends all fields again is recovering from an error, and needs the assignment.
-	if changed || req.Topics != nil && req.SubscribedTopicNames != nil || !m.consumer.responded || m.consumer.resendAssignment {
+	if changed || req.Topics != nil && req.SubscribedTopicNames != nil || !m.consumer.heartbeatResponseSent || m.consumer.resendAssignment {
 		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
-		for _, t := range mgr.groupByTopic(m.assigned) {
+		for _, t := range mgr.groupByTopic(m.assignedPartitions) {
 			topic := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 			topic.TopicID, topic.Partitions = t.id, t.partitions
 			resp.Assignment.Topics = append(resp.Assignment.Topics, topic)
 		}
 	}
-	m.consumer.lastSent, m.consumer.responded, m.consumer.resendAssignment = slices.Clone(m.assigned), true, false
-	m.consumer.owned = slices.Concat(m.consumer.owned, without(m.assigned, m.consumer.owned))
+	m.consumer.lastSentAssignment, m.consumer.heartbeatResponseSent, m.consumer.resendAssignment = slices.Clone(m.assignedPartitions), true, false
+	m.consumer.ownedPartitions = slices.Concat(m.consumer.ownedPartitions, subtractPartitions(m.assignedPartitions, m.consumer.ownedPartitions))
 	return resp
 }

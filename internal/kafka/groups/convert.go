@@ -12,9 +12,9 @@ func NameTooLong(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return len(name) > group.MaxName })
 }
 
-// truncateLabel shortens an informational label, such as a client ID, to the length that a
+// truncateToMaxNameLength shortens an informational label, such as a client ID, to the length that a
 // coordinator stores.
-func truncateLabel(label string) string { return label[:min(len(label), group.MaxName)] }
+func truncateToMaxNameLength(label string) string { return label[:min(len(label), group.MaxName)] }
 
 // topicPartitions lists partitions of one topic.
 type topicPartitions struct {
@@ -53,8 +53,8 @@ func (mgr *Manager) partitionIDs(topic string, partitions []int32) []partition.I
 	return ids
 }
 
-// without returns the elements of a that are not in b. The result may alias a.
-func without(a, b []partition.ID) []partition.ID {
+// subtractPartitions returns the elements of a that are not in b. The result may alias a.
+func subtractPartitions(a, b []partition.ID) []partition.ID {
 	if len(a) == 0 || len(b) == 0 {
 		return a
 	}

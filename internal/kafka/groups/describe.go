@@ -35,9 +35,9 @@ func clientAssignedProtocolType(info group.Info) string {
 	return ""
 }
 
-// Summarize fills in a group's entry in a ListGroups response. info is the coordinator's description
-// of the group, or nil if that is unavailable, in which case the state stays empty.
-func Summarize(info *group.Info, out *kmsg.ListGroupsResponseGroup) {
+// FillListGroupsEntry fills in a group's entry in a ListGroups response. info is the coordinator's
+// description of the group, or nil if that is unavailable, in which case the state stays empty.
+func FillListGroupsEntry(info *group.Info, out *kmsg.ListGroupsResponseGroup) {
 	out.ProtocolType = consumerProtocolType
 	if info != nil {
 		out.GroupState = classicStateNames[info.Status]
@@ -45,12 +45,12 @@ func Summarize(info *group.Info, out *kmsg.ListGroupsResponseGroup) {
 	}
 }
 
-// DescribeClassic fills in the DescribeGroups entry of the group out.Group, given the coordinator's
-// description. Only the listener that runs a client-assigned group knows its members, so any other
-// responds with NOT_COORDINATOR.
-func (mgr *Manager) DescribeClassic(info group.Info, out *kmsg.DescribeGroupsResponseGroup) {
-	if p := mgr.findProxy(out.Group); p != nil {
-		p.describe(out)
+// DescribeClassicGroup fills in the DescribeGroups entry of the group out.Group, given the
+// coordinator's description. Only the listener that runs a client-assigned group knows its members,
+// so any other responds with NOT_COORDINATOR.
+func (mgr *Manager) DescribeClassicGroup(info group.Info, out *kmsg.DescribeGroupsResponseGroup) {
+	if p := mgr.findGroupProxy(out.Group); p != nil {
+		p.describeGroup(out)
 		return
 	}
 	if clientAssignedProtocolType(info) != "" {
@@ -64,9 +64,9 @@ func (mgr *Manager) DescribeClassic(info group.Info, out *kmsg.DescribeGroupsRes
 	}
 }
 
-// DescribeConsumer fills in a ConsumerGroupDescribe entry, given the coordinator's description. It
-// works for members of any protocol, but not for a client-assigned group.
-func (mgr *Manager) DescribeConsumer(info group.Info, out *kmsg.ConsumerGroupDescribeResponseGroup) {
+// DescribeConsumerGroup fills in a ConsumerGroupDescribe entry, given the coordinator's
+// description. It works for members of any protocol, but not for a client-assigned group.
+func (mgr *Manager) DescribeConsumerGroup(info group.Info, out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	if clientAssignedProtocolType(info) != "" {
 		out.ErrorCode = errcode.GroupIDNotFound // makes tools fall back to DescribeGroups
 		return
@@ -85,7 +85,7 @@ func (mgr *Manager) describeClassicMember(m group.MemberInfo) kmsg.DescribeGroup
 	out.InstanceID = nilIfEmpty(m.Instance)
 	out.ClientHost = mgr.clientHost(m.ID)
 	sub := kmsg.NewConsumerMemberMetadata()
-	sub.Topics = slices.DeleteFunc(slices.Clone(m.Topics), isPattern)
+	sub.Topics = slices.DeleteFunc(slices.Clone(m.Topics), isTopicPattern)
 	out.ProtocolMetadata, out.MemberAssignment = sub.AppendTo(nil), mgr.encodeAssignment(m.Assigned, 0)
 	return out
 }
@@ -96,7 +96,7 @@ func (mgr *Manager) describeConsumerMember(m group.MemberInfo) kmsg.ConsumerGrou
 	out.MemberID, out.ClientID, out.MemberEpoch, out.MemberType = m.ID, m.Client, int32(m.Epoch), consumer
 	names, pattern := splitSubscription(m.Topics)
 	if out.SubscribedTopics = names; pattern != nil {
-		out.SubscribedTopicRegex = nilIfEmpty(strings.TrimSuffix(strings.TrimPrefix(pattern.String(), patternPrefix), patternSuffix))
+		out.SubscribedTopicRegex = nilIfEmpty(strings.TrimSuffix(strings.TrimPrefix(pattern.String(), topicPatternPrefix), topicPatternSuffix))
 	}
 	out.InstanceID, out.RackID, out.ClientHost = nilIfEmpty(m.Instance), nilIfEmpty(m.Rack), mgr.clientHost(m.ID)
 	out.Assignment.TopicPartitions = mgr.describePartitions(slices.Concat(m.Assigned, m.Revoking))
@@ -104,7 +104,7 @@ func (mgr *Manager) describeConsumerMember(m group.MemberInfo) kmsg.ConsumerGrou
 	return out
 }
 
-// handleDescribeTopicPartitions converts partition IDs for a ConsumerGroupDescribe response.
+// describePartitions converts partition IDs for a ConsumerGroupDescribe response.
 func (mgr *Manager) describePartitions(ids []partition.ID) []kmsg.AssignmentTopicPartition {
 	var all []kmsg.AssignmentTopicPartition
 	for _, t := range mgr.groupByTopic(ids) {
@@ -120,7 +120,7 @@ func (mgr *Manager) clientHost(id string) string {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if m := mgr.members[id]; m != nil {
-		return m.host
+		return m.clientHost
 	}
 	return ""
 }

@@ -23,33 +23,33 @@ import (
 
 const (
 	proxyInstanceID     = "kafka-clients" // shared by all proxies, so that a group has at most one
-	proxySessionTimeout = maxCoordinatorSession
-	proxyCheckInterval  = 2 * time.Second // the longest time between two runs of groupProxy.check
+	proxySessionTimeout = maxCoordinatorSessionTimeout
+	proxyCheckInterval  = 2 * time.Second // the longest time between two runs of groupProxy.checkSessionTimeouts
 	maxPendingMemberIDs = 1000            // per group: IDs handed out to clients that have not joined yet
 )
 
 // A groupProxy runs one client-assigned group and represents it in the Samsa group.
 type groupProxy struct {
 	mgr          *Manager
-	name         string
+	groupID      string
 	ensureJoined func() int16 // calls joinSamsaGroup once, and returns its error code
 	commitMu     sync.RWMutex // read-locked during a commit, so that the next generation cannot read older offsets
 
-	mu               sync.Mutex   // guards the fields below
-	member           *memberProxy // the proxy's membership in the Samsa group
-	group            classicGroup
-	pendingIDs       map[string]bool // IDs sent with MEMBER_ID_REQUIRED and not used yet
-	timer            *time.Timer     // runs check
-	membersCheckedAt time.Time       // when checkOwnership last asked the coordinator for the members
-	checkDeadline    time.Time       // check runs by then, however often requests reset the timer
-	closed           bool
+	mu                sync.Mutex   // guards the fields below
+	member            *memberProxy // the proxy's membership in the Samsa group
+	group             classicGroup
+	pendingMemberIDs  map[string]bool // IDs sent with MEMBER_ID_REQUIRED and not used yet
+	checkTimer        *time.Timer     // runs checkSessionTimeouts
+	membersCheckedAt  time.Time       // when verifyStillServesGroup last asked the coordinator for the members
+	nextCheckDeadline time.Time       // checkSessionTimeouts runs by then, however often requests reset the timer
+	closed            bool
 }
 
-// findProxy returns the proxy of a client-assigned group, or nil if this listener has none. It
+// findGroupProxy returns the proxy of a client-assigned group, or nil if this listener has none. It
 // waits for a proxy that is still joining the Samsa group.
-func (mgr *Manager) findProxy(groupID string) *groupProxy {
+func (mgr *Manager) findGroupProxy(groupID string) *groupProxy {
 	mgr.mu.Lock()
-	p := mgr.proxies[groupID]
+	p := mgr.groupProxies[groupID]
 	mgr.mu.Unlock()
 	if p == nil || p.ensureJoined() != 0 {
 		return nil
@@ -57,14 +57,14 @@ func (mgr *Manager) findProxy(groupID string) *groupProxy {
 	return p
 }
 
-// findOrCreateProxy returns the proxy of a group, creating it if necessary, or an error code.
-func (mgr *Manager) findOrCreateProxy(groupID, protocolType string) (*groupProxy, int16) {
+// findOrCreateGroupProxy returns the proxy of a group, creating it if necessary, or an error code.
+func (mgr *Manager) findOrCreateGroupProxy(groupID, protocolType string) (*groupProxy, int16) {
 	mgr.mu.Lock()
-	p := mgr.proxies[groupID]
+	p := mgr.groupProxies[groupID]
 	if p == nil {
-		p = &groupProxy{mgr: mgr, name: groupID, pendingIDs: make(map[string]bool)}
+		p = &groupProxy{mgr: mgr, groupID: groupID, pendingMemberIDs: make(map[string]bool)}
 		p.ensureJoined = sync.OnceValue(func() int16 { return p.joinSamsaGroup(protocolType) })
-		mgr.proxies[groupID] = p
+		mgr.groupProxies[groupID] = p
 	}
 	mgr.mu.Unlock()
 	code := p.ensureJoined()
@@ -78,12 +78,12 @@ func (mgr *Manager) findOrCreateProxy(groupID, protocolType string) (*groupProxy
 // error code. The protocol type is stored as the member's client ID, where
 // clientAssignedProtocolType finds it.
 func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
-	if !p.mgr.isCoordinator(p.name) {
+	if !p.mgr.isCoordinator(p.groupID) {
 		return errcode.NotCoordinator
 	}
 	ctx, cancel := context.WithTimeout(p.mgr.ctx, joinTimeout)
 	defer cancel()
-	info, err := p.mgr.router.DescribeGroup(ctx, p.name)
+	info, err := p.mgr.router.DescribeGroup(ctx, p.groupID)
 	if err != nil && !errors.Is(err, partition.UnknownGroup) {
 		return errcode.CoordinatorNotAvailable
 	}
@@ -92,12 +92,12 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 			return errcode.InconsistentGroupProtocol // the group has members that the coordinator assigns to
 		}
 		if !m.Away {
-			p.mgr.removeAtCoordinator(ctx, p.name, m.ID, group.Leave) // the proxy of the previous coordinator's listener
+			p.mgr.removeMemberAtCoordinator(ctx, p.groupID, m.ID, group.Leave) // the proxy of the previous coordinator's listener
 		}
 	}
 	member, code := p.mgr.newMember(p.mgr.newMemberID(), joinParams{
-		group:            p.name,
-		instance:         proxyInstanceID,
+		groupID:          p.groupID,
+		instanceID:       proxyInstanceID,
 		clientID:         protocolType,
 		topics:           []string{},
 		sessionTimeout:   proxySessionTimeout,
@@ -106,7 +106,7 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 	if code == 0 {
 		code = member.awaitJoined(ctx)
 	}
-	if code == 0 && !p.mgr.isCoordinator(p.name) { // the first join creates the offsets topic, which decides the coordinator
+	if code == 0 && !p.mgr.isCoordinator(p.groupID) { // the first join creates the offsets topic, which decides the coordinator
 		code = errcode.NotCoordinator
 	}
 	switch code {
@@ -116,52 +116,52 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 		fallthrough
 	default:
 		if member != nil {
-			member.leave(leaveTimeout)
+			member.leaveGroup(leaveTimeout)
 		}
 		return code
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.member = member
-	p.checkDeadline = time.Now().Add(proxyCheckInterval)
-	p.timer = time.AfterFunc(proxyCheckInterval, p.check)
+	p.nextCheckDeadline = time.Now().Add(proxyCheckInterval)
+	p.checkTimer = time.AfterFunc(proxyCheckInterval, p.checkSessionTimeouts)
 	return 0
 }
 
 // close gives up the group, and fails the waiting requests with code.
 func (p *groupProxy) close(code int16) {
 	p.mgr.mu.Lock()
-	if p.mgr.proxies[p.name] == p {
-		delete(p.mgr.proxies, p.name)
+	if p.mgr.groupProxies[p.groupID] == p {
+		delete(p.mgr.groupProxies, p.groupID)
 	}
 	p.mgr.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed = true; p.timer != nil {
-		p.timer.Stop()
+	if p.closed = true; p.checkTimer != nil {
+		p.checkTimer.Stop()
 	}
 	for _, m := range p.group.members {
-		m.failPending(code)
+		m.failPendingRequests(code)
 	}
 	if p.member != nil {
-		p.member.leave(0)
+		p.member.leaveGroup(0)
 	}
 }
 
-// check runs on the proxy's timer. It advances the state machine, and closes the proxy if the group
-// is empty or the proxy has lost it.
-func (p *groupProxy) check() {
-	code := p.checkOwnership()
+// checkSessionTimeouts runs on the proxy's timer. It advances the state machine, and closes the
+// proxy if the group is empty or the proxy has lost it.
+func (p *groupProxy) checkSessionTimeouts() {
+	code := p.verifyStillServesGroup()
 	p.mu.Lock()
 	if p.group.state == stateEmpty {
-		if len(p.pendingIDs) == 0 {
+		if len(p.pendingMemberIDs) == 0 {
 			code = errcode.NotCoordinator // no members, and none about to join
 		}
-		clear(p.pendingIDs)
+		clear(p.pendingMemberIDs)
 	}
 	if code == 0 && !p.closed {
-		p.checkDeadline = time.Now().Add(proxyCheckInterval)
-		p.tickAndReschedule()
+		p.nextCheckDeadline = time.Now().Add(proxyCheckInterval)
+		p.processTimeoutsAndResetTimer()
 	}
 	p.mu.Unlock()
 	if code != 0 {
@@ -169,11 +169,11 @@ func (p *groupProxy) check() {
 	}
 }
 
-// checkOwnership returns an error code for the clients if the proxy must give up the group: because
-// its membership has ended, the coordinator has moved, or another consumer has joined the Samsa
-// group. It also keeps the proxy's member alive.
-func (p *groupProxy) checkOwnership() int16 {
-	if p.mgr.touchMember(p.member.id, p.name) == nil || !p.mgr.isCoordinator(p.name) {
+// verifyStillServesGroup returns an error code for the clients if the proxy must give up the group:
+// because its membership has ended, the coordinator has moved, or another consumer has joined the
+// Samsa group. It also keeps the proxy's member alive.
+func (p *groupProxy) verifyStillServesGroup() int16 {
+	if p.mgr.extendMemberSession(p.member.id, p.groupID) == nil || !p.mgr.isCoordinator(p.groupID) {
 		return errcode.NotCoordinator
 	}
 	p.mu.Lock()
@@ -187,39 +187,39 @@ func (p *groupProxy) checkOwnership() int16 {
 	}
 	ctx, cancel := context.WithTimeout(p.mgr.ctx, proxyCheckInterval)
 	defer cancel()
-	info, err := p.mgr.router.DescribeGroup(ctx, p.name)
+	info, err := p.mgr.router.DescribeGroup(ctx, p.groupID)
 	switch {
 	case err != nil: // the coordinator may be moving
 	case len(info.Members) > 1:
-		p.mgr.logger.Warn("group given up; its clients assign partitions, and another consumer has joined", "group", p.name)
+		p.mgr.logger.Warn("group given up; its clients assign partitions, and another consumer has joined", "group", p.groupID)
 		return errcode.InconsistentGroupProtocol
 	default:
-		p.member.reportOwned(nil) // a sole member is only asked to release partitions of deleted topics
+		p.member.reportOwnedPartitions(nil) // a sole member is only asked to release partitions of deleted topics
 	}
 	return 0
 }
 
-// withGroup calls f with the state machine locked, and then reschedules the timer. It returns f's
-// error code, or NOT_COORDINATOR if the proxy is closed.
-func (p *groupProxy) withGroup(f func(now time.Time, g *classicGroup) int16) int16 {
+// withGroupLocked calls f with the state machine locked, and then reschedules the timer. It returns
+// f's error code, or NOT_COORDINATOR if the proxy is closed.
+func (p *groupProxy) withGroupLocked(f func(now time.Time, g *classicGroup) int16) int16 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return errcode.NotCoordinator
 	}
 	code := f(time.Now(), &p.group)
-	p.tickAndReschedule()
+	p.processTimeoutsAndResetTimer()
 	return code
 }
 
-// tickAndReschedule advances the state machine and sets the timer for the next check. The caller
-// must hold p.mu.
-func (p *groupProxy) tickAndReschedule() {
-	next := p.group.tick(time.Now())
-	if p.checkDeadline.Before(next) {
-		next = p.checkDeadline
+// processTimeoutsAndResetTimer advances the state machine and sets the timer for the next check.
+// The caller must hold p.mu.
+func (p *groupProxy) processTimeoutsAndResetTimer() {
+	next := p.group.processTimeouts(time.Now())
+	if p.nextCheckDeadline.Before(next) {
+		next = p.nextCheckDeadline
 	}
-	p.timer.Reset(time.Until(next))
+	p.checkTimer.Reset(time.Until(next))
 }
 
 // acquirePartitions waits until the proxy holds all partitions of a commit, or returns an error
@@ -232,7 +232,7 @@ func (p *groupProxy) acquirePartitions(ctx context.Context, commits []offsets.Pa
 		ids = append(ids, c.ID)
 	}
 	for {
-		missing, grown := p.subscribeToMissing(ids)
+		missing, grown := p.subscribeToMissingPartitions(ids)
 		if !missing {
 			return 0
 		}
@@ -246,14 +246,15 @@ func (p *groupProxy) acquirePartitions(ctx context.Context, commits []offsets.Pa
 	}
 }
 
-// subscribeToMissing subscribes to the topics of those partitions that the proxy does not hold, and
-// reports whether there are any. grown is closed when the proxy is assigned more partitions.
-func (p *groupProxy) subscribeToMissing(ids []partition.ID) (missing bool, grown <-chan struct{}) {
+// subscribeToMissingPartitions subscribes to the topics of those partitions that the proxy does not
+// hold, and reports whether there are any. grown is closed when the proxy is assigned more
+// partitions.
+func (p *groupProxy) subscribeToMissingPartitions(ids []partition.ID) (missing bool, grown <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.member.mu.Lock()
-	lacking, topics := without(ids, p.member.assigned), slices.Clone(p.member.topics)
-	grown = p.member.assignedGrown
+	lacking, topics := subtractPartitions(ids, p.member.assignedPartitions), slices.Clone(p.member.subscribedTopics)
+	grown = p.member.partitionsAdded
 	p.member.mu.Unlock()
 	if len(lacking) > 0 {
 		for _, t := range p.mgr.groupByTopic(lacking) {
@@ -265,8 +266,8 @@ func (p *groupProxy) subscribeToMissing(ids []partition.ID) (missing bool, grown
 	return len(lacking) > 0, grown
 }
 
-// describe fills in a DescribeGroups response from the state machine.
-func (p *groupProxy) describe(out *kmsg.DescribeGroupsResponseGroup) {
+// describeGroup fills in a DescribeGroups response from the state machine.
+func (p *groupProxy) describeGroup(out *kmsg.DescribeGroupsResponseGroup) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out.State = classicGroupStateNames[p.group.state]
@@ -276,11 +277,11 @@ func (p *groupProxy) describe(out *kmsg.DescribeGroupsResponseGroup) {
 		member := kmsg.NewDescribeGroupsResponseGroupMember()
 		member.MemberID = m.id
 		member.ClientID = m.clientID
-		member.InstanceID = nilIfEmpty(m.instance)
-		member.ClientHost = m.host
+		member.InstanceID = nilIfEmpty(m.instanceID)
+		member.ClientHost = m.clientHost
 		member.MemberAssignment = m.assignment
-		if m.supports(p.group.protocol) {
-			member.ProtocolMetadata = m.metadata(p.group.protocol)
+		if m.supportsProtocol(p.group.protocol) {
+			member.ProtocolMetadata = m.protocolMetadata(p.group.protocol)
 		}
 		out.Members = append(out.Members, member)
 	}

@@ -26,7 +26,7 @@ func needsClientAssignment(req *kmsg.JoinGroupRequest) bool {
 // joinClassicGroup handles JoinGroup for a client-assigned group. It blocks until the join phase
 // ends.
 func (mgr *Manager) joinClassicGroup(ctx context.Context, client Client, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
-	p, code := mgr.findOrCreateProxy(req.Group, req.ProtocolType)
+	p, code := mgr.findOrCreateGroupProxy(req.Group, req.ProtocolType)
 	if code != 0 {
 		resp.ErrorCode = code
 		return resp
@@ -34,33 +34,33 @@ func (mgr *Manager) joinClassicGroup(ctx context.Context, client Client, req *km
 	m := &classicMember{
 		id:               req.MemberID,
 		clientID:         client.ID(),
-		host:             client.Host(),
+		clientHost:       client.Host(),
 		sessionTimeout:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalanceTimeout: time.Duration(max(req.RebalanceTimeoutMillis, req.SessionTimeoutMillis)) * time.Millisecond,
 		protocols:        req.Protocols,
 	}
 	if req.InstanceID != nil {
-		m.instance = *req.InstanceID
+		m.instanceID = *req.InstanceID
 	}
 	var pending <-chan rebalanceResult
-	resp.ErrorCode = p.withGroup(func(now time.Time, g *classicGroup) int16 {
-		initialDelay, known := initialRebalanceDelay, m.id == "" || g.member(m.id) != nil || p.pendingIDs[m.id]
-		switch holder := g.memberByInstance(m.instance); {
+	resp.ErrorCode = p.withGroupLocked(func(now time.Time, g *classicGroup) int16 {
+		initialDelay, known := initialRebalanceDelay, m.id == "" || g.memberByID(m.id) != nil || p.pendingMemberIDs[m.id]
+		switch holder := g.memberByInstanceID(m.instanceID); {
 		case m.id != "" && holder != nil && holder.id != m.id:
 			return errcode.FencedInstanceID
-		case !known && mgr.isForeignID(m.id): // the group has moved here from another listener
+		case !known && mgr.isMemberIDFromOtherListener(m.id): // the group has moved here from another listener
 			initialDelay = failoverRebalanceDelay
 		case !known:
 			return errcode.UnknownMemberID
 		case m.id == "":
 			// KIP-394: a client that gives up must not leave a member behind.
-			if m.id = mgr.newMemberID(); req.Version >= 4 && m.instance == "" && len(p.pendingIDs) < maxPendingMemberIDs {
-				p.pendingIDs[m.id] = true
+			if m.id = mgr.newMemberID(); req.Version >= 4 && m.instanceID == "" && len(p.pendingMemberIDs) < maxPendingMemberIDs {
+				p.pendingMemberIDs[m.id] = true
 				return errcode.MemberIDRequired
 			}
 		}
-		delete(p.pendingIDs, m.id)
-		pending = g.join(now, req.ProtocolType, m, initialDelay)
+		delete(p.pendingMemberIDs, m.id)
+		pending = g.handleJoinGroup(now, req.ProtocolType, m, initialDelay)
 		return 0
 	})
 	resp.MemberID = m.id
@@ -68,11 +68,11 @@ func (mgr *Manager) joinClassicGroup(ctx context.Context, client Client, req *km
 		return resp
 	}
 	result := awaitRebalance(ctx, client, pending)
-	if resp.ErrorCode = result.code; result.code == 0 {
+	if resp.ErrorCode = result.errorCode; result.errorCode == 0 {
 		resp.Generation = result.generation
 		resp.Protocol = &result.protocol
 		resp.ProtocolType = &req.ProtocolType
-		resp.LeaderID = result.leader
+		resp.LeaderID = result.leaderID
 		resp.Members = result.members
 	}
 	return resp
@@ -82,28 +82,28 @@ func (mgr *Manager) joinClassicGroup(ctx context.Context, client Client, req *km
 // sent the assignments.
 func (mgr *Manager) syncClassicGroup(ctx context.Context, client Client, p *groupProxy, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) *kmsg.SyncGroupResponse {
 	var pending <-chan rebalanceResult
-	resp.ErrorCode = p.withGroup(func(now time.Time, g *classicGroup) int16 {
+	resp.ErrorCode = p.withGroupLocked(func(now time.Time, g *classicGroup) int16 {
 		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			pending = g.sync(now, req.MemberID, req.GroupAssignment)
+			pending = g.handleSyncGroup(now, req.MemberID, req.GroupAssignment)
 		}
 		return code
 	})
 	if resp.ErrorCode == 0 {
 		result := awaitRebalance(ctx, client, pending)
 		p.commitMu.Lock() // the member fetches offsets next, so wait for commits of the previous generation
-		resp.ErrorCode, resp.MemberAssignment = result.code, result.assignment
+		resp.ErrorCode, resp.MemberAssignment = result.errorCode, result.assignment
 		p.commitMu.Unlock()
 	}
 	return resp
 }
 
-// heartbeat handles Heartbeat for a client-assigned group, and returns the error code.
-func (p *groupProxy) heartbeat(req *kmsg.HeartbeatRequest) int16 {
-	return p.withGroup(func(now time.Time, g *classicGroup) int16 {
+// handleHeartbeat handles Heartbeat for a client-assigned group, and returns the error code.
+func (p *groupProxy) handleHeartbeat(req *kmsg.HeartbeatRequest) int16 {
+	return p.withGroupLocked(func(now time.Time, g *classicGroup) int16 {
 		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			g.member(req.MemberID).lastSeen = now
+			g.memberByID(req.MemberID).lastSeen = now
 			if g.state == statePreparingRebalance {
 				code = errcode.RebalanceInProgress
 			}
@@ -112,37 +112,37 @@ func (p *groupProxy) heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	})
 }
 
-// leave removes a member from a client-assigned group. When the last member leaves, the proxy
-// leaves the Samsa group.
-func (p *groupProxy) leave(id string, instance *string) int16 {
+// handleLeaveGroup removes a member from a client-assigned group. When the last member leaves, the
+// proxy leaves the Samsa group.
+func (p *groupProxy) handleLeaveGroup(id string, instance *string) int16 {
 	last := false
-	code := p.withGroup(func(now time.Time, g *classicGroup) int16 {
-		if holder := g.memberByInstance(emptyIfNil(instance)); id == "" && holder != nil {
+	code := p.withGroupLocked(func(now time.Time, g *classicGroup) int16 {
+		if holder := g.memberByInstanceID(emptyIfNil(instance)); id == "" && holder != nil {
 			id = holder.id
 		}
-		if g.member(id) == nil {
+		if g.memberByID(id) == nil {
 			return errcode.UnknownMemberID
 		}
-		g.leave(now, id)
+		g.removeMemberAndRebalance(now, id)
 		last = len(g.members) == 0
 		return 0
 	})
 	if last {
 		p.close(errcode.NotCoordinator)
-		p.member.leave(leaveTimeout)
+		p.member.leaveGroup(leaveTimeout)
 	}
 	return code
 }
 
-// commit validates a member's offset commit, makes sure that the proxy holds the partitions, and
-// calls send.
-func (p *groupProxy) commit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
+// handleOffsetCommit validates a member's offset commit, makes sure that the proxy holds the
+// partitions, and calls send.
+func (p *groupProxy) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
 	p.commitMu.RLock()
 	defer p.commitMu.RUnlock()
-	code := p.withGroup(func(now time.Time, g *classicGroup) int16 {
+	code := p.withGroupLocked(func(now time.Time, g *classicGroup) int16 {
 		code := g.validateMember(req.MemberID, emptyIfNil(req.InstanceID), req.Generation)
 		if code == 0 {
-			g.member(req.MemberID).lastSeen = now
+			g.memberByID(req.MemberID).lastSeen = now
 			if g.state == stateCompletingRebalance { // the partitions may have a new owner by now
 				code = errcode.RebalanceInProgress
 			}
@@ -166,6 +166,6 @@ func awaitRebalance(ctx context.Context, client Client, pending <-chan rebalance
 	case result := <-pending:
 		return result
 	case <-ctx.Done():
-		return rebalanceResult{code: errcode.NotCoordinator}
+		return rebalanceResult{errorCode: errcode.NotCoordinator}
 	}
 }

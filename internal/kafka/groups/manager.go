@@ -33,8 +33,8 @@ type Config struct {
 	// IsCoordinator reports whether FindCoordinator directs a group's clients to this listener.
 	IsCoordinator func(groupID string) bool
 
-	// Go runs f in a goroutine that the listener waits for when it closes.
-	Go func(f func())
+	// StartGoroutine runs f in a goroutine that the listener waits for when it closes.
+	StartGoroutine func(f func())
 }
 
 // A Client is the sender of a request. The Manager does not retain it after the call.
@@ -53,35 +53,35 @@ type Client interface {
 // for concurrent use.
 //
 // To shut it down, call Drain, cancel the context that was passed to NewManager, call Close, and
-// wait for the goroutines that were started with Config.Go.
+// wait for the goroutines that were started with Config.StartGoroutine.
 type Manager struct {
-	ctx           context.Context
-	router        *cluster.Router
-	logger        *slog.Logger
-	isCoordinator func(groupID string) bool
-	spawn         func(func())
-	idPrefix      string // random; starts every member ID that this listener generates
+	ctx            context.Context
+	router         *cluster.Router
+	logger         *slog.Logger
+	isCoordinator  func(groupID string) bool
+	startGoroutine func(func())
+	memberIDPrefix string // random; starts every member ID that this listener generates
 
-	mu       sync.Mutex              // guards the fields below
-	members  map[string]*memberProxy // by member ID
-	proxies  map[string]*groupProxy  // client-assigned groups, by group ID
-	fenced   map[string]bool         // IDs of members whose instance ID another client has taken over
-	draining bool                    // new members are rejected
+	mu              sync.Mutex              // guards the fields below
+	members         map[string]*memberProxy // by member ID
+	groupProxies    map[string]*groupProxy  // client-assigned groups, by group ID
+	fencedMemberIDs map[string]bool         // IDs of members whose instance ID another client has taken over
+	draining        bool                    // new members are rejected
 }
 
 // NewManager returns a Manager without members. Canceling ctx stops all members without removing
 // them from their groups.
 func NewManager(ctx context.Context, cfg Config) *Manager {
 	return &Manager{
-		ctx:           ctx,
-		router:        cfg.Router,
-		logger:        cfg.Logger,
-		isCoordinator: cfg.IsCoordinator,
-		spawn:         cfg.Go,
-		idPrefix:      rand.Text(),
-		members:       make(map[string]*memberProxy),
-		proxies:       make(map[string]*groupProxy),
-		fenced:        make(map[string]bool),
+		ctx:             ctx,
+		router:          cfg.Router,
+		logger:          cfg.Logger,
+		isCoordinator:   cfg.IsCoordinator,
+		startGoroutine:  cfg.StartGoroutine,
+		memberIDPrefix:  rand.Text(),
+		members:         make(map[string]*memberProxy),
+		groupProxies:    make(map[string]*groupProxy),
+		fencedMemberIDs: make(map[string]bool),
 	}
 }
 
@@ -99,8 +99,8 @@ func (mgr *Manager) Drain(isLastListener func() bool) {
 	}
 	var wg sync.WaitGroup
 	for _, m := range members {
-		if !m.awaitsAdoption() {
-			wg.Go(func() { m.leaveTemporarily(leaveTimeout) })
+		if !m.staysInGroupOnShutdown() {
+			wg.Go(func() { m.leaveGroupTemporarily(leaveTimeout) })
 		}
 	}
 	wg.Wait()
@@ -110,7 +110,7 @@ func (mgr *Manager) Drain(isLastListener func() bool) {
 // with NOT_COORDINATOR.
 func (mgr *Manager) Close() {
 	mgr.mu.Lock()
-	proxies := slices.Collect(maps.Values(mgr.proxies))
+	proxies := slices.Collect(maps.Values(mgr.groupProxies))
 	mgr.mu.Unlock()
 	for _, p := range proxies {
 		p.close(errcode.NotCoordinator)
@@ -118,36 +118,36 @@ func (mgr *Manager) Close() {
 }
 
 // newMemberID returns a globally unique member ID that identifies this listener.
-func (mgr *Manager) newMemberID() string { return mgr.idPrefix + "-" + rand.Text() }
+func (mgr *Manager) newMemberID() string { return mgr.memberIDPrefix + "-" + rand.Text() }
 
-// isForeignID reports whether a member ID was issued by another listener. That listener has
-// probably stopped, because clients stay with one that works.
-func (mgr *Manager) isForeignID(id string) bool {
-	return id != "" && !strings.HasPrefix(id, mgr.idPrefix+"-")
+// isMemberIDFromOtherListener reports whether a member ID was issued by another listener. That
+// listener has probably stopped, because clients stay with one that works.
+func (mgr *Manager) isMemberIDFromOtherListener(id string) bool {
+	return id != "" && !strings.HasPrefix(id, mgr.memberIDPrefix+"-")
 }
 
-// touchMember returns the member with the given ID and extends its session. It returns nil if there
-// is no such active member in the group.
-func (mgr *Manager) touchMember(id, groupID string) *memberProxy {
+// extendMemberSession returns the member with the given ID and extends its session. It returns nil
+// if there is no such active member in the group.
+func (mgr *Manager) extendMemberSession(id, groupID string) *memberProxy {
 	mgr.mu.Lock()
 	m := mgr.members[id]
 	mgr.mu.Unlock()
-	if m == nil || m.group != groupID {
+	if m == nil || m.groupID != groupID {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.leaving {
+	if m.leavingGroup {
 		return nil
 	}
 	m.lastSeen = time.Now()
 	return m
 }
 
-// removeAtCoordinator removes a member that has no proxy here from its group, so that its
+// removeMemberAtCoordinator removes a member that has no proxy here from its group, so that its
 // partitions are free before its client rejoins. With the epoch group.LeaveForNow, a static
 // member's partitions stay reserved for its instance.
-func (mgr *Manager) removeAtCoordinator(ctx context.Context, groupID, id string, epoch group.MemberEpoch) {
+func (mgr *Manager) removeMemberAtCoordinator(ctx context.Context, groupID, id string, epoch group.MemberEpoch) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	leave := group.HeartbeatRequest{

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// maxCoordinatorSession caps the session timeout of a dynamic member at the coordinator, and so
-	// how long the member outlives a dead listener. The client's session with the listener may be
-	// longer.
-	maxCoordinatorSession = 10 * time.Second
-	joinTimeout           = 10 * time.Second // how long to wait for the coordinator's first response
+	// maxCoordinatorSessionTimeout caps the session timeout of a dynamic member at the coordinator,
+	// and so how long the member outlives a dead listener. The client's session with the listener
+	// may be longer.
+	maxCoordinatorSessionTimeout = 10 * time.Second
+	joinTimeout                  = 10 * time.Second // how long to wait for the coordinator's first response
 )
 
 // A memberProxy represents one Kafka client as a member of a Samsa group. It sends its own
@@ -25,40 +25,40 @@ const (
 type memberProxy struct {
 	mgr            *Manager
 	id             string
-	group          string
-	instance       string        // group.instance.id; empty for a dynamic member
-	host           string        // the client's address
+	groupID        string
+	instanceID     string        // group.instance.id; empty for a dynamic member
+	clientHost     string        // the client's address
 	sessionTimeout time.Duration // how long the client may go without a request
 
-	ctx    context.Context // canceled when the member has ended
-	cancel context.CancelFunc
-	wake   chan struct{} // makes run recompute its timer
-	joined chan struct{} // closed once the coordinator has accepted or rejected the member
+	ctx           context.Context // canceled when the member has ended
+	cancel        context.CancelFunc
+	wakeRunLoop   chan struct{} // makes run recompute its timer
+	joinCompleted chan struct{} // closed once the coordinator has accepted or rejected the member
 
-	mu               sync.Mutex // guards the fields below
-	session          *group.Session
-	fallback         *group.Session // replaces session if the coordinator lacks the assignor; may be nil
-	topics           []string       // the subscription that the coordinator was last given
-	assigned         []partition.ID // partitions that the client may own
-	revoking         []partition.ID // partitions that the client must release
-	assignedGrown    chan struct{}  // closed and replaced when assigned grows
-	joinDone         bool           // joined is closed
-	adopted          bool           // the member was adopted from another listener
-	leaving          bool           // the member is leaving or gone, and the client must join as a new one
-	leavePermanently bool           // do not reserve a static member's partitions when it leaves
-	joinErr          partition.Code // why the coordinator rejected the join, or OK
-	commitSequence   int64          // sequence number of the latest commit
-	lastSeen         time.Time      // when the client last sent a request
-	classic          classicProtocolState
-	consumer         consumerProtocolState
+	mu                     sync.Mutex // guards the fields below
+	coordinatorSession     *group.Session
+	sessionWithoutAssignor *group.Session // replaces coordinatorSession if the coordinator lacks the assignor; may be nil
+	subscribedTopics       []string       // the subscription that the coordinator was last given
+	assignedPartitions     []partition.ID // partitions that the client may own
+	partitionsToRevoke     []partition.ID // partitions that the client must release
+	partitionsAdded        chan struct{}  // closed and replaced when assignedPartitions grows
+	joinDone               bool           // joinCompleted is closed
+	adoptedAfterFailover   bool           // the member was adopted from another listener
+	leavingGroup           bool           // the member is leaving or gone, and the client must join as a new one
+	leavePermanently       bool           // do not reserve a static member's partitions when it leaves
+	joinErr                partition.Code // why the coordinator rejected the join, or OK
+	commitSequence         int64          // sequence number of the latest commit
+	lastSeen               time.Time      // when the client last sent a request
+	classic                classicProtocolState
+	consumer               consumerProtocolState
 }
 
 // joinParams holds the parameters with which a client joins a group, in either protocol.
 type joinParams struct {
-	group, instance, clientID, host, rack string
-	assignor                              string // empty selects the coordinator's default
-	topics                                []string
-	sessionTimeout, rebalanceTimeout      time.Duration
+	groupID, instanceID, clientID, clientHost, rack string
+	assignor                                        string // empty selects the coordinator's default
+	topics                                          []string
+	sessionTimeout, rebalanceTimeout                time.Duration
 }
 
 // newMember creates a member and starts joining its group, or returns an error code.
@@ -73,23 +73,23 @@ func (mgr *Manager) newMember(id string, params joinParams) (*memberProxy, int16
 func (mgr *Manager) addMember(id string, params joinParams, existing *group.MemberInfo) (*memberProxy, int16) {
 	now := time.Now()
 	m := &memberProxy{
-		mgr:            mgr,
-		id:             id,
-		group:          params.group,
-		instance:       params.instance,
-		host:           params.host,
-		sessionTimeout: params.sessionTimeout,
-		topics:         params.topics,
-		lastSeen:       now,
-		wake:           make(chan struct{}, 1),
-		joined:         make(chan struct{}),
-		assignedGrown:  make(chan struct{}),
+		mgr:              mgr,
+		id:               id,
+		groupID:          params.groupID,
+		instanceID:       params.instanceID,
+		clientHost:       params.clientHost,
+		sessionTimeout:   params.sessionTimeout,
+		subscribedTopics: params.topics,
+		lastSeen:         now,
+		wakeRunLoop:      make(chan struct{}, 1),
+		joinCompleted:    make(chan struct{}),
+		partitionsAdded:  make(chan struct{}),
 	}
 	if existing == nil {
-		m.session = group.NewSession(mgr.sessionConfig(id, params))
-		m.prepareFallbackSession(params)
+		m.coordinatorSession = group.NewSession(mgr.sessionConfig(id, params))
+		m.prepareSessionWithoutAssignor(params)
 	} else {
-		m.resume(now, params, existing)
+		m.resumeMembership(now, params, existing)
 	}
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
@@ -101,7 +101,7 @@ func (mgr *Manager) addMember(id string, params joinParams, existing *group.Memb
 	}
 	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
 	mgr.members[id] = m
-	mgr.spawn(m.run)
+	mgr.startGoroutine(m.run)
 	return m, 0
 }
 
@@ -113,20 +113,20 @@ func (mgr *Manager) addMember(id string, params joinParams, existing *group.Memb
 // over.
 func (mgr *Manager) sessionConfig(id string, params joinParams) group.SessionConfig {
 	seen, _ := mgr.router.View.Changed()
-	session := min(params.sessionTimeout, maxCoordinatorSession)
-	if params.instance != "" {
+	session := min(params.sessionTimeout, maxCoordinatorSessionTimeout)
+	if params.instanceID != "" {
 		session = params.sessionTimeout
 	}
 	return group.SessionConfig{
-		Group:     params.group,
+		Group:     params.groupID,
 		Member:    id,
 		Topics:    params.topics,
-		Client:    truncateLabel(params.clientID),
-		Rack:      truncateLabel(params.rack),
+		Client:    truncateToMaxNameLength(params.clientID),
+		Rack:      truncateToMaxNameLength(params.rack),
 		Seen:      seen,
 		Session:   session,
 		Rebalance: params.rebalanceTimeout,
-		Instance:  params.instance,
+		Instance:  params.instanceID,
 		Assignor:  params.assignor,
 	}
 }
@@ -139,22 +139,22 @@ func (m *memberProxy) run() {
 	for {
 		select {
 		case <-timer.C:
-		case <-m.wake:
+		case <-m.wakeRunLoop:
 		case <-m.ctx.Done():
 			return
 		}
 		m.mu.Lock()
 		expiry := m.lastSeen.Add(m.sessionTimeout)
 		if !time.Now().Before(expiry) {
-			m.leaving, m.leavePermanently = true, true
+			m.leavingGroup, m.leavePermanently = true, true
 		}
-		leaving := m.leaving
+		leaving := m.leavingGroup
 		m.mu.Unlock()
 		var wake time.Time
 		if leaving {
-			wake = m.step(group.Quit{})
+			wake = m.stepCoordinatorSession(group.Quit{})
 		} else {
-			wake = m.step(group.Tick{})
+			wake = m.stepCoordinatorSession(group.Tick{})
 		}
 		if !leaving && (wake.IsZero() || expiry.Before(wake)) {
 			wake = expiry
@@ -173,89 +173,90 @@ func (m *memberProxy) unregister() {
 	}
 }
 
-// leave removes the member from its group permanently, and waits up to timeout for the coordinator
-// to confirm.
-func (m *memberProxy) leave(timeout time.Duration) {
+// leaveGroup removes the member from its group permanently, and waits up to timeout for the
+// coordinator to confirm.
+func (m *memberProxy) leaveGroup(timeout time.Duration) {
 	m.mu.Lock()
 	m.leavePermanently = true
 	m.mu.Unlock()
-	m.leaveTemporarily(timeout)
+	m.leaveGroupTemporarily(timeout)
 }
 
-// leaveTemporarily is like leave, but a static member's partitions stay reserved for its instance.
-func (m *memberProxy) leaveTemporarily(timeout time.Duration) {
+// leaveGroupTemporarily is like leaveGroup, but a static member's partitions stay reserved for its
+// instance.
+func (m *memberProxy) leaveGroupTemporarily(timeout time.Duration) {
 	m.mu.Lock()
-	m.leaving = true
+	m.leavingGroup = true
 	m.mu.Unlock()
-	m.wakeUp()
+	m.signalRunLoop()
 	select {
 	case <-m.ctx.Done():
 	case <-time.After(timeout):
 	}
 }
 
-// awaitsAdoption reports whether the member should stay in its group even if the last listener
-// closes. That is so for a static member of the consumer protocol, whose client keeps its
-// partitions at the next listener. See adoptMember.
-func (m *memberProxy) awaitsAdoption() bool {
+// staysInGroupOnShutdown reports whether the member should stay in its group even if the last
+// listener closes. That is so for a static member of the consumer protocol, whose client keeps its
+// partitions at the next listener. See adoptFailedOverMember.
+func (m *memberProxy) staysInGroupOnShutdown() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.instance != "" && m.consumer.responded && !m.leaving
+	return m.instanceID != "" && m.consumer.heartbeatResponseSent && !m.leavingGroup
 }
 
-func (m *memberProxy) wakeUp() {
+func (m *memberProxy) signalRunLoop() {
 	select {
-	case m.wake <- struct{}{}:
+	case m.wakeRunLoop <- struct{}{}:
 	default:
 	}
 }
 
-// step feeds one input to the coordinator session and applies its output. It returns the time
-// at which the session next needs a tick.
-func (m *memberProxy) step(input group.SessionInput) time.Time {
+// stepCoordinatorSession feeds one input to the coordinator session and applies its output. It
+// returns the time at which the session next needs a tick.
+func (m *memberProxy) stepCoordinatorSession(input group.SessionInput) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := m.session.Step(time.Now(), input)
-	if out.Fatal == partition.Unsupported && m.fallback != nil {
-		m.session, m.fallback = m.fallback, nil
-		out = m.session.Step(time.Now(), group.Tick{})
+	out := m.coordinatorSession.Step(time.Now(), input)
+	if out.Fatal == partition.Unsupported && m.sessionWithoutAssignor != nil {
+		m.coordinatorSession, m.sessionWithoutAssignor = m.sessionWithoutAssignor, nil
+		out = m.coordinatorSession.Step(time.Now(), group.Tick{})
 	}
 	// A session that falls back to the join epoch has lost its membership, because the coordinator
 	// has dropped the member or is unreachable.
-	if (m.joinDone || m.adopted) && m.session.Epoch() == group.Join {
-		if !m.leaving {
-			m.wakeUp() // run must end the member, since the client rejoins as a new one
+	if (m.joinDone || m.adoptedAfterFailover) && m.coordinatorSession.Epoch() == group.Join {
+		if !m.leavingGroup {
+			m.signalRunLoop() // run must end the member, since the client rejoins as a new one
 		}
-		m.assigned, m.revoking, m.leaving = nil, nil, true
+		m.assignedPartitions, m.partitionsToRevoke, m.leavingGroup = nil, nil, true
 		if out.Send != nil && out.Send.Epoch == group.Join {
 			out.Send = nil
 		}
 	}
-	m.assigned = without(m.assigned, out.Revoke)
-	m.revoking = append(m.revoking, out.Revoke...)
+	m.assignedPartitions = subtractPartitions(m.assignedPartitions, out.Revoke)
+	m.partitionsToRevoke = append(m.partitionsToRevoke, out.Revoke...)
 	if done, ok := input.(group.Revoked); ok {
-		m.revoking = without(m.revoking, done.Partitions)
+		m.partitionsToRevoke = subtractPartitions(m.partitionsToRevoke, done.Partitions)
 	}
 	if len(out.Assigned) > 0 {
-		m.assigned = append(m.assigned, out.Assigned...)
-		close(m.assignedGrown)
-		m.assignedGrown = make(chan struct{})
+		m.assignedPartitions = append(m.assignedPartitions, out.Assigned...)
+		close(m.partitionsAdded)
+		m.partitionsAdded = make(chan struct{})
 	}
 	got, isResponse := input.(group.Answered)
-	confirmed := m.session.Epoch() > group.Join && got.Response.Code == partition.OK
-	if isResponse && !m.joinDone && (confirmed || m.adopted && m.leaving || out.Fatal != partition.OK) {
+	confirmed := m.coordinatorSession.Epoch() > group.Join && got.Response.Code == partition.OK
+	if isResponse && !m.joinDone && (confirmed || m.adoptedAfterFailover && m.leavingGroup || out.Fatal != partition.OK) {
 		m.joinDone, m.joinErr = true, out.Fatal
-		close(m.joined)
+		close(m.joinCompleted)
 	}
 	if out.Send != nil {
 		req := *out.Send
 		if req.Epoch == group.LeaveForNow && m.leavePermanently {
 			req.Epoch = group.Leave
 		}
-		m.mgr.spawn(func() { m.sendHeartbeat(req) })
+		m.mgr.startGoroutine(func() { m.sendHeartbeat(req) })
 	}
 	if out.Left || out.Fatal != partition.OK {
-		m.leaving = true
+		m.leavingGroup = true
 		m.cancel()
 	}
 	return out.Wake
@@ -263,18 +264,18 @@ func (m *memberProxy) step(input group.SessionInput) time.Time {
 
 // sendHeartbeat sends one heartbeat to the coordinator and feeds the outcome to the session.
 func (m *memberProxy) sendHeartbeat(req group.HeartbeatRequest) {
-	ctx, cancel := context.WithTimeout(m.ctx, maxCoordinatorSession)
+	ctx, cancel := context.WithTimeout(m.ctx, maxCoordinatorSessionTimeout)
 	defer cancel()
 	resp, err := m.mgr.router.Heartbeat(ctx, req)
 	if m.ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		m.step(group.Unanswered{Sequence: req.Sequence})
+		m.stepCoordinatorSession(group.Unanswered{Sequence: req.Sequence})
 	} else {
-		m.step(group.Answered{Sequence: req.Sequence, Response: resp})
+		m.stepCoordinatorSession(group.Answered{Sequence: req.Sequence, Response: resp})
 	}
-	m.wakeUp()
+	m.signalRunLoop()
 }
 
 // awaitJoined waits up to joinTimeout for the coordinator to accept the member. It returns an error
@@ -283,7 +284,7 @@ func (m *memberProxy) awaitJoined(ctx context.Context) int16 {
 	timer := time.NewTimer(joinTimeout)
 	defer timer.Stop()
 	select {
-	case <-m.joined:
+	case <-m.joinCompleted:
 	case <-timer.C:
 		return errcode.CoordinatorNotAvailable
 	case <-ctx.Done():
@@ -291,37 +292,37 @@ func (m *memberProxy) awaitJoined(ctx context.Context) int16 {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return errcode.OfGroup(m.joinErr)
+	return errcode.FromSamsaGroupCode(m.joinErr)
 }
 
-// commitIdentity is the member's [CommitIdentity].
+// commitIdentity is the member's [CommitIdentityFunc].
 func (m *memberProxy) commitIdentity() (id string, epoch group.MemberEpoch, sequence int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.commitSequence++
-	return m.id, m.session.Epoch(), m.commitSequence
+	return m.id, m.coordinatorSession.Epoch(), m.commitSequence
 }
 
 // subscribe passes the client's topics to the coordinator if they have changed.
 func (m *memberProxy) subscribe(topics []string) {
 	m.mu.Lock()
-	same := slices.Equal(m.topics, topics)
-	m.topics = topics
+	same := slices.Equal(m.subscribedTopics, topics)
+	m.subscribedTopics = topics
 	m.mu.Unlock()
 	if !same {
-		m.step(group.Subscribe{Topics: topics})
-		m.wakeUp()
+		m.stepCoordinatorSession(group.Subscribe{Topics: topics})
+		m.signalRunLoop()
 	}
 }
 
-// reportOwned takes the partitions that the client currently owns, and confirms the revocation of
-// all others that were being revoked.
-func (m *memberProxy) reportOwned(owned []partition.ID) {
+// reportOwnedPartitions takes the partitions that the client currently owns, and confirms the
+// revocation of all others that were being revoked.
+func (m *memberProxy) reportOwnedPartitions(owned []partition.ID) {
 	m.mu.Lock()
-	released := without(m.revoking, owned)
+	released := subtractPartitions(m.partitionsToRevoke, owned)
 	m.mu.Unlock()
 	if len(released) > 0 {
-		m.step(group.Revoked{Partitions: released})
-		m.wakeUp()
+		m.stepCoordinatorSession(group.Revoked{Partitions: released})
+		m.signalRunLoop()
 	}
 }

@@ -23,10 +23,10 @@ func newTestManager(t *testing.T) (*Manager, *samsa.Client) {
 	ctx, cancel := context.WithCancel(router.Context())
 	var wg sync.WaitGroup
 	mgr := NewManager(ctx, Config{
-		Router:        router,
-		Logger:        slog.New(slog.DiscardHandler),
-		IsCoordinator: func(string) bool { return true },
-		Go:            wg.Go,
+		Router:         router,
+		Logger:         slog.New(slog.DiscardHandler),
+		IsCoordinator:  func(string) bool { return true },
+		StartGoroutine: wg.Go,
 	})
 	t.Cleanup(func() {
 		mgr.Drain(func() bool { return true })
@@ -39,12 +39,12 @@ func newTestManager(t *testing.T) (*Manager, *samsa.Client) {
 
 // A proxy must end as soon as the coordinator has removed its member, or its timer would keep
 // firing.
-func TestMemberProxyEndsWhenCoordinatorRemovesIt(t *testing.T) {
+func TestGroupMemberStopsWhenCoordinatorRemovesIt(t *testing.T) {
 	mgr, _ := newTestManager(t)
-	m, code := mgr.newMember(mgr.newMemberID(), joinParams{group: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute})
+	m, code := mgr.newMember(mgr.newMemberID(), joinParams{groupID: "g", topics: []string{"a"}, sessionTimeout: time.Minute, rebalanceTimeout: time.Minute})
 	require.Zero(t, code)
 	require.Zero(t, m.awaitJoined(t.Context()))
-	mgr.removeAtCoordinator(t.Context(), "g", m.id, group.Leave)
+	mgr.removeMemberAtCoordinator(t.Context(), "g", m.id, group.Leave)
 	select {
 	case <-m.ctx.Done():
 	case <-time.After(5 * time.Second):

@@ -20,9 +20,9 @@ import (
 // consumer protocol a client leaves temporarily by sending epoch -2. Until it does, or its session
 // expires, a new client gets UNRELEASED_INSTANCE_ID.
 
-// instanceMember asks the coordinator for the member with an instance ID, including one that has
-// left temporarily. The result has an empty ID if there is none.
-func (mgr *Manager) instanceMember(ctx context.Context, groupID, instance string) (group.MemberInfo, error) {
+// fetchMemberByInstanceID asks the coordinator for the member with an instance ID, including one
+// that has left temporarily. The result has an empty ID if there is none.
+func (mgr *Manager) fetchMemberByInstanceID(ctx context.Context, groupID, instance string) (group.MemberInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	info, err := mgr.router.DescribeGroup(ctx, groupID)
@@ -38,20 +38,20 @@ func (mgr *Manager) instanceMember(ctx context.Context, groupID, instance string
 // failoverLeaveEpoch returns the epoch with which to remove the previous member of a client that
 // has failed over. A static member leaves only temporarily.
 func (params *joinParams) failoverLeaveEpoch() group.MemberEpoch {
-	if params.instance != "" {
+	if params.instanceID != "" {
 		return group.LeaveForNow
 	}
 	return group.Leave
 }
 
-// takeOverInstance frees an instance ID for a new member by removing the Kafka client that holds
+// takeOverInstanceID frees an instance ID for a new member by removing the Kafka client that holds
 // it. It returns an error code if the new member must not join. If a Samsa consumer holds the ID,
 // the decision is left to the coordinator.
-func (mgr *Manager) takeOverInstance(ctx context.Context, params joinParams, consumerProtocol bool) int16 {
-	if params.instance == "" {
+func (mgr *Manager) takeOverInstanceID(ctx context.Context, params joinParams, consumerProtocol bool) int16 {
+	if params.instanceID == "" {
 		return 0
 	}
-	holder, err := mgr.instanceMember(ctx, params.group, params.instance)
+	holder, err := mgr.fetchMemberByInstanceID(ctx, params.groupID, params.instanceID)
 	if err != nil {
 		return errcode.CoordinatorNotAvailable
 	}
@@ -62,31 +62,31 @@ func (mgr *Manager) takeOverInstance(ctx context.Context, params joinParams, con
 	m := mgr.members[holder.ID]
 	mgr.mu.Unlock()
 	// A holder without a proxy here counts as a classic client if a listener generated its ID.
-	holderIsClassic := m != nil && m.noConsumerResponseYet() || m == nil && len(holder.ID) == len(mgr.newMemberID()) && holder.ID[len(mgr.idPrefix)] == '-'
+	holderIsClassic := m != nil && m.awaitsFirstHeartbeatResponse() || m == nil && len(holder.ID) == len(mgr.newMemberID()) && holder.ID[len(mgr.memberIDPrefix)] == '-'
 	switch {
 	case consumerProtocol && !holderIsClassic:
 		return errcode.UnreleasedInstanceID
 	case m != nil:
-		mgr.fence(m)
-		m.leaveTemporarily(leaveTimeout)
+		mgr.markMemberFenced(m)
+		m.leaveGroupTemporarily(leaveTimeout)
 	case holderIsClassic:
-		mgr.removeAtCoordinator(ctx, params.group, holder.ID, group.LeaveForNow)
+		mgr.removeMemberAtCoordinator(ctx, params.groupID, holder.ID, group.LeaveForNow)
 	}
 	return 0
 }
 
-// fence records that another client has taken over the instance ID of m.
-func (mgr *Manager) fence(m *memberProxy) {
+// markMemberFenced records that another client has taken over the instance ID of m.
+func (mgr *Manager) markMemberFenced(m *memberProxy) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
-	mgr.fenced[m.id] = true
-	time.AfterFunc(2*m.sessionTimeout, func() { mgr.unfence(m.id) }) // a live client has sent a request by then
+	mgr.fencedMemberIDs[m.id] = true
+	time.AfterFunc(2*m.sessionTimeout, func() { mgr.forgetFencedMember(m.id) }) // a live client has sent a request by then
 }
 
-func (mgr *Manager) unfence(id string) {
+func (mgr *Manager) forgetFencedMember(id string) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
-	delete(mgr.fenced, id)
+	delete(mgr.fencedMemberIDs, id)
 }
 
 // unknownMemberError returns the error code for a member ID that has no proxy here:
@@ -98,10 +98,10 @@ func (mgr *Manager) unfence(id string) {
 //     partitions.
 func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, instance *string) int16 {
 	mgr.mu.Lock()
-	fenced := mgr.fenced[id]
+	fenced := mgr.fencedMemberIDs[id]
 	mgr.mu.Unlock()
 	if !fenced && instance != nil {
-		m, err := mgr.instanceMember(ctx, groupID, *instance)
+		m, err := mgr.fetchMemberByInstanceID(ctx, groupID, *instance)
 		if err != nil {
 			return errcode.CoordinatorNotAvailable
 		}
@@ -110,7 +110,7 @@ func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, 
 	switch {
 	case fenced:
 		return errcode.FencedInstanceID
-	case mgr.isForeignID(id):
+	case mgr.isMemberIDFromOtherListener(id):
 		return errcode.RebalanceInProgress
 	}
 	return errcode.UnknownMemberID

@@ -46,7 +46,7 @@ func parseBearer(msg string) (authzID, token string, err error) {
 	}
 	if name != "" {
 		escaped, ok := strings.CutPrefix(name, "a=")
-		if authzID = unescapeName(escaped); !ok || authzID == "" {
+		if authzID = unescapeUserName(escaped); !ok || authzID == "" {
 			return "", "", errMalformedBearer
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestParseBearer(t *testing.T) {
+func TestBearerMessageIsParsedOrRejected(t *testing.T) {
 	for msg, want := range map[string][2]string{
 		"n,,\x01auth=Bearer abc.def-1\x01\x01":                              {"", "abc.def-1"},
 		"y,a=shop,\x01host=b.example\x01port=9092\x01auth=bearer x\x01\x01": {"shop", "x"},

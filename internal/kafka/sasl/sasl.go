@@ -10,10 +10,10 @@ import (
 
 // The names of the supported mechanisms.
 const (
-	Plain       = "PLAIN"
-	SCRAMSHA256 = "SCRAM-SHA-256"
-	SCRAMSHA512 = "SCRAM-SHA-512"
-	OAuthBearer = "OAUTHBEARER"
+	MechanismPlain       = "PLAIN"
+	MechanismSCRAMSHA256 = "SCRAM-SHA-256"
+	MechanismSCRAMSHA512 = "SCRAM-SHA-512"
+	MechanismOAuthBearer = "OAUTHBEARER"
 )
 
 // An Identity is an authenticated user.
@@ -24,8 +24,8 @@ type Identity struct {
 	Expires time.Time
 }
 
-// unescapeName decodes the "," and "=" in a SASL user name.
-func unescapeName(name string) string {
+// unescapeUserName decodes the "," and "=" in a SASL user name.
+func unescapeUserName(name string) string {
 	return strings.NewReplacer("=2C", ",", "=3D", "=").Replace(name)
 }
 

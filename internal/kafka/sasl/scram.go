@@ -26,13 +26,13 @@ type Secret struct {
 // Keys holds the StoredKey and ServerKey of RFC 5802 for one hash function.
 type Keys struct{ Stored, Server []byte }
 
-// defaultIterations is the PBKDF2 iteration count of new secrets. It sets the cost of guessing a
-// password, but clients pay the same cost for every connection.
-const defaultIterations = 10_000
+// defaultPBKDF2Iterations is the PBKDF2 iteration count of new secrets. It sets the cost of
+// guessing a password, but clients pay the same cost for every connection.
+const defaultPBKDF2Iterations = 10_000
 
 // NewSecret derives a Secret from a password, with a new random salt.
 func NewSecret(password string) Secret {
-	s := Secret{Salt: make([]byte, 16), Iterations: defaultIterations}
+	s := Secret{Salt: make([]byte, 16), Iterations: defaultPBKDF2Iterations}
 	rand.Read(s.Salt)
 	s.SHA256, s.SHA512 = deriveKeys(sha256.New, password, s), deriveKeys(sha512.New, password, s)
 	return s
@@ -59,10 +59,10 @@ func hmacSum(h func() hash.Hash, key []byte, text string) []byte {
 	return mac.Sum(nil)
 }
 
-// A SCRAM is the server side of one SCRAM exchange (RFC 5802), without channel binding. The client
-// sends two messages, which are passed to First and Final.
-type SCRAM struct {
-	hash         func() hash.Hash
+// A SCRAMExchange is the server side of one SCRAM exchange (RFC 5802), without channel binding. The
+// client sends two messages, which are passed to HandleClientFirst and HandleClientFinal.
+type SCRAMExchange struct {
+	newHash      func() hash.Hash
 	lookUpSecret func(user string) (Secret, error)
 
 	user              string
@@ -71,35 +71,37 @@ type SCRAM struct {
 	authMessagePrefix string // client-first-message-bare and server-first-message, which the proofs cover
 }
 
-// NewSCRAM starts an exchange for the mechanism [SCRAMSHA256] or [SCRAMSHA512]. lookUpSecret returns
-// a user's secret, or an error if there is no such user.
-func NewSCRAM(mechanism string, lookUpSecret func(user string) (Secret, error)) *SCRAM {
-	s := &SCRAM{hash: sha256.New, lookUpSecret: lookUpSecret}
-	if mechanism == SCRAMSHA512 {
-		s.hash = sha512.New
+// NewSCRAMExchange starts an exchange for the mechanism [MechanismSCRAMSHA256] or
+// [MechanismSCRAMSHA512]. lookUpSecret returns a user's secret, or an error if there is no such
+// user.
+func NewSCRAMExchange(mechanism string, lookUpSecret func(user string) (Secret, error)) *SCRAMExchange {
+	s := &SCRAMExchange{newHash: sha256.New, lookUpSecret: lookUpSecret}
+	if mechanism == MechanismSCRAMSHA512 {
+		s.newHash = sha512.New
 	}
 	return s
 }
 
-// User returns the name that the client has claimed. It is authenticated only if Final succeeds.
-func (s *SCRAM) User() string { return s.user }
+// User returns the name that the client has claimed. It is authenticated only if HandleClientFinal
+// succeeds.
+func (s *SCRAMExchange) User() string { return s.user }
 
 var errMalformedSCRAM = errors.New("malformed SCRAM message")
 
-// First processes the client-first message and returns the server-first message.
-func (s *SCRAM) First(msg string) (string, error) {
+// HandleClientFirst processes the client-first message and returns the server-first message.
+func (s *SCRAMExchange) HandleClientFirst(msg string) (string, error) {
 	binding, rest, _ := strings.Cut(msg, ",")
 	_, bare, ok := strings.Cut(rest, ",") // skip the authorization identity
-	fields := parseAttributes(bare)
+	fields := parseSCRAMAttributes(bare)
 	if !ok || binding != "n" && binding != "y" || fields["n"] == "" || fields["r"] == "" || fields["m"] != "" {
 		return "", errMalformedSCRAM
 	}
-	s.user = unescapeName(fields["n"])
+	s.user = unescapeUserName(fields["n"])
 	secret, err := s.lookUpSecret(s.user)
 	if err != nil { // continue with a fake salt, so as not to reveal which users exist
-		secret = Secret{Salt: hmacSum(s.hash, fakeSaltKey, s.user)[:16], Iterations: defaultIterations}
+		secret = Secret{Salt: hmacSum(s.newHash, unknownUserSaltKey, s.user)[:16], Iterations: defaultPBKDF2Iterations}
 	}
-	if s.keys = secret.SHA256; s.hash().Size() == sha512.Size {
+	if s.keys = secret.SHA256; s.newHash().Size() == sha512.Size {
 		s.keys = secret.SHA512
 	}
 	s.nonce = fields["r"] + rand.Text()
@@ -108,12 +110,13 @@ func (s *SCRAM) First(msg string) (string, error) {
 	return reply, nil
 }
 
-// fakeSaltKey derives a stable salt for each user that does not exist.
-var fakeSaltKey = []byte(rand.Text())
+// unknownUserSaltKey derives a stable salt for each user that does not exist.
+var unknownUserSaltKey = []byte(rand.Text())
 
-// Final verifies the proof in the client-final message and returns the server-final message.
-func (s *SCRAM) Final(msg string) (string, error) {
-	fields := parseAttributes(msg)
+// HandleClientFinal verifies the proof in the client-final message and returns the server-final
+// message.
+func (s *SCRAMExchange) HandleClientFinal(msg string) (string, error) {
+	fields := parseSCRAMAttributes(msg)
 	proof, err := base64.StdEncoding.DecodeString(fields["p"])
 	bare, _, ok := strings.Cut(msg, ",p=")
 	// "biws" and "eSws" are the base64 of "n,," and "y,,", the headers without channel binding.
@@ -121,22 +124,22 @@ func (s *SCRAM) Final(msg string) (string, error) {
 		return "", errMalformedSCRAM
 	}
 	authMessage := s.authMessagePrefix + "," + bare
-	signature := hmacSum(s.hash, s.keys.Stored, authMessage)
+	signature := hmacSum(s.newHash, s.keys.Stored, authMessage)
 	if len(s.keys.Stored) == 0 || len(proof) != len(signature) {
 		return "", ErrBadCredentials
 	}
 	key := make([]byte, len(proof))
 	subtle.XORBytes(key, proof, signature)
-	stored := s.hash()
+	stored := s.newHash()
 	stored.Write(key)
 	if !hmac.Equal(stored.Sum(nil), s.keys.Stored) {
 		return "", ErrBadCredentials
 	}
-	return "v=" + base64.StdEncoding.EncodeToString(hmacSum(s.hash, s.keys.Server, authMessage)), nil
+	return "v=" + base64.StdEncoding.EncodeToString(hmacSum(s.newHash, s.keys.Server, authMessage)), nil
 }
 
-// parseAttributes splits a message into its attributes, which have one-letter names.
-func parseAttributes(msg string) map[string]string {
+// parseSCRAMAttributes splits a message into its attributes, which have one-letter names.
+func parseSCRAMAttributes(msg string) map[string]string {
 	all := make(map[string]string)
 	for field := range strings.SplitSeq(msg, ",") {
 		if name, value, ok := strings.Cut(field, "="); ok {

@@ -32,7 +32,7 @@ type Cluster struct {
 // test on any error.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
-	c, err := listen(samsatest.Start(t, n))
+	c, err := startKafkaListener(samsatest.Start(t, n))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,15 +46,16 @@ func New(ctx context.Context, cfg samsatest.Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := listen(cluster)
+	c, err := startKafkaListener(cluster)
 	if err != nil {
 		return nil, errors.Join(err, cluster.Close())
 	}
 	return c, nil
 }
 
-// listen starts a listener on a free loopback port. It works as long as any broker is running.
-func listen(cluster *samsatest.Cluster) (*Cluster, error) {
+// startKafkaListener starts a listener on a free loopback port. It works as long as any broker is
+// running.
+func startKafkaListener(cluster *samsatest.Cluster) (*Cluster, error) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("kafkatest: %w", err)

@@ -14,7 +14,7 @@ import (
 // A franz-go client keeps working when the leader of its partition dies. In a test, use
 // [kafkatest.Start], which also closes the cluster.
 func Example() {
-	if err := killTheLeader(context.Background()); err != nil {
+	if err := runLeaderFailoverExample(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	// Output:
@@ -22,7 +22,7 @@ func Example() {
 	// coffee
 }
 
-func killTheLeader(ctx context.Context) error {
+func runLeaderFailoverExample(ctx context.Context) error {
 	cluster, err := kafkatest.New(ctx, samsatest.Config{Brokers: 3})
 	if err != nil {
 		return err

@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// samsaCodes maps Kafka errors to Samsa error codes. Any other error becomes [partition.Internal],
-// which means that the outcome of a write is unknown and that clients retry.
-var samsaCodes = map[*kerr.Error]partition.Code{
+// samsaCodeByKafkaError maps Kafka errors to Samsa error codes. Any other error becomes
+// [partition.Internal], which means that the outcome of a write is unknown and that clients retry.
+var samsaCodeByKafkaError = map[*kerr.Error]partition.Code{
 	kerr.OffsetOutOfRange:             partition.OutOfRange,
 	kerr.CorruptMessage:               partition.CorruptBatch,
 	kerr.UnknownTopicOrPartition:      partition.UnknownTopic,
@@ -72,19 +72,19 @@ var samsaCodes = map[*kerr.Error]partition.Code{
 	kerr.ClusterAuthorizationFailed: partition.Denied,
 }
 
-// samsaCode converts a Kafka error code to a Samsa error code.
-func samsaCode(errorCode int16) partition.Code {
+// toSamsaErrorCode converts a Kafka error code to a Samsa error code.
+func toSamsaErrorCode(errorCode int16) partition.Code {
 	if errorCode == 0 {
 		return partition.OK
 	}
-	if c, ok := samsaCodes[kerr.TypedErrorForCode(errorCode)]; ok {
+	if c, ok := samsaCodeByKafkaError[kerr.TypedErrorForCode(errorCode)]; ok {
 		return c
 	}
 	return partition.Internal
 }
 
-// isFailure reports whether c is an error other than those in except.
-func isFailure(c partition.Code, except ...partition.Code) bool {
+// isErrorExcept reports whether c is an error other than those in except.
+func isErrorExcept(c partition.Code, except ...partition.Code) bool {
 	return c != partition.OK && !slices.Contains(except, c)
 }
 

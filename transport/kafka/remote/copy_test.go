@@ -17,7 +17,7 @@ import (
 func TestCopyPreservesRecordsAndGroupPositions(t *testing.T) {
 	ctx := testContext(t)
 	source := samsatest.Start(t, 1).Client()
-	_, addrs := startFake(t, kfake.NumBrokers(1))
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(1))
 	target := dial(ctx, t, addrs)
 
 	require.NoError(t, source.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 2, KeyHash: samsa.Murmur2}))

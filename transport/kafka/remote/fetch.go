@@ -17,8 +17,9 @@ var errMismatchedResponse = errors.New("the answer of Kafka does not fit the req
 // readCommitted is Kafka's READ_COMMITTED isolation level.
 const readCommitted = 1
 
-// read fetches records up to the last stable offset, that is, up to the first open transaction.
-func (l *kafkaLink) read(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
+// fetchRecords fetches records up to the last stable offset, that is, up to the first open
+// transaction.
+func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
 	none := partition.ReadResponse{}
 	b, err := l.brokerAt(to)
 	if err != nil {
@@ -51,7 +52,7 @@ func (l *kafkaLink) read(ctx context.Context, to transport.Addr, r partition.Rea
 	result := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(r.Partitions))}
 	data := make([][]byte, len(r.Partitions))
 	for i, p := range r.Partitions { // Kafka may omit partitions without new data
-		result.Partitions[i] = partition.ReadAnswer{Code: samsaCode(resp.ErrorCode), Epoch: p.Epoch, HighWatermark: p.From}
+		result.Partitions[i] = partition.ReadAnswer{Code: toSamsaErrorCode(resp.ErrorCode), Epoch: p.Epoch, HighWatermark: p.From}
 	}
 	for _, t := range resp.Topics {
 		topic := partition.UUID(t.TopicID)
@@ -71,7 +72,7 @@ func (l *kafkaLink) read(ctx context.Context, to transport.Addr, r partition.Rea
 			if result.Partitions[i], err = l.convertFetchPartition(ctx, r.Partitions[i], p); err != nil {
 				return none, nil, err
 			}
-			data[i] = filterBatches(p.RecordBatches, p.AbortedTransactions)
+			data[i] = filterFetchedBatches(p.RecordBatches, p.AbortedTransactions)
 		}
 	}
 	return result, data, nil
@@ -79,17 +80,17 @@ func (l *kafkaLink) read(ctx context.Context, to transport.Addr, r partition.Rea
 
 // convertFetchPartition converts the status of one partition in a fetch response. The last stable
 // offset serves as the high watermark.
-func (l *kafkaLink) convertFetchPartition(ctx context.Context, r partition.ReadPartition, p *kmsg.FetchResponseTopicPartition) (partition.ReadAnswer, error) {
+func (l *clusterConn) convertFetchPartition(ctx context.Context, r partition.ReadPartition, p *kmsg.FetchResponseTopicPartition) (partition.ReadAnswer, error) {
 	result := partition.ReadAnswer{
-		Code: samsaCode(p.ErrorCode), Epoch: r.Epoch,
+		Code: toSamsaErrorCode(p.ErrorCode), Epoch: r.Epoch,
 		HighWatermark: log.Offset(p.LastStableOffset), Start: log.Offset(p.LogStartOffset),
 	}
-	l.refreshIfStale(result.Code)
+	l.refreshMetadataIfStale(result.Code)
 	var err error
 	if result.Code == partition.OutOfRange { // this error does not include the valid range
 		var c partition.Code
 		result.Start, result.HighWatermark, c, err = l.offsetRange(ctx, r.ID)
-		if isFailure(c) {
+		if isErrorExcept(c) {
 			result.Code = c
 		}
 	}

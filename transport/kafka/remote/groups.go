@@ -14,35 +14,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupKinds lists the request kinds that serveGroup handles.
-var groupKinds = []transport.Kind{
+// groupRequestKinds lists the request kinds that serveGroupRequest handles.
+var groupRequestKinds = []transport.Kind{
 	protocol.GroupHeartbeat.Kind, protocol.Commit.Kind, protocol.FetchOffsets.Kind, protocol.DescribeGroup.Kind, protocol.ListGroups.Kind,
 }
 
-func (l *kafkaLink) serveGroup(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+func (l *clusterConn) serveGroupRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.GroupHeartbeat.Kind:
-		return serveMethod(ctx, f, protocol.GroupHeartbeat, l.heartbeat)
+		return decodeAndServeRequest(ctx, f, protocol.GroupHeartbeat, l.forwardHeartbeat)
 	case protocol.Commit.Kind:
-		return serveMethod(ctx, f, protocol.Commit, l.commit)
+		return decodeAndServeRequest(ctx, f, protocol.Commit, l.commitOrDeleteOffsets)
 	case protocol.FetchOffsets.Kind:
-		return serveMethod(ctx, f, protocol.FetchOffsets, l.fetchOffsets)
+		return decodeAndServeRequest(ctx, f, protocol.FetchOffsets, l.fetchOffsets)
 	case protocol.DescribeGroup.Kind:
-		return serveMethod(ctx, f, protocol.DescribeGroup, l.describeGroup)
+		return decodeAndServeRequest(ctx, f, protocol.DescribeGroup, l.describeGroup)
 	default:
-		return serveMethod(ctx, f, protocol.ListGroups, l.listGroups)
+		return decodeAndServeRequest(ctx, f, protocol.ListGroups, l.listGroups)
 	}
 }
 
-// groupLevelCodes lists the errors that apply to a whole commit, although Kafka reports them per
+// groupLevelErrorCodes lists the errors that apply to a whole commit, although Kafka reports them per
 // partition.
-var groupLevelCodes = []partition.Code{
+var groupLevelErrorCodes = []partition.Code{
 	partition.CoordinatorLoading, partition.NotCoordinator, partition.UnknownMember, partition.FencedMember, partition.UnknownGroup, partition.GroupNotEmpty, partition.Denied,
 }
 
-// commit stores a group's offsets. In a commit from outside the group, offset -1 deletes the
-// partition's committed offset. Kafka needs a separate request for deletions, which is sent second.
-func (l *kafkaLink) commit(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+// commitOrDeleteOffsets stores a group's offsets. In a commit from outside the group, offset -1
+// deletes the partition's committed offset. Kafka needs a separate request for deletions, which is
+// sent second.
+func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	if r.MemberEpoch != offsets.NoMember {
 		return l.commitOffsets(ctx, r)
 	}
@@ -64,7 +65,7 @@ func (l *kafkaLink) commit(ctx context.Context, r offsets.CommitRequest) (offset
 			send = l.deleteOffsets
 		}
 		got, err := send(ctx, part)
-		if err != nil || isFailure(got.Code) {
+		if err != nil || isErrorExcept(got.Code) {
 			return got, err
 		}
 		for i, index := range indexes {
@@ -76,7 +77,7 @@ func (l *kafkaLink) commit(ctx context.Context, r offsets.CommitRequest) (offset
 
 // commitOffsets sends an OffsetCommit request. A partition that is missing from the response gets
 // [partition.Internal].
-func (l *kafkaLink) commitOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+func (l *clusterConn) commitOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.MemberID, req.Generation = r.Group, r.Member, int32(r.MemberEpoch)
 	if r.MemberEpoch == offsets.NoMember {
@@ -109,11 +110,11 @@ func (l *kafkaLink) commitOffsets(ctx context.Context, r offsets.CommitRequest) 
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			c := samsaCode(p.ErrorCode)
+			c := toSamsaErrorCode(p.ErrorCode)
 			if c == partition.UnknownMember && r.MemberEpoch == offsets.NoMember {
 				c = partition.GroupNotEmpty // only members may commit while the group has any
 			}
-			if slices.Contains(groupLevelCodes, c) {
+			if slices.Contains(groupLevelErrorCodes, c) {
 				return offsets.CommitResponse{Code: c}, nil
 			}
 			if i, requested := indexes[partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}]; requested {
@@ -126,11 +127,11 @@ func (l *kafkaLink) commitOffsets(ctx context.Context, r offsets.CommitRequest) 
 
 // resolveTopicID returns the ID of a topic in a response, which carries either the ID or the name,
 // depending on its version.
-func (l *kafkaLink) resolveTopicID(id partition.UUID, name string) partition.UUID {
+func (l *clusterConn) resolveTopicID(id partition.UUID, name string) partition.UUID {
 	if id != (partition.UUID{}) {
 		return id
 	}
-	image, _ := l.metadata.current()
+	image, _ := l.metadata.currentImage()
 	for _, t := range image.Topics {
 		if t.Config.Name == name {
 			return t.ID
@@ -141,7 +142,7 @@ func (l *kafkaLink) resolveTopicID(id partition.UUID, name string) partition.UUI
 
 // deleteOffsets deletes committed offsets of a group without members. If none remain, it also
 // deletes the group.
-func (l *kafkaLink) deleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
+func (l *clusterConn) deleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	req := kmsg.NewPtrOffsetDeleteRequest()
 	req.Group = r.Group
 	var ids []partition.ID
@@ -162,15 +163,15 @@ func (l *kafkaLink) deleteOffsets(ctx context.Context, r offsets.CommitRequest) 
 	if err != nil {
 		return offsets.CommitResponse{}, err
 	}
-	result := offsets.CommitResponse{Code: samsaCode(resp.ErrorCode), Partitions: make([]partition.Code, len(r.Partitions))}
+	result := offsets.CommitResponse{Code: toSamsaErrorCode(resp.ErrorCode), Partitions: make([]partition.Code, len(r.Partitions))}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if c := samsaCode(p.ErrorCode); c != partition.OK {
+			if c := toSamsaErrorCode(p.ErrorCode); c != partition.OK {
 				result.Code = c
 			}
 		}
 	}
-	if isFailure(result.Code) {
+	if isErrorExcept(result.Code) {
 		return result, nil
 	}
 	remaining, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
@@ -185,7 +186,7 @@ func (l *kafkaLink) deleteOffsets(ctx context.Context, r offsets.CommitRequest) 
 }
 
 // fetchOffsets returns a group's committed offsets for r.Partitions, or all of them if that is nil.
-func (l *kafkaLink) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
+func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = r.Group
 	if r.Partitions != nil {
@@ -206,11 +207,11 @@ func (l *kafkaLink) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (o
 	if len(resp.Groups) != 1 {
 		return offsets.FetchResponse{}, errMismatchedResponse
 	}
-	result := offsets.FetchResponse{Code: samsaCode(resp.Groups[0].ErrorCode)}
+	result := offsets.FetchResponse{Code: toSamsaErrorCode(resp.Groups[0].ErrorCode)}
 	found := make(map[partition.ID]offsets.Commit)
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {
-			if c := samsaCode(p.ErrorCode); c != partition.OK {
+			if c := toSamsaErrorCode(p.ErrorCode); c != partition.OK {
 				result.Code = c
 			}
 			if p.Offset >= 0 {
@@ -219,7 +220,7 @@ func (l *kafkaLink) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (o
 			}
 		}
 	}
-	if isFailure(result.Code) {
+	if isErrorExcept(result.Code) {
 		return offsets.FetchResponse{Code: result.Code}, nil
 	}
 	ids := r.Partitions
@@ -238,7 +239,7 @@ func (l *kafkaLink) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (o
 
 // describeGroup returns the members and committed offsets of a group. Kafka may report a group that
 // only has committed offsets as unknown, so the offsets are fetched in that case too.
-func (l *kafkaLink) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
+func (l *clusterConn) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{r.Group}
 	resp, err := req.RequestWith(ctx, l.client)
@@ -249,15 +250,15 @@ func (l *kafkaLink) describeGroup(ctx context.Context, r group.DescribeRequest) 
 		return group.DescribeResponse{}, errMismatchedResponse
 	}
 	g := &resp.Groups[0]
-	result := group.DescribeResponse{Code: samsaCode(g.ErrorCode), Info: group.Info{Group: r.Group}}
-	if isFailure(result.Code, partition.UnknownGroup) {
+	result := group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: group.Info{Group: r.Group}}
+	if isErrorExcept(result.Code, partition.UnknownGroup) {
 		return result, nil
 	}
 	commits, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
 	switch {
 	case err != nil:
 		return result, err
-	case isFailure(commits.Code):
+	case isErrorExcept(commits.Code):
 		return group.DescribeResponse{Code: commits.Code}, nil
 	case len(g.Members) == 0 && len(commits.Partitions) == 0:
 		return group.DescribeResponse{Code: partition.UnknownGroup}, nil
@@ -301,12 +302,12 @@ func convertMember(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group
 	return info
 }
 
-func (l *kafkaLink) listGroups(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
+func (l *clusterConn) listGroups(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
 	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.client) // franz-go queries all brokers
 	if err != nil {
 		return group.ListResponse{}, err
 	}
-	result := group.ListResponse{Code: samsaCode(resp.ErrorCode)}
+	result := group.ListResponse{Code: toSamsaErrorCode(resp.ErrorCode)}
 	for _, g := range resp.Groups {
 		result.Groups = append(result.Groups, g.Group)
 	}

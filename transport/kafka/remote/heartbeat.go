@@ -14,29 +14,29 @@ import (
 )
 
 const (
-	defaultRebalanceMs = 60_000 // used if a member specifies no rebalance timeout
+	defaultRebalanceTimeoutMs = 60_000 // used if a member specifies no rebalance timeout
 	// fallbackSessionTimeout is assumed if this client cannot read the group's session timeout.
 	fallbackSessionTimeout = 30 * time.Second
 	configSessionTimeout   = "consumer.session.timeout.ms"
-	sessionTimeoutTTL      = 5 * time.Second // how long a group's session timeout is cached
+	sessionTimeoutCacheTTL = 5 * time.Second // how long a group's session timeout is cached
 )
 
-// memberState is the state that the link keeps for one group member. Kafka responds to every
+// memberState is the state that the clusterConn keeps for one group member. Kafka responds to every
 // heartbeat immediately and does not version its assignments. Samsa's members need assignment
-// versions, so the link generates them.
+// versions, so the clusterConn generates them.
 type memberState struct {
 	heartbeatLock chan struct{} // cancelable mutex; held while a heartbeat is in flight
 
-	sequence    int64 // sequence number of the latest heartbeat
-	version     group.Version
-	epoch       group.MemberEpoch
-	assigned    []partition.ID // sorted by offsets.CompareID
-	rebalanceMs int32          // rebalance timeout last sent to Kafka
-	instanceID  string         // empty unless the member is static
+	heartbeatSequence  int64 // sequence number of the latest heartbeat
+	assignmentVersion  group.Version
+	epoch              group.MemberEpoch
+	assignedPartitions []partition.ID // sorted by offsets.CompareID
+	rebalanceTimeoutMs int32          // rebalance timeout last sent to Kafka
+	instanceID         string         // empty unless the member is static
 }
 
-// memberFor returns the state stored under key, creating it if necessary.
-func (l *kafkaLink) memberFor(key string) *memberState {
+// getOrCreateMemberState returns the state stored under key, creating it if necessary.
+func (l *clusterConn) getOrCreateMemberState(key string) *memberState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := l.members[key]
@@ -47,33 +47,33 @@ func (l *kafkaLink) memberFor(key string) *memberState {
 	return m
 }
 
-// heartbeat forwards a member's heartbeat to Kafka. It sends one heartbeat per member at a time,
-// and rejects any that a newer one has overtaken.
-func (l *kafkaLink) heartbeat(ctx context.Context, r group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+// forwardHeartbeat forwards a member's heartbeat to Kafka. It sends one heartbeat per member at a
+// time, and rejects any that a newer one has overtaken.
+func (l *clusterConn) forwardHeartbeat(ctx context.Context, r group.HeartbeatRequest) (group.HeartbeatResponse, error) {
 	session, err := l.sessionTimeout(ctx, r.Group)
 	if err != nil {
 		return group.HeartbeatResponse{}, err
 	}
-	m := l.memberFor(r.Group + "\x00" + r.Member)
+	m := l.getOrCreateMemberState(r.Group + "\x00" + r.Member)
 	select {
 	case m.heartbeatLock <- struct{}{}:
 		defer func() { <-m.heartbeatLock }()
 	case <-ctx.Done():
 		return group.HeartbeatResponse{}, ctx.Err()
 	}
-	if r.Sequence < m.sequence {
+	if r.Sequence < m.heartbeatSequence {
 		return group.HeartbeatResponse{}, errors.New("a newer heartbeat of this member has been sent")
 	}
-	m.sequence = r.Sequence
+	m.heartbeatSequence = r.Sequence
 	if r.Epoch == group.Join {
 		m.instanceID = r.Instance
 	}
 	if r.Topics != nil {
-		if m.rebalanceMs = r.RebalanceMs; m.rebalanceMs <= 0 {
-			m.rebalanceMs = defaultRebalanceMs
+		if m.rebalanceTimeoutMs = r.RebalanceMs; m.rebalanceTimeoutMs <= 0 {
+			m.rebalanceTimeoutMs = defaultRebalanceTimeoutMs
 		}
 	}
-	resp, err := m.buildRequest(r).RequestWith(ctx, l.client)
+	resp, err := m.buildHeartbeatRequest(r).RequestWith(ctx, l.client)
 	if r.Epoch < group.Join {
 		l.mu.Lock()
 		delete(l.members, r.Group+"\x00"+r.Member)
@@ -82,14 +82,14 @@ func (l *kafkaLink) heartbeat(ctx context.Context, r group.HeartbeatRequest) (gr
 	if err != nil {
 		return group.HeartbeatResponse{}, err
 	}
-	result := m.handleResponse(r, resp)
+	result := m.handleHeartbeatResponse(r, resp)
 	result.SessionMs = int32(session.Milliseconds())
 	return result, nil
 }
 
-// buildRequest converts a heartbeat to a Kafka request. Kafka treats a request that sets all fields
-// as a full heartbeat, and responds with the complete assignment.
-func (m *memberState) buildRequest(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatRequest {
+// buildHeartbeatRequest converts a heartbeat to a Kafka request. Kafka treats a request that sets
+// all fields as a full heartbeat, and responds with the complete assignment.
+func (m *memberState) buildHeartbeatRequest(r group.HeartbeatRequest) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = r.Group, r.Member, int32(r.Epoch)
 	req.RebalanceTimeoutMillis = -1 // unchanged
@@ -97,7 +97,7 @@ func (m *memberState) buildRequest(r group.HeartbeatRequest) *kmsg.ConsumerGroup
 		req.InstanceID = &m.instanceID
 	}
 	if r.Topics != nil {
-		req.SubscribedTopicNames, req.RebalanceTimeoutMillis = r.Topics, m.rebalanceMs
+		req.SubscribedTopicNames, req.RebalanceTimeoutMillis = r.Topics, m.rebalanceTimeoutMs
 		if r.Rack != "" {
 			req.RackID = &r.Rack
 		}
@@ -117,15 +117,15 @@ func (m *memberState) buildRequest(r group.HeartbeatRequest) *kmsg.ConsumerGroup
 	return req
 }
 
-// handleResponse updates the member's state from Kafka's response, and converts the response for
-// the Samsa client. The result includes the assignment unless the client already has its current
-// version.
-func (m *memberState) handleResponse(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) group.HeartbeatResponse {
-	result := group.HeartbeatResponse{Code: samsaCode(resp.ErrorCode), Epoch: group.MemberEpoch(resp.MemberEpoch), IntervalMs: resp.HeartbeatIntervalMillis}
+// handleHeartbeatResponse updates the member's state from Kafka's response, and converts the
+// response for the Samsa client. The result includes the assignment unless the client already has
+// its current version.
+func (m *memberState) handleHeartbeatResponse(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) group.HeartbeatResponse {
+	result := group.HeartbeatResponse{Code: toSamsaErrorCode(resp.ErrorCode), Epoch: group.MemberEpoch(resp.MemberEpoch), IntervalMs: resp.HeartbeatIntervalMillis}
 	if result.Code != partition.OK || r.Epoch < group.Join {
 		return result
 	}
-	assigned := m.assigned
+	assigned := m.assignedPartitions
 	if r.Epoch == group.Join {
 		assigned = nil
 	}
@@ -138,15 +138,15 @@ func (m *memberState) handleResponse(r group.HeartbeatRequest, resp *kmsg.Consum
 		}
 		slices.SortFunc(assigned, offsets.CompareID)
 	}
-	if r.Epoch == group.Join || result.Epoch != m.epoch || !slices.Equal(assigned, m.assigned) {
-		m.version++ // a new epoch also counts as a new assignment
+	if r.Epoch == group.Join || result.Epoch != m.epoch || !slices.Equal(assigned, m.assignedPartitions) {
+		m.assignmentVersion++ // a new epoch also counts as a new assignment
 	}
-	m.epoch, m.assigned = result.Epoch, assigned
-	if m.version != r.Version {
-		result.Assignment = &group.Assignment{Version: m.version, Partitions: assigned}
+	m.epoch, m.assignedPartitions = result.Epoch, assigned
+	if m.assignmentVersion != r.Version {
+		result.Assignment = &group.Assignment{Version: m.assignmentVersion, Partitions: assigned}
 	}
 	if slices.ContainsFunc(r.Owned, func(id partition.ID) bool { return !slices.Contains(assigned, id) }) {
-		result.RebalanceMs = m.rebalanceMs // Kafka waits this long for the revocation
+		result.RebalanceMs = m.rebalanceTimeoutMs // Kafka waits this long for the revocation
 	}
 	return result
 }
@@ -169,11 +169,11 @@ type cachedTimeout struct {
 // sessionTimeout returns a group's session timeout. It reads the group's config, because heartbeat
 // responses do not include the timeout. A member that assumed a longer timeout could keep consuming
 // partitions that Kafka had already reassigned.
-func (l *kafkaLink) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {
+func (l *clusterConn) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {
 	l.mu.Lock()
 	cached := l.sessionTimeouts[groupName]
 	l.mu.Unlock()
-	if cached.timeout > 0 && time.Since(cached.fetchedAt) < sessionTimeoutTTL {
+	if cached.timeout > 0 && time.Since(cached.fetchedAt) < sessionTimeoutCacheTTL {
 		return cached.timeout, nil
 	}
 	fetchedAt := time.Now()

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestHeartbeatResponsesVersionAssignments(t *testing.T) {
+func TestAssignmentVersionAdvancesWhenHeartbeatChangesAssignment(t *testing.T) {
 	a, b := partition.ID{Topic: partition.UUID{1}}, partition.ID{Topic: partition.UUID{1}, Partition: 1}
 	type ids = []partition.ID
 	kafka := func(epoch int32, of ...int32) *kmsg.ConsumerGroupHeartbeatResponse {
@@ -19,7 +19,7 @@ func TestHeartbeatResponsesVersionAssignments(t *testing.T) {
 		}
 		return resp
 	}
-	m := &memberState{rebalanceMs: 60_000}
+	m := &memberState{rebalanceTimeoutMs: 60_000}
 	for _, tt := range []struct {
 		name string
 		in   group.HeartbeatRequest
@@ -36,7 +36,7 @@ func TestHeartbeatResponsesVersionAssignments(t *testing.T) {
 		{"revocation complete, new epoch", group.HeartbeatRequest{Epoch: 1, Version: 3, Owned: ids{a}}, kafka(2), &group.Assignment{Version: 4, Partitions: ids{a}}, 0},
 		{"rejoin", group.HeartbeatRequest{Epoch: group.Join}, kafka(2), &group.Assignment{Version: 5}, 0},
 	} {
-		got := m.handleResponse(tt.in, tt.got)
+		got := m.handleHeartbeatResponse(tt.in, tt.got)
 		require.Equal(t, tt.want, got.Assignment, tt.name)
 		require.Equal(t, tt.wait, got.RebalanceMs, tt.name)
 		require.EqualValues(t, tt.got.MemberEpoch, got.Epoch, tt.name)

@@ -31,8 +31,8 @@ func brokerIDs(nodes []int32) []partition.BrokerID {
 	return ids
 }
 
-// buildImage converts Kafka's metadata and topic configs to a Samsa metadata image.
-func buildImage(meta *kmsg.MetadataResponse, configs map[string]map[string]string, xxhash64 []string) partition.Image {
+// buildMetadataImage converts Kafka's metadata and topic configs to a Samsa metadata image.
+func buildMetadataImage(meta *kmsg.MetadataResponse, configs map[string]map[string]string, xxhash64 []string) partition.Image {
 	im := partition.Image{Cluster: partition.UUID{1}}
 	if meta.ClusterID != nil {
 		sum := sha256.Sum256([]byte(*meta.ClusterID))
@@ -90,7 +90,7 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 		}
 		topic.Partitions[i] = s
 	}
-	topic.Config = samsaConfig(config)
+	topic.Config = toSamsaTopicConfig(config)
 	topic.Config.Name, topic.Config.Partitions, topic.Config.Replicas = stringOrEmpty(t.Topic), len(t.Partitions), len(t.Partitions[0].Replicas)
 	if topic.Config.Replicas >= 3 && topic.Config.MinISR >= 2 {
 		topic.Config.Durability = partition.Replicated
@@ -101,8 +101,8 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 	return topic, true
 }
 
-// equalImages reports whether two images have the same encoding, including their offsets.
-func equalImages(a, b *partition.Image) bool {
+// equalMetadataImages reports whether two images have the same encoding, including their offsets.
+func equalMetadataImages(a, b *partition.Image) bool {
 	var x, y wire.Writer
 	a.Encode(&x)
 	b.Encode(&y)

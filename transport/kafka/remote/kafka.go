@@ -31,14 +31,14 @@ type Kafka struct {
 	// All other topics use murmur2, as Kafka's clients do.
 	XXHash64 []string
 
-	mu        sync.Mutex // guards the fields below
-	link      *kafkaLink // shared by all nodes; nil while no node is open
-	openNodes int
+	mu         sync.Mutex   // guards the fields below
+	sharedConn *clusterConn // shared by all nodes; nil while no node is open
+	openNodes  int
 }
 
 var _ transport.Transport = (*Kafka)(nil)
 
-var errWeakerNotAccepted = errors.New("remote: Kafka acknowledges records before they are on a disk, and lets commits expire: " +
+var errWeakerGuaranteesNotAccepted = errors.New("remote: Kafka acknowledges records before they are on a disk, and lets commits expire: " +
 	"set Kafka.AcceptWeaker if the application accepts that")
 
 // Join implements [transport.Transport]. Only clients can join, not brokers.
@@ -47,36 +47,36 @@ func (k *Kafka) Join(addr transport.Addr, handler transport.Handler) (transport.
 		return nil, errors.New("remote: a broker of Samsa cannot be part of a Kafka cluster: use samsa.Dial")
 	}
 	if !k.AcceptWeaker {
-		return nil, errWeakerNotAccepted
+		return nil, errWeakerGuaranteesNotAccepted
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.link == nil {
-		l, err := newLink(k.Options, k.XXHash64)
+	if k.sharedConn == nil {
+		l, err := newClusterConn(k.Options, k.XXHash64)
 		if err != nil {
 			return nil, fmt.Errorf("remote: %w", err)
 		}
-		k.link = l
+		k.sharedConn = l
 	}
 	k.openNodes++
-	n := &node{kafkaLink: k.link, kafka: k}
+	n := &node{clusterConn: k.sharedConn, kafka: k}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	return n, nil
 }
 
-// releaseLink is called when a node closes. The last node closes the shared link.
-func (k *Kafka) releaseLink() {
+// releaseSharedConn is called when a node closes. The last node closes the shared clusterConn.
+func (k *Kafka) releaseSharedConn() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.openNodes--; k.openNodes == 0 {
-		k.link.close()
-		k.link = nil
+		k.sharedConn.close()
+		k.sharedConn = nil
 	}
 }
 
 // node is the transport endpoint of one Samsa client.
 type node struct {
-	*kafkaLink
+	*clusterConn
 	kafka     *Kafka
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
@@ -87,7 +87,7 @@ type node struct {
 func (n *node) Close() error {
 	n.closeOnce.Do(func() {
 		n.cancel(transport.ErrClosed)
-		n.kafka.releaseLink()
+		n.kafka.releaseSharedConn()
 	})
 	return nil
 }
@@ -100,7 +100,7 @@ func (n *node) Call(ctx context.Context, to transport.Addr, f transport.Frame) (
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(transport.ErrClosed) })()
-	resp, err := n.serve(ctx, to, f)
+	resp, err := n.dispatchRequest(ctx, to, f)
 	if err != nil {
 		return transport.Frame{}, n.transportError(ctx, err)
 	}
@@ -110,13 +110,13 @@ func (n *node) Call(ctx context.Context, to transport.Addr, f transport.Frame) (
 
 // transportError converts err to the transport error that callers expect. ErrRefused means that the
 // request was certainly not handled, and ErrBroken that the outcome is unknown.
-func (l *kafkaLink) transportError(ctx context.Context, err error) error {
+func (l *clusterConn) transportError(ctx context.Context, err error) error {
 	opErr, isOp := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, partition.Unsupported):
 		return fmt.Errorf("%w: %w", transport.ErrRefused, err)
 	case ctx.Err() != nil:
-		return l.connectErrors.annotate(context.Cause(ctx))
+		return l.connectErrors.addLastConnectError(context.Cause(ctx))
 	case errors.Is(err, kgo.ErrClientClosed):
 		return fmt.Errorf("%w: %w", transport.ErrClosed, err)
 	case errors.Is(err, transport.ErrRefused):
@@ -127,18 +127,19 @@ func (l *kafkaLink) transportError(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %w", transport.ErrBroken, err)
 }
 
-// serve dispatches a request by its kind. Only metadata, produce and read requests use the address.
-func (l *kafkaLink) serve(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
+// dispatchRequest dispatches a request by its kind. Only metadata, produce and read requests use
+// the address.
+func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.Metadata.Kind:
-		return serveMethod(ctx, f, protocol.Metadata, func(ctx context.Context, r partition.MetadataRequest) (partition.Image, error) {
+		return decodeAndServeRequest(ctx, f, protocol.Metadata, func(ctx context.Context, r partition.MetadataRequest) (partition.Image, error) {
 			return l.metadata.serveMetadata(ctx, to, r)
 		})
 	case protocol.Sync.Kind:
-		resp, err := l.metadata.changeResponse(l.metadata.refresh(ctx))
+		resp, err := l.metadata.adminChangeResponse(l.metadata.refresh(ctx))
 		return protocol.Sync.ResponseFrame(resp, nil), err
 	case protocol.Produce.Kind:
-		return serveMethod(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
+		return decodeAndServeRequest(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
 			if len(f.Data) != 1 {
 				return partition.ProduceResponse{Code: partition.Malformed}, nil
 			}
@@ -149,23 +150,23 @@ func (l *kafkaLink) serve(ctx context.Context, to transport.Addr, f transport.Fr
 		if err != nil {
 			return transport.Frame{}, err
 		}
-		resp, data, err := l.read(ctx, to, req)
+		resp, data, err := l.fetchRecords(ctx, to, req)
 		return protocol.Read.ResponseFrame(resp, data), err
 	case protocol.Info.Kind:
-		return serveMethod(ctx, f, protocol.Info, l.partitionInfo)
+		return decodeAndServeRequest(ctx, f, protocol.Info, l.partitionInfo)
 	case protocol.FindTime.Kind:
-		return serveMethod(ctx, f, protocol.FindTime, l.findTime)
+		return decodeAndServeRequest(ctx, f, protocol.FindTime, l.findOffsetByTimestamp)
 	case protocol.DeleteBefore.Kind:
-		return serveMethod(ctx, f, protocol.DeleteBefore, l.deleteBefore)
+		return decodeAndServeRequest(ctx, f, protocol.DeleteBefore, l.deleteRecordsBefore)
 	}
-	if slices.Contains(groupKinds, f.Kind) {
-		return l.serveGroup(ctx, f)
+	if slices.Contains(groupRequestKinds, f.Kind) {
+		return l.serveGroupRequest(ctx, f)
 	}
-	return l.serveAdmin(ctx, f)
+	return l.serveAdminRequest(ctx, f)
 }
 
-// serveMethod decodes a request of method m, passes it to handle and encodes the response.
-func serveMethod[Q, A any](ctx context.Context, f transport.Frame, m *protocol.Method[Q, A], handle func(context.Context, Q) (A, error)) (transport.Frame, error) {
+// decodeAndServeRequest decodes a request of method m, passes it to handle and encodes the response.
+func decodeAndServeRequest[Q, A any](ctx context.Context, f transport.Frame, m *protocol.Method[Q, A], handle func(context.Context, Q) (A, error)) (transport.Frame, error) {
 	req, err := m.DecodeRequest(f.Head)
 	if err != nil {
 		return transport.Frame{}, err

@@ -21,8 +21,8 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// startFake starts a kfake cluster and returns it with its addresses.
-func startFake(t *testing.T, options ...kfake.Opt) (*kfake.Cluster, []string) {
+// startFakeKafka starts a kfake cluster and returns it with its addresses.
+func startFakeKafka(t *testing.T, options ...kfake.Opt) (*kfake.Cluster, []string) {
 	c, err := kfake.NewCluster(options...)
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
@@ -37,8 +37,8 @@ func dial(ctx context.Context, t *testing.T, addrs []string) *samsa.Client {
 	return client
 }
 
-// requireSequence checks that partition 0 contains exactly the values 0 to n-1, in order.
-func requireSequence(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) {
+// requireConsecutiveValues checks that partition 0 contains exactly the values 0 to n-1, in order.
+func requireConsecutiveValues(ctx context.Context, t *testing.T, client *samsa.Client, topic string, n int) {
 	t.Helper()
 	i := 0
 	for rec, err := range client.Topic(topic).Partition(0).Range(ctx, 0, -1) {
@@ -49,18 +49,18 @@ func requireSequence(ctx context.Context, t *testing.T, client *samsa.Client, to
 	require.Equal(t, n, i)
 }
 
-func TestJoinRejectsBrokersAndMissingAcceptWeaker(t *testing.T) {
-	_, addrs := startFake(t)
+func TestTransportRejectsBrokersAndRequiresOptInToWeakerGuarantees(t *testing.T) {
+	_, addrs := startFakeKafka(t)
 	_, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: addrs, Transport: &Kafka{}})
 	require.ErrorContains(t, err, "set Kafka.AcceptWeaker")
 	_, err = samsa.Open(t.Context(), samsa.Config{Addr: addrs[0], Transport: &Kafka{AcceptWeaker: true}})
 	require.ErrorContains(t, err, "use samsa.Dial")
 }
 
-func TestSuiteOnKfake(t *testing.T) {
+func TestClientSuitePassesAgainstFakeBroker(t *testing.T) {
 	ctx := testContext(t)
-	_, addrs := startFake(t, kfake.NumBrokers(3))
-	runSuite(ctx, t, addrs)
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(3))
+	runClientSuite(ctx, t, addrs)
 }
 
 // TestProduceTimeoutCreatesNoDuplicates makes Kafka report a timeout for writes that it has
@@ -68,7 +68,7 @@ func TestSuiteOnKfake(t *testing.T) {
 // batch.
 func TestProduceTimeoutCreatesNoDuplicates(t *testing.T) {
 	ctx := testContext(t)
-	c, addrs := startFake(t, kfake.NumBrokers(1))
+	c, addrs := startFakeKafka(t, kfake.NumBrokers(1))
 	client := dial(ctx, t, addrs)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut, Count: 5})
@@ -78,14 +78,14 @@ func TestProduceTimeoutCreatesNoDuplicates(t *testing.T) {
 		_, err := p.Send(ctx, samsa.Record{Topic: "rides", Value: fmt.Append(nil, i)})
 		require.NoError(t, err)
 	}
-	requireSequence(ctx, t, client, "rides", 20)
+	requireConsecutiveValues(ctx, t, client, "rides", 20)
 }
 
 // TestNotLeaderTriggersMetadataRefresh checks that the client follows leader changes without
 // waiting for the periodic refresh.
 func TestNotLeaderTriggersMetadataRefresh(t *testing.T) {
 	ctx := testContext(t)
-	c, addrs := startFake(t, kfake.NumBrokers(3))
+	c, addrs := startFakeKafka(t, kfake.NumBrokers(3))
 	client := dial(ctx, t, addrs)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	p, err := client.NewProducer(samsa.ProducerConfig{})
@@ -97,14 +97,14 @@ func TestNotLeaderTriggersMetadataRefresh(t *testing.T) {
 		_, err := p.Send(ctx, samsa.Record{Topic: "rides", Value: fmt.Append(nil, i)})
 		require.NoError(t, err)
 	}
-	require.Less(t, time.Since(began), moves*refreshInterval/3)
-	requireSequence(ctx, t, client, "rides", moves)
+	require.Less(t, time.Since(began), moves*metadataRefreshInterval/3)
+	requireConsecutiveValues(ctx, t, client, "rides", moves)
 }
 
 func TestDialRejectsKafkaBeforeVersion4(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.MaxVersions(kversion.V3_6_0()))
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(1), kfake.MaxVersions(kversion.V3_6_0()))
 	_, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true}})
 	require.ErrorContains(t, err, "needs Kafka 4.0 or later")
 }
@@ -113,7 +113,7 @@ func TestDialRejectsKafkaBeforeVersion4(t *testing.T) {
 // connections, and that closing the last client closes them.
 func TestClientsShareConnections(t *testing.T) {
 	ctx := testContext(t)
-	_, addrs := startFake(t, kfake.NumBrokers(1))
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(1))
 	k := &Kafka{AcceptWeaker: true}
 	var clients []*samsa.Client
 	for range 2 {
@@ -121,20 +121,20 @@ func TestClientsShareConnections(t *testing.T) {
 		require.NoError(t, err)
 		clients = append(clients, client)
 	}
-	shared := k.link
+	shared := k.sharedConn
 	require.NoError(t, clients[0].CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
 	require.NoError(t, clients[0].Close())
 	require.Equal(t, []string{"rides"}, clients[1].Topics())
 	require.NoError(t, clients[1].Close())
-	require.Nil(t, k.link)
+	require.Nil(t, k.sharedConn)
 	require.Error(t, shared.client.Ping(ctx), "the shared client must be closed")
 }
 
-// TestXXHash64SelectsKeyHash checks that the keys of a topic copied from Samsa stay in their
-// partitions, while other topics use murmur2.
-func TestXXHash64SelectsKeyHash(t *testing.T) {
+// TestListedTopicsHashKeysWithXXHash64 checks that the keys of a topic copied from Samsa stay in
+// their partitions, while other topics use murmur2.
+func TestListedTopicsHashKeysWithXXHash64(t *testing.T) {
 	ctx := testContext(t)
-	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.SeedTopics(6, "moved", "new"))
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(1), kfake.SeedTopics(6, "moved", "new"))
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true, XXHash64: []string{"moved"}}})
 	require.NoError(t, err)
 	defer client.Close()

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kafkaLink holds the connections to one Kafka cluster and the cached state of that cluster. Its
+// clusterConn holds the connections to one Kafka cluster and the cached state of that cluster. Its
 // methods translate Samsa requests into Kafka requests.
-type kafkaLink struct {
+type clusterConn struct {
 	client        *kgo.Client
 	metadata      metadataCache
 	connectErrors connectErrorHook
@@ -26,8 +26,8 @@ type kafkaLink struct {
 	sessionTimeouts map[string]cachedTimeout // by group name
 }
 
-func newLink(options []kgo.Opt, xxhash64 []string) (*kafkaLink, error) {
-	l := &kafkaLink{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
+func newClusterConn(options []kgo.Opt, xxhash64 []string) (*clusterConn, error) {
+	l := &clusterConn{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
 	var err error
 	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
 	if err != nil {
@@ -37,13 +37,13 @@ func newLink(options []kgo.Opt, xxhash64 []string) (*kafkaLink, error) {
 	return l, nil
 }
 
-func (l *kafkaLink) close() {
+func (l *clusterConn) close() {
 	l.metadata.close()
 	l.client.Close()
 }
 
 // brokerAt returns the broker with the given address.
-func (l *kafkaLink) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
+func (l *clusterConn) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
 	l.metadata.mu.Lock()
 	defer l.metadata.mu.Unlock()
 	id, known := l.metadata.nodeIDs[addr]
@@ -84,8 +84,9 @@ func (h *connectErrorHook) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration
 	}
 }
 
-// annotate adds the latest connection error, if any, to cause if cause is an expired deadline.
-func (h *connectErrorHook) annotate(cause error) error {
+// addLastConnectError adds the latest connection error, if any, to cause if cause is an expired
+// deadline.
+func (h *connectErrorHook) addLastConnectError(cause error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err == nil || !errors.Is(cause, context.DeadlineExceeded) {

@@ -14,46 +14,46 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata is refreshed every refreshInterval, and immediately when a response shows that it is
-// stale. Background refreshes are at least minRefreshGap apart.
+// Metadata is refreshed every metadataRefreshInterval, and immediately when a response shows that
+// it is stale. Background refreshes are at least minMetadataRefreshInterval apart.
 const (
-	refreshInterval = 5 * time.Second
-	minRefreshGap   = 50 * time.Millisecond
+	metadataRefreshInterval    = 5 * time.Second
+	minMetadataRefreshInterval = 50 * time.Millisecond
 )
 
 // metadataCache holds the latest metadata image and refreshes it in the background. All clients of
 // one [Kafka] share it.
 type metadataCache struct {
-	client   *kgo.Client
-	xxhash64 []string
-	cancel   context.CancelFunc
-	stale    chan struct{} // requests an early refresh
-	wg       sync.WaitGroup
+	client           *kgo.Client
+	xxhash64Topics   []string
+	cancel           context.CancelFunc
+	refreshRequested chan struct{} // requests an early refresh
+	wg               sync.WaitGroup
 
-	refreshLock    chan struct{} // cancelable mutex that serializes refreshes
-	versionOK      bool          // Kafka supports KIP-848; guarded by refreshLock, like versionFailure
-	versionFailure versionFailure
+	refreshLock           chan struct{} // cancelable mutex that serializes refreshes
+	kafkaVersionSupported bool          // Kafka supports KIP-848; guarded by refreshLock, like failedVersionCheck
+	failedVersionCheck    failedVersionCheck
 
-	mu                 sync.Mutex // guards the fields below
-	seeds              []string
-	image              partition.Image // replaced as a whole; its Topics are never modified
-	nodeIDs            map[transport.Addr]int32
-	topicNames         map[partition.UUID]string
-	timestampRetention map[string]time.Duration // by topic name; see isBatchExpired
-	changed            chan struct{}            // closed when the image is replaced
-	err                error                    // result of the latest refresh
+	mu               sync.Mutex // guards the fields below
+	seedBrokers      []string
+	image            partition.Image // replaced as a whole; its Topics are never modified
+	nodeIDs          map[transport.Addr]int32
+	topicNames       map[partition.UUID]string
+	retentionByTopic map[string]time.Duration // by topic name; see isBatchExpired
+	imageChanged     chan struct{}            // closed when the image is replaced
+	lastRefreshErr   error                    // result of the latest refresh
 }
 
-// versionFailure records that Kafka was found to be too old. It is cached for refreshInterval, so
-// that a client's retries fail immediately and report the reason.
-type versionFailure struct {
+// failedVersionCheck records that Kafka was found to be too old. It is cached for
+// metadataRefreshInterval, so that a client's retries fail immediately and report the reason.
+type failedVersionCheck struct {
 	err       error
 	checkedAt time.Time
 }
 
 func (mc *metadataCache) start(client *kgo.Client, xxhash64 []string) {
-	mc.client, mc.xxhash64 = client, xxhash64
-	mc.changed, mc.stale, mc.refreshLock = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
+	mc.client, mc.xxhash64Topics = client, xxhash64
+	mc.imageChanged, mc.refreshRequested, mc.refreshLock = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	mc.cancel = cancel
 	mc.wg.Go(func() { mc.refreshLoop(ctx) })
@@ -67,7 +67,7 @@ func (mc *metadataCache) close() {
 // refreshLoop refreshes the image until ctx ends. It sends no requests until a client has loaded
 // the first image.
 func (mc *metadataCache) refreshLoop(ctx context.Context) {
-	ticker := time.NewTicker(refreshInterval)
+	ticker := time.NewTicker(metadataRefreshInterval)
 	defer ticker.Stop()
 	gap := time.NewTimer(0)
 	defer gap.Stop()
@@ -75,16 +75,16 @@ func (mc *metadataCache) refreshLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-mc.stale:
+		case <-mc.refreshRequested:
 		case <-ticker.C:
 		}
-		if image, _ := mc.current(); image.Offset == 0 {
+		if image, _ := mc.currentImage(); image.Offset == 0 {
 			continue
 		}
-		refreshCtx, cancel := context.WithTimeout(ctx, 2*refreshInterval)
+		refreshCtx, cancel := context.WithTimeout(ctx, 2*metadataRefreshInterval)
 		_ = mc.refresh(refreshCtx) // clients see the error on their next metadata request
 		cancel()
-		gap.Reset(minRefreshGap)
+		gap.Reset(minMetadataRefreshInterval)
 		select {
 		case <-gap.C:
 		case <-ctx.Done():
@@ -95,16 +95,16 @@ func (mc *metadataCache) refreshLoop(ctx context.Context) {
 // markStale requests an early refresh without waiting for it.
 func (mc *metadataCache) markStale() {
 	select {
-	case mc.stale <- struct{}{}:
+	case mc.refreshRequested <- struct{}{}:
 	default:
 	}
 }
 
-// current returns the latest image and a channel that is closed when the image is replaced.
-func (mc *metadataCache) current() (partition.Image, <-chan struct{}) {
+// currentImage returns the latest image and a channel that is closed when the image is replaced.
+func (mc *metadataCache) currentImage() (partition.Image, <-chan struct{}) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	return mc.image, mc.changed
+	return mc.image, mc.imageChanged
 }
 
 // refresh loads the metadata from Kafka. If anything has changed, it publishes a new image with the
@@ -116,13 +116,13 @@ func (mc *metadataCache) refresh(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	image, err := mc.fetchImage(ctx)
+	image, err := mc.fetchMetadataImage(ctx)
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if mc.err = err; err != nil {
+	if mc.lastRefreshErr = err; err != nil {
 		return err
 	}
-	if image.Offset = mc.image.Offset; image.Offset > 0 && equalImages(&image, &mc.image) {
+	if image.Offset = mc.image.Offset; image.Offset > 0 && equalMetadataImages(&image, &mc.image) {
 		return nil
 	}
 	image.Offset++
@@ -134,25 +134,25 @@ func (mc *metadataCache) refresh(ctx context.Context) error {
 	for _, t := range image.Topics {
 		mc.topicNames[t.ID] = t.Config.Name
 	}
-	close(mc.changed)
-	mc.changed = make(chan struct{})
+	close(mc.imageChanged)
+	mc.imageChanged = make(chan struct{})
 	return nil
 }
 
-// fetchImage builds an image from Kafka's current metadata, and updates timestampRetention. The
+// fetchMetadataImage builds an image from Kafka's current metadata, and updates retentionByTopic. The
 // caller must hold refreshLock.
-func (mc *metadataCache) fetchImage(ctx context.Context) (partition.Image, error) {
-	if mc.versionFailure.err != nil && time.Since(mc.versionFailure.checkedAt) < refreshInterval {
-		return partition.Image{}, mc.versionFailure.err
+func (mc *metadataCache) fetchMetadataImage(ctx context.Context) (partition.Image, error) {
+	if mc.failedVersionCheck.err != nil && time.Since(mc.failedVersionCheck.checkedAt) < metadataRefreshInterval {
+		return partition.Image{}, mc.failedVersionCheck.err
 	}
-	if !mc.versionOK {
-		if err := mc.checkVersion(ctx); err != nil {
+	if !mc.kafkaVersionSupported {
+		if err := mc.checkKafkaVersion(ctx); err != nil {
 			if errors.Is(err, partition.Unsupported) {
-				mc.versionFailure = versionFailure{err, time.Now()}
+				mc.failedVersionCheck = failedVersionCheck{err, time.Now()}
 			}
 			return partition.Image{}, err
 		}
-		mc.versionOK = true
+		mc.kafkaVersionSupported = true
 	}
 	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, mc.client) // requests all topics
 	if err != nil {
@@ -163,13 +163,14 @@ func (mc *metadataCache) fetchImage(ctx context.Context) (partition.Image, error
 		return partition.Image{}, err
 	}
 	mc.mu.Lock()
-	mc.timestampRetention = timestampRetentions(configs)
+	mc.retentionByTopic = timestampRetentionByTopic(configs)
 	mc.mu.Unlock()
-	return buildImage(meta, configs, mc.xxhash64), nil
+	return buildMetadataImage(meta, configs, mc.xxhash64Topics), nil
 }
 
-// checkVersion returns an error that matches [partition.Unsupported] if Kafka lacks KIP-848 groups.
-func (mc *metadataCache) checkVersion(ctx context.Context) error {
+// checkKafkaVersion returns an error that matches [partition.Unsupported] if Kafka lacks KIP-848
+// groups.
+func (mc *metadataCache) checkKafkaVersion(ctx context.Context) error {
 	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, mc.client)
 	if err != nil {
 		return err
@@ -185,15 +186,15 @@ func (mc *metadataCache) checkVersion(ctx context.Context) error {
 // serveMetadata handles a client's long poll for metadata. If the client already has the latest
 // image, it waits up to r.MaxWaitMs for a newer one.
 func (mc *metadataCache) serveMetadata(ctx context.Context, to transport.Addr, r partition.MetadataRequest) (partition.Image, error) {
-	if err := mc.addSeed(to); err != nil {
+	if err := mc.addSeedBroker(to); err != nil {
 		return partition.Image{}, err
 	}
-	image, changed := mc.current()
+	image, changed := mc.currentImage()
 	if image.Offset == 0 {
 		if err := mc.refresh(ctx); err != nil {
 			return image, err
 		}
-		image, changed = mc.current()
+		image, changed = mc.currentImage()
 	}
 	if r.After >= image.Offset && image.Cluster == r.Cluster {
 		timer := time.NewTimer(time.Duration(r.MaxWaitMs) * time.Millisecond)
@@ -204,16 +205,16 @@ func (mc *metadataCache) serveMetadata(ctx context.Context, to transport.Addr, r
 		case <-ctx.Done():
 			return image, ctx.Err()
 		}
-		image, _ = mc.current()
+		image, _ = mc.currentImage()
 	}
 	mc.mu.Lock()
-	failed := mc.err != nil
+	failed := mc.lastRefreshErr != nil
 	mc.mu.Unlock()
 	if failed { // retry now, because Kafka may have recovered
 		if err := mc.refresh(ctx); err != nil {
 			return image, err
 		}
-		image, _ = mc.current()
+		image, _ = mc.currentImage()
 	}
 	if r.After == image.Offset && r.Cluster == image.Cluster {
 		image.Brokers, image.Topics = nil, nil // the client is up to date
@@ -221,25 +222,25 @@ func (mc *metadataCache) serveMetadata(ctx context.Context, to transport.Addr, r
 	return image, nil
 }
 
-// addSeed adds addr to franz-go's seed brokers, unless it is already a seed or a known broker.
-func (mc *metadataCache) addSeed(addr transport.Addr) error {
+// addSeedBroker adds addr to franz-go's seed brokers, unless it is already a seed or a known broker.
+func (mc *metadataCache) addSeedBroker(addr transport.Addr) error {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if _, known := mc.nodeIDs[addr]; known || slices.Contains(mc.seeds, string(addr)) {
+	if _, known := mc.nodeIDs[addr]; known || slices.Contains(mc.seedBrokers, string(addr)) {
 		return nil
 	}
-	seeds := append(slices.Clone(mc.seeds), string(addr))
+	seeds := append(slices.Clone(mc.seedBrokers), string(addr))
 	if err := mc.client.UpdateSeedBrokers(seeds...); err != nil {
 		return fmt.Errorf("%w: address %q: %w", transport.ErrRefused, addr, err)
 	}
-	mc.seeds = seeds
+	mc.seedBrokers = seeds
 	return nil
 }
 
-// changeResponse returns the response to a successful admin request, and passes err through. The
+// adminChangeResponse returns the response to a successful admin request, and passes err through. The
 // current image must already contain the change, because the client waits for that image's offset.
-func (mc *metadataCache) changeResponse(err error) (partition.ChangeResponse, error) {
-	image, _ := mc.current()
+func (mc *metadataCache) adminChangeResponse(err error) (partition.ChangeResponse, error) {
+	image, _ := mc.currentImage()
 	return partition.ChangeResponse{Offset: image.Offset, Controller: image.Controller}, err
 }
 
@@ -253,7 +254,7 @@ func (mc *metadataCache) topicName(id partition.UUID) string {
 
 // partitionState returns the state of a partition, or the zero State if it is unknown.
 func (mc *metadataCache) partitionState(id partition.ID) partition.State {
-	image, _ := mc.current()
+	image, _ := mc.currentImage()
 	for _, t := range image.Topics {
 		if t.ID == id.Topic && int(id.Partition) < len(t.Partitions) {
 			return *t.Partitions[id.Partition]
@@ -264,7 +265,7 @@ func (mc *metadataCache) partitionState(id partition.ID) partition.State {
 
 // topicByID looks up a topic in the latest image.
 func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
-	image, _ := mc.current()
+	image, _ := mc.currentImage()
 	for _, t := range image.Topics {
 		if t.ID == id {
 			return t, true

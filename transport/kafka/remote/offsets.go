@@ -19,7 +19,7 @@ const (
 )
 
 // leaderOf returns the leader and the state of a partition, according to the cached metadata.
-func (l *kafkaLink) leaderOf(id partition.ID) (*kgo.Broker, partition.State, error) {
+func (l *clusterConn) leaderOf(id partition.ID) (*kgo.Broker, partition.State, error) {
 	s := l.metadata.partitionState(id)
 	if s.Leader == partition.NoBroker {
 		l.metadata.markStale()
@@ -30,7 +30,7 @@ func (l *kafkaLink) leaderOf(id partition.ID) (*kgo.Broker, partition.State, err
 
 // listOffset returns the offset of the first record whose timestamp is at least the given one, or
 // -1 if there is none. It also accepts latestTimestamp and earliestTimestamp.
-func (l *kafkaLink) listOffset(ctx context.Context, id partition.ID, timestamp int64) (log.Offset, partition.Code, error) {
+func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp int64) (log.Offset, partition.Code, error) {
 	b, _, err := l.leaderOf(id)
 	if err != nil {
 		return -1, partition.Internal, err
@@ -49,13 +49,13 @@ func (l *kafkaLink) listOffset(ctx context.Context, id partition.ID, timestamp i
 		return -1, partition.Internal, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	c := samsaCode(got.ErrorCode)
-	l.refreshIfStale(c)
+	c := toSamsaErrorCode(got.ErrorCode)
+	l.refreshMetadataIfStale(c)
 	return log.Offset(got.Offset), c, nil
 }
 
 // offsetRange returns the start offset and the last stable offset of a partition.
-func (l *kafkaLink) offsetRange(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
+func (l *clusterConn) offsetRange(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
 	start, c, err = l.listOffset(ctx, id, earliestTimestamp)
 	if err == nil && c == partition.OK {
 		end, c, err = l.listOffset(ctx, id, latestTimestamp)
@@ -65,7 +65,7 @@ func (l *kafkaLink) offsetRange(ctx context.Context, id partition.ID) (start, en
 
 // partitionInfo describes a partition. It does not know the followers' positions, so it reports
 // in-sync followers at the high watermark and all others at -1.
-func (l *kafkaLink) partitionInfo(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
+func (l *clusterConn) partitionInfo(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
 	s := l.metadata.partitionState(r.ID)
 	result := partition.InfoResponse{Epoch: s.Epoch, Leader: s.Leader}
 	var err error
@@ -82,9 +82,9 @@ func (l *kafkaLink) partitionInfo(ctx context.Context, r partition.InfoRequest) 
 	return result, err
 }
 
-// findTime returns the offset of the first record at or after r.Time, or the end offset if there is
-// none.
-func (l *kafkaLink) findTime(ctx context.Context, r partition.FindTimeRequest) (partition.FindTimeResponse, error) {
+// findOffsetByTimestamp returns the offset of the first record at or after r.Time, or the end
+// offset if there is none.
+func (l *clusterConn) findOffsetByTimestamp(ctx context.Context, r partition.FindTimeRequest) (partition.FindTimeResponse, error) {
 	result := partition.FindTimeResponse{Epoch: l.metadata.partitionState(r.ID).Epoch}
 	var err error
 	// Negative timestamps have special meanings in Kafka, so times before 1970 are clamped.
@@ -97,7 +97,7 @@ func (l *kafkaLink) findTime(ctx context.Context, r partition.FindTimeRequest) (
 	return result, err
 }
 
-func (l *kafkaLink) deleteBefore(ctx context.Context, r partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
+func (l *clusterConn) deleteRecordsBefore(ctx context.Context, r partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
 	b, s, err := l.leaderOf(r.ID)
 	if err != nil {
 		return partition.DeleteBeforeResponse{}, err
@@ -115,7 +115,7 @@ func (l *kafkaLink) deleteBefore(ctx context.Context, r partition.DeleteBeforeRe
 		return partition.DeleteBeforeResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	result := partition.DeleteBeforeResponse{Code: samsaCode(got.ErrorCode), Epoch: s.Epoch, Start: log.Offset(got.LowWatermark)}
-	l.refreshIfStale(result.Code)
+	result := partition.DeleteBeforeResponse{Code: toSamsaErrorCode(got.ErrorCode), Epoch: s.Epoch, Start: log.Offset(got.LowWatermark)}
+	l.refreshMetadataIfStale(result.Code)
 	return result, nil
 }

@@ -12,7 +12,7 @@ import (
 
 // produce forwards a batch unchanged, because Samsa uses Kafka's batch format. That includes the
 // producer ID and sequence numbers, so Kafka deduplicates retries.
-func (l *kafkaLink) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch []byte) (partition.ProduceResponse, error) {
+func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch []byte) (partition.ProduceResponse, error) {
 	b, err := l.brokerAt(to)
 	if err != nil {
 		return partition.ProduceResponse{}, err
@@ -41,15 +41,15 @@ func (l *kafkaLink) produce(ctx context.Context, to transport.Addr, r partition.
 		return partition.ProduceResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0].Partitions[0]
-	result := partition.ProduceResponse{Code: samsaCode(got.ErrorCode), First: log.Offset(got.BaseOffset), Epoch: r.Epoch}
-	if l.refreshIfStale(result.Code) {
+	result := partition.ProduceResponse{Code: toSamsaErrorCode(got.ErrorCode), First: log.Offset(got.BaseOffset), Epoch: r.Epoch}
+	if l.refreshMetadataIfStale(result.Code) {
 		result.Epoch = r.Epoch + 1 // makes the client wait briefly for newer metadata
 	}
 	return result, nil
 }
 
-// refreshIfStale reports whether c indicates stale metadata, and if so requests a refresh.
-func (l *kafkaLink) refreshIfStale(c partition.Code) bool {
+// refreshMetadataIfStale reports whether c indicates stale metadata, and if so requests a refresh.
+func (l *clusterConn) refreshMetadataIfStale(c partition.Code) bool {
 	switch c {
 	case partition.NotLeader, partition.FencedEpoch, partition.UnknownTopic:
 		l.metadata.markStale()

@@ -141,12 +141,12 @@ func (s *kafkaProcess) kill() {
 	<-s.exited
 }
 
-func TestSuiteOnKafka(t *testing.T) {
+func TestClientSuitePassesOnKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	keyAndCert, trusted := selfSignedCert(t)
 	s := startKafka(ctx, t, 1, keyAndCert)[0]
-	runSuite(ctx, t, []string{s.addr})
+	runClientSuite(ctx, t, []string{s.addr})
 	t.Run("secure", func(t *testing.T) {
 		testTLSAndSASL(ctx, t, []string{s.secureAddr}, trusted, "SASL_AUTHENTICATION_FAILED")
 	})
@@ -154,9 +154,10 @@ func TestSuiteOnKafka(t *testing.T) {
 	t.Run("restart", func(t *testing.T) { testBrokerRestart(ctx, t, s) })
 }
 
-// TestLeaderFailoverOnKafka kills the partition leader in a cluster of three brokers. The
-// application must continue: every record is stored exactly once, and the group reads all of them.
-func TestLeaderFailoverOnKafka(t *testing.T) {
+// TestClientsSurviveLeaderFailoverOnKafka kills the partition leader in a cluster of three brokers.
+// The application must continue: every record is stored exactly once, and the group reads all of
+// them.
+func TestClientsSurviveLeaderFailoverOnKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	keyAndCert, _ := selfSignedCert(t)
@@ -193,7 +194,7 @@ func TestLeaderFailoverOnKafka(t *testing.T) {
 	info, err = client.Topic("rides").Info(ctx)
 	require.NoError(t, err)
 	require.NotEqual(t, leader, info.Partitions[0].Leader)
-	requireSequence(ctx, t, client, "rides", 10_000)
+	requireConsecutiveValues(ctx, t, client, "rides", 10_000)
 	require.NoError(t, consumer.Close())
 }
 
@@ -240,7 +241,7 @@ func testBrokerRestart(ctx context.Context, t *testing.T, s *kafkaProcess) {
 		}
 	}
 	require.NoError(t, p.Flush(ctx))
-	requireSequence(ctx, t, client, "restart", n)
+	requireConsecutiveValues(ctx, t, client, "restart", n)
 	require.NoError(t, <-read)
 	require.NoError(t, c.Close())
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testLoopExit checks which records are redelivered after a Records loop ends by break, by panic,
-// or after an explicit commit.
-func testLoopExit(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRedeliveryAfterConsumeLoopExits checks which records are redelivered after a Records loop
+// ends by break, by panic, or after an explicit commit.
+func testRedeliveryAfterConsumeLoopExits(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "loops"}))
 	sendValues(ctx, t, client, "loops", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
 	// loop reads n records with a new consumer, calls atLast with the last one, and breaks.
@@ -41,9 +41,9 @@ func testLoopExit(ctx context.Context, t *testing.T, _ []string, client *samsa.C
 	require.Equal(t, "6", loop(1, nothing), "an explicitly committed record is not redelivered")
 }
 
-// testCommitMetadata checks that metadata committed by one member is visible to the partition's
-// next owner.
-func testCommitMetadata(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testCommitMetadataReachesNextConsumer checks that metadata committed by one member is visible to
+// the partition's next owner.
+func testCommitMetadataReachesNextConsumer(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "notes"}))
 	sendValues(ctx, t, client, "notes", "0", "1", "2", "3", "4")
 	tp := samsa.TopicPartition{Topic: "notes"}
@@ -73,9 +73,9 @@ func testCommitMetadata(ctx context.Context, t *testing.T, _ []string, client *s
 	require.EqualValues(t, 2, info.Partitions[0].Lag)
 }
 
-// testRangeBounds checks that Range stops exactly at its end offset, and never stops earlier
-// without an error.
-func testRangeBounds(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRangeStopsAtEndOffset checks that Range stops exactly at its end offset, and never stops
+// earlier without an error.
+func testRangeStopsAtEndOffset(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "ranges"}))
 	sendValues(ctx, t, client, "ranges", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
 	read := func(ctx context.Context, p *samsa.Partition, from, to samsa.Offset) (got string, err error) {
@@ -130,9 +130,9 @@ func testConsumerMisuse(ctx context.Context, t *testing.T, _ []string, client *s
 	require.ErrorContains(t, err, "without Topics")
 }
 
-// testAllPartitions checks that a consumer without a group reads all partitions of a topic,
-// including one that is added later.
-func testAllPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testGrouplessConsumerReadsAllPartitions checks that a consumer without a group reads all
+// partitions of a topic, including one that is added later.
+func testGrouplessConsumerReadsAllPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "all", Partitions: 2}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -158,8 +158,8 @@ func testAllPartitions(ctx context.Context, t *testing.T, _ []string, client *sa
 	require.NoError(t, reader.Close())
 }
 
-// testOffsetReset resets, commits and deletes the offsets of a group without members.
-func testOffsetReset(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testEmptyGroupOffsetsCanBeReset resets, commits and deletes the offsets of a group without members.
+func testEmptyGroupOffsetsCanBeReset(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "resets", Partitions: 2}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
@@ -199,9 +199,9 @@ func testOffsetReset(ctx context.Context, t *testing.T, _ []string, client *sams
 
 type ride struct{ Zone int }
 
-// testTypedRecords checks that typed values round-trip through Kafka, and that a decoding error
-// identifies the record.
-func testTypedRecords(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testTypedRecordsRoundTrip checks that typed values round-trip through Kafka, and that a decoding
+// error identifies the record.
+func testTypedRecordsRoundTrip(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "typed"}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
@@ -223,9 +223,9 @@ func testTypedRecords(ctx context.Context, t *testing.T, _ []string, client *sam
 	require.Equal(t, []string{"ann3", "bad"}, got)
 }
 
-// testTopicCreatedLater subscribes a group to a topic that does not exist yet. The group must
-// receive the topic's first record, and again after the topic is deleted and recreated.
-func testTopicCreatedLater(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testGroupConsumesTopicCreatedLater subscribes a group to a topic that does not exist yet. The
+// group must receive the topic's first record, and again after the topic is deleted and recreated.
+func testGroupConsumesTopicCreatedLater(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "late", Topics: []string{"late"}, CommitInterval: 10 * time.Millisecond})
 	require.NoError(t, err)
 	got := make(chan string)
@@ -262,9 +262,10 @@ func testTopicCreatedLater(ctx context.Context, t *testing.T, _ []string, client
 	require.NoError(t, consumer.Close())
 }
 
-// testAssignors checks that a group can use one of Kafka's server-side assignors and that a member
-// can be evicted. An assignor that Kafka lacks must be rejected with an error that names it.
-func testAssignors(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testServerSideAssignorSelection checks that a group can use one of Kafka's server-side assignors
+// and that a member can be evicted. An assignor that Kafka lacks must be rejected with an error
+// that names it.
+func testServerSideAssignorSelection(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	for _, name := range []string{"left", "right"} {
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 2}))
 		sendValues(ctx, t, client, name, "a")
@@ -296,8 +297,8 @@ func testAssignors(ctx context.Context, t *testing.T, _ []string, client *samsa.
 	require.NoError(t, consumer.Close())
 }
 
-// testLag checks that deleted records do not count towards a group's lag.
-func testLag(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testLagExcludesDeletedRecords checks that deleted records do not count towards a group's lag.
+func testLagExcludesDeletedRecords(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "lag"}))
 	sendValues(ctx, t, client, "lag", "0", "1", "2", "3", "4", "5")
 	group := client.Group("lag")

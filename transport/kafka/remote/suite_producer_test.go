@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testRecordFields checks that keys, values, headers and timestamps round-trip, including the
-// difference between nil and empty.
-func testRecordFields(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRecordFieldsRoundTrip checks that keys, values, headers and timestamps round-trip, including
+// the difference between nil and empty.
+func testRecordFieldsRoundTrip(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "whole"}))
 	at := time.UnixMilli(1_700_000_000_123)
 	in := []samsa.Record{
@@ -38,8 +38,8 @@ func testRecordFields(ctx context.Context, t *testing.T, _ []string, client *sam
 	require.Equal(t, len(in), i)
 }
 
-// testCodecs checks that records round-trip with every compression codec.
-func testCodecs(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testEveryCompressionCodecRoundTrips checks that records round-trip with every compression codec.
+func testEveryCompressionCodecRoundTrips(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	for _, codec := range []samsa.Compression{samsa.NoCompression, samsa.Gzip, samsa.Snappy, samsa.LZ4, samsa.Zstd} {
 		topic := "codec-" + codec.String()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: topic}))
@@ -96,9 +96,9 @@ func testSendErrors(ctx context.Context, t *testing.T, _ []string, client *samsa
 	require.ErrorIs(t, err, samsa.ErrClosed)
 }
 
-// testShortLivedProducers sends each keyless record through a new producer, as a command-line tool
-// would. The records must be spread over all partitions.
-func testShortLivedProducers(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testShortLivedProducersUseAllPartitions sends each keyless record through a new producer, as a
+// command-line tool would. The records must be spread over all partitions.
+func testShortLivedProducersUseAllPartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "runs", Partitions: 4}))
 	sent := make([]int, 4)
 	for range 200 {
@@ -114,9 +114,9 @@ func testShortLivedProducers(ctx context.Context, t *testing.T, _ []string, clie
 	}
 }
 
-// testProducerModes checks that each record is stored exactly once, with various acks and
-// idempotence settings.
-func testProducerModes(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testAcksAndIdempotenceModesStoreRecordsOnce checks that each record is stored exactly once, with
+// various acks and idempotence settings.
+func testAcksAndIdempotenceModesStoreRecordsOnce(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "acks"}))
 	n := 0
 	for _, cfg := range []samsa.ProducerConfig{{}, {Idempotent: true}, {AllowDuplicates: true}, {Acks: samsa.AcksLeader}} {
@@ -129,12 +129,12 @@ func testProducerModes(ctx context.Context, t *testing.T, _ []string, client *sa
 		}
 		require.NoError(t, producer.Close())
 	}
-	requireSequence(ctx, t, client, "acks", n)
+	requireConsecutiveValues(ctx, t, client, "acks", n)
 }
 
-// testRecreatedTopic checks that a producer and a consumer keep working after their topic is
-// deleted and recreated.
-func testRecreatedTopic(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testClientsSurviveTopicRecreation checks that a producer and a consumer keep working after their
+// topic is deleted and recreated.
+func testClientsSurviveTopicRecreation(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	reader, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "again"}}})

@@ -15,33 +15,33 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// runSuite runs the tests that must pass both on kfake and on a real Kafka. They cover, over Kafka,
-// the client behavior that internal/scenario tests with Samsa brokers.
-func runSuite(ctx context.Context, t *testing.T, addrs []string) {
+// runClientSuite runs the tests that must pass both on kfake and on a real Kafka. They cover, over
+// Kafka, the client behavior that internal/scenario tests with Samsa brokers.
+func runClientSuite(ctx context.Context, t *testing.T, addrs []string) {
 	for name, test := range map[string]func(context.Context, *testing.T, []string, *samsa.Client){
-		"application":                testApplication,
+		"application":                testProduceConsumeAndResumeFromCommit,
 		"topic admin":                testTopicAdmin,
-		"transactions":               testTransactions,
-		"rebalance":                  testRebalance,
-		"static members":             testStaticMembers,
+		"transactions":               testReadersSkipAbortedTransactions,
+		"rebalance":                  testMembersRebalancePartitions,
+		"static members":             testStaticMemberKeepsPartitions,
 		"offset lookup and deletion": testOffsetLookupAndDeletion,
-		"record fields":              testRecordFields,
-		"codecs":                     testCodecs,
+		"record fields":              testRecordFieldsRoundTrip,
+		"codecs":                     testEveryCompressionCodecRoundTrips,
 		"send errors":                testSendErrors,
-		"short-lived producers":      testShortLivedProducers,
-		"producer modes":             testProducerModes,
-		"recreated topic":            testRecreatedTopic,
-		"loop exit":                  testLoopExit,
-		"commit metadata":            testCommitMetadata,
-		"range bounds":               testRangeBounds,
+		"short-lived producers":      testShortLivedProducersUseAllPartitions,
+		"producer modes":             testAcksAndIdempotenceModesStoreRecordsOnce,
+		"recreated topic":            testClientsSurviveTopicRecreation,
+		"loop exit":                  testRedeliveryAfterConsumeLoopExits,
+		"commit metadata":            testCommitMetadataReachesNextConsumer,
+		"range bounds":               testRangeStopsAtEndOffset,
 		"consumer misuse":            testConsumerMisuse,
-		"all partitions":             testAllPartitions,
-		"offset reset":               testOffsetReset,
-		"typed records":              testTypedRecords,
-		"topic created later":        testTopicCreatedLater,
-		"assignors":                  testAssignors,
-		"lag":                        testLag,
-		"lifecycle settings":         testLifecycleSettings,
+		"all partitions":             testGrouplessConsumerReadsAllPartitions,
+		"offset reset":               testEmptyGroupOffsetsCanBeReset,
+		"typed records":              testTypedRecordsRoundTrip,
+		"topic created later":        testGroupConsumesTopicCreatedLater,
+		"assignors":                  testServerSideAssignorSelection,
+		"lag":                        testLagExcludesDeletedRecords,
+		"lifecycle settings":         testRetentionAndCompactionSettings,
 	} {
 		t.Run(name, func(t *testing.T) { test(ctx, t, addrs, dial(ctx, t, addrs)) })
 	}
@@ -62,9 +62,9 @@ func sendValues(ctx context.Context, t *testing.T, client *samsa.Client, topic s
 	return sent
 }
 
-// testApplication runs a typical application: it creates a topic, produces, and consumes in a
-// group. A second member must resume at the offsets that the first one committed.
-func testApplication(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testProduceConsumeAndResumeFromCommit runs a typical application: it creates a topic, produces,
+// and consumes in a group. A second member must resume at the offsets that the first one committed.
+func testProduceConsumeAndResumeFromCommit(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6}))
 	p, err := client.NewProducer(samsa.ProducerConfig{Compression: samsa.LZ4})
 	require.NoError(t, err)
@@ -148,9 +148,9 @@ func testTopicAdmin(ctx context.Context, t *testing.T, _ []string, client *samsa
 	require.ErrorIs(t, client.DeleteTopic(ctx, "fares"), samsa.ErrUnknownTopic)
 }
 
-// testTransactions checks that readers skip aborted records and transaction markers, even at the
-// end of the log.
-func testTransactions(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
+// testReadersSkipAbortedTransactions checks that readers skip aborted records and transaction
+// markers, even at the end of the log.
+func testReadersSkipAbortedTransactions(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "transactions"}))
 	k, err := kgo.NewClient(kgo.SeedBrokers(addrs...), kgo.TransactionalID("t"), kgo.DefaultProduceTopic("transactions"))
 	require.NoError(t, err)
@@ -193,9 +193,9 @@ func testTransactions(ctx context.Context, t *testing.T, addrs []string, client 
 	}
 }
 
-// testRebalance checks that two members split the partitions, and that the remaining member takes
-// over all of them when the other leaves.
-func testRebalance(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testMembersRebalancePartitions checks that two members split the partitions, and that the
+// remaining member takes over all of them when the other leaves.
+func testMembersRebalancePartitions(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	const parts = 4
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "members", Partitions: parts}))
 	owners := make(chan samsa.PartitionID, 100)
@@ -234,9 +234,9 @@ func testRebalance(ctx context.Context, t *testing.T, _ []string, client *samsa.
 	<-ended
 }
 
-// testStaticMembers checks that a static member's partitions stay reserved for its instance ID
-// while it is away.
-func testStaticMembers(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
+// testStaticMemberKeepsPartitions checks that a static member's partitions stay reserved for its
+// instance ID while it is away.
+func testStaticMemberKeepsPartitions(ctx context.Context, t *testing.T, addrs []string, client *samsa.Client) {
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "instances", Partitions: 2}))
 	k := &Kafka{AcceptWeaker: true}
 	other, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: k})
@@ -247,7 +247,7 @@ func testStaticMembers(ctx context.Context, t *testing.T, addrs []string, client
 		sequence++
 		r.Group, r.Sequence, r.Owned = "static", sequence, []partition.ID{}
 		for {
-			resp, err := k.link.heartbeat(ctx, r)
+			resp, err := k.sharedConn.forwardHeartbeat(ctx, r)
 			require.NoError(t, ctx.Err())
 			if err == nil && resp.Code != partition.NotCoordinator && resp.Code != partition.CoordinatorLoading {
 				return resp // otherwise retry: a new cluster has no coordinator at first

@@ -46,11 +46,11 @@ func selfSignedCert(t *testing.T) (keyAndCert []byte, trusted *x509.CertPool) {
 	return keyAndCert, trusted
 }
 
-func TestTLSAndSASLOnKfake(t *testing.T) {
+func TestClientAuthenticatesWithTLSAndSASLAgainstFakeBroker(t *testing.T) {
 	keyAndCert, trusted := selfSignedCert(t)
 	pair, err := tls.X509KeyPair(keyAndCert, keyAndCert)
 	require.NoError(t, err)
-	_, addrs := startFake(t, kfake.NumBrokers(1), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}), kfake.EnableSASL(),
+	_, addrs := startFakeKafka(t, kfake.NumBrokers(1), kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}), kfake.EnableSASL(),
 		kfake.Superuser("PLAIN", "ann", password), kfake.Superuser("SCRAM-SHA-256", "ann", password), kfake.Superuser("SCRAM-SHA-512", "ann", password))
 	testTLSAndSASL(testContext(t), t, addrs, trusted, "EOF") // kfake just closes the connection
 }

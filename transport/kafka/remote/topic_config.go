@@ -30,8 +30,8 @@ const (
 // overflow when a broker adds the current time to it.
 const unlimitedMillis = math.MaxInt64 / 2
 
-// kafkaConfig converts a complete Samsa topic configuration to Kafka topic configs.
-func kafkaConfig(c partition.TopicConfig) map[string]string {
+// toKafkaTopicConfigs converts a complete Samsa topic configuration to Kafka topic configs.
+func toKafkaTopicConfigs(c partition.TopicConfig) map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	all := map[string]string{
 		configCleanupPolicy:   "delete",
@@ -47,13 +47,13 @@ func kafkaConfig(c partition.TopicConfig) map[string]string {
 	if c.Retention >= 0 {
 		all[configRetentionMs] = number(c.Retention.Milliseconds())
 	}
-	writeLifecycle(all, c)
+	writeCleanupConfigs(all, c)
 	return all
 }
 
-// samsaConfig converts Kafka topic configs to a Samsa topic configuration. Missing entries are
+// toSamsaTopicConfig converts Kafka topic configs to a Samsa topic configuration. Missing entries are
 // assumed to have Kafka's defaults.
-func samsaConfig(kafka map[string]string) partition.TopicConfig {
+func toSamsaTopicConfig(kafka map[string]string) partition.TopicConfig {
 	number := func(name string, fallback int64) int64 {
 		if n, err := strconv.ParseInt(kafka[name], 10, 64); err == nil {
 			return n
@@ -73,23 +73,23 @@ func samsaConfig(kafka map[string]string) partition.TopicConfig {
 	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
 		c.Retention = time.Duration(ms) * time.Millisecond
 	}
-	readLifecycle(&c, kafka)
+	readCleanupConfigs(&c, kafka)
 	return c
 }
 
-// lifecycleFields returns pointers to the segment and compaction durations of c, by Kafka config
-// name.
-func lifecycleFields(c *partition.TopicConfig) map[string]*time.Duration {
+// cleanupDurationFields returns pointers to the segment and compaction durations of c, by Kafka
+// config name.
+func cleanupDurationFields(c *partition.TopicConfig) map[string]*time.Duration {
 	return map[string]*time.Duration{
 		configSegmentMs: &c.SegmentAge, configMinCompactionLag: &c.MinCompactionLag,
 		configMaxCompactionLag: &c.MaxCompactionLag, configDeleteRetention: &c.TombstoneRetention,
 	}
 }
 
-// writeLifecycle adds the lifecycle settings of c to a map of Kafka configs. It omits zero
+// writeCleanupConfigs adds the lifecycle settings of c to a map of Kafka configs. It omits zero
 // durations, so that Kafka's defaults apply.
-func writeLifecycle(kafka map[string]string, c partition.TopicConfig) {
-	for name, d := range lifecycleFields(&c) {
+func writeCleanupConfigs(kafka map[string]string, c partition.TopicConfig) {
+	for name, d := range cleanupDurationFields(&c) {
 		switch {
 		case *d > 0:
 			kafka[name] = strconv.FormatInt(d.Milliseconds(), 10)
@@ -104,10 +104,10 @@ func writeLifecycle(kafka map[string]string, c partition.TopicConfig) {
 	}
 }
 
-// readLifecycle is the inverse of writeLifecycle.
-func readLifecycle(c *partition.TopicConfig, kafka map[string]string) {
+// readCleanupConfigs is the inverse of writeCleanupConfigs.
+func readCleanupConfigs(c *partition.TopicConfig, kafka map[string]string) {
 	const longest = math.MaxInt64 / int64(time.Millisecond)
-	for name, d := range lifecycleFields(c) {
+	for name, d := range cleanupDurationFields(c) {
 		switch ms, err := strconv.ParseInt(kafka[name], 10, 64); {
 		case err != nil, ms == 0 && name == configMinCompactionLag:
 		case ms > longest && name != configMinCompactionLag:
@@ -119,9 +119,9 @@ func readLifecycle(c *partition.TopicConfig, kafka map[string]string) {
 	c.CompactAndDelete = c.Compact && strings.Contains(kafka[configCleanupPolicy], "delete")
 }
 
-// validateLifecycle validates only the lifecycle settings of c, because Kafka's other limits are
+// validateCleanupConfigs validates only the lifecycle settings of c, because Kafka's other limits are
 // wider than Samsa's.
-func validateLifecycle(c partition.TopicConfig) error {
+func validateCleanupConfigs(c partition.TopicConfig) error {
 	return partition.TopicConfig{
 		Name: "any", SegmentAge: c.SegmentAge, MinCompactionLag: c.MinCompactionLag,
 		MaxCompactionLag: c.MaxCompactionLag, TombstoneRetention: c.TombstoneRetention,
@@ -131,7 +131,7 @@ func validateLifecycle(c partition.TopicConfig) error {
 // truncateToMillis truncates the durations of c to Kafka's millisecond precision, so that they
 // match when they are read back.
 func truncateToMillis(c partition.TopicConfig) partition.TopicConfig {
-	fields := lifecycleFields(&c)
+	fields := cleanupDurationFields(&c)
 	fields[configRetentionMs] = &c.Retention
 	for _, d := range fields {
 		if *d > time.Millisecond {
@@ -141,12 +141,12 @@ func truncateToMillis(c partition.TopicConfig) partition.TopicConfig {
 	return c
 }
 
-// timestampRetentions returns the retention, by topic name, of the topics from which Kafka is known
-// to delete records based on producer timestamps.
-func timestampRetentions(configs map[string]map[string]string) map[string]time.Duration {
+// timestampRetentionByTopic returns the retention, by topic name, of the topics from which Kafka is
+// known to delete records based on producer timestamps.
+func timestampRetentionByTopic(configs map[string]map[string]string) map[string]time.Duration {
 	all := make(map[string]time.Duration)
 	for name, kafka := range configs {
-		c := samsaConfig(kafka)
+		c := toSamsaTopicConfig(kafka)
 		if kafka[configRetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && kafka[configTimestampType] != "LogAppendTime" {
 			all[name] = c.Retention
 		}
@@ -159,7 +159,7 @@ func timestampRetentions(configs map[string]map[string]string) map[string]time.D
 // no record has a timestamp.
 func (mc *metadataCache) isBatchExpired(topic string, b log.Batch, now time.Time) bool {
 	mc.mu.Lock()
-	retention, expires := mc.timestampRetention[topic]
+	retention, expires := mc.retentionByTopic[topic]
 	mc.mu.Unlock()
 	return expires && len(b) >= log.BatchOverhead && b.MaxTimestamp() >= 0 && b.MaxTimestamp() < now.Add(-retention).UnixMilli()
 }

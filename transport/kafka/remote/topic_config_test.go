@@ -9,21 +9,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLifecycleSettingsRoundTrip(t *testing.T) {
+func TestSegmentAndCompactionConfigsRoundTrip(t *testing.T) {
 	for _, cfg := range []samsa.TopicConfig{
 		{},
 		{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6, CompactAndDelete: true},
 		{SegmentAge: -1, MinCompactionLag: -1, MaxCompactionLag: -1, TombstoneRetention: -1},
 	} {
-		require.NoError(t, samsaConfig(kafkaConfig(cfg)).Mismatch(cfg))
+		require.NoError(t, toSamsaTopicConfig(toKafkaTopicConfigs(cfg)).Mismatch(cfg))
 	}
-	require.Subset(t, kafkaConfig(samsa.TopicConfig{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6}),
+	require.Subset(t, toKafkaTopicConfigs(samsa.TopicConfig{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6}),
 		map[string]string{"segment.ms": "1", "min.compaction.lag.ms": "2", "max.compaction.lag.ms": "3", "delete.retention.ms": "4"})
-	require.NotContains(t, kafkaConfig(samsa.TopicConfig{}), configSegmentMs)
+	require.NotContains(t, toKafkaTopicConfigs(samsa.TopicConfig{}), configSegmentMs)
 }
 
-func TestTimestampRetentionsListsOnlyExpiringTopics(t *testing.T) {
-	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, timestampRetentions(map[string]map[string]string{
+func TestOnlyTopicsThatExpireByTimestampHaveRetentionTracked(t *testing.T) {
+	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, timestampRetentionByTopic(map[string]map[string]string{
 		"delete":  {configRetentionMs: "1000", configCleanupPolicy: "delete"},
 		"both":    {configRetentionMs: "1000", configCleanupPolicy: "compact,delete"},
 		"compact": {configRetentionMs: "1000", configCleanupPolicy: "compact"},
@@ -33,9 +33,9 @@ func TestTimestampRetentionsListsOnlyExpiringTopics(t *testing.T) {
 	}))
 }
 
-// testLifecycleSettings checks that retention and compaction settings can be set and altered, and
-// that records older than the retention are rejected. It is part of runSuite.
-func testLifecycleSettings(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+// testRetentionAndCompactionSettings checks that retention and compaction settings can be set and
+// altered, and that records older than the retention are rejected. It is part of runClientSuite.
+func testRetentionAndCompactionSettings(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
 	cfg := samsa.TopicConfig{Name: "windows", Retention: time.Hour, CompactAndDelete: true, TombstoneRetention: time.Minute + 1}
 	for range 2 {
 		require.NoError(t, client.CreateTopic(ctx, cfg))

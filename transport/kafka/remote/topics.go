@@ -13,18 +13,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// serveAdmin handles topic admin requests and pings. It rejects Samsa's other admin requests as
-// unsupported.
-func (l *kafkaLink) serveAdmin(ctx context.Context, f transport.Frame) (transport.Frame, error) {
+// serveAdminRequest handles topic admin requests and pings. It rejects Samsa's other admin requests
+// as unsupported.
+func (l *clusterConn) serveAdminRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.CreateTopic.Kind, protocol.CreateHashed.Kind, protocol.CreateExtended.Kind:
-		return serveMethod(ctx, f, protocol.CreateTopic, l.createTopic)
+		return decodeAndServeRequest(ctx, f, protocol.CreateTopic, l.createTopic)
 	case protocol.DeleteTopic.Kind:
-		return serveMethod(ctx, f, protocol.DeleteTopic, l.deleteTopic)
+		return decodeAndServeRequest(ctx, f, protocol.DeleteTopic, l.deleteTopic)
 	case protocol.AddPartitions.Kind:
-		return serveMethod(ctx, f, protocol.AddPartitions, l.addPartitions)
+		return decodeAndServeRequest(ctx, f, protocol.AddPartitions, l.addPartitions)
 	case protocol.AlterTopic.Kind, protocol.AlterExtended.Kind:
-		return serveMethod(ctx, f, protocol.AlterTopic, l.alterTopic)
+		return decodeAndServeRequest(ctx, f, protocol.AlterTopic, l.alterTopic)
 	case protocol.Reassign.Kind, protocol.Transfer.Kind, protocol.Elect.Kind, protocol.Voter.Kind:
 		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}
 		return protocol.Reassign.ResponseFrame(resp, nil), nil
@@ -37,17 +37,17 @@ func (l *kafkaLink) serveAdmin(ctx context.Context, f transport.Frame) (transpor
 
 // createTopic creates a topic and waits until it appears in the metadata. It also succeeds if the
 // topic already exists with a matching configuration.
-func (l *kafkaLink) createTopic(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
+func (l *clusterConn) createTopic(ctx context.Context, r partition.CreateTopicRequest) (partition.CreateTopicResponse, error) {
 	r.Config = truncateToMillis(r.Config)
 	if result, found := l.checkExistingTopic(r.Config); found {
 		return result, nil
 	}
-	image, _ := l.metadata.current()
+	image, _ := l.metadata.currentImage()
 	cfg := r.Config.WithDefaults(len(image.Brokers), false)
 	if err := cfg.Validate(); err != nil {
 		return invalidTopicResponse(err), nil
 	}
-	if cfg.KeyHash == partition.Murmur2 && slices.Contains(l.metadata.xxhash64, cfg.Name) {
+	if cfg.KeyHash == partition.Murmur2 && slices.Contains(l.metadata.xxhash64Topics, cfg.Name) {
 		return invalidTopicResponse(&partition.Error{Code: partition.InvalidTopic, Text: "KeyHash is murmur2, and Kafka.XXHash64 names the topic"}), nil
 	}
 	if cfg.Replicas > len(image.Brokers) {
@@ -57,7 +57,7 @@ func (l *kafkaLink) createTopic(ctx context.Context, r partition.CreateTopicRequ
 	}
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = cfg.Name, int32(cfg.Partitions), int16(cfg.Replicas)
-	for name, value := range kafkaConfig(cfg) {
+	for name, value := range toKafkaTopicConfigs(cfg) {
 		if name == configSegmentBytes && r.Config.SegmentBytes == 0 || name == configMaxMessageBytes && r.Config.MaxBatchBytes == 0 {
 			continue // use Kafka's default
 		}
@@ -75,12 +75,12 @@ func (l *kafkaLink) createTopic(ctx context.Context, r partition.CreateTopicRequ
 		return partition.CreateTopicResponse{}, errMismatchedResponse
 	}
 	got := resp.Topics[0]
-	if c := samsaCode(got.ErrorCode); isFailure(c, partition.TopicExists) {
+	if c := toSamsaErrorCode(got.ErrorCode); isErrorExcept(c, partition.TopicExists) {
 		return partition.CreateTopicResponse{Code: c, Text: errorText(got.ErrorCode, got.ErrorMessage)}, nil
 	}
 	// Check the configuration again, because another client may have created the topic first.
 	var result partition.CreateTopicResponse
-	err = l.refreshUntil(ctx, func() (found bool) {
+	err = l.refreshMetadataUntil(ctx, func() (found bool) {
 		result, found = l.checkExistingTopic(r.Config)
 		return found
 	})
@@ -100,8 +100,8 @@ func invalidTopicResponse(err error) partition.CreateTopicResponse {
 // checkExistingTopic reports whether the cached metadata contains the topic. If so, it returns the
 // response to a create request: success if the configuration matches want, and TopicExists
 // otherwise.
-func (l *kafkaLink) checkExistingTopic(want partition.TopicConfig) (partition.CreateTopicResponse, bool) {
-	image, _ := l.metadata.current()
+func (l *clusterConn) checkExistingTopic(want partition.TopicConfig) (partition.CreateTopicResponse, bool) {
+	image, _ := l.metadata.currentImage()
 	for _, t := range image.Topics {
 		if t.Config.Name != want.Name {
 			continue
@@ -118,9 +118,9 @@ func (l *kafkaLink) checkExistingTopic(want partition.TopicConfig) (partition.Cr
 	return partition.CreateTopicResponse{}, false
 }
 
-// refreshUntil refreshes the metadata until done returns true. Polling is necessary because changes
-// reach Kafka's brokers asynchronously.
-func (l *kafkaLink) refreshUntil(ctx context.Context, done func() bool) error {
+// refreshMetadataUntil refreshes the metadata until done returns true. Polling is necessary because
+// changes reach Kafka's brokers asynchronously.
+func (l *clusterConn) refreshMetadataUntil(ctx context.Context, done func() bool) error {
 	for {
 		if err := l.metadata.refresh(ctx); err != nil {
 			return err
@@ -138,19 +138,20 @@ func (l *kafkaLink) refreshUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// awaitChange builds the response to an admin request from Kafka's error code and message. If Kafka
-// accepted the request, it first waits until done reports that the metadata reflects the change.
-func (l *kafkaLink) awaitChange(ctx context.Context, errorCode int16, message *string, done func() bool) (partition.ChangeResponse, error) {
-	if c := samsaCode(errorCode); c != partition.OK {
-		l.refreshIfStale(c)
+// awaitMetadataChange builds the response to an admin request from Kafka's error code and message.
+// If Kafka accepted the request, it first waits until done reports that the metadata reflects the
+// change.
+func (l *clusterConn) awaitMetadataChange(ctx context.Context, errorCode int16, message *string, done func() bool) (partition.ChangeResponse, error) {
+	if c := toSamsaErrorCode(errorCode); c != partition.OK {
+		l.refreshMetadataIfStale(c)
 		return partition.ChangeResponse{Code: c, Text: errorText(errorCode, message)}, nil
 	}
-	return l.metadata.changeResponse(l.refreshUntil(ctx, done))
+	return l.metadata.adminChangeResponse(l.refreshMetadataUntil(ctx, done))
 }
 
-func (l *kafkaLink) deleteTopic(ctx context.Context, r partition.DeleteTopicRequest) (partition.ChangeResponse, error) {
+func (l *clusterConn) deleteTopic(ctx context.Context, r partition.DeleteTopicRequest) (partition.ChangeResponse, error) {
 	if _, found := l.metadata.topicByID(r.Topic); !found {
-		return l.metadata.changeResponse(nil) // already deleted, for example by an earlier attempt
+		return l.metadata.adminChangeResponse(nil) // already deleted, for example by an earlier attempt
 	}
 	t := kmsg.NewDeleteTopicsRequestTopic()
 	t.TopicID = r.Topic
@@ -164,22 +165,22 @@ func (l *kafkaLink) deleteTopic(ctx context.Context, r partition.DeleteTopicRequ
 		return partition.ChangeResponse{}, errMismatchedResponse
 	}
 	errorCode := resp.Topics[0].ErrorCode
-	if samsaCode(errorCode) == partition.UnknownTopic {
+	if toSamsaErrorCode(errorCode) == partition.UnknownTopic {
 		errorCode = 0
 	}
-	return l.awaitChange(ctx, errorCode, resp.Topics[0].ErrorMessage, func() bool {
+	return l.awaitMetadataChange(ctx, errorCode, resp.Topics[0].ErrorMessage, func() bool {
 		_, exists := l.metadata.topicByID(r.Topic)
 		return !exists
 	})
 }
 
-func (l *kafkaLink) addPartitions(ctx context.Context, r partition.AddPartitionsRequest) (partition.ChangeResponse, error) {
+func (l *clusterConn) addPartitions(ctx context.Context, r partition.AddPartitionsRequest) (partition.ChangeResponse, error) {
 	topic, found := l.metadata.topicByID(r.Topic)
 	switch {
 	case !found:
 		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
 	case r.Total == len(topic.Partitions):
-		return l.metadata.changeResponse(nil)
+		return l.metadata.adminChangeResponse(nil)
 	case r.Total < len(topic.Partitions):
 		return partition.ChangeResponse{Code: partition.InvalidTopic, Text: fmt.Sprintf("it has %d partitions, and they cannot be taken away", len(topic.Partitions))}, nil
 	}
@@ -194,7 +195,7 @@ func (l *kafkaLink) addPartitions(ctx context.Context, r partition.AddPartitions
 	if len(resp.Topics) != 1 {
 		return partition.ChangeResponse{}, errMismatchedResponse
 	}
-	return l.awaitChange(ctx, resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage, func() bool {
+	return l.awaitMetadataChange(ctx, resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage, func() bool {
 		t, exists := l.metadata.topicByID(r.Topic)
 		return !exists || len(t.Partitions) >= r.Total
 	})
@@ -202,7 +203,7 @@ func (l *kafkaLink) addPartitions(ctx context.Context, r partition.AddPartitions
 
 // alterTopic sends Kafka the configs that differ from the topic's current ones, and waits until the
 // metadata reflects them.
-func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicRequest) (partition.ChangeResponse, error) {
+func (l *clusterConn) alterTopic(ctx context.Context, r partition.AlterTopicRequest) (partition.ChangeResponse, error) {
 	topic, found := l.metadata.topicByID(r.Topic)
 	if !found {
 		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
@@ -210,16 +211,16 @@ func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicReques
 	r.Config = truncateToMillis(r.Config)
 	next, err := topic.Config.With(r.Config)
 	if err == nil {
-		err = validateLifecycle(r.Config)
+		err = validateCleanupConfigs(r.Config)
 	}
 	if err != nil {
 		result := invalidTopicResponse(err)
 		return partition.ChangeResponse{Code: result.Code, Text: result.Text}, nil
 	}
-	current := kafkaConfig(topic.Config)
+	current := toKafkaTopicConfigs(topic.Config)
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic.Config.Name
-	for name, value := range kafkaConfig(next) {
+	for name, value := range toKafkaTopicConfigs(next) {
 		if current[name] == value {
 			continue
 		}
@@ -228,7 +229,7 @@ func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicReques
 		res.Configs = append(res.Configs, c)
 	}
 	if len(res.Configs) == 0 {
-		return l.metadata.changeResponse(nil)
+		return l.metadata.adminChangeResponse(nil)
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = append(req.Resources, res)
@@ -239,7 +240,7 @@ func (l *kafkaLink) alterTopic(ctx context.Context, r partition.AlterTopicReques
 	if len(resp.Resources) != 1 {
 		return partition.ChangeResponse{}, errMismatchedResponse
 	}
-	return l.awaitChange(ctx, resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage, func() bool {
+	return l.awaitMetadataChange(ctx, resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage, func() bool {
 		t, exists := l.metadata.topicByID(r.Topic)
 		return !exists || t.Config.Matches(r.Config)
 	})

@@ -13,15 +13,15 @@ import (
 
 // Attribute bits of a record batch.
 const (
-	attrTransactional = 0x10
-	attrControl       = 0x20
+	batchAttrTransactional = 0x10
+	batchAttrControl       = 0x20
 )
 
-// filterBatches prepares fetched batches for Samsa's consumers, which know nothing of transactions.
-// It replaces control batches and the batches of aborted transactions with empty batches that cover
-// the same offsets, so that a consumer advances past them. It also drops an incomplete last batch,
-// which occurs because Kafka truncates responses at a byte limit.
-func filterBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction) []byte {
+// filterFetchedBatches prepares fetched batches for Samsa's consumers, which know nothing of
+// transactions. It replaces control batches and the batches of aborted transactions with empty
+// batches that cover the same offsets, so that a consumer advances past them. It also drops an
+// incomplete last batch, which occurs because Kafka truncates responses at a byte limit.
+func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction) []byte {
 	aborted = slices.Clone(aborted)
 	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
@@ -42,8 +42,8 @@ func filterBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitionAborte
 			aborting[aborted[0].ProducerID] = true
 			aborted = aborted[1:]
 		}
-		marker := b.Attributes()&attrControl != 0
-		if marker || b.Attributes()&attrTransactional != 0 && aborting[b.ProducerID()] {
+		marker := b.Attributes()&batchAttrControl != 0
+		if marker || b.Attributes()&batchAttrTransactional != 0 && aborting[b.ProducerID()] {
 			out = append(append(out, data[copied:len(data)-len(rest)]...), emptyBatch(b)...)
 			copied = len(data) - len(after)
 		}

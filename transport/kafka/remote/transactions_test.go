@@ -23,19 +23,19 @@ func newBatch(first log.Offset, producer int64, attributes uint16) log.Batch {
 	return append(log.Batch(nil), batch...)
 }
 
-func TestFilterBatchesDropsAbortedAndPartialBatches(t *testing.T) {
+func TestFetchDropsAbortedAndPartialBatches(t *testing.T) {
 	join := func(batches ...log.Batch) (all []byte) {
 		for _, b := range batches {
 			all = append(all, b...)
 		}
 		return all
 	}
-	plain, committed, aborted := newBatch(0, 1, 0), newBatch(2, 7, attrTransactional), newBatch(4, 8, attrTransactional)
-	marker, other := newBatch(6, 8, attrTransactional|attrControl), newBatch(8, 8, attrTransactional)
+	plain, committed, aborted := newBatch(0, 1, 0), newBatch(2, 7, batchAttrTransactional), newBatch(4, 8, batchAttrTransactional)
+	marker, other := newBatch(6, 8, batchAttrTransactional|batchAttrControl), newBatch(8, 8, batchAttrTransactional)
 	abortedTxns := []kmsg.FetchResponseTopicPartitionAbortedTransaction{{ProducerID: 8, FirstOffset: 4}}
 
-	require.Equal(t, join(plain, committed), filterBatches(join(plain, committed), nil))
-	got := filterBatches(join(plain, committed, aborted, marker, other), abortedTxns)
+	require.Equal(t, join(plain, committed), filterFetchedBatches(join(plain, committed), nil))
+	got := filterFetchedBatches(join(plain, committed, aborted, marker, other), abortedTxns)
 	require.Equal(t, join(plain, committed, emptyBatch(aborted), emptyBatch(marker), other), got, "the next transaction of the producer was committed")
 	for _, b := range []log.Batch{emptyBatch(aborted), emptyBatch(marker)} {
 		require.NoError(t, b.Check())
@@ -46,10 +46,10 @@ func TestFilterBatchesDropsAbortedAndPartialBatches(t *testing.T) {
 
 	whole := join(plain, committed)
 	for cut := 1; cut < len(committed); cut += 7 {
-		require.Equal(t, []byte(plain), filterBatches(whole[:len(whole)-cut], nil), "an incomplete last batch is dropped")
+		require.Equal(t, []byte(plain), filterFetchedBatches(whole[:len(whole)-cut], nil), "an incomplete last batch is dropped")
 	}
-	require.Empty(t, filterBatches(plain[:40], nil))
+	require.Empty(t, filterFetchedBatches(plain[:40], nil))
 	damaged := join(plain, committed)
 	damaged[len(plain)+16] = 1
-	require.Equal(t, damaged, filterBatches(damaged, nil), "corrupt batches are left for the consumer to report")
+	require.Equal(t, damaged, filterFetchedBatches(damaged, nil), "corrupt batches are left for the consumer to report")
 }

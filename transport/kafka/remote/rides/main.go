@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	requestedTopic = "ride_requested"
-	matchedTopic   = "ride_matched"
-	zones          = 20
+	rideRequestedTopic = "ride_requested"
+	rideMatchedTopic   = "ride_matched"
+	pickupZoneCount    = 20
 )
 
 func main() {
@@ -57,7 +57,7 @@ func run(ctx context.Context, brokers []string, rides int) (err error) {
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 
-	for _, topic := range []string{requestedTopic, matchedTopic} {
+	for _, topic := range []string{rideRequestedTopic, rideMatchedTopic} {
 		if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: topic, Partitions: 6, Retention: -1}); err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func requestRides(ctx context.Context, client *samsa.Client, runID string, rides
 	records := make([]samsa.Record, rides)
 	for i := range records {
 		records[i] = samsa.Record{
-			Topic: requestedTopic, Key: fmt.Append(nil, "zone-", i%zones), Value: strconv.AppendInt(nil, int64(i), 10),
+			Topic: rideRequestedTopic, Key: fmt.Append(nil, "zone-", i%pickupZoneCount), Value: strconv.AppendInt(nil, int64(i), 10),
 			Headers: []samsa.Header{{Key: "run", Value: []byte(runID)}},
 		}
 	}
@@ -107,7 +107,7 @@ func requestRides(ctx context.Context, client *samsa.Client, runID string, rides
 // runService joins a group and passes all rides of this run to process. It fails if the rides of a
 // zone arrive out of order.
 func runService(ctx context.Context, client *samsa.Client, group, runID string, rides int, process func([]samsa.Record) error) (err error) {
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{requestedTopic}})
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{rideRequestedTopic}})
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func runService(ctx context.Context, client *samsa.Client, group, runID string, 
 				return err
 			}
 			zone := string(rec.Key)
-			if last, known := lastRide[zone]; known && n != last+zones {
+			if last, known := lastRide[zone]; known && n != last+pickupZoneCount {
 				return fmt.Errorf("%s: ride %d came after ride %d", zone, n, last)
 			}
 			lastRide[zone] = n
@@ -149,7 +149,7 @@ func runService(ctx context.Context, client *samsa.Client, group, runID string, 
 func matchDrivers(ctx context.Context, p *samsa.Producer, rides []samsa.Record) error {
 	matches := make([]samsa.Record, len(rides))
 	for i, ride := range rides {
-		matches[i] = samsa.Record{Topic: matchedTopic, Key: ride.Key, Value: append([]byte("driver of ride "), ride.Value...)}
+		matches[i] = samsa.Record{Topic: rideMatchedTopic, Key: ride.Key, Value: append([]byte("driver of ride "), ride.Value...)}
 	}
 	_, err := p.SendAll(ctx, matches)
 	return err
