@@ -22,7 +22,7 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	_, err = cluster.Change(ctx, c.router, op, protocol.DeleteTopic, func(seen log.Offset) partition.DeleteTopicRequest {
+	_, err = cluster.SendAdminRequest(ctx, c.router, op, protocol.DeleteTopic, func(seen log.Offset) partition.DeleteTopicRequest {
 		return partition.DeleteTopicRequest{Seen: seen, Name: name, Topic: found.ID}
 	})
 	return err
@@ -38,14 +38,14 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 	if err != nil {
 		return err
 	}
-	resp, err := cluster.Change(ctx, c.router, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
+	resp, err := cluster.SendAdminRequest(ctx, c.router, op, protocol.AddPartitions, func(seen log.Offset) partition.AddPartitionsRequest {
 		return partition.AddPartitionsRequest{Seen: seen, Topic: found.ID, Total: total}
 	}, partition.InvalidReplicas)
 	if err != nil {
 		return err
 	}
 	c.router.WarnRepartitioned(found.Config, total)
-	return cluster.Wrap(op+": wait for leaders", c.router.AwaitLeaders(ctx, found.ID, resp.Offset))
+	return cluster.WrapError(op+": wait for leaders", c.router.AwaitLeaders(ctx, found.ID, resp.Offset))
 }
 
 // AlterTopic changes the configuration of the topic cfg.Name. It can change MinISR, MaxBatchBytes,
@@ -63,17 +63,17 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 		return err
 	}
 	if _, err := found.Config.With(TopicConfig{KeyHash: cfg.KeyHash}); err != nil {
-		return cluster.Wrap(op, err)
+		return cluster.WrapError(op, err)
 	}
 	method := protocol.AlterTopic
 	if cfg.Level() >= partition.LevelOfLifecycle {
 		method = protocol.AlterExtended
 	}
-	_, err = cluster.Change(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
+	_, err = cluster.SendAdminRequest(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
 	})
 	if err == nil {
-		c.router.WarnSettings(cfg)
+		c.router.WarnSuspiciousSettings(cfg)
 	}
 	return err
 }
@@ -103,7 +103,7 @@ func (c *Client) CancelReassign(ctx context.Context, topic string, p PartitionID
 }
 
 func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, replicas []BrokerID) error {
-	_, err := cluster.ChangePartition(ctx, c.router, "reassign", topic, p, protocol.Reassign, func(seen log.Offset, id partition.ID) partition.ReassignRequest {
+	_, err := cluster.SendPartitionAdminRequest(ctx, c.router, "reassign", topic, p, protocol.Reassign, func(seen log.Offset, id partition.ID) partition.ReassignRequest {
 		return partition.ReassignRequest{Seen: seen, ID: id, Replicas: replicas}
 	})
 	return err
@@ -114,7 +114,7 @@ func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, repl
 // to the new leader automatically. If the broker is not alive or not in sync, the error matches
 // [ErrIneligible].
 func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID, to BrokerID) error {
-	_, err := cluster.ChangePartition(ctx, c.router, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
+	_, err := cluster.SendPartitionAdminRequest(ctx, c.router, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
 		return partition.TransferRequest{Seen: seen, ID: id, To: to}
 	})
 	return err
@@ -129,7 +129,7 @@ func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID
 // already have been compacted away. If the partition has a leader, or can get one without data
 // loss, nothing is lost.
 func (c *Client) ElectUnclean(ctx context.Context, topic string, p PartitionID, to BrokerID) (loss string, err error) {
-	resp, err := cluster.ChangePartition(ctx, c.router, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
+	resp, err := cluster.SendPartitionAdminRequest(ctx, c.router, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
 		return partition.ElectRequest{Seen: seen, ID: id, To: to}
 	})
 	return resp.Text, err

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-const module = "github.com/samsalog/samsa"
+const modulePath = "github.com/samsalog/samsa"
 
 // allowedImports is the dependency graph of all modules in the repository, from the bottom layer
 // up. A key stands for a directory and the directories below it that have no key of their own.
@@ -69,38 +69,39 @@ var allowedImports = map[string][]string{
 	"cmd":       {".", "log", "replica/datadir", "transport", "service"},
 }
 
-// ioShells lists the packages and files in the protocol directories that may do I/O, read the clock
-// or use concurrency. All others must be pure, except for test support packages.
-var ioShells = []string{
+// pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read
+// the clock or use concurrency. All others must be pure, except for test support packages.
+var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go",
 	"service/handle", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
-// impureImports lists the standard packages, with their subpackages, that pure code may not import.
-var impureImports = []string{
+// ioAndConcurrencyImports lists the standard packages, with their subpackages, that pure code may
+// not import.
+var ioAndConcurrencyImports = []string{
 	"context", "crypto/rand", "hash/maphash", "io/fs", "log", "math/rand", "net", "os", "runtime", "sync", "syscall",
 }
 
 func TestImportsFollowTheLayers(t *testing.T) {
-	eachFile(t, func(file, _ string, f *ast.File) {
-		from := importKey(path.Dir(file))
+	forEachSourceFile(t, func(file, _ string, f *ast.File) {
+		from := allowedImportsKey(path.Dir(file))
 		allowed, known := allowedImports[from]
 		if !known {
 			t.Errorf("%s: allowedImports has no key %q", file, from)
 		}
-		for _, imp := range imports(f) {
-			to, inside := localDir(imp)
-			if inside && importKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, importKey(to)) {
+		for _, imp := range importPaths(f) {
+			to, inside := repoDirOfImport(imp)
+			if inside && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
 				t.Errorf("%s imports %s, which allowedImports[%q] does not list", file, imp, from)
 			}
 		}
 	})
 }
 
-// importKey returns the longest key of allowedImports that contains dir, or else its top-level
-// directory.
-func importKey(dir string) string {
+// allowedImportsKey returns the longest key of allowedImports that contains dir, or else its
+// top-level directory.
+func allowedImportsKey(dir string) string {
 	for {
 		if _, ok := allowedImports[dir]; ok || !strings.Contains(dir, "/") {
 			return dir
@@ -111,20 +112,20 @@ func importKey(dir string) string {
 
 // This check is syntactic, so it misses a map iteration whose order affects an output. The
 // simulator catches those by running a seed twice and comparing the traces.
-func TestProtocolFilesArePure(t *testing.T) {
+func TestProtocolLogicUsesNoIOClockOrGoroutines(t *testing.T) {
 	protocol := []string{"partition", "replica", "group", "offsets", "service"}
-	eachFile(t, func(file, folder string, f *ast.File) {
+	forEachSourceFile(t, func(file, folder string, f *ast.File) {
 		dir := path.Dir(file)
 		if !slices.Contains(protocol, folder) || strings.HasSuffix(dir, "test") ||
-			slices.Contains(ioShells, dir) || slices.Contains(ioShells, file) {
+			slices.Contains(pathsAllowedToDoIO, dir) || slices.Contains(pathsAllowedToDoIO, file) {
 			return
 		}
-		for _, imp := range imports(f) {
-			to, inside := localDir(imp)
+		for _, imp := range importPaths(f) {
+			to, inside := repoDirOfImport(imp)
 			switch {
-			case inside && slices.Contains(ioShells, to):
+			case inside && slices.Contains(pathsAllowedToDoIO, to):
 				t.Errorf("%s imports the shell %s", file, imp)
-			case !inside && slices.ContainsFunc(impureImports, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") }):
+			case !inside && slices.ContainsFunc(ioAndConcurrencyImports, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") }):
 				t.Errorf("%s imports %s", file, imp)
 			}
 		}
@@ -149,11 +150,11 @@ func TestProtocolFilesArePure(t *testing.T) {
 // code at import time.
 func TestLibrariesHaveNoProcessWideEffects(t *testing.T) {
 	forbidden := []string{"os/signal", "flag", "log", "expvar", "net/http/pprof"}
-	eachFile(t, func(file, _ string, f *ast.File) {
+	forEachSourceFile(t, func(file, _ string, f *ast.File) {
 		if f.Name.Name == "main" {
 			return
 		}
-		for _, imp := range imports(f) {
+		for _, imp := range importPaths(f) {
 			if slices.Contains(forbidden, imp) {
 				t.Errorf("%s imports %s", file, imp)
 			}
@@ -176,7 +177,7 @@ func TestLibrariesHaveNoProcessWideEffects(t *testing.T) {
 
 func TestPackagesAreDocumented(t *testing.T) {
 	docs := make(map[string]int) // by directory
-	eachFile(t, func(file, _ string, f *ast.File) {
+	forEachSourceFile(t, func(file, _ string, f *ast.File) {
 		dir := path.Dir(file)
 		docs[dir] += 0
 		if f.Doc != nil {
@@ -192,9 +193,9 @@ func TestPackagesAreDocumented(t *testing.T) {
 
 var fset = token.NewFileSet()
 
-// eachFile parses every non-test Go file of all modules, and calls fn with its path, its
+// forEachSourceFile parses every non-test Go file of all modules, and calls fn with its path, its
 // top-level directory and its syntax tree.
-func eachFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
+func forEachSourceFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		switch {
@@ -210,7 +211,7 @@ func eachFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 			return err
 		}
 		file = filepath.ToSlash(file)
-		fn(file, topFolder(path.Dir(file)), f)
+		fn(file, topLevelDir(path.Dir(file)), f)
 		return nil
 	})
 	if err != nil {
@@ -218,7 +219,7 @@ func eachFile(t *testing.T, fn func(file, folder string, f *ast.File)) {
 	}
 }
 
-func imports(f *ast.File) []string {
+func importPaths(f *ast.File) []string {
 	var paths []string
 	for _, spec := range f.Imports {
 		imp, _ := strconv.Unquote(spec.Path.Value)
@@ -227,16 +228,16 @@ func imports(f *ast.File) []string {
 	return paths
 }
 
-// localDir returns the directory of an import path within the repository; "." is the root.
-func localDir(imp string) (string, bool) {
-	if imp == module {
+// repoDirOfImport returns the directory of an import path within the repository; "." is the root.
+func repoDirOfImport(imp string) (string, bool) {
+	if imp == modulePath {
 		return ".", true
 	}
-	return strings.CutPrefix(imp, module+"/")
+	return strings.CutPrefix(imp, modulePath+"/")
 }
 
-// topFolder returns the first element of a folder's path.
-func topFolder(dir string) string {
+// topLevelDir returns the first element of a folder's path.
+func topLevelDir(dir string) string {
 	first, _, _ := strings.Cut(dir, "/")
 	return first
 }

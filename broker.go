@@ -20,31 +20,31 @@ import (
 
 // These settings are not configurable.
 const (
-	fetchWait   = 500 * time.Millisecond
-	callTimeout = time.Second
-	quorumDir   = "__cluster"
+	replicaFetchMaxWait = 500 * time.Millisecond
+	brokerCallTimeout   = time.Second
+	quorumDir           = "__cluster"
 )
 
 // A Broker stores replicas of partitions, and serves them to clients and to other brokers. It is
 // safe for concurrent use.
 type Broker struct {
-	cfg     Config
-	node    *node.Node
-	quorum  *quorum.Quorum
-	network *broker.Network
-	server  *broker.Server
-	client  *Client
-	groups  *broker.Coordinators
+	cfg               Config
+	replicaNode       *node.Node
+	metadataQuorum    *quorum.Quorum
+	network           *broker.Network
+	server            *broker.Server
+	client            *Client
+	groupCoordinators *broker.Coordinators
 
-	ctx    context.Context // cancelled when the broker begins to stop
-	cancel context.CancelFunc
-	exited chan struct{} // closed when all goroutines launched by start have exited
-	done   chan struct{}
-	err    error // why the broker stopped; valid once done is closed
+	ctx              context.Context // cancelled when the broker begins to stop
+	cancel           context.CancelFunc
+	goroutinesExited chan struct{} // closed when all goroutines launched by startGoroutines have exited
+	done             chan struct{}
+	stopReason       error // why the broker stopped; valid once done is closed
 
-	stopOnce sync.Once
-	stopped  chan struct{} // closed when stop has returned
-	closeErr error         // valid once stopped is closed
+	stopOnce     sync.Once
+	stopFinished chan struct{} // closed when stopComponents has returned
+	closeErr     error         // valid once stopped is closed
 }
 
 // Open opens the broker's directory, recovers its logs and starts the broker. If another broker has
@@ -61,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, context.Cause(ctx))
 	}
-	b := &Broker{cfg: cfg, exited: make(chan struct{}), done: make(chan struct{}), stopped: make(chan struct{})}
+	b := &Broker{cfg: cfg, goroutinesExited: make(chan struct{}), done: make(chan struct{}), stopFinished: make(chan struct{})}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	fsys, dir, inMemory := cfg.FS, cfg.Dir, false
 	switch {
@@ -72,85 +72,85 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	case dir == "":
 		dir = "samsa"
 	}
-	b.groups = broker.NewCoordinators(cfg.Logger, cfg.Assignors)
+	b.groupCoordinators = broker.NewCoordinators(cfg.Logger, cfg.Assignors)
 	var err error
-	b.node, err = node.Open(node.Config{
+	b.replicaNode, err = node.Open(node.Config{
 		Self: cfg.ID, Addr: cfg.Addr, Rack: cfg.Rack, Dir: dir, FS: fsys, InMemory: inMemory, Voters: cfg.Voters, VoterOnly: cfg.VoterOnly, OpenFiles: cfg.OpenFiles,
 		Incarnation: cluster.NewUUID(), Fresh: cluster.NewUUID(),
 		HeartbeatInterval: cfg.HeartbeatInterval, SessionTimeout: cfg.SessionTimeout,
-		ReplicaLag: cfg.ReplicaLag, FetchWait: fetchWait, CallTimeout: callTimeout,
-		Logger: cfg.Logger, OnRole: b.groups.RoleChanged,
+		ReplicaLag: cfg.ReplicaLag, FetchWait: replicaFetchMaxWait, CallTimeout: brokerCallTimeout,
+		Logger: cfg.Logger, OnRole: b.groupCoordinators.RoleChanged,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err)
 	}
-	b.groups.Attach(b.node)
+	b.groupCoordinators.SetMetadataSource(b.replicaNode)
 	b.network = broker.NewNetwork(b.onTransportClosed)
-	b.quorum, err = quorum.Open(quorum.Config{
-		Self: cfg.ID, Addr: cfg.Addr, Directory: b.node.Directory(), Dir: filepath.Join(dir, quorumDir), FS: b.node.FS(), Voters: cfg.Voters,
+	b.metadataQuorum, err = quorum.Open(quorum.Config{
+		Self: cfg.ID, Addr: cfg.Addr, Directory: b.replicaNode.Directory(), Dir: filepath.Join(dir, quorumDir), FS: b.replicaNode.FS(), Voters: cfg.Voters,
 		Tick: cfg.ElectionTimeout / 10, ElectionTicks: 10, Logger: cfg.Logger,
-	}, b.network.QuorumPeers(), b.node)
+	}, b.network.QuorumPeers(), b.replicaNode)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.node.Close())
+		return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.replicaNode.Close())
 	}
-	b.node.Attach(b.network.NodePeers(), b.quorum)
+	b.replicaNode.Attach(b.network.NodePeers(), b.metadataQuorum)
 	authorize := adaptAuthorize(cfg.Authorize)
 	b.server = broker.NewServer(broker.Config{
-		ID: cfg.ID, Node: b.node, Quorum: b.quorum, Groups: b.groups, Network: b.network, Authorize: authorize,
+		ID: cfg.ID, Node: b.replicaNode, Quorum: b.metadataQuorum, Groups: b.groupCoordinators, Network: b.network, Authorize: authorize,
 	})
 	if cfg.Transport != nil {
 		if err := b.network.Join(cfg.Transport, cfg.Addr, b.server.Handle); err != nil {
-			return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.quorum.Close(), b.node.Close())
+			return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.metadataQuorum.Close(), b.replicaNode.Close())
 		}
 	}
 	b.client = newClient(b.newRouter())
-	b.client.router.Home, b.client.router.Append = cfg.ID, b.node.Produce
-	b.client.home = group.Home{Broker: cfg.ID, Directory: b.node.Directory(), Incarnation: b.node.Incarnation()}
+	b.client.router.LocalBroker, b.client.router.AppendLocally = cfg.ID, b.replicaNode.Produce
+	b.client.owningBroker = group.Home{Broker: cfg.ID, Directory: b.replicaNode.Directory(), Incarnation: b.replicaNode.Incarnation()}
 	b.client.authorize = authorize
-	b.start()
+	b.startGoroutines()
 	return b, nil
 }
 
 // newRouter returns a router that uses this broker's metadata, and calls this broker directly.
 func (b *Broker) newRouter() *cluster.Router {
-	return cluster.New(b.server.View(), b.server.Call, b.cfg.Logger)
+	return cluster.New(b.server.MetadataView(), b.server.Call, b.cfg.Logger)
 }
 
 // onTransportClosed fails the broker if its transport node was closed while the broker was still
 // running, because the broker is then off the network for good.
 func (b *Broker) onTransportClosed(err error) {
 	if b.ctx.Err() == nil {
-		b.node.Fail(err)
+		b.replicaNode.Fail(err)
 		b.cancel()
 	}
 }
 
-// start launches the goroutines that run until the broker stops.
-func (b *Broker) start() {
+// startGoroutines launches the goroutines that run until the broker stops.
+func (b *Broker) startGoroutines() {
 	b.server.Start(b.client.router)
 	context.AfterFunc(b.ctx, b.client.router.Close) // otherwise calls that wait for this broker would hang
 	var running sync.WaitGroup
 	failed := make(chan error, 3) // one slot per goroutine, so that none blocks
-	for _, run := range []func(context.Context) error{b.quorum.Run, b.node.Run, b.groups.Watch} {
+	for _, run := range []func(context.Context) error{b.metadataQuorum.Run, b.replicaNode.Run, b.groupCoordinators.WatchMetadata} {
 		running.Go(func() {
 			if err := run(b.ctx); err != nil {
 				failed <- err
-				b.node.Fail(err)  // whichever part failed, do not record a clean shutdown
-				b.network.Close() // other brokers detect the failure from the broken connection
+				b.replicaNode.Fail(err) // whichever part failed, do not record a clean shutdown
+				b.network.Close()       // other brokers detect the failure from the broken connection
 			}
 			b.cancel() // the broker cannot run without any of its parts
 		})
 	}
 	go func() {
 		running.Wait()
-		b.groups.Close()
+		b.groupCoordinators.Close()
 		b.network.Close() // a failed broker must not respond to requests
-		close(b.exited)
+		close(b.goroutinesExited)
 	}()
 	context.AfterFunc(b.ctx, func() {
-		b.node.AwaitDisk(context.Background(), b.exited, diskTimeout) // the disk may hang forever
+		b.replicaNode.AwaitDisk(context.Background(), b.goroutinesExited, hungDiskCloseTimeout) // the disk may hang forever
 		if len(failed) > 0 {
-			b.err = <-failed
+			b.stopReason = <-failed
 		}
 		close(b.done)
 		b.client.close()
@@ -173,7 +173,7 @@ func (b *Broker) Done() <-chan struct{} { return b.done }
 func (b *Broker) Err() error {
 	select {
 	case <-b.done:
-		return cluster.Wrap(fmt.Sprintf("broker %d stopped", b.cfg.ID), b.err)
+		return cluster.WrapError(fmt.Sprintf("broker %d stopped", b.cfg.ID), b.stopReason)
 	default:
 		return nil
 	}
@@ -202,8 +202,8 @@ func (b *Broker) Ready(ctx context.Context) error {
 		cause := ErrClosed
 		select {
 		case <-b.done:
-			if b.err != nil {
-				cause = fmt.Errorf("%w: %w", ErrClosed, b.err)
+			if b.stopReason != nil {
+				cause = fmt.Errorf("%w: %w", ErrClosed, b.stopReason)
 			}
 		case <-ctx.Done():
 		}
@@ -216,13 +216,13 @@ func (b *Broker) Ready(ctx context.Context) error {
 
 // isUnfenced reports whether this incarnation of the broker is registered and not fenced.
 func (b *Broker) isUnfenced() bool {
-	self, ok := b.node.Broker(b.cfg.ID)
-	return ok && self.Epoch == b.node.Epoch() && !self.Fenced
+	self, ok := b.replicaNode.Broker(b.cfg.ID)
+	return ok && self.Epoch == b.replicaNode.Epoch() && !self.Fenced
 }
 
 // notReadyReason explains, for an error message, why the broker is not ready.
 func (b *Broker) notReadyReason() string {
-	status, duplicate := b.quorum.Status(), b.node.Duplicate()
+	status, duplicate := b.metadataQuorum.Status(), b.replicaNode.Duplicate()
 	switch {
 	case status.Leader != partition.NoBroker && duplicate != "":
 		return duplicate
@@ -253,13 +253,13 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	}
 	dropped := b.client.produceCounts.WatchDropped()
 	b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
-	b.node.AwaitDisk(ctx, b.client.closeProducers(ctx), diskTimeout)
-	err := b.node.HandOver(ctx)
-	closeErr := b.close(ctx)
+	b.replicaNode.AwaitDisk(ctx, b.client.closeProducers(ctx), hungDiskCloseTimeout)
+	err := b.replicaNode.HandOver(ctx)
+	closeErr := b.stopAndWait(ctx)
 	if lost := dropped(); lost != nil {
 		err = errors.Join(lost, cmp.Or(err, context.Cause(ctx)))
 	}
-	return errors.Join(cluster.Wrap(fmt.Sprintf("shut down broker %d", b.cfg.ID), err), closeErr)
+	return errors.Join(cluster.WrapError(fmt.Sprintf("shut down broker %d", b.cfg.ID), err), closeErr)
 }
 
 // Close stops the broker without handing over its partitions. The broker's own client is closed as
@@ -276,21 +276,21 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 // the operation returns or the process exits, because a write may still be in progress.
 func (b *Broker) Close() error {
 	dropped := b.client.produceCounts.WatchUnreported()
-	return errors.Join(b.close(context.Background()), cluster.Wrap(fmt.Sprintf("close broker %d", b.cfg.ID), dropped()))
+	return errors.Join(b.stopAndWait(context.Background()), cluster.WrapError(fmt.Sprintf("close broker %d", b.cfg.ID), dropped()))
 }
 
-// diskTimeout is how long a single disk operation may hang before a stopping broker stops waiting
-// for it. finalDiskTimeout applies instead once the context of Shutdown has ended.
+// hungDiskCloseTimeout is how long a single disk operation may hang before a stopping broker stops
+// waiting for it. hungDiskGracePeriod applies instead once the context of Shutdown has ended.
 const (
-	diskTimeout      = 10 * time.Second
-	finalDiskTimeout = time.Second
+	hungDiskCloseTimeout = 10 * time.Second
+	hungDiskGracePeriod  = time.Second
 )
 
-// close stops the broker, and waits for that unless the disk hangs. Once ctx is done, it tolerates
-// a hung disk only for finalDiskTimeout.
-func (b *Broker) close(ctx context.Context) error {
-	b.stopOnce.Do(func() { go b.stop(ctx) })
-	if b.node.AwaitDisk(ctx, b.stopped, diskTimeout) || b.node.AwaitDisk(context.Background(), b.stopped, finalDiskTimeout) {
+// stopAndWait stops the broker, and waits for that unless the disk hangs. Once ctx is done, it
+// tolerates a hung disk only for hungDiskGracePeriod.
+func (b *Broker) stopAndWait(ctx context.Context) error {
+	b.stopOnce.Do(func() { go b.stopComponents(ctx) })
+	if b.replicaNode.AwaitDisk(ctx, b.stopFinished, hungDiskCloseTimeout) || b.replicaNode.AwaitDisk(context.Background(), b.stopFinished, hungDiskGracePeriod) {
 		return b.closeErr
 	}
 	go b.network.Close() // lets the other brokers take over
@@ -298,15 +298,15 @@ func (b *Broker) close(ctx context.Context) error {
 	return errors.Join(err, context.Cause(ctx))
 }
 
-// stop stops and closes all parts of the broker, however long the disk takes.
-func (b *Broker) stop(ctx context.Context) {
-	defer close(b.stopped)
+// stopComponents stops and closes all parts of the broker, however long the disk takes.
+func (b *Broker) stopComponents(ctx context.Context) {
+	defer close(b.stopFinished)
 	b.client.close()
-	b.node.FinishCleanup(ctx)
+	b.replicaNode.FinishCleanup(ctx)
 	b.cancel()
-	<-b.exited
+	<-b.goroutinesExited
 	<-b.done
-	if err := errors.Join(b.quorum.Close(), b.node.Close()); err != nil {
+	if err := errors.Join(b.metadataQuorum.Close(), b.replicaNode.Close()); err != nil {
 		b.closeErr = fmt.Errorf("samsa: close broker %d: %w", b.cfg.ID, err)
 	}
 }

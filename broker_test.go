@@ -46,7 +46,7 @@ func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 		_, _ = brokers[0].Client().Group("g").Info(ctx) // creates the offsets topic
 		coordinates := func() (coordinators []*Broker) {
 			for _, b := range brokers {
-				if b.groups.Coordinates("g") {
+				if b.groupCoordinators.IsCoordinatorFor("g") {
 					coordinators = append(coordinators, b)
 				}
 			}
@@ -61,7 +61,7 @@ func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 			}
 		}
 		isolated := time.Now()
-		for victim.groups.Coordinates("g") {
+		for victim.groupCoordinators.IsCoordinatorFor("g") {
 			time.Sleep(10 * time.Millisecond)
 		}
 		t.Logf("stopped after %v", time.Since(isolated))

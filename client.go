@@ -27,26 +27,26 @@ import (
 type Client struct {
 	router         *cluster.Router
 	closeTransport func()                // closes the transport node of Dial; nil for a broker's own client
-	home           group.Home            // the broker that owns this client; zero for a dialled client
+	owningBroker   group.Home            // the broker that owns this client; zero for a dialled client
 	authorize      cluster.AuthorizeFunc // that broker's Config.Authorize, for the Kafka listener
 	produceCounts  produce.Counts
 	consumeCounts  consume.Counts
 
-	closeLock chan struct{} // serializes close; not a mutex, because blocking on one stops the clock of a synctest bubble
-	mu        sync.Mutex    // guards the fields below
-	closed    bool
-	leaving   bool // the consumers are leaving their groups, and new ones are rejected
-	producers map[*Producer]struct{}
-	consumers map[*Consumer]struct{}
+	closeLock     chan struct{} // serializes close; not a mutex, because blocking on one stops the clock of a synctest bubble
+	mu            sync.Mutex    // guards the fields below
+	closed        bool
+	leavingGroups bool // the consumers are leaving their groups, and new ones are rejected
+	producers     map[*Producer]struct{}
+	consumers     map[*Consumer]struct{}
 }
 
 // The Kafka listener works through a Client, and reaches its internals with cluster.Of.
-var _ = cluster.RegisterOf(func(client any) cluster.ClientInternals {
+var _ = cluster.RegisterClientInternals(func(client any) cluster.ClientInternals {
 	c, ok := client.(*Client)
 	if !ok || c == nil {
 		return cluster.ClientInternals{}
 	}
-	return cluster.ClientInternals{Router: c.router, Home: c.home, Authorize: c.authorize}
+	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize}
 })
 
 func newClient(r *cluster.Router) *Client {
@@ -84,7 +84,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 func (c *Client) Close() error {
 	dropped := c.produceCounts.WatchUnreported()
 	c.close()
-	return cluster.Wrap("close client", dropped())
+	return cluster.WrapError("close client", dropped())
 }
 
 // close is Close without the error. A broker uses it because its own Close or Shutdown reports the
@@ -117,7 +117,7 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 	for p := range c.producers {
 		closing.Go(func() {
 			_ = p.inner.Close(ctx) // dropped records are counted in c.produceCounts
-			unregister(c, c.producers, p)
+			unregisterForClose(c, c.producers, p)
 		})
 	}
 	done := make(chan struct{})
@@ -130,7 +130,7 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 func (c *Client) leaveGroups(ctx context.Context) {
 	var leaving sync.WaitGroup
 	c.mu.Lock()
-	c.leaving = true
+	c.leavingGroups = true
 	for consumer := range c.consumers {
 		leaving.Go(func() { consumer.closeAndLog(ctx) })
 	}
@@ -138,21 +138,21 @@ func (c *Client) leaveGroups(ctx context.Context) {
 	leaving.Wait()
 }
 
-// register adds a producer or consumer to the set that is closed with the client. It fails if the
-// client is closing.
-func register[T comparable](c *Client, set map[T]struct{}, item T) error {
+// registerForClose adds a producer or consumer to the set that is closed with the client. It fails
+// if the client is closing.
+func registerForClose[T comparable](c *Client, set map[T]struct{}, item T) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, isConsumer := any(item).(*Consumer)
-	if c.closed || c.leaving && isConsumer {
-		return cluster.Wrap("client", ErrClosed)
+	if c.closed || c.leavingGroups && isConsumer {
+		return cluster.WrapError("client", ErrClosed)
 	}
 	set[item] = struct{}{}
 	return nil
 }
 
-// unregister removes a closed producer or consumer from its set.
-func unregister[T comparable](c *Client, set map[T]struct{}, item T) {
+// unregisterForClose removes a closed producer or consumer from its set.
+func unregisterForClose[T comparable](c *Client, set map[T]struct{}, item T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(set, item)
@@ -179,7 +179,7 @@ func (c *Client) EnsureTopic(ctx context.Context, cfg TopicConfig) error {
 // every topic that existed when Topics was called. If no controller responds within 5 s, Topics
 // returns the topics in the client's cached metadata.
 func (c *Client) Topics() []string {
-	c.router.SyncBestEffort()
+	c.router.SyncMetadataBestEffort()
 	var names []string
 	for _, t := range c.router.View.Topics() {
 		if !topics.IsInternal(t.Config.Name) {

@@ -16,8 +16,8 @@ import (
 // Start selects where a consumer begins to read a partition that has no committed offset. The zero
 // value is [StartEarliest].
 type Start struct {
-	latest bool
-	at     time.Time
+	latest    bool
+	timestamp time.Time
 }
 
 // These are the fixed values of [Start]. See also [StartAt].
@@ -35,7 +35,7 @@ var (
 
 // StartAt returns a Start that begins at the first record whose time is t or later. If there is
 // none, it begins after the last record.
-func StartAt(t time.Time) Start { return Start{at: t} }
+func StartAt(t time.Time) Start { return Start{timestamp: t} }
 
 type (
 	// An Assignor is a custom strategy for assigning partitions to the members of a group. Register
@@ -176,7 +176,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	in := consume.Config{
 		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.ToTopicPartitions(cfg.Partitions), Manual: cfg.Manual,
 		CommitInterval: cfg.CommitInterval, CommitRetention: cfg.CommitRetention,
-		Client: cfg.Client, Home: c.home, Instance: cfg.InstanceID, Assignor: cfg.Assignor,
+		Client: cfg.Client, Home: c.owningBroker, Instance: cfg.InstanceID, Assignor: cfg.Assignor,
 		SessionTimeout: cfg.SessionTimeout, RebalanceTimeout: cfg.RebalanceTimeout,
 		OnAssigned: adaptAssignmentCallback(cfg.OnAssigned), OnRevoked: adaptAssignmentCallback(cfg.OnRevoked), OnLost: adaptAssignmentCallback(cfg.OnLost),
 		Logger: c.router.Logger, External: cfg.ExternalOffsets, Counts: &c.consumeCounts,
@@ -188,18 +188,18 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	if cfg.Start.latest {
 		in.Start = consume.Latest
 	}
-	if !cfg.Start.at.IsZero() {
-		in.Start, in.Since = consume.AtTime, unixMillis(cfg.Start.at)
+	if !cfg.Start.timestamp.IsZero() {
+		in.Start, in.Since = consume.AtTime, unixMillis(cfg.Start.timestamp)
 	}
 	inner, err := consume.New(in, c.router)
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
 	out := &Consumer{client: c, group: cfg.Group, inner: inner}
-	if err := register(c, c.consumers, out); err != nil {
+	if err := registerForClose(c, c.consumers, out); err != nil {
 		return nil, err
 	}
-	c.router.WarnIfMissing(subscribedTopics(cfg)...)
+	c.router.WarnIfTopicsMissing(subscribedTopics(cfg)...)
 	return out, nil
 }
 
@@ -231,7 +231,7 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 				yield(Record{}, c.wrapError(err))
 				return
 			}
-			if !yield(fromConsume(rec), nil) {
+			if !yield(fromConsumedRecord(rec), nil) {
 				return
 			}
 		}
@@ -243,7 +243,7 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 // error. To bound memory use, it stops adding records once their decompressed batches and headers
 // reach 8 MiB.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
-	recs, err := consume.Poll(ctx, c.inner, max, fromConsume)
+	recs, err := consume.Poll(ctx, c.inner, max, fromConsumedRecord)
 	return recs, c.wrapError(err)
 }
 
@@ -295,7 +295,7 @@ func (c *Consumer) Assigned() []TopicPartition {
 // first. The call would wait for its own caller until the 5 s are over, and the group would keep
 // the consumer's partitions assigned until SessionTimeout expires.
 func (c *Consumer) Close() error {
-	defer unregister(c.client, c.client.consumers, c) // only afterwards, so that a concurrent Shutdown waits for this consumer
+	defer unregisterForClose(c.client, c.client.consumers, c) // only afterwards, so that a concurrent Shutdown waits for this consumer
 	return c.wrapError(c.close(context.Background()))
 }
 
@@ -304,7 +304,7 @@ func (c *Consumer) Close() error {
 // its cluster to stop.
 func (c *Consumer) close(ctx context.Context) error {
 	timeout := time.Minute // longer than the inner consumer's own timeout
-	if c.client.router.CommitsBlocked(c.group) {
+	if c.client.router.OffsetCommitsBlocked(c.group) {
 		timeout = time.Second
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -335,7 +335,7 @@ func (c *Consumer) wrapError(err error) error {
 	return fmt.Errorf("samsa: %w", err)
 }
 
-func fromConsume(r *consume.Record) Record {
+func fromConsumedRecord(r *consume.Record) Record {
 	return Record{
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Epoch: r.Epoch, Time: time.UnixMilli(r.Timestamp),
 		Key: r.Key, Value: r.Value, Headers: r.Headers, topicID: r.TopicID,

@@ -12,7 +12,7 @@ import (
 // This example runs three brokers in one process. The client keeps working when one of them shuts
 // down.
 func Example_cluster() {
-	if err := cluster(context.Background()); err != nil {
+	if err := runThreeBrokerCluster(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	// Output:
@@ -21,7 +21,7 @@ func Example_cluster() {
 	// offset 1, with one broker less
 }
 
-func cluster(ctx context.Context) error {
+func runThreeBrokerCluster(ctx context.Context) error {
 	network := transport.NewNetwork()
 	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
 	var brokers []*samsa.Broker

@@ -11,7 +11,7 @@ import (
 // This example starts a single in-memory broker, sends two records, and reads them back in a
 // consumer group.
 func Example() {
-	if err := hello(context.Background()); err != nil {
+	if err := sendAndReadRecord(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	// Output:
@@ -19,7 +19,7 @@ func Example() {
 	// ada: milk
 }
 
-func hello(ctx context.Context) error {
+func sendAndReadRecord(ctx context.Context) error {
 	broker, err := samsa.Open(ctx, samsa.Config{}) // without Dir, all data stays in memory
 	if err != nil {
 		return err
@@ -99,9 +99,9 @@ func sendRide(ctx context.Context, rides samsa.TypedTopic[ride]) error {
 	return nil
 }
 
-// byNumber assigns partition 0 of each topic to the first member, partition 1 to the second, and so
-// on.
-func byNumber(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
+// assignRoundRobin assigns partition 0 of each topic to the first member, partition 1 to the
+// second, and so on.
+func assignRoundRobin(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
 	owners := make([][]int, len(topics))
 	for t, topic := range topics {
 		for p := range topic.Partitions {
@@ -113,7 +113,7 @@ func byNumber(members []samsa.GroupMember, topics []samsa.GroupTopic) [][]int {
 
 // Register a custom assignor on every broker. Consumers select it by name.
 func ExampleAssignor() {
-	broker, err := samsa.Open(context.Background(), samsa.Config{Assignors: map[string]samsa.Assignor{"by-number": byNumber}})
+	broker, err := samsa.Open(context.Background(), samsa.Config{Assignors: map[string]samsa.Assignor{"by-number": assignRoundRobin}})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -128,6 +128,6 @@ func ExampleAssignor() {
 
 	// An assignor is a plain function, so you can test it without a broker.
 	members := []samsa.GroupMember{{Member: "a"}, {Member: "b"}}
-	fmt.Println(byNumber(members, []samsa.GroupTopic{{Name: "orders", Partitions: 5}}))
+	fmt.Println(assignRoundRobin(members, []samsa.GroupTopic{{Name: "orders", Partitions: 5}}))
 	// Output: [[0 1 0 1 0]]
 }

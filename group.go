@@ -73,7 +73,7 @@ func (g *Group) Info(ctx context.Context) (GroupInfo, error) {
 
 // wrapError prefixes err with the group's name. It returns nil if err is nil.
 func (g *Group) wrapError(err error) error {
-	return cluster.Wrap(fmt.Sprintf("group %.32q", g.name), err)
+	return cluster.WrapError(fmt.Sprintf("group %.32q", g.name), err)
 }
 
 func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error) {
@@ -97,7 +97,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 			ID: m.ID, InstanceID: m.Instance, Away: m.Away, Client: m.Client, Assigned: g.topicPartitions(m.Assigned), Target: g.topicPartitions(m.Target),
 		})
 	}
-	probeCtx, cancel := context.WithTimeout(ctx, gapTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, offsetGapScanTimeout)
 	defer cancel()
 	seen := make(map[partition.ID]bool)
 	for _, id := range ids {
@@ -119,8 +119,8 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		if c, ok := commits[id]; ok {
 			gp.Committed, gp.Metadata, next = c.Offset, c.Metadata, max(c.Offset, next)
 		}
-		if lag := gp.End - next; lag > 0 && (t.Config.Compact || lag <= maxMarkerLag) {
-			next = g.nextRecord(probeCtx, tp, next, gp.End)
+		if lag := gp.End - next; lag > 0 && (t.Config.Compact || lag <= maxTransactionMarkerLag) {
+			next = g.nextRecordOffset(probeCtx, tp, next, gp.End)
 		}
 		gp.Lag = max(gp.End-next, 0)
 		out.Partitions = append(out.Partitions, gp)
@@ -129,16 +129,17 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 }
 
 const (
-	// maxMarkerLag is the largest lag that may consist only of transaction markers. In a topic
-	// without compaction, Info does not check a larger lag for offsets that have no record.
-	maxMarkerLag = 8
-	// gapTimeout limits the time that one call of Info spends skipping offsets that have no record.
-	gapTimeout = 2 * time.Second
+	// maxTransactionMarkerLag is the largest lag that may consist only of transaction markers. In a
+	// topic without compaction, Info does not check a larger lag for offsets that have no record.
+	maxTransactionMarkerLag = 8
+	// offsetGapScanTimeout limits the time that one call of Info spends skipping offsets that have
+	// no record.
+	offsetGapScanTimeout = 2 * time.Second
 )
 
-// nextRecord returns the first offset in [from, end) that has a record, or end. If the partition
-// cannot be read, it returns from, which overstates the lag at worst.
-func (g *Group) nextRecord(ctx context.Context, tp TopicPartition, from, end Offset) Offset {
+// nextRecordOffset returns the first offset in [from, end) that has a record, or end. If the
+// partition cannot be read, it returns from, which overstates the lag at worst.
+func (g *Group) nextRecordOffset(ctx context.Context, tp TopicPartition, from, end Offset) Offset {
 	for rec, err := range g.router.Range(ctx, tp.Topic, tp.Partition, from, end) {
 		if err != nil {
 			return from
@@ -173,7 +174,7 @@ func (g *Group) topicPartitions(ids []partition.ID) []TopicPartition {
 // If the group has members, the error matches [ErrGroupNotEmpty] and nothing is changed. If ctx
 // ends first, the offsets may or may not have been committed, so call Commit again.
 func (g *Group) Commit(ctx context.Context, ps ...Position) error {
-	if err := cluster.CheckGroup(g.name); err != nil {
+	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return g.wrapError(err)
 	}
 	in := make([]offsets.PartitionCommit, len(ps))
@@ -203,7 +204,7 @@ func (g *Group) Commit(ctx context.Context, ps ...Position) error {
 // for the requeue topics of package service/handle, which hold dead letters to be retried.
 // Positions waits for the partitions' leaders.
 func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([]Position, error) {
-	if err := cluster.CheckGroup(g.name); err != nil {
+	if err := cluster.ValidateGroupName(g.name); err != nil {
 		return nil, g.wrapError(err)
 	}
 	if len(topics) == 0 {
@@ -221,7 +222,7 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 		}
 		for i := range found.Partitions {
 			tp := TopicPartition{Topic: name, Partition: PartitionID(i)}
-			at, err := (&Topic{router: g.router, name: name}).Partition(tp.Partition).resolveStart(ctx, start)
+			at, err := (&Topic{router: g.router, name: name}).Partition(tp.Partition).resolveStartOffset(ctx, start)
 			if err != nil {
 				return nil, err
 			}

@@ -99,7 +99,7 @@ func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
 	out := &Producer{client: c, inner: p}
-	if err := register(c, c.producers, out); err != nil {
+	if err := registerForClose(c, c.producers, out); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -112,7 +112,7 @@ func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 // ctx applies to the whole call. If it ends after the record was sent, the error matches both
 // [ErrOutcomeUnknown] and ctx.Err().
 func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
-	in := rec.toProduce()
+	in := rec.toProducerRecord()
 	result, err := p.inner.SendSync(ctx, &in)
 	if err != nil {
 		return Record{}, wrapSendError(err)
@@ -139,19 +139,19 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 // If done is nil, a failure is logged, and the next Flush, Close or Shutdown returns an error.
 // [Client.Stats] counts all failures.
 func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, error)) {
-	in := rec.toProduce()
+	in := rec.toProducerRecord()
 	var to produce.Receiver
 	if done != nil {
-		to = callbackReceiver(done)
+		to = sendCallbackAdapter(done)
 	}
 	p.inner.Send(ctx, &in, to)
 }
 
-// A callbackReceiver adapts the callback of SendAsync to [produce.Receiver].
-type callbackReceiver func(Record, error)
+// A sendCallbackAdapter adapts the callback of SendAsync to [produce.Receiver].
+type sendCallbackAdapter func(Record, error)
 
 // Receive implements [produce.Receiver].
-func (done callbackReceiver) Receive(p produce.RecordMetadata, err error) {
+func (done sendCallbackAdapter) Receive(p produce.RecordMetadata, err error) {
 	switch {
 	case err != nil:
 		done(Record{}, wrapSendError(err))
@@ -196,7 +196,7 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 	for at := 0; at < len(recs); at += len(chunk) {
 		in := chunk[:min(len(chunk), len(recs)-at)]
 		for i := range in {
-			in[i] = recs[at+i].toProduce()
+			in[i] = recs[at+i].toProducerRecord()
 		}
 		p.inner.SendMany(ctx, in, func(i, n int, first produce.RecordMetadata, err error) {
 			err = wrapSendError(err)
@@ -228,7 +228,7 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, error) {
 	in, sent := make([]produce.Record, len(recs)), slices.Clone(recs)
 	for i := range recs {
-		in[i] = recs[i].toProduce()
+		in[i] = recs[i].toProducerRecord()
 	}
 	result := make(chan error, 1)
 	err := p.inner.SendTogether(ctx, in, produce.ReceiverFunc(func(first produce.RecordMetadata, err error) {
@@ -258,17 +258,17 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 func (p *Producer) Flush(ctx context.Context) error {
 	dropped := p.inner.WatchUnreported()
 	err := p.inner.Flush(ctx)
-	return cluster.Wrap("flush", errors.Join(dropped(), err))
+	return cluster.WrapError("flush", errors.Join(dropped(), err))
 }
 
 // Close rejects new records, and waits until every pending record has been acknowledged or has
 // failed, which takes at most DeliveryTimeout. It reports failed records as [Producer.Flush] does.
 // Calling it again has no effect.
 func (p *Producer) Close() error {
-	defer unregister(p.client, p.client.producers, p) // only afterwards, so that a concurrent Shutdown waits for this producer
+	defer unregisterForClose(p.client, p.client.producers, p) // only afterwards, so that a concurrent Shutdown waits for this producer
 	dropped := p.inner.WatchUnreported()
 	err := wrapSendError(p.inner.Close(context.Background()))
-	return errors.Join(cluster.Wrap("close producer", dropped()), err)
+	return errors.Join(cluster.WrapError("close producer", dropped()), err)
 }
 
 func wrapSendError(err error) error {

@@ -156,7 +156,7 @@ func (r Record) StoredPartition() StoredPartition {
 	return StoredPartition{Topic: r.Topic, TopicID: r.topicID.String(), Partition: r.Partition}
 }
 
-func (r *Record) toProduce() produce.Record {
+func (r *Record) toProducerRecord() produce.Record {
 	at := int64(produce.Now)
 	if !r.Time.IsZero() {
 		at = unixMillis(r.Time)

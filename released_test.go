@@ -26,11 +26,11 @@ import (
 
 const ownModule = "github.com/samsalog/samsa"
 
-var releasedFlag = flag.String("released.write", "", "write the exported API into this file")
+var writeReleasedAPIFlag = flag.String("released.write", "", "write the exported API into this file")
 
-// Each testdata/released*.txt lists the API of one release, one fact per line: released.txt has
+// Each testdata/released*.txt lists the API of one release, one entry per line: released.txt has
 // the documented packages of e22ecae, and later lists have every importable package of every
-// module and the flags of the examples. A program written for a release still works if each fact
+// module and the flags of the examples. A program written for a release still works if each entry
 // still holds: names keep their types, structs may gain exported fields, value types gain no
 // unexported fields, and interfaces that users can implement gain no methods.
 // Never edit a list. For a new release, write another one at its commit:
@@ -38,12 +38,12 @@ var releasedFlag = flag.String("released.write", "", "write the exported API int
 //	go test -run ReleasedAPI -released.write testdata/released-COMMIT.txt .
 func TestReleasedAPIStays(t *testing.T) {
 	src := loadSource(t)
-	if *releasedFlag != "" {
-		facts := exportedAPI(src, func(string) bool { return true })
-		maps.DeleteFunc(facts, func(_ string, promised bool) bool { return !promised })
-		text := strings.Join(slices.Sorted(maps.Keys(facts)), "\n") + "\n"
+	if *writeReleasedAPIFlag != "" {
+		entries := exportedAPI(src, func(string) bool { return true })
+		maps.DeleteFunc(entries, func(_ string, promised bool) bool { return !promised })
+		text := strings.Join(slices.Sorted(maps.Keys(entries)), "\n") + "\n"
 		require.NotContains(t, text, "invalid type", "an exported name needs more of a dependency than its stub has")
-		require.NoError(t, os.WriteFile(*releasedFlag, []byte(text), 0o644))
+		require.NoError(t, os.WriteFile(*writeReleasedAPIFlag, []byte(text), 0o644))
 		return
 	}
 	lists, err := filepath.Glob("testdata/released*.txt")
@@ -54,24 +54,24 @@ func TestReleasedAPIStays(t *testing.T) {
 		require.NoError(t, err)
 		released := strings.Split(strings.TrimSpace(string(golden)), "\n")
 		names := make(map[string]bool)
-		for _, fact := range released {
-			if words := strings.Fields(fact); words[0] == "type" {
+		for _, entry := range released {
+			if words := strings.Fields(entry); words[0] == "type" {
 				names[words[1]] = true
 			}
 		}
 		now := exportedAPI(src, func(name string) bool { return names[name] })
-		for _, fact := range released {
-			if _, holds := now[fact]; !holds {
-				t.Errorf("%s: released, and different now: %s%s", list, fact, currentFactHint(fact, slices.Sorted(maps.Keys(now))))
+		for _, entry := range released {
+			if _, holds := now[entry]; !holds {
+				t.Errorf("%s: released, and different now: %s%s", list, entry, currentDeclarationHint(entry, slices.Sorted(maps.Keys(now))))
 			}
 		}
 	}
 }
 
-// currentFactHint returns, for a failure message, the current fact about the same name, if there is
-// one.
-func currentFactHint(fact string, now []string) string {
-	words := strings.Fields(fact)
+// currentDeclarationHint returns, for a failure message, the current entry for the same name, if
+// there is one.
+func currentDeclarationHint(entry string, now []string) string {
+	words := strings.Fields(entry)
 	for _, other := range now {
 		if strings.HasPrefix(other, words[0]+" "+words[1]+" ") {
 			return "\n\tnow: " + other
@@ -80,23 +80,23 @@ func currentFactHint(fact string, now []string) string {
 	return ""
 }
 
-// An apiReader collects the facts about an exported API.
-type apiReader struct {
-	names            map[*types.TypeName]string // the exported name under which users know each type of this module
-	facts            map[string]bool            // true if a new release promises the fact, false if it merely holds
-	byValue          map[string]bool            // types that the API passes or stores without a pointer
-	mutable          map[string]bool            // types with methods that need a pointer
-	unexportedFields map[string]int             // number of unexported fields in each struct that also has exported ones
-	seen             map[*types.TypeName]bool
-	queue            []*types.Named // types of this module that are reachable from the API and not yet described
+// An apiCollector collects the entries that describe an exported API.
+type apiCollector struct {
+	exportedTypeNames       map[*types.TypeName]string // the exported name under which users know each type of this module
+	apiEntries              map[string]bool            // true if a new release promises the entry, false if it merely holds
+	typesUsedByValue        map[string]bool            // types that the API passes or stores without a pointer
+	typesWithPointerMethods map[string]bool            // types with methods that need a pointer
+	unexportedFieldCounts   map[string]int             // number of unexported fields in each struct that also has exported ones
+	seenTypes               map[*types.TypeName]bool
+	pendingTypes            []*types.Named // types of this module that are reachable from the API and not yet described
 }
 
-// exportedAPI returns the facts about the exported API of src. A type with several exported names
-// is listed under the first one that public accepts.
+// exportedAPI returns the entries that describe the exported API of src. A type with several
+// exported names is listed under the first one that public accepts.
 func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bool {
-	r := &apiReader{
-		names: make(map[*types.TypeName]string), facts: make(map[string]bool), seen: make(map[*types.TypeName]bool),
-		byValue: make(map[string]bool), mutable: make(map[string]bool), unexportedFields: make(map[string]int),
+	r := &apiCollector{
+		exportedTypeNames: make(map[*types.TypeName]string), apiEntries: make(map[string]bool), seenTypes: make(map[*types.TypeName]bool),
+		typesUsedByValue: make(map[string]bool), typesWithPointerMethods: make(map[string]bool), unexportedFieldCounts: make(map[string]int),
 	}
 	var packages []*types.Package
 	for _, name := range slices.Sorted(maps.Keys(src.files)) {
@@ -110,9 +110,9 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	for _, pkg := range packages {
 		for _, name := range pkg.Scope().Names() {
 			tn, ok := pkg.Scope().Lookup(name).(*types.TypeName)
-			if full := shortPath(pkg) + "." + name; ok && tn.Exported() && public(full) {
-				if named, ok := types.Unalias(tn.Type()).(*types.Named); ok && r.names[named.Obj()] == "" {
-					r.names[named.Obj()] = full
+			if full := shortImportPath(pkg) + "." + name; ok && tn.Exported() && public(full) {
+				if named, ok := types.Unalias(tn.Type()).(*types.Named); ok && r.exportedTypeNames[named.Obj()] == "" {
+					r.exportedTypeNames[named.Obj()] = full
 				}
 			}
 		}
@@ -120,28 +120,28 @@ func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bo
 	for _, pkg := range packages {
 		for _, name := range pkg.Scope().Names() {
 			if obj := pkg.Scope().Lookup(name); obj.Exported() {
-				r.recordObject(shortPath(pkg)+"."+name, obj)
+				r.recordObject(shortImportPath(pkg)+"."+name, obj)
 			}
 		}
 	}
-	for len(r.queue) > 0 {
-		next := r.queue[0]
-		r.queue = r.queue[1:]
-		r.recordType(r.namedString(next), next)
+	for len(r.pendingTypes) > 0 {
+		next := r.pendingTypes[0]
+		r.pendingTypes = r.pendingTypes[1:]
+		r.recordType(r.namedTypeString(next), next)
 	}
-	for name, n := range r.unexportedFields { // Unexported fields break comparisons with a struct literal.
-		r.facts[fmt.Sprintf("unexported-fields %s %d", name, n)] = n == 0 || r.byValue[name] && !r.mutable[name]
+	for name, n := range r.unexportedFieldCounts { // Unexported fields break comparisons with a struct literal.
+		r.apiEntries[fmt.Sprintf("unexported-fields %s %d", name, n)] = n == 0 || r.typesUsedByValue[name] && !r.typesWithPointerMethods[name]
 	}
-	return r.facts
+	return r.apiEntries
 }
 
 // A moduleSource type-checks the declarations of all modules in the repository. Third-party
 // packages are stubs, so the dependencies of nested modules are neither downloaded nor compiled.
 type moduleSource struct {
-	fset     *token.FileSet
-	files    map[string][]*ast.File // by import path
-	packages map[string]*types.Package
-	std      types.Importer
+	fset           *token.FileSet
+	files          map[string][]*ast.File // by import path
+	packages       map[string]*types.Package
+	stdlibImporter types.Importer
 }
 
 func loadSource(t *testing.T) *moduleSource {
@@ -169,7 +169,7 @@ func loadSource(t *testing.T) *moduleSource {
 			if name := strings.Trim(spec.Path.Value, `"`); !strings.Contains(name, ".") {
 				std[name] = ""
 			} else if !strings.HasPrefix(name, ownModule) {
-				s.stub(name, spec, f)
+				s.stubThirdPartyImport(name, spec, f)
 			}
 		}
 		return nil
@@ -181,16 +181,17 @@ func loadSource(t *testing.T) *moduleSource {
 		name, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		std[name] = file
 	}
-	s.std = importer.ForCompiler(s.fset, "gc", func(name string) (io.ReadCloser, error) { return os.Open(std[name]) })
+	s.stdlibImporter = importer.ForCompiler(s.fset, "gc", func(name string) (io.ReadCloser, error) { return os.Open(std[name]) })
 	return s
 }
 
-var majorVersion = regexp.MustCompile(`/v\d+$`)
+var majorVersionSuffix = regexp.MustCompile(`/v\d+$`)
 
-// stub declares each name that a file selects from a third-party package as an opaque type.
-func (s *moduleSource) stub(name string, spec *ast.ImportSpec, f *ast.File) {
+// stubThirdPartyImport declares each name that a file selects from a third-party package as an
+// opaque type.
+func (s *moduleSource) stubThirdPartyImport(name string, spec *ast.ImportSpec, f *ast.File) {
 	if s.packages[name] == nil {
-		s.packages[name] = types.NewPackage(name, path.Base(majorVersion.ReplaceAllString(name, "")))
+		s.packages[name] = types.NewPackage(name, path.Base(majorVersionSuffix.ReplaceAllString(name, "")))
 		s.packages[name].MarkComplete()
 	}
 	pkg := s.packages[name]
@@ -208,41 +209,41 @@ func (s *moduleSource) stub(name string, spec *ast.ImportSpec, f *ast.File) {
 
 func (s *moduleSource) Import(name string) (*types.Package, error) {
 	if !strings.Contains(name, ".") {
-		return s.std.Import(name)
+		return s.stdlibImporter.Import(name)
 	}
 	if s.packages[name] == nil {
-		// The stubs cause errors. One that affects the API shows as an invalid type in a fact.
+		// The stubs cause errors. One that affects the API shows as an invalid type in an entry.
 		cfg := types.Config{Importer: s, IgnoreFuncBodies: true, Error: func(error) {}}
 		s.packages[name], _ = cfg.Check(name, s.fset, s.files[name], nil)
 	}
 	return s.packages[name], nil
 }
 
-var flagDefinition = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
+var flagDefinitionPattern = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
 
 // recordFlags records an example program and its flags. cmd/samsa has its own list, by subcommand.
-func (r *apiReader) recordFlags(program string, files []*ast.File) {
-	r.addFact("program %s", program)
+func (r *apiCollector) recordFlags(program string, files []*ast.File) {
+	r.addAPIEntry("program %s", program)
 	for _, f := range files {
 		for n := range ast.Preorder(f) {
 			call, ok := n.(*ast.CallExpr)
 			if !ok {
 				continue
 			}
-			if m := flagDefinition.FindStringSubmatch(types.ExprString(call.Fun)); m != nil {
+			if m := flagDefinitionPattern.FindStringSubmatch(types.ExprString(call.Fun)); m != nil {
 				name := call.Args[0]
 				if strings.HasSuffix(m[0], "Var") {
 					name = call.Args[1]
 				}
-				r.addFact("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
+				r.addAPIEntry("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
 			}
 		}
 	}
 }
 
-// forwardedType returns the generic type G for an alias of the form A[P, Q] = G[P, Q], which can be
-// used wherever G can. It returns any other type unchanged.
-func forwardedType(t types.Type) types.Type {
+// resolveGenericAlias returns the generic type G for an alias of the form A[P, Q] = G[P, Q], which
+// can be used wherever G can. It returns any other type unchanged.
+func resolveGenericAlias(t types.Type) types.Type {
 	alias, ok := t.(*types.Alias)
 	if !ok || alias.TypeParams().Len() == 0 {
 		return t
@@ -260,46 +261,48 @@ func forwardedType(t types.Type) types.Type {
 	return target.Origin()
 }
 
-func (r *apiReader) recordObject(name string, obj types.Object) {
+func (r *apiCollector) recordObject(name string, obj types.Object) {
 	switch obj := obj.(type) {
 	case *types.TypeName:
-		r.addFact("type %s is %s", name, r.referenceString(forwardedType(obj.Type())))
+		r.addAPIEntry("type %s is %s", name, r.referencedTypeString(resolveGenericAlias(obj.Type())))
 	case *types.Const:
-		r.addFact("const %s %s", name, r.typeString(obj.Type()))
+		r.addAPIEntry("const %s %s", name, r.typeString(obj.Type()))
 	case *types.Var:
-		r.addFact("var %s %s", name, r.typeString(obj.Type()))
+		r.addAPIEntry("var %s %s", name, r.typeString(obj.Type()))
 	case *types.Func:
-		r.addFact("func %s %s", name, r.typeString(obj.Type()))
+		r.addAPIEntry("func %s %s", name, r.typeString(obj.Type()))
 	}
 }
 
-func (r *apiReader) addFact(format string, args ...any) { r.facts[fmt.Sprintf(format, args...)] = true }
+func (r *apiCollector) addAPIEntry(format string, args ...any) {
+	r.apiEntries[fmt.Sprintf(format, args...)] = true
+}
 
 // recordType records the fields and methods of a type.
-func (r *apiReader) recordType(name string, t *types.Named) {
+func (r *apiCollector) recordType(name string, t *types.Named) {
 	if t.TypeParams().Len() > 0 {
-		r.addFact("generic %s %s", name, r.typeParamsString(t.TypeParams()))
+		r.addAPIEntry("generic %s %s", name, r.typeParamsString(t.TypeParams()))
 	}
 	switch under := t.Underlying().(type) {
 	case *types.Interface:
-		// A single fact lists all methods, so that adding one fails the test, unless users cannot
+		// A single entry lists all methods, so that adding one fails the test, unless users cannot
 		// implement the interface.
 		sealed := slices.ContainsFunc(slices.Collect(under.Methods()), func(m *types.Func) bool { return !m.Exported() })
-		r.facts[fmt.Sprintf("interface %s %s", name, r.typeString(under))] = !sealed
+		r.apiEntries[fmt.Sprintf("interface %s %s", name, r.typeString(under))] = !sealed
 		for m := range under.Methods() {
 			if sealed && m.Exported() {
-				r.addFact("method %s.%s %s", name, m.Name(), r.typeString(m.Type()))
+				r.addAPIEntry("method %s.%s %s", name, m.Name(), r.typeString(m.Type()))
 			}
 		}
 		return
 	case *types.Struct:
-		r.addFact("struct %s", name)
+		r.addAPIEntry("struct %s", name)
 		r.recordFields(name, under)
 		if n := len(slices.DeleteFunc(slices.Collect(under.Fields()), (*types.Var).Exported)); n < under.NumFields() {
-			r.unexportedFields[name] = n
+			r.unexportedFieldCounts[name] = n
 		}
 	default:
-		r.addFact("kind %s %s", name, r.typeString(under))
+		r.addAPIEntry("kind %s %s", name, r.typeString(under))
 	}
 	direct, byValue := types.NewMethodSet(t), true
 	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
@@ -310,22 +313,22 @@ func (r *apiReader) recordType(name string, t *types.Named) {
 		if direct.Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
 			receiver, byValue = "*"+name, false
 		}
-		r.addFact("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
+		r.addAPIEntry("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
 	}
-	if n, open := r.unexportedFields[name]; types.Comparable(t) {
-		r.facts["comparable "+name] = byValue || open && n == 0
+	if n, open := r.unexportedFieldCounts[name]; types.Comparable(t) {
+		r.apiEntries["comparable "+name] = byValue || open && n == 0
 	}
-	r.mutable[name] = !byValue
+	r.typesWithPointerMethods[name] = !byValue
 }
 
-func (r *apiReader) recordFields(of string, s *types.Struct) {
+func (r *apiCollector) recordFields(of string, s *types.Struct) {
 	for f := range s.Fields() {
 		under, isStruct := f.Type().Underlying().(*types.Struct)
 		switch {
 		case f.Exported() && f.Embedded():
-			r.addFact("embedded %s.%s %s", of, f.Name(), r.typeString(f.Type()))
+			r.addAPIEntry("embedded %s.%s %s", of, f.Name(), r.typeString(f.Type()))
 		case f.Exported():
-			r.addFact("field %s.%s %s", of, f.Name(), r.typeString(f.Type()))
+			r.addAPIEntry("field %s.%s %s", of, f.Name(), r.typeString(f.Type()))
 		case f.Embedded() && isStruct:
 			r.recordFields(of, under)
 		}
@@ -334,16 +337,16 @@ func (r *apiReader) recordFields(of string, s *types.Struct) {
 
 // typeString formats a type without the names of parameters, and marks the named types in it as
 // used by value.
-func (r *apiReader) typeString(t types.Type) string {
+func (r *apiCollector) typeString(t types.Type) string {
 	switch t := t.(type) {
 	case *types.Alias:
 		return r.typeString(types.Unalias(t))
 	case *types.Named:
-		name := r.namedString(t)
-		r.byValue[name] = true
+		name := r.namedTypeString(t)
+		r.typesUsedByValue[name] = true
 		return name
 	case *types.Pointer:
-		return "*" + r.referenceString(t.Elem())
+		return "*" + r.referencedTypeString(t.Elem())
 	case *types.Slice:
 		return "[]" + r.typeString(t.Elem())
 	case *types.Array:
@@ -373,22 +376,22 @@ func (r *apiReader) typeString(t types.Type) string {
 	return t.String()
 }
 
-// referenceString is like typeString, but does not count as a use of the type by value.
-func (r *apiReader) referenceString(t types.Type) string {
+// referencedTypeString is like typeString, but does not count as a use of the type by value.
+func (r *apiCollector) referencedTypeString(t types.Type) string {
 	if named, ok := types.Unalias(t).(*types.Named); ok {
-		return r.namedString(named)
+		return r.namedTypeString(named)
 	}
 	return r.typeString(t)
 }
 
-func (r *apiReader) typeParamsString(list *types.TypeParamList) (text string) {
+func (r *apiCollector) typeParamsString(list *types.TypeParamList) (text string) {
 	for p := range list.TypeParams() {
 		text += fmt.Sprintf("[%s %s]", p, p.Constraint())
 	}
 	return text
 }
 
-func (r *apiReader) tupleString(list *types.Tuple) string {
+func (r *apiCollector) tupleString(list *types.Tuple) string {
 	var all []string
 	for v := range list.Variables() {
 		all = append(all, r.typeString(v.Type()))
@@ -396,18 +399,18 @@ func (r *apiReader) tupleString(list *types.Tuple) string {
 	return strings.Join(all, ", ")
 }
 
-func (r *apiReader) namedString(t *types.Named) string {
+func (r *apiCollector) namedTypeString(t *types.Named) string {
 	obj := t.Obj()
-	name := r.names[obj]
+	name := r.exportedTypeNames[obj]
 	switch {
 	case obj.Pkg() == nil:
 		return obj.Name()
 	case name == "":
-		name = shortPath(obj.Pkg()) + "." + obj.Name()
+		name = shortImportPath(obj.Pkg()) + "." + obj.Name()
 	}
-	if strings.HasPrefix(obj.Pkg().Path()+"/", ownModule+"/") && !r.seen[obj] {
-		r.seen[obj] = true
-		r.queue = append(r.queue, t.Origin())
+	if strings.HasPrefix(obj.Pkg().Path()+"/", ownModule+"/") && !r.seenTypes[obj] {
+		r.seenTypes[obj] = true
+		r.pendingTypes = append(r.pendingTypes, t.Origin())
 	}
 	var args []string
 	for arg := range t.TypeArgs().Types() {
@@ -419,8 +422,9 @@ func (r *apiReader) namedString(t *types.Named) string {
 	return name
 }
 
-// shortPath returns the import path of pkg, with the path of this module shortened to "samsa".
-func shortPath(pkg *types.Package) string {
+// shortImportPath returns the import path of pkg, with the path of this module shortened to
+// "samsa".
+func shortImportPath(pkg *types.Package) string {
 	if rest, ours := strings.CutPrefix(pkg.Path(), ownModule); ours {
 		return path.Join("samsa", rest)
 	}

@@ -25,7 +25,7 @@ type Stats struct {
 }
 
 // Stats returns a snapshot of the broker's counters.
-func (b *Broker) Stats() Stats { return Stats(b.node.Stats()) }
+func (b *Broker) Stats() Stats { return Stats(b.replicaNode.Stats()) }
 
 // ClientStats is a snapshot of a client's counters and of its view of the cluster. The counts of
 // topics and partitions include Samsa's internal topics.
@@ -60,7 +60,7 @@ func (c *Client) Stats() ClientStats {
 	for _, p := range producers {
 		s.Buffered += p.inner.Buffered()
 	}
-	s.Calls, s.Sent, s.Read = c.router.InFlight(), produce.Total(&c.produceCounts), consume.Total(&c.consumeCounts)
+	s.Calls, s.Sent, s.Read = c.router.CallsInFlight(), produce.Total(&c.produceCounts), consume.Total(&c.consumeCounts)
 	return s
 }
 
@@ -107,7 +107,7 @@ func (c *Client) Cluster() ClusterInfo {
 	if id := v.Cluster(); id != (partition.UUID{}) {
 		info.ID = id.String()
 	}
-	silent := c.router.Unreachable()
+	silent := c.router.UnreachableBrokers()
 	for _, b := range v.Brokers() {
 		info.Brokers = append(info.Brokers, BrokerInfo{
 			ID: b.ID, Epoch: int64(b.Epoch), Addr: b.Addr, Rack: b.Rack,

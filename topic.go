@@ -53,7 +53,7 @@ func (t *Topic) Partition(n PartitionID) *Partition { return &Partition{topic: t
 // not exist. If no controller responds within 5 s, it uses the client's cached metadata.
 func (t *Topic) Partitions() []*Partition {
 	if partition.CheckName(t.name) == nil {
-		t.router.SyncBestEffort()
+		t.router.SyncMetadataBestEffort()
 	}
 	found, _ := t.router.View.Topic(t.name)
 	all := make([]*Partition, len(found.Partitions))
@@ -119,7 +119,7 @@ func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 			Start: -1, HighWatermark: -1, End: -1,
 		}
 		if st.Leader == partition.NoBroker {
-			info.Damage = p.topic.router.DamageReports(ctx, id, st.Replicas)
+			info.Damage = p.topic.router.ReplicaDamageReports(ctx, id, st.Replicas)
 			return true
 		}
 		resp, err := p.topic.router.Info(ctx, st.Leader, partition.InfoRequest{ID: id})
@@ -151,7 +151,7 @@ func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 // none, it returns the high watermark, which is the offset of the next record. Timestamps need not
 // be in order, so records after that offset may have earlier times. OffsetAt waits for a leader.
 func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err error) {
-	err = p.askLeader(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
+	err = p.callLeaderWithRetry(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
 		resp, err := p.topic.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: unixMillis(t)})
 		off = resp.Offset
 		return resp.Code, err
@@ -168,9 +168,9 @@ func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err 
 // for a leader and for MinISR in-sync replicas. It is safe to call again after a failure.
 func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offset, err error) {
 	if err := cluster.CheckNotInternal(p.topic.name); err != nil {
-		return -1, cluster.Wrap(fmt.Sprintf("partition %s/%d", p.topic.name, p.id), err)
+		return -1, cluster.WrapError(fmt.Sprintf("partition %s/%d", p.topic.name, p.id), err)
 	}
-	err = p.askLeader(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
+	err = p.callLeaderWithRetry(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
 		resp, err := p.topic.router.DeleteBefore(ctx, leader, partition.DeleteBeforeRequest{ID: id, Before: before})
 		if start = resp.Start; before == -1 && start > 0 {
 			before = start // a retry must not delete records that have arrived since
@@ -183,7 +183,7 @@ func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offs
 	return start, err
 }
 
-func (p *Partition) askLeader(ctx context.Context, attempt func(partition.ID, BrokerID) (partition.Code, error)) error {
+func (p *Partition) callLeaderWithRetry(ctx context.Context, attempt func(partition.ID, BrokerID) (partition.Code, error)) error {
 	return p.topic.router.AskLeader(ctx, p.topic.name, p.id, attempt)
 }
 
@@ -193,9 +193,9 @@ func (p *Partition) AwaitReassigned(ctx context.Context) error {
 	op := fmt.Sprintf("await the reassignment of %.300s/%d", p.topic.name, p.id)
 	id, err := p.topic.router.ResolvePartition(ctx, p.topic.name, p.id)
 	if err != nil {
-		return cluster.Wrap(op, err)
+		return cluster.WrapError(op, err)
 	}
-	return cluster.Wrap(op, p.topic.router.WaitUntil(ctx, func() bool {
+	return cluster.WrapError(op, p.topic.router.WaitUntil(ctx, func() bool {
 		st, ok := p.topic.router.View.State(id)
 		return !ok || st.Target == nil
 	}))
@@ -220,7 +220,7 @@ func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, erro
 				yield(Record{}, err)
 				return
 			}
-			if !yield(fromConsume(&rec), nil) {
+			if !yield(fromConsumedRecord(&rec), nil) {
 				return
 			}
 		}
@@ -238,11 +238,11 @@ func (p *Partition) Range(ctx context.Context, from, to Offset) iter.Seq2[Record
 	return convertRecords(p.topic.router.Range(ctx, p.topic.name, p.id, from, to))
 }
 
-// resolveStart returns the offset that start currently refers to in the partition. It waits for a
-// leader.
-func (p *Partition) resolveStart(ctx context.Context, start Start) (Offset, error) {
-	if !start.at.IsZero() {
-		return p.OffsetAt(ctx, start.at)
+// resolveStartOffset returns the offset that start currently refers to in the partition. It waits
+// for a leader.
+func (p *Partition) resolveStartOffset(ctx context.Context, start Start) (Offset, error) {
+	if !start.timestamp.IsZero() {
+		return p.OffsetAt(ctx, start.timestamp)
 	}
 	_, oldest, end, err := p.topic.router.Bounds(ctx, p.topic.name, p.id)
 	if start.latest {

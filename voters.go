@@ -32,7 +32,7 @@ type QuorumStatus = quorum.Status
 // Quorum returns this broker's view of the metadata quorum: the voters, the controller, and any
 // problem that keeps the broker from taking part.
 func (b *Broker) Quorum() QuorumStatus {
-	s := b.quorum.Status()
+	s := b.metadataQuorum.Status()
 	s.Voters, s.Learners, s.Strangers = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Strangers)
 	return s
 }
@@ -66,7 +66,7 @@ func (c *Client) changeVoters(ctx context.Context, op string, req partition.Vote
 	if max(req.Add, req.Remove) < 1 {
 		return fmt.Errorf("samsa: %s: %w: broker ids begin at 1", op, ErrInvalidVoters)
 	}
-	_, err := cluster.Change(ctx, c.router, op, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
+	_, err := cluster.SendAdminRequest(ctx, c.router, op, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
 		req.Seen = seen
 		return req
 	})

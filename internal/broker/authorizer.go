@@ -12,22 +12,22 @@ import (
 type operation string
 
 const (
-	opRead     operation = "read"
-	opWrite    operation = "write"
-	opCreate   operation = "create"
-	opAlter    operation = "alter"
-	opDelete   operation = "delete"
-	opJoin     operation = "join"
-	opDescribe operation = "describe"
-	opOperate  operation = "operate"
+	opRead          operation = "read"
+	opWrite         operation = "write"
+	opCreate        operation = "create"
+	opAlter         operation = "alter"
+	opDelete        operation = "delete"
+	opJoin          operation = "join"
+	opDescribe      operation = "describe"
+	opManageCluster operation = "operate"
 )
 
-// topicResolver is the part of [LocalView] that an authorizer uses. Most requests identify a topic
-// by ID, while permissions refer to its name.
+// topicResolver is the part of [LocalMetadataView] that an authorizer uses. Most requests identify
+// a topic by ID, while permissions refer to its name.
 type topicResolver interface {
 	TopicByID(id partition.UUID) (partition.Topic, bool)
 	Controller() partition.BrokerID
-	confirmCurrent(ctx context.Context) bool
+	confirmMetadataIsCurrent(ctx context.Context) bool
 }
 
 // An authorizer checks the permissions of the client that sent a request. Its check methods return
@@ -38,8 +38,9 @@ type authorizer struct {
 	metadata  topicResolver
 }
 
-// check checks an operation on a topic or a group, or on the cluster if both names are empty.
-func (a *authorizer) check(op operation, topic, group string) (code partition.Code, reason string) {
+// checkPermission checks an operation on a topic or a group, or on the cluster if both names are
+// empty.
+func (a *authorizer) checkPermission(op operation, topic, group string) (code partition.Code, reason string) {
 	err := a.authorize(a.peer, string(op), topic, group)
 	// A client that may read a topic, or join a group, may also describe it.
 	if err != nil && op == opDescribe && topic != "" {
@@ -54,29 +55,30 @@ func (a *authorizer) check(op operation, topic, group string) (code partition.Co
 	return partition.OK, ""
 }
 
-// checkTopicID checks an operation on the topic with the given ID. It returns UnknownTopic if this
-// broker does not know the topic, which may be too new.
-func (a *authorizer) checkTopicID(op operation, id partition.UUID) (code partition.Code, reason string) {
+// checkPermissionByTopicID checks an operation on the topic with the given ID. It returns
+// UnknownTopic if this broker does not know the topic, which may be too new.
+func (a *authorizer) checkPermissionByTopicID(op operation, id partition.UUID) (code partition.Code, reason string) {
 	t, ok := a.metadata.TopicByID(id)
 	if !ok {
 		return partition.UnknownTopic, ""
 	}
-	return a.check(op, t.Config.Name, "")
+	return a.checkPermission(op, t.Config.Name, "")
 }
 
-// topicChange decides on a request to the controller that changes the topic with the given ID.
+// authorizeTopicChange decides on a request to the controller that changes the topic with the given
+// ID.
 //
 // If the latest metadata has no such topic, there is nothing to protect, so the request is allowed
 // and the controller responds itself. Stale metadata proves nothing, because this broker may catch
 // up between the check and the handler.
-func (a *authorizer) topicChange(ctx context.Context, op operation, id partition.UUID) changeDecision {
+func (a *authorizer) authorizeTopicChange(ctx context.Context, op operation, id partition.UUID) adminRequestDecision {
 	if _, ok := a.metadata.TopicByID(id); !ok {
-		if !a.metadata.confirmCurrent(ctx) {
-			return changeDecision{rejection: partition.ChangeResponse{Code: partition.NotController, Controller: a.metadata.Controller()}}
+		if !a.metadata.confirmMetadataIsCurrent(ctx) {
+			return adminRequestDecision{rejection: partition.ChangeResponse{Code: partition.NotController, Controller: a.metadata.Controller()}}
 		}
 		if _, ok := a.metadata.TopicByID(id); !ok {
-			return changeDecision{allowed: true}
+			return adminRequestDecision{allowed: true}
 		}
 	}
-	return decideChange(a.checkTopicID(op, id))
+	return allowOrRejectAdminRequest(a.checkPermissionByTopicID(op, id))
 }

@@ -20,7 +20,7 @@ func (m *laggingMetadata) TopicByID(partition.UUID) (partition.Topic, bool) {
 
 func (*laggingMetadata) Controller() partition.BrokerID { return 2 }
 
-func (m *laggingMetadata) confirmCurrent(context.Context) bool {
+func (m *laggingMetadata) confirmMetadataIsCurrent(context.Context) bool {
 	m.caughtUp = m.isController
 	return m.caughtUp
 }
@@ -35,6 +35,6 @@ func TestTopicChangeIsNotAllowedOnStaleMetadata(t *testing.T) {
 			authorize: func(transport.Peer, string, string, string) error { return errors.New("no rights") },
 			metadata:  &laggingMetadata{isController: isController},
 		}
-		require.Equal(t, changeDecision{rejection: want}, a.topicChange(t.Context(), opDelete, partition.UUID{1}))
+		require.Equal(t, adminRequestDecision{rejection: want}, a.authorizeTopicChange(t.Context(), opDelete, partition.UUID{1}))
 	}
 }

@@ -27,9 +27,9 @@ type MetadataSource interface {
 // Coordinators manages the group coordinators of one broker: one [group.Service] for each partition
 // of the offsets topic that the broker leads.
 type Coordinators struct {
-	metadata       MetadataSource
-	config         group.ServiceConfig
-	notCoordinator *group.Service // never started, so it rejects every request as sent to the wrong broker
+	metadata              MetadataSource
+	config                group.ServiceConfig
+	notCoordinatorService *group.Service // never started, so it rejects every request as sent to the wrong broker
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
@@ -44,10 +44,10 @@ type coordinator struct {
 }
 
 // NewCoordinators returns an empty set of coordinators. assignors are the application's custom
-// assignors. [Coordinators.Attach] must be called before the broker leads any partition.
+// assignors. [Coordinators.SetMetadataSource] must be called before the broker leads any partition.
 func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc) *Coordinators {
 	c := &Coordinators{services: make(map[partition.PartitionID]*coordinator)}
-	c.notCoordinator = group.NewService(group.ServiceConfig{}, nil, nil)
+	c.notCoordinatorService = group.NewService(group.ServiceConfig{}, nil, nil)
 	c.config.Logger = logger
 	c.config.Assignors = make(map[string]group.Assignor, len(assignors))
 	for name, f := range assignors {
@@ -56,8 +56,8 @@ func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc)
 	return c
 }
 
-// Attach sets the source of metadata.
-func (c *Coordinators) Attach(m MetadataSource) { c.metadata = m }
+// SetMetadataSource sets the source of metadata.
+func (c *Coordinators) SetMetadataSource(m MetadataSource) { c.metadata = m }
 
 // RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets
 // topic, and stops it when leaderLog is nil. It ignores other topics, and does not block.
@@ -82,9 +82,9 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
 }
 
-// Watch notifies all coordinators of each metadata change, until ctx is done. It always returns
-// nil.
-func (c *Coordinators) Watch(ctx context.Context) error {
+// WatchMetadata notifies all coordinators of each metadata change, until ctx is done. It always
+// returns nil.
+func (c *Coordinators) WatchMetadata(ctx context.Context) error {
 	for {
 		_, changed := c.metadata.Changed()
 		for _, s := range c.activeServices() {
@@ -110,26 +110,29 @@ func (c *Coordinators) Close() {
 	c.running.Wait()
 }
 
-// Coordinates reports whether this broker is currently the coordinator of a group.
-func (c *Coordinators) Coordinates(name string) bool { return c.forGroup(name) != c.notCoordinator }
-
-// forGroup returns the service that coordinates a group, or c.notCoordinator.
-func (c *Coordinators) forGroup(name string) *group.Service {
-	t, ok := c.metadata.Topic(control.OffsetsTopic)
-	if !ok {
-		return c.notCoordinator
-	}
-	return c.forPartition(group.PartitionOf(name, len(t.Partitions)))
+// IsCoordinatorFor reports whether this broker is currently the coordinator of a group.
+func (c *Coordinators) IsCoordinatorFor(name string) bool {
+	return c.serviceForGroup(name) != c.notCoordinatorService
 }
 
-// forPartition returns the service of a partition of the offsets topic, or c.notCoordinator.
-func (c *Coordinators) forPartition(n partition.PartitionID) *group.Service {
+// serviceForGroup returns the service that coordinates a group, or c.notCoordinatorService.
+func (c *Coordinators) serviceForGroup(name string) *group.Service {
+	t, ok := c.metadata.Topic(control.OffsetsTopic)
+	if !ok {
+		return c.notCoordinatorService
+	}
+	return c.serviceForPartition(group.PartitionOf(name, len(t.Partitions)))
+}
+
+// serviceForPartition returns the service of a partition of the offsets topic, or
+// c.notCoordinatorService.
+func (c *Coordinators) serviceForPartition(n partition.PartitionID) *group.Service {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if k := c.services[n]; k != nil && c.metadata.InTouch() {
 		return k.service
 	}
-	return c.notCoordinator // a partitioned broker may have been replaced, and must not extend members' leases
+	return c.notCoordinatorService // a partitioned broker may have been replaced, and must not extend members' leases
 }
 
 func (c *Coordinators) activeServices() []*group.Service {
@@ -144,27 +147,27 @@ func (c *Coordinators) activeServices() []*group.Service {
 
 // Heartbeat handles the heartbeat of a group member.
 func (c *Coordinators) Heartbeat(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatResponse {
-	return c.forGroup(req.Group).Heartbeat(ctx, req)
+	return c.serviceForGroup(req.Group).Heartbeat(ctx, req)
 }
 
 // Commit commits offsets for a group.
 func (c *Coordinators) Commit(ctx context.Context, req offsets.CommitRequest) offsets.CommitResponse {
-	return c.forGroup(req.Group).Commit(ctx, req)
+	return c.serviceForGroup(req.Group).Commit(ctx, req)
 }
 
 // Fetch returns the committed offsets of a group.
 func (c *Coordinators) Fetch(ctx context.Context, req offsets.FetchRequest) offsets.FetchResponse {
-	return c.forGroup(req.Group).Fetch(ctx, req)
+	return c.serviceForGroup(req.Group).Fetch(ctx, req)
 }
 
 // Describe returns the state of a group.
 func (c *Coordinators) Describe(ctx context.Context, req group.DescribeRequest) group.DescribeResponse {
-	return c.forGroup(req.Group).Describe(ctx, req.Group)
+	return c.serviceForGroup(req.Group).Describe(ctx, req.Group)
 }
 
 // List returns the groups in one partition of the offsets topic.
 func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.ListResponse {
-	return c.forPartition(req.Partition).List(ctx)
+	return c.serviceForPartition(req.Partition).List(ctx)
 }
 
 // groupMetadata adapts a [MetadataSource] to [group.Metadata].

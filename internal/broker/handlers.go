@@ -17,45 +17,45 @@ import (
 // plus the largest batch is the default message limit of package tcp.
 const maxReadBytes = 16 << 20
 
-// sync returns the offset of the latest metadata if this broker is the controller.
-func (s *Server) sync(ctx context.Context, _ protocol.SyncRequest) partition.ChangeResponse {
-	if !s.view.confirmCurrent(ctx) {
+// handleMetadataSync returns the offset of the latest metadata if this broker is the controller.
+func (s *Server) handleMetadataSync(ctx context.Context, _ protocol.SyncRequest) partition.ChangeResponse {
+	if !s.metadataView.confirmMetadataIsCurrent(ctx) {
 		return partition.ChangeResponse{Code: partition.NotController}
 	}
-	offset, _ := s.view.Changed()
+	offset, _ := s.metadataView.Changed()
 	return partition.ChangeResponse{Offset: offset}
 }
 
-func (s *Server) ping(context.Context, protocol.PingRequest) protocol.PingResponse {
+func (s *Server) handlePing(context.Context, protocol.PingRequest) protocol.PingResponse {
 	return protocol.PingResponse{Listening: s.router.HasOpenListener()}
 }
 
-func (s *Server) produce(ctx context.Context, req partition.ProduceRequest, batches [][]byte) (partition.ProduceResponse, [][]byte) {
+func (s *Server) handleProduce(ctx context.Context, req partition.ProduceRequest, batches [][]byte) (partition.ProduceResponse, [][]byte) {
 	if len(batches) != 1 {
 		return partition.ProduceResponse{Code: partition.Malformed}, nil
 	}
 	return s.cfg.Node.Produce(ctx, req, batches[0]), nil
 }
 
-func (s *Server) read(ctx context.Context, req partition.ReadRequest, _ [][]byte) (partition.ReadResponse, [][]byte) {
+func (s *Server) handleFetch(ctx context.Context, req partition.ReadRequest, _ [][]byte) (partition.ReadResponse, [][]byte) {
 	req.MaxBytes = min(req.MaxBytes, maxReadBytes)
 	return s.cfg.Node.HandleRead(ctx, req)
 }
 
-func (s *Server) readSession(ctx context.Context, req partition.SessionRequest, _ [][]byte) (partition.SessionResponse, [][]byte) {
+func (s *Server) handleSessionFetch(ctx context.Context, req partition.SessionRequest, _ [][]byte) (partition.SessionResponse, [][]byte) {
 	req.MaxBytes = min(req.MaxBytes, maxReadBytes)
 	return s.cfg.Node.HandleReadSession(ctx, req)
 }
 
-// createTopic passes a request to the controller. Any client may request an internal topic, but
-// the configuration that it sends for one is ignored.
-func (s *Server) createTopic(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
+// handleCreateTopic passes a request to the controller. Any client may request an internal topic,
+// but the configuration that it sends for one is ignored.
+func (s *Server) handleCreateTopic(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
 	name := req.Config.Name
 	if topics.IsInternal(name) {
 		req.Config = partition.TopicConfig{Name: name}
 	} else if internal, collides := topics.InternalFold(name); collides {
 		// Topic names must differ by more than case, so this one would block the internal topic.
-		if _, exists := s.view.Topic(name); !exists {
+		if _, exists := s.metadataView.Topic(name); !exists {
 			text := fmt.Sprintf("name %q differs from topic %q by case alone", name, internal)
 			return partition.CreateTopicResponse{Code: partition.InvalidTopic, Text: text}
 		}

@@ -19,21 +19,22 @@ func (f failingNode) Call(context.Context, transport.Addr, transport.Frame) (tra
 }
 func (failingNode) Close() error { return nil }
 
-// goneReportingNode is a failingNode whose transport distinguishes a closed peer from a busy one.
-type goneReportingNode struct{ failingNode }
+// peerDownReportingNode is a failingNode whose transport distinguishes a closed peer from a busy
+// one.
+type peerDownReportingNode struct{ failingNode }
 
-func (goneReportingNode) ReportsGone() bool { return true }
+func (peerDownReportingNode) ReportsGone() bool { return true }
 
 // An unreachable broker gets fenced, which must not happen to one that is merely busy.
-func TestNodePeersReportOnlyDownBrokersAsUnreachable(t *testing.T) {
+func TestOnlyStoppedBrokersAreReportedUnreachable(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		link        transport.Node
 		unreachable bool
 	}{
-		{"gone", goneReportingNode{failingNode{transport.ErrGone}}, true},
-		{"busy", goneReportingNode{failingNode{transport.ErrRefused}}, false},
-		{"broken", goneReportingNode{failingNode{transport.ErrBroken}}, false},
+		{"gone", peerDownReportingNode{failingNode{transport.ErrGone}}, true},
+		{"busy", peerDownReportingNode{failingNode{transport.ErrRefused}}, false},
+		{"broken", peerDownReportingNode{failingNode{transport.ErrBroken}}, false},
 		{"refused by a transport that never reports ErrGone", failingNode{transport.ErrRefused}, true},
 	} {
 		_, err := (&Network{link: c.link}).NodePeers().Call(t.Context(), "b", node.Message{Kind: node.KindPing})
@@ -42,7 +43,7 @@ func TestNodePeersReportOnlyDownBrokersAsUnreachable(t *testing.T) {
 }
 
 // Brokers in the same process acknowledge replicated records by function call.
-func TestNodePeersInSameProcessAreDirect(t *testing.T) {
+func TestBrokersInSameProcessCallEachOtherDirectly(t *testing.T) {
 	network := transport.NewNetwork()
 	echo := func(_ context.Context, _ transport.Addr, f transport.Frame) (transport.Frame, error) { return f, nil }
 	a := NewNetwork(nil)

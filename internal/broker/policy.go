@@ -9,46 +9,48 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A policy decides whether a client may make a request. It must not modify req, which goes on to
-// the handler.
-type policy[Req, Resp any] func(ctx context.Context, a *authorizer, req Req) decision[Resp]
+// An authorizationPolicy decides whether a client may make a request. It must not modify req, which
+// goes on to the handler.
+type authorizationPolicy[Req, Resp any] func(ctx context.Context, a *authorizer, req Req) authorizationDecision[Resp]
 
-// A decision is the result of a [policy]. The zero value rejects the request.
-type decision[Resp any] struct {
+// An authorizationDecision is the result of a [authorizationPolicy]. The zero value rejects the
+// request.
+type authorizationDecision[Resp any] struct {
 	allowed       bool
 	rejection     Resp     // the response if the request is not allowed
 	rejectionData [][]byte // the Frame.Data of that response
 }
 
-type changeDecision = decision[partition.ChangeResponse]
+type adminRequestDecision = authorizationDecision[partition.ChangeResponse]
 
-// decide allows a request if code is OK, and otherwise rejects it with the given response.
-func decide[Resp any](code partition.Code, rejection Resp) decision[Resp] {
-	return decision[Resp]{allowed: code == partition.OK, rejection: rejection}
+// allowOrReject allows a request if code is OK, and otherwise rejects it with the given response.
+func allowOrReject[Resp any](code partition.Code, rejection Resp) authorizationDecision[Resp] {
+	return authorizationDecision[Resp]{allowed: code == partition.OK, rejection: rejection}
 }
 
-// decideChange is [decide] for a request to the controller.
-func decideChange(code partition.Code, reason string) changeDecision {
-	return decide(code, partition.ChangeResponse{Code: code, Text: reason})
+// allowOrRejectAdminRequest is [decide] for a request to the controller.
+func allowOrRejectAdminRequest(code partition.Code, reason string) adminRequestDecision {
+	return allowOrReject(code, partition.ChangeResponse{Code: code, Text: reason})
 }
 
 // allowAnyone is the policy of requests that need no permission.
-func allowAnyone[Req, Resp any](context.Context, *authorizer, Req) decision[Resp] {
-	return decision[Resp]{allowed: true}
+func allowAnyone[Req, Resp any](context.Context, *authorizer, Req) authorizationDecision[Resp] {
+	return authorizationDecision[Resp]{allowed: true}
 }
 
-func authorizeProduce(_ context.Context, a *authorizer, req partition.ProduceRequest) decision[partition.ProduceResponse] {
-	code, _ := a.checkTopicID(opWrite, req.ID.Topic)
-	return decide(code, partition.ProduceResponse{Code: code})
+func authorizeProduce(_ context.Context, a *authorizer, req partition.ProduceRequest) authorizationDecision[partition.ProduceResponse] {
+	code, _ := a.checkPermissionByTopicID(opWrite, req.ID.Topic)
+	return allowOrReject(code, partition.ProduceResponse{Code: code})
 }
 
-// readCodes caches the result of the read check by topic, so that a fetch checks each topic once.
-type readCodes map[partition.UUID]partition.Code
+// readPermissionCache caches the result of the read check by topic, so that a fetch checks each
+// topic once.
+type readPermissionCache map[partition.UUID]partition.Code
 
-func (c readCodes) check(a *authorizer, topic partition.UUID) partition.Code {
+func (c readPermissionCache) checkTopic(a *authorizer, topic partition.UUID) partition.Code {
 	code, ok := c[topic]
 	if !ok {
-		code, _ = a.checkTopicID(opRead, topic)
+		code, _ = a.checkPermissionByTopicID(opRead, topic)
 		c[topic] = code
 	}
 	return code
@@ -56,15 +58,15 @@ func (c readCodes) check(a *authorizer, topic partition.UUID) partition.Code {
 
 // authorizeRead rejects the whole fetch if any of its topics fails the check. The other partitions
 // get the retriable code NotAvailable, so the client fetches them again.
-func authorizeRead(_ context.Context, a *authorizer, req partition.ReadRequest) decision[partition.ReadResponse] {
-	codes, allowed := make(readCodes), true
+func authorizeRead(_ context.Context, a *authorizer, req partition.ReadRequest) authorizationDecision[partition.ReadResponse] {
+	codes, allowed := make(readPermissionCache), true
 	for _, p := range req.Partitions {
-		if codes.check(a, p.ID.Topic) != partition.OK {
+		if codes.checkTopic(a, p.ID.Topic) != partition.OK {
 			allowed = false
 		}
 	}
 	if allowed {
-		return decision[partition.ReadResponse]{allowed: true}
+		return authorizationDecision[partition.ReadResponse]{allowed: true}
 	}
 	results := make([]partition.ReadAnswer, len(req.Partitions))
 	for i, p := range req.Partitions {
@@ -73,14 +75,14 @@ func authorizeRead(_ context.Context, a *authorizer, req partition.ReadRequest) 
 			results[i].Code = partition.NotAvailable
 		}
 	}
-	return decision[partition.ReadResponse]{rejection: partition.ReadResponse{Partitions: results}, rejectionData: make([][]byte, len(results))}
+	return authorizationDecision[partition.ReadResponse]{rejection: partition.ReadResponse{Partitions: results}, rejectionData: make([][]byte, len(results))}
 }
 
 // authorizeReadSession applies [authorizeRead] to the partitions that the request names. A
 // rejection has no session ID, which ends the client's fetch session.
-func authorizeReadSession(ctx context.Context, a *authorizer, req partition.SessionRequest) decision[partition.SessionResponse] {
+func authorizeReadSession(ctx context.Context, a *authorizer, req partition.SessionRequest) authorizationDecision[partition.SessionResponse] {
 	read := authorizeRead(ctx, a, partition.ReadRequest{Partitions: req.Partitions})
-	d := decision[partition.SessionResponse]{allowed: read.allowed, rejectionData: read.rejectionData}
+	d := authorizationDecision[partition.SessionResponse]{allowed: read.allowed, rejectionData: read.rejectionData}
 	for i, result := range read.rejection.Partitions {
 		d.rejection.Partitions = append(d.rejection.Partitions, partition.SessionAnswer{ID: req.Partitions[i].ID, ReadAnswer: result})
 	}
@@ -91,94 +93,94 @@ func authorizeReadSession(ctx context.Context, a *authorizer, req partition.Sess
 // of those that fail. A permission may have been revoked since the client added the partitions to
 // the session, and an incremental fetch does not name them again.
 func filterSessionResponse(a *authorizer, resp partition.SessionResponse, data [][]byte) {
-	codes := make(readCodes)
+	codes := make(readPermissionCache)
 	for i := range resp.Partitions {
 		result := &resp.Partitions[i]
-		if code := codes.check(a, result.ID.Topic); code != partition.OK {
+		if code := codes.checkTopic(a, result.ID.Topic); code != partition.OK {
 			result.Code, data[i] = code, nil
 		}
 	}
 }
 
-func authorizeInfo(_ context.Context, a *authorizer, req partition.InfoRequest) decision[partition.InfoResponse] {
-	code, _ := a.checkTopicID(opDescribe, req.ID.Topic)
-	return decide(code, partition.InfoResponse{Code: code})
+func authorizePartitionInfo(_ context.Context, a *authorizer, req partition.InfoRequest) authorizationDecision[partition.InfoResponse] {
+	code, _ := a.checkPermissionByTopicID(opDescribe, req.ID.Topic)
+	return allowOrReject(code, partition.InfoResponse{Code: code})
 }
 
-func authorizeFindTime(_ context.Context, a *authorizer, req partition.FindTimeRequest) decision[partition.FindTimeResponse] {
-	code, _ := a.checkTopicID(opDescribe, req.ID.Topic)
-	return decide(code, partition.FindTimeResponse{Code: code})
+func authorizeFindTime(_ context.Context, a *authorizer, req partition.FindTimeRequest) authorizationDecision[partition.FindTimeResponse] {
+	code, _ := a.checkPermissionByTopicID(opDescribe, req.ID.Topic)
+	return allowOrReject(code, partition.FindTimeResponse{Code: code})
 }
 
-func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) decision[partition.DeleteBeforeResponse] {
-	code, _ := a.checkTopicID(opDelete, req.ID.Topic)
-	return decide(code, partition.DeleteBeforeResponse{Code: code})
+func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) authorizationDecision[partition.DeleteBeforeResponse] {
+	code, _ := a.checkPermissionByTopicID(opDelete, req.ID.Topic)
+	return allowOrReject(code, partition.DeleteBeforeResponse{Code: code})
 }
 
-func authorizeGroupHeartbeat(_ context.Context, a *authorizer, req group.HeartbeatRequest) decision[group.HeartbeatResponse] {
-	code, _ := a.check(opJoin, "", req.Group)
-	return decide(code, group.HeartbeatResponse{Code: code})
+func authorizeGroupHeartbeat(_ context.Context, a *authorizer, req group.HeartbeatRequest) authorizationDecision[group.HeartbeatResponse] {
+	code, _ := a.checkPermission(opJoin, "", req.Group)
+	return allowOrReject(code, group.HeartbeatResponse{Code: code})
 }
 
-func authorizeCommit(_ context.Context, a *authorizer, req offsets.CommitRequest) decision[offsets.CommitResponse] {
-	code, _ := a.check(opJoin, "", req.Group)
-	return decide(code, offsets.CommitResponse{Code: code})
+func authorizeCommit(_ context.Context, a *authorizer, req offsets.CommitRequest) authorizationDecision[offsets.CommitResponse] {
+	code, _ := a.checkPermission(opJoin, "", req.Group)
+	return allowOrReject(code, offsets.CommitResponse{Code: code})
 }
 
-func authorizeFetchOffsets(_ context.Context, a *authorizer, req offsets.FetchRequest) decision[offsets.FetchResponse] {
-	code, _ := a.check(opDescribe, "", req.Group)
-	return decide(code, offsets.FetchResponse{Code: code})
+func authorizeFetchOffsets(_ context.Context, a *authorizer, req offsets.FetchRequest) authorizationDecision[offsets.FetchResponse] {
+	code, _ := a.checkPermission(opDescribe, "", req.Group)
+	return allowOrReject(code, offsets.FetchResponse{Code: code})
 }
 
-func authorizeDescribeGroup(_ context.Context, a *authorizer, req group.DescribeRequest) decision[group.DescribeResponse] {
-	code, _ := a.check(opDescribe, "", req.Group)
-	return decide(code, group.DescribeResponse{Code: code})
+func authorizeDescribeGroup(_ context.Context, a *authorizer, req group.DescribeRequest) authorizationDecision[group.DescribeResponse] {
+	code, _ := a.checkPermission(opDescribe, "", req.Group)
+	return allowOrReject(code, group.DescribeResponse{Code: code})
 }
 
-func authorizeListGroups(_ context.Context, a *authorizer, _ group.ListRequest) decision[group.ListResponse] {
-	code, _ := a.check(opDescribe, "", "")
-	return decide(code, group.ListResponse{Code: code})
+func authorizeListGroups(_ context.Context, a *authorizer, _ group.ListRequest) authorizationDecision[group.ListResponse] {
+	code, _ := a.checkPermission(opDescribe, "", "")
+	return allowOrReject(code, group.ListResponse{Code: code})
 }
 
 // authorizeCreateTopic lets any client create an internal topic, because such a topic is created
 // on first use: the offsets topic, for example, by the first consumer with a group.
-func authorizeCreateTopic(_ context.Context, a *authorizer, req partition.CreateTopicRequest) decision[partition.CreateTopicResponse] {
+func authorizeCreateTopic(_ context.Context, a *authorizer, req partition.CreateTopicRequest) authorizationDecision[partition.CreateTopicResponse] {
 	if topics.IsInternal(req.Config.Name) {
-		return decision[partition.CreateTopicResponse]{allowed: true}
+		return authorizationDecision[partition.CreateTopicResponse]{allowed: true}
 	}
-	code, reason := a.check(opCreate, req.Config.Name, "")
-	return decide(code, partition.CreateTopicResponse{Code: code, Text: reason})
+	code, reason := a.checkPermission(opCreate, req.Config.Name, "")
+	return allowOrReject(code, partition.CreateTopicResponse{Code: code, Text: reason})
 }
 
-func authorizeAlterTopic(ctx context.Context, a *authorizer, req partition.AlterTopicRequest) changeDecision {
-	return a.topicChange(ctx, opAlter, req.Topic)
+func authorizeAlterTopic(ctx context.Context, a *authorizer, req partition.AlterTopicRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opAlter, req.Topic)
 }
 
-func authorizeAddPartitions(ctx context.Context, a *authorizer, req partition.AddPartitionsRequest) changeDecision {
-	return a.topicChange(ctx, opAlter, req.Topic)
+func authorizeAddPartitions(ctx context.Context, a *authorizer, req partition.AddPartitionsRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opAlter, req.Topic)
 }
 
 // authorizeDeleteTopic resolves the topic as the controller does: by ID, or by name if the ID is zero.
-func authorizeDeleteTopic(ctx context.Context, a *authorizer, req partition.DeleteTopicRequest) changeDecision {
+func authorizeDeleteTopic(ctx context.Context, a *authorizer, req partition.DeleteTopicRequest) adminRequestDecision {
 	if req.Topic == (partition.UUID{}) {
-		return decideChange(a.check(opDelete, req.Name, ""))
+		return allowOrRejectAdminRequest(a.checkPermission(opDelete, req.Name, ""))
 	}
-	return a.topicChange(ctx, opDelete, req.Topic)
+	return a.authorizeTopicChange(ctx, opDelete, req.Topic)
 }
 
-func authorizeReassign(ctx context.Context, a *authorizer, req partition.ReassignRequest) changeDecision {
-	return a.topicChange(ctx, opOperate, req.ID.Topic)
+func authorizeReassign(ctx context.Context, a *authorizer, req partition.ReassignRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opManageCluster, req.ID.Topic)
 }
 
-func authorizeTransfer(ctx context.Context, a *authorizer, req partition.TransferRequest) changeDecision {
-	return a.topicChange(ctx, opOperate, req.ID.Topic)
+func authorizeLeaderTransfer(ctx context.Context, a *authorizer, req partition.TransferRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opManageCluster, req.ID.Topic)
 }
 
-func authorizeElect(ctx context.Context, a *authorizer, req partition.ElectRequest) changeDecision {
-	return a.topicChange(ctx, opOperate, req.ID.Topic)
+func authorizeUncleanElection(ctx context.Context, a *authorizer, req partition.ElectRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opManageCluster, req.ID.Topic)
 }
 
 // authorizeClusterChange is the policy of admin requests that do not concern a particular topic.
-func authorizeClusterChange[Req any](_ context.Context, a *authorizer, _ Req) changeDecision {
-	return decideChange(a.check(opOperate, "", ""))
+func authorizeClusterChange[Req any](_ context.Context, a *authorizer, _ Req) adminRequestDecision {
+	return allowOrRejectAdminRequest(a.checkPermission(opManageCluster, "", ""))
 }

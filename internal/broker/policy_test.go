@@ -32,9 +32,9 @@ type testBroker struct {
 	network transport.Transport
 	handler transport.Handler
 
-	mu      sync.Mutex
-	allow   func(samsa.Request) bool // nil denies everything
-	checked []samsa.Request
+	mu              sync.Mutex
+	allow           func(samsa.Request) bool // nil denies everything
+	checkedRequests []samsa.Request
 }
 
 // openBroker opens a broker at address "a", and closes it when the test ends.
@@ -57,7 +57,7 @@ func (b *testBroker) Join(addr transport.Addr, h transport.Handler) (transport.N
 func (b *testBroker) authorize(req samsa.Request) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.checked = append(b.checked, req)
+	b.checkedRequests = append(b.checkedRequests, req)
 	if b.allow == nil || !b.allow(req) {
 		return errors.New("no rights")
 	}
@@ -72,8 +72,8 @@ func (b *testBroker) call(t *testing.T, from transport.Addr, f transport.Frame) 
 	resp, err := b.handler(ctx, from, f)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	checked := b.checked
-	b.checked = nil
+	checked := b.checkedRequests
+	b.checkedRequests = nil
 	return resp, checked, err
 }
 
@@ -97,12 +97,12 @@ func encode(m message) []byte {
 
 // An authorizationCase describes how a broker treats a request from a client without any rights.
 type authorizationCase struct {
-	name      string         // starts with the name of the method
-	kind      transport.Kind // a literal, so that the test also pins the wire format
-	request   message
-	checks    []samsa.Request // the expected calls of Config.Authorize, in order
-	rejection message         // nil if the request is served anyway
-	dataSlots int             // the expected length of the rejection's Frame.Data
+	name               string         // starts with the name of the method
+	kind               transport.Kind // a literal, so that the test also pins the wire format
+	request            message
+	wantAuthorizeCalls []samsa.Request // the expected calls of Config.Authorize, in order
+	wantRejection      message         // nil if the request is served anyway
+	wantDataEntries    int             // the expected length of the rejection's Frame.Data
 }
 
 // authorizationCases returns at least one case for each kind of request. rides and fares are
@@ -177,7 +177,7 @@ func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationC
 	}
 }
 
-func TestEveryMethodHasAnAuthorizationCase(t *testing.T) {
+func TestAuthorizationTestsCoverEveryRequestKind(t *testing.T) {
 	kinds := make(map[string]transport.Kind)
 	for _, c := range authorizationCases(partition.ID{}, partition.ID{}) {
 		method, _, _ := strings.Cut(c.name, " ")
@@ -192,12 +192,12 @@ func TestClientWithoutRightsIsRejected(t *testing.T) {
 	forEachCase(t, func(t *testing.T, b *testBroker, c authorizationCase, f transport.Frame) {
 		resp, checked, err := b.call(t, "", f)
 		require.NoError(t, err, "a denial is a response code, not a transport error")
-		require.Equal(t, c.checks, checked)
+		require.Equal(t, c.wantAuthorizeCalls, checked)
 		require.Equal(t, c.kind, resp.Kind)
-		require.Len(t, resp.Data, c.dataSlots)
+		require.Len(t, resp.Data, c.wantDataEntries)
 		require.Equal(t, []string{"fares", "rides"}, b.Client().Topics())
-		if c.rejection != nil {
-			require.Equal(t, encode(c.rejection), resp.Head)
+		if c.wantRejection != nil {
+			require.Equal(t, encode(c.wantRejection), resp.Head)
 			return
 		}
 		served, _, err := b.call(t, "b", f)
@@ -211,9 +211,9 @@ func TestClientWithRightsIsServed(t *testing.T) {
 		b.allow = func(samsa.Request) bool { return true }
 		resp, checked, err := b.call(t, "", f)
 		require.NoError(t, err)
-		if len(c.checks) > 0 {
-			require.Equal(t, c.checks[0], checked[0])
-			require.NotEqual(t, encode(c.rejection), resp.Head)
+		if len(c.wantAuthorizeCalls) > 0 {
+			require.Equal(t, c.wantAuthorizeCalls[0], checked[0])
+			require.NotEqual(t, encode(c.wantRejection), resp.Head)
 		}
 	})
 }

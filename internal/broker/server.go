@@ -2,11 +2,11 @@
 // replica node and a metadata quorum.
 //
 // A [Server] dispatches incoming frames. Messages between brokers go to the node or the quorum.
-// Client requests go through the table in table.go, which has one row for each method of package
+// Client requests go through the table in table.go, which has one route for each method of package
 // protocol, with its authorization policy and its handler.
 //
 // [Network] carries the broker's outgoing calls, [Coordinators] runs its group coordinators, and
-// [LocalView] exposes its metadata to its own client.
+// [LocalMetadataView] exposes its metadata to its own client.
 package broker
 
 import (
@@ -37,23 +37,23 @@ type Config struct {
 
 // A Server serves the requests of one broker. It is safe for concurrent use.
 type Server struct {
-	cfg     Config
-	view    LocalView
-	table   map[transport.Kind]row
-	router  *cluster.Router // the router of the broker's own client; set by Start
-	started chan struct{}   // closed by Start
+	cfg          Config
+	metadataView LocalMetadataView
+	routes       map[transport.Kind]requestRoute
+	router       *cluster.Router // the router of the broker's own client; set by Start
+	started      chan struct{}   // closed by Start
 }
 
 // NewServer returns a server whose Handle method blocks until [Server.Start] is called.
 func NewServer(cfg Config) *Server {
 	s := &Server{
-		cfg:     cfg,
-		view:    LocalView{cfg.Node, cfg.Quorum},
-		table:   make(map[transport.Kind]row),
-		started: make(chan struct{}),
+		cfg:          cfg,
+		metadataView: LocalMetadataView{cfg.Node, cfg.Quorum},
+		routes:       make(map[transport.Kind]requestRoute),
+		started:      make(chan struct{}),
 	}
-	for _, r := range s.rows() {
-		s.table[r.kind()] = r
+	for _, r := range s.allRoutes() {
+		s.routes[r.kind()] = r
 	}
 	return s
 }
@@ -77,9 +77,9 @@ func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Fr
 	}
 	if fromClient && s.cfg.Authorize != nil {
 		peer, _ := transport.PeerOf(ctx)
-		return s.serve(ctx, f, &authorizer{authorize: s.cfg.Authorize, peer: peer, metadata: s.view})
+		return s.serveClientRequest(ctx, f, &authorizer{authorize: s.cfg.Authorize, peer: peer, metadata: s.metadataView})
 	}
-	return s.serve(ctx, f, nil)
+	return s.serveClientRequest(ctx, f, nil)
 }
 
 // serveBrokerMessage passes a message from another broker to the quorum or the node.
@@ -95,23 +95,23 @@ func (s *Server) serveBrokerMessage(ctx context.Context, f transport.Frame) (tra
 	return transport.Frame{Kind: f.Kind, Head: m.Head, Data: m.Data}, err
 }
 
-// serve dispatches a request through the table. auth is nil if the caller is trusted.
-func (s *Server) serve(ctx context.Context, f transport.Frame, auth *authorizer) (transport.Frame, error) {
-	r, ok := s.table[f.Kind]
+// serveClientRequest dispatches a request through the table. auth is nil if the caller is trusted.
+func (s *Server) serveClientRequest(ctx context.Context, f transport.Frame, auth *authorizer) (transport.Frame, error) {
+	r, ok := s.routes[f.Kind]
 	if !ok {
 		return transport.Frame{}, transport.ErrUnknownKind
 	}
 	return r.serve(ctx, f, auth)
 }
 
-// View returns the broker's own metadata.
-func (s *Server) View() LocalView { return s.view }
+// MetadataView returns the broker's own metadata.
+func (s *Server) MetadataView() LocalMetadataView { return s.metadataView }
 
-// Call is the [cluster.Link] of the broker's own client. It serves a request to this broker by a
-// function call, without authorization, and sends any other over the network.
+// Call is the [cluster.BrokerCallFunc] of the broker's own client. It serves a request to this
+// broker by a function call, without authorization, and sends any other over the network.
 func (s *Server) Call(ctx context.Context, to partition.Broker, f transport.Frame) (transport.Frame, error) {
 	if to.ID == s.cfg.ID {
-		return s.serve(ctx, f, nil)
+		return s.serveClientRequest(ctx, f, nil)
 	}
 	return s.cfg.Network.call(ctx, to.Addr, f)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A client must not be able to vote, or to fetch as a follower.
-func TestServerRejectsBrokerMessagesFromClients(t *testing.T) {
+func TestServerRejectsInterBrokerRequestsFromClients(t *testing.T) {
 	client, err := openBroker(t).network.Join("", nil)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, client.Close()) }()
@@ -24,7 +24,7 @@ func TestServerRejectsBrokerMessagesFromClients(t *testing.T) {
 
 // A newer release may send kinds that this one does not know. It needs exactly ErrUnknownKind to
 // fall back to an older request.
-func TestServerRejectsUnknownKinds(t *testing.T) {
+func TestServerRejectsUnknownRequestKinds(t *testing.T) {
 	var unused transport.Kind
 	for _, m := range protocol.Methods() {
 		unused = max(unused, m.Kind+1)

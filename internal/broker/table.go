@@ -8,46 +8,46 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// rows returns the table of client requests. Each row names a method, its authorization policy
-// (see policy.go) and its handler.
-func (s *Server) rows() []row {
+// allRoutes returns the table of client requests. Each route names a method, its authorization
+// policy (see policy.go) and its handler.
+func (s *Server) allRoutes() []requestRoute {
 	node, groups := s.cfg.Node, s.cfg.Groups
-	return []row{
+	return []requestRoute{
 		// A client cannot find any broker without these three, so they need no permission.
-		newRow(protocol.Metadata, allowAnyone, node.HandleMetadata),
-		newRow(protocol.Sync, allowAnyone, s.sync),
-		newRow(protocol.Ping, allowAnyone, s.ping),
+		newRoute(protocol.Metadata, allowAnyone, node.HandleMetadata),
+		newRoute(protocol.Sync, allowAnyone, s.handleMetadataSync),
+		newRoute(protocol.Ping, allowAnyone, s.handlePing),
 
-		newDataRow(protocol.Produce, authorizeProduce, s.produce),
-		newDataRow(protocol.Read, authorizeRead, s.read),
-		newDataRow(protocol.ReadSession, authorizeReadSession, s.readSession).withResponseFilter(filterSessionResponse),
-		newRow(protocol.Info, authorizeInfo, node.HandleInfo),
-		newRow(protocol.FindTime, authorizeFindTime, node.HandleFindTime),
-		newRow(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
+		newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce),
+		newRouteWithData(protocol.Read, authorizeRead, s.handleFetch),
+		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),
+		newRoute(protocol.Info, authorizePartitionInfo, node.HandleInfo),
+		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime),
+		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 
-		newRow(protocol.GroupHeartbeat, authorizeGroupHeartbeat, groups.Heartbeat),
-		newRow(protocol.Commit, authorizeCommit, groups.Commit),
-		newRow(protocol.FetchOffsets, authorizeFetchOffsets, groups.Fetch),
-		newRow(protocol.DescribeGroup, authorizeDescribeGroup, groups.Describe),
-		newRow(protocol.ListGroups, authorizeListGroups, groups.List),
+		newRoute(protocol.GroupHeartbeat, authorizeGroupHeartbeat, groups.Heartbeat),
+		newRoute(protocol.Commit, authorizeCommit, groups.Commit),
+		newRoute(protocol.FetchOffsets, authorizeFetchOffsets, groups.Fetch),
+		newRoute(protocol.DescribeGroup, authorizeDescribeGroup, groups.Describe),
+		newRoute(protocol.ListGroups, authorizeListGroups, groups.List),
 
-		newRow(protocol.CreateTopic, authorizeCreateTopic, s.createTopic),
-		newRow(protocol.CreateHashed, authorizeCreateTopic, s.createTopic),
-		newRow(protocol.CreateExtended, authorizeCreateTopic, s.createTopic),
-		newControllerRow(s, protocol.AlterTopic, authorizeAlterTopic),
-		newControllerRow(s, protocol.AlterExtended, authorizeAlterTopic),
-		newControllerRow(s, protocol.AddPartitions, authorizeAddPartitions),
-		newControllerRow(s, protocol.DeleteTopic, authorizeDeleteTopic),
-		newControllerRow(s, protocol.Reassign, authorizeReassign),
-		newControllerRow(s, protocol.Transfer, authorizeTransfer),
-		newControllerRow(s, protocol.Elect, authorizeElect),
-		newControllerRow(s, protocol.RemoveBroker, authorizeClusterChange),
-		newRow(protocol.Voter, authorizeClusterChange, node.HandleVoter),
+		newRoute(protocol.CreateTopic, authorizeCreateTopic, s.handleCreateTopic),
+		newRoute(protocol.CreateHashed, authorizeCreateTopic, s.handleCreateTopic),
+		newRoute(protocol.CreateExtended, authorizeCreateTopic, s.handleCreateTopic),
+		newControllerRoute(s, protocol.AlterTopic, authorizeAlterTopic),
+		newControllerRoute(s, protocol.AlterExtended, authorizeAlterTopic),
+		newControllerRoute(s, protocol.AddPartitions, authorizeAddPartitions),
+		newControllerRoute(s, protocol.DeleteTopic, authorizeDeleteTopic),
+		newControllerRoute(s, protocol.Reassign, authorizeReassign),
+		newControllerRoute(s, protocol.Transfer, authorizeLeaderTransfer),
+		newControllerRoute(s, protocol.Elect, authorizeUncleanElection),
+		newControllerRoute(s, protocol.RemoveBroker, authorizeClusterChange),
+		newRoute(protocol.Voter, authorizeClusterChange, node.HandleVoter),
 	}
 }
 
-// A row serves the requests of one method. It hides the message types of a [methodRow].
-type row interface {
+// A requestRoute serves the requests of one method. It hides the message types of a [methodRoute].
+type requestRoute interface {
 	kind() transport.Kind
 	// serve decodes, authorizes and handles a request, in that order. auth is nil if the caller
 	// is trusted. A request that cannot be decoded is an error, while a denial is a response.
@@ -60,46 +60,48 @@ type dataHandler[Req, Resp any] func(ctx context.Context, req Req, data [][]byte
 // A responseFilter removes the parts of a response that the client may not see.
 type responseFilter[Resp any] func(auth *authorizer, resp Resp, data [][]byte)
 
-// methodRow is the only implementation of [row].
-type methodRow[Req, Resp any] struct {
+// methodRoute is the only implementation of [requestRoute].
+type methodRoute[Req, Resp any] struct {
 	method    *protocol.Method[Req, Resp]
-	authorize policy[Req, Resp]
+	authorize authorizationPolicy[Req, Resp]
 	handle    dataHandler[Req, Resp]
 	filter    responseFilter[Resp] // optional
 }
 
-// newDataRow returns the row of a method that carries record batches. All rows are built here, and
-// it panics without a policy: a method that needs no permission must say so with [allowAnyone].
-func newDataRow[Req, Resp any](m *protocol.Method[Req, Resp], authorize policy[Req, Resp], handle dataHandler[Req, Resp]) *methodRow[Req, Resp] {
+// newRouteWithData returns the route of a method that carries record batches. All routes are built
+// here, and it panics without a policy: a method that needs no permission must say so with
+// [allowAnyone].
+func newRouteWithData[Req, Resp any](m *protocol.Method[Req, Resp], authorize authorizationPolicy[Req, Resp], handle dataHandler[Req, Resp]) *methodRoute[Req, Resp] {
 	if authorize == nil {
 		panic("samsa: request " + m.Name + " has no authorization policy")
 	}
-	return &methodRow[Req, Resp]{method: m, authorize: authorize, handle: handle}
+	return &methodRoute[Req, Resp]{method: m, authorize: authorize, handle: handle}
 }
 
-// newRow returns the row of a method that carries no record batches.
-func newRow[Req, Resp any](m *protocol.Method[Req, Resp], authorize policy[Req, Resp], handle func(context.Context, Req) Resp) *methodRow[Req, Resp] {
-	return newDataRow(m, authorize, func(ctx context.Context, req Req, _ [][]byte) (Resp, [][]byte) {
+// newRoute returns the route of a method that carries no record batches.
+func newRoute[Req, Resp any](m *protocol.Method[Req, Resp], authorize authorizationPolicy[Req, Resp], handle func(context.Context, Req) Resp) *methodRoute[Req, Resp] {
+	return newRouteWithData(m, authorize, func(ctx context.Context, req Req, _ [][]byte) (Resp, [][]byte) {
 		return handle(ctx, req), nil
 	})
 }
 
-// newControllerRow returns the row of an admin request that the controller's state machine handles.
-func newControllerRow[Req any](s *Server, m *protocol.Method[Req, partition.ChangeResponse], authorize policy[Req, partition.ChangeResponse]) row {
-	return newRow(m, authorize, func(ctx context.Context, req Req) partition.ChangeResponse {
+// newControllerRoute returns the route of an admin request that the controller's state machine
+// handles.
+func newControllerRoute[Req any](s *Server, m *protocol.Method[Req, partition.ChangeResponse], authorize authorizationPolicy[Req, partition.ChangeResponse]) requestRoute {
+	return newRoute(m, authorize, func(ctx context.Context, req Req) partition.ChangeResponse {
 		return s.cfg.Node.HandleChange(ctx, req)
 	})
 }
 
 // withResponseFilter makes r apply filter to the responses for untrusted callers, and returns r.
-func (r *methodRow[Req, Resp]) withResponseFilter(filter responseFilter[Resp]) *methodRow[Req, Resp] {
+func (r *methodRoute[Req, Resp]) withResponseFilter(filter responseFilter[Resp]) *methodRoute[Req, Resp] {
 	r.filter = filter
 	return r
 }
 
-func (r *methodRow[Req, Resp]) kind() transport.Kind { return r.method.Kind }
+func (r *methodRoute[Req, Resp]) kind() transport.Kind { return r.method.Kind }
 
-func (r *methodRow[Req, Resp]) serve(ctx context.Context, f transport.Frame, auth *authorizer) (transport.Frame, error) {
+func (r *methodRoute[Req, Resp]) serve(ctx context.Context, f transport.Frame, auth *authorizer) (transport.Frame, error) {
 	req, err := r.method.DecodeRequest(f.Head)
 	if err != nil {
 		return transport.Frame{}, err

@@ -10,9 +10,9 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-func TestEveryMethodHasExactlyOneRow(t *testing.T) {
+func TestEveryRequestKindHasExactlyOneHandler(t *testing.T) {
 	rows := make(map[transport.Kind]int)
-	for _, r := range NewServer(Config{Node: new(node.Node)}).rows() {
+	for _, r := range NewServer(Config{Node: new(node.Node)}).allRoutes() {
 		rows[r.kind()]++
 	}
 	for _, m := range protocol.Methods() {
@@ -21,9 +21,9 @@ func TestEveryMethodHasExactlyOneRow(t *testing.T) {
 	require.Len(t, rows, len(protocol.Methods()))
 }
 
-func TestRowRequiresPolicy(t *testing.T) {
+func TestHandlerWithoutAuthorizationPolicyPanics(t *testing.T) {
 	s := new(Server)
-	require.Panics(t, func() { newRow(protocol.Ping, nil, s.ping) })
-	require.Panics(t, func() { newDataRow(protocol.Produce, nil, s.produce) })
-	require.Panics(t, func() { newControllerRow(s, protocol.DeleteTopic, nil) })
+	require.Panics(t, func() { newRoute(protocol.Ping, nil, s.handlePing) })
+	require.Panics(t, func() { newRouteWithData(protocol.Produce, nil, s.handleProduce) })
+	require.Panics(t, func() { newControllerRoute(s, protocol.DeleteTopic, nil) })
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
-// A LocalView is a cluster.View of a broker's own metadata: the tables of its node, and the status
-// of its quorum member.
-type LocalView struct {
+// A LocalMetadataView is a cluster.View of a broker's own metadata: the tables of its node, and the
+// status of its quorum member.
+type LocalMetadataView struct {
 	*node.Node
 	quorum *quorum.Quorum
 }
 
 // Controller returns the leader of the quorum, or NoBroker if none is known.
-func (v LocalView) Controller() partition.BrokerID { return v.quorum.Status().Leader }
+func (v LocalMetadataView) Controller() partition.BrokerID { return v.quorum.Status().Leader }
 
 // Cluster returns the cluster ID, which is zero until the cluster is formed.
-func (v LocalView) Cluster() partition.UUID { return v.quorum.Status().Cluster }
+func (v LocalMetadataView) Cluster() partition.UUID { return v.quorum.Status().Cluster }
 
 // Voters returns the IDs of the quorum's voters.
-func (v LocalView) Voters() []partition.BrokerID {
+func (v LocalMetadataView) Voters() []partition.BrokerID {
 	var ids []partition.BrokerID
 	for _, voter := range v.quorum.Status().Voters {
 		ids = append(ids, voter.ID)
@@ -30,6 +30,8 @@ func (v LocalView) Voters() []partition.BrokerID {
 	return ids
 }
 
-// confirmCurrent waits until the view includes every committed change, and reports whether that
-// succeeded. It can only succeed on the controller.
-func (v LocalView) confirmCurrent(ctx context.Context) bool { return v.quorum.ReadBarrier(ctx) == nil }
+// confirmMetadataIsCurrent waits until the view includes every committed change, and reports
+// whether that succeeded. It can only succeed on the controller.
+func (v LocalMetadataView) confirmMetadataIsCurrent(ctx context.Context) bool {
+	return v.quorum.ReadBarrier(ctx) == nil
+}

@@ -13,16 +13,17 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// noController is the error prefix for a call that timed out while no controller responded.
-const noController = "no controller has answered"
+// noControllerMessage is the error prefix for a call that timed out while no controller responded.
+const noControllerMessage = "no controller has answered"
 
-// explainTimeout prefixes the error of a timed-out call with [noController] if the client knows no
-// controller or its view is stale. Without a controller, no partition can get a new leader.
-func (r *Router) explainTimeout(err error) error {
+// annotateControllerTimeout prefixes the error of a timed-out call with [noControllerMessage] if
+// the client knows no controller or its view is stale. Without a controller, no partition can get a
+// new leader.
+func (r *Router) annotateControllerTimeout(err error) error {
 	if r.ctx.Err() != nil || r.View.Controller() != partition.NoBroker && r.View.InTouch() {
 		return err
 	}
-	return fmt.Errorf("%s: %w", noController, err)
+	return fmt.Errorf("%s: %w", noControllerMessage, err)
 }
 
 // invokeController sends one request to the controller. It fails at once if none is known, and is
@@ -35,20 +36,20 @@ func invokeController[Req, Resp any](ctx context.Context, r *Router, m *protocol
 	return invoke(ctx, r, m, at, req, func() bool { return r.View.Controller() == at })
 }
 
-// A changeMethod is an admin request, to which the controller responds with a ChangeResponse.
-type changeMethod[Req any] = protocol.Method[Req, partition.ChangeResponse]
+// An adminMethod is an admin request, to which the controller responds with a ChangeResponse.
+type adminMethod[Req any] = protocol.Method[Req, partition.ChangeResponse]
 
-// Change sends an admin request to the controller, retries until the response is final, and then
-// waits until the client's metadata includes the change. build is called for each attempt, with the
-// offset of the metadata that the client has seen. The codes in alsoRetry are retried too, for
-// conditions that can clear while a cluster is starting. Errors are prefixed with op.
-func Change[Req any](ctx context.Context, r *Router, op string, m *changeMethod[Req], build func(seen log.Offset) Req, alsoRetry ...partition.Code) (partition.ChangeResponse, error) {
-	resp, err := change(ctx, r, m, build, alsoRetry)
-	return resp, Wrap(op, err)
+// SendAdminRequest sends an admin request to the controller, retries until the response is final,
+// and then waits until the client's metadata includes the change. build is called for each attempt,
+// with the offset of the metadata that the client has seen. The codes in alsoRetry are retried too,
+// for conditions that can clear while a cluster is starting. Errors are prefixed with op.
+func SendAdminRequest[Req any](ctx context.Context, r *Router, op string, m *adminMethod[Req], build func(seen log.Offset) Req, alsoRetry ...partition.Code) (partition.ChangeResponse, error) {
+	resp, err := retryAdminRequest(ctx, r, m, build, alsoRetry)
+	return resp, WrapError(op, err)
 }
 
-// change is [Change] without the prefix in its error.
-func change[Req any](ctx context.Context, r *Router, m *changeMethod[Req], build func(seen log.Offset) Req, alsoRetry []partition.Code) (partition.ChangeResponse, error) {
+// retryAdminRequest is [SendAdminRequest] without the prefix in its error.
+func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[Req], build func(seen log.Offset) Req, alsoRetry []partition.Code) (partition.ChangeResponse, error) {
 	var waitReason error
 	for {
 		seen, changed := r.View.Changed()
@@ -60,7 +61,7 @@ func change[Req any](ctx context.Context, r *Router, m *changeMethod[Req], build
 			})
 		}
 		if m.Kind == protocol.AlterExtended.Kind && errors.Is(err, transport.ErrUnknownKind) {
-			return resp, errOldController
+			return resp, errUnsupportedByOldController
 		}
 		if err == nil && resp.Code == partition.NotAttempted && resp.Text != "" {
 			waitReason = errors.New(resp.Text)
@@ -76,26 +77,27 @@ func change[Req any](ctx context.Context, r *Router, m *changeMethod[Req], build
 		case err != nil && waitReason != nil:
 			return resp, fmt.Errorf("%w: %w", waitReason, err)
 		case err != nil && ctx.Err() != nil:
-			return resp, fmt.Errorf("%s: %w", noController, err)
+			return resp, fmt.Errorf("%s: %w", noControllerMessage, err)
 		case err != nil:
 			return resp, err
 		}
 	}
 }
 
-// ChangePartition is [Change] for a request about one partition, whose ID it resolves first.
-func ChangePartition[Req any](ctx context.Context, r *Router, verb, topic string, p partition.PartitionID, m *changeMethod[Req], build func(seen log.Offset, id partition.ID) Req) (partition.ChangeResponse, error) {
+// SendPartitionAdminRequest is [SendAdminRequest] for a request about one partition, whose ID it
+// resolves first.
+func SendPartitionAdminRequest[Req any](ctx context.Context, r *Router, verb, topic string, p partition.PartitionID, m *adminMethod[Req], build func(seen log.Offset, id partition.ID) Req) (partition.ChangeResponse, error) {
 	op := fmt.Sprintf("%s %.300s/%d", verb, topic, p)
 	id, err := r.ResolvePartition(ctx, topic, p)
 	if err != nil {
-		return partition.ChangeResponse{}, Wrap(op, err)
+		return partition.ChangeResponse{}, WrapError(op, err)
 	}
-	return Change(ctx, r, op, m, func(seen log.Offset) Req { return build(seen, id) })
+	return SendAdminRequest(ctx, r, op, m, func(seen log.Offset) Req { return build(seen, id) })
 }
 
-// errOldController is the result of a request with lifecycle settings whose kind the controller
-// does not know.
-var errOldController = responseError(partition.Unsupported,
+// errUnsupportedByOldController is the result of a request with lifecycle settings whose kind the
+// controller does not know.
+var errUnsupportedByOldController = responseError(partition.Unsupported,
 	"the controller runs an earlier release, which does not know SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete; upgrade all brokers")
 
 // transientControllerCodes are the response codes that say nothing about the request itself, and
@@ -113,16 +115,17 @@ func responseError(code partition.Code, text string) error {
 // Sync waits until the view includes every change that was committed before the call. The
 // controller responds only after a majority of the voters has confirmed its leadership.
 func (r *Router) Sync(ctx context.Context) error {
-	_, err := change(ctx, r, protocol.Sync, func(log.Offset) protocol.SyncRequest { return protocol.SyncRequest{} }, nil)
+	_, err := retryAdminRequest(ctx, r, protocol.Sync, func(log.Offset) protocol.SyncRequest { return protocol.SyncRequest{} }, nil)
 	return err
 }
 
-// bestEffortSyncTimeout is the timeout of [Router.SyncBestEffort].
+// bestEffortSyncTimeout is the timeout of [Router.SyncMetadataBestEffort].
 const bestEffortSyncTimeout = 5 * time.Second
 
-// SyncBestEffort is [Router.Sync] for callers that take no context and return no error. It waits
-// for at most 5 s. After a failure, further calls return at once as long as no controller is known.
-func (r *Router) SyncBestEffort() {
+// SyncMetadataBestEffort is [Router.Sync] for callers that take no context and return no error. It
+// waits for at most 5 s. After a failure, further calls return at once as long as no controller is
+// known.
+func (r *Router) SyncMetadataBestEffort() {
 	if r.lastSyncFailed.Load() && r.View.Controller() == partition.NoBroker {
 		return
 	}
@@ -136,19 +139,19 @@ func (r *Router) SyncBestEffort() {
 func (r *Router) RemoveBroker(ctx context.Context, id partition.BrokerID) error {
 	op := fmt.Sprintf("remove broker %d", id)
 	if id <= partition.NoBroker {
-		return Wrap(op, fmt.Errorf("%w: broker ids begin at 1", partition.UnknownBroker))
+		return WrapError(op, fmt.Errorf("%w: broker ids begin at 1", partition.UnknownBroker))
 	}
 	if err := r.Sync(ctx); err != nil {
-		return Wrap(op, err)
+		return WrapError(op, err)
 	}
 	b, ok := r.View.Broker(id)
 	switch {
 	case !ok:
 		return nil
 	case slices.Contains(r.View.Voters(), id):
-		return Wrap(op, responseError(partition.BrokerInUse, "it has a vote; take that away first, with Client.RemoveVoter"))
+		return WrapError(op, responseError(partition.BrokerInUse, "it has a vote; take that away first, with Client.RemoveVoter"))
 	}
-	_, err := Change(ctx, r, op, protocol.RemoveBroker, func(seen log.Offset) partition.RemoveBrokerRequest {
+	_, err := SendAdminRequest(ctx, r, op, protocol.RemoveBroker, func(seen log.Offset) partition.RemoveBrokerRequest {
 		return partition.RemoveBrokerRequest{Seen: seen, Broker: id, Epoch: b.Epoch}
 	})
 	return err

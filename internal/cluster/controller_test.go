@@ -18,32 +18,32 @@ import (
 // forever.
 func TestAwaitLeadersFailsForDeletedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, nil, v.logger)
 		defer r.Close()
 		id := partition.UUID{1}
 		waited := make(chan error, 1)
 		go func() { waited <- r.AwaitLeaders(t.Context(), id, 5) }()
-		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4}) // older than the topic's creation
+		_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4}) // older than the topic's creation
 		require.NoError(t, err)
 		synctest.Wait()
 		require.Empty(t, waited)
-		_, err = v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
+		_, err = v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
 		require.NoError(t, err)
 		require.ErrorIs(t, <-waited, partition.TopicDeleted)
 	})
 }
 
-func TestAskLeaderFailsForDeletedTopic(t *testing.T) {
+func TestRequestToLeaderFailsForDeletedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, nil, v.logger)
 		defer r.Close()
 		topic := partition.Topic{
 			ID: partition.UUID{1}, Config: partition.TopicConfig{Name: "rides", Partitions: 1},
 			Partitions: []*partition.State{{Replicas: []partition.BrokerID{1}}},
 		}
-		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Topics: []partition.Topic{topic}})
+		_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Topics: []partition.Topic{topic}})
 		require.NoError(t, err)
 		waited := make(chan error, 1)
 		go func() {
@@ -51,7 +51,7 @@ func TestAskLeaderFailsForDeletedTopic(t *testing.T) {
 		}()
 		synctest.Wait()
 		require.Empty(t, waited, "the partition has no leader yet")
-		_, err = v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
+		_, err = v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 6})
 		require.NoError(t, err)
 		require.ErrorIs(t, <-waited, partition.UnknownTopic)
 	})
@@ -61,13 +61,13 @@ func TestAskLeaderFailsForDeletedTopic(t *testing.T) {
 // request has a kind that such a controller rejects, and the error explains why CreateTopic waited.
 func TestCreateTopicWithKeyHashIsRejectedByOldController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
 			require.Equal(t, protocol.CreateHashed.Kind, f.Kind)
 			return transport.Frame{}, transport.ErrUnknownKind
 		}, v.logger)
 		defer r.Close()
-		_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}})
+		_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1, Addr: "a"}}})
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

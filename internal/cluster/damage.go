@@ -15,25 +15,25 @@ import (
 // distinguish the two cases, requests are routed to the suspect replica. It responds with the
 // retriable NotLeader or with the final ReplicaDamaged.
 
-// route returns the state of a partition, with Leader set to the broker that should receive its
-// requests.
-func (r *Router) route(id partition.ID) (partition.State, bool) {
+// routingState returns the state of a partition, with Leader set to the broker that should receive
+// its requests.
+func (r *Router) routingState(id partition.ID) (partition.State, bool) {
 	st, ok := r.View.State(id)
-	st.Leader = destination(&st)
+	st.Leader = targetBroker(&st)
 	return st, ok
 }
 
-// destination returns the broker that should receive the requests for a partition, or NoBroker.
-func destination(st *partition.State) partition.BrokerID {
+// targetBroker returns the broker that should receive the requests for a partition, or NoBroker.
+func targetBroker(st *partition.State) partition.BrokerID {
 	if st.Leader == partition.NoBroker && st.SoleSuspect() {
 		return st.Replicas[0]
 	}
 	return st.Leader
 }
 
-// checkDamaged returns an error that matches ReplicaDamaged if a partition has no leader and its
-// only replica reports that it is damaged.
-func (r *Router) checkDamaged(ctx context.Context, t partition.Topic, p partition.PartitionID) error {
+// checkPartitionDamaged returns an error that matches ReplicaDamaged if a partition has no leader
+// and its only replica reports that it is damaged.
+func (r *Router) checkPartitionDamaged(ctx context.Context, t partition.Topic, p partition.PartitionID) error {
 	id := partition.ID{Topic: t.ID, Partition: p}
 	st, _ := r.View.State(id)
 	if st.Leader != partition.NoBroker || !st.SoleSuspect() {
@@ -42,25 +42,25 @@ func (r *Router) checkDamaged(ctx context.Context, t partition.Topic, p partitio
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	if resp, err := r.Info(ctx, st.Replicas[0], partition.InfoRequest{ID: id}); err == nil && resp.Code == partition.ReplicaDamaged {
-		return fmt.Errorf("%s: %w", partitionLabel(t.Config.Name, p), resp.Code)
+		return fmt.Errorf("%s: %w", formatPartitionName(t.Config.Name, p), resp.Code)
 	}
 	return nil
 }
 
-// checkTopicDamaged applies [Router.checkDamaged] to the first suspect partition of a topic. One is
-// enough, because the caller polls: it reaches a damaged partition once the intact ones before it
-// have leaders.
+// checkTopicDamaged applies [Router.checkPartitionDamaged] to the first suspect partition of a
+// topic. One is enough, because the caller polls: it reaches a damaged partition once the intact
+// ones before it have leaders.
 func (r *Router) checkTopicDamaged(ctx context.Context, t partition.Topic) error {
 	if p := slices.IndexFunc(t.Partitions, (*partition.State).SoleSuspect); p >= 0 {
-		return r.checkDamaged(ctx, t, partition.PartitionID(p))
+		return r.checkPartitionDamaged(ctx, t, partition.PartitionID(p))
 	}
 	return nil
 }
 
-// DamageReports asks the given brokers whether their replicas of a partition are damaged, and
-// returns the descriptions by broker. Brokers that are fenced or do not respond within 1 s are
+// ReplicaDamageReports asks the given brokers whether their replicas of a partition are damaged,
+// and returns the descriptions by broker. Brokers that are fenced or do not respond within 1 s are
 // omitted.
-func (r *Router) DamageReports(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
+func (r *Router) ReplicaDamageReports(ctx context.Context, id partition.ID, brokers []partition.BrokerID) map[partition.BrokerID]string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	found := make(map[partition.BrokerID]string)

@@ -20,7 +20,7 @@ func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partitio
 	}
 	b, _ := r.View.Broker(from)
 	r.mu.Lock()
-	rejectedEpoch, found := r.sessionless[from]
+	rejectedEpoch, found := r.brokersWithoutFetchSessions[from]
 	r.mu.Unlock()
 	if !found || rejectedEpoch != b.Epoch {
 		resp, data, err := r.readSession(ctx, from, req)
@@ -28,7 +28,7 @@ func (r *Router) Read(ctx context.Context, from partition.BrokerID, req partitio
 			return resp, data, err
 		}
 		r.mu.Lock()
-		r.sessionless[from] = b.Epoch
+		r.brokersWithoutFetchSessions[from] = b.Epoch
 		r.mu.Unlock()
 	}
 	if req.Epoch > 0 {
@@ -85,7 +85,7 @@ func (r *Router) readWithoutSession(ctx context.Context, from partition.BrokerID
 func (r *Router) Fetch(ctx context.Context, from partition.BrokerID, req partition.ReadRequest) (resp partition.ReadResponse, data [][]byte, err error) {
 	resp, data, err = invokeForData(ctx, r, protocol.Read, from, req, func() bool {
 		for i := range req.Partitions {
-			if st, ok := r.route(req.Partitions[i].ID); !ok || st.Leader != from {
+			if st, ok := r.routingState(req.Partitions[i].ID); !ok || st.Leader != from {
 				return false
 			}
 		}
@@ -113,7 +113,7 @@ func (r *Router) Leaders(ids []partition.ID) ([]consume.Leader, <-chan struct{})
 	_, changed := r.View.Changed()
 	all := make([]consume.Leader, len(ids))
 	for i, id := range ids {
-		if st, ok := r.route(id); ok {
+		if st, ok := r.routingState(id); ok {
 			all[i] = consume.Leader{Broker: st.Leader, Epoch: st.Epoch}
 		}
 	}

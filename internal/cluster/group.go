@@ -22,7 +22,7 @@ func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 	if errors.Is(err, partition.UnknownTopic) {
 		return nil, nil // no group has been used yet
 	} else if err != nil {
-		return nil, Wrap("list groups", err)
+		return nil, WrapError("list groups", err)
 	}
 	var names []string
 	for i := range t.Partitions {
@@ -43,7 +43,7 @@ func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 // DescribeGroup returns the members and committed offsets of a group. If the group does not exist,
 // the error matches UnknownGroup.
 func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, error) {
-	if err := CheckGroup(name); err != nil {
+	if err := ValidateGroupName(name); err != nil {
 		return group.Info{}, err
 	}
 	var resp group.DescribeResponse
@@ -57,7 +57,7 @@ func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, er
 // CommitFor commits offsets on behalf of a group that has no members. An offset of -1 deletes the
 // committed offset. If the group has members, the error matches GroupNotEmpty and names them.
 func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.PartitionCommit) error {
-	if err := CheckGroup(name); err != nil {
+	if err := ValidateGroupName(name); err != nil {
 		return err
 	}
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
@@ -134,8 +134,8 @@ func (r *Router) CommittedTopics(ctx context.Context, name string) ([]string, er
 	return slices.Compact(names), nil
 }
 
-// CheckGroup returns an error if name is not a valid group name.
-func CheckGroup(name string) error {
+// ValidateGroupName returns an error if name is not a valid group name.
+func ValidateGroupName(name string) error {
 	if len(name) == 0 || len(name) > group.MaxName {
 		return fmt.Errorf("the name has %d bytes, and may have 1 to %d: %w", len(name), group.MaxName, partition.UnknownGroup)
 	}
@@ -157,7 +157,7 @@ func (r *Router) retryCoordinator(ctx context.Context, attempt func() (partition
 			return err
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return r.explainTimeout(err)
+			return r.annotateControllerTimeout(err)
 		}
 	}
 }
@@ -187,7 +187,7 @@ func invokeCoordinator[Req, Resp any](ctx context.Context, r *Router, m *protoco
 	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(groupName, len(t.Partitions))}
 	st, err := r.awaitLeader(ctx, id)
 	if err == nil {
-		err = r.checkDamaged(ctx, t, id.Partition)
+		err = r.checkPartitionDamaged(ctx, t, id.Partition)
 	}
 	if err != nil {
 		return resp, err
@@ -218,7 +218,7 @@ func (r *Router) describeGroupOnce(ctx context.Context, name string) (group.Desc
 
 // listGroups returns the groups in one partition of the offsets topic.
 func (r *Router) listGroups(ctx context.Context, id partition.ID, leader partition.BrokerID) (group.ListResponse, error) {
-	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.checkDamaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
+	if t, _ := r.View.TopicByID(id.Topic); errors.Is(r.checkPartitionDamaged(ctx, t, id.Partition), partition.ReplicaDamaged) {
 		return group.ListResponse{Code: partition.ReplicaDamaged}, nil
 	}
 	req := group.ListRequest{Partition: id.Partition}
@@ -237,11 +237,11 @@ func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
 	return t, nil
 }
 
-// CommitsBlocked reports whether a group's partition of the offsets topic has too few reachable
-// in-sync replicas to accept a commit. It returns false for an empty name. If the view is stale, it
-// pings the brokers for up to 1 s, so that a controller election is not mistaken for the loss of
-// all brokers.
-func (r *Router) CommitsBlocked(name string) bool {
+// OffsetCommitsBlocked reports whether a group's partition of the offsets topic has too few
+// reachable in-sync replicas to accept a commit. It returns false for an empty name. If the view is
+// stale, it pings the brokers for up to 1 s, so that a controller election is not mistaken for the
+// loss of all brokers.
+func (r *Router) OffsetCommitsBlocked(name string) bool {
 	t, ok := r.View.Topic(control.OffsetsTopic)
 	if !ok || name == "" {
 		return false
@@ -250,7 +250,7 @@ func (r *Router) CommitsBlocked(name string) bool {
 	if !ok || len(st.ISR) < t.Config.MinISR {
 		return ok
 	}
-	unreachable := r.Unreachable()
+	unreachable := r.UnreachableBrokers()
 	reached := slices.DeleteFunc(slices.Clone(st.ISR), func(b partition.BrokerID) bool { return unreachable[b] })
 	return len(reached) < t.Config.MinISR
 }

@@ -34,7 +34,7 @@ func TestCommitsBlockedByTooFewReachableReplicas(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+				v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 				r := New(v, func(_ context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error) {
 					if !slices.Contains(tt.up, b.ID) {
 						return transport.Frame{}, transport.ErrGone
@@ -42,7 +42,7 @@ func TestCommitsBlockedByTooFewReachableReplicas(t *testing.T) {
 					return f, nil
 				}, v.logger)
 				defer r.Close()
-				_, err := v.apply(partition.Image{
+				_, err := v.applyMetadata(partition.Image{
 					Cluster: partition.UUID{9}, Offset: 4, Controller: 1, Brokers: []partition.Broker{{ID: 1}, {ID: 2}, {ID: 3}},
 					Topics: []partition.Topic{{
 						ID: partition.UUID{1}, Config: partition.TopicConfig{Name: control.OffsetsTopic, Partitions: 1, MinISR: 2},
@@ -50,8 +50,8 @@ func TestCommitsBlockedByTooFewReachableReplicas(t *testing.T) {
 					}},
 				})
 				require.NoError(t, err)
-				v.outOfTouch.Store(tt.outOfTouch)
-				require.Equal(t, tt.want, r.CommitsBlocked(tt.group))
+				v.disconnected.Store(tt.outOfTouch)
+				require.Equal(t, tt.want, r.OffsetCommitsBlocked(tt.group))
 			})
 		})
 	}

@@ -10,15 +10,15 @@ import (
 //
 // An application may combine this package with an older version of transport/kafka or
 // transport/kafka/remote, so every name that those modules have used must stay.
-func Of(client any) ClientInternals { return ofImpl(client) }
+func Of(client any) ClientInternals { return clientInternalsFunc(client) }
 
-// ofImpl is supplied by the root package, which this package cannot import.
-var ofImpl func(client any) ClientInternals
+// clientInternalsFunc is supplied by the root package, which this package cannot import.
+var clientInternalsFunc func(client any) ClientInternals
 
-// RegisterOf installs the implementation of [Of]. The root package calls it once, from a variable
-// declaration, which is why it has a result.
-func RegisterOf(f func(client any) ClientInternals) struct{} {
-	ofImpl = f
+// RegisterClientInternals installs the implementation of [Of]. The root package calls it once, from
+// a variable declaration, which is why it has a result.
+func RegisterClientInternals(f func(client any) ClientInternals) struct{} {
+	clientInternalsFunc = f
 	return struct{}{}
 }
 

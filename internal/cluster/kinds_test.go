@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-func TestKindConstantsMatchMethods(t *testing.T) {
+func TestRequestKindConstantsMatchProtocolPackage(t *testing.T) {
 	for kind, method := range map[transport.Kind]protocol.Descriptor{
 		KindMetadata:       protocol.Metadata.Descriptor,
 		KindCreateTopic:    protocol.CreateTopic.Descriptor,

@@ -11,11 +11,11 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// metadataWait limits how long a call waits for a metadata update, and is the wait time of a
+// metadataMaxWait limits how long a call waits for a metadata update, and is the wait time of a
 // metadata long poll.
-const metadataWait = 500 * time.Millisecond
+const metadataMaxWait = 500 * time.Millisecond
 
-// awaitLeader waits until a partition has a leader, and returns its state as [Router.route] does.
+// awaitLeader waits until a partition has a leader, and returns its [Router.routingState].
 // id was taken from the metadata, so a missing topic must have been deleted. The error is then
 // UnknownTopic.
 func (r *Router) awaitLeader(ctx context.Context, id partition.ID) (st partition.State, err error) {
@@ -26,7 +26,7 @@ func (r *Router) awaitLeader(ctx context.Context, id partition.ID) (st partition
 	err = r.WaitUntil(ctx, func() bool {
 		_, known := r.View.TopicByID(id.Topic)
 		deleted = !known
-		st, known = r.route(id)
+		st, known = r.routingState(id)
 		return deleted || known && st.Leader != partition.NoBroker
 	})
 	if deleted {
@@ -40,7 +40,7 @@ func (r *Router) awaitLeader(ctx context.Context, id partition.ID) (st partition
 func (r *Router) sameLeaderEpoch(id partition.ID, st partition.State) func() bool {
 	leader, epoch := st.Leader, st.Epoch
 	return func() bool {
-		now, ok := r.route(id)
+		now, ok := r.routingState(id)
 		return ok && now.Leader == leader && now.Epoch == epoch
 	}
 }
@@ -48,7 +48,7 @@ func (r *Router) sameLeaderEpoch(id partition.ID, st partition.State) func() boo
 // sameLeader returns a function that reports whether broker still leads a partition.
 func (r *Router) sameLeader(id partition.ID, broker partition.BrokerID) func() bool {
 	return func() bool {
-		st, ok := r.route(id)
+		st, ok := r.routingState(id)
 		return ok && st.Leader == broker
 	}
 }
@@ -56,19 +56,19 @@ func (r *Router) sameLeader(id partition.ID, broker partition.BrokerID) func() b
 // awaitLeaderChange waits briefly for the successor of a leader that is down, because no retry can
 // succeed before there is one.
 func (r *Router) awaitLeaderChange(ctx context.Context, id partition.ID, st partition.State) {
-	ctx, cancel := context.WithTimeout(ctx, metadataWait)
+	ctx, cancel := context.WithTimeout(ctx, metadataMaxWait)
 	defer cancel()
 	still := r.sameLeaderEpoch(id, st)
 	_ = r.WaitUntil(ctx, func() bool { return !still() })
 }
 
-// awaitEpoch waits briefly until the view has caught up with the leader epoch that a broker
+// awaitLeaderEpoch waits briefly until the view has caught up with the leader epoch that a broker
 // reported in a NotLeader or FencedEpoch response. It returns at once for other codes.
-func (r *Router) awaitEpoch(ctx context.Context, id partition.ID, code partition.Code, epoch log.Epoch) {
+func (r *Router) awaitLeaderEpoch(ctx context.Context, id partition.ID, code partition.Code, epoch log.Epoch) {
 	if code != partition.NotLeader && code != partition.FencedEpoch {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, metadataWait)
+	ctx, cancel := context.WithTimeout(ctx, metadataMaxWait)
 	defer cancel()
 	_ = r.WaitUntil(ctx, func() bool {
 		st, ok := r.View.State(id)
@@ -79,22 +79,22 @@ func (r *Router) awaitEpoch(ctx context.Context, id partition.ID, code partition
 // PollPartition calls attempt with the current state of a partition until attempt returns true.
 // Between attempts it waits as [Router.Pause] does.
 func (r *Router) PollPartition(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.State) (done bool)) error {
-	op := partitionLabel(topic, p)
+	op := formatPartitionName(topic, p)
 	id, err := r.ResolvePartition(ctx, topic, p)
 	if err != nil {
-		return Wrap(op, err)
+		return WrapError(op, err)
 	}
 	for {
 		_, changed := r.View.Changed()
 		if _, known := r.View.TopicByID(id.Topic); !known { // the topic existed when it was resolved
-			return Wrap(op, partition.TopicDeleted)
+			return WrapError(op, partition.TopicDeleted)
 		}
 		st, _ := r.View.State(id)
 		if attempt(id, st) {
 			return nil
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return Wrap(op, r.explainTimeout(err))
+			return WrapError(op, r.annotateControllerTimeout(err))
 		}
 	}
 }
@@ -104,28 +104,28 @@ func (r *Router) PollPartition(ctx context.Context, topic string, p partition.Pa
 func (r *Router) AskLeader(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.BrokerID) (partition.Code, error)) error {
 	var finalErr error
 	err := r.PollPartition(ctx, topic, p, func(id partition.ID, st partition.State) (done bool) {
-		to := destination(&st)
+		to := targetBroker(&st)
 		if _, registered := r.View.Broker(to); !registered {
 			return false
 		}
 		code, err := attempt(id, to)
 		if err == nil && code != partition.OK && !code.Retriable() {
-			finalErr = Wrap(partitionLabel(topic, p), code)
+			finalErr = WrapError(formatPartitionName(topic, p), code)
 		}
 		return err == nil && !code.Retriable()
 	})
 	return errors.Join(err, finalErr)
 }
 
-// partitionLabel names a partition in error messages.
-func partitionLabel(topic string, p partition.PartitionID) string {
+// formatPartitionName names a partition in error messages.
+func formatPartitionName(topic string, p partition.PartitionID) string {
 	return fmt.Sprintf("partition %.300s/%d", topic, p)
 }
 
 // Info implements [consume.Cluster]. from need not be the leader: while a partition has none, its
 // replicas can still report damage.
 func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
-	st, _ := r.route(req.ID)
+	st, _ := r.routingState(req.ID)
 	return invoke(ctx, r, protocol.Info, from, req, r.sameLeader(req.ID, st.Leader))
 }
 

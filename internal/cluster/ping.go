@@ -16,12 +16,12 @@ import (
 // RegisterListener records that a listener is open. The caller must call unregister when the
 // listener stops accepting connections. Calling unregister again has no effect.
 func (r *Router) RegisterListener() (unregister func()) {
-	r.listeners.Add(1)
-	return sync.OnceFunc(func() { r.listeners.Add(-1) })
+	r.openListeners.Add(1)
+	return sync.OnceFunc(func() { r.openListeners.Add(-1) })
 }
 
 // HasOpenListener reports whether any listener that works through this router is open.
-func (r *Router) HasOpenListener() bool { return r.listeners.Load() > 0 }
+func (r *Router) HasOpenListener() bool { return r.openListeners.Load() > 0 }
 
 // Listening asks a broker whether it has an open listener. It returns true for a broker of an older
 // release, which does not report that.
@@ -36,11 +36,11 @@ func (r *Router) Listening(ctx context.Context, at partition.BrokerID) (open boo
 // pingTimeout limits how long a probe waits for a broker's response.
 const pingTimeout = time.Second
 
-// Unreachable returns the brokers that are alive according to the metadata but do not respond to
-// this client. A controller would fence such brokers, so while the view is current and has a
-// controller, Unreachable returns nil at once. Otherwise it pings every unfenced broker, for up to
-// 1 s.
-func (r *Router) Unreachable() map[partition.BrokerID]bool {
+// UnreachableBrokers returns the brokers that are alive according to the metadata but do not
+// respond to this client. A controller would fence such brokers, so while the view is current and
+// has a controller, UnreachableBrokers returns nil at once. Otherwise it pings every unfenced
+// broker, for up to 1 s.
+func (r *Router) UnreachableBrokers() map[partition.BrokerID]bool {
 	if r.View.Controller() != partition.NoBroker && r.View.InTouch() || r.ctx.Err() != nil {
 		return nil
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 // A ping response reports whether the broker has an open listener. Older releases omit that field.
-func TestPingReportsOpenListeners(t *testing.T) {
-	v := newRemoteView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
-	_, err := v.apply(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Brokers: []partition.Broker{{ID: 1}, {ID: 2, Fenced: true}}})
+func TestPingReportsWhetherKafkaListenerIsOpen(t *testing.T) {
+	v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+	_, err := v.applyMetadata(partition.Image{Cluster: partition.UUID{9}, Offset: 4, Brokers: []partition.Broker{{ID: 1}, {ID: 2, Fenced: true}}})
 	require.NoError(t, err)
 	var respond func() ([]byte, error)
 	r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {

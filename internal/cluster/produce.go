@@ -30,7 +30,7 @@ func (r *Router) Produce(ctx context.Context, req partition.ProduceRequest, batc
 		return partition.ProduceResponse{}, fmt.Errorf("%w: %w", produce.ErrNotSent, err)
 	}
 	if err == nil {
-		r.awaitEpoch(ctx, req.ID, resp.Code, resp.Epoch)
+		r.awaitLeaderEpoch(ctx, req.ID, resp.Code, resp.Epoch)
 	}
 	return resp, err
 }
@@ -38,9 +38,9 @@ func (r *Router) Produce(ctx context.Context, req partition.ProduceRequest, batc
 // sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that
 // is a direct function call without encoding.
 func (r *Router) sendBatch(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, err error) {
-	if r.Append != nil && st.Leader == r.Home {
+	if r.AppendLocally != nil && st.Leader == r.LocalBroker {
 		err = r.trackCall(ctx, st.Leader, r.sameLeaderEpoch(req.ID, st), func(ctx context.Context, _ partition.Broker) error {
-			resp = r.Append(ctx, req, batch)
+			resp = r.AppendLocally(ctx, req, batch)
 			return nil
 		})
 		return resp, err
@@ -52,7 +52,7 @@ func (r *Router) sendBatch(ctx context.Context, st partition.State, req partitio
 	w := wire.NewWriter(m.head[:0])
 	req.Encode(w)
 	m.data[0] = batch
-	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.Bulk}
+	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.CarriesBatches}
 	if f, err = r.call(ctx, st.Leader, f, r.sameLeaderEpoch(req.ID, st)); err != nil {
 		return resp, err
 	}
@@ -67,7 +67,7 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 	}
 	t, err := r.Find(ctx, name)
 	if errors.Is(err, partition.UnknownTopic) {
-		r.warnMissing(name)
+		r.warnMissingTopic(name)
 		waited := r.WaitUntil(ctx, func() (ok bool) {
 			t, ok = r.View.Topic(name)
 			return ok
@@ -78,7 +78,7 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 	} else if err != nil {
 		return produce.Topic{}, err
 	}
-	r.setMissing(name, false)
+	r.setTopicMissing(name, false)
 	return producerTopic(t)
 }
 

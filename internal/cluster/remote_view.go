@@ -28,29 +28,29 @@ const (
 // addrs, and then keeps its metadata current until the router is closed. ctx applies only to the
 // call of Dial. If every address is malformed, Dial fails at once.
 func Dial(ctx context.Context, addrs []string, l transport.Node, logger *slog.Logger) (*Router, error) {
-	v := newRemoteView(addrs, l, logger)
+	v := newRemoteMetadataView(addrs, l, logger)
 	if err := v.bootstrap(ctx); err != nil {
 		return nil, err
 	}
 	r := New(v, func(ctx context.Context, to partition.Broker, f transport.Frame) (transport.Frame, error) {
 		return l.Call(ctx, transport.Addr(to.Addr), f)
 	}, logger)
-	r.goroutines.Go(func() { v.run(r.ctx) })
+	r.goroutines.Go(func() { v.runPollLoop(r.ctx) })
 	return r, nil
 }
 
-// A remoteView is the [View] of a dialled client. It keeps a copy of the cluster's metadata current
-// by long-polling one broker at a time.
+// A remoteMetadataView is the [View] of a dialled client. It keeps a copy of the cluster's metadata
+// current by long-polling one broker at a time.
 //
-// timeout and unansweredPolls need no lock, because only one poll runs at a time.
-type remoteView struct {
-	seeds  []string
-	link   transport.Node
-	logger *slog.Logger
+// pollTimeout and unansweredPolls need no lock, because only one poll runs at a time.
+type remoteMetadataView struct {
+	bootstrapAddrs []string
+	link           transport.Node
+	logger         *slog.Logger
 
 	snapshot        atomic.Pointer[metadataSnapshot]
-	outOfTouch      atomic.Bool   // true while no broker that knows a controller responds
-	timeout         time.Duration // for the next poll, in addition to its long-poll time
+	disconnected    atomic.Bool   // true while no broker that knows a controller responds
+	pollTimeout     time.Duration // for the next poll, in addition to its long-poll time
 	unansweredPolls int           // polls since the last response from a broker of the known cluster
 }
 
@@ -62,30 +62,30 @@ type metadataSnapshot struct {
 	outdated *atomic.Bool  // set just before that; a pointer, so that an idle producer does not retain the snapshot
 }
 
-func newRemoteView(seeds []string, l transport.Node, logger *slog.Logger) *remoteView {
-	v := &remoteView{seeds: slices.Clone(seeds), link: l, logger: logger, timeout: minPollTimeout}
+func newRemoteMetadataView(seeds []string, l transport.Node, logger *slog.Logger) *remoteMetadataView {
+	v := &remoteMetadataView{bootstrapAddrs: slices.Clone(seeds), link: l, logger: logger, pollTimeout: minPollTimeout}
 	v.snapshot.Store(&metadataSnapshot{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{}), new(atomic.Bool)})
 	return v
 }
 
 // bootstrap tries the seed addresses in turn until one of them returns metadata with at least one
 // broker.
-func (v *remoteView) bootstrap(ctx context.Context) error {
+func (v *remoteMetadataView) bootstrap(ctx context.Context) error {
 	var errs []error
 	start, warnAfter := time.Now(), 5*time.Second
 	for i := 0; ; i++ {
-		addr := v.seeds[i%len(v.seeds)]
-		err := v.poll(ctx, addr, 0)
+		addr := v.bootstrapAddrs[i%len(v.bootstrapAddrs)]
+		err := v.pollMetadata(ctx, addr, 0)
 		if _, known := v.Changed(); err == nil && known != nil && len(v.Brokers()) > 0 {
 			return nil
 		}
 		if err != nil && (ctx.Err() == nil || len(errs) == 0) { // an earlier error says more than the expiry of ctx
-			errs = append(errs[:min(len(errs), len(v.seeds)-1)], err)
+			errs = append(errs[:min(len(errs), len(v.bootstrapAddrs)-1)], err)
 		}
-		if i == len(v.seeds)-1 && len(errs) == len(v.seeds) && !slices.ContainsFunc(errs, isRetriableDialError) {
+		if i == len(v.bootstrapAddrs)-1 && len(errs) == len(v.bootstrapAddrs) && !slices.ContainsFunc(errs, isRetriableDialError) {
 			return fmt.Errorf("an address has the form host:port: %w", errors.Join(errs...))
 		}
-		if i%len(v.seeds) == len(v.seeds)-1 {
+		if i%len(v.bootstrapAddrs) == len(v.bootstrapAddrs)-1 {
 			if time.Since(start) >= warnAfter && len(errs) > 0 && ctx.Err() == nil {
 				v.logger.Warn("no broker reached; trying again", "error", errors.Join(errs...))
 				warnAfter *= 10
@@ -109,15 +109,15 @@ func isRetriableDialError(err error) bool {
 	return !errors.As(err, &address) && (!errors.As(err, &lookup) || lookup.Err != "unknown port")
 }
 
-// run keeps the metadata current until ctx is done.
-func (v *remoteView) run(ctx context.Context) {
+// runPollLoop keeps the metadata current until ctx is done.
+func (v *remoteMetadataView) runPollLoop(ctx context.Context) {
 	failures := 0
 	for i := 0; ctx.Err() == nil; {
 		addrs := v.pollAddrs()
-		err := v.poll(ctx, addrs[i%len(addrs)], metadataWait)
+		err := v.pollMetadata(ctx, addrs[i%len(addrs)], metadataMaxWait)
 		if err == nil {
 			failures = 0
-			v.outOfTouch.Store(false)
+			v.disconnected.Store(false)
 			continue
 		}
 		// Try the next broker. Even if this one responded, it may be partitioned from the others.
@@ -126,7 +126,7 @@ func (v *remoteView) run(ctx context.Context) {
 		if failures++; failures < len(addrs) {
 			continue
 		}
-		v.outOfTouch.Store(true)
+		v.disconnected.Store(true)
 		timer := time.NewTimer(min(10*time.Millisecond*time.Duration(failures), 250*time.Millisecond))
 		select {
 		case <-timer.C:
@@ -138,7 +138,7 @@ func (v *remoteView) run(ctx context.Context) {
 
 // pollAddrs returns the addresses to poll: unfenced brokers first, then fenced ones and the
 // remaining seeds.
-func (v *remoteView) pollAddrs() []string {
+func (v *remoteMetadataView) pollAddrs() []string {
 	var up, rest []string
 	for _, b := range v.Brokers() {
 		if b.Fenced {
@@ -147,7 +147,7 @@ func (v *remoteView) pollAddrs() []string {
 			up = append(up, b.Addr)
 		}
 	}
-	for _, s := range v.seeds {
+	for _, s := range v.bootstrapAddrs {
 		if !slices.Contains(up, s) && !slices.Contains(rest, s) {
 			rest = append(rest, s)
 		}
@@ -155,9 +155,10 @@ func (v *remoteView) pollAddrs() []string {
 	return append(up, rest...)
 }
 
-// poll requests newer metadata from one broker, which may delay its response for up to wait.
-func (v *remoteView) poll(ctx context.Context, addr string, wait time.Duration) error {
-	callCtx, cancel := context.WithTimeout(ctx, wait+v.timeout)
+// pollMetadata requests newer metadata from one broker, which may delay its response for up to
+// wait.
+func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait time.Duration) error {
+	callCtx, cancel := context.WithTimeout(ctx, wait+v.pollTimeout)
 	defer cancel()
 	current := v.snapshot.Load().image
 	req := partition.MetadataRequest{After: current.Offset, Controller: current.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: current.Cluster}
@@ -166,11 +167,11 @@ func (v *remoteView) poll(ctx context.Context, addr string, wait time.Duration) 
 	got, err := v.link.Call(callCtx, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
 	if err != nil {
 		if callCtx.Err() != nil && ctx.Err() == nil {
-			v.timeout = min(2*v.timeout, maxPollTimeout)
+			v.pollTimeout = min(2*v.pollTimeout, maxPollTimeout)
 		}
 		return err
 	}
-	v.timeout = max(minPollTimeout, min(v.timeout, 2*time.Since(sent)))
+	v.pollTimeout = max(minPollTimeout, min(v.pollTimeout, 2*time.Since(sent)))
 	image, err := protocol.Metadata.DecodeResponse(got.Head)
 	if err != nil {
 		return err
@@ -178,24 +179,24 @@ func (v *remoteView) poll(ctx context.Context, addr string, wait time.Duration) 
 	if image.Cluster == current.Cluster && image.Offset == current.Offset {
 		image.Brokers, image.Topics = current.Brokers, current.Topics
 	}
-	updated, err := v.apply(image)
+	updated, err := v.applyMetadata(image)
 	if err == nil && !updated && (image.Controller == partition.NoBroker || image.Offset < current.Offset) {
-		return errStaleBroker
+		return errStaleBrokerMetadata
 	}
 	return err
 }
 
-// errStaleBroker is the result of a poll whose response has no update, from a broker that either
-// knows no controller or has older metadata than the client.
-var errStaleBroker = errors.New("no news, and no controller or old ones")
+// errStaleBrokerMetadata is the result of a poll whose response has no update, from a broker that
+// either knows no controller or has older metadata than the client.
+var errStaleBrokerMetadata = errors.New("no news, and no controller or old ones")
 
-// apply installs image if it is newer than the current snapshot, and reports whether it did. Calls
-// must not overlap.
+// applyMetadata installs image if it is newer than the current snapshot, and reports whether it
+// did. Calls must not overlap.
 //
 // If all brokers have lost their data, they may have formed a new cluster. So apply also accepts
 // the image of a different cluster, but only after a full round of polls without a response from
 // the known one.
-func (v *remoteView) apply(image partition.Image) (updated bool, err error) {
+func (v *remoteMetadataView) applyMetadata(image partition.Image) (updated bool, err error) {
 	current := v.snapshot.Load()
 	updated, err = image.Supersedes(current.image)
 	if err == nil {
@@ -214,29 +215,33 @@ func (v *remoteView) apply(image partition.Image) (updated bool, err error) {
 	return true, nil
 }
 
-func (v *remoteView) Topic(name string) (partition.Topic, bool) { return v.snapshot.Load().Topic(name) }
-func (v *remoteView) TopicByID(id partition.UUID) (partition.Topic, bool) {
+func (v *remoteMetadataView) Topic(name string) (partition.Topic, bool) {
+	return v.snapshot.Load().Topic(name)
+}
+func (v *remoteMetadataView) TopicByID(id partition.UUID) (partition.Topic, bool) {
 	return v.snapshot.Load().TopicByID(id)
 }
-func (v *remoteView) Topics() []partition.Topic { return v.snapshot.Load().image.Topics }
-func (v *remoteView) State(id partition.ID) (partition.State, bool) {
+func (v *remoteMetadataView) Topics() []partition.Topic { return v.snapshot.Load().image.Topics }
+func (v *remoteMetadataView) State(id partition.ID) (partition.State, bool) {
 	if s, ok := v.snapshot.Load().Partition(id); ok {
 		return *s, true
 	}
 	return partition.State{}, false
 }
-func (v *remoteView) Broker(id partition.BrokerID) (partition.Broker, bool) {
+func (v *remoteMetadataView) Broker(id partition.BrokerID) (partition.Broker, bool) {
 	return v.snapshot.Load().Broker(id)
 }
-func (v *remoteView) Brokers() []partition.Broker    { return v.snapshot.Load().image.Brokers }
-func (v *remoteView) Controller() partition.BrokerID { return v.snapshot.Load().image.Controller }
-func (v *remoteView) Voters() []partition.BrokerID   { return v.snapshot.Load().image.Voters }
-func (v *remoteView) Cluster() partition.UUID        { return v.snapshot.Load().image.Cluster }
-func (v *remoteView) InTouch() bool                  { return !v.outOfTouch.Load() }
-func (v *remoteView) Outdated() *atomic.Bool         { return v.snapshot.Load().outdated }
-func (v *remoteView) Changed() (log.Offset, <-chan struct{}) {
+func (v *remoteMetadataView) Brokers() []partition.Broker { return v.snapshot.Load().image.Brokers }
+func (v *remoteMetadataView) Controller() partition.BrokerID {
+	return v.snapshot.Load().image.Controller
+}
+func (v *remoteMetadataView) Voters() []partition.BrokerID { return v.snapshot.Load().image.Voters }
+func (v *remoteMetadataView) Cluster() partition.UUID      { return v.snapshot.Load().image.Cluster }
+func (v *remoteMetadataView) InTouch() bool                { return !v.disconnected.Load() }
+func (v *remoteMetadataView) Outdated() *atomic.Bool       { return v.snapshot.Load().outdated }
+func (v *remoteMetadataView) Changed() (log.Offset, <-chan struct{}) {
 	current := v.snapshot.Load()
 	return current.image.Offset, current.changed
 }
 
-func (v *remoteView) MetadataLevel() int32 { return v.snapshot.Load().Level() }
+func (v *remoteMetadataView) MetadataLevel() int32 { return v.snapshot.Load().Level() }

@@ -21,7 +21,7 @@ import (
 
 // A poll must fail if the broker is behind, so that the client moves on to another broker. This one
 // may be partitioned or hung.
-func TestPollFailsOnStaleBroker(t *testing.T) {
+func TestMetadataPollFailsIfBrokerHasStaleMetadata(t *testing.T) {
 	known := partition.Image{Cluster: partition.UUID{1}, Offset: 5, Controller: 2, Voters: []partition.BrokerID{1, 2}, Brokers: []partition.Broker{{ID: 1}, {ID: 2}}}
 	for _, tt := range []struct {
 		name   string
@@ -31,9 +31,9 @@ func TestPollFailsOnStaleBroker(t *testing.T) {
 		{"unchanged", func(*partition.Image) {}, nil},
 		{"newer", func(m *partition.Image) { m.Offset = 6 }, nil},
 		{"no controller", func(m *partition.Image) { m.Controller = 0 }, nil}, // an update, the first time
-		{"older", func(m *partition.Image) { m.Offset = 4 }, errStaleBroker},
-		{"older and no controller", func(m *partition.Image) { m.Offset, m.Controller = 4, 0 }, errStaleBroker},
-		{"not in the cluster yet", func(m *partition.Image) { *m = partition.Image{} }, errStaleBroker},
+		{"older", func(m *partition.Image) { m.Offset = 4 }, errStaleBrokerMetadata},
+		{"older and no controller", func(m *partition.Image) { m.Offset, m.Controller = 4, 0 }, errStaleBrokerMetadata},
+		{"not in the cluster yet", func(m *partition.Image) { *m = partition.Image{} }, errStaleBrokerMetadata},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			net := transport.NewNetwork()
@@ -47,16 +47,16 @@ func TestPollFailsOnStaleBroker(t *testing.T) {
 			client, err := net.Join("", nil)
 			require.NoError(t, err)
 			defer client.Close()
-			v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-			_, err = v.apply(known)
+			v := newRemoteMetadataView([]string{"a"}, client, slog.New(slog.DiscardHandler))
+			_, err = v.applyMetadata(known)
 			require.NoError(t, err)
-			require.Equal(t, tt.err, v.poll(t.Context(), "a", 0))
+			require.Equal(t, tt.err, v.pollMetadata(t.Context(), "a", 0))
 		})
 	}
 }
 
 // A broker omits the brokers and topics from its response if the client already has that version.
-func TestPollKeepsOmittedBrokersAndTopics(t *testing.T) {
+func TestMetadataPollKeepsBrokersAndTopicsOmittedFromResponse(t *testing.T) {
 	known := partition.Image{
 		Cluster: partition.UUID{1}, Offset: 5, Controller: 1,
 		Brokers: []partition.Broker{{ID: 1, Addr: "a"}}, Topics: []partition.Topic{{Config: partition.TopicConfig{Name: "orders"}}},
@@ -71,10 +71,10 @@ func TestPollKeepsOmittedBrokersAndTopics(t *testing.T) {
 	client, err := net.Join("", nil)
 	require.NoError(t, err)
 	defer client.Close()
-	v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-	_, err = v.apply(known)
+	v := newRemoteMetadataView([]string{"a"}, client, slog.New(slog.DiscardHandler))
+	_, err = v.applyMetadata(known)
 	require.NoError(t, err)
-	require.NoError(t, v.poll(t.Context(), "a", 0))
+	require.NoError(t, v.pollMetadata(t.Context(), "a", 0))
 	require.Equal(t, partition.BrokerID(2), v.Controller())
 	require.Equal(t, known.Brokers, v.Brokers())
 	require.Equal(t, known.Topics, v.Topics())
@@ -84,7 +84,7 @@ func TestPollKeepsOmittedBrokersAndTopics(t *testing.T) {
 
 // An address may have been reused by another cluster. The client ignores that cluster as long as
 // any broker of the known one responds. If none does, they may all have lost their data.
-func TestViewSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
+func TestClientSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 	net := transport.NewNetwork()
 	images := map[string]partition.Image{}
 	for i, addr := range []string{"a", "b", "c"} {
@@ -101,8 +101,8 @@ func TestViewSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 	client, err := net.Join("", nil)
 	require.NoError(t, err)
 	defer client.Close()
-	v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
-	poll := func(addr string) error { return v.poll(t.Context(), addr, 0) }
+	v := newRemoteMetadataView([]string{"a"}, client, slog.New(slog.DiscardHandler))
+	poll := func(addr string) error { return v.pollMetadata(t.Context(), addr, 0) }
 	require.NoError(t, poll("a"))
 	other := images["a"]
 	other.Cluster, other.Offset = partition.UUID{2}, 900
@@ -123,7 +123,7 @@ func TestViewSwitchesClusterOnlyWhenNoKnownBrokerResponds(t *testing.T) {
 
 // Behind record batches, a response can take seconds. The client raises its timeout until it gets
 // one, and returns to the short timeout when the connection is idle again.
-func TestPollTimeoutAdaptsToBusyConnection(t *testing.T) {
+func TestMetadataPollTimeoutAdaptsToBusyConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := transport.NewNetwork()
 		busy := 7 * time.Second
@@ -143,11 +143,11 @@ func TestPollTimeoutAdaptsToBusyConnection(t *testing.T) {
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		v := newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler))
+		v := newRemoteMetadataView([]string{"a"}, client, slog.New(slog.DiscardHandler))
 		require.NoError(t, v.bootstrap(ctx))
 		busy = 0
-		require.NoError(t, v.poll(ctx, "a", 0))
-		require.Equal(t, minPollTimeout, v.timeout)
+		require.NoError(t, v.pollMetadata(ctx, "a", 0))
+		require.Equal(t, minPollTimeout, v.pollTimeout)
 	})
 }
 
@@ -171,7 +171,7 @@ func TestDialReportsLastBrokerError(t *testing.T) {
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), minPollTimeout/2)
 		defer cancel()
-		err = newRemoteView([]string{"a"}, client, slog.New(slog.DiscardHandler)).bootstrap(ctx)
+		err = newRemoteMetadataView([]string{"a"}, client, slog.New(slog.DiscardHandler)).bootstrap(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorContains(t, err, "the disk is full")
 	})
@@ -187,7 +187,7 @@ func TestDialWarnsWhenNoBrokerIsReachable(t *testing.T) {
 		var log bytes.Buffer
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		err = newRemoteView([]string{"a", "b"}, client, slog.New(slog.NewTextHandler(&log, nil))).bootstrap(ctx)
+		err = newRemoteMetadataView([]string{"a", "b"}, client, slog.New(slog.NewTextHandler(&log, nil))).bootstrap(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, 2, strings.Count(log.String(), "no broker reached; trying again"), log.String())
 		require.Contains(t, log.String(), "nothing listens at the address")
@@ -220,7 +220,7 @@ func TestDialRetriesWhileOneAddressIsWellFormed(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			n := new(slowDNSNode)
-			v := newRemoteView(addrs, n, slog.New(slog.DiscardHandler))
+			v := newRemoteMetadataView(addrs, n, slog.New(slog.DiscardHandler))
 			require.NoError(t, v.bootstrap(ctx))
 			require.GreaterOrEqual(t, n.calls, 6)
 		})

@@ -54,37 +54,38 @@ type View interface {
 	Outdated() *atomic.Bool
 }
 
-// A Link sends one request to one broker and returns the response.
-type Link func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error)
+// A BrokerCallFunc sends one request to one broker and returns the response.
+type BrokerCallFunc func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error)
 
 // A Router routes the requests of one client. It is safe for concurrent use.
 type Router struct {
 	View   View
 	Logger *slog.Logger
 
-	// Home is the broker that owns this client, and Append appends a batch there by a direct
-	// function call. Append is nil for a dialled client. Batches for any other broker are sent as
-	// frames.
-	Home   partition.BrokerID
-	Append func(context.Context, partition.ProduceRequest, log.Batch) partition.ProduceResponse
+	// LocalBroker is the broker that owns this client, and AppendLocally appends a batch there by a
+	// direct function call. AppendLocally is nil for a dialled client. Batches for any other broker
+	// are sent as frames.
+	LocalBroker   partition.BrokerID
+	AppendLocally func(context.Context, partition.ProduceRequest, log.Batch) partition.ProduceResponse
 
-	link       Link
+	callBroker BrokerCallFunc
 	ctx        context.Context // cancelled when the router is closed
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 
-	lastSyncFailed atomic.Bool  // whether the last SyncBestEffort failed
-	listeners      atomic.Int32 // number of open listeners; see RegisterListener
+	lastSyncFailed atomic.Bool  // whether the last SyncMetadataBestEffort failed
+	openListeners  atomic.Int32 // number of open listeners; see RegisterListener
 
-	mu    sync.Mutex // guards the fields below
-	spans span.Stock
-	// inFlight holds the calls in flight. Each function reports whether the call's target is still
-	// the right broker.
-	inFlight      map[*span.Span]func() bool
+	mu           sync.Mutex // guards the fields below
+	callContexts span.Stock
+	// callsInFlight holds the calls in flight. Each function reports whether the call's target is
+	// still the right broker.
+	callsInFlight map[*span.Span]func() bool
 	missingTopics map[string]bool // topics for which a "not found" warning has been logged
-	// sessionless holds the brokers that do not support fetch sessions, with the broker epoch in
-	// which they rejected one. An upgraded broker has a higher epoch, and is tried again.
-	sessionless map[partition.BrokerID]partition.BrokerEpoch
+	// brokersWithoutFetchSessions holds the brokers that do not support fetch sessions, with the
+	// broker epoch in which they rejected one. An upgraded broker has a higher epoch, and is tried
+	// again.
+	brokersWithoutFetchSessions map[partition.BrokerID]partition.BrokerEpoch
 }
 
 var (
@@ -94,8 +95,8 @@ var (
 
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close
 // it.
-func New(v View, l Link, logger *slog.Logger) *Router {
-	r := &Router{View: v, Logger: logger, link: l, inFlight: make(map[*span.Span]func() bool), missingTopics: make(map[string]bool), sessionless: make(map[partition.BrokerID]partition.BrokerEpoch)}
+func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
+	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[*span.Span]func() bool), missingTopics: make(map[string]bool), brokersWithoutFetchSessions: make(map[partition.BrokerID]partition.BrokerEpoch)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.goroutines.Go(r.cancelStaleCalls)
 	return r
@@ -110,11 +111,11 @@ func (r *Router) Close() {
 // Context returns a context that is cancelled when the router is closed.
 func (r *Router) Context() context.Context { return r.ctx }
 
-// InFlight returns the number of requests in flight.
-func (r *Router) InFlight() int {
+// CallsInFlight returns the number of requests in flight.
+func (r *Router) CallsInFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.inFlight)
+	return len(r.callsInFlight)
 }
 
 // cancelStaleCalls runs until the router is closed. After each metadata change, it cancels the
@@ -125,7 +126,7 @@ func (r *Router) cancelStaleCalls() {
 		_, changed := r.View.Changed()
 		ended := r.ctx.Err() != nil
 		r.mu.Lock()
-		for s, stillTarget := range r.inFlight {
+		for s, stillTarget := range r.callsInFlight {
 			if ended {
 				s.End(ErrClosed)
 			} else if !stillTarget() {
@@ -133,7 +134,7 @@ func (r *Router) cancelStaleCalls() {
 			}
 		}
 		if ended {
-			r.spans.Clear()
+			r.callContexts.Clear()
 			r.mu.Unlock()
 			return
 		}
@@ -165,7 +166,7 @@ func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Me
 // call sends one frame to one broker. The call is cancelled once stillTarget returns false.
 func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, stillTarget func() bool) (got transport.Frame, err error) {
 	err = r.trackCall(ctx, to, stillTarget, func(ctx context.Context, b partition.Broker) (err error) {
-		got, err = r.link(ctx, b, f)
+		got, err = r.callBroker(ctx, b, f)
 		if errors.Is(err, transport.ErrClosed) {
 			r.cancel() // the client's own transport node is closed, so no broker can be reached again
 		}
@@ -186,13 +187,13 @@ func (r *Router) trackCall(ctx context.Context, to partition.BrokerID, stillTarg
 		return fmt.Errorf("broker %d is not known: %w", to, transport.ErrRefused)
 	}
 	r.mu.Lock()
-	s := r.spans.Take(ctx)
-	r.inFlight[s] = stillTarget
+	s := r.callContexts.Take(ctx)
+	r.callsInFlight[s] = stillTarget
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
-		delete(r.inFlight, s)
-		r.spans.Give(s)
+		delete(r.callsInFlight, s)
+		r.callContexts.Give(s)
 		r.mu.Unlock()
 	}()
 	switch {
@@ -249,8 +250,9 @@ func (r *Router) MetadataLevel() int32 {
 	return 1
 }
 
-// Wrap prefixes err with "samsa: " and the operation that failed. It returns nil if err is nil.
-func Wrap(op string, err error) error {
+// WrapError prefixes err with "samsa: " and the operation that failed. It returns nil if err is
+// nil.
+func WrapError(op string, err error) error {
 	if err == nil {
 		return nil
 	}

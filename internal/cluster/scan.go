@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	rangeBytes  = 1 << 20 // size limit of one fetch by Router.Range; a larger batch is still returned
-	rangeWaitMs = 500     // wait time of that fetch, for a new leader that does not know its high watermark yet
+	rangeFetchMaxBytes  = 1 << 20 // size limit of one fetch by Router.Range; a larger batch is still returned
+	rangeFetchMaxWaitMs = 500     // wait time of that fetch, for a new leader that does not know its high watermark yet
 )
 
 // Range returns an iterator over the records of a partition with offsets in [from, to). If to is
@@ -28,7 +28,7 @@ func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionI
 			to = end
 		}
 		if err == nil && (from < start || to < from || end < to) {
-			err = Wrap(partitionLabel(topic, p), fmt.Errorf("%w: asked for offsets %d to %d, and it has %d to %d", partition.OutOfRange, from, to, start, end))
+			err = WrapError(formatPartitionName(topic, p), fmt.Errorf("%w: asked for offsets %d to %d, and it has %d to %d", partition.OutOfRange, from, to, start, end))
 		}
 		var batches []log.Batch
 		for err == nil && from < to {
@@ -53,7 +53,7 @@ func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield fu
 	for r, err := range b.Records() {
 		switch {
 		case err != nil:
-			yield(consume.Record{}, Wrap(partitionLabel(rec.Topic, rec.Partition), err))
+			yield(consume.Record{}, WrapError(formatPartitionName(rec.Topic, rec.Partition), err))
 			return false
 		case r.Offset >= to:
 			return false
@@ -73,8 +73,8 @@ func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield fu
 // must be committed.
 func (r *Router) fetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset) ([]log.Batch, error) {
 	var data []byte
-	req := partition.ReadRequest{MaxWaitMs: rangeWaitMs, MinBytes: 1, MaxBytes: rangeBytes, Partitions: []partition.ReadPartition{
-		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: rangeBytes},
+	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: rangeFetchMaxBytes, Partitions: []partition.ReadPartition{
+		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: rangeFetchMaxBytes},
 	}}
 	err := r.AskLeader(ctx, topic, id.Partition, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
 		if found != id {
@@ -97,7 +97,7 @@ func (r *Router) fetchBatches(ctx context.Context, topic string, id partition.ID
 			err = b.Check()
 		}
 		if err != nil {
-			return nil, Wrap(partitionLabel(topic, id.Partition), err)
+			return nil, WrapError(formatPartitionName(topic, id.Partition), err)
 		}
 		all = append(all, b)
 	}
@@ -108,7 +108,7 @@ func (r *Router) fetchBatches(ctx context.Context, topic string, id partition.ID
 // of the partition it waits for new records. It stops without an error when ctx is done.
 func (r *Router) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
-		fail := func(err error) { yield(consume.Record{}, Wrap(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
+		fail := func(err error) { yield(consume.Record{}, WrapError(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
 		c, err := consume.New(consume.Config{
 			Partitions: []consume.TopicPartition{{Topic: topic, Partition: p}},
 			Start:      consume.At, From: from, Logger: r.Logger,
@@ -123,7 +123,7 @@ func (r *Router) Records(ctx context.Context, topic string, p partition.Partitio
 			fail(err)
 			return
 		case errors.Is(err, partition.UnknownTopic):
-			r.WarnIfMissing(topic)
+			r.WarnIfTopicsMissing(topic)
 		}
 		if r.ctx.Err() != nil {
 			fail(ErrClosed)

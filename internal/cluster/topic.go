@@ -31,10 +31,10 @@ func (r *Router) Find(ctx context.Context, name string) (partition.Topic, error)
 // FindUserTopic is like [Router.Find], but rejects internal topics. Errors are prefixed with op.
 func (r *Router) FindUserTopic(ctx context.Context, op, name string) (partition.Topic, error) {
 	if err := CheckNotInternal(name); err != nil {
-		return partition.Topic{}, Wrap(op, err)
+		return partition.Topic{}, WrapError(op, err)
 	}
 	found, err := r.Find(ctx, name)
-	return found, Wrap(op, err)
+	return found, WrapError(op, err)
 }
 
 // CheckNotInternal returns an error if name is an internal topic, which applications may only read.
@@ -45,9 +45,9 @@ func CheckNotInternal(name string) error {
 	return nil
 }
 
-// WarnIfMissing checks in the background whether the topics exist, and logs a warning for each one
-// that does not. Without it, a consumer would wait for a missing topic silently.
-func (r *Router) WarnIfMissing(names ...string) {
+// WarnIfTopicsMissing checks in the background whether the topics exist, and logs a warning for
+// each one that does not. Without it, a consumer would wait for a missing topic silently.
+func (r *Router) WarnIfTopicsMissing(names ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
@@ -56,15 +56,15 @@ func (r *Router) WarnIfMissing(names ...string) {
 	r.goroutines.Go(func() {
 		for _, name := range names {
 			if _, err := r.Find(r.ctx, name); errors.Is(err, partition.UnknownTopic) {
-				r.warnMissing(name)
+				r.warnMissingTopic(name)
 			}
 		}
 	})
 }
 
-// warnMissing logs that a topic does not exist, but only once until the topic has been seen.
-func (r *Router) warnMissing(name string) {
-	if r.setMissing(name, true) {
+// warnMissingTopic logs that a topic does not exist, but only once until the topic has been seen.
+func (r *Router) warnMissingTopic(name string) {
+	if r.setTopicMissing(name, true) {
 		r.Logger.Warn("topic not found; its producers and consumers wait until it is created", "topic", name)
 	}
 }
@@ -72,8 +72,8 @@ func (r *Router) warnMissing(name string) {
 // maxMissingTopics limits the size of Router.missingTopics.
 const maxMissingTopics = 1024
 
-// setMissing records whether a topic is missing, and reports whether that is a change.
-func (r *Router) setMissing(name string, missing bool) (updated bool) {
+// setTopicMissing records whether a topic is missing, and reports whether that is a change.
+func (r *Router) setTopicMissing(name string, missing bool) (updated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	updated = r.missingTopics[name] != missing

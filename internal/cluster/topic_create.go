@@ -14,7 +14,7 @@ import (
 
 // CreateTopic creates a topic and waits until each of its partitions has a leader.
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noController+": "
+	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	req, method := partition.CreateTopicRequest{Config: cfg}, protocol.CreateTopic
 	switch cfg.Level() {
 	case partition.LevelOfKeyHash:
@@ -29,15 +29,15 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 		case ctx.Err() != nil:
 			return fmt.Errorf("samsa: %s: %s%w", op, waitReason, context.Cause(ctx))
 		case r.ctx.Err() != nil:
-			return Wrap(op, ErrClosed)
+			return WrapError(op, ErrClosed)
 		case err == nil && resp.Code == partition.OK:
 			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
-			r.WarnSettings(cfg)
-			return Wrap(op+": wait for leaders", err)
+			r.WarnSuspiciousSettings(cfg)
+			return WrapError(op+": wait for leaders", err)
 		case method == protocol.CreateExtended && errors.Is(err, transport.ErrUnknownKind):
-			return Wrap(op, errOldController)
+			return WrapError(op, errUnsupportedByOldController)
 		case err == nil && !resp.Code.Retriable():
-			return Wrap(op, responseError(resp.Code, resp.Text))
+			return WrapError(op, responseError(resp.Code, resp.Text))
 		}
 		if errors.Is(err, transport.ErrUnknownKind) {
 			waitReason = "the controller runs an earlier release, which does not know KeyHash; upgrade all brokers: "
@@ -62,7 +62,7 @@ func (r *Router) AwaitLeaders(ctx context.Context, id partition.UUID, offset log
 		t, ok := r.View.TopicByID(id)
 		deleted = !ok && have >= offset
 		return deleted || ok && have >= offset && !slices.ContainsFunc(t.Partitions, func(st *partition.State) bool {
-			return destination(st) == partition.NoBroker
+			return targetBroker(st) == partition.NoBroker
 		})
 	})
 	if deleted {
@@ -81,7 +81,7 @@ func (r *Router) CreateUserTopic(ctx context.Context, cfg partition.TopicConfig)
 	if err := r.CreateTopic(ctx, cfg); err != nil || !existed {
 		return err
 	}
-	return r.awaitServing(ctx, cfg.Name)
+	return r.awaitLeadersServing(ctx, cfg.Name)
 }
 
 // EnsureTopic is like [Router.CreateUserTopic], but accepts an existing topic with any
@@ -96,7 +96,7 @@ func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) err
 			if differs := t.Config.Mismatch(cfg); differs != nil {
 				r.Logger.Warn("existing topic keeps its configuration", "topic", cfg.Name, "difference", differs)
 			}
-			err = r.awaitServing(ctx, cfg.Name)
+			err = r.awaitLeadersServing(ctx, cfg.Name)
 		default:
 			err = r.CreateTopic(ctx, cfg)
 		}
@@ -112,34 +112,34 @@ func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) err
 // returns the topic if it exists.
 func (r *Router) lookUpBeforeCreate(ctx context.Context, name string) (t partition.Topic, ok bool, err error) {
 	if err := errors.Join(partition.CheckName(name), CheckNotInternal(name)); err != nil {
-		return t, false, Wrap("create topic", err)
+		return t, false, WrapError("create topic", err)
 	}
 	if err := r.Sync(ctx); err != nil {
-		return t, false, Wrap(fmt.Sprintf("create topic %q", name), err)
+		return t, false, WrapError(fmt.Sprintf("create topic %q", name), err)
 	}
 	t, ok = r.View.Topic(name)
 	return t, ok, nil
 }
 
-// awaitServing waits until every partition of an existing topic has a leader that confirms its
-// role. The metadata is not enough: after a restart it still names the broker's previous process,
-// and the partition loses that leader when the new process registers.
-func (r *Router) awaitServing(ctx context.Context, name string) error {
+// awaitLeadersServing waits until every partition of an existing topic has a leader that confirms
+// its role. The metadata is not enough: after a restart it still names the broker's previous
+// process, and the partition loses that leader when the new process registers.
+func (r *Router) awaitLeadersServing(ctx context.Context, name string) error {
 	op := fmt.Sprintf("create topic %q: wait for leaders", name)
 	for {
 		_, changed := r.View.Changed()
 		t, ok := r.View.Topic(name)
 		if !ok {
-			return Wrap(op, partition.TopicDeleted)
+			return WrapError(op, partition.TopicDeleted)
 		}
 		if r.leadersServing(ctx, t) {
 			return nil
 		}
 		if err := r.checkTopicDamaged(ctx, t); err != nil {
-			return Wrap(op, err)
+			return WrapError(op, err)
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return Wrap(op, r.explainTimeout(err))
+			return WrapError(op, r.annotateControllerTimeout(err))
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// WarnSettings logs the settings of a successful create or alter request that are legal but almost
-// certainly mistakes.
-func (r *Router) WarnSettings(requested partition.TopicConfig) {
+// WarnSuspiciousSettings logs the settings of a successful create or alter request that are legal
+// but almost certainly mistakes.
+func (r *Router) WarnSuspiciousSettings(requested partition.TopicConfig) {
 	topic, ok := r.View.Topic(requested.Name)
 	if !ok {
 		return

@@ -28,18 +28,18 @@ type PingResponse struct {
 	Listening bool
 }
 
-// pingListeningField is the tag of PingResponse.Listening on the wire.
-const pingListeningField = 1
+// pingListeningFieldTag is the tag of PingResponse.Listening on the wire.
+const pingListeningFieldTag = 1
 
 // Encode appends m to w.
 func (m *PingResponse) Encode(w *wire.Writer) {
-	w.Field(pingListeningField, func(w *wire.Writer) { w.Bool(m.Listening) })
+	w.Field(pingListeningFieldTag, func(w *wire.Writer) { w.Bool(m.Listening) })
 }
 
 func decodePingResponse(head []byte) (PingResponse, error) {
 	m := PingResponse{Listening: true}
 	err := wire.NewReader(head).Rest(func(field int, content *wire.Reader) {
-		if field == pingListeningField {
+		if field == pingListeningFieldTag {
 			m.Listening = content.Bool()
 		}
 	})

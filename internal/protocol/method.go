@@ -31,20 +31,20 @@ type Descriptor struct {
 	Name string // the name of the Method's variable
 }
 
-// declared lists all methods. It is complete once the package is initialized.
-var declared []Descriptor
+// declaredMethods lists all methods. It is complete once the package is initialized.
+var declaredMethods []Descriptor
 
 // Methods returns the descriptors of all methods.
-func Methods() []Descriptor { return slices.Clone(declared) }
+func Methods() []Descriptor { return slices.Clone(declaredMethods) }
 
 // A Method is one kind of request, with request type Req and response type Resp. The messages are
 // encoded in Frame.Head. Record batches travel separately, in Frame.Data.
 type Method[Req, Resp any] struct {
 	Descriptor
 
-	// Bulk reports whether the request or its response carries record batches. It is copied to
-	// the request's [transport.Frame.Bulk].
-	Bulk bool
+	// CarriesBatches reports whether the request or its response carries record batches. It is
+	// copied to the request's [transport.Frame.Bulk].
+	CarriesBatches bool
 
 	// DecodeRequest and DecodeResponse decode the head of a frame.
 	DecodeRequest  func(head []byte) (Req, error)
@@ -60,9 +60,9 @@ type encodable[M any] interface {
 	Encode(*wire.Writer)
 }
 
-// declare returns a new method and adds it to [Methods]. The message types are inferred from the
-// decoders, and are encoded by their Encode methods.
-func declare[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
+// declareMethod returns a new method and adds it to [Methods]. The message types are inferred from
+// the decoders, and are encoded by their Encode methods.
+func declareMethod[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
 	kind transport.Kind, name string, decodeRequest func([]byte) (Req, error), decodeResponse func([]byte) (Resp, error),
 ) *Method[Req, Resp] {
 	m := &Method[Req, Resp]{
@@ -72,19 +72,19 @@ func declare[Req, Resp any, PReq encodable[Req], PResp encodable[Resp]](
 		encodeRequest:  func(req *Req, w *wire.Writer) { PReq(req).Encode(w) },
 		encodeResponse: func(resp *Resp, w *wire.Writer) { PResp(resp).Encode(w) },
 	}
-	declared = append(declared, m.Descriptor)
+	declaredMethods = append(declaredMethods, m.Descriptor)
 	return m
 }
 
-// bulk sets m.Bulk and returns m.
-func (m *Method[Req, Resp]) bulk() *Method[Req, Resp] {
-	m.Bulk = true
+// markCarriesBatches sets m.CarriesBatches and returns m.
+func (m *Method[Req, Resp]) markCarriesBatches() *Method[Req, Resp] {
+	m.CarriesBatches = true
 	return m
 }
 
 // RequestFrame returns the frame that carries req.
 func (m *Method[Req, Resp]) RequestFrame(req Req) transport.Frame {
-	return transport.Frame{Kind: m.Kind, Head: encode(req, m.encodeRequest), Bulk: m.Bulk}
+	return transport.Frame{Kind: m.Kind, Head: encode(req, m.encodeRequest), Bulk: m.CarriesBatches}
 }
 
 // ResponseFrame returns the frame that carries resp and its record batches, if it has any.

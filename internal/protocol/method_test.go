@@ -21,7 +21,7 @@ func TestMethodsHaveUniqueKindsAndNames(t *testing.T) {
 	}
 }
 
-func TestFramesRoundTrip(t *testing.T) {
+func TestRequestAndResponseFramesRoundTrip(t *testing.T) {
 	req := group.ListRequest{Partition: 3}
 	f := ListGroups.RequestFrame(req)
 	require.Equal(t, ListGroups.Kind, f.Kind)
@@ -37,7 +37,7 @@ func TestFramesRoundTrip(t *testing.T) {
 	require.Equal(t, resp, gotResp)
 }
 
-func TestRequestsThatMoveBatchesAreBulk(t *testing.T) {
+func TestProduceAndFetchFramesAreMarkedAsBulkTraffic(t *testing.T) {
 	require.True(t, Produce.RequestFrame(partition.ProduceRequest{}).Bulk)
 	require.True(t, Read.RequestFrame(partition.ReadRequest{}).Bulk)
 	require.True(t, ReadSession.RequestFrame(partition.SessionRequest{}).Bulk)

@@ -6,79 +6,79 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// The first argument of declare is the kind. Kinds are part of the wire format: never change one,
-// and never reuse one for a different message. A broker that does not know a kind fails the call
-// with transport.ErrUnknownKind, which is how a client detects an older release.
+// The first argument of declareMethod is the kind. Kinds are part of the wire format: never change
+// one, and never reuse one for a different message. A broker that does not know a kind fails the
+// call with transport.ErrUnknownKind, which is how a client detects an older release.
 
 // Requests that any broker serves.
 var (
 	// Metadata returns the cluster's metadata. It can wait for a version newer than the client's.
-	Metadata = declare(32, "Metadata", partition.DecodeMetadataRequest, partition.DecodeImage)
+	Metadata = declareMethod(32, "Metadata", partition.DecodeMetadataRequest, partition.DecodeImage)
 	// Ping checks that a broker is reachable.
-	Ping = declare(52, "Ping", decodePingRequest, decodePingResponse)
+	Ping = declareMethod(52, "Ping", decodePingRequest, decodePingResponse)
 )
 
 // Requests to the leader of a partition.
 var (
 	// Produce appends the one batch in the request's Frame.Data.
-	Produce = declare(34, "Produce", partition.DecodeProduceRequest, partition.DecodeProduceResponse).bulk()
+	Produce = declareMethod(34, "Produce", partition.DecodeProduceRequest, partition.DecodeProduceResponse).markCarriesBatches()
 	// Read is a fetch without a session. The response's Frame.Data has one entry per partition.
-	Read = declare(35, "Read", partition.DecodeReadRequest, partition.DecodeReadResponse).bulk()
+	Read = declareMethod(35, "Read", partition.DecodeReadRequest, partition.DecodeReadResponse).markCarriesBatches()
 	// ReadSession is a fetch that opens, continues or closes a fetch session. The response's
 	// Frame.Data has one entry per partition in the response.
-	ReadSession = declare(53, "ReadSession", partition.DecodeSessionRequest, partition.DecodeSessionResponse).bulk()
+	ReadSession = declareMethod(53, "ReadSession", partition.DecodeSessionRequest, partition.DecodeSessionResponse).markCarriesBatches()
 	// Info returns the offsets of a partition and the progress of its followers.
-	Info = declare(36, "Info", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
+	Info = declareMethod(36, "Info", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
 	// FindTime returns the first offset at or after a timestamp.
-	FindTime = declare(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
+	FindTime = declareMethod(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
 	// DeleteBefore deletes the records below an offset.
-	DeleteBefore = declare(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
+	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
 )
 
 // Requests to a group coordinator.
 var (
 	// GroupHeartbeat joins a group, stays in it or leaves it.
-	GroupHeartbeat = declare(37, "GroupHeartbeat", group.DecodeHeartbeatRequest, group.DecodeHeartbeatResponse)
+	GroupHeartbeat = declareMethod(37, "GroupHeartbeat", group.DecodeHeartbeatRequest, group.DecodeHeartbeatResponse)
 	// Commit commits offsets for a group.
-	Commit = declare(38, "Commit", offsets.DecodeCommitRequest, offsets.DecodeCommitResponse)
+	Commit = declareMethod(38, "Commit", offsets.DecodeCommitRequest, offsets.DecodeCommitResponse)
 	// FetchOffsets returns the committed offsets of a group.
-	FetchOffsets = declare(39, "FetchOffsets", offsets.DecodeFetchRequest, offsets.DecodeFetchResponse)
+	FetchOffsets = declareMethod(39, "FetchOffsets", offsets.DecodeFetchRequest, offsets.DecodeFetchResponse)
 	// DescribeGroup returns the members and committed offsets of a group.
-	DescribeGroup = declare(40, "DescribeGroup", group.DecodeDescribeRequest, group.DecodeDescribeResponse)
+	DescribeGroup = declareMethod(40, "DescribeGroup", group.DecodeDescribeRequest, group.DecodeDescribeResponse)
 	// ListGroups returns the groups stored in one partition of the offsets topic.
-	ListGroups = declare(50, "ListGroups", group.DecodeListRequest, group.DecodeListResponse)
+	ListGroups = declareMethod(50, "ListGroups", group.DecodeListRequest, group.DecodeListResponse)
 )
 
 // Requests to the controller.
 var (
 	// Sync returns a metadata offset that covers every change committed before the request.
-	Sync = declare(51, "Sync", decodeSyncRequest, partition.DecodeChangeResponse)
+	Sync = declareMethod(51, "Sync", decodeSyncRequest, partition.DecodeChangeResponse)
 
 	// CreateTopic creates a topic.
-	CreateTopic = declare(33, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopic = declareMethod(33, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// CreateHashed is CreateTopic for a configuration with a KeyHash. An older controller would
 	// silently skip that field, so the request has a kind that such a controller rejects.
-	CreateHashed = declare(54, "CreateHashed", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateHashed = declareMethod(54, "CreateHashed", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// CreateExtended is CreateTopic for a configuration with lifecycle settings, such as
 	// SegmentAge. It has its own kind for the same reason as CreateHashed.
-	CreateExtended = declare(56, "CreateExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateExtended = declareMethod(56, "CreateExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// AlterTopic changes the configuration of a topic.
-	AlterTopic = declare(45, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	AlterTopic = declareMethod(45, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
 	// AlterExtended is AlterTopic for a configuration with lifecycle settings. See CreateExtended.
-	AlterExtended = declare(57, "AlterExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	AlterExtended = declareMethod(57, "AlterExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
 	// AddPartitions raises the partition count of a topic.
-	AddPartitions = declare(44, "AddPartitions", partition.DecodeAddPartitionsRequest, partition.DecodeChangeResponse)
+	AddPartitions = declareMethod(44, "AddPartitions", partition.DecodeAddPartitionsRequest, partition.DecodeChangeResponse)
 	// DeleteTopic deletes a topic.
-	DeleteTopic = declare(43, "DeleteTopic", partition.DecodeDeleteTopicRequest, partition.DecodeChangeResponse)
+	DeleteTopic = declareMethod(43, "DeleteTopic", partition.DecodeDeleteTopicRequest, partition.DecodeChangeResponse)
 
 	// Reassign starts or cancels the reassignment of a partition's replicas.
-	Reassign = declare(46, "Reassign", partition.DecodeReassignRequest, partition.DecodeChangeResponse)
+	Reassign = declareMethod(46, "Reassign", partition.DecodeReassignRequest, partition.DecodeChangeResponse)
 	// Transfer moves the leadership of a partition to another in-sync replica.
-	Transfer = declare(47, "Transfer", partition.DecodeTransferRequest, partition.DecodeChangeResponse)
+	Transfer = declareMethod(47, "Transfer", partition.DecodeTransferRequest, partition.DecodeChangeResponse)
 	// Elect runs an unclean leader election.
-	Elect = declare(48, "Elect", partition.DecodeElectRequest, partition.DecodeChangeResponse)
+	Elect = declareMethod(48, "Elect", partition.DecodeElectRequest, partition.DecodeChangeResponse)
 	// Voter adds or removes a voter of the metadata quorum.
-	Voter = declare(49, "Voter", partition.DecodeVoterRequest, partition.DecodeChangeResponse)
+	Voter = declareMethod(49, "Voter", partition.DecodeVoterRequest, partition.DecodeChangeResponse)
 	// RemoveBroker unregisters a broker.
-	RemoveBroker = declare(55, "RemoveBroker", partition.DecodeRemoveBrokerRequest, partition.DecodeChangeResponse)
+	RemoveBroker = declareMethod(55, "RemoveBroker", partition.DecodeRemoveBrokerRequest, partition.DecodeChangeResponse)
 )

@@ -17,15 +17,15 @@ import (
 // allowList is an authorizer that permits only the listed requests and records every request that
 // it checks.
 type allowList struct {
-	mu      sync.Mutex
-	allowed []samsa.Request
-	checked []samsa.Request
+	mu              sync.Mutex
+	allowed         []samsa.Request
+	checkedRequests []samsa.Request
 }
 
 func (r *allowList) authorize(q samsa.Request) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.checked = append(r.checked, q)
+	r.checkedRequests = append(r.checkedRequests, q)
 	if !slices.ContainsFunc(r.allowed, func(a samsa.Request) bool {
 		return a.Operation == q.Operation && a.Topic == q.Topic && a.Group == q.Group
 	}) {
@@ -53,7 +53,7 @@ func TestAuthorizeChecksEveryOperation(t *testing.T) {
 		require.NoError(t, produceOne(ctx, own, topic))
 	}
 	require.NoError(t, consumeOne(ctx, own, samsa.ConsumerConfig{Group: "old", Topics: []string{"rides"}}))
-	require.Empty(t, rules.checked, "the embedded client bypasses authorization")
+	require.Empty(t, rules.checkedRequests, "the embedded client bypasses authorization")
 
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})
 	require.NoError(t, err)
@@ -141,7 +141,7 @@ func TestGroupAdminCallsRequirePermission(t *testing.T) {
 		}})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, broker.Close()) }()
-		fillTwoPartitions(t, broker.Client(), "orders")
+		produceToTwoPartitions(t, broker.Client(), "orders")
 		require.NoError(t, joinAndCommitAll(t, broker.Client(), "mail", "orders").Close())
 
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: network})

@@ -94,14 +94,14 @@ func TestConstructorsCopyTheCallersSlices(t *testing.T) {
 		require.NoError(t, err)
 		defer broker.Close()
 		voters[0].Addr = "reused"
-		_, err = ordersProducer(t, broker.Client(), samsa.ProducerConfig{}).Send(ctx, samsa.Record{Topic: orders})
+		_, err = ordersProducer(t, broker.Client(), samsa.ProducerConfig{}).Send(ctx, samsa.Record{Topic: ordersTopic})
 		require.NoError(t, err)
 		clear(broker.Quorum().Voters)
 		require.Equal(t, []samsa.Voter{{ID: 1, Addr: "one"}}, broker.Quorum().Voters)
 
 		for _, cfg := range []samsa.ConsumerConfig{
-			{Group: "g", Topics: []string{orders}}, {AllPartitions: true, Topics: []string{orders}},
-			{Partitions: []samsa.TopicPartition{{Topic: orders}}},
+			{Group: "g", Topics: []string{ordersTopic}}, {AllPartitions: true, Topics: []string{ordersTopic}},
+			{Partitions: []samsa.TopicPartition{{Topic: ordersTopic}}},
 		} {
 			consumer, err := broker.Client().NewConsumer(cfg)
 			require.NoError(t, err)
@@ -113,9 +113,9 @@ func TestConstructorsCopyTheCallersSlices(t *testing.T) {
 	})
 }
 
-// osDir returns a path on the real file system. It skips the test on platforms without directory
-// locking.
-func osDir(t *testing.T) string {
+// tempDirOnDisk returns a path on the real file system. It skips the test on platforms without
+// directory locking.
+func tempDirOnDisk(t *testing.T) string {
 	if _, ok := log.OS().(log.Locker); !ok {
 		t.Skip("the system's disk is no log.Locker here")
 	}
@@ -123,7 +123,7 @@ func osDir(t *testing.T) string {
 }
 
 func TestOpenLocksDataDirectory(t *testing.T) {
-	ctx, dir := testContext(t), osDir(t)
+	ctx, dir := testContext(t), tempDirOnDisk(t)
 	first, err := samsa.Open(ctx, samsa.Config{Dir: dir})
 	require.NoError(t, err)
 	_, err = samsa.Open(ctx, samsa.Config{Dir: dir})
@@ -148,7 +148,7 @@ func TestOpenLocksDataDirectory(t *testing.T) {
 }
 
 func TestFailedOpenReleasesDirectoryLock(t *testing.T) {
-	ctx, dir := testContext(t), osDir(t)
+	ctx, dir := testContext(t), tempDirOnDisk(t)
 	network := transport.NewNetwork()
 	taken, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: network})
 	require.NoError(t, err)
@@ -172,7 +172,7 @@ func TestFailedOpenReleasesDirectoryLock(t *testing.T) {
 }
 
 func TestKilledBrokerReleasesDirectoryLock(t *testing.T) {
-	ctx, dir := testContext(t), osDir(t)
+	ctx, dir := testContext(t), tempDirOnDisk(t)
 	cluster, err := samsatest.New(ctx, samsatest.Config{Dir: dir})
 	require.NoError(t, err)
 	for _, id := range cluster.Brokers() {

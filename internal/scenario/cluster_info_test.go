@@ -16,7 +16,7 @@ import (
 func TestClusterInfoReportsBrokersAndUnderReplication(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 3, Replicas: 3, MinISR: 2}))
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 3, Replicas: 3, MinISR: 2}))
 		info := client.Cluster()
 		require.Len(t, info.ID, 32)
 		require.Equal(t, brokerIDs(1, 2, 3), info.Voters)
@@ -34,7 +34,7 @@ func TestClusterInfoReportsBrokersAndUnderReplication(t *testing.T) {
 		require.Empty(t, client.Cluster().BelowMinISR)
 		require.True(t, client.Cluster().Brokers[1].Fenced)
 		require.Equal(t, 3, client.Stats().UnderReplicated)
-		for _, p := range mustInfo(ctx, t, client, orders).Partitions {
+		for _, p := range mustInfo(ctx, t, client, ordersTopic).Partitions {
 			require.Len(t, p.Lag, 2)
 		}
 	})
@@ -137,21 +137,21 @@ func TestPartitionInfoReturnsWhileHighWatermarkIsUnknown(t *testing.T) {
 		client, err := c.Dial(ctx)
 		require.NoError(t, err)
 		defer client.Close()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Replicas: 2, MinISR: 2}))
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Replicas: 2, MinISR: 2}))
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
-		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("a")})
+		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("a")})
 		require.NoError(t, err)
-		p := client.Topic(orders).Partition(0)
+		p := client.Topic(ordersTopic).Partition(0)
 		info, err := p.Info(ctx)
 		require.NoError(t, err)
 		require.Equal(t, samsa.Offset(1), info.HighWatermark)
 
 		require.NoError(t, c.Kill(info.ISR[0]+info.ISR[1]-info.Leader))
-		require.NoError(t, c.WaitISR(ctx, orders, 1))
+		require.NoError(t, c.WaitISR(ctx, ordersTopic, 1))
 		require.NoError(t, c.Kill(info.Leader))
 		require.NoError(t, c.Restart(ctx, info.Leader))
-		_, err = c.Leader(ctx, orders, 0)
+		_, err = c.Leader(ctx, ordersTopic, 0)
 		require.NoError(t, err)
 		begun := time.Now()
 		after, err := p.Info(ctx)

@@ -197,51 +197,51 @@ func TestCompactionHonoursLagsAndTombstoneRetention(t *testing.T) {
 		Compact: true, Retention: time.Minute,
 		MinCompactionLag: 5 * time.Minute, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: 15 * time.Minute,
 	}
-	runLifecycleTest(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
-		l.put("live", "live value"+strings.Repeat(".", 10_000)) // keeps the dirty ratio low
+	withRetentionFixture(t, 3, topic, func(t *testing.T, l *retentionFixture) {
+		l.sendKeyValue("live", "live value"+strings.Repeat(".", 10_000)) // keeps the dirty ratio low
 		time.Sleep(10 * time.Minute)
-		l.put("deleted key", "secret")
-		l.put("deleted key", "")
+		l.sendKeyValue("deleted key", "secret")
+		l.sendKeyValue("deleted key", "")
 		for minute := 1; minute <= 26; minute++ {
-			l.put("counter", numberedValue(minute))
+			l.sendKeyValue("counter", numberedValue(minute))
 			time.Sleep(time.Minute)
-			require.Equal(t, 3, l.brokersStoring(numberedValue(max(minute-3, 1))), "minute %d", minute)
-			require.Zero(t, l.brokersStoring(numberedValue(minute-10)), "minute %d", minute)
+			require.Equal(t, 3, l.countBrokersStoring(numberedValue(max(minute-3, 1))), "minute %d", minute)
+			require.Zero(t, l.countBrokersStoring(numberedValue(minute-10)), "minute %d", minute)
 			if minute >= 10 && minute < 20 {
-				require.Zero(t, l.brokersStoring("secret"))
-				require.Equal(t, 3, l.brokersStoring("deleted key"))
+				require.Zero(t, l.countBrokersStoring("secret"))
+				require.Equal(t, 3, l.countBrokersStoring("deleted key"))
 			}
 		}
-		require.Zero(t, l.brokersStoring("deleted key"))
-		require.Equal(t, 3, l.brokersStoring("live value"), "Compact alone deletes nothing by age")
+		require.Zero(t, l.countBrokersStoring("deleted key"))
+		require.Equal(t, 3, l.countBrokersStoring("live value"), "Compact alone deletes nothing by age")
 	})
 }
 
 func TestReplicaThatCatchesUpCompactsOnTime(t *testing.T) {
 	const lag = 30 * time.Minute
-	runLifecycleTest(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *lifecycleTest) {
-		l.put("k", "secret")
+	withRetentionFixture(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *retentionFixture) {
+		l.sendKeyValue("k", "secret")
 		time.Sleep(lag) // every replica compacts the existing records
 		promote := l.killFollower()
-		l.put("other", "waits for the ISR to shrink")
-		l.put("k", "")
+		l.sendKeyValue("other", "waits for the ISR to shrink")
+		l.sendKeyValue("k", "")
 		for i := range 50 { // the leader compacts again, and merges its segments
-			l.put("other", numberedValue(i))
+			l.sendKeyValue("other", numberedValue(i))
 			time.Sleep(time.Minute)
 		}
 		promote()
 		time.Sleep(time.Minute)
-		require.Zero(t, l.brokersStoring("secret"))
+		require.Zero(t, l.countBrokersStoring("secret"))
 	})
 }
 
 func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
-	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *lifecycleTest) {
-		l.put("k", "old value")
-		l.put("k", "new value")
+	withRetentionFixture(t, 1, samsa.TopicConfig{Compact: true}, func(t *testing.T, l *retentionFixture) {
+		l.sendKeyValue("k", "old value")
+		l.sendKeyValue("k", "new value")
 		time.Sleep(24 * time.Hour)
-		require.Zero(t, l.brokersStoring("old value"))
-		require.Equal(t, 1, l.brokersStoring("new value"))
+		require.Zero(t, l.countBrokersStoring("old value"))
+		require.Equal(t, 1, l.countBrokersStoring("new value"))
 
 		var writes atomic.Int64
 		l.Disk(1).Before(func(op logtest.Op, _ string) {
@@ -255,15 +255,15 @@ func TestIdleTopicIsCompactedWithinADayAndThenWritesNothing(t *testing.T) {
 }
 
 func TestDeleteBeforeDoesNotPostponeCompaction(t *testing.T) {
-	runLifecycleTest(t, 1, samsa.TopicConfig{Compact: true, MaxCompactionLag: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
-		l.put("k", "old value")
-		l.put("k", "new value")
+	withRetentionFixture(t, 1, samsa.TopicConfig{Compact: true, MaxCompactionLag: 10 * time.Minute}, func(t *testing.T, l *retentionFixture) {
+		l.sendKeyValue("k", "old value")
+		l.sendKeyValue("k", "new value")
 		time.Sleep(5 * time.Minute)
-		l.put("other", "later value")
+		l.sendKeyValue("other", "later value")
 		_, err := l.partition.DeleteBefore(t.Context(), 2)
 		require.NoError(t, err)
 		time.Sleep(5 * time.Minute)
-		require.Zero(t, l.brokersStoring("old value"))
-		require.Equal(t, 1, l.brokersStoring("later value"))
+		require.Zero(t, l.countBrokersStoring("old value"))
+		require.Equal(t, 1, l.countBrokersStoring("later value"))
 	})
 }

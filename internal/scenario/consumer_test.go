@@ -18,7 +18,7 @@ import (
 )
 
 // The way a Records loop exits determines whether its last record is redelivered.
-func TestRecordsLoopExitDeterminesRedelivery(t *testing.T) {
+func TestLastRecordIsRedeliveredDependingOnHowLoopExits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 1)
@@ -225,9 +225,9 @@ func TestConsumersWithoutAGroupReadAllPartitions(t *testing.T) {
 	})
 }
 
-// requireAllReadersGet checks that every read API returns the wanted offsets from partition 0 of
-// the orders topic, and that each group's commit reaches the high watermark.
-func requireAllReadersGet(t *testing.T, client *samsa.Client, want []samsa.Offset) {
+// requireAllReadAPIsReturn checks that every read API returns the wanted offsets from partition 0
+// of the orders topic, and that each group's commit reaches the high watermark.
+func requireAllReadAPIsReturn(t *testing.T, client *samsa.Client, want []samsa.Offset) {
 	t.Helper()
 	briefly := func() context.Context {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -241,7 +241,7 @@ func requireAllReadersGet(t *testing.T, client *samsa.Client, want []samsa.Offse
 		}
 		return got
 	}
-	part := client.Topic(orders).Partition(0)
+	part := client.Topic(ordersTopic).Partition(0)
 	info, err := part.Info(t.Context())
 	require.NoError(t, err)
 	all := part.Range(briefly(), info.Start, -1)
@@ -250,7 +250,7 @@ func requireAllReadersGet(t *testing.T, client *samsa.Client, want []samsa.Offse
 	require.Equal(t, want, read(part.Records(briefly(), info.Start)))
 
 	for name, start := range map[string]samsa.Start{"loop": samsa.StartEarliest, "poll": samsa.StartEarliest, "time": samsa.StartAt(time.Unix(1, 0))} {
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{orders}, Start: start, Manual: name == "poll"})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{ordersTopic}, Start: start, Manual: name == "poll"})
 		require.NoError(t, err)
 		var got []samsa.Offset
 		if name == "poll" {
@@ -279,35 +279,35 @@ func TestReadersSkipRecordsBelowLogStartInsideBatch(t *testing.T) {
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()
-		_, err = ordersProducer(t, client, samsa.ProducerConfig{}).SendTogether(t.Context(), slices.Repeat([]samsa.Record{{Topic: orders}}, 5))
+		_, err = ordersProducer(t, client, samsa.ProducerConfig{}).SendTogether(t.Context(), slices.Repeat([]samsa.Record{{Topic: ordersTopic}}, 5))
 		require.NoError(t, err)
-		_, err = client.Topic(orders).Partition(0).DeleteBefore(t.Context(), 3)
+		_, err = client.Topic(ordersTopic).Partition(0).DeleteBefore(t.Context(), 3)
 		require.NoError(t, err)
-		requireAllReadersGet(t, client, []samsa.Offset{3, 4})
+		requireAllReadAPIsReturn(t, client, []samsa.Offset{3, 4})
 		require.NoError(t, broker.Close())
 		require.Regexp(t, `WARN msg="records deleted before the group's first read" group=loop .* next_offset=3`, logged.String())
 	})
 }
 
-func TestReadersPassCompactedOffsetsAtLogEnd(t *testing.T) {
+func TestConsumersSkipCompactedOffsetsAtLogEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broker, err := samsa.Open(t.Context(), samsa.Config{})
 		require.NoError(t, err)
 		defer broker.Close()
 		client := broker.Client()
 		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{
-			Name: orders, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute,
+			Name: ordersTopic, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute,
 		}))
 		p := ordersProducer(t, client, samsa.ProducerConfig{})
 		for _, rec := range []samsa.Record{{Key: []byte("kept"), Value: []byte("v")}, {Key: []byte("gone"), Value: []byte("v")}, {Key: []byte("gone")}} {
-			rec.Topic = orders
+			rec.Topic = ordersTopic
 			_, err := p.Send(t.Context(), rec)
 			require.NoError(t, err)
 		}
 		time.Sleep(20 * time.Minute)
-		requireAllReadersGet(t, client, []samsa.Offset{0})
+		requireAllReadAPIsReturn(t, client, []samsa.Offset{0})
 
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "exact", Topics: []string{orders}, Manual: true})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "exact", Topics: []string{ordersTopic}, Manual: true})
 		require.NoError(t, err)
 		recs, err := consumer.Poll(t.Context(), 1)
 		require.NoError(t, err)

@@ -229,12 +229,12 @@ func TestSoleReplicaDamagedAtStartReturnsErrCorrupt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRestorableCluster(t, 1)
 				ctx, topic := r.ctx, samsa.TopicConfig{Name: "t"}
-				client := r.start(1)
+				client := r.startBrokers(1)
 				require.NoError(t, client.CreateTopic(ctx, topic))
 				r.sendAndCheckpoint(client, 3)
 				require.NoError(t, r.brokers[1].Close())
 				require.NoError(t, damage(r.disks[1]))
-				require.NoError(t, r.open(1))
+				require.NoError(t, r.openBroker(1))
 				dialed, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"1"}, Transport: r.network})
 				require.NoError(t, err)
 				defer dialed.Close()
@@ -288,7 +288,7 @@ func (r *restorableCluster) callPartitionAPIs(client *samsa.Client) map[string]e
 func TestDamagedOffsetsTopicReturnsErrCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRestorableCluster(t, 1)
-		client, cfg := r.start(1), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}
+		client, cfg := r.startBrokers(1), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
 		r.sendAndCheckpoint(client, 1)
 		consumer, err := client.NewConsumer(cfg)
@@ -304,7 +304,7 @@ func TestDamagedOffsetsTopicReturnsErrCorrupt(t *testing.T) {
 			}
 		}
 
-		client = r.start(1)
+		client = r.startBrokers(1)
 		require.Equal(t, 1, r.countRecords(client))
 		_, err = client.Group("g").Info(r.ctx)
 		require.ErrorIs(t, err, samsa.ErrCorrupt)

@@ -26,10 +26,10 @@ func TestFailedSyncTakesTheBrokerOffline(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
-		l := startLoad(ctx, t, cluster.Client(), 4)
+		setUpOrdersTopic(ctx, t, cluster)
+		l := startProducerLoad(ctx, t, cluster.Client(), 4)
 		l.waitAcked(500)
-		id, err := cluster.Leader(ctx, orders, 0)
+		id, err := cluster.Leader(ctx, ordersTopic, 0)
 		require.NoError(t, err)
 		broker := cluster.Broker(id)
 		require.NoError(t, broker.Err())
@@ -38,13 +38,13 @@ func TestFailedSyncTakesTheBrokerOffline(t *testing.T) {
 		<-broker.Done()
 		require.ErrorIs(t, broker.Err(), broken)
 		require.ErrorIs(t, broker.Ready(ctx), samsa.ErrClosed)
-		l.waitAcked(l.acked.Load() + 500)
+		l.waitAcked(l.ackedCount.Load() + 500)
 
 		// Only data that the broker had not reported as synced may be lost.
 		require.NoError(t, cluster.PowerFail(id))
 		require.NoError(t, cluster.Restart(ctx, id))
-		require.NoError(t, cluster.WaitISR(ctx, orders, 3))
-		acked := l.finish()
+		require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
+		acked := l.stopSenders()
 		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
 		closeAndCompareReplicas(ctx, t, cluster)
 	})
@@ -163,9 +163,9 @@ func TestDataRecoveredAfterCrashSurvivesPowerFailure(t *testing.T) {
 					r := newRestorableCluster(t, 1)
 					r.disks[1].Crash(call)
 					_ = r.runFileOperations()
-					r.crash(1)
+					r.crashBrokers(1)
 
-					client := r.start(1)
+					client := r.startBrokers(1)
 					var loss *rand.Rand // nil loses all unsynced data
 					want := r.partitionOffsets(client)
 					switch then {
@@ -175,10 +175,10 @@ func TestDataRecoveredAfterCrashSurvivesPowerFailure(t *testing.T) {
 						require.NoError(t, r.sendToPartitions(client, len(want), 1))
 						want, loss = r.partitionOffsets(client), rand.New(rand.NewSource(int64(call)))
 					}
-					r.crash(1)
+					r.crashBrokers(1)
 					require.NoError(t, r.disks[1].PowerFail(loss))
 
-					client = r.start(1)
+					client = r.startBrokers(1)
 					require.Equal(t, want, r.partitionOffsets(client))
 					require.NoError(t, r.sendToPartitions(client, len(want), 1))
 				})
@@ -191,7 +191,7 @@ func TestDataRecoveredAfterCrashSurvivesPowerFailure(t *testing.T) {
 // stops at the first error.
 func (r *restorableCluster) runFileOperations() error {
 	client := func() *samsa.Client { return r.brokers[1].Client() }
-	open := func() error { return r.open(1) }
+	open := func() error { return r.openBroker(1) }
 	stop := func() error { return r.brokers[1].Close() }
 	create := func() error { return client().CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", SegmentBytes: 1 << 10}) }
 	fill := func() error { return r.sendToPartitions(client(), 1, 5) }

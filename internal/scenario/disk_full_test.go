@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// diskReserve is the number of bytes that a broker keeps free on its disk.
-const diskReserve = 32 << 20
+// reservedDiskBytes is the number of bytes that a broker keeps free on its disk.
+const reservedDiskBytes = 32 << 20
 
 // One broker's disk fills up under load. Other brokers take over its partitions and commit without
 // it. Producers see no error, and leadership does not flap. Once space is available, the broker
@@ -25,39 +25,39 @@ func TestBrokerWithFullDiskGivesUpLeadership(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
-		id, err := cluster.Leader(ctx, orders, 0)
+		setUpOrdersTopic(ctx, t, cluster)
+		id, err := cluster.Leader(ctx, ordersTopic, 0)
 		require.NoError(t, err)
 		led := cluster.Broker(id).Stats().Leading
 		require.Positive(t, led)
 		disk := cluster.Disk(id)
-		disk.Limit(disk.Used() + diskReserve + 2<<20)
+		disk.Limit(disk.Used() + reservedDiskBytes + 2<<20)
 
-		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), pause: 100 * time.Millisecond}
-		l.start(ctx, 4)
-		flood := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), senderCount: 100, padding: 8 << 10}
-		flood.start(ctx, 4)
+		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), sendInterval: 100 * time.Millisecond}
+		l.startSenders(ctx, 4)
+		flood := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), senderCount: 100, valuePaddingBytes: 8 << 10}
+		flood.startSenders(ctx, 4)
 		begun := time.Now()
 		waitDiskFull(t, cluster, id, true)
-		acked := flood.finish()
+		acked := flood.stopSenders()
 		for cluster.Broker(id).Stats().Leading > 0 || countISRMemberships(ctx, t, cluster, id) > 0 {
 			time.Sleep(time.Millisecond) // virtual time
 		}
-		t.Logf("broker %d, leader of %d partitions, was full after %v; the longest gap between acks was %v", id, led, time.Since(begun), l.takeLongestGap())
+		t.Logf("broker %d, leader of %d partitions, was full after %v; the longest gap between acks was %v", id, led, time.Since(begun), l.takeLongestAckGap())
 
-		l.waitAcked(l.acked.Load() + 20)
+		l.waitAcked(l.ackedCount.Load() + 20)
 		before := leaderAndISRStates(ctx, t, cluster)
 		time.Sleep(25 * time.Second) // over twice the lag that removes a replica from the ISR
 		require.Equal(t, before, leaderAndISRStates(ctx, t, cluster), "leaders and ISRs stay as they are")
-		require.Less(t, l.takeLongestGap(), time.Second)
+		require.Less(t, l.takeLongestAckGap(), time.Second)
 		require.NoError(t, cluster.Broker(id).Err())
 
 		disk.Limit(-1)
-		require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+		require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 		waitDiskFull(t, cluster, id, false)
-		require.NoError(t, cluster.Client().TransferLeader(ctx, orders, 0, id))
-		l.waitAcked(l.acked.Load() + 20)
-		maps.Copy(acked, l.finish())
+		require.NoError(t, cluster.Client().TransferLeader(ctx, ordersTopic, 0, id))
+		l.waitAcked(l.ackedCount.Load() + 20)
+		maps.Copy(acked, l.stopSenders())
 		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
 		closeAndCompareReplicas(ctx, t, cluster)
 	})
@@ -70,21 +70,21 @@ func TestProducersBlockWhileAllDisksAreFull(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
+		setUpOrdersTopic(ctx, t, cluster)
 		for _, id := range cluster.Brokers() {
-			cluster.Disk(id).Limit(cluster.Disk(id).Used() + diskReserve + 1<<20)
+			cluster.Disk(id).Limit(cluster.Disk(id).Used() + reservedDiskBytes + 1<<20)
 		}
-		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), padding: 8 << 10}
-		l.start(ctx, 4)
-		for acked := int64(-1); acked != l.acked.Load(); { // wait until progress stops and the ISRs are stable
-			acked = l.acked.Load()
+		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), valuePaddingBytes: 8 << 10}
+		l.startSenders(ctx, 4)
+		for acked := int64(-1); acked != l.ackedCount.Load(); { // wait until progress stops and the ISRs are stable
+			acked = l.ackedCount.Load()
 			time.Sleep(15 * time.Second)
 		}
 		full := func(b samsa.BrokerInfo) bool { return b.Full } // only set on a broker that had to reject a write
 		require.True(t, slices.ContainsFunc(cluster.Client().Cluster().Brokers, full))
-		acked, before, all := l.acked.Load(), leaderAndISRStates(ctx, t, cluster), cluster.Client().Cluster()
+		acked, before, all := l.ackedCount.Load(), leaderAndISRStates(ctx, t, cluster), cluster.Client().Cluster()
 		time.Sleep(15 * time.Second)
-		require.Equal(t, acked, l.acked.Load())
+		require.Equal(t, acked, l.ackedCount.Load())
 		require.Equal(t, before, leaderAndISRStates(ctx, t, cluster))
 		require.Equal(t, all, cluster.Client().Cluster())
 		l.stop.Store(true) // each sender still has one pending record
@@ -92,9 +92,9 @@ func TestProducersBlockWhileAllDisksAreFull(t *testing.T) {
 			require.NoError(t, cluster.Broker(id).Err())
 			cluster.Disk(id).Limit(-1)
 		}
-		ackedRecords := l.finish()
-		require.Equal(t, acked+4, l.acked.Load())
-		require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+		ackedRecords := l.stopSenders()
+		require.Equal(t, acked+4, l.ackedCount.Load())
+		require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 		requireAckedReadable(ctx, t, cluster.Client(), "fresh", ackedRecords)
 		closeAndCompareReplicas(ctx, t, cluster)
 	})
@@ -114,7 +114,7 @@ func waitDiskFull(t *testing.T, cluster *samsatest.Cluster, id samsa.BrokerID, f
 // countISRMemberships returns the number of partitions of the orders topic whose ISR includes the
 // broker.
 func countISRMemberships(ctx context.Context, t *testing.T, cluster *samsatest.Cluster, id samsa.BrokerID) (n int) {
-	info, err := cluster.Client().Topic(orders).Info(ctx)
+	info, err := cluster.Client().Topic(ordersTopic).Info(ctx)
 	require.NoError(t, err)
 	for _, p := range info.Partitions {
 		if slices.Contains(p.ISR, id) {
@@ -128,7 +128,7 @@ func countISRMemberships(ctx context.Context, t *testing.T, cluster *samsatest.C
 // topic.
 func leaderAndISRStates(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) (all []samsa.PartitionInfo) {
 	for n := range samsa.PartitionID(6) {
-		p, err := cluster.Client().Topic(orders).Partition(n).Info(ctx)
+		p, err := cluster.Client().Topic(ordersTopic).Partition(n).Info(ctx)
 		require.NoError(t, err)
 		all = append(all, samsa.PartitionInfo{ID: p.ID, Leader: p.Leader, Epoch: p.Epoch, ISR: p.ISR})
 	}

@@ -215,7 +215,7 @@ func TestClosedClientAndCancelledContextHaveNoEffect(t *testing.T) {
 	require.Equal(t, []string{"t"}, dialed.Topics())
 }
 
-func TestZeroBatchErrorHasMessage(t *testing.T) {
+func TestZeroValueBatchErrorHasMessage(t *testing.T) {
 	require.Equal(t, "samsa: 0 of 0 records were not confirmed", (&samsa.BatchError{}).Error())
 }
 
@@ -255,9 +255,9 @@ func TestInvalidNamesFailWithoutACluster(t *testing.T) {
 		g := client.Group(long)
 		for i, err := range []error{
 			errOnly(g.Info(ctx)), g.Delete(ctx), g.Evict(ctx, "m"), c.WaitLagZero(ctx, long), c.WaitAssigned(ctx, long, 1),
-			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: long, Topics: []string{orders}})),
-			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", InstanceID: long, Topics: []string{orders}})),
-			client.Reassign(ctx, orders, 0, make([]samsa.BrokerID, 5000)),
+			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: long, Topics: []string{ordersTopic}})),
+			errOnly(client.NewConsumer(samsa.ConsumerConfig{Group: "g", InstanceID: long, Topics: []string{ordersTopic}})),
+			client.Reassign(ctx, ordersTopic, 0, make([]samsa.BrokerID, 5000)),
 		} {
 			require.ErrorContains(t, err, "5000 b", "call %d", i)
 		}

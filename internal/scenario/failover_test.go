@@ -20,8 +20,8 @@ func TestNoRecordsLostWhenEachBrokerIsKilledInTurn(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
-		reader, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "live", Topics: []string{orders}})
+		setUpOrdersTopic(ctx, t, cluster)
+		reader, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "live", Topics: []string{ordersTopic}})
 		require.NoError(t, err)
 		var reading sync.WaitGroup
 		readCtx, stopReading := context.WithCancel(ctx)
@@ -32,7 +32,7 @@ func TestNoRecordsLostWhenEachBrokerIsKilledInTurn(t *testing.T) {
 				}
 			}
 		})
-		l := startLoad(ctx, t, cluster.Client(), 8)
+		l := startProducerLoad(ctx, t, cluster.Client(), 8)
 		step := int64(sample.Of(1800) + 200)
 		l.waitAcked(step)
 		for i, id := range cluster.Brokers() {
@@ -45,14 +45,14 @@ func TestNoRecordsLostWhenEachBrokerIsKilledInTurn(t *testing.T) {
 			require.Positive(t, stats.Parked, "broker %d has no delayed requests", id)
 			before := time.Now()
 			require.NoError(t, cluster.Kill(id))
-			l.waitAcked(l.acked.Load() + step)
+			l.waitAcked(l.ackedCount.Load() + step)
 			t.Logf("broker %d killed, led %d; %d records more after %v", id, stats.Leading, step, time.Since(before))
 			require.NoError(t, cluster.Restart(ctx, id))
-			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+			require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 			l.waitAcked(int64(2*i+3) * step)
 			ensureLeadsPartition(ctx, t, cluster, id%3+1)
 		}
-		acked := l.finish()
+		acked := l.stopSenders()
 		require.GreaterOrEqual(t, len(acked), int(5*step))
 		stopReading()
 		reading.Wait()
@@ -73,7 +73,7 @@ func ensureLeadsPartition(ctx context.Context, t *testing.T, cluster *samsatest.
 			require.NoError(t, cluster.Kill(id))
 			require.NoError(t, waitLeading(ctx, cluster, next))
 			require.NoError(t, cluster.Restart(ctx, id))
-			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+			require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 		}
 	}
 }
@@ -95,8 +95,8 @@ func TestNoRecordsLostWhenAllBrokersCrashTogether(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
-		l := startLoad(ctx, t, cluster.Client(), 8)
+		setUpOrdersTopic(ctx, t, cluster)
+		l := startProducerLoad(ctx, t, cluster.Client(), 8)
 		step := int64(sample.Of(2500) + 200)
 		l.waitAcked(step)
 		for round, kill := range []func() error{cluster.KillAll, cluster.PowerFailAll, cluster.PowerFailAll} {
@@ -105,11 +105,11 @@ func TestNoRecordsLostWhenAllBrokersCrashTogether(t *testing.T) {
 			for _, id := range cluster.Brokers() {
 				require.NoError(t, cluster.Restart(ctx, id))
 			}
-			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
-			l.waitAcked(l.acked.Load() + step)
+			require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
+			l.waitAcked(l.ackedCount.Load() + step)
 			t.Logf("round %d: %d records more after %v", round, step, time.Since(before))
 		}
-		acked := l.finish()
+		acked := l.stopSenders()
 		require.GreaterOrEqual(t, len(acked), int(4*step))
 		requireAckedReadable(ctx, t, cluster.Client(), "fresh", acked)
 		closeAndCompareReplicas(ctx, t, cluster)

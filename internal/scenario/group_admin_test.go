@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fillTwoPartitions creates a topic with two partitions, and sends 10 records to each, one per
+// produceToTwoPartitions creates a topic with two partitions, and sends 10 records to each, one per
 // minute.
-func fillTwoPartitions(t *testing.T, client *samsa.Client, topic string) {
+func produceToTwoPartitions(t *testing.T, client *samsa.Client, topic string) {
 	t.Helper()
 	require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: topic, Partitions: 2}))
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
@@ -58,7 +58,7 @@ func TestGroupResetRequiresEmptyGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 3).Client()
 		begun := time.Now()
-		fillTwoPartitions(t, client, "orders")
+		produceToTwoPartitions(t, client, "orders")
 		member := joinAndCommitAll(t, client, "mail", "orders")
 		mail := client.Group("mail")
 		info, err := mail.Info(ctx)
@@ -107,7 +107,7 @@ func TestGroupResetRequiresEmptyGroup(t *testing.T) {
 func TestGroupResetClearsCommitMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
-		fillTwoPartitions(t, client, "orders")
+		produceToTwoPartitions(t, client, "orders")
 		mail, tp := client.Group("mail"), samsa.TopicPartition{Topic: "orders", Partition: 1}
 		committed := func() samsa.Position {
 			member, err := client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
@@ -130,7 +130,7 @@ func TestGroupResetClearsCommitMetadata(t *testing.T) {
 func TestGroupDeleteRemovesOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 3).Client()
-		fillTwoPartitions(t, client, "orders")
+		produceToTwoPartitions(t, client, "orders")
 		require.NoError(t, joinAndCommitAll(t, client, "mail", "orders").Close())
 		mail := client.Group("mail")
 		require.NoError(t, mail.Delete(ctx))
@@ -150,7 +150,7 @@ func TestGroupDeleteRemovesOffsets(t *testing.T) {
 func TestGroupCommitAndResetRejectInvalidPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
-		fillTwoPartitions(t, client, "orders")
+		produceToTwoPartitions(t, client, "orders")
 		tp := func(topic string, p samsa.PartitionID) samsa.TopicPartition {
 			return samsa.TopicPartition{Topic: topic, Partition: p}
 		}
@@ -172,16 +172,16 @@ func TestGroupCommitAndResetRejectInvalidPositions(t *testing.T) {
 }
 
 // Client.Groups lists the groups of all coordinators.
-func TestGroupsListsGroupsOfAllCoordinators(t *testing.T) {
+func TestClientListsGroupsOfAllCoordinators(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
 		names, err := client.Groups(ctx)
 		require.NoError(t, err)
 		require.Empty(t, names, "no group exists yet")
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders}))
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic}))
 		want := []string{"a", "b", "c", "d", "e", "f"}
 		for _, name := range want {
-			member, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{orders}})
+			member, err := client.NewConsumer(samsa.ConsumerConfig{Group: name, Topics: []string{ordersTopic}})
 			require.NoError(t, err)
 			defer func() { require.NoError(t, member.Close()) }()
 			short, cancel := context.WithTimeout(ctx, time.Second)

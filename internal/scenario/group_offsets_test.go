@@ -14,8 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// readFor runs a new consumer for duration d, and returns its records as "topic/partition:offset".
-func readFor(t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig, d time.Duration) (got []string) {
+// consumeForDuration runs a new consumer for duration d, and returns its records as
+// "topic/partition:offset".
+func consumeForDuration(t *testing.T, client *samsa.Client, cfg samsa.ConsumerConfig, d time.Duration) (got []string) {
 	t.Helper()
 	consumer, err := client.NewConsumer(cfg)
 	require.NoError(t, err)
@@ -40,14 +41,14 @@ func TestStartLatestReadsPartitionsCreatedAfterGroup(t *testing.T) {
 		sendToEachPartition(t, ctx, client, "old", 1)
 		sendToEachPartition(t, ctx, client, "added", 1)
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"old"}, Start: samsa.StartLatest}
-		require.Empty(t, readFor(t, client, cfg, time.Minute))
+		require.Empty(t, consumeForDuration(t, client, cfg, time.Minute))
 
 		require.NoError(t, client.AddPartitions(ctx, "old", 2))
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "young"}))
 		sendToEachPartition(t, ctx, client, "old", 2)
 		sendToEachPartition(t, ctx, client, "young", 1)
 		cfg.Topics = []string{"old", "young", "added"}
-		require.ElementsMatch(t, []string{"old/0:1", "old/1:0", "young/0:0"}, readFor(t, client, cfg, time.Minute))
+		require.ElementsMatch(t, []string{"old/0:1", "old/1:0", "young/0:0"}, consumeForDuration(t, client, cfg, time.Minute))
 	})
 }
 
@@ -75,7 +76,7 @@ func TestStartLatestKeepsInitialOffsetAfterCrash(t *testing.T) {
 		require.NoError(t, cluster.Kill(1))
 		require.NoError(t, cluster.Restart(ctx, 1))
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, Start: samsa.StartLatest}
-		require.Equal(t, []string{"t/0:1"}, readFor(t, cluster.Client(), cfg, time.Minute))
+		require.Equal(t, []string{"t/0:1"}, consumeForDuration(t, cluster.Client(), cfg, time.Minute))
 	})
 }
 
@@ -118,7 +119,7 @@ func TestInactiveGroupKeepsOffsetsUntilCommitRetention(t *testing.T) {
 					defer func() { require.NoError(t, broker.Close()) }()
 					require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "t", Retention: -1}))
 					sendToEachPartition(t, t.Context(), broker.Client(), "t", 1)
-					return readFor(t, broker.Client(), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, CommitRetention: retention}, time.Minute)
+					return consumeForDuration(t, broker.Client(), samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, CommitRetention: retention}, time.Minute)
 				}
 				require.Equal(t, []string{"t/0:0"}, run())
 				time.Sleep(365 * 24 * time.Hour)
@@ -139,7 +140,7 @@ func TestGroupLagExcludesDeletedRecords(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 		sendToEachPartition(t, ctx, client, "t", 1)
-		require.Len(t, readFor(t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}, time.Minute), 1)
+		require.Len(t, consumeForDuration(t, client, samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}}, time.Minute), 1)
 		for range 5 {
 			sendToEachPartition(t, ctx, client, "t", 1)
 		}
@@ -189,12 +190,12 @@ func TestStartLatestResumesAtLogStartAfterDeletion(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 		cfg := samsa.ConsumerConfig{Group: "g", Topics: []string{"t"}, Start: samsa.StartLatest}
-		require.Empty(t, readFor(t, client, cfg, time.Minute))
+		require.Empty(t, consumeForDuration(t, client, cfg, time.Minute))
 		for range 5 {
 			sendToEachPartition(t, ctx, client, "t", 1)
 		}
 		_, err := client.Topic("t").Partition(0).DeleteBefore(ctx, 3)
 		require.NoError(t, err)
-		require.Equal(t, []string{"t/0:3", "t/0:4"}, readFor(t, client, cfg, time.Minute))
+		require.Equal(t, []string{"t/0:3", "t/0:4"}, consumeForDuration(t, client, cfg, time.Minute))
 	})
 }

@@ -18,22 +18,22 @@ import (
 
 // deliveryTracker tracks the records delivered to the members of a group.
 type deliveryTracker struct {
-	mu         sync.Mutex
-	deliveries map[uint64]int
-	nextOffset map[samsa.PartitionID]samsa.Offset // one past the highest delivered offset
-	skipped    []samsa.Record
+	mu                    sync.Mutex
+	deliveryCounts        map[uint64]int
+	nextOffset            map[samsa.PartitionID]samsa.Offset // one past the highest delivered offset
+	recordsAfterOffsetGap []samsa.Record
 }
 
 func newDeliveryTracker() *deliveryTracker {
-	return &deliveryTracker{deliveries: make(map[uint64]int), nextOffset: make(map[samsa.PartitionID]samsa.Offset)}
+	return &deliveryTracker{deliveryCounts: make(map[uint64]int), nextOffset: make(map[samsa.PartitionID]samsa.Offset)}
 }
 
-func (d *deliveryTracker) record(rec samsa.Record) {
+func (d *deliveryTracker) recordDelivery(rec samsa.Record) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.deliveries[binary.BigEndian.Uint64(rec.Value)]++
+	d.deliveryCounts[binary.BigEndian.Uint64(rec.Value)]++
 	if next := d.nextOffset[rec.Partition]; rec.Offset > next {
-		d.skipped = append(d.skipped, rec) // no member received the records before this one
+		d.recordsAfterOffsetGap = append(d.recordsAfterOffsetGap, rec) // no member received the records before this one
 	}
 	d.nextOffset[rec.Partition] = max(d.nextOffset[rec.Partition], rec.Offset+1)
 }
@@ -42,7 +42,7 @@ func (d *deliveryTracker) deliveredAll(acked map[uint64]samsa.Record) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for number := range acked {
-		if d.deliveries[number] == 0 {
+		if d.deliveryCounts[number] == 0 {
 			return false
 		}
 	}
@@ -56,7 +56,7 @@ func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
+		setUpOrdersTopic(ctx, t, cluster)
 		tracker := newDeliveryTracker()
 		var members sync.WaitGroup
 		var clients []*samsa.Client
@@ -65,14 +65,14 @@ func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 			client, err := cluster.Dial(ctx)
 			require.NoError(t, err)
 			clients = append(clients, client)
-			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{orders}})
+			consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{ordersTopic}})
 			require.NoError(t, err)
 			members.Go(func() {
 				for rec, err := range consumer.Records(readCtx) {
 					if err != nil {
 						return // the member whose client was closed
 					}
-					tracker.record(rec)
+					tracker.recordDelivery(rec)
 				}
 			})
 		}
@@ -83,22 +83,22 @@ func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 			require.Len(t, m.Assigned, 2, "six partitions over three members")
 		}
 
-		l := startLoad(ctx, t, cluster.Client(), 4)
+		l := startProducerLoad(ctx, t, cluster.Client(), 4)
 		l.waitAcked(1000)
 		require.NoError(t, clients[1].Close())
 		l.waitAcked(2000)
-		l.finish()
+		l.stopSenders()
 		before := time.Now()
 		require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 		t.Logf("two members after %v", time.Since(before))
-		l.start(ctx, 4)
+		l.startSenders(ctx, 4)
 		for _, id := range cluster.Brokers() { // one of them is the coordinator
 			require.NoError(t, cluster.Kill(id))
-			l.waitAcked(l.acked.Load() + 500)
+			l.waitAcked(l.ackedCount.Load() + 500)
 			require.NoError(t, cluster.Restart(ctx, id))
-			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+			require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 		}
-		acked := l.finish()
+		acked := l.stopSenders()
 		for !tracker.deliveredAll(acked) && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -106,7 +106,7 @@ func TestGroupSurvivesLossOfMemberAndCoordinator(t *testing.T) {
 		stop()
 		members.Wait()
 		require.True(t, tracker.deliveredAll(acked), "some records were not delivered to any member")
-		require.Empty(t, tracker.skipped)
+		require.Empty(t, tracker.recordsAfterOffsetGap)
 	})
 }
 
@@ -271,24 +271,24 @@ func TestMemberOnIsolatedBrokerKeepsItsPartitions(t *testing.T) {
 	})
 }
 
-// worker is a producer and a group consumer on the "jobs" topic.
-type worker struct {
+// producerConsumerPair is a producer and a group consumer on the "jobs" topic.
+type producerConsumerPair struct {
 	producer *samsa.Producer
 	consumer *samsa.Consumer
 }
 
-func newWorker(t *testing.T, client *samsa.Client) worker {
+func newProducerConsumerPair(t *testing.T, client *samsa.Client) producerConsumerPair {
 	t.Helper()
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "workers", Topics: []string{"jobs"}})
 	require.NoError(t, err)
-	return worker{producer, consumer}
+	return producerConsumerPair{producer, consumer}
 }
 
 // mustRoundTrip retries roundTrip until it succeeds, as a service would, and fails the test if ctx
 // ends first.
-func (w worker) mustRoundTrip(ctx context.Context, t *testing.T, when string) {
+func (w producerConsumerPair) mustRoundTrip(ctx context.Context, t *testing.T, when string) {
 	t.Helper()
 	for {
 		err := w.roundTrip(ctx)
@@ -300,7 +300,7 @@ func (w worker) mustRoundTrip(ctx context.Context, t *testing.T, when string) {
 }
 
 // roundTrip sends a record, reads one, and commits it.
-func (w worker) roundTrip(ctx context.Context) error {
+func (w producerConsumerPair) roundTrip(ctx context.Context) error {
 	if _, err := w.producer.Send(ctx, samsa.Record{Topic: "jobs"}); err != nil {
 		return err
 	}
@@ -322,7 +322,7 @@ func TestGroupWorksWithOneBrokerAlwaysDown(t *testing.T) {
 				cluster := samsatest.Start(t, 3)
 				client := cluster.Client()
 				require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs"}))
-				w := newWorker(t, client)
+				w := newProducerConsumerPair(t, client)
 				require.NoError(t, cluster.Kill(away))
 				w.mustRoundTrip(ctx, t, "at first")
 				for range 3 {
@@ -366,7 +366,7 @@ func TestGroupWorksWithTwoBrokersAndVoterOnlyNode(t *testing.T) {
 		require.NoError(t, err)
 		defer client.Close()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "jobs", MinISR: 1}))
-		w := newWorker(t, client)
+		w := newProducerConsumerPair(t, client)
 		w.mustRoundTrip(ctx, t, "with both brokers")
 		require.NoError(t, byID[1].Close())
 		w.mustRoundTrip(ctx, t, "with one of them")

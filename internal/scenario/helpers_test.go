@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const orders = "orders"
+const ordersTopic = "orders"
 
 // testContext returns a context that ends with the test, or after 20 seconds.
 func testContext(t *testing.T) context.Context {
@@ -94,7 +94,7 @@ func mustInfo(ctx context.Context, t *testing.T, client *samsa.Client, topic str
 // ordersProducer creates the orders topic if it is missing, and returns a new producer.
 func ordersProducer(t *testing.T, client *samsa.Client, cfg samsa.ProducerConfig) *samsa.Producer {
 	t.Helper()
-	require.NoError(t, client.EnsureTopic(t.Context(), samsa.TopicConfig{Name: orders}))
+	require.NoError(t, client.EnsureTopic(t.Context(), samsa.TopicConfig{Name: ordersTopic}))
 	p, err := client.NewProducer(cfg)
 	require.NoError(t, err)
 	return p

@@ -18,28 +18,29 @@ import (
 
 // producerLoad runs concurrent senders on the orders topic and tracks their acknowledged records.
 type producerLoad struct {
-	t      *testing.T
-	client *samsa.Client
-	stop   atomic.Bool
-	wg     sync.WaitGroup
-	acked  atomic.Int64
+	t          *testing.T
+	client     *samsa.Client
+	stop       atomic.Bool
+	wg         sync.WaitGroup
+	ackedCount atomic.Int64
 
 	senderCount int // number of senders started so far
-	// padding and pause apply to senders that start later. padding is the number of bytes after the
-	// record ID in each value, and pause is the sleep after each record.
-	padding int
-	pause   time.Duration
+	// valuePaddingBytes and sendInterval apply to senders that start later. valuePaddingBytes is
+	// the number of bytes after the record ID in each value, and sendInterval is the sleep after
+	// each record.
+	valuePaddingBytes int
+	sendInterval      time.Duration
 
-	mu           sync.Mutex
-	ackedRecords map[uint64]samsa.Record // by record ID
-	lastAck      time.Time               // time of the latest acknowledgement
-	longestGap   time.Duration           // longest interval without an acknowledgement
+	mu            sync.Mutex
+	ackedRecords  map[uint64]samsa.Record // by record ID
+	lastAck       time.Time               // time of the latest acknowledgement
+	longestAckGap time.Duration           // longest interval without an acknowledgement
 }
 
-// start starts more senders. It can also restart a load after finish.
-func (l *producerLoad) start(ctx context.Context, senders int) {
+// startSenders starts more senders. It can also restart a load after finish.
+func (l *producerLoad) startSenders(ctx context.Context, senders int) {
 	l.stop.Store(false)
-	base, padding, pause := l.senderCount, l.padding, l.pause
+	base, padding, pause := l.senderCount, l.valuePaddingBytes, l.sendInterval
 	l.senderCount += senders
 	producer, err := l.client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: 2 * time.Minute})
 	require.NoError(l.t, err)
@@ -48,7 +49,7 @@ func (l *producerLoad) start(ctx context.Context, senders int) {
 			for i := 0; !l.stop.Load(); i++ {
 				number := uint64(s)<<32 | uint64(i)
 				value := append(binary.BigEndian.AppendUint64(nil, number), make([]byte, padding)...)
-				rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Key: fmt.Appendf(nil, "%d-%d", s, i%7), Value: value})
+				rec, err := producer.Send(ctx, samsa.Record{Topic: ordersTopic, Key: fmt.Appendf(nil, "%d-%d", s, i%7), Value: value})
 				if err != nil {
 					// The delivery timeout outlasts any failover, so every error fails the test.
 					l.t.Errorf("sender %d, record %d: %v", s, i, err)
@@ -58,7 +59,7 @@ func (l *producerLoad) start(ctx context.Context, senders int) {
 				l.ackedRecords[number] = rec
 				l.recordAck(time.Now())
 				l.mu.Unlock()
-				l.acked.Add(1)
+				l.ackedCount.Add(1)
 				if pause > 0 {
 					time.Sleep(pause)
 				}
@@ -70,40 +71,40 @@ func (l *producerLoad) start(ctx context.Context, senders int) {
 // recordAck updates the gap statistics for an acknowledgement. l.mu must be held.
 func (l *producerLoad) recordAck(now time.Time) {
 	if !l.lastAck.IsZero() {
-		l.longestGap = max(l.longestGap, now.Sub(l.lastAck))
+		l.longestAckGap = max(l.longestAckGap, now.Sub(l.lastAck))
 	}
 	l.lastAck = now
 }
 
-// takeLongestGap returns the longest interval without an acknowledgement since the previous call,
-// and resets the measurement.
-func (l *producerLoad) takeLongestGap() time.Duration {
+// takeLongestAckGap returns the longest interval without an acknowledgement since the previous
+// call, and resets the measurement.
+func (l *producerLoad) takeLongestAckGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	gap := max(l.longestGap, time.Since(l.lastAck))
-	l.longestGap, l.lastAck = 0, time.Now()
+	gap := max(l.longestAckGap, time.Since(l.lastAck))
+	l.longestAckGap, l.lastAck = 0, time.Now()
 	return gap
 }
 
 // waitAcked waits until n records in total have been acknowledged.
 func (l *producerLoad) waitAcked(n int64) {
-	for l.acked.Load() < n && !l.t.Failed() {
+	for l.ackedCount.Load() < n && !l.t.Failed() {
 		time.Sleep(time.Millisecond) // virtual time
 	}
 }
 
-// finish stops the senders and returns the acknowledged records by record ID.
-func (l *producerLoad) finish() map[uint64]samsa.Record {
+// stopSenders stops the senders and returns the acknowledged records by record ID.
+func (l *producerLoad) stopSenders() map[uint64]samsa.Record {
 	l.stop.Store(true)
 	l.wg.Wait()
 	return l.ackedRecords
 }
 
-// startLoad starts senders that each send records sequentially, at most 1,000 per second. Without
-// the pause between records, virtual time would not advance while they send.
-func startLoad(ctx context.Context, t *testing.T, client *samsa.Client, senders int) *producerLoad {
-	l := &producerLoad{t: t, client: client, ackedRecords: make(map[uint64]samsa.Record), pause: time.Millisecond}
-	l.start(ctx, senders)
+// startProducerLoad starts senders that each send records sequentially, at most 1,000 per second.
+// Without the pause between records, virtual time would not advance while they send.
+func startProducerLoad(ctx context.Context, t *testing.T, client *samsa.Client, senders int) *producerLoad {
+	l := &producerLoad{t: t, client: client, ackedRecords: make(map[uint64]samsa.Record), sendInterval: time.Millisecond}
+	l.startSenders(ctx, senders)
 	return l
 }
 
@@ -113,7 +114,7 @@ func startAdminLoad(ctx context.Context, t *testing.T, client *samsa.Client) *pr
 	o := &producerLoad{t: t, client: client}
 	o.wg.Go(func() {
 		for i := 1; !o.stop.Load(); i++ {
-			if err := client.AlterTopic(ctx, samsa.TopicConfig{Name: orders, Retention: time.Duration(i) * time.Hour}); err != nil {
+			if err := client.AlterTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Retention: time.Duration(i) * time.Hour}); err != nil {
 				t.Errorf("operator, change %d: %v", i, err)
 				return
 			}
@@ -126,11 +127,11 @@ func startAdminLoad(ctx context.Context, t *testing.T, client *samsa.Client) *pr
 	return o
 }
 
-// setUpOrders creates the orders topic with six partitions, and gives every disk a sync latency so
-// that virtual time advances under load.
-func setUpOrders(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
-	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 6}))
-	require.NoError(t, cluster.WaitISR(ctx, orders, 3))
+// setUpOrdersTopic creates the orders topic with six partitions, and gives every disk a sync
+// latency so that virtual time advances under load.
+func setUpOrdersTopic(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
+	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 6}))
+	require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
 	for _, id := range cluster.Brokers() {
 		cluster.Disk(id).Delay(200 * time.Microsecond)
 	}
@@ -139,7 +140,7 @@ func setUpOrders(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) 
 // requireAckedReadable reads the orders topic with a new group and checks that every acknowledged
 // record is at its acknowledged offset.
 func requireAckedReadable(ctx context.Context, t *testing.T, client *samsa.Client, group string, acked map[uint64]samsa.Record) {
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{orders}})
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{ordersTopic}})
 	require.NoError(t, err)
 	defer consumer.Close()
 	found := make(map[uint64]bool)
@@ -171,7 +172,7 @@ func requireReplicasEqual(t *testing.T, cluster *samsatest.Cluster, infos []sams
 		for _, id := range p.Replicas {
 			disk := cluster.Disk(id)
 			disk.Revive()
-			l, _, err := log.Open(disk, filepath.Join("samsa", fmt.Sprintf("%s-%d", orders, p.ID)), log.Config{})
+			l, _, err := log.Open(disk, filepath.Join("samsa", fmt.Sprintf("%s-%d", ordersTopic, p.ID)), log.Config{})
 			require.NoError(t, err)
 			var all []byte
 			for at := l.Start(); at < p.HighWatermark; {
@@ -198,7 +199,7 @@ func requireReplicasEqual(t *testing.T, cluster *samsatest.Cluster, infos []sams
 // closeAndCompareReplicas closes the cluster and checks that the replicas of the orders topic are
 // identical.
 func closeAndCompareReplicas(ctx context.Context, t *testing.T, cluster *samsatest.Cluster) {
-	info, err := cluster.Client().Topic(orders).Info(ctx)
+	info, err := cluster.Client().Topic(ordersTopic).Info(ctx)
 	require.NoError(t, err)
 	require.NoError(t, cluster.Close())
 	requireReplicasEqual(t, cluster, info.Partitions)

@@ -14,33 +14,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// rareHeartbeats is a broker configuration that makes hours of virtual time cheap to simulate.
-var rareHeartbeats = samsa.Config{HeartbeatInterval: 20 * time.Second, SessionTimeout: time.Minute, ElectionTimeout: time.Minute}
+// rareHeartbeatConfig is a broker configuration that makes hours of virtual time cheap to simulate.
+var rareHeartbeatConfig = samsa.Config{HeartbeatInterval: 20 * time.Second, SessionTimeout: time.Minute, ElectionTimeout: time.Minute}
 
-// lifecycleTest is a cluster with a single-partition topic "t", for tests of retention and
+// retentionFixture is a cluster with a single-partition topic "t", for tests of retention and
 // compaction.
-type lifecycleTest struct {
+type retentionFixture struct {
 	*samsatest.Cluster
 	t         *testing.T
 	partition *samsa.Partition
 	producer  *samsa.Producer
 }
 
-func runLifecycleTest(t *testing.T, brokers int, topic samsa.TopicConfig, run func(*testing.T, *lifecycleTest)) {
+func withRetentionFixture(t *testing.T, brokers int, topic samsa.TopicConfig, run func(*testing.T, *retentionFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := samsatest.New(t.Context(), samsatest.Config{Brokers: brokers, Broker: rareHeartbeats})
+		c, err := samsatest.New(t.Context(), samsatest.Config{Brokers: brokers, Broker: rareHeartbeatConfig})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, c.Close()) }()
 		topic.Name = "t"
 		require.NoError(t, c.Client().CreateTopic(t.Context(), topic))
 		producer, err := c.Client().NewProducer(samsa.ProducerConfig{DeliveryTimeout: 10 * time.Minute})
 		require.NoError(t, err)
-		run(t, &lifecycleTest{c, t, c.Client().Topic("t").Partition(0), producer})
+		run(t, &retentionFixture{c, t, c.Client().Topic("t").Partition(0), producer})
 	})
 }
 
-// put sends a record with a timestamp from 1970. An empty value sends a tombstone.
-func (l *lifecycleTest) put(key, value string) {
+// sendKeyValue sends a record with a timestamp from 1970. An empty value sends a tombstone.
+func (l *retentionFixture) sendKeyValue(key, value string) {
 	rec := samsa.Record{Topic: "t", Key: []byte(key), Time: time.UnixMilli(1)}
 	if value != "" {
 		rec.Value = []byte(value)
@@ -49,8 +49,8 @@ func (l *lifecycleTest) put(key, value string) {
 	require.NoError(l.t, err)
 }
 
-// brokersStoring returns the number of brokers that have text in a segment file.
-func (l *lifecycleTest) brokersStoring(text string) (brokers int) {
+// countBrokersStoring returns the number of brokers that have text in a segment file.
+func (l *retentionFixture) countBrokersStoring(text string) (brokers int) {
 	synctest.Wait()
 	for _, id := range l.Brokers() {
 		if segmentsContain(l.t, l.Disk(id), "t", text) {
@@ -60,7 +60,7 @@ func (l *lifecycleTest) brokersStoring(text string) (brokers int) {
 	return brokers
 }
 
-func (l *lifecycleTest) logStartOffset() samsa.Offset {
+func (l *retentionFixture) logStartOffset() samsa.Offset {
 	info, err := l.partition.Info(l.t.Context())
 	require.NoError(l.t, err)
 	return info.Start
@@ -68,7 +68,7 @@ func (l *lifecycleTest) logStartOffset() samsa.Offset {
 
 // killFollower kills a broker that does not lead the partition, and returns a function that
 // restarts it and makes it the leader.
-func (l *lifecycleTest) killFollower() (promote func()) {
+func (l *retentionFixture) killFollower() (promote func()) {
 	ctx := l.t.Context()
 	leader, err := l.Leader(ctx, "t", 0)
 	require.NoError(l.t, err)
@@ -89,11 +89,11 @@ func TestLowTrafficTopicExpiresWithinATenthOfRetention(t *testing.T) {
 		"compact and delete": {Retention: 10 * time.Minute, CompactAndDelete: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runLifecycleTest(t, 3, topic, func(t *testing.T, l *lifecycleTest) {
+			withRetentionFixture(t, 3, topic, func(t *testing.T, l *retentionFixture) {
 				for i := range 140 {
-					l.put(fmt.Sprint(i), numberedValue(i))
+					l.sendKeyValue(fmt.Sprint(i), numberedValue(i))
 					if i >= 110 {
-						require.Zero(t, l.brokersStoring(numberedValue(i-110)), "step %d", i)
+						require.Zero(t, l.countBrokersStoring(numberedValue(i-110)), "step %d", i)
 						require.LessOrEqual(t, l.logStartOffset(), samsa.Offset(i-99))
 					}
 					time.Sleep(topic.Retention / 100)
@@ -103,16 +103,16 @@ func TestLowTrafficTopicExpiresWithinATenthOfRetention(t *testing.T) {
 	}
 }
 
-func TestRetentionCountsFromArrivalAcrossRestarts(t *testing.T) {
-	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: time.Hour}, func(t *testing.T, l *lifecycleTest) {
+func TestRetentionCountsFromAppendTimeAcrossRestarts(t *testing.T) {
+	withRetentionFixture(t, 1, samsa.TopicConfig{Retention: time.Hour}, func(t *testing.T, l *retentionFixture) {
 		began := time.Now()
 		until := func(minutes time.Duration) { time.Sleep(time.Until(began.Add(minutes * time.Minute))) }
-		l.put("k", "before a power cut")
+		l.sendKeyValue("k", "before a power cut")
 		until(1)
 		require.NoError(t, l.PowerFail(1))
 		until(20)
 		require.NoError(t, l.Restart(t.Context(), 1))
-		l.put("k", "just before a clean stop")
+		l.sendKeyValue("k", "just before a clean stop")
 		require.NoError(t, l.Broker(1).Close())
 		require.NoError(t, l.Kill(1))
 		until(50)
@@ -127,29 +127,29 @@ func TestRetentionCountsFromArrivalAcrossRestarts(t *testing.T) {
 	})
 }
 
-func TestReplicaThatCatchesUpAdoptsArrivalTimes(t *testing.T) {
+func TestLateReplicaExpiresRecordsAtSameTimeAsLeader(t *testing.T) {
 	const retention = 40 * time.Minute
-	runLifecycleTest(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
+	withRetentionFixture(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *retentionFixture) {
 		promote := l.killFollower()
-		l.put("k", "waits for the ISR to shrink")
+		l.sendKeyValue("k", "waits for the ISR to shrink")
 		var arrived []time.Time
 		for i := range 3 {
-			l.put("k", numberedValue(i))
+			l.sendKeyValue("k", numberedValue(i))
 			arrived = append(arrived, time.Now())
 			time.Sleep(8 * time.Minute)
 		}
 		promote()
 		for i, at := range arrived {
 			time.Sleep(time.Until(at.Add(retention - time.Second)))
-			require.Equal(t, 3, l.brokersStoring(numberedValue(i)))
+			require.Equal(t, 3, l.countBrokersStoring(numberedValue(i)))
 			time.Sleep(retention / 10)
-			require.Zero(t, l.brokersStoring(numberedValue(i)))
+			require.Zero(t, l.countBrokersStoring(numberedValue(i)))
 		}
 	})
 }
 
 func TestRetentionHonoursMissingAndFutureTimestamps(t *testing.T) {
-	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: 10 * time.Minute}, func(t *testing.T, l *lifecycleTest) {
+	withRetentionFixture(t, 1, samsa.TopicConfig{Retention: 10 * time.Minute}, func(t *testing.T, l *retentionFixture) {
 		for _, at := range []time.Time{time.UnixMilli(-1), time.Now().Add(20 * time.Minute)} {
 			_, err := l.producer.Send(t.Context(), samsa.Record{Topic: "t", Time: at})
 			require.NoError(t, err)
@@ -163,28 +163,28 @@ func TestRetentionHonoursMissingAndFutureTimestamps(t *testing.T) {
 }
 
 func TestSegmentAgeRollsSegments(t *testing.T) {
-	runLifecycleTest(t, 1, samsa.TopicConfig{Retention: -1}, func(t *testing.T, l *lifecycleTest) {
+	withRetentionFixture(t, 1, samsa.TopicConfig{Retention: -1}, func(t *testing.T, l *retentionFixture) {
 		require.NoError(t, l.Client().AlterTopic(t.Context(), samsa.TopicConfig{Name: "t", SegmentAge: 150 * time.Second}))
 		for i := range 9 {
-			l.put("k", numberedValue(i))
+			l.sendKeyValue("k", numberedValue(i))
 			time.Sleep(time.Minute)
 		}
 		require.Equal(t, 3, countSegments(t, l.Cluster, 1, "t"))
 	})
 }
 
-func TestLeaderThatJustCaughtUpRollsItsOldSegment(t *testing.T) {
+func TestNewlyPromotedLeaderExpiresOldRecordsOnTime(t *testing.T) {
 	const retention = 20 * time.Minute
-	runLifecycleTest(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *lifecycleTest) {
+	withRetentionFixture(t, 3, samsa.TopicConfig{Retention: retention}, func(t *testing.T, l *retentionFixture) {
 		promote := l.killFollower()
-		l.put("k", "old value")
+		l.sendKeyValue("k", "old value")
 		deadline := time.Now().Add(retention + retention/10)
 		time.Sleep(retention / 2)
 		promote()
-		l.put("k", "new value")
+		l.sendKeyValue("k", "new value")
 		time.Sleep(time.Until(deadline))
-		require.Zero(t, l.brokersStoring("old value"))
-		require.Equal(t, 3, l.brokersStoring("new value"))
+		require.Zero(t, l.countBrokersStoring("old value"))
+		require.Equal(t, 3, l.countBrokersStoring("new value"))
 	})
 }
 
@@ -204,7 +204,7 @@ func openAndSend(t *testing.T, cfg samsa.Config, topic samsa.TopicConfig, recs .
 	return broker
 }
 
-func TestDailyJobDeletesObsoleteRecords(t *testing.T) {
+func TestBrokerRunBrieflyEachDayStillAppliesRetentionAndCompaction(t *testing.T) {
 	for name, topic := range map[string]samsa.TopicConfig{
 		"retention":  {Name: "t", Retention: 36 * time.Hour},
 		"compaction": {Name: "t", Compact: true},

@@ -38,7 +38,7 @@ func newVoterCluster(t *testing.T, voters int) *voterCluster {
 
 func brokerAddr(id samsa.BrokerID) string { return fmt.Sprint("broker-", id) }
 
-func (c *voterCluster) open(ids ...samsa.BrokerID) {
+func (c *voterCluster) openBrokers(ids ...samsa.BrokerID) {
 	c.t.Helper()
 	for _, id := range ids {
 		if c.disks[id] == nil {
@@ -94,7 +94,7 @@ func TestNonVotersServePartitionsAndCanBePromoted(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		c := newVoterCluster(t, 3)
-		c.open(1, 2, 3, 4, 5)
+		c.openBrokers(1, 2, 3, 4, 5)
 		c.waitReady(ctx, 1, 2, 3, 4, 5)
 		require.Equal(t, quorum.Observer, c.brokers[4].Quorum().Role)
 		client := c.brokers[4].Client()
@@ -113,7 +113,7 @@ func TestNonVotersServePartitionsAndCanBePromoted(t *testing.T) {
 
 		require.NoError(t, c.brokers[5].Close())
 		send(50)
-		c.open(5)
+		c.openBrokers(5)
 		c.waitReady(ctx, 5)
 
 		require.NoError(t, c.brokers[5].Client().AddVoter(ctx, 4))
@@ -122,7 +122,7 @@ func TestNonVotersServePartitionsAndCanBePromoted(t *testing.T) {
 		c.waitQuorum(4, func(s samsa.QuorumStatus) bool { return slices.Equal(voterIDs(s), []samsa.BrokerID{2, 3, 4}) })
 		require.NoError(t, c.brokers[1].Close())
 		send(50)
-		c.open(1) // an initial voter that has been removed
+		c.openBrokers(1) // an initial voter that has been removed
 		c.waitReady(ctx, 1)
 		c.waitQuorum(1, func(s samsa.QuorumStatus) bool { return s.Role == quorum.Stranger })
 		require.NoError(t, c.brokers[2].Close())
@@ -141,12 +141,12 @@ func TestVoterWithLostDiskRejoinsThroughAddVoter(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		c := newVoterCluster(t, 3)
-		c.open(1, 2, 3)
+		c.openBrokers(1, 2, 3)
 		c.waitReady(ctx, 1, 2, 3)
 		require.NoError(t, c.brokers[1].Client().CreateTopic(ctx, samsa.TopicConfig{Name: "t"}))
 		require.NoError(t, c.brokers[3].Close())
 		c.disks[3] = log.NewMemFS()
-		c.open(3)
+		c.openBrokers(3)
 		c.waitReady(ctx, 3)
 		require.Equal(t, quorum.Stranger, c.brokers[3].Quorum().Role)
 		leader := c.brokers[1].Quorum().Leader
@@ -169,7 +169,7 @@ func TestVoterWithLostRaftStateFailsToOpen(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		c := newVoterCluster(t, 3)
-		c.open(1, 2, 3)
+		c.openBrokers(1, 2, 3)
 		c.waitReady(ctx, 1, 2, 3)
 		require.NoError(t, c.brokers[3].Close())
 		clusterDir := filepath.Join("data", "__cluster")
@@ -179,7 +179,7 @@ func TestVoterWithLostRaftStateFailsToOpen(t *testing.T) {
 		require.ErrorContains(t, err, clusterDir+" is not what voter 3 in directory ")
 		require.ErrorContains(t, err, "it is gone; put the newest directory back")
 		c.disks[3] = log.NewMemFS()
-		c.open(3)
+		c.openBrokers(3)
 		c.waitReady(ctx, 3)
 		require.Equal(t, quorum.Stranger, c.brokers[3].Quorum().Role)
 		c.closeAll()
@@ -192,7 +192,7 @@ func TestDialedClientChangesVoters(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		c := newVoterCluster(t, 3)
-		c.open(1, 2, 3, 4)
+		c.openBrokers(1, 2, 3, 4)
 		c.waitReady(ctx, 1, 2, 3, 4)
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{brokerAddr(2), brokerAddr(4)}, Transport: c.net})
 		require.NoError(t, err)
@@ -286,7 +286,7 @@ func TestRemoveBrokerRequiresUnusedBroker(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		c := newVoterCluster(t, 3)
-		c.open(1, 2, 3, 4)
+		c.openBrokers(1, 2, 3, 4)
 		c.waitReady(ctx, 1, 2, 3, 4)
 		client := c.brokers[1].Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 4, Replicas: 2}))
@@ -313,7 +313,7 @@ func TestRemoveBrokerRequiresUnusedBroker(t *testing.T) {
 		require.NoError(t, client.RemoveBroker(ctx, 4), "removing it again succeeds")
 		require.ErrorContains(t, client.RemoveBroker(ctx, 0), "broker ids begin at 1")
 
-		c.open(4)
+		c.openBrokers(4)
 		c.waitReady(ctx, 4)
 		require.Len(t, client.Cluster().Brokers, 4, "a removed broker can register again")
 		c.closeAll()

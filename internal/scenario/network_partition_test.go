@@ -38,7 +38,7 @@ func TestClientFailsOverFromIsolatedLeader(t *testing.T) {
 
 // An isolated coordinator must not renew its members' leases while a new coordinator assigns their
 // partitions to other members.
-func TestIsolatedCoordinatorDoesNotRenewLeases(t *testing.T) {
+func TestIsolatedCoordinatorDoesNotExtendMemberSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		cluster := samsatest.Start(t, 3)

@@ -31,7 +31,7 @@ func TestNewProducerRejectsUnsupportedConfig(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestSendErrors(t *testing.T) {
+func TestSendFailsForLargeRecordUnknownTopicAndClosedProducer(t *testing.T) {
 	ctx := testContext(t)
 	client := openSingleBroker(ctx, t)
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", MaxBatchBytes: 1000}))
@@ -154,12 +154,12 @@ func TestShutdownDeliversAcceptedRecords(t *testing.T) {
 		for range 2 {
 			p = ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{Linger: 20 * time.Second})
 			for range 500 {
-				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
+				p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
 			}
 		}
 		require.NoError(t, c.Broker(1).Shutdown(ctx))
-		require.EqualValues(t, 1000, mustInfo(ctx, t, c.Client(), orders).Partitions[0].End)
-		_, err := p.Send(ctx, samsa.Record{Topic: orders})
+		require.EqualValues(t, 1000, mustInfo(ctx, t, c.Client(), ordersTopic).Partitions[0].End)
+		_, err := p.Send(ctx, samsa.Record{Topic: ordersTopic})
 		require.ErrorIs(t, err, samsa.ErrClosed)
 	})
 }
@@ -170,11 +170,11 @@ func TestShutdownCountsDroppedRecords(t *testing.T) {
 			p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{DeliveryTimeout: 2 * time.Second})
 			c.Isolate(1)
 			for range 21 {
-				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
-				p.SendAsync(ctx, samsa.Record{Topic: orders}, func(samsa.Record, error) {})
+				p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
+				p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, func(samsa.Record, error) {})
 			}
-			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, nil)                          // rejected before Shutdown, but counted
-			p.SendAsync(ctx, samsa.Record{Topic: orders, Value: make([]byte, 2<<20)}, func(samsa.Record, error) {}) // reported to its callback, so not counted
+			p.SendAsync(ctx, samsa.Record{Topic: ordersTopic, Value: make([]byte, 2<<20)}, nil)                          // rejected before Shutdown, but counted
+			p.SendAsync(ctx, samsa.Record{Topic: ordersTopic, Value: make([]byte, 2<<20)}, func(samsa.Record, error) {}) // reported to its callback, so not counted
 			go p.Close()
 			synctest.Wait()
 			short, cancel := context.WithTimeout(ctx, limit)
@@ -194,8 +194,8 @@ func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
 			p := ordersProducer(t, client, samsa.ProducerConfig{Linger: time.Second})
 			request, cancel := context.WithCancel(ctx)
 			for range 3 {
-				p.SendAsync(request, samsa.Record{Topic: orders}, nil)
-				p.SendAsync(request, samsa.Record{Topic: orders}, func(samsa.Record, error) {})
+				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, nil)
+				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, func(samsa.Record, error) {})
 			}
 			cancel()
 			require.ErrorContains(t, stop(), "dropped 3 records")
@@ -206,7 +206,7 @@ func TestCloseCountsDroppedRecordsWithoutCallback(t *testing.T) {
 	})
 }
 
-func TestFailedSendWithoutCallbackIsReturnedOnce(t *testing.T) {
+func TestErrorOfSendWithoutCallbackIsReturnedOnce(t *testing.T) {
 	for _, first := range []string{"Flush", "Producer.Close", "Client.Close", "Broker.Close", "Shutdown"} {
 		withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 			broker := c.Broker(1)
@@ -214,7 +214,7 @@ func TestFailedSendWithoutCallbackIsReturnedOnce(t *testing.T) {
 			for range 5 {
 				p.SendAsync(ctx, samsa.Record{Topic: "misspelled"}, nil)
 				p.SendAsync(ctx, samsa.Record{Topic: "misspelled"}, func(samsa.Record, error) {})
-				p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
+				p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
 			}
 			time.Sleep(time.Minute)
 			stop := map[string]func() error{
@@ -234,7 +234,7 @@ func TestOverlappingFlushesBothReportAFailure(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
 		c.Isolate(1)
-		p.SendAsync(ctx, samsa.Record{Topic: orders}, nil)
+		p.SendAsync(ctx, samsa.Record{Topic: ordersTopic}, nil)
 		other := make(chan error)
 		go func() { other <- p.Flush(ctx) }()
 		require.ErrorIs(t, p.Flush(ctx), samsa.ErrTimeout)
@@ -254,13 +254,13 @@ func TestFailedSendWithoutCallbackIsLoggedAndCounted(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			request, cancel := context.WithCancel(t.Context())
 			for range 50 {
-				p.SendAsync(request, samsa.Record{Topic: orders}, nil)
+				p.SendAsync(request, samsa.Record{Topic: ordersTopic}, nil)
 			}
-			p.SendAsync(context.WithoutCancel(request), samsa.Record{Topic: orders}, nil)
+			p.SendAsync(context.WithoutCancel(request), samsa.Record{Topic: ordersTopic}, nil)
 			cancel()
 		}
 		require.ErrorContains(t, p.Close(), "dropped 100 records")
-		require.Len(t, logged.timesForTopic(orders), 4)
+		require.Len(t, logged.timesForTopic(ordersTopic), 4)
 		var counts []int64
 		for _, r := range logged.records {
 			for a := range r.Attrs {
@@ -285,19 +285,19 @@ func TestProducerRoutesByCurrentMetadata(t *testing.T) {
 				return []samsa.Record{rec}, err
 			}
 			for i, send := range []func(context.Context, []samsa.Record) ([]samsa.Record, error){one, one, p.SendAll, p.SendTogether} {
-				require.NoError(t, client.AddPartitions(ctx, orders, i+2))
+				require.NoError(t, client.AddPartitions(ctx, ordersTopic, i+2))
 				for k := range 8 {
 					key := fmt.Append(nil, k)
-					sent, err := send(ctx, []samsa.Record{{Topic: orders, Key: key}})
+					sent, err := send(ctx, []samsa.Record{{Topic: ordersTopic, Key: key}})
 					require.NoError(t, err)
 					want, _ := samsa.ByKey.Partition(key, i+2)
 					require.Equal(t, want, sent[0].Partition)
 				}
 			}
-			require.NoError(t, client.DeleteTopic(ctx, orders))
-			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders}))
+			require.NoError(t, client.DeleteTopic(ctx, ordersTopic))
+			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic}))
 			time.Sleep(11 * time.Second)
-			rec, err := p.Send(ctx, samsa.Record{Topic: orders})
+			rec, err := p.Send(ctx, samsa.Record{Topic: ordersTopic})
 			require.NoError(t, err, "an idle producer loses no record to the old topic")
 			require.Zero(t, rec.Offset)
 		}
@@ -307,7 +307,7 @@ func TestProducerRoutesByCurrentMetadata(t *testing.T) {
 func TestProducerWaitsOnceForMissingTopic(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Client(), samsa.ProducerConfig{DeliveryTimeout: time.Second})
-		recs := slices.Repeat([]samsa.Record{{Topic: "later"}, {Topic: orders}}, 100)
+		recs := slices.Repeat([]samsa.Record{{Topic: "later"}, {Topic: ordersTopic}}, 100)
 		began := time.Now()
 		_, err := p.SendAll(ctx, recs)
 		require.ErrorContains(t, err, "100 of 200 records")
@@ -325,7 +325,7 @@ func TestProducerRejectsOnlyTheRecordWithTooManyHeaders(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		p := ordersProducer(t, c.Broker(1).Client(), samsa.ProducerConfig{})
 		headers := make([]samsa.Header, log.MaxHeaders+1)
-		_, err := p.SendAll(ctx, []samsa.Record{{Topic: orders, Headers: headers}, {Topic: orders, Headers: headers[1:]}})
+		_, err := p.SendAll(ctx, []samsa.Record{{Topic: ordersTopic, Headers: headers}, {Topic: ordersTopic, Headers: headers[1:]}})
 		require.ErrorIs(t, err, samsa.ErrTooLarge)
 		require.ErrorContains(t, err, "1 of 2 records")
 	})
@@ -374,7 +374,7 @@ func TestProducerUsesTopicKeyHash(t *testing.T) {
 }
 
 // A new cluster accepts a KeyHash without waiting for the automatic upgrade of the metadata level.
-func TestNewClusterAcceptsKeyHashImmediately(t *testing.T) {
+func TestNewClusterAcceptsTopicWithKeyHashImmediately(t *testing.T) {
 	ctx := testContext(t)
 	c := samsatest.Start(t, 3)
 	client := c.Client()

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRangeRespectsBounds(t *testing.T) {
+func TestPartitionRangeReturnsOnlyRequestedOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)
-		fillTwoPartitions(t, c.Client(), "orders")
+		produceToTwoPartitions(t, c.Client(), "orders")
 		p := c.Client().Topic("orders").Partition(1)
 		for _, r := range []struct{ from, to, end samsa.Offset }{{0, 10, 10}, {0, -1, 10}, {3, 7, 7}, {9, 10, 10}, {5, 5, 5}, {10, -1, 10}} {
 			var want []samsa.Offset
@@ -62,7 +62,7 @@ func createLargeTopic(t *testing.T, client *samsa.Client) *samsa.Partition {
 	return client.Topic("large").Partition(0)
 }
 
-func TestRangeContinuesAfterLeaderFailover(t *testing.T) {
+func TestPartitionRangeContinuesAfterLeaderFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), samsatest.Start(t, 3)
 		client, err := c.Dial(ctx)
@@ -80,7 +80,7 @@ func TestRangeContinuesAfterLeaderFailover(t *testing.T) {
 	})
 }
 
-func TestRangeFailsWhenTopicIsRecreated(t *testing.T) {
+func TestPartitionRangeFailsWhenTopicIsRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		var last error
@@ -95,7 +95,7 @@ func TestRangeFailsWhenTopicIsRecreated(t *testing.T) {
 }
 
 // Range must terminate even if compaction has removed the records just before the end of the range.
-func TestRangeTerminatesInCompactedTopic(t *testing.T) {
+func TestPartitionRangeTerminatesInCompactedTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "t", Compact: true, SegmentBytes: 2 << 10}))

@@ -103,7 +103,7 @@ func readFirstSegment(t *testing.T, fsys log.FS, dir string) []byte {
 
 func TestRecordEqualComparesExportedFields(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
-		want := samsa.Record{Topic: orders, Time: time.Now().UTC().Truncate(time.Second), Value: []byte{}, Headers: []samsa.Header{{Key: "h"}}}
+		want := samsa.Record{Topic: ordersTopic, Time: time.Now().UTC().Truncate(time.Second), Value: []byte{}, Headers: []samsa.Header{{Key: "h"}}}
 		got, err := ordersProducer(t, c.Client(), samsa.ProducerConfig{}).Send(ctx, want)
 		require.NoError(t, err)
 		require.True(t, got.Equal(want))

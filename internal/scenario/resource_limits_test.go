@@ -106,7 +106,7 @@ func TestMemoryLimitRejectsRecordsIfNoneCanBeDeleted(t *testing.T) {
 	})
 }
 
-func TestMemoryPressureReclaimsObsoleteRecords(t *testing.T) {
+func TestMemoryPressureTriggersRetentionAndCompaction(t *testing.T) {
 	for name, topic := range map[string]samsa.TopicConfig{"compacted": {Compact: true}, "size limit": {RetentionBytes: 2000}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -35,7 +35,7 @@ func newRestorableCluster(t *testing.T, voters samsa.BrokerID) *restorableCluste
 	t.Cleanup(func() {
 		cancel()
 		for id := range r.brokers {
-			r.crash(id)
+			r.crashBrokers(id)
 		}
 	})
 	for id := samsa.BrokerID(1); id <= voters; id++ {
@@ -45,7 +45,7 @@ func newRestorableCluster(t *testing.T, voters samsa.BrokerID) *restorableCluste
 	return r
 }
 
-func (r *restorableCluster) open(id samsa.BrokerID) error {
+func (r *restorableCluster) openBroker(id samsa.BrokerID) error {
 	b, err := samsa.Open(r.ctx, samsa.Config{
 		ID: id, Addr: fmt.Sprint(id), Voters: r.voters, Transport: r.network, FS: r.disks[id],
 		Logger: slog.New(slog.NewTextHandler(&r.logs, &slog.HandlerOptions{Level: slog.LevelWarn})),
@@ -56,10 +56,10 @@ func (r *restorableCluster) open(id samsa.BrokerID) error {
 	return err
 }
 
-// start opens brokers, waits until they are ready, and returns the client of the first.
-func (r *restorableCluster) start(ids ...samsa.BrokerID) *samsa.Client {
+// startBrokers opens brokers, waits until they are ready, and returns the client of the first.
+func (r *restorableCluster) startBrokers(ids ...samsa.BrokerID) *samsa.Client {
 	for _, id := range ids {
-		require.NoError(r.t, r.open(id))
+		require.NoError(r.t, r.openBroker(id))
 	}
 	for _, id := range ids {
 		require.NoError(r.t, r.brokers[id].Ready(r.ctx))
@@ -67,8 +67,8 @@ func (r *restorableCluster) start(ids ...samsa.BrokerID) *samsa.Client {
 	return r.brokers[ids[0]].Client()
 }
 
-// crash simulates the simultaneous death of the given brokers' processes.
-func (r *restorableCluster) crash(ids ...samsa.BrokerID) {
+// crashBrokers simulates the simultaneous death of the given brokers' processes.
+func (r *restorableCluster) crashBrokers(ids ...samsa.BrokerID) {
 	for _, id := range ids {
 		r.disks[id].Fail(logtest.ErrCrashed)
 	}
@@ -81,7 +81,7 @@ func (r *restorableCluster) crash(ids ...samsa.BrokerID) {
 	}
 }
 
-func (r *restorableCluster) snapshot(id samsa.BrokerID) *logtest.Disk {
+func (r *restorableCluster) snapshotDisk(id samsa.BrokerID) *logtest.Disk {
 	synctest.Wait()
 	disk, err := r.disks[id].Clone("samsa", log.NewMemFS())
 	require.NoError(r.t, err)
@@ -109,8 +109,9 @@ func (r *restorableCluster) countRecords(client *samsa.Client) (n int) {
 	return n
 }
 
-// savedOffsets returns the offsets in the *.truncated files of a broker's replica of "t".
-func (r *restorableCluster) savedOffsets(id samsa.BrokerID) (offsets []samsa.Offset) {
+// offsetsInTruncatedFiles returns the offsets in the *.truncated files of a broker's replica of
+// "t".
+func (r *restorableCluster) offsetsInTruncatedFiles(id samsa.BrokerID) (offsets []samsa.Offset) {
 	dir := filepath.Join("samsa", "t-0")
 	names, err := r.disks[id].ReadDir(dir)
 	require.NoError(r.t, err)
@@ -134,15 +135,15 @@ func (r *restorableCluster) savedOffsets(id samsa.BrokerID) (offsets []samsa.Off
 	return offsets
 }
 
-// requireOldDirectory checks that a broker stops with ErrOldDirectory and then refuses to open. The
-// errors must contain proof.
-func (r *restorableCluster) requireOldDirectory(id samsa.BrokerID, proof string) {
-	require.NoError(r.t, r.open(id))
+// requireErrOldDirectory checks that a broker stops with ErrOldDirectory and then refuses to open.
+// The errors must contain proof.
+func (r *restorableCluster) requireErrOldDirectory(id samsa.BrokerID, proof string) {
+	require.NoError(r.t, r.openBroker(id))
 	time.Sleep(10 * time.Second)
 	stopped := r.brokers[id].Err()
-	r.crash(id)
+	r.crashBrokers(id)
 	require.NoError(r.t, r.disks[id].PowerFail(nil))
-	for _, err := range []error{stopped, r.open(id), r.open(id)} {
+	for _, err := range []error{stopped, r.openBroker(id), r.openBroker(id)} {
 		require.ErrorIs(r.t, err, samsa.ErrOldDirectory)
 		require.ErrorContains(r.t, err, proof)
 		require.ErrorContains(r.t, err, "AddVoter")
@@ -156,14 +157,14 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 				t.Run(fmt.Sprintf("MinISR %d, broker %d with %d records", minISR, old, before), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						r := newRestorableCluster(t, 3)
-						client := r.start(1, 2, 3)
-						snapshot := r.snapshot(old)
+						client := r.startBrokers(1, 2, 3)
+						snapshot := r.snapshotDisk(old)
 						require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", MinISR: minISR}))
 						if r.sendAndCheckpoint(client, before); before > 0 {
-							snapshot = r.snapshot(old)
+							snapshot = r.snapshotDisk(old)
 						}
 						r.sendAndCheckpoint(client, 6-before)
-						r.crash(1, 2, 3)
+						r.crashBrokers(1, 2, 3)
 						r.disks[old] = snapshot
 						order := []samsa.BrokerID{old%3 + 1, old, (old+1)%3 + 1}
 						if minISR == 1 { // only the last to leave the ISR enters the ELR
@@ -171,12 +172,12 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 						}
 						addr := transport.Addr(fmt.Sprint(order[2]))
 						r.network.Pause(addr) // a refused probe would fence it at once
-						client = r.start(order[:2]...)
+						client = r.startBrokers(order[:2]...)
 						r.network.Resume(addr)
-						r.start(order[2])
+						r.startBrokers(order[2])
 						r.sendAndCheckpoint(client, 1)
 						require.Equal(t, 7, r.countRecords(client))
-						require.Empty(t, r.savedOffsets(old%3+1))
+						require.Empty(t, r.offsetsInTruncatedFiles(old%3+1))
 					})
 				})
 			}
@@ -186,7 +187,7 @@ func TestRestoredBrokerDoesNotEraseCompleteReplicas(t *testing.T) {
 
 // The restored replica becomes leader, because the complete one stays down for longer than a
 // session timeout.
-func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
+func TestFollowerBacksUpCommittedRecordsBeforeTruncating(t *testing.T) {
 	for name, tt := range map[string]struct {
 		deleteBefore samsa.Offset
 		saved        []samsa.Offset
@@ -197,31 +198,31 @@ func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRestorableCluster(t, 3)
-				client := r.start(1, 2, 3)
+				client := r.startBrokers(1, 2, 3)
 				require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 2, MinISR: 2}))
 				p := client.Topic("t").Partition(0)
 				info, err := p.Info(r.ctx)
 				require.NoError(t, err)
 				old, complete := info.Replicas[0], info.Replicas[1]
 				r.sendAndCheckpoint(client, 3)
-				snapshot := r.snapshot(old)
+				snapshot := r.snapshotDisk(old)
 				r.sendAndCheckpoint(client, 3)
 				_, err = p.DeleteBefore(r.ctx, tt.deleteBefore)
 				require.NoError(t, err)
-				r.crash(1, 2, 3)
+				r.crashBrokers(1, 2, 3)
 				require.NoError(t, r.disks[complete].PowerFail(nil))
 				r.disks[old] = snapshot
-				client = r.start(old, 6-old-complete)
+				client = r.startBrokers(old, 6-old-complete)
 				time.Sleep(10 * time.Second)
-				r.start(complete)
+				r.startBrokers(complete)
 				r.sendAndCheckpoint(client, 1)
 				require.Equal(t, 4, r.countRecords(client))
 
-				r.crash(complete)
+				r.crashBrokers(complete)
 				require.NoError(t, r.disks[complete].PowerFail(nil))
-				r.start(complete)
+				r.startBrokers(complete)
 				r.sendAndCheckpoint(client, 1)
-				require.Equal(t, tt.saved, r.savedOffsets(complete))
+				require.Equal(t, tt.saved, r.offsetsInTruncatedFiles(complete))
 				require.Equal(t, 1, strings.Count(r.logs.String(), `level=ERROR msg="leader lacks committed records`))
 				require.NotContains(t, r.logs.String(), "partition offline", "waiting for unclean recovery needs no operator")
 			})
@@ -232,60 +233,60 @@ func TestFollowerSavesCommittedRecordsThatItsLeaderLacks(t *testing.T) {
 func TestVoterThatLostEntriesStopsWithErrOldDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRestorableCluster(t, 3)
-		r.start(1, 2, 3)
-		r.crash(3) // so that another broker is the controller
+		r.startBrokers(1, 2, 3)
+		r.crashBrokers(3) // so that another broker is the controller
 		time.Sleep(5 * time.Second)
-		r.start(3)
-		client, snapshot := r.brokers[1].Client(), r.snapshot(3)
+		r.startBrokers(3)
+		client, snapshot := r.brokers[1].Client(), r.snapshotDisk(3)
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
 		r.sendAndCheckpoint(client, 3)
-		r.crash(3)
+		r.crashBrokers(3)
 		r.disks[3] = snapshot
-		r.requireOldDirectory(3, "had acknowledged entry")
+		r.requireErrOldDirectory(3, "had acknowledged entry")
 
 		r.disks[3] = logtest.NewDisk(log.NewMemFS())
-		r.start(3)
+		r.startBrokers(3)
 		require.NoError(t, client.AddVoter(r.ctx, 3))
 		r.sendAndCheckpoint(client, 1)
-		r.crash(2)
+		r.crashBrokers(2)
 		r.sendAndCheckpoint(client, 1)
 		require.Equal(t, 5, r.countRecords(client))
 	})
 }
 
-func TestBrokerRestoredFromEarlierIncarnationStopsWithErrOldDirectory(t *testing.T) {
+func TestBrokerRestoredFromOldBackupStopsWithErrOldDirectory(t *testing.T) {
 	for _, starts := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRestorableCluster(t, 3)
-			r.start(1, 2, 3)
-			snapshot := r.snapshot(3)
+			r.startBrokers(1, 2, 3)
+			snapshot := r.snapshotDisk(3)
 			for range starts {
-				r.crash(3)
-				r.start(3)
+				r.crashBrokers(3)
+				r.startBrokers(3)
 			}
 			synctest.Wait()
-			r.crash(1, 2, 3)
+			r.crashBrokers(1, 2, 3)
 			r.disks[3] = snapshot
-			r.start(1, 2)
-			r.requireOldDirectory(3, fmt.Sprintf("1 earlier starts, and the cluster of %d", 1+starts))
+			r.startBrokers(1, 2)
+			r.requireErrOldDirectory(3, fmt.Sprintf("1 earlier starts, and the cluster of %d", 1+starts))
 
 			require.NoError(t, r.disks[3].Remove(filepath.Join("samsa", "old-copy")))
-			r.start(3) // removing the marker file overrides the check
+			r.startBrokers(3) // removing the marker file overrides the check
 		})
 	}
 }
 
-func TestLostIncarnationCounterDoesNotMarkDirectoryOld(t *testing.T) {
+func TestBrokerRestartsAfterLosingItsRestartCounterFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRestorableCluster(t, 3)
-		r.start(1, 2, 3)
-		r.crash(3)
-		r.start(3)
-		r.crash(3)
+		r.startBrokers(1, 2, 3)
+		r.crashBrokers(3)
+		r.startBrokers(3)
+		r.crashBrokers(3)
 		require.NoError(t, r.disks[3].Remove(filepath.Join("samsa", "lives")))
-		r.start(3)
-		r.crash(3)
-		r.start(3)
+		r.startBrokers(3)
+		r.crashBrokers(3)
+		r.startBrokers(3)
 	})
 }
 
@@ -301,7 +302,7 @@ func TestWatermarkCheckpointSkipsIdleAndUnreplicatedPartitions(t *testing.T) {
 					}
 				})
 			}
-			client := r.start(1, 2, 3)
+			client := r.startBrokers(1, 2, 3)
 			require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: replicas}))
 			r.sendAndCheckpoint(client, 1)
 			time.Sleep(30 * time.Second)
@@ -310,38 +311,38 @@ func TestWatermarkCheckpointSkipsIdleAndUnreplicatedPartitions(t *testing.T) {
 	}
 }
 
-const orphanMessage = `level=ERROR msg="replica has records of a partition that the metadata has lost`
+const orphanReplicaLogMessage = `level=ERROR msg="replica has records of a partition that the metadata has lost`
 
 // storedRecords counts the records in the replica of "t" on the disk of a stopped broker.
 func (r *restorableCluster) storedRecords(id samsa.BrokerID) int {
-	l, _, err := log.Open(r.snapshot(id), filepath.Join("samsa", "t-0"), log.Config{})
+	l, _, err := log.Open(r.snapshotDisk(id), filepath.Join("samsa", "t-0"), log.Config{})
 	require.NoError(r.t, err)
 	defer func() { require.NoError(r.t, l.Close()) }()
 	return int(l.End() - l.Start())
 }
 
-// forkMetadata makes the metadata log diverge. Brokers 1 and 2 acknowledge 3 records after the
-// first 3. Then broker 3 starts together with an earlier snapshot of broker 1. The lost history
+// divergeMetadataLog makes the metadata log diverge. Brokers 1 and 2 acknowledge 3 records after
+// the first 3. Then broker 3 starts together with an earlier snapshot of broker 1. The lost history
 // contains the given number of elections. If clean is set, broker 2 is closed rather than crashed.
-func (r *restorableCluster) forkMetadata(elections int, clean bool) *samsa.Client {
-	client := r.start(1, 2, 3)
+func (r *restorableCluster) divergeMetadataLog(elections int, clean bool) *samsa.Client {
+	client := r.startBrokers(1, 2, 3)
 	require.NoError(r.t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t"}))
 	r.sendAndCheckpoint(client, 3)
-	snapshot := r.snapshot(1)
-	r.crash(3)
+	snapshot := r.snapshotDisk(1)
+	r.crashBrokers(3)
 	for range elections {
-		r.crash(1, 2)
-		client = r.start(1, 2)
+		r.crashBrokers(1, 2)
+		client = r.startBrokers(1, 2)
 	}
 	time.Sleep(5 * time.Second)
 	r.sendAndCheckpoint(client, 3)
 	if clean {
 		require.NoError(r.t, r.brokers[2].Close())
 	}
-	r.crash(1, 2)
+	r.crashBrokers(1, 2)
 	require.NoError(r.t, r.disks[2].PowerFail(nil))
 	r.disks[1] = snapshot
-	client = r.start(1, 3)
+	client = r.startBrokers(1, 3)
 	time.Sleep(10 * time.Second)
 	return client
 }
@@ -352,14 +353,14 @@ func TestVoterWithDivergedMetadataStopsAndKeepsRecords(t *testing.T) {
 			t.Run(name+", "+stop, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					r := newRestorableCluster(t, 3)
-					client := r.forkMetadata(elections, clean)
+					client := r.divergeMetadataLog(elections, clean)
 					r.sendAndCheckpoint(client, 1)
 					for range 2 { // the divergence is detected again after a restart
-						require.NoError(t, r.open(2))
+						require.NoError(t, r.openBroker(2))
 						time.Sleep(10 * time.Second)
 						require.ErrorContains(t, r.brokers[2].Err(), "metadata log has diverged")
 						require.NotErrorIs(t, r.brokers[2].Err(), samsa.ErrOldDirectory)
-						r.crash(2)
+						r.crashBrokers(2)
 						require.Equal(t, 6, r.storedRecords(2))
 					}
 					require.Contains(t, r.logs.String(), `level=ERROR msg="broker stopped" broker=2 error="the metadata log has diverged`)
@@ -367,10 +368,10 @@ func TestVoterWithDivergedMetadataStopsAndKeepsRecords(t *testing.T) {
 					require.NoError(t, r.brokers[3].Err())
 
 					r.disks[2] = logtest.NewDisk(log.NewMemFS()) // the remedy is an empty directory
-					r.start(2)
+					r.startBrokers(2)
 					require.NoError(t, client.AddVoter(r.ctx, 2))
 					r.sendAndCheckpoint(client, 1)
-					r.crash(3)
+					r.crashBrokers(3)
 					r.sendAndCheckpoint(client, 1)
 					require.Equal(t, 6, r.countRecords(client))
 				})
@@ -383,17 +384,17 @@ func TestVoterWithDivergedMetadataStopsAndKeepsRecords(t *testing.T) {
 func TestVoterStoppedByDivergedLeaderCanRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRestorableCluster(t, 3)
-		r.sendAndCheckpoint(r.forkMetadata(4, false), 1)
-		r.crash(1, 3)
-		require.NoError(t, r.open(2))
-		require.NoError(t, r.open(3))
+		r.sendAndCheckpoint(r.divergeMetadataLog(4, false), 1)
+		r.crashBrokers(1, 3)
+		require.NoError(t, r.openBroker(2))
+		require.NoError(t, r.openBroker(3))
 		time.Sleep(30 * time.Second)
 		require.ErrorContains(t, r.brokers[3].Err(), "otherwise do that with broker 2")
 
-		r.crash(2, 3)
+		r.crashBrokers(2, 3)
 		require.Equal(t, 6, r.storedRecords(2))
 		r.disks[2] = logtest.NewDisk(log.NewMemFS())
-		client := r.start(1, 3, 2)
+		client := r.startBrokers(1, 3, 2)
 		require.NoError(t, client.AddVoter(r.ctx, 2))
 		r.sendAndCheckpoint(client, 1)
 		require.Equal(t, 5, r.countRecords(client))
@@ -404,19 +405,19 @@ func TestBrokerLogsReplicaOfTopicMissingFromMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRestorableCluster(t, 1)
 		r.disks[2] = logtest.NewDisk(log.NewMemFS())
-		client := r.start(1, 2)
-		snapshot := r.snapshot(1)
+		client := r.startBrokers(1, 2)
+		snapshot := r.snapshotDisk(1)
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 2}))
 		require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "empty", Replicas: 2}))
 		r.sendAndCheckpoint(client, 3)
-		r.crash(1, 2)
+		r.crashBrokers(1, 2)
 		r.disks[1] = snapshot
-		r.start(1)
+		r.startBrokers(1)
 		for starts := 1; starts <= 2; starts++ {
-			r.start(2)
+			r.startBrokers(2)
 			time.Sleep(10 * time.Second)
-			r.crash(2)
-			require.Equal(t, starts, strings.Count(r.logs.String(), orphanMessage))
+			r.crashBrokers(2)
+			require.Equal(t, starts, strings.Count(r.logs.String(), orphanReplicaLogMessage))
 			require.Contains(t, r.logs.String(), "broker=2 partition=t-0 dir=")
 			require.Equal(t, 3, r.storedRecords(2))
 		}
@@ -428,15 +429,15 @@ func TestTopicDeletedWhileBrokerWasDownIsNotLoggedAsOrphan(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRestorableCluster(t, voters)
 			r.disks[2], r.disks[3] = logtest.NewDisk(log.NewMemFS()), logtest.NewDisk(log.NewMemFS())
-			client := r.start(1, 2, 3)
+			client := r.startBrokers(1, 2, 3)
 			require.NoError(t, client.CreateTopic(r.ctx, samsa.TopicConfig{Name: "t", Replicas: 3}))
 			r.sendAndCheckpoint(client, 3)
-			r.crash(3)
+			r.crashBrokers(3)
 			time.Sleep(5 * time.Second)
 			require.NoError(t, client.DeleteTopic(r.ctx, "t"))
-			r.start(3)
+			r.startBrokers(3)
 			time.Sleep(10 * time.Second)
-			require.NotContains(t, r.logs.String(), orphanMessage)
+			require.NotContains(t, r.logs.String(), orphanReplicaLogMessage)
 			_, err := r.disks[3].ReadDir(filepath.Join("samsa", "t-0"))
 			require.Error(t, err)
 		})

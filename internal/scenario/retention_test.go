@@ -74,7 +74,7 @@ func TestRetentionRemovesOldRecordsOnAllReplicas(t *testing.T) {
 	})
 }
 
-func TestRetentionBySize(t *testing.T) {
+func TestRetentionBytesDeletesOldestSegments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 1)
@@ -90,7 +90,7 @@ func TestRetentionBySize(t *testing.T) {
 	})
 }
 
-func TestSeekByTimeAndDeleteBefore(t *testing.T) {
+func TestSeekTimeFindsOffsetsAndDeleteBeforeRemovesRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := samsatest.Start(t, 3)
@@ -193,7 +193,7 @@ func TestDeleteBeforeWaitsForFollowers(t *testing.T) {
 
 // DeleteBefore(-1) deletes up to the high watermark at the time of the call, however often the call
 // retries.
-func TestDeleteBeforeEndKeepsConcurrentRecords(t *testing.T) {
+func TestDeleteBeforeLogEndKeepsConcurrentlyProducedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c, leader := startWithHundredRecords(ctx, t)
@@ -239,10 +239,10 @@ func TestDeleteBeforeRetriesAfterDiskError(t *testing.T) {
 }
 
 func TestDeleteBeforeIsExactAcrossFailoverAndRestart(t *testing.T) {
-	runLifecycleTest(t, 3, samsa.TopicConfig{}, func(t *testing.T, l *lifecycleTest) {
+	withRetentionFixture(t, 3, samsa.TopicConfig{}, func(t *testing.T, l *retentionFixture) {
 		ctx := t.Context()
 		promote := l.killFollower()
-		l.put("k", "offset 0")
+		l.sendKeyValue("k", "offset 0")
 		batch := make([]samsa.Record, 5)
 		for i := range batch {
 			batch[i] = samsa.Record{Topic: "t", Key: []byte("k")}

@@ -17,12 +17,12 @@ import (
 
 // Shutdown transfers all leaderships before the broker stops, so producers and consumers see no
 // error and nothing waits for a heartbeat interval.
-func TestShutdownUnderLoad(t *testing.T) {
+func TestShutdownUnderLoadCausesNoClientErrors(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 6}))
-		l := startLoad(ctx, t, client, 4)
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{orders}})
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 6}))
+		l := startProducerLoad(ctx, t, client, 4)
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{ordersTopic}})
 		require.NoError(t, err)
 		reading, stop := context.WithCancel(ctx)
 		var read sync.WaitGroup
@@ -34,22 +34,22 @@ func TestShutdownUnderLoad(t *testing.T) {
 			}
 		})
 		for _, id := range c.Brokers() {
-			l.waitAcked(l.acked.Load() + 50)
+			l.waitAcked(l.ackedCount.Load() + 50)
 			b := c.Broker(id)
 			begun := time.Now()
 			require.NoError(t, b.Shutdown(ctx))
 			took := time.Since(begun)
 			t.Logf("broker %d, controller %d: shut down in %v", id, client.Cluster().Controller, took)
 			require.LessOrEqual(t, took, 100*time.Millisecond, "broker %d", id)
-			for _, p := range mustInfo(ctx, t, client, orders).Partitions {
+			for _, p := range mustInfo(ctx, t, client, ordersTopic).Partitions {
 				require.NotEqual(t, id, p.Leader)
 			}
-			l.waitAcked(l.acked.Load() + 50)
+			l.waitAcked(l.ackedCount.Load() + 50)
 			require.NoError(t, c.Kill(id)) // Restart requires Kill, even after Shutdown
 			require.NoError(t, c.Restart(ctx, id))
-			require.NoError(t, c.WaitISR(ctx, orders, 3))
+			require.NoError(t, c.WaitISR(ctx, ordersTopic, 3))
 		}
-		acked := l.finish()
+		acked := l.stopSenders()
 		stop()
 		read.Wait()
 		require.NoError(t, consumer.Close())
@@ -64,8 +64,8 @@ func TestRollingRestartDoesNotStallClients(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		cluster := samsatest.Start(t, 3)
-		setUpOrders(ctx, t, cluster)
-		reader, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "live", Topics: []string{orders}})
+		setUpOrdersTopic(ctx, t, cluster)
+		reader, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "live", Topics: []string{ordersTopic}})
 		require.NoError(t, err)
 		read := make(map[samsa.PartitionID]samsa.Offset)
 		var reading sync.WaitGroup
@@ -82,8 +82,8 @@ func TestRollingRestartDoesNotStallClients(t *testing.T) {
 				read[rec.Partition] = max(read[rec.Partition], rec.Offset+1)
 			}
 		})
-		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), pause: 20 * time.Millisecond}
-		l.start(ctx, 6)
+		l := &producerLoad{t: t, client: cluster.Client(), ackedRecords: make(map[uint64]samsa.Record), sendInterval: 20 * time.Millisecond}
+		l.startSenders(ctx, 6)
 		l.waitAcked(100)
 		admin := startAdminLoad(readCtx, t, cluster.Client())
 		controllers := 0
@@ -93,14 +93,14 @@ func TestRollingRestartDoesNotStallClients(t *testing.T) {
 				controllers++
 			}
 			led := cluster.Broker(id).Stats().Leading
-			l.takeLongestGap()
-			admin.takeLongestGap()
+			l.takeLongestAckGap()
+			admin.takeLongestAckGap()
 			begun := time.Now()
 			require.NoError(t, cluster.Broker(id).Shutdown(ctx))
 			took := time.Since(begun)
-			l.waitAcked(l.acked.Load() + 100)
+			l.waitAcked(l.ackedCount.Load() + 100)
 			time.Sleep(3 * time.Second) // long enough for any election to finish
-			producerGap, metadata := l.takeLongestGap(), admin.takeLongestGap()
+			producerGap, metadata := l.takeLongestAckGap(), admin.takeLongestAckGap()
 			t.Logf("controller %d, leader of %d partitions, was shut down in %v; producers waited for %v, admin requests for %v", id, led, took, producerGap, metadata)
 			require.Less(t, took, 200*time.Millisecond)
 			require.Less(t, producerGap, 200*time.Millisecond)
@@ -108,12 +108,12 @@ func TestRollingRestartDoesNotStallClients(t *testing.T) {
 			require.NoError(t, cluster.Kill(id)) // Restart requires Kill, even after Shutdown
 			require.NoError(t, cluster.Restart(ctx, id))
 			require.NoError(t, cluster.Broker(id).Ready(ctx))
-			require.NoError(t, cluster.WaitISR(ctx, orders, 3))
-			l.waitAcked(l.acked.Load() + 100)
+			require.NoError(t, cluster.WaitISR(ctx, ordersTopic, 3))
+			l.waitAcked(l.ackedCount.Load() + 100)
 		}
 		require.Equal(t, 3, controllers)
-		admin.finish()
-		acked := l.finish()
+		admin.stopSenders()
+		acked := l.stopSenders()
 		require.NoError(t, cluster.WaitLagZero(ctx, "live"))
 		stopReading()
 		reading.Wait()
@@ -209,7 +209,7 @@ func TestConsumerResumesImmediatelyAfterCleanStop(t *testing.T) {
 
 // Three programs, each with a broker and a group member, are shut down one at a time. The remaining
 // members take over immediately, and no shutdown waits for a program that has already stopped.
-func TestMembersTakeOverDuringSequentialShutdown(t *testing.T) {
+func TestGroupMembersTakeOverPartitionsAsBrokersShutDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
@@ -282,7 +282,7 @@ func TestKillDoesNotWaitForConsumersToLeave(t *testing.T) {
 // Two of three brokers are down, so the consumers of the third cannot leave their group. Shutdown
 // waits for its consumers only once. A consumer that is opened during that wait must not cause a
 // second one.
-func TestShutdownWaitsOnceForConsumers(t *testing.T) {
+func TestShutdownWaitsOnlyOnceForConsumersToLeaveGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -383,12 +383,12 @@ func TestConsumerCloseWaitsForElectionToLeaveGroup(t *testing.T) {
 
 // Close must not block on a mutex here: that would stop virtual time, and the loop body would never
 // wake up.
-func TestKillAndCloseWaitForLoopBodyInVirtualTime(t *testing.T) {
+func TestKillAndCloseDuringConsumeLoopDoNotDeadlockUnderSynctest(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Broker(1).Client()
-		_, err := ordersProducer(t, client, samsa.ProducerConfig{}).Send(ctx, samsa.Record{Topic: orders})
+		_, err := ordersProducer(t, client, samsa.ProducerConfig{}).Send(ctx, samsa.Record{Topic: ordersTopic})
 		require.NoError(t, err)
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{orders}})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{ordersTopic}})
 		require.NoError(t, err)
 		var closing sync.WaitGroup
 		var killed error

@@ -27,9 +27,9 @@ func TestTrafficContinuesWhenAllDisksBecomeSlow(t *testing.T) {
 				tr := startTraffic(t, cluster, 100, 100*time.Millisecond)
 				setSyncDelay(cluster, sync)
 				defer setSyncDelay(cluster, 0)
-				tr.waitForMore(10, 100*sync)
+				tr.waitForMoreDeliveries(10, 100*sync)
 				setSyncDelay(cluster, 0)
-				tr.finish(time.Minute)
+				tr.stopAndDrain(time.Minute)
 			})
 		})
 	}
@@ -47,11 +47,11 @@ func TestFailoverWorksWhileDisksAreSlow(t *testing.T) {
 				defer setSyncDelay(cluster, 0)
 				victim := cluster.Client().Cluster().Controller%3 + 1
 				require.NoError(t, cluster.Kill(victim))
-				tr.waitForMore(3, 100*sync)
+				tr.waitForMoreDeliveries(3, 100*sync)
 				require.NoError(t, cluster.Restart(t.Context(), victim))
 				tr.waitInSync(trafficTopic, 100*sync)
 				setSyncDelay(cluster, 0)
-				tr.finish(time.Minute)
+				tr.stopAndDrain(time.Minute)
 			})
 		})
 	}
@@ -150,9 +150,9 @@ func TestClusterFailsOverFromHungDisk(t *testing.T) {
 					}
 					release := cluster.Disk(victim).Hold(allSyncOps, "")
 					defer release()
-					tr.waitForMore(10, 30*time.Second)
+					tr.waitForMoreDeliveries(10, 30*time.Second)
 					time.Sleep(20 * time.Second)
-					tr.waitForMore(10, time.Second)
+					tr.waitForMoreDeliveries(10, time.Second)
 					if after == "restart" {
 						require.NoError(t, cluster.Kill(victim))
 						require.NoError(t, cluster.Restart(t.Context(), victim))
@@ -163,8 +163,8 @@ func TestClusterFailsOverFromHungDisk(t *testing.T) {
 						require.NoError(t, cluster.Restart(t.Context(), victim))
 					}
 					tr.waitInSync(trafficTopic, time.Minute)
-					tr.finish(time.Minute)
-					require.Less(t, tr.longestGap, 10*time.Second, "between two deliveries")
+					tr.stopAndDrain(time.Minute)
+					require.Less(t, tr.longestDeliveryGap, 10*time.Second, "between two deliveries")
 				})
 			})
 		}

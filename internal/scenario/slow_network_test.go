@@ -42,16 +42,16 @@ func forEachBandwidth(t *testing.T, run func(t *testing.T, cluster *samsatest.Cl
 func TestFollowerCatchesUpOverNarrowLink(t *testing.T) {
 	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
 		tr := startTraffic(t, cluster, 1000, time.Second)
-		createArchive(t, cluster)
+		createArchiveTopic(t, cluster)
 		victim := cluster.Client().Cluster().Controller%3 + 1
 		require.NoError(t, cluster.Kill(victim))
-		fillArchive(t, cluster)
+		fillArchiveTopic(t, cluster)
 		narrow()
 		require.NoError(t, cluster.Restart(t.Context(), victim))
 		tr.waitInSync(archiveTopic, 3*transfer+10*time.Second)
 		tr.waitInSync(trafficTopic, 10*time.Second)
-		tr.waitForMore(5, 30*time.Second)
-		tr.finish(time.Minute)
+		tr.waitForMoreDeliveries(5, 30*time.Second)
+		tr.stopAndDrain(time.Minute)
 	})
 }
 
@@ -59,8 +59,8 @@ func TestFollowerCatchesUpOverNarrowLink(t *testing.T) {
 func TestGroupReadsOverNarrowLink(t *testing.T) {
 	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
 		tr := startTraffic(t, cluster, 1000, time.Second)
-		createArchive(t, cluster)
-		fillArchive(t, cluster)
+		createArchiveTopic(t, cluster)
+		fillArchiveTopic(t, cluster)
 		narrow()
 		consumer, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "historians", Topics: []string{archiveTopic}})
 		require.NoError(t, err)
@@ -73,8 +73,8 @@ func TestGroupReadsOverNarrowLink(t *testing.T) {
 			require.Less(t, time.Since(start), 3*transfer+10*time.Second, "at record %d", n)
 		}
 		require.NoError(t, consumer.Close())
-		tr.waitForMore(5, 30*time.Second)
-		tr.finish(time.Minute)
+		tr.waitForMoreDeliveries(5, 30*time.Second)
+		tr.stopAndDrain(time.Minute)
 	})
 }
 
@@ -83,14 +83,14 @@ func TestGroupReadsOverNarrowLink(t *testing.T) {
 func TestProducerSaturatesNarrowLinks(t *testing.T) {
 	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
 		tr := startTraffic(t, cluster, 1000, time.Second)
-		createArchive(t, cluster)
+		createArchiveTopic(t, cluster)
 		narrow()
 		start := time.Now()
-		fillArchive(t, cluster)
+		fillArchiveTopic(t, cluster)
 		require.Less(t, time.Since(start), 3*transfer+10*time.Second)
 		tr.waitInSync(archiveTopic, 10*time.Second)
-		tr.waitForMore(5, 30*time.Second)
-		tr.finish(time.Minute)
+		tr.waitForMoreDeliveries(5, 30*time.Second)
+		tr.stopAndDrain(time.Minute)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestProducerSaturatesNarrowLinks(t *testing.T) {
 // timeout causes a leader change.
 func TestLargeRecordIsDeliveredOverNarrowLinks(t *testing.T) {
 	forEachBandwidth(t, func(t *testing.T, cluster *samsatest.Cluster, narrow func(), transfer time.Duration) {
-		createArchive(t, cluster)
+		createArchiveTopic(t, cluster)
 		producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		size := 500_000
@@ -117,11 +117,11 @@ func TestLargeRecordIsDeliveredOverNarrowLinks(t *testing.T) {
 	})
 }
 
-func createArchive(t *testing.T, cluster *samsatest.Cluster) {
+func createArchiveTopic(t *testing.T, cluster *samsatest.Cluster) {
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: archiveTopic, Partitions: archivePartitions}))
 }
 
-func fillArchive(t *testing.T, cluster *samsatest.Cluster) {
+func fillArchiveTopic(t *testing.T, cluster *samsatest.Cluster) {
 	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
 	for n := 0; n < archiveBytes/archiveRecordBytes; n += 10 {

@@ -156,14 +156,14 @@ func TestDuplicateInstanceIDIsRejected(t *testing.T) {
 // rejecting heartbeats that use it.
 type noStaticMembersTransport struct {
 	transport.Transport
-	rejected atomic.Int32
+	rejectedRequests atomic.Int32
 }
 
 func (tr *noStaticMembersTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
 	return tr.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 		if f.Kind == cluster.KindGroupHeartbeat {
 			if req, err := group.DecodeHeartbeatRequest(f.Head); err == nil && (req.Instance != "" || req.Epoch < group.Leave) {
-				tr.rejected.Add(1)
+				tr.rejectedRequests.Add(1)
 				var w wire.Writer
 				(&group.HeartbeatResponse{Code: partition.Unsupported}).Encode(&w)
 				return transport.Frame{Kind: f.Kind, Head: w.Bytes()}, nil
@@ -195,7 +195,7 @@ func TestStaticMemberJoinsDynamicallyOnOlderBroker(t *testing.T) {
 			require.Less(t, time.Since(began), time.Second)
 			require.NoError(t, r.Close())
 		}
-		require.EqualValues(t, 2, link.rejected.Load())
+		require.EqualValues(t, 2, link.rejectedRequests.Load())
 		require.NoError(t, client.Close())
 		require.NoError(t, broker.Close())
 	})
@@ -205,26 +205,26 @@ func TestStaticMemberJoinsDynamicallyOnOlderBroker(t *testing.T) {
 // its calls fail.
 type killableTransport struct {
 	transport.Transport
-	alive context.Context
+	aliveCtx context.Context
 }
 
 type killableNode struct {
 	transport.Node
-	alive context.Context
+	aliveCtx context.Context
 }
 
 func (k killableTransport) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
 	node, err := k.Transport.Join(addr, handler)
-	return killableNode{node, k.alive}, err
+	return killableNode{node, k.aliveCtx}, err
 }
 
 func (n killableNode) Call(ctx context.Context, to transport.Addr, f transport.Frame) (transport.Frame, error) {
-	if n.alive.Err() != nil {
+	if n.aliveCtx.Err() != nil {
 		return transport.Frame{}, transport.ErrRefused
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.alive, cancel)()
+	defer context.AfterFunc(n.aliveCtx, cancel)()
 	return n.Node.Call(ctx, to, f)
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCreateTopic(t *testing.T) {
+func TestCreateTopicIsIdempotentAndValidatesConfig(t *testing.T) {
 	ctx := testContext(t)
 	client := openSingleBroker(ctx, t)
 	base := samsa.TopicConfig{Name: "t", Partitions: 2}
@@ -67,16 +67,16 @@ func TestEnsureTopicAcceptsAnyExistingConfiguration(t *testing.T) {
 		client, results := c.Client(), make(chan error)
 		c.Delay(0, 1, time.Millisecond) // so that all callers find the topic missing
 		for i := range 3 {
-			go func() { results <- client.EnsureTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: i + 1}) }()
+			go func() { results <- client.EnsureTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: i + 1}) }()
 		}
 		for range 3 {
 			require.NoError(t, <-results)
 		}
-		require.NoError(t, client.AddPartitions(ctx, orders, 5))
-		cfg := samsa.TopicConfig{Name: orders, Partitions: 2}
+		require.NoError(t, client.AddPartitions(ctx, ordersTopic, 5))
+		cfg := samsa.TopicConfig{Name: ordersTopic, Partitions: 2}
 		require.ErrorIs(t, client.CreateTopic(ctx, cfg), samsa.ErrTopicExists)
 		require.NoError(t, client.EnsureTopic(ctx, cfg))
-		require.Len(t, client.Topic(orders).Partitions(), 5)
+		require.Len(t, client.Topic(ordersTopic).Partitions(), 5)
 		require.ErrorIs(t, client.EnsureTopic(ctx, samsa.TopicConfig{Name: "new", Partitions: -2}), samsa.ErrInvalidTopic)
 	})
 }
@@ -85,7 +85,7 @@ func TestEnsureTopicAcceptsAnyExistingConfiguration(t *testing.T) {
 func TestCreateOfExistingTopicWaitsForRestartedLeaders(t *testing.T) {
 	for _, create := range []func(*samsa.Client, context.Context, samsa.TopicConfig) error{(*samsa.Client).CreateTopic, (*samsa.Client).EnsureTopic} {
 		withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
-			cfg := samsa.TopicConfig{Name: orders, Partitions: 3, Replicas: 1}
+			cfg := samsa.TopicConfig{Name: ordersTopic, Partitions: 3, Replicas: 1}
 			require.NoError(t, create(c.Client(), ctx, cfg))
 			require.NoError(t, c.KillAll())
 			require.NoError(t, c.Restart(ctx, 1))
@@ -96,22 +96,22 @@ func TestCreateOfExistingTopicWaitsForRestartedLeaders(t *testing.T) {
 			require.Empty(t, created)
 			require.NoError(t, c.Restart(ctx, 3))
 			require.NoError(t, <-created)
-			for _, p := range mustInfo(ctx, t, client, orders).Partitions {
+			for _, p := range mustInfo(ctx, t, client, ordersTopic).Partitions {
 				require.Zero(t, p.HighWatermark)
 			}
 		})
 	}
 }
 
-func TestAddPartitions(t *testing.T) {
+func TestAddPartitionsGrowsTopicUnderLoad(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 2}))
-		l := startLoad(ctx, t, client, 2)
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 2}))
+		l := startProducerLoad(ctx, t, client, 2)
 		l.waitAcked(50)
-		require.NoError(t, client.AddPartitions(ctx, orders, 6))
-		require.NoError(t, client.AddPartitions(ctx, orders, 6), "repeating the call succeeds")
-		info := mustInfo(ctx, t, client, orders)
+		require.NoError(t, client.AddPartitions(ctx, ordersTopic, 6))
+		require.NoError(t, client.AddPartitions(ctx, ordersTopic, 6), "repeating the call succeeds")
+		info := mustInfo(ctx, t, client, ordersTopic)
 		require.Equal(t, 6, info.Config.Partitions)
 		leads := make(map[samsa.BrokerID]int)
 		for _, p := range info.Partitions {
@@ -119,20 +119,20 @@ func TestAddPartitions(t *testing.T) {
 		}
 		require.Equal(t, map[samsa.BrokerID]int{1: 2, 2: 2, 3: 2}, leads)
 		waitUntil(ctx, t, "the existing producer uses the new partitions", func() bool {
-			info, err := client.Topic(orders).Partition(5).Info(ctx)
+			info, err := client.Topic(ordersTopic).Partition(5).Info(ctx)
 			return err == nil && info.End > 0
 		})
-		acked := l.finish()
+		acked := l.stopSenders()
 
 		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 		require.NoError(t, err)
-		rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Partition: 5, Value: make([]byte, 8)})
+		rec, err := producer.Send(ctx, samsa.Record{Topic: ordersTopic, Partition: 5, Value: make([]byte, 8)})
 		require.NoError(t, err)
 		require.Equal(t, samsa.PartitionID(5), rec.Partition)
 		requireAckedReadable(ctx, t, client, "g", acked)
 
 		for total, text := range map[int]string{5: "cannot be taken away", 10_001: "10000", 0: "cannot be taken away", -1: "cannot"} {
-			err := client.AddPartitions(ctx, orders, total)
+			err := client.AddPartitions(ctx, ordersTopic, total)
 			require.ErrorIs(t, err, samsa.ErrInvalidTopic)
 			require.ErrorContains(t, err, text)
 		}
@@ -140,26 +140,26 @@ func TestAddPartitions(t *testing.T) {
 	})
 }
 
-func TestAlterTopic(t *testing.T) {
+func TestAlterTopicAppliesValidChangesAndRejectsOthers(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Replicas: 3, MinISR: 1}))
-		require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: orders, MinISR: 2, Retention: -1}))
-		cfg := mustInfo(ctx, t, client, orders).Config
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Replicas: 3, MinISR: 1}))
+		require.NoError(t, client.AlterTopic(ctx, samsa.TopicConfig{Name: ordersTopic, MinISR: 2, Retention: -1}))
+		cfg := mustInfo(ctx, t, client, ordersTopic).Config
 		require.Equal(t, 2, cfg.MinISR)
 		require.Equal(t, time.Duration(-1), cfg.Retention)
 		require.NoError(t, client.AlterTopic(ctx, cfg), "an unchanged configuration is accepted")
 
 		require.NoError(t, c.Kill(3))
-		require.NoError(t, c.WaitISR(ctx, orders, 2))
-		err := client.AlterTopic(ctx, samsa.TopicConfig{Name: orders, MinISR: 3})
+		require.NoError(t, c.WaitISR(ctx, ordersTopic, 2))
+		err := client.AlterTopic(ctx, samsa.TopicConfig{Name: ordersTopic, MinISR: 3})
 		require.ErrorIs(t, err, samsa.ErrNotEnoughReplicas)
 		require.ErrorContains(t, err, "in sync")
 		for text, change := range map[string]samsa.TopicConfig{
 			"AddPartitions": {Partitions: 2}, "Reassign": {Replicas: 2}, "Durability": {Durability: 2}, "SegmentBytes": {SegmentBytes: 1 << 20},
 			"MinISR is 4": {MinISR: 4},
 		} {
-			change.Name = orders
+			change.Name = ordersTopic
 			err := client.AlterTopic(ctx, change)
 			require.ErrorIs(t, err, samsa.ErrInvalidTopic, text)
 			require.ErrorContains(t, err, text)
@@ -200,7 +200,7 @@ func TestRaisedMaxBatchBytesAppliesToExistingProducer(t *testing.T) {
 	})
 }
 
-func TestLeaderWithLaggingMetadataAcceptsARaisedLimit(t *testing.T) {
+func TestLeaderWithLaggingMetadataAcceptsRaisedMaxBatchBytes(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "files", MaxBatchBytes: 1000}))
 		controller := c.Client().Cluster().Controller

@@ -18,42 +18,42 @@ import (
 func TestRecreatedTopicStartsEmptyOnAllReplicas(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		cfg := samsa.TopicConfig{Name: orders, Partitions: 2}
+		cfg := samsa.TopicConfig{Name: ordersTopic, Partitions: 2}
 		require.NoError(t, client.CreateTopic(ctx, cfg))
 		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 		require.NoError(t, err)
 		send := func(value string) samsa.Record {
-			rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte(value)})
+			rec, err := producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte(value)})
 			require.NoError(t, err)
 			return rec
 		}
 		for i := range 10 {
 			send(fmt.Sprint("old ", i))
 		}
-		offline := mustInfo(ctx, t, client, orders).Partitions[0].Replicas[1]
+		offline := mustInfo(ctx, t, client, ordersTopic).Partitions[0].Replicas[1]
 		require.NoError(t, c.Kill(offline))
-		require.NoError(t, client.DeleteTopic(ctx, orders))
-		require.ErrorIs(t, client.DeleteTopic(ctx, orders), samsa.ErrUnknownTopic)
-		require.NotContains(t, client.Topics(), orders)
+		require.NoError(t, client.DeleteTopic(ctx, ordersTopic))
+		require.ErrorIs(t, client.DeleteTopic(ctx, ordersTopic), samsa.ErrUnknownTopic)
+		require.NotContains(t, client.Topics(), ordersTopic)
 		require.NoError(t, client.CreateTopic(ctx, cfg))
 
-		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("for the old one")})
+		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("for the old one")})
 		require.ErrorIs(t, err, samsa.ErrUnknownTopic)
 		require.NotErrorIs(t, err, samsa.ErrOutcomeUnknown)
 		first := send("new")
 		require.Zero(t, first.Offset, "the existing producer writes to the new topic from offset 0")
 		require.NoError(t, c.Restart(ctx, offline))
-		require.NoError(t, c.WaitISR(ctx, orders, 3))
+		require.NoError(t, c.WaitISR(ctx, ordersTopic, 3))
 		for _, id := range c.Brokers() {
-			waitUntil(ctx, t, "the old replicas are removed", func() bool { return len(topicDirs(t, c, id, orders)) == 2 })
+			waitUntil(ctx, t, "the old replicas are removed", func() bool { return len(topicDirs(t, c, id, ordersTopic)) == 2 })
 		}
 		// Every replica holds only the new topic's single record.
 		for _, id := range c.Brokers() {
-			require.NoError(t, client.TransferLeader(ctx, orders, 0, id))
-			info, err := client.Topic(orders).Partition(0).Info(ctx)
+			require.NoError(t, client.TransferLeader(ctx, ordersTopic, 0, id))
+			info, err := client.Topic(ordersTopic).Partition(0).Info(ctx)
 			require.NoError(t, err)
 			require.Equal(t, samsa.Offset(1), info.End)
-			for rec, err := range client.Topic(orders).Partition(0).Records(ctx, 0) {
+			for rec, err := range client.Topic(ordersTopic).Partition(0).Records(ctx, 0) {
 				require.NoError(t, err)
 				require.Equal(t, "new", string(rec.Value))
 				break
@@ -67,18 +67,18 @@ func TestRecreatedTopicStartsEmptyOnAllReplicas(t *testing.T) {
 func TestGroupReadsRecreatedTopicFromStart(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		client := c.Client()
-		cfg := samsa.TopicConfig{Name: orders}
+		cfg := samsa.TopicConfig{Name: ordersTopic}
 		require.NoError(t, client.CreateTopic(ctx, cfg))
 		send := func(value string) {
 			producer, err := client.NewProducer(samsa.ProducerConfig{})
 			require.NoError(t, err)
 			defer producer.Close()
-			_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte(value)})
+			_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte(value)})
 			require.NoError(t, err)
 		}
 		send("old 0")
 		send("old 1")
-		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{orders}})
+		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{ordersTopic}})
 		require.NoError(t, err)
 		defer consumer.Close()
 		got := make(chan samsa.Record)
@@ -105,7 +105,7 @@ func TestGroupReadsRecreatedTopicFromStart(t *testing.T) {
 		}
 		require.Equal(t, "old 0", string(next().Value))
 		require.Equal(t, "old 1", string(next().Value))
-		require.NoError(t, client.DeleteTopic(ctx, orders))
+		require.NoError(t, client.DeleteTopic(ctx, ordersTopic))
 		require.NoError(t, client.CreateTopic(ctx, cfg))
 		send("new")
 		rec := next()
@@ -134,13 +134,13 @@ func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 		client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: []string{"here"}, Transport: net})
 		require.NoError(t, err)
 		defer client.Close()
-		for _, name := range []string{"a", "b", orders} {
+		for _, name := range []string{"a", "b", ordersTopic} {
 			require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: name}))
 		}
 		producer, err := client.NewProducer(samsa.ProducerConfig{})
 		require.NoError(t, err)
 		defer producer.Close()
-		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("old")})
+		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("old")})
 		require.NoError(t, err)
 		before := client.Cluster().ID
 		require.NoError(t, old.Close())
@@ -149,10 +149,10 @@ func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 		defer again.Close()
 		waitUntil(ctx, t, "the new cluster", func() bool { return client.Cluster().ID != before })
 		require.Empty(t, client.Topics())
-		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: orders, Partitions: 2}))
-		_, err = producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("for the old topic")})
+		require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: ordersTopic, Partitions: 2}))
+		_, err = producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("for the old topic")})
 		require.ErrorIs(t, err, samsa.ErrUnknownTopic)
-		rec, err := producer.Send(ctx, samsa.Record{Topic: orders, Value: []byte("new")})
+		rec, err := producer.Send(ctx, samsa.Record{Topic: ordersTopic, Value: []byte("new")})
 		require.NoError(t, err)
 		require.Zero(t, rec.Offset)
 		require.ErrorIs(t, client.DeleteTopic(ctx, "a"), samsa.ErrUnknownTopic)
@@ -162,7 +162,7 @@ func TestClientAcceptsNewClusterAtSameAddress(t *testing.T) {
 // A topic is deleted and recreated while two readers without a group consume it. The Consumer
 // continues with the new topic. Partition.Records was given an explicit offset, so it returns an
 // error.
-func TestReadersWithoutGroupHandleRecreatedTopic(t *testing.T) {
+func TestRecreatedTopicResetsGrouplessConsumerAndFailsPartitionReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -20,29 +20,30 @@ const (
 	trafficDeliveryTimeout = 5 * time.Minute // with 5 s syncs, a failover takes more than a minute
 )
 
-// traffic simulates a typical application: one sequential sender per partition, and a group of two
-// members that reads the records. It fails the test if a send fails or if the group skips a record.
-type traffic struct {
-	t            *testing.T
-	cluster      *samsatest.Cluster
-	pause        time.Duration // between two records of a partition
-	valueSize    int           // value size in bytes
-	stop         context.CancelFunc
-	senders      sync.WaitGroup
-	readers      sync.WaitGroup
-	members      []*samsa.Consumer
-	mu           sync.Mutex // guards the fields below
-	acked        [trafficPartitions]uint64
-	delivered    [trafficPartitions]uint64 // all records with lower numbers have been delivered
-	lastDelivery time.Time                 // time of the latest first-time delivery
-	longestGap   time.Duration             // longest interval between two such deliveries
+// backgroundTraffic simulates a typical application: one sequential sender per partition, and a
+// group of two members that reads the records. It fails the test if a send fails or if the group
+// skips a record.
+type backgroundTraffic struct {
+	t                     *testing.T
+	cluster               *samsatest.Cluster
+	sendInterval          time.Duration // between two records of a partition
+	valueSize             int           // value size in bytes
+	stop                  context.CancelFunc
+	senders               sync.WaitGroup
+	readers               sync.WaitGroup
+	members               []*samsa.Consumer
+	mu                    sync.Mutex // guards the fields below
+	ackedPerPartition     [trafficPartitions]uint64
+	deliveredPerPartition [trafficPartitions]uint64 // all records with lower numbers have been delivered
+	lastDelivery          time.Time                 // time of the latest first-time delivery
+	longestDeliveryGap    time.Duration             // longest interval between two such deliveries
 }
 
 // startTraffic creates the topic and starts sending values of size bytes to each partition, with a
 // pause after each record. It returns once the group has read some records.
-func startTraffic(t *testing.T, cluster *samsatest.Cluster, size int, pause time.Duration) *traffic {
+func startTraffic(t *testing.T, cluster *samsatest.Cluster, size int, pause time.Duration) *backgroundTraffic {
 	t.Helper()
-	tr := &traffic{t: t, cluster: cluster, pause: pause, valueSize: max(size, 8)}
+	tr := &backgroundTraffic{t: t, cluster: cluster, sendInterval: pause, valueSize: max(size, 8)}
 	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: trafficTopic, Partitions: trafficPartitions}))
 	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: trafficDeliveryTimeout})
 	require.NoError(t, err)
@@ -60,13 +61,13 @@ func startTraffic(t *testing.T, cluster *samsatest.Cluster, size int, pause time
 		tr.senders.Go(func() { tr.sendLoop(ctx, producer, p) })
 	}
 	for range 2 {
-		tr.addMember("kitchen")
+		tr.addGroupMember("kitchen")
 	}
-	tr.waitForMore(5, time.Minute)
+	tr.waitForMoreDeliveries(5, time.Minute)
 	return tr
 }
 
-func (tr *traffic) sendLoop(ctx context.Context, producer *samsa.Producer, p samsa.PartitionID) {
+func (tr *backgroundTraffic) sendLoop(ctx context.Context, producer *samsa.Producer, p samsa.PartitionID) {
 	for n := uint64(0); ctx.Err() == nil && !tr.t.Failed(); n++ {
 		value := make([]byte, tr.valueSize)
 		binary.BigEndian.PutUint64(value, n)
@@ -77,14 +78,14 @@ func (tr *traffic) sendLoop(ctx context.Context, producer *samsa.Producer, p sam
 			return
 		}
 		tr.mu.Lock()
-		tr.acked[p] = n + 1
+		tr.ackedPerPartition[p] = n + 1
 		tr.mu.Unlock()
-		time.Sleep(tr.pause)
+		time.Sleep(tr.sendInterval)
 	}
 }
 
-// addMember starts a new member of the group.
-func (tr *traffic) addMember(group string) {
+// addGroupMember starts a new member of the group.
+func (tr *backgroundTraffic) addGroupMember(group string) {
 	consumer, err := tr.cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: group, Topics: []string{trafficTopic}})
 	require.NoError(tr.t, err)
 	tr.members = append(tr.members, consumer)
@@ -104,10 +105,10 @@ func (tr *traffic) addMember(group string) {
 
 // recordDelivery checks the order of a delivered record. Redeliveries are allowed, but gaps are
 // not.
-func (tr *traffic) recordDelivery(rec samsa.Record) {
+func (tr *backgroundTraffic) recordDelivery(rec samsa.Record) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	n, next := binary.BigEndian.Uint64(rec.Value), &tr.delivered[rec.Partition]
+	n, next := binary.BigEndian.Uint64(rec.Value), &tr.deliveredPerPartition[rec.Partition]
 	switch {
 	case n > *next:
 		tr.t.Errorf("partition %d: record %d at offset %d came before record %d", rec.Partition, n, rec.Offset, *next)
@@ -115,18 +116,18 @@ func (tr *traffic) recordDelivery(rec samsa.Record) {
 		*next++
 		now := time.Now()
 		if !tr.lastDelivery.IsZero() {
-			tr.longestGap = max(tr.longestGap, now.Sub(tr.lastDelivery))
+			tr.longestDeliveryGap = max(tr.longestDeliveryGap, now.Sub(tr.lastDelivery))
 		}
 		tr.lastDelivery = now
 	}
 }
 
-// waitForMore waits until the group has read the given number of additional records from each
-// partition.
-func (tr *traffic) waitForMore(more uint64, timeout time.Duration) {
+// waitForMoreDeliveries waits until the group has read the given number of additional records from
+// each partition.
+func (tr *backgroundTraffic) waitForMoreDeliveries(more uint64, timeout time.Duration) {
 	tr.t.Helper()
 	tr.mu.Lock()
-	target := tr.delivered
+	target := tr.deliveredPerPartition
 	tr.mu.Unlock()
 	for p := range target {
 		target[p] += more
@@ -134,11 +135,11 @@ func (tr *traffic) waitForMore(more uint64, timeout time.Duration) {
 	tr.waitDelivered(target, timeout)
 }
 
-func (tr *traffic) waitDelivered(target [trafficPartitions]uint64, timeout time.Duration) {
+func (tr *backgroundTraffic) waitDelivered(target [trafficPartitions]uint64, timeout time.Duration) {
 	tr.t.Helper()
 	for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		tr.mu.Lock()
-		read, acked, missing := tr.delivered, tr.acked, false
+		read, acked, missing := tr.deliveredPerPartition, tr.ackedPerPartition, false
 		tr.mu.Unlock()
 		for p := range target {
 			missing = missing || read[p] < target[p]
@@ -151,7 +152,7 @@ func (tr *traffic) waitDelivered(target [trafficPartitions]uint64, timeout time.
 }
 
 // describeCluster returns the state of the cluster, topic and group, for failure messages.
-func (tr *traffic) describeCluster() string {
+func (tr *backgroundTraffic) describeCluster() string {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	info, err := tr.cluster.Client().Topic(trafficTopic).Info(ctx)
@@ -160,7 +161,7 @@ func (tr *traffic) describeCluster() string {
 }
 
 // waitInSync waits until all replicas of each partition of a topic are in sync.
-func (tr *traffic) waitInSync(topic string, timeout time.Duration) {
+func (tr *backgroundTraffic) waitInSync(topic string, timeout time.Duration) {
 	tr.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -169,14 +170,14 @@ func (tr *traffic) waitInSync(topic string, timeout time.Duration) {
 	}
 }
 
-// finish stops the senders, waits until the group has read all acknowledged records, and closes the
-// consumers.
-func (tr *traffic) finish(timeout time.Duration) {
+// stopAndDrain stops the senders, waits until the group has read all acknowledged records, and
+// closes the consumers.
+func (tr *backgroundTraffic) stopAndDrain(timeout time.Duration) {
 	tr.t.Helper()
 	tr.stop()
 	tr.senders.Wait()
 	tr.mu.Lock()
-	acked := tr.acked
+	acked := tr.ackedPerPartition
 	tr.mu.Unlock()
 	tr.waitDelivered(acked, timeout)
 	for _, member := range tr.members {
@@ -186,7 +187,7 @@ func (tr *traffic) finish(timeout time.Duration) {
 }
 
 // moveLeadersFrom transfers the leadership of the topic's partitions away from a broker.
-func (tr *traffic) moveLeadersFrom(from samsa.BrokerID) {
+func (tr *backgroundTraffic) moveLeadersFrom(from samsa.BrokerID) {
 	for p := range samsa.PartitionID(trafficPartitions) {
 		leader, err := tr.cluster.Leader(tr.t.Context(), trafficTopic, p)
 		require.NoError(tr.t, err)

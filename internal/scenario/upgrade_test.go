@@ -42,12 +42,12 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 				for range 2 { // the second Open sees the directory as this release left it
 					broker, err := samsa.Open(ctx, samsa.Config{FS: disk})
 					require.NoError(t, err)
-					requireStoredData(ctx, t, broker.Client())
+					requireDataFromEarlierRelease(ctx, t, broker.Client())
 					info, err := broker.Client().Topic("rides").Info(ctx)
 					require.NoError(t, err)
 					require.Equal(t, strings.Contains(file, "version-4"), info.Config.KeyHash == samsa.Murmur2)
 					if strings.Contains(file, "version-5") {
-						requireTipsTopic(ctx, t, broker.Client())
+						requireCompactAndDeleteTopic(ctx, t, broker.Client())
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -56,7 +56,7 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	}
 }
 
-func requireStoredData(ctx context.Context, t *testing.T, client *samsa.Client) {
+func requireDataFromEarlierRelease(ctx context.Context, t *testing.T, client *samsa.Client) {
 	t.Helper()
 	for p := range samsa.PartitionID(2) {
 		n := 0
@@ -99,7 +99,7 @@ func requireStoredData(ctx context.Context, t *testing.T, client *samsa.Client) 
 	require.Equal(t, map[samsa.PartitionID]samsa.Offset{0: 4, 1: 4}, first)
 }
 
-func requireTipsTopic(ctx context.Context, t *testing.T, client *samsa.Client) {
+func requireCompactAndDeleteTopic(ctx context.Context, t *testing.T, client *samsa.Client) {
 	t.Helper()
 	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{ // fails if a setting differs
 		Name: "tips", CompactAndDelete: true,
@@ -143,12 +143,12 @@ func unzipToMemFS(t *testing.T, archive string) log.FS {
 // Release c2f5cd0 wrote testdata/low-traffic.zip in the first ten hours of a synctest bubble. Its
 // topics "events" and "state" (compacted) each got <value 0> to <value 9> under one key, an hour
 // apart. Their Retention is 2 and 30 hours.
-func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
+func TestUpgradeKeepsExistingRecordsForOneRetentionPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(10 * time.Hour)
 		upgraded := time.Now()
 		var logged lockedBuffer
-		cfg := rareHeartbeats
+		cfg := rareHeartbeatConfig
 		cfg.FS, cfg.Logger = unzipToMemFS(t, "testdata/low-traffic.zip"), slog.New(slog.NewTextHandler(&logged, nil))
 		runUntil := func(since time.Duration) {
 			broker, err := samsa.Open(t.Context(), cfg)
@@ -179,10 +179,10 @@ func TestUpgradeKeepsExistingRecordsForOneRetention(t *testing.T) {
 	})
 }
 
-func TestUpgradeGracePeriodAppliesWithUnlimitedRetention(t *testing.T) {
+func TestUpgradeDelaysDeletionOfOldRecordsWithUnlimitedRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(10 * time.Hour)
-		ctx, cfg := t.Context(), rareHeartbeats
+		ctx, cfg := t.Context(), rareHeartbeatConfig
 		cfg.FS = unzipToMemFS(t, "testdata/low-traffic.zip")
 		for _, away := range []time.Duration{6 * 24 * time.Hour, 24 * time.Hour, 0} {
 			broker, err := samsa.Open(ctx, cfg)
@@ -198,7 +198,7 @@ func TestUpgradeGracePeriodAppliesWithUnlimitedRetention(t *testing.T) {
 
 // Topic "busy" in testdata/low-traffic.zip is like "events", but has one segment per record and a
 // Retention of 12 hours.
-func TestUpgradeGracePeriodEndsWhenDiskIsNearlyFull(t *testing.T) {
+func TestUpgradeStopsDelayingRetentionWhenDiskIsNearlyFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(20 * time.Hour)
 		disk := &fakeFreeSpaceFS{FS: unzipToMemFS(t, "testdata/low-traffic.zip")}
@@ -226,7 +226,7 @@ func (d *fakeFreeSpaceFS) Room(string) (int64, error) { return d.free.Load(), ni
 func TestUpgradeBlockedByAnAbsentBrokerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged lockedBuffer
-		ctx, cfg := t.Context(), rareHeartbeats
+		ctx, cfg := t.Context(), rareHeartbeatConfig
 		cfg.Transport, cfg.Voters = transport.NewNetwork(), []samsa.Voter{{ID: 1, Addr: "a"}}
 		other := cfg
 		other.ID, other.Addr = 2, "b"
