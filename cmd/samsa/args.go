@@ -10,7 +10,7 @@ import (
 // findCommand returns the command that args name, or nil. It also returns the words that it read as
 // the command's name, and the remaining arguments. Flags may come before and between the words.
 func findCommand(args []string) (cmd *command, words, rest []string) {
-	args = joinTimes(args)
+	args = joinSplitDateTimeArgs(args)
 	for i := 0; i < len(args) && len(words) < 2; i++ {
 		if name, ok := flagName(args[i]); ok {
 			rest = append(rest, args[i])
@@ -47,7 +47,7 @@ func isHelp(arg string) bool {
 // whether a flag takes a value.
 func lookupAnyFlag(name string) *flag.Flag {
 	for _, cmd := range commands {
-		if f, _ := cmd.flags(new(invocation), new(clusterDialer)); f.Lookup(name) != nil {
+		if f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer)); f.Lookup(name) != nil {
 			return f.Lookup(name)
 		}
 	}
@@ -56,9 +56,9 @@ func lookupAnyFlag(name string) *flag.Flag {
 
 var splitTimePattern = regexp.MustCompile(`(^| )--?(from|until|to)[ =]\d{4}[-/]\d\d?[-/]\d\d? \d\d?:\d\d\S*$`)
 
-// joinTimes rejoins a date and time that the shell split because they were not quoted, as in -from
-// 2026-01-31 08:00.
-func joinTimes(args []string) (joined []string) {
+// joinSplitDateTimeArgs rejoins a date and time that the shell split because they were not quoted,
+// as in -from 2026-01-31 08:00.
+func joinSplitDateTimeArgs(args []string) (joined []string) {
 	for i, arg := range args {
 		if i > 0 && !strings.Contains(arg, " ") && splitTimePattern.MatchString(strings.Join(args[max(i-2, 0):i+1], " ")) {
 			joined[len(joined)-1] += " " + arg

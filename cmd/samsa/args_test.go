@@ -30,9 +30,9 @@ func TestFlagsAcceptUnitsAndAnyOrder(t *testing.T) {
 
 // Flags that precede the command are parsed before the command is known, so all commands must agree
 // on which flags take a value.
-func TestCommandsAgreeOnBooleanFlags(t *testing.T) {
+func TestFlagNameIsBooleanInAllCommandsOrNone(t *testing.T) {
 	for _, cmd := range commands {
-		f, _ := cmd.flags(new(invocation), new(clusterDialer))
+		f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
 		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBoolFlag(f), isBoolFlag(lookupAnyFlag(f.Name)), f.Name) })
 	}
 }

@@ -14,20 +14,20 @@ type leaderMove struct {
 	Leader, New samsa.BrokerID
 }
 
-// balance moves each partition's leadership back to its first replica, like Kafka's preferred
-// leader election. A broker's leaderships move away when it restarts, and do not return on their
-// own.
-func balance(*flagSet) func(*invocation) error {
+// balanceLeaders moves each partition's leadership back to its first replica, like Kafka's
+// preferred leader election. A broker's leaderships move away when it restarts, and do not return
+// on their own.
+func balanceLeaders(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
-		moves, err := c.leaderMoves()
+		moves, err := c.planLeaderMoves()
 		if err != nil {
 			return err
 		}
 		if len(moves) == 0 {
-			c.inform("no leader has to move")
+			c.printInfo("no leader has to move")
 			return nil
 		}
-		if err := c.printMoves(moves); err != nil {
+		if err := c.printLeaderMoves(moves); err != nil {
 			return err
 		}
 		if err := c.confirm("move the leaders of %d partitions", len(moves)); err != nil {
@@ -40,14 +40,14 @@ func balance(*flagSet) func(*invocation) error {
 			}
 			c.showProgress("leaders moved: %d of %d", i+1, len(moves))
 		}
-		c.inform("leaders moved: %d", len(moves))
+		c.printInfo("leaders moved: %d", len(moves))
 		return nil
 	}
 }
 
-// leaderMoves returns a move for each partition whose first replica is in sync but is not the
+// planLeaderMoves returns a move for each partition whose first replica is in sync but is not the
 // leader.
-func (c *invocation) leaderMoves() ([]leaderMove, error) {
+func (c *invocation) planLeaderMoves() ([]leaderMove, error) {
 	var all []leaderMove
 	for _, topic := range append(c.client.Topics(), "__consumer_offsets") {
 		info, err := c.client.Topic(topic).Info(c.ctx)
@@ -65,16 +65,16 @@ func (c *invocation) leaderMoves() ([]leaderMove, error) {
 	return all, nil
 }
 
-func (c *invocation) printMoves(moves []leaderMove) error {
-	if c.json {
+func (c *invocation) printLeaderMoves(moves []leaderMove) error {
+	if c.jsonOutput {
 		for _, m := range moves {
-			if err := c.print(m, nil); err != nil {
+			if err := c.printJSONOrTable(m, nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return c.print(nil, func(row func(...any)) {
+	return c.printJSONOrTable(nil, func(row func(...any)) {
 		row("PARTITION", "LEADER", "NEW")
 		for _, m := range moves {
 			row(fmt.Sprintf("%s/%d", m.Topic, m.Partition), m.Leader, m.New)

@@ -37,7 +37,7 @@ func removeBroker(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.RemoveBroker(c.ctx, id)); err != nil {
 			return err
 		}
-		c.inform("broker %d is removed", id)
+		c.printInfo("broker %d is removed", id)
 		return nil
 	}
 }

@@ -15,12 +15,12 @@ import (
 
 // A command is one subcommand of the program.
 type command struct {
-	name    string
-	args    string // argument synopsis; brackets mean optional, and dots mean repeatable
-	summary string
-	traits  commandTraits
-	// define registers the command's flags and returns the function that runs the command.
-	define func(f *flagSet) func(*invocation) error
+	name         string
+	argsSynopsis string // argument synopsis; brackets mean optional, and dots mean repeatable
+	summary      string
+	traits       commandTraits
+	// defineFlags registers the command's flags and returns the function that runs the command.
+	defineFlags func(f *flagSet) func(*invocation) error
 }
 
 type flagSet = flag.FlagSet
@@ -34,8 +34,8 @@ const (
 )
 
 var commands = []command{
-	{"status", "", "show the brokers, and partitions in trouble", needsCluster, status},
-	{"balance", "", "spread the leaders of partitions again, after brokers were restarted", needsCluster | needsConfirmation, balance},
+	{"status", "", "show the brokers, and partitions in trouble", needsCluster, showStatus},
+	{"balance", "", "spread the leaders of partitions again, after brokers were restarted", needsCluster | needsConfirmation, balanceLeaders},
 	{"broker remove", "BROKER", "forget a broker that is gone for good", needsCluster | needsConfirmation, removeBroker},
 	{"topic list", "", "list the topics", needsCluster, listTopics},
 	{"topic show", "TOPIC", "show the partitions of a topic", needsCluster, showTopic},
@@ -49,28 +49,28 @@ var commands = []command{
 	{"group delete", "GROUP", "delete a group with its offsets", needsCluster | needsConfirmation, deleteGroup},
 	{"dead list", "GROUP", "list the newest dead letters of a group", needsCluster, listDeadLetters},
 	{"dead show", "GROUP LETTER", "show a dead letter with its value", needsCluster, showDeadLetter},
-	{"dead send-back", "GROUP [LETTER...]", "let the group handle dead letters again", needsCluster | needsConfirmation, sendBackDeadLetters},
+	{"dead send-back", "GROUP [LETTER...]", "let the group handle dead letters again", needsCluster | needsConfirmation, requeueDeadLetters},
 	{"dead drop", "GROUP [LETTER...]", "delete dead letters", needsCluster | needsConfirmation, dropDeadLetters},
-	{"produce", "TOPIC", "send each line of the input as a record", needsCluster, produce},
-	{"consume", "TOPIC", "print the records of a topic", needsCluster, consume},
-	{"dump", "DIR", "print the records in the directory of a partition, or in one segment or *.truncated file", 0, dump},
-	{"verify", "DIR", "check every byte of a partition, or of a stopped broker", 0, verify},
-	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", needsConfirmation, repair},
-	{"completion", "SHELL", "print a script that completes commands in bash, zsh or fish", 0, completion},
+	{"produce", "TOPIC", "send each line of the input as a record", needsCluster, produceRecords},
+	{"consume", "TOPIC", "print the records of a topic", needsCluster, consumeRecords},
+	{"dump", "DIR", "print the records in the directory of a partition, or in one segment or *.truncated file", 0, dumpRecords},
+	{"verify", "DIR", "check every byte of a partition, or of a stopped broker", 0, verifyLogs},
+	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", needsConfirmation, repairPartition},
+	{"completion", "SHELL", "print a script that completes commands in bash, zsh or fish", 0, printCompletionScript},
 }
 
 // An invocation holds the state of one run of a command.
 type invocation struct {
 	console
-	json         bool
-	yes          bool
-	args         []string        // positional arguments
-	interruptCtx context.Context // cancelled by an interrupt
-	ctx          context.Context // cancelled by an interrupt or after -timeout
-	cancel       context.CancelFunc
-	timeout      time.Duration
-	client       *samsa.Client // nil if the command does not connect to a cluster
-	progress     *progressLine // nil if standard error is not a terminal
+	jsonOutput       bool
+	skipConfirmation bool
+	args             []string        // positional arguments
+	interruptCtx     context.Context // cancelled by an interrupt
+	ctx              context.Context // cancelled by an interrupt or after -timeout
+	cancel           context.CancelFunc
+	timeout          time.Duration
+	client           *samsa.Client // nil if the command does not connect to a cluster
+	progress         *progressLine // nil if standard error is not a terminal
 }
 
 // resetTimeout replaces c.ctx with a context that has the full timeout.
@@ -86,19 +86,19 @@ type usageError string
 
 func (m usageError) Error() string { return string(m) }
 
-// A problemError means that the command ran and found something that needs attention, such as an
-// offline partition. Its exit code is 3.
-type problemError string
+// A problemFoundError means that the command ran and found something that needs attention, such as
+// an offline partition. Its exit code is 3.
+type problemFoundError string
 
-func (p problemError) Error() string { return string(p) }
+func (p problemFoundError) Error() string { return string(p) }
 
 // errOutcomeUnknown marks the error of a change that may have been applied. Its exit code is 4.
 var errOutcomeUnknown = errors.New("the change may or may not have happened: look, and repeat the command")
 
 // run runs the command in args and returns the program's exit code.
 func run(ctx context.Context, args []string, con console) int {
-	if len(args) > 0 && args[0] == completeCommand {
-		complete(ctx, args[1:], con.out)
+	if len(args) > 0 && args[0] == hiddenCompletionCommand {
+		printCompletions(ctx, args[1:], con.out)
 		return 0
 	}
 	if len(args) > 0 && args[0] == "help" {
@@ -128,9 +128,9 @@ func run(ctx context.Context, args []string, con console) int {
 func (cmd command) run(ctx context.Context, args []string, con console) error {
 	c := &invocation{console: con, interruptCtx: ctx}
 	var dialer clusterDialer
-	f, action := cmd.flags(c, &dialer)
+	f, action := cmd.newFlagSet(c, &dialer)
 	var err error
-	if c.args, err = cmd.parse(f, args); errors.Is(err, flag.ErrHelp) {
+	if c.args, err = cmd.parseArgs(f, args); errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintf(con.out, "usage: samsa %s [flags]: %s\n\n", cmd.usage(), cmd.summary)
 		f.SetOutput(con.out)
 		f.PrintDefaults()
@@ -157,25 +157,26 @@ func (cmd command) run(ctx context.Context, args []string, con console) error {
 	return errors.Join(err, c.client.Close())
 }
 
-// flags returns the command's flag set, including the shared flags, and the function that runs the
-// command. The shared flags are stored in c and dialer.
-func (cmd command) flags(c *invocation, dialer *clusterDialer) (*flagSet, func(*invocation) error) {
+// newFlagSet returns the command's flag set, including the shared flags, and the function that runs
+// the command. The shared flags are stored in c and dialer.
+func (cmd command) newFlagSet(c *invocation, dialer *clusterDialer) (*flagSet, func(*invocation) error) {
 	f := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
-	f.BoolVar(&c.json, "json", false, "print one JSON object a line")
-	action := cmd.define(f)
+	f.BoolVar(&c.jsonOutput, "json", false, "print one JSON object a line")
+	action := cmd.defineFlags(f)
 	if cmd.traits&needsCluster != 0 {
 		f.DurationVar(&c.timeout, "timeout", 15*time.Second, "`time` to wait for the cluster")
 		dialer.defineFlags(f)
 	}
 	if cmd.traits&needsConfirmation != 0 {
-		f.BoolVar(&c.yes, "yes", false, "make the change without a question")
+		f.BoolVar(&c.skipConfirmation, "yes", false, "make the change without a question")
 	}
-	acceptUnits(f)
+	enableUnitSuffixes(f)
 	return f, action
 }
 
-// parse sets the flags and returns the positional arguments. Flags may also follow those arguments.
-func (cmd command) parse(f *flagSet, args []string) (positional []string, err error) {
+// parseArgs sets the flags and returns the positional arguments. Flags may also follow those
+// arguments.
+func (cmd command) parseArgs(f *flagSet, args []string) (positional []string, err error) {
 	f.SetOutput(io.Discard) // the caller prints the error
 	for {
 		if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
@@ -195,11 +196,11 @@ func (cmd command) parse(f *flagSet, args []string) (positional []string, err er
 }
 
 // usage returns the command's name and argument synopsis.
-func (cmd command) usage() string { return strings.TrimSpace(cmd.name + " " + cmd.args) }
+func (cmd command) usage() string { return strings.TrimSpace(cmd.name + " " + cmd.argsSynopsis) }
 
 // argCount returns the minimum and maximum number of positional arguments.
 func (cmd command) argCount() (minArgs, maxArgs int) {
-	for _, arg := range strings.Fields(cmd.args) {
+	for _, arg := range strings.Fields(cmd.argsSynopsis) {
 		maxArgs++
 		if !strings.HasPrefix(arg, "[") {
 			minArgs++

@@ -14,9 +14,9 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// completeCommand is the hidden command that completion scripts call, followed by the words of the
-// unfinished command line.
-const completeCommand = "__complete"
+// hiddenCompletionCommand is the hidden command that completion scripts call, followed by the words
+// of the unfinished command line.
+const hiddenCompletionCommand = "__complete"
 
 // completionScripts holds the script for each shell. A script calls this program for every
 // completion and treats the output as data, so no name from the cluster is expanded or executed. If
@@ -51,7 +51,7 @@ complete -c samsa -a '(__samsa)'
 `,
 }
 
-func completion(*flagSet) func(*invocation) error {
+func printCompletionScript(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		script, ok := completionScripts[c.args[0]]
 		if !ok {
@@ -62,8 +62,8 @@ func completion(*flagSet) func(*invocation) error {
 	}
 }
 
-// complete prints the completions of the last word of a command line, one per line.
-func complete(ctx context.Context, words []string, out io.Writer) {
+// printCompletions prints the completions of the last word of a command line, one per line.
+func printCompletions(ctx context.Context, words []string, out io.Writer) {
 	if len(words) == 0 {
 		words = []string{""}
 	}
@@ -86,20 +86,20 @@ func completionCandidates(ctx context.Context, words []string, prefix string) []
 		return nextCommandWords(name)
 	}
 	var dialer clusterDialer
-	f, _ := cmd.flags(new(invocation), &dialer)
-	args, pendingFlag := parsePartial(f, rest)
+	f, _ := cmd.newFlagSet(new(invocation), &dialer)
+	args, pendingFlag := parsePartialCommandLine(f, rest)
 	switch {
 	case pendingFlag != "": // complete the value of a flag
-		return map[string][]string{"from": positionCompletions, "until": positionCompletions, "to": positionCompletions}[pendingFlag]
+		return map[string][]string{"from": startPositionCompletions, "until": startPositionCompletions, "to": startPositionCompletions}[pendingFlag]
 	case strings.HasPrefix(prefix, "-"):
 		all := []string{"-help"}
 		f.VisitAll(func(f *flag.Flag) { all = append(all, "-"+f.Name) })
 		return all
 	}
-	return dialer.completeArg(ctx, cmd.argKind(len(args)), args)
+	return dialer.completeArg(ctx, cmd.argPlaceholder(len(args)), args)
 }
 
-var positionCompletions = []string{"start", "end", "now", "1h", "24h"}
+var startPositionCompletions = []string{"start", "end", "now", "1h", "24h"}
 
 // nextCommandWords returns the next word of each command name that begins with the given words.
 func nextCommandWords(words []string) []string {
@@ -113,9 +113,9 @@ func nextCommandWords(words []string) []string {
 	return all
 }
 
-// parsePartial sets the flags in an unfinished command line and returns the positional arguments.
-// If the last flag has no value yet, pendingFlag is its name.
-func parsePartial(f *flagSet, words []string) (args []string, pendingFlag string) {
+// parsePartialCommandLine sets the flags in an unfinished command line and returns the positional
+// arguments. If the last flag has no value yet, pendingFlag is its name.
+func parsePartialCommandLine(f *flagSet, words []string) (args []string, pendingFlag string) {
 	for _, word := range words {
 		name, value, given := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		known := f.Lookup(name)
@@ -139,10 +139,10 @@ func isBoolFlag(f *flag.Flag) bool {
 	return ok && b.IsBoolFlag()
 }
 
-// argKind returns the placeholder, such as TOPIC, of the positional argument at the given index, or
-// "" if the command takes none there.
-func (cmd command) argKind(at int) string {
-	fields := strings.Fields(cmd.args)
+// argPlaceholder returns the placeholder, such as TOPIC, of the positional argument at the given
+// index, or "" if the command takes none there.
+func (cmd command) argPlaceholder(at int) string {
+	fields := strings.Fields(cmd.argsSynopsis)
 	if at >= len(fields) && len(fields) > 0 && strings.Contains(fields[len(fields)-1], "...") {
 		at = len(fields) - 1
 	}

@@ -21,12 +21,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// complete returns the completions of a line, separated by spaces. A line that ends with a space
-// completes a new word.
-func (s *cliRunner) complete(line string) string {
+// completeLine returns the completions of a line, separated by spaces. A line that ends with a
+// space completes a new word.
+func (s *cliRunner) completeLine(line string) string {
 	var out bytes.Buffer
 	s.t.Setenv("SAMSA_ADDR", s.addr)
-	complete(s.t.Context(), strings.Split(line, " "), &out)
+	printCompletions(s.t.Context(), strings.Split(line, " "), &out)
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
@@ -60,7 +60,7 @@ func TestCompletionSuggestsCommandsFlagsAndNames(t *testing.T) {
 		"verify ":     "", // the shell completes file names
 		"nothing ":    "",
 	} {
-		require.Equal(t, want, s.complete(line), "%q", line)
+		require.Equal(t, want, s.completeLine(line), "%q", line)
 	}
 	s.requireExit(2, "give bash, zsh or fish", "completion tcsh")
 }

@@ -21,7 +21,7 @@ type console struct {
 	in               io.Reader
 	out, err         io.Writer
 	interactive      bool          // in is a terminal, so the user can confirm changes
-	canClear         bool          // out is a terminal, which -watch clears before each refresh
+	canClearScreen   bool          // out is a terminal, which -watch clears before each refresh
 	progressInterval time.Duration // time between updates of the progress line; 0 disables it
 }
 
@@ -47,7 +47,7 @@ func (con console) reportError(err error) int {
 		}
 	}
 	var usageErr usageError
-	var found problemError
+	var found problemFoundError
 	switch {
 	case errors.As(err, &usageErr):
 		return 2
@@ -80,10 +80,10 @@ func escapeText(text string) string {
 	return b.String()
 }
 
-// print writes v as a line of JSON if -json is set. Otherwise it calls table to produce the rows of
-// a table.
-func (c *invocation) print(v any, table func(row func(cells ...any))) error {
-	if c.json {
+// printJSONOrTable writes v as a line of JSON if -json is set. Otherwise it calls table to produce
+// the rows of a table.
+func (c *invocation) printJSONOrTable(v any, table func(row func(cells ...any))) error {
+	if c.jsonOutput {
 		b, err := encodeJSON(v)
 		if err == nil {
 			_, err = c.out.Write(append(escapeJSON(b), '\n'))
@@ -116,7 +116,7 @@ type namedItem struct{ Name string }
 // printNames prints one name per line.
 func (c *invocation) printNames(names []string) error {
 	for _, name := range names {
-		if err := c.print(namedItem{name}, func(row func(...any)) { row(name) }); err != nil {
+		if err := c.printJSONOrTable(namedItem{name}, func(row func(...any)) { row(name) }); err != nil {
 			return err
 		}
 	}
@@ -139,9 +139,9 @@ func escapeJSON(b []byte) []byte {
 	return out
 }
 
-// inform prints a status message, unless -json is set.
-func (c *invocation) inform(format string, args ...any) {
-	if !c.json {
+// printInfo prints a status message, unless -json is set.
+func (c *invocation) printInfo(format string, args ...any) {
+	if !c.jsonOutput {
 		fmt.Fprintln(c.out, escapeText(fmt.Sprintf(format, args...)))
 	}
 }
@@ -157,7 +157,7 @@ func (c *invocation) warn(format string, args ...any) {
 func (c *invocation) confirm(format string, args ...any) error {
 	question := escapeText(fmt.Sprintf(format, args...))
 	switch {
-	case c.yes:
+	case c.skipConfirmation:
 		return nil
 	case !c.interactive:
 		return usageError(fmt.Sprintf("%s? Add -yes to do it", question))

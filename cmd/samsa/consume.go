@@ -16,15 +16,15 @@ type consumeOptions struct {
 	from, until string
 }
 
-func consume(f *flagSet) func(*invocation) error {
+func consumeRecords(f *flagSet) func(*invocation) error {
 	var r consumeOptions
 	var p recordPrinter
 	p.defineFlags(f)
 	f.IntVar(&r.partition, "partition", -1, "read only this `partition`; -1 means all")
-	f.StringVar(&r.from, "from", "end", "begin at this "+positionUsage+"; or an offset, with -partition")
+	f.StringVar(&r.from, "from", "end", "begin at this "+startPositionUsage+"; or an offset, with -partition")
 	f.StringVar(&r.until, "until", "", "stop at this `place`, such as now (default: wait for new records)")
 	return func(c *invocation) (err error) {
-		if r.topic, err = c.topic(c.args[0]); err != nil {
+		if r.topic, err = c.findTopic(c.args[0]); err != nil {
 			return err
 		}
 		if n := len(r.topic.Partitions()); r.partition >= n {
@@ -60,7 +60,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 		}
 		return r.topic.Partition(samsa.PartitionID(r.partition)).Records(c.interruptCtx, off), nil
 	}
-	start, err := parsePosition(r.from)
+	start, err := parseStartPosition(r.from)
 	if err != nil {
 		return nil, usageError("-from: " + err.Error())
 	}
@@ -119,7 +119,7 @@ func (r *consumeOptions) resolvePositions(c *invocation, name, text string) ([]s
 		}
 		return []samsa.Position{{TopicPartition: one, Offset: off}}, nil
 	}
-	start, err := parsePosition(text)
+	start, err := parseStartPosition(text)
 	if err != nil {
 		return nil, usageError(name + ": " + err.Error())
 	}

@@ -40,7 +40,7 @@ func listDeadLetters(f *flagSet) func(*invocation) error {
 			c.showProgress("dead letters: %d", len(found))
 		}
 		if len(found) == 0 {
-			c.inform("group %s has no such dead letters", c.args[0])
+			c.printInfo("group %s has no such dead letters", c.args[0])
 			return nil
 		}
 		return c.printDeadLetters(found)
@@ -49,15 +49,15 @@ func listDeadLetters(f *flagSet) func(*invocation) error {
 
 // printDeadLetters prints one dead letter per line.
 func (c *invocation) printDeadLetters(all []handle.Letter) error {
-	if c.json {
+	if c.jsonOutput {
 		for _, l := range all {
-			if err := c.print(deadLetterJSON{l.ID(), toJSONRecord(l.Record), l.Time, l.Attempts, l.Reason, l.Error}, nil); err != nil {
+			if err := c.printJSONOrTable(deadLetterJSON{l.ID(), toJSONRecord(l.Record), l.Time, l.Attempts, l.Reason, l.Error}, nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return c.print(nil, func(row func(...any)) {
+	return c.printJSONOrTable(nil, func(row func(...any)) {
 		row("LETTER", "GIVEN UP", "REASON", "ATTEMPTS", "KEY", "ERROR")
 		for _, l := range all {
 			row(l.ID(), l.Time.Local().Format(time.DateTime), l.Reason, l.Attempts, formatBytes(l.Record.Key, "-"), l.Error)
@@ -71,11 +71,11 @@ func showDeadLetter(*flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if c.json {
+		if c.jsonOutput {
 			return c.printDeadLetters(found)
 		}
 		l := found[0]
-		return c.print(nil, func(row func(...any)) {
+		return c.printJSONOrTable(nil, func(row func(...any)) {
 			row("letter", l.ID())
 			row("given up", l.Time.Local().Format(time.DateTime))
 			row("reason", l.Reason)
@@ -114,7 +114,7 @@ func (c *invocation) findDeadLetters(group string, ids []string) ([]handle.Lette
 	return nil, fmt.Errorf("group %s has no dead letter %s; samsa dead list %s shows them", group, strings.Join(left, ", "), group)
 }
 
-func sendBackDeadLetters(f *flagSet) func(*invocation) error {
+func requeueDeadLetters(f *flagSet) func(*invocation) error {
 	return changeDeadLetters(f, "send %d dead letters back to the handlers of group %s", "dead letters sent back: %d", handle.SendBack)
 }
 
@@ -144,7 +144,7 @@ func changeDeadLetters(f *flagSet, question, done string, do func(context.Contex
 			return err
 		}
 		if len(letters) == 0 {
-			c.inform("group %s has no dead letters", group)
+			c.printInfo("group %s has no dead letters", group)
 			return nil
 		}
 		if err := c.printDeadLetters(letters[:min(len(letters), 20)]); err != nil {
@@ -162,7 +162,7 @@ func changeDeadLetters(f *flagSet, question, done string, do func(context.Contex
 			count += len(batch)
 			c.showProgress(done, count)
 		}
-		c.inform(done, count)
+		c.printInfo(done, count)
 		return nil
 	}
 }

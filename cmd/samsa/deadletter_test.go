@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDeadLettersAreShownSentBackAndDropped(t *testing.T) {
+func TestDeadLettersAreShownRequeuedAndDropped(t *testing.T) {
 	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}
 	s.mustRun("topic create orders")

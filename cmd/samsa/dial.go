@@ -21,16 +21,16 @@ import (
 
 // A clusterDialer holds the connection flags and connects to the cluster.
 type clusterDialer struct {
-	addrs      string
-	tlsDir     string // directory of the certificates; empty for no TLS
-	brokerName string
-	onRetry    func() // called if the first attempt times out; may be nil
+	addrs         string
+	tlsDir        string // directory of the certificates; empty for no TLS
+	tlsServerName string
+	onRetry       func() // called if the first attempt times out; may be nil
 }
 
 func (n *clusterDialer) defineFlags(f *flagSet) {
 	f.StringVar(&n.addrs, "addr", os.Getenv("SAMSA_ADDR"), "`addresses` of brokers, such as a:7070,b:7070; or SAMSA_ADDR")
 	f.StringVar(&n.tlsDir, "tls", os.Getenv("SAMSA_TLS"), "`directory` with tls.crt, tls.key and ca.crt; or SAMSA_TLS. Without it, only this machine is reached")
-	f.StringVar(&n.brokerName, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
+	f.StringVar(&n.tlsServerName, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
 }
 
 // firstDialTimeout limits the first connection attempt. If its error points to a wrong flag, dial
@@ -44,7 +44,7 @@ func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := tcp.Config{BrokerName: n.brokerName}
+	cfg := tcp.Config{BrokerName: n.tlsServerName}
 	if n.tlsDir != "" {
 		file := func(name string) string { return filepath.Join(n.tlsDir, name) }
 		cfg.TLS = tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt"))
@@ -56,7 +56,7 @@ func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
 	first, cancel := context.WithTimeout(ctx, firstDialTimeout)
 	defer cancel()
 	client, err := samsa.Dial(first, samsa.DialConfig{Addrs: addrs, Transport: t})
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.flagHint(err) == "" {
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.flagHintForDialError(err) == "" {
 		if n.onRetry != nil {
 			n.onRetry()
 		}
@@ -68,8 +68,8 @@ func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
 		return nil, fmt.Errorf("-tls %s needs tls.crt, tls.key and ca.crt: %w", n.tlsDir, file)
 	case !errors.Is(err, context.DeadlineExceeded):
 		return client, err
-	case n.flagHint(err) != "":
-		return nil, fmt.Errorf("no broker answers at %s: %s", n.addrs, n.flagHint(err))
+	case n.flagHintForDialError(err) != "":
+		return nil, fmt.Errorf("no broker answers at %s: %s", n.addrs, n.flagHintForDialError(err))
 	case errors.Is(err, transport.ErrGone):
 		return nil, fmt.Errorf("no broker answers at %s: the connection is refused; start the brokers, or check -addr", n.addrs)
 	}
@@ -94,9 +94,9 @@ func (n *clusterDialer) parseAddrs() ([]string, error) {
 	return all, nil
 }
 
-// flagHint returns advice on which flag to correct after a failed dial, or "" if the error points
-// to no flag.
-func (n *clusterDialer) flagHint(err error) string {
+// flagHintForDialError returns advice on which flag to correct after a failed dial, or "" if the
+// error points to no flag.
+func (n *clusterDialer) flagHintForDialError(err error) string {
 	if host, ok := errors.AsType[x509.HostnameError](err); ok {
 		names := strings.Join(host.Certificate.DNSNames, " or ")
 		if names == "" {

@@ -69,9 +69,9 @@ type verifyResult struct {
 
 // partitionDirs returns the directories at or below root that hold a log or should hold one, in
 // order. It includes those that a broker lists but that no longer exist.
-func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
+func partitionDirs(root string, brokers brokerDirCache) ([]string, error) {
 	root = filepath.Clean(root)
-	if label, err := brokers.checkLabel(root); label.damage != nil || err != nil {
+	if label, err := brokers.checkIdentityFile(root); label.damage != nil || err != nil {
 		return []string{root}, err
 	}
 	var dirs []string
@@ -87,7 +87,7 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 			for _, name := range broker.Replicas() {
 				dirs = append(dirs, filepath.Join(path, name))
 			}
-		case filepath.Ext(path) == ".log" || d.Name() == labelFile || d.Name() == flushedFile:
+		case filepath.Ext(path) == ".log" || d.Name() == partitionIdentityFile || d.Name() == flushedOffsetFile:
 			dirs = append(dirs, filepath.Dir(path))
 		}
 		return nil
@@ -101,16 +101,16 @@ func partitionDirs(root string, brokers brokerDirs) ([]string, error) {
 	return slices.Compact(dirs), err
 }
 
-// A diagnosis is the state of one partition directory.
-type diagnosis struct {
-	log.Report  // includes any damage to the label
-	label       labelCheck
-	logDamaged  bool
-	hasSegments bool
+// A partitionDiagnosis is the state of one partition directory.
+type partitionDiagnosis struct {
+	log.Report   // includes any damage to the identity file
+	identityFile identityFileCheck
+	logDamaged   bool
+	hasSegments  bool
 }
 
-func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
-	if d.label, err = brokers.checkLabel(dir); err != nil {
+func diagnosePartitionDir(dir string, brokers brokerDirCache) (d partitionDiagnosis, err error) {
+	if d.identityFile, err = brokers.checkIdentityFile(dir); err != nil {
 		return d, err
 	}
 	names, err := log.OS().ReadDir(dir)
@@ -118,21 +118,21 @@ func diagnose(dir string, brokers brokerDirs) (d diagnosis, err error) {
 		return d, err
 	}
 	d.hasSegments = slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == ".log" })
-	if err == nil && (d.hasSegments || !d.label.removing) {
+	if err == nil && (d.hasSegments || !d.identityFile.dirBeingDeleted) {
 		if d.Report, err = log.Verify(log.OS(), dir); err != nil {
 			return d, err
 		}
 	}
 	d.hasSegments = d.hasSegments || d.Batches > 0 // batches may be in the *.swap file of a compaction
 	d.logDamaged = len(d.Damage) > 0
-	if d.label.damage != nil {
-		d.Damage = append(d.Damage, d.label.damage)
+	if d.identityFile.damage != nil {
+		d.Damage = append(d.Damage, d.identityFile.damage)
 	}
 	return d, nil
 }
 
 // repairPrompt describes the repair for the operator who must confirm it.
-func (d diagnosis) repairPrompt() string {
+func (d partitionDiagnosis) repairPrompt() string {
 	switch {
 	case !d.hasSegments && d.End > 0:
 		return fmt.Sprintf("give up all records below offset %d, and continue there with an empty log. "+
@@ -142,17 +142,17 @@ func (d diagnosis) repairPrompt() string {
 	case d.logDamaged:
 		return fmt.Sprintf("give up all records from offset %d on. Do it only if no other replica has them", d.End)
 	}
-	return fmt.Sprintf("rewrite the file %q, and keep all records", labelFile)
+	return fmt.Sprintf("rewrite the file %q, and keep all records", partitionIdentityFile)
 }
 
-func verify(*flagSet) func(*invocation) error {
+func verifyLogs(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		unlock, err := lockBrokerDir(c.args[0])
 		if err != nil {
 			return err
 		}
 		defer unlock() //nolint:errcheck // the process is about to exit
-		brokers := make(brokerDirs)
+		brokers := make(brokerDirCache)
 		dirs, err := partitionDirs(c.args[0], brokers)
 		if err != nil {
 			return err
@@ -160,14 +160,14 @@ func verify(*flagSet) func(*invocation) error {
 		var bad []string
 		for i, dir := range dirs {
 			c.showProgress("logs verified: %d of %d", i, len(dirs))
-			d, err := diagnose(dir, brokers)
+			d, err := diagnosePartitionDir(dir, brokers)
 			if err != nil {
 				return fmt.Errorf("verify %s: %w", dir, err)
 			}
 			if !d.hasSegments && len(d.Damage) == 0 && len(dirs) > 1 {
 				continue // The partition has had no records yet.
 			}
-			if err := c.print(verifyResult{dir, d.Report}, func(row func(...any)) { row(formatReport(dir, d.Report)) }); err != nil {
+			if err := c.printJSONOrTable(verifyResult{dir, d.Report}, func(row func(...any)) { row(formatReport(dir, d.Report)) }); err != nil {
 				return err
 			}
 			if len(d.Damage) > 0 {
@@ -175,7 +175,7 @@ func verify(*flagSet) func(*invocation) error {
 			}
 		}
 		if len(bad) > 0 {
-			return problemError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
+			return problemFoundError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
 		}
 		return nil
 	}
@@ -204,7 +204,7 @@ func metadataLogError(dir string) error {
 		"restore its whole directory from a backup, and read any newer records from the old directory with samsa dump", dir)
 }
 
-func repair(f *flagSet) func(*invocation) error {
+func repairPartition(f *flagSet) func(*invocation) error {
 	force := f.Bool("force", false, "repair a partition whose segments are missing; other replicas, if it has any, may then delete their records")
 	return func(c *invocation) error {
 		dir := filepath.Clean(c.args[0])
@@ -216,7 +216,7 @@ func repair(f *flagSet) func(*invocation) error {
 			return err
 		}
 		defer unlock() //nolint:errcheck // the process is about to exit
-		brokers := make(brokerDirs)
+		brokers := make(brokerDirCache)
 		dirs, err := partitionDirs(dir, brokers)
 		if err != nil {
 			return err
@@ -224,18 +224,18 @@ func repair(f *flagSet) func(*invocation) error {
 		if dirs[0] != dir {
 			return notPartitionError(dir, dirs)
 		}
-		d, err := diagnose(dir, brokers)
+		d, err := diagnosePartitionDir(dir, brokers)
 		if err != nil {
 			return err
 		}
 		if len(d.Damage) == 0 {
-			c.inform("%s is not damaged", dir)
+			c.printInfo("%s is not damaged", dir)
 			return nil
 		}
-		c.inform("%s", formatReport(dir, d.Report))
-		if d.label.damage != nil && d.label.repair == nil {
+		c.printInfo("%s", formatReport(dir, d.Report))
+		if d.identityFile.damage != nil && d.identityFile.repair == nil {
 			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's list of replicas identifies the partition; "+
-				"move the directory elsewhere, and read its records with samsa dump", dir, labelFile)
+				"move the directory elsewhere, and read its records with samsa dump", dir, partitionIdentityFile)
 		}
 		// The empty log would rejoin the ISR as complete, and as leader advance the log start of all replicas.
 		if !d.hasSegments && d.End > 0 && !*force {
@@ -251,15 +251,15 @@ func repair(f *flagSet) func(*invocation) error {
 				return err
 			}
 		}
-		if d.label.damage != nil {
-			if err := d.label.repair(); err != nil {
+		if d.identityFile.damage != nil {
+			if err := d.identityFile.repair(); err != nil {
 				return err
 			}
 		}
 		if !d.hasSegments && done.End == 0 {
 			c.warn("no file records where %s ended, so its offsets start again at 0; reset the groups that read it with samsa group reset", dir)
 		}
-		return c.print(done, func(row func(...any)) {
+		return c.printJSONOrTable(done, func(row func(...any)) {
 			text := fmt.Sprintf("%s ends at offset %d now", dir, done.End)
 			if len(done.Aside) > 0 {
 				text += ". The rest is kept in " + strings.Join(done.Aside, ", ")
@@ -271,15 +271,15 @@ func repair(f *flagSet) func(*invocation) error {
 
 // A partition's directory without segments is recognized by one of these files.
 const (
-	labelFile   = "partition"
-	flushedFile = "flushed"
+	partitionIdentityFile = "partition"
+	flushedOffsetFile     = "flushed"
 )
 
-// brokerDirs caches the data directories of stopped brokers by absolute path. The entry is nil if
-// the path is not a broker's directory.
-type brokerDirs map[string]*datadir.Stopped
+// brokerDirCache caches the data directories of stopped brokers by absolute path. The entry is nil
+// if the path is not a broker's directory.
+type brokerDirCache map[string]*datadir.Stopped
 
-func (all brokerDirs) open(dir string) (*datadir.Stopped, error) {
+func (all brokerDirCache) open(dir string) (*datadir.Stopped, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -293,29 +293,29 @@ func (all brokerDirs) open(dir string) (*datadir.Stopped, error) {
 	return broker, err
 }
 
-// A labelCheck is the result of checking a partition directory's label, the file that identifies
+// An identityFileCheck is the result of checking the file in a partition directory that identifies
 // the partition. It is zero for a directory that is not inside a broker's directory.
-type labelCheck struct {
-	damage   *log.CorruptError
-	repair   func() error // nil if the broker's replica list does not identify the partition
-	removing bool         // the broker had begun to delete the directory
+type identityFileCheck struct {
+	damage          *log.CorruptError
+	repair          func() error // nil if the broker's replica list does not identify the partition
+	dirBeingDeleted bool         // the broker had begun to delete the directory
 }
 
-func (all brokerDirs) checkLabel(dir string) (labelCheck, error) {
+func (all brokerDirCache) checkIdentityFile(dir string) (identityFileCheck, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return labelCheck{}, err
+		return identityFileCheck{}, err
 	}
 	broker, err := all.open(filepath.Dir(dir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // The log itself may still be readable.
 		err = nil
 	}
 	if broker == nil {
-		return labelCheck{}, err
+		return identityFileCheck{}, err
 	}
 	name := filepath.Base(dir)
 	damage, repairable, err := broker.CheckLabel(name)
-	check := labelCheck{damage: damage, removing: broker.Removing(name)}
+	check := identityFileCheck{damage: damage, dirBeingDeleted: broker.Removing(name)}
 	if repairable {
 		check.repair = func() error { return broker.RepairLabel(name) }
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDumpVerifyAndRepairOnCorruptSegment(t *testing.T) {
+func TestCorruptSegmentIsDumpedReportedAndRepaired(t *testing.T) {
 	dir := t.TempDir()
 	broker, addr := startBroker(t, samsa.Config{Dir: dir}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}
@@ -62,12 +62,12 @@ func TestDumpVerifyAndRepairOnCorruptSegment(t *testing.T) {
 	require.Equal(t, []string{"one", "four", ""}, strings.Split(s.mustRun("consume orders -from start -until now -raw"), "\n"))
 }
 
-const firstSegment = "00000000000000000000.log"
+const firstSegmentFile = "00000000000000000000.log"
 
-// stoppedBroker returns the directory of a broker with two records in orders-0.
-func stoppedBroker(t *testing.T) (dir, orders string) {
+// createStoppedBrokerDir returns the directory of a broker with two records in orders-0.
+func createStoppedBrokerDir(t *testing.T) (dir, orders string) {
 	dir = t.TempDir()
-	b := openLocal(t, dir)
+	b := openLocalBroker(t, dir)
 	b.mustRun("topic create orders", "")
 	b.mustRun("produce orders", "one\ntwo\n")
 	require.NoError(t, b.Close())
@@ -81,7 +81,7 @@ func corruptFile(t *testing.T, path string) {
 	require.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
-func TestRepairRestoresOnlyReplica(t *testing.T) {
+func TestRepairRestoresDamagedSoleReplica(t *testing.T) {
 	for name, tt := range map[string]struct {
 		corrupt         string
 		remove          []string
@@ -89,18 +89,18 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 		report, records string
 		end             string
 	}{
-		"corrupt label":             {corrupt: labelFile, report: "partition at byte 0", records: "one\ntwo\n", end: "2"},
-		"missing label":             {remove: []string{labelFile}, report: "partition at byte 0: missing", records: "one\ntwo\n", end: "2"},
+		"corrupt label":             {corrupt: partitionIdentityFile, report: "partition at byte 0", records: "one\ntwo\n", end: "2"},
+		"missing label":             {remove: []string{partitionIdentityFile}, report: "partition at byte 0: missing", records: "one\ntwo\n", end: "2"},
 		"corrupt epochs":            {corrupt: "leader-epoch-checkpoint", report: "leader-epoch-checkpoint", records: "one\ntwo\n", end: "2"},
-		"missing segment":           {remove: []string{firstSegment}, report: "the segments are missing", end: "2"},
-		"missing segment and label": {remove: []string{firstSegment, labelFile}, report: "the segments are missing", end: "2"},
+		"missing segment":           {remove: []string{firstSegmentFile}, report: "the segments are missing", end: "2"},
+		"missing segment and label": {remove: []string{firstSegmentFile, partitionIdentityFile}, report: "the segments are missing", end: "2"},
 		"missing directory":         {remove: []string{""}, report: "the whole directory is missing", end: "0"},
 		"emptied directory":         {remove: []string{""}, recreate: true, report: "partition at byte 0: missing", end: "0"},
 	} {
 		for when, startFirst := range map[string]bool{"at once": false, "after a start": true} {
 			t.Run(name+"/"+when, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					dir, orders := stoppedBroker(t)
+					dir, orders := createStoppedBrokerDir(t)
 					if tt.corrupt != "" {
 						corruptFile(t, filepath.Join(orders, tt.corrupt))
 					}
@@ -111,7 +111,7 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 						require.NoError(t, os.Mkdir(orders, 0o700))
 					}
 					if startFirst {
-						b := openLocal(t, dir)
+						b := openLocalBroker(t, dir)
 						code, _, stderr := b.run("consume orders -from start -until now", "")
 						require.Equal(t, 1, code)
 						require.Contains(t, stderr, "the only replica is corrupt")
@@ -126,7 +126,7 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 						require.Contains(t, stderr, "damaged: "+orders+"\n")
 					}
 					repair := "repair"
-					if slices.Contains(tt.remove, firstSegment) { // A repair could advance the log start of other replicas.
+					if slices.Contains(tt.remove, firstSegmentFile) { // A repair could advance the log start of other replicas.
 						s.requireExit(1, "if it is the only replica, add -force", "repair -yes", orders)
 						repair += " -force"
 					}
@@ -138,7 +138,7 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 					require.Equal(t, tt.end == "0", strings.Contains(warning, "offsets start again at 0"), warning)
 					s.mustRun("verify", dir)
 
-					b := openLocal(t, dir)
+					b := openLocalBroker(t, dir)
 					b.mustRun("status", "")
 					b.mustRun("produce orders", "new\n")
 					require.Equal(t, tt.records+"new\n", b.mustRun("consume orders -from start -until now -raw", ""))
@@ -149,10 +149,10 @@ func TestRepairRestoresOnlyReplica(t *testing.T) {
 	}
 }
 
-func TestRepairWritesLabelThatBrokerReads(t *testing.T) {
+func TestRepairRecreatesPartitionIdentityFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		b := openLocal(t, dir)
+		b := openLocalBroker(t, dir)
 		require.NoError(t, b.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a-b", Partitions: 2, SegmentBytes: 4 << 20}))
 		synctest.Wait() // Let the broker add the new partitions to its replica list.
 		require.NoError(t, b.Close())
@@ -180,8 +180,8 @@ func TestRepairWritesLabelThatBrokerReads(t *testing.T) {
 
 func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, orders := stoppedBroker(t)
-		b := openLocal(t, dir)
+		dir, orders := createStoppedBrokerDir(t)
+		b := openLocalBroker(t, dir)
 		for _, topic := range []string{"empty", "deleted", "deleting"} {
 			b.mustRun("topic create "+topic, "")
 		}
@@ -190,8 +190,8 @@ func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, b.Close())
 		deleting := filepath.Join(dir, "deleting-0")
-		require.NoError(t, os.Rename(filepath.Join(deleting, labelFile), filepath.Join(deleting, "partition.removed")))
-		require.NoError(t, os.Remove(filepath.Join(deleting, firstSegment)))
+		require.NoError(t, os.Rename(filepath.Join(deleting, partitionIdentityFile), filepath.Join(deleting, "partition.removed")))
+		require.NoError(t, os.Remove(filepath.Join(deleting, firstSegmentFile)))
 		require.NoError(t, os.Rename(orders, orders+"-moved"))
 
 		s := &cliRunner{t: t}
@@ -201,10 +201,10 @@ func TestVerifyAcceptsEmptyDeletedAndRenamedPartitions(t *testing.T) {
 	})
 }
 
-func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
+func TestRepairRefusesDirectoryOfUnknownPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, orders := stoppedBroker(t)
-		corruptFile(t, filepath.Join(orders, labelFile))
+		dir, orders := createStoppedBrokerDir(t)
+		corruptFile(t, filepath.Join(orders, partitionIdentityFile))
 		corruptFile(t, filepath.Join(dir, "copies"))
 		s := &cliRunner{t: t}
 		s.requireExit(3, "damaged: "+orders, "verify", dir)
@@ -217,10 +217,10 @@ func TestRepairRefusesUnidentifiedPartition(t *testing.T) {
 // that advice. The test also follows the remedy that the error gives for the only voter.
 func TestRepairOfMetadataLogGivesSafeAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, _ := stoppedBroker(t)
+		dir, _ := createStoppedBrokerDir(t)
 		backup := t.TempDir()
 		require.NoError(t, os.CopyFS(backup, os.DirFS(dir)))
-		b := openLocal(t, dir)
+		b := openLocalBroker(t, dir)
 		b.mustRun("produce orders", "three\n")
 		require.NoError(t, b.Close())
 		metadata := filepath.Join(dir, "__cluster", "quorum-log")
@@ -238,7 +238,7 @@ func TestRepairOfMetadataLogGivesSafeAdvice(t *testing.T) {
 		require.Regexp(t, `only if a majority of the other voters is running.* empty directory.* Client\.AddVoter`, stderr)
 		require.Regexp(t, `the only voter of a cluster must not .* restore .* from a backup.* samsa dump`, stderr)
 
-		require.Equal(t, "one\ntwo\n", openLocal(t, backup).mustRun("consume orders -from start -until now -raw", ""))
+		require.Equal(t, "one\ntwo\n", openLocalBroker(t, backup).mustRun("consume orders -from start -until now -raw", ""))
 		require.Equal(t, "three\n", s.mustRun("dump -raw -from 2", filepath.Join(dir, "orders-0")))
 	})
 }

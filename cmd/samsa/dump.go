@@ -13,13 +13,13 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-func dump(f *flagSet) func(*invocation) error {
+func dumpRecords(f *flagSet) func(*invocation) error {
 	var p recordPrinter
 	p.defineFlags(f)
 	start := f.String("from", "0", "begin at this `offset`, or at start (earliest)")
 	return func(c *invocation) error {
 		from, err := strconv.ParseInt(*start, 0, 64)
-		if at, bad := parsePosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
+		if at, bad := parseStartPosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
 			return usageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
 		c.warnOctal("from", *start)
@@ -44,7 +44,7 @@ func dump(f *flagSet) func(*invocation) error {
 
 // printLogRecords prints records from the partition directory dir. The progress line ends with total.
 func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, records iter.Seq2[log.Record, error]) error {
-	topic, partition := partitionOf(dir)
+	topic, partition := partitionFromDirName(dir)
 	for r, err := range records {
 		if err != nil {
 			return err
@@ -85,8 +85,8 @@ func logRecords(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
 	}
 }
 
-// partitionOf returns the partition that a directory is named after.
-func partitionOf(dir string) (string, samsa.PartitionID) {
+// partitionFromDirName returns the partition that a directory is named after.
+func partitionFromDirName(dir string) (string, samsa.PartitionID) {
 	name, _, _ := strings.Cut(filepath.Base(filepath.Clean(dir)), "~")
 	if at := strings.LastIndexByte(name, '-'); at > 0 {
 		if n, err := strconv.ParseInt(name[at+1:], 10, 32); err == nil {

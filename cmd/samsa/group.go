@@ -38,9 +38,9 @@ func unknownGroupError(name string) error {
 func showGroup(f *flagSet) func(*invocation) error {
 	maxLag := f.Int64("max-lag", -1, "exit with code 3 if the group is more `records` behind in a partition (default no limit)")
 	maxAge := f.Duration("max-age", 0, "exit with code 3 if the oldest record that the group has still to read is older than this `time` (default no limit)")
-	watch := watchFlag(f)
+	watch := defineWatchFlag(f)
 	return func(c *invocation) error {
-		return c.watch(*watch, func() error {
+		return c.renderOnceOrWatch(*watch, func() error {
 			info, err := c.groupInfo(c.args[0])
 			if err != nil {
 				return err
@@ -52,25 +52,25 @@ func showGroup(f *flagSet) func(*invocation) error {
 			for i, p := range info.Partitions {
 				_, info.Partitions[i].Lag = window.Lag(p)
 			}
-			if err := c.print(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
+			if err := c.printJSONOrTable(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
 				return err
 			}
-			return checkLag(info, lags, *maxLag, *maxAge)
+			return checkLagLimits(info, lags, *maxLag, *maxAge)
 		})
 	}
 }
 
-// checkLag returns a problemError if a group exceeds maxLag or maxAge. A negative maxLag and a zero
-// maxAge mean no limit.
-func checkLag(info samsa.GroupInfo, lags []handle.Lag, maxLag int64, maxAge time.Duration) error {
+// checkLagLimits returns a problemFoundError if a group exceeds maxLag or maxAge. A negative maxLag
+// and a zero maxAge mean no limit.
+func checkLagLimits(info samsa.GroupInfo, lags []handle.Lag, maxLag int64, maxAge time.Duration) error {
 	for _, p := range info.Partitions {
 		if maxLag >= 0 && int64(p.Lag) > maxLag {
-			return problemError(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, maxLag))
+			return problemFoundError(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, maxLag))
 		}
 	}
 	for _, l := range lags {
 		if maxAge > 0 && l.Age > maxAge {
-			return problemError(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, maxAge))
+			return problemFoundError(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, maxAge))
 		}
 	}
 	return nil
@@ -123,14 +123,14 @@ func formatOffset(off samsa.Offset) string {
 }
 
 func resetGroup(f *flagSet) func(*invocation) error {
-	to := f.String("to", "", "where to go on: "+positionUsage)
+	to := f.String("to", "", "where to go on: "+startPositionUsage)
 	return func(c *invocation) error {
-		start, err := parsePosition(*to)
+		start, err := parseStartPosition(*to)
 		if err != nil {
 			return usageError("-to: " + err.Error())
 		}
 		for _, name := range c.args[1:] {
-			if _, err := c.topic(name); err != nil {
+			if _, err := c.findTopic(name); err != nil {
 				return err
 			}
 		}
@@ -169,15 +169,15 @@ func (c *invocation) printReset(info samsa.GroupInfo, positions []samsa.Position
 	for _, p := range info.Partitions {
 		committed[p.TopicPartition] = p.Committed
 	}
-	if c.json {
+	if c.jsonOutput {
 		for _, p := range positions {
-			if err := c.print(p, nil); err != nil {
+			if err := c.printJSONOrTable(p, nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return c.print(nil, func(row func(...any)) {
+	return c.printJSONOrTable(nil, func(row func(...any)) {
 		row("PARTITION", "COMMITTED", "NEW")
 		for _, p := range positions {
 			old, ok := committed[p.TopicPartition]
@@ -207,7 +207,7 @@ func evictMember(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.Group(info.Name).Evict(c.ctx, id)); err != nil {
 			return err
 		}
-		c.inform("member %s is evicted", c.args[1])
+		c.printInfo("member %s is evicted", c.args[1])
 		return nil
 	}
 }
@@ -226,7 +226,7 @@ func deleteGroup(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.Group(info.Name).Delete(c.ctx)); err != nil {
 			return err
 		}
-		c.inform("group %s is deleted", info.Name)
+		c.printInfo("group %s is deleted", info.Name)
 		return nil
 	}
 }

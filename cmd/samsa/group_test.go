@@ -63,7 +63,7 @@ func TestGroupEvictRemovesMember(t *testing.T) {
 	}
 	require.NoError(t, join("mail-0").Close())
 	require.Regexp(t, `(?m)^[0-9a-f]{32} +- +mail-0 +2 +away$`, s.mustRun("group show mail"))
-	require.Equal(t, "mail-0", s.complete("group evict mail "))
+	require.Equal(t, "mail-0", s.completeLine("group evict mail "))
 	s.requireExit(2, "take 2 partitions of group mail from member mail-0? Add -yes to do it", "group evict mail mail-0")
 	s.requireExit(1, `away, instance "mail-0"`, "group evict mail mail-1 -yes")
 	s.requireExit(1, `group "none" has neither members nor offsets`, "group evict none mail-0 -yes")

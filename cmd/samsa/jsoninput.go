@@ -13,30 +13,30 @@ import (
 // maxWarnings bounds the distinct warnings about one input.
 const maxWarnings = 20
 
-// A jsonInput decodes the lines of produce -json.
-type jsonInput struct {
-	report func(warning string)
-	warned map[string]bool
+// A jsonLineDecoder decodes the lines of produce -json.
+type jsonLineDecoder struct {
+	onWarning        func(warning string)
+	reportedWarnings map[string]bool
 }
 
 // warn reports each distinct warning once.
-func (in *jsonInput) warn(format string, args ...any) {
+func (in *jsonLineDecoder) warn(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if in.warned[text] || len(in.warned) > maxWarnings {
+	if in.reportedWarnings[text] || len(in.reportedWarnings) > maxWarnings {
 		return
 	}
-	if in.warned == nil {
-		in.warned = make(map[string]bool)
+	if in.reportedWarnings == nil {
+		in.reportedWarnings = make(map[string]bool)
 	}
-	if in.warned[text] = true; len(in.warned) > maxWarnings {
+	if in.reportedWarnings[text] = true; len(in.reportedWarnings) > maxWarnings {
 		text = "further warnings are not shown"
 	}
-	in.report(text)
+	in.onWarning(text)
 }
 
 // decode sets the fields of rec that appear in the line. Only an explicit null makes a tombstone:
 // if there is no Value field, the whole line is the value.
-func (in *jsonInput) decode(line []byte, rec *jsonRecord) error {
+func (in *jsonLineDecoder) decode(line []byte, rec *jsonRecord) error {
 	if !utf8.Valid(line) { // encoding/json would replace the bytes silently.
 		return errors.New(`the text is not UTF-8; save it as UTF-8, or write binary data as {"Base64":"..."}`)
 	}
@@ -52,7 +52,7 @@ func (in *jsonInput) decode(line []byte, rec *jsonRecord) error {
 		return fmt.Errorf("%.40s is not an object; %s", object, remedy)
 	}
 	seen := make(map[string]bool)
-	for name, value := range objectFields(object) {
+	for name, value := range jsonObjectFields(object) {
 		var err error
 		field := strings.ToLower(name)
 		switch field {
@@ -63,7 +63,7 @@ func (in *jsonInput) decode(line []byte, rec *jsonRecord) error {
 		case "time":
 			err = decodeTime(value, rec)
 		case "headers":
-			rec.Headers, err = in.headers(value)
+			rec.Headers, err = in.decodeHeaders(value)
 		case "topic", "partition", "offset": // These appear in the output of consume and are ignored.
 		default:
 			in.warn("unknown field %.40q; a record has Key, Value, Time and Headers", name)
@@ -98,7 +98,7 @@ func decodeTime(value []byte, rec *jsonRecord) error {
 	return fmt.Errorf(`%.40s is not a time such as "2026-01-31T08:00:00Z" or "2026-01-31 08:00"`, value)
 }
 
-func (in *jsonInput) headers(value []byte) ([]jsonHeader, error) {
+func (in *jsonLineDecoder) decodeHeaders(value []byte) ([]jsonHeader, error) {
 	errShape := errors.New(`write a list such as [{"Key":"trace","Value":"abc"}]`)
 	var list []json.RawMessage
 	if json.Unmarshal(value, &list) != nil {
@@ -112,7 +112,7 @@ func (in *jsonInput) headers(value []byte) ([]jsonHeader, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		for name := range objectFields(object) {
+		for name := range jsonObjectFields(object) {
 			if !strings.EqualFold(name, "Key") && !strings.EqualFold(name, "Value") {
 				in.warn("unknown field %.40q in Headers; a header has Key and Value", name)
 			}
@@ -121,9 +121,9 @@ func (in *jsonInput) headers(value []byte) ([]jsonHeader, error) {
 	return headers, nil
 }
 
-// objectFields iterates over the fields of a valid JSON object in order, including repeated ones.
-// It yields nothing for other JSON values.
-func objectFields(object []byte) iter.Seq2[string, []byte] {
+// jsonObjectFields iterates over the fields of a valid JSON object in order, including repeated
+// ones. It yields nothing for other JSON values.
+func jsonObjectFields(object []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		d := json.NewDecoder(bytes.NewReader(object))
 		for open, _ := d.Token(); open == json.Delim('{') && d.More(); {

@@ -13,7 +13,7 @@ import (
 )
 
 func decodeLine(line string) (rec jsonRecord, warnings []string, err error) {
-	in := jsonInput{report: func(w string) { warnings = append(warnings, w) }}
+	in := jsonLineDecoder{onWarning: func(w string) { warnings = append(warnings, w) }}
 	err = in.decode([]byte(line), &rec)
 	return rec, warnings, err
 }
@@ -49,7 +49,7 @@ func TestJSONErrorsNameTheCause(t *testing.T) {
 	}
 }
 
-func TestJSONWarningsAreBounded(t *testing.T) {
+func TestJSONInputLimitsNumberOfWarnings(t *testing.T) {
 	line := `{"Value":1,"value":2,"Headers":[{"Name":"a"}]`
 	for i := range 100 {
 		line += fmt.Sprintf(`,"f%d":0`, i)
@@ -99,13 +99,13 @@ func FuzzInput(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseSize(text)
-		_, _ = parsePosition(text)
+		_, _ = parseStartPosition(text)
 		findCommand(strings.Fields(text))
 		if d, err := parseDuration(text); err == nil && d < 0 {
 			require.Contains(t, text, "-")
 		}
 		var kept string
-		for line, err := range jsonLines(readLines(t.Context(), strings.NewReader(text))) {
+		for line, err := range splitJSONLines(readLines(t.Context(), strings.NewReader(text))) {
 			require.NoError(t, err)
 			require.NotNil(t, line, "an empty line is not a tombstone")
 			kept += string(line)

@@ -11,8 +11,8 @@ import (
 	"iter"
 )
 
-// maxLine bounds the memory for one line. The largest record, 64 MiB, fits in base64.
-const maxLine = 128 << 20
+// maxLineBytes bounds the memory for one line. The largest record, 64 MiB, fits in base64.
+const maxLineBytes = 128 << 20
 
 // readLines iterates over the lines of r, without their line endings. It stops when ctx is done,
 // even if a read is blocked.
@@ -20,7 +20,7 @@ func readLines(ctx context.Context, r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		in := scanLines(r, maxLine)
+		in := scanLines(r, maxLineBytes)
 		read := make(chan []byte)
 		go func() {
 			defer close(read)
@@ -77,8 +77,8 @@ func scanLines(r io.Reader, limit int) *bufio.Scanner {
 	return in
 }
 
-// jsonLines also splits at each lone CR between objects: a JSON string cannot contain one.
-func jsonLines(all iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
+// splitJSONLines also splits at each lone CR between objects: a JSON string cannot contain one.
+func splitJSONLines(all iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for text, err := range all {
 			if bytes.IndexByte(text, '\r') < 0 || json.Valid(text) {

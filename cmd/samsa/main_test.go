@@ -121,7 +121,7 @@ type localBroker struct {
 	t *testing.T
 }
 
-func openLocal(t *testing.T, dir string) localBroker {
+func openLocalBroker(t *testing.T, dir string) localBroker {
 	t.Helper()
 	b, err := samsa.Open(t.Context(), samsa.Config{Dir: dir})
 	require.NoError(t, err)
@@ -136,9 +136,9 @@ func (b localBroker) run(line, input string) (code int, stdout, stderr string) {
 	var out, errOut bytes.Buffer
 	c := &invocation{console: console{in: strings.NewReader(input), out: &out, err: &errOut}, interruptCtx: b.t.Context(), client: b.Client()}
 	cmd, _, args := findCommand(strings.Fields(line))
-	f, work := cmd.flags(c, new(clusterDialer))
+	f, work := cmd.newFlagSet(c, new(clusterDialer))
 	var err error
-	c.args, err = cmd.parse(f, args)
+	c.args, err = cmd.parseArgs(f, args)
 	require.NoError(b.t, err)
 	c.resetTimeout()
 	defer func() { c.cancel() }()

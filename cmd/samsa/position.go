@@ -9,10 +9,11 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-const positionUsage = "`place`: start (earliest), end (latest), a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m or 7d"
+const startPositionUsage = "`place`: start (earliest), end (latest), a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m or 7d"
 
-// parsePosition parses a position in a topic: its start or end, a time, or a duration before now.
-func parsePosition(text string) (samsa.Start, error) {
+// parseStartPosition parses a position in a topic: its start or end, a time, or a duration before
+// now.
+func parseStartPosition(text string) (samsa.Start, error) {
 	word := strings.ToLower(strings.TrimSpace(text))
 	switch word {
 	case "start", "earliest", "beginning":

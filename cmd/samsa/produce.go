@@ -9,12 +9,12 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func produce(f *flagSet) func(*invocation) error {
+func produceRecords(f *flagSet) func(*invocation) error {
 	var key jsonBytes
-	keyFlag(f, &key, "`key` of all records (default none)")
+	defineKeyFlag(f, &key, "`key` of all records (default none)")
 	f.Lookup("json").Usage = "read one JSON object a line, with the fields Key, Value, Time and Headers"
 	return func(c *invocation) error {
-		topic, err := c.topic(c.args[0])
+		topic, err := c.findTopic(c.args[0])
 		if err != nil {
 			return err
 		}
@@ -26,18 +26,18 @@ func produce(f *flagSet) func(*invocation) error {
 		ctx := context.WithoutCancel(c.interruptCtx) // after an interrupt, still deliver the lines already read
 		read := 0
 		input := readLines(c.interruptCtx, c.in)
-		if c.json {
-			input = jsonLines(input)
+		if c.jsonOutput {
+			input = splitJSONLines(input)
 		}
-		objects := jsonInput{report: func(warning string) { c.warn("line %d: %s", read, warning) }}
+		objects := jsonLineDecoder{onWarning: func(warning string) { c.warn("line %d: %s", read, warning) }}
 		for text, err := range input {
 			read++
-			line := read                             // captured by the asynchronous callback
-			if err == nil && (line == 1 || c.json) { // Concatenated files have several byte-order marks.
+			line := read                                   // captured by the asynchronous callback
+			if err == nil && (line == 1 || c.jsonOutput) { // Concatenated files have several byte-order marks.
 				text, err = trimBOM(text)
 			}
 			rec := jsonRecord{Key: key, Value: text}
-			if err == nil && c.json {
+			if err == nil && c.jsonOutput {
 				if len(bytes.TrimSpace(text)) == 0 {
 					continue
 				}
@@ -50,14 +50,14 @@ func produce(f *flagSet) func(*invocation) error {
 				break
 			}
 			c.showProgress("lines read: %d", line)
-			producer.SendAsync(ctx, rec.toSamsa(topic.Name()), func(_ samsa.Record, err error) { results.add(line, err) })
+			producer.SendAsync(ctx, rec.toSamsaRecord(topic.Name()), func(_ samsa.Record, err error) { results.add(line, err) })
 		}
 		if err := producer.Flush(ctx); err != nil && !results.failed() {
 			return err
 		}
-		c.inform("records sent to %s: %d", topic.Name(), results.sent)
-		if results.firstErr != nil && c.json {
-			return fmt.Errorf("%w (records sent to %s: %d)", results.firstErr, topic.Name(), results.sent)
+		c.printInfo("records sent to %s: %d", topic.Name(), results.ackedCount)
+		if results.firstErr != nil && c.jsonOutput {
+			return fmt.Errorf("%w (records sent to %s: %d)", results.firstErr, topic.Name(), results.ackedCount)
 		}
 		return results.firstErr
 	}
@@ -65,9 +65,9 @@ func produce(f *flagSet) func(*invocation) error {
 
 // sendResults counts the acknowledged records and keeps the first error.
 type sendResults struct {
-	mu       sync.Mutex // guards the fields below
-	sent     int
-	firstErr error
+	mu         sync.Mutex // guards the fields below
+	ackedCount int
+	firstErr   error
 }
 
 func (t *sendResults) add(line int, err error) {
@@ -75,7 +75,7 @@ func (t *sendResults) add(line int, err error) {
 	defer t.mu.Unlock()
 	switch {
 	case err == nil:
-		t.sent++
+		t.ackedCount++
 	case t.firstErr == nil:
 		t.firstErr = fmt.Errorf("line %d: %w", line, err)
 	}

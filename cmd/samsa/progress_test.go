@@ -18,8 +18,8 @@ func TestProgressLineIsErasedBeforeOutput(t *testing.T) {
 		time.Sleep(time.Second)
 		c.showProgress("read: %d", 2)
 		c.showProgress("read: %d", 3)
-		c.inform("found")
-		c.inform("done")
+		c.printInfo("found")
+		c.printInfo("done")
 		require.Equal(t, "\r\x1b[Kread: 2\r\x1b[Kfound\ndone\n", terminal.String())
 	})
 	c := &invocation{}

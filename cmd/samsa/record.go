@@ -69,7 +69,7 @@ func (c *jsonBytes) UnmarshalJSON(b []byte) error {
 
 // isBase64Object reports whether a JSON value is an object with Base64 as its only field.
 func isBase64Object(value []byte) (found bool) {
-	for name := range objectFields(value) {
+	for name := range jsonObjectFields(value) {
 		if found || !strings.EqualFold(name, "Base64") {
 			return false
 		}
@@ -86,8 +86,9 @@ func toJSONRecord(r samsa.Record) jsonRecord {
 	return out
 }
 
-// toSamsa returns the record to send to a topic. The producer chooses the partition from the key.
-func (r *jsonRecord) toSamsa(topic string) samsa.Record {
+// toSamsaRecord returns the record to send to a topic. The producer chooses the partition from the
+// key.
+func (r *jsonRecord) toSamsaRecord(topic string) samsa.Record {
 	out := samsa.Record{Topic: topic, Time: r.Time, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, samsa.Header{Key: h.Key, Value: h.Value})
@@ -97,20 +98,20 @@ func (r *jsonRecord) toSamsa(topic string) samsa.Record {
 
 // A recordPrinter filters, limits and formats the records of "consume" and "dump".
 type recordPrinter struct {
-	key     jsonBytes // nil matches any key
-	limit   int       // 0 or less means no limit
-	raw     bool
-	printed int
+	keyFilter    jsonBytes // nil matches any key
+	maxRecords   int       // 0 or less means no limit
+	rawOutput    bool
+	printedCount int
 }
 
 func (p *recordPrinter) defineFlags(f *flagSet) {
-	keyFlag(f, &p.key, "print only records with this `key`")
-	f.IntVar(&p.limit, "n", 0, "stop after this `number` of records (default no limit)")
-	f.BoolVar(&p.raw, "raw", false, "print only the values, each as it is, and a line feed")
+	defineKeyFlag(f, &p.keyFilter, "print only records with this `key`")
+	f.IntVar(&p.maxRecords, "n", 0, "stop after this `number` of records (default no limit)")
+	f.BoolVar(&p.rawOutput, "raw", false, "print only the values, each as it is, and a line feed")
 }
 
-// keyFlag defines the flag -key. An empty key is distinct from no key.
-func keyFlag(f *flagSet, key *jsonBytes, usage string) {
+// defineKeyFlag defines the flag -key. An empty key is distinct from no key.
+func defineKeyFlag(f *flagSet, key *jsonBytes, usage string) {
 	f.Func("key", usage, func(text string) error {
 		*key = jsonBytes(text)
 		return nil
@@ -119,20 +120,20 @@ func keyFlag(f *flagSet, key *jsonBytes, usage string) {
 
 // print prints a record if it matches the key filter. It returns false once the limit is reached.
 func (p *recordPrinter) print(c *invocation, r jsonRecord) (more bool, err error) {
-	if p.key != nil && (r.Key == nil || !bytes.Equal(p.key, r.Key)) {
+	if p.keyFilter != nil && (r.Key == nil || !bytes.Equal(p.keyFilter, r.Key)) {
 		return true, nil
 	}
 	switch {
-	case p.raw:
+	case p.rawOutput:
 		_, err = c.out.Write(append(bytes.Clone(r.Value), '\n'))
-	case c.json:
-		err = c.print(r, nil)
+	case c.jsonOutput:
+		err = c.printJSONOrTable(r, nil)
 	default:
 		_, err = fmt.Fprintf(c.out, "%s/%d@%d  %s  %s  %s\n", escapeText(r.Topic), r.Partition, r.Offset,
 			r.Time.Local().Format(time.DateTime), formatBytes(r.Key, "-"), formatBytes(r.Value, "(deleted)"))
 	}
-	p.printed++
-	return p.limit <= 0 || p.printed < p.limit, err
+	p.printedCount++
+	return p.maxRecords <= 0 || p.printedCount < p.maxRecords, err
 }
 
 // formatBytes returns c as text that is safe for a terminal, or ifNil if c is nil.

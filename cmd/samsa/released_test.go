@@ -25,7 +25,7 @@ func TestReleasedFlagsAreUnchanged(t *testing.T) {
 	var now []string
 	for _, cmd := range commands {
 		now = append(now, cmd.usage())
-		f, _ := cmd.flags(new(invocation), new(clusterDialer))
+		f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
 		f.VisitAll(func(f *flag.Flag) {
 			value := " VALUE"
 			if isBoolFlag(f) {

@@ -16,10 +16,10 @@ import (
 
 // These are byte positions in the header of a Kafka RecordBatch.
 const (
-	batchLengthAt  = 8
-	batchLengthEnd = 12
-	batchCRCAt     = 17
-	batchCRCEnd    = 21
+	batchLengthFieldStart = 8
+	batchLengthFieldEnd   = 12
+	batchCRCFieldStart    = 17
+	batchCRCFieldEnd      = 21
 )
 
 const readBufferSize = 256 << 10
@@ -37,12 +37,12 @@ func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 		defer file.Close()
 		s := segmentReader{file: file, in: bufio.NewReaderSize(file, readBufferSize)}
 		for {
-			b, err := s.next()
+			b, err := s.nextBatch()
 			if errors.Is(err, io.EOF) {
 				return
 			}
 			if err != nil {
-				yield(log.Record{}, fmt.Errorf("%s is damaged at byte %d, or is not a segment: %w", path, s.pos, err))
+				yield(log.Record{}, fmt.Errorf("%s is damaged at byte %d, or is not a segment: %w", path, s.filePos, err))
 				return
 			}
 			if b.Next() <= from {
@@ -59,22 +59,22 @@ func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 
 // A segmentReader reads and validates the batches of a segment file in order.
 type segmentReader struct {
-	file *os.File
-	in   *bufio.Reader // reads file sequentially
-	pos  int64         // file position of the next batch
-	end  log.Offset    // end offset of the previous batch
-	buf  []byte
+	file               *os.File
+	in                 *bufio.Reader // reads file sequentially
+	filePos            int64         // file position of the next batch
+	prevBatchEndOffset log.Offset    // end offset of the previous batch
+	buf                []byte
 }
 
-// next returns the next batch, which is valid until the following call. It returns io.EOF if only
-// the zeros of a preallocated segment remain.
-func (s *segmentReader) next() (log.Batch, error) {
+// nextBatch returns the next batch, which is valid until the following call. It returns io.EOF if
+// only the zeros of a preallocated segment remain.
+func (s *segmentReader) nextBatch() (log.Batch, error) {
 	header, err := s.in.Peek(log.BatchOverhead)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if allZeros(header) {
-		return nil, s.skipZeros()
+		return nil, s.skipZeroPadding()
 	}
 	if len(header) < log.BatchOverhead {
 		return nil, log.ErrShort
@@ -82,14 +82,14 @@ func (s *segmentReader) next() (log.Batch, error) {
 	if _, _, err := log.SplitBatch(header); err != nil && !errors.Is(err, log.ErrShort) {
 		return nil, err
 	}
-	size := batchLengthEnd + int64(binary.BigEndian.Uint32(header[batchLengthAt:]))
+	size := batchLengthFieldEnd + int64(binary.BigEndian.Uint32(header[batchLengthFieldStart:]))
 	if size > readBufferSize {
 		// A damaged length must not cause a large allocation, so the checksum is verified first.
 		sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-		if _, err := io.Copy(sum, io.NewSectionReader(s.file, s.pos+batchCRCEnd, size-batchCRCEnd)); err != nil {
+		if _, err := io.Copy(sum, io.NewSectionReader(s.file, s.filePos+batchCRCFieldEnd, size-batchCRCFieldEnd)); err != nil {
 			return nil, err
 		}
-		if sum.Sum32() != binary.BigEndian.Uint32(header[batchCRCAt:]) {
+		if sum.Sum32() != binary.BigEndian.Uint32(header[batchCRCFieldStart:]) {
 			return nil, &log.CorruptError{Offset: -1, Reason: "checksum"}
 		}
 	}
@@ -101,15 +101,15 @@ func (s *segmentReader) next() (log.Batch, error) {
 	if err := b.Check(); err != nil {
 		return nil, err
 	}
-	if b.First() < s.end {
+	if b.First() < s.prevBatchEndOffset {
 		return nil, &log.CorruptError{Offset: -1, Reason: "offset"}
 	}
-	s.pos, s.end = s.pos+size, b.Next()
+	s.filePos, s.prevBatchEndOffset = s.filePos+size, b.Next()
 	return b, nil
 }
 
-// skipZeros returns io.EOF if the rest of the file is zeros.
-func (s *segmentReader) skipZeros() error {
+// skipZeroPadding returns io.EOF if the rest of the file is zeros.
+func (s *segmentReader) skipZeroPadding() error {
 	buf := make([]byte, readBufferSize)
 	for {
 		n, err := s.in.Read(buf)

@@ -17,13 +17,13 @@ import (
 
 func TestDumpOfTruncatedFileCanBeProducedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, orders := stoppedBroker(t)
-		b := openLocal(t, dir)
+		dir, orders := createStoppedBrokerDir(t)
+		b := openLocalBroker(t, dir)
 		b.mustRun("produce orders -json", `{"Key":"ann","Value":{"Base64":"/w=="},"Headers":[{"Key":"h","Value":"v"}]}`+"\n"+`{"Key":"bob","Value":null}`)
 		require.NoError(t, b.Close())
 		s := &cliRunner{t: t}
 		for _, flags := range []string{"", "-json", "-raw", "-from 1 -n 2", "-key ann"} {
-			require.Equal(t, s.mustRun("dump "+flags, orders), s.mustRun("dump "+flags, filepath.Join(orders, firstSegment)), flags)
+			require.Equal(t, s.mustRun("dump "+flags, orders), s.mustRun("dump "+flags, filepath.Join(orders, firstSegmentFile)), flags)
 		}
 
 		l, _, err := log.Open(log.OS(), orders, log.Config{})
@@ -34,13 +34,13 @@ func TestDumpOfTruncatedFileCanBeProducedAgain(t *testing.T) {
 		require.NoError(t, l.Close())
 		saved := s.mustRun("dump -json", truncated)
 		require.Equal(t, 2, strings.Count(saved, "\n"))
-		b = openLocal(t, dir)
+		b = openLocalBroker(t, dir)
 		b.mustRun("produce orders -json", saved)
 		require.Equal(t, saved, b.mustRun("consume orders -from 2 -partition 0 -until now -json", ""))
 	})
 }
 
-func batchAt(offset log.Offset, value string) []byte {
+func encodeBatchAtOffset(offset log.Offset, value string) []byte {
 	var builder log.Builder
 	builder.Append(1000, nil, []byte(value), nil)
 	b := builder.Build()
@@ -48,8 +48,8 @@ func batchAt(offset log.Offset, value string) []byte {
 	return b
 }
 
-func TestDumpFileStopsAtDamage(t *testing.T) {
-	first, second, zeros := batchAt(7, "one"), batchAt(8, "two"), make([]byte, 1000)
+func TestDumpOfSegmentFileStopsAtCorruptBatch(t *testing.T) {
+	first, second, zeros := encodeBatchAtOffset(7, "one"), encodeBatchAtOffset(8, "two"), make([]byte, 1000)
 	large := strings.Repeat("x", 2*readBufferSize)
 	for name, tt := range map[string]struct {
 		rest     []byte
@@ -57,7 +57,7 @@ func TestDumpFileStopsAtDamage(t *testing.T) {
 	}{
 		"zeros":            {rest: zeros},
 		"a few zeros":      {rest: zeros[:3]},
-		"large batch":      {rest: batchAt(8, large), out: large + "\n"},
+		"large batch":      {rest: encodeBatchAtOffset(8, large), out: large + "\n"},
 		"changed value":    {rest: bytes.Replace(second, []byte("two"), []byte("twx"), 1), err: "checksum"},
 		"partial header":   {rest: second[:20], err: "incomplete batch"},
 		"partial batch":    {rest: second[:len(second)-1], err: "unexpected EOF"},
@@ -65,7 +65,7 @@ func TestDumpFileStopsAtDamage(t *testing.T) {
 		"falling offset":   {rest: first, err: "offset"},
 		"text":             {rest: []byte(strings.Repeat("text", 50)), err: "is not a segment"},
 	} {
-		path := filepath.Join(t.TempDir(), firstSegment)
+		path := filepath.Join(t.TempDir(), firstSegmentFile)
 		require.NoError(t, os.WriteFile(path, slices.Concat(first, tt.rest), 0o600))
 		code, out, stderr := (&cliRunner{t: t}).run("dump -raw", path)
 		require.Equal(t, "one\n"+tt.out, out, name)
@@ -74,16 +74,16 @@ func TestDumpFileStopsAtDamage(t *testing.T) {
 	}
 }
 
-func TestSegmentReaderDoesNotAllocateDamagedLength(t *testing.T) {
-	data := batchAt(0, "one")
-	binary.BigEndian.PutUint32(data[batchLengthAt:], 8<<20)
-	path := filepath.Join(t.TempDir(), firstSegment)
+func TestCorruptBatchLengthCausesNoHugeAllocation(t *testing.T) {
+	data := encodeBatchAtOffset(0, "one")
+	binary.BigEndian.PutUint32(data[batchLengthFieldStart:], 8<<20)
+	path := filepath.Join(t.TempDir(), firstSegmentFile)
 	require.NoError(t, os.WriteFile(path, append(data, make([]byte, 9<<20)...), 0o600))
 	file, err := os.Open(path)
 	require.NoError(t, err)
 	defer file.Close()
 	s := segmentReader{file: file, in: bufio.NewReader(file)}
-	_, err = s.next()
+	_, err = s.nextBatch()
 	require.ErrorIs(t, err, log.ErrCorrupt)
 	require.LessOrEqual(t, cap(s.buf), readBufferSize)
 }

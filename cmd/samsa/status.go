@@ -10,14 +10,14 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func status(f *flagSet) func(*invocation) error {
-	watch := watchFlag(f)
-	return func(c *invocation) error { return c.watch(*watch, c.printStatus) }
+func showStatus(f *flagSet) func(*invocation) error {
+	watch := defineWatchFlag(f)
+	return func(c *invocation) error { return c.renderOnceOrWatch(*watch, c.printStatus) }
 }
 
 func (c *invocation) printStatus() error {
 	info := c.client.Cluster()
-	err := c.print(info, func(row func(...any)) {
+	err := c.printJSONOrTable(info, func(row func(...any)) {
 		row("BROKER", "ADDRESS", "STATE", "LEADS", "REPLICAS")
 		for _, b := range info.Brokers {
 			row(b.ID, b.Addr, formatBrokerState(b, info.Controller), b.Leading, b.Replicas)
@@ -74,7 +74,7 @@ func formatBrokerState(b samsa.BrokerInfo, controller samsa.BrokerID) string {
 	return strings.Join(words, ", ")
 }
 
-// clusterProblems returns a problemError that lists the cluster's problems, or nil if it is
+// clusterProblems returns a problemFoundError that lists the cluster's problems, or nil if it is
 // healthy.
 func clusterProblems(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bool) error {
 	var needBroker, needRepair []samsa.TopicPartition
@@ -115,5 +115,5 @@ func clusterProblems(info samsa.ClusterInfo, corrupt map[samsa.TopicPartition]bo
 	if len(all) == 0 {
 		return nil
 	}
-	return problemError(strings.Join(all, "\n"))
+	return problemFoundError(strings.Join(all, "\n"))
 }

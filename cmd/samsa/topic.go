@@ -17,8 +17,8 @@ func listTopics(*flagSet) func(*invocation) error {
 	return func(c *invocation) error { return c.printNames(c.client.Topics()) }
 }
 
-// topic returns the named topic, or an error if it does not exist.
-func (c *invocation) topic(name string) (*samsa.Topic, error) {
+// findTopic returns the named topic, or an error if it does not exist.
+func (c *invocation) findTopic(name string) (*samsa.Topic, error) {
 	t := c.client.Topic(name)
 	if len(t.Partitions()) == 0 {
 		return nil, unknownTopicError(name)
@@ -39,9 +39,9 @@ func showTopic(*flagSet) func(*invocation) error {
 		} else if err != nil {
 			return err
 		}
-		c.inform("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
+		c.printInfo("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
 		unresponsive := 0
-		err = c.print(info, func(row func(...any)) {
+		err = c.printJSONOrTable(info, func(row func(...any)) {
 			row("PARTITION", "LEADER", "REPLICAS", "IN SYNC", "START", "END", "DAMAGE")
 			for _, p := range info.Partitions {
 				leader := fmt.Sprint(p.Leader)
@@ -51,7 +51,7 @@ func showTopic(*flagSet) func(*invocation) error {
 				case p.Start < 0:
 					leader += ", no answer"
 				}
-				row(p.ID, leader, formatBrokerIDs(p.Replicas), formatBrokerIDs(p.ISR), formatOffset(p.Start), formatOffset(p.HighWatermark), formatDamage(p))
+				row(p.ID, leader, formatBrokerIDs(p.Replicas), formatBrokerIDs(p.ISR), formatOffset(p.Start), formatOffset(p.HighWatermark), formatReplicaDamage(p))
 			}
 		})
 		for _, p := range info.Partitions {
@@ -60,7 +60,7 @@ func showTopic(*flagSet) func(*invocation) error {
 			}
 		}
 		if err == nil && unresponsive > 0 {
-			err = problemError(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", unresponsive))
+			err = problemFoundError(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", unresponsive))
 		}
 		return err
 	}
@@ -110,7 +110,7 @@ func formatTopicFlags(cfg samsa.TopicConfig) string {
 	if cfg.CompactAndDelete {
 		text += " -compact-and-delete"
 	}
-	for _, s := range lifecycleSettings(&cfg) {
+	for _, s := range segmentAndCompactionSettings(&cfg) {
 		if *s.value != 0 {
 			text += fmt.Sprintf(" -%s %v", s.flag, *s.value)
 		}
@@ -124,7 +124,7 @@ type durationSetting struct {
 	usage string
 }
 
-func lifecycleSettings(cfg *samsa.TopicConfig) []durationSetting {
+func segmentAndCompactionSettings(cfg *samsa.TopicConfig) []durationSetting {
 	return []durationSetting{
 		{"segment-age", &cfg.SegmentAge, "longest `time` before a segment is rolled; -1, a new topic's default, rolls as retention and compaction require"},
 		{"min-compaction-lag", &cfg.MinCompactionLag, "`time` for which a record is safe from compaction; -1, a new topic's default, means none"},
@@ -133,9 +133,10 @@ func lifecycleSettings(cfg *samsa.TopicConfig) []durationSetting {
 	}
 }
 
-// lifecycleFlags defines the flags that are the same for create and alter, and returns their names.
-func lifecycleFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
-	for _, s := range lifecycleSettings(cfg) {
+// defineSegmentAndCompactionFlags defines the flags that are the same for create and alter, and
+// returns their names.
+func defineSegmentAndCompactionFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
+	for _, s := range segmentAndCompactionSettings(cfg) {
 		f.DurationVar(s.value, s.flag, 0, s.usage)
 		names = append(names, s.flag)
 	}
@@ -145,7 +146,7 @@ func lifecycleFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
 
 func formatBrokerIDs(brokers []samsa.BrokerID) string { return strings.Trim(fmt.Sprint(brokers), "[]") }
 
-func formatDamage(p samsa.PartitionInfo) string {
+func formatReplicaDamage(p samsa.PartitionInfo) string {
 	var all []string
 	for id, what := range p.Damage {
 		all = append(all, fmt.Sprintf("broker %d: %s", id, what))
@@ -154,9 +155,9 @@ func formatDamage(p samsa.PartitionInfo) string {
 	return strings.Join(all, "; ")
 }
 
-// zeroValueHints holds, by flag name, extra text for the warning that "topic create" prints about a
-// zero value.
-var zeroValueHints = map[string]string{
+// zeroFlagValueHints holds, by flag name, extra text for the warning that "topic create" prints
+// about a zero value.
+var zeroFlagValueHints = map[string]string{
 	"retention":       ", 7 days; give a time such as 1h, or -1 to keep records for ever",
 	"retention-bytes": ", which is no limit on a disk; give a size such as 1GB, or -1 for no limit",
 }
@@ -170,12 +171,12 @@ func createTopic(f *flagSet) func(*invocation) error {
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB (default no limit)")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record (default 1048576)")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age")
-	lifecycleFlags(f, &cfg)
+	defineSegmentAndCompactionFlags(f, &cfg)
 	return func(c *invocation) error {
 		cfg.Name = c.args[0]
 		f.Visit(func(given *flag.Flag) {
 			if given.Value.String() == given.DefValue && (given.DefValue == "0" || given.DefValue == "0s") {
-				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroValueHints[given.Name])
+				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroFlagValueHints[given.Name])
 			}
 		})
 		err := c.wrapChangeError(c.client.CreateTopic(c.ctx, cfg))
@@ -184,7 +185,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 		} else if err != nil {
 			return err
 		}
-		c.inform("topic %s is ready", cfg.Name)
+		c.printInfo("topic %s is ready", cfg.Name)
 		return nil
 	}
 }
@@ -197,7 +198,7 @@ func alterTopic(f *flagSet) func(*invocation) error {
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB; -1 means no limit")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; it cannot be switched off again")
-	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, lifecycleFlags(f, &cfg)...)
+	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, defineSegmentAndCompactionFlags(f, &cfg)...)
 	return func(c *invocation) error {
 		changes := ""
 		for _, name := range names {
@@ -213,7 +214,7 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		if changes == "" {
 			return usageError("what shall change? samsa topic alter -help lists the flags")
 		}
-		t, err := c.topic(c.args[0])
+		t, err := c.findTopic(c.args[0])
 		if err != nil {
 			return err
 		}
@@ -234,14 +235,14 @@ func alterTopic(f *flagSet) func(*invocation) error {
 				return err
 			}
 		}
-		c.inform("topic %s is changed", t.Name())
+		c.printInfo("topic %s is changed", t.Name())
 		return nil
 	}
 }
 
 func deleteTopic(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
-		t, err := c.topic(c.args[0])
+		t, err := c.findTopic(c.args[0])
 		if err != nil {
 			return err
 		}
@@ -251,7 +252,7 @@ func deleteTopic(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.DeleteTopic(c.ctx, t.Name())); err != nil {
 			return err
 		}
-		c.inform("topic %s is deleted", t.Name())
+		c.printInfo("topic %s is deleted", t.Name())
 		return nil
 	}
 }

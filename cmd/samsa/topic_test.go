@@ -45,7 +45,7 @@ func TestTopicsAreCreatedShownAndDeleted(t *testing.T) {
 	s.requireExit(1, `topic "orders" does not exist`, "topic delete orders -yes")
 }
 
-func TestTopicLifecycleSettingsRoundTrip(t *testing.T) {
+func TestTopicSegmentAndCompactionSettingsRoundTrip(t *testing.T) {
 	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	s := &cliRunner{t: t, addr: addr}
 	s.mustRun("topic create a -compact -segment-age 1h -min-compaction-lag 2h")
@@ -77,7 +77,7 @@ func TestTopicShowPrintsPartialResultWhileLeaderIsDown(t *testing.T) {
 
 func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := openLocal(t, "")
+		b := openLocalBroker(t, "")
 		for args, want := range map[string]string{
 			"a -retention 0":           "warning: -retention=0s selects the default, 7 days",
 			"b -retention-bytes 0":     "warning: -retention-bytes=0 selects the default, which is no limit",

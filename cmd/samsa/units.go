@@ -28,14 +28,15 @@ var sizeUnits = map[string]int64{
 }
 
 var (
-	quantityPattern = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,20})?) *([a-zA-Z]+) *`)
-	errDuration     = errors.New("give a number and a unit, such as 90s or 48h")
-	errSize         = errors.New("give a number of bytes, or a size such as 500MB or 1GiB")
-	errTooLarge     = errors.New("the value is too large")
+	quantityPattern    = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,20})?) *([a-zA-Z]+) *`)
+	errInvalidDuration = errors.New("give a number and a unit, such as 90s or 48h")
+	errInvalidSize     = errors.New("give a number of bytes, or a size such as 500MB or 1GiB")
+	errTooLarge        = errors.New("the value is too large")
 )
 
-// scale multiplies a decimal number by a unit without floating-point error, and rounds down.
-func scale(number string, unit int64) (n int64, fits bool) {
+// multiplyByUnit multiplies a decimal number by a unit without floating-point error, and rounds
+// down.
+func multiplyByUnit(number string, unit int64) (n int64, fits bool) {
 	r, _ := new(big.Rat).SetString(number)
 	r.Mul(r, big.NewRat(unit, 1))
 	whole := new(big.Int).Quo(r.Num(), r.Denom())
@@ -52,9 +53,9 @@ func parseDuration(text string) (time.Duration, error) {
 	for {
 		m := quantityPattern.FindStringSubmatch(text)
 		if m == nil || m[2] == "M" || timeUnits[strings.ToLower(m[2])] == 0 { // 1M may mean a month.
-			return 0, errDuration
+			return 0, errInvalidDuration
 		}
-		n, fits := scale(m[1], int64(timeUnits[strings.ToLower(m[2])]))
+		n, fits := multiplyByUnit(m[1], int64(timeUnits[strings.ToLower(m[2])]))
 		if !fits || n > math.MaxInt64-sum {
 			return 0, errTooLarge
 		}
@@ -75,46 +76,46 @@ func parseSize(text string) (int64, error) {
 	}
 	m := quantityPattern.FindStringSubmatch(text)
 	if m == nil || m[0] != text {
-		return 0, errSize
+		return 0, errInvalidSize
 	}
 	unit := sizeUnits[strings.TrimSuffix(strings.ToLower(m[2]), "b")]
 	if unit == 0 {
-		return 0, errSize
+		return 0, errInvalidSize
 	}
-	n, fits := scale(m[1], unit)
+	n, fits := multiplyByUnit(m[1], unit)
 	if !fits {
 		return 0, errTooLarge
 	}
 	return n, nil
 }
 
-// acceptUnits makes every duration flag accept the syntax of parseDuration, and every flag named
-// *-bytes that of parseSize.
-func acceptUnits(f *flagSet) {
+// enableUnitSuffixes makes every duration flag accept the syntax of parseDuration, and every flag
+// named *-bytes that of parseSize.
+func enableUnitSuffixes(f *flagSet) {
 	f.VisitAll(func(one *flag.Flag) {
 		if strings.HasSuffix(one.Name, "-bytes") {
-			one.Value = sizeValue{one.Value}
+			one.Value = sizeFlagValue{one.Value}
 		} else if value, ok := one.Value.(flag.Getter); ok {
 			if _, ok := value.Get().(time.Duration); ok {
-				one.Value = durationValue{one.Value, one.Name != "timeout"}
+				one.Value = durationFlagValue{one.Value, one.Name != "timeout"}
 			}
 		}
 	})
 }
 
-type durationValue struct {
+type durationFlagValue struct {
 	target         flag.Value // nil in the zero value that package flag compares defaults with
 	allowUnlimited bool       // accepts -1 and "forever" for no limit
 }
 
-func (v durationValue) String() string {
+func (v durationFlagValue) String() string {
 	if v.target == nil {
 		return "0s"
 	}
 	return v.target.String()
 }
 
-func (v durationValue) Set(text string) error {
+func (v durationFlagValue) Set(text string) error {
 	if v.allowUnlimited && (text == "-1" || text == "forever") {
 		text = "-1ns"
 	}
@@ -125,16 +126,16 @@ func (v durationValue) Set(text string) error {
 	return v.target.Set(d.String())
 }
 
-type sizeValue struct{ target flag.Value }
+type sizeFlagValue struct{ target flag.Value }
 
-func (v sizeValue) String() string {
+func (v sizeFlagValue) String() string {
 	if v.target == nil {
 		return "0"
 	}
 	return v.target.String()
 }
 
-func (v sizeValue) Set(text string) error {
+func (v sizeFlagValue) Set(text string) error {
 	n, err := parseSize(text)
 	if err != nil {
 		return err
@@ -155,14 +156,14 @@ func (c *invocation) warnOctalFlags(f *flagSet, args []string) {
 			i++
 			text = args[i]
 		}
-		if isInteger(given.Value) {
+		if isIntegerFlag(given.Value) {
 			c.warnOctal(name, text)
 		}
 	}
 }
 
-func isInteger(v flag.Value) bool {
-	if size, ok := v.(sizeValue); ok {
+func isIntegerFlag(v flag.Value) bool {
+	if size, ok := v.(sizeFlagValue); ok {
 		v = size.target
 	}
 	if getter, ok := v.(flag.Getter); ok {

@@ -22,7 +22,7 @@ func TestLeadingZeroIsParsedAsOctalWithWarning(t *testing.T) {
 	require.EqualValues(t, 8, size)
 }
 
-func TestParseDuration(t *testing.T) {
+func TestParseDurationAcceptsUnitsAndRejectsInvalidInput(t *testing.T) {
 	for text, hours := range map[string]time.Duration{"48h": 48, "7d": 168, "1w": 168, "1.5d": 36, "010D": 240, "1w1d 60m": 193, "2 days": 48} {
 		got, err := parseDuration(text)
 		require.NoError(t, err)
@@ -34,7 +34,7 @@ func TestParseDuration(t *testing.T) {
 	}
 }
 
-func TestParseSize(t *testing.T) {
+func TestParseSizeAcceptsUnitsAndRejectsInvalidInput(t *testing.T) {
 	for text, want := range map[string]int64{"-1": -1, "0x10": 16, "1_000": 1000, "5B": 5, "1GB": 1e9, "4.1 mb": 4_100_000, "1GiB": 1 << 30, "2Ki": 2048} {
 		got, err := parseSize(text)
 		require.NoError(t, err)

@@ -9,13 +9,13 @@ import (
 // watchInterval is the time between refreshes with -watch.
 const watchInterval = 2 * time.Second
 
-func watchFlag(f *flagSet) *bool {
+func defineWatchFlag(f *flagSet) *bool {
 	return f.Bool("watch", false, "look again every 2 s, until an interrupt")
 }
 
-// watch calls render once, or repeatedly until an interrupt if repeat is set. An interrupt between
-// refreshes gives exit code 3 if the last refresh found a problem.
-func (c *invocation) watch(repeat bool, render func() error) error {
+// renderOnceOrWatch calls render once, or repeatedly until an interrupt if repeat is set. An
+// interrupt between refreshes gives exit code 3 if the last refresh found a problem.
+func (c *invocation) renderOnceOrWatch(repeat bool, render func() error) error {
 	if !repeat {
 		return render()
 	}
@@ -23,18 +23,18 @@ func (c *invocation) watch(repeat bool, render func() error) error {
 	defer func() { c.out = out }()
 	for first := true; ; first = false {
 		var page bytes.Buffer // written at once, so that a terminal does not flicker
-		if c.canClear {
+		if c.canClearScreen {
 			page.WriteString("\x1b[H\x1b[2J")
 		}
 		c.out = &page
 		err := render()
-		var found problemError
+		var found problemFoundError
 		switch {
 		case c.interruptCtx.Err() != nil:
 			return nil
 		case err != nil && first && !errors.As(err, &found): // for example, a misspelled name
 			return err
-		case err != nil && c.json:
+		case err != nil && c.jsonOutput:
 			c.reportError(err)
 		case err != nil:
 			console{err: &page}.reportError(err)
@@ -46,17 +46,17 @@ func (c *invocation) watch(repeat bool, render func() error) error {
 		case <-time.After(watchInterval):
 			c.resetTimeout()
 		case <-c.interruptCtx.Done():
-			return silentProblem(err)
+			return withoutProblemMessage(err)
 		}
 	}
 }
 
-// silentProblem returns an empty problemError if err is a problemError, and nil otherwise. This
-// sets the exit code without printing the message again.
-func silentProblem(err error) error {
-	var found problemError
+// withoutProblemMessage returns an empty problemFoundError if err is a problemFoundError, and nil
+// otherwise. This sets the exit code without printing the message again.
+func withoutProblemMessage(err error) error {
+	var found problemFoundError
 	if errors.As(err, &found) {
-		return problemError("")
+		return problemFoundError("")
 	}
 	return nil
 }

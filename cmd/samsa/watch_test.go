@@ -15,7 +15,7 @@ import (
 )
 
 // The group falls behind while it is watched for 5 s, so the exit code is 3.
-func TestWatchRefreshesAndExitsWithLastProblem(t *testing.T) {
+func TestWatchFlagRefreshesAndExitsWithLastStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := samsatest.Start(t, 1).Client()
 		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
@@ -23,7 +23,7 @@ func TestWatchRefreshesAndExitsWithLastProblem(t *testing.T) {
 		interruptCtx, interrupt := context.WithTimeout(t.Context(), 5*time.Second)
 		defer interrupt()
 		var out bytes.Buffer
-		c := &invocation{console: console{out: &out, err: io.Discard, canClear: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
+		c := &invocation{console: console{out: &out, err: io.Discard, canClearScreen: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
 		c.resetTimeout()
 		time.AfterFunc(time.Second, func() {
 			producer, err := client.NewProducer(samsa.ProducerConfig{})
