@@ -18,7 +18,7 @@ var expectedAdminErrors = []error{
 }
 
 // runAdminCall makes an admin call in the background, concurrently with other faults.
-func (c *chaos) runAdminCall(what string, call func(ctx context.Context, client *samsa.Client) error) bool {
+func (c *chaosRun) runAdminCall(what string, call func(ctx context.Context, client *samsa.Client) error) bool {
 	c.adminCalls.Go(func() {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Second)
 		defer cancel()
@@ -45,13 +45,13 @@ func pickPartition(client *samsa.Client, random int) samsa.PartitionID {
 	return samsa.PartitionID(random % len(client.Topic(topic).Partitions()))
 }
 
-func (c *chaos) transferLeader(random int, to samsa.BrokerID) bool {
+func (c *chaosRun) transferLeader(random int, to samsa.BrokerID) bool {
 	return c.runAdminCall("transfer", func(ctx context.Context, client *samsa.Client) error {
 		return client.TransferLeader(ctx, topic, pickPartition(client, random), to)
 	})
 }
 
-func (c *chaos) reassign(random int, to []samsa.BrokerID, cancel bool) bool {
+func (c *chaosRun) reassign(random int, to []samsa.BrokerID, cancel bool) bool {
 	return c.runAdminCall("reassign", func(ctx context.Context, client *samsa.Client) error {
 		p := pickPartition(client, random)
 		if err := client.Reassign(ctx, topic, p, to); err != nil || !cancel {
@@ -61,7 +61,7 @@ func (c *chaos) reassign(random int, to []samsa.BrokerID, cancel bool) bool {
 	})
 }
 
-func (c *chaos) addPartition() bool {
+func (c *chaosRun) addPartition() bool {
 	n := len(c.cluster.Client().Topic(topic).Partitions()) + 1
 	if n > 8 {
 		return false
@@ -73,18 +73,18 @@ func (c *chaos) addPartition() bool {
 
 // recreatedTopic is a topic that is repeatedly deleted and recreated.
 type recreatedTopic struct {
-	c    *chaos
-	cfg  samsa.TopicConfig
-	busy bool // guarded by chaos.mu; the goroutine that set it owns the fields below
+	run                  *chaosRun
+	cfg                  samsa.TopicConfig
+	recreationInProgress bool // guarded by chaosRun.mu; the goroutine that set it owns the fields below
 
-	incarnation uint32
-	created     bool
-	logs        map[history.Log][]recordID // final contents of each incarnation's partitions
+	incarnation            uint32
+	created                bool
+	finalPartitionContents map[history.Log][]recordID // final contents of each incarnation's partitions
 }
 
-func newRecreatedTopic(c *chaos) *recreatedTopic {
+func newRecreatedTopic(c *chaosRun) *recreatedTopic {
 	cfg := samsa.TopicConfig{Name: "fleeting", Partitions: 2, Replicas: 3, MinISR: 2}
-	return &recreatedTopic{c: c, cfg: cfg, logs: make(map[history.Log][]recordID)}
+	return &recreatedTopic{run: c, cfg: cfg, finalPartitionContents: make(map[history.Log][]recordID)}
 }
 
 // senderIDs returns the IDs of the senders that write within one incarnation, and of the sender
@@ -97,14 +97,14 @@ func senderIDs(incarnation uint32) (within [2]uint32, across uint32) {
 
 // recreateTopic runs one incarnation of the recreated topic in the background, unless one is
 // already running.
-func (c *chaos) recreateTopic() bool {
+func (c *chaosRun) recreateTopic() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := c.recreated
-	if r.busy {
+	r := c.recreatedTopic
+	if r.recreationInProgress {
 		return false
 	}
-	r.busy = true
+	r.recreationInProgress = true
 	c.adminCalls.Go(func() {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Minute)
 		defer cancel()
@@ -113,7 +113,7 @@ func (c *chaos) recreateTopic() bool {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		r.busy = false
+		r.recreationInProgress = false
 		c.adminSuccesses["remake"]++
 	})
 	return true
@@ -122,7 +122,7 @@ func (c *chaos) recreateTopic() bool {
 // runIncarnation writes to the topic and reads it back. It then deletes and recreates the topic
 // while a sender is still writing.
 func (r *recreatedTopic) runIncarnation(ctx context.Context) error {
-	client := r.c.cluster.Client()
+	client := r.run.cluster.Client()
 	if !r.created {
 		if err := client.CreateTopic(ctx, r.cfg); err != nil {
 			return fmt.Errorf("create: %w", err)
@@ -132,16 +132,16 @@ func (r *recreatedTopic) runIncarnation(ctx context.Context) error {
 	within, across := senderIDs(r.incarnation)
 	var load sync.WaitGroup
 	for _, number := range within {
-		load.Go(func() { r.send(ctx, number, 40, nil) })
+		load.Go(func() { r.sendRecords(ctx, number, 40, nil) })
 	}
 	load.Wait()
 	for p := range samsa.PartitionID(r.cfg.Partitions) {
-		if err := r.read(ctx, p); err != nil {
+		if err := r.readPartition(ctx, p); err != nil {
 			return fmt.Errorf("read partition %d: %w", p, err)
 		}
 	}
 	stop := make(chan struct{})
-	load.Go(func() { r.send(ctx, across, 1<<20, stop) })
+	load.Go(func() { r.sendRecords(ctx, across, 1<<20, stop) })
 	err := r.recreate(ctx)
 	close(stop)
 	load.Wait()
@@ -151,7 +151,7 @@ func (r *recreatedTopic) runIncarnation(ctx context.Context) error {
 
 // recreate deletes the topic and creates it again.
 func (r *recreatedTopic) recreate(ctx context.Context) error {
-	client := r.c.cluster.Client()
+	client := r.run.cluster.Client()
 	err := client.DeleteTopic(ctx, r.cfg.Name)
 	for errors.Is(err, samsa.ErrOutcomeUnknown) {
 		err = client.DeleteTopic(ctx, r.cfg.Name)
@@ -159,20 +159,20 @@ func (r *recreatedTopic) recreate(ctx context.Context) error {
 	if err != nil && !errors.Is(err, samsa.ErrUnknownTopic) {
 		return fmt.Errorf("delete: %w", err)
 	}
-	r.c.logEvent("incarnation %d of topic %s was deleted", r.incarnation, r.cfg.Name)
+	r.run.logEvent("incarnation %d of topic %s was deleted", r.incarnation, r.cfg.Name)
 	if err := client.CreateTopic(ctx, r.cfg); err != nil {
 		return fmt.Errorf("recreate: %w", err)
 	}
 	return nil
 }
 
-// send sends up to n records, or until stop is closed. A non-nil stop means that the topic is being
-// recreated, so an acknowledgement may refer to either incarnation.
-func (r *recreatedTopic) send(ctx context.Context, number uint32, n uint32, stop chan struct{}) {
+// sendRecords sends up to n records, or until stop is closed. A non-nil stop means that the topic
+// is being recreated, so an acknowledgement may refer to either incarnation.
+func (r *recreatedTopic) sendRecords(ctx context.Context, number uint32, n uint32, stop chan struct{}) {
 	cfg := samsa.ProducerConfig{DeliveryTimeout: 5 * time.Second}
-	producer, err := r.c.cluster.Client().NewProducer(cfg)
+	producer, err := r.run.cluster.Client().NewProducer(cfg)
 	if err != nil {
-		r.c.errorf("sender %d: %v", number, err)
+		r.run.errorf("sender %d: %v", number, err)
 		return
 	}
 	defer producer.Close()
@@ -181,24 +181,26 @@ func (r *recreatedTopic) send(ctx context.Context, number uint32, n uint32, stop
 			return
 		}
 		id := recordID{Sender: number, Number: i}
-		r.c.recorder.recordSend(id, stop == nil)
+		r.run.recorder.recordSend(id, stop == nil)
 		rec, err := producer.Send(ctx, samsa.Record{Topic: r.cfg.Name, Key: fmt.Append(nil, i), Value: valueForID(id)})
 		if stop != nil && err == nil {
 			err = samsa.ErrOutcomeUnknown
 		}
-		rec.Topic = r.historyName()
-		r.c.recorder.recordResult(id, rec, err, 0, 0)
+		rec.Topic = r.nameWithIncarnation()
+		r.run.recorder.recordResult(id, rec, err, 0, 0)
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// historyName returns the name of the topic's current incarnation in the history.
-func (r *recreatedTopic) historyName() string { return fmt.Sprintf("%s#%d", r.cfg.Name, r.incarnation) }
+// nameWithIncarnation returns the name of the topic's current incarnation in the history.
+func (r *recreatedTopic) nameWithIncarnation() string {
+	return fmt.Sprintf("%s#%d", r.cfg.Name, r.incarnation)
+}
 
-// read reads a whole partition while no sender is writing, and checks that it has no records of an
-// earlier incarnation.
-func (r *recreatedTopic) read(ctx context.Context, n samsa.PartitionID) error {
-	p := r.c.cluster.Client().Topic(r.cfg.Name).Partition(n)
+// readPartition reads a whole partition while no sender is writing, and checks that it has no
+// records of an earlier incarnation.
+func (r *recreatedTopic) readPartition(ctx context.Context, n samsa.PartitionID) error {
+	p := r.run.cluster.Client().Topic(r.cfg.Name).Partition(n)
 	info, err := p.Info(ctx)
 	for ; err == nil && (info.HighWatermark < 0 || info.HighWatermark < info.End); info, err = p.Info(ctx) {
 		time.Sleep(10 * time.Millisecond)
@@ -206,22 +208,22 @@ func (r *recreatedTopic) read(ctx context.Context, n samsa.PartitionID) error {
 	if err != nil || info.End == 0 {
 		return err
 	}
-	reader := history.Reader{Name: "the reader of " + r.historyName()}
+	reader := history.Reader{Name: "the reader of " + r.nameWithIncarnation()}
 	within, _ := senderIDs(r.incarnation)
 	_, across := senderIDs(r.incarnation - 1) // matches no sender in the first incarnation
 	for rec, err := range p.Records(ctx, 0) {
 		if err != nil {
 			return err
 		}
-		rec.Topic = r.historyName()
-		r.c.recorder.recordRead(reader, rec)
-		r.c.recorder.recordProcessed(reader, rec)
+		rec.Topic = r.nameWithIncarnation()
+		r.run.recorder.recordRead(reader, rec)
+		r.run.recorder.recordProcessed(reader, rec)
 		id, _ := parseValue(rec.Value)
 		if id.Sender != within[0] && id.Sender != within[1] && id.Sender != across {
-			r.c.errorf("%v at %v belongs to an earlier incarnation", id, historyPosition(rec))
+			r.run.errorf("%v at %v belongs to an earlier incarnation", id, historyPosition(rec))
 		}
-		at := historyLog(r.historyName(), n)
-		if r.logs[at] = append(r.logs[at], id); rec.Offset == info.End-1 {
+		at := historyLog(r.nameWithIncarnation(), n)
+		if r.finalPartitionContents[at] = append(r.finalPartitionContents[at], id); rec.Offset == info.End-1 {
 			return nil
 		}
 	}

@@ -16,12 +16,12 @@ import (
 
 const offsetsTopic = "__consumer_offsets"
 
-// converge waits until all reassignments have finished, all brokers are ready and all ISRs are
-// full.
-func (c *chaos) converge() {
+// waitForClusterRecovery waits until all reassignments have finished, all brokers are ready and all
+// ISRs are full.
+func (c *chaosRun) waitForClusterRecovery() {
 	c.adminCalls.Wait()
 	begin := time.Now()
-	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	for _, p := range c.cluster.Client().Topic(topic).Partitions() {
 		require.NoError(c.t, p.AwaitReassigned(ctx), "%s", c.describeCluster())
@@ -32,13 +32,13 @@ func (c *chaos) converge() {
 		}
 	}
 	c.waitISR(ctx)
-	c.checkAlive()
-	c.convergeTime = time.Since(begin)
-	c.logEvent("converged after %v", c.convergeTime)
+	c.checkNoBrokerStopped()
+	c.recoveryTime = time.Since(begin)
+	c.logEvent("converged after %v", c.recoveryTime)
 }
 
-func (c *chaos) waitISR(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
+func (c *chaosRun) waitISR(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for _, name := range []string{topic, offsetsTopic} {
 		require.NoError(c.t, c.cluster.WaitISR(ctx, name, 3), "%s", c.describeCluster())
@@ -47,7 +47,7 @@ func (c *chaos) waitISR(ctx context.Context) {
 
 // describeCluster returns the state of the cluster, its partitions and the group, for failure
 // messages.
-func (c *chaos) describeCluster() string {
+func (c *chaosRun) describeCluster() string {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Second)
 	defer cancel()
 	s := fmt.Sprintf("%+v\n", c.cluster.Client().Cluster())
@@ -57,17 +57,17 @@ func (c *chaos) describeCluster() string {
 			s += fmt.Sprintf("%s/%d: %+v, %v\n", name, p.ID(), info, err)
 		}
 	}
-	info, err := c.cluster.Client().Group(liveGroup).Info(ctx)
+	info, err := c.cluster.Client().Group(chaosGroupName).Info(ctx)
 	return s + fmt.Sprintf("%+v, %v", info, err)
 }
 
 // finalPartitions waits until every high watermark has reached its log end offset, and returns the
 // partitions. All producers must have stopped.
-func (c *chaos) finalPartitions() []samsa.PartitionInfo {
-	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
+func (c *chaosRun) finalPartitions() []samsa.PartitionInfo {
+	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	for {
-		queries := c.beginQueries(c.cluster.Client().Topic(topic).Partitions())
+		queries := c.beginOffsetQueries(c.cluster.Client().Topic(topic).Partitions())
 		info, err := c.cluster.Client().Topic(topic).Info(ctx)
 		require.NoError(c.t, err)
 		settled := true
@@ -84,13 +84,13 @@ func (c *chaos) finalPartitions() []samsa.PartitionInfo {
 }
 
 // waitGroupCaughtUp waits until the group has processed every record.
-func (c *chaos) waitGroupCaughtUp(partitions []samsa.PartitionInfo) {
+func (c *chaosRun) waitGroupCaughtUp(partitions []samsa.PartitionInfo) {
 	begin := time.Now()
 	for {
 		missing := ""
-		c.recorder.update(func(h *history.History) error {
+		c.recorder.addEvent(func(h *history.History) error {
 			for _, p := range partitions {
-				if done := h.Processed(liveGroup, historyLog(topic, p.ID)); done < p.HighWatermark {
+				if done := h.ProcessedEndOffset(chaosGroupName, historyLog(topic, p.ID)); done < p.HighWatermark {
 					missing += fmt.Sprintf(" partition %d: %d of %d;", p.ID, done, p.HighWatermark)
 				}
 			}
@@ -111,11 +111,11 @@ func (c *chaos) waitGroupCaughtUp(partitions []samsa.PartitionInfo) {
 
 // checkFinalState checks the history against the records that a new group reads, and compares the
 // replicas on disk.
-func (c *chaos) checkFinalState(partitions []samsa.PartitionInfo) {
+func (c *chaosRun) checkFinalState(partitions []samsa.PartitionInfo) {
 	logs := c.readAll(partitions)
-	maps.Copy(logs, c.recreated.logs)
-	c.recorder.update(func(h *history.History) error {
-		for _, err := range h.End(logs) {
+	maps.Copy(logs, c.recreatedTopic.finalPartitionContents)
+	c.recorder.addEvent(func(h *history.History) error {
+		for _, err := range h.CheckFinalLogs(logs) {
 			c.errorf("%v", err)
 		}
 		return nil
@@ -123,7 +123,7 @@ func (c *chaos) checkFinalState(partitions []samsa.PartitionInfo) {
 	c.waitISR(c.ctx) // no replica may have left the ISR again
 	info, err := c.cluster.Client().Topic(offsetsTopic).Info(c.ctx)
 	require.NoError(c.t, err)
-	c.checkAlive()
+	c.checkNoBrokerStopped()
 	c.closeAndCheckLeaks()
 	c.checkReplicasEqual(topic, partitions)
 	c.checkReplicasEqual(offsetsTopic, info.Partitions)
@@ -131,10 +131,10 @@ func (c *chaos) checkFinalState(partitions []samsa.PartitionInfo) {
 
 // closeAndCheckLeaks closes the cluster and checks that no request or open file remains, and that
 // nothing logs or writes during the next hour. A leaked goroutine fails the synctest bubble.
-func (c *chaos) closeAndCheckLeaks() {
+func (c *chaosRun) closeAndCheckLeaks() {
 	client := c.cluster.Client()
 	require.NoError(c.t, c.cluster.Close())
-	c.closed.Store(true)
+	c.clusterClosed.Store(true)
 	if n := client.Stats(); n.Calls > 0 || n.Open > 0 {
 		c.errorf("the closed client has %d calls in flight and %d open producers and consumers", n.Calls, n.Open)
 	}
@@ -155,8 +155,8 @@ func (c *chaos) closeAndCheckLeaks() {
 }
 
 // readAll reads the whole topic with a new group, and returns the contents of each partition.
-func (c *chaos) readAll(partitions []samsa.PartitionInfo) map[history.Log][]recordID {
-	ctx, cancel := context.WithTimeout(c.ctx, convergeTimeout)
+func (c *chaosRun) readAll(partitions []samsa.PartitionInfo) map[history.Log][]recordID {
+	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	consumer, err := c.cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "fresh", Topics: []string{topic}})
 	require.NoError(c.t, err)
@@ -192,7 +192,7 @@ func (c *chaos) readAll(partitions []samsa.PartitionInfo) map[history.Log][]reco
 
 // checkReplicasEqual checks that the replicas of each partition are byte-identical up to the high
 // watermark. The brokers must be down.
-func (c *chaos) checkReplicasEqual(name string, partitions []samsa.PartitionInfo) {
+func (c *chaosRun) checkReplicasEqual(name string, partitions []samsa.PartitionInfo) {
 	for _, p := range partitions {
 		var first []byte
 		for _, id := range p.Replicas {
@@ -207,7 +207,7 @@ func (c *chaos) checkReplicasEqual(name string, partitions []samsa.PartitionInfo
 	}
 }
 
-func (c *chaos) readReplica(id samsa.BrokerID, dir string, end samsa.Offset) []byte {
+func (c *chaosRun) readReplica(id samsa.BrokerID, dir string, end samsa.Offset) []byte {
 	l, _, err := log.Open(c.cluster.Disk(id), dir, log.Config{})
 	require.NoError(c.t, err)
 	var all []byte

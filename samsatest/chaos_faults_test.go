@@ -14,10 +14,10 @@ import (
 )
 
 // injectFaults executes the plan.
-func (c *chaos) injectFaults() {
-	for _, f := range c.plan.faults {
-		time.Sleep(f.at - c.elapsed())
-		c.checkAlive()
+func (c *chaosRun) injectFaults() {
+	for _, f := range c.faultPlan.faults {
+		time.Sleep(f.injectAt - c.elapsed())
+		c.checkNoBrokerStopped()
 		switch possible := f.apply(c); {
 		case !possible:
 			c.logEvent("(not possible: %s)", f.description)
@@ -30,12 +30,12 @@ func (c *chaos) injectFaults() {
 	}
 }
 
-// checkAlive fails the run if a broker has stopped on its own. That must not happen, because no
-// disk fails in this test and no two brokers share an ID.
-func (c *chaos) checkAlive() {
+// checkNoBrokerStopped fails the run if a broker has stopped on its own. That must not happen,
+// because no disk fails in this test and no two brokers share an ID.
+func (c *chaosRun) checkNoBrokerStopped() {
 	for _, id := range c.cluster.Brokers() {
 		b := c.cluster.Broker(id)
-		if b == nil || c.inShutdown(id) {
+		if b == nil || c.isShuttingDown(id) {
 			continue
 		}
 		select {
@@ -47,13 +47,13 @@ func (c *chaos) checkAlive() {
 }
 
 // isRunning reports whether the broker is up and is not being shut down.
-func (c *chaos) isRunning(id samsa.BrokerID) bool {
-	return c.cluster.Broker(id) != nil && !c.inShutdown(id)
+func (c *chaosRun) isRunning(id samsa.BrokerID) bool {
+	return c.cluster.Broker(id) != nil && !c.isShuttingDown(id)
 }
 
-// crash kills a broker and, if power is set, discards its unsynced data. It reports whether that
-// was possible.
-func (c *chaos) crash(id samsa.BrokerID, torn *oldrand.Rand, power bool) bool {
+// crashBroker kills a broker and, if power is set, discards its unsynced data. It reports whether
+// that was possible.
+func (c *chaosRun) crashBroker(id samsa.BrokerID, torn *oldrand.Rand, power bool) bool {
 	if !c.isRunning(id) || power && !c.allowPowerFailure(id) {
 		return false
 	}
@@ -69,27 +69,27 @@ func (c *chaos) crash(id samsa.BrokerID, torn *oldrand.Rand, power bool) bool {
 // allowPowerFailure reports whether a broker may lose its unsynced data without breaking the
 // topic's durability guarantee, and if so records the loss. A Replicated topic tolerates one such
 // broker until it is back in sync.
-func (c *chaos) allowPowerFailure(id samsa.BrokerID) bool {
-	if c.cfg.Durability != samsa.Replicated {
+func (c *chaosRun) allowPowerFailure(id samsa.BrokerID) bool {
+	if c.topicConfig.Durability != samsa.Replicated {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for other := range c.lostData {
-		if c.recovered(other) {
-			delete(c.lostData, other)
+	for other := range c.brokersWithDataLoss {
+		if c.recoveredFromPowerFailure(other) {
+			delete(c.brokersWithDataLoss, other)
 		}
 	}
-	if len(c.lostData) > 0 && !c.lostData[id] {
+	if len(c.brokersWithDataLoss) > 0 && !c.brokersWithDataLoss[id] {
 		return false
 	}
-	c.lostData[id] = true
+	c.brokersWithDataLoss[id] = true
 	return true
 }
 
-// recovered reports whether a broker has been back in sync since its power failure. It uses the
-// broker's own metadata, which postdates the restart once the broker is ready.
-func (c *chaos) recovered(id samsa.BrokerID) bool {
+// recoveredFromPowerFailure reports whether a broker has been back in sync since its power failure.
+// It uses the broker's own metadata, which postdates the restart once the broker is ready.
+func (c *chaosRun) recoveredFromPowerFailure(id samsa.BrokerID) bool {
 	b := c.cluster.Broker(id)
 	if b == nil || c.shuttingDown[id] {
 		return false
@@ -108,7 +108,7 @@ func (c *chaos) recovered(id samsa.BrokerID) bool {
 }
 
 // checkNoLeaks checks that a stopped broker holds no requests, files, producers or consumers.
-func (c *chaos) checkNoLeaks(id samsa.BrokerID, b *samsa.Broker) {
+func (c *chaosRun) checkNoLeaks(id samsa.BrokerID, b *samsa.Broker) {
 	if n := b.Stats().Parked; n > 0 {
 		c.errorf("stopped broker %d still has %d delayed requests", id, n)
 	}
@@ -125,10 +125,10 @@ func (c *chaos) checkNoLeaks(id samsa.BrokerID, b *samsa.Broker) {
 	}
 }
 
-func (c *chaos) crashAll(torn *oldrand.Rand, power bool) bool {
+func (c *chaosRun) crashAll(torn *oldrand.Rand, power bool) bool {
 	up := make(map[samsa.BrokerID]*samsa.Broker)
 	for _, id := range c.cluster.Brokers() {
-		if c.inShutdown(id) {
+		if c.isShuttingDown(id) {
 			return false
 		}
 		if b := c.cluster.Broker(id); b != nil {
@@ -145,32 +145,32 @@ func (c *chaos) crashAll(torn *oldrand.Rand, power bool) bool {
 	return len(up) > 0
 }
 
-func (c *chaos) restart(id samsa.BrokerID) bool {
-	if c.cluster.Broker(id) != nil || c.inShutdown(id) {
+func (c *chaosRun) restartBroker(id samsa.BrokerID) bool {
+	if c.cluster.Broker(id) != nil || c.isShuttingDown(id) {
 		return false
 	}
 	c.checkNoError(c.cluster.Restart(c.ctx, id))
 	return true
 }
 
-// shutDown shuts a broker down gracefully in the background, and restarts it after downtime. A
-// power failure follows the shutdown, to check that the broker has synced everything that it
+// shutDownBroker shuts a broker down gracefully in the background, and restarts it after downtime.
+// A power failure follows the shutdown, to check that the broker has synced everything that it
 // reported as durable.
-func (c *chaos) shutDown(id samsa.BrokerID, timeout, downtime time.Duration) bool {
+func (c *chaosRun) shutDownBroker(id samsa.BrokerID, timeout, downtime time.Duration) bool {
 	b := c.cluster.Broker(id)
-	if b == nil || c.inShutdown(id) {
+	if b == nil || c.isShuttingDown(id) {
 		return false
 	}
-	c.setInShutdown(id, true)
+	c.setShuttingDown(id, true)
 	c.shutdowns.Go(func() {
-		defer c.setInShutdown(id, false)
+		defer c.setShuttingDown(id, false)
 		ctx, cancel := context.WithTimeout(c.ctx, timeout)
 		defer cancel()
 		begin := time.Now()
-		timedOut := c.timedOut.Load()
+		timedOut := c.timedOutRecords.Load()
 		err := b.Shutdown(ctx)
 		if err != nil && ctx.Err() == nil {
-			c.checkDropped(id, err, timedOut)
+			c.checkDroppedRecordsError(id, err, timedOut)
 		}
 		if took := time.Since(begin); took > timeout+5*time.Second {
 			c.errorf("shutting down broker %d took %v, with a limit of %v", id, took, timeout)
@@ -187,14 +187,15 @@ func (c *chaos) shutDown(id samsa.BrokerID, timeout, downtime time.Duration) boo
 	return true
 }
 
-var droppedPattern = regexp.MustCompile(`^samsa: shut down broker \d+: producers dropped (\d+) records(?: \(outcome unknown for \d+ of them\))?$`)
+var droppedRecordsPattern = regexp.MustCompile(`^samsa: shut down broker \d+: producers dropped (\d+) records(?: \(outcome unknown for \d+ of them\))?$`)
 
-// checkDropped validates the error of a Shutdown whose context has not ended. It may only report
-// records that reached their DeliveryTimeout during the call. before is c.timedOut at its start.
-func (c *chaos) checkDropped(id samsa.BrokerID, err error, before int64) {
+// checkDroppedRecordsError validates the error of a Shutdown whose context has not ended. It may
+// only report records that reached their DeliveryTimeout during the call. before is
+// c.timedOutRecords at its start.
+func (c *chaosRun) checkDroppedRecordsError(id samsa.BrokerID, err error, before int64) {
 	time.Sleep(time.Microsecond) // callers of Send count their result after it has returned
-	timedOut := c.timedOut.Load() - before
-	if m := droppedPattern.FindStringSubmatch(err.Error()); m != nil {
+	timedOut := c.timedOutRecords.Load() - before
+	if m := droppedRecordsPattern.FindStringSubmatch(err.Error()); m != nil {
 		if dropped, _ := strconv.ParseInt(m[1], 10, 64); dropped <= timedOut {
 			return
 		}
@@ -202,33 +203,33 @@ func (c *chaos) checkDropped(id samsa.BrokerID, err error, before int64) {
 	c.errorf("shut down broker %d while %d records timed out: %v", id, timedOut, err)
 }
 
-func (c *chaos) checkNoError(err error) {
+func (c *chaosRun) checkNoError(err error) {
 	if err != nil {
 		c.errorf("%v", err)
 	}
 }
 
-// heal ends every fault and restarts the brokers that are down.
-func (c *chaos) heal() {
+// healFaults ends every fault and restarts the brokers that are down.
+func (c *chaosRun) healFaults() {
 	c.shutdowns.Wait()
 	c.cluster.Heal()
 	for _, id := range c.cluster.Brokers() {
 		c.cluster.Resume(id)
-		c.restart(id)
+		c.restartBroker(id)
 		c.cluster.Disk(id).Delay(100 * time.Microsecond)
 	}
 	c.logEvent("all faults have ended")
 }
 
-// inShutdown reports whether a broker is being shut down or is waiting for the restart that
+// isShuttingDown reports whether a broker is being shut down or is waiting for the restart that
 // follows.
-func (c *chaos) inShutdown(id samsa.BrokerID) bool {
+func (c *chaosRun) isShuttingDown(id samsa.BrokerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.shuttingDown[id]
 }
 
-func (c *chaos) setInShutdown(id samsa.BrokerID, value bool) {
+func (c *chaosRun) setShuttingDown(id samsa.BrokerID, value bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.shuttingDown[id] = value

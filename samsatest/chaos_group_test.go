@@ -11,37 +11,38 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// liveGroup is the group that consumes during the faults. Its members join and leave at random.
-const liveGroup = "live"
+// chaosGroupName is the group that consumes during the faults. Its members join and leave at
+// random.
+const chaosGroupName = "live"
 
-// A member is a goroutine that consumes in liveGroup with a succession of consumers.
-type member struct {
-	c              *chaos
-	rng            *rand.Rand
-	name           string
-	embedded       bool
-	usesPoll       bool // uses Poll and manual commits instead of Records
-	sessionTimeout time.Duration
-	reader         history.Reader
+// A groupMember is a goroutine that consumes in chaosGroupName with a succession of consumers.
+type groupMember struct {
+	run                *chaosRun
+	rng                *rand.Rand
+	name               string
+	usesEmbeddedClient bool
+	usesPoll           bool // uses Poll and manual commits instead of Records
+	sessionTimeout     time.Duration
+	historyReader      history.Reader
 }
 
-func (c *chaos) startReaders() {
+func (c *chaosRun) startReaders() {
 	n := 2 + c.rng.IntN(3)
 	session := []time.Duration{6 * time.Second, 10 * time.Second, 30 * time.Second}[c.rng.IntN(3)]
 	for i := range n {
-		m := &member{
-			c: c, rng: rand.New(rand.NewPCG(c.seed, 200+uint64(i))), name: fmt.Sprintf("member %d", i), embedded: i == 2,
+		m := &groupMember{
+			run: c, rng: rand.New(rand.NewPCG(c.seed, 200+uint64(i))), name: fmt.Sprintf("member %d", i), usesEmbeddedClient: i == 2,
 			usesPoll: i == 3, sessionTimeout: session,
 		}
-		m.reader = history.Reader{Name: m.name, Group: liveGroup}
-		c.readers.Go(m.run)
+		m.historyReader = history.Reader{Name: m.name, Group: chaosGroupName}
+		c.readers.Go(m.consumeUntilStopped)
 	}
 	c.readers.Go(c.tailPartition)
 }
 
 // tailPartition reads partition 0 from its beginning without a group, until the readers are
 // stopped.
-func (c *chaos) tailPartition() {
+func (c *chaosRun) tailPartition() {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	go func() {
@@ -67,12 +68,12 @@ func (c *chaos) tailPartition() {
 	}
 }
 
-// run repeatedly joins and leaves the group until the readers are stopped.
-func (m *member) run() {
-	for !isDone(m.c.readersStopped) {
-		client := m.c.cluster.Client()
-		if m.embedded {
-			b := m.c.cluster.Broker(samsa.BrokerID(1 + m.rng.IntN(m.c.plan.brokers)))
+// consumeUntilStopped repeatedly joins and leaves the group until the readers are stopped.
+func (m *groupMember) consumeUntilStopped() {
+	for !isDone(m.run.readersStopped) {
+		client := m.run.cluster.Client()
+		if m.usesEmbeddedClient {
+			b := m.run.cluster.Broker(samsa.BrokerID(1 + m.rng.IntN(m.run.faultPlan.brokerCount)))
 			if b == nil {
 				time.Sleep(100 * time.Millisecond)
 				continue
@@ -80,7 +81,7 @@ func (m *member) run() {
 			client = b.Client()
 		}
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
-			Group: liveGroup, Topics: []string{topic}, Client: m.name, SessionTimeout: m.sessionTimeout,
+			Group: chaosGroupName, Topics: []string{topic}, Client: m.name, SessionTimeout: m.sessionTimeout,
 			RebalanceTimeout: 2 * m.sessionTimeout, CommitInterval: time.Duration(50+m.rng.IntN(2000)) * time.Millisecond,
 			Manual: m.usesPoll, OnAssigned: m.onAssigned,
 		})
@@ -88,48 +89,50 @@ func (m *member) run() {
 			continue
 		}
 		if err != nil {
-			m.c.errorf("%s: %v", m.name, err)
+			m.run.errorf("%s: %v", m.name, err)
 			return
 		}
-		for again := true; again && !isDone(m.c.readersStopped); {
-			again = m.runLoop(consumer) && (m.rng.IntN(4) != 0 || isDone(m.c.faultsEnded))
+		for again := true; again && !isDone(m.run.readersStopped); {
+			again = m.runConsumeLoop(consumer) && (m.rng.IntN(4) != 0 || isDone(m.run.faultsEnded))
 		}
-		begin, faultsEnded := time.Now(), isDone(m.c.faultsEnded)
+		begin, faultsEnded := time.Now(), isDone(m.run.faultsEnded)
 		err = consumer.Close()
 		if took := time.Since(begin); took > 6*time.Second {
-			m.c.errorf("%s: close took %v", m.name, took)
+			m.run.errorf("%s: close took %v", m.name, took)
 		}
-		if err != nil && faultsEnded && !m.embedded {
-			m.c.errorf("%s: close: %v", m.name, err)
+		if err != nil && faultsEnded && !m.usesEmbeddedClient {
+			m.run.errorf("%s: close: %v", m.name, err)
 		}
-		if !isDone(m.c.faultsEnded) {
+		if !isDone(m.run.faultsEnded) {
 			time.Sleep(time.Duration(m.rng.IntN(4000)) * time.Millisecond)
 		}
 	}
 }
 
-func (m *member) brokerStopped(err error) bool { return m.embedded && errors.Is(err, samsa.ErrClosed) }
+func (m *groupMember) brokerStopped(err error) bool {
+	return m.usesEmbeddedClient && errors.Is(err, samsa.ErrClosed)
+}
 
 // onAssigned records new assignments. The member must start each partition at or after the group's
 // committed offset.
-func (m *member) onAssigned(ps []samsa.TopicPartition) {
-	m.c.recorder.update(func(h *history.History) error {
+func (m *groupMember) onAssigned(ps []samsa.TopicPartition) {
+	m.run.recorder.addEvent(func(h *history.History) error {
 		for _, p := range ps {
-			h.Assigned(m.reader, historyLog(p.Topic, p.Partition))
+			h.RecordAssignment(m.historyReader, historyLog(p.Topic, p.Partition))
 		}
 		return nil
 	})
 }
 
-// runLoop runs one consume loop and exits it in a randomly chosen way. It reports whether the
-// consumer is still usable.
-func (m *member) runLoop(consumer *samsa.Consumer) bool {
-	ctx, cancel := context.WithCancel(m.c.ctx)
+// runConsumeLoop runs one consume loop and exits it in a randomly chosen way. It reports whether
+// the consumer is still usable.
+func (m *groupMember) runConsumeLoop(consumer *samsa.Consumer) bool {
+	ctx, cancel := context.WithCancel(m.run.ctx)
 	defer cancel()
-	m.c.recorder.mu.Lock()
-	m.c.recorder.loops++
-	m.c.recorder.mu.Unlock()
-	faultsEnded := isDone(m.c.faultsEnded)
+	m.run.recorder.mu.Lock()
+	m.run.recorder.consumeLoopCount++
+	m.run.recorder.mu.Unlock()
+	faultsEnded := isDone(m.run.faultsEnded)
 	left := make(chan struct{})
 	defer close(left)
 	lasts := time.Duration(m.rng.IntN(15_000)) * time.Millisecond
@@ -141,7 +144,7 @@ func (m *member) runLoop(consumer *samsa.Consumer) bool {
 			late = nil
 		}
 		select {
-		case <-m.c.readersStopped:
+		case <-m.run.readersStopped:
 		case <-late:
 		case <-left:
 		}
@@ -153,54 +156,54 @@ func (m *member) runLoop(consumer *samsa.Consumer) bool {
 	for rec, err := range consumer.Records(ctx) {
 		if err != nil {
 			if !m.brokerStopped(err) {
-				m.c.errorf("%s: %v", m.name, err)
+				m.run.errorf("%s: %v", m.name, err)
 			}
 			return false
 		}
-		m.c.recorder.recordRead(m.reader, rec)
-		if !faultsEnded && m.process(ctx, consumer, rec) {
+		m.run.recorder.recordRead(m.historyReader, rec)
+		if !faultsEnded && m.processRecord(ctx, consumer, rec) {
 			break
 		}
-		m.c.recorder.recordProcessed(m.reader, rec)
+		m.run.recorder.recordProcessed(m.historyReader, rec)
 	}
 	return true
 }
 
 // poll reads batches of random size and commits them.
-func (m *member) poll(ctx context.Context, consumer *samsa.Consumer, faultsEnded bool) bool {
+func (m *groupMember) poll(ctx context.Context, consumer *samsa.Consumer, faultsEnded bool) bool {
 	for {
 		recs, err := consumer.Poll(ctx, 1+m.rng.IntN(50))
 		switch {
 		case ctx.Err() != nil && len(recs) == 0:
 			return true
 		case err != nil:
-			m.c.errorf("%s: %v", m.name, err)
+			m.run.errorf("%s: %v", m.name, err)
 			return false
 		}
 		for _, rec := range recs {
-			m.c.recorder.recordRead(m.reader, rec)
-			m.c.recorder.recordProcessed(m.reader, rec)
+			m.run.recorder.recordRead(m.historyReader, rec)
+			m.run.recorder.recordProcessed(m.historyReader, rec)
 		}
 		if !faultsEnded && m.rng.IntN(4) == 0 {
 			time.Sleep(time.Duration(m.rng.IntN(100)) * time.Millisecond)
 		}
 		if err := consumer.Commit(ctx, recs...); err == nil {
-			m.c.recorder.recordCommits(liveGroup, recs...)
+			m.run.recorder.recordCommits(chaosGroupName, recs...)
 		}
 	}
 }
 
-// process simulates the loop body, and reports whether to break out of the loop.
-func (m *member) process(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record) bool {
+// processRecord simulates the loop body, and reports whether to break out of the loop.
+func (m *groupMember) processRecord(ctx context.Context, consumer *samsa.Consumer, rec samsa.Record) bool {
 	switch m.rng.IntN(400) {
 	case 0:
 		return true
 	case 1:
-		m.c.recorder.recordProcessed(m.reader, rec) // before the commit, which an observer may see immediately
+		m.run.recorder.recordProcessed(m.historyReader, rec) // before the commit, which an observer may see immediately
 		if err := consumer.Commit(ctx, rec); err != nil {
-			m.c.logEvent("%s: commit of %v: %v", m.name, historyPosition(rec), err)
+			m.run.logEvent("%s: commit of %v: %v", m.name, historyPosition(rec), err)
 		} else {
-			m.c.recorder.recordCommits(liveGroup, rec)
+			m.run.recorder.recordCommits(chaosGroupName, rec)
 		}
 		return true
 	case 2:

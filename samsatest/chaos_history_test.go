@@ -51,35 +51,35 @@ func historyPosition(rec samsa.Record) history.Position {
 
 // historyRecorder wraps a run's history for concurrent use, and fails the run on any violation.
 type historyRecorder struct {
-	c *chaos
+	run *chaosRun
 
-	mu        sync.Mutex // guards the fields below
-	h         *history.History
-	delivered int
-	loops     int
+	mu               sync.Mutex // guards the fields below
+	history          *history.History
+	deliveredCount   int
+	consumeLoopCount int
 }
 
-// update calls add with the history locked, and fails the run if it returns an error.
-func (b *historyRecorder) update(add func(h *history.History) error) {
+// addEvent calls add with the history locked, and fails the run if it returns an error.
+func (b *historyRecorder) addEvent(add func(h *history.History) error) {
 	b.mu.Lock()
-	err := add(b.h)
+	err := add(b.history)
 	b.mu.Unlock()
 	if err != nil {
-		b.c.errorf("%v", err)
+		b.run.errorf("%v", err)
 	}
 }
 
 func (b *historyRecorder) summary() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	sent, acked, failed, unknown := b.h.Counts()
-	return fmt.Sprintf("%d sent, %d acknowledged, %d failed, %d unknown; %d delivered in %d loops", sent, acked, failed, unknown, b.delivered, b.loops)
+	sent, acked, failed, unknown := b.history.SendCounts()
+	return fmt.Sprintf("%d sent, %d acknowledged, %d failed, %d unknown; %d delivered in %d loops", sent, acked, failed, unknown, b.deliveredCount, b.consumeLoopCount)
 }
 
 // recordSend records that a record is about to be sent.
 func (b *historyRecorder) recordSend(id recordID, durable bool) {
-	b.update(func(h *history.History) error {
-		h.Send(id, durable)
+	b.addEvent(func(h *history.History) error {
+		h.RecordSend(id, durable)
 		return nil
 	})
 }
@@ -87,20 +87,20 @@ func (b *historyRecorder) recordSend(id recordID, durable bool) {
 // recordResult records the result of a send that lasted for took. A record with an unknown outcome
 // may be retried after its sender has stopped waiting, for up to limit in total.
 func (b *historyRecorder) recordResult(id recordID, rec samsa.Record, err error, took, limit time.Duration) {
-	b.update(func(h *history.History) error {
+	b.addEvent(func(h *history.History) error {
 		switch {
 		case err == nil:
-			return h.Acked(id, historyPosition(rec), rec.Epoch, maxAttempts(took))
+			return h.RecordAck(id, historyPosition(rec), rec.Epoch, maxSendAttempts(took))
 		case errors.Is(err, samsa.ErrOutcomeUnknown):
-			return h.Unknown(id, maxAttempts(limit))
+			return h.RecordUnknownOutcome(id, maxSendAttempts(limit))
 		}
-		return h.Failed(id)
+		return h.RecordFailure(id)
 	})
 }
 
-// maxAttempts returns how many times a producer can have tried a batch in the given time, with a
-// backoff that starts at 5 ms and doubles up to 250 ms.
-func maxAttempts(took time.Duration) int {
+// maxSendAttempts returns how many times a producer can have tried a batch in the given time, with
+// a backoff that starts at 5 ms and doubles up to 250 ms.
+func maxSendAttempts(took time.Duration) int {
 	n := 1
 	for wait := 5 * time.Millisecond; took >= wait; n++ {
 		took -= wait
@@ -113,28 +113,28 @@ func maxAttempts(took time.Duration) int {
 func (b *historyRecorder) recordRead(r history.Reader, rec samsa.Record) {
 	id, intact := parseValue(rec.Value)
 	if !intact {
-		b.c.errorf("%v read a corrupt value at %v: %x", r, historyPosition(rec), rec.Value)
+		b.run.errorf("%v read a corrupt value at %v: %x", r, historyPosition(rec), rec.Value)
 		return
 	}
-	b.update(func(h *history.History) error {
-		b.delivered++
-		return h.Read(r, historyPosition(rec), id)
+	b.addEvent(func(h *history.History) error {
+		b.deliveredCount++
+		return h.RecordRead(r, historyPosition(rec), id)
 	})
 }
 
 // recordProcessed records that a reader has processed a record.
 func (b *historyRecorder) recordProcessed(r history.Reader, rec samsa.Record) {
-	b.update(func(h *history.History) error {
-		h.Done(r, historyPosition(rec))
+	b.addEvent(func(h *history.History) error {
+		h.RecordProcessed(r, historyPosition(rec))
 		return nil
 	})
 }
 
 // recordCommits records that commits have been accepted.
 func (b *historyRecorder) recordCommits(group string, recs ...samsa.Record) {
-	b.update(func(h *history.History) error {
+	b.addEvent(func(h *history.History) error {
 		for _, rec := range recs {
-			h.Commit(group, historyPosition(rec))
+			h.RecordCommit(group, historyPosition(rec))
 		}
 		return nil
 	})

@@ -14,19 +14,19 @@ import (
 
 // A sender is a goroutine that produces records.
 type sender struct {
-	c          *chaos
-	rng        *rand.Rand
-	id         uint32
-	nextRecord uint32
-	embedded   bool          // uses brokers' embedded clients, which close with their brokers
-	window     chan struct{} // limits the records in flight; nil if the sender uses Send
-	meanPause  time.Duration
-	cfg        samsa.ProducerConfig
+	run                *chaosRun
+	rng                *rand.Rand
+	id                 uint32
+	nextRecordNumber   uint32
+	usesEmbeddedClient bool          // uses brokers' embedded clients, which close with their brokers
+	inFlightSlots      chan struct{} // limits the records in flight; nil if the sender uses Send
+	meanPause          time.Duration
+	cfg                samsa.ProducerConfig
 
-	mu             sync.Mutex // guards the fields below
-	closed         bool       // the producer's broker has stopped
-	partitionByKey map[string]samsa.PartitionID
-	lastCallback   map[samsa.PartitionID]uint32 // number of the latest record whose callback has run
+	mu                 sync.Mutex // guards the fields below
+	producerClosed     bool       // the producer's broker has stopped
+	partitionByKey     map[string]samsa.PartitionID
+	lastCallbackRecord map[samsa.PartitionID]uint32 // number of the latest record whose callback has run
 }
 
 // Partition implements [samsa.Partitioner]. It partitions by key and remembers the result.
@@ -38,12 +38,12 @@ func (s *sender) Partition(key []byte, partitions int) (samsa.PartitionID, bool)
 	return p, ok
 }
 
-func (c *chaos) startLoad() {
+func (c *chaosRun) startLoad() {
 	for i := range 6 {
 		rng := rand.New(rand.NewPCG(c.seed, 100+uint64(i)))
 		s := &sender{
-			c: c, rng: rng, id: uint32(i), embedded: i == 3 || i == 4,
-			partitionByKey: make(map[string]samsa.PartitionID), lastCallback: make(map[samsa.PartitionID]uint32),
+			run: c, rng: rng, id: uint32(i), usesEmbeddedClient: i == 3 || i == 4,
+			partitionByKey: make(map[string]samsa.PartitionID), lastCallbackRecord: make(map[samsa.PartitionID]uint32),
 			meanPause: time.Duration(float64(10+rng.IntN(120)) * max(1, *chaosMinutes) * float64(time.Millisecond)), // longer runs send more slowly
 			cfg: samsa.ProducerConfig{
 				DeliveryTimeout: []time.Duration{3 * time.Second, 10 * time.Second, 30 * time.Second, 2 * time.Minute}[rng.IntN(4)],
@@ -57,18 +57,18 @@ func (c *chaos) startLoad() {
 			s.cfg.Acks = samsa.AcksLeader
 		}
 		if i%2 == 1 {
-			s.window = make(chan struct{}, 1+rng.IntN(100))
+			s.inFlightSlots = make(chan struct{}, 1+rng.IntN(100))
 		}
-		c.senders.Go(s.run)
+		c.senders.Go(s.produceUntilStopped)
 	}
 }
 
-// run sends with a succession of producers until the load is stopped.
-func (s *sender) run() {
-	for !isDone(s.c.loadStopped) {
-		client := s.c.cluster.Client()
-		if s.embedded {
-			b := s.c.cluster.Broker(samsa.BrokerID(1 + s.rng.IntN(s.c.plan.brokers)))
+// produceUntilStopped sends with a succession of producers until the load is stopped.
+func (s *sender) produceUntilStopped() {
+	for !isDone(s.run.loadStopped) {
+		client := s.run.cluster.Client()
+		if s.usesEmbeddedClient {
+			b := s.run.cluster.Broker(samsa.BrokerID(1 + s.rng.IntN(s.run.faultPlan.brokerCount)))
 			if b == nil {
 				time.Sleep(100 * time.Millisecond)
 				continue
@@ -80,55 +80,57 @@ func (s *sender) run() {
 			continue
 		}
 		if err != nil {
-			s.c.errorf("sender %d: %v", s.id, err)
+			s.run.errorf("sender %d: %v", s.id, err)
 			return
 		}
-		s.send(producer)
+		s.sendRecords(producer)
 		begin := time.Now()
-		if err := producer.Close(); err != nil && !s.embedded {
-			s.c.errorf("sender %d: close: %v", s.id, err)
+		if err := producer.Close(); err != nil && !s.usesEmbeddedClient {
+			s.run.errorf("sender %d: close: %v", s.id, err)
 		}
-		for range cap(s.window) { // wait for all callbacks
-			s.window <- struct{}{}
+		for range cap(s.inFlightSlots) { // wait for all callbacks
+			s.inFlightSlots <- struct{}{}
 		}
-		for range cap(s.window) {
-			<-s.window
+		for range cap(s.inFlightSlots) {
+			<-s.inFlightSlots
 		}
 		if took := time.Since(begin); took > s.cfg.DeliveryTimeout+time.Second {
-			s.c.errorf("sender %d: close took %v, the delivery timeout is %v", s.id, took, s.cfg.DeliveryTimeout)
+			s.run.errorf("sender %d: close took %v, the delivery timeout is %v", s.id, took, s.cfg.DeliveryTimeout)
 		}
 	}
 }
 
 // brokerStopped reports whether err means that the broker of an embedded client has stopped.
-func (s *sender) brokerStopped(err error) bool { return s.embedded && errors.Is(err, samsa.ErrClosed) }
+func (s *sender) brokerStopped(err error) bool {
+	return s.usesEmbeddedClient && errors.Is(err, samsa.ErrClosed)
+}
 
-// send sends with one producer until the load is stopped or the producer's broker stops.
-func (s *sender) send(producer *samsa.Producer) {
-	for first := true; !s.isClosed() && !isDone(s.c.loadStopped); {
+// sendRecords sends with one producer until the load is stopped or the producer's broker stops.
+func (s *sender) sendRecords(producer *samsa.Producer) {
+	for first := true; !s.isClosed() && !isDone(s.run.loadStopped); {
 		if s.rng.IntN(4) == 0 {
 			time.Sleep(time.Duration(s.rng.ExpFloat64() * float64(s.meanPause) * 4))
 		}
-		first = lookupFailed(s.sendOne(producer, first)) && first
+		first = topicLookupFailed(s.sendOne(producer, first)) && first
 	}
 	s.mu.Lock()
-	s.closed = false
+	s.producerClosed = false
 	s.mu.Unlock()
 }
 
-// lookupFailed reports whether a send ended before its producer had found the topic.
-func lookupFailed(err error) bool {
+// topicLookupFailed reports whether a send ended before its producer had found the topic.
+func topicLookupFailed(err error) bool {
 	return errors.Is(err, samsa.ErrUnknownTopic) || err != nil && strings.Contains(err.Error(), fmt.Sprintf("topic %q: no controller has answered", topic))
 }
 
 // sendOne sends one record. If first is set, the producer may not have found the topic yet and may
 // have to wait for it. Asynchronous sends always return nil.
 func (s *sender) sendOne(producer *samsa.Producer, first bool) error {
-	id := recordID{Sender: s.id, Number: s.nextRecord}
-	s.nextRecord++
+	id := recordID{Sender: s.id, Number: s.nextRecordNumber}
+	s.nextRecordNumber++
 	rec := samsa.Record{Topic: topic, Key: fmt.Append(nil, id), Value: valueForID(id)}
 	ctx, cancel := context.Background(), func() {}
-	faultsEnded := isDone(s.c.faultsEnded)
+	faultsEnded := isDone(s.run.faultsEnded)
 	limit := s.cfg.DeliveryTimeout + 2*time.Second
 	if first { // the topic lookup has its own delivery timeout
 		limit += s.cfg.DeliveryTimeout
@@ -138,25 +140,25 @@ func (s *sender) sendOne(producer *samsa.Producer, first bool) error {
 		ctx, cancel = context.WithTimeout(ctx, d)
 		limit = min(limit, d+2*time.Second)
 	}
-	s.c.recorder.recordSend(id, s.cfg.Acks == samsa.AcksAll)
+	s.run.recorder.recordSend(id, s.cfg.Acks == samsa.AcksAll)
 	begin := time.Now()
 	finish := func(got samsa.Record, err error) {
 		s.recordResult(id, got, err, time.Since(begin), faultsEnded)
 		cancel()
 	}
-	if s.window != nil {
-		s.window <- struct{}{}
+	if s.inFlightSlots != nil {
+		s.inFlightSlots <- struct{}{}
 		begin = time.Now()
 		producer.SendAsync(ctx, rec, func(got samsa.Record, err error) {
 			s.checkCallbackOrder(rec.Key, id)
 			finish(got, err)
-			<-s.window
+			<-s.inFlightSlots
 		})
 		return nil
 	}
 	got, err := producer.Send(ctx, rec)
 	if took := time.Since(begin); took > limit {
-		s.c.errorf("%v: Send took %v, with a limit of %v: %v", id, took, limit, err)
+		s.run.errorf("%v: Send took %v, with a limit of %v: %v", id, took, limit, err)
 	}
 	finish(got, err)
 	return err
@@ -165,29 +167,29 @@ func (s *sender) sendOne(producer *samsa.Producer, first bool) error {
 func (s *sender) isClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.closed
+	return s.producerClosed
 }
 
 // recordResult adds the result of a send to the history. A record that was sent after the faults
 // ended must succeed.
 func (s *sender) recordResult(id recordID, rec samsa.Record, err error, took time.Duration, faultsEnded bool) {
 	if s.cfg.Acks == samsa.AcksAll {
-		s.c.recorder.recordResult(id, rec, err, 0, 0) // idempotent, so retries add no duplicates
+		s.run.recorder.recordResult(id, rec, err, 0, 0) // idempotent, so retries add no duplicates
 	} else {
-		s.c.recorder.recordResult(id, rec, err, took, 2*s.cfg.DeliveryTimeout)
+		s.run.recorder.recordResult(id, rec, err, took, 2*s.cfg.DeliveryTimeout)
 	}
-	if s.embedded && errors.Is(err, samsa.ErrTimeout) {
-		s.c.timedOut.Add(1)
+	if s.usesEmbeddedClient && errors.Is(err, samsa.ErrTimeout) {
+		s.run.timedOutRecords.Add(1)
 	}
 	if faultsEnded && err != nil && !s.brokerStopped(err) {
-		s.c.errorf("%v failed after all faults had ended: %v", id, err)
+		s.run.errorf("%v failed after all faults had ended: %v", id, err)
 	}
 	if s.brokerStopped(err) {
 		s.mu.Lock()
-		s.closed = true
+		s.producerClosed = true
 		s.mu.Unlock()
 	} else if errors.Is(err, samsa.ErrClosed) {
-		s.c.errorf("%v: %v", id, err)
+		s.run.errorf("%v: %v", id, err)
 	}
 }
 
@@ -199,10 +201,10 @@ func (s *sender) checkCallbackOrder(key []byte, id recordID) {
 	if !known {
 		return // the record failed before it was assigned a partition
 	}
-	if last, ok := s.lastCallback[p]; ok && last >= id.Number {
-		s.c.errorf("the callback of %v ran after that of record %d of the same partition %d", id, last, p)
+	if last, ok := s.lastCallbackRecord[p]; ok && last >= id.Number {
+		s.run.errorf("the callback of %v ran after that of record %d of the same partition %d", id, last, p)
 	}
-	s.lastCallback[p] = id.Number
+	s.lastCallbackRecord[p] = id.Number
 }
 
 func isDone(ch <-chan struct{}) bool {

@@ -10,33 +10,33 @@ import (
 	"github.com/samsalog/samsa/samsatest/internal/history"
 )
 
-// observe repeatedly queries high watermarks and committed offsets, as an operator would, until the
-// readers are stopped.
-func (c *chaos) observe() {
+// pollOffsets repeatedly queries high watermarks and committed offsets, as an operator would, until
+// the readers are stopped.
+func (c *chaosRun) pollOffsets() {
 	rng := rand.New(rand.NewPCG(c.seed, 300))
 	for !isDone(c.readersStopped) {
-		c.observePartition(rng.Int())
-		c.observeGroup()
+		c.queryHighWatermark(rng.Int())
+		c.queryCommittedOffsets()
 		time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 	}
 }
 
-// beginQueries records the start of a query for each of the partitions.
-func (c *chaos) beginQueries(ps []*samsa.Partition) []*history.Query {
-	all := make([]*history.Query, len(ps))
-	c.recorder.update(func(h *history.History) error {
+// beginOffsetQueries records the start of a query for each of the partitions.
+func (c *chaosRun) beginOffsetQueries(ps []*samsa.Partition) []*history.OffsetQuery {
+	all := make([]*history.OffsetQuery, len(ps))
+	c.recorder.addEvent(func(h *history.History) error {
 		for i, p := range ps {
-			all[i] = h.BeginQuery(historyLog(topic, p.ID()))
+			all[i] = h.BeginOffsetQuery(historyLog(topic, p.ID()))
 		}
 		return nil
 	})
 	return all
 }
 
-func (c *chaos) observePartition(random int) {
+func (c *chaosRun) queryHighWatermark(random int) {
 	all := c.cluster.Client().Topic(topic).Partitions()
 	p := all[random%len(all)]
-	queries := c.beginQueries([]*samsa.Partition{p})
+	queries := c.beginOffsetQueries([]*samsa.Partition{p})
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()
 	if info, err := p.Info(ctx); err == nil {
@@ -44,22 +44,22 @@ func (c *chaos) observePartition(random int) {
 	}
 }
 
-func (c *chaos) checkHighWatermark(query *history.Query, info samsa.PartitionInfo) {
+func (c *chaosRun) checkHighWatermark(query *history.OffsetQuery, info samsa.PartitionInfo) {
 	if info.HighWatermark < 0 {
 		return // the high watermark is unknown
 	}
-	c.recorder.update(func(*history.History) error { return query.HighWatermark(info.Epoch, info.HighWatermark) })
+	c.recorder.addEvent(func(*history.History) error { return query.CheckHighWatermark(info.Epoch, info.HighWatermark) })
 	if info.HighWatermark > info.End {
 		c.errorf("partition %d has the high watermark %d, and ends at %d", info.ID, info.HighWatermark, info.End)
 	}
 }
 
-func (c *chaos) observeGroup() {
+func (c *chaosRun) queryCommittedOffsets() {
 	all := c.cluster.Client().Topic(topic).Partitions()
-	queries := c.beginQueries(all)
+	queries := c.beginOffsetQueries(all)
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()
-	info, err := c.cluster.Client().Group(liveGroup).Info(ctx)
+	info, err := c.cluster.Client().Group(chaosGroupName).Info(ctx)
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
 		return
 	}
@@ -68,6 +68,8 @@ func (c *chaos) observeGroup() {
 		committed[p.Partition] = p.Committed
 	}
 	for i, p := range all {
-		c.recorder.update(func(*history.History) error { return queries[i].Committed(liveGroup, committed[p.ID()]) })
+		c.recorder.addEvent(func(*history.History) error {
+			return queries[i].CheckCommittedOffset(chaosGroupName, committed[p.ID()])
+		})
 	}
 }

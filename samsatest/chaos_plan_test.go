@@ -15,17 +15,17 @@ import (
 type faultKinds uint
 
 const (
-	faultKill faultKinds = 1 << iota
+	faultKillBroker faultKinds = 1 << iota
 	faultPowerFail
 	faultKillAll
 	faultPowerFailAll
-	faultPause
-	faultIsolate
-	faultCut
-	faultDelay
+	faultPauseBroker
+	faultIsolateBroker
+	faultCutLink
+	faultDelayLink
 	faultShutdown
 	faultSlowDisk
-	faultJitter
+	faultNetworkJitter
 	faultTransferLeader
 	faultReassign
 	faultAddPartition
@@ -51,21 +51,21 @@ func (c faultKinds) String() string {
 
 // A fault is a scheduled action, which is skipped if it is not possible at its time.
 type fault struct {
-	at          time.Duration
-	description string              // description for the event log; empty to omit
-	apply       func(c *chaos) bool // returns false if the fault is not possible now
+	injectAt    time.Duration
+	description string                 // description for the event log; empty to omit
+	apply       func(c *chaosRun) bool // returns false if the fault is not possible now
 }
 
-type plan struct {
-	brokers int
-	kinds   faultKinds
-	faults  []fault
+type faultPlan struct {
+	brokerCount int
+	kinds       faultKinds
+	faults      []fault
 }
 
-// newPlan picks a random subset of the fault kinds, so that each run tests a few of them
+// newFaultPlan picks a random subset of the fault kinds, so that each run tests a few of them
 // thoroughly. It then schedules the faults, each with the action that ends it.
-func newPlan(rng *rand.Rand) plan {
-	p := plan{brokers: []int{3, 3, 5}[rng.IntN(3)]}
+func newFaultPlan(rng *rand.Rand) faultPlan {
+	p := faultPlan{brokerCount: []int{3, 3, 5}[rng.IntN(3)]}
 	for p.kinds == 0 {
 		p.kinds = faultKinds(rng.Uint32()) & faultKinds(rng.Uint32()|rng.Uint32()) & (1<<numFaultKinds - 1)
 	}
@@ -83,7 +83,7 @@ func newPlan(rng *rand.Rand) plan {
 	for at := time.Second; at < length; at += time.Duration(rng.ExpFloat64() * meanInterval * float64(time.Second)) {
 		p.addRandomFault(rng, at, enabled[rng.IntN(len(enabled))])
 	}
-	slices.SortStableFunc(p.faults, func(a, b fault) int { return int(a.at - b.at) })
+	slices.SortStableFunc(p.faults, func(a, b fault) int { return int(a.injectAt - b.injectAt) })
 	return p
 }
 
@@ -101,101 +101,101 @@ func randomDuration(rng *rand.Rand) time.Duration {
 	return time.Duration(rng.IntN(20_000)) * time.Millisecond
 }
 
-func (p *plan) add(at time.Duration, do func(c *chaos) bool, what string, args ...any) {
+func (p *faultPlan) addFault(at time.Duration, do func(c *chaosRun) bool, what string, args ...any) {
 	p.faults = append(p.faults, fault{at, fmt.Sprintf(what, args...), do})
 }
 
-func (p *plan) addRandomFault(rng *rand.Rand, at time.Duration, kind faultKinds) {
+func (p *faultPlan) addRandomFault(rng *rand.Rand, at time.Duration, kind faultKinds) {
 	id := p.randomBroker(rng)
-	other := 1 + (id+samsa.BrokerID(rng.IntN(p.brokers-1)))%samsa.BrokerID(p.brokers)
+	other := 1 + (id+samsa.BrokerID(rng.IntN(p.brokerCount-1)))%samsa.BrokerID(p.brokerCount)
 	until := at + randomDuration(rng)
 	switch kind {
-	case faultKill:
-		p.add(at, func(c *chaos) bool { return c.crash(id, nil, false) }, "kill %d", id)
+	case faultKillBroker:
+		p.addFault(at, func(c *chaosRun) bool { return c.crashBroker(id, nil, false) }, "kill %d", id)
 		p.addRestart(until, id)
 	case faultPowerFail:
-		torn := randomTearing(rng)
-		p.add(at, func(c *chaos) bool { return c.crash(id, torn, true) }, "power fails at %d, torn %v", id, torn != nil)
+		torn := newTornWriteRand(rng)
+		p.addFault(at, func(c *chaosRun) bool { return c.crashBroker(id, torn, true) }, "power fails at %d, torn %v", id, torn != nil)
 		p.addRestart(until, id)
 	case faultKillAll, faultPowerFailAll:
-		torn, cut := randomTearing(rng), kind == faultPowerFailAll
-		p.add(at, func(c *chaos) bool { return c.crashAll(torn, cut) }, "%v, torn %v", kind, cut && torn != nil)
-		for _, i := range rng.Perm(p.brokers) {
+		torn, cut := newTornWriteRand(rng), kind == faultPowerFailAll
+		p.addFault(at, func(c *chaosRun) bool { return c.crashAll(torn, cut) }, "%v, torn %v", kind, cut && torn != nil)
+		for _, i := range rng.Perm(p.brokerCount) {
 			p.addRestart(until, samsa.BrokerID(1+i))
 			until += randomDuration(rng) / 4
 		}
-	case faultPause:
-		p.add(at, func(c *chaos) bool { c.cluster.Pause(id); return true }, "pause %d", id)
-		p.add(until, func(c *chaos) bool { c.cluster.Resume(id); return true }, "resume %d", id)
-	case faultIsolate:
-		p.add(at, func(c *chaos) bool { c.cluster.Isolate(id); return true }, "isolate %d", id)
+	case faultPauseBroker:
+		p.addFault(at, func(c *chaosRun) bool { c.cluster.Pause(id); return true }, "pause %d", id)
+		p.addFault(until, func(c *chaosRun) bool { c.cluster.Resume(id); return true }, "resume %d", id)
+	case faultIsolateBroker:
+		p.addFault(at, func(c *chaosRun) bool { c.cluster.Isolate(id); return true }, "isolate %d", id)
 		p.addHeal(until)
-	case faultCut:
-		p.add(at, func(c *chaos) bool { c.cluster.Cut(id, other); return true }, "cut %d to %d", id, other)
+	case faultCutLink:
+		p.addFault(at, func(c *chaosRun) bool { c.cluster.Cut(id, other); return true }, "cut %d to %d", id, other)
 		if rng.IntN(2) == 0 {
-			p.add(at, func(c *chaos) bool { c.cluster.Cut(other, id); return true }, "cut %d to %d", other, id)
+			p.addFault(at, func(c *chaosRun) bool { c.cluster.Cut(other, id); return true }, "cut %d to %d", other, id)
 		}
 		p.addHeal(until)
-	case faultDelay:
+	case faultDelayLink:
 		d := randomDuration(rng) / 4
-		p.add(at, func(c *chaos) bool { c.cluster.Delay(id, other, d); return true }, "delay %d to %d by %v", id, other, d)
+		p.addFault(at, func(c *chaosRun) bool { c.cluster.Delay(id, other, d); return true }, "delay %d to %d by %v", id, other, d)
 		p.addHeal(until)
-	case faultJitter: // changing delays reorder messages
-		p.add(at, func(*chaos) bool { return true }, "jitter until %v", min(until, at+3*time.Second))
+	case faultNetworkJitter: // changing delays reorder messages
+		p.addFault(at, func(*chaosRun) bool { return true }, "jitter until %v", min(until, at+3*time.Second))
 		for until = min(until, at+3*time.Second); at < until; at += time.Duration(rng.IntN(60)) * time.Millisecond {
 			from, to := p.randomBroker(rng), p.randomBroker(rng)
 			d := time.Duration(rng.IntN(2)*rng.IntN(300)) * time.Millisecond
-			p.add(at, func(c *chaos) bool { c.cluster.Delay(from, to, d); return true }, "")
+			p.addFault(at, func(c *chaosRun) bool { c.cluster.Delay(from, to, d); return true }, "")
 		}
 		p.addHeal(until)
 	case faultShutdown:
 		timeout := 100*time.Millisecond + randomDuration(rng)/4
-		p.add(at, func(c *chaos) bool { return c.shutDown(id, timeout, until-at) }, "shut %d down, for %v at most", id, timeout)
+		p.addFault(at, func(c *chaosRun) bool { return c.shutDownBroker(id, timeout, until-at) }, "shut %d down, for %v at most", id, timeout)
 	case faultSlowDisk:
 		d := time.Duration(rng.IntN(20_000)) * time.Microsecond
-		p.add(at, func(c *chaos) bool { c.cluster.Disk(id).Delay(d); return true }, "disk of %d takes %v", id, d)
-		p.add(until, func(c *chaos) bool { c.cluster.Disk(id).Delay(100 * time.Microsecond); return true }, "disk of %d is fast", id)
+		p.addFault(at, func(c *chaosRun) bool { c.cluster.Disk(id).Delay(d); return true }, "disk of %d takes %v", id, d)
+		p.addFault(until, func(c *chaosRun) bool { c.cluster.Disk(id).Delay(100 * time.Microsecond); return true }, "disk of %d is fast", id)
 	default:
 		p.addAdminCall(rng, at, kind)
 	}
 }
 
 // addAdminCall schedules an admin call with random arguments.
-func (p *plan) addAdminCall(rng *rand.Rand, at time.Duration, kind faultKinds) {
+func (p *faultPlan) addAdminCall(rng *rand.Rand, at time.Duration, kind faultKinds) {
 	part := rng.Int()
 	switch kind {
 	case faultTransferLeader:
-		to := samsa.BrokerID(rng.IntN(p.brokers + 1))
-		p.add(at, func(c *chaos) bool { return c.transferLeader(part, to) }, "transfer a leadership to %d", to)
+		to := samsa.BrokerID(rng.IntN(p.brokerCount + 1))
+		p.addFault(at, func(c *chaosRun) bool { return c.transferLeader(part, to) }, "transfer a leadership to %d", to)
 	case faultReassign:
 		var to []samsa.BrokerID
-		for _, i := range rng.Perm(p.brokers)[:3] {
+		for _, i := range rng.Perm(p.brokerCount)[:3] {
 			to = append(to, samsa.BrokerID(1+i))
 		}
 		cancel := rng.IntN(4) == 0
-		p.add(at, func(c *chaos) bool { return c.reassign(part, to, cancel) }, "reassign to %v, cancel %v", to, cancel)
+		p.addFault(at, func(c *chaosRun) bool { return c.reassign(part, to, cancel) }, "reassign to %v, cancel %v", to, cancel)
 	case faultAddPartition:
-		p.add(at, func(c *chaos) bool { return c.addPartition() }, "add a partition")
+		p.addFault(at, func(c *chaosRun) bool { return c.addPartition() }, "add a partition")
 	default: // faultRecreateTopic
-		p.add(at, func(c *chaos) bool { return c.recreateTopic() }, "delete and recreate a topic")
+		p.addFault(at, func(c *chaosRun) bool { return c.recreateTopic() }, "delete and recreate a topic")
 	}
 }
 
-func (p *plan) randomBroker(rng *rand.Rand) samsa.BrokerID {
-	return samsa.BrokerID(1 + rng.IntN(p.brokers))
+func (p *faultPlan) randomBroker(rng *rand.Rand) samsa.BrokerID {
+	return samsa.BrokerID(1 + rng.IntN(p.brokerCount))
 }
 
-func (p *plan) addRestart(at time.Duration, id samsa.BrokerID) {
-	p.add(at, func(c *chaos) bool { return c.restart(id) }, "restart %d", id)
+func (p *faultPlan) addRestart(at time.Duration, id samsa.BrokerID) {
+	p.addFault(at, func(c *chaosRun) bool { return c.restartBroker(id) }, "restart %d", id)
 }
 
-func (p *plan) addHeal(at time.Duration) {
-	p.add(at, func(c *chaos) bool { c.cluster.Heal(); return true }, "heal")
+func (p *faultPlan) addHeal(at time.Duration) {
+	p.addFault(at, func(c *chaosRun) bool { c.cluster.Heal(); return true }, "heal")
 }
 
-// randomTearing returns the random source that decides which unsynced data survives a power
+// newTornWriteRand returns the random source that decides which unsynced data survives a power
 // failure. If it is nil, none does.
-func randomTearing(rng *rand.Rand) *oldrand.Rand {
+func newTornWriteRand(rng *rand.Rand) *oldrand.Rand {
 	if rng.IntN(2) == 0 {
 		return nil
 	}

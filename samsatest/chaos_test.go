@@ -22,37 +22,37 @@ import (
 )
 
 var (
-	chaosSeed    = flag.Uint64("samsa.seed", 0, "run the chaos test with this seed alone")
-	chaosSeeds   = flag.Int("samsa.seeds", 0, "run the chaos test with this many seeds, from samsa.first on")
-	chaosFirst   = flag.Uint64("samsa.first", 1000, "the first of samsa.seeds")
-	chaosMinutes = flag.Float64("samsa.minutes", 0, "how long the faults of a chaos test last, in virtual minutes; 0: one or two")
-	chaosLog     = flag.String("samsa.log", "", "write what the brokers and clients say to this file")
+	chaosSeed      = flag.Uint64("samsa.seed", 0, "run the chaos test with this seed alone")
+	chaosSeeds     = flag.Int("samsa.seeds", 0, "run the chaos test with this many seeds, from samsa.first on")
+	chaosFirstSeed = flag.Uint64("samsa.first", 1000, "the first of samsa.seeds")
+	chaosMinutes   = flag.Float64("samsa.minutes", 0, "how long the faults of a chaos test last, in virtual minutes; 0: one or two")
+	chaosLogFile   = flag.String("samsa.log", "", "write what the brokers and clients say to this file")
 )
 
 const topic = "orders"
 
 // Time limits for recovery after all faults have ended.
 const (
-	convergeTimeout = time.Minute
+	recoveryTimeout = time.Minute
 	catchUpTimeout  = 3 * time.Minute // a dead member keeps its partitions until its session expires
 )
 
-// TestChaos runs a cluster under load through a seeded plan of faults, and then checks the
-// cluster's guarantees. The seed determines the plan, the load's choices and the configuration. A
-// synctest bubble provides virtual time but not determinism: goroutines that wake at the same
-// instant run in any order, so a failing seed may need several runs to fail again.
+// TestChaosPreservesDeliveryGuarantees runs a cluster under load through a seeded plan of faults,
+// and then checks the cluster's guarantees. The seed determines the plan, the load's choices and
+// the configuration. A synctest bubble provides virtual time but not determinism: goroutines that
+// wake at the same instant run in any order, so a failing seed may need several runs to fail again.
 //
 // The long run is
 //
 //	go test -race -timeout 12h ./samsatest -run Chaos -samsa.seeds=100 -samsa.minutes=10
-func TestChaos(t *testing.T) {
+func TestChaosPreservesDeliveryGuarantees(t *testing.T) {
 	var seeds []uint64
 	switch {
 	case *chaosSeed != 0:
 		seeds = []uint64{*chaosSeed}
 	case *chaosSeeds > 0:
 		for i := range *chaosSeeds {
-			seeds = append(seeds, *chaosFirst+uint64(i))
+			seeds = append(seeds, *chaosFirstSeed+uint64(i))
 		}
 	default:
 		for i := range sample.Of(20) {
@@ -68,20 +68,20 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// chaos holds the state of one run of TestChaos.
-type chaos struct {
+// chaosRun holds the state of one run of TestChaosPreservesDeliveryGuarantees.
+type chaosRun struct {
 	t              *testing.T
 	rng            *rand.Rand
 	seed           uint64
 	startTime      time.Time
 	cluster        *samsatest.Cluster
-	plan           plan
-	cfg            samsa.TopicConfig
+	faultPlan      faultPlan
+	topicConfig    samsa.TopicConfig
 	recorder       *historyRecorder
-	closed         atomic.Bool // the cluster is closed, so nothing may log any more
+	clusterClosed  atomic.Bool // the cluster is closed, so nothing may log any more
 	logsAfterClose atomic.Int64
 
-	timedOut atomic.Int64 // records of embedded clients that reached their DeliveryTimeout
+	timedOutRecords atomic.Int64 // records of embedded clients that reached their DeliveryTimeout
 
 	ctx            context.Context // ends with the run
 	faultsEnded    chan struct{}   // closed when all faults have ended and the cluster has converged
@@ -91,39 +91,39 @@ type chaos struct {
 	readersStopped chan struct{} // closed by stopReaders
 
 	stopLoad, stopReaders     func()
-	convergeTime, catchUpTime time.Duration
+	recoveryTime, catchUpTime time.Duration
 
 	shutdowns  sync.WaitGroup // shutdowns in progress
 	adminCalls sync.WaitGroup // admin calls in progress
 
-	mu             sync.Mutex // guards the fields below
-	shuttingDown   map[samsa.BrokerID]bool
-	lostData       map[samsa.BrokerID]bool // brokers that lost unsynced data and have not caught up yet
-	recreated      *recreatedTopic
-	adminSuccesses map[string]int // number of successful admin calls by kind
-	events         []string       // log of faults and other events, in order
-	failures       int            // number of failures reported so far
+	mu                  sync.Mutex // guards the fields below
+	shuttingDown        map[samsa.BrokerID]bool
+	brokersWithDataLoss map[samsa.BrokerID]bool // brokers that lost unsynced data and have not caught up yet
+	recreatedTopic      *recreatedTopic
+	adminSuccesses      map[string]int // number of successful admin calls by kind
+	eventLog            []string       // log of faults and other events, in order
+	failureCount        int            // number of failures reported so far
 }
 
 func runChaos(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	c := &chaos{
+	c := &chaosRun{
 		t: t, rng: rng, seed: seed, startTime: time.Now(), shuttingDown: make(map[samsa.BrokerID]bool),
-		lostData: make(map[samsa.BrokerID]bool), adminSuccesses: make(map[string]int),
+		brokersWithDataLoss: make(map[samsa.BrokerID]bool), adminSuccesses: make(map[string]int),
 		faultsEnded: make(chan struct{}), loadStopped: make(chan struct{}), readersStopped: make(chan struct{}),
 	}
 	c.stopLoad = sync.OnceFunc(func() { close(c.loadStopped) })
 	c.stopReaders = sync.OnceFunc(func() { close(c.readersStopped) })
-	c.plan = newPlan(rng)
-	c.cfg = randomTopicConfig(rng, c.plan.kinds)
-	c.recorder = &historyRecorder{c: c, h: history.New()}
-	c.recreated = newRecreatedTopic(c)
-	t.Cleanup(c.report)
+	c.faultPlan = newFaultPlan(rng)
+	c.topicConfig = randomTopicConfig(rng, c.faultPlan.kinds)
+	c.recorder = &historyRecorder{run: c, history: history.New()}
+	c.recreatedTopic = newRecreatedTopic(c)
+	t.Cleanup(c.logRunSummary)
 	var end context.CancelFunc
 	c.ctx, end = context.WithCancel(context.Background())
 
 	var err error
-	c.cluster, err = samsatest.New(c.ctx, samsatest.Config{Brokers: c.plan.brokers, Logger: c.logger()})
+	c.cluster, err = samsatest.New(c.ctx, samsatest.Config{Brokers: c.faultPlan.brokerCount, Logger: c.logger()})
 	require.NoError(t, err)
 	t.Cleanup(func() { // after a failure, any of these goroutines may still be running
 		c.stopLoad()
@@ -135,16 +135,16 @@ func runChaos(t *testing.T, seed uint64) {
 		c.shutdowns.Wait()
 		c.adminCalls.Wait()
 	})
-	require.NoError(t, c.cluster.Client().CreateTopic(c.ctx, c.cfg))
+	require.NoError(t, c.cluster.Client().CreateTopic(c.ctx, c.topicConfig))
 	for _, id := range c.cluster.Brokers() {
 		c.cluster.Disk(id).Delay(time.Duration(50+rng.IntN(400)) * time.Microsecond)
 	}
 	c.startLoad()
 	c.startReaders()
-	c.readers.Go(c.observe)
+	c.readers.Go(c.pollOffsets)
 	c.injectFaults()
-	c.heal()
-	c.converge()
+	c.healFaults()
+	c.waitForClusterRecovery()
 	close(c.faultsEnded)
 	time.Sleep(2 * time.Second)
 	c.stopLoad()
@@ -177,15 +177,15 @@ func randomTopicConfig(rng *rand.Rand, kinds faultKinds) samsa.TopicConfig {
 
 // logger returns a logger that counts log calls after the cluster has closed. It writes to the file
 // named by -samsa.log, if any.
-func (c *chaos) logger() *slog.Logger {
-	if *chaosLog == "" {
-		return slog.New(&lateLogCounter{Handler: slog.DiscardHandler, c: c})
+func (c *chaosRun) logger() *slog.Logger {
+	if *chaosLogFile == "" {
+		return slog.New(&logAfterCloseCounter{Handler: slog.DiscardHandler, run: c})
 	}
-	f, err := os.Create(*chaosLog)
+	f, err := os.Create(*chaosLogFile)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = f.Close() })
 	begin := c.startTime
-	return slog.New(&lateLogCounter{c: c, Handler: slog.NewTextHandler(f, &slog.HandlerOptions{
+	return slog.New(&logAfterCloseCounter{run: c, Handler: slog.NewTextHandler(f, &slog.HandlerOptions{
 		Level: slog.LevelDebug,
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
@@ -196,35 +196,36 @@ func (c *chaos) logger() *slog.Logger {
 	})})
 }
 
-// lateLogCounter is a slog.Handler that counts the log calls made after the cluster has closed.
-type lateLogCounter struct {
+// logAfterCloseCounter is a slog.Handler that counts the log calls made after the cluster has
+// closed.
+type logAfterCloseCounter struct {
 	slog.Handler
-	c *chaos
+	run *chaosRun
 }
 
-func (h *lateLogCounter) Enabled(ctx context.Context, level slog.Level) bool {
-	if h.c.closed.Load() {
-		h.c.logsAfterClose.Add(1)
+func (h *logAfterCloseCounter) Enabled(ctx context.Context, level slog.Level) bool {
+	if h.run.clusterClosed.Load() {
+		h.run.logsAfterClose.Add(1)
 	}
 	return h.Handler.Enabled(ctx, level)
 }
 
-func (h *lateLogCounter) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &lateLogCounter{h.Handler.WithAttrs(attrs), h.c}
+func (h *logAfterCloseCounter) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &logAfterCloseCounter{h.Handler.WithAttrs(attrs), h.run}
 }
 
-func (h *lateLogCounter) WithGroup(name string) slog.Handler {
-	return &lateLogCounter{h.Handler.WithGroup(name), h.c}
+func (h *logAfterCloseCounter) WithGroup(name string) slog.Handler {
+	return &logAfterCloseCounter{h.Handler.WithGroup(name), h.run}
 }
 
 // elapsed returns the time since the start of the run.
-func (c *chaos) elapsed() time.Duration { return time.Since(c.startTime) }
+func (c *chaosRun) elapsed() time.Duration { return time.Since(c.startTime) }
 
 // errorf fails the run. Only the first ten messages are printed.
-func (c *chaos) errorf(format string, args ...any) {
+func (c *chaosRun) errorf(format string, args ...any) {
 	c.mu.Lock()
-	c.failures++
-	n := c.failures
+	c.failureCount++
+	n := c.failureCount
 	c.mu.Unlock()
 	if n <= 10 {
 		c.t.Errorf("%v: %s", c.elapsed(), fmt.Sprintf(format, args...))
@@ -234,24 +235,25 @@ func (c *chaos) errorf(format string, args ...any) {
 }
 
 // logEvent adds a line to the run's event log.
-func (c *chaos) logEvent(format string, args ...any) {
+func (c *chaosRun) logEvent(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.events = append(c.events, fmt.Sprintf("%12v %s", c.elapsed().Round(time.Microsecond), fmt.Sprintf(format, args...)))
+	c.eventLog = append(c.eventLog, fmt.Sprintf("%12v %s", c.elapsed().Round(time.Microsecond), fmt.Sprintf(format, args...)))
 }
 
-// report prints the event log of a failed run, or a summary of a successful one in verbose mode.
-func (c *chaos) report() {
+// logRunSummary prints the event log of a failed run, or a summary of a successful one in verbose
+// mode.
+func (c *chaosRun) logRunSummary() {
 	c.mu.Lock()
-	events, adminSuccesses := strings.Join(c.events, "\n"), fmt.Sprint(c.adminSuccesses)
+	events, adminSuccesses := strings.Join(c.eventLog, "\n"), fmt.Sprint(c.adminSuccesses)
 	c.mu.Unlock()
 	switch {
 	case c.t.Failed():
 		c.t.Logf("seed %d (go test ./samsatest -run TestChaos -samsa.seed=%d -samsa.minutes=%v; it may take some runs)\nfaults of %v, topic %+v\n%s\n%s",
-			c.seed, c.seed, *chaosMinutes, c.plan.kinds, c.cfg, events, c.recorder.summary())
+			c.seed, c.seed, *chaosMinutes, c.faultPlan.kinds, c.topicConfig, events, c.recorder.summary())
 	case testing.Verbose():
 		c.t.Logf("seed %d: %d brokers, %v, %d faults of %v in %v; %s; operators %s; converged in %v, caught up in %v",
-			c.seed, c.plan.brokers, c.cfg.Durability, len(c.plan.faults), c.plan.kinds, c.elapsed().Round(time.Second), c.recorder.summary(), adminSuccesses,
-			c.convergeTime.Round(time.Millisecond), c.catchUpTime.Round(time.Millisecond))
+			c.seed, c.faultPlan.brokerCount, c.topicConfig.Durability, len(c.faultPlan.faults), c.faultPlan.kinds, c.elapsed().Round(time.Second), c.recorder.summary(), adminSuccesses,
+			c.recoveryTime.Round(time.Millisecond), c.catchUpTime.Round(time.Millisecond))
 	}
 }

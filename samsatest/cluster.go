@@ -57,21 +57,22 @@ type Config struct {
 //
 // Its methods are safe for concurrent use, except that calls for the same broker must not overlap.
 type Cluster struct {
-	cfg          Config
-	network      *transport.Network  // applies the network faults
-	link         transport.Transport // network, or loopback sockets gated by it
-	voters       []samsa.Voter
-	reportMisuse func(error) // reports invalid arguments to methods that return no error
+	cfg             Config
+	network         *transport.Network  // applies the network faults
+	brokerTransport transport.Transport // network, or loopback sockets gated by it
+	voters          []samsa.Voter
+	reportMisuse    func(error) // reports invalid arguments to methods that return no error
 
-	mu     sync.Mutex // guards the fields below
-	hosts  []*host
-	client *samsa.Client // the dialed client that Client returns
-	dialed []*samsa.Client
-	closed bool
+	mu            sync.Mutex // guards the fields below
+	machines      []*simulatedMachine
+	client        *samsa.Client // the dialed client that Client returns
+	dialedClients []*samsa.Client
+	closed        bool
 }
 
-// A host is the simulated machine of one broker. Its disk persists across broker restarts.
-type host struct {
+// A simulatedMachine is the simulated machine of one broker. Its disk persists across broker
+// restarts.
+type simulatedMachine struct {
 	id     samsa.BrokerID
 	dir    string
 	disk   *logtest.Disk
@@ -99,27 +100,27 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads the map again later
 	c := &Cluster{cfg: cfg, network: transport.NewNetwork()}
 	c.reportMisuse = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
-	c.link = c.network
+	c.brokerTransport = c.network
 	if cfg.TCP {
-		c.link = newSocketTransport(c.network)
+		c.brokerTransport = newSocketTransport(c.network)
 	}
 	for i := range cfg.Brokers {
 		id := samsa.BrokerID(i + 1)
 		c.voters = append(c.voters, quorum.Voter{ID: id, Addr: brokerAddr(id)})
-		h := &host{id: id, dir: "samsa"}
+		h := &simulatedMachine{id: id, dir: "samsa"}
 		fsys := log.FS(log.NewMemFS())
 		if cfg.Dir != "" {
 			h.dir, fsys = filepath.Join(cfg.Dir, fmt.Sprint(id)), log.OS()
 		}
 		h.disk = logtest.NewDisk(fsys)
-		c.hosts = append(c.hosts, h)
+		c.machines = append(c.machines, h)
 	}
-	for _, h := range c.hosts {
-		if err := c.open(ctx, h); err != nil {
+	for _, h := range c.machines {
+		if err := c.openBroker(ctx, h); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		if err := h.broker.Ready(ctx); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -185,10 +186,10 @@ func brokerAddr(id samsa.BrokerID) string {
 	return fmt.Sprintf("broker-%d", id)
 }
 
-// open starts the broker of h on the host's disk.
-func (c *Cluster) open(ctx context.Context, h *host) error {
+// openBroker starts the broker of h on that machine's disk.
+func (c *Cluster) openBroker(ctx context.Context, h *simulatedMachine) error {
 	cfg := c.cfg.Broker
-	cfg.ID, cfg.Dir, cfg.FS, cfg.Addr, cfg.Transport, cfg.Voters = h.id, h.dir, h.disk, brokerAddr(h.id), c.link, c.voters
+	cfg.ID, cfg.Dir, cfg.FS, cfg.Addr, cfg.Transport, cfg.Voters = h.id, h.dir, h.disk, brokerAddr(h.id), c.brokerTransport, c.voters
 	if cfg.Logger == nil {
 		cfg.Logger = c.cfg.Logger
 	}
@@ -218,7 +219,7 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 	for _, v := range c.voters {
 		addrs = append(addrs, v.Addr)
 	}
-	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.link, Logger: c.cfg.Logger})
+	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.brokerTransport, Logger: c.cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +228,7 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 		c.mu.Unlock()
 		return nil, errors.Join(errClosed, client.Close())
 	}
-	c.dialed = append(c.dialed, client)
+	c.dialedClients = append(c.dialedClients, client)
 	c.mu.Unlock()
 	return client, nil
 }
@@ -235,7 +236,7 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 // Broker returns the broker with the given ID, or nil if it has been killed or does not exist.
 // [Cluster.Restart] creates a new [samsa.Broker], so call Broker again after a restart.
 func (c *Cluster) Broker(id samsa.BrokerID) *samsa.Broker {
-	h, err := c.host(id)
+	h, err := c.machineOf(id)
 	if err != nil {
 		return nil
 	}
@@ -246,8 +247,8 @@ func (c *Cluster) Broker(id samsa.BrokerID) *samsa.Broker {
 
 // Brokers returns the IDs of all brokers in ascending order, including those that are down.
 func (c *Cluster) Brokers() []samsa.BrokerID {
-	ids := make([]samsa.BrokerID, len(c.hosts))
-	for i, h := range c.hosts {
+	ids := make([]samsa.BrokerID, len(c.machines))
+	for i, h := range c.machines {
 		ids[i] = h.id
 	}
 	return ids
@@ -256,25 +257,25 @@ func (c *Cluster) Brokers() []samsa.BrokerID {
 // Disk returns a broker's disk, through which a test can inject storage faults, or nil if the
 // broker does not exist. The same disk is used across restarts of the broker.
 func (c *Cluster) Disk(id samsa.BrokerID) *logtest.Disk {
-	h, err := c.host(id)
+	h, err := c.machineOf(id)
 	if err != nil {
 		return nil
 	}
 	return h.disk
 }
 
-func (c *Cluster) host(id samsa.BrokerID) (*host, error) {
-	if id < 1 || int(id) > len(c.hosts) {
-		return nil, fmt.Errorf("samsatest: there is no broker %d; the ids are 1 to %d", id, len(c.hosts))
+func (c *Cluster) machineOf(id samsa.BrokerID) (*simulatedMachine, error) {
+	if id < 1 || int(id) > len(c.machines) {
+		return nil, fmt.Errorf("samsatest: there is no broker %d; the ids are 1 to %d", id, len(c.machines))
 	}
-	return c.hosts[id-1], nil
+	return c.machines[id-1], nil
 }
 
 // Close closes all clients and then all brokers. It returns the errors from closing the brokers,
 // except for brokers that had already failed. Further calls do nothing.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
-	dialed, closed := c.dialed, c.closed
+	dialed, closed := c.dialedClients, c.closed
 	c.closed = true
 	c.mu.Unlock()
 	if closed {
@@ -285,13 +286,13 @@ func (c *Cluster) Close() error {
 	for _, client := range dialed {
 		clients.Go(func() { _ = client.Close() }) // a test may end with records in flight
 	}
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		if broker := c.Broker(h.id); broker != nil {
 			clients.Go(func() { _ = broker.Client().Close() })
 		}
 	}
 	clients.Wait()
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		if broker := c.Broker(h.id); broker != nil {
 			failed := broker.Err() != nil // expected if the test broke the disk
 			if err := broker.Close(); !failed {

@@ -21,11 +21,11 @@ var outageRuns = flag.Int("samsa.outages", 2, "how often the failover test makes
 // An outage takes a broker out of service while a producer with acks=all sends records sequentially
 // to one partition, and a group reads them.
 type outage struct {
-	name         string
-	isLeader     bool          // the victim leads that partition
-	isController bool          // the victim is the controller
-	limit        time.Duration // longest allowed time without progress
-	inject       func(ctx context.Context, c *samsatest.Cluster, victim samsa.BrokerID) error
+	name               string
+	victimIsLeader     bool          // the victim leads that partition
+	victimIsController bool          // the victim is the controller
+	maxStall           time.Duration // longest allowed time without progress
+	inject             func(ctx context.Context, c *samsatest.Cluster, victim samsa.BrokerID) error
 }
 
 // The limits assume the default configuration: a session timeout of 3 s, and an election after 1 to
@@ -93,20 +93,20 @@ func restartBroker(ctx context.Context, c *samsatest.Cluster, id samsa.BrokerID)
 	return c.Broker(id).Ready(ctx)
 }
 
-// progressProbe measures the progress of a producer and a group on one partition.
-type progressProbe struct {
+// progressMonitor measures the progress of a producer and a group on one partition.
+type progressMonitor struct {
 	partition samsa.PartitionID
 
-	mu          sync.Mutex // guards the fields below
-	lastAck     time.Time  // time of the latest acknowledgement
-	longestGap  time.Duration
-	ackedOffset samsa.Offset // offset of the latest acknowledgement
-	readOffset  samsa.Offset
-	errs        []error
+	mu            sync.Mutex // guards the fields below
+	lastAck       time.Time  // time of the latest acknowledgement
+	longestAckGap time.Duration
+	ackedOffset   samsa.Offset // offset of the latest acknowledgement
+	readOffset    samsa.Offset
+	errs          []error
 }
 
 // produce sends records until ctx ends. It pauses between them to leave CPU time for the brokers.
-func (p *progressProbe) produce(ctx context.Context, producer *samsa.Producer) {
+func (p *progressMonitor) produce(ctx context.Context, producer *samsa.Producer) {
 	for ctx.Err() == nil {
 		rec, err := producer.Send(context.Background(), samsa.Record{Topic: topic, Partition: p.partition, Value: []byte("v")})
 		now := time.Now()
@@ -114,14 +114,14 @@ func (p *progressProbe) produce(ctx context.Context, producer *samsa.Producer) {
 		if err != nil {
 			p.errs = append(p.errs, fmt.Errorf("send: %w", err))
 		}
-		p.longestGap, p.lastAck, p.ackedOffset = max(p.longestGap, now.Sub(p.lastAck)), now, rec.Offset
+		p.longestAckGap, p.lastAck, p.ackedOffset = max(p.longestAckGap, now.Sub(p.lastAck)), now, rec.Offset
 		p.mu.Unlock()
 		time.Sleep(time.Millisecond)
 	}
 }
 
 // consume reads records until ctx ends.
-func (p *progressProbe) consume(ctx context.Context, consumer *samsa.Consumer) {
+func (p *progressMonitor) consume(ctx context.Context, consumer *samsa.Consumer) {
 	for rec, err := range consumer.Records(ctx) {
 		p.mu.Lock()
 		if err != nil {
@@ -133,8 +133,8 @@ func (p *progressProbe) consume(ctx context.Context, consumer *samsa.Consumer) {
 	}
 }
 
-// waitForMore waits until n more records have been acknowledged and read by the group.
-func (p *progressProbe) waitForMore(ctx context.Context, t testing.TB, n samsa.Offset) {
+// waitForMoreRecords waits until n more records have been acknowledged and read by the group.
+func (p *progressMonitor) waitForMoreRecords(ctx context.Context, t testing.TB, n samsa.Offset) {
 	p.mu.Lock()
 	until := p.ackedOffset + n
 	p.mu.Unlock()
@@ -150,9 +150,9 @@ func (p *progressProbe) waitForMore(ctx context.Context, t testing.TB, n samsa.O
 	}
 }
 
-// run causes the outage in a new cluster, and returns the longest interval between two
+// measureStall causes the outage in a new cluster, and returns the longest interval between two
 // acknowledgements from the start of the outage until the cluster has recovered.
-func (o outage) run(t testing.TB, syncDelay time.Duration) time.Duration {
+func (o outage) measureStall(t testing.TB, syncDelay time.Duration) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c, err := samsatest.New(ctx, samsatest.Config{})
@@ -166,58 +166,58 @@ func (o outage) run(t testing.TB, syncDelay time.Duration) time.Duration {
 	p, victim := o.chooseVictim(ctx, t, c)
 	producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(t, err)
-	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: liveGroup, Topics: []string{topic}})
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: chaosGroupName, Topics: []string{topic}})
 	require.NoError(t, err)
 	working, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	p.lastAck = time.Now()
 	work.Go(func() { p.produce(working, producer) })
 	work.Go(func() { p.consume(working, consumer) })
-	p.waitForMore(ctx, t, 50)
+	p.waitForMoreRecords(ctx, t, 50)
 
 	p.mu.Lock()
-	p.longestGap = 0
+	p.longestAckGap = 0
 	p.mu.Unlock()
 	require.NoError(t, o.inject(ctx, c, victim))
-	p.waitForMore(ctx, t, 100)
+	p.waitForMoreRecords(ctx, t, 100)
 	stop()
 	work.Wait()
 	require.Empty(t, p.errs, "neither producer nor consumer sees an error")
 	require.NoError(t, consumer.Close())
-	return p.longestGap
+	return p.longestAckGap
 }
 
 // chooseVictim returns a probe for a suitable partition, and the broker to take out of service.
-func (o outage) chooseVictim(ctx context.Context, t testing.TB, c *samsatest.Cluster) (*progressProbe, samsa.BrokerID) {
+func (o outage) chooseVictim(ctx context.Context, t testing.TB, c *samsatest.Cluster) (*progressMonitor, samsa.BrokerID) {
 	require.NoError(t, c.WaitISR(ctx, topic, 3))
 	info, err := c.Client().Topic(topic).Info(ctx)
 	require.NoError(t, err)
 	controller := c.Client().Cluster().Controller
 	i := slices.IndexFunc(info.Partitions, func(p samsa.PartitionInfo) bool {
-		return (p.Leader == controller) == (o.isLeader && o.isController)
+		return (p.Leader == controller) == (o.victimIsLeader && o.victimIsController)
 	})
 	require.GreaterOrEqual(t, i, 0, "%+v", info.Partitions)
 	victim := info.Partitions[i].Leader
-	if !o.isLeader {
+	if !o.victimIsLeader {
 		victim = controller
 	}
-	return &progressProbe{partition: info.Partitions[i].ID}, victim
+	return &progressMonitor{partition: info.Partitions[i].ID}, victim
 }
 
 // After each kind of outage, records must be acknowledged again within the limit. In virtual time a
 // request takes no time and a sync takes 200 µs, so the test measures only the protocol's own
 // waits.
-func TestOutagesRecoverWithinLimits(t *testing.T) {
+func TestClientsResumeWithinTimeLimitAfterBrokerOutage(t *testing.T) {
 	table := []string{fmt.Sprintf("%-32s %9s %9s %9s", "time without progress", "p50 ms", "p99 ms", "limit ms")}
 	for _, o := range outages {
 		t.Run(o.name, func(t *testing.T) {
 			var all []time.Duration
 			for range *outageRuns {
-				synctest.Test(t, func(t *testing.T) { all = append(all, o.run(t, 200*time.Microsecond)) })
+				synctest.Test(t, func(t *testing.T) { all = append(all, o.measureStall(t, 200*time.Microsecond)) })
 			}
 			p50, p99 := percentile(all, 50), percentile(all, 99)
-			table = append(table, fmt.Sprintf("%-32s %9.1f %9.1f %9.1f", o.name, p50, p99, milliseconds(o.limit)))
-			require.LessOrEqual(t, slices.Max(all), o.limit)
+			table = append(table, fmt.Sprintf("%-32s %9.1f %9.1f %9.1f", o.name, p50, p99, milliseconds(o.maxStall)))
+			require.LessOrEqual(t, slices.Max(all), o.maxStall)
 		})
 	}
 	t.Logf("%d runs each\n%s", *outageRuns, strings.Join(table, "\n"))
@@ -230,7 +230,7 @@ func BenchmarkOutage(b *testing.B) {
 		b.Run(o.name, func(b *testing.B) {
 			var all []time.Duration
 			for b.Loop() {
-				all = append(all, o.run(b, 0))
+				all = append(all, o.measureStall(b, 0))
 			}
 			b.ReportMetric(percentile(all, 50), "p50-ms")
 			b.ReportMetric(percentile(all, 99), "p99-ms")

@@ -15,10 +15,10 @@ import (
 //
 // Kill returns once all of the broker's goroutines have exited. It returns an error if the broker
 // does not exist or has already been killed.
-func (c *Cluster) Kill(id samsa.BrokerID) error { return c.crash(id, false) }
+func (c *Cluster) Kill(id samsa.BrokerID) error { return c.crashBroker(id, false) }
 
 // PowerFail is like [Cluster.Kill], but also discards all unsynced data on the broker's disk.
-func (c *Cluster) PowerFail(id samsa.BrokerID) error { return c.crash(id, true) }
+func (c *Cluster) PowerFail(id samsa.BrokerID) error { return c.crashBroker(id, true) }
 
 // KillAll is like [Cluster.Kill] for all running brokers at the same moment.
 func (c *Cluster) KillAll() error { return c.crashAll(false) }
@@ -30,7 +30,7 @@ func (c *Cluster) PowerFailAll() error { return c.crashAll(true) }
 // loss of another.
 func (c *Cluster) crashAll(power bool) error {
 	var up []samsa.BrokerID
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		if c.Broker(h.id) != nil {
 			c.network.Detach(transport.Addr(brokerAddr(h.id)))
 			h.disk.Fail(errKilled)
@@ -38,15 +38,15 @@ func (c *Cluster) crashAll(power bool) error {
 		}
 	}
 	for _, id := range up {
-		if err := c.crash(id, power); err != nil {
+		if err := c.crashBroker(id, power); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) crash(id samsa.BrokerID, power bool) error {
-	h, err := c.host(id)
+func (c *Cluster) crashBroker(id samsa.BrokerID, power bool) error {
+	h, err := c.machineOf(id)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (c *Cluster) crash(id samsa.BrokerID, power bool) error {
 // Restart returns as soon as the broker is open. Use [samsa.Broker.Ready] to wait until it has
 // rejoined the cluster, and [Cluster.WaitISR] to wait until its replicas have caught up.
 func (c *Cluster) Restart(ctx context.Context, id samsa.BrokerID) error {
-	h, err := c.host(id)
+	h, err := c.machineOf(id)
 	if err != nil {
 		return err
 	}
@@ -80,14 +80,14 @@ func (c *Cluster) Restart(ctx context.Context, id samsa.BrokerID) error {
 		return fmt.Errorf("samsatest: broker %d is up; end it with Kill first", id)
 	}
 	h.disk.Revive()
-	return c.open(ctx, h)
+	return c.openBroker(ctx, h)
 }
 
-// faultAddr returns the address of a broker, or the address of all dialed clients for ID 0. It
-// reports an unknown ID as misuse, because the fault would have no effect and the test would prove
-// nothing.
-func (c *Cluster) faultAddr(id samsa.BrokerID) transport.Addr {
-	if _, err := c.host(id); err != nil && id != 0 {
+// faultTargetAddr returns the address of a broker, or the address of all dialed clients for ID 0.
+// It reports an unknown ID as misuse, because the fault would have no effect and the test would
+// prove nothing.
+func (c *Cluster) faultTargetAddr(id samsa.BrokerID) transport.Addr {
+	if _, err := c.machineOf(id); err != nil && id != 0 {
 		c.reportMisuse(err)
 	}
 	return transport.Addr(brokerAddr(id))
@@ -96,21 +96,21 @@ func (c *Cluster) faultAddr(id samsa.BrokerID) transport.Addr {
 // Pause holds back all network traffic to and from a broker, so that it appears to others as a
 // suspended process. No traffic is lost. The pause lasts until [Cluster.Resume] is called or the
 // broker stops.
-func (c *Cluster) Pause(id samsa.BrokerID) { c.network.Pause(c.faultAddr(id)) }
+func (c *Cluster) Pause(id samsa.BrokerID) { c.network.Pause(c.faultTargetAddr(id)) }
 
 // Resume ends a [Cluster.Pause] and delivers the traffic that was held back.
-func (c *Cluster) Resume(id samsa.BrokerID) { c.network.Resume(c.faultAddr(id)) }
+func (c *Cluster) Resume(id samsa.BrokerID) { c.network.Resume(c.faultTargetAddr(id)) }
 
 // Cut silently drops all traffic from one broker to another until [Cluster.Heal] is called. The
 // opposite direction is not affected. Broker ID 0 stands for all dialed clients.
 func (c *Cluster) Cut(from, to samsa.BrokerID) {
-	c.network.Cut(c.faultAddr(from), c.faultAddr(to))
+	c.network.Cut(c.faultTargetAddr(from), c.faultTargetAddr(to))
 }
 
 // Isolate cuts the links between a broker and all other brokers, in both directions, until
 // [Cluster.Heal] is called. Dialed clients can still reach the broker.
 func (c *Cluster) Isolate(id samsa.BrokerID) {
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		if h.id != id {
 			c.Cut(id, h.id)
 			c.Cut(h.id, id)
@@ -122,7 +122,7 @@ func (c *Cluster) Isolate(id samsa.BrokerID) {
 // The opposite direction is not affected. Zero removes the delay. Broker ID 0 stands for all dialed
 // clients.
 func (c *Cluster) Delay(from, to samsa.BrokerID, d time.Duration) {
-	c.network.Delay(c.faultAddr(from), c.faultAddr(to), d)
+	c.network.Delay(c.faultTargetAddr(from), c.faultTargetAddr(to), d)
 }
 
 // Bandwidth limits the traffic from one broker to another to bitsPerSecond until [Cluster.Heal] is
@@ -132,13 +132,13 @@ func (c *Cluster) Delay(from, to samsa.BrokerID, d time.Duration) {
 // A link is a FIFO queue, so a heartbeat waits behind a large response. See
 // [transport.Network.Bandwidth] for details.
 func (c *Cluster) Bandwidth(from, to samsa.BrokerID, bitsPerSecond int) {
-	c.network.Bandwidth(c.faultAddr(from), c.faultAddr(to), bitsPerSecond)
+	c.network.Bandwidth(c.faultTargetAddr(from), c.faultTargetAddr(to), bitsPerSecond)
 }
 
 // BandwidthAll applies [Cluster.Bandwidth] to every link between two brokers, and between the
 // dialed clients and a broker. Each direction of a link is limited separately.
 func (c *Cluster) BandwidthAll(bitsPerSecond int) {
-	for _, h := range c.hosts {
+	for _, h := range c.machines {
 		for other := range h.id {
 			c.Bandwidth(h.id, other, bitsPerSecond)
 			c.Bandwidth(other, h.id, bitsPerSecond)

@@ -17,7 +17,7 @@ import (
 func TestBandwidthLimitsClientLinkInOneDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 1)
-		producer := newWarmProducer(t, c)
+		producer := newWarmedUpProducer(t, c)
 		rec := samsa.Record{Topic: topic, Value: make([]byte, 1_000_000)}
 		for _, tt := range []struct {
 			from, to samsa.BrokerID
@@ -42,7 +42,7 @@ func TestBandwidthLimitsClientLinkInOneDirection(t *testing.T) {
 func TestBandwidthAllLimitsClientAndReplicationLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 3)
-		producer := newWarmProducer(t, c)
+		producer := newWarmedUpProducer(t, c)
 		c.BandwidthAll(10_000_000)
 		begin := time.Now()
 		_, err := producer.Send(t.Context(), samsa.Record{Topic: topic, Value: make([]byte, 500_000)})
@@ -53,10 +53,10 @@ func TestBandwidthAllLimitsClientAndReplicationLinks(t *testing.T) {
 }
 
 // A hung sync delays the acknowledgement until the sync is released.
-func TestHeldSyncDelaysAcknowledgement(t *testing.T) {
+func TestHungFsyncDelaysAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Start(t, 1)
-		producer := newWarmProducer(t, c)
+		producer := newWarmedUpProducer(t, c)
 		release := c.Disk(1).Hold(logtest.Sync|logtest.SyncDir, "")
 		begin := time.Now()
 		time.AfterFunc(2*time.Second, release)
@@ -66,7 +66,7 @@ func TestHeldSyncDelaysAcknowledgement(t *testing.T) {
 	})
 }
 
-func newWarmProducer(t *testing.T, c *samsatest.Cluster) *samsa.Producer {
+func newWarmedUpProducer(t *testing.T, c *samsatest.Cluster) *samsa.Producer {
 	require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: topic}))
 	producer, err := c.Client().NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)

@@ -15,12 +15,12 @@ import (
 type socketTransport struct {
 	network *transport.Network
 
-	mu    sync.Mutex
-	names map[transport.Addr]transport.Addr // node names by socket address
+	mu              sync.Mutex
+	nodeNamesByAddr map[transport.Addr]transport.Addr // node names by socket address
 }
 
 func newSocketTransport(n *transport.Network) *socketTransport {
-	return &socketTransport{network: n, names: make(map[transport.Addr]transport.Addr)}
+	return &socketTransport{network: n, nodeNamesByAddr: make(map[transport.Addr]transport.Addr)}
 }
 
 // A socketNode is a node of both the in-memory network and a TCP transport.
@@ -54,12 +54,12 @@ func (s *socketTransport) Join(name transport.Addr, handler transport.Handler) (
 	}()
 	tcpAddr := transport.Addr(ln.Addr().String())
 	s.mu.Lock()
-	s.names[tcpAddr] = name
+	s.nodeNamesByAddr[tcpAddr] = name
 	s.mu.Unlock()
 	var n transport.Node
 	n, err = s.join(name, tcpAddr, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
 		s.mu.Lock()
-		caller := s.names[from]
+		caller := s.nodeNamesByAddr[from]
 		s.mu.Unlock()
 		return handler(ctx, caller, req)
 	}, tcp.Config{Listener: ln}, func(ctx context.Context, _ transport.Addr, req transport.Frame) (transport.Frame, error) {

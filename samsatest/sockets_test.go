@@ -12,7 +12,7 @@ import (
 	"github.com/samsalog/samsa/transport/transporttest"
 )
 
-func TestSocketTransportConformance(t *testing.T) {
+func TestSocketTransportPassesConformanceSuite(t *testing.T) {
 	transporttest.Run(t, func(*testing.T) transport.Transport { return newSocketTransport(transport.NewNetwork()) })
 }
 

@@ -5,8 +5,8 @@
 // A test reports events to a [History] in the order in which they happen: sends and their results,
 // deliveries to readers, and the results of admin queries. The start of a call must be reported
 // before any event that may result from it. If an event violates a guarantee, the method returns a
-// [*Violation]. Finally, [History.End] receives the contents of the logs and finds the remaining
-// violations.
+// [*Violation]. Finally, [History.CheckFinalLogs] receives the contents of the logs and finds the
+// remaining violations.
 //
 // The system under test guarantees the following:
 //   - An acknowledged record stays at its offset permanently, unless its sender chose weaker

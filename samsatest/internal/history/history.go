@@ -35,58 +35,58 @@ func compareRecords(a, b Record) int {
 	return cmp.Or(cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Number, b.Number))
 }
 
-// A Kind classifies a violation.
-type Kind int
+// A ViolationKind classifies a violation.
+type ViolationKind int
 
 // The kinds of violations.
 const (
-	_                  Kind = iota
-	Lost                    // acknowledged, but another record is at its offset
-	Unseen                  // acknowledged but beyond the log end, or not processed by a group
-	Unsent                  // in a log, but never sent or definitely failed
-	Repeated                // in the logs more often than it was attempted
-	OutOfOrder              // acknowledged records are not in send order
-	Inconsistent            // two records at one offset, or two outcomes for one record
-	Skipped                 // a reader or its group has skipped records
-	Rewound                 // a reader, its group or a high watermark has moved backwards
-	AboveHighWatermark      // acknowledged or read above the high watermark
-	Uncommitted             // an accepted commit was undone
-	Unanswered              // a send never returned
+	_                       ViolationKind = iota
+	AckedRecordLost                       // acknowledged, but another record is at its offset
+	AckedRecordNotDelivered               // acknowledged but beyond the log end, or not processed by a group
+	UnsentRecordInLog                     // in a log, but never sent or definitely failed
+	RecordDuplicated                      // in the logs more often than it was attempted
+	RecordsOutOfOrder                     // acknowledged records are not in send order
+	ConflictingObservations               // two records at one offset, or two outcomes for one record
+	RecordsSkipped                        // a reader or its group has skipped records
+	OffsetMovedBackwards                  // a reader, its group or a high watermark has moved backwards
+	AboveHighWatermark                    // acknowledged or read above the high watermark
+	CommitUndone                          // an accepted commit was undone
+	SendNeverReturned                     // a send never returned
 )
 
-var kindNames = [...]string{
+var violationKindNames = [...]string{
 	"nothing", "lost", "unseen", "unsent", "repeated", "out of order", "inconsistent", "skipped", "rewound", "above the high watermark", "uncommitted", "unanswered",
 }
 
-func (k Kind) String() string {
-	if k < 0 || int(k) >= len(kindNames) {
+func (k ViolationKind) String() string {
+	if k < 0 || int(k) >= len(violationKindNames) {
 		return fmt.Sprintf("kind %d", int(k))
 	}
-	return kindNames[k]
+	return violationKindNames[k]
 }
 
 // A Violation describes a broken guarantee and its position.
 type Violation struct {
-	Kind Kind
+	Kind ViolationKind
 	At   Position // the offset is 0 if it is irrelevant
 	Text string   // human-readable details
 }
 
 func (v *Violation) Error() string { return fmt.Sprintf("%v at %v: %s", v.Kind, v.At, v.Text) }
 
-func violationf(kind Kind, at Position, format string, args ...any) error {
+func violationf(kind ViolationKind, at Position, format string, args ...any) error {
 	return &Violation{Kind: kind, At: at, Text: fmt.Sprintf(format, args...)}
 }
 
 // A History holds the events reported so far. Create one with [New]. It is not safe for concurrent
 // use.
 type History struct {
-	sends      map[Record]*sendState
-	recordAt   map[Position]Record // the record that was acknowledged or read at each position
-	readers    map[Reader]map[Log]*readerState
-	groups     map[string]map[Log]*groupProgress
-	bounds     map[Log]*logBounds
-	watermarks []watermarkSample
+	sends                map[Record]*sendState
+	recordAt             map[Position]Record // the record that was acknowledged or read at each position
+	readers              map[Reader]map[Log]*readerState
+	groups               map[string]map[Log]*groupProgress
+	offsetBounds         map[Log]*logBounds
+	highWatermarkSamples []watermarkSample
 }
 
 // New returns an empty history.
@@ -94,7 +94,7 @@ func New() *History {
 	return &History{
 		sends: make(map[Record]*sendState), recordAt: make(map[Position]Record),
 		readers: make(map[Reader]map[Log]*readerState), groups: make(map[string]map[Log]*groupProgress),
-		bounds: make(map[Log]*logBounds),
+		offsetBounds: make(map[Log]*logBounds),
 	}
 }
 
@@ -107,7 +107,7 @@ func (h *History) observeRecord(at Position, rec Record, how string) error {
 		return nil
 	}
 	if before != rec {
-		return violationf(Inconsistent, at, "%v was %s, where %v was before", rec, how, before)
+		return violationf(ConflictingObservations, at, "%v was %s, where %v was before", rec, how, before)
 	}
 	return nil
 }

@@ -10,54 +10,56 @@ import (
 )
 
 var (
-	testLog    = history.Log{Topic: "t", Partition: 0}
-	soloReader = history.Reader{Name: "reader"}
-	member1    = history.Reader{Name: "m1", Group: "g"}
-	member2    = history.Reader{Name: "m2", Group: "g"}
+	testLog            = history.Log{Topic: "t", Partition: 0}
+	readerWithoutGroup = history.Reader{Name: "reader"}
+	member1            = history.Reader{Name: "m1", Group: "g"}
+	member2            = history.Reader{Name: "m2", Group: "g"}
 )
 
-func rec(number uint32) history.Record      { return history.Record{Sender: 1, Number: number} }
-func at(offset log.Offset) history.Position { return history.Position{Log: testLog, Offset: offset} }
-func recs(ns ...uint32) (r []history.Record) {
+func numberedRecord(number uint32) history.Record { return history.Record{Sender: 1, Number: number} }
+func positionAt(offset log.Offset) history.Position {
+	return history.Position{Log: testLog, Offset: offset}
+}
+func numberedRecords(ns ...uint32) (r []history.Record) {
 	for _, n := range ns {
-		r = append(r, rec(n))
+		r = append(r, numberedRecord(n))
 	}
 	return r
 }
 
-// A script builds a history and collects the violations that it reports.
-type script struct {
+// A historyBuilder builds a history and collects the violations that it reports.
+type historyBuilder struct {
 	*history.History
 	errs []error
 }
 
-func (s *script) addError(err error) {
+func (s *historyBuilder) addError(err error) {
 	if err != nil {
 		s.errs = append(s.errs, err)
 	}
 }
 
-// acked sends the records with the given numbers, and acknowledges them at consecutive offsets
+// sendAndAck sends the records with the given numbers, and acknowledges them at consecutive offsets
 // starting at from.
-func (s *script) acked(from log.Offset, numbers ...uint32) {
+func (s *historyBuilder) sendAndAck(from log.Offset, numbers ...uint32) {
 	for i, n := range numbers {
-		s.Send(rec(n), true)
-		s.addError(s.Acked(rec(n), at(from+log.Offset(i)), 1, 1))
+		s.RecordSend(numberedRecord(n), true)
+		s.addError(s.RecordAck(numberedRecord(n), positionAt(from+log.Offset(i)), 1, 1))
 	}
 }
 
-// read makes r read and process the records with the given numbers, at consecutive offsets starting
-// at from.
-func (s *script) read(r history.Reader, from log.Offset, numbers ...uint32) {
+// readRecords makes r read and process the records with the given numbers, at consecutive offsets
+// starting at from.
+func (s *historyBuilder) readRecords(r history.Reader, from log.Offset, numbers ...uint32) {
 	for i, n := range numbers {
-		p := at(from + log.Offset(i))
-		s.addError(s.Read(r, p, rec(n)))
-		s.Done(r, p)
+		p := positionAt(from + log.Offset(i))
+		s.addError(s.RecordRead(r, p, numberedRecord(n)))
+		s.RecordProcessed(r, p)
 	}
 }
 
-func (s *script) end(numbers ...uint32) {
-	for _, err := range s.End(map[history.Log][]history.Record{testLog: recs(numbers...)}) {
+func (s *historyBuilder) checkFinalLog(numbers ...uint32) {
+	for _, err := range s.CheckFinalLogs(map[history.Log][]history.Record{testLog: numberedRecords(numbers...)}) {
 		s.addError(err)
 	}
 }
@@ -65,174 +67,174 @@ func (s *script) end(numbers ...uint32) {
 // invalidHistories each contain exactly one violation, of the given kind and at the given offset.
 var invalidHistories = []struct {
 	name  string
-	kind  history.Kind
+	kind  history.ViolationKind
 	at    log.Offset
-	build func(s *script)
+	build func(s *historyBuilder)
 }{
-	{"an acknowledged record is replaced in the middle of the log", history.Lost, 1, func(s *script) {
-		s.acked(0, 0, 1, 2)
-		s.Send(rec(3), true)
-		s.addError(s.Unknown(rec(3), 1))
-		s.end(0, 3, 2)
+	{"an acknowledged record is replaced in the middle of the log", history.AckedRecordLost, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1, 2)
+		s.RecordSend(numberedRecord(3), true)
+		s.addError(s.RecordUnknownOutcome(numberedRecord(3), 1))
+		s.checkFinalLog(0, 3, 2)
 	}},
-	{"an acknowledged record is at another offset", history.Lost, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.addError(s.Acked(rec(0), at(0), 1, 2))
-		s.acked(1, 1)
-		s.Send(rec(2), true)
-		s.addError(s.Unknown(rec(2), 1))
-		s.end(2, 1, 0)
+	{"an acknowledged record is at another offset", history.AckedRecordLost, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.addError(s.RecordAck(numberedRecord(0), positionAt(0), 1, 2))
+		s.sendAndAck(1, 1)
+		s.RecordSend(numberedRecord(2), true)
+		s.addError(s.RecordUnknownOutcome(numberedRecord(2), 1))
+		s.checkFinalLog(2, 1, 0)
 	}},
-	{"the log ends before an acknowledged record", history.Unseen, 1, func(s *script) {
-		s.acked(0, 0, 1)
-		s.end(0)
+	{"the log ends before an acknowledged record", history.AckedRecordNotDelivered, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.checkFinalLog(0)
 	}},
-	{"the group does not reach the log end", history.Unseen, 1, func(s *script) {
-		s.acked(0, 0, 1)
-		s.read(member1, 0, 0)
-		s.end(0, 1)
+	{"the group does not reach the log end", history.AckedRecordNotDelivered, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.readRecords(member1, 0, 0)
+		s.checkFinalLog(0, 1)
 	}},
-	{"the group receives a record and does not process it", history.Unseen, 0, func(s *script) {
-		s.acked(0, 0)
-		s.addError(s.Read(member1, at(0), rec(0)))
-		s.end(0)
+	{"the group receives a record and does not process it", history.AckedRecordNotDelivered, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.addError(s.RecordRead(member1, positionAt(0), numberedRecord(0)))
+		s.checkFinalLog(0)
 	}},
-	{"an unsent record is read", history.Unsent, 0, func(s *script) { s.read(soloReader, 0, 7) }},
-	{"an unsent record is in the final log", history.Unsent, 0, func(s *script) { s.end(7) }},
-	{"an unsent record is acknowledged", history.Unsent, 0, func(s *script) {
-		s.addError(s.Acked(rec(0), at(0), 1, 1))
+	{"an unsent record is read", history.UnsentRecordInLog, 0, func(s *historyBuilder) { s.readRecords(readerWithoutGroup, 0, 7) }},
+	{"an unsent record is in the final log", history.UnsentRecordInLog, 0, func(s *historyBuilder) { s.checkFinalLog(7) }},
+	{"an unsent record is acknowledged", history.UnsentRecordInLog, 0, func(s *historyBuilder) {
+		s.addError(s.RecordAck(numberedRecord(0), positionAt(0), 1, 1))
 	}},
-	{"a failed record is read", history.Unsent, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.addError(s.Failed(rec(0)))
-		s.read(soloReader, 0, 0)
+	{"a failed record is read", history.UnsentRecordInLog, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.addError(s.RecordFailure(numberedRecord(0)))
+		s.readRecords(readerWithoutGroup, 0, 0)
 	}},
-	{"a failed record is in the final log", history.Unsent, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.addError(s.Failed(rec(0)))
-		s.end(0)
+	{"a failed record is in the final log", history.UnsentRecordInLog, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.addError(s.RecordFailure(numberedRecord(0)))
+		s.checkFinalLog(0)
 	}},
-	{"a record appears twice after one attempt", history.Repeated, 0, func(s *script) {
-		s.acked(0, 0)
-		s.end(0, 0)
+	{"a record appears twice after one attempt", history.RecordDuplicated, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.checkFinalLog(0, 0)
 	}},
-	{"a record appears three times after two attempts", history.Repeated, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.addError(s.Unknown(rec(0), 2))
-		s.end(0, 0, 0)
+	{"a record appears three times after two attempts", history.RecordDuplicated, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.addError(s.RecordUnknownOutcome(numberedRecord(0), 2))
+		s.checkFinalLog(0, 0, 0)
 	}},
-	{"a non-durable record appears twice after one attempt", history.Repeated, 1, func(s *script) {
-		s.Send(rec(0), false)
-		s.addError(s.Acked(rec(0), at(1), 1, 1))
-		s.end(0, 0)
+	{"a non-durable record appears twice after one attempt", history.RecordDuplicated, 1, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), false)
+		s.addError(s.RecordAck(numberedRecord(0), positionAt(1), 1, 1))
+		s.checkFinalLog(0, 0)
 	}},
-	{"records are acknowledged out of order", history.OutOfOrder, 0, func(s *script) {
-		s.acked(1, 0)
-		s.acked(0, 1)
-		s.end(1, 0)
+	{"records are acknowledged out of order", history.RecordsOutOfOrder, 0, func(s *historyBuilder) {
+		s.sendAndAck(1, 0)
+		s.sendAndAck(0, 1)
+		s.checkFinalLog(1, 0)
 	}},
-	{"non-durable records are acknowledged out of order", history.OutOfOrder, 0, func(s *script) {
+	{"non-durable records are acknowledged out of order", history.RecordsOutOfOrder, 0, func(s *historyBuilder) {
 		for n := range uint32(2) {
-			s.Send(rec(n), false)
-			s.addError(s.Acked(rec(n), at(log.Offset(1-n)), 1, 1))
+			s.RecordSend(numberedRecord(n), false)
+			s.addError(s.RecordAck(numberedRecord(n), positionAt(log.Offset(1-n)), 1, 1))
 		}
-		s.end(1, 0)
+		s.checkFinalLog(1, 0)
 	}},
-	{"two records are acknowledged at one offset", history.Inconsistent, 0, func(s *script) {
-		s.acked(0, 0)
-		s.acked(0, 1)
+	{"two records are acknowledged at one offset", history.ConflictingObservations, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.sendAndAck(0, 1)
 	}},
-	{"two records are read at one offset", history.Inconsistent, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.Send(rec(1), true)
-		s.read(soloReader, 0, 0)
-		s.read(member1, 0, 1)
+	{"two records are read at one offset", history.ConflictingObservations, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.RecordSend(numberedRecord(1), true)
+		s.readRecords(readerWithoutGroup, 0, 0)
+		s.readRecords(member1, 0, 1)
 	}},
-	{"the record read differs from the one acknowledged", history.Inconsistent, 0, func(s *script) {
-		s.acked(0, 0)
-		s.Send(rec(1), true)
-		s.read(soloReader, 0, 1)
+	{"the record read differs from the one acknowledged", history.ConflictingObservations, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.RecordSend(numberedRecord(1), true)
+		s.readRecords(readerWithoutGroup, 0, 1)
 	}},
-	{"a record has two outcomes", history.Inconsistent, 0, func(s *script) {
-		s.acked(0, 0)
-		s.addError(s.Failed(rec(0)))
+	{"a record has two outcomes", history.ConflictingObservations, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.addError(s.RecordFailure(numberedRecord(0)))
 	}},
-	{"a record that was read is missing from the final log", history.Inconsistent, 0, func(s *script) {
+	{"a record that was read is missing from the final log", history.ConflictingObservations, 0, func(s *historyBuilder) {
 		for n := range uint32(2) {
-			s.Send(rec(n), true)
-			s.addError(s.Unknown(rec(n), 1))
+			s.RecordSend(numberedRecord(n), true)
+			s.addError(s.RecordUnknownOutcome(numberedRecord(n), 1))
 		}
-		s.read(soloReader, 0, 0)
-		s.end(1)
+		s.readRecords(readerWithoutGroup, 0, 0)
+		s.checkFinalLog(1)
 	}},
-	{"a reader skips a record", history.Skipped, 2, func(s *script) {
-		s.acked(0, 0, 1, 2)
-		s.read(soloReader, 0, 0)
-		s.read(soloReader, 2, 2)
+	{"a reader skips a record", history.RecordsSkipped, 2, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1, 2)
+		s.readRecords(readerWithoutGroup, 0, 0)
+		s.readRecords(readerWithoutGroup, 2, 2)
 	}},
-	{"a member starts beyond its group's processed offset", history.Skipped, 2, func(s *script) {
-		s.acked(0, 0, 1, 2)
-		s.read(member1, 0, 0)
-		s.addError(s.Read(member1, at(1), rec(1)))
-		s.Assigned(member2, testLog)
-		s.read(member2, 2, 2)
+	{"a member starts beyond its group's processed offset", history.RecordsSkipped, 2, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1, 2)
+		s.readRecords(member1, 0, 0)
+		s.addError(s.RecordRead(member1, positionAt(1), numberedRecord(1)))
+		s.RecordAssignment(member2, testLog)
+		s.readRecords(member2, 2, 2)
 	}},
-	{"a group commits an unprocessed record", history.Skipped, 1, func(s *script) {
-		s.acked(0, 0)
-		s.addError(s.Read(member1, at(0), rec(0)))
-		s.addError(s.BeginQuery(testLog).Committed("g", 1))
+	{"a group commits an unprocessed record", history.RecordsSkipped, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.addError(s.RecordRead(member1, positionAt(0), numberedRecord(0)))
+		s.addError(s.BeginOffsetQuery(testLog).CheckCommittedOffset("g", 1))
 	}},
-	{"a reader receives a processed record again", history.Rewound, 0, func(s *script) {
-		s.acked(0, 0)
-		s.read(soloReader, 0, 0)
-		s.read(soloReader, 0, 0)
+	{"a reader receives a processed record again", history.OffsetMovedBackwards, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.readRecords(readerWithoutGroup, 0, 0)
+		s.readRecords(readerWithoutGroup, 0, 0)
 	}},
-	{"a member starts below its group's committed offset", history.Rewound, 0, func(s *script) {
-		s.acked(0, 0, 1)
-		s.read(member1, 0, 0)
-		s.Commit("g", at(0))
-		s.Assigned(member2, testLog)
-		s.read(member2, 0, 0)
+	{"a member starts below its group's committed offset", history.OffsetMovedBackwards, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.readRecords(member1, 0, 0)
+		s.RecordCommit("g", positionAt(0))
+		s.RecordAssignment(member2, testLog)
+		s.readRecords(member2, 0, 0)
 	}},
-	{"a high watermark goes back within an epoch", history.Rewound, 1, func(s *script) {
-		s.addError(s.BeginQuery(testLog).HighWatermark(3, 2))
-		s.addError(s.BeginQuery(testLog).HighWatermark(3, 1))
+	{"a high watermark goes back within an epoch", history.OffsetMovedBackwards, 1, func(s *historyBuilder) {
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(3, 2))
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(3, 1))
 	}},
-	{"a record is acknowledged above its epoch's high watermark", history.AboveHighWatermark, 1, func(s *script) {
-		s.acked(0, 0, 1)
-		s.addError(s.BeginQuery(testLog).HighWatermark(1, 1))
+	{"a record is acknowledged above its epoch's high watermark", history.AboveHighWatermark, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(1, 1))
 	}},
-	{"read above the high watermark", history.AboveHighWatermark, 1, func(s *script) {
-		s.acked(0, 0)
-		s.Send(rec(1), true)
-		s.read(soloReader, 0, 0, 1)
-		s.addError(s.BeginQuery(testLog).HighWatermark(2, 1))
-		s.addError(s.Unknown(rec(1), 1))
-		s.end(0, 1)
+	{"read above the high watermark", history.AboveHighWatermark, 1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.RecordSend(numberedRecord(1), true)
+		s.readRecords(readerWithoutGroup, 0, 0, 1)
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(2, 1))
+		s.addError(s.RecordUnknownOutcome(numberedRecord(1), 1))
+		s.checkFinalLog(0, 1)
 	}},
-	{"an accepted commit is lost", history.Uncommitted, 0, func(s *script) {
-		s.acked(0, 0)
-		s.read(member1, 0, 0)
-		s.Commit("g", at(0))
-		s.addError(s.BeginQuery(testLog).Committed("g", 0))
+	{"an accepted commit is lost", history.CommitUndone, 0, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.readRecords(member1, 0, 0)
+		s.RecordCommit("g", positionAt(0))
+		s.addError(s.BeginOffsetQuery(testLog).CheckCommittedOffset("g", 0))
 	}},
-	{"an observed commit is lost", history.Uncommitted, -1, func(s *script) {
-		s.acked(0, 0)
-		s.read(member1, 0, 0)
-		s.addError(s.BeginQuery(testLog).Committed("g", 1))
-		s.addError(s.BeginQuery(testLog).Committed("g", -1))
+	{"an observed commit is lost", history.CommitUndone, -1, func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.readRecords(member1, 0, 0)
+		s.addError(s.BeginOffsetQuery(testLog).CheckCommittedOffset("g", 1))
+		s.addError(s.BeginOffsetQuery(testLog).CheckCommittedOffset("g", -1))
 	}},
-	{"a send has no outcome", history.Unanswered, 0, func(s *script) {
-		s.Send(rec(0), true)
-		s.end()
+	{"a send has no outcome", history.SendNeverReturned, 0, func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), true)
+		s.checkFinalLog()
 	}},
 }
 
-func TestHistoryClassifiesViolations(t *testing.T) {
-	named := make(map[history.Kind]bool)
+func TestCheckerReportsKindOfEachViolation(t *testing.T) {
+	named := make(map[history.ViolationKind]bool)
 	for _, c := range invalidHistories {
 		t.Run(c.name, func(t *testing.T) {
-			s := &script{History: history.New()}
+			s := &historyBuilder{History: history.New()}
 			c.build(s)
 			require.Len(t, s.errs, 1, "%v", s.errs)
 			v, ok := errors.AsType[*history.Violation](s.errs[0])
@@ -243,7 +245,7 @@ func TestHistoryClassifiesViolations(t *testing.T) {
 			named[c.kind] = true
 		})
 	}
-	for k := history.Lost; k <= history.Unanswered; k++ {
+	for k := history.AckedRecordLost; k <= history.SendNeverReturned; k++ {
 		require.True(t, named[k], "no test case covers violation kind %v", k)
 	}
 }
@@ -251,116 +253,116 @@ func TestHistoryClassifiesViolations(t *testing.T) {
 // validHistories must not be reported as violations.
 var validHistories = []struct {
 	name  string
-	build func(s *script)
+	build func(s *historyBuilder)
 }{
-	{"empty history", func(s *script) { s.end() }},
-	{"sent, read, committed", func(s *script) {
-		s.acked(0, 0, 1)
-		s.Assigned(member1, testLog)
-		s.read(member1, 0, 0, 1)
-		s.Commit("g", at(1))
-		q := s.BeginQuery(testLog)
-		s.addError(q.HighWatermark(1, 2))
-		s.addError(q.Committed("g", 2))
-		s.end(0, 1)
+	{"empty history", func(s *historyBuilder) { s.checkFinalLog() }},
+	{"sent, read, committed", func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.RecordAssignment(member1, testLog)
+		s.readRecords(member1, 0, 0, 1)
+		s.RecordCommit("g", positionAt(1))
+		q := s.BeginOffsetQuery(testLog)
+		s.addError(q.CheckHighWatermark(1, 2))
+		s.addError(q.CheckCommittedOffset("g", 2))
+		s.checkFinalLog(0, 1)
 	}},
-	{"records with unknown outcomes appear up to once per attempt", func(s *script) {
+	{"records with unknown outcomes appear up to once per attempt", func(s *historyBuilder) {
 		for n := range uint32(3) {
-			s.Send(rec(n), true)
-			s.addError(s.Unknown(rec(n), 2))
+			s.RecordSend(numberedRecord(n), true)
+			s.addError(s.RecordUnknownOutcome(numberedRecord(n), 2))
 		}
-		s.end(2, 0, 2)
+		s.checkFinalLog(2, 0, 2)
 	}},
-	{"a retried record has a duplicate before or after it", func(s *script) {
+	{"a retried record has a duplicate before or after it", func(s *historyBuilder) {
 		for n := range uint32(2) {
-			s.Send(rec(n), true)
-			s.addError(s.Acked(rec(n), at(1+log.Offset(n)), 1, 2))
+			s.RecordSend(numberedRecord(n), true)
+			s.addError(s.RecordAck(numberedRecord(n), positionAt(1+log.Offset(n)), 1, 2))
 		}
-		s.end(0, 0, 1, 1)
+		s.checkFinalLog(0, 0, 1, 1)
 	}},
-	{"a non-durable record is replaced by another", func(s *script) {
-		s.Send(rec(0), false)
-		s.addError(s.Acked(rec(0), at(0), 1, 1))
-		s.acked(0, 1)
-		s.read(soloReader, 0, 1)
-		s.end(1)
+	{"a non-durable record is replaced by another", func(s *historyBuilder) {
+		s.RecordSend(numberedRecord(0), false)
+		s.addError(s.RecordAck(numberedRecord(0), positionAt(0), 1, 1))
+		s.sendAndAck(0, 1)
+		s.readRecords(readerWithoutGroup, 0, 1)
+		s.checkFinalLog(1)
 	}},
-	{"two senders have no order between them", func(s *script) {
-		s.acked(1, 0)
+	{"two senders have no order between them", func(s *historyBuilder) {
+		s.sendAndAck(1, 0)
 		other := history.Record{Sender: 2, Number: 9}
-		s.Send(other, true)
-		s.addError(s.Acked(other, at(0), 1, 1))
-		for _, err := range s.End(map[history.Log][]history.Record{testLog: {other, rec(0)}}) {
+		s.RecordSend(other, true)
+		s.addError(s.RecordAck(other, positionAt(0), 1, 1))
+		for _, err := range s.CheckFinalLogs(map[history.Log][]history.Record{testLog: {other, numberedRecord(0)}}) {
 			s.addError(err)
 		}
 	}},
-	{"an unprocessed record is redelivered", func(s *script) {
-		s.acked(0, 0)
-		s.addError(s.Read(member1, at(0), rec(0)))
-		s.read(member1, 0, 0)
-		s.end(0)
+	{"an unprocessed record is redelivered", func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.addError(s.RecordRead(member1, positionAt(0), numberedRecord(0)))
+		s.readRecords(member1, 0, 0)
+		s.checkFinalLog(0)
 	}},
-	{"an uncommitted record is redelivered to the next member", func(s *script) {
-		s.acked(0, 0, 1)
-		s.read(member1, 0, 0, 1)
-		s.Commit("g", at(0))
-		s.Assigned(member2, testLog)
-		s.read(member2, 1, 1)
-		s.end(0, 1)
+	{"an uncommitted record is redelivered to the next member", func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1)
+		s.readRecords(member1, 0, 0, 1)
+		s.RecordCommit("g", positionAt(0))
+		s.RecordAssignment(member2, testLog)
+		s.readRecords(member2, 1, 1)
+		s.checkFinalLog(0, 1)
 	}},
-	{"committed while a query is in flight", func(s *script) {
-		s.acked(0, 0)
-		s.read(member1, 0, 0)
-		q := s.BeginQuery(testLog)
-		s.Commit("g", at(0))
-		s.addError(q.Committed("g", -1))
-		s.end(0)
+	{"committed while a query is in flight", func(s *historyBuilder) {
+		s.sendAndAck(0, 0)
+		s.readRecords(member1, 0, 0)
+		q := s.BeginOffsetQuery(testLog)
+		s.RecordCommit("g", positionAt(0))
+		s.addError(q.CheckCommittedOffset("g", -1))
+		s.checkFinalLog(0)
 	}},
-	{"acknowledged while a query is in flight", func(s *script) {
-		q := s.BeginQuery(testLog)
-		s.acked(0, 0)
-		s.addError(q.HighWatermark(1, 0))
-		s.end(0)
+	{"acknowledged while a query is in flight", func(s *historyBuilder) {
+		q := s.BeginOffsetQuery(testLog)
+		s.sendAndAck(0, 0)
+		s.addError(q.CheckHighWatermark(1, 0))
+		s.checkFinalLog(0)
 	}},
-	{"a deposed leader returns a stale high watermark", func(s *script) {
-		s.addError(s.BeginQuery(testLog).HighWatermark(1, 0))
-		s.Send(rec(0), true)
-		s.addError(s.Acked(rec(0), at(0), 2, 1))
-		s.read(soloReader, 0, 0)
-		s.addError(s.BeginQuery(testLog).HighWatermark(1, 0))
-		s.end(0)
+	{"a deposed leader returns a stale high watermark", func(s *historyBuilder) {
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(1, 0))
+		s.RecordSend(numberedRecord(0), true)
+		s.addError(s.RecordAck(numberedRecord(0), positionAt(0), 2, 1))
+		s.readRecords(readerWithoutGroup, 0, 0)
+		s.addError(s.BeginOffsetQuery(testLog).CheckHighWatermark(1, 0))
+		s.checkFinalLog(0)
 	}},
-	{"a reassigned reader without a group may start anywhere", func(s *script) {
-		s.acked(0, 0, 1, 2)
-		s.read(soloReader, 0, 0, 1, 2)
-		s.Assigned(soloReader, testLog)
-		s.read(soloReader, 1, 1)
-		s.end(0, 1, 2)
+	{"a reassigned reader without a group may start anywhere", func(s *historyBuilder) {
+		s.sendAndAck(0, 0, 1, 2)
+		s.readRecords(readerWithoutGroup, 0, 0, 1, 2)
+		s.RecordAssignment(readerWithoutGroup, testLog)
+		s.readRecords(readerWithoutGroup, 1, 1)
+		s.checkFinalLog(0, 1, 2)
 	}},
 }
 
-func TestHistoryAcceptsValidRuns(t *testing.T) {
+func TestCheckerAcceptsValidHistories(t *testing.T) {
 	for _, c := range validHistories {
 		t.Run(c.name, func(t *testing.T) {
-			s := &script{History: history.New()}
+			s := &historyBuilder{History: history.New()}
 			c.build(s)
 			require.Empty(t, s.errs)
 		})
 	}
 }
 
-func TestCounts(t *testing.T) {
-	s := &script{History: history.New()}
-	s.acked(0, 0, 1)
+func TestHistoryCountsSendOutcomesAndProcessedRecords(t *testing.T) {
+	s := &historyBuilder{History: history.New()}
+	s.sendAndAck(0, 0, 1)
 	for n := uint32(2); n < 6; n++ {
-		s.Send(rec(n), true)
+		s.RecordSend(numberedRecord(n), true)
 	}
-	s.addError(s.Failed(rec(2)))
-	s.addError(s.Unknown(rec(3), 1))
+	s.addError(s.RecordFailure(numberedRecord(2)))
+	s.addError(s.RecordUnknownOutcome(numberedRecord(3), 1))
 	require.Empty(t, s.errs)
-	sent, acked, failed, unknown := s.Counts()
+	sent, acked, failed, unknown := s.SendCounts()
 	require.Equal(t, []int{6, 2, 1, 1}, []int{sent, acked, failed, unknown})
-	s.read(member1, 0, 0)
-	require.EqualValues(t, 1, s.Processed("g", testLog))
-	require.EqualValues(t, 0, s.Processed("h", testLog))
+	s.readRecords(member1, 0, 0)
+	require.EqualValues(t, 1, s.ProcessedEndOffset("g", testLog))
+	require.EqualValues(t, 0, s.ProcessedEndOffset("h", testLog))
 }
