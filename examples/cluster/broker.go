@@ -15,23 +15,23 @@ import (
 // runBroker runs one broker until ctx is done.
 func runBroker(ctx context.Context) {
 	var voters []samsa.Voter
-	for i, addr := range strings.Split(*brokers, ",") {
+	for i, addr := range strings.Split(*brokerAddrs, ",") {
 		voters = append(voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: addr})
 	}
-	if *id < 1 || *id > len(voters) {
-		check(fmt.Errorf("-id is %d, and -brokers has %d addresses", *id, len(voters)))
+	if *brokerID < 1 || *brokerID > len(voters) {
+		exitOnError(fmt.Errorf("-id is %d, and -brokers has %d addresses", *brokerID, len(voters)))
 	}
-	self := voters[*id-1]
-	if *listen == "" {
-		*listen = self.Addr
+	self := voters[*brokerID-1]
+	if *listenAddr == "" {
+		*listenAddr = self.Addr
 	}
-	listener, err := net.Listen("tcp", *listen)
-	check(err)
+	listener, err := net.Listen("tcp", *listenAddr)
+	exitOnError(err)
 	broker, err := samsa.Open(ctx, samsa.Config{
-		ID: self.ID, Addr: self.Addr, Voters: voters, Transport: newTransport(listener), Dir: *data, Logger: slog.Default(),
+		ID: self.ID, Addr: self.Addr, Voters: voters, Transport: newTransport(listener), Dir: *dataDir, Logger: slog.Default(),
 	})
-	check(err)
-	if *health != "" {
+	exitOnError(err)
+	if *healthAddr != "" {
 		http.HandleFunc("/ready", func(w http.ResponseWriter, r *http.Request) {
 			ctx, cancel := context.WithTimeout(r.Context(), 3*time.Second)
 			defer cancel()
@@ -39,15 +39,15 @@ func runBroker(ctx context.Context) {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			}
 		})
-		go func() { check(http.ListenAndServe(*health, nil)) }()
+		go func() { exitOnError(http.ListenAndServe(*healthAddr, nil)) }()
 	}
 	select {
 	case <-ctx.Done():
 	case <-broker.Done(): // The broker stopped by itself, for example after a disk failure.
-		check(broker.Err())
+		exitOnError(broker.Err())
 	}
 	// Shutdown hands leadership to other brokers first, so clients are not interrupted.
 	shutdownCtx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	check(broker.Shutdown(shutdownCtx))
+	exitOnError(broker.Shutdown(shutdownCtx))
 }

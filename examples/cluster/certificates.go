@@ -31,11 +31,11 @@ func makeCertificates(context.Context) {
 func issueCertificate(role, name string, ca *x509.Certificate, caKey *ecdsa.PrivateKey, usages ...x509.ExtKeyUsage) {
 	cert := &x509.Certificate{DNSNames: []string{name}, ExtKeyUsage: usages}
 	key, err := x509.MarshalPKCS8PrivateKey(signCertificate(cert, ca, caKey))
-	check(err)
-	dir := filepath.Join(*certs, role)
-	check(os.MkdirAll(dir, 0o700))
+	exitOnError(err)
+	dir := filepath.Join(*certDir, role)
+	exitOnError(os.MkdirAll(dir, 0o700))
 	write := func(file, kind string, bytes []byte) {
-		check(os.WriteFile(filepath.Join(dir, file), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: bytes}), 0o600))
+		exitOnError(os.WriteFile(filepath.Join(dir, file), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: bytes}), 0o600))
 	}
 	write("ca.crt", "CERTIFICATE", ca.Raw)
 	write("tls.crt", "CERTIFICATE", cert.Raw)
@@ -47,12 +47,12 @@ func issueCertificate(role, name string, ca *x509.Certificate, caKey *ecdsa.Priv
 // self-signed.
 func signCertificate(cert, ca *x509.Certificate, caKey *ecdsa.PrivateKey) *ecdsa.PrivateKey {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(err)
+	exitOnError(err)
 	if caKey == nil {
 		caKey = key
 	}
 	cert.NotBefore, cert.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 	cert.Raw, err = x509.CreateCertificate(rand.Reader, cert, ca, key.Public(), caKey)
-	check(err)
+	exitOnError(err)
 	return key
 }

@@ -24,46 +24,46 @@ type demo struct {
 // runDemo starts the brokers and the service. While the service is running, it kills one broker
 // with kill -9 and later restarts it.
 func runDemo(ctx context.Context) {
-	for _, addr := range strings.Split(*brokers, ",") { // Fail early if an address is in use.
+	for _, addr := range strings.Split(*brokerAddrs, ",") { // Fail early if an address is in use.
 		listener, err := net.Listen("tcp", addr)
-		check(err)
-		check(listener.Close())
+		exitOnError(err)
+		exitOnError(listener.Close())
 	}
 	dir, err := os.MkdirTemp("", "rides-")
-	check(err)
-	*certs = filepath.Join(dir, "certs")
+	exitOnError(err)
+	*certDir = filepath.Join(dir, "certs")
 	makeCertificates(ctx)
 
 	d := &demo{ctx: ctx, dir: dir, brokers: make(map[int]*exec.Cmd)}
 	for id := 1; id <= 3; id++ {
 		d.startBroker(id)
 	}
-	service := d.command("service", "-rides", fmt.Sprint(*rides))
+	service := d.command("service", "-rides", fmt.Sprint(*rideCount))
 	service.Stderr = os.Stderr
 	output, err := service.StdoutPipe()
-	d.check(errors.Join(err, service.Start()))
+	d.exitOnError(errors.Join(err, service.Start()))
 	lines := bufio.NewScanner(output)
 	for line := 1; lines.Scan(); line++ {
 		fmt.Println(lines.Text())
 		switch line { // The service keeps running meanwhile.
 		case 2: // A quarter of the rides have been acknowledged.
-			d.kill(2)
+			d.killBrokers(2)
 			logEvent("broker 2 was ended by kill -9")
 		case 3: // Half of the rides have been acknowledged.
 			d.startBroker(2)
 			logEvent("broker 2 starts again, and copies what it missed")
 		}
 	}
-	d.check(service.Wait())
-	d.kill(1, 2, 3)
-	check(os.RemoveAll(dir))
+	d.exitOnError(service.Wait())
+	d.killBrokers(1, 2, 3)
+	exitOnError(os.RemoveAll(dir))
 }
 
 // command returns a command that runs this program in the given role.
 func (d *demo) command(role string, args ...string) *exec.Cmd {
 	program, err := os.Executable()
-	d.check(err)
-	args = append([]string{role, "-brokers", *brokers, "-certs", filepath.Join(*certs, role)}, args...)
+	d.exitOnError(err)
+	args = append([]string{role, "-brokers", *brokerAddrs, "-certs", filepath.Join(*certDir, role)}, args...)
 	return exec.CommandContext(d.ctx, program, args...)
 }
 
@@ -71,26 +71,26 @@ func (d *demo) command(role string, args ...string) *exec.Cmd {
 func (d *demo) startBroker(id int) {
 	data := filepath.Join(d.dir, fmt.Sprint("broker-", id))
 	logs, err := os.OpenFile(data+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	d.check(err)
+	d.exitOnError(err)
 	defer logs.Close()
 	broker := d.command("broker", "-id", fmt.Sprint(id), "-data", data)
 	broker.Stderr = logs
-	d.check(broker.Start())
+	d.exitOnError(broker.Start())
 	d.brokers[id] = broker
 }
 
-// kill kills the given brokers and waits for them to exit.
-func (d *demo) kill(ids ...int) {
+// killBrokers kills the given brokers and waits for them to exit.
+func (d *demo) killBrokers(ids ...int) {
 	for _, id := range ids {
 		_ = d.brokers[id].Process.Kill()
 		_ = d.brokers[id].Wait()
 	}
 }
 
-// check kills all brokers and exits the program if err is not nil.
-func (d *demo) check(err error) {
+// exitOnError kills all brokers and exits the program if err is not nil.
+func (d *demo) exitOnError(err error) {
 	if err != nil {
-		d.kill(slices.Collect(maps.Keys(d.brokers))...)
-		check(fmt.Errorf("%w; the logs of the brokers are in %s", err, d.dir))
+		d.killBrokers(slices.Collect(maps.Keys(d.brokers))...)
+		exitOnError(fmt.Errorf("%w; the logs of the brokers are in %s", err, d.dir))
 	}
 }

@@ -36,15 +36,15 @@ import (
 )
 
 var (
-	brokers = flag.String("brokers", "127.0.0.1:7071,127.0.0.1:7072,127.0.0.1:7073", "`addresses` of all brokers")
-	certs   = flag.String("certs", "certs", "`directory` with tls.crt, tls.key and ca.crt")
-	rides   = flag.Int("rides", 50_000, "`number` of rides to send")
+	brokerAddrs = flag.String("brokers", "127.0.0.1:7071,127.0.0.1:7072,127.0.0.1:7073", "`addresses` of all brokers")
+	certDir     = flag.String("certs", "certs", "`directory` with tls.crt, tls.key and ca.crt")
+	rideCount   = flag.Int("rides", 50_000, "`number` of rides to send")
 
 	// The remaining flags apply only to brokers.
-	id     = flag.Int("id", 1, "`number` of this broker: its place in -brokers, from 1")
-	data   = flag.String("data", "data", "`directory` for the broker's data")
-	listen = flag.String("listen", "", "listen at `address`, such as :7070 in a container (default: the broker's own)")
-	health = flag.String("health", "", "answer health checks over HTTP at `address`")
+	brokerID   = flag.Int("id", 1, "`number` of this broker: its place in -brokers, from 1")
+	dataDir    = flag.String("data", "data", "`directory` for the broker's data")
+	listenAddr = flag.String("listen", "", "listen at `address`, such as :7070 in a container (default: the broker's own)")
+	healthAddr = flag.String("health", "", "answer health checks over HTTP at `address`")
 )
 
 const usage = "usage: cluster [certificates | broker | service] [flags]"
@@ -52,7 +52,7 @@ const usage = "usage: cluster [certificates | broker | service] [flags]"
 func main() {
 	flag.VisitAll(func(f *flag.Flag) {
 		if value, ok := os.LookupEnv("SAMSA_" + strings.ToUpper(f.Name)); ok {
-			check(f.Value.Set(value))
+			exitOnError(f.Value.Set(value))
 		}
 	})
 	role, args := "story", os.Args[1:]
@@ -63,14 +63,14 @@ func main() {
 		fmt.Fprintf(flag.CommandLine.Output(), "%s\n\n", usage)
 		flag.PrintDefaults()
 	}
-	check(flag.CommandLine.Parse(args))
+	exitOnError(flag.CommandLine.Parse(args))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	run := map[string]func(context.Context){
 		"story": runDemo, "certificates": makeCertificates, "broker": runBroker, "service": runService,
 	}[role]
-	if run == nil || flag.NArg() > 0 || *rides < 1 {
-		check(errors.New(usage + "; -help lists the flags"))
+	if run == nil || flag.NArg() > 0 || *rideCount < 1 {
+		exitOnError(errors.New(usage + "; -help lists the flags"))
 	}
 	run(ctx)
 }
@@ -78,11 +78,11 @@ func main() {
 // newTransport returns a TCP transport that uses the certificates in -certs. Clients, which accept
 // no connections, pass a nil listener.
 func newTransport(listener net.Listener) *tcp.TCP {
-	file := func(name string) string { return filepath.Join(*certs, name) }
+	file := func(name string) string { return filepath.Join(*certDir, name) }
 	transport, err := tcp.New(tcp.Config{
 		Listener: listener, TLS: tcp.Files(file("tls.crt"), file("tls.key"), file("ca.crt")), BrokerName: brokerName, Logger: slog.Default(),
 	})
-	check(err)
+	exitOnError(err)
 	return transport
 }
 
@@ -91,8 +91,8 @@ func logEvent(format string, args ...any) {
 	fmt.Println(time.Now().Format("15:04:05.0"), "", fmt.Sprintf(format, args...))
 }
 
-// check exits the program if err is not nil.
-func check(err error) {
+// exitOnError exits the program if err is not nil.
+func exitOnError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)
 		os.Exit(1)

@@ -49,7 +49,7 @@ func TestDemoLosesNoRidesWhenBrokerIsKilled(t *testing.T) {
 	}
 }
 
-func TestRolesRunAsSeparateCommands(t *testing.T) {
+func TestBrokersAndServiceRunAsSeparateProcesses(t *testing.T) {
 	t.Parallel()
 	dir, brokers := t.TempDir(), randomAddrs()
 	certs := filepath.Join(dir, "certs")

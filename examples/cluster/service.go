@@ -19,16 +19,16 @@ const topic = "ride_requested"
 func runService(ctx context.Context) {
 	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	client, err := samsa.Dial(startCtx, samsa.DialConfig{Addrs: strings.Split(*brokers, ","), Transport: newTransport(nil)})
-	check(err)
+	client, err := samsa.Dial(startCtx, samsa.DialConfig{Addrs: strings.Split(*brokerAddrs, ","), Transport: newTransport(nil)})
+	exitOnError(err)
 	// EnsureTopic blocks until three brokers are up.
-	check(client.EnsureTopic(startCtx, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
+	exitOnError(client.EnsureTopic(startCtx, samsa.TopicConfig{Name: topic, Partitions: 6, Replicas: 3}))
 	logEvent("3 brokers are up")
 
-	groups := []*group{{name: "matching"}, {name: "payment"}, {name: "analytics"}}
+	groups := []*consumerGroup{{name: "matching"}, {name: "payment"}, {name: "analytics"}}
 	var consumers sync.WaitGroup
 	for _, g := range groups {
-		consumers.Go(func() { g.receive(ctx, client) })
+		consumers.Go(func() { g.consumeRides(ctx, client) })
 	}
 	sendRides(ctx, client)
 	consumers.Wait()
@@ -36,27 +36,27 @@ func runService(ctx context.Context) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	logEvent("every group has read everything; all replicas are in sync")
-	check(client.Close())
+	exitOnError(client.Close())
 
 	fmt.Printf("\n%-12s%10s%8s%10s%14s\n", "group", "received", "lost", "repeated", "out of order")
 	for _, g := range groups {
-		fmt.Printf("%-12s%10d%8d%10d%14d\n", g.name, g.received, *rides-g.received, g.repeated, g.outOfOrder)
-		if g.received < *rides || g.repeated > 0 || g.outOfOrder > 0 {
+		fmt.Printf("%-12s%10d%8d%10d%14d\n", g.name, g.received, *rideCount-g.received, g.repeated, g.outOfOrder)
+		if g.received < *rideCount || g.repeated > 0 || g.outOfOrder > 0 {
 			err = errors.New("rides were lost or repeated, or came out of order")
 		}
 	}
-	check(err)
+	exitOnError(err)
 }
 
 // sendRides sends the rides in small batches, and logs a line after each quarter of them is
 // acknowledged.
 func sendRides(ctx context.Context, client *samsa.Client) {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
-	check(err)
+	exitOnError(err)
 	ride := 0
 	for quarter := 1; quarter <= 4; quarter++ {
 		var slowest time.Duration
-		for end := *rides * quarter / 4; ride < end; {
+		for end := *rideCount * quarter / 4; ride < end; {
 			batch := make([]samsa.Record, min(50, end-ride))
 			for i := range batch {
 				zone := fmt.Append(nil, "zone ", ride%50) // Keying by zone keeps each zone's rides in order.
@@ -65,32 +65,32 @@ func sendRides(ctx context.Context, client *samsa.Client) {
 			}
 			begin := time.Now()
 			_, err := producer.SendAll(ctx, batch)
-			check(err)
+			exitOnError(err)
 			slowest = max(slowest, time.Since(begin))
 		}
 		logEvent("%d rides are acknowledged; the slowest answer took %v", ride, slowest.Round(time.Millisecond))
 	}
 }
 
-// A group counts the rides that one consumer group receives.
-type group struct {
+// A consumerGroup counts the rides that one consumer group receives.
+type consumerGroup struct {
 	name                           string
 	received, repeated, outOfOrder int
 }
 
-// receive consumes until the group has received every ride, or until no record has arrived for 30
-// s.
-func (g *group) receive(ctx context.Context, client *samsa.Client) {
+// consumeRides consumes until the group has received every ride, or until no record has arrived for
+// 30 s.
+func (g *consumerGroup) consumeRides(ctx context.Context, client *samsa.Client) {
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: g.name, Topics: []string{topic}})
-	check(err)
+	exitOnError(err)
 	ctx, stop := context.WithCancel(ctx)
 	idleTimer := time.AfterFunc(30*time.Second, stop)
 	seen, newest := make(map[int]bool), make(map[string]int) // newest holds the highest ride number per zone.
 	for record, err := range consumer.Records(ctx) {
-		check(err)
+		exitOnError(err)
 		idleTimer.Reset(30 * time.Second)
 		ride, err := strconv.Atoi(string(record.Value))
-		check(err)
+		exitOnError(err)
 		zone := string(record.Key)
 		switch {
 		case seen[ride]:
@@ -99,9 +99,9 @@ func (g *group) receive(ctx context.Context, client *samsa.Client) {
 			g.outOfOrder++
 		}
 		seen[ride], newest[zone] = true, max(newest[zone], ride)
-		if g.received = len(seen); g.received == *rides {
+		if g.received = len(seen); g.received == *rideCount {
 			stop() // The iterator commits the processed records and stops.
 		}
 	}
-	check(consumer.Close())
+	exitOnError(consumer.Close())
 }

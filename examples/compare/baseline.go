@@ -12,20 +12,20 @@ import (
 	"sync/atomic"
 )
 
-// A baseline estimates the highest throughput that a log could reach on this machine, and appears
-// as "limit" in the tables. It does only the work that no log can avoid: it copies records into a
-// checksummed batch, writes the batch to one file per replica, reads it back and verifies it. It
-// has no protocol, index, failover or recovery.
-type baseline struct {
+// A baselineLog estimates the highest throughput that a log could reach on this machine, and
+// appears as "limit" in the tables. It does only the work that no log can avoid: it copies records
+// into a checksummed batch, writes the batch to one file per replica, reads it back and verifies
+// it. It has no protocol, index, failover or recovery.
+type baselineLog struct {
 	dir      string
 	replicas int
 	topics   map[string]*baselineTopic
 }
 
 type baselineTopic struct {
-	files   [][]*os.File // indexed by partition, then by replica
-	sizes   []int64      // file size, per partition
-	written chan batchLocation
+	files          [][]*os.File // indexed by partition, then by replica
+	fileSizes      []int64      // file size, per partition
+	writtenBatches chan batchLocation
 }
 
 // A batchLocation locates a batch that every replica has written.
@@ -50,14 +50,14 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func newBaseline(dir string, replicas int) contestant {
-	return &baseline{dir: dir, replicas: replicas, topics: make(map[string]*baselineTopic)}
+func newBaseline(dir string, replicas int) systemUnderTest {
+	return &baselineLog{dir: dir, replicas: replicas, topics: make(map[string]*baselineTopic)}
 }
 
-func (b *baseline) start(context.Context) error { return nil }
+func (b *baselineLog) start(context.Context) error { return nil }
 
-func (b *baseline) createTopic(_ context.Context, j *job) error {
-	t := &baselineTopic{sizes: make([]int64, j.Partitions), written: make(chan batchLocation, 1<<16)}
+func (b *baselineLog) createTopic(_ context.Context, j *workloadRun) error {
+	t := &baselineTopic{fileSizes: make([]int64, j.Partitions), writtenBatches: make(chan batchLocation, 1<<16)}
 	b.topics[j.topic] = t
 	for p := range j.Partitions {
 		t.files = append(t.files, nil)
@@ -74,7 +74,7 @@ func (b *baseline) createTopic(_ context.Context, j *job) error {
 
 // produce writes the first replica on the calling goroutine. Every other replica has its own writer
 // goroutine, which verifies the checksum first, as a follower does.
-func (b *baseline) produce(ctx context.Context, j *job) error {
+func (b *baselineLog) produce(ctx context.Context, j *workloadRun) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	t := b.topics[j.topic]
@@ -97,7 +97,7 @@ func (b *baseline) produce(ctx context.Context, j *job) error {
 			return
 		}
 		select {
-		case t.written <- batch.batchLocation:
+		case t.writtenBatches <- batch.batchLocation:
 		case <-ctx.Done():
 		}
 		free <- batch
@@ -113,8 +113,8 @@ func (b *baseline) produce(ctx context.Context, j *job) error {
 		})
 	}
 	send := func(batch *baselineBatch) {
-		batch.pos, batch.bytes = t.sizes[batch.partition], len(batch.buf)
-		t.sizes[batch.partition] += int64(batch.bytes)
+		batch.pos, batch.bytes = t.fileSizes[batch.partition], len(batch.buf)
+		t.fileSizes[batch.partition] += int64(batch.bytes)
 		binary.BigEndian.PutUint32(batch.buf, crc32.Checksum(batch.buf[4:], castagnoli))
 		batch.pendingWrites.Store(int32(b.replicas))
 		for _, queue := range queues[1:] {
@@ -130,7 +130,7 @@ func (b *baseline) produce(ctx context.Context, j *job) error {
 			current = nil
 		}
 		if current == nil {
-			current = <-free // In a synchronous job, this waits until the previous batch is written.
+			current = <-free // In a synchronous run, this waits until the previous batch is written.
 			current.partition, current.buf = p, append(current.buf[:0], 0, 0, 0, 0)
 		}
 		current.buf = binary.BigEndian.AppendUint32(current.buf, uint32(len(value)))
@@ -147,13 +147,13 @@ func (b *baseline) produce(ctx context.Context, j *job) error {
 	return context.Cause(ctx)
 }
 
-func (b *baseline) consume(ctx context.Context, j *job) error {
+func (b *baselineLog) consume(ctx context.Context, j *workloadRun) error {
 	t := b.topics[j.topic]
 	buf := make([]byte, baselineBatchBytes+8+j.ValueBytes)
 	for {
 		var loc batchLocation
 		select {
-		case loc = <-t.written:
+		case loc = <-t.writtenBatches:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -166,7 +166,7 @@ func (b *baseline) consume(ctx context.Context, j *job) error {
 		}
 		for rest := batch[4:]; len(rest) > 0; {
 			end := 4 + binary.BigEndian.Uint32(rest)
-			if done, err := j.verify(loc.partition, rest[4:end]); done || err != nil {
+			if done, err := j.verifyNextRecord(loc.partition, rest[4:end]); done || err != nil {
 				return err
 			}
 			rest = rest[end:]
@@ -174,7 +174,7 @@ func (b *baseline) consume(ctx context.Context, j *job) error {
 	}
 }
 
-func (b *baseline) deleteTopic(_ context.Context, topic string) error {
+func (b *baselineLog) deleteTopic(_ context.Context, topic string) error {
 	var errs []error
 	for _, files := range b.topics[topic].files {
 		for _, f := range files {
@@ -185,7 +185,7 @@ func (b *baseline) deleteTopic(_ context.Context, topic string) error {
 	return errors.Join(errs...)
 }
 
-func (b *baseline) stop() error {
+func (b *baselineLog) stop() error {
 	for _, t := range b.topics {
 		for _, files := range t.files {
 			for _, f := range files {

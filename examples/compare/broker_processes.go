@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// brokerProcesses manages the brokers of a contestant that speaks the Kafka protocol. Each broker
+// brokerProcesses manages the brokers of a system that speaks the Kafka protocol. Each broker
 // runs as a separate process on the loopback interface, so that its memory and CPU time can be
 // measured separately from the client's.
 type brokerProcesses struct {
@@ -109,7 +109,7 @@ func (s *brokerProcesses) brokerCommand(dir string, id int) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-contestant", *contestantName, "-serve", strconv.Itoa(id), "-dir", dir}
+	args := []string{"-contestant", *systemName, "-serve", strconv.Itoa(id), "-dir", dir}
 	if *cpuProfile != "" {
 		args = append(args, "-cpuprofile", fmt.Sprint(*cpuProfile, ".broker", id))
 	}

@@ -12,23 +12,23 @@ import (
 	"time"
 )
 
-// A contestant is a system under test. All contestants run the same jobs. The harness calls start
-// once. For each job, it then calls createTopic, followed by produce and consume, usually
-// concurrently.
-type contestant interface {
+// A systemUnderTest is one of the compared systems. All systems run the same workloads. The harness
+// calls start once. For each run, it then calls createTopic, followed by produce and consume,
+// usually concurrently.
+type systemUnderTest interface {
 	// start starts the brokers in an empty directory.
 	start(ctx context.Context) error
-	// createTopic creates the job's topic.
-	createTopic(ctx context.Context, j *job) error
-	// produce sends the job's records and returns once all are acknowledged.
-	produce(ctx context.Context, j *job) error
+	// createTopic creates the run's topic.
+	createTopic(ctx context.Context, j *workloadRun) error
+	// produce sends the run's records and returns once all are acknowledged.
+	produce(ctx context.Context, j *workloadRun) error
 	// consume reads the topic from the beginning and passes each record to j.verify.
-	consume(ctx context.Context, j *job) error
+	consume(ctx context.Context, j *workloadRun) error
 	// stop stops the brokers and releases their resources.
 	stop() error
 }
 
-// Producer settings for every contestant that supports them. NATS supports neither.
+// Producer settings for every system that supports them. NATS supports neither.
 const (
 	batchBytes  = 512 << 10 // maximum size of a batch
 	bufferBytes = 32 << 20  // maximum total size of unacknowledged records
@@ -46,24 +46,24 @@ type workload struct {
 	SeparatePhases bool // the consumer starts after the producer has finished, and each is timed separately
 }
 
-// A job is one run of a workload on one contestant.
-type job struct {
+// A workloadRun is one run of a workload on one system.
+type workloadRun struct {
 	workload
-	topic        string
-	values       [][]byte
-	priming      bool            // if set, records yields only one record per partition
-	sent         []int           // number of records sent, per partition
-	nextToRead   []int           // index of the next expected record, per partition
-	unread       atomic.Int64    // number of records still to be read
-	ackLatencies []time.Duration // latency of each send, if the workload is synchronous
+	topic                 string
+	values                [][]byte
+	oneRecordPerPartition bool            // if set, records yields only one record per partition
+	sentPerPartition      []int           // number of records sent, per partition
+	nextToRead            []int           // index of the next expected record, per partition
+	unreadRecords         atomic.Int64    // number of records still to be read
+	ackLatencies          []time.Duration // latency of each send, if the workload is synchronous
 }
 
-// distinctValues is the number of different record values in a job.
+// distinctValues is the number of different record values in a run.
 const distinctValues = 1021
 
-func newJob(w workload, topic string) *job {
-	j := &job{workload: w, topic: topic, sent: make([]int, w.Partitions), nextToRead: make([]int, w.Partitions), values: make([][]byte, distinctValues)}
-	j.unread.Store(int64(w.Records))
+func newWorkloadRun(w workload, topic string) *workloadRun {
+	j := &workloadRun{workload: w, topic: topic, sentPerPartition: make([]int, w.Partitions), nextToRead: make([]int, w.Partitions), values: make([][]byte, distinctValues)}
+	j.unreadRecords.Store(int64(w.Records))
 	random := rand.NewChaCha8([32]byte{})
 	for i := range j.values {
 		j.values[i] = make([]byte, w.ValueBytes)
@@ -74,16 +74,16 @@ func newJob(w workload, topic string) *job {
 }
 
 // value returns the value of the n-th record of a partition.
-func (j *job) value(partition, n int) []byte {
+func (j *workloadRun) value(partition, n int) []byte {
 	return j.values[(partition*7+n)%distinctValues]
 }
 
 // records yields the partition and value of each record, in send order. It moves on to the next
 // partition after every 64 KiB.
-func (j *job) records() iter.Seq2[int, []byte] {
+func (j *workloadRun) records() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
-		sent, records, runLength := j.sent, j.Records, max(1, 64<<10/j.ValueBytes)
-		if j.priming {
+		sent, records, runLength := j.sentPerPartition, j.Records, max(1, 64<<10/j.ValueBytes)
+		if j.oneRecordPerPartition {
 			records, runLength = j.Partitions, 1
 		}
 		for i := range records {
@@ -105,30 +105,30 @@ func (j *job) records() iter.Seq2[int, []byte] {
 	}
 }
 
-// primePartitions sends one record to each partition before timing starts, because the first write
+// warmUpPartitions sends one record to each partition before timing starts, because the first write
 // may have to create files.
-func (j *job) primePartitions(ctx context.Context, c contestant) error {
-	j.priming = true
+func (j *workloadRun) warmUpPartitions(ctx context.Context, c systemUnderTest) error {
+	j.oneRecordPerPartition = true
 	err := c.produce(ctx, j)
-	j.priming, j.ackLatencies = false, nil
-	j.unread.Add(int64(j.Partitions))
+	j.oneRecordPerPartition, j.ackLatencies = false, nil
+	j.unreadRecords.Add(int64(j.Partitions))
 	return err
 }
 
 // p99AckMillis returns the 99th percentile of the acknowledgement latency, in milliseconds.
-func (j *job) p99AckMillis() float64 {
+func (j *workloadRun) p99AckMillis() float64 {
 	slices.Sort(j.ackLatencies)
 	return float64(j.ackLatencies[len(j.ackLatencies)*99/100]) / float64(time.Millisecond)
 }
 
-// verify checks that value is exactly the next expected record of the partition, and reports
-// whether all of the job's records have been read. It may be called concurrently for different
-// partitions.
-func (j *job) verify(partition int, value []byte) (done bool, err error) {
+// verifyNextRecord checks that value is exactly the next expected record of the partition, and
+// reports whether all of the run's records have been read. It may be called concurrently for
+// different partitions.
+func (j *workloadRun) verifyNextRecord(partition int, value []byte) (done bool, err error) {
 	n := j.nextToRead[partition]
 	if !bytes.Equal(value, j.value(partition, n)) {
 		return false, fmt.Errorf("partition %d: record %d is missing, out of order or damaged", partition, n)
 	}
 	j.nextToRead[partition]++
-	return j.unread.Add(-1) == 0, nil
+	return j.unreadRecords.Add(-1) == 0, nil
 }

@@ -16,26 +16,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// goBrokers is the contestant for Samsa's Kafka listener and for kfake. Each broker is a child
-// process that runs this program with -serve.
-type goBrokers struct {
+// goBrokerProcesses is the system under test for Samsa's Kafka listener and for kfake. Each broker
+// is a child process that runs this program with -serve.
+type goBrokerProcesses struct {
 	*brokerProcesses
 	dir string
 }
 
-func newGoBrokers(_ context.Context, dir string, replicas int) (contestant, error) {
+func newGoBrokerProcesses(_ context.Context, dir string, replicas int) (systemUnderTest, error) {
 	s, err := newBrokerProcesses(replicas)
 	if err != nil {
 		return nil, err
 	}
-	if *contestantName == "listener" {
-		// Acknowledge without fsync, like the other contestants.
+	if *systemName == "listener" {
+		// Acknowledge without fsync, like the other systems.
 		s.topicConfig = map[string]*string{"samsa.durability": new("unsynced")}
 	}
-	return &goBrokers{s, dir}, nil
+	return &goBrokerProcesses{s, dir}, nil
 }
 
-func (g *goBrokers) start(ctx context.Context) error {
+func (g *goBrokerProcesses) start(ctx context.Context) error {
 	cmds := make([]*exec.Cmd, len(g.addrs))
 	for i := range cmds {
 		var err error
@@ -64,7 +64,7 @@ func serveBroker(ctx context.Context, id int, args []string) error {
 	dir := filepath.Join(*baseDir, fmt.Sprint("broker", id))
 	stop, err := map[string]func(context.Context, string, int, []int, []int) (func() error, error){
 		"listener": serveSamsa, "kfake": serveKfake,
-	}[*contestantName](ctx, dir, id, ports[:replicas], ports[replicas:])
+	}[*systemName](ctx, dir, id, ports[:replicas], ports[replicas:])
 	if err != nil {
 		return err
 	}

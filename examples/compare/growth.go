@@ -11,34 +11,34 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-const growthName = "growth"
+const scalingBenchmarkName = "growth"
 
-// growthSizes are the columns of the growth table.
-var growthSizes = []int{1, 10, 100, 1000}
+// scalingSizes are the columns of the scaling table.
+var scalingSizes = []int{1, 10, 100, 1000}
 
-// A growthSetup prepares a broker for size n. It returns a function that sends and consumes one
+// A scalingSetup prepares a broker for size n. It returns a function that sends and consumes one
 // record, and the number of consumers to which each such record is delivered.
-type growthSetup func(ctx context.Context, client *samsa.Client, n int) (roundTrip func(context.Context) error, deliveries int, err error)
+type scalingSetup func(ctx context.Context, client *samsa.Client, n int) (roundTrip func(context.Context) error, deliveries int, err error)
 
-// growthCases are the rows of the growth table, which shows how Samsa scales. The CPU time per
+// scalingCases are the rows of the scaling table, which shows how Samsa scales. The CPU time per
 // delivery should be constant within a row. If it is not, some operation's cost depends on that
 // row's size parameter.
-var growthCases = []struct {
+var scalingCases = []struct {
 	name   string
 	onDisk bool // if false, use memory, because creating files would dominate the measurement
-	setUp  growthSetup
+	setUp  scalingSetup
 }{
 	{"partitions of one consumer", false, setUpPartitions},
 	{"groups that read each record", false, setUpGroups},
 	{"producers that take turns", false, setUpProducers},
-	{"thousands of older records", true, setUpHistory},
+	{"thousands of older records", true, setUpConsumedBacklog},
 }
 
-// measureGrowth measures the combined CPU time of producer, broker and consumer for every case and
+// measureScaling measures the combined CPU time of producer, broker and consumer for every case and
 // size, sending one record at a time.
-func measureGrowth(ctx context.Context, dir string, report func(label string, value float64)) error {
-	for _, g := range growthCases {
-		for _, n := range growthSizes {
+func measureScaling(ctx context.Context, dir string, report func(label string, value float64)) error {
+	for _, g := range scalingCases {
+		for _, n := range scalingSizes {
 			if *short && n > 10 {
 				break
 			}
@@ -50,17 +50,17 @@ func measureGrowth(ctx context.Context, dir string, report func(label string, va
 			if err != nil {
 				return fmt.Errorf("%d %s: %w", n, g.name, err)
 			}
-			report(growthLabel(g.name, n), micros)
+			report(scalingRowLabel(g.name, n), micros)
 		}
 	}
 	return nil
 }
 
-func growthLabel(name string, n int) string { return fmt.Sprintf("%d %s", n, name) }
+func scalingRowLabel(name string, n int) string { return fmt.Sprintf("%d %s", n, name) }
 
 // cpuPerDelivery runs one case at size n on a new broker, and returns the CPU time per delivery in
 // microseconds.
-func cpuPerDelivery(ctx context.Context, cfg samsa.Config, setUp growthSetup, n int) (micros float64, err error) {
+func cpuPerDelivery(ctx context.Context, cfg samsa.Config, setUp scalingSetup, n int) (micros float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	broker, err := samsa.Open(ctx, cfg)
@@ -85,22 +85,22 @@ func cpuPerDelivery(ctx context.Context, cfg samsa.Config, setUp growthSetup, n 
 	return float64((cpuTime() - began).Nanoseconds()) / 1e3 / float64(records*deliveries), nil
 }
 
-// A pipeline holds the producers and consumers of one topic.
-type pipeline struct {
+// A topicClients holds the producers and consumers of one topic.
+type topicClients struct {
 	producers []*samsa.Producer
 	consumers []*samsa.Consumer
 }
 
-// newPipeline creates a topic, its producers, and one consumer per group. If groups is 0, it
+// newTopicClients creates a topic, its producers, and one consumer per group. If groups is 0, it
 // creates a single groupless consumer of all partitions.
-func newPipeline(ctx context.Context, client *samsa.Client, partitions, groups, producers int) (*pipeline, error) {
+func newTopicClients(ctx context.Context, client *samsa.Client, partitions, groups, producers int) (*topicClients, error) {
 	err := client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: "t", Partitions: partitions, Durability: samsa.Unsynced, SegmentBytes: 1 << 20,
 	})
 	if err != nil {
 		return nil, err
 	}
-	pipe := &pipeline{}
+	pipe := &topicClients{}
 	for range producers {
 		producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 		if err != nil {
@@ -129,7 +129,7 @@ func newPipeline(ctx context.Context, client *samsa.Client, partitions, groups, 
 var hundredBytes = make([]byte, 100)
 
 // roundTrip sends one record and reads it with every consumer.
-func (pipe *pipeline) roundTrip(ctx context.Context, producer, partition int) error {
+func (pipe *topicClients) roundTrip(ctx context.Context, producer, partition int) error {
 	sent, err := pipe.producers[producer].Send(ctx, samsa.Record{
 		Topic: "t", Partition: samsa.PartitionID(partition), Value: hundredBytes,
 	})
@@ -150,7 +150,7 @@ func (pipe *pipeline) roundTrip(ctx context.Context, producer, partition int) er
 }
 
 func setUpPartitions(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	pipe, err := newPipeline(ctx, client, n, 0, 1)
+	pipe, err := newTopicClients(ctx, client, n, 0, 1)
 	for p := 0; p < n && err == nil; p++ {
 		err = pipe.roundTrip(ctx, 0, p) // A partition's first record costs more, so send it before measuring.
 	}
@@ -158,7 +158,7 @@ func setUpPartitions(ctx context.Context, client *samsa.Client, n int) (func(con
 }
 
 func setUpGroups(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	pipe, err := newPipeline(ctx, client, 1, n, 1)
+	pipe, err := newTopicClients(ctx, client, 1, n, 1)
 	if err == nil {
 		err = pipe.roundTrip(ctx, 0, 0) // Wait until every group has been assigned the partition.
 	}
@@ -166,7 +166,7 @@ func setUpGroups(ctx context.Context, client *samsa.Client, n int) (func(context
 }
 
 func setUpProducers(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	pipe, err := newPipeline(ctx, client, 1, 0, n)
+	pipe, err := newTopicClients(ctx, client, 1, 0, n)
 	for i := 0; i < n && err == nil; i++ {
 		err = pipe.roundTrip(ctx, i, 0)
 	}
@@ -177,10 +177,10 @@ func setUpProducers(ctx context.Context, client *samsa.Client, n int) (func(cont
 	}, 1, err
 }
 
-// setUpHistory writes n thousand records and consumes them, so that the consumer is at the end of
-// the log when the measurement starts.
-func setUpHistory(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
-	pipe, err := newPipeline(ctx, client, 1, 0, 1)
+// setUpConsumedBacklog writes n thousand records and consumes them, so that the consumer is at the
+// end of the log when the measurement starts.
+func setUpConsumedBacklog(ctx context.Context, client *samsa.Client, n int) (func(context.Context) error, int, error) {
+	pipe, err := newTopicClients(ctx, client, 1, 0, 1)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -200,21 +200,21 @@ func setUpHistory(ctx context.Context, client *samsa.Client, n int) (func(contex
 	return func(ctx context.Context) error { return pipe.roundTrip(ctx, 0, 0) }, 1, nil
 }
 
-// growthTable formats the growth measurements as a Markdown table. Each row has the median for each
-// size, and the ratio of the last median to the first.
-func (rs resultSet) growthTable() string {
+// scalingTable formats the scaling measurements as a Markdown table. Each row has the median for
+// each size, and the ratio of the last median to the first.
+func (rs resultSet) scalingTable() string {
 	var b strings.Builder
 	b.WriteString("Processor time of Samsa for one record, sent and read one at a time, in µs. " +
 		"It should stay the same within a row.\n\n| |")
-	for _, n := range growthSizes {
+	for _, n := range scalingSizes {
 		fmt.Fprintf(&b, " %d |", n)
 	}
-	fmt.Fprintf(&b, " last / first |\n|---|%s---|\n", strings.Repeat("---|", len(growthSizes)))
-	for _, g := range growthCases {
+	fmt.Fprintf(&b, " last / first |\n|---|%s---|\n", strings.Repeat("---|", len(scalingSizes)))
+	for _, g := range scalingCases {
 		fmt.Fprintf(&b, "| %s |", g.name)
 		var first, last float64
-		for _, n := range growthSizes {
-			value := rs.median(growthLabel(g.name, n), growthName)
+		for _, n := range scalingSizes {
+			value := rs.median(scalingRowLabel(g.name, n), scalingBenchmarkName)
 			fmt.Fprintf(&b, " %s |", formatNumber(value))
 			if value > 0 {
 				last = value

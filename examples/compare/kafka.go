@@ -24,7 +24,7 @@ type apacheKafka struct {
 
 // newKafka writes each broker's configuration and formats its storage directory, as an
 // administrator does before the first start.
-func newKafka(ctx context.Context, dir string, replicas int) (contestant, error) {
+func newKafka(ctx context.Context, dir string, replicas int) (systemUnderTest, error) {
 	k := &apacheKafka{classPath: *classPath}
 	if k.classPath == "" {
 		var err error

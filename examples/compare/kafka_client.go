@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A kafkaClient runs jobs with the franz-go client over the loopback interface. It drives Samsa's
-// Kafka listener, kfake and Apache Kafka.
+// A kafkaClient runs workloads with the franz-go client over the loopback interface. It drives
+// Samsa's Kafka listener, kfake and Apache Kafka.
 type kafkaClient struct {
 	addrs       []string
 	topicConfig map[string]*string // applied to every topic
@@ -27,7 +27,7 @@ func (f *kafkaClient) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 // createTopic creates the topic and waits until every partition serves requests. Kafka confirms the
 // creation earlier, and then briefly rejects requests for some partitions. A client that hits such
 // an error backs off for seconds, which would dominate the measurement.
-func (f *kafkaClient) createTopic(ctx context.Context, j *job) error {
+func (f *kafkaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	client, err := f.newClient()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (f *kafkaClient) createTopic(ctx context.Context, j *job) error {
 
 // produce uses the defaults of Samsa's producer: acks=all, idempotence, no linger and no
 // compression.
-func (f *kafkaClient) produce(ctx context.Context, j *job) error {
+func (f *kafkaClient) produce(ctx context.Context, j *workloadRun) error {
 	client, err := f.newClient(
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
@@ -83,7 +83,7 @@ func (f *kafkaClient) produce(ctx context.Context, j *job) error {
 	return failed.Err() // Err waits for all acknowledgements.
 }
 
-func (f *kafkaClient) consume(ctx context.Context, j *job) error {
+func (f *kafkaClient) consume(ctx context.Context, j *workloadRun) error {
 	offsets := make(map[int32]kgo.Offset)
 	for p := range int32(j.Partitions) {
 		offsets[p] = kgo.NewOffset().AtStart()
@@ -102,7 +102,7 @@ func (f *kafkaClient) consume(ctx context.Context, j *job) error {
 			return err
 		}
 		for rec := range fetches.RecordsAll() {
-			if done, err := j.verify(int(rec.Partition), rec.Value); done || err != nil {
+			if done, err := j.verifyNextRecord(int(rec.Partition), rec.Value); done || err != nil {
 				return err
 			}
 		}

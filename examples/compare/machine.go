@@ -14,10 +14,10 @@ import (
 // the versions of Go and of the compared libraries.
 func describeMachine(dir string) string {
 	parts := []string{fmt.Sprintf("%d processors", runtime.NumCPU())}
-	if model := procField("/proc/cpuinfo", "model name"); model != "" {
+	if model := readProcFileField("/proc/cpuinfo", "model name"); model != "" {
 		parts[0] += " (" + model + ")"
 	}
-	if kib, err := strconv.Atoi(strings.TrimSuffix(procField("/proc/meminfo", "MemTotal"), " kB")); err == nil {
+	if kib, err := strconv.Atoi(strings.TrimSuffix(readProcFileField("/proc/meminfo", "MemTotal"), " kB")); err == nil {
 		parts = append(parts, fmt.Sprintf("%.0f GiB of memory", float64(kib)/(1<<20)))
 	}
 	if kind := fileSystemType(dir); kind != "" {
@@ -39,9 +39,9 @@ func describeMachine(dir string) string {
 	return "Measured on: " + strings.Join(parts, ", ") + "."
 }
 
-// procField returns the first value with the given name in a /proc file. It returns "" if there is
-// none, as on systems other than Linux.
-func procField(file, name string) string {
+// readProcFileField returns the first value with the given name in a /proc file. It returns "" if
+// there is none, as on systems other than Linux.
+func readProcFileField(file, name string) string {
 	text, _ := os.ReadFile(file)
 	for line := range strings.Lines(string(text)) {
 		if key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == name {
@@ -72,7 +72,7 @@ func fileSystemType(dir string) (kind string) {
 // peakMemory returns the peak resident set size of a process in bytes, or 0 if it is unavailable.
 // It does not use ru_maxrss, because a child process inherits that value from its parent.
 func peakMemory(pid int) float64 {
-	kib, err := strconv.Atoi(strings.TrimSuffix(procField(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"))
+	kib, err := strconv.Atoi(strings.TrimSuffix(readProcFileField(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"))
 	if err != nil {
 		return 0
 	}

@@ -2,7 +2,7 @@
 //
 //	cd examples/compare && go run .
 //
-// The systems under test, called contestants, are:
+// The systems under test are:
 //
 //   - limit: a baseline that does only the work that no log can avoid (baseline.go)
 //   - Samsa: embedded, through its Go API (samsa.go)
@@ -11,7 +11,7 @@
 //   - kfake: franz-go's fake Kafka broker (go_brokers.go)
 //   - Kafka: Apache Kafka (kafka.go)
 //
-// In each round, the contestants take turns running the workloads in workloads.go, each in a new
+// In each round, the systems take turns running the workloads in workloads.go, each in a new
 // process. A consumer reads while the producer sends, and verifies every record. The tables show
 // the medians over all rounds. The exit code is 1 if a record is lost, reordered or corrupted.
 //
@@ -21,7 +21,7 @@
 //
 // Kafka requires Java 17 or later, and either Maven or a Kafka installation (-kafka DIR). The
 // replicated workloads run three Kafka brokers, which need 3 GiB of memory. The machine should
-// otherwise be idle. To profile one contestant:
+// otherwise be idle. To profile one system:
 //
 //	go run . -contestant Samsa -copies 1 -cpuprofile cpu.out
 //
@@ -50,21 +50,21 @@ import (
 )
 
 var (
-	rounds           = flag.Int("rounds", 3, "`number` of times that each contestant runs")
-	contestantFilter = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	short            = flag.Bool("short", false, "only show that everything works: one round with few records, and no Kafka without -kafka")
-	kafkaDir         = flag.String("kafka", "", "`directory` of an installed Kafka (default: Maven finds one)")
-	pairCount        = flag.Int("pairs", 0, "compare only Samsa and the limit, in this `number` of short turns within one process")
-	useBatches       = flag.Bool("batches", false, "with -pairs: Samsa sends with SendAll and reads with Poll")
-	rowFilter        = flag.String("row", "", "with -pairs: only rows with this `text` in their names")
-	baseDir          = flag.String("dir", "", "`directory` on the disk to be measured (default: that for temporary files)")
+	rounds       = flag.Int("rounds", 3, "`number` of times that each contestant runs")
+	systemFilter = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
+	short        = flag.Bool("short", false, "only show that everything works: one round with few records, and no Kafka without -kafka")
+	kafkaDir     = flag.String("kafka", "", "`directory` of an installed Kafka (default: Maven finds one)")
+	pairCount    = flag.Int("pairs", 0, "compare only Samsa and the limit, in this `number` of short turns within one process")
+	useBatches   = flag.Bool("batches", false, "with -pairs: Samsa sends with SendAll and reads with Poll")
+	rowFilter    = flag.String("row", "", "with -pairs: only rows with this `text` in their names")
+	baseDir      = flag.String("dir", "", "`directory` on the disk to be measured (default: that for temporary files)")
 
 	// The program passes the remaining flags to its child processes.
-	contestantName = flag.String("contestant", "", "run only the contestant with this `name`, and print its figures as JSON")
-	replicaCount   = flag.Int("copies", 1, "with -contestant: the `number` of copies, 1 or 3")
-	classPath      = flag.String("classpath", "", "with -contestant Kafka: the class `path` of Kafka (default: as -kafka says)")
-	serveID        = flag.Int("serve", 0, "with -contestant listener or kfake: run only broker `number` N, at the ports that follow")
-	cpuProfile     = flag.String("cpuprofile", "", "with -contestant: write a profile to `file`, and those of its other processes to FILE.broker1 and so on")
+	systemName   = flag.String("contestant", "", "run only the contestant with this `name`, and print its figures as JSON")
+	replicaCount = flag.Int("copies", 1, "with -contestant: the `number` of copies, 1 or 3")
+	classPath    = flag.String("classpath", "", "with -contestant Kafka: the class `path` of Kafka (default: as -kafka says)")
+	serveID      = flag.Int("serve", 0, "with -contestant listener or kfake: run only broker `number` N, at the ports that follow")
+	cpuProfile   = flag.String("cpuprofile", "", "with -contestant: write a profile to `file`, and those of its other processes to FILE.broker1 and so on")
 )
 
 func main() {
@@ -75,12 +75,12 @@ func main() {
 	switch {
 	case flag.NArg() > 0 && *serveID == 0 || *rounds < 1 || *pairCount < 0:
 		err = errors.New("usage: compare [-rounds N] [-only NAMES] [-short] [-kafka DIR] [-dir DIR], where N is at least 1")
-	case *contestantName != "":
-		err = runContestant(ctx)
+	case *systemName != "":
+		err = runSingleSystem(ctx)
 	case *pairCount > 0:
-		err = comparePairs(ctx)
+		err = compareWithBaseline(ctx)
 	default:
-		err = compare(ctx)
+		err = compareSystems(ctx)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "compare:", err)
@@ -88,10 +88,10 @@ func main() {
 	}
 }
 
-// compare runs all rounds and prints the tables.
-func compare(ctx context.Context) error {
-	for _, name := range strings.Split(*contestantFilter, ",") {
-		if name != "" && !slices.ContainsFunc(contestants, func(c contestantSpec) bool { return c.name == name }) {
+// compareSystems runs all rounds and prints the tables.
+func compareSystems(ctx context.Context) error {
+	for _, name := range strings.Split(*systemFilter, ",") {
+		if name != "" && !slices.ContainsFunc(comparedSystems, func(c systemSpec) bool { return c.name == name }) {
 			return fmt.Errorf("-only: there is no contestant %q", name)
 		}
 	}
@@ -117,13 +117,13 @@ func compare(ctx context.Context) error {
 	var failures []error
 	for round := range *rounds {
 		for _, replicas := range []int{1, 3} {
-			for i := range contestants {
-				c := contestants[(i+round)%len(contestants)] // Rotate the order from round to round.
-				if replicas > c.maxReplicas || *contestantFilter != "" && !slices.Contains(strings.Split(*contestantFilter, ","), c.name) || c.name == "Kafka" && kafkaErr != nil {
+			for i := range comparedSystems {
+				c := comparedSystems[(i+round)%len(comparedSystems)] // Rotate the order from round to round.
+				if replicas > c.maxReplicas || *systemFilter != "" && !slices.Contains(strings.Split(*systemFilter, ","), c.name) || c.name == "Kafka" && kafkaErr != nil {
 					continue
 				}
 				fmt.Fprintf(os.Stderr, "round %d of %d: %s, copies: %d\n", round+1, *rounds, c.name, replicas)
-				err := runChild(ctx, results, c.name, "-copies", fmt.Sprint(replicas), "-dir", dir, "-classpath", path)
+				err := runChildProcess(ctx, results, c.name, "-copies", fmt.Sprint(replicas), "-dir", dir, "-classpath", path)
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
@@ -132,16 +132,16 @@ func compare(ctx context.Context) error {
 				}
 			}
 		}
-		if *contestantFilter != "" {
+		if *systemFilter != "" {
 			continue
 		}
 		fmt.Fprintf(os.Stderr, "round %d of %d: growth\n", round+1, *rounds)
-		if err := runChild(ctx, results, growthName, "-dir", dir); err != nil {
+		if err := runChildProcess(ctx, results, scalingBenchmarkName, "-dir", dir); err != nil {
 			failures = append(failures, fmt.Errorf("growth: %w", err))
 		}
 	}
 
-	fmt.Print(results.tables())
+	fmt.Print(results.formatTables())
 	if kafkaErr != nil {
 		fmt.Printf("\nKafka is left out: %v.\n", kafkaErr)
 	}
@@ -150,9 +150,9 @@ func compare(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-// runChild runs this program as a child process for one contestant, and adds the child's
+// runChildProcess runs this program as a child process for one system, and adds the child's
 // measurements to results.
-func runChild(ctx context.Context, results resultSet, name string, args ...string) error {
+func runChildProcess(ctx context.Context, results resultSet, name string, args ...string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err

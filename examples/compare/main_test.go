@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestShortRunFillsTables(t *testing.T) {
+func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-dir", t.TempDir())
 	cmd.Stderr = t.Output()
@@ -33,8 +33,8 @@ func TestShortRunFillsTables(t *testing.T) {
 		"| " + latencyLabel(1) + " |":                              2,
 		"| " + latencyLabel(3) + " |":                              3,
 		"| start to the first acknowledged record, ms, 3 copies |": 3,
-		"| " + growthCases[0].name + " |":                          2, // -short skips the sizes 100 and 1,000
-		"| " + growthCases[len(growthCases)-1].name + " |":         2,
+		"| " + scalingCases[0].name + " |":                         2, // -short skips the sizes 100 and 1,000
+		"| " + scalingCases[len(scalingCases)-1].name + " |":       2,
 	}
 	for line := range strings.Lines(string(out)) {
 		for start, want := range missing {
@@ -51,7 +51,7 @@ func TestShortRunFillsTables(t *testing.T) {
 	}
 }
 
-func TestPairsRunFillsTable(t *testing.T) {
+func TestPairsFlagPrintsBaselineComparisonTable(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-pairs", "1", "-row", "12 partitions", "-dir", t.TempDir())
 	cmd.Stderr = t.Output()
@@ -68,7 +68,7 @@ func TestPairsRunFillsTable(t *testing.T) {
 	}
 }
 
-func TestUnknownContestantIsRejected(t *testing.T) {
+func TestUnknownSystemNameIsRejected(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
 	out, err := exec.CommandContext(t.Context(), os.Args[0], "-short", "-only", "kfake,kafak").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), `no contestant "kafak"`) {
@@ -76,20 +76,20 @@ func TestUnknownContestantIsRejected(t *testing.T) {
 	}
 }
 
-func TestJobDetectsLostAndReorderedRecords(t *testing.T) {
+func TestVerificationDetectsLostAndReorderedRecords(t *testing.T) {
 	w := workload{Records: 3000, ValueBytes: 100, Partitions: 2}
 	type sent struct {
 		partition int
 		value     []byte
 	}
 	read := func(change func([]sent) []sent) (done bool, err error) {
-		j := newJob(w, "t")
+		j := newWorkloadRun(w, "t")
 		var all []sent
 		for p, value := range j.records() {
 			all = append(all, sent{p, value})
 		}
 		for _, rec := range change(all) {
-			if done, err = j.verify(rec.partition, rec.value); err != nil {
+			if done, err = j.verifyNextRecord(rec.partition, rec.value); err != nil {
 				return done, err
 			}
 		}

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// runContestant is the entry point of a child process. It measures the contestant that -contestant
+// runSingleSystem is the entry point of a child process. It measures the system that -contestant
 // names and prints each measurement as a line of JSON. With -serve, it runs one broker instead.
-func runContestant(ctx context.Context) (err error) {
+func runSingleSystem(ctx context.Context) (err error) {
 	dir, err := os.MkdirTemp(*baseDir, "compare-")
 	if err != nil {
 		return err
@@ -31,21 +31,21 @@ func runContestant(ctx context.Context) (err error) {
 	if *serveID > 0 {
 		return serveBroker(ctx, *serveID, flag.Args())
 	}
-	report := func(label string, value float64) { _ = out.Encode(measurement{label, *contestantName, value}) }
-	if *contestantName == growthName {
-		return measureGrowth(ctx, dir, report)
+	report := func(label string, value float64) { _ = out.Encode(measurement{label, *systemName, value}) }
+	if *systemName == scalingBenchmarkName {
+		return measureScaling(ctx, dir, report)
 	}
-	for _, c := range contestants {
-		if c.name == *contestantName && *replicaCount <= c.maxReplicas {
+	for _, c := range comparedSystems {
+		if c.name == *systemName && *replicaCount <= c.maxReplicas {
 			contestant, err := c.open(ctx, dir, *replicaCount)
 			if err != nil {
 				return err
 			}
-			err = measure(ctx, contestant, c.warmUpRecords, report)
+			err = measureWorkloads(ctx, contestant, c.warmUpRecords, report)
 			return errors.Join(err, contestant.stop())
 		}
 	}
-	return fmt.Errorf("there is no contestant %q with %d copies", *contestantName, *replicaCount)
+	return fmt.Errorf("there is no contestant %q with %d copies", *systemName, *replicaCount)
 }
 
 // startCPUProfile starts profiling if -cpuprofile is set, and returns a function that stops it.
@@ -66,10 +66,11 @@ func startCPUProfile() (stop func(), err error) {
 	}, nil
 }
 
-// measure starts a contestant, warms it up, and runs every workload whose replica count matches
+// measureWorkloads starts a system, warms it up, and runs every workload whose replica count
+// matches
 // -copies.
-func measure(ctx context.Context, c contestant, warmUp int, report func(label string, value float64)) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // A hung contestant must not block the others.
+func measureWorkloads(ctx context.Context, c systemUnderTest, warmUp int, report func(label string, value float64)) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // A hung system must not block the others.
 	defer cancel()
 	var pids []int // broker processes; nil if the brokers run in this process
 	began := time.Now()
@@ -79,7 +80,7 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(label st
 	if s, ok := c.(interface{ pids() []int }); ok {
 		pids = s.pids()
 	}
-	first := newJob(workload{Records: 1, ValueBytes: 1 << 10, Partitions: 1, Replicas: *replicaCount, Synchronous: true}, "first")
+	first := newWorkloadRun(workload{Records: 1, ValueBytes: 1 << 10, Partitions: 1, Replicas: *replicaCount, Synchronous: true}, "first")
 	if err := c.createTopic(ctx, first); err != nil {
 		return fmt.Errorf("create the first topic: %w", err)
 	}
@@ -100,7 +101,7 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(label st
 	const warmUpJobRecords = 50_000
 	for i := 0; i < warmUp; i += warmUpJobRecords {
 		w := workload{Records: min(warmUpJobRecords, warmUp), ValueBytes: 1 << 10, Partitions: 12, Replicas: *replicaCount}
-		if _, err := runJob(ctx, c, newJob(w, fmt.Sprint("warm-up", i))); err != nil {
+		if _, err := runWorkload(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
 	}
@@ -110,15 +111,15 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(label st
 		}
 		warm := w
 		warm.Records = max(w.Records/10, 100)
-		if _, err := runJob(ctx, c, newJob(warm, fmt.Sprint("warm", i))); err != nil {
+		if _, err := runWorkload(ctx, c, newWorkloadRun(warm, fmt.Sprint("warm", i))); err != nil {
 			return fmt.Errorf("%s, first part: %w", w.Name, err)
 		}
 		if *short {
 			w = warm
 		}
-		j := newJob(w, fmt.Sprint("row", i))
+		j := newWorkloadRun(w, fmt.Sprint("row", i))
 		before, _ := readCPUUsage(pids)
-		elapsed, err := runJob(ctx, c, j)
+		elapsed, err := runWorkload(ctx, c, j)
 		if err != nil {
 			return fmt.Errorf("%s: %w", w.Name, err)
 		}
@@ -153,24 +154,24 @@ func measure(ctx context.Context, c contestant, warmUp int, report func(label st
 	return nil
 }
 
-// jobTimes holds the time from a job's first send until the last acknowledgement (produce), and
-// until the consumer has also verified the last record (total).
-type jobTimes struct {
+// workloadTimes holds the time from a run's first send until the last acknowledgement (produce),
+// and until the consumer has also verified the last record (total).
+type workloadTimes struct {
 	produce, total time.Duration
 }
 
-// runJob creates the job's topic and times its producer and consumer, which run concurrently unless
-// j.SeparatePhases is set.
-func runJob(ctx context.Context, c contestant, j *job) (elapsed jobTimes, err error) {
+// runWorkload creates the run's topic and times its producer and consumer, which run concurrently
+// unless j.SeparatePhases is set.
+func runWorkload(ctx context.Context, c systemUnderTest, j *workloadRun) (elapsed workloadTimes, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	if err := c.createTopic(ctx, j); err != nil {
 		return elapsed, err
 	}
-	if err := j.primePartitions(ctx, c); err != nil {
+	if err := j.warmUpPartitions(ctx, c); err != nil {
 		return elapsed, fmt.Errorf("first record of each partition: %w", err)
 	}
-	runtime.GC() // Do not charge this job for the previous job's garbage.
+	runtime.GC() // Do not charge this run for the previous run's garbage.
 	began := time.Now()
 	group, ctx := errgroup.WithContext(ctx)
 	sent := make(chan struct{})
@@ -188,7 +189,7 @@ func runJob(ctx context.Context, c contestant, j *job) (elapsed jobTimes, err er
 			<-sent
 		}
 		if err := c.consume(ctx, j); err != nil {
-			return fmt.Errorf("consume, with %d of %d records to read: %w", j.unread.Load(), j.Records, err)
+			return fmt.Errorf("consume, with %d of %d records to read: %w", j.unreadRecords.Load(), j.Records, err)
 		}
 		return nil
 	})

@@ -28,7 +28,9 @@ type natsCluster struct {
 	js       jetstream.JetStream
 }
 
-func newNATS(dir string, replicas int) contestant { return &natsCluster{dir: dir, replicas: replicas} }
+func newNATS(dir string, replicas int) systemUnderTest {
+	return &natsCluster{dir: dir, replicas: replicas}
+}
 
 func (n *natsCluster) start(ctx context.Context) error {
 	ports, err := freePorts(n.replicas)
@@ -92,7 +94,7 @@ func freePorts(n int) (ports []int, err error) {
 
 func streamName(topic string, partition int) string { return fmt.Sprintf("%s-%d", topic, partition) }
 
-func (n *natsCluster) createTopic(ctx context.Context, j *job) error {
+func (n *natsCluster) createTopic(ctx context.Context, j *workloadRun) error {
 	for p := range j.Partitions {
 		name := streamName(j.topic, p)
 		for {
@@ -116,8 +118,8 @@ func (n *natsCluster) createTopic(ctx context.Context, j *job) error {
 }
 
 // produce uses one NATS fast publisher per stream, which is designed for bulk loads and
-// acknowledges many records at once. Synchronous jobs use Publish instead.
-func (n *natsCluster) produce(ctx context.Context, j *job) error {
+// acknowledges many records at once. Synchronous workloads use Publish instead.
+func (n *natsCluster) produce(ctx context.Context, j *workloadRun) error {
 	if j.Synchronous {
 		for p, value := range j.records() {
 			if _, err := n.js.Publish(ctx, streamName(j.topic, p), value); err != nil {
@@ -148,7 +150,7 @@ func (n *natsCluster) produce(ctx context.Context, j *job) error {
 	return nil
 }
 
-func (n *natsCluster) consume(ctx context.Context, j *job) error {
+func (n *natsCluster) consume(ctx context.Context, j *workloadRun) error {
 	all, ctx := errgroup.WithContext(ctx)
 	errComplete := errors.New("complete")
 	for p := range j.Partitions {
@@ -159,7 +161,7 @@ func (n *natsCluster) consume(ctx context.Context, j *job) error {
 			}
 			result := make(chan error, 1)
 			reading, err := consumer.Consume(func(msg jetstream.Msg) {
-				done, err := j.verify(p, msg.Data())
+				done, err := j.verifyNextRecord(p, msg.Data())
 				if done {
 					err = errComplete
 				}

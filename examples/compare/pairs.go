@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// A topicDeleter is a contestant that can delete a job's topic. Without the deletion, the operating
-// system would write the topic's data to disk during the next job.
+// A topicDeleter is a system that can delete a run's topic. Without the deletion, the operating
+// system would write the topic's data to disk during the next run.
 type topicDeleter interface {
-	contestant
+	systemUnderTest
 	deleteTopic(ctx context.Context, topic string) error
 }
 
-// A pair holds the times of two back-to-back runs of one workload: index 0 for the baseline and
-// index 1 for Samsa.
-type pair [2]struct{ elapsed, cpu time.Duration }
+// A baselineAndSamsaTimes holds the times of two back-to-back runs of one workload: index 0 for the
+// baseline and index 1 for Samsa.
+type baselineAndSamsaTimes [2]struct{ elapsed, cpu time.Duration }
 
-// comparePairs alternates short runs of Samsa and the baseline in one process. Other load on the
-// hardware affects both runs of a pair about equally, so their ratio varies less than either
+// compareWithBaseline alternates short runs of Samsa and the baseline in one process. Other load on
+// the hardware affects both runs of a pair about equally, so their ratio varies less than either
 // throughput. It prints the medians over all pairs and the quartiles of the ratio.
-func comparePairs(ctx context.Context) error {
+func compareWithBaseline(ctx context.Context) error {
 	dir, err := os.MkdirTemp(*baseDir, "compare-")
 	if err != nil {
 		return err
@@ -38,16 +38,16 @@ func comparePairs(ctx context.Context) error {
 	defer stop()
 	fmt.Printf("| pairs: %d | limit | Samsa | Samsa / limit | half of the pairs | by processor time |\n|---|---|---|---|---|---|\n", *pairCount)
 	for _, replicas := range []int{1, 3} {
-		if err := measurePairs(ctx, filepath.Join(dir, fmt.Sprint(replicas)), replicas); err != nil {
+		if err := measureAgainstBaseline(ctx, filepath.Join(dir, fmt.Sprint(replicas)), replicas); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// measurePairs measures the workloads that have the given replica count, and prints a table row for
-// each.
-func measurePairs(ctx context.Context, dir string, replicas int) error {
+// measureAgainstBaseline measures the workloads that have the given replica count, and prints a
+// table row for each.
+func measureAgainstBaseline(ctx context.Context, dir string, replicas int) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -74,38 +74,39 @@ func measurePairs(ctx context.Context, dir string, replicas int) error {
 		case !w.Synchronous:
 			w.Records *= 3 // Make the startup cost of producers and consumers negligible.
 		}
-		pairs := make([]pair, *pairCount+1)
+		pairs := make([]baselineAndSamsaTimes, *pairCount+1)
 		for n := range pairs {
 			for k := range sides {
 				side := (k + n) % 2 // Alternate which side runs first.
-				j := newJob(w, fmt.Sprintf("row%d-%d", i, n))
+				j := newWorkloadRun(w, fmt.Sprintf("row%d-%d", i, n))
 				var err error
 				pprof.Do(ctx, pprof.Labels("contestant", names[side]), func(ctx context.Context) {
-					pairs[n][side].elapsed, pairs[n][side].cpu, err = runAndDelete(ctx, sides[side], j)
+					pairs[n][side].elapsed, pairs[n][side].cpu, err = runAndDeleteTopic(ctx, sides[side], j)
 				})
 				if err != nil {
 					return fmt.Errorf("%s: %s: %w", names[side], w.Name, err)
 				}
 			}
 		}
-		fmt.Println(formatPairRow(w, pairs[1:])) // The first pair is a warm-up.
+		fmt.Println(formatBaselineComparisonRow(w, pairs[1:])) // The first pair is a warm-up.
 	}
 	return nil
 }
 
-// runAndDelete runs a job, deletes its topic, and returns the job's elapsed time and CPU time.
-func runAndDelete(ctx context.Context, c topicDeleter, j *job) (elapsed, cpu time.Duration, err error) {
+// runAndDeleteTopic runs a workload, deletes its topic, and returns the run's elapsed time and CPU
+// time.
+func runAndDeleteTopic(ctx context.Context, c topicDeleter, j *workloadRun) (elapsed, cpu time.Duration, err error) {
 	before := cpuTime()
-	t, err := runJob(ctx, c, j)
+	t, err := runWorkload(ctx, c, j)
 	if err != nil {
 		return 0, 0, err
 	}
 	return t.total, cpuTime() - before, c.deleteTopic(ctx, j.topic)
 }
 
-// formatPairRow formats the results of one workload as a Markdown table row.
-func formatPairRow(w workload, pairs []pair) string {
-	sorted := func(value func(p pair) float64) []float64 {
+// formatBaselineComparisonRow formats the results of one workload as a Markdown table row.
+func formatBaselineComparisonRow(w workload, pairs []baselineAndSamsaTimes) string {
+	sorted := func(value func(p baselineAndSamsaTimes) float64) []float64 {
 		var v []float64
 		for _, p := range pairs {
 			v = append(v, value(p))
@@ -114,11 +115,11 @@ func formatPairRow(w workload, pairs []pair) string {
 		return v
 	}
 	perSecond := func(side int) string {
-		v := sorted(func(p pair) float64 { return float64(w.Records) / p[side].elapsed.Seconds() })
+		v := sorted(func(p baselineAndSamsaTimes) float64 { return float64(w.Records) / p[side].elapsed.Seconds() })
 		return formatNumber(v[len(v)/2])
 	}
-	speedRatios := sorted(func(p pair) float64 { return float64(p[0].elapsed) / float64(p[1].elapsed) })
-	cpuRatios := sorted(func(p pair) float64 { return float64(p[0].cpu) / float64(p[1].cpu) })
+	speedRatios := sorted(func(p baselineAndSamsaTimes) float64 { return float64(p[0].elapsed) / float64(p[1].elapsed) })
+	cpuRatios := sorted(func(p baselineAndSamsaTimes) float64 { return float64(p[0].cpu) / float64(p[1].cpu) })
 	n := len(pairs)
 	return fmt.Sprintf("| %s | %s | %s | %s | %s to %s | %s |", w.Name, perSecond(0), perSecond(1),
 		formatNumber(speedRatios[n/2]), formatNumber(speedRatios[n/4]), formatNumber(speedRatios[n*3/4]), formatNumber(cpuRatios[n/2]))

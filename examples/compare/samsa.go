@@ -20,7 +20,7 @@ type samsaCluster struct {
 	client   *samsa.Client
 }
 
-func newSamsa(dir string, replicas int) contestant {
+func newSamsa(dir string, replicas int) systemUnderTest {
 	return &samsaCluster{dir: dir, replicas: replicas}
 }
 
@@ -43,9 +43,9 @@ func (s *samsaCluster) start(ctx context.Context) error {
 	return nil
 }
 
-// createTopic creates a topic that acknowledges records without fsync, like the other contestants.
+// createTopic creates a topic that acknowledges records without fsync, like the other systems.
 // It waits until every partition serves requests, as the Kafka client does.
-func (s *samsaCluster) createTopic(ctx context.Context, j *job) error {
+func (s *samsaCluster) createTopic(ctx context.Context, j *workloadRun) error {
 	err := s.client.CreateTopic(ctx, samsa.TopicConfig{
 		Name: j.topic, Partitions: j.Partitions, Replicas: s.replicas, Durability: samsa.Unsynced,
 	})
@@ -56,7 +56,7 @@ func (s *samsaCluster) createTopic(ctx context.Context, j *job) error {
 	return err
 }
 
-func (s *samsaCluster) produce(ctx context.Context, j *job) error {
+func (s *samsaCluster) produce(ctx context.Context, j *workloadRun) error {
 	producer, err := s.client.NewProducer(samsa.ProducerConfig{
 		Partitioner: samsa.Manual, BatchBytes: batchBytes, BufferBytes: bufferBytes,
 	})
@@ -84,7 +84,7 @@ func (s *samsaCluster) produce(ctx context.Context, j *job) error {
 	return failed
 }
 
-func (s *samsaCluster) consume(ctx context.Context, j *job) error {
+func (s *samsaCluster) consume(ctx context.Context, j *workloadRun) error {
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Partitions: partitionsOf(j.topic, j.Partitions)})
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (s *samsaCluster) consume(ctx context.Context, j *job) error {
 		if err != nil {
 			return err
 		}
-		if done, err := j.verify(int(rec.Partition), rec.Value); done || err != nil {
+		if done, err := j.verifyNextRecord(int(rec.Partition), rec.Value); done || err != nil {
 			return err
 		}
 	}

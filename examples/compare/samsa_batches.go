@@ -16,11 +16,11 @@ const (
 	batchRecords = 655 // 64 KiB of 100-byte records
 )
 
-func newBatchedSamsa(dir string, replicas int) contestant {
+func newBatchedSamsa(dir string, replicas int) systemUnderTest {
 	return &batchedSamsa{samsaCluster{dir: dir, replicas: replicas}}
 }
 
-func (s *batchedSamsa) produce(ctx context.Context, j *job) error {
+func (s *batchedSamsa) produce(ctx context.Context, j *workloadRun) error {
 	if j.Synchronous {
 		return s.samsaCluster.produce(ctx, j)
 	}
@@ -71,7 +71,7 @@ func (s *batchedSamsa) produce(ctx context.Context, j *job) error {
 	return producer.Close()
 }
 
-func (s *batchedSamsa) consume(ctx context.Context, j *job) error {
+func (s *batchedSamsa) consume(ctx context.Context, j *workloadRun) error {
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Partitions: partitionsOf(j.topic, j.Partitions)})
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (s *batchedSamsa) consume(ctx context.Context, j *job) error {
 			return err
 		}
 		for i := range recs {
-			if done, err := j.verify(int(recs[i].Partition), recs[i].Value); done || err != nil {
+			if done, err := j.verifyNextRecord(int(recs[i].Partition), recs[i].Value); done || err != nil {
 				return err
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A measurement is one contestant's result for one table row in one round. Child processes report
+// A measurement is one system's result for one table row in one round. Child processes report
 // measurements as JSON.
 type measurement struct {
 	Line       string
@@ -43,7 +43,7 @@ func labelWithReplicas(name string, replicas int) string {
 	return name
 }
 
-// median returns the median of a contestant's measurements for a row, or 0 if there are none.
+// median returns the median of a system's measurements for a row, or 0 if there are none.
 func (rs resultSet) median(label, contestant string) float64 {
 	var values []float64
 	for _, v := range rs[label] {
@@ -58,11 +58,11 @@ func (rs resultSet) median(label, contestant string) float64 {
 	return (values[len(values)/2] + values[(len(values)-1)/2]) / 2
 }
 
-// tables formats the results as Markdown tables.
-func (rs resultSet) tables() string {
+// formatTables formats the results as Markdown tables.
+func (rs resultSet) formatTables() string {
 	var b strings.Builder
 	names := []string{""}
-	for _, c := range contestants {
+	for _, c := range comparedSystems {
 		names = append(names, c.name)
 	}
 	writeHeader := func(cells ...string) {
@@ -71,7 +71,7 @@ func (rs resultSet) tables() string {
 	// writeRow writes the measurements stored under key as a row with the given name.
 	writeRow := func(name, key string, best func(peers []float64) float64, withBaselineRatio bool) {
 		cells, peers := []string{name}, []float64(nil)
-		for _, c := range contestants {
+		for _, c := range comparedSystems {
 			value := rs.median(key, c.name)
 			cells = append(cells, formatNumber(value))
 			if value > 0 && c.name != "limit" && c.name != "Samsa" && c.name != "listener" {
@@ -122,11 +122,11 @@ func (rs resultSet) tables() string {
 
 	b.WriteString("\nNone waits for an fsync.\n\n")
 	writeHeader("", "runs in", "a record counts as sent when")
-	for _, c := range contestants {
+	for _, c := range comparedSystems {
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", c.name, c.deployment, c.ackCondition)
 	}
-	if *contestantFilter == "" {
-		b.WriteString("\n" + rs.growthTable())
+	if *systemFilter == "" {
+		b.WriteString("\n" + rs.scalingTable())
 	}
 	return b.String()
 }

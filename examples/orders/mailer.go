@@ -11,34 +11,34 @@ var (
 	errNoMailbox   = errors.New("there is no such mailbox")
 )
 
-// A fakeMailer stands in for an external service that a handler calls.
+// A fakeMailer simulates an external service that a handler calls.
 type fakeMailer struct {
-	full    map[string]int  // number of further attempts that each mailbox rejects
-	missing map[string]bool // mailboxes that do not exist
+	rejectionsLeft   map[string]int  // number of further attempts that each mailbox rejects
+	missingMailboxes map[string]bool // mailboxes that do not exist
 
-	mu      sync.Mutex // guards full and the fields below
-	pending int        // mails still to be delivered or to fail permanently
-	done    func()
+	mu           sync.Mutex // guards full and the fields below
+	pendingMails int        // mails still to be delivered or to fail permanently
+	onAllDone    func()
 }
 
 // notifyAfter arranges for done to be called once count mails have been delivered or have failed
 // permanently.
-func (m *fakeMailer) notifyAfter(count int, done func()) { m.pending, m.done = count, done }
+func (m *fakeMailer) notifyAfter(count int, done func()) { m.pendingMails, m.onAllDone = count, done }
 
 // send delivers a mail by printing it. It fails with errMailboxFull, which is transient, or with
 // errNoMailbox, which is permanent.
 func (m *fakeMailer) send(to, text string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.full[to] > 0 {
-		m.full[to]--
+	if m.rejectionsLeft[to] > 0 {
+		m.rejectionsLeft[to]--
 		fmt.Printf("to %s: %v\n", to, errMailboxFull)
 		return errMailboxFull
 	}
-	if m.pending--; m.pending == 0 {
-		defer m.done()
+	if m.pendingMails--; m.pendingMails == 0 {
+		defer m.onAllDone()
 	}
-	if m.missing[to] {
+	if m.missingMailboxes[to] {
 		return errNoMailbox
 	}
 	fmt.Printf("to %s: %s\n", to, text)

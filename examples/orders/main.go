@@ -36,7 +36,7 @@ func main() {
 		check(err)
 	}
 
-	mailer := &fakeMailer{full: map[string]int{"bob": 2}, missing: map[string]bool{"cyd": true}}
+	mailer := &fakeMailer{rejectionsLeft: map[string]int{"bob": 2}, missingMailboxes: map[string]bool{"cyd": true}}
 	thankCustomers(ctx, client, mailer, 4)
 
 	// An operator inspects the dead letters, fixes the cause and requeues them.
@@ -46,7 +46,7 @@ func main() {
 		fmt.Printf("dead letter: %s after %d attempt: %s\n", l.Record.Value, l.Attempts, l.Error)
 		deadLetters = append(deadLetters, l)
 	}
-	mailer.missing["cyd"] = false
+	mailer.missingMailboxes["cyd"] = false
 	check(handle.SendBack(ctx, client, "mail", deadLetters...))
 	thankCustomers(ctx, client, mailer, len(deadLetters))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDateOrderParsesTwoDigitYears(t *testing.T) {
+func TestDatesWithTwoDigitYearsAreParsed(t *testing.T) {
 	const ambiguous = "does not show the order of day, month and year"
 	for _, tt := range []struct{ date, other, want, err string }{
 		{date: "3/23/19 8:21 PM", want: "2019-03-23 20:21:00"},
@@ -26,9 +26,9 @@ func TestDateOrderParsesTwoDigitYears(t *testing.T) {
 		{date: "23/03/19 20:21", other: "03/23/19 20:21", err: ambiguous},
 		{date: "2/30/19 20:21", err: "is not a time"},
 	} {
-		var order dateOrder
-		order.observe(tt.date)
-		order.observe(tt.other)
+		var order dateFormatDetector
+		order.observeDate(tt.date)
+		order.observeDate(tt.other)
 		got, err := order.parse(tt.date)
 		if tt.err != "" {
 			require.ErrorContains(t, err, tt.err, tt.date)
@@ -39,10 +39,10 @@ func TestDateOrderParsesTwoDigitYears(t *testing.T) {
 	}
 }
 
-func TestDateOrderStaysAmbiguousAfterConflictingDates(t *testing.T) {
-	var order dateOrder
-	order.observe("23/03/2019 10:00")
-	order.observe("03/23/2019 10:00")
+func TestAmbiguousDateIsRejectedIfFileMixesDayAndMonthOrder(t *testing.T) {
+	var order dateFormatDetector
+	order.observeDate("23/03/2019 10:00")
+	order.observeDate("03/23/2019 10:00")
 	_, err := order.parse("04/03/2019 10:00")
 	require.ErrorContains(t, err, "may have the day or the month first")
 }

@@ -71,8 +71,8 @@ func main() {
 
 // runDemo sends total rides, cycling through trips, and kills and restarts a broker along the way.
 // It exits the program if a step fails.
-func runDemo(trips []Ride, total int, dir string) summary {
-	result := summary{Sent: total, Brokers: 3, Partitions: 6}
+func runDemo(trips []Ride, total int, dir string) runSummary {
+	result := runSummary{Sent: total, Brokers: 3, Partitions: 6}
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 
@@ -102,17 +102,17 @@ func runDemo(trips []Ride, total int, dir string) summary {
 	}
 	producer, err := cluster.Client().NewProducer(samsa.ProducerConfig{})
 	check(err)
-	start("matching", &matching{producer: producer})
-	start("payment", &payment{})
-	start("analytics", &analytics{})
+	start("matching", &matchingHandler{producer: producer})
+	start("payment", &paymentHandler{})
+	start("analytics", &analyticsHandler{})
 	logEvent("matching, payment and analytics work; notification is down")
 
 	// Request the first third of the rides, then crash the leader of partition 0 while requests are
 	// still in flight.
-	passengers := newPassengers(cluster.Client(), trips)
-	passengers.request(ctx, 0, total/6)
-	passengers.wait(ctx) // Timing the failover requires an acknowledgement before the crash.
-	passengers.request(ctx, total/6, total/3)
+	passengers := newRideRequester(cluster.Client(), trips)
+	passengers.requestRides(ctx, 0, total/6)
+	passengers.waitForAcks(ctx) // Timing the failover requires an acknowledgement before the crash.
+	passengers.requestRides(ctx, total/6, total/3)
 	partition0 := cluster.Client().Topic(requestedTopic).Partition(0)
 	before, err := partition0.Info(ctx)
 	check(err)
@@ -122,13 +122,13 @@ func runDemo(trips []Ride, total int, dir string) summary {
 	check(cluster.Kill(leader))
 
 	// Keep sending requests. Producers and consumers discover the new leader automatically.
-	passengers.request(ctx, total/3, total*2/3)
+	passengers.requestRides(ctx, total/3, total*2/3)
 	logEvent("notification starts; %d rides wait for it in the log", passengers.ackedCount())
-	start("notification", &notification{})
+	start("notification", &notificationHandler{})
 	check(cluster.Restart(ctx, leader))
 	logEvent("broker %d is back and copies what it missed", leader)
-	passengers.request(ctx, total*2/3, total)
-	slowest := passengers.wait(ctx)
+	passengers.requestRides(ctx, total*2/3, total)
+	slowest := passengers.waitForAcks(ctx)
 	logEvent("all %d requests are acknowledged; the slowest answer took %v", passengers.ackedCount(), slowest.Round(time.Millisecond))
 
 	// Wait until every group has committed every ride and all replicas are in sync.
@@ -143,7 +143,7 @@ func runDemo(trips []Ride, total int, dir string) summary {
 	check(err)
 	result.KilledBroker, result.EpochBefore, result.EpochAfter = leader, before.Epoch, after.Epoch
 	passengers.summarize(&result)
-	check(result.addGroups(ctx, cluster.Client(), services, passengers.failures))
+	check(result.addGroups(ctx, cluster.Client(), services, passengers.sendErrors))
 	check(cluster.Close())
 	result.addProblem(printReport(services, total))
 	result.TotalSeconds = time.Since(startTime).Seconds()

@@ -77,12 +77,12 @@ func TestFailoverTimerMeasuresLongestAckGap(t *testing.T) {
 	var f failoverTimer
 	f.recordAck(time.Unix(1, 0), 0)
 	f.recordAck(time.Unix(20, 0), 0)
-	f.killed = true
+	f.leaderKilled = true
 	f.recordAck(time.Unix(23, 0), 0) // The new leader acknowledges a record that the old leader wrote.
 	f.recordAck(time.Unix(24, 0), 1)
 	f.recordAck(time.Unix(50, 0), 1)
 	require.True(t, f.finished)
-	require.Equal(t, 3*time.Second, f.maxGap)
+	require.Equal(t, 3*time.Second, f.maxAckGap)
 }
 
 func TestInvalidTripsFilePrintsOneLineAndExits1(t *testing.T) {
@@ -106,7 +106,7 @@ func TestReportDetectsLostDuplicatedAndReorderedRides(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			s := newService("payment", &payment{})
+			s := newService("payment", &paymentHandler{})
 			for _, id := range tt.ids {
 				value, err := json.Marshal(Ride{ID: id, Zone: []string{"SoHo", "Chelsea"}[id%2]})
 				require.NoError(t, err)

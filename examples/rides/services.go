@@ -54,64 +54,66 @@ func (s *service) run(ctx context.Context, client *samsa.Client) error {
 	}
 }
 
-// matching assigns a driver to each ride.
-type matching struct {
-	producer *samsa.Producer
-	drivers  int
+// matchingHandler assigns a driver to each ride.
+type matchingHandler struct {
+	producer     *samsa.Producer
+	driversFound int
 }
 
-func (m *matching) handle(ctx context.Context, rides []Ride) error {
+func (m *matchingHandler) handle(ctx context.Context, rides []Ride) error {
 	matches := make([]samsa.Record, len(rides))
 	for i, ride := range rides {
 		driver := fmt.Appendf(nil, `{"ride":%d,"driver":%d}`, ride.ID, ride.ID%1000)
 		matches[i] = samsa.Record{Topic: matchedTopic, Key: []byte(ride.Zone), Value: driver}
 	}
-	m.drivers += len(rides)
+	m.driversFound += len(rides)
 	_, err := m.producer.SendAll(ctx, matches) // SendAll blocks until the records are committed.
 	return err
 }
 
-func (m *matching) result() string { return fmt.Sprintf("%d drivers found", m.drivers) }
+func (m *matchingHandler) result() string { return fmt.Sprintf("%d drivers found", m.driversFound) }
 
-// payment adds up the fares.
-type payment struct{ cents int }
+// paymentHandler adds up the fares.
+type paymentHandler struct{ cents int }
 
-func (p *payment) handle(_ context.Context, rides []Ride) error {
+func (p *paymentHandler) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		p.cents += ride.Cents
 	}
 	return nil
 }
 
-func (p *payment) result() string { return fmt.Sprintf("$%.2f taken", float64(p.cents)/100) }
+func (p *paymentHandler) result() string { return fmt.Sprintf("$%.2f taken", float64(p.cents)/100) }
 
-// analytics counts the rides in each hour of the day and adds up the revenue.
-type analytics struct {
-	hours [24]int
-	cents int
+// analyticsHandler counts the rides in each hour of the day and adds up the revenue.
+type analyticsHandler struct {
+	ridesByHour [24]int
+	cents       int
 }
 
-func (a *analytics) handle(_ context.Context, rides []Ride) error {
+func (a *analyticsHandler) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
-		a.hours[ride.Pickup.Hour()]++
+		a.ridesByHour[ride.Pickup.Hour()]++
 		a.cents += ride.Cents
 	}
 	return nil
 }
 
-func (a *analytics) result() string {
-	most := slices.Max(a.hours[:])
-	return fmt.Sprintf("busiest hour from %d:00, %d rides", slices.Index(a.hours[:], most), most)
+func (a *analyticsHandler) result() string {
+	most := slices.Max(a.ridesByHour[:])
+	return fmt.Sprintf("busiest hour from %d:00, %d rides", slices.Index(a.ridesByHour[:], most), most)
 }
 
-// notification counts the passengers that a real service would notify.
-type notification struct{ passengers int }
+// notificationHandler counts the passengers that a real service would notify.
+type notificationHandler struct{ passengers int }
 
-func (n *notification) handle(_ context.Context, rides []Ride) error {
+func (n *notificationHandler) handle(_ context.Context, rides []Ride) error {
 	for _, ride := range rides {
 		n.passengers += ride.Passengers
 	}
 	return nil
 }
 
-func (n *notification) result() string { return fmt.Sprintf("%d passengers informed", n.passengers) }
+func (n *notificationHandler) result() string {
+	return fmt.Sprintf("%d passengers informed", n.passengers)
+}

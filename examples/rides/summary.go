@@ -8,8 +8,8 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// A summary is the JSON object that -json prints.
-type summary struct {
+// A runSummary is the JSON object that -json prints.
+type runSummary struct {
 	Sent             int            `json:"sent"`
 	Acked            int            `json:"acked"`
 	Failed           int            `json:"failed"`  // failed requests that are certainly not in the log
@@ -41,7 +41,7 @@ type groupResult struct {
 }
 
 // addProblem appends each line of err to s.Problems. It ignores a nil error.
-func (s *summary) addProblem(err error) {
+func (s *runSummary) addProblem(err error) {
 	if err != nil {
 		s.Problems = append(s.Problems, strings.Split(err.Error(), "\n")...)
 	}
@@ -49,29 +49,29 @@ func (s *summary) addProblem(err error) {
 
 // addGroups adds the statistics of the services, which must have stopped. A ride whose request
 // failed does not count as lost.
-func (s *summary) addGroups(ctx context.Context, client *samsa.Client, services []*service, failed map[int]error) error {
+func (s *runSummary) addGroups(ctx context.Context, client *samsa.Client, services []*service, failed map[int]error) error {
 	for _, service := range services {
 		r := &service.tracker
 		for id := range failed {
 			if !r.seen[id] {
-				r.unsent++
+				r.failedSends++
 			}
 		}
 		info, err := client.Group(service.name).Info(ctx)
 		if err != nil {
 			return err
 		}
-		g := groupResult{Group: service.name, Consumed: len(r.seen) + r.repeated, Lost: r.lost(s.Sent), Repeated: r.repeated, OutOfOrder: r.outOfOrder}
+		g := groupResult{Group: service.name, Consumed: len(r.seen) + r.duplicates, Lost: r.lostCount(s.Sent), Repeated: r.duplicates, OutOfOrder: r.outOfOrder}
 		for _, p := range info.Partitions {
 			g.Lag += int64(p.Lag)
 		}
 		s.Groups[slices.Index([]string{"matching", "payment", "notification", "analytics"}, g.Group)] = g
 		switch handler := service.handler.(type) {
-		case *matching:
-			s.Matched = handler.drivers
-		case *payment:
+		case *matchingHandler:
+			s.Matched = handler.driversFound
+		case *paymentHandler:
 			s.PaidCents = handler.cents
-		case *analytics:
+		case *analyticsHandler:
 			s.RevenueCents = handler.cents
 		}
 	}

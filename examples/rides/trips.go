@@ -49,16 +49,16 @@ var requiredColumns = []string{"pickup", "pickup_zone", "dropoff_zone", "passeng
 // parseTrips parses CSV text in two passes. The first infers the order of day and month in the
 // dates, and the second parses the rows.
 func parseTrips(text string) ([]Ride, error) {
-	r := findTable(text)
+	r := findCSVHeader(text)
 	if r.err != nil {
 		return nil, r.err
 	}
-	var dates dateOrder
-	for scan := findTable(text); scan.next(); {
-		dates.observe(strings.TrimSpace(scan.row[scan.columnIndex["pickup"]]))
+	var dates dateFormatDetector
+	for scan := findCSVHeader(text); scan.nextRow(); {
+		dates.observeDate(strings.TrimSpace(scan.row[scan.columnIndex["pickup"]]))
 	}
 	var trips []Ride
-	for r.next() {
+	for r.nextRow() {
 		trips = append(trips, Ride{
 			Pickup:     parseField(r, "pickup", dates.parse),
 			Zone:       parseField(r, "pickup_zone", parseZone),
@@ -82,11 +82,11 @@ type tripReader struct {
 	err         error
 }
 
-// findTable returns a reader positioned after the header, which is the first line that names all
-// required columns. It searches the first 100 lines, because titles or Excel's "sep=" line may
+// findCSVHeader returns a reader positioned after the header, which is the first line that names
+// all required columns. It searches the first 100 lines, because titles or Excel's "sep=" line may
 // precede the header. If no line qualifies, the reader holds the error for the line that names the
 // most columns.
-func findTable(text string) (best *tripReader) {
+func findCSVHeader(text string) (best *tripReader) {
 	separators := ",;\t|"
 	if rest, ok := strings.CutPrefix(strings.TrimPrefix(text, `"`), "sep="); ok && rest != "" {
 		separators += rest[:1]
@@ -138,9 +138,9 @@ func (r *tripReader) readHeader() (problem error) {
 	return problem
 }
 
-// next advances to the next non-empty row. It returns false at the end of the file or after an
+// nextRow advances to the next non-empty row. It returns false at the end of the file or after an
 // error.
-func (r *tripReader) next() bool {
+func (r *tripReader) nextRow() bool {
 	for r.err == nil {
 		r.row, r.err = r.csv.Read()
 		empty := strings.TrimSpace(strings.Join(r.row, "")) == ""
@@ -187,15 +187,15 @@ func parseCount(text string) (int, error) {
 	return int(n), nil
 }
 
-// groupedAmount matches an amount with thousands separators. It requires decimals, without which
-// the separator would be ambiguous.
-var groupedAmount = regexp.MustCompile(`^-?\d{1,3}(([,\pZ]\d{3})+\.|([.\pZ]\d{3})+,)\d\d?$`)
+// thousandsSeparatedAmount matches an amount with thousands separators. It requires decimals,
+// without which the separator would be ambiguous.
+var thousandsSeparatedAmount = regexp.MustCompile(`^-?\d{1,3}(([,\pZ]\d{3})+\.|([.\pZ]\d{3})+,)\d\d?$`)
 
 // parseCents parses an amount and returns it in cents. In a semicolon-separated file it also
 // accepts a decimal comma, as in 12,95, because spreadsheets use the two conventions together.
 func (r *tripReader) parseCents(text string) (int, error) {
 	text = strings.Replace(text, "\u2212", "-", 1)
-	if groupedAmount.MatchString(text) {
+	if thousandsSeparatedAmount.MatchString(text) {
 		point := strings.LastIndexAny(text, ".,")
 		text = strings.Join(strings.FieldsFunc(text[:point], func(r rune) bool { return r != '-' && (r < '0' || r > '9') }), "") + "." + text[point+1:]
 	} else if r.csv.Comma == ';' {

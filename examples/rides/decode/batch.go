@@ -7,43 +7,43 @@ import (
 	"hash/crc32"
 )
 
-// A summary describes the contents of a segment.
-type summary struct {
-	batches, records int
-	first, next      int64 // the first offset, and the offset after the last record
-	bytes, padding   int   // the total size of the batches, and of the zero padding after them
+// A segmentSummary describes the contents of a segment.
+type segmentSummary struct {
+	batches, records        int
+	firstOffset, nextOffset int64 // the first offset, and the offset after the last record
+	bytes, padding          int   // the total size of the batches, and of the zero padding after them
 }
 
-func (s summary) String() string {
+func (s segmentSummary) String() string {
 	if s.batches == 0 {
 		return fmt.Sprintf("no batches, %d zeros", s.padding)
 	}
-	return fmt.Sprintf("%d batches, %d records, offsets %d to %d, %d bytes, %d zeros", s.batches, s.records, s.first, s.next-1, s.bytes, s.padding)
+	return fmt.Sprintf("%d batches, %d records, offsets %d to %d, %d bytes, %d zeros", s.batches, s.records, s.firstOffset, s.nextOffset-1, s.bytes, s.padding)
 }
 
 // Byte offsets of the fields in a batch header, and the size of the header.
 const (
-	baseOffset      = 0
-	batchLength     = 8 // its value counts the bytes after this field
-	leaderEpoch     = 12
-	magic           = 16
-	checksum        = 17
-	attributes      = 21 // the checksum covers everything from here to the end of the batch
-	lastOffsetDelta = 23
-	baseTimestamp   = 27
-	maxTimestamp    = 35
-	recordsCount    = 57
-	headerSize      = 61
+	baseOffsetPos      = 0
+	batchLengthPos     = 8 // its value counts the bytes after this field
+	leaderEpochPos     = 12
+	magicPos           = 16
+	checksumPos        = 17
+	attributesPos      = 21 // the checksum covers everything from here to the end of the batch
+	lastOffsetDeltaPos = 23
+	baseTimestampPos   = 27
+	maxTimestampPos    = 35
+	recordsCountPos    = 57
+	headerSize         = 61
 
-	lengthFieldEnd = batchLength + 4
+	lengthFieldEnd = batchLengthPos + 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// decode validates a whole segment, which must start at offset first. If first is -1, the segment
-// may start at any offset.
-func decode(data []byte, first int64) (summary, error) {
-	var s summary
+// decodeSegment validates a whole segment, which must start at offset first. If first is -1, the
+// segment may start at any offset.
+func decodeSegment(data []byte, first int64) (segmentSummary, error) {
+	var s segmentSummary
 	epoch, next := int32(-1), first
 	for rest := data; len(rest) > 0; rest = data[s.bytes:] {
 		if onlyZeros(rest) {
@@ -58,13 +58,13 @@ func decode(data []byte, first int64) (summary, error) {
 			return s, fmt.Errorf("byte %d: %w", s.bytes, err)
 		}
 		if s.batches == 0 {
-			s.first = b.int64(baseOffset)
+			s.firstOffset = b.int64(baseOffsetPos)
 		}
-		epoch, next = b.int32(leaderEpoch), b.int64(baseOffset)+int64(b.int32(lastOffsetDelta))+1
+		epoch, next = b.int32(leaderEpochPos), b.int64(baseOffsetPos)+int64(b.int32(lastOffsetDeltaPos))+1
 		s.batches++
-		s.records += int(b.int32(recordsCount))
+		s.records += int(b.int32(recordsCountPos))
 		s.bytes += len(b)
-		s.next = next
+		s.nextOffset = next
 	}
 	return s, nil
 }
@@ -90,7 +90,7 @@ func firstBatch(data []byte) (batch, error) {
 	if len(data) < headerSize {
 		return nil, fmt.Errorf("a header has %d bytes, and %d are left", headerSize, len(data))
 	}
-	size := lengthFieldEnd + int64(batch(data).int32(batchLength))
+	size := lengthFieldEnd + int64(batch(data).int32(batchLengthPos))
 	if size < headerSize || size > int64(len(data)) {
 		return nil, fmt.Errorf("a batch of %d bytes, where %d are left", size, len(data))
 	}
@@ -100,20 +100,20 @@ func firstBatch(data []byte) (batch, error) {
 // validate returns an error if the batch is corrupt, does not start at offset next, or has a leader
 // epoch lower than epoch. If next is -1, the batch may start at any offset.
 func (b batch) validate(next int64, epoch int32) error {
-	if b[magic] != 2 {
-		return fmt.Errorf("magic %d, want 2", b[magic])
+	if b[magicPos] != 2 {
+		return fmt.Errorf("magic %d, want 2", b[magicPos])
 	}
-	if got, want := crc32.Checksum(b[attributes:], castagnoli), uint32(b.int32(checksum)); got != want {
+	if got, want := crc32.Checksum(b[attributesPos:], castagnoli), uint32(b.int32(checksumPos)); got != want {
 		return fmt.Errorf("checksum %08x, but the bytes have %08x", want, got)
 	}
-	count, delta := b.int32(recordsCount), b.int32(lastOffsetDelta)
-	switch base := b.int64(baseOffset); {
+	count, delta := b.int32(recordsCountPos), b.int32(lastOffsetDeltaPos)
+	switch base := b.int64(baseOffsetPos); {
 	case base < 0 || next >= 0 && base != next:
 		return fmt.Errorf("offset %d, want %d", base, next)
-	case b.int32(leaderEpoch) < max(epoch, 0):
-		return fmt.Errorf("leader epoch %d after %d", b.int32(leaderEpoch), epoch)
-	case b.int16(attributes) != 0:
-		return fmt.Errorf("attributes %#x: compressed, transactional and control batches are not expected", b.int16(attributes))
+	case b.int32(leaderEpochPos) < max(epoch, 0):
+		return fmt.Errorf("leader epoch %d after %d", b.int32(leaderEpochPos), epoch)
+	case b.int16(attributesPos) != 0:
+		return fmt.Errorf("attributes %#x: compressed, transactional and control batches are not expected", b.int16(attributesPos))
 	case count < 1 || delta != count-1:
 		return fmt.Errorf("%d records, the last at %d", count, delta)
 	}
@@ -123,11 +123,11 @@ func (b batch) validate(next int64, epoch int32) error {
 // validateRecords checks that the records are well formed, fill the batch exactly and agree with
 // the maximum timestamp in the header.
 func (b batch) validateRecords() error {
-	in := &cursor{unread: b[headerSize:]}
-	latest := b.int64(baseTimestamp)
-	for i := range int64(b.int32(recordsCount)) {
-		size := in.varint()
-		body := &cursor{unread: in.take(size)}
+	in := &byteReader{unread: b[headerSize:]}
+	latest := b.int64(baseTimestampPos)
+	for i := range int64(b.int32(recordsCountPos)) {
+		size := in.readVarint()
+		body := &byteReader{unread: in.readBytes(size)}
 		if in.err != nil {
 			return fmt.Errorf("record %d: %w", i, in.err)
 		}
@@ -135,31 +135,31 @@ func (b batch) validateRecords() error {
 		if err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
 		}
-		latest = max(latest, b.int64(baseTimestamp)+timestamp)
+		latest = max(latest, b.int64(baseTimestampPos)+timestamp)
 	}
 	switch {
 	case len(in.unread) > 0:
 		return fmt.Errorf("%d bytes follow the last record", len(in.unread))
-	case latest != b.int64(maxTimestamp):
-		return fmt.Errorf("the latest time is %d; the header has %d", latest, b.int64(maxTimestamp))
+	case latest != b.int64(maxTimestampPos):
+		return fmt.Errorf("the latest time is %d; the header has %d", latest, b.int64(maxTimestampPos))
 	}
 	return nil
 }
 
 // validateRecord validates the body of the i-th record of a batch. It returns the record's
 // timestamp relative to the batch's base timestamp.
-func validateRecord(in *cursor, i int64) (timestamp int64, err error) {
-	attributes := in.take(1)
-	timestamp = in.varint()
-	delta := in.varint()
-	in.skipNullable() // key
-	in.skipNullable() // value
-	for n := in.varint(); n != 0 && in.err == nil; n-- {
+func validateRecord(in *byteReader, i int64) (timestamp int64, err error) {
+	attributes := in.readBytes(1)
+	timestamp = in.readVarint()
+	delta := in.readVarint()
+	in.skipNullableBytes() // key
+	in.skipNullableBytes() // value
+	for n := in.readVarint(); n != 0 && in.err == nil; n-- {
 		if n < 0 {
 			return 0, fmt.Errorf("%d headers", n)
 		}
-		in.take(in.varint()) // header key
-		in.skipNullable()    // header value
+		in.readBytes(in.readVarint()) // header key
+		in.skipNullableBytes()        // header value
 	}
 	switch {
 	case in.err != nil:
@@ -176,15 +176,15 @@ func validateRecord(in *cursor, i int64) (timestamp int64, err error) {
 
 var errTruncated = errors.New("it is cut off")
 
-// A cursor reads fields from the front of a byte slice. After the first error, all reads return
+// A byteReader reads fields from the front of a byte slice. After the first error, all reads return
 // zero values.
-type cursor struct {
+type byteReader struct {
 	unread []byte
 	err    error
 }
 
-// varint reads a zigzag varint.
-func (in *cursor) varint() int64 {
+// readVarint reads a zigzag varint.
+func (in *byteReader) readVarint() int64 {
 	if in.err != nil {
 		return 0
 	}
@@ -197,8 +197,8 @@ func (in *cursor) varint() int64 {
 	return v
 }
 
-// take reads the next n bytes.
-func (in *cursor) take(n int64) []byte {
+// readBytes reads the next n bytes.
+func (in *byteReader) readBytes(n int64) []byte {
 	if in.err == nil && (n < 0 || n > int64(len(in.unread))) {
 		in.err = fmt.Errorf("%d bytes, where %d are left: %w", n, len(in.unread), errTruncated)
 	}
@@ -210,9 +210,9 @@ func (in *cursor) take(n int64) []byte {
 	return taken
 }
 
-// skipNullable skips a length-prefixed field. A length of -1 means null.
-func (in *cursor) skipNullable() {
-	if n := in.varint(); n != -1 {
-		in.take(n)
+// skipNullableBytes skips a length-prefixed field. A length of -1 means null.
+func (in *byteReader) skipNullableBytes() {
+	if n := in.readVarint(); n != -1 {
+		in.readBytes(n)
 	}
 }

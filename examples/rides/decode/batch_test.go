@@ -47,22 +47,22 @@ func TestDecodeAcceptsHandEncodedBatch(t *testing.T) {
 		"00000001" + // record count
 		"18" + "000000" + "026b" + "047677" + "02" + "0268" + "01") // key "k", value "vw", header "h" with a null value
 	require.NoError(t, err)
-	sum, err := decode(data, 5)
+	sum, err := decodeSegment(data, 5)
 	require.NoError(t, err)
-	require.Equal(t, summary{batches: 1, records: 1, first: 5, next: 6, bytes: len(data)}, sum)
+	require.Equal(t, segmentSummary{batches: 1, records: 1, firstOffset: 5, nextOffset: 6, bytes: len(data)}, sum)
 }
 
-func TestDecodeAcceptsBatchesFromPackageLog(t *testing.T) {
+func TestDecodeAcceptsBatchesWrittenBySamsa(t *testing.T) {
 	data := buildSegment(40, 2, 1, 100, 3)
-	sum, err := decode(slices.Concat(data, make([]byte, 5000)), 40)
+	sum, err := decodeSegment(slices.Concat(data, make([]byte, 5000)), 40)
 	require.NoError(t, err)
-	require.Equal(t, summary{batches: 3, records: 104, first: 40, next: 144, bytes: len(data), padding: 5000}, sum)
+	require.Equal(t, segmentSummary{batches: 3, records: 104, firstOffset: 40, nextOffset: 144, bytes: len(data), padding: 5000}, sum)
 	require.Equal(t, fmt.Sprintf("3 batches, 104 records, offsets 40 to 143, %d bytes, 5000 zeros", len(data)), sum.String())
 }
 
 func TestDecodeAcceptsEmptySegment(t *testing.T) {
 	for _, data := range [][]byte{nil, make([]byte, 100)} {
-		sum, err := decode(data, 7)
+		sum, err := decodeSegment(data, 7)
 		require.NoError(t, err)
 		require.Zero(t, sum.batches)
 	}
@@ -74,12 +74,12 @@ func TestDecodeDetectsEveryCorruptedByte(t *testing.T) {
 	data := append(buildSegment(40, 2, 2, 4), make([]byte, 64)...)
 	second := len(buildSegment(40, 2, 2))
 	for at := range data {
-		if at/4 == leaderEpoch/4 || at >= second+leaderEpoch && at < second+leaderEpoch+4 {
+		if at/4 == leaderEpochPos/4 || at >= second+leaderEpochPos && at < second+leaderEpochPos+4 {
 			continue
 		}
 		bad := slices.Clone(data)
 		bad[at] ^= 0x10
-		_, err := decode(bad, 40)
+		_, err := decodeSegment(bad, 40)
 		require.Error(t, err, "byte %d", at)
 	}
 }
@@ -91,7 +91,7 @@ func TestDecodeDetectsEveryTruncation(t *testing.T) {
 		if size < 8 || size >= second && size < second+8 {
 			continue // The leading zeros of a base offset are valid as padding.
 		}
-		_, err := decode(data[:size], 40)
+		_, err := decodeSegment(data[:size], 40)
 		require.Error(t, err, "%d bytes", size)
 	}
 }
@@ -100,7 +100,7 @@ func TestDecodeDetectsEveryTruncation(t *testing.T) {
 func modifiedBatch(change func(b []byte)) []byte {
 	b := buildSegment(0, 0, 3)
 	change(b)
-	binary.BigEndian.PutUint32(b[checksum:], crc32.Checksum(b[attributes:], castagnoli))
+	binary.BigEndian.PutUint32(b[checksumPos:], crc32.Checksum(b[attributesPos:], castagnoli))
 	return b
 }
 
@@ -111,19 +111,19 @@ func TestDecodeRejectsInvalidBatchesWithValidChecksums(t *testing.T) {
 		"decreasing leader epoch":    slices.Concat(buildSegment(0, 4, 2), buildSegment(2, 3, 2)),
 		"wrong base offset":          buildSegment(9, 0, 2),
 		"batch after zero padding":   slices.Concat(buildSegment(0, 0, 2), make([]byte, 61), buildSegment(2, 0, 2)),
-		"compression":                modifiedBatch(func(b []byte) { b[attributes+1] = 4 }),
-		"record count too high":      modifiedBatch(func(b []byte) { b[recordsCount+3] = 4; b[lastOffsetDelta+3] = 3 }),
-		"record count too low":       modifiedBatch(func(b []byte) { b[recordsCount+3] = 2; b[lastOffsetDelta+3] = 1 }),
-		"no records":                 modifiedBatch(func(b []byte) { b[recordsCount+3] = 0 }),
-		"wrong last offset delta":    modifiedBatch(func(b []byte) { b[lastOffsetDelta+3] = 9 }),
+		"compression":                modifiedBatch(func(b []byte) { b[attributesPos+1] = 4 }),
+		"record count too high":      modifiedBatch(func(b []byte) { b[recordsCountPos+3] = 4; b[lastOffsetDeltaPos+3] = 3 }),
+		"record count too low":       modifiedBatch(func(b []byte) { b[recordsCountPos+3] = 2; b[lastOffsetDeltaPos+3] = 1 }),
+		"no records":                 modifiedBatch(func(b []byte) { b[recordsCountPos+3] = 0 }),
+		"wrong last offset delta":    modifiedBatch(func(b []byte) { b[lastOffsetDeltaPos+3] = 9 }),
 		"nonzero record attributes":  modifiedBatch(func(b []byte) { b[headerSize+1] = 1 }),
 		"wrong record offset delta":  modifiedBatch(func(b []byte) { b[headerSize+3] = 2 }),
 		"truncated key":              modifiedBatch(func(b []byte) { b[headerSize+4] = 0x7e }),
-		"wrong maximum timestamp":    modifiedBatch(func(b []byte) { b[maxTimestamp+7]++ }),
+		"wrong maximum timestamp":    modifiedBatch(func(b []byte) { b[maxTimestampPos+7]++ }),
 	}
 	for name, data := range tests {
 		t.Run(name, func(t *testing.T) {
-			_, err := decode(data, 0)
+			_, err := decodeSegment(data, 0)
 			require.Error(t, err)
 		})
 	}
@@ -157,7 +157,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(append(buildSegment(0, 0, 1), make([]byte, 70)...))
 	f.Add(modifiedBatch(func(b []byte) { b[headerSize+4] = 0x7e }))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		sum, err := decode(data, -1)
+		sum, err := decodeSegment(data, -1)
 		if err == nil && sum.bytes+sum.padding != len(data) {
 			t.Errorf("%d bytes and %d zeros of %d", sum.bytes, sum.padding, len(data))
 		}

@@ -42,12 +42,12 @@ func run(files []string, stdout, stderr io.Writer) int {
 	return status
 }
 
-func decodeFile(name string) (summary, error) {
+func decodeFile(name string) (segmentSummary, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return summary{}, err
+		return segmentSummary{}, err
 	}
-	return decode(data, firstOffset(name))
+	return decodeSegment(data, firstOffset(name))
 }
 
 // firstOffset returns the base offset encoded in a segment's file name, or -1 if name is not a
