@@ -42,7 +42,7 @@ func BenchmarkCreate(b *testing.B) {
 					began = time.Now()
 					require.NoError(b, client.DeleteTopic(ctx, topic))
 					for range brokers * partitions {
-						<-disk.removed
+						<-disk.removedFiles
 					}
 					deleted = append(deleted, time.Since(began))
 				}
@@ -84,14 +84,14 @@ func openOnDisk(ctx context.Context, b *testing.B, brokers int, disk log.FS) *sa
 // countingFS counts file and directory syncs, and reports the removal of partition directories.
 type countingFS struct {
 	log.FS
-	syncs   *atomic.Int64
-	removed chan string // buffered for all replicas of a topic
+	syncs        *atomic.Int64
+	removedFiles chan string // buffered for all replicas of a topic
 }
 
 func (d countingFS) Remove(name string) error {
 	err := d.FS.Remove(name)
 	if err == nil && strings.HasPrefix(filepath.Base(name), topicPrefix) {
-		d.removed <- name
+		d.removedFiles <- name
 	}
 	return err
 }

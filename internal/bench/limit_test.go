@@ -13,31 +13,31 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// baseline is the minimal replicated write path that three brokers are compared with. Metrics and
-// docs/performance.md call it "the limit". It copies the same bytes into checksummed batches, and
-// each of three writers verifies the checksum, writes the batch and syncs with group commit. It has
-// no protocol: the writers make no requests, assign no offsets and cannot fail over.
-type baseline struct{ parts []*baselinePartition }
+// baselineLog is the minimal replicated write path that three brokers are compared with. Metrics
+// and docs/performance.md call it "the limit". It copies the same bytes into checksummed batches,
+// and each of three writers verifies the checksum, writes the batch and syncs with group commit. It
+// has no protocol: the writers make no requests, assign no offsets and cannot fail over.
+type baselineLog struct{ partitions []*baselinePartition }
 
 // baselinePartition is one partition of the baseline. Its open batch is dispatched when it is full
 // or when no other batch is in flight.
 type baselinePartition struct {
-	files   [3]log.File
-	queues  [3]chan *baselineBatch
-	synced  bool
-	writers sync.WaitGroup
+	replicaFiles  [3]log.File
+	replicaQueues [3]chan *baselineBatch
+	syncWrites    bool
+	writers       sync.WaitGroup
 
-	mu        sync.Mutex // guards the fields below
-	batchDone sync.Cond
-	openBatch *baselineBatch
-	inFlight  int
-	end       int64 // file offset of the next batch
+	mu              sync.Mutex // guards the fields below
+	batchDone       sync.Cond
+	openBatch       *baselineBatch
+	batchesInFlight int
+	nextFileOffset  int64 // file offset of the next batch
 }
 
 // A baselineBatch is acknowledged by the last writer to finish it.
 type baselineBatch struct {
 	buf           []byte
-	pos           int64
+	fileOffset    int64
 	pendingWrites atomic.Int32
 	callbacks     []func(samsa.Record, error)
 }
@@ -54,18 +54,18 @@ var (
 	baselineBatchPool = sync.Pool{New: func() any { return new(baselineBatch) }}
 )
 
-func newBaseline(fsys log.FS, dir string, partitions int, synced bool) (*baseline, error) {
-	l := &baseline{}
+func newBaselineLog(fsys log.FS, dir string, partitions int, synced bool) (*baselineLog, error) {
+	l := &baselineLog{}
 	for n := range partitions {
-		p := &baselinePartition{synced: synced}
+		p := &baselinePartition{syncWrites: synced}
 		p.batchDone.L = &p.mu
-		l.parts = append(l.parts, p)
-		for i := range p.files {
+		l.partitions = append(l.partitions, p)
+		for i := range p.replicaFiles {
 			f, err := fsys.Create(filepath.Join(dir, fmt.Sprintf("limit-%d-%d", n, i)))
 			if err != nil {
 				return nil, errors.Join(err, l.close())
 			}
-			p.files[i], p.queues[i] = f, make(chan *baselineBatch, 2*baselineMaxInFlight)
+			p.replicaFiles[i], p.replicaQueues[i] = f, make(chan *baselineBatch, 2*baselineMaxInFlight)
 			p.writers.Go(func() { p.runWriter(i) })
 		}
 	}
@@ -73,17 +73,17 @@ func newBaseline(fsys log.FS, dir string, partitions int, synced bool) (*baselin
 }
 
 // close truncates the files, so that their writeback does not disturb later measurements.
-func (l *baseline) close() error {
+func (l *baselineLog) close() error {
 	var errs []error
-	for _, p := range l.parts {
-		for i, f := range p.files {
+	for _, p := range l.partitions {
+		for i, f := range p.replicaFiles {
 			if f != nil {
-				close(p.queues[i])
+				close(p.replicaQueues[i])
 				errs = append(errs, f.Truncate(0))
 			}
 		}
 		p.writers.Wait()
-		for _, f := range p.files {
+		for _, f := range p.replicaFiles {
 			if f != nil {
 				errs = append(errs, f.Close())
 			}
@@ -105,16 +105,16 @@ func (p *baselinePartition) send(value []byte, synchronous bool, done func(samsa
 	b.buf = append(append(b.buf, make([]byte, baselineRecordOverhead)...), value...)
 	b.callbacks = append(b.callbacks, done)
 	full := len(b.buf) >= baselineBatchBytes
-	for full && p.inFlight == baselineMaxInFlight {
+	for full && p.batchesInFlight == baselineMaxInFlight {
 		p.batchDone.Wait()
 	}
-	dispatchNow := p.openBatch == b && (full || p.inFlight == 0)
+	dispatchNow := p.openBatch == b && (full || p.batchesInFlight == 0)
 	if dispatchNow {
 		p.sealBatch()
 	}
 	p.mu.Unlock()
 	if dispatchNow {
-		p.dispatch(b, synchronous)
+		p.dispatchBatch(b, synchronous)
 	}
 }
 
@@ -122,71 +122,71 @@ func (p *baselinePartition) send(value []byte, synchronous bool, done func(samsa
 func (p *baselinePartition) sealBatch() *baselineBatch {
 	b := p.openBatch
 	p.openBatch = nil
-	p.inFlight++
-	b.pos = p.end
-	p.end += int64(len(b.buf))
+	p.batchesInFlight++
+	b.fileOffset = p.nextFileOffset
+	p.nextFileOffset += int64(len(b.buf))
 	return b
 }
 
-func (p *baselinePartition) dispatch(b *baselineBatch, inline bool) {
-	b.pendingWrites.Store(int32(len(p.files)))
+func (p *baselinePartition) dispatchBatch(b *baselineBatch, inline bool) {
+	b.pendingWrites.Store(int32(len(p.replicaFiles)))
 	binary.BigEndian.PutUint32(b.buf, crc32.Checksum(b.buf[baselineHeaderBytes:], castagnoli))
-	for i := len(p.queues) - 1; i >= 0; i-- {
+	for i := len(p.replicaQueues) - 1; i >= 0; i-- {
 		if i > 0 || !inline {
-			p.queues[i] <- b
+			p.replicaQueues[i] <- b
 		}
 	}
 	if inline {
-		p.write(0, []*baselineBatch{b})
+		p.writeBatches(0, []*baselineBatch{b})
 	}
 }
 
 // runWriter writes all queued batches to file i as a group, with one sync per group.
 func (p *baselinePartition) runWriter(i int) {
 	var group []*baselineBatch
-	for b := range p.queues[i] {
+	for b := range p.replicaQueues[i] {
 		group = append(group[:0], b)
-		for range len(p.queues[i]) {
-			group = append(group, <-p.queues[i])
+		for range len(p.replicaQueues[i]) {
+			group = append(group, <-p.replicaQueues[i])
 		}
-		p.write(i, group)
+		p.writeBatches(i, group)
 	}
 }
 
-func (p *baselinePartition) write(i int, group []*baselineBatch) {
+func (p *baselinePartition) writeBatches(i int, group []*baselineBatch) {
 	for _, b := range group {
 		if binary.BigEndian.Uint32(b.buf) != crc32.Checksum(b.buf[baselineHeaderBytes:], castagnoli) {
 			panic("a batch of the limit is damaged")
 		}
-		if _, err := p.files[i].WriteAt(b.buf, b.pos); err != nil {
+		if _, err := p.replicaFiles[i].WriteAt(b.buf, b.fileOffset); err != nil {
 			panic(err)
 		}
 	}
-	if p.synced {
-		if err := p.files[i].Sync(); err != nil {
+	if p.syncWrites {
+		if err := p.replicaFiles[i].Sync(); err != nil {
 			panic(err)
 		}
 	}
 	for _, b := range group {
 		if b.pendingWrites.Add(-1) == 0 {
-			p.complete(b)
+			p.completeBatch(b)
 		}
 	}
 }
 
-// complete dispatches the records that accumulated while b was in flight, and runs the callbacks of
-// b.
-func (p *baselinePartition) complete(b *baselineBatch) {
+// completeBatch dispatches the records that accumulated while b was in flight, and runs the
+// callbacks of b.
+func (p *baselinePartition) completeBatch(b *baselineBatch) {
 	p.mu.Lock()
-	p.inFlight--
+	p.batchesInFlight--
 	var next *baselineBatch
-	if p.inFlight == 0 && p.openBatch != nil {
+	if p.batchesInFlight == 0 && p.openBatch != nil {
 		next = p.sealBatch()
 	}
 	p.batchDone.Broadcast()
 	p.mu.Unlock()
 	if next != nil {
-		p.dispatch(next, false)
+		p.dispatchBatch(next, false)
 	}
 	for _, done := range b.callbacks {
 		done(samsa.Record{}, nil)

@@ -32,37 +32,37 @@ import (
 
 // A workload is one combination of benchmark parameters.
 type workload struct {
-	disk        bool // use the real file system instead of memory
+	onDisk      bool // use the real file system instead of memory
 	durability  samsa.Durability
-	senders     int // number of synchronous senders; 0 means one asynchronous sender
+	syncSenders int // number of synchronous senders; 0 means one asynchronous sender
 	recordBytes int
 	partitions  int
 }
 
 func (c workload) String() string {
 	where, how, mode := "mem", "Synced", "async"
-	if c.disk {
+	if c.onDisk {
 		where = "disk"
 	}
 	if c.durability == samsa.Replicated {
 		how = "Replicated"
 	}
-	if c.senders > 0 {
-		mode = fmt.Sprintf("%dwait", c.senders)
+	if c.syncSenders > 0 {
+		mode = fmt.Sprintf("%dwait", c.syncSenders)
 	}
 	return fmt.Sprintf("%s/%s/%s/%dB/%dparts", where, how, mode, c.recordBytes, c.partitions)
 }
 
-// recordsPerRound returns enough records for a round of a few tenths of a second.
-func (c workload) recordsPerRound(short bool) int {
-	slow := c.disk && c.durability == samsa.Synced
+// recordsPerRun returns enough records for a round of a few tenths of a second.
+func (c workload) recordsPerRun(short bool) int {
+	slow := c.onDisk && c.durability == samsa.Synced
 	var n int
 	switch {
-	case c.senders == 0:
+	case c.syncSenders == 0:
 		n = min(48<<20/c.recordBytes, 250_000)
-	case c.senders == 1 && slow:
+	case c.syncSenders == 1 && slow:
 		n = 300
-	case c.senders == 1:
+	case c.syncSenders == 1:
 		n = 6_000
 	case slow:
 		n = 6_400
@@ -70,22 +70,22 @@ func (c workload) recordsPerRound(short bool) int {
 		n = 25_600
 	}
 	if short {
-		n = max(n/100, c.senders, 10)
+		n = max(n/100, c.syncSenders, 10)
 	}
 	return n
 }
 
-// referenceRate returns the baseline's records per second on the reference machine, or 0 if that is
-// unknown.
-func (c workload) referenceRate() float64 {
+// referenceMachineRate returns the baseline's records per second on the reference machine, or 0 if
+// that is unknown.
+func (c workload) referenceMachineRate() float64 {
 	switch {
-	case !c.disk || c.recordBytes != 1<<10:
+	case !c.onDisk || c.recordBytes != 1<<10:
 		return 0
-	case c.senders == 0 && c.durability == samsa.Replicated:
+	case c.syncSenders == 0 && c.durability == samsa.Replicated:
 		return map[int]float64{1: 619e3, 3: 675e3, 12: 770e3}[c.partitions]
-	case c.senders == 0:
+	case c.syncSenders == 0:
 		return 398e3
-	case c.senders == 1 && c.durability == samsa.Replicated:
+	case c.syncSenders == 1 && c.durability == samsa.Replicated:
 		return 94e3
 	}
 	return 0
@@ -107,8 +107,8 @@ func allWorkloads(sizes []int, senders ...int) (all []workload) {
 	return all
 }
 
-// A target is the system under test for one round: either the brokers or the baseline.
-type target struct {
+// A systemUnderTest is the system under test for one round: either the brokers or the baseline.
+type systemUnderTest struct {
 	sendSync  func(sender int)
 	sendAsync func(done func(samsa.Record, error))
 	close     func()
@@ -116,14 +116,14 @@ type target struct {
 
 // benchEnv holds the clusters that all rounds share: three brokers in memory and three on disk.
 type benchEnv struct {
-	*testing.B // the parent benchmark
-	clients    map[bool]*samsa.Client
-	topicCount int
+	*testing.B      // the parent benchmark
+	clientsByOnDisk map[bool]*samsa.Client
+	topicCount      int
 }
 
 // client returns a client of the on-disk or in-memory cluster, which it opens on first use.
 func (env *benchEnv) client(disk bool) *samsa.Client {
-	if c := env.clients[disk]; c != nil {
+	if c := env.clientsByOnDisk[disk]; c != nil {
 		return c
 	}
 	network := transport.NewNetwork()
@@ -142,16 +142,16 @@ func (env *benchEnv) client(disk bool) *samsa.Client {
 	for _, broker := range brokers {
 		require.NoError(env, broker.Ready(env.Context()))
 	}
-	if env.clients == nil {
-		env.clients = make(map[bool]*samsa.Client)
+	if env.clientsByOnDisk == nil {
+		env.clientsByOnDisk = make(map[bool]*samsa.Client)
 	}
-	env.clients[disk] = brokers[0].Client()
-	return env.clients[disk]
+	env.clientsByOnDisk[disk] = brokers[0].Client()
+	return env.clientsByOnDisk[disk]
 }
 
 // brokerTarget creates a topic for one round, and warms up each partition with a record.
-func (env *benchEnv) brokerTarget(b *testing.B, c workload) target {
-	ctx, client := b.Context(), env.client(c.disk)
+func (env *benchEnv) brokerTarget(b *testing.B, c workload) systemUnderTest {
+	ctx, client := b.Context(), env.client(c.onDisk)
 	env.topicCount++
 	topic := fmt.Sprintf("t%d", env.topicCount)
 	require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{
@@ -170,7 +170,7 @@ func (env *benchEnv) brokerTarget(b *testing.B, c workload) target {
 	producer, err := client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(b, err)
 	rec := samsa.Record{Topic: topic, Value: make([]byte, c.recordBytes)}
-	return target{
+	return systemUnderTest{
 		sendSync: func(int) {
 			if _, err := producer.Send(ctx, rec); err != nil {
 				b.Error(err)
@@ -185,38 +185,38 @@ func (env *benchEnv) brokerTarget(b *testing.B, c workload) target {
 }
 
 // baselineTarget creates the baseline's files for one round.
-func (env *benchEnv) baselineTarget(b *testing.B, c workload) target {
+func (env *benchEnv) baselineTarget(b *testing.B, c workload) systemUnderTest {
 	fsys, dir := log.FS(log.NewMemFS()), "."
-	if c.disk {
+	if c.onDisk {
 		fsys, dir = log.OS(), b.TempDir()
 	}
-	l, err := newBaseline(fsys, dir, c.partitions, c.durability == samsa.Synced)
+	l, err := newBaselineLog(fsys, dir, c.partitions, c.durability == samsa.Synced)
 	require.NoError(b, err)
 	value, sent := make([]byte, c.recordBytes), 0
-	waiting := make([]chan struct{}, c.senders)
-	callbacks := make([]func(samsa.Record, error), c.senders)
+	waiting := make([]chan struct{}, c.syncSenders)
+	callbacks := make([]func(samsa.Record, error), c.syncSenders)
 	for i := range waiting {
 		waiting[i] = make(chan struct{}, 1)
 		callbacks[i] = func(samsa.Record, error) { waiting[i] <- struct{}{} }
 	}
-	return target{
+	return systemUnderTest{
 		sendSync: func(sender int) {
-			l.parts[sender%c.partitions].send(value, true, callbacks[sender])
+			l.partitions[sender%c.partitions].send(value, true, callbacks[sender])
 			<-waiting[sender]
 		},
 		sendAsync: func(done func(samsa.Record, error)) {
 			// Like the producer with unkeyed records, fill one batch before moving to the next
 			// partition.
 			sent++
-			l.parts[sent*c.recordBytes/baselineBatchBytes%c.partitions].send(value, false, done)
+			l.partitions[sent*c.recordBytes/baselineBatchBytes%c.partitions].send(value, false, done)
 		},
 		close: func() { require.NoError(b, l.close()) },
 	}
 }
 
-// runRounds alternates between the baseline and the brokers, and returns the result of each round
-// for both. The first round is short, and is omitted if others follow.
-func runRounds[T any](b *testing.B, env *benchEnv, c workload, round func(r target, short bool) T) (baselineResults, brokerResults []T) {
+// alternateBaselineAndBrokers alternates between the baseline and the brokers, and returns the
+// result of each round for both. The first round is short, and is omitted if others follow.
+func alternateBaselineAndBrokers[T any](b *testing.B, env *benchEnv, c workload, round func(r systemUnderTest, short bool) T) (baselineResults, brokerResults []T) {
 	for i := 0; b.Loop(); i++ {
 		for n := range 2 {
 			isBaseline := n == i%2
@@ -252,9 +252,9 @@ func medianOf[T any](rounds []T, metric func(T) float64) float64 {
 	return v[len(v)/2]
 }
 
-// reportBaselineShare reports the baseline's throughput relative to the reference machine, and
-// marks the run as void if it is too low.
-func reportBaselineShare(b *testing.B, share float64) {
+// reportRelativeMachineSpeed reports the baseline's throughput relative to the reference machine,
+// and marks the run as void if it is too low.
+func reportRelativeMachineSpeed(b *testing.B, share float64) {
 	if share == 0 {
 		return
 	}
@@ -272,8 +272,8 @@ func BenchmarkProduce(b *testing.B) {
 	env := &benchEnv{B: b}
 	for _, c := range allWorkloads([]int{100, 1 << 10}, 1, 64, 0) {
 		b.Run(c.String(), func(b *testing.B) {
-			baselineResults, brokerResults := runRounds(b, env, c, func(r target, short bool) throughputResult {
-				return runThroughputRound(b, r, c, c.recordsPerRound(short))
+			baselineResults, brokerResults := alternateBaselineAndBrokers(b, env, c, func(r systemUnderTest, short bool) throughputResult {
+				return measureProduceThroughput(b, r, c, c.recordsPerRun(short))
 			})
 			var shares []float64
 			for i := range brokerResults {
@@ -284,19 +284,19 @@ func BenchmarkProduce(b *testing.B) {
 			b.ReportMetric(medianOf(brokerResults, perSecond), "rec/s")
 			b.ReportMetric(medianOf(baselineResults, perSecond), "limit-rec/s")
 			b.ReportMetric(medianOf(brokerResults, func(p throughputResult) float64 { return p.allocs }), "allocs/rec")
-			if f := c.referenceRate(); f > 0 {
-				reportBaselineShare(b, medianOf(baselineResults, perSecond)/f)
+			if f := c.referenceMachineRate(); f > 0 {
+				reportRelativeMachineSpeed(b, medianOf(baselineResults, perSecond)/f)
 			}
 		})
 	}
 }
 
-func runThroughputRound(b *testing.B, r target, c workload, records int) throughputResult {
+func measureProduceThroughput(b *testing.B, r systemUnderTest, c workload, records int) throughputResult {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	var acked sync.WaitGroup
 	began := time.Now()
-	if c.senders == 0 {
+	if c.syncSenders == 0 {
 		acked.Add(records)
 		done := func(_ samsa.Record, err error) {
 			if err != nil {
@@ -308,9 +308,9 @@ func runThroughputRound(b *testing.B, r target, c workload, records int) through
 			r.sendAsync(done)
 		}
 	}
-	for sender := range c.senders {
+	for sender := range c.syncSenders {
 		acked.Go(func() {
-			for n := sender; n < records; n += c.senders {
+			for n := sender; n < records; n += c.syncSenders {
 				r.sendSync(sender)
 			}
 		})
@@ -321,8 +321,8 @@ func runThroughputRound(b *testing.B, r target, c workload, records int) through
 	return throughputResult{float64(records) / took.Seconds(), float64(after.Mallocs-before.Mallocs) / float64(records)}
 }
 
-// ackRate is the send rate of BenchmarkAck, in records per second.
-const ackRate = 2000
+// ackBenchmarkSendRate is the send rate of BenchmarkAck, in records per second.
+const ackBenchmarkSendRate = 2000
 
 // latencyResult holds the acknowledgement latencies of one round of BenchmarkAck.
 type latencyResult struct{ p50, p99 time.Duration }
@@ -334,7 +334,7 @@ func BenchmarkAck(b *testing.B) {
 	env := &benchEnv{B: b}
 	for _, c := range allWorkloads([]int{1 << 10}, 0) {
 		b.Run(c.String(), func(b *testing.B) {
-			baselineResults, brokerResults := runRounds(b, env, c, func(r target, short bool) latencyResult { return runLatencyRound(b, r, short) })
+			baselineResults, brokerResults := alternateBaselineAndBrokers(b, env, c, func(r systemUnderTest, short bool) latencyResult { return measureAckLatency(b, r, short) })
 			var times []float64
 			for i := range brokerResults {
 				times = append(times, float64(brokerResults[i].p50)/float64(baselineResults[i].p50))
@@ -353,8 +353,8 @@ func BenchmarkAck(b *testing.B) {
 	}
 }
 
-func runLatencyRound(b *testing.B, r target, short bool) latencyResult {
-	records := ackRate / 2
+func measureAckLatency(b *testing.B, r systemUnderTest, short bool) latencyResult {
+	records := ackBenchmarkSendRate / 2
 	if short {
 		records = 20
 	}
@@ -362,7 +362,7 @@ func runLatencyRound(b *testing.B, r target, short bool) latencyResult {
 	var acked sync.WaitGroup
 	began := time.Now()
 	for i := range records {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / ackRate)))
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / ackBenchmarkSendRate)))
 		sent := time.Now()
 		acked.Add(1)
 		r.sendAsync(func(_ samsa.Record, err error) {

@@ -29,7 +29,7 @@ func BenchmarkRestart(b *testing.B) {
 			dir := b.TempDir()
 			first := mustOpen(b, samsa.Config{Dir: dir, FS: noSyncFS{log.OS()}})
 			require.NoError(b, first.Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "t", Partitions: partitions}))
-			sendToAll(b, first, partitions)
+			sendToAllPartitions(b, first, partitions)
 			require.NoError(b, first.Close())
 			var started, stopped, used, statsTimes []time.Duration
 			for b.Loop() {
@@ -43,7 +43,7 @@ func BenchmarkRestart(b *testing.B) {
 				stopped = append(stopped, timeCall(b, broker.Close))
 
 				broker = mustOpen(b, samsa.Config{Dir: dir})
-				sendToAll(b, broker, partitions)
+				sendToAllPartitions(b, broker, partitions)
 				used = append(used, timeCall(b, broker.Close))
 			}
 			b.ReportMetric(percentile(started, 50), "start-ms")
@@ -86,7 +86,7 @@ func mustOpen(b *testing.B, cfg samsa.Config) *samsa.Broker {
 	return broker
 }
 
-func sendToAll(b *testing.B, broker *samsa.Broker, partitions int) {
+func sendToAllPartitions(b *testing.B, broker *samsa.Broker, partitions int) {
 	producer, err := broker.Client().NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(b, err)
 	for i := range partitions {

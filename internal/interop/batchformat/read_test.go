@@ -14,15 +14,15 @@ import (
 	"github.com/samsalog/samsa/log"
 )
 
-// encoder encodes batches with a compressor that is independent of Samsa. Its compress function
-// returns the compressed records and the codec's attribute bits.
-type encoder struct {
+// batchEncoder encodes batches with a compressor that is independent of Samsa. Its compress
+// function returns the compressed records and the codec's attribute bits.
+type batchEncoder struct {
 	name     string
 	compress func(t *testing.T, records []byte) ([]byte, int16)
 }
 
-func franzEncoder(name string, codec kgo.CompressionCodec) encoder {
-	return encoder{name, func(t *testing.T, records []byte) ([]byte, int16) {
+func franzEncoder(name string, codec kgo.CompressionCodec) batchEncoder {
+	return batchEncoder{name, func(t *testing.T, records []byte) ([]byte, int16) {
 		c, err := kgo.DefaultCompressor(codec)
 		require.NoError(t, err)
 		out, used := c.Compress(new(bytes.Buffer), records)
@@ -30,7 +30,7 @@ func franzEncoder(name string, codec kgo.CompressionCodec) encoder {
 	}}
 }
 
-var encoders = []encoder{
+var encoders = []batchEncoder{
 	{"plain", func(_ *testing.T, records []byte) ([]byte, int16) { return records, 0 }},
 	franzEncoder("gzip", kgo.GzipCompression()),
 	franzEncoder("snappy", kgo.SnappyCompression()), // a single unframed block
@@ -49,7 +49,7 @@ var encoders = []encoder{
 
 // encode returns a batch that spans the offsets first to last. The records must have increasing
 // offsets in that range.
-func (e encoder) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, records []log.Record) []byte {
+func (e batchEncoder) encode(t *testing.T, first, last log.Offset, epoch log.Epoch, records []log.Record) []byte {
 	b := kmsg.RecordBatch{
 		FirstOffset: int64(first), PartitionLeaderEpoch: int32(epoch), Magic: 2,
 		LastOffsetDelta: int32(last - first), NumRecords: int32(len(records)),
@@ -93,7 +93,7 @@ func testRecords(first log.Offset, n, skip int) (all []log.Record) {
 }
 
 // readAll returns all records of a log.
-func readAll(t *testing.T, l *log.Log) (got []epochRecord) {
+func readAll(t *testing.T, l *log.Log) (got []recordWithEpoch) {
 	for at := l.Start(); at < l.End(); {
 		data, err := l.Read(at, l.End(), 1<<20)
 		require.NoError(t, err)
@@ -104,7 +104,7 @@ func readAll(t *testing.T, l *log.Log) (got []epochRecord) {
 			require.NoError(t, b.Check())
 			for r, err := range b.Records() {
 				require.NoError(t, err)
-				got = append(got, epochRecord{b.Epoch(), r})
+				got = append(got, recordWithEpoch{b.Epoch(), r})
 			}
 			at = b.Next()
 		}
@@ -120,7 +120,7 @@ func TestLogAppendsFranzGoBatches(t *testing.T) {
 			dir := t.TempDir()
 			l, _, err := log.Open(log.OS(), dir, log.Config{SegmentBytes: 32 << 10})
 			require.NoError(t, err)
-			var want []epochRecord
+			var want []recordWithEpoch
 			for n := range 50 {
 				recs := testRecords(0, 1+n*7%90, 0)
 				b := log.Batch(e.encode(t, 0, log.Offset(len(recs)-1), log.NoEpoch, recs))
@@ -129,7 +129,7 @@ func TestLogAppendsFranzGoBatches(t *testing.T) {
 				require.NoError(t, err)
 				for _, r := range recs {
 					r.Offset += first
-					want = append(want, epochRecord{log.Epoch(n / 20), r})
+					want = append(want, recordWithEpoch{log.Epoch(n / 20), r})
 				}
 			}
 			require.Equal(t, want, readAll(t, l))
@@ -151,12 +151,12 @@ func TestLogReplicatesCompactedFranzGoBatches(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			l, _, err := log.Open(log.OS(), t.TempDir(), log.Config{})
 			require.NoError(t, err)
-			var want []epochRecord
+			var want []recordWithEpoch
 			var data []byte
 			next := log.Offset(0)
 			add := func(epoch log.Epoch, span log.Offset, recs []log.Record) {
 				for _, r := range recs {
-					want = append(want, epochRecord{epoch, r})
+					want = append(want, recordWithEpoch{epoch, r})
 				}
 				data = append(data, e.encode(t, next, next+span-1, epoch, recs)...)
 				next += span

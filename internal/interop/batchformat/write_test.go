@@ -24,8 +24,8 @@ import (
 
 var codecs = []log.Compression{log.NoCompression, log.Gzip, log.Snappy, log.LZ4, log.Zstd}
 
-// epochRecord is a record together with the leader epoch of its batch.
-type epochRecord struct {
+// recordWithEpoch is a record together with the leader epoch of its batch.
+type recordWithEpoch struct {
 	epoch log.Epoch
 	log.Record
 }
@@ -61,7 +61,7 @@ func TestFranzGoDecodesSamsaSegments(t *testing.T) {
 			require.NoError(t, err)
 			require.Greater(t, len(segments), 3)
 			slices.Sort(segments)
-			var got []epochRecord
+			var got []recordWithEpoch
 			next, entries := int64(0), 0
 			for _, name := range segments {
 				base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(name), ".log"), 10, 64)
@@ -76,7 +76,7 @@ func TestFranzGoDecodesSamsaSegments(t *testing.T) {
 					next = b.FirstOffset + int64(b.LastOffsetDelta) + 1
 					got = append(got, decodeRecords(t, b)...)
 				}
-				entries += checkIndex(t, strings.TrimSuffix(name, ".log")+".index", base, batches)
+				entries += checkOffsetIndexFile(t, strings.TrimSuffix(name, ".log")+".index", base, batches)
 			}
 			require.Equal(t, want, got)
 			require.Greater(t, entries, 5)
@@ -85,7 +85,7 @@ func TestFranzGoDecodesSamsaSegments(t *testing.T) {
 }
 
 // writeLog writes a log with several segments and leader epochs, and returns its records.
-func writeLog(t *testing.T, dir string, codec log.Compression) (want []epochRecord) {
+func writeLog(t *testing.T, dir string, codec log.Compression) (want []recordWithEpoch) {
 	l, _, err := log.Open(log.OS(), dir, log.Config{SegmentBytes: 16 << 10, IndexInterval: 1 << 10})
 	require.NoError(t, err)
 	var b log.Builder
@@ -96,7 +96,7 @@ func writeLog(t *testing.T, dir string, codec log.Compression) (want []epochReco
 			r := testRecord(n)
 			b.Append(r.Timestamp, r.Key, r.Value, r.Headers)
 			r.Offset = log.Offset(n)
-			want = append(want, epochRecord{epoch, r})
+			want = append(want, recordWithEpoch{epoch, r})
 			n++
 		}
 		first, err := l.Append(epoch, b.Compress(codec))
@@ -139,7 +139,7 @@ func decodeSegment(t *testing.T, data []byte, codec log.Compression) map[int]kms
 }
 
 // decodeRecords decompresses and decodes the records of a batch.
-func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []epochRecord) {
+func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []recordWithEpoch) {
 	rest, err := decompress(b.Records, b.Attributes&7)
 	require.NoError(t, err)
 	latest := b.FirstTimestamp
@@ -148,7 +148,7 @@ func decodeRecords(t *testing.T, b kmsg.RecordBatch) (entries []epochRecord) {
 		length, n := binary.Varint(rest)
 		require.NoError(t, r.ReadFrom(rest[:n+int(length)]))
 		rest = rest[n+int(length):]
-		e := epochRecord{log.Epoch(b.PartitionLeaderEpoch), log.Record{
+		e := recordWithEpoch{log.Epoch(b.PartitionLeaderEpoch), log.Record{
 			Offset:    log.Offset(b.FirstOffset + int64(r.OffsetDelta)),
 			Timestamp: b.FirstTimestamp + r.TimestampDelta64,
 			Key:       r.Key, Value: r.Value,
@@ -176,9 +176,9 @@ func decompress(data []byte, codec int16) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// checkIndex checks that the entries of a segment's offset index increase and point to batches. It
-// returns the number of entries.
-func checkIndex(t *testing.T, name string, base int64, batches map[int]kmsg.RecordBatch) int {
+// checkOffsetIndexFile checks that the entries of a segment's offset index increase and point to
+// batches. It returns the number of entries.
+func checkOffsetIndexFile(t *testing.T, name string, base int64, batches map[int]kmsg.RecordBatch) int {
 	data, err := os.ReadFile(name)
 	if os.IsNotExist(err) {
 		return 0

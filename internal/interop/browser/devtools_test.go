@@ -22,21 +22,21 @@ import (
 // waitTimeout limits how long the test waits for one change to the page.
 const waitTimeout = 30 * time.Second
 
-// tab is a browser with a single page, controlled through the DevTools protocol.
-type tab struct {
+// browserTab is a browser with a single page, controlled through the DevTools protocol.
+type browserTab struct {
 	*testing.T
-	pipe    *os.File
-	session string
+	pipe      *os.File
+	sessionID string
 
-	mu          sync.Mutex // guards the fields below
-	lastID      int        // ID of the latest call
-	pending     map[int]chan message
-	errorEvents []string // exceptions, log entries and dialogs reported by the browser
+	mu            sync.Mutex // guards the fields below
+	lastRequestID int        // ID of the latest call
+	pendingCalls  map[int]chan devToolsMessage
+	errorEvents   []string // exceptions, log entries and dialogs reported by the browser
 }
 
-// message is a DevTools request, response or event. On the pipe, each message ends with a zero
-// byte.
-type message struct {
+// devToolsMessage is a DevTools request, response or event. On the pipe, each message ends with a
+// zero byte.
+type devToolsMessage struct {
 	ID      int             `json:"id,omitempty"`
 	Session string          `json:"sessionId,omitempty"`
 	Method  string          `json:"method,omitempty"`
@@ -47,7 +47,7 @@ type message struct {
 	} `json:"error,omitempty"`
 }
 
-type params = map[string]any
+type devToolsParams = map[string]any
 
 // findChromium returns the path of Chromium. If there is none, it skips the test, or fails it in
 // CI.
@@ -71,7 +71,7 @@ func findChromium(t *testing.T) string {
 }
 
 // openTab starts a new browser process, which is closed when the test ends.
-func openTab(t *testing.T) *tab {
+func openTab(t *testing.T) *browserTab {
 	t.Helper()
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
@@ -89,11 +89,11 @@ func openTab(t *testing.T) *tab {
 	require.NoError(t, cmd.Start())
 	browserIn.Close()
 	browserOut.Close()
-	b := &tab{T: t, pipe: write, pending: make(map[int]chan message)}
+	b := &browserTab{T: t, pipe: write, pendingCalls: make(map[int]chan devToolsMessage)}
 	go b.readLoop(read)
 	t.Cleanup(func() {
-		b.session = ""
-		_ = b.tryCall("Browser.close", params{}, nil)
+		b.sessionID = ""
+		_ = b.tryCall("Browser.close", devToolsParams{}, nil)
 		killTimer := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
 		defer killTimer.Stop()
 		_ = cmd.Wait()
@@ -101,32 +101,32 @@ func openTab(t *testing.T) *tab {
 	})
 
 	var target struct{ TargetID, SessionID string }
-	b.call("Target.createTarget", params{"url": "about:blank"}, &target)
-	b.call("Target.attachToTarget", params{"targetId": target.TargetID, "flatten": true}, &target)
-	b.session = target.SessionID
+	b.call("Target.createTarget", devToolsParams{"url": "about:blank"}, &target)
+	b.call("Target.attachToTarget", devToolsParams{"targetId": target.TargetID, "flatten": true}, &target)
+	b.sessionID = target.SessionID
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
-		b.call(domain+".enable", params{}, nil)
+		b.call(domain+".enable", devToolsParams{}, nil)
 	}
 	return b
 }
 
 // readLoop dispatches responses and records error events until the browser exits.
-func (b *tab) readLoop(from *os.File) {
+func (b *browserTab) readLoop(from *os.File) {
 	defer from.Close()
 	for in := bufio.NewReader(from); ; {
 		text, err := in.ReadBytes(0)
 		if err != nil {
 			return
 		}
-		var m message
+		var m devToolsMessage
 		if json.Unmarshal(text[:len(text)-1], &m) != nil {
 			continue
 		}
 		b.mu.Lock()
 		switch m.Method {
 		case "": // a response
-			b.pending[m.ID] <- m
-			delete(b.pending, m.ID)
+			b.pendingCalls[m.ID] <- m
+			delete(b.pendingCalls, m.ID)
 		case "Runtime.exceptionThrown", "Log.entryAdded", "Page.javascriptDialogOpening":
 			b.errorEvents = append(b.errorEvents, string(text[:len(text)-1]))
 		}
@@ -135,12 +135,12 @@ func (b *tab) readLoop(from *os.File) {
 }
 
 // tryCall calls a DevTools method and, unless result is nil, decodes the response into it.
-func (b *tab) tryCall(method string, p params, result any) error {
-	response := make(chan message, 1)
+func (b *browserTab) tryCall(method string, p devToolsParams, result any) error {
+	response := make(chan devToolsMessage, 1)
 	b.mu.Lock()
-	b.lastID++
-	call := message{ID: b.lastID, Session: b.session, Method: method, Params: p}
-	b.pending[call.ID] = response
+	b.lastRequestID++
+	call := devToolsMessage{ID: b.lastRequestID, Session: b.sessionID, Method: method, Params: p}
+	b.pendingCalls[call.ID] = response
 	b.mu.Unlock()
 	text, err := json.Marshal(call)
 	if err != nil {
@@ -164,21 +164,21 @@ func (b *tab) tryCall(method string, p params, result any) error {
 }
 
 // call is like tryCall, but fails the test on error.
-func (b *tab) call(method string, p params, result any) {
+func (b *browserTab) call(method string, p devToolsParams, result any) {
 	b.Helper()
 	require.NoError(b, b.tryCall(method, p, result))
 }
 
 // evaluate returns the value of a JavaScript expression in the page. If the value is a promise,
 // evaluate awaits it.
-func (b *tab) evaluate(expression string) (any, error) {
+func (b *browserTab) evaluate(expression string) (any, error) {
 	var got struct {
 		Result    struct{ Value any }
 		Exception *struct {
 			Exception struct{ Description string }
 		} `json:"exceptionDetails"`
 	}
-	err := b.tryCall("Runtime.evaluate", params{"expression": expression, "awaitPromise": true, "returnByValue": true}, &got)
+	err := b.tryCall("Runtime.evaluate", devToolsParams{"expression": expression, "awaitPromise": true, "returnByValue": true}, &got)
 	if err == nil && got.Exception != nil {
 		err = fmt.Errorf("%s: %s", expression, got.Exception.Exception.Description)
 	}
@@ -186,7 +186,7 @@ func (b *tab) evaluate(expression string) (any, error) {
 }
 
 // waitFor waits until a JavaScript expression is true, even across page navigations.
-func (b *tab) waitFor(condition string) {
+func (b *browserTab) waitFor(condition string) {
 	b.Helper()
 	wait := fmt.Sprintf(`new Promise(done => {
 		const begun = Date.now();
@@ -206,7 +206,7 @@ func (b *tab) waitFor(condition string) {
 }
 
 // waitForText waits until the page contains the given text.
-func (b *tab) waitForText(want string) {
+func (b *browserTab) waitForText(want string) {
 	b.Helper()
 	b.waitFor(fmt.Sprintf("document.body?.innerText.includes(%q)", want))
 }
@@ -214,7 +214,7 @@ func (b *tab) waitForText(want string) {
 // click waits for the first element that matches selector and has the given text, and clicks it. A
 // text that ends in "…" matches as a prefix. The element must not be covered by another one. A
 // single script finds and clicks the element, because the page may be replaced at any time.
-func (b *tab) click(selector, text string) {
+func (b *browserTab) click(selector, text string) {
 	b.Helper()
 	label, isPrefix := strings.CutSuffix(text, "…")
 	b.waitFor(fmt.Sprintf(`(() => {
@@ -230,21 +230,21 @@ func (b *tab) click(selector, text string) {
 }
 
 // fillField types text into the form field with the given name.
-func (b *tab) fillField(name, text string) {
+func (b *browserTab) fillField(name, text string) {
 	b.Helper()
 	b.waitFor(fmt.Sprintf("document.querySelector('[name=%s]')", name))
 	_, err := b.evaluate(fmt.Sprintf("document.querySelector('[name=%s]').focus()", name))
 	require.NoError(b, err)
-	b.call("Input.insertText", params{"text": text}, nil)
+	b.call("Input.insertText", devToolsParams{"text": text}, nil)
 }
 
 // screenshot renders the page at the given window size. It returns a PNG reduced to 256 colors, to
 // keep the file small.
-func (b *tab) screenshot(width, height int) []byte {
+func (b *browserTab) screenshot(width, height int) []byte {
 	b.Helper()
-	b.call("Emulation.setDeviceMetricsOverride", params{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+	b.call("Emulation.setDeviceMetricsOverride", devToolsParams{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 	var got struct{ Data string }
-	b.call("Page.captureScreenshot", params{"format": "png"}, &got)
+	b.call("Page.captureScreenshot", devToolsParams{"format": "png"}, &got)
 	large, err := base64.StdEncoding.DecodeString(got.Data)
 	require.NoError(b, err)
 	full, err := png.Decode(bytes.NewReader(large))

@@ -76,10 +76,10 @@ func startShop(t *testing.T, repaired *atomic.Bool) (*samsatest.Cluster, http.Ha
 	return cluster, mux
 }
 
-// TestPageShowsAllViewsAndBrokerFailure clicks through all views while the cluster is under load,
-// and then kills a broker. It also checks that record contents are escaped and that the browser
-// reports no errors.
-func TestPageShowsAllViewsAndBrokerFailure(t *testing.T) {
+// TestAdminPageShowsAllViewsAndBrokerFailure clicks through all views while the cluster is under
+// load, and then kills a broker. It also checks that record contents are escaped and that the
+// browser reports no errors.
+func TestAdminPageShowsAllViewsAndBrokerFailure(t *testing.T) {
 	b := openTab(t)
 	var repaired atomic.Bool
 	cluster, handler := startShop(t, &repaired)
@@ -94,7 +94,7 @@ func TestPageShowsAllViewsAndBrokerFailure(t *testing.T) {
 		}
 	}
 
-	b.call("Page.navigate", params{"url": server.URL + "/samsa"}, nil)
+	b.call("Page.navigate", devToolsParams{"url": server.URL + "/samsa"}, nil)
 	b.waitForText("no problems")
 	save("cluster")
 	b.click("a", "orders")

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-var franzClient = client{name: "franz-go", codecs: allCodecs,
+var franzClient = clientLibrary{name: "franz-go", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		codecs := map[string]kgo.CompressionCodec{
 			"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),

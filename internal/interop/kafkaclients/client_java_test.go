@@ -31,16 +31,16 @@ var downloadJars = sync.OnceValues(func() (dir, problem string) {
 	}
 	tempDirs = append(tempDirs, dir)
 	fetch := exec.Command("mvn", "-q", "-f", "testdata/pom.xml", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
-	fetch.Env = append(os.Environ(), "MAVEN_OPTS="+strings.Join(fastStartFlags, " "))
+	fetch.Env = append(os.Environ(), "MAVEN_OPTS="+strings.Join(jvmFastStartFlags, " "))
 	if out, err := fetch.CombinedOutput(); err != nil {
 		return "", fetch.String() + ": " + err.Error() + "\n" + string(out)
 	}
-	return dir, createClassArchive(dir)
+	return dir, createJVMClassArchive(dir)
 })
 
-// createClassArchive runs one tool to create a JVM class data sharing archive, which halves the
+// createJVMClassArchive runs one tool to create a JVM class data sharing archive, which halves the
 // startup time of all tools. It returns a description of the failure, or "" on success.
-func createClassArchive(dir string) string {
+func createJVMClassArchive(dir string) string {
 	cluster, err := kafkatest.New(context.Background(), samsatest.Config{Brokers: 1})
 	if err != nil {
 		return err.Error()
@@ -49,7 +49,7 @@ func createClassArchive(dir string) string {
 	if err := cluster.Client().CreateTopic(context.Background(), samsa.TopicConfig{Name: "a"}); err != nil {
 		return err.Error()
 	}
-	first := exec.Command("java", slices.Concat(fastStartFlags, []string{"-XX:ArchiveClassesAtExit=" + classArchivePath(dir), "-cp", filepath.Join(dir, "*"),
+	first := exec.Command("java", slices.Concat(jvmFastStartFlags, []string{"-XX:ArchiveClassesAtExit=" + classArchivePath(dir), "-cp", filepath.Join(dir, "*"),
 		"org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", cluster.Addr(), "--topic", "a"})...)
 	first.Stdin = strings.NewReader("x\n")
 	if out, err := first.CombinedOutput(); err != nil {
@@ -58,22 +58,22 @@ func createClassArchive(dir string) string {
 	return ""
 }
 
-// fastStartFlags tune the JVM for short-lived processes.
-var fastStartFlags = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+// jvmFastStartFlags tune the JVM for short-lived processes.
+var jvmFastStartFlags = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
 
 func classArchivePath(dir string) string { return filepath.Join(dir, "classes.jsa") }
 
-// toolCommand returns a command that runs one of Kafka's command-line tools against addr.
-func toolCommand(ctx context.Context, class, addr string, args ...string) *exec.Cmd {
+// kafkaToolCommand returns a command that runs one of Kafka's command-line tools against addr.
+func kafkaToolCommand(ctx context.Context, class, addr string, args ...string) *exec.Cmd {
 	dir, _ := downloadJars()
-	args = slices.Concat(fastStartFlags, []string{"-XX:SharedArchiveFile=" + classArchivePath(dir), "-Xlog:cds=off", "-Xlog:cds+dynamic=off", "-cp", filepath.Join(dir, "*"), "org.apache.kafka.tools." + class, "--bootstrap-server", addr}, args)
+	args = slices.Concat(jvmFastStartFlags, []string{"-XX:SharedArchiveFile=" + classArchivePath(dir), "-Xlog:cds=off", "-Xlog:cds+dynamic=off", "-cp", filepath.Join(dir, "*"), "org.apache.kafka.tools." + class, "--bootstrap-server", addr}, args)
 	return exec.CommandContext(ctx, "java", args...)
 }
 
 // javaClient drives the Java client through Kafka's console tools, which are configured to write
 // null as NULL.
-var javaClient = client{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
-	missing: func() string {
+var javaClient = clientLibrary{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
+	unavailableReason: func() string {
 		_, problem := downloadJars()
 		return problem
 	},
@@ -89,14 +89,14 @@ var javaClient = client{name: "java", codecs: []string{"lz4", "zstd"}, optional:
 			r := numberedRecord(n)
 			fmt.Fprintf(&lines, "%s:%s,%s:\t%s\t%s\n", r.Headers[0][0], r.Headers[0][1], r.Headers[1][0], show(r.Key), show(r.Value))
 		}
-		c := toolCommand(t.Context(), "ConsoleProducer", addr, "--topic", topic, "--compression-codec", codec, "--request-required-acks", "all",
+		c := kafkaToolCommand(t.Context(), "ConsoleProducer", addr, "--topic", topic, "--compression-codec", codec, "--request-required-acks", "all",
 			"--reader-property", "parse.headers=true", "--reader-property", "parse.key=true", "--reader-property", "null.marker=NULL")
 		c.Stdin, c.Stderr = &lines, &stderr
 		require.NoError(t, c.Run(), "%s", &stderr)
 		require.NotContains(t, stderr.String(), "ERROR")
 	},
 	consume: func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record)) {
-		c := toolCommand(context.WithoutCancel(ctx), "consumer.ConsoleConsumer", addr, "--topic", topic, "--group", group, "--from-beginning",
+		c := kafkaToolCommand(context.WithoutCancel(ctx), "consumer.ConsoleConsumer", addr, "--topic", topic, "--group", group, "--from-beginning",
 			"--command-property", "heartbeat.interval.ms=500", "--command-property", "session.timeout.ms=6000", "--command-property", "auto.commit.interval.ms=100",
 			"--formatter-property", "print.partition=true", "--formatter-property", "print.offset=true", "--formatter-property", "print.headers=true",
 			"--formatter-property", "print.key=true", "--formatter-property", "null.literal=NULL")
@@ -112,7 +112,7 @@ var javaClient = client{name: "java", codecs: []string{"lz4", "zstd"}, optional:
 		_ = c.Wait() // the exit status only reflects the signal
 	},
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
-		out, err := toolCommand(t.Context(), "GetOffsetShell", addr, "--topic", topic, "--time", strconv.FormatInt(at.UnixMilli(), 10)).Output()
+		out, err := kafkaToolCommand(t.Context(), "GetOffsetShell", addr, "--topic", topic, "--time", strconv.FormatInt(at.UnixMilli(), 10)).Output()
 		require.NoError(t, err)
 		fields := strings.Split(strings.TrimSpace(string(out)), ":") // topic:partition:offset
 		require.Len(t, fields, 3)

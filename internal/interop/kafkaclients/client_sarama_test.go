@@ -22,7 +22,7 @@ func saramaConfig() *sarama.Config {
 	return cfg
 }
 
-var saramaClient = client{name: "sarama", codecs: allCodecs,
+var saramaClient = clientLibrary{name: "sarama", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		cfg := saramaConfig()
 		require.NoError(t, cfg.Producer.Compression.UnmarshalText([]byte(codec)))

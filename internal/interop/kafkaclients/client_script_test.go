@@ -36,23 +36,23 @@ type scriptDeps struct {
 	subdir   string   // subdirectory of the target that receives the packages
 	optional bool     // if the installation fails, skip the tests even in CI
 
-	once    sync.Once
-	dir     string
-	problem string // why the installation failed; empty on success
+	once         sync.Once
+	dir          string
+	installError string // why the installation failed; empty on success
 }
 
 func (d *scriptDeps) install() {
 	d.once.Do(func() {
 		dir, err := os.MkdirTemp("", "samsa-interop")
 		if err != nil {
-			d.problem = err.Error()
+			d.installError = err.Error()
 			return
 		}
 		tempDirs = append(tempDirs, dir)
 		d.dir = filepath.Join(dir, d.subdir)
 		c := exec.Command(d.command[0], append(d.command[1:], dir)...)
 		if out, err := c.CombinedOutput(); err != nil {
-			d.problem = c.String() + ": " + err.Error() + "\n" + string(out)
+			d.installError = c.String() + ": " + err.Error() + "\n" + string(out)
 		}
 	})
 }
@@ -69,7 +69,7 @@ func TestMain(m *testing.M) {
 
 // scriptClient returns a client that runs a script in testdata. pathVar names the environment
 // variable through which the interpreter finds the installed packages.
-func scriptClient(name string, codecs []string, interpreter, file, pathVar string, deps *scriptDeps) client {
+func scriptClient(name string, codecs []string, interpreter, file, pathVar string, deps *scriptDeps) clientLibrary {
 	command := func(ctx context.Context, args ...string) *exec.Cmd {
 		deps.install()
 		c := exec.CommandContext(ctx, interpreter, append([]string{filepath.Join("testdata", file)}, args...)...)
@@ -84,18 +84,18 @@ func scriptClient(name string, codecs []string, interpreter, file, pathVar strin
 		require.NoError(t, c.Run(), "%s", &stderr)
 		return strings.TrimSpace(out.String())
 	}
-	return client{name: name, codecs: codecs, optional: deps.optional,
-		missing: func() string {
+	return clientLibrary{name: name, codecs: codecs, optional: deps.optional,
+		unavailableReason: func() string {
 			deps.install()
-			return deps.problem
+			return deps.installError
 		},
 		produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 			run(t, "produce", addr, topic, codec, strconv.Itoa(from), strconv.Itoa(to))
 		},
-		produceAll: func(t *testing.T, addr, topic string, codecs []string, records int) {
+		produceWithAllCodecs: func(t *testing.T, addr, topic string, codecs []string, records int) {
 			args := []string{"produce", addr, topic}
 			for i, codec := range codecs {
-				from, to := codecRange(i, len(codecs), records)
+				from, to := recordRangeForCodec(i, len(codecs), records)
 				args = append(args, codec, strconv.Itoa(from), strconv.Itoa(to))
 			}
 			run(t, args...)

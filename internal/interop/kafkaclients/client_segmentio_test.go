@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var segmentioClient = client{name: "kafka-go", codecs: allCodecs,
+var segmentioClient = clientLibrary{name: "kafka-go", codecs: allCodecs,
 	produce: func(t *testing.T, addr, topic, codec string, from, to int) {
 		w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, Balancer: kafka.Murmur2Balancer{}, RequiredAcks: kafka.RequireAll, BatchSize: 1000, BatchTimeout: 10 * time.Millisecond}
 		w.Compression = map[string]kafka.Compression{"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}[codec]

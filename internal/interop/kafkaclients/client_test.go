@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// client adapts one Kafka client library to the tests.
-type client struct {
+// clientLibrary adapts one Kafka client library to the tests.
+type clientLibrary struct {
 	name string
-	// missing returns the reason why the library is unavailable, or "" if it is available. It is
-	// nil for Go libraries, which are compiled into the test.
-	missing  func() string
-	optional bool // if the library is missing, skip the test even in CI
+	// unavailableReason returns the reason why the library is unavailable, or "" if it is
+	// available. It is nil for Go libraries, which are compiled into the test.
+	unavailableReason func() string
+	optional          bool // if the library is missing, skip the test even in CI
 	// codecs lists the compression codecs that the library can produce.
 	codecs []string
 	// produce sends the records numbered from up to but not including to, and waits for their
 	// acknowledgments.
 	produce func(t *testing.T, addr, topic, codec string, from, to int)
-	// produceAll sends the given number of records from a single process, divided evenly among the
-	// codecs. If it is nil, the test calls produce once per codec.
-	produceAll func(t *testing.T, addr, topic string, codecs []string, records int)
+	// produceWithAllCodecs sends the given number of records from a single process, divided evenly
+	// among the codecs. If it is nil, the test calls produce once per codec.
+	produceWithAllCodecs func(t *testing.T, addr, topic string, codecs []string, records int)
 	// consume joins a group and passes each record to onRecord until ctx ends. It starts at the
 	// oldest record and commits its offsets.
 	consume func(ctx context.Context, t *testing.T, addr, topic, group string, onRecord func(record))
@@ -75,19 +75,19 @@ func nullableString(b []byte) *string {
 	return &s
 }
 
-// codecRange returns the half-open range of record numbers for the i-th codec.
-func codecRange(i, codecs, records int) (from, to int) {
+// recordRangeForCodec returns the half-open range of record numbers for the i-th codec.
+func recordRangeForCodec(i, codecs, records int) (from, to int) {
 	return records * i / codecs, records * (i + 1) / codecs
 }
 
 // skipIfMissing skips the test if the client is unavailable. In CI it fails the test instead,
 // unless the client is optional.
-func (c client) skipIfMissing(t *testing.T) {
+func (c clientLibrary) skipIfMissing(t *testing.T) {
 	t.Helper()
-	if c.missing == nil {
+	if c.unavailableReason == nil {
 		return
 	}
-	if problem := c.missing(); problem != "" && !c.optional && os.Getenv("CI") == "true" {
+	if problem := c.unavailableReason(); problem != "" && !c.optional && os.Getenv("CI") == "true" {
 		t.Fatal(problem)
 	} else if problem != "" {
 		t.Skip(problem)

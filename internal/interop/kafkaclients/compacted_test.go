@@ -36,13 +36,13 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 			require.NoError(t, err)
 			defer l.Close()
 
-			consumed := newCollector()
+			consumed := newRecordCollector()
 			ctx, stop := context.WithCancel(t.Context())
 			var reading sync.WaitGroup
 			defer reading.Wait()
 			defer stop()
 			reading.Go(func() { c.consume(ctx, t, l.Addr(), compacttest.Topic, "readers", consumed.add) })
-			consumed.await(t, len(compacttest.Offsets()))
+			consumed.awaitRecords(t, len(compacttest.Offsets()))
 			began, before := time.Now(), fetches.Load()
 			<-time.After(time.Second) // a slow machine only lowers the fetch rate
 			require.Less(t, float64(fetches.Load()-before)/time.Since(began).Seconds(), 50.0, "fetches per second")
@@ -53,15 +53,15 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 			_, err = producer.Send(ctx, compacttest.Record("new", compacttest.End))
 			require.NoError(t, err)
 			want := append(compacttest.Offsets(), compacttest.End)
-			consumed.await(t, len(want))
+			consumed.awaitRecords(t, len(want))
 			stop()
 			reading.Wait()
 			var got []int64
-			for _, n := range slices.Sorted(maps.Keys(consumed.byNumber)) {
-				got = append(got, consumed.byNumber[n][0].Offset)
+			for _, n := range slices.Sorted(maps.Keys(consumed.recordsByNumber)) {
+				got = append(got, consumed.recordsByNumber[n][0].Offset)
 			}
 			require.Equal(t, want, got)
-			require.Empty(t, consumed.unnumbered)
+			require.Empty(t, consumed.unnumberedRecords)
 			require.Zero(t, consumed.duplicates())
 		})
 	}

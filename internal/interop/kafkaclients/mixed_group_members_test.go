@@ -14,55 +14,55 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ownerTracker observes which member reads or commits each partition, and detects overlapping
-// ownership.
-type ownerTracker struct {
-	mu           sync.Mutex
-	seen         map[int]bool
-	duplicates   int // number of redelivered records
-	current      map[int32]ownership
-	superseded   map[int32]map[ownership]bool
-	ownerships   int
-	lastReadAt   map[int32]time.Time
-	longestPause time.Duration // longest gap between two records of one partition
-	violations   []string
-	progressed   chan struct{}
+// partitionOwnerTracker observes which member reads or commits each partition, and detects
+// overlapping ownership.
+type partitionOwnerTracker struct {
+	mu             sync.Mutex
+	seenRecords    map[int]bool
+	duplicates     int // number of redelivered records
+	currentOwners  map[int32]partitionOwnership
+	previousOwners map[int32]map[partitionOwnership]bool
+	ownershipCount int
+	lastReadAt     map[int32]time.Time
+	longestReadGap time.Duration // longest gap between two records of one partition
+	violations     []string
+	progressed     chan struct{}
 }
 
-// ownership identifies one period in which a member owns a partition, from assignment to
+// partitionOwnership identifies one period in which a member owns a partition, from assignment to
 // revocation.
-type ownership struct {
-	member     string
-	assignment int
+type partitionOwnership struct {
+	member           string
+	assignmentNumber int
 }
 
-func newOwnerTracker() *ownerTracker {
-	return &ownerTracker{seen: make(map[int]bool), current: make(map[int32]ownership), superseded: make(map[int32]map[ownership]bool), lastReadAt: make(map[int32]time.Time), progressed: make(chan struct{}, 1)}
+func newPartitionOwnerTracker() *partitionOwnerTracker {
+	return &partitionOwnerTracker{seenRecords: make(map[int]bool), currentOwners: make(map[int32]partitionOwnership), previousOwners: make(map[int32]map[partitionOwnership]bool), lastReadAt: make(map[int32]time.Time), progressed: make(chan struct{}, 1)}
 }
 
 // recordAccess records that a member reads or commits a partition. The member must not release the
 // partition before recordAccess returns. An access under an ownership that another one has
 // superseded is a violation, because it means that the partition had two owners.
-func (o *ownerTracker) recordAccess(partition int32, owner ownership, action string) {
+func (o *partitionOwnerTracker) recordAccess(partition int32, owner partitionOwnership, action string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	current, owned := o.current[partition]
+	current, owned := o.currentOwners[partition]
 	if owned && current == owner {
 		return
 	}
-	if o.superseded[partition][owner] {
+	if o.previousOwners[partition][owner] {
 		o.violations = append(o.violations, fmt.Sprintf("partition %d: %v %s after %v took over", partition, owner, action, current))
 		return
 	}
-	if o.superseded[partition] == nil {
-		o.superseded[partition] = make(map[ownership]bool)
+	if o.previousOwners[partition] == nil {
+		o.previousOwners[partition] = make(map[partitionOwnership]bool)
 	}
-	o.superseded[partition][current] = true
-	o.current[partition] = owner
-	o.ownerships++
+	o.previousOwners[partition][current] = true
+	o.currentOwners[partition] = owner
+	o.ownershipCount++
 }
 
-func (o *ownerTracker) recordRead(partition int32, owner ownership, value []byte) {
+func (o *partitionOwnerTracker) recordRead(partition int32, owner partitionOwnership, value []byte) {
 	o.recordAccess(partition, owner, "reads "+string(value))
 	n, err := strconv.Atoi(string(value))
 	o.mu.Lock()
@@ -70,13 +70,13 @@ func (o *ownerTracker) recordRead(partition int32, owner ownership, value []byte
 	if err != nil {
 		o.violations = append(o.violations, err.Error())
 	}
-	if o.seen[n] {
+	if o.seenRecords[n] {
 		o.duplicates++
 	}
-	o.seen[n] = true
+	o.seenRecords[n] = true
 	now := time.Now()
 	if last, ok := o.lastReadAt[partition]; ok {
-		o.longestPause = max(o.longestPause, now.Sub(last))
+		o.longestReadGap = max(o.longestReadGap, now.Sub(last))
 	}
 	o.lastReadAt[partition] = now
 	select {
@@ -85,13 +85,13 @@ func (o *ownerTracker) recordRead(partition int32, owner ownership, value []byte
 	}
 }
 
-// await waits until n distinct records have been read.
-func (o *ownerTracker) await(t *testing.T, n int, group *samsa.Group) {
+// awaitRecords waits until n distinct records have been read.
+func (o *partitionOwnerTracker) awaitRecords(t *testing.T, n int, group *samsa.Group) {
 	t.Helper()
 	deadline := time.After(waitTimeout)
 	for {
 		o.mu.Lock()
-		have := len(o.seen)
+		have := len(o.seenRecords)
 		o.mu.Unlock()
 		if have >= n {
 			return
@@ -100,7 +100,7 @@ func (o *ownerTracker) await(t *testing.T, n int, group *samsa.Group) {
 		case <-o.progressed:
 		case <-deadline:
 			info, err := group.Info(t.Context())
-			t.Fatalf("%d of %d records read; last readers %v; group %+v %v", have, n, o.current, info, err)
+			t.Fatalf("%d of %d records read; last readers %v; group %+v %v", have, n, o.currentOwners, info, err)
 		}
 	}
 }
@@ -121,17 +121,17 @@ func (a *assignmentCounter) recordAssigned(partition int32) {
 	a.counts[partition]++
 }
 
-func (a *assignmentCounter) current(partition int32) ownership {
+func (a *assignmentCounter) currentOwnership(partition int32) partitionOwnership {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return ownership{a.member, a.counts[partition]}
+	return partitionOwnership{a.member, a.counts[partition]}
 }
 
 // memberKinds lists the kinds of members in the mixed group. Each consume function joins the group,
 // reads until ctx ends, and leaves.
 var memberKinds = []struct {
 	name    string
-	consume func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker)
+	consume func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *partitionOwnerTracker)
 }{
 	{"eager", franzMember(kgo.Balancers(kgo.RangeBalancer()), kgo.DisableAutoCommit())},
 	{"cooperative", franzMember(kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.AutoCommitInterval(100*time.Millisecond))},
@@ -140,8 +140,8 @@ var memberKinds = []struct {
 	{"samsa", samsaMember},
 }
 
-func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *listenerCluster, string, *ownerTracker) {
-	return func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
+func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *listenerCluster, string, *partitionOwnerTracker) {
+	return func(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *partitionOwnerTracker) {
 		assignments := &assignmentCounter{member: name}
 		cl, err := kgo.NewClient(protocol, commits, kgo.SeedBrokers(brokers.addrs()...), kgo.ConsumeTopics("a"), kgo.ConsumerGroup("g"), kgo.HeartbeatInterval(heartbeatInterval),
 			kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
@@ -157,13 +157,13 @@ func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *l
 		for ctx.Err() == nil {
 			recs := cl.PollRecords(ctx, 200).Records()
 			for _, r := range recs {
-				tracker.recordRead(r.Partition, assignments.current(r.Partition), r.Value)
+				tracker.recordRead(r.Partition, assignments.currentOwnership(r.Partition), r.Value)
 			}
 			if len(recs) > 0 && cl.OptValue(kgo.DisableAutoCommit) == true {
 				commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 				if cl.CommitRecords(commit, recs...) == nil {
 					for _, r := range recs {
-						tracker.recordAccess(r.Partition, assignments.current(r.Partition), "commits "+string(r.Value))
+						tracker.recordAccess(r.Partition, assignments.currentOwnership(r.Partition), "commits "+string(r.Value))
 					}
 				}
 				cancel()
@@ -173,7 +173,7 @@ func franzMember(protocol, commits kgo.Opt) func(context.Context, *testing.T, *l
 	}
 }
 
-func saramaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
+func saramaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *partitionOwnerTracker) {
 	g, err := sarama.NewConsumerGroup(brokers.addrs(), "g", saramaConfig())
 	if err != nil {
 		t.Log("sarama:", err)
@@ -190,7 +190,7 @@ func saramaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, n
 
 type trackingHandler struct {
 	assignments *assignmentCounter
-	tracker     *ownerTracker
+	tracker     *partitionOwnerTracker
 }
 
 func (trackingHandler) Setup(sarama.ConsumerGroupSession) error   { return nil }
@@ -203,7 +203,7 @@ func (c trackingHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim saram
 			if !ok {
 				return nil
 			}
-			c.tracker.recordRead(m.Partition, c.assignments.current(m.Partition), m.Value)
+			c.tracker.recordRead(m.Partition, c.assignments.currentOwnership(m.Partition), m.Value)
 			s.MarkMessage(m, "")
 		case <-s.Context().Done():
 			return nil
@@ -211,7 +211,7 @@ func (c trackingHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim saram
 	}
 }
 
-func samsaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *ownerTracker) {
+func samsaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, name string, tracker *partitionOwnerTracker) {
 	assignments := &assignmentCounter{member: name}
 	c, err := brokers.Client().NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"a"}, CommitInterval: 100 * time.Millisecond,
 		OnAssigned: func(got []samsa.TopicPartition) {
@@ -231,6 +231,6 @@ func samsaMember(ctx context.Context, t *testing.T, brokers *listenerCluster, na
 			}
 			return
 		}
-		tracker.recordRead(int32(r.Partition), assignments.current(int32(r.Partition)), r.Value)
+		tracker.recordRead(int32(r.Partition), assignments.currentOwnership(int32(r.Partition)), r.Value)
 	}
 }

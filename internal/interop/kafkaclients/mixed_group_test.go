@@ -26,15 +26,15 @@ var (
 
 const mixedPartitions = 8
 
-// TestMixedGroupHasOneOwnerPerPartition runs different clients and rebalance protocols in one
-// group, while brokers are killed and members join and leave. Each broker has its own listener, as
-// it would in a separate process. Every record must be read, and no partition may have two owners
-// at once.
+// TestMixedGroupOfClientLibrariesAssignsEachPartitionToOneMember runs different clients and
+// rebalance protocols in one group, while brokers are killed and members join and leave. Each
+// broker has its own listener, as it would in a separate process. Every record must be read, and no
+// partition may have two owners at once.
 //
 // For a longer run, use this command in this directory:
 //
 //	go test . -run MixedGroup -mixed.seeds=20 -mixed.for=20s -timeout 20m
-func TestMixedGroupHasOneOwnerPerPartition(t *testing.T) {
+func TestMixedGroupOfClientLibrariesAssignsEachPartitionToOneMember(t *testing.T) {
 	for seed := *mixedFirstSeed; seed < *mixedFirstSeed+uint64(*mixedSeeds); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runMixedGroup(t, seed) })
 	}
@@ -43,7 +43,7 @@ func TestMixedGroupHasOneOwnerPerPartition(t *testing.T) {
 func runMixedGroup(t *testing.T, seed uint64) {
 	brokers := startListenerCluster(t, 3)
 	require.NoError(t, brokers.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: mixedPartitions, KeyHash: samsa.Murmur2}))
-	tracker := newOwnerTracker()
+	tracker := newPartitionOwnerTracker()
 	ctx, stop := context.WithCancel(t.Context())
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -80,10 +80,10 @@ func runMixedGroup(t *testing.T, seed uint64) {
 		cancel()
 	}
 	total := <-sent
-	tracker.await(t, total, brokers.Client().Group("g"))
+	tracker.awaitRecords(t, total, brokers.Client().Group("g"))
 	stop()
 	reading.Wait()
-	t.Logf("%d records, %d redelivered, %d ownership periods, %d kills, longest pause of a partition %v", total, tracker.duplicates, tracker.ownerships, kills, tracker.longestPause)
+	t.Logf("%d records, %d redelivered, %d ownership periods, %d kills, longest pause of a partition %v", total, tracker.duplicates, tracker.ownershipCount, kills, tracker.longestReadGap)
 	require.Empty(t, tracker.violations)
 }
 

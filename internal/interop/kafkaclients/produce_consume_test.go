@@ -20,52 +20,52 @@ const (
 	waitTimeout       = 45 * time.Second
 )
 
-var clients = []client{franzClient, saramaClient, segmentioClient, librdkafkaClient, kafkaPythonClient, kafkaJSClient, javaClient}
+var clients = []clientLibrary{franzClient, saramaClient, segmentioClient, librdkafkaClient, kafkaPythonClient, kafkaJSClient, javaClient}
 
-// collector collects the records that the members of a group have read, by record number.
-type collector struct {
-	mu         sync.Mutex
-	byNumber   map[int][]record
-	unnumbered []record // records without a number header
-	added      chan struct{}
+// recordCollector collects the records that the members of a group have read, by record number.
+type recordCollector struct {
+	mu                sync.Mutex
+	recordsByNumber   map[int][]record
+	unnumberedRecords []record // records without a number header
+	recordAdded       chan struct{}
 }
 
-func newCollector() *collector {
-	return &collector{byNumber: make(map[int][]record), added: make(chan struct{}, 1)}
+func newRecordCollector() *recordCollector {
+	return &recordCollector{recordsByNumber: make(map[int][]record), recordAdded: make(chan struct{}, 1)}
 }
 
-func (c *collector) add(r record) {
+func (c *recordCollector) add(r record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(r.Headers) == 0 {
-		c.unnumbered = append(c.unnumbered, r)
+		c.unnumberedRecords = append(c.unnumberedRecords, r)
 		return
 	}
 	n, err := strconv.Atoi(r.Headers[0][1])
 	if err != nil {
-		c.unnumbered = append(c.unnumbered, r)
+		c.unnumberedRecords = append(c.unnumberedRecords, r)
 		return
 	}
-	c.byNumber[n] = append(c.byNumber[n], r)
+	c.recordsByNumber[n] = append(c.recordsByNumber[n], r)
 	select {
-	case c.added <- struct{}{}:
+	case c.recordAdded <- struct{}{}:
 	default:
 	}
 }
 
-// await waits until n distinct records have been read.
-func (c *collector) await(t *testing.T, n int) {
+// awaitRecords waits until n distinct records have been read.
+func (c *recordCollector) awaitRecords(t *testing.T, n int) {
 	t.Helper()
 	deadline := time.After(waitTimeout)
 	for {
 		c.mu.Lock()
-		have := len(c.byNumber)
+		have := len(c.recordsByNumber)
 		c.mu.Unlock()
 		if have >= n {
 			return
 		}
 		select {
-		case <-c.added:
+		case <-c.recordAdded:
 		case <-deadline:
 			t.Fatalf("%d of %d records read", have, n)
 		}
@@ -73,10 +73,10 @@ func (c *collector) await(t *testing.T, n int) {
 }
 
 // duplicates returns the number of redeliveries.
-func (c *collector) duplicates() (n int) {
+func (c *recordCollector) duplicates() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, all := range c.byNumber {
+	for _, all := range c.recordsByNumber {
 		n += len(all) - 1
 	}
 	return n
@@ -102,25 +102,25 @@ func TestClientsRoundTripAllCodecs(t *testing.T) {
 			t.Parallel()
 			topic := c.name
 			createTopic(t, cluster, topic, 3)
-			if c.produceAll != nil {
-				c.produceAll(t, cluster.Addr(), topic, c.codecs, records)
+			if c.produceWithAllCodecs != nil {
+				c.produceWithAllCodecs(t, cluster.Addr(), topic, c.codecs, records)
 			} else {
 				for i, codec := range c.codecs {
-					from, to := codecRange(i, len(c.codecs), records)
+					from, to := recordRangeForCodec(i, len(c.codecs), records)
 					c.produce(t, cluster.Addr(), topic, codec, from, to)
 				}
 			}
-			consumed := newCollector()
+			consumed := newRecordCollector()
 			ctx, stop := context.WithCancel(t.Context())
 			var reading sync.WaitGroup
 			reading.Go(func() { c.consume(ctx, t, cluster.Addr(), topic, "g-"+c.name, consumed.add) })
 			defer reading.Wait()
 			defer stop()
-			consumed.await(t, records)
+			consumed.awaitRecords(t, records)
 			stop()
 			reading.Wait()
-			require.Empty(t, consumed.unnumbered)
-			for n, all := range consumed.byNumber {
+			require.Empty(t, consumed.unnumberedRecords)
+			for n, all := range consumed.recordsByNumber {
 				require.Len(t, all, 1, "record %d", n)
 				want := numberedRecord(n)
 				want.Partition, want.Offset = all[0].Partition, all[0].Offset
@@ -143,7 +143,7 @@ func TestGroupSurvivesRebalanceAndFailover(t *testing.T) {
 			require.NoError(t, err)
 			defer cluster.Close()
 			createTopic(t, cluster, "a", 4)
-			consumed := newCollector()
+			consumed := newRecordCollector()
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			var reading sync.WaitGroup
@@ -156,7 +156,7 @@ func TestGroupSurvivesRebalanceAndFailover(t *testing.T) {
 			}
 			join()
 			franzClient.produce(t, cluster.Addr(), "a", "none", 0, 1000)
-			consumed.await(t, 1000)
+			consumed.awaitRecords(t, 1000)
 			leave := join()
 			wait, cancel := context.WithTimeout(ctx, waitTimeout)
 			defer cancel()
@@ -165,10 +165,10 @@ func TestGroupSurvivesRebalanceAndFailover(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, cluster.Kill(leader))
 			c.produce(t, cluster.Addr(), "a", "none", 1000, 2000)
-			consumed.await(t, 2000)
+			consumed.awaitRecords(t, 2000)
 			leave()
 			franzClient.produce(t, cluster.Addr(), "a", "none", 2000, 3000)
-			consumed.await(t, 3000)
+			consumed.awaitRecords(t, 3000)
 			t.Log("redelivered:", consumed.duplicates())
 			require.Less(t, consumed.duplicates(), 1000, "new owners must resume at the committed offsets")
 		})

@@ -30,7 +30,7 @@ func TestStreamsWordCountSurvivesFailures(t *testing.T) {
 	bootstrap := brokers.peers[1] + "," + brokers.peers[2] + "," + brokers.peers[3]
 	start := func() io.Closer {
 		dir, _ := downloadJars()
-		c := exec.CommandContext(t.Context(), "java", slices.Concat(fastStartFlags, []string{"-cp", filepath.Join(dir, "*"), "testdata/Streams.java", bootstrap, t.TempDir()})...)
+		c := exec.CommandContext(t.Context(), "java", slices.Concat(jvmFastStartFlags, []string{"-cp", filepath.Join(dir, "*"), "testdata/Streams.java", bootstrap, t.TempDir()})...)
 		in, err := c.StdinPipe()
 		require.NoError(t, err)
 		out, err := c.StdoutPipe()

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCommandLineTools runs Kafka's command-line tools, which use the newest request versions that
-// the listener advertises.
-func TestCommandLineTools(t *testing.T) {
+// TestKafkaCommandLineToolsWorkAgainstSamsa runs Kafka's command-line tools, which use the newest
+// request versions that the listener advertises.
+func TestKafkaCommandLineToolsWorkAgainstSamsa(t *testing.T) {
 	javaClient.skipIfMissing(t)
 	cluster := kafkatest.Start(t, 3)
 	offsetsFile := filepath.Join(t.TempDir(), "below.json")
@@ -40,7 +40,7 @@ func TestCommandLineTools(t *testing.T) {
 			t.Run(strings.Fields(line)[0], func(t *testing.T) {
 				t.Parallel()
 				args := strings.Fields(line)
-				out, err := toolCommand(t.Context(), args[0], cluster.Addr(), args[1:]...).CombinedOutput()
+				out, err := kafkaToolCommand(t.Context(), args[0], cluster.Addr(), args[1:]...).CombinedOutput()
 				require.NoError(t, err, "%s", out)
 				require.Contains(t, string(out), want)
 			})
@@ -51,9 +51,10 @@ func TestCommandLineTools(t *testing.T) {
 	require.EqualValues(t, 100, info.Partitions[0].Committed)
 }
 
-// TestElectionAndReassignmentTools elects a leader and reassigns a partition with Kafka's tools.
-// Every broker needs a listener, because the tools look up the target brokers of a reassignment.
-func TestElectionAndReassignmentTools(t *testing.T) {
+// TestKafkaToolsElectLeaderAndReassignPartition elects a leader and reassigns a partition with
+// Kafka's tools. Every broker needs a listener, because the tools look up the target brokers of a
+// reassignment.
+func TestKafkaToolsElectLeaderAndReassignPartition(t *testing.T) {
 	javaClient.skipIfMissing(t)
 	brokers := startListenerCluster(t, 3)
 	client := brokers.Client()
@@ -71,7 +72,7 @@ func TestElectionAndReassignmentTools(t *testing.T) {
 	require.NoError(t, os.WriteFile(plan, fmt.Appendf(nil, `{"version": 1, "partitions": [{"topic": "move", "partition": 0, "replicas": [%d, %d], "log_dirs": ["broker-%[1]d", "any"]}]}`, target[0], target[1]), 0o600))
 	run := func(t *testing.T, line, want string) {
 		args := strings.Fields(line)
-		out, err := toolCommand(t.Context(), args[0], brokers.peers[1], args[1:]...).CombinedOutput()
+		out, err := kafkaToolCommand(t.Context(), args[0], brokers.peers[1], args[1:]...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Contains(t, string(out), want)
 	}
@@ -120,7 +121,7 @@ func TestDumpLogSegmentsReadsSamsaSegments(t *testing.T) {
 	fillTopic(t, cluster, "a", 10)
 	dump := func(file string) (string, error) {
 		jars, _ := downloadJars()
-		c := exec.CommandContext(context.Background(), "java", append(fastStartFlags, "-cp", filepath.Join(jars, "*"), "org.apache.kafka.tools.DumpLogSegments", "--print-data-log", "--files", filepath.Join(dir, "1", "a-0", file))...)
+		c := exec.CommandContext(context.Background(), "java", append(jvmFastStartFlags, "-cp", filepath.Join(jars, "*"), "org.apache.kafka.tools.DumpLogSegments", "--print-data-log", "--files", filepath.Join(dir, "1", "a-0", file))...)
 		out, err := c.CombinedOutput()
 		return string(out), err
 	}

@@ -34,69 +34,69 @@ const (
 	appendsPerClient = 25 // per client
 )
 
-// recorder records the operations of one run. It uses a logical clock that ticks at every call and
-// return, because many events share the same fake time in a synctest bubble.
-type recorder struct {
-	mu        sync.Mutex // guards the fields below
-	clock     int64
-	history   []porcupine.Operation
-	ackedEnds [partitions]int // offset after the highest acknowledged record
-	lastValue int             // latest value handed out; values are unique
+// historyRecorder records the operations of one run. It uses a logical clock that ticks at every
+// call and return, because many events share the same fake time in a synctest bubble.
+type historyRecorder struct {
+	mu              sync.Mutex // guards the fields below
+	logicalClock    int64
+	history         []porcupine.Operation
+	ackedEndOffsets [partitions]int // offset after the highest acknowledged record
+	lastValue       int             // latest value handed out; values are unique
 }
 
-func (r *recorder) tick() int64 {
+func (r *historyRecorder) nextTimestamp() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.clock++
-	return r.clock
+	r.logicalClock++
+	return r.logicalClock
 }
 
-// record adds an operation that returns now to the history. If pending is set, the operation never
-// returns, so it may take effect at any later time.
-func (r *recorder) record(client int, call int64, in operation, out result, pending bool) {
-	end := r.tick()
+// recordOperation adds an operation that returns now to the history. If pending is set, the
+// operation never returns, so it may take effect at any later time.
+func (r *historyRecorder) recordOperation(client int, call int64, in operation, out operationResult, pending bool) {
+	end := r.nextTimestamp()
 	if pending {
 		end = neverReturns
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: in, Call: call, Output: out, Return: end})
-	if !in.read && out.outcome == outcomeAcked {
-		r.ackedEnds[in.partition] = max(r.ackedEnds[in.partition], out.offset+1)
+	if !in.isRead && out.outcome == outcomeAcked {
+		r.ackedEndOffsets[in.partition] = max(r.ackedEndOffsets[in.partition], out.offset+1)
 	}
 }
 
-func (r *recorder) nextValue() int {
+func (r *historyRecorder) nextValue() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lastValue++
 	return r.lastValue
 }
 
-func (r *recorder) ackedEnd(partition int) int {
+func (r *historyRecorder) ackedEndOffset(partition int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ackedEnds[partition]
+	return r.ackedEndOffsets[partition]
 }
 
-// append produces one value and records the outcome.
-func (r *recorder) append(ctx context.Context, client int, p *samsa.Producer, in operation) {
-	call := r.tick()
+// appendAndRecord produces one value and records the outcome.
+func (r *historyRecorder) appendAndRecord(ctx context.Context, client int, p *samsa.Producer, in operation) {
+	call := r.nextTimestamp()
 	rec, err := p.Send(ctx, samsa.Record{Topic: topic, Partition: samsa.PartitionID(in.partition), Value: strconv.AppendInt(nil, int64(in.value), 10)})
 	switch {
 	case err == nil:
-		r.record(client, call, in, result{offset: int(rec.Offset)}, false)
+		r.recordOperation(client, call, in, operationResult{offset: int(rec.Offset)}, false)
 	case errors.Is(err, samsa.ErrOutcomeUnknown):
-		r.record(client, call, in, result{outcome: outcomeUnknown}, true)
+		r.recordOperation(client, call, in, operationResult{outcome: outcomeUnknown}, true)
 	default:
-		r.record(client, call, in, result{outcome: outcomeFailed}, false)
+		r.recordOperation(client, call, in, operationResult{outcome: outcomeFailed}, false)
 	}
 }
 
-// read reads the record at offset and records the result. It records nothing if no record is
-// available before ctx ends.
-func (r *recorder) read(ctx context.Context, client int, c *samsa.Client, partition, offset int) error {
-	call := r.tick()
+// readAndRecord reads the record at offset and records the result. It records nothing if no record
+// is available before ctx ends.
+func (r *historyRecorder) readAndRecord(ctx context.Context, client int, c *samsa.Client, partition, offset int) error {
+	call := r.nextTimestamp()
 	for rec, err := range c.Topic(topic).Partition(samsa.PartitionID(partition)).Records(ctx, samsa.Offset(offset)) {
 		if errors.Is(err, samsa.ErrOutOfRange) {
 			return nil // not written yet
@@ -108,7 +108,7 @@ func (r *recorder) read(ctx context.Context, client int, c *samsa.Client, partit
 		if err != nil || int(rec.Offset) != offset {
 			return fmt.Errorf("read %q at %d, asked for %d: %w", rec.Value, rec.Offset, offset, err)
 		}
-		r.record(client, call, operation{partition: partition, read: true, offset: offset}, result{value: value}, false)
+		r.recordOperation(client, call, operation{partition: partition, isRead: true, offset: offset}, operationResult{value: value}, false)
 		return nil
 	}
 	return nil
@@ -116,7 +116,7 @@ func (r *recorder) read(ctx context.Context, client int, c *samsa.Client, partit
 
 // startLoad starts the clients, each of which alternates between appends and reads. The returned
 // WaitGroup waits for them to finish.
-func (r *recorder) startLoad(t *testing.T, cluster *samsatest.Cluster, seed uint64) *sync.WaitGroup {
+func (r *historyRecorder) startLoad(t *testing.T, cluster *samsatest.Cluster, seed uint64) *sync.WaitGroup {
 	var running sync.WaitGroup
 	for n := range clients {
 		client, err := cluster.Dial(t.Context())
@@ -127,10 +127,10 @@ func (r *recorder) startLoad(t *testing.T, cluster *samsatest.Cluster, seed uint
 		running.Go(func() {
 			for range appendsPerClient {
 				time.Sleep(time.Duration(rng.IntN(400)) * time.Millisecond)
-				r.append(t.Context(), n, producer, operation{partition: rng.IntN(partitions), value: r.nextValue()})
+				r.appendAndRecord(t.Context(), n, producer, operation{partition: rng.IntN(partitions), value: r.nextValue()})
 				p := rng.IntN(partitions)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				if err := r.read(ctx, n, client, p, rng.IntN(r.ackedEnd(p)+1)); err != nil {
+				if err := r.readAndRecord(ctx, n, client, p, rng.IntN(r.ackedEndOffset(p)+1)); err != nil {
 					t.Errorf("client %d: %v", n, err)
 				}
 				cancel()
@@ -146,11 +146,11 @@ func (r *recorder) startLoad(t *testing.T, cluster *samsatest.Cluster, seed uint
 // readFinalLog adds a read of every committed record to the history. A retried append may have been
 // stored more than once without its sender knowing, so each duplicate is recorded as an additional
 // append with an unknown outcome.
-func (r *recorder) readFinalLog(t *testing.T, client *samsa.Client) {
+func (r *historyRecorder) readFinalLog(t *testing.T, client *samsa.Client) {
 	appendOps := make(map[int]porcupine.Operation)
 	recorded := make(map[int]int)
 	for _, op := range r.history {
-		if in := op.Input.(operation); !in.read {
+		if in := op.Input.(operation); !in.isRead {
 			appendOps[in.value], recorded[in.value] = op, 1
 		}
 	}
@@ -159,11 +159,11 @@ func (r *recorder) readFinalLog(t *testing.T, client *samsa.Client) {
 		info, err := client.Topic(topic).Partition(samsa.PartitionID(p)).Info(t.Context())
 		require.NoError(t, err)
 		for offset := range int(info.HighWatermark) {
-			require.NoError(t, r.read(t.Context(), clients, client, p, offset))
-			value := r.history[len(r.history)-1].Output.(result).value
+			require.NoError(t, r.readAndRecord(t.Context(), clients, client, p, offset))
+			value := r.history[len(r.history)-1].Output.(operationResult).value
 			if stored[value]++; stored[value] > recorded[value] {
 				op := appendOps[value]
-				r.record(clients+1, op.Call, op.Input.(operation), result{outcome: outcomeUnknown}, true)
+				r.recordOperation(clients+1, op.Call, op.Input.(operation), operationResult{outcome: outcomeUnknown}, true)
 				recorded[value]++
 			}
 		}
@@ -214,7 +214,7 @@ func startCluster(t *testing.T) *samsatest.Cluster {
 // recordHistory runs the load under random faults and returns the history.
 func recordHistory(t *testing.T, seed uint64) []porcupine.Operation {
 	cluster := startCluster(t)
-	r := new(recorder)
+	r := new(historyRecorder)
 	load := r.startLoad(t, cluster, seed)
 	injectFaults(t, cluster, rand.New(rand.NewPCG(seed, 1000)))
 	load.Wait()
@@ -230,27 +230,28 @@ func TestPartitionIsLinearizable(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			var history []porcupine.Operation
 			synctest.Test(t, func(t *testing.T) { history = recordHistory(t, seed) })
-			count := make(map[outcome]int)
+			count := make(map[appendOutcome]int)
 			for _, op := range history {
-				if !op.Input.(operation).read {
-					count[op.Output.(result).outcome]++
+				if !op.Input.(operation).isRead {
+					count[op.Output.(operationResult).outcome]++
 				}
 			}
 			began := time.Now()
 			got := checkHistory(history)
 			t.Logf("%d operations; appends: %d ok, %d failed, %d unknown; %v after %v", len(history), count[outcomeAcked], count[outcomeFailed], count[outcomeUnknown], got, time.Since(began))
 			if got == porcupine.Illegal {
-				t.Errorf("seed %d is not linearizable (reproduce in this directory with go test -run Linearizable -linear.seeds=1 -linear.first=%d, which may take several runs); see %s", seed, seed, visualize(t, history))
+				t.Errorf("seed %d is not linearizable (reproduce in this directory with go test -run Linearizable -linear.seeds=1 -linear.first=%d, which may take several runs); see %s", seed, seed, writeVisualization(t, history))
 			}
 		})
 	}
 }
 
-// visualize writes an HTML visualization of a non-linearizable history and returns its path.
-func visualize(t *testing.T, history []porcupine.Operation) string {
+// writeVisualization writes an HTML visualization of a non-linearizable history and returns its
+// path.
+func writeVisualization(t *testing.T, history []porcupine.Operation) string {
 	name := filepath.Join(os.TempDir(), "samsa-linear.html")
-	_, info := porcupine.CheckOperationsVerbose(model.ToModel(), history, checkTimeout)
-	if err := porcupine.VisualizePath(model.ToModel(), info, name); err != nil {
+	_, info := porcupine.CheckOperationsVerbose(partitionLogModel.ToModel(), history, checkTimeout)
+	if err := porcupine.VisualizePath(partitionLogModel.ToModel(), info, name); err != nil {
 		t.Error(err)
 	}
 	return name

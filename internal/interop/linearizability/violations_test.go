@@ -18,19 +18,19 @@ var injectedViolations = []struct {
 }{
 	{"a read returns the wrong value", func(h []porcupine.Operation) {
 		i := slices.IndexFunc(h, isRead)
-		out := h[i].Output.(result)
+		out := h[i].Output.(operationResult)
 		out.value++ // the value of another append
 		h[i].Output = out
 	}},
 	{"an acknowledged offset is off by one", func(h []porcupine.Operation) {
 		i := slices.IndexFunc(h, isAcked)
-		out := h[i].Output.(result)
+		out := h[i].Output.(operationResult)
 		out.offset++
 		h[i].Output = out
 	}},
 	{"a stored append is reported as failed", func(h []porcupine.Operation) {
 		i := slices.IndexFunc(h, isAcked)
-		h[i].Output = result{outcome: outcomeFailed}
+		h[i].Output = operationResult{outcome: outcomeFailed}
 	}},
 	{"the last read precedes the first append", func(h []porcupine.Operation) {
 		last := &h[len(h)-1]
@@ -45,10 +45,10 @@ var injectedViolations = []struct {
 	}},
 }
 
-func isRead(op porcupine.Operation) bool { return op.Input.(operation).read }
+func isRead(op porcupine.Operation) bool { return op.Input.(operation).isRead }
 
 func isAcked(op porcupine.Operation) bool {
-	return !isRead(op) && op.Output.(result).outcome == outcomeAcked
+	return !isRead(op) && op.Output.(operationResult).outcome == outcomeAcked
 }
 
 func TestCheckerDetectsInjectedViolations(t *testing.T) {
@@ -71,7 +71,7 @@ func TestCheckerDetectsLossFromIgnoredSyncs(t *testing.T) {
 	var history []porcupine.Operation
 	synctest.Test(t, func(t *testing.T) {
 		cluster := startCluster(t)
-		r := new(recorder)
+		r := new(historyRecorder)
 		r.startLoad(t, cluster, 1).Wait()
 		for _, id := range cluster.Brokers() {
 			cluster.Disk(id).Lie("")
