@@ -66,8 +66,8 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 		return cluster.WrapError(op, err)
 	}
 	method := protocol.AlterTopic
-	if cfg.Level() >= partition.LevelOfLifecycle {
-		method = protocol.AlterExtended
+	if cfg.Level() >= partition.LevelOfCleanupSettings {
+		method = protocol.AlterTopicExtended
 	}
 	_, err = cluster.SendAdminRequest(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}
@@ -114,7 +114,7 @@ func (c *Client) reassign(ctx context.Context, topic string, p PartitionID, repl
 // to the new leader automatically. If the broker is not alive or not in sync, the error matches
 // [ErrIneligible].
 func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID, to BrokerID) error {
-	_, err := cluster.SendPartitionAdminRequest(ctx, c.router, "transfer the leadership of", topic, p, protocol.Transfer, func(seen log.Offset, id partition.ID) partition.TransferRequest {
+	_, err := cluster.SendPartitionAdminRequest(ctx, c.router, "transfer the leadership of", topic, p, protocol.TransferLeader, func(seen log.Offset, id partition.ID) partition.TransferRequest {
 		return partition.TransferRequest{Seen: seen, ID: id, To: to}
 	})
 	return err
@@ -129,7 +129,7 @@ func (c *Client) TransferLeader(ctx context.Context, topic string, p PartitionID
 // already have been compacted away. If the partition has a leader, or can get one without data
 // loss, nothing is lost.
 func (c *Client) ElectUnclean(ctx context.Context, topic string, p PartitionID, to BrokerID) (loss string, err error) {
-	resp, err := cluster.SendPartitionAdminRequest(ctx, c.router, "elect a leader of", topic, p, protocol.Elect, func(seen log.Offset, id partition.ID) partition.ElectRequest {
+	resp, err := cluster.SendPartitionAdminRequest(ctx, c.router, "elect a leader of", topic, p, protocol.ElectUnclean, func(seen log.Offset, id partition.ID) partition.ElectRequest {
 		return partition.ElectRequest{Seen: seen, ID: id, To: to}
 	})
 	return resp.Text, err

@@ -251,7 +251,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 		return b.Close()
 	default:
 	}
-	dropped := b.client.produceCounts.WatchDropped()
+	dropped := b.client.produceCounts.WatchDroppedRecords()
 	b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
 	b.replicaNode.AwaitDisk(ctx, b.client.closeProducers(ctx), hungDiskCloseTimeout)
 	err := b.replicaNode.HandOver(ctx)
@@ -275,7 +275,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 // If a disk operation hangs for 10 s, Close returns an error. The directory then stays locked until
 // the operation returns or the process exits, because a write may still be in progress.
 func (b *Broker) Close() error {
-	dropped := b.client.produceCounts.WatchUnreported()
+	dropped := b.client.produceCounts.WatchFailuresWithoutCallback()
 	return errors.Join(b.stopAndWait(context.Background()), cluster.WrapError(fmt.Sprintf("close broker %d", b.cfg.ID), dropped()))
 }
 
@@ -302,7 +302,7 @@ func (b *Broker) stopAndWait(ctx context.Context) error {
 func (b *Broker) stopComponents(ctx context.Context) {
 	defer close(b.stopFinished)
 	b.client.close()
-	b.replicaNode.FinishCleanup(ctx)
+	b.replicaNode.FinishInitialCleanup(ctx)
 	b.cancel()
 	<-b.goroutinesExited
 	<-b.done

@@ -82,7 +82,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 // call [Producer.Flush] first. The error counts the failed records that had no callback and that no
 // Flush has reported. A second call waits for the first to finish.
 func (c *Client) Close() error {
-	dropped := c.produceCounts.WatchUnreported()
+	dropped := c.produceCounts.WatchFailuresWithoutCallback()
 	c.close()
 	return cluster.WrapError("close client", dropped())
 }

@@ -256,7 +256,7 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 // wraps the last failure. The failures of other records are reported only to their callback or
 // caller.
 func (p *Producer) Flush(ctx context.Context) error {
-	dropped := p.inner.WatchUnreported()
+	dropped := p.inner.WatchFailuresWithoutCallback()
 	err := p.inner.Flush(ctx)
 	return cluster.WrapError("flush", errors.Join(dropped(), err))
 }
@@ -266,7 +266,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 // Calling it again has no effect.
 func (p *Producer) Close() error {
 	defer unregisterForClose(p.client, p.client.producers, p) // only afterwards, so that a concurrent Shutdown waits for this producer
-	dropped := p.inner.WatchUnreported()
+	dropped := p.inner.WatchFailuresWithoutCallback()
 	err := wrapSendError(p.inner.Close(context.Background()))
 	return errors.Join(cluster.WrapError("close producer", dropped()), err)
 }

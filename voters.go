@@ -66,7 +66,7 @@ func (c *Client) changeVoters(ctx context.Context, op string, req partition.Vote
 	if max(req.Add, req.Remove) < 1 {
 		return fmt.Errorf("samsa: %s: %w: broker ids begin at 1", op, ErrInvalidVoters)
 	}
-	_, err := cluster.SendAdminRequest(ctx, c.router, op, protocol.Voter, func(seen log.Offset) partition.VoterRequest {
+	_, err := cluster.SendAdminRequest(ctx, c.router, op, protocol.ChangeVoters, func(seen log.Offset) partition.VoterRequest {
 		req.Seen = seen
 		return req
 	})

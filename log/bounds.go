@@ -122,9 +122,11 @@ func (l *Log) publishLogBounds() {
 	l.firstUndeletedOffset.Store(int64(l.bounds.firstUndeletedOffset))
 }
 
-// FirstLive returns the first offset that has not been deleted. It equals [Log.Start] unless
+// FirstUndeletedOffset returns the first offset that has not been deleted. It equals [Log.Start] unless
 // [Log.DeleteRecordsBefore] has deleted part of the oldest batch.
-func (l *Log) FirstLive() Offset { return max(l.Start(), Offset(l.firstUndeletedOffset.Load())) }
+func (l *Log) FirstUndeletedOffset() Offset {
+	return max(l.Start(), Offset(l.firstUndeletedOffset.Load()))
+}
 
 // CompactedBelow returns the offset up to which [Log.Compact] has processed the log.
 func (l *Log) CompactedBelow() Offset { return Offset(l.compactedBelow.Load()) }

@@ -357,7 +357,7 @@ func (l *Log) Checkpoint() error {
 		if err := l.flushSegments(func() logPosition { return l.collectDirtySegmentsBefore(last.activeSegmentBase) }); err != nil {
 			return err
 		}
-		l.lastInactiveSegmentSync = inactiveSegmentSync{now, l.ActiveBase()}
+		l.lastInactiveSegmentSync = inactiveSegmentSync{now, l.ActiveSegmentBase()}
 	}
 	if err := l.writeCheckpoint(false); err != nil {
 		return err
@@ -365,9 +365,9 @@ func (l *Log) Checkpoint() error {
 	return l.syncCheckpoint()
 }
 
-// ActiveBase returns the base offset of the active segment, or 0 if there is none. It is safe for
+// ActiveSegmentBase returns the base offset of the active segment, or 0 if there is none. It is safe for
 // concurrent use.
-func (l *Log) ActiveBase() Offset {
+func (l *Log) ActiveSegmentBase() Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.state.segments); n > 0 {

@@ -46,14 +46,14 @@ type CompactConfig struct {
 	// Nil means no throttling.
 	Throttle func(ctx context.Context, bytes int) error
 
-	// MayMerge reports whether two small segments, identified by their end offsets, may be merged.
+	// MayMergeSegments reports whether two small segments, identified by their end offsets, may be merged.
 	//
 	// Nil means that they always may.
-	MayMerge func(end, otherEnd Offset) bool
+	MayMergeSegments func(end, otherEnd Offset) bool
 
-	// UseReserve lets the pass write into the space that [Config].Space keeps free, so that a
+	// UseReservedDiskSpace lets the pass write into the space that [Config].Space keeps free, so that a
 	// full disk can be compacted.
-	UseReserve bool
+	UseReservedDiskSpace bool
 }
 
 func (c CompactConfig) withDefaults() CompactConfig {
@@ -129,7 +129,7 @@ type compactionPass struct {
 func (p *compactionPass) run() error {
 	policy := compactionPolicy{
 		segmentBytes: p.log.cfg.SegmentBytes, minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
-		mayMerge: p.cfg.MayMerge,
+		mayMerge: p.cfg.MayMergeSegments,
 	}
 	p.truncationCount = p.log.truncationCount()
 	segments, described, err := p.listSegments()

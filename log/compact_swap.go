@@ -111,7 +111,7 @@ func (p *compactionPass) writeCompactedSegment(r *batchCompactor, group []*segme
 		if len(buf) < minBytes {
 			return nil
 		}
-		if err := p.log.cfg.Space.accountForWrite(len(buf)); err != nil && !p.cfg.UseReserve {
+		if err := p.log.cfg.Space.accountForWrite(len(buf)); err != nil && !p.cfg.UseReservedDiskSpace {
 			return err
 		}
 		if _, err := output.file.WriteAt(buf, output.size); err != nil {

@@ -313,7 +313,7 @@ func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 }
 
 func (l *Log) findOffsetByTimestamp(t int64, upTo Offset) (Offset, bool, error) {
-	start, end := l.FirstLive(), min(upTo, l.End())
+	start, end := l.FirstUndeletedOffset(), min(upTo, l.End())
 	l.mu.Lock()
 	segments, closed := l.state.segments, l.state.closed
 	l.mu.Unlock()

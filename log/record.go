@@ -116,10 +116,10 @@ func (r *RecordReader) failAsCorrupt(reason string) bool {
 // Left returns the number of unread records.
 func (r *RecordReader) Left() int { return r.recordsLeft }
 
-// Allocated returns the bytes that the reader has allocated so far, for the decompressed records
+// AllocatedBytes returns the bytes that the reader has allocated so far, for the decompressed records
 // and for the headers that Next has decoded. Retaining a record retains its headers and the whole
 // decompressed buffer.
-func (r *RecordReader) Allocated() int { return r.allocatedBytes }
+func (r *RecordReader) AllocatedBytes() int { return r.allocatedBytes }
 
 // headerStructSize is the size of a [Header] on a 64-bit system.
 const headerStructSize = 40

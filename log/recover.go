@@ -268,7 +268,7 @@ func (o *logOpener) recordDataLoss() error {
 	if o.recovery.Lost {
 		return o.syncDir()
 	}
-	return MarkLost(o.log.fsys, o.log.dir)
+	return MarkDataLoss(o.log.fsys, o.log.dir)
 }
 
 // finishRecovery initializes a writable log that ends at t.

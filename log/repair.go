@@ -70,8 +70,8 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 	return r.Repairs, err
 }
 
-// MarkLost makes [Recovery] report a loss for the closed log in dir, until [Log.Reported] is called.
-func MarkLost(fsys FS, dir string) error {
+// MarkDataLoss makes [Recovery] report a loss for the closed log in dir, until [Log.Reported] is called.
+func MarkDataLoss(fsys FS, dir string) error {
 	return WriteFile(fsys, filepath.Join(dir, dataLossMarkerFileName), dataLossMarkerMagic, dataLossMarkerVersion, nil)
 }
 
@@ -96,7 +96,7 @@ func (x *logInspection) resetToLastKnownEnd(cfg Config) (Repairs, error) {
 	if x.boundsErr != nil {
 		b.tombstonesRemovedBelow = end // any tombstone may be missing
 	}
-	if err := MarkLost(x.fsys, x.dir); err != nil {
+	if err := MarkDataLoss(x.fsys, x.dir); err != nil {
 		return Repairs{}, err
 	}
 	if err := WriteFile(x.fsys, filepath.Join(x.dir, boundsFileName), boundsFileMagic, b.formatVersion(), b.encode()); err != nil {

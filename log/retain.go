@@ -151,9 +151,9 @@ func (l *Log) Segments() []SegmentInfo {
 	return infos
 }
 
-// CloseSegment makes the next append start a new segment, provided that the active segment begins
+// RollOnNextAppend makes the next append start a new segment, provided that the active segment begins
 // at base and is not empty. Unlike [Log.Roll], it does no I/O and is safe for concurrent use.
-func (l *Log) CloseSegment(base Offset) {
+func (l *Log) RollOnNextAppend(base Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if a := l.activeSegment; a != nil && a.baseOffset == base && a.size > 0 {
@@ -188,14 +188,14 @@ func (l *Log) Roll() error {
 // [*RangeError]. DeleteBefore is safe for concurrent use, and reads in progress complete normally.
 func (l *Log) DeleteBefore(off Offset) error { return l.deleteBefore(off, 0) }
 
-// DeleteRecordsBefore is like [Log.DeleteBefore], but also moves [Log.FirstLive] to exactly off.
+// DeleteRecordsBefore is like [Log.DeleteBefore], but also moves [Log.FirstUndeletedOffset] to exactly off.
 // [Log.Read] still returns the whole batch that contains off, as replication requires, so readers
-// must skip the records below FirstLive. While FirstLive is inside a batch, releases that predate
+// must skip the records below FirstUndeletedOffset. While FirstUndeletedOffset is inside a batch, releases that predate
 // this method reject the log with [ErrNewer].
 func (l *Log) DeleteRecordsBefore(off Offset) error { return l.deleteBefore(off, off) }
 
 func (l *Log) deleteBefore(off, first Offset) error {
-	if off <= l.FirstLive() && !l.hasSegmentBelowStart() {
+	if off <= l.FirstUndeletedOffset() && !l.hasSegmentBelowStart() {
 		return nil
 	}
 	if err := l.acquireMaintenanceLock(); err != nil {
@@ -207,7 +207,7 @@ func (l *Log) deleteBefore(off, first Offset) error {
 		return err
 	}
 	off = max(off, l.Start())
-	if off == l.Start() && first <= l.FirstLive() {
+	if off == l.Start() && first <= l.FirstUndeletedOffset() {
 		return l.advanceStartOffset(off) // the segment that was active at the last call may have been rolled since
 	}
 	// After a crash the log must still extend to its new start, and the recovery point must be in a

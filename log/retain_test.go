@@ -429,7 +429,7 @@ func TestRecordsAreDurablyDeletedUpToExactOffset(t *testing.T) {
 		require.NoError(t, l.DeleteRecordsBefore(5))
 		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
 		require.EqualValues(t, 4, l.Start(), how)
-		require.EqualValues(t, 5, l.FirstLive(), how)
+		require.EqualValues(t, 5, l.FirstUndeletedOffset(), how)
 		found, _, err := l.OffsetAt(0, l.End())
 		require.NoError(t, err)
 		require.EqualValues(t, 5, found, how)
@@ -444,7 +444,7 @@ func TestRecordsAreDurablyDeletedUpToExactOffset(t *testing.T) {
 		require.NoError(t, l.Truncate(4))
 		appendBatches(t, l, 1)
 		l = shutDownAndReopen(t, d, l, how, smallSegmentsConfig)
-		require.EqualValues(t, 4, l.FirstLive(), "%s: a new record at the deleted offset is live", how)
+		require.EqualValues(t, 4, l.FirstUndeletedOffset(), "%s: a new record at the deleted offset is live", how)
 		_, err = log.ReadFile(d, "d/bounds", boundsMagic, 1)
 		require.NoError(t, err)
 	}
@@ -454,12 +454,12 @@ func TestCloseSegmentRollsAtTheNextAppend(t *testing.T) {
 	fsys := log.NewMemFS()
 	l := openLog(t, fsys, "d", log.Config{})
 	appendBatches(t, l, 1)
-	l.CloseSegment(0)
+	l.RollOnNextAppend(0)
 	require.Len(t, listFiles(t, fsys, ".log"), 1, "an idle log gets no new file")
 	require.False(t, l.OnlyWrites(0, 1))
 	appendBatches(t, l, 1)
-	l.CloseSegment(0) // no longer the active segment
+	l.RollOnNextAppend(0) // no longer the active segment
 	appendBatches(t, l, 1)
 	require.Len(t, l.Segments(), 2)
-	require.EqualValues(t, 2, l.ActiveBase())
+	require.EqualValues(t, 2, l.ActiveSegmentBase())
 }

@@ -13,7 +13,7 @@ import (
 // A segment is one file of batches, named after its first offset. baseOffset and path never change,
 // closedToAppends is atomic, and Log.mu guards the other fields.
 type segment struct {
-	closedToAppends atomic.Bool // accepts no more batches; see Log.CloseSegment
+	closedToAppends atomic.Bool // accepts no more batches; see Log.RollOnNextAppend
 
 	baseOffset Offset
 	path       string

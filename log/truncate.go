@@ -315,17 +315,17 @@ func (l *Log) finishReset(old []*segment) error {
 	return l.saveLogBounds(b)
 }
 
-// truncatedSuffix is the suffix of the files that [Log.SaveTail] writes.
+// truncatedSuffix is the suffix of the files that [Log.SaveTailToFile] writes.
 const truncatedSuffix = ".truncated"
 
-// SaveTail durably copies the batch that contains from, and all later ones, to a file in the log's
+// SaveTailToFile durably copies the batch that contains from, and all later ones, to a file in the log's
 // directory, and returns its path. Call it before a [Log.Truncate] or [Log.Reset] that removes
 // records which an operator may want to recover. It must not run concurrently with those methods or
 // with an append.
 //
 // The file is named "<from>-<end>-<last epoch>.truncated" and has the format of a segment. The log
 // never reads or removes it. The copy stops at the first corrupt batch.
-func (l *Log) SaveTail(from Offset) (string, error) {
+func (l *Log) SaveTailToFile(from Offset) (string, error) {
 	if l.readOnly {
 		return "", ErrReadOnly
 	}

@@ -15,11 +15,11 @@ func TestRecordsSavedToFileSurviveLogTruncation(t *testing.T) {
 	l := openLog(t, d, "d", smallSegmentsConfig)
 	next, end, before := l.Start(), l.End(), listFiles(t, d, "")
 	d.FailNth(logtest.Write, 2, syscall.ENOSPC)
-	_, err := l.SaveTail(next)
+	_, err := l.SaveTailToFile(next)
 	require.True(t, log.NoRoom(err))
 	require.Equal(t, before, listFiles(t, d, ""), "a failed attempt leaves no file")
 
-	_, err = l.SaveTail(next)
+	_, err = l.SaveTailToFile(next)
 	require.NoError(t, err)
 	require.NoError(t, l.Truncate(next))
 	require.NoError(t, d.PowerFail(nil))

@@ -43,11 +43,11 @@ func TestRecordHeaderCountLimitAppliesOnlyToNewBatches(t *testing.T) {
 		require.True(t, found)
 		var rec Record
 		r := stored.Reader()
-		require.GreaterOrEqual(t, r.Allocated(), stored.InflatedSize())
-		before := r.Allocated()
+		require.GreaterOrEqual(t, r.AllocatedBytes(), stored.InflatedSize())
+		before := r.AllocatedBytes()
 		require.True(t, r.Next(&rec))
 		require.Len(t, rec.Headers, MaxHeaders+1)
-		require.Equal(t, (MaxHeaders+1)*headerStructSize, r.Allocated()-before)
+		require.Equal(t, (MaxHeaders+1)*headerStructSize, r.AllocatedBytes()-before)
 	}
 }
 

@@ -150,9 +150,11 @@ func (s State) electLeader(minISR int, prefer BrokerID, active func(BrokerID) bo
 	return s
 }
 
-// SoleSuspect reports whether the partition is leaderless because its only replica may have lost
+// OnlyReplicaMayBeIncomplete reports whether the partition is leaderless because its only replica may have lost
 // records. That replica is re-elected shortly, unless it is damaged.
-func (s State) SoleSuspect() bool { return len(s.ISR) == 0 && len(s.ELR) == 0 && len(s.Replicas) == 1 }
+func (s State) OnlyReplicaMayBeIncomplete() bool {
+	return len(s.ISR) == 0 && len(s.ELR) == 0 && len(s.Replicas) == 1
+}
 
 // effectiveMinISR returns the topic's MinISR capped at the number of replicas, and at least 1.
 func (s State) effectiveMinISR(minISR int) int { return max(1, min(minISR, len(s.Replicas))) }

@@ -25,15 +25,15 @@ const LevelOfKeyHash = 2
 // LevelOfRemoveBroker is the lowest level at which a broker may be removed.
 const LevelOfRemoveBroker = 3
 
-// LevelOfLifecycle is the lowest level at which a topic may have SegmentAge, compaction lags,
+// LevelOfCleanupSettings is the lowest level at which a topic may have SegmentAge, compaction lags,
 // TombstoneRetention or CompactAndDelete, and at which brokers write the files of format 5.
-const LevelOfLifecycle = 4
+const LevelOfCleanupSettings = 4
 
-// PredatesLifecycle reports whether a partition was created below [LevelOfLifecycle], so that it
+// PredatesCleanupSettings reports whether a partition was created below [LevelOfCleanupSettings], so that it
 // may hold records whose arrival time was never stored.
-func (t *Table) PredatesLifecycle(id ID) bool {
+func (t *Table) PredatesCleanupSettings(id ID) bool {
 	created, _ := t.CreatedAt(id)
-	return t.Level() < LevelOfLifecycle || created < t.cleanupSettingsEnabledAt
+	return t.Level() < LevelOfCleanupSettings || created < t.cleanupSettingsEnabledAt
 }
 
 // Level returns the cluster's metadata level. Records of higher levels must not be written.
@@ -43,7 +43,7 @@ func (t *Table) setMetadataLevel(r SetLevel) bool {
 	if r.Level <= t.Level() {
 		return false
 	}
-	if t.metadataLevel < LevelOfLifecycle && r.Level >= LevelOfLifecycle {
+	if t.metadataLevel < LevelOfCleanupSettings && r.Level >= LevelOfCleanupSettings {
 		t.cleanupSettingsEnabledAt = t.lastAppliedOffset
 	}
 	t.metadataLevel = r.Level

@@ -20,7 +20,7 @@ type Table struct {
 	creationOffsets      partitionCreationOffsets
 	metadataLevel        int32 // metadata level; 0 means 1
 
-	cleanupSettingsEnabledAt log.Offset // offset of the entry that reached LevelOfLifecycle; 0 until then
+	cleanupSettingsEnabledAt log.Offset // offset of the entry that reached LevelOfCleanupSettings; 0 until then
 }
 
 // Changes describes the effect of one metadata entry. The lists of IDs are sorted and contain no

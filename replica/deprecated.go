@@ -26,8 +26,8 @@ type (
 	Lane = FetchKind
 	// Deprecated: Use [FetchScheduler].
 	Lanes[C any] = FetchScheduler[C]
-	// Deprecated: Use [RoundPartition].
-	LanesAsk[C any] = RoundPartition[C]
+	// Deprecated: Use [FetchRoundPartition].
+	LanesAsk[C any] = FetchRoundPartition[C]
 	// Deprecated: Use [FetchSchedulerConfig].
 	LanesConfig = FetchSchedulerConfig
 	// Deprecated: Use [FetchActions].
@@ -128,8 +128,8 @@ func (s *FetchScheduler[C]) Ended(now time.Time, r *FetchRound[C], failed bool) 
 	return s.EndRound(now, r, failed)
 }
 
-// Deprecated: Use [FetchScheduler.ForceFull].
-func (s *FetchScheduler[C]) Heat(m *ScheduledReplica[C]) FetchActions { return s.ForceFull(m) }
+// Deprecated: Use [FetchScheduler.ForceFullFetch].
+func (s *FetchScheduler[C]) Heat(m *ScheduledReplica[C]) FetchActions { return s.ForceFullFetch(m) }
 
 // Deprecated: Use [FetchScheduler.RecordUpdates].
 func (s *FetchScheduler[C]) News(now time.Time, r *FetchRound[C]) { s.RecordUpdates(now, r) }
@@ -171,8 +171,8 @@ func (f *Follower) MayCool(now time.Time, start log.Offset) bool {
 // Deprecated: Use [Served.SetValidationResult].
 func (s *Served) Judge(v *FetchVerdict) { s.SetValidationResult(v) }
 
-// Deprecated: Use [Served.IsFinal].
-func (s *Served) Settled() bool { return s.IsFinal() }
+// Deprecated: Use [Served.MustRespondNow].
+func (s *Served) Settled() bool { return s.MustRespondNow() }
 
 // Deprecated: Use [Serving.Delayed].
 func (q *Serving) Parked(s *Served) (Delayed, bool) { return q.Delayed(s) }

@@ -93,9 +93,9 @@ func RefuseRead(req *partition.ReadPartition, code partition.Code) Served {
 	return Served{From: req.From, Max: int(req.MaxBytes), Answer: FetchAnswer{ID: req.ID, Code: code}}
 }
 
-// IsFinal reports whether the partition's result must be sent without delay: an error, a
+// MustRespondNow reports whether the partition's result must be sent without delay: an error, a
 // divergence, or the reply to a stale fetch.
-func (s *Served) IsFinal() bool {
+func (s *Served) MustRespondNow() bool {
 	return s.Answer.Code != partition.OK || s.Answer.Diverging || s.Stale
 }
 
@@ -105,7 +105,7 @@ func (q *Serving) Begin() { q.recordBytesRead, q.hasErrorOrOffsetChange = 0, fal
 // Refresh updates a partition's result from the replica's current state, before the log is read.
 func (q *Serving) Refresh(s *Served, now View) {
 	switch {
-	case s.IsFinal():
+	case s.MustRespondNow():
 	case !now.Leads:
 		s.Answer.Code = partition.NotLeader
 	default:
@@ -122,7 +122,7 @@ func (q *Serving) Refresh(s *Served, now View) {
 // Next returns the range to read from a partition, starting at s.From: whole batches below upTo,
 // totalling at most limit bytes, but at least one batch. ok is false if there is nothing to read.
 func (q *Serving) Next(s *Served) (upTo log.Offset, limit int, ok bool) {
-	if s.IsFinal() {
+	if s.MustRespondNow() {
 		q.hasErrorOrOffsetChange = true
 		return 0, 0, false
 	}
@@ -169,7 +169,7 @@ func (q *Serving) Enough() bool {
 // Delayed returns the wait list entry with which the request waits on a partition, or false if it
 // has nothing to wait for there.
 func (q *Serving) Delayed(s *Served) (Delayed, bool) {
-	if s.IsFinal() || !s.Read {
+	if s.MustRespondNow() || !s.Read {
 		return Delayed{}, false
 	}
 	p := Delayed{Follower: q.Follower, Number: q.Number, High: s.Answer.HighWatermark, End: s.Answer.End, Start: s.Answer.Start}

@@ -19,10 +19,10 @@ func validatedFollowerFetch(from log.Offset) Served {
 
 func TestFetchedPartitionReportsErrorUntilLeaderValidatesIt(t *testing.T) {
 	s := ServeFetch(&FetchPartition{ID: partitionID(1), Fetch: 5, MaxBytes: 7, Removed: 3}, partition.UnknownPartition)
-	require.True(t, s.IsFinal())
+	require.True(t, s.MustRespondNow())
 	require.Equal(t, FetchAnswer{ID: partitionID(1), Code: partition.UnknownPartition}, s.Answer)
 	s.SetValidationResult(&FetchVerdict{Read: true, News: true, End: 9})
-	require.False(t, s.IsFinal())
+	require.False(t, s.MustRespondNow())
 	require.Equal(t, Served{Answer: FetchAnswer{ID: partitionID(1), End: 9}, From: 5, Max: 7, Removed: 3, Read: true, News: true}, s)
 	s = ServeFetch(&FetchPartition{}, partition.OK)
 	s.SetValidationResult(&FetchVerdict{Read: true})
@@ -208,6 +208,6 @@ func TestConsumerFetchOffsetIsValidatedAgainstHighWatermark(t *testing.T) {
 	s = ServeRead(req, View{Leads: true, Start: 1, High: 10, End: 20}, 15)
 	require.True(t, s.Read, "the read waits while the high watermark is not authoritative")
 	s = RefuseRead(req, partition.NotLeader)
-	require.True(t, s.IsFinal())
+	require.True(t, s.MustRespondNow())
 	require.Equal(t, partitionID(1), s.Answer.ID)
 }

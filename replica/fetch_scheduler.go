@@ -165,9 +165,9 @@ func (s *FetchScheduler[C]) Remove(m *ScheduledReplica[C]) FetchActions {
 	return actions
 }
 
-// ForceFull moves a replica from incremental to full fetches and triggers the next full fetch
+// ForceFullFetch moves a replica from incremental to full fetches and triggers the next full fetch
 // immediately. It is used when the leader's view of the replica may be out of date.
-func (s *FetchScheduler[C]) ForceFull(m *ScheduledReplica[C]) FetchActions {
+func (s *FetchScheduler[C]) ForceFullFetch(m *ScheduledReplica[C]) FetchActions {
 	var actions FetchActions
 	s.forceFullFetch(&actions, m)
 	return actions
@@ -235,7 +235,7 @@ type FetchRound[C any] struct {
 
 	// Asks holds the replicas to poll after Begin, the replicas in the request after BuildRequest,
 	// and the replicas that the response applies to after HandleResponse.
-	Asks     []RoundPartition[C]
+	Asks     []FetchRoundPartition[C]
 	MaxBytes int32 // per-partition limit for Follower.Request; 0 in an ack round
 	// Request is ready to be sent after BuildRequest, unless the round is Idle. The next round
 	// reuses its memory.
@@ -247,8 +247,8 @@ type FetchRound[C any] struct {
 	responseHadChanges bool // the response had an update for a partition without an error
 }
 
-// A RoundPartition is one replica's part of a [FetchRound].
-type RoundPartition[C any] struct {
+// A FetchRoundPartition is one replica's part of a [FetchRound].
+type FetchRoundPartition[C any] struct {
 	Copy     C          // the replica, as passed to FetchScheduler.Follow
 	Sequence int64      // sequence number of the request that is being built or responded to
 	Start    log.Offset // the leader's log start in the last response
@@ -362,7 +362,7 @@ func (s *FetchScheduler[C]) resetFetchSession() {
 
 func (r *FetchRound[C]) addReplicas(members []*ScheduledReplica[C]) {
 	for _, m := range members {
-		r.Asks = append(r.Asks, RoundPartition[C]{Copy: m.replica, scheduledReplica: m})
+		r.Asks = append(r.Asks, FetchRoundPartition[C]{Copy: m.replica, scheduledReplica: m})
 	}
 }
 
@@ -377,7 +377,7 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 	if r.Lane == Incremental {
 		s.addToFetchSession(r, &actions)
 	}
-	r.Asks = slices.DeleteFunc(r.Asks, func(a RoundPartition[C]) bool { return !a.Wants })
+	r.Asks = slices.DeleteFunc(r.Asks, func(a FetchRoundPartition[C]) bool { return !a.Wants })
 	parts := r.Request.Partitions[:0]
 	for i := range r.Asks {
 		parts = append(parts, r.Asks[i].Part)
@@ -400,7 +400,7 @@ func (s *FetchScheduler[C]) BuildRequest(r *FetchRound[C], epoch partition.Broke
 }
 
 // recordFetchEligibility stores the result of polling the replica in its scheduler state.
-func (a *RoundPartition[C]) recordFetchEligibility(kind FetchKind) {
+func (a *FetchRoundPartition[C]) recordFetchEligibility(kind FetchKind) {
 	if kind == Ack {
 		return
 	}
@@ -489,7 +489,7 @@ func (s *FetchScheduler[C]) handleIncrementalResponse(now time.Time, r *FetchRou
 			s.queueForFullFetch(m)
 			s.startFetchLoop(actions, Full)
 		}
-		r.Asks = append(r.Asks, RoundPartition[C]{
+		r.Asks = append(r.Asks, FetchRoundPartition[C]{
 			Copy: m.replica, Sequence: m.sequence, Start: m.leaderStart, Part: m.sessionRequest,
 			At: i, responseCodeOK: result.Code == partition.OK, scheduledReplica: m,
 		})

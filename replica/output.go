@@ -56,7 +56,7 @@ type Output struct {
 	Fail error
 
 	// Left means that the follower was just removed from the ISR. To rejoin it must keep fetching,
-	// even if the partition is idle. See [FetchScheduler.ForceFull].
+	// even if the partition is idle. See [FetchScheduler.ForceFullFetch].
 	Left bool
 }
 

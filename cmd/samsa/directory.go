@@ -277,16 +277,16 @@ const (
 
 // brokerDirCache caches the data directories of stopped brokers by absolute path. The entry is nil
 // if the path is not a broker's directory.
-type brokerDirCache map[string]*datadir.Stopped
+type brokerDirCache map[string]*datadir.StoppedBrokerDir
 
-func (all brokerDirCache) open(dir string) (*datadir.Stopped, error) {
+func (all brokerDirCache) open(dir string) (*datadir.StoppedBrokerDir, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
 	}
 	broker, cached := all[dir]
 	if !cached {
-		if broker, err = datadir.ReadStopped(log.OS(), dir); err == nil {
+		if broker, err = datadir.ReadStoppedBrokerDir(log.OS(), dir); err == nil {
 			all[dir] = broker
 		}
 	}
@@ -314,10 +314,10 @@ func (all brokerDirCache) checkIdentityFile(dir string) (identityFileCheck, erro
 		return identityFileCheck{}, err
 	}
 	name := filepath.Base(dir)
-	damage, repairable, err := broker.CheckLabel(name)
-	check := identityFileCheck{damage: damage, dirBeingDeleted: broker.Removing(name)}
+	damage, repairable, err := broker.CheckPartitionLabelFile(name)
+	check := identityFileCheck{damage: damage, dirBeingDeleted: broker.IsBeingRemoved(name)}
 	if repairable {
-		check.repair = func() error { return broker.RepairLabel(name) }
+		check.repair = func() error { return broker.RepairPartitionLabelFile(name) }
 	}
 	return check, err
 }

@@ -28,7 +28,7 @@ func TestDumpOfTruncatedFileCanBeProducedAgain(t *testing.T) {
 
 		l, _, err := log.Open(log.OS(), orders, log.Config{})
 		require.NoError(t, err)
-		truncated, err := l.SaveTail(2)
+		truncated, err := l.SaveTailToFile(2)
 		require.NoError(t, err)
 		require.NoError(t, l.Truncate(2))
 		require.NoError(t, l.Close())

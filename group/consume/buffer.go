@@ -48,7 +48,7 @@ func (c *Consumer) openBatchReader(p *partitionState) {
 		return false
 	})
 	reader := p.buffer[0].Reader()
-	p.reader, p.decompressedBytes = &reader, reader.Allocated()
+	p.reader, p.decompressedBytes = &reader, reader.AllocatedBytes()
 	if p.decompressedBytes > 0 {
 		c.decompressedPartitions = append(c.decompressedPartitions, p)
 	}

@@ -33,7 +33,7 @@ func retainedBatchBytes(c *Consumer) (n int) {
 	defer c.mu.Unlock()
 	for _, p := range c.partitions {
 		if n += p.bufferedBytes; p.reader != nil {
-			n += p.reader.Allocated()
+			n += p.reader.AllocatedBytes()
 		}
 	}
 	return n

@@ -234,19 +234,19 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 		decompressed += p.decompressedBytes
 		rec, reader := p.newRecord(p.buffer[0].Epoch()), p.reader
 		recs = slices.Grow(recs, min(reader.Left(), len(p.buffer[0]), limit-len(recs))) // a corrupt batch may claim any record count
-		counted := reader.Allocated()
+		counted := reader.AllocatedBytes()
 		for len(recs) < limit && reader.Next(&rec.Record) {
 			if rec.Offset < p.nextOffset {
-				counted = reader.Allocated()
+				counted = reader.AllocatedBytes()
 				continue
 			}
 			recs = append(recs, convert(&rec))
 			c.markDelivered(p, rec.Offset, rec.Epoch)
-			if rec.Headers != nil && headers+reader.Allocated()-counted >= c.cfg.BufferBytes {
+			if rec.Headers != nil && headers+reader.AllocatedBytes()-counted >= c.cfg.BufferBytes {
 				break
 			}
 		}
-		headers += reader.Allocated() - counted
+		headers += reader.AllocatedBytes() - counted
 		if err := reader.Err(); err != nil {
 			readErr := &Error{p.name, err}
 			c.refetchFrom(p, p.nextOffset)

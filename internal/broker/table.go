@@ -15,13 +15,13 @@ func (s *Server) allRoutes() []requestRoute {
 	return []requestRoute{
 		// A client cannot find any broker without these three, so they need no permission.
 		newRoute(protocol.Metadata, allowAnyone, node.HandleMetadata),
-		newRoute(protocol.Sync, allowAnyone, s.handleMetadataSync),
+		newRoute(protocol.SyncMetadata, allowAnyone, s.handleMetadataSync),
 		newRoute(protocol.Ping, allowAnyone, s.handlePing),
 
 		newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce),
 		newRouteWithData(protocol.Read, authorizeRead, s.handleFetch),
 		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),
-		newRoute(protocol.Info, authorizePartitionInfo, node.HandleInfo),
+		newRoute(protocol.PartitionInfo, authorizePartitionInfo, node.HandleInfo),
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 
@@ -32,17 +32,17 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.ListGroups, authorizeListGroups, groups.List),
 
 		newRoute(protocol.CreateTopic, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateHashed, authorizeCreateTopic, s.handleCreateTopic),
-		newRoute(protocol.CreateExtended, authorizeCreateTopic, s.handleCreateTopic),
+		newRoute(protocol.CreateTopicWithKeyHash, authorizeCreateTopic, s.handleCreateTopic),
+		newRoute(protocol.CreateTopicExtended, authorizeCreateTopic, s.handleCreateTopic),
 		newControllerRoute(s, protocol.AlterTopic, authorizeAlterTopic),
-		newControllerRoute(s, protocol.AlterExtended, authorizeAlterTopic),
+		newControllerRoute(s, protocol.AlterTopicExtended, authorizeAlterTopic),
 		newControllerRoute(s, protocol.AddPartitions, authorizeAddPartitions),
 		newControllerRoute(s, protocol.DeleteTopic, authorizeDeleteTopic),
 		newControllerRoute(s, protocol.Reassign, authorizeReassign),
-		newControllerRoute(s, protocol.Transfer, authorizeLeaderTransfer),
-		newControllerRoute(s, protocol.Elect, authorizeUncleanElection),
+		newControllerRoute(s, protocol.TransferLeader, authorizeLeaderTransfer),
+		newControllerRoute(s, protocol.ElectUnclean, authorizeUncleanElection),
 		newControllerRoute(s, protocol.RemoveBroker, authorizeClusterChange),
-		newRoute(protocol.Voter, authorizeClusterChange, node.HandleVoter),
+		newRoute(protocol.ChangeVoters, authorizeClusterChange, node.HandleVoter),
 	}
 }
 

@@ -60,7 +60,7 @@ func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[R
 				return have >= resp.Offset
 			})
 		}
-		if m.Kind == protocol.AlterExtended.Kind && errors.Is(err, transport.ErrUnknownKind) {
+		if m.Kind == protocol.AlterTopicExtended.Kind && errors.Is(err, transport.ErrUnknownKind) {
 			return resp, errUnsupportedByOldController
 		}
 		if err == nil && resp.Code == partition.NotAttempted && resp.Text != "" {
@@ -115,7 +115,7 @@ func responseError(code partition.Code, text string) error {
 // Sync waits until the view includes every change that was committed before the call. The
 // controller responds only after a majority of the voters has confirmed its leadership.
 func (r *Router) Sync(ctx context.Context) error {
-	_, err := retryAdminRequest(ctx, r, protocol.Sync, func(log.Offset) protocol.SyncRequest { return protocol.SyncRequest{} }, nil)
+	_, err := retryAdminRequest(ctx, r, protocol.SyncMetadata, func(log.Offset) protocol.SyncRequest { return protocol.SyncRequest{} }, nil)
 	return err
 }
 

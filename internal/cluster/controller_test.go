@@ -63,7 +63,7 @@ func TestCreateTopicWithKeyHashIsRejectedByOldController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
 		r := New(v, func(_ context.Context, _ partition.Broker, f transport.Frame) (transport.Frame, error) {
-			require.Equal(t, protocol.CreateHashed.Kind, f.Kind)
+			require.Equal(t, protocol.CreateTopicWithKeyHash.Kind, f.Kind)
 			return transport.Frame{}, transport.ErrUnknownKind
 		}, v.logger)
 		defer r.Close()

@@ -25,7 +25,7 @@ func (r *Router) routingState(id partition.ID) (partition.State, bool) {
 
 // targetBroker returns the broker that should receive the requests for a partition, or NoBroker.
 func targetBroker(st *partition.State) partition.BrokerID {
-	if st.Leader == partition.NoBroker && st.SoleSuspect() {
+	if st.Leader == partition.NoBroker && st.OnlyReplicaMayBeIncomplete() {
 		return st.Replicas[0]
 	}
 	return st.Leader
@@ -36,7 +36,7 @@ func targetBroker(st *partition.State) partition.BrokerID {
 func (r *Router) checkPartitionDamaged(ctx context.Context, t partition.Topic, p partition.PartitionID) error {
 	id := partition.ID{Topic: t.ID, Partition: p}
 	st, _ := r.View.State(id)
-	if st.Leader != partition.NoBroker || !st.SoleSuspect() {
+	if st.Leader != partition.NoBroker || !st.OnlyReplicaMayBeIncomplete() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
@@ -51,7 +51,7 @@ func (r *Router) checkPartitionDamaged(ctx context.Context, t partition.Topic, p
 // topic. One is enough, because the caller polls: it reaches a damaged partition once the intact
 // ones before it have leaders.
 func (r *Router) checkTopicDamaged(ctx context.Context, t partition.Topic) error {
-	if p := slices.IndexFunc(t.Partitions, (*partition.State).SoleSuspect); p >= 0 {
+	if p := slices.IndexFunc(t.Partitions, (*partition.State).OnlyReplicaMayBeIncomplete); p >= 0 {
 		return r.checkPartitionDamaged(ctx, t, partition.PartitionID(p))
 	}
 	return nil

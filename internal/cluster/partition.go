@@ -126,7 +126,7 @@ func formatPartitionName(topic string, p partition.PartitionID) string {
 // replicas can still report damage.
 func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partition.InfoRequest) (partition.InfoResponse, error) {
 	st, _ := r.routingState(req.ID)
-	return invoke(ctx, r, protocol.Info, from, req, r.sameLeader(req.ID, st.Leader))
+	return invoke(ctx, r, protocol.PartitionInfo, from, req, r.sameLeader(req.ID, st.Leader))
 }
 
 // FindTime implements [consume.Cluster].

@@ -18,9 +18,9 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 	req, method := partition.CreateTopicRequest{Config: cfg}, protocol.CreateTopic
 	switch cfg.Level() {
 	case partition.LevelOfKeyHash:
-		method = protocol.CreateHashed
-	case partition.LevelOfLifecycle:
-		method = protocol.CreateExtended
+		method = protocol.CreateTopicWithKeyHash
+	case partition.LevelOfCleanupSettings:
+		method = protocol.CreateTopicExtended
 	}
 	for {
 		_, changed := r.View.Changed()
@@ -34,7 +34,7 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
 			r.WarnSuspiciousSettings(cfg)
 			return WrapError(op+": wait for leaders", err)
-		case method == protocol.CreateExtended && errors.Is(err, transport.ErrUnknownKind):
+		case method == protocol.CreateTopicExtended && errors.Is(err, transport.ErrUnknownKind):
 			return WrapError(op, errUnsupportedByOldController)
 		case err == nil && !resp.Code.Retriable():
 			return WrapError(op, responseError(resp.Code, resp.Text))

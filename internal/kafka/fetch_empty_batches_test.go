@@ -13,13 +13,13 @@ import (
 // Every fetch must advance the client, even one that does not wait and has no space for a second
 // batch.
 func TestFetchReadsPastEmptyBatches(t *testing.T) {
-	c := newTestConn(t, Config{Client: compacttest.Open(t).Client()})
+	c := newTestConn(t, Config{Client: compacttest.OpenBrokerWithCompactedTopic(t).Client()})
 	for _, maxBytes := range []int32{1, 1 << 20} {
 		for _, epoch := range []int32{sessionlessEpoch, initialSessionEpoch} {
-			for start := range int64(compacttest.End) {
+			for start := range int64(compacttest.EndOffset) {
 				req := &kmsg.FetchRequest{Version: 11, MaxBytes: maxBytes, SessionEpoch: epoch}
 				got := []int64{}
-				for at := start; at < compacttest.End; {
+				for at := start; at < compacttest.EndOffset; {
 					data := fetchCompactedTopic(t, c, req, at)
 					require.NotEmpty(t, data, "offset %d", at)
 					for len(data) > 0 {
@@ -30,7 +30,7 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 						for rec, err := range b.Records() {
 							require.NoError(t, err)
 							if b.Attributes()&batchAttrControl != 0 {
-								require.EqualValues(t, compacttest.End-1, rec.Offset)
+								require.EqualValues(t, compacttest.EndOffset-1, rec.Offset)
 							} else if int64(rec.Offset) >= at {
 								got = append(got, int64(rec.Offset))
 							}
@@ -38,12 +38,12 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 						at, data = int64(b.Next()), rest
 					}
 				}
-				require.Equal(t, slices.DeleteFunc(compacttest.Offsets(), func(o int64) bool { return o < start }), got)
+				require.Equal(t, slices.DeleteFunc(compacttest.RemainingOffsets(), func(o int64) bool { return o < start }), got)
 			}
 		}
 	}
 	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: sessionlessEpoch}
-	require.Empty(t, fetchCompactedTopic(t, c, kafkaGo, compacttest.End-2), "this client would deliver the marker")
+	require.Empty(t, fetchCompactedTopic(t, c, kafkaGo, compacttest.EndOffset-2), "this client would deliver the marker")
 }
 
 // fetchCompactedTopic fetches the compacted topic from an offset, and advances the session epoch in

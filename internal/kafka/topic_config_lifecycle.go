@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The lifecycle settings. Values other than their defaults need [partition.LevelOfLifecycle].
+// The lifecycle settings. Values other than their defaults need [partition.LevelOfCleanupSettings].
 const (
 	configSegmentMs          = "segment.ms"
 	configMinCompactionLagMs = "min.compaction.lag.ms"
@@ -100,7 +100,7 @@ func (c *conn) adaptConfigToMetadataLevel(ctx context.Context, current, change s
 			compatible.TombstoneRetention = 0
 		}
 	}
-	if compatible == change || compatible.Level() >= partition.LevelOfLifecycle || c.listener.clusterSupportsCleanupSettings(ctx) {
+	if compatible == change || compatible.Level() >= partition.LevelOfCleanupSettings || c.listener.clusterSupportsCleanupSettings(ctx) {
 		return change
 	}
 	c.log(slog.LevelWarn, "topic settings ignored during an upgrade; set them again when it is complete",
@@ -111,8 +111,8 @@ func (c *conn) adaptConfigToMetadataLevel(ctx context.Context, current, change s
 // clusterSupportsCleanupSettings reports whether the cluster has reached the lifecycle level. It
 // refreshes the metadata before it reports false.
 func (l *Listener) clusterSupportsCleanupSettings(ctx context.Context) bool {
-	if l.router.MetadataLevel() < partition.LevelOfLifecycle {
+	if l.router.MetadataLevel() < partition.LevelOfCleanupSettings {
 		l.refreshMetadata(ctx)
 	}
-	return l.router.MetadataLevel() >= partition.LevelOfLifecycle
+	return l.router.MetadataLevel() >= partition.LevelOfCleanupSettings
 }

@@ -83,7 +83,7 @@ func TestSegmentAndCompactionConfigsRoundTrip(t *testing.T) {
 // oldMetadataLevelView is the metadata view of a cluster below the lifecycle level.
 type oldMetadataLevelView struct{ cluster.View }
 
-func (oldMetadataLevelView) MetadataLevel() int32 { return partition.LevelOfLifecycle - 1 }
+func (oldMetadataLevelView) MetadataLevel() int32 { return partition.LevelOfCleanupSettings - 1 }
 
 func TestConfigsIgnoredByOlderReleasesStayIgnoredDuringUpgrade(t *testing.T) {
 	var logged bytes.Buffer

@@ -40,7 +40,7 @@ func TestPreviousNestedModulesCompile(t *testing.T) {
 }
 
 // levelRaisedLog is part of the line that the controller logs when it raises the metadata level.
-var levelRaisedLog = fmt.Sprint("level=", partition.LevelOfLifecycle)
+var levelRaisedLog = fmt.Sprint("level=", partition.LevelOfCleanupSettings)
 
 // A single broker can switch between the two releases on the same data directory until a new topic
 // setting raises the metadata level. After that, the previous release refuses to start.

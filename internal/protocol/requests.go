@@ -27,8 +27,8 @@ var (
 	// ReadSession is a fetch that opens, continues or closes a fetch session. The response's
 	// Frame.Data has one entry per partition in the response.
 	ReadSession = declareMethod(53, "ReadSession", partition.DecodeSessionRequest, partition.DecodeSessionResponse).markCarriesBatches()
-	// Info returns the offsets of a partition and the progress of its followers.
-	Info = declareMethod(36, "Info", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
+	// PartitionInfo returns the offsets of a partition and the progress of its followers.
+	PartitionInfo = declareMethod(36, "PartitionInfo", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
 	// FindTime returns the first offset at or after a timestamp.
 	FindTime = declareMethod(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
 	// DeleteBefore deletes the records below an offset.
@@ -51,21 +51,21 @@ var (
 
 // Requests to the controller.
 var (
-	// Sync returns a metadata offset that covers every change committed before the request.
-	Sync = declareMethod(51, "Sync", decodeSyncRequest, partition.DecodeChangeResponse)
+	// SyncMetadata returns a metadata offset that covers every change committed before the request.
+	SyncMetadata = declareMethod(51, "SyncMetadata", decodeSyncRequest, partition.DecodeChangeResponse)
 
 	// CreateTopic creates a topic.
 	CreateTopic = declareMethod(33, "CreateTopic", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	// CreateHashed is CreateTopic for a configuration with a KeyHash. An older controller would
+	// CreateTopicWithKeyHash is CreateTopic for a configuration with a KeyHash. An older controller would
 	// silently skip that field, so the request has a kind that such a controller rejects.
-	CreateHashed = declareMethod(54, "CreateHashed", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
-	// CreateExtended is CreateTopic for a configuration with lifecycle settings, such as
-	// SegmentAge. It has its own kind for the same reason as CreateHashed.
-	CreateExtended = declareMethod(56, "CreateExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	CreateTopicWithKeyHash = declareMethod(54, "CreateTopicWithKeyHash", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	// CreateTopicExtended is CreateTopic for a configuration with lifecycle settings, such as
+	// SegmentAge. It has its own kind for the same reason as CreateTopicWithKeyHash.
+	CreateTopicExtended = declareMethod(56, "CreateTopicExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// AlterTopic changes the configuration of a topic.
 	AlterTopic = declareMethod(45, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
-	// AlterExtended is AlterTopic for a configuration with lifecycle settings. See CreateExtended.
-	AlterExtended = declareMethod(57, "AlterExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	// AlterTopicExtended is AlterTopic for a configuration with lifecycle settings. See CreateTopicExtended.
+	AlterTopicExtended = declareMethod(57, "AlterTopicExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
 	// AddPartitions raises the partition count of a topic.
 	AddPartitions = declareMethod(44, "AddPartitions", partition.DecodeAddPartitionsRequest, partition.DecodeChangeResponse)
 	// DeleteTopic deletes a topic.
@@ -73,12 +73,12 @@ var (
 
 	// Reassign starts or cancels the reassignment of a partition's replicas.
 	Reassign = declareMethod(46, "Reassign", partition.DecodeReassignRequest, partition.DecodeChangeResponse)
-	// Transfer moves the leadership of a partition to another in-sync replica.
-	Transfer = declareMethod(47, "Transfer", partition.DecodeTransferRequest, partition.DecodeChangeResponse)
-	// Elect runs an unclean leader election.
-	Elect = declareMethod(48, "Elect", partition.DecodeElectRequest, partition.DecodeChangeResponse)
-	// Voter adds or removes a voter of the metadata quorum.
-	Voter = declareMethod(49, "Voter", partition.DecodeVoterRequest, partition.DecodeChangeResponse)
+	// TransferLeader moves the leadership of a partition to another in-sync replica.
+	TransferLeader = declareMethod(47, "TransferLeader", partition.DecodeTransferRequest, partition.DecodeChangeResponse)
+	// ElectUnclean runs an unclean leader election.
+	ElectUnclean = declareMethod(48, "ElectUnclean", partition.DecodeElectRequest, partition.DecodeChangeResponse)
+	// ChangeVoters adds or removes a voter of the metadata quorum.
+	ChangeVoters = declareMethod(49, "ChangeVoters", partition.DecodeVoterRequest, partition.DecodeChangeResponse)
 	// RemoveBroker unregisters a broker.
 	RemoveBroker = declareMethod(55, "RemoveBroker", partition.DecodeRemoveBrokerRequest, partition.DecodeChangeResponse)
 )

@@ -84,8 +84,8 @@ func (l *failureTracker) markReported(n failureCount) {
 	l.reported = l.reported.plus(n)
 }
 
-// WatchUnreported is [Producer.WatchUnreported] for all producers that use c.
-func (c *Counts) WatchUnreported() func() error {
+// WatchFailuresWithoutCallback is [Producer.WatchFailuresWithoutCallback] for all producers that use c.
+func (c *Counts) WatchFailuresWithoutCallback() func() error {
 	before := c.failuresWithoutCallback.reportedSoFar()
 	return func() error {
 		lost, _ := c.failuresWithoutCallback.markAllReported(before)
@@ -93,9 +93,9 @@ func (c *Counts) WatchUnreported() func() error {
 	}
 }
 
-// WatchDropped is like [Counts.WatchUnreported], but also counts accepted records with a [Receiver]
+// WatchDroppedRecords is like [Counts.WatchFailuresWithoutCallback], but also counts accepted records with a [Receiver]
 // that fail after this call, unless their contexts have ended.
-func (c *Counts) WatchDropped() func() error {
+func (c *Counts) WatchDroppedRecords() func() error {
 	before := c.failuresWithoutCallback.reportedSoFar()
 	earlier, _ := c.failuresWithCallback.markAllReported(failureCount{})
 	return func() error {
@@ -105,7 +105,7 @@ func (c *Counts) WatchDropped() func() error {
 	}
 }
 
-// countDroppedRecords counts the failed records of b for [Counts.WatchDropped].
+// countDroppedRecords counts the failed records of b for [Counts.WatchDroppedRecords].
 func (c *Counts) countDroppedRecords(b *batch, out batchOutcome) {
 	var n failureCount
 	for i, e := range b.callbackEntries {

@@ -78,10 +78,10 @@ func (l *sendFailureLogger) logFailures(topic string, f unloggedFailures) {
 	l.logger.Error("send without a callback failed", "topic", topic, "records", f.records, "error", f.lastErr)
 }
 
-// WatchUnreported returns a function to call after a flush. The function returns an error that
+// WatchFailuresWithoutCallback returns a function to call after a flush. The function returns an error that
 // counts the producer's failed records without a [Receiver], or nil if there are none. It excludes
-// failures that had already been reported this way when WatchUnreported was called.
-func (p *Producer) WatchUnreported() func() error {
+// failures that had already been reported this way when WatchFailuresWithoutCallback was called.
+func (p *Producer) WatchFailuresWithoutCallback() func() error {
 	before := p.failureLogger.producerFailures.reportedSoFar()
 	return func() error {
 		lost, first := p.failureLogger.producerFailures.markAllReported(before)

@@ -79,7 +79,7 @@ func (p *metadataPlan) ensureMetadataLevel(level int32, except ...partition.Brok
 // compaction settings that earlier releases lack. If that is not possible, it returns an error code
 // and a reason. The error is permanent only if a broker is known to run an earlier release.
 func (p *metadataPlan) ensureMetadataLevelForRetentionSettings(cfg partition.TopicConfig) (code partition.Code, reason string) {
-	if cfg.Level() < partition.LevelOfLifecycle || p.ensureMetadataLevel(partition.LevelOfLifecycle) {
+	if cfg.Level() < partition.LevelOfCleanupSettings || p.ensureMetadataLevel(partition.LevelOfCleanupSettings) {
 		return partition.OK, ""
 	}
 	const needs = "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete need every broker to support them"
@@ -87,7 +87,7 @@ func (p *metadataPlan) ensureMetadataLevelForRetentionSettings(cfg partition.Top
 		switch r := p.controller.supportedMetadataLevels[b.ID]; {
 		case r.epoch != b.Epoch:
 			reason = fmt.Sprintf("%s, and broker %d has not reported its release; start or remove it", needs, b.ID)
-		case r.level < partition.LevelOfLifecycle:
+		case r.level < partition.LevelOfCleanupSettings:
 			return partition.Unsupported, fmt.Sprintf("%s, and broker %d runs an earlier release; upgrade all brokers", needs, b.ID)
 		}
 	}

@@ -138,5 +138,5 @@ func TestNewRetentionAndCompactionSettingsRequireUpgradedBrokers(t *testing.T) {
 
 	k.reportMetadataLevels(time.Second, map[partition.BrokerID]int32{2: 4})
 	require.Equal(t, partition.OK, k.sendRequest(alter).(partition.ChangeResponse).Code)
-	require.EqualValues(t, partition.LevelOfLifecycle, k.table.Level())
+	require.EqualValues(t, partition.LevelOfCleanupSettings, k.table.Level())
 }

@@ -39,17 +39,17 @@ type Kind uint8
 
 // The kinds of changes that a data directory reports.
 const (
-	Opened         Kind = iota // a replica's log was opened, or is damaged if Err is set
-	Unlabelled                 // a replica's label is unreadable
-	Missing                    // a listed replica's directory is missing
-	Repaired                   // an operator has repaired a damaged replica
-	Discarding                 // a replica is about to be discarded
-	Discarded                  // a discarded replica's segments have been quarantined
-	Removing                   // a replica is about to be removed
-	Removed                    // a replica has been removed
-	CloseFailed                // closing the log of a removed replica failed
-	ListUnreadable             // the replica list is damaged; ID is not set
-	TailSaved                  // committed records about to be dropped were saved in the file Path
+	Opened          Kind = iota // a replica's log was opened, or is damaged if Err is set
+	Unlabelled                  // a replica's label is unreadable
+	Missing                     // a listed replica's directory is missing
+	Repaired                    // an operator has repaired a damaged replica
+	Discarding                  // a replica is about to be discarded
+	Discarded                   // a discarded replica's segments have been quarantined
+	Removing                    // a replica is about to be removed
+	Removed                     // a replica has been removed
+	CloseFailed                 // closing the log of a removed replica failed
+	ListUnreadable              // the replica list is damaged; ID is not set
+	LogTailBackedUp             // committed records about to be dropped were saved in the file Path
 )
 
 // An Event reports a change in the directory, for logging or observation.

@@ -26,9 +26,9 @@ const staleCopyRecoveryAdvice = "move the directory aside and keep it, start thi
 	"but if the directory holds the only replica of a partition, or the only complete one, " +
 	"delete its file " + staleCopyMarkerFile + ", restart the controller's broker, and start this broker again"
 
-// MarkOld makes every later [Open] fail. proof must match [replica.ErrOldDirectory]. It returns the
-// error with which the broker should stop. MarkOld may be called concurrently with any method.
-func (d *Dir) MarkOld(proof error) error {
+// MarkAsOldCopy makes every later [Open] fail. proof must match [replica.ErrOldDirectory]. It returns the
+// error with which the broker should stop. MarkAsOldCopy may be called concurrently with any method.
+func (d *Dir) MarkAsOldCopy(proof error) error {
 	var err error
 	d.markStaleCopyOnce.Do(func() {
 		err = log.WriteFile(d.cfg.FS, filepath.Join(d.cfg.Path, staleCopyMarkerFile), staleCopyMarkerMagic, fileVersion, []byte(proof.Error()))
@@ -66,12 +66,12 @@ func (d *Dir) replaceLostStartCount() error {
 	return writeStartCount(d.cfg.FS, d.cfg.Path, fallbackBrokerStartCount)
 }
 
-// StaleRegistration handles a registration that the controller rejected with StaleBroker.
+// HandleStaleRegistration handles a registration that the controller rejected with StaleBroker.
 // registered is this broker's entry in the local metadata, and soleVoter indicates that the
 // metadata is stored in this same directory. It returns the error with which the broker should
 // stop, or nil if the metadata does not yet show the cause. It may be called concurrently with any
 // method.
-func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) error {
+func (d *Dir) HandleStaleRegistration(registered partition.Broker, soleVoter bool) error {
 	registeredCount := registered.Incarnation.StartCount()
 	if registered.Directory != d.id || registeredCount < d.brokerStartCount {
 		return nil
@@ -88,7 +88,7 @@ func (d *Dir) StaleRegistration(registered partition.Broker, soleVoter bool) err
 		// so only the count file is wrong.
 		err = fmt.Errorf("%s was missing or out of date, and is rewritten; start the broker again", filepath.Join(dir, startCountFile))
 	default:
-		err = d.MarkOld(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.brokerStartCount-1, registeredCount))
+		err = d.MarkAsOldCopy(fmt.Errorf("%w: it knows of %d earlier starts, and the cluster of %d", replica.ErrOldDirectory, d.brokerStartCount-1, registeredCount))
 		if !errors.Is(checkStaleCopyMarker(fsys, dir), replica.ErrOldDirectory) {
 			return err // without the marker, the count is the only proof
 		}

@@ -14,7 +14,7 @@ func TestOpenRejectsDirectoryMarkedAsStaleBackup(t *testing.T) {
 	disk := diskWithReplica(t)
 	d, err := openDir(disk)
 	require.NoError(t, err)
-	require.ErrorIs(t, d.MarkOld(replica.ErrOldDirectory), replica.ErrOldDirectory)
+	require.ErrorIs(t, d.MarkAsOldCopy(replica.ErrOldDirectory), replica.ErrOldDirectory)
 	require.NoError(t, disk.PowerFail(nil))
 	require.Equal(t, readGolden(t, "old-copy-1"), fileHex(t, disk, "data/old-copy"))
 	require.NoError(t, disk.FlipBit("data/old-copy", 20, 1))
@@ -42,7 +42,7 @@ func TestRejectedRegistrationMarksDirectoryStaleOnlyIfStartCountProvesIt(t *test
 			require.NoError(t, err)
 			require.NoError(t, writeStartCount(disk, "data", tt.onDisk))
 			registered := partition.Broker{Directory: partition.UUID{tt.directory}, Incarnation: partition.UUID{}.WithStartCount(tt.life)}
-			require.Equal(t, tt.stops, d.StaleRegistration(registered, tt.soleVoter) != nil)
+			require.Equal(t, tt.stops, d.HandleStaleRegistration(registered, tt.soleVoter) != nil)
 			require.Equal(t, tt.marked, checkStaleCopyMarker(disk, "data") != nil)
 		})
 	}

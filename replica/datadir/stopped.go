@@ -13,9 +13,9 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Stopped gives a repair tool access to the directory of a broker that is not running. The caller
+// StoppedBrokerDir gives a repair tool access to the directory of a broker that is not running. The caller
 // must hold the directory's lock.
-type Stopped struct {
+type StoppedBrokerDir struct {
 	fsys                 log.FS
 	path                 string
 	persistedReplicaList map[string]partition.ID                  // by directory name; empty if the list is lost
@@ -23,14 +23,14 @@ type Stopped struct {
 	topics               map[partition.UUID]partition.TopicConfig // from an intact label of each topic
 }
 
-// ReadStopped reads the list of replicas and their labels. It returns nil if path is not the directory
+// ReadStoppedBrokerDir reads the list of replicas and their labels. It returns nil if path is not the directory
 // of a broker.
-func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
+func ReadStoppedBrokerDir(fsys log.FS, path string) (*StoppedBrokerDir, error) {
 	names, err := fsys.ReadDir(path)
 	if err != nil || !slices.Contains(names, brokerIdentityFile) {
 		return nil, err
 	}
-	s := &Stopped{fsys: fsys, path: path, hasIntactLabelFile: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
+	s := &StoppedBrokerDir{fsys: fsys, path: path, hasIntactLabelFile: make(map[partition.ID]bool), topics: make(map[partition.UUID]partition.TopicConfig)}
 	if s.persistedReplicaList, err = readReplicaList(fsys, path); log.Unreadable(err) { // The broker rewrites a lost list.
 		s.persistedReplicaList = nil
 	} else if err != nil {
@@ -45,17 +45,19 @@ func ReadStopped(fsys log.FS, path string) (*Stopped, error) {
 }
 
 // Replicas returns the names of the partition directories that the broker lists, even if they are missing.
-func (s *Stopped) Replicas() []string { return slices.Sorted(maps.Keys(s.persistedReplicaList)) }
+func (s *StoppedBrokerDir) Replicas() []string {
+	return slices.Sorted(maps.Keys(s.persistedReplicaList))
+}
 
 // expectedPartition returns the partition whose label the broker expects in the named directory.
-func (s *Stopped) expectedPartition(name string) (partition.ID, bool) {
+func (s *StoppedBrokerDir) expectedPartition(name string) (partition.ID, bool) {
 	id, listed := s.persistedReplicaList[name]
 	return id, listed && !s.hasIntactLabelFile[id] // The broker also finds a directory that was renamed.
 }
 
-// CheckLabel returns the damage of the label in the named directory. It is nil if the label is intact,
-// or if the broker expects none there. repairable reports whether [Stopped.RepairLabel] can rewrite it.
-func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable bool, err error) {
+// CheckPartitionLabelFile returns the damage of the label in the named directory. It is nil if the label is intact,
+// or if the broker expects none there. repairable reports whether [StoppedBrokerDir.RepairPartitionLabelFile] can rewrite it.
+func (s *StoppedBrokerDir) CheckPartitionLabelFile(name string) (damage *log.CorruptError, repairable bool, err error) {
 	dir := filepath.Join(s.path, name)
 	_, listed := s.expectedPartition(name)
 	_, err = ReadLabel(s.fsys, dir)
@@ -69,7 +71,7 @@ func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable 
 		return damage, listed, nil
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, false, err
-	case !listed || s.Removing(name):
+	case !listed || s.IsBeingRemoved(name):
 		return nil, false, nil
 	}
 	if _, err := s.fsys.ReadDir(dir); err != nil {
@@ -78,15 +80,15 @@ func (s *Stopped) CheckLabel(name string) (damage *log.CorruptError, repairable 
 	return damage, true, nil
 }
 
-// Removing reports whether the broker had begun to delete the named directory.
-func (s *Stopped) Removing(name string) bool {
+// IsBeingRemoved reports whether the broker had begun to delete the named directory.
+func (s *StoppedBrokerDir) IsBeingRemoved(name string) bool {
 	names, _ := s.fsys.ReadDir(filepath.Join(s.path, name))
 	return slices.Contains(names, removalMarkerFile)
 }
 
-// RepairLabel writes a new label, and creates the directory if it is missing. It first marks the log as
+// RepairPartitionLabelFile writes a new label, and creates the directory if it is missing. It first marks the log as
 // having lost records, so that the replica leaves the ISR and cannot lead in place of a more complete one.
-func (s *Stopped) RepairLabel(name string) error {
+func (s *StoppedBrokerDir) RepairPartitionLabelFile(name string) error {
 	dir := filepath.Join(s.path, name)
 	id, listed := s.expectedPartition(name)
 	if !listed {
@@ -101,7 +103,7 @@ func (s *Stopped) RepairLabel(name string) error {
 	if err := log.MakeDir(s.fsys, dir); err != nil {
 		return err
 	}
-	if err := log.MarkLost(s.fsys, dir); err != nil {
+	if err := log.MarkDataLoss(s.fsys, dir); err != nil {
 		return err
 	}
 	// Behind stays false, because such a replica is never elected. A Since of 0 makes the replica

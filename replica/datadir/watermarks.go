@@ -128,9 +128,9 @@ func (d *Dir) readWatermarks() error {
 // before committed records are truncated from the log. It may be called concurrently with any
 // method.
 func (d *Dir) BackUpLogTail(id partition.ID, l *log.Log, from log.Offset) error {
-	path, err := l.SaveTail(from)
+	path, err := l.SaveTailToFile(from)
 	if err == nil {
-		d.emitEvent(Event{Kind: TailSaved, ID: id, Path: path, Log: l})
+		d.emitEvent(Event{Kind: LogTailBackedUp, ID: id, Path: path, Log: l})
 	}
 	return err
 }

@@ -52,13 +52,13 @@ func (c *Replica) MaxBatchBytes() int { return int(c.maxBatchBytes.Load()) }
 // called from any goroutine. If this process has just built the batch, built is its size before
 // compression; otherwise it is 0.
 func (c *Replica) CheckBatch(b log.Batch, built int, now time.Time) partition.Code {
-	_, code := c.Validate(context.Background(), b, built, now)
+	_, code := c.ValidateBatch(context.Background(), b, built, now)
 	return code
 }
 
-// Validate is like [Replica.CheckBatch], but stops waiting for decompression memory when ctx ends.
+// ValidateBatch is like [Replica.CheckBatch], but stops waiting for decompression memory when ctx ends.
 // It returns the batch to append; see [log.Log.Validate].
-func (c *Replica) Validate(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
+func (c *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	var code partition.Code
 	var err error
 	needsKeys, keyed := c.compacted.Load(), false

@@ -18,9 +18,9 @@ import (
 // compaction.
 type retentionState struct {
 	metadataLevel            atomic.Int32 // the cluster's metadata level
-	createdByEarlierRelease  atomic.Bool  // the partition is older than partition.LevelOfLifecycle
+	createdByEarlierRelease  atomic.Bool  // the partition is older than partition.LevelOfCleanupSettings
 	storageTimesLoaded       atomic.Bool  // the arrivals file has been read
-	hasUnsavedEstimatedTimes atomic.Bool  // see Replica.ArrivalsRecovered
+	hasUnsavedEstimatedTimes atomic.Bool  // see Replica.HasUnsavedEstimatedStorageTimes
 	storageTimesEndOffset    atomic.Int64 // copy of recordStorageTimes.EndOffset(), so that a fetch of new records takes no lock
 	followerCatchingUp       bool         // the last fetch response had storage times; accessed only by the owner
 
@@ -31,14 +31,14 @@ type retentionState struct {
 	savedAt            time.Time
 }
 
-// SetMetadataLevel sets the metadata level and the result of [partition.Table.PredatesLifecycle].
+// SetMetadataLevel sets the metadata level and the result of [partition.Table.PredatesCleanupSettings].
 func (c *Replica) SetMetadataLevel(level int32, predates bool) {
 	c.retention.metadataLevel.Store(level)
 	c.retention.createdByEarlierRelease.Store(predates)
 }
 
 func (c *Replica) mayWriteNewFileFormats() bool {
-	return c.retention.metadataLevel.Load() >= partition.LevelOfLifecycle
+	return c.retention.metadataLevel.Load() >= partition.LevelOfCleanupSettings
 }
 
 // lockRetentionState locks the retention state and reconciles the storage times with the log, which
@@ -82,17 +82,19 @@ func (c *Replica) loadRecordStorageTimes(now time.Time) {
 	l.recordStorageTimes, l.hasUnsavedChanges = arrivals, upgraded
 	l.unlock()
 	l.storageTimesLoaded.Store(true)
-	c.TrackArrivals(now)
+	c.TrackRecordStorageTimes(now)
 }
 
-// ArrivalsRecovered reports whether the replica has found records without a saved storage time and
+// HasUnsavedEstimatedStorageTimes reports whether the replica has found records without a saved storage time and
 // has not yet saved the time that it assigned to them. Until it has, each crash restarts their
 // retention period.
-func (c *Replica) ArrivalsRecovered() bool { return c.retention.hasUnsavedEstimatedTimes.Load() }
+func (c *Replica) HasUnsavedEstimatedStorageTimes() bool {
+	return c.retention.hasUnsavedEstimatedTimes.Load()
+}
 
-// TrackArrivals records that all records in the log have been stored by now, and closes the active
+// TrackRecordStorageTimes records that all records in the log have been stored by now, and closes the active
 // segment if it is old enough. It does no I/O, and may be called from any goroutine.
-func (c *Replica) TrackArrivals(now time.Time) {
+func (c *Replica) TrackRecordStorageTimes(now time.Time) {
 	if !c.retention.storageTimesLoaded.Load() {
 		return
 	}
@@ -109,12 +111,12 @@ func (c *Replica) TrackArrivals(now time.Time) {
 // closeActiveSegmentIfOld closes the active segment if a record that arrives at the given time does
 // not belong in it. The retention state must be locked.
 func (c *Replica) closeActiveSegmentIfOld(at time.Time) {
-	l, base := &c.retention, c.Log.ActiveBase()
+	l, base := &c.retention, c.Log.ActiveSegmentBase()
 	if !c.mayWriteNewFileFormats() && l.inUpgradeGracePeriod(base, at) {
 		return // after a rollback, the earlier release would delete the closed segment by its timestamps
 	}
 	if l.recordStorageTimes.IsAtLeastAsOldAs(base, at, l.policy.RollSegmentAfter) {
-		c.Log.CloseSegment(base)
+		c.Log.RollOnNextAppend(base)
 	}
 }
 
@@ -130,19 +132,19 @@ func (l *retentionState) inUpgradeGracePeriod(off log.Offset, now time.Time) boo
 	return off < l.recordStorageTimes.PreUpgradeRecords.EndOffset && now.Before(l.upgradeGraceEnd())
 }
 
-// UpgradeGrace reports whether the replica holds records of an earlier release that are exempt from
+// UpgradeGracePeriodEnd reports whether the replica holds records of an earlier release that are exempt from
 // retention and compaction for a limited time, and until when.
-func (c *Replica) UpgradeGrace(now time.Time) (until time.Time, ok bool) {
+func (c *Replica) UpgradeGracePeriodEnd(now time.Time) (until time.Time, ok bool) {
 	l := c.lockRetentionState()
 	defer l.unlock()
 	return l.upgradeGraceEnd(), l.policy.UpgradeGracePeriod != retention.Never && l.inUpgradeGracePeriod(c.Log.Start(), now)
 }
 
-// SaveArrivals writes the arrivals file if it is out of date. Unless the replica is closing, writes
+// SaveRecordStorageTimes writes the arrivals file if it is out of date. Unless the replica is closing, writes
 // are spaced by a small fraction of the topic's limits. Calls must not overlap each other, or the
 // removal of the replica.
-func (c *Replica) SaveArrivals(now time.Time, closing bool) error {
-	c.TrackArrivals(now)
+func (c *Replica) SaveRecordStorageTimes(now time.Time, closing bool) error {
+	c.TrackRecordStorageTimes(now)
 	l := c.lockRetentionState()
 	if !l.hasUnsavedChanges || !c.mayWriteNewFileFormats() || !closing && now.Sub(l.savedAt) < l.policy.StorageTimesSaveInterval {
 		l.unlock()

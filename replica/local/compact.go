@@ -16,7 +16,7 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 	if !c.retention.storageTimesLoaded.Load() {
 		return log.CompactConfig{} // the metadata may be out of date
 	}
-	dirty, active := c.Log.CompactedBelow(), c.Log.ActiveBase()
+	dirty, active := c.Log.CompactedBelow(), c.Log.ActiveSegmentBase()
 	if dirty < c.Log.Start() { // overwritten values below the log start stay on disk as long as their segment does
 		dirty = max(dirty, c.oldestStoredOffset())
 	}
@@ -39,7 +39,7 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 		cfg.MinDirty = math.SmallestNonzeroFloat64
 	}
 	if p.SegmentMergeWindow != retention.Never {
-		cfg.MayMerge = c.segmentsExpireTogether
+		cfg.MayMergeSegments = c.segmentsExpireTogether
 	}
 	if roll && active < cfg.UpTo {
 		c.host.Roll()

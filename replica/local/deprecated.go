@@ -74,23 +74,23 @@ func (c *Replica) Overtake(follower partition.BrokerID, by replica.FetchNumber) 
 	c.RemoveOlderFetch(follower, by)
 }
 
-// Deprecated: Use [Replica.AddDelayed].
-func (c *Replica) Park(p *Delayed) { c.AddDelayed(p) }
+// Deprecated: Use [Replica.AddDelayedFetch].
+func (c *Replica) Park(p *Delayed) { c.AddDelayedFetch(p) }
 
-// Deprecated: Use [Replica.TakeDelayed].
-func (c *Replica) TakeParked(onReady func(*Delayed)) { c.TakeDelayed(onReady) }
+// Deprecated: Use [Replica.TakeReadyDelayedFetches].
+func (c *Replica) TakeParked(onReady func(*Delayed)) { c.TakeReadyDelayedFetches(onReady) }
 
-// Deprecated: Use [Replica.NotifyRemoved].
-func (c *Replica) TakenOut(below log.Offset) { c.NotifyRemoved(below) }
+// Deprecated: Use [Replica.NotifyRecordsRemoved].
+func (c *Replica) TakenOut(below log.Offset) { c.NotifyRecordsRemoved(below) }
 
-// Deprecated: Use [Replica.RemoveDelayed].
-func (c *Replica) Unpark(p *Delayed) { c.RemoveDelayed(p) }
+// Deprecated: Use [Replica.RemoveDelayedFetch].
+func (c *Replica) Unpark(p *Delayed) { c.RemoveDelayedFetch(p) }
 
 // Deprecated: Use [Replica.WaitsAfterAppend].
 func (c *Replica) Waits(acks partition.Acks) bool { return c.WaitsAfterAppend(acks) }
 
-// Deprecated: Use [Replica.WakeDelayed].
-func (c *Replica) WakeParked() { c.WakeDelayed() }
+// Deprecated: Use [Replica.WakeDelayedFetches].
+func (c *Replica) WakeParked() { c.WakeDelayedFetches() }
 
 // Deprecated: Use [Replica.NextFetch].
 func (c *Replica) Wants(now time.Time, leader partition.BrokerID, sequence int64, maxBytes int32, start log.Offset) (part replica.FetchPartition, ok, incremental bool) {

@@ -50,9 +50,9 @@ func (c *Replica) notifyIfReady(p *Delayed, onReady func(*Delayed)) bool {
 	return false
 }
 
-// AddDelayed adds a request to the wait list, unless the list has a newer one from the same
+// AddDelayedFetch adds a request to the wait list, unless the list has a newer one from the same
 // follower.
-func (c *Replica) AddDelayed(p *Delayed) {
+func (c *Replica) AddDelayedFetch(p *Delayed) {
 	c.delayedFetches.mu.Lock()
 	displaced := c.delayedFetches.Add(p)
 	displaced.notifySuperseded()
@@ -68,8 +68,8 @@ func (p *Delayed) notifySuperseded() {
 	}
 }
 
-// RemoveDelayed removes a request from the wait list if it is present.
-func (c *Replica) RemoveDelayed(p *Delayed) {
+// RemoveDelayedFetch removes a request from the wait list if it is present.
+func (c *Replica) RemoveDelayedFetch(p *Delayed) {
 	c.delayedFetches.mu.Lock()
 	defer c.delayedFetches.mu.Unlock()
 	c.delayedFetches.Remove(p)
@@ -82,17 +82,17 @@ func (c *Replica) RemoveOlderFetch(follower partition.BrokerID, by replica.Fetch
 	c.delayedFetches.RemoveOlder(follower, by).notifySuperseded()
 }
 
-// WakeDelayed removes and wakes the delayed requests that are ready. The host calls it after each
+// WakeDelayedFetches removes and wakes the delayed requests that are ready. The host calls it after each
 // input.
-func (c *Replica) WakeDelayed() {
+func (c *Replica) WakeDelayedFetches() {
 	c.delayedFetches.mu.Lock()
 	defer c.delayedFetches.mu.Unlock()
 	c.delayedFetches.Wake(c.wakeIfReady)
 }
 
-// TakeDelayed is like [Replica.WakeDelayed], but passes the ready requests to onReady instead of
+// TakeReadyDelayedFetches is like [Replica.WakeDelayedFetches], but passes the ready requests to onReady instead of
 // waking them. The wait list is locked during the calls.
-func (c *Replica) TakeDelayed(onReady func(*Delayed)) {
+func (c *Replica) TakeReadyDelayedFetches(onReady func(*Delayed)) {
 	c.delayedFetches.mu.Lock()
 	defer c.delayedFetches.mu.Unlock()
 	c.delayedFetches.Wake(func(p *Delayed) bool { return c.notifyIfReady(p, onReady) })

@@ -123,7 +123,7 @@ func (q *Request) StartWaiting(w Waker) {
 		p.stopWaiting()
 		p.waitEntryStorage = Delayed{Bell: w, Role: p.Role, Parked: seen}
 		p.activeWaitEntry = &p.waitEntryStorage
-		p.Copy.AddDelayed(p.activeWaitEntry)
+		p.Copy.AddDelayedFetch(p.activeWaitEntry)
 	}
 }
 
@@ -136,7 +136,7 @@ func (q *Request) StopWaiting() {
 
 func (p *Part) stopWaiting() {
 	if p.activeWaitEntry != nil {
-		p.Copy.RemoveDelayed(p.activeWaitEntry)
+		p.Copy.RemoveDelayedFetch(p.activeWaitEntry)
 		p.activeWaitEntry = nil
 	}
 }

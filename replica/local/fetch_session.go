@@ -96,9 +96,9 @@ func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.Fetc
 	if !s.addEntry(e) {
 		return
 	}
-	part.Copy.AddDelayed(e)
+	part.Copy.AddDelayedFetch(e)
 	if s.Dropped() {
-		part.Copy.RemoveDelayed(e) // the session was dropped before the entry reached the wait list
+		part.Copy.RemoveDelayedFetch(e) // the session was dropped before the entry reached the wait list
 	}
 }
 
@@ -143,7 +143,7 @@ func (s *SessionState) Take() []Part {
 // removeFromWaitList removes a session entry from its wait list and returns the partition for
 // serving.
 func (p *Delayed) removeFromWaitList() Part {
-	p.fetchSessionPartition.replica.RemoveDelayed(p)
+	p.fetchSessionPartition.replica.RemoveDelayedFetch(p)
 	return Part{Copy: p.fetchSessionPartition.replica, Role: p.Role, Served: replica.ResumeIncrementalFetch(&p.fetchSessionPartition.request, &p.Parked)}
 }
 
@@ -165,7 +165,7 @@ func (s *SessionState) Forget(id partition.ID) {
 	p, ok := s.session.Forget(id)
 	s.mu.Unlock()
 	if ok {
-		p.fetchSessionPartition.replica.RemoveDelayed(p)
+		p.fetchSessionPartition.replica.RemoveDelayedFetch(p)
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *SessionState) Drop() bool {
 	parts := s.session.Drop()
 	s.mu.Unlock()
 	for _, p := range parts {
-		p.fetchSessionPartition.replica.RemoveDelayed(p)
+		p.fetchSessionPartition.replica.RemoveDelayedFetch(p)
 	}
 	return wasActive
 }
@@ -185,7 +185,7 @@ func (s *SessionState) Drop() bool {
 // Add handles a validated partition of an incremental fetch. If its result is final or it requests
 // no records, Add appends it to the response. Otherwise the session watches it.
 func (s *SessionState) Add(q *Request, part *Part, req *replica.FetchPartition) {
-	if part.IsFinal() || !part.Read {
+	if part.MustRespondNow() || !part.Read {
 		q.Parts = append(q.Parts, *part)
 	} else {
 		s.Watch(q.Number, part, *req)

@@ -24,24 +24,24 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 	p, high := retention.PolicyOf(t), c.HighWatermark()
 	l := c.lockRetentionState()
 	old := min(l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MaxAge), high)
-	if p.Bytes > 0 && l.inUpgradeGracePeriod(c.Log.Start(), now) {
+	if p.MaxBytes > 0 && l.inUpgradeGracePeriod(c.Log.Start(), now) {
 		// Earlier releases rolled by size only, so they kept up to one full segment more.
-		p.Bytes += min(t.SegmentBytes, math.MaxInt64-p.Bytes)
+		p.MaxBytes += min(t.SegmentBytes, math.MaxInt64-p.MaxBytes)
 	}
 	l.unlock()
 	if old > c.Log.Start() {
 		c.deleteExpiredSegments(now, log.Retention{Age: p.MaxAge}, old)
 	}
-	if p.Bytes > 0 {
-		c.deleteExpiredSegments(now, log.Retention{Bytes: p.Bytes}, high)
+	if p.MaxBytes > 0 {
+		c.deleteExpiredSegments(now, log.Retention{Bytes: p.MaxBytes}, high)
 	}
 	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
 }
 
-// ShortenGrace removes the segments that are kept only because of an upgrade, and that the earlier
+// DeleteExpiredPreUpgradeSegments removes the segments that are kept only because of an upgrade, and that the earlier
 // release would have deleted by now: full segments whose timestamps have expired. It is for a
 // leader whose disk is nearly full, and reports whether it removed any.
-func (c *Replica) ShortenGrace(now time.Time, t partition.TopicConfig) bool {
+func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig) bool {
 	start := c.Log.Start()
 	l := c.lockRetentionState()
 	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.HighWatermark()) // excludes the segment that was active
@@ -75,7 +75,7 @@ func (c *Replica) Trim(start log.Offset) error {
 	}
 	err := deleteBefore(start)
 	now := c.Log.Start()
-	if err == nil && now == c.Log.End() && c.Log.ActiveBase() < now && c.host.Roll() { // every record is deleted, so the active segment can be deleted too
+	if err == nil && now == c.Log.End() && c.Log.ActiveSegmentBase() < now && c.host.Roll() { // every record is deleted, so the active segment can be deleted too
 		err = c.Log.DeleteBefore(now)
 	}
 	if err != nil {
@@ -91,17 +91,17 @@ func (c *Replica) Trim(start log.Offset) error {
 		if err == nil {
 			below = max(below, start)
 		}
-		c.NotifyRemoved(below)
+		c.NotifyRecordsRemoved(below)
 	}
 	return err
 }
 
-// NotifyRemoved notifies the state machine that records were removed from the log, either by
+// NotifyRecordsRemoved notifies the state machine that records were removed from the log, either by
 // deleting everything below an offset or by compaction.
-func (c *Replica) NotifyRemoved(below log.Offset) {
+func (c *Replica) NotifyRecordsRemoved(below log.Offset) {
 	c.host.Own(func(now time.Time) {
 		if c.Leader != nil {
-			below = c.Log.FirstLive() // followers must delete no more than the leader has
+			below = c.Log.FirstUndeletedOffset() // followers must delete no more than the leader has
 		}
 		c.Step(now, replica.LogTrimmed{Start: c.Log.Start(), Below: below, Removed: c.Log.RemovedBelow()})
 	})
@@ -111,7 +111,7 @@ func (c *Replica) NotifyRemoved(below log.Offset) {
 // records are deleted, so a partly deleted batch is committed, even if a restart has lost that
 // knowledge.
 func (c *Replica) initialHighWatermark() log.Offset {
-	high, first := c.HighWatermark(), c.Log.FirstLive()
+	high, first := c.HighWatermark(), c.Log.FirstUndeletedOffset()
 	if first <= max(high, c.Log.Start()) {
 		return high
 	}

@@ -23,11 +23,11 @@ func MayGo(t *partition.Table, self partition.BrokerID) bool { return CanShutDow
 // Deprecated: Use [Member.TakeDiscardRetries].
 func (m *Member) Again() []partition.ID { return m.TakeDiscardRetries() }
 
-// Deprecated: Use [Member.MarkFull].
-func (m *Member) NoRoom(now time.Time) bool { return m.MarkFull(now) }
+// Deprecated: Use [Member.MarkDiskFull].
+func (m *Member) NoRoom(now time.Time) bool { return m.MarkDiskFull(now) }
 
-// Deprecated: Use [Member.CooledDown].
-func (m *Member) Rested(now time.Time) bool { return m.CooledDown(now) }
+// Deprecated: Use [Member.DiskFullCooldownElapsed].
+func (m *Member) Rested(now time.Time) bool { return m.DiskFullCooldownElapsed(now) }
 
-// Deprecated: Use [Member.ClearFull].
-func (m *Member) Room(now time.Time) bool { return m.ClearFull(now) }
+// Deprecated: Use [Member.ClearDiskFull].
+func (m *Member) Room(now time.Time) bool { return m.ClearDiskFull(now) }

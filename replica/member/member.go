@@ -124,23 +124,23 @@ func (m *Member) Stop() { m.stopping = true }
 // Stall sets whether the disk is unresponsive. Heartbeats report an unresponsive disk as full.
 func (m *Member) Stall(on bool) { m.diskStalled = on }
 
-// MarkFull records that a write, or the creation of a replica, failed because the disk is full.
-func (m *Member) MarkFull(now time.Time) (changed bool) {
+// MarkDiskFull records that a write, or the creation of a replica, failed because the disk is full.
+func (m *Member) MarkDiskFull(now time.Time) (changed bool) {
 	changed = !m.diskFull
 	m.diskFull, m.lastDiskFullAt = true, now
 	return changed
 }
 
-// CooledDown reports whether the disk is marked full but no write has failed for the cooldown
+// DiskFullCooldownElapsed reports whether the disk is marked full but no write has failed for the cooldown
 // period. The cooldown keeps a few freed bytes from moving leadership back and forth.
-func (m *Member) CooledDown(now time.Time) bool {
+func (m *Member) DiskFullCooldownElapsed(now time.Time) bool {
 	return m.diskFull && now.Sub(m.lastDiskFullAt) >= m.diskFullCooldown
 }
 
-// ClearFull is called when the disk has ample free space. It clears the full mark if
-// [Member.CooledDown] is true.
-func (m *Member) ClearFull(now time.Time) (changed bool) {
-	changed = m.CooledDown(now)
+// ClearDiskFull is called when the disk has ample free space. It clears the full mark if
+// [Member.DiskFullCooldownElapsed] is true.
+func (m *Member) ClearDiskFull(now time.Time) (changed bool) {
+	changed = m.DiskFullCooldownElapsed(now)
 	m.diskFull = m.diskFull && !changed
 	return changed
 }

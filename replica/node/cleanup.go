@@ -17,7 +17,7 @@ const (
 	// firstCleanupDelay is the delay before the first retention and compaction, which is short so
 	// that short-lived programs clean up too.
 	firstCleanupDelay = time.Second
-	// finishCleanupTimeout bounds how long [Node.FinishCleanup] delays a shutdown.
+	// finishCleanupTimeout bounds how long [Node.FinishInitialCleanup] delays a shutdown.
 	finishCleanupTimeout = 2 * time.Second
 	// compactionBytesPerSecond limits the bytes per second that compaction reads and writes across
 	// all partitions of a broker, so that producers keep most of the disk bandwidth.
@@ -49,10 +49,10 @@ func newInitialCleanup() *initialCleanup {
 	return f
 }
 
-// FinishCleanup completes the first round of retention and compaction before a stop. Without it, a
+// FinishInitialCleanup completes the first round of retention and compaction before a stop. Without it, a
 // program that always runs for a moment, such as a command or a cron job, would never delete a record.
 // It does nothing in a cluster of several brokers, where the handover must not be delayed.
-func (n *Node) FinishCleanup(ctx context.Context) {
+func (n *Node) FinishInitialCleanup(ctx context.Context) {
 	n.mu.RLock()
 	alone := len(n.table.Brokers()) == 1
 	n.mu.RUnlock()
@@ -106,7 +106,7 @@ func (r *Replica) saveRecordArrivalTimes(closing bool) error {
 	if r.Lost.Load() {
 		return nil
 	}
-	if err := r.SaveArrivals(time.Now(), closing); errors.Is(err, log.ErrFailed) {
+	if err := r.SaveRecordStorageTimes(time.Now(), closing); errors.Is(err, log.ErrFailed) {
 		return err
 	}
 	return nil
@@ -119,8 +119,8 @@ func (j *logMaintainer) runRetentionLoop() {
 		diskLow := sync.OnceValue(func() bool { return j.diskSpace.Shortage() > 0 })
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
-			r.TrackArrivals(now)
-			if r.ArrivalsRecovered() {
+			r.TrackRecordStorageTimes(now)
+			if r.HasUnsavedEstimatedStorageTimes() {
 				if err := r.saveRecordArrivalTimes(false); err != nil {
 					r.handleCleanupError("arrivals", err)
 				}
@@ -129,7 +129,7 @@ func (j *logMaintainer) runRetentionLoop() {
 				return
 			}
 			r.Retain(now, topic)
-			if _, ok := r.UpgradeGrace(now); ok && diskLow() && r.ShortenGrace(now, topic) {
+			if _, ok := r.UpgradeGracePeriodEnd(now); ok && diskLow() && r.DeleteExpiredPreUpgradeSegments(now, topic) {
 				j.logger.Warn("disk nearly full; expired records from before the upgrade deleted", "partition", r.name(), "below", r.Log.Start())
 			}
 		})
@@ -162,7 +162,7 @@ func (j *logMaintainer) runCleanupLoop(firstPassDone chan struct{}, do func()) {
 		return
 	}
 	completed := sync.OnceFunc(func() { close(firstPassDone) })
-	j.runPeriodically(retention.Interval, func() {
+	j.runPeriodically(retention.CleanupInterval, func() {
 		do()
 		completed()
 	})
@@ -205,7 +205,7 @@ func (j *logMaintainer) compactLog(r *Replica, force bool) {
 		return
 	}
 	cfg := r.PrepareCompaction(time.Now(), force)
-	cfg.UseReserve = j.cfg.InMemory
+	cfg.UseReservedDiskSpace = j.cfg.InMemory
 	if !j.cfg.InMemory { // an in-memory broker has no disk to share, and producers may be waiting
 		cfg.Throttle = func(ctx context.Context, bytes int) error {
 			if j.initialCleanup.runNowCtx.Err() != nil {
@@ -218,7 +218,7 @@ func (j *logMaintainer) compactLog(r *Replica, force bool) {
 		done, err := r.Log.Compact(r.ctx, time.Now(), cfg)
 		if done.Ran {
 			j.logger.Debug("log compacted", "partition", r.name(), "below", done.CleanTo, "records", done.RecordsIn, "left", done.RecordsOut)
-			r.NotifyRemoved(0)
+			r.NotifyRecordsRemoved(0)
 		}
 		switch {
 		case err != nil:

@@ -47,7 +47,7 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 			return resp
 		}
 	}
-	if resp.Start = r.Log.FirstLive(); resp.Code == partition.OK {
+	if resp.Start = r.Log.FirstUndeletedOffset(); resp.Code == partition.OK {
 		resp.Code = r.awaitDeletionOnAllReplicas(ctx, resp.Start)
 	}
 	return resp

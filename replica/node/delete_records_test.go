@@ -277,7 +277,7 @@ func (x *deletionFixture) requireRecordsStayDeleted() {
 		st, _ := x.node(1).State(id)
 		if m := x.brokers[st.Leader]; st.Leader != partition.NoBroker && m.node != nil {
 			if r := m.node.replica(id); r != nil && r.Role().Leads && r.Role().Epoch == st.Epoch {
-				require.GreaterOrEqual(x.t, r.Log.FirstLive(), start, "broker %d has deleted records of %v", m.id, id)
+				require.GreaterOrEqual(x.t, r.Log.FirstUndeletedOffset(), start, "broker %d has deleted records of %v", m.id, id)
 			}
 		}
 	}
@@ -354,7 +354,7 @@ func TestDeletedRecordsStayDeletedUnderFaults(t *testing.T) {
 					r := x.node(b).replica(id)
 					require.Equal(t, leader.HighWatermark(), r.HighWatermark(), "broker %d, partition %v", b, id)
 					require.Equal(t, leader.Log.End(), r.Log.End())
-					require.GreaterOrEqual(t, r.Log.FirstLive(), x.deletedBelow[id])
+					require.GreaterOrEqual(t, r.Log.FirstUndeletedOffset(), x.deletedBelow[id])
 					require.Empty(t, r.deleteWaiters)
 				}
 			}

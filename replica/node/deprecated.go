@@ -5,5 +5,5 @@ package node
 // Deprecated: Use LeaderLog.
 type Led = LeaderLog
 
-// Deprecated: Use [Replica.WakeDelayed].
-func (r *Replica) WakeParked() { r.WakeDelayed() }
+// Deprecated: Use [Replica.WakeDelayedFetches].
+func (r *Replica) WakeParked() { r.WakeDelayedFetches() }

@@ -105,15 +105,15 @@ func (c *inProcessReplicator) serveCollectedFetches() {
 	c.readyFetches = c.readyFetches[:0]
 }
 
-// WakeDelayed wakes the delayed requests that are ready, or hands them to the current producer for
+// WakeDelayedFetches wakes the delayed requests that are ready, or hands them to the current producer for
 // in-process replication. It is called after each op.
-func (r *Replica) WakeDelayed() {
+func (r *Replica) WakeDelayedFetches() {
 	if c := r.inProcessReplicator; c != nil {
 		r.inProcessReplicator = nil
-		r.TakeDelayed(c.collectFetchFunc)
+		r.TakeReadyDelayedFetches(c.collectFetchFunc)
 		return
 	}
-	r.Copy.WakeDelayed()
+	r.Copy.WakeDelayedFetches()
 }
 
 // tryAcquireExclusiveAccess makes the caller the owner of the replica if it is idle, and reports
@@ -345,7 +345,7 @@ func (f *fetcher) applyResponseAndBuildNextRequest(now time.Time, r *fetchRound,
 			return nextFetchRoundBegun
 		}
 	}
-	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) {
+	f.buildRequest(r, func(a *replica.FetchRoundPartition[*Replica]) {
 		r.buildRequestOp.fetchPartition = a
 		r.buildRequestOp.perform(a.Copy, now)
 	})
@@ -363,7 +363,7 @@ func (f *fetcher) nextFetchRound(now time.Time, r *fetchRound) *fetchRound {
 	case nextFetchRequestBuilt:
 		return r
 	case nextFetchRoundBegun:
-		f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildRequestOp.run(now, a) })
+		f.buildRequest(r, func(a *replica.FetchRoundPartition[*Replica]) { r.buildRequestOp.run(now, a) })
 		return r
 	default:
 		return f.prepareFetchRound(now, r.plan.Lane)

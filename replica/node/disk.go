@@ -39,7 +39,7 @@ func (n *Node) logDataDirEvent(e datadir.Event) {
 		n.logger.Info("replica removed", "broker", n.self, "dir", e.Path, "partition", e.ID)
 	case datadir.CloseFailed:
 		n.logger.Warn("removed replica failed to close", "dir", e.Path, "error", e.Err)
-	case datadir.TailSaved:
+	case datadir.LogTailBackedUp:
 		n.logger.Error("leader lacks committed records; they are saved in a file", "broker", n.self, "file", e.Path)
 	case datadir.Discarded, datadir.Removed:
 	}

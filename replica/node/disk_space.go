@@ -12,7 +12,7 @@ import (
 
 // markDiskFull records that a record or a new replica did not fit on the disk.
 func (m *brokerMembership) markDiskFull() {
-	if m.updateStatus(func() bool { return m.status.MarkFull(time.Now()) }) {
+	if m.updateStatus(func() bool { return m.status.MarkDiskFull(time.Now()) }) {
 		m.logger.Warn("disk filled up", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
@@ -22,9 +22,9 @@ func (m *brokerMembership) markDiskFull() {
 func (m *brokerMembership) checkDiskSpaceFreed() {
 	now := time.Now()
 	m.mu.RLock()
-	noRecentFailure := m.status.CooledDown(now)
+	noRecentFailure := m.status.DiskFullCooldownElapsed(now)
 	m.mu.RUnlock()
-	if noRecentFailure && m.diskSpace.Ample() && m.updateStatus(func() bool { return m.status.ClearFull(now) }) {
+	if noRecentFailure && m.diskSpace.Ample() && m.updateStatus(func() bool { return m.status.ClearDiskFull(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }

@@ -93,7 +93,7 @@ func (f *fetcher) removeReplica(m *followedReplica) {
 // fetchNow includes a replica in a full fetch that is sent at once.
 func (f *fetcher) fetchNow(m *followedReplica) {
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.ForceFull(m))
+	f.unlockAndExecute(f.scheduler.ForceFullFetch(m))
 }
 
 // ackFlushedOffset reports a replica's flushed offset to the leader.

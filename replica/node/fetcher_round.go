@@ -63,13 +63,13 @@ func (f *fetcher) prepareFetchRound(now time.Time, kind replica.FetchKind) *fetc
 		<-f.requestBuildLock
 		return nil
 	}
-	f.buildRequest(r, func(a *replica.RoundPartition[*Replica]) { r.buildRequestOp.run(now, a) })
+	f.buildRequest(r, func(a *replica.FetchRoundPartition[*Replica]) { r.buildRequestOp.run(now, a) })
 	return r
 }
 
 // buildRequest builds a round's request, calling each to obtain every replica's part. The caller
 // must hold requestBuildLock, which is released.
-func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.RoundPartition[*Replica])) {
+func (f *fetcher) buildRequest(r *fetchRound, each func(*replica.FetchRoundPartition[*Replica])) {
 	defer func() { <-f.requestBuildLock }()
 	r.buildRequestOp.maxBytes = r.plan.MaxBytes
 	for i := range r.plan.Asks {
@@ -153,7 +153,7 @@ var errNothingToFetch = errors.New("nothing to fetch now")
 type buildFetchRequestOp struct {
 	leader         partition.BrokerID
 	maxBytes       int32
-	fetchPartition *replica.RoundPartition[*Replica]
+	fetchPartition *replica.FetchRoundPartition[*Replica]
 	done           chan struct{}
 }
 
@@ -162,7 +162,7 @@ func newBuildFetchRequestOp(leader partition.BrokerID) *buildFetchRequestOp {
 }
 
 // run performs the op on a's replica and waits for it.
-func (o *buildFetchRequestOp) run(now time.Time, a *replica.RoundPartition[*Replica]) {
+func (o *buildFetchRequestOp) run(now time.Time, a *replica.FetchRoundPartition[*Replica]) {
 	o.fetchPartition = a
 	a.Copy.submitOpAndWait(now, o, o.done, nil)
 }
@@ -175,7 +175,7 @@ func (o *buildFetchRequestOp) perform(r *Replica, now time.Time) {
 // applyFetchResponseOp passes the leader's response to a follower replica. It can be reused once it
 // has completed.
 type applyFetchResponseOp struct {
-	fetchPartition *replica.RoundPartition[*Replica]
+	fetchPartition *replica.FetchRoundPartition[*Replica]
 	resp           replica.FetchAnswer
 	data           []byte
 	done           chan struct{}
@@ -185,7 +185,7 @@ func newApplyFetchResponseOp() *applyFetchResponseOp {
 	return &applyFetchResponseOp{done: make(chan struct{}, 1)}
 }
 
-func (o *applyFetchResponseOp) run(now time.Time, a *replica.RoundPartition[*Replica], resp replica.FetchAnswer, data []byte) {
+func (o *applyFetchResponseOp) run(now time.Time, a *replica.FetchRoundPartition[*Replica], resp replica.FetchAnswer, data []byte) {
 	o.fetchPartition, o.resp, o.data = a, resp, data
 	a.Copy.submitOpAndWait(now, o, o.done, nil)
 }

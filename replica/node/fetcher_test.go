@@ -171,8 +171,8 @@ func TestFollowerDropsResponseToSupersededFetch(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		c.waitAllPartitionsInFetchSessions(1)
 		r := c.node(3 - n.self).replica(ids[0])
-		build := func(sequence int64) *replica.RoundPartition[*Replica] {
-			a := &replica.RoundPartition[*Replica]{Copy: r, Sequence: sequence}
+		build := func(sequence int64) *replica.FetchRoundPartition[*Replica] {
+			a := &replica.FetchRoundPartition[*Replica]{Copy: r, Sequence: sequence}
 			o := newBuildFetchRequestOp(n.self)
 			o.maxBytes = 1
 			o.run(time.Now(), a)
@@ -247,8 +247,8 @@ func TestLateOlderFetchDoesNotReplaceNewerDelayedFetch(t *testing.T) {
 			}}
 		}
 		older, newer := at(1), at(2)
-		r.AddDelayed(newer)
-		r.AddDelayed(older)
+		r.AddDelayedFetch(newer)
+		r.AddDelayedFetch(older)
 		require.Equal(t, []*local.Delayed{newer}, r.Waiting())
 		r.RemoveOlderFetch(follower, replica.FetchNumber{Broker: 1, Sequence: 2})
 		require.Equal(t, []*local.Delayed{newer}, r.Waiting())

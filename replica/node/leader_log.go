@@ -79,14 +79,14 @@ func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error {
 			return nil
 		}
 		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: end - 1}}
-		l.replica.AddDelayed(p)
+		l.replica.AddDelayedFetch(p)
 		select {
 		case <-b.wake:
 		case <-ctx.Done():
-			l.replica.RemoveDelayed(p)
+			l.replica.RemoveDelayedFetch(p)
 			return context.Cause(ctx)
 		}
-		l.replica.RemoveDelayed(p)
+		l.replica.RemoveDelayedFetch(p)
 	}
 }
 

@@ -97,8 +97,8 @@ func (j *logMaintainer) reclaimObsoleteRecords(minDirty float64) {
 		if topic.Compact && float64(dirty) > minDirty*float64(total) {
 			j.compactLog(r, true)
 		}
-		if limit := retention.PolicyOf(topic).Bytes; limit > 0 && active.Size >= limit {
-			r.Log.CloseSegment(active.Base)
+		if limit := retention.PolicyOf(topic).MaxBytes; limit > 0 && active.Size >= limit {
+			r.Log.RollOnNextAppend(active.Base)
 		}
 		if r.Role().Leads {
 			r.Retain(time.Now(), topic)

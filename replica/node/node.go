@@ -118,7 +118,7 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.markDataDirStale = n.dir.MarkOld
+	n.markDataDirStale = n.dir.MarkAsOldCopy
 	cfg.Incarnation = cfg.Incarnation.WithStartCount(n.dir.Life())
 	n.controllerRunner = newControllerRunner(n.sharedNodeState)
 	n.roleChangeTracker = &roleChangeTracker{sharedNodeState: n.sharedNodeState, dirtyPartitions: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}

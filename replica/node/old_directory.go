@@ -27,7 +27,7 @@ func (n *Node) saveHighWatermarks() error {
 	n.mu.RLock()
 	level := n.table.Level()
 	n.mu.RUnlock()
-	if n.cfg.InMemory || level < partition.LevelOfLifecycle {
+	if n.cfg.InMemory || level < partition.LevelOfCleanupSettings {
 		return nil
 	}
 	if err := n.dir.SaveWatermarks(); !log.Transient(err) {
@@ -41,7 +41,7 @@ func (n *Node) saveHighWatermarks() error {
 func (m *brokerMembership) handleStaleRegistration() {
 	registered, _ := m.Broker(m.self)
 	voters := m.quorum.Status().Voters
-	if err := m.dir.StaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {
+	if err := m.dir.HandleStaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {
 		m.Fail(err)
 	}
 }

@@ -61,7 +61,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 // refused as too large only after a short wait for newer metadata.
 func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, built int, now time.Time) (log.Batch, partition.Code) {
 	limit := r.MaxBatchBytes()
-	valid, code := r.Validate(ctx, batch, built, now)
+	valid, code := r.ValidateBatch(ctx, batch, built, now)
 	if code != partition.BatchTooLarge {
 		return valid, code
 	}
@@ -70,7 +70,7 @@ func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, b
 	for {
 		view := n.viewPartition(r.ID)
 		if r.MaxBatchBytes() != limit {
-			return r.Validate(ctx, batch, built, now)
+			return r.ValidateBatch(ctx, batch, built, now)
 		}
 		select {
 		case <-view.metadataChanged:

@@ -56,7 +56,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		return resp
 	}
 	resp.Leader = n.self
-	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.FirstLive(), r.HighWatermark(), r.Log.End()
+	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.FirstUndeletedOffset(), r.HighWatermark(), r.Log.End()
 	if resp.HighWatermark < role.Begin {
 		resp.Code = partition.NotAvailable
 	}
@@ -126,7 +126,7 @@ func (n *Node) leaderReplica(ctx context.Context, id partition.ID, epoch log.Epo
 		case partition.FencedEpoch:
 			return nil, nil, code
 		case partition.NotLeader:
-			if view.state.SoleSuspect() && view.state.Replicas[0] == n.self && n.describeReplicaDamage(id) != "" {
+			if view.state.OnlyReplicaMayBeIncomplete() && view.state.Replicas[0] == n.self && n.describeReplicaDamage(id) != "" {
 				return nil, nil, partition.ReplicaDamaged
 			}
 			wait = view.roleChangesApplied

@@ -44,7 +44,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
 		part := n.validateRead(ctx, p)
-		if part.IsFinal() {
+		if part.MustRespondNow() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
 		}

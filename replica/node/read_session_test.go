@@ -222,7 +222,7 @@ func TestReadSessionReportsLostLeadership(t *testing.T) {
 		synctest.Wait()
 		copied := n.replica(nthPartition(topic, 4))
 		copied.Retire()
-		copied.WakeDelayed()
+		copied.WakeDelayedFetches()
 		res := <-got
 		require.Equal(t, []int{4}, partitionsInResponse(res))
 		require.Equal(t, partition.NotLeader, res.resp.Partitions[0].Code)

@@ -178,7 +178,7 @@ func (r *Replica) wakeWaitersAfterOp() {
 	if len(r.deleteWaiters) > 0 {
 		r.completeDeleteWaiters()
 	}
-	r.WakeDelayed()
+	r.WakeDelayedFetches()
 	if r.Leader != nil && !r.tickScheduled.Load() && r.Leader.NeedsTick() {
 		r.scheduleTick()
 	}

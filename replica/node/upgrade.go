@@ -16,7 +16,7 @@ const upgradeWarningDelay = time.Hour
 // then postpones retention.
 func (n *Node) warnWhileUpgradeIncomplete() {
 	for wait := upgradeWarningDelay; sleep(n.ctx, wait); wait = 24 * time.Hour {
-		if n.MetadataLevel() >= partition.LevelOfLifecycle {
+		if n.MetadataLevel() >= partition.LevelOfCleanupSettings {
 			return
 		}
 		if n.Epoch() != 0 {
@@ -29,10 +29,10 @@ func (n *Node) warnWhileUpgradeIncomplete() {
 // before the metadata level has been raised.
 func (n *Node) warnIfStoppingBeforeUpgradeCompletes() {
 	inGrace := func(r *Replica) bool {
-		_, ok := r.UpgradeGrace(time.Now())
+		_, ok := r.UpgradeGracePeriodEnd(time.Now())
 		return ok
 	}
-	if n.MetadataLevel() < partition.LevelOfLifecycle && slices.ContainsFunc(n.allReplicas(), inGrace) {
+	if n.MetadataLevel() < partition.LevelOfCleanupSettings && slices.ContainsFunc(n.allReplicas(), inGrace) {
 		n.warnUpgradeIncomplete("keep the broker running for ten minutes once, or set SegmentAge to -1 on any topic")
 	}
 }
@@ -45,7 +45,7 @@ func (n *Node) warnUpgradeIncomplete(remedy string) {
 // earlier release will be deleted. That release kept a low-traffic topic forever, and users may
 // have come to rely on it.
 func (n *Node) warnOfPreUpgradeRecordDeletion(r *Replica) {
-	until, ok := r.UpgradeGrace(time.Now())
+	until, ok := r.UpgradeGracePeriodEnd(time.Now())
 	if !ok || n.topicsWarnedOfUpgrade[r.ID.Topic] {
 		return
 	}

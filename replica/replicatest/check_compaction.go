@@ -250,7 +250,7 @@ func (c *simReplica) compact() {
 	if done.Ran {
 		c.p.w.trace("compacted", c.p.id, done.RecordsIn, done.RecordsOut)
 		c.p.w.checker.counts.Compacted += int(done.RecordsIn - done.RecordsOut)
-		c.NotifyRemoved(0)
+		c.NotifyRecordsRemoved(0)
 		c.p.w.checker.checkCompactedLog(c)
 		c.completeRequests()
 	}

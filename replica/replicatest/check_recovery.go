@@ -152,11 +152,11 @@ func (o *invariantChecker) onRecordDeletionConfirmed(c *simReplica, start log.Of
 // late, without knowing of its successors.
 func (o *invariantChecker) checkLeaderLogStart(c *simReplica) {
 	p := c.model.partition
-	if c.Log.FirstLive() >= p.deletedBelow || c.Leader.Epoch() < p.deletionEpoch || c.model.historyVersion != p.historyVersion || c.model.segmentCorrupt || p.deleted {
+	if c.Log.FirstUndeletedOffset() >= p.deletedBelow || c.Leader.Epoch() < p.deletionEpoch || c.model.historyVersion != p.historyVersion || c.model.segmentCorrupt || p.deleted {
 		return
 	}
 	for b, err := range readBatches(c.Log, c.Log.Start()) {
-		if err == nil && (b.Next() <= p.deletedBelow || !c.p.metadata.PredatesLifecycle(c.ID)) {
+		if err == nil && (b.Next() <= p.deletedBelow || !c.p.metadata.PredatesCleanupSettings(c.ID)) {
 			o.w.reportViolation("I14", "broker %d leads %s from %d on, and it was deleted below %d", c.p.id, p.name, c.Log.Start(), p.deletedBelow)
 		}
 		return // only the first batch matters

@@ -94,7 +94,7 @@ func (o *invariantChecker) checkLeader(c *simReplica, p *partitionModel) {
 		o.w.reportViolation("I8", "broker %d leads %s: its high watermark goes from %d to %d", c.p.id, p.name, c.maxHighWatermarkAsLeader, high)
 	}
 	c.maxHighWatermarkAsLeader = high
-	if s := max(c.Log.Start(), min(c.Log.FirstLive(), high)); s > p.logStart {
+	if s := max(c.Log.Start(), min(c.Log.FirstUndeletedOffset(), high)); s > p.logStart {
 		if s > high {
 			o.w.reportViolation("I14", "broker %d removes %s up to %d, above the high watermark %d", c.p.id, p.name, s, high)
 		}

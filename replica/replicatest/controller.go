@@ -151,7 +151,7 @@ func (p *brokerProcess) runPeriodicTasks() {
 		return
 	}
 	now := p.w.clock()
-	if p.membership.CooledDown(now) && p.diskSpace.Ample() && p.membership.ClearFull(now) {
+	if p.membership.DiskFullCooldownElapsed(now) && p.diskSpace.Ample() && p.membership.ClearDiskFull(now) {
 		p.heartbeatNow()
 	}
 	for _, id := range p.membership.TakeDiscardRetries() {
@@ -171,7 +171,7 @@ const cleanupInterval = 400 * time.Millisecond
 // others, and reschedules itself.
 func (p *brokerProcess) runCleanup() {
 	for _, c := range p.replicas {
-		c.TrackArrivals(c.now().Add(p.broker.clockSkew))
+		c.TrackRecordStorageTimes(c.now().Add(p.broker.clockSkew))
 		topic, ok := p.metadata.TopicByID(c.ID.Topic)
 		switch {
 		case !ok || c.Lost.Load():

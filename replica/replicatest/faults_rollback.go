@@ -203,7 +203,7 @@ func (o *invariantChecker) onFollowerSavedLostRecords(b *simBroker, id partition
 // with a higher start count.
 func (p *brokerProcess) handleStaleRegistration() {
 	registered, _ := p.metadata.Broker(p.id)
-	if err := p.dir.StaleRegistration(registered, slices.Equal(p.w.config.voters, []partition.BrokerID{p.id})); err != nil {
+	if err := p.dir.HandleStaleRegistration(registered, slices.Equal(p.w.config.voters, []partition.BrokerID{p.id})); err != nil {
 		p.Offline(err)
 	}
 }

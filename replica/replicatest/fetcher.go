@@ -47,7 +47,7 @@ func (f *fetcher) removeReplica(c *simReplica) {
 }
 
 func (f *fetcher) forceFullFetch(c *simReplica) {
-	f.runSchedulerActions(f.scheduler.ForceFull(c.fetchHandle))
+	f.runSchedulerActions(f.scheduler.ForceFullFetch(c.fetchHandle))
 }
 
 func (f *fetcher) ackFlushedOffset(c *simReplica) {
@@ -87,7 +87,7 @@ func (f *fetcher) sendFetch(req replica.FetchRequest, timeout time.Duration, don
 }
 
 // handleFetchResponse passes one partition of the leader's response to the replica.
-func (c *simReplica) handleFetchResponse(req *replica.RoundPartition[*simReplica], a replica.FetchAnswer, data []byte) {
+func (c *simReplica) handleFetchResponse(req *replica.FetchRoundPartition[*simReplica], a replica.FetchAnswer, data []byte) {
 	if c.p.dead {
 		return
 	}

@@ -169,7 +169,7 @@ func (p *brokerProcess) delayHeartbeatResponse(from partition.BrokerID, respond 
 
 // markDiskFull records that the disk had no space for a record or a new replica.
 func (p *brokerProcess) markDiskFull() {
-	if p.membership.MarkFull(p.w.clock()) {
+	if p.membership.MarkDiskFull(p.w.clock()) {
 		p.heartbeatNow()
 	}
 }

@@ -202,7 +202,7 @@ func (p *brokerProcess) Quit(c *local.Replica) {
 	c.EndRole(partition.Resigned)
 	c.Lost.Store(true)
 	c.Retire()
-	c.WakeDelayed()
+	c.WakeDelayedFetches()
 	p.replicas = slices.DeleteFunc(p.replicas, func(o *simReplica) bool { return o == r })
 }
 

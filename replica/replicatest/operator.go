@@ -214,7 +214,7 @@ func (w *World) deleteRecords(id partition.ID, leader partition.BrokerID, fracti
 			}
 			_ = c.Trim(before)
 			c.completeRequests()
-			c.awaitDeletion(c.Log.FirstLive(), maxDeletionPolls, respond)
+			c.awaitDeletion(c.Log.FirstUndeletedOffset(), maxDeletionPolls, respond)
 		})
 	}, func(any, error) {})
 }

@@ -131,7 +131,7 @@ func (p *brokerProcess) onDataDirEvent(e datadir.Event) {
 		p.w.checker.onReplicaRemoved(p, e.ID)
 	case datadir.CloseFailed:
 		p.w.logDiagnostic("broker %d: close of a removed copy: %v", p.id, e.Err)
-	case datadir.TailSaved:
+	case datadir.LogTailBackedUp:
 		p.w.checker.onFollowerSavedLostRecords(p.broker, e.ID, e.Path)
 	case datadir.Repaired, datadir.ListUnreadable:
 	}
@@ -196,7 +196,7 @@ func (p *brokerProcess) close(clean bool) bool {
 	for _, c := range p.replicas {
 		c.EndRole(partition.Resigned)
 		c.Retire()
-		c.WakeDelayed()
+		c.WakeDelayedFetches()
 	}
 	errs := []error{p.quorumEngine.Close()}
 	for _, c := range p.replicas {

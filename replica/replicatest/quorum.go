@@ -34,7 +34,7 @@ func (p *brokerProcess) runQuorumEngine(input func()) {
 		if err != nil {
 			p.w.checker.checkQuorumLeader(p)
 			if proof, ok := errors.AsType[*quorum.LostEntriesError](err); ok {
-				err = p.dir.MarkOld(proof.Unwrap())
+				err = p.dir.MarkAsOldCopy(proof.Unwrap())
 			}
 			p.Offline(err)
 			return

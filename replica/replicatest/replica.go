@@ -65,5 +65,5 @@ func (c *simReplica) completeRequests() {
 		return
 	}
 	c.AnswerProducers()
-	c.WakeDelayed()
+	c.WakeDelayedFetches()
 }

@@ -106,7 +106,7 @@ func (d *DirtySet) View(id partition.ID, epoch partition.BrokerEpoch) View {
 	topic, _ := d.metadata.TopicByID(id.Topic)
 	return View{
 		Assignment: a, Topic: topic.Config, Mine: mine, Gone: d.unassignedReplicas[id] && replica.Gone(d.metadata, id, d.self, epoch),
-		MetadataLevel: d.metadata.Level(), CreatedByEarlierRelease: d.metadata.PredatesLifecycle(id),
+		MetadataLevel: d.metadata.Level(), CreatedByEarlierRelease: d.metadata.PredatesCleanupSettings(id),
 	}
 }
 

@@ -48,7 +48,7 @@ type View struct {
 	Gone  bool // a committed record has taken the replica away from this broker
 
 	MetadataLevel           int32 // the cluster's metadata level
-	CreatedByEarlierRelease bool  // see partition.Table.PredatesLifecycle
+	CreatedByEarlierRelease bool  // see partition.Table.PredatesCleanupSettings
 }
 
 // Roles reconciles a broker's local replicas with the metadata. It is not safe for concurrent use.

@@ -23,7 +23,7 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			c.skipIfMissing(t)
 			t.Parallel()
-			native := compacttest.Open(t).Client()
+			native := compacttest.OpenBrokerWithCompactedTopic(t).Client()
 			port, err := net.Listen("tcp", "127.0.0.1:0")
 			require.NoError(t, err)
 			var fetches atomic.Int64
@@ -42,7 +42,7 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 			defer reading.Wait()
 			defer stop()
 			reading.Go(func() { c.consume(ctx, t, l.Addr(), compacttest.Topic, "readers", consumed.add) })
-			consumed.awaitRecords(t, len(compacttest.Offsets()))
+			consumed.awaitRecords(t, len(compacttest.RemainingOffsets()))
 			began, before := time.Now(), fetches.Load()
 			<-time.After(time.Second) // a slow machine only lowers the fetch rate
 			require.Less(t, float64(fetches.Load()-before)/time.Since(began).Seconds(), 50.0, "fetches per second")
@@ -50,9 +50,9 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 			producer, err := native.NewProducer(samsa.ProducerConfig{})
 			require.NoError(t, err)
 			defer producer.Close()
-			_, err = producer.Send(ctx, compacttest.Record("new", compacttest.End))
+			_, err = producer.Send(ctx, compacttest.Record("new", compacttest.EndOffset))
 			require.NoError(t, err)
-			want := append(compacttest.Offsets(), compacttest.End)
+			want := append(compacttest.RemainingOffsets(), compacttest.EndOffset)
 			consumed.awaitRecords(t, len(want))
 			stop()
 			reading.Wait()

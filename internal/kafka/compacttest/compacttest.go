@@ -14,13 +14,13 @@ import (
 
 // Topic is the name of the compacted topic. It has one partition, whose end offset is End.
 const (
-	Topic = "table"
-	End   = 13
+	Topic     = "table"
+	EndOffset = 13
 )
 
-// Offsets returns the offsets that still have records. There are empty batches before, between and
+// RemainingOffsets returns the offsets that still have records. There are empty batches before, between and
 // after them, and the last batch with a record has lost its final record.
-func Offsets() []int64 { return []int64{3, 6, 8} }
+func RemainingOffsets() []int64 { return []int64{3, 6, 8} }
 
 // keysPerBatch lists the keys of each batch. A minus sign marks a tombstone.
 var keysPerBatch = []string{"a b", "x", "a", "x", "x", "b", "x", "c x", "x x", "-x"}
@@ -40,8 +40,8 @@ func Record(key string, offset int) samsa.Record {
 	return rec
 }
 
-// Open returns a broker that has Topic. The broker is closed when the test ends.
-func Open(t *testing.T) *samsa.Broker {
+// OpenBrokerWithCompactedTopic returns a broker that has Topic. The broker is closed when the test ends.
+func OpenBrokerWithCompactedTopic(t *testing.T) *samsa.Broker {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -73,7 +73,7 @@ func Open(t *testing.T) *samsa.Broker {
 	_, err = l.Flush()
 	must(err)
 	for _, days := range []int{1, 3} { // the second pass removes the tombstone
-		_, err = l.Compact(ctx, time.Now().AddDate(0, 0, days), log.CompactConfig{UpTo: End})
+		_, err = l.Compact(ctx, time.Now().AddDate(0, 0, days), log.CompactConfig{UpTo: EndOffset})
 		must(err)
 	}
 	must(l.Close())

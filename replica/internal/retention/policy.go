@@ -15,8 +15,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Interval is how often a broker records storage times and applies retention and compaction.
-const Interval = 10 * time.Second
+// CleanupInterval is how often a broker records storage times and applies retention and compaction.
+const CleanupInterval = 10 * time.Second
 
 // Never is the duration of a limit that does not apply.
 const Never time.Duration = math.MaxInt64
@@ -27,8 +27,8 @@ const compactedTopicUpgradeGrace = 7 * 24 * time.Hour
 
 // A Policy holds the limits that follow from a topic's configuration.
 type Policy struct {
-	MaxAge time.Duration // age at which a record expires
-	Bytes  int64         // size limit per partition; 0 means no limit
+	MaxAge   time.Duration // age at which a record expires
+	MaxBytes int64         // size limit per partition; 0 means no limit
 
 	RollSegmentAfter         time.Duration // time from a segment's first arrival until the segment is closed
 	StorageTimesSaveInterval time.Duration // minimum time between two writes of the arrivals file
@@ -44,7 +44,7 @@ type Policy struct {
 func PolicyOf(t partition.TopicConfig) Policy {
 	p := Policy{MaxAge: Never, RollSegmentAfter: Never, CompactAfter: Never, SegmentMergeWindow: Never, UpgradeGracePeriod: neverIfNotPositive(t.Retention)}
 	if !t.Compact || t.CompactAndDelete {
-		p.MaxAge, p.Bytes = neverIfNotPositive(t.Retention), max(t.RetentionBytes, 0)
+		p.MaxAge, p.MaxBytes = neverIfNotPositive(t.Retention), max(t.RetentionBytes, 0)
 	}
 	if p.MaxAge != Never {
 		slack := max(p.MaxAge/10, time.Minute)
@@ -75,7 +75,7 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 		slack = t.MaxCompactionLag - p.MinCompactionLag
 	}
 	// A tenth of the slack is left for the compaction itself.
-	p.CompactAfter = p.MinCompactionLag + max(slack-slack/10-3*Interval, 0)
+	p.CompactAfter = p.MinCompactionLag + max(slack-slack/10-3*CleanupInterval, 0)
 	if p.MinCompactionLag > 0 { // a segment is compactable only once its newest record is old enough
 		p.RollSegmentAfter = min(p.RollSegmentAfter, segmentRollAge(slack))
 	}
@@ -86,7 +86,7 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 // disk also for the newest one in the follower's segment, so each may span a third of the slack.
 // The first arrival is recorded up to one Interval late, and half an Interval absorbs timer jitter.
 func segmentRollAge(slack time.Duration) time.Duration {
-	return max((slack/3).Truncate(Interval)-Interval-Interval/2, 0)
+	return max((slack/3).Truncate(CleanupInterval)-CleanupInterval-CleanupInterval/2, 0)
 }
 
 func neverIfNotPositive(d time.Duration) time.Duration {

@@ -135,9 +135,9 @@ func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f 
 		return decodeAndServeRequest(ctx, f, protocol.Metadata, func(ctx context.Context, r partition.MetadataRequest) (partition.Image, error) {
 			return l.metadata.serveMetadata(ctx, to, r)
 		})
-	case protocol.Sync.Kind:
+	case protocol.SyncMetadata.Kind:
 		resp, err := l.metadata.adminChangeResponse(l.metadata.refresh(ctx))
-		return protocol.Sync.ResponseFrame(resp, nil), err
+		return protocol.SyncMetadata.ResponseFrame(resp, nil), err
 	case protocol.Produce.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
 			if len(f.Data) != 1 {
@@ -152,8 +152,8 @@ func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f 
 		}
 		resp, data, err := l.fetchRecords(ctx, to, req)
 		return protocol.Read.ResponseFrame(resp, data), err
-	case protocol.Info.Kind:
-		return decodeAndServeRequest(ctx, f, protocol.Info, l.partitionInfo)
+	case protocol.PartitionInfo.Kind:
+		return decodeAndServeRequest(ctx, f, protocol.PartitionInfo, l.partitionInfo)
 	case protocol.FindTime.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.FindTime, l.findOffsetByTimestamp)
 	case protocol.DeleteBefore.Kind:

@@ -17,15 +17,15 @@ import (
 // as unsupported.
 func (l *clusterConn) serveAdminRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case protocol.CreateTopic.Kind, protocol.CreateHashed.Kind, protocol.CreateExtended.Kind:
+	case protocol.CreateTopic.Kind, protocol.CreateTopicWithKeyHash.Kind, protocol.CreateTopicExtended.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.CreateTopic, l.createTopic)
 	case protocol.DeleteTopic.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.DeleteTopic, l.deleteTopic)
 	case protocol.AddPartitions.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AddPartitions, l.addPartitions)
-	case protocol.AlterTopic.Kind, protocol.AlterExtended.Kind:
+	case protocol.AlterTopic.Kind, protocol.AlterTopicExtended.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AlterTopic, l.alterTopic)
-	case protocol.Reassign.Kind, protocol.Transfer.Kind, protocol.Elect.Kind, protocol.Voter.Kind:
+	case protocol.Reassign.Kind, protocol.TransferLeader.Kind, protocol.ElectUnclean.Kind, protocol.ChangeVoters.Kind:
 		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}
 		return protocol.Reassign.ResponseFrame(resp, nil), nil
 	case protocol.Ping.Kind:

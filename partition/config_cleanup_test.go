@@ -42,11 +42,11 @@ func TestSnapshotDoesNotMixUpSettingsOfAdjacentTopics(t *testing.T) {
 	}
 	table, err := Restore(Image{Topics: topics})
 	require.NoError(t, err)
-	table.Apply(7, []Record{SetLevel{Level: LevelOfLifecycle}})
+	table.Apply(7, []Record{SetLevel{Level: LevelOfCleanupSettings}})
 	decoded, err := DecodeSnapshot(table.Snapshot())
 	require.NoError(t, err)
 	require.Equal(t, table, decoded)
-	require.True(t, decoded.PredatesLifecycle(ID{Topic: UUID{1}}))
+	require.True(t, decoded.PredatesCleanupSettings(ID{Topic: UUID{1}}))
 }
 
 func TestMessagesPreserveTopicCleanupSettings(t *testing.T) {
@@ -80,7 +80,7 @@ func TestTopicCleanupSettingsAreValidatedComparedAndAltered(t *testing.T) {
 	changed, err := base.With(TopicConfig{CompactAndDelete: true})
 	require.NoError(t, err)
 	require.True(t, changed.Compact)
-	require.EqualValues(t, LevelOfLifecycle, changed.Level())
+	require.EqualValues(t, LevelOfCleanupSettings, changed.Level())
 
 	for want, change := range map[string]TopicConfig{
 		"SegmentAge is 30ns":        {SegmentAge: 30},

@@ -9,7 +9,7 @@ import (
 
 // Defaults for the zero values of the [TopicConfig] cleanup settings. Unlike the other defaults,
 // they are not stored with the topic, so a topic without cleanup settings does not require
-// [LevelOfLifecycle].
+// [LevelOfCleanupSettings].
 const (
 	DefaultMaxCompactionLag   = 24 * time.Hour
 	DefaultTombstoneRetention = 24 * time.Hour
@@ -19,7 +19,7 @@ const (
 func (c TopicConfig) Level() int32 {
 	switch {
 	case c.hasCleanupSettings():
-		return LevelOfLifecycle
+		return LevelOfCleanupSettings
 	case c.KeyHash != XXHash64:
 		return LevelOfKeyHash
 	}
@@ -27,7 +27,7 @@ func (c TopicConfig) Level() int32 {
 }
 
 // hasCleanupSettings reports whether any cleanup setting is set. These settings control segment
-// rolling and compaction, and were added in [LevelOfLifecycle].
+// rolling and compaction, and were added in [LevelOfCleanupSettings].
 func (c TopicConfig) hasCleanupSettings() bool {
 	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
 }
