@@ -27,7 +27,7 @@ var injectedBugs = []injectedBug{
 	// A follower in a new epoch truncates to its own high watermark instead of comparing epochs.
 	{name: "KIP-101", edits: []sourceEdit{{"replica/follower_fetch.go",
 		"	switch in.Answer.Code {\n	case partition.OK:\n",
-		"	if f.lastEpoch < f.state.Epoch && f.highWatermark < f.end {\n		return f.truncate(now, f.highWatermark, in.Answer)\n	}\n	switch in.Answer.Code {\n	case partition.OK:\n"}}},
+		"\tif f.lastEpoch < f.state.Epoch && f.highWatermark < f.logEnd {\n\t\treturn f.truncate(now, f.highWatermark, in.Answer)\n\t}\n\tswitch in.Answer.Code {\n\tcase partition.OK:\n"}}},
 	// The leader compares only offsets, and misses a follower whose last epoch it does not have.
 	{name: "KIP-279", edits: []sourceEdit{{"replica/leader_fetch.go",
 		"case in.LogEpoch < last || in.LogEnd < fetch:", "case in.LogEnd < fetch:"}}},
@@ -40,29 +40,29 @@ var injectedBugs = []injectedBug{
 	// A follower joins the ISR as soon as it reaches the high watermark, which may be below the
 	// start of the epoch.
 	{name: "KAFKA-7128", edits: []sourceEdit{{"replica/isr.go",
-		" && l.recentlyCaughtUp(p, now) && p.ack >= max(l.highWatermark, l.epochStart) && p.logStart >= l.firstLive()", " && p.ack >= l.highWatermark"}}},
+		" && l.recentlyCaughtUp(p, now) && p.ackedOffset >= max(l.highWatermark, l.epochStartOffset) && p.logStart >= l.firstUndeletedOffset()", " && p.ackedOffset >= l.highWatermark"}}},
 	// A new leader does not record its epoch in the log until it appends a batch.
 	{name: "KAFKA-7415", detectingTest: "NewLeaderRecordsEpochInLog", rarelyFoundBySeeds: true, edits: []sourceEdit{{"replica/local/replica.go",
 		"err := c.Log.BeginEpoch(a.State.Epoch)", "err := error(nil)"}}},
 	// A follower skips a truncation to its own log end, and so keeps an epoch that has no records.
 	{name: "KAFKA-10706", edits: []sourceEdit{{"replica/follower_fetch.go",
-		"	out := Output{Truncate: &offset, ", "	if offset == f.end {\n		return Output{Delay: f.backOff(now)}\n	}\n	out := Output{Truncate: &offset, "}}},
+		"	out := Output{Truncate: &offset, ", "\tif offset == f.logEnd {\n\t\treturn Output{Delay: f.backOff(now)}\n\t}\n\tout := Output{Truncate: &offset, "}}},
 	// The leader counts the offset of a diverging fetch as an ack.
 	{name: "KAFKA-13141", edits: []sourceEdit{{"replica/leader_fetch.go",
 		"		return v\n	}\n	v.Read = ",
-		"		if v.Diverging {\n			p.recordAck(now, min(in.Partition.Fetch, in.Partition.Ack, l.end), l.end)\n		}\n		return v\n	}\n	v.Read = "}}},
+		"\t\tif v.Diverging {\n\t\t\tp.recordAck(now, min(in.Partition.Fetch, in.Partition.Ack, l.logEnd), l.logEnd)\n\t\t}\n\t\treturn v\n\t}\n\tv.Read = "}}},
 	// A follower takes the high watermark from a diverging response before it has truncated.
 	{name: "KAFKA-14704", edits: []sourceEdit{{"replica/follower_fetch.go",
 		"	if in.Answer.Diverging {\n",
-		"	if high := min(in.Answer.HighWatermark, f.end); in.Answer.Diverging && high > f.highWatermark {\n		f.highWatermark = high\n		return Output{Delay: f.backOff(now)}\n	}\n	if in.Answer.Diverging {\n"}}},
+		"\tif high := min(in.Answer.HighWatermark, f.logEnd); in.Answer.Diverging && high > f.highWatermark {\n\t\tf.highWatermark = high\n\t\treturn Output{Delay: f.backOff(now)}\n\t}\n\tif in.Answer.Diverging {\n"}}},
 	// A follower that resets its log leaves its high watermark below the new log start.
 	{name: "KAFKA-9491", edits: []sourceEdit{
 		{"replica/follower_fetch.go", "	f.highWatermark = start\n", ""},
-		{"replica/follower.go", "	f.highWatermark = min(max(f.highWatermark, f.start), f.end)\n	return out\n", "	return out\n"},
+		{"replica/follower.go", "\tf.highWatermark = min(max(f.highWatermark, f.logStart), f.logEnd)\n\treturn out\n", "	return out\n"},
 	}},
 	// The high watermark does not wait for a follower that is only proposed for the ISR.
 	{name: "KIP-497", edits: []sourceEdit{{"replica/progress.go",
-		"return p.inISR || p.proposed", "return p.inISR"}}},
+		"return p.inISR || p.inProposedISR", "return p.inISR"}}},
 	// Neither the leader nor the controller checks the broker epoch of a new ISR member.
 	{name: "KIP-903", edits: append([]sourceEdit{
 		{"partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"},
@@ -71,7 +71,7 @@ var injectedBugs = []injectedBug{
 	// The leader proposes a follower with the broker epoch from the metadata instead of the one
 	// from its fetch.
 	{name: "KAFKA-15221", edits: append([]sourceEdit{
-		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.brokerEpoch}", "partition.Member{ID: p.id, Epoch: p.metadataEpoch}"},
+		{"replica/progress.go", "partition.Member{ID: p.id, Epoch: p.brokerEpoch}", "partition.Member{ID: p.id, Epoch: p.registeredBrokerEpoch}"},
 	}, ignoreFollowerBrokerEpochEdits...)},
 	// The high watermark advances although the ISR is smaller than MinISR.
 	{name: "KIP-966", edits: []sourceEdit{{"replica/leader.go",
@@ -114,14 +114,14 @@ var injectedBugs = []injectedBug{
 	{name: "all stop at once", edits: []sourceEdit{
 		{"replica/control/unclean_recovery.go", "	damaged := slices.ContainsFunc(rec.candidates", "	if true {\n		return partition.NoBroker, false\n	}\n	damaged := slices.ContainsFunc(rec.candidates"},
 		{"replica/control/broker.go", "!clean && topic.Config.Durability != partition.Synced", "!clean"},
-		{"replica/control/broker.go", "topic, _ := p.c.table.TopicByID(id.Topic)\n		if wiped", "if wiped"},
+		{"replica/control/broker.go", "topic, _ := p.controller.table.TopicByID(id.Topic)\n\t\tif wiped", "if wiped"},
 	}},
 	// The controller does not remove inactive brokers from the ISR when it reconciles a partition.
 	{name: "no rescan", edits: []sourceEdit{{"replica/control/partition.go",
 		"isr := p.retainedISR(id, s)", "isr := s.ISR"}}},
 	// The controller sends every response to the sender of the first pending request.
 	{name: "answers go to one caller", edits: []sourceEdit{{"replica/control/plan.go",
-		"Reply{r.respond, resp}", "Reply{p.c.pending[0].respond, resp}"}}},
+		"Reply{r.respond, resp}", "Reply{p.controller.pendingRequests[0].respond, resp}"}}},
 	// A delayed request does not notice that the leader's role has ended.
 	{name: "request outlives its role", edits: []sourceEdit{
 		{"replica/local/role.go", "Leads: c.Role() == in,", "Leads: true,"},
@@ -129,7 +129,7 @@ var injectedBugs = []injectedBug{
 	}},
 	// A broker uses a broker epoch below the one that its registration returned.
 	{name: "heartbeats of an earlier epoch", edits: []sourceEdit{{"replica/member/member.go",
-		"m.duplicateReported = epoch,", "m.duplicateReported = epoch - 1,"}}},
+		"m.duplicateIDReported = epoch,", "m.duplicateIDReported = epoch - 1,"}}},
 	// A replica that is still catching up reports its log end as trustworthy.
 	{name: "new copy speaks", detectingTest: "NewReplicaIsReportedAsDamagedInElections", edits: []sourceEdit{
 		{"replica/roles/log_end.go", "f.Behind || f.Damage != nil", "f.Damage != nil"},
@@ -176,11 +176,11 @@ var injectedBugs = []injectedBug{
 		"End: first + log.Offset(b.Count()), Known: true", "End: 0, Known: true"}}},
 	// Only one recent batch per producer is restored from a producer snapshot.
 	{name: "snapshot without the last batches", edits: []sourceEdit{{"log/producer_snapshot.go",
-		"	return decodeProducers(b, at)\n}\n", "	t, err := decodeProducers(b, at)\n	if err == nil {\n		for i := range t.entries {\n			t.entries[i].count = min(t.entries[i].count, 1)\n		}\n	}\n	return t, err\n}\n"}}},
+		"\treturn decodeProducerSnapshot(b, at)\n}\n", "\tt, err := decodeProducerSnapshot(b, at)\n\tif err == nil {\n\t\tfor i := range t.entries {\n\t\t\tt.entries[i].batchCount = min(t.entries[i].batchCount, 1)\n\t\t}\n\t}\n\treturn t, err\n}\n"}}},
 	// A producer resends a batch under a new identity although an earlier attempt may have been
 	// written.
 	{name: "librdkafka#4953", edits: []sourceEdit{{"partition/window/window.go",
-		"		case f.inDoubt:\n			return Refused\n", "		case false:\n"}}},
+		"\t\tcase f.mayHaveBeenWritten:\n\t\t\treturn Refused\n", "		case false:\n"}}},
 	// A voter with a replaced disk keeps its raft identity.
 	{name: "wiped voter keeps its name", edits: []sourceEdit{
 		{"replica/quorum/membership.go", "return m.ID == other.ID && m.Directory == other.Directory", "return m.ID == other.ID"},
@@ -195,7 +195,7 @@ var injectedBugs = []injectedBug{
 var ignoreFollowerBrokerEpochEdits = []sourceEdit{
 	{"replica/progress.go", "return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch"},
 	{"replica/progress.go", "if p.hasFetched && broker != p.brokerEpoch {", "if false {"},
-	{"replica/progress.go", "p.ack != unknownOffset && p.brokerEpoch == p.metadataEpoch", "p.ack != unknownOffset"},
-	{"replica/leader_fetch.go", "case in.BrokerEpoch < p.metadataEpoch:", "case false:"},
-	{"replica/isr.go", "if p.hasFetched && p.brokerEpoch < p.metadataEpoch {", "if false {"},
+	{"replica/progress.go", "p.ackedOffset != unknownOffset && p.brokerEpoch == p.registeredBrokerEpoch", "p.ackedOffset != unknownOffset"},
+	{"replica/leader_fetch.go", "case in.BrokerEpoch < p.registeredBrokerEpoch:", "case false:"},
+	{"replica/isr.go", "if p.hasFetched && p.brokerEpoch < p.registeredBrokerEpoch {", "if false {"},
 }
