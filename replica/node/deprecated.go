@@ -5,5 +5,7 @@ package node
 // Deprecated: Use LeaderLog.
 type Led = LeaderLog
 
+// WakeParked is a former name.
+//
 // Deprecated: Use [Replica.WakeDelayedFetches].
 func (r *Replica) WakeParked() { r.WakeDelayedFetches() }
