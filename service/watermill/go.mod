@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.2
-	github.com/samsalog/samsa v0.0.0-20261225193714-11f3f063ae64
+	github.com/samsalog/samsa v0.0.0-20261225221958-933af8df28aa
 	github.com/stretchr/testify v1.12.1
 )
 
