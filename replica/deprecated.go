@@ -9,6 +9,7 @@ import (
 
 // This file keeps the exported names of earlier releases working.
 
+// Former names of types.
 type (
 	// Deprecated: Use [ProposalResult].
 	Altered = ProposalResult
@@ -50,6 +51,7 @@ type (
 	Turn = RoleTransition
 )
 
+// Former names of constants.
 const (
 	// Deprecated: Use [Full].
 	Hot = Full

@@ -7,6 +7,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
+// Former names of types.
 type (
 	// Asked is the former name of [IncomingRequest].
 	//
@@ -19,6 +20,7 @@ type (
 	Broken = LinkBroken
 )
 
+// Former names of constants.
 const (
 	// Filled is the former name of [DiskFull].
 	//

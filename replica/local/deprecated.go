@@ -10,6 +10,7 @@ import (
 
 // This file keeps the exported names of earlier releases working.
 
+// Former names of types.
 type (
 	// Deprecated: Use [Waker].
 	Bell = Waker
