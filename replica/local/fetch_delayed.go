@@ -12,7 +12,7 @@ import (
 // many replicas, and all its entries share one [Waker].
 type Delayed struct {
 	// This embeds replica.Delayed through its deprecated alias, because the field name is released.
-	replica.Parked //nolint:staticcheck // keeps the released field name
+	replica.Parked // embedded by its old name, which is a released field name
 
 	Role                  *Role             // the replica's role when the request arrived
 	Bell                  Waker             // wakes the request

@@ -14,7 +14,7 @@ import (
 // A Replica is this broker's replica of one partition. Its operations run one at a time on the
 // goroutine that currently owns it; see the package documentation.
 type Replica struct {
-	local.Copy //nolint:staticcheck // the released field name is Copy
+	local.Copy // embedded by its old name, which is a released field name
 	env        *replicaEnv
 
 	// Only the owner may access these fields.

@@ -16,8 +16,8 @@ var (
 	syncUnsupportedErrors = []error{syscall.EINVAL, syscall.ENOTSUP, syscall.EOPNOTSUPP}
 )
 
+// ErrNoSpace and ErrReadOnlyFS are the system's errors for a full and a read-only file system.
 const (
-	// ErrNoSpace and ErrReadOnlyFS are the system's errors for a full and a read-only file system.
 	ErrNoSpace    = syscall.ENOSPC
 	ErrReadOnlyFS = syscall.EROFS
 )

@@ -37,6 +37,7 @@ func isOneOf(err error, kinds []error) bool {
 type SyncError struct{ Err error }
 
 func (e *SyncError) Error() string        { return ErrFailed.Error() + ": " + e.Err.Error() }
+// Is reports whether target is [ErrFailed].
 func (e *SyncError) Is(target error) bool { return target == ErrFailed }
 func (e *SyncError) Unwrap() error        { return e.Err }
 
