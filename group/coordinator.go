@@ -29,7 +29,8 @@ type (
 		Topics  []Topic
 	}
 
-	// Commit carries an offset commit request. The reply comes from the same step.
+	// Commit carries an offset commit request. The reply carries Token, and is in the Output of the
+	// [Coordinator.Step] call that handles the request.
 	Commit struct {
 		Token   uint64
 		Request offsets.CommitRequest

@@ -45,9 +45,10 @@ func assignGroupPartitions(group string, a Assignor, members []Subscriber, topic
 	return targets, nil
 }
 
-// clearRequeueEpochOnOffsetReset removes the leader epoch, which Kafka's tools may send, from a
-// non-member's commit to the group's ".again" topic. Handlers recognize an offset reset by the
-// missing epoch, and do not let it skip requeued dead letters.
+// clearRequeueEpochOnOffsetReset removes the leader epoch from an offset reset on the group's
+// ".again" topic, which holds requeued dead letters. A reset is a commit without metadata from a
+// non-member, such as an admin tool. Handlers recognize a reset by its missing epoch, and do not
+// let it skip requeued records. Kafka's tools may send an epoch, which would hide the reset.
 func clearRequeueEpochOnOffsetReset(r offsets.CommitRequest, meta Metadata) offsets.CommitRequest {
 	if r.MemberEpoch > offsets.NoMember {
 		return r

@@ -55,8 +55,9 @@ func (s *Service) flushBacklog(t *coordinatorTerm) {
 	b.batches, b.replies = nil, nil
 }
 
-// queueReply queues a response to the call with the given token. The response depends on all
-// records written so far.
+// queueReply queues the response to the pending call that token identifies. The caller receives it
+// only after all records produced so far, including those still in the backlog, have been appended
+// and committed.
 func (s *Service) queueReply(t *coordinatorTerm, token uint64, response any) {
 	t.backlog.replies = append(t.backlog.replies, Reply{Token: token, Response: response})
 	if !t.backlog.awaitingRetry {

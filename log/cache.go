@@ -386,8 +386,9 @@ func (h *readCursors) findFilePos(s *segment, off Offset) int64 {
 	return -1
 }
 
-// advanceCursor records that the reader at offset from has advanced to the given cursor. A new
-// reader replaces the cursors in round-robin order.
+// advanceCursor records that a read which began at offset from ended at the position to. It updates
+// the cursor that is at either offset in that segment. If there is none, it overwrites one of the
+// cursors, chosen in round-robin order.
 func (h *readCursors) advanceCursor(from Offset, to readCursor) {
 	for i := range h.cursors {
 		if p := &h.cursors[i]; p.segment == to.segment && (p.offset == from || p.offset == to.offset) {

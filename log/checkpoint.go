@@ -193,8 +193,9 @@ type checkpointFile struct {
 	buf                  [checkpointSlotSize]byte // encoding buffer
 }
 
-// checkpointBuffers pools the initial contents of new files. Only the second slot is ever written,
-// so the rest stays zero.
+// checkpointBuffers pools the buffers in which createCheckpoint builds a new two-slot file. It only
+// ever fills in the second slot, so the rest of a buffer stays zero and needs no clearing before
+// reuse.
 var checkpointBuffers = sync.Pool{New: func() any { return new([2 * checkpointSlotStride]byte) }}
 
 // createCheckpoint creates and syncs the file with s as its first slot. It does not sync the

@@ -310,9 +310,10 @@ func makeParentDirs(fsys FS, dir string) (unsynced []string, err error) {
 	return nil, MakeDir(fsys, parent)
 }
 
-// syncExistingDirEntry makes the entry of dir in its parent durable, in case an earlier process
-// created dir and crashed. As in [MakeDir], a parent that cannot be synced is not an error, because
-// no Samsa process can then have created dir.
+// syncExistingDirEntry syncs the parent of dir, in case an earlier process created dir and crashed
+// before doing so. It ignores the error if the parent can never be synced (no permission, or no
+// file system support). [MakeDir] fails under such a parent, so something other than Samsa must
+// have created dir.
 func syncExistingDirEntry(fsys FS, dir string) error {
 	parent := filepath.Dir(dir)
 	if parent == dir {

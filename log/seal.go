@@ -39,7 +39,7 @@ type segmentSeal struct {
 	baseOffset, endOffset Offset
 	size                  int64
 	digest                segmentDigest
-	indexChecksums        indexChecksums // only the checksums are stored, not the counts
+	indexChecksums        indexChecksums // the file stores the two CRCs, but not the index entry counts
 }
 
 // A segmentDigest is the running header checksum and maximum timestamp of a segment's batches.

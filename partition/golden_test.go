@@ -42,7 +42,7 @@ func (f *structFieldFiller) fill(v reflect.Value) {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
 			if declared.Name == "SegmentAge" {
-				break // the cleanup settings have their own record types; see config_lifecycle_test.go
+				break // the cleanup settings have their own record types; see config_cleanup_test.go
 			}
 			f.fill(field)
 		}

@@ -25,7 +25,7 @@ type Serving struct {
 	Least    int                // minimum response size in bytes, unless there is another update to report
 
 	recordBytesRead        int  // record bytes read so far
-	hasErrorOrOffsetChange bool // there is an error or an offset change to report, regardless of bytes
+	hasErrorOrOffsetChange bool // there is an error or an offset change to report, regardless of recordBytesRead
 }
 
 // A Served is the state of one partition of a request that is being served. Its Answer holds an

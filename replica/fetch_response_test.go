@@ -17,7 +17,7 @@ func validatedFollowerFetch(from log.Offset) Served {
 	return s
 }
 
-func TestFetchedPartitionReportsErrorUntilLeaderValidatesIt(t *testing.T) {
+func TestSuccessfulFetchValidationClearsInitialErrorCode(t *testing.T) {
 	s := ServeFetch(&FetchPartition{ID: partitionID(1), Fetch: 5, MaxBytes: 7, Removed: 3}, partition.UnknownPartition)
 	require.True(t, s.MustRespondNow())
 	require.Equal(t, FetchAnswer{ID: partitionID(1), Code: partition.UnknownPartition}, s.Answer)

@@ -16,7 +16,7 @@ type fakeMailer struct {
 	rejectionsLeft   map[string]int  // number of further attempts that each mailbox rejects
 	missingMailboxes map[string]bool // mailboxes that do not exist
 
-	mu           sync.Mutex // guards full and the fields below
+	mu           sync.Mutex // guards rejectionsLeft and the fields below
 	pendingMails int        // mails still to be delivered or to fail permanently
 	onAllDone    func()
 }

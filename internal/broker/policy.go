@@ -28,7 +28,7 @@ func allowOrReject[Resp any](code partition.Code, rejection Resp) authorizationD
 	return authorizationDecision[Resp]{allowed: code == partition.OK, rejection: rejection}
 }
 
-// allowOrRejectAdminRequest is [decide] for a request to the controller.
+// allowOrRejectAdminRequest is [allowOrReject] for a request to the controller.
 func allowOrRejectAdminRequest(code partition.Code, reason string) adminRequestDecision {
 	return allowOrReject(code, partition.ChangeResponse{Code: code, Text: reason})
 }

@@ -57,7 +57,7 @@ var goBlockPattern = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
 
 // Every Go code block in the documentation must type-check. A block may be a whole file, a list of
 // declarations, or part of a function body.
-func TestGoBlocksTypeCheck(t *testing.T) {
+func TestGoCodeInDocumentationHasNoTypeErrors(t *testing.T) {
 	fset := token.NewFileSet()
 	imports := newImporter(t, fset)
 	blocks := 0

@@ -179,7 +179,7 @@ func TestUpgradeKeepsExistingRecordsForOneRetentionPeriod(t *testing.T) {
 	})
 }
 
-func TestUpgradeDelaysDeletionOfOldRecordsWithUnlimitedRetention(t *testing.T) {
+func TestUpgradeWaitsSevenDaysBeforeCompactingTopicWithUnlimitedRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(10 * time.Hour)
 		ctx, cfg := t.Context(), rareHeartbeatConfig

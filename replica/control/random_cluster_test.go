@@ -245,7 +245,9 @@ func (w *randomCluster) commitAndCheck(records []partition.Record) {
 	for _, b := range w.table.Brokers() {
 		require.GreaterOrEqual(w.t, b.Epoch, epochs[b.ID], "broker epoch (I11)")
 		if p := w.brokers[b.ID-1]; b.Epoch != epochs[b.ID] {
-			p.epoch = 0 // it must register again, unless this is its own registration
+			// A new broker epoch invalidates the process's registration. The process adopts the new
+			// epoch below if it was the one that registered, and otherwise must register again.
+			p.epoch = 0
 			maps.DeleteFunc(w.lastLeaderOrFollowerEpoch, func(c replicaID, _ log.Epoch) bool { return c.broker == b.ID })
 			if p.up && p.Incarnation == b.Incarnation {
 				p.epoch, p.lostRecords, p.possiblyIncompletePartitions = b.Epoch, false, nil

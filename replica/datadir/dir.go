@@ -82,11 +82,11 @@ type Dir struct {
 	brokerStartCount           uint64
 	cleanShutdownEpoch         partition.BrokerEpoch // broker epoch of the previous clean shutdown; 0 if there was none
 	possiblyIncompleteReplicas []partition.ID
-	possiblyIncompleteLogs     []*log.Log // the logs of the suspects that could be opened
+	possiblyIncompleteLogs     []*log.Log // the logs of those possiblyIncompleteReplicas that could be opened
 
 	partitionsByDirName  map[string]partition.ID // the partition in each subdirectory, by name
 	persistedReplicaList map[string]partition.ID // the same mapping as stored in the replica list
-	replicaListDirty     bool                    // names and listed may differ
+	replicaListDirty     bool                    // partitionsByDirName and persistedReplicaList may differ
 	replicaListComplete  bool                    // the replica list is known to be complete
 
 	markStaleCopyOnce sync.Once   // writes the old-copy marker

@@ -22,7 +22,7 @@ type Part struct {
 	Copy             *Replica // nil if the broker has no replica of the partition
 	Role             *Role    // the replica's role when the request was accepted
 	activeWaitEntry  *Delayed
-	waitEntryStorage Delayed // storage for delayed, which saves an allocation
+	waitEntryStorage Delayed // storage for activeWaitEntry, which saves an allocation
 }
 
 // HandleFetch has the leader validate one partition of a follower's fetch, and stores the result in

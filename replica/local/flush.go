@@ -37,8 +37,9 @@ func (c *Replica) FlushAppended(now time.Time) {
 	}
 }
 
-// FlushInline flushes the log of a Synced topic on the calling goroutine if flushes are free (see
-// [Config.Eager]), and reports whether it tried.
+// FlushInline flushes the log on the calling goroutine if the topic's durability is Synced and
+// [Config.Eager] is set, which means that a flush costs nothing, as on an in-memory file system. It
+// reports whether it attempted a flush, even one that failed.
 func (c *Replica) FlushInline(now time.Time) bool {
 	if !c.cfg.Eager || c.Topic.Durability != partition.Synced || c.host.Down() {
 		return false

@@ -38,7 +38,7 @@ func (n *Node) runPeriodicTasks() {
 // follower is lagging, a message must be resent or a flush is due. Idle replicas are not listed, so
 // they add no cost to a tick.
 type replicaTickQueue struct {
-	mu       sync.Mutex // guards list
+	mu       sync.Mutex // guards replicas
 	replicas []*Replica
 }
 

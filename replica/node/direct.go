@@ -40,7 +40,9 @@ func (c *sharedNodeState) isInProcessPeer(id partition.BrokerID) bool {
 	return ok && p.Direct(b.Addr)
 }
 
-// inProcessReplicator collects the delayed fetches that a producer serves itself after its append.
+// inProcessReplicator lets the goroutine that appended a batch also replicate it to followers in
+// the same process. It collects the followers' delayed fetches that the append made ready, and
+// serves them directly instead of waking their goroutines.
 type inProcessReplicator struct {
 	readyFetches           []*activeFetch
 	collectFetchFunc       func(*local.Delayed) // the collect method, bound once to avoid an allocation

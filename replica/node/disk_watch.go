@@ -163,7 +163,7 @@ func (f *latencyTrackingFile) Truncate(size int64) error {
 type diskStallDetector struct {
 	sessionTimeout time.Duration
 	slowestCall    time.Duration // duration of the slowest recent call
-	slowestCallAt  time.Time     // when slowest was observed
+	slowestCallAt  time.Time     // when slowestCall was observed
 	stalled        bool
 }
 

@@ -233,9 +233,10 @@ func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took t
 	}
 }
 
-// handleFetchError adapts the request size and timeout if a call timed out. A dead link says
-// nothing about the right request size, so the leader must first respond to a ping. That also shows
-// that the late response no longer occupies the link.
+// handleFetchError adapts the fetch size and timeout after a fetch has timed out. It first waits
+// for the leader to respond to a ping, because a timeout caused by a broken connection does not
+// mean that the fetch was too large. The ping also shows that the late fetch response is no longer
+// using the connection's bandwidth.
 func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
 	c := &f.loops[kind]
 	f.mu.Lock()

@@ -158,7 +158,8 @@ func (r *Replica) awaitProduceResult(ctx context.Context, o *produceOp, timeout 
 }
 
 // awaitEarlierBatch waits until the producer's preceding batch is in the log. It returns OK if o
-// should be retried. Otherwise nothing was written, and the owner may still send a result to o.
+// should be retried. Otherwise nothing was written, and the replica's owner (the goroutine that is
+// performing its operations) may still send a result to o.
 func (r *Replica) awaitEarlierBatch(ctx context.Context, o *produceOp) partition.Code {
 	code, _ := r.awaitProduceResult(ctx, o, replica.ReorderTimeout)
 	return code

@@ -16,7 +16,7 @@ type entryChecksums struct {
 	prefixSums []uint64 // prefixSums[i] is the running sum up to entry baseIndex+i
 }
 
-// entryChecksum is part of the wire protocol: see [fingerprint].
+// entryChecksum is part of the wire protocol: see [logFingerprint].
 func entryChecksum(e *pb.Entry) uint64 {
 	var head [17]byte
 	binary.BigEndian.PutUint64(head[:], e.GetIndex())

@@ -210,7 +210,8 @@ func (e *Engine) applyCommitted(entries []*pb.Entry) error {
 func (e *Engine) afterConfChange() {
 	if e.membership.contains(e.self) {
 		e.removedFromQuorum = false
-		// A voter that is left alone gets no ticks, so it must not wait for an election timeout.
+		// If the change made this member the only voter, it must campaign at once. The host does
+		// not call Tick for a sole voter, so its election timeout would never expire.
 		e.campaignIfSoleVoter = e.raftRole != Leader && e.membership.isSoleVoter(e.self)
 		return
 	}

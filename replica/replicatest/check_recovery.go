@@ -146,10 +146,10 @@ func (o *invariantChecker) onRecordDeletionConfirmed(c *simReplica, start log.Of
 	}
 }
 
-// checkLeaderLogStart checks that a new leader's log does not start with deleted records (I14). For
-// a partition created below metadata level 4, deleted records may remain in a batch that also holds
-// live ones. A leader from before the deletion is exempt, because it may learn of its election
-// late, without knowing of its successors.
+// checkLeaderLogStart checks that a new leader's log does not start with deleted records (I14).
+// There are two exceptions. In a partition created below metadata level 4, the first batch may hold
+// deleted records if it also holds live ones. A leader whose epoch precedes the deletion is not
+// checked: it may learn of its election only after a later leader has deleted the records.
 func (o *invariantChecker) checkLeaderLogStart(c *simReplica) {
 	p := c.model.partition
 	if c.Log.FirstUndeletedOffset() >= p.deletedBelow || c.Leader.Epoch() < p.deletionEpoch || c.model.historyVersion != p.historyVersion || c.model.segmentCorrupt || p.deleted {

@@ -21,8 +21,8 @@ func (p *brokerProcess) registerOrHeartbeat() {
 	p.sendHeartbeat()
 }
 
-// scheduleRegisterOrHeartbeat schedules registerOrHeartbeat after a delay. It is skipped if another
-// step runs first.
+// scheduleRegisterOrHeartbeat calls registerOrHeartbeat after a delay, unless something else has
+// called it in the meantime.
 func (p *brokerProcess) scheduleRegisterOrHeartbeat(after time.Duration) {
 	seq := p.heartbeatGeneration
 	p.w.schedule(after, p.broker, needsRunningProcess, "member", func() {

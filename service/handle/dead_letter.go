@@ -48,7 +48,9 @@ const (
 
 // ID returns an identifier that is unique among the group's dead letters. It consists of the
 // record's topic, partition and offset, as in "orders/3@743". If the record had been requeued, the
-// count follows, as in "orders/3@743#1". A nonzero Variant makes that suffix a larger number.
+// count follows, as in "orders/3@743#1". Different records can have the same position, for example
+// after a topic is recreated. A nonzero Variant then keeps their IDs distinct: the number after "#"
+// is 1000*Variant + Returns, as in "orders/3@743#5001".
 //
 // The ID is also the key in the dead-letter topic. A dead letter that is written twice therefore
 // appears once, and a requeued record that fails again is not hidden by the tombstone of its

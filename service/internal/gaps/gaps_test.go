@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-func TestBackwardScanOverEmptyOffsetsStopsJustAfterLastRecord(t *testing.T) {
+func TestSkipEmptyOffsetsBackwardStopsNearLastRecordInFewReads(t *testing.T) {
 	const low, high = 5, 1 << 40
 	for _, last := range []samsa.Offset{low - 1, low, 1000, 1 << 39, high - maxUnskippedOffsets - 1, high - 1} {
 		calls := 0

@@ -130,9 +130,9 @@ func TestClientsShareConnections(t *testing.T) {
 	require.Error(t, shared.client.Ping(ctx), "the shared client must be closed")
 }
 
-// TestListedTopicsHashKeysWithXXHash64 checks that the keys of a topic copied from Samsa stay in
-// their partitions, while other topics use murmur2.
-func TestListedTopicsHashKeysWithXXHash64(t *testing.T) {
+// The keys of a topic copied from Samsa stay in their partitions if Kafka.XXHash64 lists the topic.
+// Other topics use murmur2.
+func TestProducerUsesXXHash64ForConfiguredTopicsAndMurmur2ForOthers(t *testing.T) {
 	ctx := testContext(t)
 	_, addrs := startFakeKafka(t, kfake.NumBrokers(1), kfake.SeedTopics(6, "moved", "new"))
 	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: &Kafka{AcceptWeaker: true, XXHash64: []string{"moved"}}})
