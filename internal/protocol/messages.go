@@ -2,7 +2,7 @@ package protocol
 
 import "github.com/samsalog/samsa/transport/wire"
 
-// SyncRequest is the request of [Sync]. It has no fields.
+// SyncRequest is the request of [SyncMetadata]. It has no fields.
 type SyncRequest struct{}
 
 // Encode writes nothing.
