@@ -41,7 +41,7 @@ run_stages() {
   if [ $# -eq 0 ]; then set -- $all; fi
   for stage in "$@"; do
     if [[ " $all " != *" $stage "* ]]; then
-      printf 'usage: %s [STAGE...]\nstages: %s\n' "$0" "$all" >&2
+      printf '%s: unknown stage "%s"; the stages are: %s\n' "$0" "$stage" "$all" >&2
       exit 2
     fi
   done

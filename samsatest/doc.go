@@ -43,6 +43,6 @@
 // [Cluster.WaitLagZero] block until their condition holds. If the context ends first, they return
 // an error that describes the last state observed.
 //
-// An in-memory cluster also works in a [testing/synctest] bubble, where timeouts and delays take no
-// real time.
+// An in-memory cluster also works in a [testing/synctest] bubble, where nothing waits for the real
+// clock. Heartbeats still run, so a virtual hour of three idle brokers costs a few CPU seconds.
 package samsatest
