@@ -36,7 +36,8 @@ func isOneOf(err error, kinds []error) bool {
 // retried, because the system may have discarded the data that it could not write.
 type SyncError struct{ Err error }
 
-func (e *SyncError) Error() string        { return ErrFailed.Error() + ": " + e.Err.Error() }
+func (e *SyncError) Error() string { return ErrFailed.Error() + ": " + e.Err.Error() }
+
 // Is reports whether target is [ErrFailed].
 func (e *SyncError) Is(target error) bool { return target == ErrFailed }
 func (e *SyncError) Unwrap() error        { return e.Err }
