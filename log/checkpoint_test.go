@@ -1,8 +1,10 @@
 package log_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand"
 	"testing"
@@ -162,4 +164,42 @@ func TestOpenSyncsRemainingCheckpointIfOtherCopyIsCorrupt(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, r.Lost)
 	require.Equal(t, end, l.End())
+}
+
+// If the newer slot is corrupt, the older one may date from before a Reset. Open must not copy its
+// stale recovery point into a new slot, which the next Open would trust.
+func TestStaleRecoveryPointIsNotCopiedIntoNewCheckpoint(t *testing.T) {
+	d := logtest.NewDisk(log.NewMemFS())
+	fill := func(l *log.Log, batches, valueBytes int) {
+		for range batches {
+			_, err := l.Append(0, keyedBatch("key", make([]byte, valueBytes)))
+			require.NoError(t, err)
+		}
+		require.NoError(t, l.Close())
+	}
+	fill(openLog(t, d, "d", log.Config{}), 3, 10)
+	f, err := d.Open("d/flushed")
+	require.NoError(t, err)
+	stale := make([]byte, 1024)
+	_, err = f.ReadAt(stale, 0)
+	require.NoError(t, err)
+	l := openLog(t, d, "d", log.Config{})
+	require.NoError(t, l.Reset(0))
+	fill(l, 5, 1000)
+
+	older := 0
+	if bytes.Compare(stale[8:16], stale[512+8:512+16]) > 0 { // the sequences of the two slots
+		older = 512
+	}
+	stale[older+40] ^= 1
+	_, err = f.WriteAt(stale, 0)
+	require.NoError(t, errors.Join(err, f.Close()))
+
+	for range 3 {
+		l, _, err := log.Open(d, "d", log.Config{}) // never closed, as after a process crash
+		require.NoError(t, err)
+		require.EqualValues(t, 5, l.End())
+		d.Fail(logtest.ErrCrashed)
+		d.Revive()
+	}
 }

@@ -230,8 +230,16 @@ func (l *Log) writeCheckpoint(moveRecoveryPoint bool) error {
 	if s.recoveryPoint == p.segment.baseOffset {
 		at = 0
 	}
-	if moveRecoveryPoint || s.recoveryPoint < p.segment.baseOffset || p.filePos-at > maxRecoveryBytes {
-		l.saveIndexes(s.recoveryPoint)
+	moveRecoveryPoint = moveRecoveryPoint || s.recoveryPoint < p.segment.baseOffset || p.filePos-at > maxRecoveryBytes
+	return l.writeCheckpointSlot(moveRecoveryPoint, s.recoveryPoint)
+}
+
+// writeCheckpointSlot writes a slot with the current flushed end. If moveRecoveryPoint is set, the
+// recovery point moves there too, after the indexes from the offset unsavedFrom on are saved.
+func (l *Log) writeCheckpointSlot(moveRecoveryPoint bool, unsavedFrom Offset) error {
+	s, p := l.checkpoint.lastSlot, l.flushedPos
+	if moveRecoveryPoint {
+		l.saveIndexes(unsavedFrom)
 		if err := l.saveProducerSnapshots(false); err != nil {
 			return err
 		}

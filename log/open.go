@@ -139,6 +139,7 @@ type logOpener struct {
 	firstUnsyncedBatch *recoveryScanPosition // first batch at or above the flushed end, or nil
 	hasData            bool                  // some segment contains non-zero bytes
 	truncatedLog       bool                  // recovery has truncated the log
+	staleRecoveryPoint bool                  // the checkpoint's recovery point does not match its segment
 	sawProducerID      bool                  // a batch after the recovery point has a producer ID
 }
 

@@ -43,6 +43,7 @@ func (o *logOpener) scanFromRecoveryPoint() error {
 		}
 		if !matches {
 			t.filePos, t.nextOffset, t.digest = 0, o.segments[first].baseOffset, newSegmentDigest()
+			o.staleRecoveryPoint = true
 		}
 	}
 	o.hasData = t.filePos > 0 || first > 0
@@ -317,6 +318,11 @@ func (o *logOpener) finishRecovery(from, t recoveryScanPosition, checkpoint chec
 	}
 	active := o.segments[t.segmentIdx]
 	l.flushedPos = logPosition{offset: t.nextOffset, segment: active, filePos: t.filePos, digest: t.digest}
+	if o.staleRecoveryPoint {
+		// The next write replaces the corrupt slot, after which Open trusts the recovery point
+		// again. So it must not be copied from the stale slot.
+		return l.writeCheckpointSlot(true, from.nextOffset)
+	}
 	if t.nextOffset > checkpoint.flushedEnd {
 		return l.writeCheckpoint(false)
 	}
