@@ -50,7 +50,8 @@ func (o *invariantChecker) onLogOpened(b *simBroker, id partition.ID, dir string
 	// If a corrupt checkpoint slot has made recovery truncate the log, a power failure may still
 	// bring that slot back, even after further restarts. The log is then correctly reported as
 	// damaged.
-	m.auxFileCorrupt = old.auxFileCorrupt && (l.End() < old.logEnd() || r.Lost)
+	// The slot may have been corrupt for several restarts before it lets recovery cut flushed records.
+	m.auxFileCorrupt = old.auxFileCorrupt && (l.End() < old.logEnd() || r.Lost) || old.auxFileWasCorrupt && l.End() < old.flushedOffset
 	if at, err := o.readLogIntoModel(m, &old, l, l.Start()); err != nil {
 		if !old.segmentCorrupt {
 			o.w.reportViolation("I32", "broker %d: %s cannot be read at %d after recovery: %v", b.id, m.partition.name, at, err)

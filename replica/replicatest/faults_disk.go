@@ -98,6 +98,7 @@ func (w *World) flipReplicaBit(b *simBroker, f Fault) {
 	if b.disk.FlipBit(filepath.Join(m.dir, file), int64(rng.Intn(within)), uint(rng.Intn(8))) == nil {
 		w.logDiagnostic("a bit of %s of broker %d is another", filepath.Join(m.dir, file), b.id)
 		m.segmentCorrupt, m.auxFileCorrupt = m.segmentCorrupt || segment, m.auxFileCorrupt || !segment
+		m.auxFileWasCorrupt = m.auxFileWasCorrupt || !segment
 	}
 }
 

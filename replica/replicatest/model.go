@@ -39,6 +39,7 @@ type replicaModel struct {
 	hasUnreportedDataLoss bool                     // possibly acknowledged data was lost, and the broker has not registered since
 	segmentCorrupt        bool                     // a segment has a flipped bit, or the directory was deleted
 	auxFileCorrupt        bool                     // an auxiliary file has a flipped bit, which shows when the log is opened
+	auxFileWasCorrupt     bool                     // auxFileCorrupt has been set at some time
 	openFailed            bool                     // the log was damaged or missing at startup
 	removing              bool                     // removal of the replica is in progress
 	discarding            bool                     // the replica is being discarded for a rebuild

@@ -98,6 +98,8 @@ var regressionSeeds = []struct {
 	{1644831705, 5000, "an unclean election of a replica with a flipped bit"},
 	{701031, 5000, "a log was truncated and then found a flipped bit"},
 	{599143588, 5000, "a power failure restores a corrupt checkpoint slot two restarts later"},
+	{1412904014, 5000, "a corrupt checkpoint slot lets a later segment fault truncate the log, and a power failure restores the slot"},
+	{1412802133, 5000, "a stale recovery point from before a reset is copied into a new checkpoint slot"},
 	{2885777751, 5000, "a delayed crash happened after all faults had ended"},
 }
 
