@@ -32,8 +32,8 @@ const raiseLevelEnv = "RAISE_LEVEL_AT_ONCE=1"
 var raiseLevelEdits = []overlay.Edit{
 	{File: "replica/control/level.go", Old: "import (", New: "import (\n\"os\""},
 	{
-		File: "replica/control/level.go", Old: "const raiseAfter = ",
-		New: `var raiseAfter = map[string]time.Duration{"": usualDelay}[os.Getenv("RAISE_LEVEL_AT_ONCE")]` + "\nconst usualDelay = ",
+		File: "replica/control/level.go", Old: "const metadataLevelUpgradeDelay = ",
+		New: `var metadataLevelUpgradeDelay = map[string]time.Duration{"": usualDelay}[os.Getenv("RAISE_LEVEL_AT_ONCE")]` + "\nconst usualDelay = ",
 	},
 }
 
