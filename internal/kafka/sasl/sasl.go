@@ -32,12 +32,17 @@ func unescapeUserName(name string) string {
 // ErrBadCredentials reports an unknown user or a wrong password, without revealing which.
 var ErrBadCredentials = errors.New("unknown user or wrong password")
 
+var errOtherUser = errors.New("the authorization identity differs from the user name; leave it empty")
+
 // ParsePlain returns the credentials in a PLAIN message (RFC 4616). It rejects a client that asks to
 // act as another user.
 func ParsePlain(msg string) (user, password string, err error) {
 	fields := strings.Split(msg, "\x00") // authorization identity, user, password
-	if len(fields) != 3 || fields[1] == "" || fields[0] != "" && fields[0] != fields[1] {
+	if len(fields) != 3 || fields[1] == "" {
 		return "", "", errors.New("malformed PLAIN message")
+	}
+	if fields[0] != "" && fields[0] != fields[1] {
+		return "", "", errOtherUser
 	}
 	return fields[1], fields[2], nil
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"slices"
 	"strings"
 )
 
@@ -67,7 +68,9 @@ type SCRAMExchange struct {
 
 	user              string
 	keys              Keys
-	nonce             string
+	gs2Header         string // the start of the client-first message, which the client-final message repeats
+	clientNonce       string
+	nonce             string // clientNonce followed by the server's nonce
 	authMessagePrefix string // client-first-message-bare and server-first-message, which the proofs cover
 }
 
@@ -88,15 +91,20 @@ func (s *SCRAMExchange) User() string { return s.user }
 
 var errMalformedSCRAM = errors.New("malformed SCRAM message")
 
-// HandleClientFirst processes the client-first message and returns the server-first message.
+// HandleClientFirst processes the client-first message and returns the server-first message. It
+// rejects a client that asks to act as another user.
 func (s *SCRAMExchange) HandleClientFirst(msg string) (string, error) {
 	binding, rest, _ := strings.Cut(msg, ",")
-	_, bare, ok := strings.Cut(rest, ",") // skip the authorization identity
+	authzID, bare, ok := strings.Cut(rest, ",")
 	fields := parseSCRAMAttributes(bare)
 	if !ok || binding != "n" && binding != "y" || fields["n"] == "" || fields["r"] == "" || fields["m"] != "" {
 		return "", errMalformedSCRAM
 	}
 	s.user = unescapeUserName(fields["n"])
+	if authzID != "" && unescapeUserName(authzID) != "a="+s.user {
+		return "", errOtherUser
+	}
+	s.gs2Header, s.clientNonce = strings.TrimSuffix(msg, bare), fields["r"]
 	secret, err := s.lookUpSecret(s.user)
 	if err != nil { // continue with a fake salt, so as not to reveal which users exist
 		secret = Secret{Salt: hmacSum(s.newHash, unknownUserSaltKey, s.user)[:16], Iterations: defaultPBKDF2Iterations}
@@ -104,7 +112,7 @@ func (s *SCRAMExchange) HandleClientFirst(msg string) (string, error) {
 	if s.keys = secret.SHA256; s.newHash().Size() == sha512.Size {
 		s.keys = secret.SHA512
 	}
-	s.nonce = fields["r"] + rand.Text()
+	s.nonce = s.clientNonce + rand.Text()
 	reply := fmt.Sprintf("r=%s,s=%s,i=%d", s.nonce, base64.StdEncoding.EncodeToString(secret.Salt), secret.Iterations)
 	s.authMessagePrefix = bare + "," + reply
 	return reply, nil
@@ -119,8 +127,7 @@ func (s *SCRAMExchange) HandleClientFinal(msg string) (string, error) {
 	fields := parseSCRAMAttributes(msg)
 	proof, err := base64.StdEncoding.DecodeString(fields["p"])
 	bare, _, ok := strings.Cut(msg, ",p=")
-	// "biws" and "eSws" are the base64 of "n,," and "y,,", the headers without channel binding.
-	if err != nil || !ok || fields["r"] != s.nonce || fields["c"] != "biws" && fields["c"] != "eSws" {
+	if err != nil || !ok || !s.acceptsNonce(fields["r"]) || !s.acceptsChannelBinding(fields["c"]) {
 		return "", errMalformedSCRAM
 	}
 	authMessage := s.authMessagePrefix + "," + bare
@@ -136,6 +143,19 @@ func (s *SCRAMExchange) HandleClientFinal(msg string) (string, error) {
 		return "", ErrBadCredentials
 	}
 	return "v=" + base64.StdEncoding.EncodeToString(hmacSum(s.newHash, s.keys.Server, authMessage)), nil
+}
+
+// acceptsNonce checks the nonce of the client-final message. librdkafka before 2.6.1 prepends its own
+// nonce a second time. Kafka tolerates that too, and the proof still covers the server's nonce.
+func (s *SCRAMExchange) acceptsNonce(nonce string) bool {
+	return nonce == s.nonce || nonce == s.clientNonce+s.nonce
+}
+
+// acceptsChannelBinding checks that the client-final message repeats the GS2 header. Kafka does not
+// check it, so a client may have left out the authorization identity, which can only be the user.
+func (s *SCRAMExchange) acceptsChannelBinding(encoded string) bool {
+	header, err := base64.StdEncoding.DecodeString(encoded)
+	return err == nil && slices.Contains([]string{s.gs2Header, "n,,", "y,,"}, string(header))
 }
 
 // parseSCRAMAttributes splits a message into its attributes, which have one-letter names.
