@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,58 +14,97 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SaslHandshake, version 1. SaslAuthenticate, versions 0 to 2.
+// SaslHandshake, versions 0 and 1. SaslAuthenticate, versions 0 to 2.
 //
-// The handshake selects PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, and each
-// SaslAuthenticate request carries one message of the exchange. A failure closes the connection
-// after the response. A client may reauthenticate (KIP-368), but only as the same user.
+// The handshake selects PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. After version 1, each
+// SaslAuthenticate request carries one message of the exchange, and a failure closes the connection
+// after the response. After version 0, the messages travel bare, with only a size prefix, and a
+// failure closes the connection without a response. A client may reauthenticate (KIP-368), but only
+// as the same user.
 
 func (c *conn) handleSASLHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	resp := kmsg.NewPtrSASLHandshakeResponse()
 	resp.SupportedMechanisms = c.listener.saslMechanisms()
-	c.auth.mechanism, c.auth.scram, c.auth.tokenErr = req.Mechanism, nil, nil
-	if !slices.Contains(resp.SupportedMechanisms, req.Mechanism) {
+	c.auth.mechanism, c.auth.bareMessages, c.auth.scram, c.auth.tokenErr = req.Mechanism, req.Version == 0, nil, nil
+	switch {
+	case len(resp.SupportedMechanisms) == 0:
+		resp.ErrorCode = errcode.IllegalSASLState
+		c.closeErr = errors.New("the client uses SASL, but the listener has no logins: remove the client's SASL settings, or set Config.Secrets")
+	case !slices.Contains(resp.SupportedMechanisms, req.Mechanism):
 		resp.ErrorCode = errcode.UnsupportedSASLMechanism
 		c.closeErr = fmt.Errorf("SASL mechanism %q is not offered; %s are", req.Mechanism, strings.Join(resp.SupportedMechanisms, ", "))
 	}
 	return resp
 }
 
-// authFailureDelay delays the response to a failed authentication.
-const authFailureDelay = 100 * time.Millisecond
-
 func (c *conn) handleSASLAuthenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) kmsg.Response {
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
-	reply, id, err := c.saslStep(ctx, string(req.SASLAuthBytes))
-	user := id.User
-	if err == nil && user != "" && c.auth.authenticated && user != c.peer.Name {
-		err = fmt.Errorf("the connection belongs to user %q", c.peer.Name)
-	}
-	if err != nil {
-		c.closeErr = fmt.Errorf("login of user %q failed: %w", user, err)
-		select { // slow down password guessing
-		case <-time.After(authFailureDelay):
-		case <-ctx.Done():
+	if c.auth.mechanism == "" {
+		err := errors.New("the client has sent SaslAuthenticate without a SaslHandshake before it")
+		if !c.auth.authenticated {
+			c.closeErr = err
 		}
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.IllegalSASLState, err.Error())
+		return resp
+	}
+	reply, id, err := c.authenticate(ctx, req.SASLAuthBytes)
+	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.SASLAuthenticationFailed, err.Error())
 		return resp
 	}
 	resp.SASLAuthBytes = []byte(reply)
-	if user != "" {
-		c.auth.authenticated, c.auth.expiresAt, c.peer.Name = true, id.Expires, user
-		if !id.Expires.IsZero() { // KIP-368: the client reauthenticates within this time
-			resp.SessionLifetimeMillis = max(time.Until(id.Expires).Milliseconds(), 1)
-		}
+	if !id.Expires.IsZero() { // KIP-368: the client reauthenticates within this time
+		resp.SessionLifetimeMillis = max(time.Until(id.Expires).Milliseconds(), 1)
 	}
 	return resp
 }
 
-// saslStep processes one message of a SASL exchange and returns the reply. The client is
-// authenticated once saslStep returns a user name and no error.
+// serveBareSASLMessage reads a SASL message of n bytes whose size prefix has been read, and writes the
+// reply.
+func (c *conn) serveBareSASLMessage(ctx context.Context, n int) error {
+	if n < 0 || n > maxPreAuthBytes {
+		return fmt.Errorf("SASL message of %d bytes; the limit is %d", n, maxPreAuthBytes)
+	}
+	msg, err := c.listener.memory.readRequest(ctx, &c.requestMemory, c.reader, n)
+	if err != nil {
+		return err
+	}
+	reply, _, err := c.authenticate(ctx, msg)
+	if err != nil {
+		return c.closeErr
+	}
+	return c.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(reply))), reply...))
+}
+
+// authFailureDelay delays the response to a failed authentication.
+const authFailureDelay = 100 * time.Millisecond
+
+// authenticate processes one message of a SASL exchange and returns the reply. After the last message
+// it also returns the client's identity, and gives it to the connection. On failure it sets closeErr,
+// and returns the error that the client may see.
+func (c *conn) authenticate(ctx context.Context, msg []byte) (reply string, id sasl.Identity, err error) {
+	reply, id, err = c.saslStep(ctx, string(msg))
+	if err == nil && id.User != "" && c.auth.authenticated && id.User != c.peer.Name {
+		err = fmt.Errorf("the connection belongs to user %q", c.peer.Name)
+	}
+	if err != nil {
+		c.closeErr = fmt.Errorf("login of user %q failed: %w", id.User, err)
+		select { // slow down password guessing
+		case <-time.After(authFailureDelay):
+		case <-ctx.Done():
+		}
+		return "", sasl.Identity{}, err
+	}
+	if id.User != "" {
+		c.auth.authenticated, c.auth.expiresAt, c.peer.Name = true, id.Expires, id.User
+	}
+	return reply, id, nil
+}
+
+// saslStep passes a message to the chosen mechanism and returns the reply. The exchange has succeeded
+// once saslStep returns a user name and no error.
 func (c *conn) saslStep(ctx context.Context, msg string) (reply string, id sasl.Identity, err error) {
 	switch s := c.auth.scram; {
-	case c.auth.mechanism == "":
-		return "", id, errors.New("the client has chosen no SASL mechanism")
 	case c.auth.mechanism == sasl.MechanismPlain:
 		c.auth.mechanism = ""
 		id.User, err = c.listener.verifyPlain(ctx, msg)

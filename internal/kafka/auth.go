@@ -16,7 +16,8 @@ import (
 // connection.
 type authState struct {
 	authenticated bool
-	mechanism     string
+	mechanism     string              // empty unless an exchange is in progress
+	bareMessages  bool                // the exchange began with SaslHandshake version 0
 	scram         *sasl.SCRAMExchange // nil unless a SCRAM exchange is in progress
 	tokenErr      error               // why the token was rejected; see sasl.InvalidTokenChallenge
 	expiresAt     time.Time           // when the client must have reauthenticated; zero if never
@@ -42,6 +43,9 @@ func (l *Listener) saslMechanisms() []string {
 	}
 	return all
 }
+
+// expectsBareMessage reports whether the client's next frame is a SASL message instead of a request.
+func (s *authState) expectsBareMessage() bool { return s.bareMessages && s.mechanism != "" }
 
 // checkRequestAllowed returns an error if the client must authenticate, or reauthenticate, before
 // it sends a request with that API key.

@@ -122,7 +122,11 @@ func (c *conn) serveRequest(ctx context.Context) error {
 		return eofIfDisconnected(err)
 	}
 	c.readTimeout = stalledRequestTimeout
-	req, correlationID, err := c.readRequest(ctx, size)
+	n := int(int32(binary.BigEndian.Uint32(size[:])))
+	if c.auth.expectsBareMessage() {
+		return c.serveBareSASLMessage(ctx, n)
+	}
+	req, correlationID, err := c.readRequest(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -150,10 +154,9 @@ func isTimeout(err error) bool {
 	return ok && t.Timeout()
 }
 
-// readRequest reads and decodes a request whose size prefix has been read, and reserves memory for
-// it. It also returns the request's correlation ID.
-func (c *conn) readRequest(ctx context.Context, size [4]byte) (kmsg.Request, [4]byte, error) {
-	n := int(int32(binary.BigEndian.Uint32(size[:])))
+// readRequest reads and decodes a request of n bytes whose size prefix has been read, and reserves
+// memory for it. It also returns the request's correlation ID.
+func (c *conn) readRequest(ctx context.Context, n int) (kmsg.Request, [4]byte, error) {
 	limit := maxProduceBytes
 	if !c.auth.authenticated {
 		limit = maxPreAuthBytes
@@ -203,6 +206,11 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response) error {
 	if n := min(len(b), maxResponseReservationBytes); n > c.requestMemory.bytes { // charge the buffer, as the client may read slowly
 		c.listener.memory.resizeReservation(&c.requestMemory, n)
 	}
+	return c.write(b)
+}
+
+// write sends b to the client.
+func (c *conn) write(b []byte) error {
 	for len(b) > 0 { // a deadline per chunk tolerates a slow reader but not a stalled one
 		chunk := b[:min(len(b), 1<<20)]
 		_ = c.socket.SetWriteDeadline(time.Now().Add(stalledRequestTimeout))
