@@ -31,7 +31,7 @@ var supportedAPIs = []apiHandler{
 	newAPIHandler(0, maxAPIVersionsVersion, (*conn).handleAPIVersions),
 	newAPIHandler(2, 7, (*conn).handleCreateTopics),
 	newAPIHandler(0, 4, (*conn).handleInitProducerID),
-	newAPIHandler(1, 1, (*conn).handleSASLHandshake),
+	newAPIHandler(0, 1, (*conn).handleSASLHandshake),
 	newAPIHandler(0, 2, (*conn).handleSASLAuthenticate),
 
 	// Admin clients and tools.
@@ -109,12 +109,9 @@ func isVersionSupported(key, version int16) bool {
 
 // advertisedAPIs returns the version ranges for the ApiVersions response. The listener computes them
 // once, because a handler that referred to supportedAPIs would cause an initialization cycle.
-func advertisedAPIs(withSASL bool) []kmsg.ApiVersionsResponseApiKey {
+func advertisedAPIs() []kmsg.ApiVersionsResponseApiKey {
 	var keys []kmsg.ApiVersionsResponseApiKey
 	for _, a := range supportedAPIs {
-		if !withSASL && (a.key == int16(kmsg.SASLHandshake) || a.key == int16(kmsg.SASLAuthenticate)) {
-			continue
-		}
 		k := kmsg.NewApiVersionsResponseApiKey()
 		k.ApiKey, k.MinVersion, k.MaxVersion = a.key, a.minVersion, a.maxVersion
 		keys = append(keys, k)

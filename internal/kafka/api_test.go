@@ -42,7 +42,7 @@ func TestNewerAPIVersionsRequestGetsVersion0Response(t *testing.T) {
 	require.NoError(t, err)
 	req, err := h.decodeBody()
 	require.NoError(t, err)
-	c := &conn{listener: &Listener{advertisedAPIs: advertisedAPIs(false)}}
+	c := &conn{listener: &Listener{advertisedAPIs: advertisedAPIs()}}
 	got := c.dispatchRequest(t.Context(), req).(*kmsg.ApiVersionsResponse)
 	require.Equal(t, errcode.UnsupportedVersion, got.ErrorCode)
 	require.Zero(t, got.Version)

@@ -11,8 +11,8 @@ import (
 // ApiVersions, versions 0 to 3.
 //
 // Lists the supported requests and their versions. It is the first request of nearly every client,
-// and needs no authentication. The SASL requests are listed only if a mechanism is enabled. A
-// request with a newer version gets the list too, with UNSUPPORTED_VERSION.
+// and needs no authentication. A request with a newer version gets the list too, with
+// UNSUPPORTED_VERSION.
 
 // maxAPIVersionsVersion is the highest supported version of ApiVersions.
 const maxAPIVersionsVersion = 3

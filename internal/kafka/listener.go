@@ -86,7 +86,7 @@ func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
 	l.ctx, l.cancel = context.WithCancel(l.router.Context())
-	l.advertisedAPIs = advertisedAPIs(len(l.saslMechanisms()) > 0)
+	l.advertisedAPIs = advertisedAPIs()
 	l.groups = groups.NewManager(l.ctx, groups.Config{
 		Router:         l.router,
 		Logger:         cfg.Logger,
