@@ -12,6 +12,9 @@ func TestMessagesDecodeAcrossReleases(t *testing.T) {
 		wiretest.Of("CommitRequest", CommitRequest{Group: "g", Member: "m", MemberEpoch: 3, Sequence: 8, Partitions: []PartitionCommit{
 			{ID: partitionID(1, 2), Offset: 10, Epoch: 4, Metadata: "text"},
 		}}, DecodeCommitRequest),
+		wiretest.Of("CommitRequestWithMode", CommitRequest{Group: "g", MemberEpoch: NoMember, Mode: DeleteUnsubscribed, Partitions: []PartitionCommit{
+			{ID: partitionID(1, 2), Offset: -1},
+		}}, DecodeCommitRequest),
 		wiretest.Of("CommitResponse", CommitResponse{Code: 3, Partitions: []partition.Code{1, 2}}, DecodeCommitResponse),
 		wiretest.Of("FetchRequest", FetchRequest{Group: "g", Member: "m", MemberEpoch: 5, Partitions: []partition.ID{partitionID(1, 2)}}, DecodeFetchRequest),
 		wiretest.Of("FetchResponse", FetchResponse{Code: 3, Partitions: []FetchAnswer{

@@ -9,7 +9,8 @@ import (
 // Messages between a client and its group's coordinator.
 type (
 	// CommitRequest commits offsets for one group. A member sends its ID and current epoch. A
-	// non-member sends the epoch NoMember, and may commit only while the group is empty.
+	// non-member sends the epoch NoMember, and may commit only while the group is empty. Mode can
+	// relax both rules.
 	CommitRequest struct {
 		Group       string
 		Member      string
@@ -18,6 +19,7 @@ type (
 		// one is rejected with TimedOut and changes nothing. Zero disables this check.
 		Sequence   int64
 		Partitions []PartitionCommit
+		Mode       CommitMode
 	}
 	// PartitionCommit is the commit for one partition. Offset is the next record to read, and Epoch
 	// is the leader epoch of the last record read. If a non-member sends an Offset of -1, the
@@ -64,6 +66,25 @@ type (
 	}
 )
 
+// A CommitMode selects the partitions whose commits a [CommitRequest] may change. A coordinator
+// treats a mode that it does not know as CommitHeld, which permits the least.
+type CommitMode uint8
+
+const (
+	// CommitHeld lets a member commit the partitions that it holds, and a non-member those of an
+	// empty group.
+	CommitHeld CommitMode = iota
+
+	// CommitAny also lets a member commit partitions that it does not hold, and delete commits, as
+	// Kafka does. The sender must have validated that its client knows the current assignment.
+	CommitAny
+
+	// DeleteUnsubscribed also lets a non-member delete commits while the group has members. A
+	// partition gets GroupNotEmpty if a member other than the request's Member subscribes to its
+	// topic.
+	DeleteUnsubscribed
+)
+
 // Limits that the decoders enforce.
 const (
 	maxNameBytes  = 1024    // bytes in a group name or member ID
@@ -84,6 +105,11 @@ func (m *CommitRequest) Encode(w *wire.Writer) {
 		w.Int32(int32(p.Epoch))
 		w.String(p.Metadata)
 	}
+	w.Field(1, func(w *wire.Writer) {
+		if m.Mode != CommitHeld {
+			w.Uint8(uint8(m.Mode))
+		}
+	})
 }
 
 // DecodeCommitRequest decodes a whole message.
@@ -103,7 +129,12 @@ func DecodeCommitRequest(b []byte) (CommitRequest, error) {
 			Metadata: r.String(MaxMetadata),
 		}
 	})
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Mode = CommitMode(r.Uint8())
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.
