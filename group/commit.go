@@ -1,22 +1,30 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
 
-// deleteCommitOffset is the offset with which a non-member deletes a partition's commit. An empty
-// group is deleted together with its last commit.
+// deleteCommitOffset is the offset with which a non-member, or a member with offsets.CommitAny,
+// deletes a partition's commit. An empty group is deleted together with its last commit.
 const deleteCommitOffset = -1
 
 // handleCommit accepts a member's commit for the partitions that it holds. If the group is empty,
 // it accepts commits from non-members. The commit's epoch may be older than the member's, provided
-// that the member has held the partition since that epoch (KIP-1251).
+// that the member has held the partition since that epoch (KIP-1251). The request's
+// [offsets.CommitMode] can permit more.
 func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 	m, code := c.validateCommitter(r)
 	if code != partition.OK {
 		c.reply(token, offsets.CommitResponse{Code: code})
 		return
+	}
+	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
+	var subscribed map[partition.UUID]bool
+	if m == nil {
+		subscribed = c.subscribedTopicsExcept(r.Member)
 	}
 	codes := make([]partition.Code, 0, len(r.Partitions))
 	for _, p := range r.Partitions {
@@ -24,10 +32,12 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 		switch {
 		case p.Offset < deleteCommitOffset || p.ID.Partition < 0 || len(p.Metadata) > offsets.MaxMetadata:
 			code = partition.Malformed
-		case m != nil && p.Offset == deleteCommitOffset:
+		case heldOnly && p.Offset == deleteCommitOffset:
 			code = partition.Malformed
-		case m != nil && !m.mayCommit(p.ID, r.MemberEpoch):
+		case heldOnly && !m.mayCommit(p.ID, r.MemberEpoch):
 			code = partition.StaleMember
+		case subscribed[p.ID.Topic]:
+			code = partition.GroupNotEmpty
 		case p.Offset == deleteCommitOffset:
 			c.writeRecord(CommitRecord{Partition: p.ID})
 		default:
@@ -47,7 +57,7 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 // member, or nil for a non-member.
 func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, partition.Code) {
 	if r.MemberEpoch <= offsets.NoMember {
-		if len(c.members) > 0 {
+		if len(c.members) > 0 && !deletesUnsubscribed(r) {
 			return nil, partition.GroupNotEmpty
 		}
 		return nil, partition.OK
@@ -63,4 +73,27 @@ func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, part
 		m.commitSequence = r.Sequence
 	}
 	return m, partition.OK
+}
+
+// deletesUnsubscribed reports whether r has the mode DeleteUnsubscribed and only deletes commits.
+func deletesUnsubscribed(r *offsets.CommitRequest) bool {
+	return r.Mode == offsets.DeleteUnsubscribed &&
+		!slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return p.Offset != deleteCommitOffset })
+}
+
+// subscribedTopicsExcept returns the topics to which any member but the given one subscribes.
+func (c *Coordinator) subscribedTopicsExcept(memberID string) map[partition.UUID]bool {
+	names := make(map[string]bool)
+	for id, m := range c.members {
+		if id != memberID {
+			for _, name := range m.record.Topics {
+				names[name] = true
+			}
+		}
+	}
+	subscribed := make(map[partition.UUID]bool, len(c.topics))
+	for _, t := range c.topics {
+		subscribed[t.ID] = names[t.Name]
+	}
+	return subscribed
 }

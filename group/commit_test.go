@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -57,4 +58,51 @@ func TestFencedMemberCannotCommitToEmptyGroup(t *testing.T) {
 	require.Equal(t, formatCode(partition.UnknownMember), s.commit("x", 1, "a0"))
 	require.Empty(t, s.coordinator.Committed())
 	require.Equal(t, "ok", s.commit("", offsets.NoMember, "a0"))
+}
+
+func TestCommitModeSelectsPermittedPartitions(t *testing.T) {
+	const outsider = offsets.NoMember
+	stale, notEmpty := formatCode(partition.StaleMember), formatCode(partition.GroupNotEmpty)
+	for _, c := range []struct {
+		name   string
+		mode   offsets.CommitMode
+		member string
+		epoch  MemberEpoch
+		offset log.Offset
+		want   string // for a0, which x holds, and b0, to which nobody subscribes
+		stored []log.Offset
+	}{
+		{"held only", offsets.CommitHeld, "x", 1, 7, "ok, " + stale, []log.Offset{7, 5}},
+		{"unknown mode", 200, "x", 1, 7, "ok, " + stale, []log.Offset{7, 5}},
+		{"any", offsets.CommitAny, "x", 1, 7, "ok, ok", []log.Offset{7, 7}},
+		{"any deletes", offsets.CommitAny, "x", 1, -1, "ok, ok", nil},
+		{"any from a future epoch", offsets.CommitAny, "x", 2, 7, stale + ", " + stale, []log.Offset{5, 5}},
+		{"any from a former member", offsets.CommitAny, "y", 1, 7, formatCode(partition.UnknownMember), []log.Offset{5, 5}},
+		{"any from a non-member", offsets.CommitAny, "", outsider, 7, notEmpty, []log.Offset{5, 5}},
+		{"delete", offsets.DeleteUnsubscribed, "", outsider, -1, notEmpty + ", ok", []log.Offset{5}},
+		{"delete despite the named member", offsets.DeleteUnsubscribed, "x", outsider, -1, "ok, ok", nil},
+		{"delete does not commit", offsets.DeleteUnsubscribed, "", outsider, 7, notEmpty, []log.Offset{5, 5}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newCoordinatorDriver(t)
+			commit := func(r offsets.CommitRequest, offset log.Offset) string {
+				for _, id := range parsePartitionIDs("a0 b0") {
+					r.Partitions = append(r.Partitions, offsets.PartitionCommit{ID: id, Offset: offset})
+				}
+				s.lastToken++
+				s.step(Commit{Token: s.lastToken, Request: r})
+				return s.response(s.lastToken)
+			}
+			commit(offsets.CommitRequest{Group: "g", MemberEpoch: outsider}, 5)
+			s.join("x", "a")
+
+			require.Equal(t, c.want, commit(offsets.CommitRequest{Group: "g", Member: c.member, MemberEpoch: c.epoch, Mode: c.mode}, c.offset))
+			s.reloadCoordinator()
+			var stored []log.Offset
+			for _, p := range s.coordinator.Info().Commits {
+				stored = append(stored, p.Commit.Offset)
+			}
+			require.Equal(t, c.stored, stored)
+		})
+	}
 }

@@ -35,7 +35,8 @@
 //     number of a join is stored in the log. A report of owned partitions counts only if it carries
 //     the latest version of the member's assignment.
 //   - A commit is accepted only from the member that holds the partition, and only if the member
-//     has held it since the epoch in the commit (KIP-1251).
+//     has held it since the epoch in the commit (KIP-1251). Kafka clients are exempt, as they are
+//     in Kafka: see [offsets.CommitAny].
 //   - Everything that a coordinator announces is backed by committed records. The next coordinator
 //     resumes from the same state, and members notice only a pause.
 //   - A slow disk does not cost a member its lease. A response that only extends a lease does not
