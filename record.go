@@ -54,6 +54,10 @@ type (
 	//	MaxCompactionLag   time.Duration // an overwritten or deleted value is removed within this time; default MinCompactionLag plus a day; -1 for no limit
 	//	TombstoneRetention time.Duration // how long a tombstone outlives the values that it deletes; default a day; -1 for no limit
 	//	CompactAndDelete   bool          // compact, and also apply Retention and RetentionBytes
+	//
+	//	LogAppendTime     bool          // the leader replaces each record's timestamp with the time of the append
+	//	MaxTimestampAge   time.Duration // older timestamps are rejected; zero or -1 for no limit
+	//	MaxTimestampAhead time.Duration // timestamps further in the future are rejected; default an hour; -1 for no limit
 	TopicConfig = partition.TopicConfig
 	// KeyHash is the hash function that maps keys to partitions. It is fixed when a topic is
 	// created. The values are [XXHash64] and [Murmur2].

@@ -33,6 +33,14 @@ type (
 		Config TopicConfig
 	}
 
+	// ReplaceTopicConfigRequest replaces a topic's whole configuration, provided that it is still the
+	// expected one. Otherwise the response is NotAttempted, and the sender must derive a new request
+	// from newer metadata. Zero fields of Config select their defaults.
+	ReplaceTopicConfigRequest struct {
+		Seen   log.Offset
+		Change ChangeTopic
+	}
+
 	// ReassignRequest moves a partition to Replicas, given in order of preference. An empty list
 	// cancels the ongoing reassignment.
 	ReassignRequest struct {
@@ -118,6 +126,7 @@ func (m *AlterTopicRequest) Encode(w *wire.Writer) {
 	w.ID(m.Topic)
 	m.Config.encode(w)
 	w.Field(1, m.Config.encodeCleanupSettingsIfSet)
+	w.Field(2, m.Config.encodeTimestampSettingsIfSet)
 }
 
 // DecodeAlterTopicRequest is the inverse of Encode. The config is not validated.
@@ -125,11 +134,27 @@ func DecodeAlterTopicRequest(b []byte) (AlterTopicRequest, error) {
 	d := newDecoder(b)
 	m := AlterTopicRequest{Seen: d.readOffset(), Topic: d.ID(), Config: d.readTopicConfig()}
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Config.decodeCleanupSettings(r)
+		case 2:
+			m.Config.decodeTimestampSettings(r)
 		}
 	})
 	return m, err
+}
+
+// Encode appends m to a message.
+func (m *ReplaceTopicConfigRequest) Encode(w *wire.Writer) {
+	w.Int64(int64(m.Seen))
+	m.Change.encodeComplete(w)
+}
+
+// DecodeReplaceTopicConfigRequest is the inverse of Encode. The config is not validated.
+func DecodeReplaceTopicConfigRequest(b []byte) (ReplaceTopicConfigRequest, error) {
+	d := newDecoder(b)
+	m := ReplaceTopicConfigRequest{Seen: d.readOffset(), Change: d.readCompleteChangeTopic()}
+	return m, d.skipOptionalFields()
 }
 
 // Encode appends m to a message.

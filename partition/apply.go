@@ -168,7 +168,11 @@ func (a *recordApplier) addPartitions(r AddPartitions) bool {
 
 func (a *recordApplier) changeTopic(r ChangeTopic) bool {
 	topic, ok := a.topics[r.Topic]
-	if !ok || topic.Config != r.Expect || r.Config == r.Expect || r.Config.MinISR < 1 || !r.Config.canReplace(r.Expect) {
+	if !ok || topic.Config != r.Expect || topic.KafkaConfigs != r.ExpectKafkaConfigs {
+		return false
+	}
+	unchanged := r.Config == r.Expect && r.KafkaConfigs == r.ExpectKafkaConfigs
+	if unchanged || r.Config.MinISR < 1 || !r.Config.canReplace(r.Expect) {
 		return false
 	}
 	newMinISR, oldMinISR := r.Config.MinISR, r.Expect.MinISR
@@ -178,7 +182,8 @@ func (a *recordApplier) changeTopic(r ChangeTopic) bool {
 		}
 	}
 	changed := *topic
-	changed.Config = r.Config
+	changed.Config, changed.KafkaConfigs = r.Config, r.KafkaConfigs
+	changed.FormerlyCompacted = topic.EverCompacted() && !r.Config.Compact
 	a.recordTopicChange(r)
 	a.topics[r.Topic] = &changed
 	a.changedTopics[r.Topic] = true

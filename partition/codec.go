@@ -31,6 +31,9 @@ import (
 //	    13 ChangeTopic      as type 4, then an extension for each config; likewise
 //	    14 PinLeader        id, leader int32; written from level 5 on
 //	    15 SetResize        resize; written from level 5 on
+//	    16 CreateTopic      topic, extension, additions, members; from level 6 on, if an addition is set
+//	    17 ChangeTopic      id 16 bytes, then twice: config, extension, timestamps, Kafka configs
+//	                        string; likewise
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
 //	         incarnation 16 bytes, fenced bool, status, voter only bool
@@ -42,6 +45,8 @@ import (
 //	hash     1 byte, the KeyHash of all configs that follow
 //	extension  key hash 1 byte; segment age, min and max compaction lag and tombstone
 //	         retention, each int64 of nanoseconds; compact and delete bool
+//	timestamps log append time bool; max timestamp age and ahead, each int64 of nanoseconds
+//	additions  timestamps, Kafka configs string, formerly compacted bool
 //	state    replicas, origin, target, ISR, ELR, last known ELR: each uvarint and that
 //	         many int32; leader int32, epoch int32, partition epoch int32, recovering bool,
 //	         lossy epoch int32
@@ -71,6 +76,8 @@ const (
 	typeChangeTopicExtended
 	typePinLeader
 	typeSetResize
+	typeCreateTopicComplete
+	typeChangeTopicComplete
 )
 
 // Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
@@ -186,6 +193,14 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 	case typeChangeTopicExtended:
 		r := ChangeTopic{Topic: d.ID(), Expect: d.readTopicConfig(), Config: d.readTopicConfig()}
 		d.readExtensionFields(&r.Expect, &r.Config)
+		return r, true
+	case typeCreateTopicComplete:
+		return CreateTopic{Topic: d.readCompleteTopic(), Members: decodeList(d, maxListLength, minEncodedMemberSize, DecodeMember)}, true
+	case typeChangeTopicComplete:
+		r := d.readCompleteChangeTopic()
+		if !r.needsCompleteEncoding() {
+			d.failMalformedf("complete topic record without a setting that needs it")
+		}
 		return r, true
 	case typeChangePartition:
 		return ChangePartition{

@@ -35,6 +35,12 @@ func (c TopicConfig) encodeCleanupSettingsIfSet(w *wire.Writer) {
 
 // encode writes the record with the oldest type that can hold it.
 func (r CreateTopic) encode(w *wire.Writer) {
+	if r.Topic.needsCompleteEncoding() {
+		w.Uint8(typeCreateTopicComplete)
+		r.Topic.encodeComplete(w)
+		encodeList(w, r.Members, Member.Encode)
+		return
+	}
 	extended := r.Topic.Config.hasCleanupSettings()
 	if extended {
 		w.Uint8(typeCreateTopicExtended)
@@ -50,6 +56,11 @@ func (r CreateTopic) encode(w *wire.Writer) {
 
 // encode writes the record with the oldest type that can hold it.
 func (r ChangeTopic) encode(w *wire.Writer) {
+	if r.needsCompleteEncoding() {
+		w.Uint8(typeChangeTopicComplete)
+		r.encodeComplete(w)
+		return
+	}
 	extended := r.Expect.hasCleanupSettings() || r.Config.hasCleanupSettings()
 	if extended {
 		w.Uint8(typeChangeTopicExtended)
@@ -77,16 +88,20 @@ func (c TopicConfig) encodeExtensionFields(w *wire.Writer) {
 func (d *decoder) readExtensionFields(configs ...*TopicConfig) {
 	needed := false
 	for _, c := range configs {
-		c.KeyHash = KeyHash(d.Uint8())
-		if err := c.KeyHash.Check(); err != nil && !d.failed() {
-			d.err = err
-		}
-		c.decodeCleanupSettings(&d.Reader)
+		d.readKeyHashAndCleanupSettings(c)
 		needed = needed || c.hasCleanupSettings()
 	}
 	if !needed {
 		d.failMalformedf("extended topic record without a lifecycle setting")
 	}
+}
+
+func (d *decoder) readKeyHashAndCleanupSettings(c *TopicConfig) {
+	c.KeyHash = KeyHash(d.Uint8())
+	if err := c.KeyHash.Check(); err != nil && !d.failed() {
+		d.err = err
+	}
+	c.decodeCleanupSettings(&d.Reader)
 }
 
 // encodeTopicCleanupSettings writes the index and the settings of each topic of an image that has

@@ -23,9 +23,9 @@ const (
 // LargestBatch is the largest MaxBatchBytes that a topic may have.
 const LargestBatch = 64 << 20
 
-// MaxAhead is how far a record's timestamp may be ahead of the leader's clock. The limit exists
-// because time-based retention keeps the record, and with it the whole segment, until that
-// timestamp has expired.
+// MaxAhead is how far a record's timestamp may be ahead of the leader's clock, unless the topic sets
+// MaxTimestampAhead. The limit exists because time-based retention keeps the record, and with it
+// the whole segment, until that timestamp has expired.
 const MaxAhead = time.Hour
 
 // MaxReplicas is the maximum number of replicas of a partition.
@@ -51,6 +51,8 @@ const (
 // durability over speed and retain records for seven days.
 //
 // When a TopicConfig is used to alter a topic, zero fields leave the current settings unchanged.
+// Kafka's admin requests, sent to a Kafka listener, can make a few changes that Client.AlterTopic
+// cannot: they can change SegmentBytes, lower MaxBatchBytes, and turn any bool field off.
 type TopicConfig struct {
 	// Name is the name of the topic, and is required. It consists of 1 to 249 of the characters a-z
 	// A-Z 0-9 . _ - and must not be "." or "..". The names of two topics must differ in more than
@@ -94,22 +96,22 @@ type TopicConfig struct {
 	RetentionBytes int64
 
 	// SegmentBytes is the size at which a partition starts a new segment file (segment.bytes), from
-	// 1 KiB to 1 GiB. A batch is never split between segments. It cannot be changed later.
+	// 1 KiB to 1 GiB. A batch is never split between segments. Client.AlterTopic cannot change it.
 	//
 	// Zero means 64 MiB.
 	SegmentBytes int64
 
 	// MaxBatchBytes is the size of the largest batch that the topic accepts, after compression
 	// (max.message.bytes), from 256 bytes to 64 MiB. A compressed batch may expand to 16 times this
-	// size, but to no more than 64 MiB. The limit can be raised later, but not lowered.
+	// size, but to no more than 64 MiB. Client.AlterTopic can raise the limit, but not lower it.
 	//
 	// Zero means 1 MiB.
 	MaxBatchBytes int
 
 	// Compact enables log compaction (cleanup.policy=compact): the topic keeps the newest record of
 	// each key, and Retention and RetentionBytes do not apply. Every record must have a key.
-	// Compaction can be enabled on an existing topic, but never disabled, because records that were
-	// meant to be kept forever would then expire.
+	// Client.AlterTopic can enable compaction, but not disable it, because records that were meant
+	// to be kept forever would then expire.
 	//
 	// The default is off.
 	Compact bool
@@ -156,16 +158,35 @@ type TopicConfig struct {
 	TombstoneRetention time.Duration
 
 	// CompactAndDelete enables compaction, like Compact, but also applies Retention and
-	// RetentionBytes, even to the newest record of a key (cleanup.policy=compact,delete). It cannot
-	// be turned off; to stop the deletion later, set Retention and RetentionBytes to -1.
+	// RetentionBytes, even to the newest record of a key (cleanup.policy=compact,delete). To stop
+	// the deletion later, set Retention and RetentionBytes to -1.
 	//
 	// The default is off.
 	CompactAndDelete bool
+
+	// LogAppendTime makes the leader replace the timestamp of each record with the time at which it
+	// appends the record (message.timestamp.type=LogAppendTime).
+	//
+	// The default is off: a record keeps the time that its producer gave it.
+	LogAppendTime bool
+
+	// MaxTimestampAge is how far a record's timestamp may be behind the leader's clock
+	// (message.timestamp.before.max.ms). It does not apply with LogAppendTime.
+	//
+	// Zero and -1 mean no limit.
+	MaxTimestampAge time.Duration
+
+	// MaxTimestampAhead is how far a record's timestamp may be ahead of the leader's clock
+	// (message.timestamp.after.max.ms). It does not apply with LogAppendTime. A record does not
+	// expire before its timestamp has, and neither do the records behind it.
+	//
+	// Zero means one hour. -1 means no limit.
+	MaxTimestampAhead time.Duration
 }
 
 // WithDefaults returns c with each zero field replaced by its default. brokers is the number of
 // brokers in the cluster, or of voters if that is larger, and inMemory selects the defaults of an
-// in-memory broker. SegmentAge, the compaction lags and TombstoneRetention stay zero.
+// in-memory broker. SegmentAge and the fields after it stay zero.
 func (c TopicConfig) WithDefaults(brokers int, inMemory bool) TopicConfig {
 	if c.Partitions == 0 {
 		c.Partitions = 1
@@ -238,6 +259,7 @@ func (c TopicConfig) Validate() error {
 		bad("KeyHash has no value %d", uint8(c.KeyHash))
 	}
 	errs = append(errs, c.validateCleanupSettings()...)
+	errs = append(errs, c.validateTimestampSettings()...)
 	if len(errs) > 0 {
 		return &Error{Code: InvalidTopic, Text: joinWithSemicolons(errs)}
 	}

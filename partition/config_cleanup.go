@@ -18,6 +18,8 @@ const (
 // Level returns the lowest metadata level at which a topic can have this configuration.
 func (c TopicConfig) Level() int32 {
 	switch {
+	case c.hasTimestampSettings():
+		return LevelOfKafkaConfigs
 	case c.hasCleanupSettings():
 		return LevelOfCleanupSettings
 	case c.KeyHash != XXHash64:
@@ -43,18 +45,20 @@ func (c TopicConfig) withCleanupDefaults() TopicConfig {
 }
 
 func (c TopicConfig) validateCleanupSettings() []error {
-	var errs []error
-	check := func(field string, d time.Duration, minusOne string) {
-		if d != 0 && d != -1 && d < time.Millisecond {
-			errs = append(errs, fmt.Errorf("%s is %v; it may be 1ms or more, or -1 for %s", field, d, minusOne))
-		}
-	}
-	check("SegmentAge", c.SegmentAge, "the default")
-	check("MinCompactionLag", c.MinCompactionLag, "none")
-	check("MaxCompactionLag", c.MaxCompactionLag, "no limit")
-	check("TombstoneRetention", c.TombstoneRetention, "ever")
+	errs := appendIfInvalidDuration(nil, "SegmentAge", c.SegmentAge, "the default")
+	errs = appendIfInvalidDuration(errs, "MinCompactionLag", c.MinCompactionLag, "none")
+	errs = appendIfInvalidDuration(errs, "MaxCompactionLag", c.MaxCompactionLag, "no limit")
+	errs = appendIfInvalidDuration(errs, "TombstoneRetention", c.TombstoneRetention, "ever")
 	if c.MaxCompactionLag > 0 && c.MaxCompactionLag < c.MinCompactionLag {
 		errs = append(errs, fmt.Errorf("MaxCompactionLag is %v; it must be at least MinCompactionLag, which is %v", c.MaxCompactionLag, c.MinCompactionLag))
+	}
+	return errs
+}
+
+// appendIfInvalidDuration validates an optional duration. minusOne is the meaning of -1.
+func appendIfInvalidDuration(errs []error, field string, d time.Duration, minusOne string) []error {
+	if d != 0 && d != -1 && d < time.Millisecond {
+		return append(errs, fmt.Errorf("%s is %v; it may be 1ms or more, or -1 for %s", field, d, minusOne))
 	}
 	return errs
 }

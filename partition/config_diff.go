@@ -40,7 +40,7 @@ func (c TopicConfig) differences(want TopicConfig) []configDiff {
 	}
 	maxBatch := remedyAlterTopic
 	if want.MaxBatchBytes < c.MaxBatchBytes {
-		maxBatch = remedyCannotLower // batches in flight would be rejected
+		maxBatch = remedyCannotLower // the batches that producers have already built would be rejected
 	}
 	add(isUnsetOrEqual(c.Name, want.Name), "Name", c.Name, want.Name, remedyImmutable)
 	add(isUnsetOrEqual(c.Partitions, want.Partitions), "Partitions", c.Partitions, want.Partitions, partitions)
@@ -53,12 +53,15 @@ func (c TopicConfig) differences(want TopicConfig) []configDiff {
 	add(isUnsetOrEqual(c.Compact, want.Compact), "Compact", c.Compact, want.Compact, remedyAlterTopic)
 	add(isUnsetOrEqual(c.Durability, want.Durability), "Durability", c.Durability, want.Durability, remedyImmutable)
 	add(isUnsetOrEqual(c.KeyHash, want.KeyHash), "KeyHash", c.KeyHash, want.KeyHash, remedyImmutable)
-	c = c.withCleanupDefaults()
+	c = c.withCleanupDefaults().withTimestampDefaults()
 	add(isUnsetOrEqual(c.SegmentAge, want.SegmentAge), "SegmentAge", c.SegmentAge, want.SegmentAge, remedyAlterTopic)
 	add(isUnsetOrEqual(c.MinCompactionLag, want.MinCompactionLag), "MinCompactionLag", c.MinCompactionLag, want.MinCompactionLag, remedyAlterTopic)
 	add(isUnsetOrEqual(c.MaxCompactionLag, want.MaxCompactionLag), "MaxCompactionLag", c.MaxCompactionLag, want.MaxCompactionLag, remedyAlterTopic)
 	add(isUnsetOrEqual(c.TombstoneRetention, want.TombstoneRetention), "TombstoneRetention", c.TombstoneRetention, want.TombstoneRetention, remedyAlterTopic)
 	add(isUnsetOrEqual(c.CompactAndDelete, want.CompactAndDelete), "CompactAndDelete", c.CompactAndDelete, want.CompactAndDelete, remedyAlterTopic)
+	add(isUnsetOrEqual(c.LogAppendTime, want.LogAppendTime), "LogAppendTime", c.LogAppendTime, want.LogAppendTime, remedyAlterTopic)
+	add(isUnsetOrEqual(c.MaxTimestampAge, want.MaxTimestampAge), "MaxTimestampAge", c.MaxTimestampAge, want.MaxTimestampAge, remedyAlterTopic)
+	add(isUnsetOrEqual(c.MaxTimestampAhead, want.MaxTimestampAhead), "MaxTimestampAhead", c.MaxTimestampAhead, want.MaxTimestampAhead, remedyAlterTopic)
 	return all
 }
 
@@ -100,6 +103,9 @@ func (c TopicConfig) With(change TopicConfig) (TopicConfig, error) {
 	c.TombstoneRetention = cmp.Or(change.TombstoneRetention, c.TombstoneRetention)
 	c.CompactAndDelete = c.CompactAndDelete || change.CompactAndDelete
 	c.Compact = c.Compact || change.Compact || change.CompactAndDelete
+	c.LogAppendTime = c.LogAppendTime || change.LogAppendTime
+	c.MaxTimestampAge = cmp.Or(change.MaxTimestampAge, c.MaxTimestampAge)
+	c.MaxTimestampAhead = cmp.Or(change.MaxTimestampAhead, c.MaxTimestampAhead)
 	return c, nil
 }
 

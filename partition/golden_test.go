@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,6 +32,7 @@ type structFieldFiller struct {
 	boolFieldCount     int // number of bool fields visited so far
 	trueBoolFieldIndex int // 1-based index of the only bool field to set
 	keyHash            KeyHash
+	complete           bool // also fill the fields of topics that were added after level 3
 }
 
 func (f *structFieldFiller) fill(v reflect.Value) {
@@ -41,8 +43,8 @@ func (f *structFieldFiller) fill(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for declared, field := range v.Fields() {
-			if declared.Name == "SegmentAge" {
-				break // the cleanup settings have their own record types; see config_cleanup_test.go
+			if !f.complete && slices.Contains([]string{"SegmentAge", "KafkaConfigs", "ExpectKafkaConfigs"}, declared.Name) {
+				break // this field and those after it have their own record types
 			}
 			f.fill(field)
 		}
@@ -76,9 +78,14 @@ func (f *structFieldFiller) setNumber(v reflect.Value) {
 }
 
 // recordSamples returns a record like prototype with no flag set, and one for each of its flags.
-func recordSamples(prototype Record, hash KeyHash) (all []Record) {
+func recordSamples(prototype Record, hash KeyHash) []Record {
+	return structFieldFiller{keyHash: hash}.samples(prototype)
+}
+
+func (base structFieldFiller) samples(prototype Record) (all []Record) {
 	for set := 0; ; set++ {
-		f := structFieldFiller{trueBoolFieldIndex: set, keyHash: hash}
+		f := base
+		f.trueBoolFieldIndex = set
 		v := reflect.New(reflect.TypeOf(prototype)).Elem()
 		f.fill(v)
 		if set > f.boolFieldCount {
@@ -110,7 +117,7 @@ func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 	pin(PinLeader{}, XXHash64)
 	pin(SetResize{}, XXHash64)
 	require.Equal(t, want, got)
-	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeSetResize + 1})
+	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeChangeTopicComplete + 1})
 	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 

@@ -40,12 +40,14 @@ type (
 	// members move to LastKnownELR unless the ISR satisfies the new value. Each partition epoch is
 	// then incremented too, so a broker that knows the new epoch also knows the new MinISR.
 	//
-	// The record is skipped if the topic does not exist, if Expect is not its current
-	// configuration, or if MinISR would be raised above the ISR size of any partition.
+	// The record is skipped if the topic does not exist, if Expect and ExpectKafkaConfigs are not
+	// its current configuration, or if MinISR would be raised above the ISR size of any partition.
 	ChangeTopic struct {
 		Topic  UUID
 		Expect TopicConfig
 		Config TopicConfig
+
+		ExpectKafkaConfigs, KafkaConfigs string // see Topic.KafkaConfigs
 	}
 
 	// DeleteTopic removes a topic and its partitions. The topic ID is never reused. The record is

@@ -31,6 +31,7 @@ import (
 //	                sorted by topic ID; follows the pins, and is omitted before the first resize
 //	    10 recovery offset int64, ids: the partitions whose MinISR is waived; comes last, and only
 //	                in a cluster that was recovered from a lost quorum
+//	    11 topic    topic, extension, additions; replaces types 2, 5 and 6 if an addition is set
 //
 // As with entries, a released record type is supported forever, and changing its fields requires a
 // new type. Tables built from the same entries produce identical bytes.
@@ -47,6 +48,7 @@ const (
 	snapshotTypePinnedLeader
 	snapshotTypeResize
 	snapshotTypeRecovery
+	snapshotTypeTopicComplete
 )
 
 // Snapshot serializes the table. [DecodeSnapshot] is its inverse.
@@ -72,15 +74,7 @@ func (t *Table) Snapshot() []byte {
 		b.Encode(&w)
 	}
 	for _, id := range t.topicIDsSortedByName {
-		topic := t.topics[id]
-		if topic.Config.hasCleanupSettings() {
-			w.Uint8(snapshotTypeTopicExtended)
-			topic.encode(&w)
-			topic.Config.encodeExtensionFields(&w)
-			continue
-		}
-		encodeRecordTypeAndKeyHash(&w, topic.Config.KeyHash, snapshotTypeTopic, snapshotTypeTopicWithKeyHash)
-		topic.encode(&w)
+		t.topics[id].encodeSnapshotRecord(&w)
 	}
 	t.encodeCreationOffsets(&w)
 	t.encodePinnedLeaders(&w)
@@ -93,6 +87,22 @@ func (t *Table) Snapshot() []byte {
 		t.recovery().encode(&w)
 	}
 	return w.Bytes()
+}
+
+// encodeSnapshotRecord writes the topic with the oldest type that can hold it.
+func (t Topic) encodeSnapshotRecord(w *wire.Writer) {
+	switch {
+	case t.needsCompleteEncoding():
+		w.Uint8(snapshotTypeTopicComplete)
+		t.encodeComplete(w)
+	case t.Config.hasCleanupSettings():
+		w.Uint8(snapshotTypeTopicExtended)
+		t.encode(w)
+		t.Config.encodeExtensionFields(w)
+	default:
+		encodeRecordTypeAndKeyHash(w, t.Config.KeyHash, snapshotTypeTopic, snapshotTypeTopicWithKeyHash)
+		t.encode(w)
+	}
 }
 
 // DecodeSnapshot rebuilds a table from the result of [Table.Snapshot]. Applying the entries after
@@ -125,6 +135,8 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 			topic := d.readTopic()
 			d.readExtensionFields(&topic.Config)
 			im.Topics = append(im.Topics, topic)
+		case snapshotTypeTopicComplete:
+			im.Topics = append(im.Topics, d.readCompleteTopic())
 		case snapshotTypeLevelUpgradeOffset:
 			if lifecycleSince = d.readOffset(); lifecycleSince <= 0 {
 				d.failMalformedf("level reached at offset %d", lifecycleSince)

@@ -56,4 +56,15 @@ type Topic struct {
 	ID         UUID
 	Config     TopicConfig
 	Partitions []*State // indexed by PartitionID; each State is immutable
+
+	// KafkaConfigs lists the configs that Kafka clients have set, in a format of the Kafka listener.
+	// Brokers only store it: the topic's behavior depends on Config alone.
+	KafkaConfigs string
+
+	// FormerlyCompacted is set once compaction has been turned off. See [Topic.EverCompacted].
+	FormerlyCompacted bool
 }
+
+// EverCompacted reports whether compaction may have removed records of the topic. The rules that
+// protect compacted logs still apply after compaction has been turned off.
+func (t Topic) EverCompacted() bool { return t.Config.Compact || t.FormerlyCompacted }

@@ -153,7 +153,7 @@ func (r *recovery) rewriteMetadata() error {
 	for _, topic := range f.table.Topics() {
 		for n, old := range topic.Partitions {
 			id := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}
-			state, p := recoverPartition(*old, topic.Config.Compact, r.survivors(id), r.cfg.Rejoining, generations)
+			state, p := recoverPartition(*old, topic.EverCompacted(), r.survivors(id), r.cfg.Rejoining, generations)
 			if err := state.Validate(); err != nil {
 				return fmt.Errorf("%s/%d: %w", topic.Config.Name, n, err)
 			}

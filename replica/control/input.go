@@ -71,6 +71,8 @@ type (
 type CreateTopic struct {
 	Config partition.TopicConfig
 	Topic  partition.UUID // the new topic's ID, which the host generates at random
+
+	KafkaConfigs string // see partition.Topic
 }
 
 func (Lead) input()            {}

@@ -92,19 +92,22 @@ func (p *metadataPlan) ensureMetadataLevel(level int32, except ...partition.Brok
 	return true
 }
 
-// ensureMetadataLevelForRetentionSettings raises the metadata level if cfg has retention or
-// compaction settings that earlier releases lack. If that is not possible, it returns an error code
-// and a reason. The error is permanent only if a broker is known to run an earlier release.
-func (p *metadataPlan) ensureMetadataLevelForRetentionSettings(cfg partition.TopicConfig) (code partition.Code, reason string) {
-	if cfg.Level() < partition.LevelOfCleanupSettings || p.ensureMetadataLevel(partition.LevelOfCleanupSettings) {
+// ensureMetadataLevelForTopic raises the metadata level to that of a topic's settings, if they were
+// added after the key hash. If that is not possible, it returns an error code and a reason. The
+// error is permanent only if a broker is known to run an earlier release.
+func (p *metadataPlan) ensureMetadataLevelForTopic(level int32) (code partition.Code, reason string) {
+	if level < partition.LevelOfCleanupSettings || p.ensureMetadataLevel(level) {
 		return partition.OK, ""
 	}
-	const needs = "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete need every broker to support them"
+	needs := "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete need every broker to support them"
+	if level == partition.LevelOfKafkaConfigs {
+		needs = "LogAppendTime, timestamp limits and most of Kafka's topic configs need every broker to support them"
+	}
 	for _, b := range p.controller.table.Brokers() {
 		switch r := p.controller.supportedMetadataLevels[b.ID]; {
 		case r.epoch != b.Epoch:
 			reason = fmt.Sprintf("%s, and broker %d has not reported its release; start or remove it", needs, b.ID)
-		case r.level < partition.LevelOfCleanupSettings:
+		case r.level < level:
 			return partition.Unsupported, fmt.Sprintf("%s, and broker %d runs an earlier release; upgrade all brokers", needs, b.ID)
 		}
 	}

@@ -49,6 +49,8 @@ func newRequestHandler(in any) requestHandler {
 		return &addPartitionsHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
 	case partition.AlterTopicRequest:
 		return &alterTopicHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
+	case partition.ReplaceTopicConfigRequest:
+		return &replaceTopicConfigHandler{adminRequest{senderMetadataOffset: in.Seen}, in.Change}
 	case partition.ReassignRequest:
 		return &reassignPartitionHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
 	case partition.TransferRequest:

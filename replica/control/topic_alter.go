@@ -111,10 +111,43 @@ func (r *alterTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return rejection
 	}
 	cfg, reason := topic.Config.With(r.req.Config)
-	switch {
-	case reason != nil:
+	if reason != nil {
 		return r.reject(partition.InvalidTopic, "%s", errorText(reason))
-	case cfg == topic.Config:
+	}
+	return r.reconfigureTopic(p, topic, cfg, topic.KafkaConfigs, cfg.Level())
+}
+
+// replaceTopicConfigHandler handles a request to replace a topic's configuration (rule C8).
+type replaceTopicConfigHandler struct {
+	adminRequest
+	change partition.ChangeTopic
+}
+
+func (r *replaceTopicConfigHandler) respondOrPlanRecords(p *metadataPlan) any {
+	t, change := p.controller.table, r.change
+	topic, rejection := r.lookUpTopic(t, change.Topic)
+	if rejection != nil {
+		return rejection
+	}
+	current, cfg := topic.Config, change.Config.WithDefaults(topic.Config.Replicas, p.controller.cfg.InMemory)
+	switch {
+	case cfg == current && change.KafkaConfigs == topic.KafkaConfigs:
+		return r.successResponse(t, "")
+	case change.Expect != current || change.ExpectKafkaConfigs != topic.KafkaConfigs:
+		return r.reject(partition.NotAttempted, "its configuration keeps changing")
+	case cfg.Name != current.Name || cfg.Partitions != current.Partitions || cfg.Replicas != current.Replicas ||
+		cfg.Durability != current.Durability || cfg.KeyHash != current.KeyHash:
+		return r.reject(partition.InvalidTopic, "Name, Partitions, Replicas, Durability and KeyHash cannot be replaced")
+	}
+	return r.reconfigureTopic(p, topic, cfg, change.KafkaConfigs, partition.LevelOfKafkaConfigs)
+}
+
+// reconfigureTopic validates a topic's new configuration, which needs the given metadata level, and
+// plans its record. It returns the response, or nil if there is none yet.
+func (r *adminRequest) reconfigureTopic(p *metadataPlan, topic partition.Topic, cfg partition.TopicConfig, kafkaConfigs string, level int32) any {
+	t := p.controller.table
+	switch {
+	case cfg == topic.Config && kafkaConfigs == topic.KafkaConfigs:
 		return r.successResponse(t, "")
 	case topics.IsInternal(cfg.Name):
 		return r.reject(partition.InvalidTopic, internalTopicErrorText)
@@ -137,10 +170,10 @@ func (r *alterTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if p.isEntryFull() || len(p.changedBrokers) > 0 || p.changesTopic(topic) {
 		return nil
 	}
-	if code, reason := p.ensureMetadataLevelForRetentionSettings(cfg); code != partition.OK {
+	if code, reason := p.ensureMetadataLevelForTopic(level); code != partition.OK {
 		return r.reject(code, "%s", reason)
 	}
-	p.changeTopic(topic, cfg)
+	p.changeTopicAndKafkaConfigs(topic, cfg, kafkaConfigs)
 	if cfg.MinISR != topic.Config.MinISR {
 		for n := range topic.Partitions {
 			id := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(n)}
@@ -171,8 +204,13 @@ func (p *metadataPlan) syncReplicationFactor(id partition.UUID) {
 	p.changeTopic(topic, changed)
 }
 
-// changeTopic adds a record that replaces a topic's configuration.
+// changeTopic adds a record that replaces a topic's configuration, and keeps its Kafka configs.
 func (p *metadataPlan) changeTopic(topic partition.Topic, to partition.TopicConfig) {
-	p.addRecord(partition.ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: to}, 160)
+	p.changeTopicAndKafkaConfigs(topic, to, topic.KafkaConfigs)
+}
+
+func (p *metadataPlan) changeTopicAndKafkaConfigs(topic partition.Topic, to partition.TopicConfig, kafkaConfigs string) {
+	change := partition.ChangeTopic{Topic: topic.ID, Expect: topic.Config, Config: to, ExpectKafkaConfigs: topic.KafkaConfigs, KafkaConfigs: kafkaConfigs}
+	p.addRecord(change, 160+len(topic.KafkaConfigs)+len(kafkaConfigs))
 	p.alteredTopics[topic.ID] = true
 }

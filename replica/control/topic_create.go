@@ -46,14 +46,18 @@ func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if reason != "" {
 		return r.reject(partition.InvalidReplicas, reason)
 	}
-	if code, reason := p.ensureMetadataLevelForRetentionSettings(cfg); code != partition.OK {
+	level := cfg.Level()
+	if r.req.KafkaConfigs != "" {
+		level = partition.LevelOfKafkaConfigs
+	}
+	if code, reason := p.ensureMetadataLevelForTopic(level); code != partition.OK {
 		return r.reject(code, reason)
 	}
-	if cfg.Level() == partition.LevelOfKeyHash && !p.ensureMetadataLevel(partition.LevelOfKeyHash) {
+	if level == partition.LevelOfKeyHash && !p.ensureMetadataLevel(partition.LevelOfKeyHash) {
 		return r.reject(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
 	}
-	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states}
-	p.addRecord(partition.CreateTopic{Topic: topic, Members: members}, 128+size)
+	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states, KafkaConfigs: r.req.KafkaConfigs}
+	p.addRecord(partition.CreateTopic{Topic: topic, Members: members}, 128+size+len(topic.KafkaConfigs))
 	p.createdTopicNames[strings.ToLower(cfg.Name)] = true
 	return nil
 }

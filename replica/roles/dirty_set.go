@@ -107,6 +107,7 @@ func (d *DirtySet) View(id partition.ID, epoch partition.BrokerEpoch) View {
 	return View{
 		Assignment: a, Topic: topic.Config, Mine: mine, Gone: d.unassignedReplicas[id] && replica.Gone(d.metadata, id, d.self, epoch),
 		MetadataLevel: d.metadata.Level(), CreatedByEarlierRelease: d.metadata.PredatesCleanupSettings(id),
+		FormerlyCompacted: topic.FormerlyCompacted,
 	}
 }
 

@@ -19,7 +19,7 @@ var errReplicaOutdated = errors.New("copy predates an unclean election and may l
 func (r *Roles) repairReplica(id partition.ID, v *View, c *local.Replica) *local.Replica {
 	lastRoleEpoch, reason := r.checkDamage(id, c)
 	damaged := reason != nil
-	if !damaged && v.Topic.Compact && r.isOutdated(id, v, c) {
+	if !damaged && v.everCompacted() && r.isOutdated(id, v, c) {
 		reason = errReplicaOutdated
 	}
 	if reason == nil {

@@ -49,7 +49,11 @@ type View struct {
 
 	MetadataLevel           int32 // the cluster's metadata level
 	CreatedByEarlierRelease bool  // see partition.Table.PredatesCleanupSettings
+	FormerlyCompacted       bool  // see partition.Topic
 }
+
+// everCompacted is [partition.Topic.EverCompacted].
+func (v *View) everCompacted() bool { return v.Topic.Compact || v.FormerlyCompacted }
 
 // Roles reconciles a broker's local replicas with the metadata. It is not safe for concurrent use.
 type Roles struct {
@@ -128,7 +132,7 @@ func (r *Roles) reconcileReplica(id partition.ID, v *View) {
 	if v.Registered && v.InISROrELR(r.self) {
 		// A transient failure is safe, because the old label only understates how complete the
 		// replica is.
-		if err := c.UpdatePartitionLabelFile(&v.Assignment, v.Topic.Compact); err != nil && !r.retryIfTransient(err) {
+		if err := c.UpdatePartitionLabelFile(&v.Assignment, v.everCompacted()); err != nil && !r.retryIfTransient(err) {
 			return
 		}
 	}
