@@ -238,6 +238,7 @@ func (m *Image) Encode(w *wire.Writer) {
 			encodeList(w, m.PinnedLeaders, PinLeader.encode)
 		}
 	})
+	w.Field(7, func(w *wire.Writer) { encodeTopicAdditions(w, m.Topics) })
 }
 
 // DecodeImage is the inverse of Encode.
@@ -260,13 +261,15 @@ func DecodeImage(b []byte) (Image, error) {
 			m.Recovery = decodeRecovery(r)
 		case 6:
 			m.PinnedLeaders = wire.List(r, maxListLength, minEncodedIDSize+4, func() PinLeader { return decodePinLeader(r) })
+		case 7:
+			decodeTopicAdditions(r, m.Topics)
 		}
 	})
 	return m, err
 }
 
-// Encode appends m to a message. A controller of an earlier release would skip the KeyHash and the
-// cleanup settings, so requests that have them use separate kinds.
+// Encode appends m to a message. A controller of an earlier release would skip the optional
+// fields, so requests that have them use separate kinds.
 func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 	m.Config.encode(w)
 	w.Field(1, func(w *wire.Writer) {
@@ -275,6 +278,12 @@ func (m *CreateTopicRequest) Encode(w *wire.Writer) {
 		}
 	})
 	w.Field(2, m.Config.encodeCleanupSettingsIfSet)
+	w.Field(3, m.Config.encodeTimestampSettingsIfSet)
+	w.Field(4, func(w *wire.Writer) {
+		if m.KafkaConfigs != "" {
+			w.String(m.KafkaConfigs)
+		}
+	})
 }
 
 // DecodeCreateTopicRequest is the inverse of Encode. The config is not validated.
@@ -287,6 +296,10 @@ func DecodeCreateTopicRequest(b []byte) (CreateTopicRequest, error) {
 			m.Config.KeyHash = KeyHash(r.Uint8())
 		case 2:
 			m.Config.decodeCleanupSettings(r)
+		case 3:
+			m.Config.decodeTimestampSettings(r)
+		case 4:
+			m.KafkaConfigs = r.String(maxKafkaConfigsLength)
 		}
 	})
 	return m, err

@@ -154,7 +154,10 @@ type (
 	}
 
 	// CreateTopicRequest asks the controller to create a topic.
-	CreateTopicRequest struct{ Config TopicConfig }
+	CreateTopicRequest struct {
+		Config       TopicConfig
+		KafkaConfigs string // see Topic.KafkaConfigs
+	}
 	// CreateTopicResponse is the response to a [CreateTopicRequest]. With OK or TopicExists, Topic
 	// is the topic's ID and Offset is a metadata offset at which the topic exists. If the request
 	// was rejected, Text gives the reason.

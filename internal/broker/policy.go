@@ -157,6 +157,10 @@ func authorizeAlterTopic(ctx context.Context, a *authorizer, req partition.Alter
 	return a.authorizeTopicChange(ctx, opAlter, req.Topic)
 }
 
+func authorizeReplaceTopicConfig(ctx context.Context, a *authorizer, req partition.ReplaceTopicConfigRequest) adminRequestDecision {
+	return a.authorizeTopicChange(ctx, opAlter, req.Change.Topic)
+}
+
 func authorizeAddPartitions(ctx context.Context, a *authorizer, req partition.AddPartitionsRequest) adminRequestDecision {
 	return a.authorizeTopicChange(ctx, opAlter, req.Topic)
 }

@@ -64,10 +64,16 @@ var (
 	// CreateTopicExtended is CreateTopic for a configuration with lifecycle settings, such as
 	// SegmentAge. It has its own kind for the same reason as CreateTopicWithKeyHash.
 	CreateTopicExtended = declareMethod(56, "CreateTopicExtended", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
+	// CreateTopicComplete is CreateTopic for a request with timestamp settings or Kafka configs. See CreateTopicExtended.
+	CreateTopicComplete = declareMethod(60, "CreateTopicComplete", partition.DecodeCreateTopicRequest, partition.DecodeCreateTopicResponse)
 	// AlterTopic changes the configuration of a topic.
 	AlterTopic = declareMethod(45, "AlterTopic", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
 	// AlterTopicExtended is AlterTopic for a configuration with lifecycle settings. See CreateTopicExtended.
 	AlterTopicExtended = declareMethod(57, "AlterTopicExtended", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	// AlterTopicComplete is AlterTopic for a configuration with timestamp settings. See CreateTopicExtended.
+	AlterTopicComplete = declareMethod(61, "AlterTopicComplete", partition.DecodeAlterTopicRequest, partition.DecodeChangeResponse)
+	// ReplaceTopicConfig replaces the whole configuration of a topic, unless it has changed meanwhile.
+	ReplaceTopicConfig = declareMethod(62, "ReplaceTopicConfig", partition.DecodeReplaceTopicConfigRequest, partition.DecodeChangeResponse)
 	// AddPartitions raises the partition count of a topic.
 	AddPartitions = declareMethod(44, "AddPartitions", partition.DecodeAddPartitionsRequest, partition.DecodeChangeResponse)
 	// DeleteTopic deletes a topic.
