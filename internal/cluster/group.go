@@ -24,10 +24,19 @@ func (r *Router) GroupNames(ctx context.Context) ([]string, error) {
 	} else if err != nil {
 		return nil, WrapError("list groups", err)
 	}
+	all := make([]partition.PartitionID, len(t.Partitions))
+	for i := range all {
+		all[i] = partition.PartitionID(i)
+	}
+	return r.GroupNamesIn(ctx, all)
+}
+
+// GroupNamesIn is like [Router.GroupNames] for the given partitions of the offsets topic.
+func (r *Router) GroupNamesIn(ctx context.Context, partitions []partition.PartitionID) ([]string, error) {
 	var names []string
-	for i := range t.Partitions {
+	for _, p := range partitions {
 		var resp group.ListResponse
-		err := r.AskLeader(ctx, control.OffsetsTopic, partition.PartitionID(i), func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		err := r.AskLeader(ctx, control.OffsetsTopic, p, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 			resp, err = r.listGroups(ctx, id, leader)
 			return resp.Code, err
 		})
@@ -180,7 +189,7 @@ func formatMembers(info group.Info) string {
 // invokeCoordinator sends one request to the coordinator of a group, which is the leader of the
 // group's partition of the offsets topic. It waits until that partition has a leader.
 func invokeCoordinator[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], groupName string, req Req) (resp Resp, err error) {
-	t, err := r.offsetsTopic(ctx)
+	t, err := r.OffsetsTopic(ctx)
 	if err != nil {
 		return resp, err
 	}
@@ -225,8 +234,8 @@ func (r *Router) listGroups(ctx context.Context, id partition.ID, leader partiti
 	return invoke(ctx, r, protocol.ListGroups, leader, req, r.sameLeader(id, leader))
 }
 
-// offsetsTopic returns the offsets topic, and creates it if this is the first use of a group.
-func (r *Router) offsetsTopic(ctx context.Context) (partition.Topic, error) {
+// OffsetsTopic returns the offsets topic, and creates it if this is the first use of a group.
+func (r *Router) OffsetsTopic(ctx context.Context) (partition.Topic, error) {
 	if t, ok := r.View.Topic(control.OffsetsTopic); ok {
 		return t, nil
 	}

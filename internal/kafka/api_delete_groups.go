@@ -19,7 +19,7 @@ func (c *conn) handleDeleteGroups(ctx context.Context, req *kmsg.DeleteGroupsReq
 	for _, name := range req.Groups {
 		result := kmsg.NewDeleteGroupsResponseGroup()
 		if result.Group, result.ErrorCode = name, errcode.GroupAuthorizationFailed; c.isAuthorized(samsa.OpJoin, "", name) {
-			result.ErrorCode, _ = adminError(c.listener.router.DeleteGroup(ctx, name))
+			result.ErrorCode = groupError(c.listener.router.DeleteGroup(ctx, name))
 		}
 		resp.Groups = append(resp.Groups, result)
 	}

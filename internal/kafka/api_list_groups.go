@@ -13,8 +13,8 @@ import (
 
 // ListGroups, versions 0 to 5.
 //
-// Lists all groups of the cluster that have members or commits, not only those that this broker
-// coordinates. It requires OpDescribe without a topic or group. Every group is reported with the
+// Lists the groups that this listener coordinates and that have members or commits. Clients ask every
+// listener and merge the responses. It requires OpDescribe without a topic or group. Every group is reported with the
 // type "classic". Version 4 filters by state, and version 5 by type.
 
 func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Response {
@@ -25,7 +25,7 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 		resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		return resp
 	}
-	names, err := c.listener.router.GroupNames(ctx)
+	names, err := c.listener.coordinatedGroups(ctx)
 	if err != nil {
 		resp.ErrorCode = errcode.CoordinatorNotAvailable
 		return resp

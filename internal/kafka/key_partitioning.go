@@ -15,10 +15,7 @@ func newTopicConfig(name string) samsa.TopicConfig {
 	return samsa.TopicConfig{Name: name, KeyHash: samsa.Murmur2}
 }
 
-const (
-	keySampleSize          = 20   // records checked per connection and topic
-	maxPartitionerWarnings = 1000 // distinct warnings per listener, to bound memory
-)
+const keySampleSize = 20 // records checked per connection and topic
 
 // warnIfKeysMispartitioned samples the first records that a connection writes to a topic. If the
 // client puts a key in another partition than Samsa's producers would, the key can end up in two
@@ -43,20 +40,8 @@ func (c *conn) warnIfKeysMispartitioned(ctx context.Context, t partition.Topic, 
 			misplaced = misplaced || want != actual
 		}
 	}
-	if misplaced && c.listener.shouldLogPartitionerWarning(c.clientID+"\x00"+t.Config.Name) {
+	if misplaced && c.listener.shouldWarn("partitioner", c.clientID, t.Config.Name) {
 		c.log(slog.LevelWarn, "keys in unexpected partitions; set the client's partitioner as docs/kafka.md says",
 			"topic", t.Config.Name, "hash", t.Config.KeyHash.String())
 	}
-}
-
-// shouldLogPartitionerWarning returns true the first time that it is called for a key, for up to
-// maxPartitionerWarnings keys.
-func (l *Listener) shouldLogPartitionerWarning(key string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.loggedPartitionerWarnings[key] || len(l.loggedPartitionerWarnings) >= maxPartitionerWarnings {
-		return false
-	}
-	l.loggedPartitionerWarnings[key] = true
-	return true
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/samsalog/samsa/internal/kafka/groups"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -43,7 +46,7 @@ type Listener struct {
 	clientInternals     cluster.ClientInternals
 	router              *cluster.Router
 	advertisedAddrs     map[samsa.BrokerID]address // advertised addresses of all listeners, including this one under localBrokerID
-	localBrokerID       samsa.BrokerID             // partition.NoBroker if the client is from samsa.Dial
+	localBrokerID       samsa.BrokerID             // for a client from samsa.Dial, the ID of this address in Config.Peers, or else partition.NoBroker
 	memory              *memoryBudget
 	decompressionBudget *log.Memory // memory budget for the batches that the listener decompresses
 	fetchSessions       fetchSessionCache
@@ -56,9 +59,9 @@ type Listener struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // all goroutines, including those of groups
 
-	mu                        sync.Mutex // guards the fields below
-	conns                     map[*conn]struct{}
-	loggedPartitionerWarnings map[string]bool // client and topic pairs that warnIfKeysMispartitioned has warned about
+	mu             sync.Mutex // guards the fields below
+	conns          map[*conn]struct{}
+	loggedWarnings map[string]bool // see shouldWarn
 }
 
 // An address is the advertised address of a listener.
@@ -76,11 +79,11 @@ func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	l := &Listener{
-		cfg:                       cfg,
-		memory:                    newMemoryBudget(memory),
-		decompressionBudget:       log.NewMemory(0),
-		conns:                     make(map[*conn]struct{}),
-		loggedPartitionerWarnings: make(map[string]bool),
+		cfg:                 cfg,
+		memory:              newMemoryBudget(memory),
+		decompressionBudget: log.NewMemory(0),
+		conns:               make(map[*conn]struct{}),
+		loggedWarnings:      make(map[string]bool),
 	}
 	if err := l.applyConfig(); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
@@ -139,6 +142,11 @@ func (l *Listener) applyConfig() error {
 	addr, err := parseAddress(cfg.Advertise)
 	if err != nil {
 		return fmt.Errorf("Config.Advertise: %w", err)
+	}
+	for _, id := range slices.Sorted(maps.Keys(l.advertisedAddrs)) {
+		if l.localBrokerID == partition.NoBroker && l.advertisedAddrs[id] == addr {
+			l.localBrokerID = id // otherwise clients would see this listener under two IDs
+		}
 	}
 	l.advertisedAddrs[l.localBrokerID] = addr
 	return nil

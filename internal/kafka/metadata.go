@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
@@ -95,16 +94,4 @@ func isLeaderChange(c partition.Code) bool {
 		partition.NotLeader, partition.FencedEpoch, partition.UnknownEpoch, partition.NotAvailable,
 		partition.UnknownTopic, partition.UnknownPartition,
 	}, c)
-}
-
-// authorizedGroup returns a group that the client may describe, or an error code.
-func (c *conn) authorizedGroup(ctx context.Context, name string) (group.Info, int16) {
-	if !c.isAuthorized(samsa.OpDescribe, "", name) {
-		return group.Info{}, errcode.GroupAuthorizationFailed
-	}
-	info, err := c.listener.router.DescribeGroup(ctx, name)
-	if err != nil {
-		return info, errcode.FromSamsaGroupCode(codeOfError(err))
-	}
-	return info, 0
 }

@@ -64,7 +64,7 @@ type peerListenerCache struct {
 // stale. It returns nil if this listener uses a client from samsa.Dial: its peers may use such
 // clients too, and then no broker knows about them.
 func (l *Listener) closedPeerListeners() map[samsa.BrokerID]bool {
-	if l.localBrokerID == partition.NoBroker || len(l.advertisedAddrs) == 1 {
+	if l.clientInternals.Home.Broker == partition.NoBroker || len(l.advertisedAddrs) == 1 {
 		return nil
 	}
 	p := &l.peerListeners
