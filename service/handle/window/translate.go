@@ -1,0 +1,34 @@
+package window
+
+import "github.com/samsalog/samsa"
+
+// Translate returns the position that corresponds to pos in a copy of the partition whose records
+// have other offsets. It translates the offsets in the commit metadata too, and leaves metadata
+// that package handle did not write unchanged.
+//
+// inCopy must return the copy's offset of the first record at or after a given offset, or the
+// copy's end if there is none. The arguments of its calls do not depend on its results, so a caller
+// can use a first call of Translate to learn which offsets it needs.
+func Translate(pos samsa.Position, inCopy func(samsa.Offset) samsa.Offset) samsa.Position {
+	s, ok := decodeCommitState(pos.Metadata, pos.Offset)
+	if !ok {
+		pos.Offset = inCopy(pos.Offset)
+		return pos
+	}
+	var copied []unfinishedRecord
+	for _, e := range s.unfinishedRecords {
+		// If the record no longer exists, its entry must not pass to the next one, which may be
+		// finished.
+		if at := inCopy(e.offset); at < inCopy(e.offset+1) {
+			e.offset = at
+			copied = append(copied, e)
+		}
+	}
+	s.nextOffset, s.unfinishedRecords = inCopy(s.nextOffset), copied
+	pos.Offset = s.nextOffset
+	if len(copied) > 0 {
+		pos.Offset = copied[0].offset
+	}
+	pos.Metadata = s.encode(pos.Offset)
+	return pos
+}
