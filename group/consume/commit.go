@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,7 +140,7 @@ func (c *Consumer) commitWithMetadata(ctx context.Context, metadata []string, co
 		current, err := commits()
 		req := c.commitRequest(current)
 		for i, text := range metadata[:min(len(metadata), len(current))] {
-			req.Partitions[i].Metadata = text
+			req.Partitions[i].Metadata = cmp.Or(text, req.Partitions[i].Metadata)
 		}
 		c.mu.Unlock()
 		if err != nil {
@@ -196,6 +197,9 @@ func (c *Consumer) commitRequest(commits []pendingCommit) offsets.CommitRequest 
 	for i, pc := range commits {
 		c.flushPartitionStats(pc.partition, 0)
 		req.Partitions[i] = offsets.PartitionCommit{ID: pc.partition.id, Offset: pc.position.offset, Epoch: pc.position.epoch}
+		if c.cfg.External != nil {
+			req.Partitions[i].Metadata = ExternalCommitMetadata
+		}
 	}
 	return req
 }

@@ -36,6 +36,10 @@ type ExternalOffsets interface {
 	Begin(ctx context.Context, group string, p StoredPartition, first log.Offset) (log.Offset, error)
 }
 
+// ExternalCommitMetadata is the default metadata of the commits of a consumer with
+// [ExternalOffsets]. It shows tools that the group does not resume at these offsets.
+const ExternalCommitMetadata = "samsa.external"
+
 // storedPartition returns p's identity in the application's database.
 func (p *partitionState) storedPartition() StoredPartition {
 	return StoredPartition{Topic: p.name.Topic, TopicID: p.id.Topic.String(), Partition: p.id.Partition}
