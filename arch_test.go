@@ -60,6 +60,7 @@ var allowedImports = map[string][]string{
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},
 	"transport/kafka/remote": {
 		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+		"service/handle/window",
 	},
 	"offsets/sqloffsets":         {"."},
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
