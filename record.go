@@ -133,9 +133,10 @@ type Record struct {
 	Offset    Offset
 	Epoch     Epoch // the leader epoch in which the record was written
 	// Time is the record's timestamp, with millisecond precision. If it is zero, the producer uses
-	// the current time. A time more than an hour in the future is rejected with
-	// [ErrInvalidTimestamp]. Any past time is accepted, because retention counts from the later of
-	// Time and the record's arrival.
+	// the current time. By default, a time more than an hour in the future is rejected with
+	// [ErrInvalidTimestamp], and any past time is accepted, because retention counts from the later
+	// of Time and the record's arrival. A topic may set other limits. If it has LogAppendTime, the
+	// leader replaces Time with its own.
 	Time    time.Time
 	Key     []byte // nil means no key; an empty slice is a valid key
 	Value   []byte // nil makes the record a tombstone

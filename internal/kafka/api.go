@@ -18,7 +18,7 @@ var supportedAPIs = []apiHandler{
 	// Producers, consumers and connection setup.
 	newAPIHandler(0, 11, (*conn).handleProduce), // see minProduceVersion
 	newAPIHandler(4, 17, (*conn).handleFetch),
-	newAPIHandler(1, 6, (*conn).handleListOffsets),
+	newAPIHandler(1, 11, (*conn).handleListOffsets),
 	newAPIHandler(0, 12, (*conn).handleMetadata),
 	newAPIHandler(2, 9, (*conn).handleOffsetCommit),
 	newAPIHandler(1, 9, (*conn).handleOffsetFetch),
