@@ -30,6 +30,7 @@ type membership struct {
 	cancelAutoCommit       context.CancelFunc // cancels the latest automatic commit
 	nextAutoCommit         time.Time
 	commitSequence         int64 // sequence number of the latest commit
+	rejection              error // the transport's own explanation of a permanent rejection, if any
 }
 
 // A rebalanceJob is a change of partitions that may have to wait for the loop body. Jobs run one at
@@ -82,6 +83,8 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 func (c *Consumer) groupRejectionError(code partition.Code) error {
 	hint := ""
 	switch {
+	case errors.Is(c.membership.rejection, code):
+		return fmt.Errorf("group %q refused this consumer: %w", c.cfg.Group, c.membership.rejection)
 	case code == partition.FencedInstance:
 		hint = fmt.Sprintf(": instance id %q belongs to another consumer that is at work; give each consumer its own", c.cfg.Instance)
 	case code == partition.Unsupported && c.cfg.Assignor != "":
@@ -114,6 +117,12 @@ func (c *Consumer) sendHeartbeat(req group.HeartbeatRequest) {
 			c.pendingErr = fmt.Errorf("group %s: %w", req.Group, err)
 			signalNonBlocking(c.wakeDelivery)
 			c.mu.Unlock()
+		}
+		if e, ok := errors.AsType[*partition.Error](err); ok && e.Code == partition.Unsupported { // from a transport to Kafka
+			c.mu.Lock()
+			c.membership.rejection = e
+			c.mu.Unlock()
+			resp, err = group.HeartbeatResponse{Code: e.Code}, nil
 		}
 		if err != nil {
 			c.stepGroupSession(group.Unanswered{Sequence: req.Sequence})
