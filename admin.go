@@ -49,9 +49,9 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 }
 
 // AlterTopic changes the configuration of the topic cfg.Name. It can change MinISR, MaxBatchBytes,
-// SegmentAge, and the retention and compaction settings. Fields that are zero in cfg keep their
-// values. MaxBatchBytes can only be raised. Compact can be turned on but not off; to stop
-// compacting, copy the records to another topic.
+// SegmentAge, and the retention, compaction and timestamp settings. Fields that are zero in cfg keep
+// their values, so Compact and LogAppendTime can be turned on but not off. MaxBatchBytes can only be
+// raised. Kafka's tools can make the opposite changes through a Kafka listener.
 //
 // An attempt to change any other field fails with an error that matches [ErrInvalidTopic] and says
 // what to do instead. If MinISR exceeds the number of replicas that are currently in sync, the
@@ -66,8 +66,11 @@ func (c *Client) AlterTopic(ctx context.Context, cfg TopicConfig) error {
 		return cluster.WrapError(op, err)
 	}
 	method := protocol.AlterTopic
-	if cfg.Level() >= partition.LevelOfCleanupSettings {
+	switch cfg.Level() {
+	case partition.LevelOfCleanupSettings:
 		method = protocol.AlterTopicExtended
+	case partition.LevelOfKafkaConfigs:
+		method = protocol.AlterTopicComplete
 	}
 	_, err = cluster.SendAdminRequest(ctx, c.router, op, method, func(seen log.Offset) partition.AlterTopicRequest {
 		return partition.AlterTopicRequest{Seen: seen, Topic: found.ID, Config: cfg}

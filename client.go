@@ -29,6 +29,7 @@ type Client struct {
 	closeTransport func()                // closes the transport node of Dial; nil for a broker's own client
 	owningBroker   group.Home            // the broker that owns this client; zero for a dialled client
 	authorize      cluster.AuthorizeFunc // that broker's Config.Authorize, for the Kafka listener
+	inMemory       bool                  // that broker is an in-memory broker
 	produceCounts  produce.Counts
 	consumeCounts  consume.Counts
 
@@ -46,7 +47,7 @@ var _ = cluster.RegisterClientInternals(func(client any) cluster.ClientInternals
 	if !ok || c == nil {
 		return cluster.ClientInternals{}
 	}
-	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize}
+	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory}
 })
 
 func newClient(r *cluster.Router) *Client {

@@ -52,7 +52,7 @@ func (s *Server) handleSessionFetch(ctx context.Context, req partition.SessionRe
 func (s *Server) handleCreateTopic(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
 	name := req.Config.Name
 	if topics.IsInternal(name) {
-		req.Config = partition.TopicConfig{Name: name}
+		req = partition.CreateTopicRequest{Config: partition.TopicConfig{Name: name}}
 	} else if internal, collides := topics.InternalFold(name); collides {
 		// Topic names must differ by more than case, so this one would block the internal topic.
 		if _, exists := s.metadataView.Topic(name); !exists {

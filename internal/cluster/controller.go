@@ -95,16 +95,15 @@ func SendPartitionAdminRequest[Req any](ctx context.Context, r *Router, verb, to
 	return SendAdminRequest(ctx, r, op, m, func(seen log.Offset) Req { return build(seen, id) })
 }
 
-// errUnsupportedByOldController is the result of a request with lifecycle settings whose kind the
-// controller does not know.
-var errUnsupportedByOldController = responseError(partition.Unsupported,
-	"the controller runs an earlier release, which does not know SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete; upgrade all brokers")
-
 // unknownRequestError returns the error for a request whose kind the controller does not know.
 // Retrying would not help.
 func (r *Router) unknownRequestError(m protocol.Descriptor) error {
-	if m.Kind == protocol.AlterTopicExtended.Kind {
-		return errUnsupportedByOldController
+	const oldController = "the controller runs an earlier release, which does not know %s; upgrade all brokers"
+	switch m.Kind {
+	case protocol.CreateTopicExtended.Kind, protocol.AlterTopicExtended.Kind:
+		return responseError(partition.Unsupported, fmt.Sprintf(oldController, "SegmentAge, compaction lags, TombstoneRetention and CompactAndDelete"))
+	case protocol.CreateTopicComplete.Kind, protocol.AlterTopicComplete.Kind, protocol.ReplaceTopicConfig.Kind:
+		return responseError(partition.Unsupported, fmt.Sprintf(oldController, "LogAppendTime, timestamp limits and most of Kafka's topic configs"))
 	}
 	return responseError(partition.Unsupported, fmt.Sprintf(
 		"broker %d, the controller, does not know the request %s; upgrade all brokers, or use Kafka's own tools if this is Apache Kafka", r.View.Controller(), m.Name))

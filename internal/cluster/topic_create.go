@@ -14,14 +14,25 @@ import (
 
 // CreateTopic creates a topic and waits until each of its partitions has a leader.
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
-	req, method := partition.CreateTopicRequest{Config: cfg}, protocol.CreateTopic
-	switch cfg.Level() {
-	case partition.LevelOfKeyHash:
-		method = protocol.CreateTopicWithKeyHash
-	case partition.LevelOfCleanupSettings:
-		method = protocol.CreateTopicExtended
+	return r.createTopic(ctx, partition.CreateTopicRequest{Config: cfg})
+}
+
+// createTopicMethod returns the oldest method whose controllers know every field that req sets.
+func createTopicMethod(req partition.CreateTopicRequest) *protocol.Method[partition.CreateTopicRequest, partition.CreateTopicResponse] {
+	switch level := req.Config.Level(); {
+	case level == partition.LevelOfKafkaConfigs || req.KafkaConfigs != "":
+		return protocol.CreateTopicComplete
+	case level == partition.LevelOfCleanupSettings:
+		return protocol.CreateTopicExtended
+	case level == partition.LevelOfKeyHash:
+		return protocol.CreateTopicWithKeyHash
 	}
+	return protocol.CreateTopic
+}
+
+func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest) error {
+	cfg, method := req.Config, createTopicMethod(req)
+	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	for {
 		_, changed := r.View.Changed()
 		resp, err := invokeController(ctx, r, method, req)
@@ -34,8 +45,8 @@ func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) err
 			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
 			r.WarnSuspiciousSettings(cfg)
 			return WrapError(op+": wait for leaders", err)
-		case method == protocol.CreateTopicExtended && errors.Is(err, transport.ErrUnknownKind):
-			return WrapError(op, errUnsupportedByOldController)
+		case errors.Is(err, transport.ErrUnknownKind) && (method == protocol.CreateTopicExtended || method == protocol.CreateTopicComplete):
+			return WrapError(op, r.unknownRequestError(method.Descriptor))
 		case err == nil && !resp.Code.Retriable():
 			return WrapError(op, responseError(resp.Code, resp.Text))
 		}
@@ -74,14 +85,19 @@ func (r *Router) AwaitLeaders(ctx context.Context, id partition.UUID, offset log
 // CreateUserTopic is [Router.CreateTopic] for applications. It validates the name, and if the topic
 // already exists, it also waits until the leaders confirm their role.
 func (r *Router) CreateUserTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	_, existed, err := r.lookUpBeforeCreate(ctx, cfg.Name)
+	return r.CreateUserTopicFrom(ctx, partition.CreateTopicRequest{Config: cfg})
+}
+
+// CreateUserTopicFrom is [Router.CreateUserTopic] for a request that has more than a configuration.
+func (r *Router) CreateUserTopicFrom(ctx context.Context, req partition.CreateTopicRequest) error {
+	_, existed, err := r.lookUpBeforeCreate(ctx, req.Config.Name)
 	if err != nil {
 		return err
 	}
-	if err := r.CreateTopic(ctx, cfg); err != nil || !existed {
+	if err := r.createTopic(ctx, req); err != nil || !existed {
 		return err
 	}
-	return r.awaitLeadersServing(ctx, cfg.Name)
+	return r.awaitLeadersServing(ctx, req.Config.Name)
 }
 
 // EnsureTopic is like [Router.CreateUserTopic], but accepts an existing topic with any
