@@ -6,6 +6,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -58,4 +59,31 @@ func (mgr *Manager) CommitOffsets(ctx context.Context, req *kmsg.OffsetCommitReq
 		code = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
 	}
 	return code
+}
+
+// Commit validates the sender of an OffsetCommit request and stores its commits. It returns one
+// error code per commit.
+func (mgr *Manager) Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit) []int16 {
+	var result offsets.CommitResponse
+	identity, staleCode, code := mgr.ValidateCommitSender(ctx, req)
+	if code == 0 {
+		code = mgr.CommitOffsets(ctx, req, commits, func() int16 {
+			return errcode.FromSamsaGroupCode(mgr.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+				commit := offsets.CommitRequest{Group: req.Group, Partitions: commits, Mode: offsets.CommitAny}
+				commit.Member, commit.MemberEpoch, commit.Sequence = identity()
+				result, err = mgr.router.Commit(ctx, commit)
+				return result.Code, err
+			}))
+		})
+	}
+	codes := make([]int16, len(commits))
+	for i := range codes {
+		if codes[i] = code; code == 0 {
+			codes[i] = errcode.FromSamsaGroupCode(result.Partitions[i])
+		}
+		if codes[i] == errcode.IllegalGeneration && staleCode != 0 {
+			codes[i] = staleCode
+		}
+	}
+	return codes
 }

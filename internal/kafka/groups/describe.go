@@ -124,3 +124,15 @@ func (mgr *Manager) clientHost(id string) string {
 	}
 	return ""
 }
+
+// A Summary describes a group in Kafka's terms.
+type Summary struct {
+	Type         string // "classic" or "consumer"
+	State        string
+	ProtocolType string // for example "consumer" or "connect"; empty for a group that has only commits
+}
+
+// Summarize returns the summary of a group, given the coordinator's description.
+func Summarize(info group.Info) Summary {
+	return Summary{Type: "classic", State: classicStateNames[info.Status], ProtocolType: cmp.Or(clientAssignedProtocolType(info), consumerProtocolType)}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition"
 )
 
 const (
@@ -159,4 +160,21 @@ func (mgr *Manager) removeMemberAtCoordinator(ctx context.Context, groupID, id s
 		RebalanceMs: -1,
 	}
 	_, _ = mgr.router.Heartbeat(ctx, leave) // on failure, the member's session expires anyway
+}
+
+// retry calls attempt, a call to a coordinator, until it returns a code that is not retriable or
+// coordinatorTimeout has passed. It returns the last code.
+func (mgr *Manager) retry(ctx context.Context, attempt func(context.Context) (partition.Code, error)) partition.Code {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	defer cancel()
+	for {
+		_, changed := mgr.router.View.Changed()
+		code, err := attempt(ctx)
+		if err != nil {
+			code = partition.NotCoordinator
+		}
+		if !code.Retriable() || mgr.router.Pause(ctx, changed) != nil {
+			return code
+		}
+	}
 }
