@@ -175,7 +175,7 @@ func (s *server) openBroker() error {
 func (s *server) kafkaConfig() kafka.Config {
 	cfg := kafka.Config{
 		Client: s.broker.Client(), Listener: s.kafka.listener, Advertise: s.kafka.advertise, Peers: s.kafkaPeers.without(s.brokerID()),
-		TLS: s.tlsConfig, Plain: s.insecure, AutoCreate: s.autoCreate, Logger: s.logger,
+		TLS: s.tlsConfig, Plain: s.insecure, AutoCreate: s.autoCreate, DefaultPartitions: s.defaultPartitions, Logger: s.logger,
 		Authorize: func(samsa.Request) error { return nil }, // -clients lists certificates, not users
 	}
 	if s.users != nil {

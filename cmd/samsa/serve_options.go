@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka"
 )
 
 // The addresses of a broker that is given none.
@@ -37,6 +38,7 @@ type serveOptions struct {
 	native, kafka, page, health endpoint
 	kafkaPeers                  brokerAddrs
 	autoCreate                  bool
+	defaultPartitions           int
 
 	certsDir   string
 	brokerName string
@@ -68,6 +70,7 @@ func (o *serveOptions) defineFlags(f *flagSet) {
 	f.StringVar(&o.kafka.advertise, o.kafka.advertiseFlag, "", "`address` at which clients reach -kafka (default this broker's entry in -kafka-peers, or -kafka)")
 	f.Var(&o.kafkaPeers, "kafka-peers", "the Kafka addresses of all brokers, as a `list` such as 1=a:9092,2=b:9092,3=c:9092")
 	f.BoolVar(&o.autoCreate, "auto-create", true, "create a topic when a Kafka client first uses it")
+	f.IntVar(&o.defaultPartitions, "default-partitions", 1, "`number` of partitions of a topic that a Kafka client creates without choosing one")
 	f.StringVar(&o.page.listen, o.page.flag, "", "`address` of the web page, or off (default "+defaultPageAddr+")")
 	f.StringVar(&o.health.listen, o.health.flag, "", "`address` that serves only /live, /ready and /metrics, without TLS or login (default off)")
 
@@ -143,6 +146,7 @@ func (o *serveOptions) complete() error {
 func (o *serveOptions) validateBroker() error {
 	const minMemoryBytes = 16 << 20 // see samsa.Config.MemoryLimit
 	_, levelErr := o.level()
+	partitionsErr := kafka.CheckDefaultPartitions(o.defaultPartitions)
 	switch {
 	case o.id < 1 || o.id > math.MaxInt32:
 		return fmt.Errorf("-id is %d; broker IDs are from 1 to %d", o.id, math.MaxInt32)
@@ -154,6 +158,8 @@ func (o *serveOptions) validateBroker() error {
 		return errors.New("a broker with -voter-only holds no partitions; name the brokers that do in -voters")
 	case o.shutdownTimeout == 0:
 		return errors.New("-shutdown-timeout is 0; give a time such as 25s, or forever")
+	case partitionsErr != nil:
+		return fmt.Errorf("-default-partitions: %w", partitionsErr)
 	case levelErr != nil:
 		return fmt.Errorf("-log-level is %q; give debug, info, warn or error", o.logLevel)
 	}

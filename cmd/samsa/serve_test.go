@@ -206,6 +206,12 @@ func TestServeCreatesNoTopicsWithoutAutoCreate(t *testing.T) {
 	require.NotZero(t, resp.Topics[0].ErrorCode)
 }
 
+func TestServeCreatesTopicsWithDefaultPartitions(t *testing.T) {
+	resp, err := dialKafka(t, startServe(t, "-default-partitions=4").Kafka, nil).metadata("orders")
+	require.NoError(t, err)
+	require.Len(t, resp.Topics[0].Partitions, 4)
+}
+
 // interruptAtReady collects a command's output, and interrupts the command when it is ready.
 type interruptAtReady struct {
 	strings.Builder

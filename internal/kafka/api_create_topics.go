@@ -77,7 +77,7 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 		return errcode.WithMessage(errcode.InvalidReplicationFactor, fmt.Sprintf("the replication factor is %d; it may be 1 or more, or -1 for the default", topic.ReplicationFactor))
 	}
 	cfg := newTopicConfig(topic.Topic)
-	cfg.Partitions, cfg.Replicas = int(max(topic.NumPartitions, 0)), int(max(topic.ReplicationFactor, 0))
+	cfg.Partitions, cfg.Replicas = cmp.Or(int(max(topic.NumPartitions, 0)), c.listener.cfg.DefaultPartitions), int(max(topic.ReplicationFactor, 0))
 	for _, s := range topic.Configs {
 		ignored, err := checkIgnoredConfig(s.Name, s.Value)
 		if err != nil {
@@ -124,4 +124,9 @@ func (c *conn) manualReplicaAssignment(topic *kmsg.CreateTopicsRequestTopic) ([]
 	}
 	code, text := c.checkReplicaAssignment(topic.Topic, all, 0)
 	return all, code, text
+}
+
+// CheckDefaultPartitions returns an error if n is not a valid Config.DefaultPartitions.
+func CheckDefaultPartitions(n int) error {
+	return samsa.TopicConfig{Name: "any", Partitions: n}.WithDefaults(1, false).Validate()
 }

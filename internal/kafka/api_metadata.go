@@ -68,7 +68,9 @@ func (c *conn) autoCreateTopic(ctx context.Context, name string) (partition.Topi
 	}
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
-	if err := c.listener.cfg.Client.CreateTopic(ctx, newTopicConfig(name)); err != nil {
+	cfg := newTopicConfig(name)
+	cfg.Partitions = c.listener.cfg.DefaultPartitions
+	if err := c.listener.cfg.Client.CreateTopic(ctx, cfg); err != nil {
 		return partition.Topic{}, errcode.UnknownTopicOrPartition
 	}
 	return c.listener.topicByName(ctx, name)

@@ -38,6 +38,8 @@ type Config struct {
 	Authorize    func(samsa.Request) error
 	AutoCreate   bool
 	Logger       *slog.Logger
+
+	DefaultPartitions int
 }
 
 // A Listener serves Kafka clients until it or its Samsa client is closed.
@@ -120,6 +122,9 @@ func (l *Listener) applyConfig() error {
 	}
 	if cfg.VerifyToken != nil && cfg.TLS == nil && !cfg.Plain {
 		return errors.New("Config.VerifyToken gets tokens, which need TLS: set Config.TLS, or Config.Plain if the network is safe")
+	}
+	if err := CheckDefaultPartitions(cfg.DefaultPartitions); err != nil {
+		return fmt.Errorf("Config.DefaultPartitions: %w", err)
 	}
 	if cfg.Advertise == "" {
 		if ap, err := netip.ParseAddrPort(cfg.Listener.Addr().String()); err == nil && ap.Addr().IsUnspecified() {

@@ -90,6 +90,13 @@ type Config struct {
 	// so that a misspelled topic name causes an error.
 	AutoCreate bool
 
+	// DefaultPartitions is the number of partitions of a topic that is created automatically, or by a
+	// Kafka client that requests no particular number, like num.partitions in Kafka. Give all
+	// listeners the same value.
+	//
+	// Zero means 1.
+	DefaultPartitions int
+
 	// Logger receives the listener's warnings and errors. If nil, nothing is logged.
 	Logger *slog.Logger
 }
@@ -153,16 +160,17 @@ type Identity struct {
 // SASL mechanisms.
 func (cfg Config) serverConfig() server.Config {
 	out := server.Config{
-		Client:       cfg.Client,
-		Listener:     cfg.Listener,
-		Advertise:    cfg.Advertise,
-		Peers:        cfg.Peers,
-		TLS:          cfg.TLS,
-		Plain:        cfg.Plain,
-		Authenticate: cfg.Authenticate,
-		Authorize:    cfg.Authorize,
-		AutoCreate:   cfg.AutoCreate,
-		Logger:       cfg.Logger,
+		Client:            cfg.Client,
+		Listener:          cfg.Listener,
+		Advertise:         cfg.Advertise,
+		Peers:             cfg.Peers,
+		TLS:               cfg.TLS,
+		Plain:             cfg.Plain,
+		Authenticate:      cfg.Authenticate,
+		Authorize:         cfg.Authorize,
+		AutoCreate:        cfg.AutoCreate,
+		DefaultPartitions: cfg.DefaultPartitions,
+		Logger:            cfg.Logger,
 	}
 	if cfg.Secrets != nil {
 		out.Secrets = func(user string) (sasl.Secret, error) {

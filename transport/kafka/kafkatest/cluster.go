@@ -32,7 +32,15 @@ type Cluster struct {
 // test on any error.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
-	c, err := startKafkaListener(samsatest.Start(t, n))
+	return StartWith(t, n, kafka.Config{})
+}
+
+// StartWith is like [Start], with settings for the listener, such as AutoCreate and
+// DefaultPartitions. It overrides their Client, and listens on a free loopback port unless they have a
+// Listener.
+func StartWith(t testing.TB, n int, listener kafka.Config) *Cluster {
+	t.Helper()
+	c, err := startKafkaListener(samsatest.Start(t, n), listener)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,27 +50,34 @@ func Start(t testing.TB, n int) *Cluster {
 
 // New starts a cluster outside a test, or with a custom configuration. The caller must close it.
 func New(ctx context.Context, cfg samsatest.Config) (*Cluster, error) {
+	return NewWith(ctx, cfg, kafka.Config{})
+}
+
+// NewWith is like [New], with settings for the listener as in [StartWith].
+func NewWith(ctx context.Context, cfg samsatest.Config, listener kafka.Config) (*Cluster, error) {
 	cluster, err := samsatest.New(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	c, err := startKafkaListener(cluster)
+	c, err := startKafkaListener(cluster, listener)
 	if err != nil {
 		return nil, errors.Join(err, cluster.Close())
 	}
 	return c, nil
 }
 
-// startKafkaListener starts a listener on a free loopback port. It works as long as any broker is
-// running.
-func startKafkaListener(cluster *samsatest.Cluster) (*Cluster, error) {
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, fmt.Errorf("kafkatest: %w", err)
+// startKafkaListener starts a listener that works as long as any broker is running.
+func startKafkaListener(cluster *samsatest.Cluster, cfg kafka.Config) (*Cluster, error) {
+	cfg.Client = cluster.Client()
+	if cfg.Listener == nil {
+		var err error
+		if cfg.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+			return nil, fmt.Errorf("kafkatest: %w", err)
+		}
 	}
-	l, err := kafka.Listen(kafka.Config{Client: cluster.Client(), Listener: port})
+	l, err := kafka.Listen(cfg)
 	if err != nil {
-		return nil, errors.Join(err, port.Close())
+		return nil, errors.Join(err, cfg.Listener.Close())
 	}
 	return &Cluster{Cluster: cluster, listener: l}, nil
 }
