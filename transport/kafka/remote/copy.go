@@ -2,139 +2,168 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 // Copy copies the records of a topic from one cluster to another, for example from Samsa to Kafka.
-// Each record keeps its partition, key, value, headers and timestamp. The committed offsets of the
-// named groups are translated, so that each group resumes at the same record in the target cluster.
-//
+// Each record keeps its partition, key, value, headers and timestamp, but may get another offset.
 // Before calling Copy, stop the producers and the groups, and create the topic in the target
-// cluster with the same number of partitions. Copy rejects a target topic that contains records, so
-// after a failure, delete and recreate that topic before retrying. If the target is Kafka, list the
-// topic in [Kafka.XXHash64] if it uses that key hash, and make sure that its Retention covers the
-// oldest timestamp.
+// cluster with the same number of partitions.
+//
+// # Groups
+//
+// Every group that has committed offsets in the topic resumes at the same record in the target
+// cluster. Each named group must be one of them. Copy replaces offsets that a group has committed in
+// the target cluster only if the group is named, and never moves them back. In a partition where
+// a group has no offset, it resumes at the first record.
+//
+// Groups of package service/handle keep their open records, attempt counts and delays. Their dead
+// letters and requeued records are copied too, and Copy creates the topics for them. Any other
+// commit metadata is copied unchanged. For groups with [samsa.ExternalOffsets], use
+// [CopyWithExternalOffsets].
+//
+// # Checks
+//
+// Copy first reads the whole topic. It writes nothing, and its error names the remedy, if
+//
+//   - a group is running in either cluster, or the topic is still growing;
+//   - the target topic contains records other than those of an earlier call;
+//   - the target topic would delete records sooner than the source, by retention or compaction;
+//   - the target is Kafka, and a record's timestamp is nearly as old as the topic's Retention;
+//   - the target topic would reject a record, or replace its timestamp;
+//   - producers would send a key to another partition. See [Kafka.XXHash64].
+//
+// After writing, Copy reads the new records back, and verifies their count and checksum. It commits
+// the groups' offsets last, and only if the source has not changed in the meantime.
+//
+// # Resuming
+//
+// If Copy fails, or its process is killed, call it again. It compares the records that the target
+// already has with the source, and appends the rest. It refuses to resume if the source has since
+// compacted records that were copied, or has deleted all of those of a partition.
 func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...string) error {
-	source, err := from.Topic(topic).Info(ctx)
+	return CopyWithExternalOffsets(ctx, from, to, topic, nil, groups...)
+}
+
+// CopyWithExternalOffsets is like [Copy], but also moves the groups in external, which maps the
+// name of a group to its ConsumerConfig.ExternalOffsets. It stores the translated offsets under the
+// ID of the target topic, and leaves those of the source topic unchanged.
+//
+// Both functions fail if a group's commits show that it has external offsets, and external lacks it.
+// They cannot recognize a group that never commits or sets its own commit metadata, or that last
+// ran with a release up to c2f5cd0.
+func CopyWithExternalOffsets(
+	ctx context.Context, from, to *samsa.Client, topic string, external map[string]samsa.ExternalOffsets, groups ...string,
+) error {
+	m := &migration{
+		from: cluster.Of(from).Router, to: cluster.Of(to).Router,
+		topic: topic, named: slices.Concat(groups, slices.Sorted(maps.Keys(external))), external: external,
+	}
+	if err := m.run(ctx); err != nil {
+		return fmt.Errorf("remote: copy topic %q: %w", topic, err)
+	}
+	return nil
+}
+
+// A migration is one call of Copy. It keeps no state outside the process: the records in the target
+// are its only checkpoint.
+type migration struct {
+	from, to *cluster.Router
+	topic    string
+	named    []string // the groups that the caller has named, including the keys of external
+	external map[string]samsa.ExternalOffsets
+}
+
+func (m *migration) run(ctx context.Context) error {
+	if m.from == nil || m.to == nil {
+		return errors.New("a client is nil")
+	}
+	topics, err := m.plan(ctx)
 	if err != nil {
 		return err
 	}
-	target, err := to.Topic(topic).Info(ctx)
-	if err != nil {
+	if err := m.checkSourceUnchanged(ctx, topics); err != nil {
 		return err
 	}
-	if len(target.Partitions) != len(source.Partitions) {
-		return fmt.Errorf("remote: topic %q has %d partitions in the other cluster; create it with %d",
-			topic, len(target.Partitions), len(source.Partitions))
-	}
-	for _, p := range target.Partitions {
-		if p.End > p.Start {
-			return fmt.Errorf("remote: topic %q has records in the other cluster; delete it, and create it again", topic)
+	for _, t := range topics {
+		if err := t.copyRecords(ctx); err != nil {
+			return m.inTopic(t.name, err)
 		}
 	}
-	positions, err := committedPositions(ctx, from, topic, groups)
-	if err != nil {
+	if err := m.checkSourceUnchanged(ctx, topics); err != nil {
 		return err
 	}
-	producer, err := to.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = producer.Close() }() // every send has completed by then
-	for i, p := range source.Partitions {
-		pending := positions.inPartition(p.ID)
-		if err := copyPartition(ctx, from.Topic(topic).Partition(p.ID), p.Start, producer, target.Partitions[i].End, pending); err != nil {
-			return err
-		}
-	}
-	for group, ps := range positions {
-		if err := to.Group(group).Commit(ctx, ps...); err != nil {
-			return err
+	for _, t := range topics {
+		for _, g := range t.groups {
+			if err := g.commit(ctx, t); err != nil {
+				return m.inTopic(t.name, fmt.Errorf("group %q: %w", g.name, err))
+			}
 		}
 	}
 	return nil
 }
 
-// groupPositions holds the committed positions in one topic, by group name.
-type groupPositions map[string][]samsa.Position
-
-// committedPositions returns the positions that the groups have committed in a topic. It fails if
-// one of the groups has none.
-func committedPositions(ctx context.Context, from *samsa.Client, topic string, groups []string) (groupPositions, error) {
-	all := make(groupPositions)
-	for _, group := range groups {
-		info, err := from.Group(group).Info(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range info.Partitions {
-			if p.Topic == topic && p.Committed >= 0 {
-				all[group] = append(all[group], samsa.Position{TopicPartition: p.TopicPartition, Offset: p.Committed, Epoch: -1, Metadata: p.Metadata})
-			}
-		}
-		if len(all[group]) == 0 {
-			return nil, fmt.Errorf("remote: group %q has committed nothing in topic %q", group, topic)
-		}
+// plan reads and checks everything that is to be copied: the topic, followed by the topics with the
+// dead letters of its groups. It writes nothing.
+func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
+	if err := m.to.Sync(ctx); err != nil { // the caller may just have altered the topic, with another client
+		return nil, fmt.Errorf("target cluster: %w", err)
 	}
-	return all, nil
-}
-
-// inPartition returns pointers to the positions in one partition, sorted by offset. The caller may
-// modify the positions through them.
-func (gp groupPositions) inPartition(id samsa.PartitionID) []*samsa.Position {
-	var found []*samsa.Position
-	for _, ps := range gp {
-		for i := range ps {
-			if ps[i].Partition == id {
-				found = append(found, &ps[i])
-			}
-		}
+	groups, err := describeGroups(ctx, m.from)
+	if err != nil {
+		return nil, err
 	}
-	slices.SortFunc(found, func(a, b *samsa.Position) int { return int(a.Offset - b.Offset) })
-	return found
-}
-
-// copyPartition copies the records from offset start onwards to a target partition whose end offset
-// is end. It translates the pending positions in place, which must be sorted by offset: each gets
-// the target offset of the first record at or after it, or the new end offset if there is no such
-// record.
-func copyPartition(
-	ctx context.Context, from *samsa.Partition, start samsa.Offset, to *samsa.Producer, end samsa.Offset, pending []*samsa.Position,
-) error {
-	var (
-		inFlight sync.WaitGroup
-		sendErr  error // needs no lock: the callbacks for one partition run in order
-	)
-	for rec, err := range from.Range(ctx, start, -1) {
+	var topics []*topicCopy
+	for names := []string{m.topic}; len(topics) < len(names); {
+		name := names[len(topics)]
+		t, err := m.planTopic(ctx, name, groups)
 		if err != nil {
-			inFlight.Wait()
-			return err
+			return nil, m.inTopic(name, err)
 		}
-		var reached []*samsa.Position
-		for len(pending) > 0 && pending[0].Offset <= rec.Offset {
-			reached, pending = append(reached, pending[0]), pending[1:]
-		}
-		rec.Epoch = 0
-		inFlight.Add(1)
-		to.SendAsync(ctx, rec, func(copied samsa.Record, err error) {
-			defer inFlight.Done()
+		topics = append(topics, t)
+		for _, g := range t.groups {
+			more, err := deadLetterTopics(ctx, m.from, g.name)
 			if err != nil {
-				sendErr = err
-				return
+				return nil, err
 			}
-			end = copied.Offset + 1
-			for _, p := range reached {
-				p.Offset = copied.Offset
-			}
-		})
+			names = append(names, slices.DeleteFunc(more, func(name string) bool { return slices.Contains(names, name) })...)
+		}
 	}
-	inFlight.Wait()
-	for _, p := range pending {
-		p.Offset = end
+	return topics, nil
+}
+
+// checkSourceUnchanged returns an error if a producer or a group has been active in the source
+// since the topics were planned.
+func (m *migration) checkSourceUnchanged(ctx context.Context, topics []*topicCopy) error {
+	groups, err := describeGroups(ctx, m.from)
+	if err != nil {
+		return err
 	}
-	return sendErr
+	for _, t := range topics {
+		if err := t.checkNoNewRecords(ctx); err != nil {
+			return m.inTopic(t.name, err)
+		}
+		now, err := m.readGroups(ctx, t.source, groups)
+		if err != nil {
+			return m.inTopic(t.name, err)
+		}
+		if !slices.EqualFunc(now, t.groups, (*groupCopy).equal) {
+			return m.inTopic(t.name, errors.New("the offsets of a group changed during the copy; stop all groups, and call Copy again"))
+		}
+	}
+	return nil
+}
+
+// inTopic adds the name of a topic to err, unless it is the topic that the caller has named.
+func (m *migration) inTopic(name string, err error) error {
+	if name == m.topic {
+		return err
+	}
+	return fmt.Errorf("topic %q, which holds the dead letters of one of its groups: %w", name, err)
 }

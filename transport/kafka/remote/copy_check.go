@@ -1,0 +1,158 @@
+package remote
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// forever stands for a retention without a limit.
+const forever = time.Duration(math.MaxInt64)
+
+// A recordSummary holds the properties of a set of records that decide whether a topic can store
+// them.
+type recordSummary struct {
+	records, keyless, tombstones int64
+	partitionBytes               int64     // upper bound on the size of the largest partition
+	largestBatch                 int       // size of the largest record in a batch of its own
+	oldest                       time.Time // zero if no record has a timestamp
+}
+
+// add includes a record, which must be from the same partition as the previous ones.
+func (s *recordSummary) add(rec *log.Record) {
+	s.records++
+	if rec.Key == nil {
+		s.keyless++
+	}
+	if rec.Value == nil {
+		s.tombstones++
+	}
+	size := log.RecordSize(rec.Key, rec.Value, rec.Headers)
+	s.partitionBytes += int64(size)
+	if log.BatchOverhead+size > s.largestBatch { // size is an upper bound, so measure the record
+		var b log.Builder
+		b.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
+		s.largestBatch = max(s.largestBatch, b.Size())
+	}
+	if rec.Timestamp >= 0 { // Kafka ignores negative timestamps
+		s.includeTime(time.UnixMilli(rec.Timestamp))
+	}
+}
+
+// merge includes the records of another partition.
+func (s *recordSummary) merge(other recordSummary) {
+	s.records += other.records
+	s.keyless += other.keyless
+	s.tombstones += other.tombstones
+	s.partitionBytes, s.largestBatch = max(s.partitionBytes, other.partitionBytes), max(s.largestBatch, other.largestBatch)
+	if !other.oldest.IsZero() {
+		s.includeTime(other.oldest)
+	}
+}
+
+func (s *recordSummary) includeTime(t time.Time) {
+	if s.oldest.IsZero() || t.Before(s.oldest) {
+		s.oldest = t
+	}
+}
+
+// checkTarget returns every reason why the target topic would reject, change or lose records of the
+// source topic.
+func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSummary, now time.Time) (problems []error) {
+	if s.records == 0 {
+		return nil
+	}
+	if source.MaxBatchBytes == 0 || target.MaxBatchBytes == 0 {
+		return []error{fmt.Errorf("%w: its configuration cannot be checked; grant the client DescribeConfigs for it in Kafka", samsa.ErrDenied)}
+	}
+	refuse := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+
+	keeps := retentionOf(target)
+	if want := retentionOf(source); keeps < want {
+		refuse("the target would delete records after %v, sooner than the source; set its Retention to %s", keeps, formatLimit(want))
+	}
+	// The margin leaves the application time to start before Kafka deletes the first records.
+	if age := now.Sub(s.oldest); isKafka && keeps != forever && !s.oldest.IsZero() && age > keeps-min(keeps/10, time.Hour) {
+		refuse("%w: the oldest record is %v old, and Kafka deletes records %v after their timestamp; raise the target's Retention, or set it to -1",
+			samsa.ErrInvalidTimestamp, age.Round(time.Second), keeps)
+	}
+	if deletesRecords(target) && target.RetentionBytes >= 0 && target.RetentionBytes < s.partitionBytes {
+		refuse("a partition needs up to %d bytes, and the target keeps %d; raise its RetentionBytes, or set it to -1", s.partitionBytes, target.RetentionBytes)
+	}
+
+	switch {
+	case !target.Compact:
+	case !source.Compact:
+		refuse("the target would keep only the newest record of each key, unlike the source; create it again without Compact")
+	default:
+		if s.keyless > 0 {
+			refuse("%w: %d records are from before the source was compacted; delete them with DeleteBefore, or create the target without Compact",
+				samsa.ErrMissingKey, s.keyless)
+		}
+		if want := source.MinCompactionLag.Truncate(time.Millisecond); max(target.MinCompactionLag, 0) < want {
+			refuse("the target would compact records sooner than the source; set its MinCompactionLag to %v", want)
+		}
+		if want := tombstoneRetentionOf(source); s.tombstones > 0 && tombstoneRetentionOf(target) < want {
+			refuse("the target would delete tombstones sooner than the source; set its TombstoneRetention to %s", formatLimit(want))
+		}
+	}
+
+	if s.largestBatch > target.MaxBatchBytes {
+		refuse("%w: the target's MaxBatchBytes is %d; raise it to %d", samsa.ErrTooLarge, target.MaxBatchBytes, s.largestBatch)
+	}
+	if isKafka && target.SegmentBytes > 0 && int64(s.largestBatch) > target.SegmentBytes {
+		refuse("%w: Kafka accepts no batch above the target's segment.bytes of %d; raise it to %d", samsa.ErrTooLarge, target.SegmentBytes, s.largestBatch)
+	}
+	if target.LogAppendTime {
+		refuse("the target would replace the records' timestamps; set its message.timestamp.type to CreateTime until the copy is complete")
+	}
+	// With one partition, or without keys, the hash has placed no record.
+	if source.KeyHash != target.KeyHash && source.Partitions > 1 && s.keyless < s.records {
+		refuse("keys would change partitions, because the source hashes them with %v and the target with %v; %s",
+			source.KeyHash, target.KeyHash, keyHashRemedy(source.KeyHash, isKafka))
+	}
+	return problems
+}
+
+func keyHashRemedy(want partition.KeyHash, isKafka bool) string {
+	switch {
+	case !isKafka:
+		return "create the target again with the source's KeyHash"
+	case want == partition.XXHash64:
+		return "list the topic in Kafka.XXHash64, here and in the application"
+	}
+	return "remove the topic from Kafka.XXHash64, here and in the application"
+}
+
+// deletesRecords reports whether Retention and RetentionBytes apply to a topic.
+func deletesRecords(c partition.TopicConfig) bool { return !c.Compact || c.CompactAndDelete }
+
+// retentionOf returns the age at which a topic deletes records.
+func retentionOf(c partition.TopicConfig) time.Duration {
+	if c.Retention < 0 || !deletesRecords(c) {
+		return forever
+	}
+	return c.Retention.Truncate(time.Millisecond) // Kafka's precision
+}
+
+// tombstoneRetentionOf returns how long a compacted topic keeps tombstones. Samsa and Kafka have
+// the same default.
+func tombstoneRetentionOf(c partition.TopicConfig) time.Duration {
+	if c.TombstoneRetention < 0 {
+		return forever
+	}
+	return cmp.Or(c.TombstoneRetention, 24*time.Hour).Truncate(time.Millisecond)
+}
+
+// formatLimit formats a duration as the value of a TopicConfig field.
+func formatLimit(d time.Duration) string {
+	if d == forever {
+		return "-1"
+	}
+	return d.String()
+}

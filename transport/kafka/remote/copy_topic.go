@@ -1,0 +1,161 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition"
+	"golang.org/x/sync/errgroup"
+)
+
+// concurrentPartitions is the number of partitions that Copy works on at a time. It bounds the
+// memory, because each of them holds a fetch response from either cluster and one batch.
+const concurrentPartitions = 4
+
+// A topicCopy is the plan for copying one topic.
+type topicCopy struct {
+	from, to   *cluster.Router
+	name       string
+	source     partition.Topic
+	target     partition.Topic // has only a Config if mustCreate is set
+	mustCreate bool
+	plannedAt  time.Time
+	partitions []*partitionCopy
+	groups     []*groupCopy // sorted by name
+}
+
+// planTopic reads a topic in both clusters, and returns an error unless it can be copied without
+// loss. groups describes all groups of the source cluster.
+func (m *migration) planTopic(ctx context.Context, name string, groups []group.Info) (*topicCopy, error) {
+	t := &topicCopy{from: m.from, to: m.to, name: name, plannedAt: time.Now()}
+	err := t.findTopics(ctx, name != m.topic)
+	if err != nil {
+		return nil, err
+	}
+	if t.groups, err = m.readGroups(ctx, t.source, groups); err != nil {
+		return nil, err
+	}
+	for i := range t.source.Partitions {
+		t.partitions = append(t.partitions, &partitionCopy{topic: t, id: partition.PartitionID(i), offsets: newOffsetMap(t.groups, i)})
+	}
+	if err := t.forEachPartition(ctx, (*partitionCopy).scan); err != nil {
+		return nil, err
+	}
+	var all recordSummary
+	for _, p := range t.partitions {
+		all.merge(p.summary)
+	}
+	_, isKafka := t.to.View.TopicByID(offsetsTopicID)
+	problems := checkTarget(t.source.Config, t.target.Config, isKafka, all, time.Now())
+	for _, g := range t.groups {
+		if err := g.check(ctx, t); err != nil {
+			problems = append(problems, fmt.Errorf("group %q: %w", g.name, err))
+		}
+	}
+	return t, errors.Join(problems...)
+}
+
+// findTopics looks up the topic in both clusters. If it holds dead letters, the target may lack it.
+func (t *topicCopy) findTopics(ctx context.Context, deadLetters bool) (err error) {
+	if t.source, err = t.from.FindUserTopic(ctx, "source cluster", t.name); err != nil {
+		return err
+	}
+	t.target, err = t.to.Find(ctx, t.name)
+	switch want := len(t.source.Partitions); {
+	case errors.Is(err, partition.UnknownTopic) && deadLetters:
+		t.target.Config, t.mustCreate = deadLetterTopicConfig(t.source.Config), true
+	case errors.Is(err, partition.UnknownTopic):
+		return fmt.Errorf("target cluster: %w; create it with %d partitions", err, want)
+	case err != nil:
+		return fmt.Errorf("target cluster: %w", err)
+	case t.target.ID == t.source.ID:
+		return errors.New("both clients belong to the same cluster")
+	case len(t.target.Partitions) != want:
+		return fmt.Errorf("it has %d partitions in the other cluster; create it with %d", len(t.target.Partitions), want)
+	}
+	return nil
+}
+
+// copyRecords appends the records that the target lacks, and verifies them.
+func (t *topicCopy) copyRecords(ctx context.Context) (err error) {
+	if t.mustCreate {
+		if err := t.to.CreateUserTopic(ctx, t.target.Config); err != nil {
+			return err
+		}
+		if t.target, err = t.to.Find(ctx, t.name); err != nil {
+			return err
+		}
+	}
+	if err := t.forEachPartition(ctx, (*partitionCopy).appendMissing); err != nil {
+		return err
+	}
+	return t.forEachPartition(ctx, (*partitionCopy).verify)
+}
+
+// checkNoNewRecords returns an error if the source topic has grown since it was planned.
+func (t *topicCopy) checkNoNewRecords(ctx context.Context) error {
+	now, err := t.from.Find(ctx, t.name)
+	if err != nil {
+		return err
+	}
+	if now.ID != t.source.ID || len(now.Partitions) != len(t.partitions) {
+		return errors.New("it was recreated or got more partitions during the copy; call Copy again")
+	}
+	return t.forEachPartition(ctx, (*partitionCopy).checkNoNewRecords)
+}
+
+// forEachPartition calls do for several partitions at a time, and returns the first error.
+func (t *topicCopy) forEachPartition(ctx context.Context, do func(*partitionCopy, context.Context) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(concurrentPartitions)
+	for _, p := range t.partitions {
+		all.Go(func() error {
+			err := ctx.Err()
+			if err == nil {
+				err = do(p, ctx)
+			}
+			if err != nil {
+				return fmt.Errorf("partition %d: %w", p.id, err)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// deadLetterTopics returns the topics in which package handle keeps a group's dead letters and
+// requeued records, except for empty ones.
+func deadLetterTopics(ctx context.Context, r *cluster.Router, groupName string) ([]string, error) {
+	var names []string
+	for _, t := range r.View.Topics() {
+		name := t.Config.Name
+		isDead := name == groupName+".dead" && t.Config.Compact
+		if len(t.Partitions) != 1 || !isDead && !group.IsRequeueTopic(groupName, name) {
+			continue
+		}
+		_, start, end, err := r.Bounds(ctx, name, 0)
+		if err != nil {
+			return nil, err
+		}
+		if start < end {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+// deadLetterTopicConfig returns the configuration for the copy of a dead-letter or requeue topic.
+// As in package handle, its records never expire.
+func deadLetterTopicConfig(source partition.TopicConfig) partition.TopicConfig {
+	c := partition.TopicConfig{Name: source.Name, Partitions: 1, MaxBatchBytes: source.MaxBatchBytes, Compact: source.Compact}
+	if c.Compact {
+		c.MinCompactionLag, c.TombstoneRetention = source.MinCompactionLag, source.TombstoneRetention
+	} else {
+		c.Retention, c.RetentionBytes = -1, -1
+	}
+	return c
+}
