@@ -21,6 +21,12 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 		c.reply(token, offsets.CommitResponse{Code: code})
 		return
 	}
+	c.reply(token, offsets.CommitResponse{Partitions: c.writeCommits(m, r)})
+}
+
+// writeCommits stores the commits of a validated member, or of a non-member if m is nil. It returns
+// a code for each.
+func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partition.Code {
 	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
 	var subscribed map[partition.UUID]bool
 	if m == nil {
@@ -50,7 +56,7 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 	if m == nil {
 		c.deleteGroupIfUnused()
 	}
-	c.reply(token, offsets.CommitResponse{Partitions: codes})
+	return codes
 }
 
 // validateCommitter checks the sender and sequence number of a commit. It returns the sending

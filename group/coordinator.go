@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -74,6 +75,10 @@ type Output struct {
 	// Fault is the error of the group's assignor, if it failed. The members keep their partitions.
 	Fault error
 
+	// Refused is the client name and ID of a member that the group has refused, because its Kafka
+	// clients must assign. It is meant for logging.
+	Refused string
+
 	// Expired is the number of commits that expired in this step.
 	Expired int
 
@@ -81,7 +86,8 @@ type Output struct {
 	Wake time.Time
 }
 
-// A Reply carries the response to one request: a HeartbeatResponse or an offsets.CommitResponse.
+// A Reply carries the response to one request, such as a HeartbeatResponse or an
+// offsets.CommitResponse.
 type Reply struct {
 	Token    uint64
 	Response any
@@ -156,6 +162,7 @@ type Coordinator struct {
 	groupRecord    *GroupRecord // nil until a member joins; earlier releases did not write it
 	topics         []Topic
 	commits        offsets.Table
+	classicHeader  *classic.Header // nil unless the group is in classic mode; see classic.go
 
 	members             map[string]*member
 	memberIDs           []string // keys of members, sorted
@@ -164,6 +171,9 @@ type Coordinator struct {
 	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
 	deletedTopics  []partition.UUID
 	revocationWait revocationWait
+
+	classic             classic.Group // has members only in classic mode
+	legacyProxyGraceEnd time.Time     // see legacyProxyGrace
 
 	// State of the current step.
 	now            time.Time
@@ -193,6 +203,9 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.handleHeartbeat(in.Token, &in.Request)
 	case Commit:
 		c.handleCommit(in.Token, &in.Request)
+	case classicInput:
+		c.latestTopics = in.topics
+		c.handleClassic(in.token, &in.request)
 	case Changed:
 		c.latestTopics = in.Topics
 		c.deletedTopics = in.Deleted
@@ -202,11 +215,14 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	default:
 		panic(fmt.Sprintf("group: input of unknown type %T", in))
 	}
-	c.updateTopicMetadata()
-	if c.needsRebalance {
-		c.computeTargetAssignment()
+	if !c.inClassicMode() {
+		c.updateTargetAssignment()
+		c.reconcileMembers()
+		c.maybeEnterClassicMode()
 	}
-	c.reconcileMembers()
+	if c.inClassicMode() {
+		c.storeClassicGroup()
+	}
 	c.trackRevocationWait()
 	c.stepOutput.Wake = c.nextTickDeadline()
 	return c.stepOutput
@@ -224,7 +240,7 @@ func (c *Coordinator) Names(added []string) []string {
 
 // Gone reports whether the group has no state left.
 func (c *Coordinator) Gone() bool {
-	return len(c.members) == 0 && c.commits.Len() == 0 && c.groupEpoch == 0
+	return len(c.members) == 0 && c.commits.Len() == 0 && c.groupEpoch == 0 && c.classic.Unused()
 }
 
 // Fetch returns the group's commits. Like a reply from Step, the response may be sent only once all
@@ -284,6 +300,15 @@ func (c *Coordinator) updateTopicMetadata() {
 	}
 }
 
+// updateTargetAssignment computes a new target assignment if members or topics have changed.
+func (c *Coordinator) updateTargetAssignment() {
+	c.updateTopicMetadata()
+	if c.needsRebalance {
+		c.needsRebalance = false
+		c.computeTargetAssignment()
+	}
+}
+
 // computeTargetAssignment increments the group epoch and computes the target assignment for it.
 // Both go into the same batch.
 func (c *Coordinator) computeTargetAssignment() {
@@ -338,10 +363,11 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 	if receivedUntil.IsZero() {
 		receivedUntil = c.now
 	}
-	for _, id := range slices.Clone(c.memberIDs) {
+	c.sendClassicReplies(c.classic.Tick(c.now, receivedUntil))
+	for _, id := range slices.Clone(c.timedMemberIDs()) {
 		m := c.members[id]
 		switch {
-		case !receivedUntil.Before(m.sessionDeadline) && m.hasInstanceIDClaimants():
+		case !receivedUntil.Before(m.sessionDeadline) && m.hasInstanceIDClaimants() && m.classic == nil:
 			c.markStaticMemberStopped(m, instanceIDTakeoverGrace)
 		case !receivedUntil.Before(m.sessionDeadline), !m.revokeDeadline.IsZero() && !receivedUntil.Before(m.revokeDeadline):
 			c.removeMember(m)
@@ -352,10 +378,19 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 	c.expireCommits()
 }
 
+// timedMemberIDs returns the members whose timeouts the coordinator tracks. In classic mode, the
+// classic.Group does that.
+func (c *Coordinator) timedMemberIDs() []string {
+	if c.inClassicMode() {
+		return nil
+	}
+	return c.memberIDs
+}
+
 // nextTickDeadline returns the coordinator's earliest deadline, or zero if it has none.
 func (c *Coordinator) nextTickDeadline() time.Time {
-	at := c.slowRevocationReportTime()
-	for _, id := range c.memberIDs {
+	at := earlierDeadline(c.slowRevocationReportTime(), c.classic.Wake())
+	for _, id := range c.timedMemberIDs() {
 		m := c.members[id]
 		at = earlierDeadline(at, m.sessionDeadline)
 		at = earlierDeadline(at, m.revokeDeadline)

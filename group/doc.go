@@ -26,6 +26,13 @@
 // takes them over without a rebalance. If two live members use the same instance ID, the later one
 // is rejected.
 //
+// # Kafka clients
+//
+// The coordinator also serves Kafka clients of the classic protocol, whose listeners forward their
+// requests. While a group has no other members, one of those clients assigns, and Kafka's rules
+// replace the guarantees below. If the coordinator cannot assign in its place, as for Kafka Streams,
+// the group refuses other members. See classic.go.
+//
 // # Guarantees
 //
 //   - Two members with valid leases never hold the same partition. A member's lease starts when it

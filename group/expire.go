@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -16,8 +17,8 @@ func (c *Coordinator) Committed() []partition.UUID { return slices.Collect(c.com
 
 // updateGroupRecord stores the joining member's commit retention and, on the first join, the
 // metadata offset at which the group was created.
-func (c *Coordinator) updateGroupRecord(r *HeartbeatRequest) {
-	rec := GroupRecord{Began: r.Seen, RetentionMs: r.RetentionMs}
+func (c *Coordinator) updateGroupRecord(seen log.Offset, retentionMs int64) {
+	rec := GroupRecord{Began: seen, RetentionMs: retentionMs}
 	if c.groupRecord != nil {
 		rec.Began = c.groupRecord.Began
 	}
@@ -81,6 +82,10 @@ func (c *Coordinator) expireCommits() {
 // deleteGroupIfUnused deletes the group if it has neither members nor commits.
 func (c *Coordinator) deleteGroupIfUnused() {
 	if c.groupEpoch > 0 && !c.Used() {
+		if c.inClassicMode() {
+			c.sendClassicReplies(c.classic.Release())
+			c.writeRecord(classicGroupRecord{})
+		}
 		c.writeRecord(TopicsRecord{Gone: true})
 		c.writeRecord(TargetEpochRecord{Gone: true})
 		c.writeRecord(EpochRecord{Gone: true})

@@ -21,6 +21,10 @@ func (c *Coordinator) finishLoading() {
 			c.writeRecord(CurrentRecord{Gone: true, Member: id})
 			c.writeRecord(TargetRecord{Gone: true, Member: id})
 			c.writeMemberOptions(m, OptionsRecord{Member: id})
+			if m.classic != nil {
+				c.writeRecord(classicMemberRecord{id: id})
+				c.needsRebalance = true
+			}
 			c.deleteMemberState(id)
 		}
 	}
@@ -41,6 +45,7 @@ func (c *Coordinator) finishLoading() {
 	if c.targetEpoch != c.groupEpoch {
 		c.needsRebalance = true
 	}
+	c.restoreClassicGroup()
 	c.expireCommits() // before a joining member can keep expired commits alive
 }
 
@@ -79,6 +84,12 @@ func (c *Coordinator) applyRecord(rec Record) {
 			c.updatePartitionOwners(rec.Member, m.currentAssignment, rec)
 			m.currentAssignment = rec
 			m.currentAssignment.Gone = false
+		}
+	case classicGroupRecord:
+		c.classicHeader = rec.header
+	case classicMemberRecord:
+		if c.members[rec.id] != nil || rec.member != nil {
+			c.getOrCreateMember(rec.id).classic = rec.member
 		}
 	case CommitRecord:
 		c.commits.Apply(c.commitKey(rec.Partition), rec.Commit)

@@ -2,8 +2,10 @@ package group
 
 import (
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -14,6 +16,7 @@ type member struct {
 	options           OptionsRecord
 	targetAssignment  []partition.ID
 	currentAssignment CurrentRecord
+	classic           *classic.Member // nil unless the member is a classic client
 
 	// In-memory state, which a new coordinator does not inherit.
 	heartbeatSequence       int64          // sequence number of the latest heartbeat; at least record.Joined
@@ -24,6 +27,15 @@ type member struct {
 	ownedPartitionsUnknown  bool           // the member has not reported them yet, so it may own any
 	delayedHeartbeat        *delayedHeartbeat
 	instanceIDClaimants     map[string]int // by member ID; see claimInstanceID
+	awaitingSync            bool           // the classic client has joined, but not yet fetched its assignment
+}
+
+// instanceID returns the member's static instance ID, if it has one.
+func (m *member) instanceID() string {
+	if m.classic != nil {
+		return m.classic.Instance
+	}
+	return m.options.Instance
 }
 
 // A delayedHeartbeat is a heartbeat whose response is held back until the member's assignment
@@ -85,6 +97,16 @@ func millisOrDefault(ms int32, fallback time.Duration) time.Duration {
 func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 	m := c.members[r.Member]
 	code := c.validateHeartbeat(r)
+	switch {
+	case code != partition.OK:
+	case m != nil && m.classic != nil:
+		c.handleHeartbeatForClassicMember(token, m, r)
+		return
+	case m == nil && r.Epoch == Join && c.refusesOtherProtocols() && (r.Instance != classic.ProxyInstanceID || c.inClassicMode()):
+		c.stepOutput.Refused = strings.TrimSpace(r.Client + " " + r.Member)
+		c.reply(token, HeartbeatResponse{Code: partition.Unsupported, Reason: refusalReason})
+		return
+	}
 	if code == partition.OK && r.Epoch == Join && r.Instance != "" {
 		code = c.claimInstanceID(r)
 	}
@@ -96,6 +118,7 @@ func (c *Coordinator) handleHeartbeat(token uint64, r *HeartbeatRequest) {
 	case r.Home.processExited(c.brokers):
 		c.rejectHeartbeat(token, partition.FencedMember) // a late request from a process that has ended
 	case m == nil && r.Epoch == Join:
+		c.leaveClassicMode()
 		tookOver := c.replaceStaticMember(r)
 		c.handleJoin(token, c.getOrCreateMember(r.Member), r, tookOver)
 	case m == nil:
@@ -159,7 +182,7 @@ func (c *Coordinator) resetForRejoin(m *member) {
 // over a static instance with the same topics and assignor: it inherits the assignment without a
 // rebalance.
 func (c *Coordinator) handleJoin(token uint64, m *member, r *HeartbeatRequest, tookOver bool) {
-	c.updateGroupRecord(r)
+	c.updateGroupRecord(r.Seen, r.RetentionMs)
 	rec := c.mergeMemberRecord(MemberRecord{Member: r.Member}, r)
 	rec.Joined = r.Sequence
 	options := OptionsRecord{Member: r.Member, Instance: r.Instance, Assignor: canonicalAssignorName(r.Assignor)}
@@ -249,6 +272,9 @@ func (c *Coordinator) completeDelayedHeartbeat(m *member, r HeartbeatResponse) {
 // removeMember removes a member that has left or is being fenced, and frees its partitions.
 func (c *Coordinator) removeMember(m *member) {
 	c.completeDelayedHeartbeat(m, HeartbeatResponse{Code: partition.FencedMember})
+	if m.isLegacyProxy() {
+		c.legacyProxyGraceEnd = c.now.Add(legacyProxyGrace)
+	}
 	c.writeMemberTombstones(m)
 	c.needsRebalance = true
 }
@@ -256,6 +282,9 @@ func (c *Coordinator) removeMember(m *member) {
 // writeMemberTombstones deletes all of a member's records.
 func (c *Coordinator) writeMemberTombstones(m *member) {
 	id := m.record.Member
+	if m.classic != nil {
+		c.writeRecord(classicMemberRecord{id: id})
+	}
 	c.writeMemberOptions(m, OptionsRecord{Member: id})
 	c.writeRecord(CurrentRecord{Gone: true, Member: id})
 	c.writeRecord(TargetRecord{Gone: true, Member: id})

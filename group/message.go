@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -74,6 +75,7 @@ type (
 		// first announced the revocation.
 		RebalanceMs int32
 		Assignment  *Assignment
+		Reason      string // explains an error Code to the user; may be empty
 	}
 
 	// Assignment lists the partitions that a member may hold. The member must revoke all others,
@@ -99,6 +101,7 @@ type (
 		Assignor        string                // empty if the coordinator runs an earlier release
 		Members         []MemberInfo          // sorted by member ID
 		Commits         []offsets.FetchAnswer // sorted by partition ID
+		Classic         *classic.Description  // the state of Kafka's classic protocol; nil if the group has none
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -193,6 +196,11 @@ func (m *HeartbeatResponse) Encode(w *wire.Writer) {
 		w.Int64(int64(m.Assignment.Version))
 		partition.EncodeIDs(w, m.Assignment.Partitions)
 	}
+	w.Field(1, func(w *wire.Writer) {
+		if m.Reason != "" {
+			w.String(m.Reason)
+		}
+	})
 }
 
 // DecodeHeartbeatResponse decodes a whole message.
@@ -208,7 +216,12 @@ func DecodeHeartbeatResponse(b []byte) (HeartbeatResponse, error) {
 	if r.Bool() {
 		m.Assignment = &Assignment{Version: Version(r.Int64()), Partitions: partition.DecodeIDs(r, maxListLength)}
 	}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Reason = r.String(maxDecodedNameBytes)
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.
@@ -246,6 +259,9 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 			w.Bool(m.Info.Members[i].Away)
 		}
 	})
+	if m.Info.Classic != nil {
+		w.Field(2, m.Info.Classic.Encode)
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -258,15 +274,18 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 	m.Info.AssignmentEpoch = GroupEpoch(r.Int32())
 	m.Info.Members = wire.List(r, maxMembers, 12, func() MemberInfo { return decodeMember(r) })
 	m.Info.Commits = wire.List(r, maxListLength, 43, func() offsets.FetchAnswer { return offsets.ReadFetchAnswer(r) })
-	return m, r.Rest(func(field int, r *wire.Reader) {
-		if field != 1 {
-			return
-		}
-		m.Info.Assignor = r.String(maxDecodedNameBytes)
-		for i := range m.Info.Members {
-			m.Info.Members[i].Instance, m.Info.Members[i].Away = r.String(maxDecodedNameBytes), r.Bool()
+	err := r.Rest(func(field int, r *wire.Reader) {
+		switch field {
+		case 1:
+			m.Info.Assignor = r.String(maxDecodedNameBytes)
+			for i := range m.Info.Members {
+				m.Info.Members[i].Instance, m.Info.Members[i].Away = r.String(maxDecodedNameBytes), r.Bool()
+			}
+		case 2:
+			m.Info.Classic = classic.ReadDescription(r)
 		}
 	})
+	return m, err
 }
 
 func encodeMember(w *wire.Writer, m *MemberInfo) {

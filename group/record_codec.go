@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -19,9 +20,9 @@ import (
 //
 //	key    int16   kind: 3 group epoch, 4 topics, 5 member, 6 assignment epoch,
 //	               7 member's target assignment, 8 member's current assignment,
-//	               9 group, 10 member's options
+//	               9 group, 10 member's options, 11 classic group, 12 classic member
 //	       string  group: int16 length and that many bytes
-//	       string  member, in the same format; kinds 5, 7, 8 and 10 only
+//	       string  member, in the same format; kinds 5, 7, 8, 10 and 12 only
 //
 //	value  int16   version: 2 for kind 5, otherwise 1
 //	       the fields as EncodeRecord writes them, see package wire
@@ -40,6 +41,8 @@ const (
 	recordKindCurrentAssignment = 8
 	recordKindGroup             = 9
 	recordKindMemberOptions     = 10
+	recordKindClassicGroup      = 11
+	recordKindClassicMember     = 12
 	recordKindBarrier           = 0x7ffe // no content; once it is committed, so are all earlier records
 
 	recordValueVersion  = 1
@@ -109,6 +112,20 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 		w.String(rec.Instance)
 		w.Bool(rec.Away)
 		w.String(rec.Assignor)
+	case classicGroupRecord:
+		key = encodeKey(recordKindClassicGroup, group, "")
+		if rec.header == nil {
+			return key, nil
+		}
+		w.Int16(recordValueVersion)
+		rec.header.Encode(w)
+	case classicMemberRecord:
+		key = encodeKey(recordKindClassicMember, group, rec.id)
+		if rec.member == nil {
+			return key, nil
+		}
+		w.Int16(recordValueVersion)
+		rec.member.Encode(w)
 	case TargetEpochRecord:
 		key = encodeKey(recordKindTargetEpoch, group, "")
 		if rec.Gone {
@@ -159,7 +176,7 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 	switch {
 	case kind == offsets.KeyVersion:
 		return decodeCommit(key, value)
-	case kind < recordKindGroupEpoch || kind > recordKindMemberOptions:
+	case kind < recordKindGroupEpoch || kind > recordKindClassicMember:
 		return "", nil, nil
 	}
 	group, member, err := decodeKey(kind, key[2:])
@@ -221,6 +238,10 @@ func decodeValue(r *wire.Reader, kind, version int16, member string) Record {
 		return rec
 	case recordKindMemberOptions:
 		return OptionsRecord{Member: member, Instance: r.String(maxDecodedNameBytes), Away: r.Bool(), Assignor: r.String(maxDecodedNameBytes)}
+	case recordKindClassicGroup:
+		return classicGroupRecord{classic.ReadHeader(r)}
+	case recordKindClassicMember:
+		return classicMemberRecord{member, classic.ReadMember(r)}
 	case recordKindTargetEpoch:
 		return TargetEpochRecord{Epoch: GroupEpoch(r.Int32())}
 	case recordKindTargetAssignment:
@@ -245,6 +266,10 @@ func tombstoneRecord(kind int16, member string) Record {
 		return MemberRecord{Gone: true, Member: member}
 	case recordKindMemberOptions:
 		return OptionsRecord{Gone: true, Member: member}
+	case recordKindClassicGroup:
+		return classicGroupRecord{}
+	case recordKindClassicMember:
+		return classicMemberRecord{id: member}
 	case recordKindTargetEpoch:
 		return TargetEpochRecord{Gone: true}
 	case recordKindTargetAssignment:
@@ -260,7 +285,8 @@ func barrierRecord(timestamp int64) log.Record {
 }
 
 func isPerMemberRecordKind(kind int16) bool {
-	return kind == recordKindMember || kind == recordKindTargetAssignment || kind == recordKindCurrentAssignment || kind == recordKindMemberOptions
+	return kind == recordKindMember || kind == recordKindTargetAssignment || kind == recordKindCurrentAssignment || kind == recordKindMemberOptions ||
+		kind == recordKindClassicMember
 }
 
 func encodeKey(kind int16, group, member string) []byte {

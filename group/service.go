@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -193,6 +194,22 @@ func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatRe
 	}).(HeartbeatResponse)
 }
 
+// Classic handles the request of a Kafka client of the classic protocol. A Join or Sync may block
+// until a rebalance proceeds.
+func (s *Service) Classic(ctx context.Context, r classic.Request) classic.Response {
+	errorResponse := func(code partition.Code) any { return classic.Response{Code: code} }
+	if r.Group == "" {
+		return classic.Response{Code: partition.Malformed}
+	}
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		c, in := t.coordinator(s.cfg.Config, r.Group, true), classicInput{token: token, request: r}
+		if r.Op == classic.Join {
+			in.topics = s.lookupTopics(c.Names(r.Member.Subscription.Topics))
+		}
+		s.stepCoordinator(t, r.Group, c, in)
+	}).(classic.Response)
+}
+
 // Commit commits offsets for a group.
 func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.CommitResponse {
 	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
@@ -360,6 +377,9 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	s.logMembersBlockingRebalance(name, out.Waiting)
 	if out.Fault != nil {
 		s.cfg.Logger.Error("group assignor failed; members keep their partitions", "group", name, "error", out.Fault)
+	}
+	if out.Refused != "" {
+		s.cfg.Logger.Warn("consumer refused; the group's Kafka clients assign partitions themselves", "group", name, "member", out.Refused)
 	}
 	if out.Expired > 0 {
 		s.cfg.Logger.Info("group offsets expired", "group", name, "partitions", out.Expired)

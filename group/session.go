@@ -188,13 +188,13 @@ func (s *Session) handleResponse(now time.Time, r HeartbeatResponse, out *Sessio
 		if s.endIfLeaving(out) {
 			return
 		}
-		if r.Code == partition.Unsupported && s.cfg.Instance != "" {
+		if r.Code == partition.Unsupported && s.cfg.Instance != "" && r.Reason == "" {
 			s.cfg.Instance = "" // the coordinator runs an earlier release without static membership
 			s.scheduleRetry(now)
 			return
 		}
 		s.loseAllPartitions(now, out)
-		out.Fatal, s.ended = r.Code, true
+		out.Fatal, out.Reason, s.ended = r.Code, r.Reason, true
 	default:
 		s.scheduleRetry(now)
 	}
@@ -452,6 +452,9 @@ type SessionOutput struct {
 
 	// Fatal is an error code that retrying cannot fix. If it is set, the session has ended.
 	Fatal partition.Code
+
+	// Reason is the coordinator's explanation of Fatal, if it has sent one.
+	Reason string
 
 	// Wake is the latest time for the next Tick, or zero if none is needed.
 	Wake time.Time

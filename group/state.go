@@ -62,12 +62,13 @@ func (s Status) String() string {
 func (c *Coordinator) Info() Info {
 	info := Info{
 		Group: c.group, Status: c.status(), Epoch: c.groupEpoch, AssignmentEpoch: c.targetEpoch,
-		Assignor: cmp.Or(c.majorityAssignorName(), uniformAssignorName), Commits: c.commits.Lookup(c.group, nil),
+		Assignor: cmp.Or(c.majorityAssignorName(), uniformAssignorName), Commits: c.commits.Lookup(c.group, nil), Classic: c.describeClassic(),
 	}
+	info.Assignor = cmp.Or(c.classic.Protocol, info.Assignor)
 	for _, id := range c.memberIDs {
 		m := c.members[id]
 		info.Members = append(info.Members, MemberInfo{
-			ID: id, Instance: m.options.Instance, Away: m.options.Away, Client: m.record.Client, Rack: m.record.Rack, Topics: m.record.Topics,
+			ID: id, Instance: m.instanceID(), Away: m.options.Away, Client: m.record.Client, Rack: m.record.Rack, Topics: m.record.Topics,
 			Epoch: m.currentAssignment.Epoch, State: m.currentAssignment.State,
 			Assigned: partitionIDs(m.currentAssignment.Assigned), Revoking: partitionIDs(m.currentAssignment.Pending), Target: m.targetAssignment,
 		})
@@ -79,6 +80,8 @@ func (c *Coordinator) status() Status {
 	switch {
 	case len(c.memberIDs) == 0:
 		return Empty
+	case c.inClassicMode():
+		return c.classicStatus()
 	case c.targetEpoch != c.groupEpoch:
 		return Assigning
 	}

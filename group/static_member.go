@@ -26,7 +26,7 @@ const maxInstanceIDClaimants = 100
 // memberByInstanceID returns the member with the given instance ID, or nil.
 func (c *Coordinator) memberByInstanceID(instance string) *member {
 	for _, id := range c.memberIDs {
-		if m := c.members[id]; m.options.Instance == instance {
+		if m := c.members[id]; m.instanceID() == instance {
 			return m
 		}
 	}

@@ -68,7 +68,7 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 		c.sendHeartbeat(*out.Send)
 	}
 	if out.Fatal != partition.OK {
-		c.pendingErr = c.groupRejectionError(out.Fatal)
+		c.pendingErr = c.groupRejectionError(out.Fatal, out.Reason)
 	}
 	if out.Left || out.Fatal != partition.OK {
 		m.sessionEnded = true
@@ -80,11 +80,13 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 }
 
 // groupRejectionError returns the error for a consumer that its group has permanently rejected.
-func (c *Consumer) groupRejectionError(code partition.Code) error {
+func (c *Consumer) groupRejectionError(code partition.Code, reason string) error {
 	hint := ""
 	switch {
 	case errors.Is(c.membership.rejection, code):
 		return fmt.Errorf("group %q refused this consumer: %w", c.cfg.Group, c.membership.rejection)
+	case reason != "":
+		hint = ": " + reason
 	case code == partition.FencedInstance:
 		hint = fmt.Sprintf(": instance id %q belongs to another consumer that is at work; give each consumer its own", c.cfg.Instance)
 	case code == partition.Unsupported && c.cfg.Assignor != "":

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -148,6 +149,11 @@ func (c *Coordinators) activeServices() []*group.Service {
 // Heartbeat handles the heartbeat of a group member.
 func (c *Coordinators) Heartbeat(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatResponse {
 	return c.serviceForGroup(req.Group).Heartbeat(ctx, req)
+}
+
+// Classic handles the request of a Kafka client of the classic protocol.
+func (c *Coordinators) Classic(ctx context.Context, req classic.Request) classic.Response {
+	return c.serviceForGroup(req.Group).Classic(ctx, req)
 }
 
 // Commit commits offsets for a group.
