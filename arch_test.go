@@ -32,17 +32,19 @@ var allowedImports = map[string][]string{
 	"partition": {"log", "transport/wire", "internal/metrics"},
 	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/topics"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic"},
+
+	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
 
 	// assembly
-	"internal/protocol": {"log", "partition", "offsets", "group", "transport", "transport/wire"},
+	"internal/protocol": {"internal/classic", "log", "partition", "offsets", "group", "transport", "transport/wire"},
 	"internal/cluster": {
-		"internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 	},
 	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
 	"internal/broker": {
-		"internal/protocol", "internal/cluster", "internal/resize", "internal/topics",
+		"internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
@@ -54,7 +56,7 @@ var allowedImports = map[string][]string{
 
 	// adapters
 	"internal/kafka": {
-		".", "internal/cluster", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
+		".", "internal/classic", "internal/cluster", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
 	},
 	"transport/kafka":           {".", "internal/kafka", "transport"},
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -121,6 +122,11 @@ func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.Delet
 func authorizeGroupHeartbeat(_ context.Context, a *authorizer, req group.HeartbeatRequest) authorizationDecision[group.HeartbeatResponse] {
 	code, _ := a.checkPermission(opJoin, "", req.Group)
 	return allowOrReject(code, group.HeartbeatResponse{Code: code})
+}
+
+func authorizeClassicGroup(_ context.Context, a *authorizer, req classic.Request) authorizationDecision[classic.Response] {
+	code, _ := a.checkPermission(opJoin, "", req.Group)
+	return allowOrReject(code, classic.Response{Code: code})
 }
 
 func authorizeCommit(_ context.Context, a *authorizer, req offsets.CommitRequest) authorizationDecision[offsets.CommitResponse] {

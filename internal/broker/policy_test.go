@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
@@ -139,6 +140,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"Read", 35, &partition.ReadRequest{Partitions: reads}, readChecks, &readDenied, 4},
 		{"PartitionInfo", 36, &partition.InfoRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.InfoResponse{Code: denied}, 0},
 		{"GroupHeartbeat", 37, &group.HeartbeatRequest{Group: "g", Member: "m"}, on("", "g", samsa.OpJoin), &group.HeartbeatResponse{Code: denied}, 0},
+		{"ClassicGroup", 64, &classic.Request{Op: classic.Heartbeat, Group: "g"}, on("", "g", samsa.OpJoin), &classic.Response{Code: denied}, 0},
 		{"Commit", 38, &offsets.CommitRequest{Group: "g"}, on("", "g", samsa.OpJoin), &offsets.CommitResponse{Code: denied}, 0},
 		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
 		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},

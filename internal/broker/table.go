@@ -28,6 +28,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 
 		newRoute(protocol.GroupHeartbeat, authorizeGroupHeartbeat, groups.Heartbeat),
+		newRoute(protocol.ClassicGroup, authorizeClassicGroup, groups.Classic),
 		newRoute(protocol.Commit, authorizeCommit, groups.Commit),
 		newRoute(protocol.FetchOffsets, authorizeFetchOffsets, groups.Fetch),
 		newRoute(protocol.DescribeGroup, authorizeDescribeGroup, groups.Describe),

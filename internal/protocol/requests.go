@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -41,6 +42,8 @@ var (
 var (
 	// GroupHeartbeat joins a group, stays in it or leaves it.
 	GroupHeartbeat = declareMethod(37, "GroupHeartbeat", group.DecodeHeartbeatRequest, group.DecodeHeartbeatResponse)
+	// ClassicGroup forwards a request of Kafka's classic group protocol.
+	ClassicGroup = declareMethod(64, "ClassicGroup", classic.DecodeRequest, classic.DecodeResponse)
 	// Commit commits offsets for a group.
 	Commit = declareMethod(38, "Commit", offsets.DecodeCommitRequest, offsets.DecodeCommitResponse)
 	// FetchOffsets returns the committed offsets of a group.
