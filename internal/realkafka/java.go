@@ -22,7 +22,7 @@ var ErrUnavailable = errors.New("a real Kafka needs Java 17 or later, and Maven"
 // jvmFlags favor a short startup over peak throughput, and log only warnings and errors.
 var jvmFlags = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx600m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
 
-// Classpath returns the Java class path of Kafka's broker, tools, Streams and MirrorMaker. Maven
+// Classpath returns the Java class path of Kafka's broker, console tools and Streams. Maven
 // downloads them on the first call, unless the environment variable SAMSA_KAFKA_CLASSPATH is set.
 func Classpath() (string, error) { return resolveClasspath() }
 

@@ -1,4 +1,4 @@
-<!-- Apache Kafka for the tests: the broker, the console tools (which include MirrorMaker) and Streams. -->
+<!-- Apache Kafka for the tests: the broker, the console tools and Streams. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>com.github.samsalog</groupId>

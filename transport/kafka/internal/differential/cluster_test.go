@@ -23,6 +23,14 @@ type cluster struct {
 	dial      func(addr string) (net.Conn, error)
 }
 
+// kafkaProperties keep Kafka's responses from depending on real time.
+var kafkaProperties = []string{
+	"group.initial.rebalance.delay.ms=0",
+	"group.consumer.assignment.interval.ms=0",
+	"group.consumer.assignor.offload.enable=false",
+	"offsets.retention.check.interval.ms=86400000",
+}
+
 // startedKafkas holds the clusters that the tests share, by number of brokers.
 var startedKafkas = make(map[int]*realkafka.Cluster)
 
@@ -35,7 +43,7 @@ func connectToKafka(t *testing.T, opts options) cluster {
 	if startedKafkas[n] == nil {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		started, err := realkafka.New(ctx, realkafka.Config{Brokers: n})
+		started, err := realkafka.New(ctx, realkafka.Config{Brokers: n, Properties: kafkaProperties})
 		require.NoError(t, err)
 		startedKafkas[n] = started
 	}

@@ -8,8 +8,8 @@
 //	go test -run Name -record  start Kafka, and write the recording of a scenario
 //	go test -live              start Kafka, and check that the recordings are still its responses
 //
-// With -kafka=host:port, -record and -live use a running Kafka, which must have default settings.
-// Scenarios that need another number of brokers are then skipped.
+// With -kafka=host:port, -record and -live use a running Kafka, which must have default settings
+// except for kafkaProperties. Scenarios that need another number of brokers are then skipped.
 //
 // # Writing a scenario
 //
