@@ -149,6 +149,8 @@ func (n normalizer) elements(path string, array reflect.Value) []object {
 			if f := reflect.Indirect(e.value.FieldByName(name)); f.IsValid() && f.Kind() != reflect.Slice && (f.CanInt() || !f.IsZero()) {
 				e.key, e.keyField = n.value(name, f), name
 				break
+			} else if f.Kind() == reflect.String {
+				e.key = "0" // an empty name does not depend on its position either
 			}
 		}
 		if !n.isForeign(e.value) {

@@ -133,9 +133,10 @@ func compareSteps(want, got step) []mismatch {
 			all, oneSided = append(all, mismatch{want.title, path, presence[inWant], presence[inGot]}), append(oneSided, path)
 			continue
 		}
+		first := len(all)
 		for _, f := range slices.Concat(wantFields, gotFields) {
 			m := mismatch{want.title, strings.TrimSuffix(path, ".") + "." + f.name, valueOf(wantFields, f.name), valueOf(gotFields, f.name)}
-			if m.want != m.got && (len(all) == 0 || !slices.Contains(all[max(len(all)-len(wantFields), 0):], m)) {
+			if m.want != m.got && !slices.Contains(all[first:], m) {
 				all = append(all, m)
 			}
 		}
