@@ -40,11 +40,7 @@ func (c *conn) handleSASLHandshake(_ context.Context, req *kmsg.SASLHandshakeReq
 func (c *conn) handleSASLAuthenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) kmsg.Response {
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	if c.auth.mechanism == "" {
-		err := errors.New("the client has sent SaslAuthenticate without a SaslHandshake before it")
-		if !c.auth.authenticated {
-			c.closeErr = err
-		}
-		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.IllegalSASLState, err.Error())
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.IllegalSASLState, "no login is in progress; send SaslHandshake first")
 		return resp
 	}
 	reply, id, err := c.authenticate(ctx, req.SASLAuthBytes)

@@ -33,7 +33,7 @@ var (
 func (l *Listener) saslMechanisms() []string {
 	var all []string
 	if l.cfg.Secrets != nil {
-		all = append(all, sasl.MechanismSCRAMSHA256, sasl.MechanismSCRAMSHA512)
+		all = append(all, sasl.MechanismSCRAMSHA512, sasl.MechanismSCRAMSHA256)
 	}
 	if l.cfg.TLS != nil && (l.cfg.Secrets != nil || l.cfg.Authenticate != nil) {
 		all = append(all, sasl.MechanismPlain)
@@ -52,7 +52,9 @@ func (s *authState) expectsBareMessage() bool { return s.bareMessages && s.mecha
 func (s *authState) checkRequestAllowed(key int16) error {
 	expired := !s.expiresAt.IsZero() && !time.Now().Before(s.expiresAt)
 	switch {
-	case s.authenticated && !expired, slices.Contains([]kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate}, kmsg.Key(key)):
+	case s.authenticated && !expired, slices.Contains([]kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake}, kmsg.Key(key)):
+		return nil
+	case s.mechanism != "" && kmsg.Key(key) == kmsg.SASLAuthenticate:
 		return nil
 	case expired:
 		return errTokenExpired

@@ -101,7 +101,9 @@ func (s *SCRAMExchange) HandleClientFirst(msg string) (string, error) {
 		return "", errMalformedSCRAM
 	}
 	s.user = unescapeUserName(fields["n"])
-	if authzID != "" && unescapeUserName(authzID) != "a="+s.user {
+	if other, ok := strings.CutPrefix(authzID, "a="); !ok && authzID != "" {
+		return "", errMalformedSCRAM
+	} else if ok && unescapeUserName(other) != s.user {
 		return "", errOtherUser
 	}
 	s.gs2Header, s.clientNonce = strings.TrimSuffix(msg, bare), fields["r"]

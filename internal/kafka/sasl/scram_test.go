@@ -36,6 +36,7 @@ func TestSCRAMExchange(t *testing.T) {
 		{"own authorization identity, not repeated", "n,a=shop=2Ceu,", "n,,", "$", "pencil", nil},
 		{"other authorization identity", "n,a=admin,", "n,a=admin,", "$", "pencil", errOtherUser},
 		{"other authorization identity in the final message", "n,,", "n,a=admin,", "$", "pencil", errMalformedSCRAM},
+		{"authorization identity without a=", "n,shop=2Ceu,", "n,,", "$", "pencil", errMalformedSCRAM},
 		{"channel binding", "p=tls-unique,,", "p=tls-unique,,", "$", "pencil", errMalformedSCRAM},
 		{"doubled nonce of librdkafka before 2.6.1", "n,,", "n,,", clientNonce + "$", "pencil", nil},
 		{"nonce of another exchange", "n,,", "n,,", clientNonce + "old", "pencil", errMalformedSCRAM},
