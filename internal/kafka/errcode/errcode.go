@@ -64,6 +64,7 @@ const (
 	EligibleLeadersNotAvailable  int16 = 83
 	ElectionNotNeeded            int16 = 84
 	NoReassignmentInProgress     int16 = 85
+	GroupSubscribedToTopic       int16 = 86
 	InvalidRecord                int16 = 87
 	ResourceNotFound             int16 = 91
 	UnknownTopicID               int16 = 100

@@ -279,6 +279,8 @@ func (n normalizer) number(name string, x int64) string {
 		if err := kerr.TypedErrorForCode(int16(x)); int64(err.Code) == x {
 			return err.Message
 		}
+	case x > 0 && !n.cluster.isKafka && n.isConsumerEpoch(name):
+		return strconv.FormatInt(x+1, 10) // a group's first epoch is 2 in Kafka, and 1 in Samsa
 	case name == "ApiKey":
 		return kmsg.NameForKey(int16(x))
 	case name == "ProducerID":
@@ -296,6 +298,15 @@ func (n normalizer) number(name string, x int64) string {
 		}
 	}
 	return plain
+}
+
+// isConsumerEpoch reports whether the named field of the response is an epoch of the consumer protocol.
+func (n normalizer) isConsumerEpoch(name string) bool {
+	switch n.event.resp.(type) {
+	case *kmsg.ConsumerGroupHeartbeatResponse, *kmsg.ConsumerGroupDescribeResponse:
+		return strings.HasSuffix(name, "Epoch")
+	}
+	return false
 }
 
 var bareText = regexp.MustCompile(`^[\w.:#-]+$`)
