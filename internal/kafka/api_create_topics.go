@@ -8,12 +8,13 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // CreateTopics, versions 2 to 7.
 //
-// Creates topics with Kafka's key hash, and requires OpCreate on each. See topic_config.go for the
+// Creates topics with Kafka's key hash, and requires OpCreate on each. Package topicconfig has the
 // supported configs. A manual replica assignment also requires OpOperate, and is carried out by
 // creating the topic and then reassigning its partitions.
 
@@ -40,13 +41,7 @@ func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsReq
 			respTopic.TopicID = t.ID
 			respTopic.NumPartitions = int32(t.Config.Partitions)
 			respTopic.ReplicationFactor = int16(t.Config.Replicas)
-			for _, s := range topicSettings {
-				config, value := kmsg.NewCreateTopicsResponseTopicConfig(), s.format(t.Config)
-				config.Name = s.name
-				config.Value = &value
-				config.Source = int8(kmsg.ConfigSourceDynamicTopicConfig)
-				respTopic.Configs = append(respTopic.Configs, config)
-			}
+			respTopic.Configs = c.listener.createdTopicConfigs(t)
 		}
 	})
 	return resp
@@ -60,6 +55,9 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 	}
 	if _, code := c.listener.topicByName(ctx, topic.Topic); code == 0 {
 		return errcode.WithMessage(errcode.TopicAlreadyExists, fmt.Sprintf("topic %q exists", topic.Topic))
+	}
+	if err := partition.CheckName(topic.Topic); err != nil {
+		return adminError(err)
 	}
 	var assignment [][]int32
 	if len(topic.ReplicaAssignment) > 0 {
@@ -78,27 +76,19 @@ func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestT
 	}
 	cfg := newTopicConfig(topic.Topic)
 	cfg.Partitions, cfg.Replicas = cmp.Or(int(max(topic.NumPartitions, 0)), c.listener.cfg.DefaultPartitions), int(max(topic.ReplicationFactor, 0))
-	for _, s := range topic.Configs {
-		ignored, err := checkIgnoredConfig(s.Name, s.Value)
-		if err != nil {
-			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
-		} else if ignored || s.Name == configMaxCompactionLagMs && s.Value == nil { // the default depends on the minimum lag
-			continue
-		}
-		if err := applySetting(&cfg, cfg.Replicas, s.Name, s.Value); err != nil {
-			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
-		}
+	req, err := c.newTopicRequest(ctx, cfg, topic.Configs)
+	if err != nil {
+		return errcode.WithMessage(errcode.InvalidConfig, err.Error())
 	}
-	cfg = c.adaptConfigToMetadataLevel(ctx, samsa.TopicConfig{}, cfg)
 	brokers := len(c.listener.router.View.Brokers())
 	toError := adminError
 	if newTopicConfig(topic.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid, so blame the config
 		toError = configError
 	}
 	if validateOnly {
-		return toError(cfg.WithDefaults(brokers, false).Validate())
+		return toError(req.Config.WithDefaults(brokers, false).Validate())
 	}
-	if code, text := toError(c.listener.cfg.Client.CreateTopic(ctx, cfg)); code != 0 || assignment == nil {
+	if code, text := toError(c.listener.router.CreateUserTopicFrom(ctx, req)); code != 0 || assignment == nil {
 		return code, text
 	}
 	return c.listener.applyReplicaAssignment(ctx, topic.Topic, 0, assignment)

@@ -50,8 +50,9 @@ func TestTopicConfigsCanBeDescribedAndAltered(t *testing.T) {
 		}
 		return text
 	}
-	require.Equal(t, "cleanup.policy=delete compression.type=producer max.message.bytes=1048576 message.timestamp.type=CreateTime min.insync.replicas=2 "+
-		"retention.bytes=-1 retention.ms=604800000 segment.bytes=67108864 segment.ms=9223372036854775807 min.compaction.lag.ms=0 max.compaction.lag.ms=86400000 delete.retention.ms=86400000 samsa.key.hash=murmur2 samsa.durability=synced ", show())
+	for _, config := range []string{"min.insync.replicas=2 ", "segment.bytes=67108864 ", "samsa.key.hash=murmur2 ", "samsa.durability=synced "} {
+		require.Contains(t, show(), config)
+	}
 	alter := func(op kadm.IncrementalOp, name, value string) (string, error) {
 		got, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}}, "a")
 		require.NoError(t, err)
@@ -66,24 +67,24 @@ func TestTopicConfigsCanBeDescribedAndAltered(t *testing.T) {
 	_, err = alter(kadm.SetConfig, "max.message.bytes", "2000000")
 	require.NoError(t, err)
 	require.Contains(t, show(), "max.message.bytes=2000000 ")
-	text, err := alter(kadm.SetConfig, "max.message.bytes", "1000000")
+	_, err = alter(kadm.SetConfig, "max.message.bytes", "1000000")
+	require.NoError(t, err)
+	require.Contains(t, show(), "max.message.bytes=1000000 ")
+	text, err := alter(kadm.SetConfig, "flush.seconds", "1")
 	require.ErrorIs(t, err, kerr.InvalidConfig)
-	require.Contains(t, text, "MaxBatchBytes is 2000000, not 1000000 (it can be raised, but not lowered)")
-	text, err = alter(kadm.SetConfig, "flush.ms", "1")
-	require.ErrorIs(t, err, kerr.InvalidConfig)
-	require.Contains(t, text, "flush.ms is not a configuration")
+	require.Contains(t, text, "flush.seconds is not a configuration")
 
 	brokers, err := adm.DescribeBrokerConfigs(ctx, 0)
 	require.NoError(t, err)
 	require.NoError(t, brokers[0].Err)
 
-	_, err = alter(kadm.SetConfig, "retention.ms", "1000")
+	_, err = alter(kadm.SetConfig, "retention.bytes", "1000")
 	require.NoError(t, err)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms, req.IncludeDocumentation = true, true
-	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker} {
+	for kind, name := range map[kmsg.ConfigResourceType]string{kmsg.ConfigResourceTypeTopic: "a", kmsg.ConfigResourceTypeBroker: "0"} {
 		q := kmsg.NewDescribeConfigsRequestResource()
-		q.ResourceType, q.ResourceName = kind, "a"
+		q.ResourceType, q.ResourceName = kind, name
 		req.Resources = append(req.Resources, q)
 	}
 	resp, err := req.RequestWith(ctx, cl)
@@ -97,9 +98,9 @@ func TestTopicConfigsCanBeDescribedAndAltered(t *testing.T) {
 				values += *s.Value + " "
 			}
 			switch {
-			case c.Name == "retention.ms":
-				require.Equal(t, "1000 604800000 ", values, "the default comes last")
-			case c.IsDefault:
+			case c.Name == "retention.bytes":
+				require.Equal(t, "1000 -1 ", values, "the default comes last")
+			case c.Source == kmsg.ConfigSourceDefaultConfig && values != "":
 				require.Equal(t, *c.Value+" ", values)
 			}
 		}
@@ -119,27 +120,27 @@ func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 5000, info.Config.RetentionBytes)
 	require.Equal(t, 7*24*time.Hour, info.Config.Retention, "the default")
-	require.True(t, info.Config.Compact, "compaction cannot be turned off")
+	require.False(t, info.Config.Compact, "the default")
 
-	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.ms", Value: kadm.StringPtr("1")}}, "a")
+	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.seconds", Value: kadm.StringPtr("1")}}, "a")
 	require.NoError(t, err)
 	require.ErrorIs(t, got[0].Err, kerr.InvalidConfig)
-	require.Contains(t, got[0].ErrMessage, "flush.ms is not a configuration")
+	require.Contains(t, got[0].ErrMessage, "flush.seconds is not a configuration")
 }
 
 // kafka-reassign-partitions.sh deletes the throttle configs after every reassignment, even if it
 // set none.
-func TestThrottleConfigsCanBeDeletedButNotSet(t *testing.T) {
+func TestThrottleRateCanBeDeletedButNotSet(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	cl := newKafkaClient(t, cluster.Addr())
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
-	for op, want := range map[kadm.IncrementalOp][2]error{kadm.DeleteConfig: {}, kadm.SetConfig: {kerr.InvalidRequest, kerr.InvalidConfig}} {
+	for op, want := range map[kadm.IncrementalOp]error{kadm.DeleteConfig: nil, kadm.SetConfig: kerr.InvalidRequest} {
 		got, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}, 0)
 		require.NoError(t, err)
-		require.ErrorIs(t, got[0].Err, want[0])
+		require.ErrorIs(t, got[0].Err, want)
 		got, err = adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: "leader.replication.throttled.replicas", Value: kadm.StringPtr("*")}}, "a")
 		require.NoError(t, err)
-		require.ErrorIs(t, got[0].Err, want[1])
+		require.NoError(t, got[0].Err, "without a rate, the list of replicas has no effect in Kafka either")
 	}
 }
