@@ -370,6 +370,19 @@ func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Posit
 	return out, c.wrapError(err)
 }
 
+// Processed returns the positions that an automatic commit would store now, without metadata. Each
+// is the offset after the partition's processed records, and after any following offsets without a
+// record, such as the marker of a Kafka transaction. With [Consumer.CommitAt], commit it once those
+// records are finished, so that such offsets do not remain as lag. Partitions whose starting offset
+// is not known yet are omitted.
+func (c *Consumer) Processed() []Position {
+	var out []Position
+	for _, p := range c.inner.Processed() {
+		out = append(out, Position{TopicPartition: TopicPartition(p.Place), Offset: p.Offset, Epoch: p.Epoch})
+	}
+	return out
+}
+
 // CommitAt commits arbitrary offsets, with metadata, in one request. The offsets may be lower than
 // the committed ones. It does not move this consumer: only the next member that is assigned the
 // partition starts there. CommitAt requires ConsumerConfig.Manual. The errors are the same as for

@@ -73,6 +73,7 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 			states = append(states, s)
 		}
 	}
+	r.skipOffsetsWithoutRecords()
 	now := time.Now()
 	for _, s := range states {
 		if s.noLongerAssigned || s.committedPositionVersion == s.window.Version() {
@@ -86,6 +87,18 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
 	return pending
+}
+
+// skipOffsetsWithoutRecords moves the windows past the offsets at which the consumer has found no
+// record, such as Kafka's transaction markers. At the end of a partition, they would remain as lag.
+// No record is skipped, because the consumer counts records as processed only at the next Poll, when
+// they are in their windows. The caller must hold r.mu.
+func (r *runner) skipOffsetsWithoutRecords() {
+	for _, pos := range r.consumer.Processed() {
+		if s := r.partitions[pos.TopicPartition]; s != nil {
+			r.reportExpiredRecords(s, s.window.SkipTo(pos.Offset, pos.Epoch))
+		}
+	}
 }
 
 // sendCommit sends one commit request. If the request is for a single partition that this member no

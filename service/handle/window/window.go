@@ -113,6 +113,18 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 	return expired
 }
 
+// SkipTo records that the partition has no further records below offset, so that the position can
+// move past the gap. It returns the offsets of the inherited unfinished records in that gap. It has
+// no effect while the window has no position.
+func (w *Window) SkipTo(offset samsa.Offset, epoch samsa.Epoch) (expired []samsa.Offset) {
+	if w.nextOffset < 0 || offset <= w.nextOffset {
+		return nil
+	}
+	w.nextOffset, w.leaderEpoch = offset, max(epoch, w.leaderEpoch)
+	w.positionVersion++
+	return w.DropInheritedBefore(offset)
+}
+
 // FirstUnreadInheritedOffset returns the offset of the first unfinished record that this owner has
 // inherited but not read yet, if there is one.
 func (w *Window) FirstUnreadInheritedOffset() (offset samsa.Offset, ok bool) {
