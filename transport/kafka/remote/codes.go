@@ -49,12 +49,14 @@ var samsaCodeByKafkaError = map[*kerr.Error]partition.Code{
 	kerr.IllegalGeneration:         partition.StaleMember,
 	// A heartbeat gave the member a new epoch after the commit was sent. A retriable code makes the
 	// member commit again with the new epoch.
-	kerr.StaleMemberEpoch:       partition.CoordinatorLoading,
-	kerr.UnstableOffsetCommit:   partition.CoordinatorLoading, // committed by a transaction that is still open
-	kerr.GroupIDNotFound:        partition.UnknownGroup,
-	kerr.InvalidGroupID:         partition.UnknownGroup,
-	kerr.NonEmptyGroup:          partition.GroupNotEmpty,
-	kerr.GroupSubscribedToTopic: partition.GroupNotEmpty,
+	kerr.StaleMemberEpoch:        partition.CoordinatorLoading,
+	kerr.UnstableOffsetCommit:    partition.CoordinatorLoading, // committed by a transaction that is still open
+	kerr.OffsetMetadataTooLarge:  partition.BatchTooLarge,
+	kerr.InvalidCommitOffsetSize: partition.BatchTooLarge,
+	kerr.GroupIDNotFound:         partition.UnknownGroup,
+	kerr.InvalidGroupID:          partition.UnknownGroup,
+	kerr.NonEmptyGroup:           partition.GroupNotEmpty,
+	kerr.GroupSubscribedToTopic:  partition.GroupNotEmpty,
 
 	kerr.TopicAlreadyExists:         partition.TopicExists,
 	kerr.InvalidTopicException:      partition.InvalidTopic,

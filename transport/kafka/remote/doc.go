@@ -29,11 +29,19 @@
 //   - Kafka bases retention on record timestamps alone. A batch whose records are all older than
 //     the topic's Retention would be deleted immediately, so it fails with
 //     [samsa.ErrInvalidTimestamp].
-//   - If SegmentAge, the compaction lags or TombstoneRetention are zero, Kafka's defaults apply.
+//   - If SegmentAge or a later field of TopicConfig is zero, Kafka's default applies.
 //     Set MaxCompactionLag if overwritten values must be removed within a certain time.
 //   - Consumers use read-committed isolation. Records of aborted transactions are never delivered,
 //     and records of open transactions are delivered only after the commit.
+//   - A producer sends the batches of a partition one at a time, because Kafka does not always detect
+//     reordered ones. Over a slow link, raise ProducerConfig.BatchBytes or use more partitions.
+//   - Kafka forgets a producer whose records are timestamped more than producer.id.expiration.ms
+//     ago, which is one day by default. A retry of such old records can be stored twice.
+//   - Each consumer has its own connection to each broker that it reads from. Producers share up to
+//     16 connections per broker.
+//   - Without the DescribeConfigs permission for a topic, its settings are reported as zero, and
+//     CreateTopic compares only Partitions, Replicas and KeyHash with an existing topic.
 //   - If topic names differ only in case, the client sees only the one that sorts first.
-//   - Reassign, TransferLeader, ElectUnclean and voter changes are not translated. They fail with
-//     an error that matches [samsa.ErrUnsupported].
+//   - Reassignments, elections, resizes, changes of voters or brokers, and BrokerStatus are not
+//     translated. They fail at once with an error that matches [samsa.ErrUnsupported].
 package remote

@@ -21,8 +21,7 @@ const readCommitted = 1
 // transaction.
 func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
 	none := partition.ReadResponse{}
-	b, err := l.brokerAt(to)
-	if err != nil {
+	if err := l.checkBroker(to); err != nil {
 		return none, nil, err
 	}
 	req := kmsg.NewPtrFetchRequest()
@@ -45,7 +44,7 @@ func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r par
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, q)
 		indexes[p.ID] = i
 	}
-	resp, err := sendRequest[*kmsg.FetchResponse](ctx, b, req)
+	resp, err := l.pool.fetch(ctx, to, req)
 	if err != nil {
 		return none, nil, err
 	}

@@ -2,8 +2,8 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"slices"
-	"strings"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/protocol"
@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -22,16 +23,26 @@ var groupRequestKinds = []transport.Kind{
 func (l *clusterConn) serveGroupRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
 	case protocol.GroupHeartbeat.Kind:
-		return decodeAndServeRequest(ctx, f, protocol.GroupHeartbeat, l.forwardHeartbeat)
+		return serveAtCoordinator(ctx, f, protocol.GroupHeartbeat, l.forwardHeartbeat, group.HeartbeatResponse{Code: partition.Denied})
 	case protocol.Commit.Kind:
-		return decodeAndServeRequest(ctx, f, protocol.Commit, l.commitOrDeleteOffsets)
+		return serveAtCoordinator(ctx, f, protocol.Commit, l.commitOrDeleteOffsets, offsets.CommitResponse{Code: partition.Denied})
 	case protocol.FetchOffsets.Kind:
-		return decodeAndServeRequest(ctx, f, protocol.FetchOffsets, l.fetchOffsets)
+		return serveAtCoordinator(ctx, f, protocol.FetchOffsets, l.fetchOffsets, offsets.FetchResponse{Code: partition.Denied})
 	case protocol.DescribeGroup.Kind:
-		return decodeAndServeRequest(ctx, f, protocol.DescribeGroup, l.describeGroup)
+		return serveAtCoordinator(ctx, f, protocol.DescribeGroup, l.describeGroup, group.DescribeResponse{Code: partition.Denied})
 	default:
 		return decodeAndServeRequest(ctx, f, protocol.ListGroups, l.listGroups)
 	}
+}
+
+// serveAtCoordinator is like decodeAndServeRequest, but responds with denied if the client may not
+// even look up the group's coordinator. As a transport error, that would be retried forever.
+func serveAtCoordinator[Q, A any](ctx context.Context, f transport.Frame, m *protocol.Method[Q, A], handle func(context.Context, Q) (A, error), denied A) (transport.Frame, error) {
+	resp, err := decodeAndServeRequest(ctx, f, m, handle)
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return m.ResponseFrame(denied, nil), nil
+	}
+	return resp, err
 }
 
 // groupLevelErrorCodes lists the errors that apply to a whole commit, although Kafka reports them per
@@ -46,6 +57,17 @@ var groupLevelErrorCodes = []partition.Code{
 func (l *clusterConn) commitOrDeleteOffsets(ctx context.Context, r offsets.CommitRequest) (offsets.CommitResponse, error) {
 	if r.MemberEpoch != offsets.NoMember {
 		return l.commitOffsets(ctx, r)
+	}
+	// Kafka rejects a commit while the group has members, but lets the offsets of topics that they do
+	// not subscribe to be deleted.
+	if !slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return p.Offset >= 0 }) {
+		described, err := l.describeMembers(ctx, r.Group)
+		if err != nil || isErrorExcept(described.Code, partition.UnknownGroup) {
+			return offsets.CommitResponse{Code: described.Code}, err
+		}
+		if len(described.Info.Members) > 0 {
+			return offsets.CommitResponse{Code: partition.GroupNotEmpty}, nil
+		}
 	}
 	all := offsets.CommitResponse{Partitions: make([]partition.Code, len(r.Partitions))}
 	for _, remove := range []bool{false, true} {
@@ -100,7 +122,7 @@ func (l *clusterConn) commitOffsets(ctx context.Context, r offsets.CommitRequest
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, q)
 		indexes[p.ID] = i
 	}
-	resp, err := req.RequestWith(ctx, l.client)
+	resp, err := sendToCoordinator(ctx, l, r.Group, req, firstCommitError)
 	if err != nil {
 		return offsets.CommitResponse{}, err
 	}
@@ -114,7 +136,7 @@ func (l *clusterConn) commitOffsets(ctx context.Context, r offsets.CommitRequest
 			if c == partition.UnknownMember && r.MemberEpoch == offsets.NoMember {
 				c = partition.GroupNotEmpty // only members may commit while the group has any
 			}
-			if slices.Contains(groupLevelErrorCodes, c) {
+			if slices.Contains(groupLevelErrorCodes, c) || c.OutcomeUnknown() { // the client retries only whole commits
 				return offsets.CommitResponse{Code: c}, nil
 			}
 			if i, requested := indexes[partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}]; requested {
@@ -125,19 +147,26 @@ func (l *clusterConn) commitOffsets(ctx context.Context, r offsets.CommitRequest
 	return result, nil
 }
 
+// firstCommitError returns the first error code in resp, or 0.
+func firstCommitError(resp *kmsg.OffsetCommitResponse) int16 {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return p.ErrorCode
+			}
+		}
+	}
+	return 0
+}
+
 // resolveTopicID returns the ID of a topic in a response, which carries either the ID or the name,
 // depending on its version.
 func (l *clusterConn) resolveTopicID(id partition.UUID, name string) partition.UUID {
 	if id != (partition.UUID{}) {
 		return id
 	}
-	image, _ := l.metadata.currentImage()
-	for _, t := range image.Topics {
-		if t.Config.Name == name {
-			return t.ID
-		}
-	}
-	return id
+	t, _ := l.metadata.topicByName(name)
+	return t.ID
 }
 
 // deleteOffsets deletes committed offsets of a group without members. If none remain, it also
@@ -237,71 +266,6 @@ func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) 
 	return result, nil
 }
 
-// describeGroup returns the members and committed offsets of a group. Kafka may report a group that
-// only has committed offsets as unknown, so the offsets are fetched in that case too.
-func (l *clusterConn) describeGroup(ctx context.Context, r group.DescribeRequest) (group.DescribeResponse, error) {
-	req := kmsg.NewPtrConsumerGroupDescribeRequest()
-	req.Groups = []string{r.Group}
-	resp, err := req.RequestWith(ctx, l.client)
-	if err != nil {
-		return group.DescribeResponse{}, err
-	}
-	if len(resp.Groups) != 1 {
-		return group.DescribeResponse{}, errMismatchedResponse
-	}
-	g := &resp.Groups[0]
-	result := group.DescribeResponse{Code: toSamsaErrorCode(g.ErrorCode), Info: group.Info{Group: r.Group}}
-	if isErrorExcept(result.Code, partition.UnknownGroup) {
-		return result, nil
-	}
-	commits, err := l.fetchOffsets(ctx, offsets.FetchRequest{Group: r.Group, MemberEpoch: offsets.NoMember})
-	switch {
-	case err != nil:
-		return result, err
-	case isErrorExcept(commits.Code):
-		return group.DescribeResponse{Code: commits.Code}, nil
-	case len(g.Members) == 0 && len(commits.Partitions) == 0:
-		return group.DescribeResponse{Code: partition.UnknownGroup}, nil
-	}
-	result.Code, result.Info.Commits = partition.OK, commits.Partitions
-	result.Info.Epoch, result.Info.AssignmentEpoch = group.GroupEpoch(g.Epoch), group.GroupEpoch(g.AssignmentEpoch)
-	result.Info.Status = groupStatuses[g.State]
-	for i := range g.Members {
-		result.Info.Members = append(result.Info.Members, convertMember(&g.Members[i], result.Info.AssignmentEpoch))
-	}
-	slices.SortFunc(result.Info.Members, func(x, y group.MemberInfo) int { return strings.Compare(x.ID, y.ID) })
-	return result, nil
-}
-
-var groupStatuses = map[string]group.Status{
-	"Assigning": group.Assigning, "Reconciling": group.Reconciling, "Stable": group.Settled,
-}
-
-// convertMember converts the description of a member. Kafka does not report the member's
-// reconciliation state, so it is derived from the assignments and the group's assignment epoch.
-func convertMember(m *kmsg.ConsumerGroupDescribeResponseGroupMember, epoch group.GroupEpoch) group.MemberInfo {
-	ids := func(a kmsg.Assignment) (all []partition.ID) {
-		for _, t := range a.TopicPartitions {
-			for _, p := range t.Partitions {
-				all = append(all, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
-			}
-		}
-		slices.SortFunc(all, offsets.CompareID)
-		return all
-	}
-	info := group.MemberInfo{
-		ID: m.MemberID, Client: m.ClientID, Rack: stringOrEmpty(m.RackID), Epoch: group.MemberEpoch(m.MemberEpoch),
-		Topics: m.SubscribedTopics, Assigned: ids(m.Assignment), Target: ids(m.TargetAssignment),
-	}
-	mustRevoke := slices.ContainsFunc(info.Assigned, func(id partition.ID) bool { return !slices.Contains(info.Target, id) })
-	if mustRevoke {
-		info.State = group.Unrevoked
-	} else if group.GroupEpoch(info.Epoch) != epoch || len(info.Assigned) < len(info.Target) {
-		info.State = group.Unreleased
-	}
-	return info
-}
-
 func (l *clusterConn) listGroups(ctx context.Context, _ group.ListRequest) (group.ListResponse, error) {
 	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, l.client) // franz-go queries all brokers
 	if err != nil {
@@ -312,5 +276,6 @@ func (l *clusterConn) listGroups(ctx context.Context, _ group.ListRequest) (grou
 		result.Groups = append(result.Groups, g.Group)
 	}
 	slices.Sort(result.Groups)
+	result.Groups = slices.Compact(result.Groups) // two brokers list a group while its coordinator moves
 	return result, nil
 }

@@ -1,8 +1,11 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -10,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -33,6 +37,8 @@ type memberState struct {
 	assignedPartitions []partition.ID // sorted by offsets.CompareID
 	rebalanceTimeoutMs int32          // rebalance timeout last sent to Kafka
 	instanceID         string         // empty unless the member is static
+
+	lastUsed time.Time // guarded by clusterConn.mu
 }
 
 // getOrCreateMemberState returns the state stored under key, creating it if necessary.
@@ -44,6 +50,7 @@ func (l *clusterConn) getOrCreateMemberState(key string) *memberState {
 		m = &memberState{heartbeatLock: make(chan struct{}, 1)}
 		l.members[key] = m
 	}
+	m.lastUsed = time.Now()
 	return m
 }
 
@@ -73,7 +80,7 @@ func (l *clusterConn) forwardHeartbeat(ctx context.Context, r group.HeartbeatReq
 			m.rebalanceTimeoutMs = defaultRebalanceTimeoutMs
 		}
 	}
-	resp, err := m.buildHeartbeatRequest(r).RequestWith(ctx, l.client)
+	resp, err := sendToCoordinator(ctx, l, r.Group, m.buildHeartbeatRequest(r), func(resp *kmsg.ConsumerGroupHeartbeatResponse) int16 { return resp.ErrorCode })
 	if r.Epoch < group.Join {
 		l.mu.Lock()
 		delete(l.members, r.Group+"\x00"+r.Member)
@@ -82,9 +89,52 @@ func (l *clusterConn) forwardHeartbeat(ctx context.Context, r group.HeartbeatReq
 	if err != nil {
 		return group.HeartbeatResponse{}, err
 	}
+	if r.Epoch == group.Join {
+		if err := joinRejection(r, resp); err != nil {
+			return group.HeartbeatResponse{}, err
+		}
+	}
 	result := m.handleHeartbeatResponse(r, resp)
+	evicting := r.Epoch == group.Leave && r.Sequence == math.MaxInt64 // see Router.Evict
+	if evicting && (result.Code == partition.UnknownGroup || result.Code == partition.UnknownMember) {
+		return l.evictClassicMember(ctx, r)
+	}
 	result.SessionMs = int32(session.Milliseconds())
 	return result, nil
+}
+
+// joinRejection returns an error that matches [partition.Unsupported] if Kafka has rejected a new
+// member because of its own settings or the group's. A response code could not carry the reason.
+func joinRejection(r group.HeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
+	var remedy string
+	switch resp.ErrorCode {
+	case kerr.UnsupportedAssignor.Code:
+		remedy = fmt.Sprintf("Kafka has no assignor %q; choose one of its group.consumer.assignors, by default uniform or range", r.Assignor)
+	case kerr.GroupIDNotFound.Code:
+		remedy = "the group has members that cannot share it with KIP-848 consumers; stop them, or choose another group"
+	case kerr.UnsupportedVersion.Code:
+		remedy = "enable KIP-848 consumer groups, with Kafka's group.version feature and group.coordinator.rebalance.protocols"
+	default:
+		return nil
+	}
+	return &partition.Error{Code: partition.Unsupported, Text: fmt.Sprintf("%s (%s)", remedy, errorText(resp.ErrorCode, resp.ErrorMessage))}
+}
+
+// evictClassicMember removes a member from a group that uses the classic protocol.
+func (l *clusterConn) evictClassicMember(ctx context.Context, r group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	member := kmsg.NewLeaveGroupRequestMember()
+	member.MemberID = r.Member
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group, req.Members = r.Group, append(req.Members, member)
+	resp, err := req.RequestWith(ctx, l.client)
+	if err != nil {
+		return group.HeartbeatResponse{}, err
+	}
+	errorCode := resp.ErrorCode
+	for _, m := range resp.Members {
+		errorCode = cmp.Or(errorCode, m.ErrorCode)
+	}
+	return group.HeartbeatResponse{Code: toSamsaErrorCode(errorCode), Epoch: r.Epoch}, nil
 }
 
 // buildHeartbeatRequest converts a heartbeat to a Kafka request. Kafka treats a request that sets
@@ -160,21 +210,16 @@ func partitionsByTopic(ids []partition.ID) map[partition.UUID][]int32 {
 	return all
 }
 
-// cachedTimeout is a group's session timeout and the time at which it was requested from Kafka.
-type cachedTimeout struct {
-	timeout   time.Duration
-	fetchedAt time.Time
-}
-
 // sessionTimeout returns a group's session timeout. It reads the group's config, because heartbeat
 // responses do not include the timeout. A member that assumed a longer timeout could keep consuming
 // partitions that Kafka had already reassigned.
 func (l *clusterConn) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {
 	l.mu.Lock()
-	cached := l.sessionTimeouts[groupName]
+	g := l.groupStateFor(groupName)
+	cached := *g
 	l.mu.Unlock()
-	if cached.timeout > 0 && time.Since(cached.fetchedAt) < sessionTimeoutCacheTTL {
-		return cached.timeout, nil
+	if time.Since(cached.sessionTimeoutFetchedAt) < sessionTimeoutCacheTTL {
+		return cached.sessionTimeout, nil
 	}
 	fetchedAt := time.Now()
 	req := kmsg.NewPtrDescribeConfigsRequest()
@@ -193,6 +238,6 @@ func (l *clusterConn) sessionTimeout(ctx context.Context, groupName string) (tim
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sessionTimeouts[groupName] = cachedTimeout{timeout, fetchedAt}
+	g.sessionTimeout, g.sessionTimeoutFetchedAt = timeout, fetchedAt
 	return timeout, nil
 }

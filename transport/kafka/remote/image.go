@@ -16,8 +16,8 @@ import (
 )
 
 // offsetsTopicID is the ID of a placeholder for the offsets topic, which Samsa clients use to
-// locate a group's coordinator. franz-go locates the real coordinator itself, so the placeholder
-// needs only one partition, on any broker.
+// locate a group's coordinator. Group requests ignore that address and look up the real coordinator,
+// so the placeholder needs only one partition, on any broker.
 var offsetsTopicID = partition.UUID{15: 1}
 
 // brokerID converts a Kafka node ID to a Samsa broker ID. Kafka counts from 0 and Samsa from 1.
@@ -72,7 +72,8 @@ func buildMetadataImage(meta *kmsg.MetadataResponse, configs map[string]map[stri
 }
 
 // convertTopic converts the metadata of one topic. It returns false if the topic is internal, has
-// an error, or has missing or invalid partitions.
+// an error, or has missing or invalid partitions. If config is nil, the fields that come from Kafka's
+// topic configs are zero.
 func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash64 []string) (partition.Topic, bool) {
 	if t.ErrorCode != 0 || t.IsInternal || len(t.Partitions) == 0 {
 		return partition.Topic{}, false
@@ -90,7 +91,10 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 		}
 		topic.Partitions[i] = s
 	}
-	topic.Config = toSamsaTopicConfig(config)
+	topic.Config = partition.TopicConfig{Durability: partition.Unsynced, KeyHash: partition.Murmur2}
+	if config != nil {
+		topic.Config = toSamsaTopicConfig(config)
+	}
 	topic.Config.Name, topic.Config.Partitions, topic.Config.Replicas = stringOrEmpty(t.Topic), len(t.Partitions), len(t.Partitions[0].Replicas)
 	if topic.Config.Replicas >= 3 && topic.Config.MinISR >= 2 {
 		topic.Config.Durability = partition.Replicated
@@ -100,6 +104,10 @@ func convertTopic(t kmsg.MetadataResponseTopic, config map[string]string, xxhash
 	}
 	return topic, true
 }
+
+// configsAreKnown reports whether c, from a metadata image, includes Kafka's topic configs. It does
+// not if the client lacks the DescribeConfigs permission.
+func configsAreKnown(c partition.TopicConfig) bool { return c.MaxBatchBytes != 0 }
 
 // equalMetadataImages reports whether two images have the same encoding, including their offsets.
 func equalMetadataImages(a, b *partition.Image) bool {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,7 +23,8 @@ type Kafka struct {
 	AcceptWeaker bool
 
 	// Options configure the connections, for example with kgo.DialTLSConfig or kgo.SASL. The broker
-	// addresses come from DialConfig.Addrs.
+	// addresses come from DialConfig.Addrs. Options for franz-go's own producer and consumer, such as
+	// kgo.RequiredAcks, have no effect: use samsa.ProducerConfig and samsa.ConsumerConfig.
 	Options []kgo.Opt
 
 	// XXHash64 lists the topics whose keys are hashed with xxhash64. Use it for topics that had
@@ -115,6 +117,8 @@ func (l *clusterConn) transportError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, partition.Unsupported):
 		return fmt.Errorf("%w: %w", transport.ErrRefused, err)
+	case ctx.Err() != nil && errors.Is(err, transport.ErrRefused):
+		return fmt.Errorf("%w: %w", transport.ErrRefused, l.connectErrors.addLastConnectError(context.Cause(ctx)))
 	case ctx.Err() != nil:
 		return l.connectErrors.addLastConnectError(context.Cause(ctx))
 	case errors.Is(err, kgo.ErrClientClosed):
@@ -140,7 +144,7 @@ func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f 
 		return protocol.SyncMetadata.ResponseFrame(resp, nil), err
 	case protocol.Produce.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.Produce, func(ctx context.Context, r partition.ProduceRequest) (partition.ProduceResponse, error) {
-			if len(f.Data) != 1 {
+			if len(f.Data) != 1 || len(f.Data[0]) < log.BatchOverhead {
 				return partition.ProduceResponse{Code: partition.Malformed}, nil
 			}
 			return l.produce(ctx, to, r, f.Data[0])

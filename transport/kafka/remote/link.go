@@ -17,40 +17,68 @@ import (
 // clusterConn holds the connections to one Kafka cluster and the cached state of that cluster. Its
 // methods translate Samsa requests into Kafka requests.
 type clusterConn struct {
-	client        *kgo.Client
+	client        *kgo.Client // for all requests but produce and fetch
+	pool          *connPool
 	metadata      metadataCache
+	sequencer     sequencer
 	connectErrors connectErrorHook
+	stopEviction  context.CancelFunc
+	eviction      sync.WaitGroup
 
-	mu              sync.Mutex // guards the fields below
-	members         map[string]*memberState
-	sessionTimeouts map[string]cachedTimeout // by group name
+	mu      sync.Mutex // guards the fields below
+	members map[string]*memberState
+	groups  map[string]*groupState // by name
 }
 
+// evictionInterval is the time between two scans for unused connections and state.
+const evictionInterval = time.Minute
+
 func newClusterConn(options []kgo.Opt, xxhash64 []string) (*clusterConn, error) {
-	l := &clusterConn{members: make(map[string]*memberState), sessionTimeouts: make(map[string]cachedTimeout)}
+	l := &clusterConn{members: make(map[string]*memberState), groups: make(map[string]*groupState)}
 	var err error
 	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
 	if err != nil {
 		return nil, err
 	}
+	l.pool = newConnPool(connectionOptions(l.client))
 	l.metadata.start(l.client, slices.Clone(xxhash64))
+	ctx, cancel := context.WithCancel(context.Background())
+	l.stopEviction = cancel
+	l.eviction.Go(func() { l.evictionLoop(ctx) })
 	return l, nil
 }
 
 func (l *clusterConn) close() {
+	l.stopEviction()
+	l.eviction.Wait()
 	l.metadata.close()
+	l.pool.close()
 	l.client.Close()
 }
 
-// brokerAt returns the broker with the given address.
-func (l *clusterConn) brokerAt(addr transport.Addr) (*kgo.Broker, error) {
+func (l *clusterConn) evictionLoop(ctx context.Context) {
+	ticker := time.NewTicker(evictionInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-ticker.C:
+			l.pool.evictIdle(now)
+			l.sequencer.evictIdle(now)
+			l.evictIdleGroups(now)
+		}
+	}
+}
+
+// checkBroker returns an error unless Kafka's metadata lists a broker with the given address.
+func (l *clusterConn) checkBroker(addr transport.Addr) error {
 	l.metadata.mu.Lock()
 	defer l.metadata.mu.Unlock()
-	id, known := l.metadata.nodeIDs[addr]
-	if !known {
-		return nil, fmt.Errorf("%w: Kafka has no broker at %s now", transport.ErrRefused, addr)
+	if _, known := l.metadata.nodeIDs[addr]; !known {
+		return fmt.Errorf("%w: Kafka has no broker at %s now", transport.ErrRefused, addr)
 	}
-	return l.client.Broker(int(id)), nil
+	return nil
 }
 
 // sendRequest sends a request to one broker and returns the typed response.

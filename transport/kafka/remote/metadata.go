@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,8 +32,9 @@ type metadataCache struct {
 	wg               sync.WaitGroup
 
 	refreshLock           chan struct{} // cancelable mutex that serializes refreshes
-	kafkaVersionSupported bool          // Kafka supports KIP-848; guarded by refreshLock, like failedVersionCheck
+	kafkaVersionSupported bool          // Kafka supports KIP-848; guarded by refreshLock, like the next two fields
 	failedVersionCheck    failedVersionCheck
+	configs               map[string]map[string]string // the latest result of fetchConfigs
 
 	mu               sync.Mutex // guards the fields below
 	seedBrokers      []string
@@ -154,7 +156,7 @@ func (mc *metadataCache) fetchMetadataImage(ctx context.Context) (partition.Imag
 		}
 		mc.kafkaVersionSupported = true
 	}
-	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, mc.client) // requests all topics
+	meta, err := mc.fetchMetadata(ctx)
 	if err != nil {
 		return partition.Image{}, err
 	}
@@ -162,6 +164,7 @@ func (mc *metadataCache) fetchMetadataImage(ctx context.Context) (partition.Imag
 	if err != nil {
 		return partition.Image{}, err
 	}
+	mc.configs = configs
 	mc.mu.Lock()
 	mc.retentionByTopic = timestampRetentionByTopic(configs)
 	mc.mu.Unlock()
@@ -274,44 +277,12 @@ func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
 	return partition.Topic{}, false
 }
 
-// fetchConfigs returns the configs of all topics, by topic name. It omits topics whose configs this
-// client is not authorized to read.
-func (mc *metadataCache) fetchConfigs(ctx context.Context, meta *kmsg.MetadataResponse) (map[string]map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, t := range meta.Topics {
-		if t.ErrorCode != 0 || t.IsInternal {
-			continue
-		}
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, stringOrEmpty(t.Topic)
-		r.ConfigNames = []string{
-			configCleanupPolicy, configRetentionMs, configRetentionBytes, configSegmentBytes, configMaxMessageBytes, configMinISR, configTimestampType,
-			configSegmentMs, configMinCompactionLag, configMaxCompactionLag, configDeleteRetention,
-		}
-		req.Resources = append(req.Resources, r)
+// topicByName looks up a topic in the latest image.
+func (mc *metadataCache) topicByName(name string) (partition.Topic, bool) {
+	image, _ := mc.currentImage()
+	i, found := slices.BinarySearchFunc(image.Topics, name, func(t partition.Topic, name string) int { return strings.Compare(t.Config.Name, name) })
+	if !found {
+		return partition.Topic{}, false
 	}
-	all := make(map[string]map[string]string)
-	if len(req.Resources) == 0 {
-		return all, nil
-	}
-	resp, err := req.RequestWith(ctx, mc.client)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		if r.ErrorCode == 0 {
-			all[r.ResourceName] = configValues(r)
-		}
-	}
-	return all, nil
-}
-
-func configValues(r kmsg.DescribeConfigsResponseResource) map[string]string {
-	byName := make(map[string]string)
-	for _, c := range r.Configs {
-		if c.Value != nil {
-			byName[c.Name] = *c.Value
-		}
-	}
-	return byName
+	return image.Topics[i], true
 }

@@ -7,23 +7,25 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // produce forwards a batch unchanged, because Samsa uses Kafka's batch format. That includes the
 // producer ID and sequence numbers, so Kafka deduplicates retries.
-func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch []byte) (partition.ProduceResponse, error) {
-	b, err := l.brokerAt(to)
-	if err != nil {
+func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
+	if err := l.checkBroker(to); err != nil {
 		return partition.ProduceResponse{}, err
+	}
+	if !l.sequencer.admit(time.Now(), batch) {
+		return partition.ProduceResponse{Code: partition.OutOfSequence, Epoch: r.Epoch}, nil // resent once it is the oldest
+	}
+	acks := kgo.AllISRAcks()
+	if r.Acks != partition.AcksAll {
+		acks = kgo.LeaderAck() // even for AcksNone, because Kafka sends no response for acks=0
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.TimeoutMillis = r.TimeoutMs
-	// Kafka sends no response for acks=0, so AcksNone is mapped to acks=1. Note that franz-go
-	// overwrites this field with the RequiredAcks option of its client.
-	if req.Acks = 1; r.Acks == partition.AcksAll {
-		req.Acks = -1
-	}
 	t, p := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
 	t.Topic, t.TopicID = l.metadata.topicName(r.ID.Topic), r.ID.Topic
 	if l.metadata.isBatchExpired(t.Topic, batch, time.Now()) {
@@ -33,7 +35,7 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	p.Partition, p.Records = int32(r.ID.Partition), batch
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	resp, err := sendRequest[*kmsg.ProduceResponse](ctx, b, req)
+	resp, err := l.pool.produce(ctx, to, acks, req)
 	if err != nil {
 		return partition.ProduceResponse{}, err
 	}
@@ -42,19 +44,22 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	}
 	got := resp.Topics[0].Partitions[0]
 	result := partition.ProduceResponse{Code: toSamsaErrorCode(got.ErrorCode), First: log.Offset(got.BaseOffset), Epoch: r.Epoch}
-	if l.refreshMetadataIfStale(result.Code) {
-		result.Epoch = r.Epoch + 1 // makes the client wait briefly for newer metadata
+	l.refreshMetadataIfStale(result.Code)
+	switch result.Code {
+	case partition.OK:
+		l.sequencer.acknowledge(time.Now(), batch)
+	case partition.NotLeader, partition.FencedEpoch:
+		// Kafka also responds so if it loses the leadership while the appended batch waits for the
+		// followers. The next leader may have the batch.
+		result.Code = partition.Resigned
+	default:
 	}
 	return result, nil
 }
 
-// refreshMetadataIfStale reports whether c indicates stale metadata, and if so requests a refresh.
-func (l *clusterConn) refreshMetadataIfStale(c partition.Code) bool {
-	switch c {
-	case partition.NotLeader, partition.FencedEpoch, partition.UnknownTopic:
+// refreshMetadataIfStale requests a refresh if c indicates stale metadata.
+func (l *clusterConn) refreshMetadataIfStale(c partition.Code) {
+	if c == partition.NotLeader || c == partition.FencedEpoch || c == partition.UnknownTopic {
 		l.metadata.markStale()
-		return true
-	default:
-		return false
 	}
 }

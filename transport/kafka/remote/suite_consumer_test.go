@@ -293,7 +293,8 @@ func testServerSideAssignorSelection(ctx context.Context, t *testing.T, _ []stri
 	defer cancel()
 	_, err = consumer.Poll(short, 1)
 	require.ErrorIs(t, err, samsa.ErrUnsupported)
-	require.ErrorContains(t, err, "roundrobin")
+	require.ErrorContains(t, err, `Kafka has no assignor "roundrobin"; choose one of its group.consumer.assignors`)
+	require.NotContains(t, err.Error(), "Config.Assignors")
 	require.NoError(t, consumer.Close())
 }
 

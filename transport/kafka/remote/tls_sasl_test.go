@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/realkafka"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-const password = "a secret"
+const password = realkafka.Password
 
 // selfSignedCert returns a PEM-encoded key and certificate for the loopback address, and a pool
 // that trusts the certificate.

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"maps"
 	"math"
 	"strconv"
 	"strings"
@@ -18,13 +19,18 @@ const (
 	configSegmentBytes    = "segment.bytes"
 	configMaxMessageBytes = "max.message.bytes"
 	configMinISR          = "min.insync.replicas"
-	configTimestampType   = "message.timestamp.type"
+
+	configTimestampType     = "message.timestamp.type"
+	configMaxTimestampAge   = "message.timestamp.before.max.ms"
+	configMaxTimestampAhead = "message.timestamp.after.max.ms"
 
 	configSegmentMs        = "segment.ms"
 	configMinCompactionLag = "min.compaction.lag.ms"
 	configMaxCompactionLag = "max.compaction.lag.ms"
 	configDeleteRetention  = "delete.retention.ms"
 )
+
+const logAppendTime = "LogAppendTime" // a value of configTimestampType
 
 // unlimitedMillis represents "no limit" in a Kafka config. Unlike math.MaxInt64, it does not
 // overflow when a broker adds the current time to it.
@@ -47,7 +53,11 @@ func toKafkaTopicConfigs(c partition.TopicConfig) map[string]string {
 	if c.Retention >= 0 {
 		all[configRetentionMs] = number(c.Retention.Milliseconds())
 	}
+	if c.LogAppendTime {
+		all[configTimestampType] = logAppendTime
+	}
 	writeCleanupConfigs(all, c)
+	writeDurations(all, timestampDurationFields(&c))
 	return all
 }
 
@@ -68,13 +78,28 @@ func toSamsaTopicConfig(kafka map[string]string) partition.TopicConfig {
 		MaxBatchBytes:  int(number(configMaxMessageBytes, 1<<20)),
 		Compact:        strings.Contains(kafka[configCleanupPolicy], "compact"),
 		Durability:     partition.Unsynced,
+		LogAppendTime:  kafka[configTimestampType] == logAppendTime,
 		KeyHash:        partition.Murmur2,
 	}
 	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
 		c.Retention = time.Duration(ms) * time.Millisecond
 	}
 	readCleanupConfigs(&c, kafka)
+	readDurations(timestampDurationFields(&c), kafka)
+	// The defaults are zero, as in a Samsa topic. A copy of the configuration then needs no newer
+	// metadata level than necessary.
+	if c.MaxTimestampAge == -1 {
+		c.MaxTimestampAge = 0
+	}
+	if c.MaxTimestampAhead == partition.MaxAhead {
+		c.MaxTimestampAhead = 0
+	}
 	return c
+}
+
+// timestampDurationFields returns pointers to the timestamp limits of c, by Kafka config name.
+func timestampDurationFields(c *partition.TopicConfig) map[string]*time.Duration {
+	return map[string]*time.Duration{configMaxTimestampAge: &c.MaxTimestampAge, configMaxTimestampAhead: &c.MaxTimestampAhead}
 }
 
 // cleanupDurationFields returns pointers to the segment and compaction durations of c, by Kafka
@@ -86,10 +111,24 @@ func cleanupDurationFields(c *partition.TopicConfig) map[string]*time.Duration {
 	}
 }
 
-// writeCleanupConfigs adds the lifecycle settings of c to a map of Kafka configs. It omits zero
-// durations, so that Kafka's defaults apply.
+// writeCleanupConfigs adds the lifecycle settings of c to a map of Kafka configs.
 func writeCleanupConfigs(kafka map[string]string, c partition.TopicConfig) {
-	for name, d := range cleanupDurationFields(&c) {
+	writeDurations(kafka, cleanupDurationFields(&c))
+	if c.CompactAndDelete {
+		kafka[configCleanupPolicy] = "compact,delete"
+	}
+}
+
+// readCleanupConfigs is the inverse of writeCleanupConfigs.
+func readCleanupConfigs(c *partition.TopicConfig, kafka map[string]string) {
+	readDurations(cleanupDurationFields(c), kafka)
+	c.CompactAndDelete = c.Compact && strings.Contains(kafka[configCleanupPolicy], "delete")
+}
+
+// writeDurations adds optional durations to a map of Kafka configs. It omits those that are zero, so
+// that Kafka's defaults apply.
+func writeDurations(kafka map[string]string, fields map[string]*time.Duration) {
+	for name, d := range fields {
 		switch {
 		case *d > 0:
 			kafka[name] = strconv.FormatInt(d.Milliseconds(), 10)
@@ -99,15 +138,12 @@ func writeCleanupConfigs(kafka map[string]string, c partition.TopicConfig) {
 			kafka[name] = strconv.FormatInt(unlimitedMillis, 10)
 		}
 	}
-	if c.CompactAndDelete {
-		kafka[configCleanupPolicy] = "compact,delete"
-	}
 }
 
-// readCleanupConfigs is the inverse of writeCleanupConfigs.
-func readCleanupConfigs(c *partition.TopicConfig, kafka map[string]string) {
+// readDurations is the inverse of writeDurations.
+func readDurations(fields map[string]*time.Duration, kafka map[string]string) {
 	const longest = math.MaxInt64 / int64(time.Millisecond)
-	for name, d := range cleanupDurationFields(c) {
+	for name, d := range fields {
 		switch ms, err := strconv.ParseInt(kafka[name], 10, 64); {
 		case err != nil, ms == 0 && name == configMinCompactionLag:
 		case ms > longest && name != configMinCompactionLag:
@@ -116,15 +152,15 @@ func readCleanupConfigs(c *partition.TopicConfig, kafka map[string]string) {
 			*d = time.Duration(min(max(ms, 1), longest)) * time.Millisecond
 		}
 	}
-	c.CompactAndDelete = c.Compact && strings.Contains(kafka[configCleanupPolicy], "delete")
 }
 
-// validateCleanupConfigs validates only the lifecycle settings of c, because Kafka's other limits are
+// validateCleanupConfigs validates only the optional durations of c, because Kafka's other limits are
 // wider than Samsa's.
 func validateCleanupConfigs(c partition.TopicConfig) error {
 	return partition.TopicConfig{
 		Name: "any", SegmentAge: c.SegmentAge, MinCompactionLag: c.MinCompactionLag,
 		MaxCompactionLag: c.MaxCompactionLag, TombstoneRetention: c.TombstoneRetention,
+		MaxTimestampAge: c.MaxTimestampAge, MaxTimestampAhead: c.MaxTimestampAhead,
 	}.WithDefaults(1, false).Validate()
 }
 
@@ -132,6 +168,7 @@ func validateCleanupConfigs(c partition.TopicConfig) error {
 // match when they are read back.
 func truncateToMillis(c partition.TopicConfig) partition.TopicConfig {
 	fields := cleanupDurationFields(&c)
+	maps.Copy(fields, timestampDurationFields(&c))
 	fields[configRetentionMs] = &c.Retention
 	for _, d := range fields {
 		if *d > time.Millisecond {
@@ -147,7 +184,7 @@ func timestampRetentionByTopic(configs map[string]map[string]string) map[string]
 	all := make(map[string]time.Duration)
 	for name, kafka := range configs {
 		c := toSamsaTopicConfig(kafka)
-		if kafka[configRetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && kafka[configTimestampType] != "LogAppendTime" {
+		if kafka[configRetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && !c.LogAppendTime {
 			all[name] = c.Retention
 		}
 	}

@@ -13,20 +13,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const useKafkaTools = "this is a cluster of Kafka; use Kafka's own tools"
+
 // serveAdminRequest handles topic admin requests and pings. It rejects Samsa's other admin requests
 // as unsupported.
 func (l *clusterConn) serveAdminRequest(ctx context.Context, f transport.Frame) (transport.Frame, error) {
 	switch f.Kind {
-	case protocol.CreateTopic.Kind, protocol.CreateTopicWithKeyHash.Kind, protocol.CreateTopicExtended.Kind:
+	case protocol.CreateTopic.Kind, protocol.CreateTopicWithKeyHash.Kind, protocol.CreateTopicExtended.Kind, protocol.CreateTopicComplete.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.CreateTopic, l.createTopic)
 	case protocol.DeleteTopic.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.DeleteTopic, l.deleteTopic)
 	case protocol.AddPartitions.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AddPartitions, l.addPartitions)
-	case protocol.AlterTopic.Kind, protocol.AlterTopicExtended.Kind:
+	case protocol.AlterTopic.Kind, protocol.AlterTopicExtended.Kind, protocol.AlterTopicComplete.Kind:
 		return decodeAndServeRequest(ctx, f, protocol.AlterTopic, l.alterTopic)
-	case protocol.Reassign.Kind, protocol.TransferLeader.Kind, protocol.ElectUnclean.Kind, protocol.ChangeVoters.Kind:
-		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: "this is a cluster of Kafka; use Kafka's own tools"}
+	case protocol.ReplaceTopicConfig.Kind:
+		return decodeAndServeRequest(ctx, f, protocol.ReplaceTopicConfig, l.replaceTopicConfig)
+	case protocol.Reassign.Kind, protocol.TransferLeader.Kind, protocol.ElectUnclean.Kind, protocol.ChangeVoters.Kind,
+		protocol.Resize.Kind, protocol.RemoveBroker.Kind:
+		resp := partition.ChangeResponse{Code: partition.Unsupported, Text: useKafkaTools}
 		return protocol.Reassign.ResponseFrame(resp, nil), nil
 	case protocol.Ping.Kind:
 		return transport.Frame{}, nil
@@ -99,23 +104,24 @@ func invalidTopicResponse(err error) partition.CreateTopicResponse {
 
 // checkExistingTopic reports whether the cached metadata contains the topic. If so, it returns the
 // response to a create request: success if the configuration matches want, and TopicExists
-// otherwise.
+// otherwise. Settings that this client may not read are not compared.
 func (l *clusterConn) checkExistingTopic(want partition.TopicConfig) (partition.CreateTopicResponse, bool) {
-	image, _ := l.metadata.currentImage()
-	for _, t := range image.Topics {
-		if t.Config.Name != want.Name {
-			continue
-		}
-		result := partition.CreateTopicResponse{Topic: t.ID, Offset: image.Offset}
-		if want.Durability == partition.Unsynced {
-			want.Durability = t.Config.Durability // every durability level satisfies Unsynced
-		}
-		if err := t.Config.Mismatch(want); err != nil {
-			result.Code, result.Text = partition.TopicExists, invalidTopicResponse(err).Text
-		}
-		return result, true
+	t, found := l.metadata.topicByName(want.Name)
+	if !found {
+		return partition.CreateTopicResponse{}, false
 	}
-	return partition.CreateTopicResponse{}, false
+	image, _ := l.metadata.currentImage()
+	result := partition.CreateTopicResponse{Topic: t.ID, Offset: image.Offset}
+	if !configsAreKnown(t.Config) {
+		want = partition.TopicConfig{Partitions: want.Partitions, Replicas: want.Replicas, KeyHash: want.KeyHash}
+	}
+	if want.Durability == partition.Unsynced {
+		want.Durability = t.Config.Durability // every durability level satisfies Unsynced
+	}
+	if err := t.Config.Mismatch(want); err != nil {
+		result.Code, result.Text = partition.TopicExists, invalidTopicResponse(err).Text
+	}
+	return result, true
 }
 
 // refreshMetadataUntil refreshes the metadata until done returns true. Polling is necessary because
@@ -201,8 +207,7 @@ func (l *clusterConn) addPartitions(ctx context.Context, r partition.AddPartitio
 	})
 }
 
-// alterTopic sends Kafka the configs that differ from the topic's current ones, and waits until the
-// metadata reflects them.
+// alterTopic applies the non-zero fields of r.Config.
 func (l *clusterConn) alterTopic(ctx context.Context, r partition.AlterTopicRequest) (partition.ChangeResponse, error) {
 	topic, found := l.metadata.topicByID(r.Topic)
 	if !found {
@@ -217,16 +222,55 @@ func (l *clusterConn) alterTopic(ctx context.Context, r partition.AlterTopicRequ
 		result := invalidTopicResponse(err)
 		return partition.ChangeResponse{Code: result.Code, Text: result.Text}, nil
 	}
-	current := toKafkaTopicConfigs(topic.Config)
+	return l.changeConfigs(ctx, topic, next, func(c partition.TopicConfig) bool { return c.Matches(r.Config) })
+}
+
+// replaceTopicConfig serves a Kafka listener, which can make changes that alterTopic rejects, such as
+// lowering MaxBatchBytes or turning compaction off. Kafka has no conditional update, so the expected
+// configuration is compared with the cached one.
+func (l *clusterConn) replaceTopicConfig(ctx context.Context, r partition.ReplaceTopicConfigRequest) (partition.ChangeResponse, error) {
+	topic, found := l.metadata.topicByID(r.Change.Topic)
+	switch {
+	case !found:
+		return partition.ChangeResponse{Code: partition.TopicDeleted}, nil
+	case !configsAreKnown(topic.Config):
+		return partition.ChangeResponse{Code: partition.Denied, Text: "this client may not read the topic's configs in Kafka"}, nil
+	case topic.Config != r.Change.Expect:
+		return partition.ChangeResponse{Code: partition.NotAttempted}, nil
+	}
+	next := truncateToMillis(r.Change.Config.WithDefaults(topic.Config.Replicas, false))
+	if next == topic.Config && r.Change.KafkaConfigs != "" { // the change has no field in TopicConfig
+		return partition.ChangeResponse{Code: partition.Unsupported, Text: useKafkaTools}, nil
+	}
+	// A config that is reset gets the value that Kafka's brokers have, which may be its current one.
+	return l.changeConfigs(ctx, topic, next, func(c partition.TopicConfig) bool {
+		return c != topic.Config || c.Matches(next) && c.Compact == next.Compact
+	})
+}
+
+// changeConfigs sets the Kafka configs in which next differs from the topic's configuration, and
+// resets those that next leaves to Kafka. It then waits until applied reports that the metadata
+// reflects the change. If the topic's configs are unknown, they are zero, and next has only the
+// fields to change.
+func (l *clusterConn) changeConfigs(
+	ctx context.Context, topic partition.Topic, next partition.TopicConfig, applied func(partition.TopicConfig) bool,
+) (partition.ChangeResponse, error) {
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic.Config.Name
-	for name, value := range toKafkaTopicConfigs(next) {
-		if current[name] == value {
-			continue
-		}
+	add := func(name string, op kmsg.IncrementalAlterConfigOp, value *string) {
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Op, c.Value = name, kmsg.IncrementalAlterConfigOpSet, &value
+		c.Name, c.Op, c.Value = name, op, value
 		res.Configs = append(res.Configs, c)
+	}
+	current := toKafkaTopicConfigs(topic.Config)
+	for name, value := range toKafkaTopicConfigs(next) {
+		if current[name] != value {
+			add(name, kmsg.IncrementalAlterConfigOpSet, &value)
+		}
+		delete(current, name)
+	}
+	for name := range current {
+		add(name, kmsg.IncrementalAlterConfigOpDelete, nil)
 	}
 	if len(res.Configs) == 0 {
 		return l.metadata.adminChangeResponse(nil)
@@ -241,7 +285,7 @@ func (l *clusterConn) alterTopic(ctx context.Context, r partition.AlterTopicRequ
 		return partition.ChangeResponse{}, errMismatchedResponse
 	}
 	return l.awaitMetadataChange(ctx, resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage, func() bool {
-		t, exists := l.metadata.topicByID(r.Topic)
-		return !exists || t.Config.Matches(r.Config)
+		t, exists := l.metadata.topicByID(topic.ID)
+		return !exists || !configsAreKnown(t.Config) || applied(t.Config)
 	})
 }
