@@ -312,6 +312,11 @@ func (m *CreateTopicResponse) Encode(w *wire.Writer) {
 	w.ID(m.Topic)
 	w.Int64(int64(m.Offset))
 	w.Int32(int32(m.Controller))
+	w.Field(1, func(w *wire.Writer) {
+		if m.Existed {
+			w.Bool(true)
+		}
+	})
 }
 
 // DecodeCreateTopicResponse is the inverse of Encode.
@@ -320,7 +325,12 @@ func DecodeCreateTopicResponse(b []byte) (CreateTopicResponse, error) {
 	m := CreateTopicResponse{
 		Code: d.readErrorCode(), Text: d.String(maxTextLength), Topic: d.ID(), Offset: d.readOffset(), Controller: d.readBrokerID(),
 	}
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Existed = r.Bool()
+		}
+	})
+	return m, err
 }
 
 func (d *decoder) readErrorCode() Code    { return Code(d.Int16()) }

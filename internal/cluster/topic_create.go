@@ -14,7 +14,7 @@ import (
 
 // CreateTopic creates a topic and waits until each of its partitions has a leader.
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	return r.createTopic(ctx, partition.CreateTopicRequest{Config: cfg})
+	return r.createTopic(ctx, partition.CreateTopicRequest{Config: cfg}, false)
 }
 
 // createTopicMethod returns the oldest method whose controllers know every field that req sets.
@@ -30,7 +30,9 @@ func createTopicMethod(req partition.CreateTopicRequest) *protocol.Method[partit
 	return protocol.CreateTopic
 }
 
-func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest) error {
+// createTopic sends req until the controller decides. If exclusive is set, it fails with TopicExists
+// even if the existing topic has the requested configuration.
+func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest, exclusive bool) error {
 	cfg, method := req.Config, createTopicMethod(req)
 	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	for {
@@ -41,6 +43,8 @@ func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicReque
 			return fmt.Errorf("samsa: %s: %s%w", op, waitReason, context.Cause(ctx))
 		case r.ctx.Err() != nil:
 			return WrapError(op, ErrClosed)
+		case err == nil && resp.Existed && exclusive:
+			return WrapError(op, partition.TopicExists)
 		case err == nil && resp.Code == partition.OK:
 			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
 			r.WarnSuspiciousSettings(cfg)
@@ -85,19 +89,24 @@ func (r *Router) AwaitLeaders(ctx context.Context, id partition.UUID, offset log
 // CreateUserTopic is [Router.CreateTopic] for applications. It validates the name, and if the topic
 // already exists, it also waits until the leaders confirm their role.
 func (r *Router) CreateUserTopic(ctx context.Context, cfg partition.TopicConfig) error {
-	return r.CreateUserTopicFrom(ctx, partition.CreateTopicRequest{Config: cfg})
-}
-
-// CreateUserTopicFrom is [Router.CreateUserTopic] for a request that has more than a configuration.
-func (r *Router) CreateUserTopicFrom(ctx context.Context, req partition.CreateTopicRequest) error {
-	_, existed, err := r.lookUpBeforeCreate(ctx, req.Config.Name)
+	_, existed, err := r.lookUpBeforeCreate(ctx, cfg.Name)
 	if err != nil {
 		return err
 	}
-	if err := r.createTopic(ctx, req); err != nil || !existed {
+	if err := r.CreateTopic(ctx, cfg); err != nil || !existed {
 		return err
 	}
-	return r.awaitLeadersServing(ctx, req.Config.Name)
+	return r.awaitLeadersServing(ctx, cfg.Name)
+}
+
+// CreateUserTopicFrom is like [Router.CreateUserTopic] for a request that has more than a
+// configuration, but fails with TopicExists unless this call creates the topic. Of concurrent callers,
+// at most one succeeds. If the controller's response is lost, even the creator gets that error.
+func (r *Router) CreateUserTopicFrom(ctx context.Context, req partition.CreateTopicRequest) error {
+	if _, _, err := r.lookUpBeforeCreate(ctx, req.Config.Name); err != nil {
+		return err
+	}
+	return r.createTopic(ctx, req, true)
 }
 
 // EnsureTopic is like [Router.CreateUserTopic], but accepts an existing topic with any

@@ -60,6 +60,7 @@ func serveControllerRequest[Q, A any, P interface {
 // not run the controller.
 func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
 	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id, KafkaConfigs: req.KafkaConfigs})
+	resp.Existed = resp.Code == partition.OK && resp.Topic != id
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
 	}
