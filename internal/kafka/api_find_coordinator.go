@@ -14,7 +14,8 @@ import (
 //
 // Names the listener that coordinates a group (see group_coordinator.go), and requires OpDescribe on
 // the group. Version 4 asks for several groups at once. A request for a transaction coordinator gets
-// UNSUPPORTED_VERSION.
+// UNSUPPORTED_VERSION. Up to version 2 it gets TRANSACTIONAL_ID_AUTHORIZATION_FAILED instead, because
+// librdkafka, which uses that version, retries every other error until its timeout.
 
 // The key types of FindCoordinator.
 const (
@@ -34,6 +35,9 @@ func (c *conn) handleFindCoordinator(ctx context.Context, req *kmsg.FindCoordina
 		found := c.findCoordinator(ctx, nodes, req.CoordinatorType, req.CoordinatorKey)
 		resp.NodeID, resp.Host, resp.Port = found.NodeID, found.Host, found.Port
 		resp.ErrorCode, resp.ErrorMessage = found.ErrorCode, found.ErrorMessage
+		if req.CoordinatorType == coordinatorTypeTransaction && req.Version <= 2 {
+			resp.ErrorCode = errcode.TransactionalIDAuthFailed
+		}
 	}
 	for _, key := range distinctBy(req.CoordinatorKeys, stringAsKey) {
 		resp.Coordinators = append(resp.Coordinators, c.findCoordinator(ctx, nodes, req.CoordinatorType, key))
@@ -46,7 +50,7 @@ func (c *conn) findCoordinator(ctx context.Context, nodes []advertisedBroker, ke
 	out.Key, out.NodeID, out.Port = key, -1, -1
 	switch {
 	case keyType == coordinatorTypeTransaction:
-		if c.listener.shouldWarn("transaction", c.clientID) { // librdkafka retries twice a second
+		if c.listener.shouldWarn("transaction", c.clientID) {
 			c.log(slog.LevelWarn, "transaction refused; remove the client's transactional id")
 		}
 		out.ErrorCode, out.ErrorMessage = errcode.UnsupportedVersion, &msgNoTransactions

@@ -44,6 +44,7 @@ const (
 	PolicyViolation              int16 = 44
 	OutOfOrderSequenceNumber     int16 = 45
 	InvalidProducerEpoch         int16 = 47
+	TransactionalIDAuthFailed    int16 = 53
 	SecurityDisabled             int16 = 54
 	KafkaStorageError            int16 = 56
 	LogDirNotFound               int16 = 57
@@ -73,6 +74,8 @@ const (
 	UnreleasedInstanceID         int16 = 111
 	UnsupportedAssignor          int16 = 112
 	StaleMemberEpoch             int16 = 113
+	MismatchedEndpointType       int16 = 114
+	UnsupportedEndpointType      int16 = 115
 	InvalidRegularExpression     int16 = 128
 )
 
