@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 
-	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
@@ -59,21 +58,6 @@ func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) km
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp
-}
-
-// autoCreateTopic creates a missing topic that a Metadata request names.
-func (c *conn) autoCreateTopic(ctx context.Context, name string) (partition.Topic, int16) {
-	if !c.isAuthorized(samsa.OpCreate, name, "") {
-		return partition.Topic{}, errcode.TopicAuthorizationFailed
-	}
-	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
-	defer cancel()
-	cfg := newTopicConfig(name)
-	cfg.Partitions = c.listener.cfg.DefaultPartitions
-	if err := c.listener.cfg.Client.CreateTopic(ctx, cfg); err != nil {
-		return partition.Topic{}, errcode.UnknownTopicOrPartition
-	}
-	return c.listener.topicByName(ctx, name)
 }
 
 // topicMetadata converts a topic for a Metadata response. It names a listener from nodes as each
