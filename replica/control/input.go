@@ -47,6 +47,7 @@ type (
 	//	replica.AlterISR               replica.AlterISRAnswer
 	//	replica.Discard                replica.DiscardAnswer
 	//	CreateTopic                    partition.CreateTopicResponse
+	//	CreateTopicWithKafkaConfigs    partition.CreateTopicResponse
 	//	partition.DeleteTopicRequest   partition.ChangeResponse
 	//
 	// All other admin requests also get a partition.ChangeResponse. The response to a reassignment
@@ -71,8 +72,13 @@ type (
 type CreateTopic struct {
 	Config partition.TopicConfig
 	Topic  partition.UUID // the new topic's ID, which the host generates at random
+}
 
-	KafkaConfigs string // see partition.Topic
+// CreateTopicWithKafkaConfigs is [CreateTopic] for a topic that also has KafkaConfigs; see
+// [partition.Topic].
+type CreateTopicWithKafkaConfigs struct {
+	CreateTopic
+	KafkaConfigs string
 }
 
 func (Lead) input()            {}

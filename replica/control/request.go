@@ -43,6 +43,8 @@ func newRequestHandler(in any) requestHandler {
 		return &discardReplicaHandler{req: in}
 	case CreateTopic:
 		return &createTopicHandler{req: in}
+	case CreateTopicWithKafkaConfigs:
+		return &createTopicHandler{req: in.CreateTopic, kafkaConfigs: in.KafkaConfigs}
 	case partition.DeleteTopicRequest:
 		return &deleteTopicHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
 	case partition.AddPartitionsRequest:

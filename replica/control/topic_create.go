@@ -14,7 +14,8 @@ import (
 // createTopicHandler handles a request to create a topic.
 type createTopicHandler struct {
 	attemptCounter
-	req CreateTopic
+	req          CreateTopic
+	kafkaConfigs string
 }
 
 func (r *createTopicHandler) errorResponse(code partition.Code) any { return r.reject(code, "") }
@@ -47,7 +48,7 @@ func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return r.reject(partition.InvalidReplicas, reason)
 	}
 	level := cfg.Level()
-	if r.req.KafkaConfigs != "" {
+	if r.kafkaConfigs != "" {
 		level = partition.LevelOfKafkaConfigs
 	}
 	if code, reason := p.ensureMetadataLevelForTopic(level); code != partition.OK {
@@ -56,7 +57,7 @@ func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if level == partition.LevelOfKeyHash && !p.ensureMetadataLevel(partition.LevelOfKeyHash) {
 		return r.reject(partition.NotAttempted, "a KeyHash needs brokers that all run a release that knows it")
 	}
-	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states, KafkaConfigs: r.req.KafkaConfigs}
+	topic := partition.Topic{ID: r.req.Topic, Config: cfg, Partitions: states, KafkaConfigs: r.kafkaConfigs}
 	p.addRecord(partition.CreateTopic{Topic: topic, Members: members}, 128+size+len(topic.KafkaConfigs))
 	p.createdTopicNames[strings.ToLower(cfg.Name)] = true
 	return nil

@@ -59,7 +59,8 @@ func serveControllerRequest[Q, A any, P interface {
 // HandleCreateTopic creates a topic with the given ID. It returns NotController if this broker does
 // not run the controller.
 func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.CreateTopicRequest, id partition.UUID) partition.CreateTopicResponse {
-	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, control.CreateTopic{Config: req.Config, Topic: id, KafkaConfigs: req.KafkaConfigs})
+	create := control.CreateTopicWithKafkaConfigs{CreateTopic: control.CreateTopic{Config: req.Config, Topic: id}, KafkaConfigs: req.KafkaConfigs}
+	resp := callLocalController(ctx, d, partition.CreateTopicResponse{Code: partition.NotController}, create)
 	resp.Existed = resp.Code == partition.OK && resp.Topic != id
 	if resp.Code == partition.NotController {
 		resp.Controller = d.quorum.Status().Leader
