@@ -21,20 +21,17 @@ import (
 func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
-	commit := offsets.CommitRequest{Group: req.Group}
-	var identity groups.CommitIdentityFunc
-	var staleCode, groupCode int16
+	var commits []offsets.PartitionCommit
+	var groupCode int16
 	switch {
-	case !c.isAuthorized(samsa.OpJoin, "", req.Group): // checked first, because looking up a member extends its session
+	case !c.isAuthorized(samsa.OpJoin, "", req.Group):
 		groupCode = errcode.GroupAuthorizationFailed
 	case groups.NameTooLong(req.Group):
 		groupCode = errcode.InvalidGroupID
 	case groups.NameTooLong(req.MemberID):
 		groupCode = errcode.UnknownMemberID
-	default:
-		identity, staleCode, groupCode = c.listener.groups.ValidateCommitSender(ctx, req)
 	}
-	var accepted []*kmsg.OffsetCommitResponseTopicPartition // parallel to commit.Partitions
+	var accepted []*kmsg.OffsetCommitResponseTopicPartition // parallel to commits
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
@@ -64,28 +61,14 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 			if reqPart.Metadata != nil {
 				entry.Metadata = *reqPart.Metadata
 			}
-			commit.Partitions = append(commit.Partitions, entry)
+			commits = append(commits, entry)
 		}
 	}
 	if len(accepted) == 0 {
 		return resp
 	}
-	var result offsets.CommitResponse
-	send := func() int16 {
-		return errcode.FromSamsaGroupCode(c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
-			commit.Member, commit.MemberEpoch, commit.Sequence = identity() // each attempt needs a new sequence number
-			result, err = c.listener.router.Commit(ctx, commit)
-			return result.Code, err
-		}))
-	}
-	groupCode = c.listener.groups.CommitOffsets(ctx, req, commit.Partitions, send)
-	for i, respPart := range accepted {
-		if respPart.ErrorCode = groupCode; groupCode == 0 {
-			respPart.ErrorCode = errcode.FromSamsaGroupCode(result.Partitions[i])
-		}
-		if respPart.ErrorCode == errcode.IllegalGeneration {
-			respPart.ErrorCode = staleCode
-		}
+	for i, code := range c.listener.groups.Commit(ctx, req, commits) {
+		accepted[i].ErrorCode = code
 	}
 	return resp
 }

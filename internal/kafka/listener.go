@@ -53,8 +53,7 @@ type Listener struct {
 	decompressionBudget *log.Memory // memory budget for the batches that the listener decompresses
 	fetchSessions       fetchSessionCache
 	peerListeners       peerListenerCache
-	recentTopics        recentTopics // empty without Config.AutoCreate
-	stopAdvertising     func()       // makes other listeners stop sending clients here
+	stopAdvertising     func() // makes other listeners stop sending clients here
 	groups              *groups.Manager
 	advertisedAPIs      []kmsg.ApiVersionsResponseApiKey
 
@@ -101,9 +100,6 @@ func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 	})
 	context.AfterFunc(l.ctx, func() { _ = cfg.Listener.Close() })
 	l.stopAdvertising = l.router.RegisterListener()
-	if cfg.AutoCreate {
-		l.wg.Go(l.trackRecentTopics)
-	}
 	l.wg.Go(l.acceptLoop)
 	return l, nil
 }
@@ -195,7 +191,6 @@ func (l *Listener) Close() error {
 	l.stopAdvertising()
 	l.groups.Drain(func() bool { return len(l.advertisedBrokers()) == 1 })
 	l.cancel()
-	l.groups.Close()
 	l.wg.Wait()
 	return nil
 }
