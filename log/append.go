@@ -44,11 +44,17 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 	return first, nil
 }
 
+// SetSegmentBytes changes Config.SegmentBytes for later appends and compactions. Existing segments
+// keep their size. It may be called from any goroutine.
+func (l *Log) SetSegmentBytes(n int64) {
+	l.segmentBytes.Store(Config{SegmentBytes: n}.segmentBytes())
+}
+
 // fitsSegment reports whether n bytes ending at offset last fit into a segment with the given base
 // offset and size. An empty segment accepts anything.
 func (l *Log) fitsSegment(base Offset, size int64, n int, last Offset) bool {
 	const maxRelativeOffset = 1<<31 - 1 // largest relative offset in an index entry
-	return size == 0 || size+int64(n) <= l.cfg.SegmentBytes && last-base <= maxRelativeOffset
+	return size == 0 || size+int64(n) <= l.segmentBytes.Load() && last-base <= maxRelativeOffset
 }
 
 // fitsActiveSegment reports whether n bytes ending at offset last may be appended to the active
@@ -218,7 +224,7 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 	h, maxZeros := &l.state.preallocHeuristic, l.cfg.ZerosAhead
 	zeroBytes := max(
 		h.preallocForFlushes(s.preallocEnd-after, maxZeros),
-		h.preallocForAppends(after-pos, after, s.preallocEnd, maxZeros, l.cfg.SegmentBytes),
+		h.preallocForAppends(after-pos, after, s.preallocEnd, maxZeros, l.segmentBytes.Load()),
 	)
 	l.state.appendInProgress = err == nil
 	if err == nil && file == nil {

@@ -128,7 +128,7 @@ type compactionPass struct {
 
 func (p *compactionPass) run() error {
 	policy := compactionPolicy{
-		segmentBytes: p.log.cfg.SegmentBytes, minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
+		segmentBytes: p.log.segmentBytes.Load(), minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
 		mayMerge: p.cfg.MayMergeSegments,
 	}
 	p.truncationCount = p.log.truncationCount()

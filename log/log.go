@@ -70,10 +70,16 @@ type Config struct {
 
 const maxSegmentBytes = 1 << 30
 
-func (c Config) withDefaults() Config {
+// segmentBytes returns the value of SegmentBytes that is in effect.
+func (c Config) segmentBytes() int64 {
 	if c.SegmentBytes <= 0 {
-		c.SegmentBytes = 64 << 20
+		return 64 << 20
 	}
+	return min(c.SegmentBytes, maxSegmentBytes)
+}
+
+func (c Config) withDefaults() Config {
+	c.SegmentBytes = c.segmentBytes()
 	if c.IndexInterval <= 0 {
 		c.IndexInterval = 4 << 10
 	}
@@ -92,7 +98,6 @@ func (c Config) withDefaults() Config {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	c.SegmentBytes = min(c.SegmentBytes, maxSegmentBytes)
 	c.MaxBatchBytes = min(c.MaxBatchBytes, maxSegmentBytes)
 	return c
 }
@@ -104,6 +109,8 @@ type Log struct {
 	dir      string
 	cfg      Config
 	readOnly bool // opened with View
+
+	segmentBytes atomic.Int64 // supersedes cfg.SegmentBytes; see SetSegmentBytes
 
 	fileLimitFS      *fileLimitFS // same as fsys if Config.Files is set, otherwise nil
 	activeFileClosed atomic.Bool  // the FileLimit has closed the active segment's file

@@ -72,6 +72,7 @@ func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 
 func newLog(fsys FS, dir string, cfg Config) *Log {
 	l := &Log{fsys: fsys, dir: dir, cfg: cfg.withDefaults()}
+	l.SetSegmentBytes(cfg.SegmentBytes)
 	if cfg.Files != nil {
 		l.fileLimitFS = &fileLimitFS{FS: fsys, limit: cfg.Files}
 		l.fsys = l.fileLimitFS

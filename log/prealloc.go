@@ -85,7 +85,7 @@ func (h *preallocHeuristic) preallocForAppends(n, end, preallocEnd, limit, segme
 // and returns the new end of the zeros. A failed write is not an error if the file can be truncated
 // back to end. Only the writer calls preallocate, before it publishes the append.
 func (l *Log) preallocate(file File, end, preallocEnd, n int64) (int64, error) {
-	to := min(end+n, l.cfg.SegmentBytes)
+	to := min(end+n, l.segmentBytes.Load())
 	for at := max(end, preallocEnd); at < to; {
 		part := zeroBlock[:min(to-at, int64(len(zeroBlock)))]
 		if _, err := file.WriteAt(part, at); err != nil {

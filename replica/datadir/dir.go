@@ -340,3 +340,6 @@ func (d *Dir) Unlock() error { return d.unlock() }
 
 // FS returns the file system that holds the directory.
 func (d *Dir) FS() log.FS { return d.cfg.FS }
+
+// SegmentBytes returns the segment size of a topic's logs in this directory.
+func (d *Dir) SegmentBytes(topic partition.TopicConfig) int64 { return d.cfg.Log(topic).SegmentBytes }

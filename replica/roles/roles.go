@@ -137,6 +137,7 @@ func (r *Roles) reconcileReplica(id partition.ID, v *View) {
 		}
 	}
 	c.SetTopicConfig(v.Topic)
+	c.Log.SetSegmentBytes(r.dir.SegmentBytes(v.Topic))
 	c.SetMetadataLevel(v.MetadataLevel, v.CreatedByEarlierRelease)
 	a := v.Assignment // the host may keep the pointer; copying keeps the rest of v off the heap
 	r.host.Give(c, &a)
