@@ -17,7 +17,7 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	if err := l.checkBroker(to); err != nil {
 		return partition.ProduceResponse{}, err
 	}
-	if !l.sequencer.admit(time.Now(), batch) {
+	if !isFromAppender(ctx) && !l.sequencer.admit(time.Now(), batch) {
 		return partition.ProduceResponse{Code: partition.OutOfSequence, Epoch: r.Epoch}, nil // resent once it is the oldest
 	}
 	acks := kgo.AllISRAcks()
