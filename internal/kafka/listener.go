@@ -53,7 +53,8 @@ type Listener struct {
 	decompressionBudget *log.Memory // memory budget for the batches that the listener decompresses
 	fetchSessions       fetchSessionCache
 	peerListeners       peerListenerCache
-	stopAdvertising     func() // makes other listeners stop sending clients here
+	recentTopics        recentTopics // empty without Config.AutoCreate
+	stopAdvertising     func()       // makes other listeners stop sending clients here
 	groups              *groups.Manager
 	advertisedAPIs      []kmsg.ApiVersionsResponseApiKey
 
@@ -100,6 +101,9 @@ func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 	})
 	context.AfterFunc(l.ctx, func() { _ = cfg.Listener.Close() })
 	l.stopAdvertising = l.router.RegisterListener()
+	if cfg.AutoCreate {
+		l.wg.Go(l.trackRecentTopics)
+	}
 	l.wg.Go(l.acceptLoop)
 	return l, nil
 }
