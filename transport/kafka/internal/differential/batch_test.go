@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -97,7 +98,7 @@ func decodeBatches(raw []byte) (batches []decodedBatch, ok bool) {
 }
 
 func decodeRecords(b kmsg.RecordBatch) (records []decodedRecord, ok bool) {
-	raw, err := kgo.DefaultDecompressor().Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
+	raw, err := decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
 	if err != nil {
 		return nil, false
 	}
@@ -117,4 +118,18 @@ func decodeRecords(b kmsg.RecordBatch) (records []decodedRecord, ok bool) {
 		raw = raw[n+int(length):]
 	}
 	return records, len(records) == int(b.NumRecords)
+}
+
+// decompress avoids kgo's zstd decoder, whose finalizer would close a channel of a synctest bubble from
+// outside.
+func decompress(data []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if codec != kgo.CodecZstd {
+		return kgo.DefaultDecompressor().Decompress(data, codec)
+	}
+	decoder, err := zstd.NewReader(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
+	return decoder.DecodeAll(data, nil)
 }
