@@ -16,7 +16,7 @@ func (c *conn) handleDeleteGroups(ctx context.Context, req *kmsg.DeleteGroupsReq
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteGroupsResponse()
-	for _, name := range req.Groups {
+	for _, name := range distinctBy(req.Groups, stringAsKey) {
 		result := kmsg.NewDeleteGroupsResponseGroup()
 		if result.Group, result.ErrorCode = name, errcode.GroupAuthorizationFailed; c.isAuthorized(samsa.OpJoin, "", name) {
 			result.ErrorCode = groupError(c.listener.router.DeleteGroup(ctx, name))

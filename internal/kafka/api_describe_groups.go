@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -31,6 +32,19 @@ func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroup
 		default:
 			out.ErrorCode = code
 		}
+		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
+			out.AuthorizedOperations = c.groupOperations(out.Group)
+		}
 	})
 	return resp
+}
+
+// groupOperations returns the operations that the client may perform on a group that it may describe,
+// as a set of bits.
+func (c *conn) groupOperations(name string) int32 {
+	operations := int32(1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationDescribeConfigs)
+	if c.isAuthorized(samsa.OpJoin, "", name) {
+		operations |= 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationAlterConfigs
+	}
+	return operations
 }

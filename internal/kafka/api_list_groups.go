@@ -2,20 +2,22 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/groups"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ListGroups, versions 0 to 5.
 //
 // Lists the groups that this listener coordinates and that have members or commits. Clients ask every
-// listener and merge the responses. It requires OpDescribe without a topic or group. Every group is reported with the
-// type "classic". Version 4 filters by state, and version 5 by type.
+// listener and concatenate the responses. It requires OpDescribe without a topic or group. Version 4
+// filters by state, and version 5 by type.
 
 func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
@@ -30,22 +32,20 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 		resp.ErrorCode = errcode.CoordinatorNotAvailable
 		return resp
 	}
-	if !matchesFilter("classic", req.TypesFilter) {
-		return resp
-	}
-	all := make([]kmsg.ListGroupsResponseGroup, len(names))
+	summaries, errs := make([]groups.Summary, len(names)), make([]error, len(names))
 	forEachParallel(len(names), func(i int) {
-		g := &all[i]
-		g.Default()
-		g.Group, g.GroupType = names[i], "classic"
-		if info, err := c.listener.router.DescribeGroup(ctx, names[i]); err == nil {
-			groups.FillListGroupsEntry(&info, g)
-		} else {
-			groups.FillListGroupsEntry(nil, g)
-		}
+		info, err := c.listener.router.DescribeGroup(ctx, names[i])
+		summaries[i], errs[i] = groups.Summarize(info), err
 	})
-	for _, g := range all {
-		if matchesFilter(g.GroupState, req.StatesFilter) {
+	for i, s := range summaries {
+		switch {
+		case errors.Is(errs[i], partition.UnknownGroup): // deleted since it was listed
+		case errs[i] != nil:
+			resp.ErrorCode, resp.Groups = errcode.CoordinatorNotAvailable, nil
+			return resp
+		case matchesFilter(s.State, req.StatesFilter) && matchesFilter(s.Type, req.TypesFilter):
+			g := kmsg.NewListGroupsResponseGroup()
+			g.Group, g.GroupType, g.GroupState, g.ProtocolType = names[i], s.Type, s.State, s.ProtocolType
 			resp.Groups = append(resp.Groups, g)
 		}
 	}
@@ -53,7 +53,7 @@ func (c *conn) handleListGroups(ctx context.Context, req *kmsg.ListGroupsRequest
 }
 
 // matchesFilter reports whether name passes a filter of ListGroups. An empty filter passes
-// everything. Case is ignored, because clients differ in it.
+// everything. Case and surrounding spaces are ignored.
 func matchesFilter(name string, filter []string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, name) })
+	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(strings.TrimSpace(f), name) })
 }

@@ -2,10 +2,15 @@ package kafka
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/groups"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,13 +20,13 @@ import (
 //
 // Returns a group's committed offsets, or -1 for a partition without one, and requires OpDescribe
 // on the group. Version 8 asks for several groups at once; earlier versions are converted to its
-// form. The member ID and epoch of version 9 are not checked.
+// form. Version 9 identifies the sender if it is a member of the consumer protocol.
 
 func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	if req.Version >= 8 {
 		for _, g := range distinctBy(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			resp.Groups = append(resp.Groups, c.fetchGroupOffsets(ctx, g))
+			resp.Groups = append(resp.Groups, c.fetchGroupOffsets(ctx, req.Version, g))
 		}
 		return resp
 	}
@@ -35,7 +40,7 @@ func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchReque
 		topic.Topic, topic.Partitions = t.Topic, t.Partitions
 		reqGroup.Topics = append(reqGroup.Topics, topic)
 	}
-	g := c.fetchGroupOffsets(ctx, reqGroup)
+	g := c.fetchGroupOffsets(ctx, req.Version, reqGroup)
 	resp.ErrorCode = g.ErrorCode
 	for _, t := range g.Topics {
 		topic := kmsg.NewOffsetFetchResponseTopic()
@@ -55,59 +60,98 @@ func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchReque
 }
 
 // fetchGroupOffsets returns a group's committed offsets for the requested partitions, or for all
-// partitions if Topics is nil.
-func (c *conn) fetchGroupOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+// partitions if Topics is nil. Version 1 has no error code for the group, so there the partitions
+// carry it.
+func (c *conn) fetchGroupOffsets(ctx context.Context, version int16, req kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.NewOffsetFetchResponseGroup()
+	var found []offsets.FetchAnswer
 	resp.Group = req.Group
-	if !c.isAuthorized(samsa.OpDescribe, "", req.Group) {
-		resp.ErrorCode = errcode.GroupAuthorizationFailed
+	if found, resp.ErrorCode = c.committedOffsets(ctx, req); resp.ErrorCode != 0 && version >= 2 {
 		return resp
 	}
-	if groups.NameTooLong(req.Group) {
-		resp.ErrorCode = errcode.InvalidGroupID
-		return resp
+	view := c.listener.router.View
+	if slices.ContainsFunc(found, func(p offsets.FetchAnswer) bool { _, known := view.TopicByID(p.ID.Topic); return !known }) {
+		c.listener.refreshMetadata(ctx) // the topic is deleted, or too new for the cache
+	}
+	if req.Topics == nil {
+		req.Topics = c.listener.topicsOfCommits(found)
+	}
+	commits := make(map[partition.ID]offsets.Commit, len(found))
+	for _, p := range found {
+		commits[p.ID] = p.Commit
+	}
+	for _, t := range req.Topics {
+		entry := kmsg.NewOffsetFetchResponseGroupTopic()
+		entry.Topic = t.Topic
+		entry.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(t.Partitions))
+		topic, _ := view.Topic(t.Topic)
+		for i, p := range t.Partitions {
+			commit, ok := commits[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)}]
+			if !ok {
+				commit = offsets.Commit{Offset: noOffset, Epoch: log.NoEpoch}
+			}
+			respPart := &entry.Partitions[i]
+			respPart.Default()
+			respPart.Partition, respPart.ErrorCode = p, resp.ErrorCode
+			respPart.Offset, respPart.LeaderEpoch, respPart.Metadata = int64(commit.Offset), int32(commit.Epoch), new(commit.Metadata)
+		}
+		resp.Topics = append(resp.Topics, entry)
+	}
+	return resp
+}
+
+// committedOffsets returns all commits of a group, sorted by partition, or an error code.
+func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) ([]offsets.FetchAnswer, int16) {
+	switch {
+	case !c.isAuthorized(samsa.OpDescribe, "", req.Group):
+		return nil, errcode.GroupAuthorizationFailed
+	case cluster.ValidateGroupName(req.Group) != nil:
+		return nil, errcode.InvalidGroupID
+	case req.MemberID != nil && *req.MemberID != "" && req.MemberEpoch >= 0:
+		return c.listener.committedOffsetsForMember(ctx, req.Group, *req.MemberID, req.MemberEpoch)
 	}
 	var result offsets.FetchResponse
 	code := c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
 		result, err = c.listener.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember})
 		return result.Code, err
 	})
-	if resp.ErrorCode = errcode.FromSamsaGroupCode(code); resp.ErrorCode != 0 {
-		return resp
+	return result.Partitions, errcode.FromSamsaGroupCode(code)
+}
+
+// committedOffsetsForMember is like committedOffsets, but validates the sender if the group uses the
+// consumer protocol. It accepts an older epoch, because a member's proxy may be ahead of its client.
+func (l *Listener) committedOffsetsForMember(ctx context.Context, name, member string, epoch int32) ([]offsets.FetchAnswer, int16) {
+	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
+	defer cancel()
+	info, err := l.router.DescribeGroup(ctx, name)
+	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == member })
+	switch {
+	case errors.Is(err, partition.UnknownGroup):
+		return nil, 0
+	case err != nil:
+		return nil, groupError(err)
+	case groups.Summarize(info).Type != "consumer":
+	case i < 0:
+		return nil, errcode.UnknownMemberID
+	case group.MemberEpoch(epoch) > info.Members[i].Epoch:
+		return nil, errcode.StaleMemberEpoch
 	}
-	commits := make(map[partition.ID]offsets.Commit)
-	topics := make(map[partition.UUID][]int32) // the partitions that have commits
-	for _, p := range result.Partitions {
-		if p.Found {
-			commits[p.ID] = p.Commit
-			topics[p.ID.Topic] = append(topics[p.ID.Topic], int32(p.ID.Partition))
+	return info.Commits, 0
+}
+
+// topicsOfCommits lists the partitions of commits, which are sorted by partition. It omits deleted topics.
+func (l *Listener) topicsOfCommits(commits []offsets.FetchAnswer) []kmsg.OffsetFetchRequestGroupTopic {
+	var all []kmsg.OffsetFetchRequestGroupTopic
+	for _, p := range commits {
+		t, ok := l.router.View.TopicByID(p.ID.Topic)
+		if !ok {
+			continue
 		}
-	}
-	if req.Topics == nil {
-		for id, partitions := range topics {
-			if t, code := c.listener.topicByID(ctx, id); code == 0 {
-				entry := kmsg.NewOffsetFetchRequestGroupTopic()
-				entry.Topic, entry.Partitions = t.Config.Name, partitions
-				req.Topics = append(req.Topics, entry)
-			}
+		if len(all) == 0 || all[len(all)-1].Topic != t.Config.Name {
+			all = append(all, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Config.Name})
 		}
+		last := &all[len(all)-1]
+		last.Partitions = append(last.Partitions, int32(p.ID.Partition))
 	}
-	for _, t := range req.Topics {
-		entry := kmsg.NewOffsetFetchResponseGroupTopic()
-		entry.Topic = t.Topic
-		entry.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(t.Partitions))
-		topic, _ := c.listener.router.View.Topic(t.Topic)
-		for i, p := range t.Partitions {
-			respPart, none := &entry.Partitions[i], ""
-			respPart.Default()
-			respPart.Partition, respPart.Offset, respPart.LeaderEpoch, respPart.Metadata = p, -1, -1, &none
-			if commit, ok := commits[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)}]; ok {
-				respPart.Offset = int64(commit.Offset)
-				respPart.LeaderEpoch = int32(commit.Epoch)
-				respPart.Metadata = &commit.Metadata
-			}
-		}
-		resp.Topics = append(resp.Topics, entry)
-	}
-	return resp
+	return all
 }
