@@ -111,7 +111,10 @@ func formatTopicFlags(cfg samsa.TopicConfig) string {
 	if cfg.CompactAndDelete {
 		text += " -compact-and-delete"
 	}
-	for _, s := range segmentAndCompactionSettings(&cfg) {
+	if cfg.LogAppendTime {
+		text += " -log-append-time"
+	}
+	for _, s := range durationSettings(&cfg) {
 		if *s.value != 0 {
 			text += fmt.Sprintf(" -%s %v", s.flag, *s.value)
 		}
@@ -154,6 +157,9 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 	row("max-batch-bytes", formatSize(int64(cfg.MaxBatchBytes)))
 	row("segment-bytes", formatSize(cfg.SegmentBytes))
 	row("segment-age", limit(cfg.SegmentAge, "no limit"))
+	row("log-append-time", cfg.LogAppendTime)
+	row("max-timestamp-age", limit(cfg.MaxTimestampAge, "no limit"))
+	row("max-timestamp-ahead", limit(cmp.Or(cfg.MaxTimestampAhead, time.Hour), "no limit"))
 	row("compact", cfg.Compact)
 	if cfg.Compact {
 		row("compact-and-delete", cfg.CompactAndDelete)
@@ -164,9 +170,9 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 	row()
 }
 
-// defineFixedSettingFlags defines the flags of the settings that cannot change once a topic exists.
+// defineFixedSettingFlags defines the flags of the settings that "topic alter" cannot change.
 func defineFixedSettingFlags(f *flagSet, cfg *samsa.TopicConfig) {
-	f.Int64Var(&cfg.SegmentBytes, "segment-bytes", 0, "`size` at which a new segment file starts, fixed at creation (default 64MiB)")
+	f.Int64Var(&cfg.SegmentBytes, "segment-bytes", 0, "`size` at which a new segment file starts; only Kafka's tools can change it later (default 64MiB)")
 	defineEnumFlag(f, &cfg.Durability, "durability", "`level` of storage that an acknowledgement guarantees, fixed at creation", samsa.Synced, samsa.Replicated, samsa.Unsynced)
 	defineEnumFlag(f, &cfg.KeyHash, "key-hash", "`function` that maps keys to partitions, fixed at creation; Kafka's clients use murmur2", samsa.XXHash64, samsa.Murmur2)
 }
@@ -185,7 +191,7 @@ func (c *invocation) checkFixedSettings(f *flagSet, name string, want samsa.Topi
 		remedy     string
 	}{
 		{"replicas", info.Config.Replicas, cmp.Or(want.Replicas, info.Config.Replicas), "change it with samsa partition reassign, or for all topics with samsa resize"},
-		{"segment-bytes", info.Config.SegmentBytes, cmp.Or(want.SegmentBytes, info.Config.SegmentBytes), fixed},
+		{"segment-bytes", info.Config.SegmentBytes, cmp.Or(want.SegmentBytes, info.Config.SegmentBytes), "change segment.bytes with Kafka's tools, or copy the records to a new topic"},
 		{"durability", info.Config.Durability, want.Durability, fixed},
 		{"key-hash", info.Config.KeyHash, want.KeyHash, fixed},
 	} {
@@ -202,24 +208,27 @@ type durationSetting struct {
 	usage string
 }
 
-func segmentAndCompactionSettings(cfg *samsa.TopicConfig) []durationSetting {
+func durationSettings(cfg *samsa.TopicConfig) []durationSetting {
 	return []durationSetting{
 		{"segment-age", &cfg.SegmentAge, "longest `time` before a segment is rolled; -1, a new topic's default, rolls as retention and compaction require"},
 		{"min-compaction-lag", &cfg.MinCompactionLag, "`time` for which a record is safe from compaction; -1, a new topic's default, means none"},
 		{"max-compaction-lag", &cfg.MaxCompactionLag, "`time` within which an overwritten or deleted value is gone, 1d for a new topic; -1 means no limit"},
 		{"tombstone-retention", &cfg.TombstoneRetention, "`time` for which a tombstone outlives the deleted values, 1d for a new topic; -1 means for ever"},
+		{"max-timestamp-age", &cfg.MaxTimestampAge, "`time` by which a record's timestamp may be in the past; -1, a new topic's default, means no limit"},
+		{"max-timestamp-ahead", &cfg.MaxTimestampAhead, "`time` by which a record's timestamp may be in the future, 1h for a new topic; -1 means no limit"},
 	}
 }
 
-// defineSegmentAndCompactionFlags defines the flags that are the same for create and alter, and
+// defineCommonSettingFlags defines the flags that are the same for create and alter, and
 // returns their names.
-func defineSegmentAndCompactionFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
-	for _, s := range segmentAndCompactionSettings(cfg) {
+func defineCommonSettingFlags(f *flagSet, cfg *samsa.TopicConfig) (names []string) {
+	for _, s := range durationSettings(cfg) {
 		f.DurationVar(s.value, s.flag, 0, s.usage)
 		names = append(names, s.flag)
 	}
 	f.BoolVar(&cfg.CompactAndDelete, "compact-and-delete", false, "compact, and also apply -retention and -retention-bytes")
-	return append(names, "compact-and-delete")
+	f.BoolVar(&cfg.LogAppendTime, "log-append-time", false, "replace each record's timestamp with the time at which the leader appends it")
+	return append(names, "compact-and-delete", "log-append-time")
 }
 
 func formatReplicaDamage(p samsa.PartitionInfo) string {
@@ -247,7 +256,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB (default no limit)")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record (default 1048576)")
 	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age")
-	defineSegmentAndCompactionFlags(f, &cfg)
+	defineCommonSettingFlags(f, &cfg)
 	defineFixedSettingFlags(f, &cfg)
 	ifNotExists := f.Bool("if-not-exists", false, "succeed if the topic exists, and leave its settings as they are")
 	return func(c *invocation) error {
@@ -283,8 +292,8 @@ func alterTopic(f *flagSet) func(*invocation) error {
 	f.DurationVar(&cfg.Retention, "retention", 0, "`time` for which records are kept, such as 48h or 7d; -1 means for ever")
 	f.Int64Var(&cfg.RetentionBytes, "retention-bytes", 0, "`size` of a partition above which its oldest records are deleted, such as 1GB; -1 means no limit")
 	f.IntVar(&cfg.MaxBatchBytes, "max-batch-bytes", 0, "`size` of the largest batch, and so of the largest record")
-	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; it cannot be switched off again")
-	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, defineSegmentAndCompactionFlags(f, &cfg)...)
+	f.BoolVar(&cfg.Compact, "compact", false, "keep the newest record of each key, and delete none by age; only Kafka's tools can switch it off again")
+	names := append([]string{"partitions", "min-isr", "retention", "retention-bytes", "max-batch-bytes", "compact"}, defineCommonSettingFlags(f, &cfg)...)
 	var fixed samsa.TopicConfig // accepted so that the flags that "topic show" prints work here too
 	f.IntVar(&fixed.Replicas, "replicas", 0, "`number` of copies of each partition; only samsa partition reassign and samsa resize change it")
 	defineFixedSettingFlags(f, &fixed)

@@ -103,6 +103,7 @@ func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 			Name: "a", Partitions: 2, Replicas: 1, MinISR: 1, Retention: 2 * day, RetentionBytes: 1 << 30, SegmentBytes: 1 << 20, MaxBatchBytes: 4096,
 			Compact: true, Durability: samsa.Unsynced, KeyHash: samsa.Murmur2,
 			SegmentAge: time.Hour, MinCompactionLag: time.Minute, MaxCompactionLag: 90 * time.Minute, TombstoneRetention: -1, CompactAndDelete: true,
+			LogAppendTime: true, MaxTimestampAge: time.Hour, MaxTimestampAhead: -1,
 		}
 		require.NoError(t, cli.client.CreateTopic(t.Context(), want))
 		shown, _, _ := strings.Cut(cli.mustRun("topic show a"), "\n")
