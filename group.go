@@ -119,7 +119,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		if c, ok := commits[id]; ok {
 			gp.Committed, gp.Metadata, next = c.Offset, c.Metadata, max(c.Offset, next)
 		}
-		if lag := gp.End - next; lag > 0 && (t.Config.Compact || lag <= maxTransactionMarkerLag) {
+		if lag := gp.End - next; lag > 0 && (t.EverCompacted() || lag <= maxTransactionMarkerLag) {
 			next = g.nextRecordOffset(probeCtx, tp, next, gp.End)
 		}
 		gp.Lag = max(gp.End-next, 0)

@@ -22,6 +22,10 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 	}
 	l := c.lockRetentionState()
 	p := l.policy
+	if !p.Compacts { // the cleanup policy has changed since the caller read it
+		l.unlock()
+		return log.CompactConfig{}
+	}
 	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinCompactionLag, TombstoneAge: p.TombstoneRetention}
 	if p.MinCompactionLag > 0 {
 		cfg.UpTo = min(cfg.UpTo, l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MinCompactionLag))

@@ -34,6 +34,7 @@ type Policy struct {
 	StorageTimesSaveInterval time.Duration // minimum time between two writes of the arrivals file
 	UpgradeGracePeriod       time.Duration // how long records written by an earlier release are exempt from the limits
 
+	Compacts           bool          // without it, the fields below do not apply
 	MinCompactionLag   time.Duration // how long a new record is exempt from compaction
 	CompactAfter       time.Duration // time from a record's arrival until a compaction must cover it
 	TombstoneRetention time.Duration // how long a tombstone survives after its first compaction
@@ -59,6 +60,7 @@ func PolicyOf(t partition.TopicConfig) Policy {
 }
 
 func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
+	p.Compacts = true
 	p.MinCompactionLag = max(t.MinCompactionLag, 0)
 	p.TombstoneRetention = neverIfNotPositive(cmp.Or(t.TombstoneRetention, partition.DefaultTombstoneRetention))
 	switch {
