@@ -37,8 +37,8 @@
 //     them. [Log.Compact] keeps the newest record of each key, and leaves no gaps between the
 //     offset ranges of batches. Each step of either operation is atomic with respect to crashes,
 //     and neither blocks readers.
-//   - [Log.OffsetAt] finds a record by timestamp. [Log.CheckProducer] detects a resent batch, even
-//     after a restart.
+//   - [Log.OffsetAt] and [Log.OffsetOfMaxTimestamp] find a record by timestamp.
+//     [Log.CheckProducer] detects a resent batch, even after a restart.
 //   - Indexes are only an optimization. An index is used if its checksum in the seal or the flush
 //     checkpoint matches, and rebuilt otherwise. Open therefore scans at most 4 MiB plus the
 //     unflushed data, however large the log is.

@@ -144,11 +144,8 @@ func (p *producerEntry) checkSequence(b Batch) (first Offset, duplicate bool, er
 	case epoch < p.epoch:
 		return 0, false, fmt.Errorf("%w: producer %d epoch %d after %d", ErrStaleProducer, p.id, epoch, p.epoch)
 	case epoch == p.epoch:
-		last := addSequence(b.BaseSequence(), b.lastOffsetDelta())
-		for i := int(p.batchCount) - 1; i >= 0; i-- {
-			if batch := &p.batches[i]; batch.firstSequence == b.BaseSequence() && batch.lastSequence == last {
-				return batch.firstOffset(), true, nil
-			}
+		if original := p.findOriginal(b); original != nil {
+			return original.firstOffset(), true, nil
 		}
 		if newest := p.newestBatch(); newest != nil {
 			next = addSequence(newest.lastSequence, 1)
@@ -159,6 +156,17 @@ func (p *producerEntry) checkSequence(b Batch) (first Offset, duplicate bool, er
 			ErrOutOfSequence, p.id, b.ProducerEpoch(), b.BaseSequence(), next)
 	}
 	return 0, false, nil
+}
+
+// findOriginal returns the recent batch that b repeats, or nil.
+func (p *producerEntry) findOriginal(b Batch) *producerBatch {
+	last := addSequence(b.BaseSequence(), b.lastOffsetDelta())
+	for i := int(p.batchCount) - 1; i >= 0 && b.ProducerEpoch() == p.epoch; i-- {
+		if batch := &p.batches[i]; batch.firstSequence == b.BaseSequence() && batch.lastSequence == last {
+			return batch
+		}
+	}
+	return nil
 }
 
 // addSequence returns s+n, wrapping from 2^31-1 to 0.

@@ -350,19 +350,24 @@ func (l *Log) timestampSearchStart(s *segment, t int64) (from Offset, found bool
 	if err != nil || d.maxTimestamp < t {
 		return 0, false, err
 	}
+	_, times, err := l.segmentIndexes(s)
+	return searchTimeIndex(times, s.baseOffset, t) + 1, true, err
+}
+
+// segmentIndexes returns the indexes of s, or errSegmentChanged if s has been removed.
+func (l *Log) segmentIndexes(s *segment) ([]offsetIndexEntry, []timeIndexEntry, error) {
 	l.mu.Lock()
 	s.pin()
 	l.mu.Unlock()
 	defer l.unpin(s)
 	file, size, err := l.openPinnedSegment(s)
 	if l.isConcurrentRemovalError(s, err) {
-		return 0, false, errSegmentChanged
+		return nil, nil, errSegmentChanged
 	}
 	if err != nil {
-		return 0, false, err
+		return nil, nil, err
 	}
-	_, times, err := l.loadIndex(s, file, size)
-	return searchTimeIndex(times, s.baseOffset, t) + 1, true, err
+	return l.loadIndex(s, file, size)
 }
 
 // scanForTimestamp returns the first record from offset from on whose timestamp is at least t,

@@ -2,10 +2,8 @@ package log
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"math"
-	"slices"
 )
 
 // MaxHeaders is the maximum number of headers in a new record. It exists because an empty header
@@ -18,16 +16,15 @@ const MaxHeaders = 1 << 16
 // concurrent use.
 //
 // It returns the batch to append: b, or a corrected copy if the header misstates the maximum
-// timestamp, on which lookups and retention rely. keyed reports whether every record has a key.
+// timestamp, on which lookups and retention rely, or claims that it is the log append time. keyed
+// reports whether every record has a key.
 func (l *Log) Validate(ctx context.Context, b Batch, inflated int) (valid Batch, keyed bool, err error) {
 	s, err := b.validate(ctx, l.cfg.Memory.decompressionBudget, inflated)
 	if err != nil {
 		return nil, false, err
 	}
-	if s.maxTimestamp != b.MaxTimestamp() && b.Attributes()&attrLogAppendTime == 0 {
-		b = slices.Clone(b)
-		binary.BigEndian.PutUint64(b[batchMaxTimestampPos:], uint64(s.maxTimestamp))
-		binary.BigEndian.PutUint32(b[batchCRCPos:], checksum(b[batchAttributesPos:]))
+	if s.maxTimestamp != b.MaxTimestamp() || b.Attributes()&attrLogAppendTime != 0 {
+		b = b.withMaxTimestamp(s.maxTimestamp, b.Attributes()&^attrLogAppendTime)
 	}
 	return b, s.allRecordsHaveKeys, nil
 }
