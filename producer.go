@@ -193,10 +193,11 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 	var pending sync.WaitGroup
 	pending.Add(len(recs))
 	var chunk [64]produce.Record
+	var timesMu sync.Mutex // the callbacks may run before or after SendMany has returned
 	for at := 0; at < len(recs); at += len(chunk) {
 		in := chunk[:min(len(chunk), len(recs)-at)]
 		for i := range in {
-			in[i] = recs[at+i].toProducerRecord()
+			in[i], sent[at+i].Time = recs[at+i].toProducerRecord(), time.Time{}
 		}
 		p.inner.SendMany(ctx, in, func(i, n int, first produce.RecordMetadata, err error) {
 			err = wrapSendError(err)
@@ -204,11 +205,20 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 				sent[at+i+k].setPosition(first, k)
 				all.Errs[at+i+k] = err
 			}
+			if first.LogAppendTime {
+				timesMu.Lock()
+				setTimes(sent[at+i:at+i+n], first.Timestamp)
+				timesMu.Unlock()
+			}
 			pending.Add(-n)
 		})
+		timesMu.Lock()
 		for i := range in {
-			sent[at+i].Time = time.UnixMilli(in[i].Timestamp)
+			if sent[at+i].Time.IsZero() {
+				sent[at+i].Time = time.UnixMilli(in[i].Timestamp)
+			}
 		}
+		timesMu.Unlock()
 	}
 	pending.Wait()
 	var batchErr error
@@ -234,6 +244,10 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 	err := p.inner.SendTogether(ctx, in, produce.ReceiverFunc(func(first produce.RecordMetadata, err error) {
 		for i := range sent {
 			sent[i].setPosition(first, i)
+			sent[i].Time = time.UnixMilli(in[i].Timestamp)
+		}
+		if first.LogAppendTime {
+			setTimes(sent, first.Timestamp)
 		}
 		result <- err
 	}))
@@ -243,10 +257,14 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 	if err != nil {
 		return nil, wrapSendError(err)
 	}
-	for i := range sent {
-		sent[i].Time = time.UnixMilli(in[i].Timestamp)
-	}
 	return sent, nil
+}
+
+// setTimes gives all records the same timestamp.
+func setTimes(recs []Record, timestamp int64) {
+	for i := range recs {
+		recs[i].Time = time.UnixMilli(timestamp)
+	}
 }
 
 // Flush waits until every record that was sent before the call has been acknowledged or has failed,

@@ -42,13 +42,33 @@ func (m *ProduceResponse) Encode(w *wire.Writer) {
 	w.Int64(int64(m.First))
 	w.Int32(int32(m.Epoch))
 	w.Int32(int32(m.Leader))
+	encodeInt64Field(w, 1, int64(m.Start))
+	encodeInt64Field(w, 2, m.AppendTime)
+}
+
+// encodeInt64Field appends an optional field unless v is 0. Unlike [wire.Writer.Field], it does not
+// allocate.
+func encodeInt64Field(w *wire.Writer, number int, v int64) {
+	if v != 0 {
+		w.Count(number)
+		w.Count(8)
+		w.Int64(v)
+	}
 }
 
 // DecodeProduceResponse is the inverse of Encode.
 func DecodeProduceResponse(b []byte) (ProduceResponse, error) {
 	d := newDecoder(b)
 	m := ProduceResponse{Code: d.readErrorCode(), First: d.readOffset(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID()}
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		switch field {
+		case 1:
+			m.Start = log.Offset(r.Int64())
+		case 2:
+			m.AppendTime = r.Int64()
+		}
+	})
+	return m, err
 }
 
 // Encode appends m to a message.
@@ -115,6 +135,11 @@ func (m *InfoResponse) Encode(w *wire.Writer) {
 			w.Int64(m.Size)
 		}
 	})
+	w.Field(2, func(w *wire.Writer) {
+		if m.EpochsSinceStart != 0 {
+			w.Int32(int32(m.EpochsSinceStart))
+		}
+	})
 }
 
 // DecodeInfoResponse is the inverse of Encode.
@@ -129,8 +154,11 @@ func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 	})
 	m.Damage = d.String(maxTextLength)
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Size = r.Int64()
+		case 2:
+			m.EpochsSinceStart = Epoch(r.Int32())
 		}
 	})
 	return m, err
@@ -146,6 +174,16 @@ func (m *FindTimeRequest) Encode(w *wire.Writer) {
 func DecodeFindTimeRequest(b []byte) (FindTimeRequest, error) {
 	d := newDecoder(b)
 	m := FindTimeRequest{ID: DecodeID(&d.Reader), Time: d.Int64()}
+	return m, d.skipOptionalFields()
+}
+
+// Encode appends m to a message.
+func (m *FindMaxTimeRequest) Encode(w *wire.Writer) { m.ID.Encode(w) }
+
+// DecodeFindMaxTimeRequest is the inverse of Encode.
+func DecodeFindMaxTimeRequest(b []byte) (FindMaxTimeRequest, error) {
+	d := newDecoder(b)
+	m := FindMaxTimeRequest{ID: DecodeID(&d.Reader)}
 	return m, d.skipOptionalFields()
 }
 

@@ -28,6 +28,20 @@ func TestPartitionInfoMessagesCarryOptionalReplicaSize(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
+func TestLeaderResponsesCarryOptionalOffsetsAndTimes(t *testing.T) {
+	for _, c := range []messageCodec{
+		codecOf(ProduceResponse{First: 9, Start: 4}, DecodeProduceResponse),
+		codecOf(ProduceResponse{First: 9, Start: 4, AppendTime: 1 << 40}, DecodeProduceResponse),
+		codecOf(InfoResponse{Epoch: 5, Size: 1, EpochsSinceStart: 2}, DecodeInfoResponse),
+	} {
+		var w wire.Writer
+		c.encode(c.sample, &w)
+		got, err := c.decode(w.Bytes())
+		require.NoError(t, err)
+		require.Equal(t, c.sample, got)
+	}
+}
+
 func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	var messages []wiretest.Message
 	for _, c := range allMessageCodecs() {

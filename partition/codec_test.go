@@ -134,6 +134,7 @@ func allMessageCodecs() []messageCodec {
 		}}, DecodeSessionResponse),
 		codecOf(InfoRequest{ID: id}, DecodeInfoRequest),
 		codecOf(FindTimeRequest{ID: id, Time: -5}, DecodeFindTimeRequest),
+		codecOf(FindMaxTimeRequest{ID: id}, DecodeFindMaxTimeRequest),
 		codecOf(FindTimeResponse{Code: NotAvailable, Epoch: 3, Leader: 2, Found: true, Offset: 7}, DecodeFindTimeResponse),
 		codecOf(DeleteBeforeRequest{ID: id, Before: -1}, DecodeDeleteBeforeRequest),
 		codecOf(DeleteBeforeResponse{Code: OutOfRange, Epoch: 3, Leader: 2, Start: 7}, DecodeDeleteBeforeResponse),

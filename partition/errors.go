@@ -32,7 +32,7 @@ const (
 	NotAvailable         Code = 25 // a new leader does not know its high watermark yet; retry
 	SnapshotRequired     Code = 26 // compaction removed tombstones that the follower has not seen; it must rebuild its replica
 	ReplicaDamaged       Code = 27 // the only replica is damaged and cannot lead until an operator acts; matches log.ErrCorrupt
-	TimestampTooOld      Code = 28 // retention would delete the records immediately; nothing was written; matches InvalidTimestamp
+	TimestampTooOld      Code = 28 // a timestamp is older than MaxTimestampAge or, on Kafka, Retention; nothing was written; matches InvalidTimestamp
 	OutOfResources       Code = 29 // the broker is out of file descriptors or memory; nothing was written; retry
 	NotEnoughReplicas    Code = 30 // the ISR is smaller than MinISR; nothing was written; retry
 	NotEnoughAfterAppend Code = 31 // the ISR shrank below MinISR after the append; the outcome is unknown
@@ -42,7 +42,7 @@ const (
 	Resigned             Code = 35 // the broker lost leadership during the write; the outcome is unknown
 	StorageFailed        Code = 36 // the broker's disk failed; the outcome is unknown
 	DiskFull             Code = 37 // the broker's disk is full; nothing was written
-	InvalidTimestamp     Code = 38 // a timestamp is more than MaxAhead in the future; nothing was written
+	InvalidTimestamp     Code = 38 // a timestamp is more than MaxTimestampAhead in the future; nothing was written
 	MissingKey           Code = 39 // a record for a compacted topic has no key; nothing was written
 	NotController        Code = 40 // retry at the controller
 	StalePartitionEpoch  Code = 41 // the ISR proposal is based on an outdated partition state
@@ -75,7 +75,7 @@ var codeText = map[Code]string{
 	StaleBroker: "stale broker epoch", OutOfRange: "offset out of range", NotAvailable: "offset not available yet", SnapshotRequired: "tombstones are gone: begin anew",
 	NotEnoughReplicas: "fewer replicas in sync than MinISR", NotEnoughAfterAppend: "fewer replicas in sync than MinISR after the write",
 	CorruptBatch: "corrupt batch", BatchTooLarge: "batch too large", TimedOut: "timed out", Resigned: "leader resigned",
-	TimestampTooOld: "record time is older than the topic's Retention keeps: leave the time empty, or raise Retention with AlterTopic",
+	TimestampTooOld: "record time is older than the topic's Retention or MaxTimestampAge allows: leave the time empty, or raise that limit with AlterTopic",
 	OutOfResources:  "broker is out of file descriptors or memory",
 	StorageFailed:   "storage failed", DiskFull: "disk full", InvalidTimestamp: "record time is too far ahead", MissingKey: "compacted topic needs a key in each record", NotController: "not the controller",
 	StalePartitionEpoch: "stale partition epoch", IneligibleReplica: "ineligible replica", NotAttempted: "not attempted",

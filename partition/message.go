@@ -33,6 +33,12 @@ type (
 		First  log.Offset
 		Epoch  Epoch
 		Leader BrokerID
+
+		// Start is the log start offset, and AppendTime is the timestamp that the leader has given
+		// to the batch's records if the topic has LogAppendTime, in milliseconds since the Unix
+		// epoch. Both are set only with OK, and are 0 from a broker of an earlier release.
+		Start      log.Offset
+		AppendTime int64
 	}
 
 	// ReadRequest fetches committed records from partitions that have the same leader. The broker
@@ -84,6 +90,10 @@ type (
 		Followers     []FollowerAnswer // the other replicas, sorted by ID
 		Damage        string           // damage to the responder's replica, leader or not; empty if none
 		Size          int64            // replica size in bytes; 0 if empty, not requested, or unsupported by the broker
+
+		// EpochsSinceStart is Epoch minus the leader epoch of the record at Start. It is 0 if there
+		// is no such record, and from a broker of an earlier release.
+		EpochsSinceStart Epoch
 	}
 	// FollowerAnswer is the replication progress of one follower, as seen by the leader.
 	FollowerAnswer struct {
@@ -97,9 +107,12 @@ type (
 		ID   ID
 		Time int64
 	}
-	// FindTimeResponse is the response to a [FindTimeRequest]. If there is no such record, Found is
-	// false and Offset is the high watermark. Code is NotAvailable until the leader knows its high
-	// watermark.
+	// FindMaxTimeRequest looks up the first committed record with the greatest timestamp. It is sent
+	// to the partition's leader.
+	FindMaxTimeRequest struct{ ID ID }
+	// FindTimeResponse is the response to a [FindTimeRequest] or a [FindMaxTimeRequest]. If there is
+	// no such record, Found is false and Offset is the high watermark. Code is NotAvailable until
+	// the leader knows its high watermark.
 	FindTimeResponse struct {
 		Code   Code
 		Epoch  Epoch // Epoch and Leader are set as in ProduceResponse

@@ -114,6 +114,10 @@ func authorizeFindTime(_ context.Context, a *authorizer, req partition.FindTimeR
 	return allowOrReject(code, partition.FindTimeResponse{Code: code})
 }
 
+func authorizeFindMaxTime(ctx context.Context, a *authorizer, req partition.FindMaxTimeRequest) authorizationDecision[partition.FindTimeResponse] {
+	return authorizeFindTime(ctx, a, partition.FindTimeRequest{ID: req.ID})
+}
+
 func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) authorizationDecision[partition.DeleteBeforeResponse] {
 	code, _ := a.checkPermissionByTopicID(opDelete, req.ID.Topic)
 	return allowOrReject(code, partition.DeleteBeforeResponse{Code: code})

@@ -145,6 +145,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
 		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},
 		{"FindTime", 41, &partition.FindTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
+		{"FindMaxTime", 63, &partition.FindMaxTimeRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.FindTimeResponse{Code: denied}, 0},
 		{"DeleteBefore", 42, &partition.DeleteBeforeRequest{ID: rides}, on("rides", "", samsa.OpDelete), &partition.DeleteBeforeResponse{Code: denied}, 0},
 		{"DeleteTopic by name", 43, &partition.DeleteTopicRequest{Name: "rides"}, on("rides", "", samsa.OpDelete), changeDenied, 0},
 		{"DeleteTopic by ID ignores the name", 43, &partition.DeleteTopicRequest{Name: "fares", Topic: rides.Topic}, on("rides", "", samsa.OpDelete), changeDenied, 0},

@@ -25,6 +25,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),
 		newRoute(protocol.PartitionInfo, authorizePartitionInfo, node.HandleInfo),
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime),
+		newRoute(protocol.FindMaxTime, authorizeFindMaxTime, node.HandleFindMaxTime),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 
 		newRoute(protocol.GroupHeartbeat, authorizeGroupHeartbeat, groups.Heartbeat),

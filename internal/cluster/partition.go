@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
 )
 
 // metadataMaxWait limits how long a call waits for a metadata update, and is the wait time of a
@@ -132,6 +133,16 @@ func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partitio
 // FindTime implements [consume.Cluster].
 func (r *Router) FindTime(ctx context.Context, from partition.BrokerID, req partition.FindTimeRequest) (partition.FindTimeResponse, error) {
 	return invoke(ctx, r, protocol.FindTime, from, req, r.sameLeader(req.ID, from))
+}
+
+// FindMaxTime asks a partition's leader for the record with the greatest timestamp. If the leader
+// runs an earlier release, the code is Unsupported.
+func (r *Router) FindMaxTime(ctx context.Context, from partition.BrokerID, req partition.FindMaxTimeRequest) (partition.FindTimeResponse, error) {
+	resp, err := invoke(ctx, r, protocol.FindMaxTime, from, req, r.sameLeader(req.ID, from))
+	if errors.Is(err, transport.ErrUnknownKind) {
+		return partition.FindTimeResponse{Code: partition.Unsupported}, nil
+	}
+	return resp, err
 }
 
 // DeleteBefore asks a partition's leader to delete the records below an offset.

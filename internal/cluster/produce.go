@@ -98,5 +98,6 @@ func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 func producerTopic(t partition.Topic) (produce.Topic, error) {
 	return produce.Topic{
 		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: t.Config.MaxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
+		TimestampLimits: partition.TimestampLimitsOf(t.Config),
 	}, t.Config.KeyHash.Check()
 }

@@ -34,6 +34,8 @@ var (
 	PartitionInfo = declareMethod(36, "PartitionInfo", partition.DecodeInfoRequest, partition.DecodeInfoResponse)
 	// FindTime returns the first offset at or after a timestamp.
 	FindTime = declareMethod(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
+	// FindMaxTime returns the offset of the record with the greatest timestamp.
+	FindMaxTime = declareMethod(63, "FindMaxTime", partition.DecodeFindMaxTimeRequest, partition.DecodeFindTimeResponse)
 	// DeleteBefore deletes the records below an offset.
 	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
 )

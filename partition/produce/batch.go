@@ -266,6 +266,9 @@ func (b *batch) notifyReceivers(topic string, id partition.ID, out batchOutcome)
 			err = b.entryError(e, out)
 		default:
 			meta.Offset, meta.Epoch, meta.Timestamp = out.baseOffset+next, out.epoch, e.timestamp
+			if out.appendTime != 0 {
+				meta.Timestamp, meta.LogAppendTime = out.appendTime, true
+			}
 			next += log.Offset(e.recordCount)
 		}
 		e.receiver.Receive(meta, err)

@@ -30,6 +30,8 @@ type Topic struct {
 	MaxBatchBytes int  // largest batch that a leader accepts; 0 means 1 MiB
 	Keyed         bool // every record must have a key
 	KeyHash       partition.KeyHash
+
+	TimestampLimits partition.TimestampLimits
 }
 
 // A Record is a record to be sent. Its slices are copied before the send method returns.
@@ -62,4 +64,8 @@ type RecordMetadata struct {
 	Offset    log.Offset
 	Epoch     log.Epoch
 	Timestamp int64
+
+	// LogAppendTime reports that the leader has replaced the record's timestamp. All records of a
+	// run then have Timestamp.
+	LogAppendTime bool
 }

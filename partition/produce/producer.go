@@ -25,7 +25,6 @@ type Producer struct {
 	clock             timestampClock
 	closed            atomic.Bool
 	closeContextsOnce sync.Once                  // closes the cached contexts of all queues
-	maxTimestamp      atomic.Int64               // cached limit for record timestamps; recomputed when exceeded
 	lastWarning       atomic.Int64               // time of the last timeout warning, in Unix nanoseconds
 	topics            atomic.Pointer[topicIndex] // replaced under mu
 
@@ -237,13 +236,8 @@ func (p *Producer) validateRecord(q *partitionQueue, rec *Record, n int) error {
 	if q.topic.requiresKey.Load() && rec.Key == nil {
 		return partition.MissingKey
 	}
-	if rec.Timestamp > p.maxTimestamp.Load() {
-		latest := time.Now().Add(partition.MaxAhead).UnixMilli()
-		p.maxTimestamp.Store(latest)
-		if rec.Timestamp > latest {
-			return &partition.Error{Code: partition.InvalidTimestamp, Text: fmt.Sprintf(
-				"%v is more than %v after now", time.UnixMilli(rec.Timestamp).UTC(), partition.MaxAhead)}
-		}
+	if c := q.topic.timestampCheck.Load(); rec.Timestamp > c.acceptUpTo.Load() {
+		return c.check(rec.Timestamp)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (q *partitionQueue) finalOutcome(b *batch, a *sendAttempt) batchOutcome {
 	if a.resultClass == window.Refused {
 		return q.failedOutcome(b, nil)
 	}
-	return batchOutcome{baseOffset: a.resp.First, epoch: a.resp.Epoch}
+	return batchOutcome{baseOffset: a.resp.First, epoch: a.resp.Epoch, appendTime: a.resp.AppendTime}
 }
 
 // abandonReason returns the reason why b must not be attempted again, or nil.
@@ -131,6 +131,7 @@ const (
 type batchOutcome struct {
 	baseOffset log.Offset
 	epoch      log.Epoch
+	appendTime int64  // 0 unless the leader has replaced the timestamps
 	err        *Error // nil if the batch was written at offset first
 }
 

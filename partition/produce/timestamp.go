@@ -1,9 +1,13 @@
 package produce
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 // Now, as the Timestamp of a [Record], stands for the time of the send call.
@@ -43,4 +47,34 @@ func (s *timestampClock) timestamp(at int64) int64 {
 		s.updating.Store(false)
 	}
 	return milli
+}
+
+// A timestampCheck applies a topic's limits to the timestamps of records, usually without reading
+// the clock.
+type timestampCheck struct {
+	limits     partition.TimestampLimits
+	acceptUpTo atomic.Int64 // timestamps up to this one need no call of check
+}
+
+func newTimestampCheck(limits partition.TimestampLimits) *timestampCheck {
+	c := &timestampCheck{limits: limits}
+	c.acceptUpTo.Store(math.MinInt64)
+	return c
+}
+
+// check returns an error if the leader would reject the timestamp.
+func (c *timestampCheck) check(timestamp int64) error {
+	earliest, latest := c.limits.Range(time.Now())
+	if c.limits.Age <= 0 {
+		c.acceptUpTo.Store(latest)
+	}
+	switch {
+	case timestamp > latest:
+		return &partition.Error{Code: partition.InvalidTimestamp, Text: fmt.Sprintf(
+			"%v is more than %v after now", time.UnixMilli(timestamp).UTC(), cmp.Or(c.limits.Ahead, partition.MaxAhead))}
+	case timestamp < earliest && timestamp != -1:
+		return &partition.Error{Code: partition.TimestampTooOld, Text: fmt.Sprintf(
+			"%v is more than %v before now", time.UnixMilli(timestamp).UTC(), c.limits.Age)}
+	}
+	return nil
 }

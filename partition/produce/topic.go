@@ -22,6 +22,7 @@ type topic struct {
 	maxBatchBytes   atomic.Int64
 	keyHash         partition.KeyHash                 // used if the partitioner is partition.ByKey
 	requiresKey     atomic.Bool                       // records without a key are rejected
+	timestampCheck  atomic.Pointer[timestampCheck]    // replaced when the topic's limits change
 	queues          atomic.Pointer[[]*partitionQueue] // indexed by partition; replaced when partitions are added
 	stickyPartition atomic.Int32                      // current partition for records without a key
 }
@@ -132,6 +133,9 @@ func (p *Producer) cacheTopic(name string, found Topic, stale *atomic.Bool) (*to
 // applyMetadata applies newer metadata to t. The caller holds the producer's mu.
 func (t *topic) applyMetadata(p *Producer, found Topic) {
 	t.requiresKey.Store(found.Keyed)
+	if c := t.timestampCheck.Load(); c == nil || c.limits != found.TimestampLimits {
+		t.timestampCheck.Store(newTimestampCheck(found.TimestampLimits))
+	}
 	t.maxBatchBytes.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
 	t.addQueues(p, found.Partitions)
 }

@@ -36,9 +36,10 @@ func (c *Replica) Append(b log.Batch) (Appended, error) {
 	return Appended{First: first, End: c.Log.End()}, err
 }
 
-// SetTopicConfig applies the topic's latest compaction, batch size and retention settings.
+// SetTopicConfig applies the topic's latest compaction, batch size, timestamp and retention settings.
 func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
 	c.compacted.Store(t.Compact)
+	c.timestampPolicy.Store(&timestampPolicy{logAppendTime: t.LogAppendTime, limits: partition.TimestampLimitsOf(t)})
 	c.maxBatchBytes.Store(int64(t.MaxBatchBytes))
 	c.retention.mu.Lock()
 	defer c.retention.mu.Unlock()
@@ -77,8 +78,9 @@ func (c *Replica) ValidateBatch(ctx context.Context, b log.Batch, built int, now
 		return nil, code
 	case needsKeys && !keyed:
 		return nil, partition.MissingKey
-	case b.MaxTimestamp() > now.Add(partition.MaxAhead).UnixMilli():
-		return nil, partition.InvalidTimestamp
+	}
+	if code := c.checkTimestamps(ctx, b, now); code != partition.OK {
+		return nil, code
 	}
 	return b, partition.OK
 }

@@ -19,6 +19,8 @@ type Producer struct {
 	Early bool      // the batch is out of order and waits in the reorder buffer
 	First log.Offset
 	End   log.Offset
+	// AppendTime is the timestamp that the leader has given to the records, or 0 if it kept theirs.
+	AppendTime int64
 	// Done is called with the result. If Early is set, OK means that the batch can be retried. Done
 	// must not block or call the replica.
 	Done func(partition.Code)
@@ -41,7 +43,7 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		return code
 	}
 	p.Epoch = c.Leader.Epoch()
-	at, err := c.Append(p.Batch)
+	at, appendTime, err := c.appendWithTimestamps(now, p.Batch)
 	if err != nil {
 		code := replica.WriteCode(err)
 		switch code {
@@ -55,7 +57,7 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		}
 		return code
 	}
-	p.First, p.End = at.First, at.End
+	p.First, p.End, p.AppendTime = at.First, at.End, appendTime
 	if next, ok := c.waitingProducers.outOfOrder.Next(p.Batch); ok {
 		next.Done(partition.OK)
 	}

@@ -126,6 +126,8 @@ type Replica struct {
 	delayedFetches lockedWaitList
 	retention      retentionState
 
+	timestampPolicy atomic.Pointer[timestampPolicy]
+
 	waitingProducers waitingProducers // accessed only by the owner
 
 	flushRequests      atomic.Int64 // FlushSoon calls since the background flush was started; 0 if none is running

@@ -48,7 +48,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 		n.replicaEnv.releaseProduceOp(o)
 		return n.produceError(req.ID, code)
 	}
-	resp := partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self}
+	resp := partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self, Start: r.Log.FirstUndeletedOffset(), AppendTime: o.AppendTime}
 	resp.Code = r.awaitAcks(ctx, o, time.Duration(req.TimeoutMs)*time.Millisecond)
 	n.workers.counters.produceLatency.Add(time.Since(now))
 	if resp.Code == partition.OK {
@@ -228,6 +228,9 @@ func (o *produceOp) perform(r *Replica, now time.Time) {
 	}
 	if clone != nil {
 		o.Batch = clone
+	}
+	if r.UsesLogAppendTime() {
+		now = time.Now() // the caller's time may precede that of the previous append
 	}
 	o.appendResult = r.Copy.Produce(now, &o.Producer)
 }

@@ -60,6 +60,9 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 	if resp.HighWatermark < role.Begin {
 		resp.Code = partition.NotAvailable
 	}
+	if first, ok := r.Log.EpochAt(resp.Start); ok {
+		resp.EpochsSinceStart = role.Epoch - first
+	}
 	followers := make(chan []partition.FollowerAnswer, 1)
 	r.submitOp(nonBlockingOp(func() { followers <- r.followerProgress() }))
 	select {
@@ -71,8 +74,19 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 
 // HandleFindTime returns the offset of the first committed record at or after a time.
 func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest) partition.FindTimeResponse {
-	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
-	epoch, leader := n.leaderOf(req.ID)
+	return n.findCommittedRecord(ctx, req.ID, func(l *log.Log, upTo log.Offset) (log.Offset, bool, error) { return l.OffsetAt(req.Time, upTo) })
+}
+
+// HandleFindMaxTime returns the offset of the first committed record with the greatest timestamp.
+func (n *Node) HandleFindMaxTime(ctx context.Context, req partition.FindMaxTimeRequest) partition.FindTimeResponse {
+	return n.findCommittedRecord(ctx, req.ID, (*log.Log).OffsetOfMaxTimestamp)
+}
+
+// findCommittedRecord searches the log of a partition that this broker leads, up to its high
+// watermark.
+func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, search func(l *log.Log, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
+	r, role, code := n.leaderReplica(ctx, id, log.NoEpoch)
+	epoch, leader := n.leaderOf(id)
 	resp := partition.FindTimeResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code != partition.OK {
 		return resp
@@ -82,7 +96,7 @@ func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest
 		resp.Code = partition.NotAvailable
 		return resp
 	}
-	off, found, err := r.Log.OffsetAt(req.Time, resp.Offset)
+	off, found, err := search(r.Log, resp.Offset)
 	switch {
 	case err != nil:
 		resp.Code = r.ReadFault(r.Log.Start(), err)

@@ -38,6 +38,10 @@ const (
 	lengthFieldEnd = batchLengthPos + 4
 )
 
+// logAppendTime is the attribute of a batch whose maximum timestamp was set by the broker, and
+// replaces the timestamps of all its records.
+const logAppendTime = 1 << 3
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // decodeSegment validates a whole segment, which must start at offset first. If first is -1, the
@@ -112,7 +116,7 @@ func (b batch) validate(next int64, epoch int32) error {
 		return fmt.Errorf("offset %d, want %d", base, next)
 	case b.int32(leaderEpochPos) < max(epoch, 0):
 		return fmt.Errorf("leader epoch %d after %d", b.int32(leaderEpochPos), epoch)
-	case b.int16(attributesPos) != 0:
+	case b.int16(attributesPos)&^logAppendTime != 0:
 		return fmt.Errorf("attributes %#x: compressed, transactional and control batches are not expected", b.int16(attributesPos))
 	case count < 1 || delta != count-1:
 		return fmt.Errorf("%d records, the last at %d", count, delta)
@@ -140,7 +144,7 @@ func (b batch) validateRecords() error {
 	switch {
 	case len(in.unread) > 0:
 		return fmt.Errorf("%d bytes follow the last record", len(in.unread))
-	case latest != b.int64(maxTimestampPos):
+	case latest != b.int64(maxTimestampPos) && b.int16(attributesPos)&logAppendTime == 0:
 		return fmt.Errorf("the latest time is %d; the header has %d", latest, b.int64(maxTimestampPos))
 	}
 	return nil

@@ -60,6 +60,12 @@ func TestDecodeAcceptsBatchesWrittenBySamsa(t *testing.T) {
 	require.Equal(t, fmt.Sprintf("3 batches, 104 records, offsets 40 to 143, %d bytes, 5000 zeros", len(data)), sum.String())
 }
 
+func TestDecodeAcceptsLogAppendTime(t *testing.T) {
+	sum, err := decodeSegment(log.Batch(buildSegment(0, 0, 3)).WithAppendTime(5), 0)
+	require.NoError(t, err)
+	require.Equal(t, 3, sum.records)
+}
+
 func TestDecodeAcceptsEmptySegment(t *testing.T) {
 	for _, data := range [][]byte{nil, make([]byte, 100)} {
 		sum, err := decodeSegment(data, 7)

@@ -1,0 +1,53 @@
+package local
+
+import (
+	"context"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A timestampPolicy holds a topic's settings for record timestamps. It is immutable.
+type timestampPolicy struct {
+	logAppendTime bool
+	limits        partition.TimestampLimits
+}
+
+// UsesLogAppendTime reports whether [Replica.Produce] gives records the time that is passed to it.
+// It may be called from any goroutine.
+func (c *Replica) UsesLogAppendTime() bool { return c.timestampPolicy.Load().logAppendTime }
+
+// checkTimestamps returns OK if the timestamps of a well-formed batch are within the topic's limits.
+func (c *Replica) checkTimestamps(ctx context.Context, b log.Batch, now time.Time) partition.Code {
+	limits := c.timestampPolicy.Load().limits
+	earliest, latest := limits.Range(now)
+	if b.MaxTimestamp() > latest {
+		return partition.InvalidTimestamp
+	}
+	if limits.Age <= 0 {
+		return partition.OK // the usual case, which needs no further pass over the records
+	}
+	switch tooOld, err := c.Log.HasTimestampBefore(ctx, b, earliest); {
+	case err != nil:
+		return partition.OutOfResources // the records are valid, so the wait for memory has failed
+	case tooOld:
+		return partition.TimestampTooOld
+	}
+	return partition.OK
+}
+
+// appendWithTimestamps is like [Replica.Append], but applies LogAppendTime. If the topic has that
+// setting, appendTime is the records' timestamp in the log, which for a duplicate is that of the
+// earlier attempt. Otherwise it is 0.
+func (c *Replica) appendWithTimestamps(now time.Time, b log.Batch) (at Appended, appendTime int64, err error) {
+	if !c.UsesLogAppendTime() {
+		at, err = c.Append(b)
+		return at, 0, err
+	}
+	appendTime = now.UnixMilli()
+	if at, err = c.Append(b.WithAppendTime(appendTime)); at.Known {
+		appendTime, _ = c.Log.TimestampOfOriginal(b)
+	}
+	return at, appendTime, err
+}
