@@ -63,7 +63,8 @@ func logRecords(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
 	return func(yield func(log.Record, error) bool) {
 		var data []byte
 		var err error
-		for at := max(from, l.Start()); at < l.End(); {
+		from := max(from, l.FirstUndeletedOffset())
+		for at := from; at < l.End(); {
 			if len(data) == 0 {
 				data, err = l.Read(at, l.End(), 1<<20)
 			}
