@@ -6,17 +6,19 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // DeleteRecords, versions 0 to 2.
 //
 // Deletes the records before an offset in each partition, and requires OpDelete on the topic. The
-// offsets topic is rejected.
+// offsets topic is rejected, and so is a topic whose cleanup.policy does not include delete.
 
 func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
+	c.listener.refreshMetadata(ctx) // the cleanup policy may just have been changed through another listener
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
@@ -24,7 +26,7 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(reqTopic.Partitions))
-		t, code := c.authorizedTopic(ctx, samsa.OpDelete, reqTopic.Topic)
+		t, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpDelete, reqTopic.Topic))
 		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
 		}
@@ -33,15 +35,27 @@ func (c *conn) handleDeleteRecords(ctx context.Context, req *kmsg.DeleteRecordsR
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
 			respPart.LowWatermark = -1
-			respPart.ErrorCode = partitionError(t, reqPart.Partition, code)
-			if respPart.ErrorCode != 0 {
-				return
-			}
-			start, err := c.listener.cfg.Client.Topic(reqTopic.Topic).Partition(samsa.PartitionID(reqPart.Partition)).DeleteBefore(ctx, samsa.Offset(reqPart.Offset))
-			if respPart.ErrorCode, _ = adminError(err); err == nil {
-				respPart.LowWatermark = int64(start)
+			if respPart.ErrorCode = partitionError(t, reqPart.Partition, code); respPart.ErrorCode == 0 {
+				respPart.LowWatermark, respPart.ErrorCode = c.listener.deleteRecords(ctx, t.Config, reqPart)
 			}
 		})
 	}
 	return resp
+}
+
+// deleteRecords serves one partition of a request, and returns its low watermark and error code.
+func (l *Listener) deleteRecords(ctx context.Context, topic partition.TopicConfig, req *kmsg.DeleteRecordsRequestTopicPartition) (int64, int16) {
+	if topic.Compact && !topic.CompactAndDelete {
+		return -1, errcode.PolicyViolation
+	}
+	start, err := l.cfg.Client.Topic(topic.Name).Partition(samsa.PartitionID(req.Partition)).DeleteBefore(ctx, samsa.Offset(req.Offset))
+	switch {
+	case err != nil:
+		return -1, errcode.FromSamsaCode(codeOfError(err))
+	case int64(start) < req.Offset:
+		// During an upgrade from 0.2.0, only whole batches are deleted. This is Kafka's error for a
+		// low watermark that has not reached the offset.
+		return int64(start), errcode.RequestTimedOut
+	}
+	return int64(start), 0
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,7 +18,8 @@ import (
 // 7 adds fetch sessions (see fetch_session.go), and version 13 identifies topics by ID. A fetch
 // waits for records for at most maxFetchWait, whatever the client asks for. There are no
 // transactions, so the last stable offset is the high watermark. Empty batches are never returned
-// (see fetch_empty_batches.go). The client's leader epoch is not checked.
+// (see fetch_empty_batches.go). A client whose leader epoch is outdated gets an error (see
+// leaderEpochError), which names the new leader from version 16 on.
 
 const (
 	// maxFetchWait caps how long a fetch waits for records. It is the default of the Java client.
@@ -56,6 +58,9 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 			resp.SessionID = c.openFetchSession(req)
 		}
 	}
+	if req.Version >= 16 {
+		c.listener.addLeaderHints(resp)
+	}
 	size := 0
 	for i := range resp.Topics {
 		for k := range resp.Topics[i].Partitions {
@@ -72,6 +77,7 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 // fullFetch serves a fetch that lists all its partitions, and responds for every one of them.
 func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.Duration) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Partitions) == 0 })
 	resp.Topics = make([]kmsg.FetchResponseTopic, len(req.Topics))
 	var parts []*fetchPartition
 	for i := range req.Topics {
@@ -80,7 +86,7 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 		respTopic.Topic = reqTopic.Topic
 		respTopic.TopicID = reqTopic.TopicID
 		respTopic.Partitions = make([]kmsg.FetchResponseTopicPartition, len(reqTopic.Partitions))
-		topic, code := c.readableTopic(ctx, req.Version >= 13, reqTopic.Topic, reqTopic.TopicID)
+		topic, code := unknownIfInvalid(c.readableTopic(ctx, req.Version >= 13, reqTopic.Topic, reqTopic.TopicID))
 		for k := range reqTopic.Partitions {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			*respPart = newFetchPartitionResponse(reqPart.Partition, partitionError(topic, reqPart.Partition, code))
@@ -90,12 +96,42 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 			}
 			parts = append(parts, &fetchPartition{resp: respPart, allowCommitMarker: clientSkipsTransactionMarkers(req), readRequest: partition.ReadPartition{
 				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
-				Epoch: log.NoEpoch, From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
+				Epoch: max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch), From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
 			}})
 		}
 	}
 	c.readPartitions(ctx, parts, partition.ReadRequest{MinBytes: max(req.MinBytes, 0), MaxBytes: min(max(req.MaxBytes, 0), maxFetchBytes)}, wait)
+	limit := fetchLimit{remaining: int(req.MaxBytes)}
+	for _, p := range parts {
+		p.resp.RecordBatches = limit.take(p.resp.RecordBatches)
+	}
 	return resp
+}
+
+// addLeaderHints names the current leader of each partition for which the client is fenced, which
+// saves the client a Metadata request (KIP-951).
+func (l *Listener) addLeaderHints(resp *kmsg.FetchResponse) {
+	var nodes []advertisedBroker
+	for _, t := range resp.Topics {
+		for k := range t.Partitions {
+			p := &t.Partitions[k]
+			if p.ErrorCode != errcode.FencedLeaderEpoch {
+				continue
+			}
+			st, known := l.router.View.State(partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p.Partition)})
+			if !known {
+				continue
+			}
+			if nodes == nil {
+				nodes = l.advertisedBrokers()
+			}
+			leader := l.advertisedBrokerFor(nodes, st.Leader)
+			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.id), int32(st.Epoch)
+			if !slices.ContainsFunc(resp.Brokers, func(b kmsg.FetchResponseBroker) bool { return b.NodeID == int32(leader.id) }) {
+				resp.Brokers = append(resp.Brokers, kmsg.FetchResponseBroker{NodeID: int32(leader.id), Host: leader.host, Port: leader.port, Rack: leader.rack})
+			}
+		}
+	}
 }
 
 // newFetchPartitionResponse returns a partition response without records or offsets.
@@ -111,7 +147,9 @@ func newFetchPartitionResponse(n int32, code int16) kmsg.FetchResponseTopicParti
 
 // setFetchResult copies a leader's result into a partition response.
 func setFetchResult(resp *kmsg.FetchResponseTopicPartition, result partition.ReadAnswer, records []byte) {
-	resp.ErrorCode = errcode.FromSamsaCode(result.Code)
+	if resp.ErrorCode = errcode.FromSamsaCode(result.Code); resp.ErrorCode != 0 {
+		return
+	}
 	resp.HighWatermark = int64(result.HighWatermark)
 	resp.LastStableOffset = int64(result.HighWatermark)
 	resp.LogStartOffset = int64(result.Start)
@@ -128,6 +166,7 @@ func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req 
 		_, changed := c.listener.router.View.Changed()
 		remaining := max(wait-time.Since(start), 0)
 		pending, leaders := c.pendingPartitionsByLeader(parts)
+		found = found || slices.ContainsFunc(parts, func(p *fetchPartition) bool { return p.resp.ErrorCode != 0 })
 		switch {
 		case pending == 0 && (found || remaining < time.Millisecond):
 			return
@@ -179,7 +218,8 @@ func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition
 }
 
 // pendingPartitionsByLeader returns the number of partitions that are not done, and groups those
-// that have a leader by their leader. It completes the partitions of deleted topics with an error.
+// that have a leader by their leader. It completes a partition with an error if its topic has been
+// deleted, or if the client's leader epoch is not the current one.
 func (c *conn) pendingPartitionsByLeader(parts []*fetchPartition) (pending int, leaders map[partition.BrokerID][]*fetchPartition) {
 	leaders = make(map[partition.BrokerID][]*fetchPartition)
 	for _, p := range parts {
@@ -189,6 +229,10 @@ func (c *conn) pendingPartitionsByLeader(parts []*fetchPartition) (pending int, 
 		st, ok := c.listener.router.View.State(p.readRequest.ID)
 		if !ok { // the topic has been deleted
 			p.resp.ErrorCode, p.responseFilled = errcode.UnknownTopicOrPartition, true
+			continue
+		}
+		if code := leaderEpochError(st, p.readRequest.Epoch); code != 0 {
+			*p.resp, p.responseFilled = newFetchPartitionResponse(p.resp.Partition, code), true
 			continue
 		}
 		pending++

@@ -16,10 +16,13 @@ import (
 
 func (*conn) handleInitProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := kmsg.NewPtrInitProducerIDResponse()
-	if req.TransactionalID != nil {
-		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = errcode.UnsupportedVersion, -1, -1
-		return resp
+	switch {
+	case req.TransactionalID != nil && *req.TransactionalID == "", (req.ProducerID == -1) != (req.ProducerEpoch == -1):
+		resp.ErrorCode, resp.ProducerEpoch = errcode.InvalidRequest, -1
+	case req.TransactionalID != nil:
+		resp.ErrorCode, resp.ProducerEpoch = errcode.UnsupportedVersion, -1
+	default:
+		resp.ProducerID = rand.Int64()
 	}
-	resp.ProducerID = rand.Int64()
 	return resp
 }

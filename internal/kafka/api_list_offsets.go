@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -10,85 +11,134 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListOffsets, versions 1 to 6.
+// ListOffsets, versions 1 to 11.
 //
-// Returns each partition's start offset, its high watermark, or the first offset with at least a
-// given timestamp, and requires OpDescribe on the topic. Other special timestamps, such as -3 for
-// the maximum timestamp, get UNSUPPORTED_VERSION.
+// Returns each partition's start offset, its high watermark, the first record with at least a given
+// timestamp, or the first record with the greatest timestamp. It requires OpDescribe on the topic.
+// There is no tiered storage, so the whole log is local, and no offset is tiered or waits for an
+// upload.
 
 // The special timestamps of ListOffsets.
 const (
-	latestTimestamp   = -1
-	earliestTimestamp = -2
+	latestTimestamp                = -1
+	earliestTimestamp              = -2
+	maxTimestamp                   = -3 // KIP-734
+	earliestLocalTimestamp         = -4 // KIP-405
+	latestTieredTimestamp          = -5 // KIP-1005
+	earliestPendingUploadTimestamp = -6 // KIP-1023
 )
+
+// minVersionByTimestamp has the version of ListOffsets that introduced each special timestamp.
+var minVersionByTimestamp = map[int64]int16{
+	latestTimestamp: 0, earliestTimestamp: 0, maxTimestamp: 7, earliestLocalTimestamp: 8, latestTieredTimestamp: 9, earliestPendingUploadTimestamp: 11,
+}
+
+// A topicPartition names a partition as requests do.
+type topicPartition struct {
+	topic     string
+	partition int32
+}
 
 func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
+	mentions := make(map[topicPartition]int)
+	for _, reqTopic := range req.Topics {
+		for _, reqPart := range reqTopic.Partitions {
+			mentions[topicPartition{reqTopic.Topic, reqPart.Partition}]++
+		}
+	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
+		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) int32 { return p.Partition })
 		respTopic.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(reqTopic.Partitions))
-		topic, code := c.authorizedTopic(ctx, samsa.OpDescribe, reqTopic.Topic)
+		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpDescribe, reqTopic.Topic))
 		forEachParallel(len(reqTopic.Partitions), func(k int) {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
-			respPart.ErrorCode = partitionError(topic, reqPart.Partition, code)
-			if respPart.ErrorCode == 0 {
-				c.listener.lookUpOffset(ctx, reqTopic.Topic, reqPart, respPart)
+			switch since, special := minVersionByTimestamp[reqPart.Timestamp]; {
+			case code == errcode.TopicAuthorizationFailed:
+				respPart.ErrorCode = code
+			case mentions[topicPartition{reqTopic.Topic, reqPart.Partition}] > 1:
+				respPart.ErrorCode = errcode.InvalidRequest
+			case reqPart.Timestamp < 0 && (!special || req.Version < since):
+				respPart.ErrorCode = errcode.UnsupportedVersion
+			default:
+				respPart.ErrorCode = c.listener.partitionOrEpochError(topic, reqPart.Partition, code, reqPart.CurrentLeaderEpoch)
 			}
+			if respPart.ErrorCode != 0 {
+				return
+			}
+			found, err := c.listener.lookUpOffset(ctx, reqTopic.Topic, partition.PartitionID(reqPart.Partition), reqPart.Timestamp)
+			if err != nil {
+				respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
+				return
+			}
+			respPart.Offset, respPart.Timestamp, respPart.LeaderEpoch = int64(found.offset), found.timestamp, int32(found.epoch)
 		})
 	}
 	return resp
 }
 
-// lookUpOffset fills in the ListOffsets response for one partition.
-func (l *Listener) lookUpOffset(ctx context.Context, topic string, reqPart *kmsg.ListOffsetsRequestTopicPartition, respPart *kmsg.ListOffsetsResponseTopicPartition) {
-	n := partition.PartitionID(reqPart.Partition)
-	if reqPart.Timestamp == latestTimestamp || reqPart.Timestamp == earliestTimestamp {
-		id, start, end, err := l.router.Bounds(ctx, topic, n)
-		if err != nil {
-			respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
-			return
-		}
-		if respPart.Offset = int64(end); reqPart.Timestamp == earliestTimestamp {
-			respPart.Offset = int64(start)
-		}
-		if st, ok := l.router.View.State(id); ok {
-			respPart.LeaderEpoch = int32(st.Epoch)
-		}
-		return
+// A listedOffset is the result of ListOffsets for one partition.
+type listedOffset struct {
+	offset    log.Offset
+	timestamp int64 // -1 unless a record was searched for
+	epoch     log.Epoch
+}
+
+// noListedOffset is the result if there is no such offset.
+var noListedOffset = listedOffset{offset: -1, timestamp: -1, epoch: log.NoEpoch}
+
+// lookUpOffset returns the offset for a timestamp, which may be a special one.
+func (l *Listener) lookUpOffset(ctx context.Context, topic string, n partition.PartitionID, timestamp int64) (listedOffset, error) {
+	switch timestamp {
+	case latestTimestamp:
+		info, err := l.leaderInfo(ctx, topic, n)
+		return listedOffset{offset: info.HighWatermark, timestamp: -1, epoch: info.Epoch}, err
+	case earliestTimestamp, earliestLocalTimestamp:
+		info, err := l.leaderInfo(ctx, topic, n)
+		return listedOffset{offset: info.Start, timestamp: -1, epoch: info.Epoch - info.EpochsSinceStart}, err
+	case latestTieredTimestamp, earliestPendingUploadTimestamp:
+		return noListedOffset, nil
 	}
-	if reqPart.Timestamp < 0 {
-		respPart.ErrorCode = errcode.UnsupportedVersion
-		return
-	}
-	var result partition.FindTimeResponse
-	err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
-		result, err = l.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: reqPart.Timestamp})
-		return result.Code, err
-	})
-	switch {
-	case err != nil:
-		respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
-	case result.Found:
-		respPart.Offset = int64(result.Offset)
-		respPart.Timestamp = reqPart.Timestamp
-		respPart.LeaderEpoch = int32(result.Epoch)
-		// The lookup fails if retention has just deleted the record.
-		if timestamp, ok := l.timestampAt(ctx, topic, n, result.Offset); ok {
-			respPart.Timestamp = timestamp
+	for {
+		var result partition.FindTimeResponse
+		err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+			if timestamp == maxTimestamp {
+				result, err = l.router.FindMaxTime(ctx, leader, partition.FindMaxTimeRequest{ID: id})
+			} else {
+				result, err = l.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: timestamp})
+			}
+			return result.Code, err
+		})
+		if err != nil || !result.Found {
+			return noListedOffset, err
+		}
+		// Retention or compaction may just have removed the record, which calls for another search.
+		if found, err := l.recordAt(ctx, topic, n, result.Offset); !errors.Is(err, partition.OutOfRange) {
+			return found, err
 		}
 	}
 }
 
-// timestampAt returns the timestamp of the committed record at an offset, or false if it cannot be
-// read.
-func (l *Listener) timestampAt(ctx context.Context, topic string, n partition.PartitionID, offset log.Offset) (int64, bool) {
+// leaderInfo returns a partition's offsets and leader epoch according to its leader.
+func (l *Listener) leaderInfo(ctx context.Context, topic string, n partition.PartitionID) (info partition.InfoResponse, err error) {
+	err = l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		info, err = l.router.Info(ctx, leader, partition.InfoRequest{ID: id})
+		return info.Code, err
+	})
+	return info, err
+}
+
+// recordAt returns the timestamp and leader epoch of the committed record at an offset. The error
+// matches OutOfRange if there is no such record.
+func (l *Listener) recordAt(ctx context.Context, topic string, n partition.PartitionID, offset log.Offset) (listedOffset, error) {
 	var records []byte
 	err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (partition.Code, error) {
 		oneBatch := []partition.ReadPartition{{ID: id, Epoch: log.NoEpoch, From: offset, MaxBytes: 1}}
@@ -96,20 +146,22 @@ func (l *Listener) timestampAt(ctx context.Context, topic string, n partition.Pa
 		if err != nil {
 			return partition.OK, err
 		}
-		records = data[0]
+		if records = data[0]; len(records) == 0 && resp.Partitions[0].Code == partition.OK && offset >= resp.Partitions[0].HighWatermark {
+			return partition.NotAvailable, nil // a new leader does not know yet that the record is committed
+		}
 		return resp.Partitions[0].Code, nil
 	})
 	if err != nil {
-		return 0, false
+		return noListedOffset, err
 	}
 	batch, _, err := log.SplitBatch(records)
 	if err != nil || batch.Check() != nil {
-		return 0, false
+		return noListedOffset, partition.CorruptBatch
 	}
 	for rec, err := range l.decompressionBudget.Keys(ctx, batch) {
-		if err == nil && rec.Offset == offset {
-			return rec.Timestamp, true
+		if err != nil || rec.Offset == offset {
+			return listedOffset{offset: offset, timestamp: rec.Timestamp, epoch: batch.Epoch()}, err
 		}
 	}
-	return 0, false
+	return noListedOffset, partition.OutOfRange
 }

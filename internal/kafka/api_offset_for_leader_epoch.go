@@ -15,6 +15,9 @@ import (
 // Returns the offset at which a leader epoch ends, and requires OpDescribe on the topic. After a
 // leader change, clients compare that offset with their position to detect lost records. The
 // listener finds it by searching the epochs of the committed records.
+//
+// An epoch above the leader's is treated as the leader's. Kafka responds that its end is unknown,
+// and clients then reset their position.
 
 func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetForLeaderEpochRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
@@ -26,12 +29,12 @@ func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetF
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(reqTopic.Partitions))
-		topic, code := c.authorizedTopic(ctx, samsa.OpDescribe, reqTopic.Topic)
+		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpDescribe, reqTopic.Topic))
 		forEachParallel(len(reqTopic.Partitions), func(k int) {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
 			respPart.Default()
 			respPart.Partition = reqPart.Partition
-			respPart.ErrorCode = partitionError(topic, reqPart.Partition, code)
+			respPart.ErrorCode = c.listener.partitionOrEpochError(topic, reqPart.Partition, code, reqPart.CurrentLeaderEpoch)
 			if respPart.ErrorCode != 0 || reqPart.LeaderEpoch < 0 {
 				return
 			}
@@ -46,12 +49,14 @@ func (c *conn) handleOffsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetF
 	return resp
 }
 
-// epochEndOffset returns the largest leader epoch up to wanted that has committed records, and the
-// offset of the first record of a later epoch, or the high watermark if there is none.
+// epochEndOffset returns the largest leader epoch up to wanted that is the current one or has
+// committed records, and the offset of the first record of a later epoch, or the high watermark if
+// there is none.
 func (l *Listener) epochEndOffset(ctx context.Context, topic string, n partition.PartitionID, wanted log.Epoch) (log.Epoch, log.Offset, error) {
-	_, start, end, err := l.router.Bounds(ctx, topic, n)
-	if err != nil {
-		return 0, 0, err
+	info, err := l.leaderInfo(ctx, topic, n)
+	start, end := info.Start, info.HighWatermark
+	if err != nil || wanted >= info.Epoch {
+		return info.Epoch, end, err
 	}
 	return searchEpochEndOffset(wanted, start, end, func(from log.Offset) (log.Epoch, log.Offset, error) {
 		for rec, err := range l.router.Range(ctx, topic, n, from, end) {

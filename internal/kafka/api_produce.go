@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -19,7 +20,8 @@ import (
 // Appends one record batch to each partition, concurrently, and requires OpWrite on the topic. Only
 // record format 2 is accepted. Transactional batches and writes to the offsets topic are rejected.
 // If a partition changes its leader, the listener retries until the request times out, so the
-// client usually sees no error. With acks=0 there is no response.
+// client usually sees no error. With acks=0 there is no response, so an error closes the
+// connection, as in Kafka.
 
 // minProduceVersion is the lowest version of Produce that is served, because earlier ones use older
 // record formats. The advertised range still starts at 0, since librdkafka compresses only then
@@ -30,12 +32,6 @@ const minProduceVersion = 3
 const (
 	minProduceTimeout = time.Second
 	maxProduceTimeout = 30 * time.Second
-)
-
-// Attribute bits of a record batch. batchAttrControl marks a batch that holds a transaction marker.
-const (
-	batchAttrTransactional = 1 << 4
-	batchAttrControl       = 1 << 5
 )
 
 func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg.Response {
@@ -49,7 +45,7 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(reqTopic.Partitions))
-		topic, code := c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic)
+		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic))
 		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
 		}
@@ -63,8 +59,11 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 			if respPart.ErrorCode != 0 {
 				continue
 			}
-			writes = append(writes, partitionWrite{&topic, reqPart, respPart})
+			writes = append(writes, partitionWrite{topic: &topic, req: reqPart, resp: respPart})
 		}
+	}
+	for i := range writes {
+		writes[i].maxRecordErrors = maxRecordErrors / len(writes)
 	}
 	if len(writes) == 1 { // the common case needs no goroutines and no closure
 		c.producePartition(ctx, req, writes[0])
@@ -72,9 +71,27 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		forEachWithWorkers(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
 	}
 	if req.Acks == 0 {
+		c.closeErr = firstProduceError(resp)
 		return nil // the client would mistake a response for that of its next request
 	}
 	return resp
+}
+
+// firstProduceError describes the first partition of resp that has failed, or returns nil.
+func firstProduceError(resp *kmsg.ProduceResponse) error {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				continue
+			}
+			reason := "the partition does not exist, or the client may not write to it"
+			if p.ErrorMessage != nil {
+				reason = *p.ErrorMessage
+			}
+			return fmt.Errorf("records with acks=0 for partition %.300s/%d failed with error code %d: %s", t.Topic, p.Partition, p.ErrorCode, reason)
+		}
+	}
+	return nil
 }
 
 // A partitionWrite is the work of a Produce request for one partition.
@@ -82,6 +99,8 @@ type partitionWrite struct {
 	topic *partition.Topic
 	req   *kmsg.ProduceRequestTopicPartition
 	resp  *kmsg.ProduceResponseTopicPartition
+
+	maxRecordErrors int // the partition's share of maxRecordErrors
 }
 
 // producePartition validates and appends one partition's batch, and fills in its response.
@@ -98,48 +117,18 @@ func (c *conn) producePartition(ctx context.Context, req *kmsg.ProduceRequest, w
 	}
 	result := c.listener.appendWithRetry(ctx, appendReq, batch)
 	if result.Code != partition.OK {
-		respPart.ErrorCode = errcode.FromSamsaCode(result.Code)
-		if text := result.Code.Error(); respPart.ErrorCode != 0 {
-			respPart.ErrorMessage = &text
-		}
-		if result.Code == partition.Unsupported {
-			respPart.ErrorCode = errcode.UnsupportedCompressionType
-		}
-		if result.Code != partition.UnknownProducer {
-			return
-		}
-	} else {
-		respPart.BaseOffset = int64(result.First)
-		c.warnIfKeysMispartitioned(ctx, *topic, appendReq.ID.Partition, batch)
+		c.listener.reportRejection(ctx, w, batch, result.Code)
+		return
 	}
-	if result.Code == partition.UnknownProducer { // the Java client recovers only if it learns the log start offset
-		if _, start, _, err := c.listener.router.Bounds(ctx, topic.Config.Name, appendReq.ID.Partition); err == nil {
-			respPart.LogStartOffset = int64(start)
-		}
+	respPart.BaseOffset, respPart.LogStartOffset = int64(result.First), int64(result.Start)
+	if result.AppendTime != 0 {
+		respPart.LogAppendTime = result.AppendTime
 	}
+	c.warnIfKeysMispartitioned(ctx, *topic, appendReq.ID.Partition, batch)
 }
 
 // acksByValue maps the valid values of the acks field.
 var acksByValue = map[int16]partition.Acks{-1: partition.AcksAll, 0: partition.AcksNone, 1: partition.AcksLeader}
-
-// validateBatch returns a partition's records as a batch, or an error code and message.
-func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, *string) {
-	reject := func(code int16, text string) (log.Batch, int16, *string) { return nil, code, &text }
-	if _, known := acksByValue[req.Acks]; !known {
-		return reject(errcode.InvalidRequiredAcks, "acks may be -1, 0 or 1")
-	}
-	if len(records) < log.BatchOverhead {
-		return reject(errcode.CorruptMessage, "the request has no whole batch of records")
-	}
-	if records[16] < 2 { // the magic byte, which has this position in all formats
-		return reject(errcode.UnsupportedForMessageFormat, "record format 2 is needed: use a client for Kafka 0.11 or later")
-	}
-	batch := log.Batch(records) // the leader validates the rest
-	if req.TransactionID != nil || batch.Attributes()&(batchAttrTransactional|batchAttrControl) != 0 {
-		return reject(errcode.InvalidRequest, msgNoTransactions)
-	}
-	return batch, 0, nil
-}
 
 // appendWithRetry sends a batch to the partition's leader. It retries as long as the batch has
 // certainly not been appended. If the outcome is unknown, it retries only for an idempotent

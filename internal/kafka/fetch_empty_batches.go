@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,14 +45,13 @@ func dropEmptyBatches(data []byte, highWatermark log.Offset, addMarker bool) (ou
 
 // newCommitMarkerBatch returns a commit marker without a producer ID, at the last offset of b.
 func newCommitMarkerBatch(b log.Batch) log.Batch {
-	const crcPos, attributesPos = 17, 21 // byte offsets in the batch header
-	key := []byte{0, 0, 0, 1}            // version 0, commit
-	value := make([]byte, 6)             // version 0, coordinator epoch 0
+	key := []byte{0, 0, 0, 1} // version 0, commit
+	value := make([]byte, 6)  // version 0, coordinator epoch 0
 	var builder log.Builder
 	builder.Append(b.MaxTimestamp(), key, value, nil)
 	m := builder.Build()
 	m.Place(b.Last(), b.Epoch())
-	binary.BigEndian.PutUint16(m[attributesPos:], batchAttrTransactional|batchAttrControl)
-	binary.BigEndian.PutUint32(m[crcPos:], crc32.Checksum(m[attributesPos:], crc32.MakeTable(crc32.Castagnoli)))
+	binary.BigEndian.PutUint16(m[batchAttributesPos:], batchAttrTransactional|batchAttrControl)
+	binary.BigEndian.PutUint32(m[batchCRCPos:], batchChecksum(m))
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,7 @@ type fetchSession struct {
 	leaderSessions        map[partition.BrokerID]*leaderFetchSession
 	queuedPartitions      []*sessionPartition // partitions waiting to be attached to a leader session
 	responsePartitions    []*sessionPartition // partitions in the current or latest response
+	unreportedPartitions  []*sessionPartition // partitions whose offsets the client has yet to learn
 	metadataChanged       <-chan struct{}     // identifies the metadata that revalidateTopicsAndLeaders last saw
 	revalidateAt          time.Time
 	leaderDeclinedSession bool // a leader declined to open a session, so this one ends too
@@ -68,6 +70,7 @@ type sessionPartition struct {
 	leaderSession   *leaderFetchSession // the session that awaits its records, or nil
 	queuedForLeader bool                // it is in fetchSession.queuedPartitions
 	removedByClient bool                // the client has removed it from the session
+	timesDeferred   int                 // consecutive responses that had no space for its records
 
 	errorCode int16 // this and the fields below hold the result for the next response
 	result    partition.ReadAnswer
@@ -122,6 +125,7 @@ func (c *conn) openFetchSession(req *kmsg.FetchRequest) int32 {
 		leaderSessions: make(map[partition.BrokerID]*leaderFetchSession),
 	}
 	s.updatePartitions(req.Topics)
+	s.unreportedPartitions = nil // the full fetch has responded for them
 	s.cacheEntry = &sessionCacheEntry{partitionCount: s.partitionCount, onEvict: func() { s.releaseResources(c.listener) }}
 	if s.partitionCount == 0 {
 		return 0
@@ -179,23 +183,67 @@ func (s *fetchSession) incrementalFetch(ctx context.Context, c *conn, req *kmsg.
 		resp.SessionID = s.id
 	}
 	topicIndex := make(map[*sessionTopic]int)
-	for _, p := range s.responsePartitions {
-		i, known := topicIndex[p.topic]
+	respond := func(t *sessionTopic, respPart kmsg.FetchResponseTopicPartition) {
+		i, known := topicIndex[t]
 		if !known {
 			i = len(resp.Topics)
-			topicIndex[p.topic] = i
+			topicIndex[t] = i
 			respTopic := kmsg.NewFetchResponseTopic()
-			respTopic.Topic, respTopic.TopicID = p.topic.name, p.topic.id
+			respTopic.Topic, respTopic.TopicID = t.name, t.id
 			resp.Topics = append(resp.Topics, respTopic)
 		}
+		resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, respPart)
+	}
+	s.limitResponseSize(req.MaxBytes)
+	for _, p := range s.responsePartitions {
 		respPart := newFetchPartitionResponse(p.index, p.errorCode)
 		if p.errorCode == 0 {
 			setFetchResult(&respPart, p.result, p.records)
 		}
-		resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, respPart)
+		respond(p.topic, respPart)
 		p.records = nil
 	}
+	s.reportIdlePartitions(ctx, c, respond)
 	return resp
+}
+
+// limitResponseSize drops the records that exceed maxBytes. The partitions whose records have been
+// dropped most often come first, so that none starves.
+func (s *fetchSession) limitResponseSize(maxBytes int32) {
+	slices.SortStableFunc(s.responsePartitions, func(a, b *sessionPartition) int { return b.timesDeferred - a.timesDeferred })
+	limit := fetchLimit{remaining: int(maxBytes)}
+	for _, p := range s.responsePartitions {
+		hadRecords := len(p.records) > 0
+		if p.records = limit.take(p.records); hadRecords && len(p.records) == 0 {
+			p.timesDeferred++
+		} else {
+			p.timesDeferred = 0
+		}
+	}
+}
+
+// reportIdlePartitions responds with the offsets of the partitions without records that the
+// request has added, or that have recovered from an error. Their leader sessions stay silent, but the
+// client needs the high watermark to know its lag.
+func (s *fetchSession) reportIdlePartitions(ctx context.Context, c *conn, respond func(*sessionTopic, kmsg.FetchResponseTopicPartition)) {
+	idle := slices.DeleteFunc(s.unreportedPartitions, func(p *sessionPartition) bool { return p.leaderSession == nil })
+	if s.unreportedPartitions = nil; len(idle) == 0 {
+		return
+	}
+	parts := make([]*fetchPartition, len(idle))
+	for i, p := range idle {
+		parts[i] = &fetchPartition{readRequest: p.readRequest, resp: new(newFetchPartitionResponse(p.index, 0))}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxFetchWait)
+	defer cancel()
+	_, leaders := c.pendingPartitionsByLeader(parts)
+	c.readFromLeaders(ctx, leaders, partition.ReadRequest{})
+	for i, p := range parts {
+		if p.responseFilled && p.resp.ErrorCode == 0 {
+			p.resp.RecordBatches = []byte{} // records that have just arrived come through the leader session
+			respond(idle[i].topic, *p.resp)
+		}
+	}
 }
 
 // updatePartitions adds partitions to the session, or updates their fetch offsets.
@@ -217,8 +265,9 @@ func (s *fetchSession) updatePartitions(topics []kmsg.FetchRequestTopic) {
 				p = &sessionPartition{topic: t, index: reqPart.Partition}
 				t.partitions[reqPart.Partition] = p
 				s.partitionCount++
+				s.unreportedPartitions = append(s.unreportedPartitions, p)
 			}
-			p.readRequest.Epoch = log.NoEpoch
+			p.readRequest.Epoch = max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch)
 			p.readRequest.From = log.Offset(reqPart.FetchOffset)
 			p.readRequest.MaxBytes = reqPart.PartitionMaxBytes
 			s.removeFromLeaderSession(p)
@@ -267,7 +316,7 @@ func (s *fetchSession) revalidateTopicsAndLeaders(ctx context.Context, c *conn) 
 		s.metadataChanged, s.revalidateAt = changed, now.Add(sessionRevalidationInterval)
 		for _, t := range s.topics {
 			delete(s.topicsByID, t.topic.ID)
-			if t.topic, t.errorCode = c.readableTopic(ctx, s.usesTopicIDs, t.name, t.id); t.errorCode == 0 {
+			if t.topic, t.errorCode = unknownIfInvalid(c.readableTopic(ctx, s.usesTopicIDs, t.name, t.id)); t.errorCode == 0 {
 				s.topicsByID[t.topic.ID] = t
 			}
 			for _, p := range t.partitions {

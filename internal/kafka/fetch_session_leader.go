@@ -51,6 +51,9 @@ func (s *fetchSession) awaitResults(ctx context.Context, c *conn, req *kmsg.Fetc
 		if !p.removedByClient {
 			s.queueForLeader(p) // unless the client has advanced its offset, it gets the same records again
 		}
+		if p.errorCode != 0 || p.result.Code != partition.OK {
+			s.unreportedPartitions = append(s.unreportedPartitions, p)
+		}
 	}
 	s.responsePartitions = nil
 	start, size := time.Now(), 0
@@ -93,7 +96,7 @@ func (s *fetchSession) addQueuedToLeaderSessions(l *Listener) (hasErrors bool) {
 		if p.queuedForLeader = false; p.removedByClient {
 			continue
 		}
-		if p.errorCode = partitionError(p.topic.topic, p.index, p.topic.errorCode); p.errorCode != 0 {
+		if p.errorCode = l.partitionOrEpochError(p.topic.topic, p.index, p.topic.errorCode, int32(p.readRequest.Epoch)); p.errorCode != 0 {
 			hasErrors, s.responsePartitions = true, append(s.responsePartitions, p)
 			continue
 		}
