@@ -3,6 +3,7 @@ module github.com/samsalog/samsa/transport/kafka
 go 1.26.0
 
 require (
+	github.com/klauspost/compress v1.20.5
 	github.com/samsalog/samsa v0.0.0-20261226022817-599662653892
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.4
@@ -12,7 +13,6 @@ require (
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/klauspost/compress v1.20.5 // indirect
 	github.com/pierrec/lz4/v4 v4.1.34 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
