@@ -7,6 +7,7 @@
 //
 // Topics, producers, consumers, groups, commits and errors work as they do with Samsa brokers.
 // Kafka 4.0 or later is required, because consumer groups use the KIP-848 protocol.
+// [Copy] moves topics and their groups to Kafka.
 //
 // # Weaker guarantees
 //
