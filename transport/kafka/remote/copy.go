@@ -45,8 +45,8 @@ import (
 // # Resuming
 //
 // If Copy fails, or its process is killed, call it again. It compares the records that the target
-// already has with the source, and appends the rest. It refuses to resume if the source has since
-// compacted records that were copied, or has deleted all of those of a partition.
+// already has with the source, and appends the rest. If retention and compaction have removed so
+// many records in the meantime that the comparison is inconclusive, it asks for a new target topic.
 func Copy(ctx context.Context, from, to *samsa.Client, topic string, groups ...string) error {
 	return CopyWithExternalOffsets(ctx, from, to, topic, nil, groups...)
 }

@@ -106,16 +106,25 @@ func (a *appender) send(ctx context.Context) (log.Offset, error) {
 	ctx, cancel := context.WithTimeoutCause(context.WithValue(ctx, appenderKey{}, true), timeout, samsa.ErrTimeout)
 	defer cancel()
 	req := partition.ProduceRequest{ID: a.id, Acks: partition.AcksAll, TimeoutMs: int32(copyBatchTimeout.Milliseconds() / 2)}
-	for {
-		_, changed := a.router.View.Changed()
+	var lastErr error
+	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		resp, err := a.router.Produce(ctx, req, batch)
-		if err == nil {
-			if err = resp.Code.Err(); err == nil || !resp.Code.Retriable() {
-				return resp.First, err
-			}
+		switch {
+		case errors.Is(err, samsa.ErrClosed):
+			return 0, err
+		case err == nil && !resp.Code.Retriable():
+			return resp.First, resp.Code.Err()
+		case err == nil:
+			lastErr = resp.Code
+		case ctx.Err() == nil:
+			lastErr = err
+		case lastErr == nil:
+			return 0, context.Cause(ctx)
 		}
-		if reason := a.router.Pause(ctx, changed); reason != nil {
-			return 0, fmt.Errorf("%w; the last attempt failed: %w", reason, err)
+		select {
+		case <-time.After(backoff):
+		case <-ctx.Done():
+			return 0, fmt.Errorf("%w; the last attempt failed: %w", context.Cause(ctx), lastErr)
 		}
 	}
 }

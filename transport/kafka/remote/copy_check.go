@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -14,13 +15,15 @@ import (
 // forever stands for a retention without a limit.
 const forever = time.Duration(math.MaxInt64)
 
+var errConfigUnreadable = errors.New("its configuration cannot be checked; grant the client DescribeConfigs for it in Kafka")
+
 // A recordSummary holds the properties of a set of records that decide whether a topic can store
 // them.
 type recordSummary struct {
 	records, keyless, tombstones int64
 	partitionBytes               int64     // upper bound on the size of the largest partition
 	largestBatch                 int       // size of the largest record in a batch of its own
-	oldest                       time.Time // zero if no record has a timestamp
+	oldest, newest               time.Time // zero if no record has a timestamp
 }
 
 // add includes a record, which must be from the same partition as the previous ones.
@@ -52,12 +55,16 @@ func (s *recordSummary) merge(other recordSummary) {
 	s.partitionBytes, s.largestBatch = max(s.partitionBytes, other.partitionBytes), max(s.largestBatch, other.largestBatch)
 	if !other.oldest.IsZero() {
 		s.includeTime(other.oldest)
+		s.includeTime(other.newest)
 	}
 }
 
 func (s *recordSummary) includeTime(t time.Time) {
 	if s.oldest.IsZero() || t.Before(s.oldest) {
 		s.oldest = t
+	}
+	if t.After(s.newest) {
+		s.newest = t
 	}
 }
 
@@ -67,8 +74,8 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	if s.records == 0 {
 		return nil
 	}
-	if source.MaxBatchBytes == 0 || target.MaxBatchBytes == 0 {
-		return []error{fmt.Errorf("%w: its configuration cannot be checked; grant the client DescribeConfigs for it in Kafka", samsa.ErrDenied)}
+	if !configsAreKnown(source) || !configsAreKnown(target) {
+		return []error{errConfigUnreadable}
 	}
 	refuse := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 
@@ -76,10 +83,8 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	if want := retentionOf(source); keeps < want {
 		refuse("the target would delete records after %v, sooner than the source; set its Retention to %s", keeps, formatLimit(want))
 	}
-	// The margin leaves the application time to start before Kafka deletes the first records.
-	if age := now.Sub(s.oldest); isKafka && keeps != forever && !s.oldest.IsZero() && age > keeps-min(keeps/10, time.Hour) {
-		refuse("%w: the oldest record is %v old, and Kafka deletes records %v after their timestamp; raise the target's Retention, or set it to -1",
-			samsa.ErrInvalidTimestamp, age.Round(time.Second), keeps)
+	if age := now.Sub(s.oldest); isKafka && keeps != forever && !s.oldest.IsZero() && age > withMargin(keeps) {
+		problems = append(problems, tooOldError{age, keeps})
 	}
 	if deletesRecords(target) && target.RetentionBytes >= 0 && target.RetentionBytes < s.partitionBytes {
 		refuse("a partition needs up to %d bytes, and the target keeps %d; raise its RetentionBytes, or set it to -1", s.partitionBytes, target.RetentionBytes)
@@ -111,6 +116,12 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	if target.LogAppendTime {
 		refuse("the target would replace the records' timestamps; set its message.timestamp.type to CreateTime until the copy is complete")
 	}
+	if limit := target.MaxTimestampAge; limit > 0 && !s.oldest.IsZero() && now.Sub(s.oldest) > withMargin(limit) {
+		refuse("the target rejects timestamps older than %v; set its MaxTimestampAge to -1 until the copy is complete", limit)
+	}
+	if limit := cmp.Or(target.MaxTimestampAhead, partition.MaxAhead); limit > 0 && s.newest.Sub(now) > limit {
+		refuse("the target rejects timestamps more than %v ahead; set its MaxTimestampAhead to -1 until the copy is complete", limit)
+	}
 	// With one partition, or without keys, the hash has placed no record.
 	if source.KeyHash != target.KeyHash && source.Partitions > 1 && s.keyless < s.records {
 		refuse("keys would change partitions, because the source hashes them with %v and the target with %v; %s",
@@ -118,6 +129,19 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	}
 	return problems
 }
+
+// A tooOldError reports a record that Kafka would delete. It matches [samsa.ErrInvalidTimestamp].
+type tooOldError struct{ age, retention time.Duration }
+
+func (e tooOldError) Error() string {
+	return fmt.Sprintf("the oldest record is %v old, and Kafka deletes records %v after their timestamp; raise the target's Retention, or set it to -1",
+		e.age.Round(time.Second), e.retention)
+}
+
+func (tooOldError) Unwrap() error { return samsa.ErrInvalidTimestamp }
+
+// withMargin reduces an age limit, so that records do not reach it during the copy or just after.
+func withMargin(limit time.Duration) time.Duration { return limit - min(limit/10, time.Hour) }
 
 func keyHashRemedy(want partition.KeyHash, isKafka bool) string {
 	switch {

@@ -110,7 +110,8 @@ func (g *groupCopy) readPositions(ctx context.Context, t partition.Topic, info g
 		pos := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}
 		switch {
 		case pos.Metadata == consume.ExternalCommitMetadata:
-			return false, errors.New("it has ExternalOffsets, and would process all records again; pass them to CopyWithExternalOffsets")
+			return false, errors.New("it has ExternalOffsets, and would process all records again; " +
+				"pass them to CopyWithExternalOffsets or, if it no longer uses them, commit its offsets again")
 		case group.IsRequeueTopic(g.name, t.Config.Name) && pos.Metadata == "" && c.Commit.Epoch < 0:
 			pos.Offset = 0 // handlers ignore an offset reset in a requeue topic
 		}
@@ -163,8 +164,10 @@ func (g *groupCopy) check(ctx context.Context, t *topicCopy) error {
 			return err
 		}
 		for _, p := range t.partitions {
-			if want := g.translated(p).Offset; stored[p.id] >= 0 && stored[p.id] != want {
-				return storedOffsetError(p, stored[p.id], want)
+			if stored[p.id] >= 0 {
+				if err := g.checkStoredOffset(p, stored[p.id]); err != nil {
+					return err
+				}
 			}
 		}
 	}
@@ -190,7 +193,10 @@ func (g *groupCopy) checkTargetGroup(ctx context.Context, t *topicCopy) error {
 		p := t.partitions[c.ID.Partition]
 		has, want := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}, g.translated(p)
 		switch {
-		case has == want, p.target.isEmpty():
+		case has == want:
+		case p.target.isEmpty() && group.IsRequeueTopic(g.name, t.name) && has.Offset > 0 && p.missing > 0: // handlers delete finished records
+			return errors.New("it has handled requeued records in the other cluster; to repeat those of the source, delete the target topic")
+		case p.target.isEmpty():
 		case has.Offset > want.Offset, lastReadOffset(has) > lastReadOffset(want):
 			return fmt.Errorf("it has read further in partition %d of the other cluster; to repeat those records, delete its offsets there", p.id)
 		case !g.named && has.Metadata != copiedCommitMetadata:
@@ -223,15 +229,19 @@ func (g *groupCopy) commit(ctx context.Context, t *topicCopy) error {
 		if err != nil {
 			return fmt.Errorf("write external offsets: %w", err)
 		}
-		if stored != pos.Offset {
-			return storedOffsetError(p, stored, pos.Offset)
+		if err := g.checkStoredOffset(p, stored); err != nil {
+			return err
 		}
 	}
 	return t.to.CommitFor(ctx, g.name, commits)
 }
 
-// storedOffsetError reports a conflicting external offset, which ExternalOffsets cannot overwrite.
-func storedOffsetError(p *partitionCopy, stored, want log.Offset) error {
-	return fmt.Errorf("its external offset in partition %d of the target is %d instead of %d; if it has processed nothing there, delete its offsets for topic ID %v",
-		p.id, stored, want, p.topic.target.ID)
+// checkStoredOffset validates an external offset for the target, which cannot be overwritten. One
+// from an earlier call may precede records that the source has removed since.
+func (g *groupCopy) checkStoredOffset(p *partitionCopy, stored log.Offset) error {
+	if want := p.offsets.lookup(g.positions[p.id].Offset); stored < want.afterPrevious || stored > want.next {
+		return fmt.Errorf("its external offset in partition %d of the target is %d instead of %d; "+
+			"if it has processed nothing there, delete its offsets for topic ID %v", p.id, stored, want.next, p.topic.target.ID)
+	}
+	return nil
 }

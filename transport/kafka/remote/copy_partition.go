@@ -1,26 +1,19 @@
 package remote
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"iter"
-	"slices"
 	"time"
 
-	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-var errOtherRecords = errors.New("the topic has records in the other cluster that the source lacks, or has compacted or deleted since an earlier Copy; " +
-	"unless they are needed, delete the target topic and create it again")
-
-// A partitionCopy copies one partition. The source's records get consecutive offsets in the target,
-// so the target's end offset shows how far an earlier call has come.
+// A partitionCopy copies one partition. The source's records get consecutive offsets in the target.
 type partitionCopy struct {
 	topic   *topicCopy
 	id      partition.PartitionID
@@ -29,7 +22,8 @@ type partitionCopy struct {
 	// Set by scan.
 	source, target offsetRange // before this call wrote anything
 	resumeAt       log.Offset  // source offset after the last record that the target had
-	missing        int64       // number of records from there on
+	resumeOffsets  offsetMap   // the state of offsets at that point
+	missing        int64       // number of records that follow
 	summary        recordSummary
 
 	appended recordDigest // set by appendMissing
@@ -52,35 +46,31 @@ func (p *partitionCopy) scan(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	p.offsets.afterLast = p.target.start
 	nextCopied, stop := iter.Pull2(t.to.Range(ctx, t.name, p.id, p.target.start, p.target.end))
 	defer stop()
-	prefix := prefixMatcher{next: nextCopied, offset: p.target.start, compacted: t.target.Config.Compact}
-	// Retention may have deleted records that were copied. Compaction may have too, but along with
-	// tombstones that were not, so that the target would keep deleted keys.
-	if !t.source.Config.Compact {
-		prefix.maxExpired = p.source.start
-	}
+	prefix := prefixMatcher{next: nextCopied, target: p.target, sourceCompacted: t.source.Config.Compact, targetCompacted: t.target.Config.Compact}
 	for rec, err := range t.from.Range(ctx, t.name, p.id, p.source.start, p.source.end) {
 		if err != nil {
 			return sourceReadError(err)
 		}
 		p.summary.add(&rec.Record)
-		at := p.target.end + log.Offset(p.missing)
-		if prefix.offset < p.target.end {
-			if at, err = prefix.match(&rec.Record); err != nil {
-				return err
-			}
+		at, copied, err := prefix.match(&rec.Record)
+		switch {
+		case err != nil:
+			return err
+		case copied:
 			p.resumeAt = rec.Offset + 1
-		} else {
-			p.missing++
+		default:
+			at = p.target.end + log.Offset(p.missing)
+			if p.missing++; p.missing == 1 {
+				p.resumeOffsets = p.offsets.clone()
+			}
 		}
 		p.offsets.add(rec.Offset, at)
 	}
-	if prefix.offset < p.target.end {
-		return errOtherRecords
-	}
 	p.offsets.finish(p.target.end + log.Offset(p.missing))
-	return nil
+	return prefix.finish()
 }
 
 // appendMissing appends the records that the target lacks. It translates their offsets again,
@@ -90,13 +80,13 @@ func (p *partitionCopy) appendMissing(ctx context.Context) (err error) {
 	if p.missing == 0 {
 		return nil
 	}
-	from := p.resumeAt
+	from := max(p.resumeAt, p.source.start)
 	if p.target.isEmpty() { // records that have expired since the scan leave no hole
 		if _, from, _, err = t.from.Bounds(ctx, t.name, p.id); err != nil {
 			return err
 		}
 	}
-	p.offsets.forgetFrom(p.resumeAt)
+	p.offsets = p.resumeOffsets
 	w := newAppender(t.to, t.target, p.id, p.target)
 	for rec, err := range t.from.Range(ctx, t.name, p.id, from, p.source.end) {
 		if err != nil {
@@ -166,50 +156,6 @@ func sourceReadError(err error) error {
 		return fmt.Errorf("the source deleted records during the copy; raise its Retention and RetentionBytes, and call Copy again: %w", err)
 	}
 	return err
-}
-
-// A prefixMatcher pairs the first records of a source partition with the records in the target.
-type prefixMatcher struct {
-	next       func() (consume.Record, error, bool) // iterates over the target
-	compacted  bool                                 // the target may have gaps
-	maxExpired log.Offset                           // how many of the target's first records the source may lack
-
-	offset   log.Offset // target offset for the next source record
-	ahead    consume.Record
-	hasAhead bool // ahead has been read, and follows a gap
-}
-
-// match returns the target offset of the next source record, or errOtherRecords.
-func (m *prefixMatcher) match(rec *log.Record) (log.Offset, error) {
-	for ; ; m.maxExpired-- {
-		if !m.hasAhead {
-			var err error
-			if m.ahead, err, m.hasAhead = m.next(); err != nil {
-				return 0, err
-			}
-		}
-		at := m.offset
-		m.offset++
-		switch {
-		case !m.hasAhead: // a gap at the end is no evidence of an earlier copy
-			return 0, errOtherRecords
-		case m.ahead.Offset > at && m.compacted:
-			return at, nil
-		case m.ahead.Offset == at && equalContents(&m.ahead.Record, rec):
-			m.hasAhead, m.maxExpired = false, 0
-			return at, nil
-		case m.maxExpired == 0:
-			return 0, errOtherRecords
-		}
-		m.hasAhead = false
-	}
-}
-
-// equalContents reports whether two records differ at most in their offsets.
-func equalContents(a, b *log.Record) bool {
-	equal := func(x, y []byte) bool { return (x == nil) == (y == nil) && bytes.Equal(x, y) }
-	return a.Timestamp == b.Timestamp && equal(a.Key, b.Key) && equal(a.Value, b.Value) &&
-		slices.EqualFunc(a.Headers, b.Headers, func(x, y log.Header) bool { return x.Key == y.Key && equal(x.Value, y.Value) })
 }
 
 // A recordDigest is the count and the checksum of a sequence of records, regardless of their
