@@ -24,8 +24,8 @@ func (c *conn) handleAlterReplicaLogDirs(ctx context.Context, req *kmsg.AlterRep
 	for _, d := range req.Dirs {
 		known := slices.ContainsFunc(c.listener.router.View.Brokers(), func(b partition.Broker) bool { return d.Dir == fmt.Sprintf("broker-%d", b.ID) })
 		for _, reqTopic := range d.Topics {
-			t, code := c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic)
-			if code == 0 && !known {
+			t, code := c.administeredTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+			if code != errcode.TopicAuthorizationFailed && !known {
 				code = errcode.LogDirNotFound
 			}
 			respTopic := kmsg.NewAlterReplicaLogDirsResponseTopic()

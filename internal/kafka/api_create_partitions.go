@@ -18,12 +18,18 @@ func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreateParti
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
 	resp := kmsg.NewPtrCreatePartitionsResponse()
-	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(req.Topics))
-	forEachParallel(len(req.Topics), func(i int) {
-		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+	c.listener.refreshMetadata(ctx)
+	reqTopics, repeated := withoutRepeats(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
+	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(reqTopics))
+	forEachParallel(len(reqTopics), func(i int) {
+		reqTopic, respTopic := &reqTopics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
-		respTopic.ErrorCode, respTopic.ErrorMessage = c.addPartitions(ctx, reqTopic, req.ValidateOnly)
+		if repeated[reqTopic.Topic] {
+			respTopic.ErrorCode, respTopic.ErrorMessage = repeatedTopicError(reqTopic.Topic)
+		} else {
+			respTopic.ErrorCode, respTopic.ErrorMessage = c.addPartitions(ctx, reqTopic, req.ValidateOnly)
+		}
 	})
 	return resp
 }
@@ -31,7 +37,7 @@ func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreateParti
 // addPartitions validates one topic of a CreatePartitions request, and adds the partitions unless
 // validateOnly is set.
 func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRequestTopic, validateOnly bool) (int16, *string) {
-	t, code := c.authorizedTopic(ctx, samsa.OpAlter, topic.Topic)
+	t, code := c.administeredTopic(ctx, samsa.OpAlter, topic.Topic)
 	if code != 0 {
 		return code, nil
 	}

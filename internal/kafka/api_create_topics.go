@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 
@@ -21,77 +22,106 @@ import (
 func (c *conn) handleCreateTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
+	c.listener.refreshMetadata(ctx)
+	taken := indexTopicNames(c.listener.router.View.Topics())
+	reqTopics, repeated := withoutRepeats(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	resp := kmsg.NewPtrCreateTopicsResponse()
-	occurrences := make(map[string]int)
-	for _, reqTopic := range req.Topics {
-		occurrences[reqTopic.Topic]++
-	}
-	req.Topics = distinctBy(req.Topics, func(reqTopic kmsg.CreateTopicsRequestTopic) string { return reqTopic.Topic })
-	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(req.Topics))
-	forEachParallel(len(req.Topics), func(i int) {
-		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
+	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(reqTopics))
+	forEachParallel(len(reqTopics), func(i int) {
+		reqTopic, respTopic := &reqTopics[i], &resp.Topics[i]
 		respTopic.Default()
-		respTopic.Topic, respTopic.NumPartitions, respTopic.ReplicationFactor = reqTopic.Topic, -1, -1
-		if occurrences[reqTopic.Topic] > 1 {
-			respTopic.ErrorCode, respTopic.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, fmt.Sprintf("the request names topic %q %d times", reqTopic.Topic, occurrences[reqTopic.Topic]))
-			return
+		respTopic.Topic = reqTopic.Topic
+		var t partition.Topic
+		var code int16
+		var text *string
+		if repeated[reqTopic.Topic] {
+			code, text = repeatedTopicError(reqTopic.Topic)
+		} else if !c.isAuthorized(samsa.OpCreate, reqTopic.Topic, "") {
+			code = errcode.TopicAuthorizationFailed
+		} else if code, text = taken.checkNew(reqTopic.Topic); code == 0 {
+			t, code, text = c.createTopic(ctx, reqTopic, req.ValidateOnly)
 		}
-		respTopic.ErrorCode, respTopic.ErrorMessage = c.createTopic(ctx, reqTopic, req.ValidateOnly)
-		if t, ok := c.listener.router.View.Topic(reqTopic.Topic); ok && respTopic.ErrorCode == 0 {
-			respTopic.TopicID = t.ID
-			respTopic.NumPartitions = int32(t.Config.Partitions)
-			respTopic.ReplicationFactor = int16(t.Config.Replicas)
-			respTopic.Configs = c.listener.createdTopicConfigs(t)
+		if respTopic.ErrorCode, respTopic.ErrorMessage = code, text; code == 0 {
+			respTopic.TopicID, respTopic.Configs = t.ID, c.listener.createdTopicConfigs(t)
+			respTopic.NumPartitions, respTopic.ReplicationFactor = int32(t.Config.Partitions), int16(t.Config.Replicas)
 		}
 	})
 	return resp
 }
 
-// createTopic validates one topic of a CreateTopics request, and creates it unless validateOnly is
-// set.
-func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestTopic, validateOnly bool) (int16, *string) {
-	if !c.isAuthorized(samsa.OpCreate, topic.Topic, "") {
-		return errcode.TopicAuthorizationFailed, nil
+// createTopic validates a topic whose name is available, and creates it unless validateOnly is set. It
+// returns the topic as it is, or would be. The checks are in Kafka's order.
+func (c *conn) createTopic(ctx context.Context, topic *kmsg.CreateTopicsRequestTopic, validateOnly bool) (t partition.Topic, code int16, text *string) {
+	l, brokers := c.listener, c.listener.countDataBrokers()
+	cfg := newTopicConfig(topic.Topic)
+	if n := len(topic.ReplicaAssignment); n > 0 {
+		cfg.Partitions, cfg.Replicas = n, len(topic.ReplicaAssignment[0].Replicas)
+	} else {
+		cfg.Partitions, cfg.Replicas = cmp.Or(int(max(topic.NumPartitions, 0)), l.cfg.DefaultPartitions), int(max(topic.ReplicationFactor, 0))
 	}
-	if _, code := c.listener.topicByName(ctx, topic.Topic); code == 0 {
-		return errcode.WithMessage(errcode.TopicAlreadyExists, fmt.Sprintf("topic %q exists", topic.Topic))
-	}
-	if err := partition.CheckName(topic.Topic); err != nil {
-		return adminError(err)
+	size := cfg.WithDefaults(brokers, false)
+	req, err := c.newTopicRequest(ctx, cfg, topic.Configs)
+	if err != nil && size.Validate() == nil {
+		code, text = errcode.WithMessage(errcode.InvalidConfig, err.Error())
+		return t, code, text
 	}
 	var assignment [][]int32
 	if len(topic.ReplicaAssignment) > 0 {
-		var code int16
-		var text *string
-		if assignment, code, text = c.manualReplicaAssignment(topic); code != 0 {
-			return code, text
-		}
-		topic.NumPartitions, topic.ReplicationFactor = int32(len(assignment)), int16(len(assignment[0]))
+		assignment, code, text = c.manualReplicaAssignment(topic)
+	} else {
+		code, text = checkTopicSize(topic.NumPartitions, topic.ReplicationFactor, brokers)
 	}
-	if topic.NumPartitions == 0 || topic.NumPartitions < -1 {
-		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions; it may have 1 or more, or -1 for the default", topic.NumPartitions))
+	if err := size.Validate(); code == 0 && err != nil { // beyond a limit of Samsa
+		code, text = errcode.WithMessage(errcode.PolicyViolation, err.Error())
 	}
-	if topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 {
-		return errcode.WithMessage(errcode.InvalidReplicationFactor, fmt.Sprintf("the replication factor is %d; it may be 1 or more, or -1 for the default", topic.ReplicationFactor))
+	if code != 0 {
+		return t, code, text
 	}
-	cfg := newTopicConfig(topic.Topic)
-	cfg.Partitions, cfg.Replicas = cmp.Or(int(max(topic.NumPartitions, 0)), c.listener.cfg.DefaultPartitions), int(max(topic.ReplicationFactor, 0))
-	req, err := c.newTopicRequest(ctx, cfg, topic.Configs)
-	if err != nil {
-		return errcode.WithMessage(errcode.InvalidConfig, err.Error())
-	}
-	brokers := len(c.listener.router.View.Brokers())
-	toError := adminError
-	if newTopicConfig(topic.Topic).WithDefaults(brokers, false).Validate() == nil { // the name is valid, so blame the config
-		toError = configError
-	}
+
+	t = partition.Topic{Config: req.Config.WithDefaults(brokers, false), KafkaConfigs: req.KafkaConfigs}
 	if validateOnly {
-		return toError(req.Config.WithDefaults(brokers, false).Validate())
+		_, _ = rand.Read(t.ID[:]) // Kafka also reports an ID that no topic will have
+		code, text = configError(t.Config.Validate())
+		return t, code, text
 	}
-	if code, text := toError(c.listener.router.CreateUserTopicFrom(ctx, req)); code != 0 || assignment == nil {
-		return code, text
+	if code, text = configError(l.router.CreateUserTopicFrom(ctx, req)); code == 0 && assignment != nil {
+		code, text = l.applyReplicaAssignment(ctx, topic.Topic, 0, assignment)
 	}
-	return c.listener.applyReplicaAssignment(ctx, topic.Topic, 0, assignment)
+	if created, ok := l.router.View.Topic(topic.Topic); ok { // unless it has been deleted already
+		t = created
+	}
+	return t, code, text
+}
+
+// checkTopicSize validates the numbers of a new topic, each of which may be -1 for the default.
+func checkTopicSize(partitions int32, replicas int16, brokers int) (int16, *string) {
+	switch {
+	case replicas == 0 || replicas < -1:
+		return errcode.WithMessage(errcode.InvalidReplicationFactor, fmt.Sprintf("the replication factor is %d; it may be 1 or more, or -1 for the default", replicas))
+	case partitions == 0 || partitions < -1:
+		return errcode.WithMessage(errcode.InvalidPartitions, fmt.Sprintf("the topic has %d partitions; it may have 1 or more, or -1 for the default", partitions))
+	case int(replicas) > brokers:
+		return errcode.WithMessage(errcode.InvalidReplicationFactor,
+			fmt.Sprintf("the replication factor is %d, but the number of brokers that can store replicas is %d; lower it, or give -1 for the default", replicas, brokers))
+	}
+	return 0, nil
+}
+
+// countDataBrokers returns how many brokers can get new replicas. Voters that have not registered yet
+// count, so that creation waits for a cluster that is starting.
+func (l *Listener) countDataBrokers() (n int) {
+	drained := l.router.Resize().Drained
+	for _, b := range l.router.View.Brokers() {
+		if !b.VoterOnly && !slices.Contains(drained, b.ID) {
+			n++
+		}
+	}
+	for _, id := range l.router.View.Voters() {
+		if _, registered := l.router.View.Broker(id); !registered {
+			n++
+		}
+	}
+	return n
 }
 
 // manualReplicaAssignment validates the replica assignment of a new topic, and returns the brokers

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/samsalog/samsa"
@@ -11,34 +12,78 @@ import (
 
 // DeleteTopics, versions 1 to 6.
 //
-// Deletes topics by name or, in version 6, by ID, and requires OpDelete on each.
+// Deletes topics by name or, in version 6, by ID, and requires OpDelete on each. A topic that the
+// request names more than once is not deleted.
 
 func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
-	for i := range req.TopicNames { // before version 6
-		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]})
-	}
 	resp := kmsg.NewPtrDeleteTopicsResponse()
-	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(req.Topics))
-	forEachParallel(len(req.Topics), func(i int) {
-		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
-		respTopic.Default()
-		respTopic.Topic, respTopic.TopicID = reqTopic.Topic, reqTopic.TopicID
-		var t partition.Topic
-		if reqTopic.Topic != nil {
-			t, respTopic.ErrorCode = c.listener.topicByName(ctx, *reqTopic.Topic)
-		} else if t, respTopic.ErrorCode = c.listener.topicByID(ctx, reqTopic.TopicID); respTopic.ErrorCode == 0 {
-			respTopic.Topic = &t.Config.Name
-		}
-		switch {
-		case respTopic.ErrorCode != 0:
-		case !c.isAuthorized(samsa.OpDelete, t.Config.Name, ""):
-			respTopic.ErrorCode = errcode.TopicAuthorizationFailed
+	var refs []topicRef
+	for _, name := range req.TopicNames { // before version 6
+		refs = append(refs, topicRef{name: name})
+	}
+	for _, t := range req.Topics {
+		switch hasID := t.TopicID != [16]byte{}; {
+		case hasID == (t.Topic != nil):
+			rejected := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+			rejected.ErrorCode, rejected.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "give either the name or the ID of a topic")
+			resp.Topics = append(resp.Topics, rejected)
+		case hasID:
+			refs = append(refs, topicRef{byID: true, id: t.TopicID})
 		default:
-			respTopic.TopicID = t.ID
-			respTopic.ErrorCode, respTopic.ErrorMessage = adminError(c.listener.cfg.Client.DeleteTopic(ctx, t.Config.Name))
+			refs = append(refs, topicRef{name: *t.Topic})
+		}
+	}
+
+	c.listener.refreshMetadata(ctx)
+	refs, repeated := withoutRepeats(refs, func(ref topicRef) topicRef { return ref })
+	var found []partition.Topic
+	for _, ref := range refs {
+		t, code, text := c.topicToDelete(ref, repeated[ref])
+		switch {
+		case code == 0:
+			found = append(found, t)
+		case ref.byID:
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{TopicID: ref.id, ErrorCode: code, ErrorMessage: text})
+		default:
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &ref.name, ErrorCode: code, ErrorMessage: text})
+		}
+	}
+
+	found, namedBothWays := withoutRepeats(found, func(t partition.Topic) partition.UUID { return t.ID })
+	results := make([]kmsg.DeleteTopicsResponseTopic, len(found))
+	forEachParallel(len(found), func(i int) {
+		t, result := found[i], &results[i]
+		result.Topic, result.TopicID = &t.Config.Name, t.ID
+		if namedBothWays[t.ID] {
+			result.ErrorCode, result.ErrorMessage = repeatedTopicError(t.Config.Name)
+		} else {
+			result.ErrorCode, result.ErrorMessage = adminError(c.listener.cfg.Client.DeleteTopic(ctx, t.Config.Name))
 		}
 	})
+	resp.Topics = append(resp.Topics, results...)
 	return resp
+}
+
+// topicToDelete looks up one entry of a DeleteTopics request in the cached metadata, and checks that the
+// client may delete it.
+func (c *conn) topicToDelete(ref topicRef, repeated bool) (t partition.Topic, code int16, text *string) {
+	var exists bool
+	if ref.byID {
+		t, exists = c.listener.router.View.TopicByID(ref.id)
+	} else {
+		t, exists = c.listener.router.View.Topic(ref.name)
+	}
+	switch {
+	case repeated:
+		code, text = repeatedTopicError(cmp.Or(ref.name, ref.id.String()))
+	case !exists && ref.byID:
+		code = errcode.UnknownTopicID
+	case !exists:
+		code = errcode.UnknownTopicOrPartition
+	case !c.isAuthorized(samsa.OpDelete, t.Config.Name, ""):
+		code = errcode.TopicAuthorizationFailed
+	}
+	return t, code, text
 }

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -10,8 +11,26 @@ import (
 //
 // Returns the cluster ID, and the open listeners as brokers. It needs no permission.
 
-func (c *conn) handleDescribeCluster(_ context.Context, _ *kmsg.DescribeClusterRequest) kmsg.Response {
+// The endpoint types of DescribeCluster.
+const (
+	endpointTypeBrokers     = 1
+	endpointTypeControllers = 2
+)
+
+func (c *conn) handleDescribeCluster(_ context.Context, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
+	switch req.EndpointType {
+	case endpointTypeBrokers:
+	case endpointTypeControllers:
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.MismatchedEndpointType, "controllers have no Kafka listener: connect with bootstrap.servers")
+		return resp
+	default:
+		resp.ErrorCode = errcode.UnsupportedEndpointType
+		return resp
+	}
+	if req.IncludeClusterAuthorizedOperations {
+		resp.ClusterAuthorizedOperations = c.authorizedOperations(clusterOperations, "", "")
+	}
 	nodes := c.listener.advertisedBrokers()
 	resp.ClusterID = c.listener.router.View.Cluster().String()
 	resp.ControllerID = int32(c.listener.advertisedBrokerFor(nodes, c.listener.router.View.Controller()).id)

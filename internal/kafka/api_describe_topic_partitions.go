@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -24,6 +25,14 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 	for _, reqTopic := range distinctBy(req.Topics, func(reqTopic kmsg.DescribeTopicPartitionsRequestTopic) string { return reqTopic.Topic }) {
 		names = append(names, reqTopic.Topic)
 	}
+	if cursor := req.Cursor; cursor != nil && (cursor.Partition < 0 || len(names) > 0 && !slices.Contains(names, cursor.Topic)) {
+		for _, name := range names {
+			respTopic := kmsg.NewDescribeTopicPartitionsResponseTopic()
+			respTopic.Topic, respTopic.ErrorCode = &name, errcode.InvalidRequest
+			resp.Topics = append(resp.Topics, respTopic)
+		}
+		return resp
+	}
 	if len(req.Topics) == 0 {
 		c.listener.refreshMetadata(ctx)
 		for _, t := range c.listener.router.View.Topics() {
@@ -39,7 +48,7 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 			case -1:
 				continue
 			case 0:
-				from = max(int(req.Cursor.Partition), 0)
+				from = int(req.Cursor.Partition)
 			}
 		}
 		if left == 0 {
@@ -53,6 +62,7 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 		respTopic.TopicID = all.TopicID
 		respTopic.IsInternal = all.IsInternal
 		respTopic.ErrorCode = code
+		respTopic.AuthorizedOperations = c.authorizedOperations(topicOperations, name, "")
 		for i := from; i < len(all.Partitions); i++ {
 			if left == 0 {
 				resp.Topics = append(resp.Topics, respTopic)

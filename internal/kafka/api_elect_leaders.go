@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,18 +29,18 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 	defer cancel()
 	resp := kmsg.NewPtrElectLeadersResponse()
 	if req.ElectionType != electPreferred && req.ElectionType != electUnclean {
-		resp.ErrorCode = errcode.InvalidRequest
-		return resp
+		resp.ErrorCode = errcode.InvalidRequest // each partition repeats it, as in Kafka
 	}
 	c.listener.refreshMetadata(ctx)
-	all := req.Topics == nil
+	all := req.Topics == nil && resp.ErrorCode == 0
 	if all {
 		if req.Topics = c.partitionsWithOperatePermission(); len(req.Topics) == 0 && !c.isAuthorized(samsa.OpOperate, "", "") {
 			resp.ErrorCode = errcode.ClusterAuthorizationFailed
 		}
 	}
 	for _, reqTopic := range req.Topics {
-		t, code := c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+		t, code := c.administeredTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+		code = cmp.Or(resp.ErrorCode, code)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(n int32) int32 { return n })
 		results := make([]kmsg.ElectLeadersResponseTopicPartition, len(reqTopic.Partitions))
 		forEachParallel(len(reqTopic.Partitions), func(i int) {
@@ -56,9 +57,7 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 				respTopic.Partitions = append(respTopic.Partitions, respPart)
 			}
 		}
-		if len(respTopic.Partitions) > 0 {
-			resp.Topics = append(resp.Topics, respTopic)
-		}
+		resp.Topics = append(resp.Topics, respTopic)
 	}
 	return resp
 }

@@ -28,46 +28,63 @@ func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) km
 	resp.ControllerID = int32(c.listener.advertisedBrokerFor(nodes, view.Controller()).id)
 	cluster := view.Cluster().String()
 	resp.ClusterID = &cluster
+	if req.IncludeClusterAuthorizedOperations {
+		resp.AuthorizedOperations = c.authorizedOperations(clusterOperations, "", "")
+	}
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		c.listener.refreshMetadata(ctx)
 		for _, t := range view.Topics() {
 			resp.Topics = append(resp.Topics, c.listener.topicMetadata(nodes, t))
 		}
-		return resp
 	}
-	name := func(reqTopic kmsg.MetadataRequestTopic) string {
-		if reqTopic.Topic == nil {
-			return string(reqTopic.TopicID[:])
-		}
-		return *reqTopic.Topic
-	}
-	for _, reqTopic := range distinctBy(req.Topics, name) {
-		var t partition.Topic
-		var code int16
-		if reqTopic.Topic != nil {
-			t, code = c.listener.topicByName(ctx, *reqTopic.Topic)
-			if code == errcode.UnknownTopicOrPartition && c.listener.cfg.AutoCreate && (req.AllowAutoTopicCreation || req.Version < 4) {
-				t, code = c.autoCreateTopic(ctx, *reqTopic.Topic)
-			}
-			t.Config.Name = *reqTopic.Topic
-		} else if t, code = c.listener.topicByID(ctx, reqTopic.TopicID); code != 0 {
-			t.ID = reqTopic.TopicID
-		}
+	for _, ref := range distinctBy(topicRefsOf(req.Topics), func(ref topicRef) topicRef { return ref }) {
+		t, code := c.findOrCreateTopic(ctx, ref, req.AllowAutoTopicCreation || req.Version < 4)
 		topic := c.listener.topicMetadata(nodes, t)
-		topic.ErrorCode = code
+		if topic.ErrorCode = code; code != 0 && ref.byID {
+			topic.Topic, topic.TopicID = nil, ref.id
+		} else if code != 0 {
+			topic.Topic = &ref.name
+		}
 		resp.Topics = append(resp.Topics, topic)
 	}
+	for i, topic := range resp.Topics {
+		if req.IncludeTopicAuthorizedOperations && topic.Topic != nil {
+			resp.Topics[i].AuthorizedOperations = c.authorizedOperations(topicOperations, *topic.Topic, "")
+		}
+	}
 	return resp
+}
+
+// topicRefsOf returns the topics that a Metadata request names. An ID takes precedence, because the
+// Java client sends an empty name with it.
+func topicRefsOf(reqTopics []kmsg.MetadataRequestTopic) []topicRef {
+	refs := make([]topicRef, len(reqTopics))
+	for i, t := range reqTopics {
+		if t.Topic == nil || t.TopicID != [16]byte{} {
+			refs[i] = topicRef{byID: true, id: t.TopicID}
+		} else {
+			refs[i] = topicRef{name: *t.Topic}
+		}
+	}
+	return refs
+}
+
+func (c *conn) findOrCreateTopic(ctx context.Context, ref topicRef, mayCreate bool) (partition.Topic, int16) {
+	if ref.byID {
+		return c.listener.topicByID(ctx, ref.id)
+	}
+	t, code := c.listener.topicByName(ctx, ref.name)
+	if code == errcode.UnknownTopicOrPartition && c.listener.cfg.AutoCreate && mayCreate {
+		return c.autoCreateTopic(ctx, ref.name)
+	}
+	return t, code
 }
 
 // topicMetadata converts a topic for a Metadata response. It names a listener from nodes as each
 // partition's leader.
 func (l *Listener) topicMetadata(nodes []advertisedBroker, t partition.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
-	if t.Config.Name != "" {
-		out.Topic = &t.Config.Name
-	}
-	out.TopicID, out.IsInternal = t.ID, topics.IsInternal(t.Config.Name)
+	out.Topic, out.TopicID, out.IsInternal = &t.Config.Name, t.ID, topics.IsInternal(t.Config.Name)
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, st := range t.Partitions {
 		p := &out.Partitions[i]

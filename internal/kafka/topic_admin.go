@@ -1,0 +1,46 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/partition"
+)
+
+// This file has the helpers that the requests for topic administration share.
+
+// A topicRef identifies a topic by name or by ID.
+type topicRef struct {
+	byID bool
+	name string
+	id   partition.UUID
+}
+
+// administeredTopic is like authorizedTopic for the requests that Kafka's controller serves. The
+// controller does not validate names, so an invalid one is merely unknown.
+func (c *conn) administeredTopic(ctx context.Context, op samsa.Operation, name string) (partition.Topic, int16) {
+	t, code := c.authorizedTopic(ctx, op, name)
+	if code == errcode.InvalidTopic {
+		code = errcode.UnknownTopicOrPartition
+	}
+	return t, code
+}
+
+// withoutRepeats is like distinctBy, and also returns the keys that occur more than once. Admin requests
+// reject those, because the entries may contradict each other.
+func withoutRepeats[T any, K comparable](all []T, key func(T) K) (distinct []T, repeated map[K]bool) {
+	repeated = make(map[K]bool, len(all))
+	for _, x := range all {
+		_, seen := repeated[key(x)]
+		if repeated[key(x)] = seen; !seen {
+			distinct = append(distinct, x)
+		}
+	}
+	return distinct, repeated
+}
+
+func repeatedTopicError(name string) (int16, *string) {
+	return errcode.WithMessage(errcode.InvalidRequest, fmt.Sprintf("the request names topic %q more than once", name))
+}
