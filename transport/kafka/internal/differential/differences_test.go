@@ -6,6 +6,42 @@ var differences = []difference{
 	// The cluster and its topics.
 	//
 	// Scenarios: cluster_admin_test.go, topics_test.go.
+	{
+		behavior: "There are no transactions, ACLs, quotas, SCRAM user management, share groups, streams groups or KRaft administration",
+		reason:   "They are out of scope. Permissions and passwords belong to the program that runs the listener",
+		mismatches: []string{
+			`ApiVersions * "all requests" .ApiKeys[*]: Kafka present, Samsa absent`,
+			`ApiVersions * "all requests" .*Features*`,
+			`AlterClientQuotas v1 "set a quota" .Entries[0].ErrorCode: Kafka default, Samsa INVALID_REQUEST`,
+			`AlterUserSCRAMCredentials v0 "set a password" .Results[user].ErrorCode: Kafka default, Samsa INVALID_REQUEST`,
+		},
+	},
+	{
+		behavior: "Some requests lack Kafka's newest versions, and a few accept older versions or looser input than Kafka 4",
+		reason:   "Clients negotiate versions, and requests that earlier releases accepted keep working",
+		mismatches: []string{
+			`ApiVersions * .ApiKeys[*].MaxVersion: *`,
+			`ApiVersions * .ApiKeys[DescribeLogDirs].MinVersion: Kafka 1, Samsa default`,
+			`ApiVersions v99 * .ApiKeys[*]: Kafka absent, Samsa present`,
+			`DescribeLogDirs v0 "a version that Kafka 4 has dropped" *`,
+			`CreatePartitions v3 "an empty assignment" .Topics[a].ErrorCode: Kafka INVALID_REPLICA_ASSIGNMENT, Samsa default`,
+		},
+	},
+	{
+		behavior:   "The default replication factor is 3, or the number of brokers if that is lower. Kafka's is 1",
+		reason:     "A topic should survive the loss of a broker unless its creator decides otherwise",
+		mismatches: []string{`Metadata * "*default replication factor" *: Kafka [broker], Samsa [broker,broker,broker]`},
+	},
+	{
+		behavior:   "An automatically created topic appears in the first Metadata response, unless it was deleted within the last minute",
+		reason:     "Kafka first reports it as unknown, which only costs the client a retry",
+		mismatches: []string{`Metadata * "first use of a topic" .Topics[*`},
+	},
+	{
+		behavior:   "Topic names must differ by more than case",
+		reason:     "They name directories, and the file systems of macOS and Windows ignore case",
+		mismatches: []string{`CreateTopics v4 "names that differ by case" .Topics[Orders].ErrorCode: Kafka default, Samsa INVALID_TOPIC_EXCEPTION`},
+	},
 
 	// Topic configs.
 	//

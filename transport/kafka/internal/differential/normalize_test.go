@@ -24,7 +24,7 @@ var (
 	droppedFields = []string{"ErrorMessage", "Documentation", "UnknownTags", "TotalBytes", "UsableBytes"}
 
 	// opaqueFields are only compared for whether they are set.
-	opaqueFields = []string{"Host", "Port", "ClientHost", "ClusterID", "Dir", "HeartbeatIntervalMillis", "SASLAuthBytes"}
+	opaqueFields = []string{"Host", "Port", "ClientHost", "ClusterID", "Dir", "HeartbeatIntervalMillis", "FinalizedFeaturesEpoch", "SASLAuthBytes"}
 
 	// brokerFields hold broker IDs, which depend on placement. See client.withBrokerIDs.
 	brokerFields = []string{
