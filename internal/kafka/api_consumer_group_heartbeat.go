@@ -10,8 +10,8 @@ import (
 //
 // Joins, stays in or leaves a group with the consumer protocol (KIP-848), and requires OpJoin on
 // the group. The listener evaluates subscription patterns itself, with Go's regular expressions. A
-// member that fails over from another listener keeps its epoch and its partitions. A
-// client-assigned group cannot be joined in this way.
+// member that fails over from another listener keeps its epoch and its partitions. A group whose
+// classic clients must assign, such as one of Kafka Streams, cannot be joined in this way.
 
 func (c *conn) handleConsumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
 	return c.listener.groups.ConsumerGroupHeartbeat(ctx, groupClient{c}, req)

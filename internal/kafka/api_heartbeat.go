@@ -9,8 +9,7 @@ import (
 // Heartbeat, versions 0 to 4.
 //
 // Extends the session of a member of the classic protocol, and requires OpJoin on the group. It
-// responds with REBALANCE_IN_PROGRESS when the client must rejoin: because its assignment has
-// changed, its client-assigned group is rebalancing, or it has failed over from another listener.
+// responds with REBALANCE_IN_PROGRESS when the client must rejoin.
 
 func (c *conn) handleHeartbeat(ctx context.Context, req *kmsg.HeartbeatRequest) kmsg.Response {
 	return c.listener.groups.Heartbeat(ctx, groupClient{c}, req)

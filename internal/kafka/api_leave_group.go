@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// LeaveGroup, versions 0 to 4.
+// LeaveGroup, versions 0 to 5.
 //
 // Removes members of the classic protocol from their group, and requires OpJoin on the group.
 // Version 3 takes a list of members, which may be identified by instance ID alone.

@@ -8,9 +8,8 @@ import (
 
 // SyncGroup, versions 0 to 5.
 //
-// Returns the assignment of a member of the classic protocol, and requires OpJoin on the group. A
-// new member waits briefly for its first partitions. In a client-assigned group, the leader's
-// request carries all assignments and the other members wait for it.
+// Returns the assignment of a member of the classic protocol, and requires OpJoin on the group. The
+// leader's request carries all assignments, and the other members wait for it.
 
 func (c *conn) handleSyncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) kmsg.Response {
 	return c.listener.groups.SyncGroup(ctx, groupClient{c}, req)

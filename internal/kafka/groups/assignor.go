@@ -6,8 +6,8 @@ import (
 )
 
 // In Kafka's classic protocol the assignors run in the clients, and each client lists the ones that
-// it supports. In Samsa they run in the coordinator. The listener passes on one assignor name per
-// member, and if members disagree, the coordinator takes a majority vote.
+// it supports. While a group has members of other protocols, the coordinator assigns instead. The
+// listener passes on one assignor name per client for that, and the coordinator takes a vote.
 
 // consumerProtocolType is the protocol type of groups whose members share partitions.
 const consumerProtocolType = "consumer"

@@ -1,266 +1,138 @@
 package groups
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// In Kafka's classic protocol, one client computes the assignment while all members pause. Here the
-// Samsa coordinator assigns instead, as it does for Samsa's own consumers, unless it has none of
-// the clients' assignors (see classic_group.go). The listener presents the group to each client as
-// if another client were its leader:
-//
-//	JoinGroup   the client joins, and has released the partitions that it does not list as owned
-//	SyncGroup   returns the partitions that the client may own now
-//	Heartbeat   tells the client to rejoin when those have changed
-//
-// Kafka's brokers serve classic clients in consumer protocol groups in the same way.
-//
-// When a listener stops, its clients fail over to another one. That listener makes them rejoin, but
-// accepts their commits until then, which works because a generation is the member epoch that the
-// coordinator assigned.
 
 const (
 	// The range of session timeouts that a classic client may request.
 	minClassicSessionTimeout = time.Second
 	maxClassicSessionTimeout = 30 * time.Minute
 
-	// firstAssignmentWait is how long a new member's request waits for other members to release
-	// partitions. Without the wait, the client would learn of its partitions only at its next
-	// heartbeat.
-	firstAssignmentWait = 4 * time.Second
+	// initialRebalanceDelay is how long an empty group waits for more members, unless they are plain
+	// consumers. Those start at once, because a second rebalance costs them little.
+	initialRebalanceDelay = 500 * time.Millisecond
+
+	// maxRebalanceWait limits how long a JoinGroup or SyncGroup request waits for its response. The
+	// client then repeats it. The listener does not notice earlier that a client has given up.
+	maxRebalanceWait = 10 * time.Minute
 )
 
-// classicProtocolState tracks what a client of the classic protocol has been told.
-type classicProtocolState struct {
-	generation                int32
-	assignmentEncodingVersion int16          // the version in which to encode its assignments
-	ownedPartitions           []partition.ID // as reported in JoinGroup, or as last sent in SyncGroup
-	assignmentSent            bool           // the client has received an assignment
-	preFailoverMember         preFailoverMember
-}
-
-// needsRejoin reports whether the client's assignment is out of date. The caller must hold m.mu.
-func (m *memberProxy) needsRejoin() bool {
-	return m.classic.preFailoverMember.id != "" || len(m.partitionsToRevoke) > 0 || len(m.assignedPartitions) != len(m.classic.ownedPartitions) || len(subtractPartitions(m.assignedPartitions, m.classic.ownedPartitions)) > 0
-}
-
-// JoinGroup handles a JoinGroup request. It creates a member for a new client, or records the
-// subscription and owned partitions of one that rejoins.
+// JoinGroup handles a JoinGroup request. It blocks until the other members have joined too.
 func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Generation, resp.MemberID = -1, req.MemberID
-	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
-	var sub kmsg.ConsumerMemberMetadata
-	switch {
-	case len(req.Group) == 0 || len(req.Group) > group.MaxName:
-		resp.ErrorCode = errcode.InvalidGroupID
-	case !client.Authorized(samsa.OpJoin, "", req.Group):
-		resp.ErrorCode = errcode.GroupAuthorizationFailed
-	case session < minClassicSessionTimeout || session > maxClassicSessionTimeout:
-		resp.ErrorCode = errcode.InvalidSessionTimeout
-	case req.ProtocolType == "" || len(req.Protocols) == 0:
-		resp.ErrorCode = errcode.InconsistentGroupProtocol
-	case needsClientAssignment(req) || mgr.findGroupProxy(req.Group) != nil:
-		return mgr.joinClassicGroup(ctx, client, req, resp)
-	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)):
-		resp.ErrorCode = errcode.InvalidRequest
-	default:
-		var err error
-		if sub, err = decodeSubscription(req.Protocols[0].Metadata); err != nil {
-			resp.ErrorCode = errcode.InconsistentGroupProtocol
-		} else if NameTooLong(sub.Topics...) {
-			resp.ErrorCode = errcode.InvalidTopic
-		}
-	}
-	if resp.ErrorCode != 0 {
+	r, code := newClassicRequest(client, classic.Join, req.Group, req.MemberID, req.InstanceID)
+	if resp.ErrorCode = cmp.Or(code, validateJoin(req)); resp.ErrorCode != 0 {
 		return resp
 	}
-	m := mgr.extendMemberSession(req.MemberID, req.Group)
-	if m == nil {
-		if m, resp.ErrorCode = mgr.addClassicMember(ctx, client, req, sub, session); m == nil {
-			return resp
-		}
+	m := &r.Member
+	m.Client, m.Host = truncateToMaxNameLength(client.ID()), truncateToMaxNameLength(client.Host())
+	if m.SessionMs, m.RebalanceMs = req.SessionTimeoutMillis, req.RebalanceTimeoutMillis; m.RebalanceMs <= 0 { // version 0 has none
+		m.RebalanceMs = m.SessionMs
 	}
-	if resp.ErrorCode = m.awaitJoined(ctx); resp.ErrorCode == 0 {
-		resp.ErrorCode = m.trackPreFailoverMember(ctx, req.MemberID, req.InstanceID == nil && len(sub.OwnedPartitions) > 0)
+	for _, p := range req.Protocols {
+		m.Protocols = append(m.Protocols, classic.Protocol{Name: p.Name, Metadata: p.Metadata})
 	}
-	if resp.ErrorCode != 0 {
-		m.leaveGroup(0)
+	if req.ProtocolType == consumerProtocolType {
+		m.Subscription = mgr.convertSubscription(ctx, req.Protocols)
+	}
+	if !m.Subscription.Translatable {
+		r.InitialDelayMs = int32(initialRebalanceDelay.Milliseconds())
+	}
+	r.ProtocolType, r.NewID = req.ProtocolType, newClassicMemberID(cmp.Or(m.Instance, m.Client))
+	r.RequireID, r.CanSkipAssignment = req.Version >= 4, req.Version >= 9
+	r.Seen, _ = mgr.router.View.Changed()
+
+	client.ReleaseMemory() // the wait can take minutes, and the coordinator limits what a group retains
+	got := mgr.serveClassic(ctx, r)
+	if resp.ErrorCode, resp.MemberID = int16(got.Error), cmp.Or(got.MemberID, req.MemberID); got.Error != 0 {
 		return resp
 	}
-	var owned []partition.ID
-	for _, t := range sub.OwnedPartitions {
-		owned = append(owned, mgr.partitionIDs(t.Topic, t.Partitions)...)
+	resp.Generation, resp.LeaderID, resp.SkipAssignment = got.Generation, got.Leader, got.SkipAssignment
+	resp.ProtocolType, resp.Protocol = &got.ProtocolType, &got.Protocol
+	for _, member := range got.Members {
+		entry := kmsg.NewJoinGroupResponseMember()
+		entry.MemberID, entry.InstanceID, entry.ProtocolMetadata = member.ID, nilIfEmpty(member.Instance), member.Metadata
+		resp.Members = append(resp.Members, entry)
 	}
-	m.subscribe(sub.Topics)
-	m.reportOwnedPartitions(owned)
-	resp.MemberID, resp.Generation = m.id, m.startGeneration(owned, sub.Version)
-	protocolType := consumerProtocolType
-	resp.Protocol, resp.ProtocolType = &req.Protocols[0].Name, &protocolType
 	return resp
 }
 
-// addClassicMember creates the member for a client that this listener does not know yet, or returns
-// an error code.
-func (mgr *Manager) addClassicMember(ctx context.Context, client Client, req *kmsg.JoinGroupRequest, sub kmsg.ConsumerMemberMetadata, session time.Duration) (*memberProxy, int16) {
-	params := joinParams{
-		groupID:        req.Group,
-		clientID:       client.ID(),
-		clientHost:     client.Host(),
-		topics:         sub.Topics,
-		sessionTimeout: session,
-		assignor:       chooseAssignor(req.Protocols),
+func validateJoin(req *kmsg.JoinGroupRequest) int16 {
+	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
+	switch {
+	case session < minClassicSessionTimeout || session > maxClassicSessionTimeout:
+		return errcode.InvalidSessionTimeout
+	case req.ProtocolType == "" || len(req.Protocols) == 0:
+		return errcode.InconsistentGroupProtocol
+	case len(req.ProtocolType) > classic.MaxString || len(req.Protocols) > classic.MaxList,
+		slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return len(p.Name) > classic.MaxString }):
+		return errcode.InvalidRequest
 	}
-	params.rebalanceTimeout = max(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, session)
-	if req.InstanceID != nil {
-		params.instanceID = *req.InstanceID
-	}
-	if sub.Rack != nil {
-		params.rack = *sub.Rack
-	}
-	if req.MemberID != "" {
-		if code := mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID); code != errcode.RebalanceInProgress {
-			return nil, code
-		}
-		// The client has failed over from another listener. Remove its old member, unless it is a
-		// dynamic member that still owns partitions; see trackPreFailoverMember.
-		if req.InstanceID != nil || len(sub.OwnedPartitions) == 0 {
-			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, params.failoverLeaveEpoch())
-		}
-	}
-	if code := mgr.takeOverInstanceID(ctx, params, false); code != 0 {
-		return nil, code
-	}
-	return mgr.newMember(mgr.newMemberID(), params)
+	return 0
 }
 
-// decodeSubscription decodes a consumer's protocol metadata. It tolerates clients that claim
-// version 1 but omit the field that this version adds. Topics is never nil, because nil would mean
-// an unchanged subscription.
-func decodeSubscription(b []byte) (kmsg.ConsumerMemberMetadata, error) {
-	sub := kmsg.NewConsumerMemberMetadata()
-	err := sub.ReadFrom(b)
-	if err != nil && len(b) >= 2 {
-		version := sub.Version
-		sub = kmsg.NewConsumerMemberMetadata()
-		err = sub.ReadFrom(slices.Concat([]byte{0, 0}, b[2:]))
-		sub.Version = version
-	}
-	if sub.Topics == nil {
-		sub.Topics = []string{}
-	}
-	return sub, err
+// newClassicMemberID returns a unique member ID in Kafka's format. The prefix matters, because
+// assignors sort members by ID, and some clients recognize their instance ID in the leader's.
+func newClassicMemberID(prefix string) string {
+	const maxPrefixBytes = 200 // leaves room for the UUID
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return fmt.Sprintf("%s-%x-%x-%x-%x-%x", strings.ToValidUTF8(prefix[:min(len(prefix), maxPrefixBytes)], ""), b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// startGeneration records the partitions that the client owns as it joins, and returns its new
-// generation.
-func (m *memberProxy) startGeneration(owned []partition.ID, version int16) int32 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.classic.generation = int32(m.coordinatorSession.Epoch())
-	m.classic.ownedPartitions, m.classic.assignmentEncodingVersion = owned, version
-	return m.classic.generation
-}
-
-// SyncGroup handles a SyncGroup request. It responds with the partitions that the client may own.
+// SyncGroup handles a SyncGroup request. It blocks until the leader has sent the assignments.
 func (mgr *Manager) SyncGroup(ctx context.Context, client Client, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	resp := kmsg.NewPtrSyncGroupResponse()
-	resp.Protocol, resp.ProtocolType = req.Protocol, req.ProtocolType
-	if !client.Authorized(samsa.OpJoin, "", req.Group) {
-		resp.ErrorCode = errcode.GroupAuthorizationFailed
+	r, code := newClassicRequest(client, classic.Sync, req.Group, req.MemberID, req.InstanceID)
+	r.Generation, r.ProtocolType, r.Protocol = req.Generation, emptyIfNil(req.ProtocolType), emptyIfNil(req.Protocol)
+	switch {
+	case code != 0:
+	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil), max(len(r.ProtocolType), len(r.Protocol)) > classic.MaxString:
+		code = errcode.InconsistentGroupProtocol
+	case len(req.GroupAssignment) > classic.MaxList:
+		code = errcode.InvalidRequest
+	}
+	if resp.ErrorCode = code; code != 0 {
 		return resp
 	}
-	if p := mgr.findGroupProxy(req.Group); p != nil {
-		return mgr.syncClassicGroup(ctx, client, p, req, resp)
+	for _, a := range req.GroupAssignment {
+		if !NameTooLong(a.MemberID) {
+			r.Assignments = append(r.Assignments, classic.MemberAssignment{ID: a.MemberID, Assignment: decodeAssignment(a.MemberAssignment)})
+		}
 	}
-	m := mgr.extendMemberSession(req.MemberID, req.Group)
-	if m == nil {
-		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
-		return resp
+	client.ReleaseMemory()
+	got := mgr.serveClassic(ctx, r)
+	resp.ErrorCode, resp.MemberAssignment = int16(got.Error), got.Assignment.Data
+	resp.ProtocolType, resp.Protocol = nilIfEmpty(got.ProtocolType), nilIfEmpty(got.Protocol)
+	if got.Translated {
+		resp.MemberAssignment = encodeAssignment(got.Assignment.Topics, got.Version)
 	}
-	m.awaitFirstAssignment(ctx)
-	m.mu.Lock()
-	owned := m.classic.ownedPartitions
-	m.mu.Unlock()
-	m.reportOwnedPartitions(owned) // release revoked partitions that the client never received
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if req.Generation != m.classic.generation {
-		resp.ErrorCode = errcode.IllegalGeneration
-		return resp
-	}
-	if m.classic.preFailoverMember.id != "" {
-		m.classic.ownedPartitions, resp.MemberAssignment = nil, mgr.encodeAssignment(nil, m.classic.assignmentEncodingVersion)
-		return resp
-	}
-	m.classic.ownedPartitions, m.classic.assignmentSent = slices.Clone(m.assignedPartitions), true
-	m.lastSeen = time.Now()
-	resp.MemberAssignment = mgr.encodeAssignment(m.assignedPartitions, m.classic.assignmentEncodingVersion)
 	return resp
 }
 
-// awaitFirstAssignment waits briefly for a new member to be assigned partitions.
-func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
-	m.mu.Lock()
-	grown, wait := m.partitionsAdded, !m.classic.assignmentSent && len(m.assignedPartitions) == 0 && m.classic.preFailoverMember.id == ""
-	m.mu.Unlock()
-	if !wait {
-		return
-	}
-	timer := time.NewTimer(min(firstAssignmentWait, m.sessionTimeout/2))
-	defer timer.Stop()
-	select {
-	case <-grown:
-	case <-timer.C:
-	case <-m.ctx.Done():
-	case <-ctx.Done():
-	}
-}
-
-// encodeAssignment encodes partitions as a consumer assignment of the classic protocol.
-func (mgr *Manager) encodeAssignment(ids []partition.ID, version int16) []byte {
-	out := kmsg.NewConsumerMemberAssignment()
-	out.Version = version
-	for _, t := range mgr.groupByTopic(ids) {
-		topic := kmsg.NewConsumerMemberAssignmentTopic()
-		topic.Topic, topic.Partitions = t.name, t.partitions
-		out.Topics = append(out.Topics, topic)
-	}
-	return out.AppendTo(nil)
-}
-
-// Heartbeat handles a Heartbeat request of the classic protocol. REBALANCE_IN_PROGRESS tells the
-// client to rejoin.
+// Heartbeat handles a Heartbeat request of the classic protocol.
 func (mgr *Manager) Heartbeat(ctx context.Context, client Client, req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
 	resp := kmsg.NewPtrHeartbeatResponse()
-	if !client.Authorized(samsa.OpJoin, "", req.Group) {
-		resp.ErrorCode = errcode.GroupAuthorizationFailed
-		return resp
-	}
-	if p := mgr.findGroupProxy(req.Group); p != nil {
-		resp.ErrorCode = p.handleHeartbeat(req)
-		return resp
-	}
-	m := mgr.extendMemberSession(req.MemberID, req.Group)
-	if m == nil {
-		resp.ErrorCode = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
-		return resp
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	switch {
-	case req.Generation != m.classic.generation:
-		resp.ErrorCode = errcode.IllegalGeneration
-	case m.needsRejoin():
-		resp.ErrorCode = errcode.RebalanceInProgress
+	r, code := newClassicRequest(client, classic.Heartbeat, req.Group, req.MemberID, req.InstanceID)
+	if resp.ErrorCode = code; code == 0 {
+		r.Generation = req.Generation
+		resp.ErrorCode = int16(mgr.serveClassic(ctx, r).Error)
 	}
 	return resp
 }
@@ -269,45 +141,86 @@ func (mgr *Manager) Heartbeat(ctx context.Context, client Client, req *kmsg.Hear
 // members since.
 func (mgr *Manager) LeaveGroup(ctx context.Context, client Client, req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	resp := kmsg.NewPtrLeaveGroupResponse()
-	if !client.Authorized(samsa.OpJoin, "", req.Group) {
-		resp.ErrorCode = errcode.GroupAuthorizationFailed
+	r, code := newClassicRequest(client, classic.Leave, req.Group, "", nil)
+	if code == 0 && len(req.Members) > classic.MaxList {
+		code = errcode.InvalidRequest
+	}
+	if resp.ErrorCode = code; code != 0 {
 		return resp
 	}
+	members := req.Members
 	if req.Version < 3 {
-		resp.ErrorCode = mgr.removeMemberFromGroup(ctx, req.Group, req.MemberID, nil)
+		members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
 	}
-	for _, member := range req.Members {
+	for _, m := range members {
+		id := classic.Identity{ID: m.MemberID, Instance: emptyIfNil(m.InstanceID)}
+		if NameTooLong(id.ID, id.Instance) {
+			id = classic.Identity{} // unknown too, but short enough to send
+		}
+		r.Leaving = append(r.Leaving, id)
+	}
+	got := mgr.serveClassic(ctx, r)
+	resp.ErrorCode = int16(got.Error)
+	for i, err := range got.Left {
 		result := kmsg.NewLeaveGroupResponseMember()
-		result.MemberID = member.MemberID
-		result.InstanceID = member.InstanceID
-		result.ErrorCode = mgr.removeMemberFromGroup(ctx, req.Group, member.MemberID, member.InstanceID)
-		resp.Members = append(resp.Members, result)
+		result.MemberID, result.InstanceID, result.ErrorCode = members[i].MemberID, members[i].InstanceID, int16(err)
+		if resp.Members = append(resp.Members, result); req.Version < 3 {
+			resp.ErrorCode = result.ErrorCode
+		}
 	}
 	return resp
 }
 
-// removeMemberFromGroup removes a member from its group permanently. Admin tools identify a static
-// member by its instance ID alone.
-func (mgr *Manager) removeMemberFromGroup(ctx context.Context, groupID, id string, instance *string) int16 {
-	if p := mgr.findGroupProxy(groupID); p != nil {
-		return p.handleLeaveGroup(id, instance)
-	}
-	if id == "" && instance != nil {
-		holder, err := mgr.fetchMemberByInstanceID(ctx, groupID, *instance)
-		if err != nil {
-			return errcode.CoordinatorNotAvailable
-		}
-		id = holder.ID
-	}
-	m := mgr.extendMemberSession(id, groupID)
+// newClassicRequest starts a request with its sender, and returns an error code if the client may
+// not send it.
+func newClassicRequest(client Client, op classic.Op, groupID, memberID string, instance *string) (*classic.Request, int16) {
+	r := &classic.Request{Op: op, Group: groupID}
+	r.Member.Identity = classic.Identity{ID: memberID, Instance: emptyIfNil(instance)}
 	switch {
-	case m == nil && mgr.isMemberIDFromOtherListener(id):
-		mgr.removeMemberAtCoordinator(mgr.ctx, groupID, id, group.Leave)
-		return 0
-	case m == nil:
-		return errcode.UnknownMemberID
+	case !client.Authorized(samsa.OpJoin, "", groupID):
+		return r, errcode.GroupAuthorizationFailed
+	case groupID == "" || NameTooLong(groupID):
+		return r, errcode.InvalidGroupID
+	case !NameTooLong(memberID, r.Member.Instance):
+		return r, 0
+	case op == classic.Join:
+		return r, errcode.InvalidRequest
 	}
-	m.removePreFailoverMember(mgr.ctx)
-	m.leaveGroup(leaveTimeout)
-	return 0
+	return r, errcode.UnknownMemberID
 }
+
+// serveClassic has the group's coordinator handle a request. A failure to reach it is reported in
+// the response's Error.
+func (mgr *Manager) serveClassic(ctx context.Context, r *classic.Request) classic.Response {
+	if p := mgr.findGroupProxy(r.Group); p != nil {
+		return p.serve(ctx, r)
+	}
+	waitCtx, cancel := context.WithTimeout(ctx, maxRebalanceWait)
+	defer cancel()
+	var resp classic.Response
+	legacy := false
+	code := mgr.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		if r.Op == classic.Join || r.Op == classic.Sync {
+			if err := mgr.router.AwaitCoordinator(ctx, r.Group); err != nil {
+				return partition.NotCoordinator, err
+			}
+			ctx = waitCtx
+		}
+		resp, err = mgr.router.ClassicGroup(ctx, *r)
+		if legacy = errors.Is(err, transport.ErrUnknownKind); legacy {
+			return partition.OK, nil
+		}
+		return resp.Code, err
+	})
+	switch {
+	case legacy:
+		return mgr.emulateClassic(ctx, r)
+	case code == partition.UnreleasedInstance: // classic clients do not know this error, and must retry
+		return failure(errcode.CoordinatorLoadInProgress)
+	case code != partition.OK:
+		return failure(errcode.FromSamsaGroupCode(code))
+	}
+	return resp
+}
+
+func failure(code int16) classic.Response { return classic.Response{Error: classic.Error(code)} }

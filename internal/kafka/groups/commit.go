@@ -4,86 +4,106 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A CommitIdentityFunc returns the member ID, member epoch and sequence number for one attempt at an
-// offset commit. Each attempt must call it again.
-type CommitIdentityFunc func() (memberID string, epoch group.MemberEpoch, sequence int64)
-
-// ValidateCommitSender validates the member and generation of an OffsetCommit request, and extends
-// the member's session. It returns the identity to commit with, and the error code with which the
-// client's protocol reports a stale generation or epoch. If code is not 0, the commit must be
-// rejected with it.
-func (mgr *Manager) ValidateCommitSender(ctx context.Context, req *kmsg.OffsetCommitRequest) (identity CommitIdentityFunc, staleCode, code int16) {
-	if p := mgr.findGroupProxy(req.Group); p != nil && req.MemberID != "" {
-		return p.member.commitIdentity, errcode.IllegalGeneration, 0
-	}
-	m := mgr.extendMemberSession(req.MemberID, req.Group)
-	switch {
-	case req.MemberID == "" && req.Generation < 0:
-		return func() (string, group.MemberEpoch, int64) { return "", offsets.NoMember, 0 }, errcode.IllegalGeneration, 0
-	case m == nil && mgr.isMemberIDFromOtherListener(req.MemberID):
-		return func() (string, group.MemberEpoch, int64) { return req.MemberID, group.MemberEpoch(req.Generation), 0 }, errcode.IllegalGeneration, 0
-	case m == nil:
-		return nil, 0, mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	switch {
-	case m.consumer.heartbeatResponseSent:
-		return m.commitIdentity, errcode.StaleMemberEpoch, 0
-	case req.Generation != m.classic.generation:
-		return nil, 0, errcode.IllegalGeneration
-	case m.classic.preFailoverMember.id != "":
-		old := m.classic.preFailoverMember
-		return func() (string, group.MemberEpoch, int64) { return old.id, old.epoch, 0 }, errcode.IllegalGeneration, 0
-	}
-	return m.commitIdentity, errcode.IllegalGeneration, 0
-}
-
-// CommitOffsets calls send, which passes the commits of a request that ValidateCommitSender has
-// accepted to the coordinator. It returns the error code for the request as a whole. For a member
-// of a client-assigned group, it first validates the generation and acquires the partitions.
-func (mgr *Manager) CommitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit, send func() int16) int16 {
-	var code int16
-	if p := mgr.findGroupProxy(req.Group); p != nil && req.MemberID != "" {
-		code = p.handleOffsetCommit(ctx, req, commits, send)
-	} else {
-		code = send()
-	}
-	if code == errcode.UnknownMemberID && req.InstanceID != nil {
-		code = mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID)
-	}
-	return code
-}
+// firstConsumerCommitVersion is the first version of OffsetCommit that knows the consumer protocol.
+const firstConsumerCommitVersion = 9
 
 // Commit validates the sender of an OffsetCommit request and stores its commits. It returns one
 // error code per commit.
+//
+// As in Kafka, a member with the current generation or epoch may commit any partition. Applications
+// that commit a map of all offsets that they have ever read rely on that. Every error code would
+// either fail such an application or make it rejoin.
 func (mgr *Manager) Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, commits []offsets.PartitionCommit) []int16 {
-	var result offsets.CommitResponse
-	identity, staleCode, code := mgr.ValidateCommitSender(ctx, req)
-	if code == 0 {
-		code = mgr.CommitOffsets(ctx, req, commits, func() int16 {
-			return errcode.FromSamsaGroupCode(mgr.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-				commit := offsets.CommitRequest{Group: req.Group, Partitions: commits, Mode: offsets.CommitAny}
-				commit.Member, commit.MemberEpoch, commit.Sequence = identity()
-				result, err = mgr.router.Commit(ctx, commit)
-				return result.Code, err
-			}))
-		})
+	r := &classic.Request{Op: classic.Commit, Group: req.Group, Generation: req.Generation, Commits: commits}
+	r.Member.Identity = classic.Identity{ID: req.MemberID, Instance: emptyIfNil(req.InstanceID)}
+	var resp classic.Response
+	staleCode := errcode.IllegalGeneration
+	switch m := mgr.extendMemberSession(req.MemberID, req.Group); {
+	case NameTooLong(r.Member.ID, r.Member.Instance):
+		resp = failure(errcode.UnknownMemberID)
+	case req.Generation < 0 && m == nil:
+		resp = mgr.commitForNonMember(ctx, r)
+	case m == nil || m.awaitsFirstHeartbeatResponse():
+		resp = mgr.serveClassic(ctx, r)
+	case req.Version < firstConsumerCommitVersion:
+		resp = failure(errcode.UnsupportedVersion)
+	default:
+		resp, staleCode = m.commitForConsumer(ctx, r), errcode.StaleMemberEpoch
+	}
+	if resp.Error == classic.GroupIDNotFound && req.Version < firstConsumerCommitVersion {
+		resp.Error = classic.IllegalGeneration
 	}
 	codes := make([]int16, len(commits))
 	for i := range codes {
-		if codes[i] = code; code == 0 {
-			codes[i] = errcode.FromSamsaGroupCode(result.Partitions[i])
-		}
-		if codes[i] == errcode.IllegalGeneration && staleCode != 0 {
+		switch {
+		case resp.Error != 0:
+			codes[i] = int16(resp.Error)
+		case resp.Committed[i] == partition.StaleMember:
 			codes[i] = staleCode
+		default:
+			codes[i] = errcode.FromSamsaGroupCode(resp.Committed[i])
 		}
 	}
 	return codes
+}
+
+// commitForNonMember commits for an admin client, or for a consumer that chooses its partitions
+// itself. That works only in an empty group.
+func (mgr *Manager) commitForNonMember(ctx context.Context, r *classic.Request) classic.Response {
+	resp := mgr.commitAs(ctx, r, fixedIdentity("", offsets.NoMember))
+	switch {
+	case int16(resp.Error) != errcode.NonEmptyGroup:
+		return resp
+	case r.Member.ID != "":
+		return mgr.serveClassic(ctx, r) // the error depends on whether that is a member
+	}
+	return failure(errcode.UnknownMemberID)
+}
+
+// commitForConsumer commits for a client of the consumer protocol. With an earlier epoch, it may
+// commit only the partitions that it has held since then (KIP-1251).
+func (m *memberProxy) commitForConsumer(ctx context.Context, r *classic.Request) classic.Response {
+	if r.Generation < 0 {
+		return failure(errcode.StaleMemberEpoch)
+	}
+	return m.mgr.commitAs(ctx, r, func(commit *offsets.CommitRequest) {
+		m.identifyCommit(commit)
+		if epoch := group.MemberEpoch(r.Generation); epoch != commit.MemberEpoch {
+			commit.MemberEpoch, commit.Mode = epoch, offsets.CommitHeld
+		}
+	})
+}
+
+// commitAs sends the commits of r to the coordinator. identify sets the sender of each attempt.
+func (mgr *Manager) commitAs(ctx context.Context, r *classic.Request, identify func(*offsets.CommitRequest)) classic.Response {
+	var result offsets.CommitResponse
+	code := errcode.FromSamsaGroupCode(mgr.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		commit := offsets.CommitRequest{Group: r.Group, Partitions: r.Commits}
+		identify(&commit)
+		result, err = mgr.router.Commit(ctx, commit)
+		return result.Code, err
+	}))
+	if code == errcode.UnknownMemberID && r.Member.Instance != "" {
+		code = mgr.unknownMemberError(ctx, r.Group, r.Member.ID, &r.Member.Instance)
+	}
+	return classic.Response{Error: classic.Error(code), Committed: result.Partitions}
+}
+
+// identifyCommit makes the member the sender of a commit, with a new sequence number.
+func (m *memberProxy) identifyCommit(commit *offsets.CommitRequest) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.commitSequence++
+	commit.Member, commit.MemberEpoch, commit.Sequence, commit.Mode = m.id, m.coordinatorSession.Epoch(), m.commitSequence, offsets.CommitAny
+}
+
+func fixedIdentity(id string, epoch group.MemberEpoch) func(*offsets.CommitRequest) {
+	return func(commit *offsets.CommitRequest) { commit.Member, commit.MemberEpoch = id, epoch }
 }

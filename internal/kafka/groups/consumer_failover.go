@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ func (mgr *Manager) adoptFailedOverMember(ctx context.Context, client Client, re
 		return nil, errcode.CoordinatorNotAvailable
 	}
 	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == req.MemberID })
-	if i < 0 || info.Members[i].Away || group.MemberEpoch(req.MemberEpoch) > info.Members[i].Epoch {
+	if i < 0 || info.Members[i].Away || classicClient(info, req.MemberID) != nil || group.MemberEpoch(req.MemberEpoch) > info.Members[i].Epoch {
 		if code := mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID); code == errcode.FencedInstanceID {
 			return nil, code
 		}
@@ -54,24 +55,46 @@ func (m *memberProxy) resumeMembership(now time.Time, params joinParams, existin
 	m.consumer.subscribedTopicNames, m.consumer.topicPattern = splitSubscription(existing.Topics)
 }
 
-// A member that subscribes to a pattern also subscribes to the pattern's text as if it were a topic
-// name, which no real topic can have. That lets a listener that adopts the member recover the
-// pattern, which clients do not repeat in every heartbeat.
+// A member that subscribes to a pattern also stores the pattern in its subscription, under names
+// that no topic can have. That lets a listener that adopts the member recover the pattern, which
+// clients do not repeat in every heartbeat. A short pattern is one name, its own text, as in earlier
+// releases. One that is too long for a name is split into numbered parts.
 const (
-	topicPatternPrefix   = "^(?:"
-	topicPatternSuffix   = ")$"
-	maxTopicPatternBytes = 1000 // in bytes; a longer pattern is not stored
+	topicPatternPrefix = "^(?:"
+	topicPatternSuffix = ")$"
+	patternPartFormat  = "^%06d:" // sorts in the order of the parts
+	patternPartBytes   = group.MaxName - len("^000000:")
 )
 
-func isTopicPattern(name string) bool { return strings.HasPrefix(name, topicPatternPrefix) }
+func isTopicPattern(name string) bool { return strings.HasPrefix(name, "^") }
 
-// splitSubscription is the inverse of expandSubscription. It returns the topic names that do not
-// match the stored pattern, and that pattern or nil.
+// encodeTopicPattern returns the names that store a pattern.
+func encodeTopicPattern(pattern *regexp.Regexp) (names []string) {
+	text := pattern.String()
+	if !NameTooLong(text) {
+		return []string{text}
+	}
+	for part := range slices.Chunk([]byte(text), patternPartBytes) {
+		names = append(names, fmt.Sprintf(patternPartFormat, len(names))+string(part))
+	}
+	return names
+}
+
+// splitSubscription is the inverse of expandSubscription for a sorted subscription. It returns the
+// topic names that do not match the stored pattern, and that pattern or nil.
 func splitSubscription(topics []string) (names []string, pattern *regexp.Regexp) {
+	var text strings.Builder
+	parts := 0
 	for _, name := range topics {
-		if isTopicPattern(name) {
-			pattern, _ = regexp.Compile(name)
+		if part, ok := strings.CutPrefix(name, fmt.Sprintf(patternPartFormat, parts)); ok {
+			text.WriteString(part)
+			parts++
+		} else if strings.HasPrefix(name, topicPatternPrefix) {
+			text.WriteString(name)
 		}
+	}
+	if text.Len() > 0 {
+		pattern, _ = regexp.Compile(text.String())
 	}
 	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
 		return isTopicPattern(name) || pattern != nil && pattern.MatchString(name)

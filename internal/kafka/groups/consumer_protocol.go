@@ -107,6 +107,9 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 		}
 		if code := m.awaitJoined(ctx); code != 0 {
 			m.leaveGroup(0)
+			if reason := m.refusalReason(); reason != "" {
+				return fail(errcode.GroupIDNotFound, fmt.Sprintf("group %q refused this consumer: %s", req.Group, reason))
+			}
 			if code == errcode.UnsupportedVersion && req.ServerAssignor != nil {
 				return fail(errcode.UnsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *req.ServerAssignor))
 			}
@@ -141,10 +144,7 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 			all = append(all, name)
 		}
 	}
-	if text := pattern.String(); len(text) <= maxTopicPatternBytes {
-		all = append(all, text)
-	}
-	return all
+	return append(all, encodeTopicPattern(pattern)...)
 }
 
 // updateSubscription applies a heartbeat's subscription changes. It evaluates the pattern every
@@ -219,17 +219,18 @@ func (mgr *Manager) completeHeartbeatResponse(m *memberProxy, req *kmsg.Consumer
 	if len(m.partitionsToRevoke) > 0 {
 		resp.HeartbeatIntervalMillis = int32(revokingHeartbeatInterval / time.Millisecond)
 	}
-	changed := len(m.assignedPartitions) != len(m.consumer.lastSentAssignment) || len(subtractPartitions(m.assignedPartitions, m.consumer.lastSentAssignment)) > 0
+	assignment := m.clientAssignment()
+	changed := !samePartitions(assignment, m.consumer.lastSentAssignment)
 	// A client that sends all fields again is recovering from an error, and needs the assignment.
 	if changed || req.Topics != nil && req.SubscribedTopicNames != nil || !m.consumer.heartbeatResponseSent || m.consumer.resendAssignment {
 		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
-		for _, t := range mgr.groupByTopic(m.assignedPartitions) {
+		for _, t := range mgr.groupByTopic(assignment) {
 			topic := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 			topic.TopicID, topic.Partitions = t.id, t.partitions
 			resp.Assignment.Topics = append(resp.Assignment.Topics, topic)
 		}
 	}
-	m.consumer.lastSentAssignment, m.consumer.heartbeatResponseSent, m.consumer.resendAssignment = slices.Clone(m.assignedPartitions), true, false
-	m.consumer.ownedPartitions = slices.Concat(m.consumer.ownedPartitions, subtractPartitions(m.assignedPartitions, m.consumer.ownedPartitions))
+	m.consumer.lastSentAssignment, m.consumer.heartbeatResponseSent, m.consumer.resendAssignment = assignment, true, false
+	m.consumer.ownedPartitions = slices.Concat(m.consumer.ownedPartitions, subtractPartitions(assignment, m.consumer.ownedPartitions))
 	return resp
 }

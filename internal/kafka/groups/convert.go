@@ -43,14 +43,9 @@ func (mgr *Manager) groupByTopic(ids []partition.ID) []topicPartitions {
 	return all
 }
 
-// partitionIDs returns the IDs of the given partitions of a topic.
-func (mgr *Manager) partitionIDs(topic string, partitions []int32) []partition.ID {
-	t, _ := mgr.router.View.Topic(topic)
-	ids := make([]partition.ID, len(partitions))
-	for i, p := range partitions {
-		ids[i] = partition.ID{Topic: t.ID, Partition: partition.PartitionID(p)}
-	}
-	return ids
+// samePartitions reports whether two lists without duplicates have the same elements.
+func samePartitions(a, b []partition.ID) bool {
+	return len(a) == len(b) && len(subtractPartitions(a, b)) == 0
 }
 
 // subtractPartitions returns the elements of a that are not in b. The result may alias a.

@@ -6,9 +6,16 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The types of groups.
+const (
+	typeClassic  = "classic"
+	typeConsumer = "consumer"
 )
 
 // classicStateNames maps a group's status to its state in the classic protocol.
@@ -24,15 +31,48 @@ var consumerStateNames = map[group.Status]string{
 	group.Empty: "Empty", group.Assigning: "Assigning", group.Reconciling: "Reconciling", group.Settled: "Stable",
 }
 
-// clientAssignedProtocolType returns the protocol type of a client-assigned group, such as
-// "connect", from the coordinator's description. It returns "" for any other group.
-func clientAssignedProtocolType(info group.Info) string {
+// A Summary describes a group in Kafka's terms.
+type Summary struct {
+	Type         string // "classic" or "consumer"
+	State        string
+	ProtocolType string // for example "consumer" or "connect"; empty for a group that has only commits
+}
+
+// Summarize returns the summary of a group, given the coordinator's description. A group in which
+// the coordinator assigns is a consumer group, whichever protocols its members use.
+func Summarize(info group.Info) Summary {
+	switch proxied := groupProxyProtocolType(info); {
+	case info.Classic != nil && !info.Classic.Translated:
+		return Summary{typeClassic, info.Classic.State.String(), info.Classic.ProtocolType}
+	case proxied != "":
+		return Summary{typeClassic, classicStateNames[info.Status], proxied}
+	case info.Epoch == 0: // no member has ever joined
+		return Summary{typeClassic, classic.Empty.String(), ""}
+	}
+	return Summary{typeConsumer, consumerStateNames[info.Status], consumerProtocolType}
+}
+
+// groupProxyProtocolType returns the protocol type of a group that a groupProxy runs, such as
+// "connect". It returns "" for any other group.
+func groupProxyProtocolType(info group.Info) string {
 	for _, m := range info.Members {
-		if m.Instance == proxyInstanceID && !m.Away {
+		if m.Instance == classic.ProxyInstanceID && !m.Away {
 			return m.Client
 		}
 	}
 	return ""
+}
+
+// classicClient returns the classic client with a member ID, or nil.
+func classicClient(info group.Info, id string) *classic.Member {
+	if info.Classic == nil {
+		return nil
+	}
+	i, found := slices.BinarySearchFunc(info.Classic.Members, id, func(m *classic.Member, id string) int { return strings.Compare(m.ID, id) })
+	if !found {
+		return nil
+	}
+	return info.Classic.Members[i]
 }
 
 // FillListGroupsEntry fills in a group's entry in a ListGroups response. info is the coordinator's
@@ -40,65 +80,77 @@ func clientAssignedProtocolType(info group.Info) string {
 func FillListGroupsEntry(info *group.Info, out *kmsg.ListGroupsResponseGroup) {
 	out.ProtocolType = consumerProtocolType
 	if info != nil {
-		out.GroupState = classicStateNames[info.Status]
-		out.ProtocolType = cmp.Or(clientAssignedProtocolType(*info), consumerProtocolType)
+		s := Summarize(*info)
+		out.GroupType, out.GroupState, out.ProtocolType = s.Type, s.State, s.ProtocolType
 	}
 }
 
 // DescribeClassicGroup fills in the DescribeGroups entry of the group out.Group, given the
-// coordinator's description. Only the listener that runs a client-assigned group knows its members,
-// so any other responds with NOT_COORDINATOR.
+// coordinator's description. It also describes consumer groups, for tools that know no other request.
 func (mgr *Manager) DescribeClassicGroup(info group.Info, out *kmsg.DescribeGroupsResponseGroup) {
-	if p := mgr.findGroupProxy(out.Group); p != nil {
-		p.describeGroup(out)
-		return
-	}
-	if clientAssignedProtocolType(info) != "" {
+	switch p := mgr.findGroupProxy(out.Group); {
+	case p != nil:
+		describeInClassicMode(p.describe(), out)
+	case groupProxyProtocolType(info) != "": // only the listener with the proxy knows the members
 		out.ErrorCode = errcode.NotCoordinator
-		return
-	}
-	out.State, out.ProtocolType = classicStateNames[info.Status], consumerProtocolType
-	out.Protocol = cmp.Or(info.Assignor, "uniform")
-	for _, m := range info.Members {
-		out.Members = append(out.Members, mgr.describeClassicMember(m))
+	case Summarize(info).Type == typeClassic:
+		describeInClassicMode(cmp.Or(info.Classic, &classic.Description{}), out)
+	default:
+		out.State, out.ProtocolType, out.Protocol = classicStateNames[info.Status], consumerProtocolType, cmp.Or(info.Assignor, "uniform")
+		for _, m := range info.Members {
+			out.Members = append(out.Members, mgr.describeAsClassicMember(info, m))
+		}
 	}
 }
 
-// DescribeConsumerGroup fills in a ConsumerGroupDescribe entry, given the coordinator's
-// description. It works for members of any protocol, but not for a client-assigned group.
+// describeInClassicMode describes a group in which a client assigns. As in Kafka, the protocol and
+// its data are shown only while the group is stable.
+func describeInClassicMode(d *classic.Description, out *kmsg.DescribeGroupsResponseGroup) {
+	out.State, out.ProtocolType = d.State.String(), d.ProtocolType
+	for _, m := range d.Members {
+		member := kmsg.NewDescribeGroupsResponseGroupMember()
+		member.MemberID, member.InstanceID, member.ClientID, member.ClientHost = m.ID, nilIfEmpty(m.Instance), m.Client, m.Host
+		if d.State == classic.Stable {
+			out.Protocol, member.ProtocolMetadata, member.MemberAssignment = d.Protocol, m.Metadata(d.Protocol), m.Assignment.Data
+		}
+		out.Members = append(out.Members, member)
+	}
+}
+
+// DescribeConsumerGroup fills in a ConsumerGroupDescribe entry, given the coordinator's description.
 func (mgr *Manager) DescribeConsumerGroup(info group.Info, out *kmsg.ConsumerGroupDescribeResponseGroup) {
-	if clientAssignedProtocolType(info) != "" {
+	if Summarize(info).Type == typeClassic {
 		out.ErrorCode = errcode.GroupIDNotFound // makes tools fall back to DescribeGroups
 		return
 	}
 	out.State, out.AssignorName = consumerStateNames[info.Status], info.Assignor
 	out.Epoch, out.AssignmentEpoch = int32(info.Epoch), int32(info.AssignmentEpoch)
 	for _, m := range info.Members {
-		out.Members = append(out.Members, mgr.describeConsumerMember(m))
+		out.Members = append(out.Members, mgr.describeConsumerMember(info, m))
 	}
 }
 
-func (mgr *Manager) describeClassicMember(m group.MemberInfo) kmsg.DescribeGroupsResponseGroupMember {
+func (mgr *Manager) describeAsClassicMember(info group.Info, m group.MemberInfo) kmsg.DescribeGroupsResponseGroupMember {
 	out := kmsg.NewDescribeGroupsResponseGroupMember()
-	out.MemberID = m.ID
-	out.ClientID = m.Client
-	out.InstanceID = nilIfEmpty(m.Instance)
-	out.ClientHost = mgr.clientHost(m.ID)
+	out.MemberID, out.InstanceID, out.ClientID, out.ClientHost = m.ID, nilIfEmpty(m.Instance), m.Client, mgr.clientHost(info, m.ID)
 	sub := kmsg.NewConsumerMemberMetadata()
 	sub.Topics = slices.DeleteFunc(slices.Clone(m.Topics), isTopicPattern)
-	out.ProtocolMetadata, out.MemberAssignment = sub.AppendTo(nil), mgr.encodeAssignment(m.Assigned, 0)
+	out.ProtocolMetadata, out.MemberAssignment = sub.AppendTo(nil), encodeAssignment(mgr.partitionsByName(m.Assigned), 0)
 	return out
 }
 
-func (mgr *Manager) describeConsumerMember(m group.MemberInfo) kmsg.ConsumerGroupDescribeResponseGroupMember {
-	const consumer = 1 // the MemberType of the consumer protocol
+func (mgr *Manager) describeConsumerMember(info group.Info, m group.MemberInfo) kmsg.ConsumerGroupDescribeResponseGroupMember {
+	const classicMemberType, consumerMemberType = 0, 1
 	out := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-	out.MemberID, out.ClientID, out.MemberEpoch, out.MemberType = m.ID, m.Client, int32(m.Epoch), consumer
+	out.MemberID, out.ClientID, out.MemberEpoch, out.MemberType = m.ID, m.Client, int32(m.Epoch), consumerMemberType
+	if classicClient(info, m.ID) != nil {
+		out.MemberType = classicMemberType
+	}
 	names, pattern := splitSubscription(m.Topics)
 	if out.SubscribedTopics = names; pattern != nil {
 		out.SubscribedTopicRegex = nilIfEmpty(strings.TrimSuffix(strings.TrimPrefix(pattern.String(), topicPatternPrefix), topicPatternSuffix))
 	}
-	out.InstanceID, out.RackID, out.ClientHost = nilIfEmpty(m.Instance), nilIfEmpty(m.Rack), mgr.clientHost(m.ID)
+	out.InstanceID, out.RackID, out.ClientHost = nilIfEmpty(m.Instance), nilIfEmpty(m.Rack), mgr.clientHost(info, m.ID)
 	out.Assignment.TopicPartitions = mgr.describePartitions(slices.Concat(m.Assigned, m.Revoking))
 	out.TargetAssignment.TopicPartitions = mgr.describePartitions(m.Target)
 	return out
@@ -115,24 +167,15 @@ func (mgr *Manager) describePartitions(ids []partition.ID) []kmsg.AssignmentTopi
 	return all
 }
 
-// clientHost returns the address of a member's client, or "" if another listener serves the client.
-func (mgr *Manager) clientHost(id string) string {
+// clientHost returns the address of a member's client, or "" if its proxy is at another listener.
+func (mgr *Manager) clientHost(info group.Info, id string) string {
+	if client := classicClient(info, id); client != nil {
+		return client.Host
+	}
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if m := mgr.members[id]; m != nil {
 		return m.clientHost
 	}
 	return ""
-}
-
-// A Summary describes a group in Kafka's terms.
-type Summary struct {
-	Type         string // "classic" or "consumer"
-	State        string
-	ProtocolType string // for example "consumer" or "connect"; empty for a group that has only commits
-}
-
-// Summarize returns the summary of a group, given the coordinator's description.
-func Summarize(info group.Info) Summary {
-	return Summary{Type: "classic", State: classicStateNames[info.Status], ProtocolType: cmp.Or(clientAssignedProtocolType(info), consumerProtocolType)}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -50,11 +49,11 @@ type Client interface {
 	ReleaseMemory()
 }
 
-// A Manager holds the group members that one listener serves, and handles their requests. It is safe
-// for concurrent use.
+// A Manager handles the group requests of one listener, and holds its proxies. It is safe for
+// concurrent use.
 //
-// To shut it down, call Drain, cancel the context that was passed to NewManager, call Close, and
-// wait for the goroutines that were started with Config.StartGoroutine.
+// To shut it down, call Drain, cancel the context that was passed to NewManager, and wait for
+// the goroutines that were started with Config.StartGoroutine.
 type Manager struct {
 	ctx            context.Context
 	router         *cluster.Router
@@ -65,7 +64,7 @@ type Manager struct {
 
 	mu              sync.Mutex              // guards the fields below
 	members         map[string]*memberProxy // by member ID
-	groupProxies    map[string]*groupProxy  // client-assigned groups, by group ID
+	groupProxies    map[string]*groupProxy  // by group ID
 	fencedMemberIDs map[string]bool         // IDs of members whose instance ID another client has taken over
 	draining        bool                    // new members are rejected
 }
@@ -105,17 +104,6 @@ func (mgr *Manager) Drain(isLastListener func() bool) {
 		}
 	}
 	wg.Wait()
-}
-
-// Close gives up all client-assigned groups. It stops their timers, and fails their waiting requests
-// with NOT_COORDINATOR.
-func (mgr *Manager) Close() {
-	mgr.mu.Lock()
-	proxies := slices.Collect(maps.Values(mgr.groupProxies))
-	mgr.mu.Unlock()
-	for _, p := range proxies {
-		p.close(errcode.NotCoordinator)
-	}
 }
 
 // newMemberID returns a globally unique member ID that identifies this listener.

@@ -17,6 +17,11 @@ const (
 	// may be longer.
 	maxCoordinatorSessionTimeout = 10 * time.Second
 	joinTimeout                  = 10 * time.Second // how long to wait for the coordinator's first response
+
+	// firstAssignmentWait is how long a new member's request waits for other members to release
+	// partitions. Without the wait, the client would learn of its partitions only at its next
+	// heartbeat.
+	firstAssignmentWait = 4 * time.Second
 )
 
 // A memberProxy represents one Kafka client as a member of a Samsa group. It sends its own
@@ -47,6 +52,7 @@ type memberProxy struct {
 	leavingGroup           bool           // the member is leaving or gone, and the client must join as a new one
 	leavePermanently       bool           // do not reserve a static member's partitions when it leaves
 	joinErr                partition.Code // why the coordinator rejected the join, or OK
+	joinErrReason          string         // its explanation of joinErr, if any
 	commitSequence         int64          // sequence number of the latest commit
 	lastSeen               time.Time      // when the client last sent a request
 	classic                classicProtocolState
@@ -217,7 +223,7 @@ func (m *memberProxy) stepCoordinatorSession(input group.SessionInput) time.Time
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := m.coordinatorSession.Step(time.Now(), input)
-	if out.Fatal == partition.Unsupported && m.sessionWithoutAssignor != nil {
+	if out.Fatal == partition.Unsupported && out.Reason == "" && m.sessionWithoutAssignor != nil {
 		m.coordinatorSession, m.sessionWithoutAssignor = m.sessionWithoutAssignor, nil
 		out = m.coordinatorSession.Step(time.Now(), group.Tick{})
 	}
@@ -245,7 +251,7 @@ func (m *memberProxy) stepCoordinatorSession(input group.SessionInput) time.Time
 	got, isResponse := input.(group.Answered)
 	confirmed := m.coordinatorSession.Epoch() > group.Join && got.Response.Code == partition.OK
 	if isResponse && !m.joinDone && (confirmed || m.adoptedAfterFailover && m.leavingGroup || out.Fatal != partition.OK) {
-		m.joinDone, m.joinErr = true, out.Fatal
+		m.joinDone, m.joinErr, m.joinErrReason = true, out.Fatal, out.Reason
 		close(m.joinCompleted)
 	}
 	if out.Send != nil {
@@ -295,12 +301,42 @@ func (m *memberProxy) awaitJoined(ctx context.Context) int16 {
 	return errcode.FromSamsaGroupCode(m.joinErr)
 }
 
-// commitIdentity is the member's [CommitIdentityFunc].
-func (m *memberProxy) commitIdentity() (id string, epoch group.MemberEpoch, sequence int64) {
+// refusalReason returns the coordinator's explanation if the group cannot have such a member.
+func (m *memberProxy) refusalReason() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.commitSequence++
-	return m.id, m.coordinatorSession.Epoch(), m.commitSequence
+	return m.joinErrReason
+}
+
+// awaitFirstAssignment waits briefly for a new member to be assigned partitions.
+func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
+	m.mu.Lock()
+	grown, wait := m.partitionsAdded, !m.classic.assignmentSent && len(m.assignedPartitions) == 0 && m.classic.preFailoverMember.id == ""
+	m.mu.Unlock()
+	if !wait {
+		return
+	}
+	timer := time.NewTimer(min(firstAssignmentWait, m.sessionTimeout/2))
+	defer timer.Stop()
+	select {
+	case <-grown:
+	case <-timer.C:
+	case <-m.ctx.Done():
+	case <-ctx.Done():
+	}
+}
+
+// clientAssignment returns the partitions to tell the client. It omits the topics that the client
+// has left, even before the coordinator revokes them. The caller must hold m.mu.
+func (m *memberProxy) clientAssignment() []partition.ID {
+	subscribed := make(map[string]bool, len(m.subscribedTopics))
+	for _, name := range m.subscribedTopics {
+		subscribed[name] = true
+	}
+	return slices.DeleteFunc(slices.Clone(m.assignedPartitions), func(id partition.ID) bool {
+		t, known := m.mgr.router.View.TopicByID(id.Topic)
+		return !known || !subscribed[t.Config.Name]
+	})
 }
 
 // subscribe passes the client's topics to the coordinator if they have changed.

@@ -31,7 +31,6 @@ func newTestManager(t *testing.T) (*Manager, *samsa.Client) {
 	t.Cleanup(func() {
 		mgr.Drain(func() bool { return true })
 		cancel()
-		mgr.Close()
 		wg.Wait()
 	})
 	return mgr, client

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
@@ -21,8 +22,9 @@ import (
 // expires, a new client gets UNRELEASED_INSTANCE_ID.
 
 // fetchMemberByInstanceID asks the coordinator for the member with an instance ID, including one
-// that has left temporarily. The result has an empty ID if there is none.
-func (mgr *Manager) fetchMemberByInstanceID(ctx context.Context, groupID, instance string) (group.MemberInfo, error) {
+// that has left temporarily. The result has an empty ID if there is none. isClassic reports that the
+// coordinator serves the member as a classic client.
+func (mgr *Manager) fetchMemberByInstanceID(ctx context.Context, groupID, instance string) (holder group.MemberInfo, isClassic bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	info, err := mgr.router.DescribeGroup(ctx, groupID)
@@ -30,9 +32,9 @@ func (mgr *Manager) fetchMemberByInstanceID(ctx context.Context, groupID, instan
 		err = nil
 	}
 	if i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.Instance == instance }); i >= 0 {
-		return info.Members[i], err
+		return info.Members[i], classicClient(info, info.Members[i].ID) != nil, err
 	}
-	return group.MemberInfo{}, err
+	return group.MemberInfo{}, false, err
 }
 
 // failoverLeaveEpoch returns the epoch with which to remove the previous member of a client that
@@ -51,7 +53,7 @@ func (mgr *Manager) takeOverInstanceID(ctx context.Context, params joinParams, c
 	if params.instanceID == "" {
 		return 0
 	}
-	holder, err := mgr.fetchMemberByInstanceID(ctx, params.groupID, params.instanceID)
+	holder, isClassic, err := mgr.fetchMemberByInstanceID(ctx, params.groupID, params.instanceID)
 	if err != nil {
 		return errcode.CoordinatorNotAvailable
 	}
@@ -61,8 +63,8 @@ func (mgr *Manager) takeOverInstanceID(ctx context.Context, params joinParams, c
 	mgr.mu.Lock()
 	m := mgr.members[holder.ID]
 	mgr.mu.Unlock()
-	// A holder without a proxy here counts as a classic client if a listener generated its ID.
-	holderIsClassic := m != nil && m.awaitsFirstHeartbeatResponse() || m == nil && len(holder.ID) == len(mgr.newMemberID()) && holder.ID[len(mgr.memberIDPrefix)] == '-'
+	// A proxy at another listener counts as that of a classic client if the listener generated its ID.
+	holderIsClassic := isClassic || m != nil && m.awaitsFirstHeartbeatResponse() || m == nil && classic.IsProxyID(holder.ID)
 	switch {
 	case consumerProtocol && !holderIsClassic:
 		return errcode.UnreleasedInstanceID
@@ -101,7 +103,7 @@ func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, 
 	fenced := mgr.fencedMemberIDs[id]
 	mgr.mu.Unlock()
 	if !fenced && instance != nil {
-		m, err := mgr.fetchMemberByInstanceID(ctx, groupID, *instance)
+		m, _, err := mgr.fetchMemberByInstanceID(ctx, groupID, *instance)
 		if err != nil {
 			return errcode.CoordinatorNotAvailable
 		}

@@ -8,44 +8,47 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A client-assigned group lives in the memory of one listener, the one at the group's coordinator.
-// There a groupProxy represents all its clients as a single member of the Samsa group with the same
-// name, and holds all the partitions that they commit. The coordinator therefore rejects commits
-// from a listener that has lost the group, and Samsa's tools show the group and its lag.
+// A coordinator of an earlier release cannot let a client assign, as Kafka Connect, Kafka Streams
+// and custom assignors require. Such a group then lives in the memory of the listener at the
+// coordinator. A groupProxy represents all its clients as a single member of the Samsa group with
+// the same name, and holds all the partitions that they commit. The coordinator therefore rejects
+// commits from a listener that has lost the group.
 //
 // If the listener stops or the coordinator moves, the clients rejoin at the next listener.
 
 const (
-	proxyInstanceID     = "kafka-clients" // shared by all proxies, so that a group has at most one
 	proxySessionTimeout = maxCoordinatorSessionTimeout
-	proxyCheckInterval  = 2 * time.Second // the longest time between two runs of groupProxy.checkSessionTimeouts
-	maxPendingMemberIDs = 1000            // per group: IDs handed out to clients that have not joined yet
+	proxyCheckInterval  = 2 * time.Second // how often a proxy verifies that it still serves its group
+
+	// failoverRebalanceDelay replaces initialRebalanceDelay for a group that has moved from another
+	// listener. It is longer, because each member notices the move only at its next heartbeat.
+	failoverRebalanceDelay = 3 * time.Second
 )
 
-// A groupProxy runs one client-assigned group and represents it in the Samsa group.
+// A groupProxy runs one classic group and represents it in the Samsa group.
 type groupProxy struct {
 	mgr          *Manager
 	groupID      string
 	ensureJoined func() int16 // calls joinSamsaGroup once, and returns its error code
+	member       *memberProxy // the proxy's membership in the Samsa group; set by ensureJoined
+	wakeRunLoop  chan struct{}
 	commitMu     sync.RWMutex // read-locked during a commit, so that the next generation cannot read older offsets
 
-	mu                sync.Mutex   // guards the fields below
-	member            *memberProxy // the proxy's membership in the Samsa group
-	group             classicGroup
-	pendingMemberIDs  map[string]bool // IDs sent with MEMBER_ID_REQUIRED and not used yet
-	checkTimer        *time.Timer     // runs checkSessionTimeouts
-	membersCheckedAt  time.Time       // when verifyStillServesGroup last asked the coordinator for the members
-	nextCheckDeadline time.Time       // checkSessionTimeouts runs by then, however often requests reset the timer
-	closed            bool
+	mu         sync.Mutex // guards the fields below
+	group      classic.Group
+	lastToken  uint64
+	waiting    map[uint64]chan classic.Response // by token
+	failedOver bool                             // a client has joined with a member ID from elsewhere
+	closed     bool
 }
 
-// findGroupProxy returns the proxy of a client-assigned group, or nil if this listener has none. It
+// findGroupProxy returns the proxy of a group, or nil if this listener has none. It
 // waits for a proxy that is still joining the Samsa group.
 func (mgr *Manager) findGroupProxy(groupID string) *groupProxy {
 	mgr.mu.Lock()
@@ -62,7 +65,7 @@ func (mgr *Manager) findOrCreateGroupProxy(groupID, protocolType string) (*group
 	mgr.mu.Lock()
 	p := mgr.groupProxies[groupID]
 	if p == nil {
-		p = &groupProxy{mgr: mgr, groupID: groupID, pendingMemberIDs: make(map[string]bool)}
+		p = &groupProxy{mgr: mgr, groupID: groupID, wakeRunLoop: make(chan struct{}, 1), waiting: make(map[uint64]chan classic.Response)}
 		p.ensureJoined = sync.OnceValue(func() int16 { return p.joinSamsaGroup(protocolType) })
 		mgr.groupProxies[groupID] = p
 	}
@@ -74,9 +77,9 @@ func (mgr *Manager) findOrCreateGroupProxy(groupID, protocolType string) (*group
 	return p, code
 }
 
-// joinSamsaGroup makes the proxy a member of the Samsa group and starts its timer, or returns an
+// joinSamsaGroup makes the proxy a member of the Samsa group and starts its run loop, or returns an
 // error code. The protocol type is stored as the member's client ID, where
-// clientAssignedProtocolType finds it.
+// groupProxyProtocolType finds it.
 func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 	if !p.mgr.isCoordinator(p.groupID) {
 		return errcode.NotCoordinator
@@ -88,7 +91,7 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 		return errcode.CoordinatorNotAvailable
 	}
 	for _, m := range info.Members {
-		if m.Instance != proxyInstanceID {
+		if m.Instance != classic.ProxyInstanceID {
 			return errcode.InconsistentGroupProtocol // the group has members that the coordinator assigns to
 		}
 		if !m.Away {
@@ -97,7 +100,7 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 	}
 	member, code := p.mgr.newMember(p.mgr.newMemberID(), joinParams{
 		groupID:          p.groupID,
-		instanceID:       proxyInstanceID,
+		instanceID:       classic.ProxyInstanceID,
 		clientID:         protocolType,
 		topics:           []string{},
 		sessionTimeout:   proxySessionTimeout,
@@ -120,12 +123,39 @@ func (p *groupProxy) joinSamsaGroup(protocolType string) int16 {
 		}
 		return code
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.member = member
-	p.nextCheckDeadline = time.Now().Add(proxyCheckInterval)
-	p.checkTimer = time.AfterFunc(proxyCheckInterval, p.checkSessionTimeouts)
+	p.mgr.startGoroutine(p.run)
 	return 0
+}
+
+// run drives the timeouts of the group until it is empty, or the proxy has lost it.
+func (p *groupProxy) run() {
+	code := errcode.NotCoordinator
+	defer func() { p.close(code) }()
+	check, timer := time.NewTicker(proxyCheckInterval), time.NewTimer(proxyCheckInterval)
+	defer check.Stop()
+	defer timer.Stop()
+	for {
+		select {
+		case <-p.member.ctx.Done():
+			return
+		case <-check.C:
+			if lost := p.verifyStillServesGroup(); lost != 0 {
+				code = lost
+				return
+			}
+		case <-timer.C:
+		case <-p.wakeRunLoop:
+		}
+		p.mu.Lock()
+		now := time.Now()
+		p.sendReplies(p.group.Tick(now, now))
+		wake := p.group.Wake()
+		p.mu.Unlock()
+		if !wake.IsZero() {
+			timer.Reset(max(time.Until(wake), time.Millisecond))
+		}
+	}
 }
 
 // close gives up the group, and fails the waiting requests with code.
@@ -136,54 +166,23 @@ func (p *groupProxy) close(code int16) {
 	}
 	p.mgr.mu.Unlock()
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed = true; p.checkTimer != nil {
-		p.checkTimer.Stop()
+	p.closed = true
+	for _, reply := range p.waiting {
+		reply <- failure(code)
 	}
-	for _, m := range p.group.members {
-		m.failPendingRequests(code)
-	}
-	if p.member != nil {
-		p.member.leaveGroup(0)
-	}
-}
-
-// checkSessionTimeouts runs on the proxy's timer. It advances the state machine, and closes the
-// proxy if the group is empty or the proxy has lost it.
-func (p *groupProxy) checkSessionTimeouts() {
-	code := p.verifyStillServesGroup()
-	p.mu.Lock()
-	if p.group.state == stateEmpty {
-		if len(p.pendingMemberIDs) == 0 {
-			code = errcode.NotCoordinator // no members, and none about to join
-		}
-		clear(p.pendingMemberIDs)
-	}
-	if code == 0 && !p.closed {
-		p.nextCheckDeadline = time.Now().Add(proxyCheckInterval)
-		p.processTimeoutsAndResetTimer()
-	}
+	clear(p.waiting)
 	p.mu.Unlock()
-	if code != 0 {
-		p.close(code)
+	if p.member != nil {
+		p.member.leaveGroup(leaveTimeout)
 	}
 }
 
 // verifyStillServesGroup returns an error code for the clients if the proxy must give up the group:
-// because its membership has ended, the coordinator has moved, or another consumer has joined the
-// Samsa group. It also keeps the proxy's member alive.
+// because it is empty, its membership has ended, the coordinator has moved, or another consumer has
+// joined the Samsa group. It also keeps the proxy's member alive.
 func (p *groupProxy) verifyStillServesGroup() int16 {
-	if p.mgr.extendMemberSession(p.member.id, p.groupID) == nil || !p.mgr.isCoordinator(p.groupID) {
+	if p.unused() || p.mgr.extendMemberSession(p.member.id, p.groupID) == nil || !p.mgr.isCoordinator(p.groupID) {
 		return errcode.NotCoordinator
-	}
-	p.mu.Lock()
-	checkedRecently := time.Since(p.membersCheckedAt) < proxyCheckInterval
-	if !checkedRecently {
-		p.membersCheckedAt = time.Now()
-	}
-	p.mu.Unlock()
-	if checkedRecently {
-		return 0
 	}
 	ctx, cancel := context.WithTimeout(p.mgr.ctx, proxyCheckInterval)
 	defer cancel()
@@ -199,27 +198,73 @@ func (p *groupProxy) verifyStillServesGroup() int16 {
 	return 0
 }
 
-// withGroupLocked calls f with the state machine locked, and then reschedules the timer. It returns
-// f's error code, or NOT_COORDINATOR if the proxy is closed.
-func (p *groupProxy) withGroupLocked(f func(now time.Time, g *classicGroup) int16) int16 {
+func (p *groupProxy) unused() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.group.Unused()
+}
+
+// serve handles a request in place of the coordinator.
+func (p *groupProxy) serve(ctx context.Context, r *classic.Request) classic.Response {
+	if r.Op == classic.Commit {
+		p.commitMu.RLock()
+		defer p.commitMu.RUnlock()
+	}
+	var resp classic.Response
+	select {
+	case resp = <-p.submit(r):
+	case <-ctx.Done():
+		return failure(errcode.NotCoordinator)
+	}
+	switch {
+	case resp.Error != 0:
+	case r.Op == classic.Commit:
+		if code := p.acquirePartitions(ctx, r.Commits); code != 0 {
+			return failure(code)
+		}
+		return p.mgr.commitAs(ctx, &classic.Request{Group: r.Group, Commits: r.Commits}, p.member.identifyCommit)
+	case r.Op == classic.Sync:
+		p.commitMu.Lock() // the member fetches offsets next, so wait for commits of the previous generation
+		defer p.commitMu.Unlock()
+	case r.Op == classic.Leave && p.unused():
+		p.close(errcode.NotCoordinator)
+	}
+	return resp
+}
+
+// submit passes a request to the state machine, and returns the channel for its response.
+func (p *groupProxy) submit(r *classic.Request) <-chan classic.Response {
+	reply := make(chan classic.Response, 1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return errcode.NotCoordinator
+		reply <- failure(errcode.NotCoordinator)
+		return reply
 	}
-	code := f(time.Now(), &p.group)
-	p.processTimeoutsAndResetTimer()
-	return code
+	if r.Op == classic.Join && r.Member.ID != "" && p.group.Unused() {
+		p.failedOver = true
+	}
+	if p.failedOver {
+		r.InitialDelayMs = int32(failoverRebalanceDelay.Milliseconds())
+	}
+	p.lastToken++
+	p.waiting[p.lastToken] = reply
+	p.sendReplies(p.group.Handle(time.Now(), p.lastToken, r))
+	select {
+	case p.wakeRunLoop <- struct{}{}:
+	default:
+	}
+	return reply
 }
 
-// processTimeoutsAndResetTimer advances the state machine and sets the timer for the next check.
-// The caller must hold p.mu.
-func (p *groupProxy) processTimeoutsAndResetTimer() {
-	next := p.group.processTimeouts(time.Now())
-	if p.nextCheckDeadline.Before(next) {
-		next = p.nextCheckDeadline
+// sendReplies completes waiting requests. The caller must hold p.mu.
+func (p *groupProxy) sendReplies(replies []classic.Reply) {
+	for _, r := range replies {
+		if reply := p.waiting[r.Token]; reply != nil {
+			reply <- r.Response
+			delete(p.waiting, r.Token)
+		}
 	}
-	p.checkTimer.Reset(time.Until(next))
 }
 
 // acquirePartitions waits until the proxy holds all partitions of a commit, or returns an error
@@ -266,23 +311,9 @@ func (p *groupProxy) subscribeToMissingPartitions(ids []partition.ID) (missing b
 	return len(lacking) > 0, grown
 }
 
-// describeGroup fills in a DescribeGroups response from the state machine.
-func (p *groupProxy) describeGroup(out *kmsg.DescribeGroupsResponseGroup) {
+// describe returns the state of the group.
+func (p *groupProxy) describe() *classic.Description {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out.State = classicGroupStateNames[p.group.state]
-	out.ProtocolType = p.group.protocolType
-	out.Protocol = p.group.protocol
-	for _, m := range p.group.members {
-		member := kmsg.NewDescribeGroupsResponseGroupMember()
-		member.MemberID = m.id
-		member.ClientID = m.clientID
-		member.InstanceID = nilIfEmpty(m.instanceID)
-		member.ClientHost = m.clientHost
-		member.MemberAssignment = m.assignment
-		if m.supportsProtocol(p.group.protocol) {
-			member.ProtocolMetadata = m.protocolMetadata(p.group.protocol)
-		}
-		out.Members = append(out.Members, member)
-	}
+	return &classic.Description{Header: p.group.Header, Members: p.group.Members()}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 )
 
-// Clients of the classic protocol become new members when they fail over to another listener. With
-// a cooperative assignor a client keeps reading its partitions while it rejoins, so its previous
-// member stays in the group until the client has released them:
+// With a coordinator of an earlier release, classic clients become new members when they fail over
+// to another listener. With a cooperative assignor a client keeps reading its partitions while it
+// rejoins, so its previous member stays in the group until the client has released them:
 //
 //	JoinGroup   the client joins and lists its partitions
 //	SyncGroup   returns no partitions, so the client releases all and commits as its previous member

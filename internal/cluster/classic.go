@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
+)
+
+// ClassicGroup sends one request of Kafka's classic group protocol to the group's coordinator. If
+// that runs an earlier release, the error matches [transport.ErrUnknownKind].
+func (r *Router) ClassicGroup(ctx context.Context, req classic.Request) (classic.Response, error) {
+	return invokeCoordinator(ctx, r, protocol.ClassicGroup, req.Group, req)
+}
+
+// AwaitCoordinator waits until a group has a coordinator. It lets a caller limit that wait
+// separately from the wait for a response.
+func (r *Router) AwaitCoordinator(ctx context.Context, name string) error {
+	t, err := r.OffsetsTopic(ctx)
+	if err == nil {
+		_, err = r.awaitLeader(ctx, partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))})
+	}
+	return err
+}
