@@ -33,7 +33,7 @@ func (c *conn) handleConsumerGroupDescribe(ctx context.Context, req *kmsg.Consum
 			c.listener.groups.DescribeConsumerGroup(info, out)
 		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
-			out.AuthorizedOperations = c.groupOperations(out.Group)
+			out.AuthorizedOperations = c.authorizedOperations(groupOperations, "", out.Group)
 		}
 	})
 	return resp

@@ -11,7 +11,13 @@ import (
 // DescribeGroups, versions 0 to 5.
 //
 // Describes groups in the terms of the classic protocol, whichever protocol their members use, and
-// requires OpDescribe on each. A member's host is known only if this listener serves its client.
+// requires OpDescribe on each. The host of a member of the consumer protocol is known only if this
+// listener serves its client.
+
+var groupOperations = operationMapping{
+	samsa.OpDescribe: {kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs},
+	samsa.OpJoin:     {kmsg.ACLOperationRead, kmsg.ACLOperationDelete, kmsg.ACLOperationAlterConfigs},
+}
 
 func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
@@ -33,18 +39,8 @@ func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroup
 			out.ErrorCode = code
 		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
-			out.AuthorizedOperations = c.groupOperations(out.Group)
+			out.AuthorizedOperations = c.authorizedOperations(groupOperations, "", out.Group)
 		}
 	})
 	return resp
-}
-
-// groupOperations returns the operations that the client may perform on a group that it may describe,
-// as a set of bits.
-func (c *conn) groupOperations(name string) int32 {
-	operations := int32(1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationDescribeConfigs)
-	if c.isAuthorized(samsa.OpJoin, "", name) {
-		operations |= 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationAlterConfigs
-	}
-	return operations
 }
