@@ -264,7 +264,7 @@ func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.Broker
 			mu.Lock()
 			defer mu.Unlock()
 			for i, p := range parts {
-				found = p.applyReadResult(resp.Partitions[i], data[i]) || found
+				found = p.applyReadResult(resp.Partitions[i], c.listener.batchesForClient(p.readRequest, data[i])) || found
 			}
 			if found && req.MaxWaitMs > 0 {
 				cancel()

@@ -71,7 +71,7 @@ func (s *fetchSession) awaitResults(ctx context.Context, c *conn, req *kmsg.Fetc
 		results, leaderChanged := s.readFromLeaders(ctx, c, remaining, req.MaxBytes), false
 		s.skippedEmptyBatches = false
 		for _, result := range results {
-			read, requeued := s.applyLeaderResult(result)
+			read, requeued := s.applyLeaderResult(c.listener, result)
 			size, leaderChanged = size+read, leaderChanged || requeued
 		}
 		if s.skippedEmptyBatches && !hasErrors && size == 0 && ctx.Err() == nil {
@@ -192,7 +192,7 @@ func (r *leaderFetchResult) fetchFromLeader(ctx context.Context, l *Listener, re
 
 // applyLeaderResult processes a leader's response. It returns the size of the records in bytes, and
 // whether partitions were requeued because their leader or its session is gone.
-func (s *fetchSession) applyLeaderResult(result leaderFetchResult) (size int, requeued bool) {
+func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) (size int, requeued bool) {
 	for i, got := range result.resp.Partitions {
 		var p *sessionPartition
 		if t := s.topicsByID[got.ID.Topic]; t != nil {
@@ -208,7 +208,7 @@ func (s *fetchSession) applyLeaderResult(result leaderFetchResult) (size int, re
 			s.queueForLeader(p)
 			continue
 		}
-		records, next := dropEmptyBatches(result.recordBatches[i], got.HighWatermark, true)
+		records, next := dropEmptyBatches(l.batchesForClient(p.readRequest, result.recordBatches[i]), got.HighWatermark, true)
 		if len(records) == 0 && next > p.readRequest.From {
 			p.readRequest.From, s.skippedEmptyBatches = next, true
 			s.queueForLeader(p)
