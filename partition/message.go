@@ -180,7 +180,7 @@ type (
 		Topic      UUID
 		Offset     log.Offset
 		Controller BrokerID // set with NotController; NoBroker if the controller is unknown
-		Existed    bool     // with OK: another request created the topic. Earlier releases never set it
+		Existed    bool     // with OK: another request created this user topic. Earlier releases never set it
 	}
 )
 
