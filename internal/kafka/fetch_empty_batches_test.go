@@ -51,7 +51,7 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 func fetchCompactedTopic(t *testing.T, c *conn, req *kmsg.FetchRequest, offset int64) []byte {
 	t.Helper()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: compacttest.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
-		{FetchOffset: offset, PartitionMaxBytes: req.MaxBytes},
+		{FetchOffset: offset, PartitionMaxBytes: req.MaxBytes, CurrentLeaderEpoch: -1},
 	}}}
 	resp := c.handleFetch(t.Context(), req).(*kmsg.FetchResponse)
 	if req.SessionEpoch != sessionlessEpoch {

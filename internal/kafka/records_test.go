@@ -29,7 +29,10 @@ func withRecordsFixture(t *testing.T, topic samsa.TopicConfig, run func(context.
 		defer func() { require.NoError(t, brokers.Close()) }()
 		topic.Name = "a"
 		require.NoError(t, brokers.Client().CreateTopic(t.Context(), topic))
-		l := &Listener{cfg: Config{Client: brokers.Client()}, router: cluster.Of(brokers.Client()).Router, decompressionBudget: log.NewMemory(0)}
+		l := &Listener{
+			cfg: Config{Client: brokers.Client()}, router: cluster.Of(brokers.Client()).Router,
+			memory: newMemoryBudget(memoryBudgetBytes), decompressionBudget: log.NewMemory(0),
+		}
 		run(t.Context(), t, recordsFixture{&conn{listener: l}, brokers, t})
 	})
 }
