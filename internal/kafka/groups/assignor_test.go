@@ -40,6 +40,7 @@ func TestMemberJoinsWithoutAssignorOnOlderCoordinator(t *testing.T) {
 	m := &memberProxy{
 		mgr: mgr, id: mgr.newMemberID(), groupID: "g", sessionTimeout: params.sessionTimeout, lastSeen: time.Now(),
 		wakeRunLoop: make(chan struct{}, 1), joinCompleted: make(chan struct{}), partitionsAdded: make(chan struct{}),
+		assignmentUpdated: make(chan struct{}),
 	}
 	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
 	m.coordinatorSession = group.NewSession(mgr.sessionConfig(m.id, params))

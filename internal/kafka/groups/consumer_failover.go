@@ -23,26 +23,43 @@ import (
 // adoptFailedOverMember creates a proxy for a member that another listener has served until now. It
 // returns an error code if the coordinator no longer has that member.
 func (mgr *Manager) adoptFailedOverMember(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*memberProxy, int16) {
-	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
-	defer cancel()
-	info, err := mgr.router.DescribeGroup(ctx, req.Group)
-	if err != nil && !errors.Is(err, partition.UnknownGroup) {
-		return nil, errcode.CoordinatorNotAvailable
-	}
-	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == req.MemberID })
-	if i < 0 || info.Members[i].Away || classicClient(info, req.MemberID) != nil || group.MemberEpoch(req.MemberEpoch) > info.Members[i].Epoch {
-		if code := mgr.unknownMemberError(ctx, req.Group, req.MemberID, req.InstanceID); code == errcode.FencedInstanceID {
-			return nil, code
-		}
+	existing, code := mgr.fetchConsumerMember(ctx, req)
+	switch {
+	case code != 0:
+		return nil, code
+	case existing.Away || group.MemberEpoch(req.MemberEpoch) > existing.Epoch:
 		return nil, errcode.FencedMemberEpoch
 	}
-	existing := info.Members[i]
 	params := consumerJoinParams(client, req, existing.Topics)
 	params.instanceID, params.rack = existing.Instance, existing.Rack
 	if req.RebalanceTimeoutMillis < 0 { // unchanged, and the coordinator knows the value
 		params.rebalanceTimeout = -time.Millisecond
 	}
 	return mgr.addMember(req.MemberID, params, &existing)
+}
+
+// fetchConsumerMember returns the coordinator's description of the sender of a heartbeat, or an
+// error code.
+func (mgr *Manager) fetchConsumerMember(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) (group.MemberInfo, int16) {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	defer cancel()
+	info, err := mgr.router.DescribeGroup(ctx, req.Group)
+	switch {
+	case errors.Is(err, partition.UnknownGroup):
+		return group.MemberInfo{}, errcode.GroupIDNotFound
+	case err != nil:
+		return group.MemberInfo{}, errcode.CoordinatorNotAvailable
+	}
+	code := errcode.UnknownMemberID
+	for _, m := range info.Members {
+		switch {
+		case m.ID == req.MemberID && classicClient(info, m.ID) == nil:
+			return m, 0
+		case req.InstanceID != nil && m.Instance == *req.InstanceID:
+			code = errcode.FencedInstanceID
+		}
+	}
+	return group.MemberInfo{}, code
 }
 
 // resumeMembership initializes an adopted member from the coordinator's description of it.

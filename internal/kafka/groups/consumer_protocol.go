@@ -24,6 +24,10 @@ const (
 	consumerSessionTimeout    = 30 * time.Second
 	heartbeatInterval         = time.Second
 	revokingHeartbeatInterval = 200 * time.Millisecond // while other members wait for this one to release partitions
+
+	// assignmentUpdateWait is how long a heartbeat waits for the coordinator's reaction to it. Without
+	// the wait, the client would learn of that only at its next heartbeat.
+	assignmentUpdateWait = time.Second
 )
 
 // consumerProtocolState tracks what a client of the consumer protocol has reported and been told.
@@ -34,102 +38,163 @@ type consumerProtocolState struct {
 	lastSentAssignment    []partition.ID // the assignment as of the last response
 	ownedPartitions       []partition.ID // the client's last report, plus the partitions sent to it since
 	heartbeatResponseSent bool           // the client has been sent a successful response
-	resendAssignment      bool           // the member was adopted, and this listener has not sent its assignment yet
+	resendAssignment      bool           // the client has rejoined or failed over, and must be sent its assignment
+}
+
+// A heartbeatError is the outcome of a heartbeat that fails.
+type heartbeatError struct {
+	code int16
+	text string
 }
 
 // heartbeatErrorMessages has the messages for errors in the heartbeat of an existing member.
 var heartbeatErrorMessages = map[int16]string{
 	errcode.FencedInstanceID:        "a later client has the instance id",
-	errcode.FencedMemberEpoch:       "the member is not known; join again",
+	errcode.FencedMemberEpoch:       "the member does not have this epoch; join again",
+	errcode.UnknownMemberID:         "the member is not known; join again",
+	errcode.GroupIDNotFound:         "the group does not exist",
 	errcode.CoordinatorNotAvailable: "the coordinator does not answer yet, or the listener closes",
+}
+
+// memberError returns the error for a code in heartbeatErrorMessages, or nil for 0.
+func memberError(code int16) *heartbeatError {
+	if code == 0 {
+		return nil
+	}
+	return &heartbeatError{code, heartbeatErrorMessages[code]}
 }
 
 // ConsumerGroupHeartbeat handles a ConsumerGroupHeartbeat request. Member epoch 0 joins the group,
 // -1 leaves it, -2 leaves it temporarily, and any other epoch continues a membership.
 func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	fail := func(code int16, text string) *kmsg.ConsumerGroupHeartbeatResponse {
-		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(code, text)
-		return resp
-	}
+	var m *memberProxy
+	pattern, err := validateConsumerHeartbeat(client, req)
 	switch {
-	case len(req.Group) == 0 || len(req.Group) > group.MaxName:
-		return fail(errcode.InvalidGroupID, "the group has no name, or one that is too long")
+	case err != nil:
+	case req.MemberEpoch < 0:
+		if err = mgr.leaveAsConsumer(ctx, req); err == nil {
+			resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
+			return resp
+		}
+	case req.MemberEpoch == 0:
+		m, err = mgr.joinAsConsumer(ctx, client, req, pattern)
+	default:
+		m, err = mgr.continueAsConsumer(ctx, client, req)
+	}
+	if err == nil {
+		m.applyConsumerHeartbeat(ctx, req, pattern)
+		err = m.fillHeartbeatResponse(req, resp)
+	}
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(err.code, err.text)
+	}
+	return resp
+}
+
+// validateConsumerHeartbeat checks a request regardless of its group's state, and returns its
+// subscription pattern, if it has one. Unlike Kafka, and like earlier releases, it lets a joining
+// client omit its rebalance timeout and its empty list of partitions.
+func validateConsumerHeartbeat(client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*regexp.Regexp, *heartbeatError) {
+	invalid := func(text string) (*regexp.Regexp, *heartbeatError) {
+		return nil, &heartbeatError{errcode.InvalidRequest, text}
+	}
+	isEmpty := func(s *string) bool { return s != nil && *s == "" }
+	switch epoch := group.MemberEpoch(req.MemberEpoch); {
 	case !client.Authorized(samsa.OpJoin, "", req.Group):
-		return fail(errcode.GroupAuthorizationFailed, "")
-	case req.MemberEpoch >= 0 && mgr.findGroupProxy(req.Group) != nil:
-		return fail(errcode.GroupIDNotFound, "the clients of this group assign partitions by themselves, in the classic protocol")
-	case req.MemberEpoch == 0 && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
-		return fail(errcode.InvalidRequest, "a member that joins must name its topics")
+		return nil, &heartbeatError{errcode.GroupAuthorizationFailed, ""}
+	case req.Group == "":
+		return invalid("the group has no name")
+	case NameTooLong(req.Group):
+		return nil, &heartbeatError{errcode.InvalidGroupID, fmt.Sprintf("the name of the group has more than %d bytes", group.MaxName)}
+	case req.MemberID == "" && (req.Version > 0 || epoch != group.Join):
+		return invalid("the member id is empty")
+	case isEmpty(req.InstanceID) || isEmpty(req.RackID):
+		return invalid("the instance id and the rack id must be null rather than empty")
+	case epoch < group.LeaveForNow || epoch == group.LeaveForNow && req.InstanceID == nil:
+		return invalid("a member leaves with epoch -1, or with -2 and its instance id")
+	case epoch == group.Join && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
+		return invalid("a member that joins must name its topics")
+	case epoch == group.Join && len(req.Topics) > 0:
+		return invalid("a member that joins must not own partitions")
 	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)) || NameTooLong(req.SubscribedTopicNames...):
-		return fail(errcode.InvalidRequest, fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
-	case req.ServerAssignor != nil && len(*req.ServerAssignor) > group.MaxName:
-		return fail(errcode.UnsupportedAssignor, "the name of the assignor is too long")
+		return invalid(fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
+	case NameTooLong(emptyIfNil(req.ServerAssignor)):
+		return nil, &heartbeatError{errcode.UnsupportedAssignor, "the name of the assignor is too long"}
+	case emptyIfNil(req.SubscribedTopicRegex) == "":
+		return nil, nil
+	}
+	pattern, err := regexp.Compile(topicPatternPrefix + *req.SubscribedTopicRegex + topicPatternSuffix)
+	if err != nil {
+		return nil, &heartbeatError{errcode.InvalidRegularExpression, err.Error()}
+	}
+	return pattern, nil
+}
+
+func (mgr *Manager) joinAsConsumer(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) (*memberProxy, *heartbeatError) {
+	if mgr.findGroupProxy(req.Group) != nil {
+		return nil, &heartbeatError{errcode.GroupIDNotFound, "the clients of this group assign partitions by themselves, in the classic protocol"}
 	}
 	if req.MemberID == "" {
 		req.MemberID = mgr.newMemberID()
 	}
-	var pattern *regexp.Regexp
-	if req.SubscribedTopicRegex != nil && *req.SubscribedTopicRegex != "" {
-		var err error
-		if pattern, err = regexp.Compile(topicPatternPrefix + *req.SubscribedTopicRegex + topicPatternSuffix); err != nil {
-			return fail(errcode.InvalidRegularExpression, err.Error())
-		}
-	}
+	params := consumerJoinParams(client, req, mgr.expandSubscription(req.SubscribedTopicNames, pattern))
 	m := mgr.extendMemberSession(req.MemberID, req.Group)
-	switch {
-	case req.MemberEpoch < 0:
-		switch {
-		case m == nil:
-			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, group.MemberEpoch(max(req.MemberEpoch, int32(group.LeaveForNow))))
-		case req.MemberEpoch == int32(group.Leave):
-			m.leaveGroup(leaveTimeout)
-		default:
-			m.leaveGroupTemporarily(leaveTimeout)
-		}
-		resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
-		return resp
-	case req.MemberEpoch == 0:
-		if m != nil && !m.awaitsFirstHeartbeatResponse() { // an established member rejoins because it has lost its partitions
-			m.leaveGroup(leaveTimeout)
-			m = nil
-		}
-		if m == nil {
-			mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, group.Leave)
-			params := consumerJoinParams(client, req, mgr.expandSubscription(req.SubscribedTopicNames, pattern))
-			if code := mgr.takeOverInstanceID(ctx, params, true); code != 0 {
-				return fail(code, fmt.Sprintf("another member has the instance id %q", params.instanceID))
-			}
-			var code int16
-			if m, code = mgr.newMember(req.MemberID, params); code != 0 {
-				return fail(code, "the listener closes")
-			}
-		}
-		if code := m.awaitJoined(ctx); code != 0 {
-			m.leaveGroup(0)
-			if reason := m.refusalReason(); reason != "" {
-				return fail(errcode.GroupIDNotFound, fmt.Sprintf("group %q refused this consumer: %s", req.Group, reason))
-			}
-			if code == errcode.UnsupportedVersion && req.ServerAssignor != nil {
-				return fail(errcode.UnsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *req.ServerAssignor))
-			}
-			return fail(code, "the coordinator has not let the member join")
-		}
-		m.awaitFirstAssignment(ctx)
-	default:
-		var code int16
-		if m == nil {
-			m, code = mgr.adoptFailedOverMember(ctx, client, req)
-		}
-		if code == 0 {
-			code = m.awaitJoined(ctx)
-		}
+	if m != nil && (m.instanceID != params.instanceID || m.assignor != params.assignor) {
+		m.leaveGroup(leaveTimeout) // only a new member can change those
+		m = nil
+	}
+	if m == nil {
+		mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, group.Leave)
+		code := mgr.takeOverInstanceID(ctx, params, true)
 		if code != 0 {
-			return fail(code, heartbeatErrorMessages[code])
+			return nil, &heartbeatError{code, fmt.Sprintf("another member has the instance id %q", params.instanceID)}
+		}
+		if m, code = mgr.newMember(req.MemberID, params); code != 0 {
+			return nil, &heartbeatError{code, "the listener closes"}
 		}
 	}
-	mgr.updateSubscription(m, req, pattern)
-	return mgr.completeHeartbeatResponse(m, req, resp)
+	code := m.awaitJoined(ctx)
+	if code == 0 {
+		m.awaitFirstAssignment(ctx)
+		return m, nil
+	}
+	m.leaveGroup(0)
+	switch reason := m.refusalReason(); {
+	case reason != "":
+		return nil, &heartbeatError{errcode.GroupIDNotFound, fmt.Sprintf("group %q refused this consumer: %s", req.Group, reason)}
+	case code == errcode.UnsupportedVersion && req.ServerAssignor != nil:
+		return nil, &heartbeatError{errcode.UnsupportedAssignor, fmt.Sprintf("the cluster has no assignor %q; use uniform or range", *req.ServerAssignor)}
+	}
+	return nil, &heartbeatError{code, "the coordinator has not let the member join"}
+}
+
+// continueAsConsumer returns the member of a client that has joined, here or at another listener.
+func (mgr *Manager) continueAsConsumer(ctx context.Context, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*memberProxy, *heartbeatError) {
+	var code int16
+	m := mgr.extendMemberSession(req.MemberID, req.Group)
+	if m == nil {
+		m, code = mgr.adoptFailedOverMember(ctx, client, req)
+	}
+	if code == 0 {
+		code = m.awaitJoined(ctx)
+	}
+	return m, memberError(code)
+}
+
+func (mgr *Manager) leaveAsConsumer(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) *heartbeatError {
+	switch m, epoch := mgr.extendMemberSession(req.MemberID, req.Group), group.MemberEpoch(req.MemberEpoch); {
+	case m == nil:
+		if _, code := mgr.fetchConsumerMember(ctx, req); code != 0 {
+			return memberError(code)
+		}
+		mgr.removeMemberAtCoordinator(ctx, req.Group, req.MemberID, epoch)
+	case epoch == group.Leave:
+		m.leaveGroup(leaveTimeout)
+	default:
+		m.leaveGroupTemporarily(leaveTimeout)
+	}
+	return nil
 }
 
 // expandSubscription returns the subscription to send to the coordinator: names and, if there is a
@@ -147,20 +212,38 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 	return append(all, encodeTopicPattern(pattern)...)
 }
 
-// updateSubscription applies a heartbeat's subscription changes. It evaluates the pattern every
-// time, because topics may have been created since the last heartbeat.
-func (mgr *Manager) updateSubscription(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) {
+// applyConsumerHeartbeat passes a client's subscription and owned partitions to the coordinator. It
+// evaluates the pattern every time, because topics may have been created since the last heartbeat.
+// If the coordinator will change the assignment in response, it waits briefly for that.
+func (m *memberProxy) applyConsumerHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest, pattern *regexp.Regexp) {
 	m.mu.Lock()
+	c := &m.consumer
+	if req.MemberEpoch == 0 { // a member that rejoins has lost its partitions, and states its subscription anew
+		*c = consumerProtocolState{heartbeatResponseSent: c.heartbeatResponseSent, resendAssignment: true}
+	}
 	if req.SubscribedTopicNames != nil {
-		m.consumer.subscribedTopicNames = req.SubscribedTopicNames
+		c.subscribedTopicNames = req.SubscribedTopicNames
 	}
 	if req.SubscribedTopicRegex != nil {
-		m.consumer.topicPattern = pattern
+		c.topicPattern = pattern
 	}
-	names := m.consumer.subscribedTopicNames
-	pattern = m.consumer.topicPattern
+	if req.Topics != nil {
+		c.ownedPartitions = nil
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				c.ownedPartitions = append(c.ownedPartitions, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
+			}
+		}
+	}
+	names, pattern, owned, updated := c.subscribedTopicNames, c.topicPattern, c.ownedPartitions, m.assignmentUpdated
+	stillRevoking := len(subtractPartitions(m.partitionsToRevoke, owned)) < len(m.partitionsToRevoke)
 	m.mu.Unlock()
-	m.subscribe(mgr.expandSubscription(names, pattern))
+
+	resubscribed := m.subscribe(m.mgr.expandSubscription(names, pattern))
+	released := m.reportOwnedPartitions(owned) // even without a report, since a client never reports a partition that it was not told about
+	if (resubscribed || released) && !stillRevoking {
+		m.await(ctx, updated, assignmentUpdateWait)
+	}
 }
 
 func consumerJoinParams(client Client, req *kmsg.ConsumerGroupHeartbeatRequest, topics []string) joinParams {
@@ -193,26 +276,16 @@ func (m *memberProxy) awaitsFirstHeartbeatResponse() bool {
 	return !m.consumer.heartbeatResponseSent
 }
 
-// completeHeartbeatResponse records the partitions that the client reports, and fills in the
-// response. The assignment is included only if the client may not know it.
-func (mgr *Manager) completeHeartbeatResponse(m *memberProxy, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
-	m.mu.Lock()
-	if req.Topics != nil {
-		m.consumer.ownedPartitions = nil
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions {
-				m.consumer.ownedPartitions = append(m.consumer.ownedPartitions, partition.ID{Topic: t.TopicID, Partition: partition.PartitionID(p)})
-			}
-		}
-	}
-	owned := m.consumer.ownedPartitions
-	m.mu.Unlock()
-	m.reportOwnedPartitions(owned) // even without a report, since a client never reports a partition that it was not told about
+// fillHeartbeatResponse fills in a successful response. The assignment is included only if the
+// client may not know it.
+func (m *memberProxy) fillHeartbeatResponse(req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) *heartbeatError {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.leavingGroup {
-		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.FencedMemberEpoch, "the member has lost its partitions; join again")
-		return resp
+	switch {
+	case m.leavingGroup:
+		return memberError(errcode.UnknownMemberID)
+	case group.MemberEpoch(req.MemberEpoch) > m.coordinatorSession.Epoch():
+		return memberError(errcode.FencedMemberEpoch)
 	}
 	resp.MemberID, resp.MemberEpoch = &m.id, int32(m.coordinatorSession.Epoch())
 	resp.HeartbeatIntervalMillis = int32(min(heartbeatInterval, m.sessionTimeout/3) / time.Millisecond)
@@ -222,9 +295,10 @@ func (mgr *Manager) completeHeartbeatResponse(m *memberProxy, req *kmsg.Consumer
 	assignment := m.clientAssignment()
 	changed := !samePartitions(assignment, m.consumer.lastSentAssignment)
 	// A client that sends all fields again is recovering from an error, and needs the assignment.
-	if changed || req.Topics != nil && req.SubscribedTopicNames != nil || !m.consumer.heartbeatResponseSent || m.consumer.resendAssignment {
+	isFull := req.RebalanceTimeoutMillis >= 0 && req.Topics != nil && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil)
+	if changed || isFull || !m.consumer.heartbeatResponseSent || m.consumer.resendAssignment {
 		resp.Assignment = new(kmsg.ConsumerGroupHeartbeatResponseAssignment)
-		for _, t := range mgr.groupByTopic(assignment) {
+		for _, t := range m.mgr.groupByTopic(assignment) {
 			topic := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 			topic.TopicID, topic.Partitions = t.id, t.partitions
 			resp.Assignment.Topics = append(resp.Assignment.Topics, topic)
@@ -232,5 +306,5 @@ func (mgr *Manager) completeHeartbeatResponse(m *memberProxy, req *kmsg.Consumer
 	}
 	m.consumer.lastSentAssignment, m.consumer.heartbeatResponseSent, m.consumer.resendAssignment = assignment, true, false
 	m.consumer.ownedPartitions = slices.Concat(m.consumer.ownedPartitions, subtractPartitions(assignment, m.consumer.ownedPartitions))
-	return resp
+	return nil
 }

@@ -305,8 +305,7 @@ func (p *groupProxy) subscribeToMissingPartitions(ids []partition.ID) (missing b
 		for _, t := range p.mgr.groupByTopic(lacking) {
 			topics = append(topics, t.name)
 		}
-		slices.Sort(topics)
-		p.member.subscribe(slices.Compact(topics))
+		p.member.subscribe(topics)
 	}
 	return len(lacking) > 0, grown
 }

@@ -32,6 +32,7 @@ type memberProxy struct {
 	id             string
 	groupID        string
 	instanceID     string        // group.instance.id; empty for a dynamic member
+	assignor       string        // as the client has named it
 	clientHost     string        // the client's address
 	sessionTimeout time.Duration // how long the client may go without a request
 
@@ -43,10 +44,11 @@ type memberProxy struct {
 	mu                     sync.Mutex // guards the fields below
 	coordinatorSession     *group.Session
 	sessionWithoutAssignor *group.Session // replaces coordinatorSession if the coordinator lacks the assignor; may be nil
-	subscribedTopics       []string       // the subscription that the coordinator was last given
+	subscribedTopics       []string       // the subscription that the coordinator was last given; sorted
 	assignedPartitions     []partition.ID // partitions that the client may own
 	partitionsToRevoke     []partition.ID // partitions that the client must release
 	partitionsAdded        chan struct{}  // closed and replaced when assignedPartitions grows
+	assignmentUpdated      chan struct{}  // closed and replaced when the coordinator sends an assignment
 	joinDone               bool           // joinCompleted is closed
 	adoptedAfterFailover   bool           // the member was adopted from another listener
 	leavingGroup           bool           // the member is leaving or gone, and the client must join as a new one
@@ -79,17 +81,19 @@ func (mgr *Manager) newMember(id string, params joinParams) (*memberProxy, int16
 func (mgr *Manager) addMember(id string, params joinParams, existing *group.MemberInfo) (*memberProxy, int16) {
 	now := time.Now()
 	m := &memberProxy{
-		mgr:              mgr,
-		id:               id,
-		groupID:          params.groupID,
-		instanceID:       params.instanceID,
-		clientHost:       params.clientHost,
-		sessionTimeout:   params.sessionTimeout,
-		subscribedTopics: params.topics,
-		lastSeen:         now,
-		wakeRunLoop:      make(chan struct{}, 1),
-		joinCompleted:    make(chan struct{}),
-		partitionsAdded:  make(chan struct{}),
+		mgr:               mgr,
+		id:                id,
+		groupID:           params.groupID,
+		instanceID:        params.instanceID,
+		clientHost:        params.clientHost,
+		assignor:          params.assignor,
+		assignmentUpdated: make(chan struct{}),
+		sessionTimeout:    params.sessionTimeout,
+		subscribedTopics:  sortedTopicSet(params.topics),
+		lastSeen:          now,
+		wakeRunLoop:       make(chan struct{}, 1),
+		joinCompleted:     make(chan struct{}),
+		partitionsAdded:   make(chan struct{}),
 	}
 	if existing == nil {
 		m.coordinatorSession = group.NewSession(mgr.sessionConfig(id, params))
@@ -249,6 +253,10 @@ func (m *memberProxy) stepCoordinatorSession(input group.SessionInput) time.Time
 		m.partitionsAdded = make(chan struct{})
 	}
 	got, isResponse := input.(group.Answered)
+	if got.Response.Assignment != nil {
+		close(m.assignmentUpdated)
+		m.assignmentUpdated = make(chan struct{})
+	}
 	confirmed := m.coordinatorSession.Epoch() > group.Join && got.Response.Code == partition.OK
 	if isResponse && !m.joinDone && (confirmed || m.adoptedAfterFailover && m.leavingGroup || out.Fatal != partition.OK) {
 		m.joinDone, m.joinErr, m.joinErrReason = true, out.Fatal, out.Reason
@@ -313,13 +321,17 @@ func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
 	m.mu.Lock()
 	grown, wait := m.partitionsAdded, !m.classic.assignmentSent && len(m.assignedPartitions) == 0 && m.classic.preFailoverMember.id == ""
 	m.mu.Unlock()
-	if !wait {
-		return
+	if wait {
+		m.await(ctx, grown, min(firstAssignmentWait, m.sessionTimeout/2))
 	}
-	timer := time.NewTimer(min(firstAssignmentWait, m.sessionTimeout/2))
+}
+
+// await waits until event is closed, the timeout expires or the member ends.
+func (m *memberProxy) await(ctx context.Context, event <-chan struct{}, timeout time.Duration) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-grown:
+	case <-event:
 	case <-timer.C:
 	case <-m.ctx.Done():
 	case <-ctx.Done():
@@ -329,31 +341,31 @@ func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
 // clientAssignment returns the partitions to tell the client. It omits the topics that the client
 // has left, even before the coordinator revokes them. The caller must hold m.mu.
 func (m *memberProxy) clientAssignment() []partition.ID {
-	subscribed := make(map[string]bool, len(m.subscribedTopics))
-	for _, name := range m.subscribedTopics {
-		subscribed[name] = true
-	}
 	return slices.DeleteFunc(slices.Clone(m.assignedPartitions), func(id partition.ID) bool {
 		t, known := m.mgr.router.View.TopicByID(id.Topic)
-		return !known || !subscribed[t.Config.Name]
+		_, subscribed := slices.BinarySearch(m.subscribedTopics, t.Config.Name)
+		return !known || !subscribed
 	})
 }
 
-// subscribe passes the client's topics to the coordinator if they have changed.
-func (m *memberProxy) subscribe(topics []string) {
+// subscribe passes the client's topics to the coordinator if they have changed, and reports whether
+// they have.
+func (m *memberProxy) subscribe(topics []string) (changed bool) {
+	topics = sortedTopicSet(topics)
 	m.mu.Lock()
-	same := slices.Equal(m.subscribedTopics, topics)
+	changed = !slices.Equal(m.subscribedTopics, topics)
 	m.subscribedTopics = topics
 	m.mu.Unlock()
-	if !same {
+	if changed {
 		m.stepCoordinatorSession(group.Subscribe{Topics: topics})
 		m.signalRunLoop()
 	}
+	return changed
 }
 
 // reportOwnedPartitions takes the partitions that the client currently owns, and confirms the
-// revocation of all others that were being revoked.
-func (m *memberProxy) reportOwnedPartitions(owned []partition.ID) {
+// revocation of all others that were being revoked. It reports whether there were any.
+func (m *memberProxy) reportOwnedPartitions(owned []partition.ID) bool {
 	m.mu.Lock()
 	released := subtractPartitions(m.partitionsToRevoke, owned)
 	m.mu.Unlock()
@@ -361,4 +373,9 @@ func (m *memberProxy) reportOwnedPartitions(owned []partition.ID) {
 		m.stepCoordinatorSession(group.Revoked{Partitions: released})
 		m.signalRunLoop()
 	}
+	return len(released) > 0
+}
+
+func sortedTopicSet(topics []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(topics)))
 }
