@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,8 +97,9 @@ func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 
 func producerTopic(t partition.Topic) (produce.Topic, error) {
+	maxBatchBytes := cmp.Or(t.Config.MaxBatchBytes, -1) // zero for a Kafka topic whose configs the client may not read
 	return produce.Topic{
-		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: t.Config.MaxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
+		ID: t.ID, Partitions: len(t.Partitions), MaxBatchBytes: maxBatchBytes, Keyed: t.Config.Compact, KeyHash: t.Config.KeyHash,
 		TimestampLimits: partition.TimestampLimitsOf(t.Config),
 	}, t.Config.KeyHash.Check()
 }

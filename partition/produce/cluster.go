@@ -27,7 +27,7 @@ type Cluster interface {
 type Topic struct {
 	ID            partition.UUID
 	Partitions    int
-	MaxBatchBytes int  // largest batch that a leader accepts; 0 means 1 MiB
+	MaxBatchBytes int  // largest batch that a leader accepts; 0 means 1 MiB, and -1 unknown
 	Keyed         bool // every record must have a key
 	KeyHash       partition.KeyHash
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -20,6 +21,7 @@ type topic struct {
 	id              partition.UUID
 	counts          *topicCounts
 	maxBatchBytes   atomic.Int64
+	limitUnknown    atomic.Bool                       // maxBatchBytes is a guess, so the leader must judge a larger record
 	keyHash         partition.KeyHash                 // used if the partitioner is partition.ByKey
 	requiresKey     atomic.Bool                       // records without a key are rejected
 	timestampCheck  atomic.Pointer[timestampCheck]    // replaced when the topic's limits change
@@ -63,7 +65,12 @@ func (t *topic) advanceStickyPartition(from partition.PartitionID) {
 }
 
 // maxRecordSize returns the size of the largest record that the topic accepts.
-func (t *topic) maxRecordSize() int { return int(t.maxBatchBytes.Load()) - log.BatchOverhead }
+func (t *topic) maxRecordSize() int {
+	if t.limitUnknown.Load() {
+		return math.MaxInt32 - log.BatchOverhead
+	}
+	return int(t.maxBatchBytes.Load()) - log.BatchOverhead
+}
 
 // queueForRecord returns the queue that a record goes to.
 func (p *Producer) queueForRecord(ctx context.Context, rec *Record, wait missingTopicWaitMode) (*partitionQueue, error) {
@@ -136,7 +143,8 @@ func (t *topic) applyMetadata(p *Producer, found Topic) {
 	if c := t.timestampCheck.Load(); c == nil || c.limits != found.TimestampLimits {
 		t.timestampCheck.Store(newTimestampCheck(found.TimestampLimits))
 	}
-	t.maxBatchBytes.Store(int64(cmp.Or(found.MaxBatchBytes, 1<<20)))
+	t.maxBatchBytes.Store(int64(cmp.Or(max(found.MaxBatchBytes, 0), 1<<20)))
+	t.limitUnknown.Store(found.MaxBatchBytes < 0)
 	t.addQueues(p, found.Partitions)
 }
 
