@@ -104,7 +104,7 @@ func TestDescribeConsumerGroupsReportsMembersAndAssignments(t *testing.T) {
 	cl := newKafkaClient(t, cluster.Addr())
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
 	createReplicatedTopic(t, cl, "a", 3)
-	newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"))
+	newKafkaClient(t, cluster.Addr(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.ServerSideBalancer())
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 1))
 
 	groups, err := adm.DescribeConsumerGroups(ctx, "g", "none")

@@ -49,7 +49,11 @@ func Summarize(info group.Info) Summary {
 	case info.Epoch == 0: // no member has ever joined
 		return Summary{typeClassic, classic.Empty.String(), ""}
 	}
-	return Summary{typeConsumer, consumerStateNames[info.Status], consumerProtocolType}
+	status := info.Status
+	if status == group.Settled && slices.ContainsFunc(info.Members, func(m group.MemberInfo) bool { return m.Away }) {
+		status = group.Reconciling // nobody reads that member's partitions
+	}
+	return Summary{typeConsumer, consumerStateNames[status], consumerProtocolType}
 }
 
 // groupProxyProtocolType returns the protocol type of a group that a groupProxy runs, such as
@@ -75,16 +79,6 @@ func classicClient(info group.Info, id string) *classic.Member {
 	return info.Classic.Members[i]
 }
 
-// FillListGroupsEntry fills in a group's entry in a ListGroups response. info is the coordinator's
-// description of the group, or nil if that is unavailable, in which case the state stays empty.
-func FillListGroupsEntry(info *group.Info, out *kmsg.ListGroupsResponseGroup) {
-	out.ProtocolType = consumerProtocolType
-	if info != nil {
-		s := Summarize(*info)
-		out.GroupType, out.GroupState, out.ProtocolType = s.Type, s.State, s.ProtocolType
-	}
-}
-
 // DescribeClassicGroup fills in the DescribeGroups entry of the group out.Group, given the
 // coordinator's description. It also describes consumer groups, for tools that know no other request.
 func (mgr *Manager) DescribeClassicGroup(info group.Info, out *kmsg.DescribeGroupsResponseGroup) {
@@ -104,14 +98,15 @@ func (mgr *Manager) DescribeClassicGroup(info group.Info, out *kmsg.DescribeGrou
 }
 
 // describeInClassicMode describes a group in which a client assigns. As in Kafka, the protocol and
-// its data are shown only while the group is stable.
+// its metadata are shown only while the group is stable, and a member's last assignment always.
 func describeInClassicMode(d *classic.Description, out *kmsg.DescribeGroupsResponseGroup) {
 	out.State, out.ProtocolType = d.State.String(), d.ProtocolType
 	for _, m := range d.Members {
 		member := kmsg.NewDescribeGroupsResponseGroupMember()
 		member.MemberID, member.InstanceID, member.ClientID, member.ClientHost = m.ID, nilIfEmpty(m.Instance), m.Client, m.Host
+		member.MemberAssignment = m.Assignment.Data
 		if d.State == classic.Stable {
-			out.Protocol, member.ProtocolMetadata, member.MemberAssignment = d.Protocol, m.Metadata(d.Protocol), m.Assignment.Data
+			out.Protocol, member.ProtocolMetadata = d.Protocol, m.Metadata(d.Protocol)
 		}
 		out.Members = append(out.Members, member)
 	}
@@ -119,11 +114,12 @@ func describeInClassicMode(d *classic.Description, out *kmsg.DescribeGroupsRespo
 
 // DescribeConsumerGroup fills in a ConsumerGroupDescribe entry, given the coordinator's description.
 func (mgr *Manager) DescribeConsumerGroup(info group.Info, out *kmsg.ConsumerGroupDescribeResponseGroup) {
-	if Summarize(info).Type == typeClassic {
+	summary := Summarize(info)
+	if summary.Type == typeClassic {
 		out.ErrorCode = errcode.GroupIDNotFound // makes tools fall back to DescribeGroups
 		return
 	}
-	out.State, out.AssignorName = consumerStateNames[info.Status], info.Assignor
+	out.State, out.AssignorName = summary.State, info.Assignor
 	out.Epoch, out.AssignmentEpoch = int32(info.Epoch), int32(info.AssignmentEpoch)
 	for _, m := range info.Members {
 		out.Members = append(out.Members, mgr.describeConsumerMember(info, m))
@@ -146,9 +142,12 @@ func (mgr *Manager) describeConsumerMember(info group.Info, m group.MemberInfo) 
 	if classicClient(info, m.ID) != nil {
 		out.MemberType = classicMemberType
 	}
+	if m.Away {
+		out.MemberEpoch = int32(group.LeaveForNow)
+	}
 	names, pattern := splitSubscription(m.Topics)
-	if out.SubscribedTopics = names; pattern != nil {
-		out.SubscribedTopicRegex = nilIfEmpty(strings.TrimSuffix(strings.TrimPrefix(pattern.String(), topicPatternPrefix), topicPatternSuffix))
+	if out.SubscribedTopics, out.SubscribedTopicRegex = names, new(""); pattern != nil {
+		out.SubscribedTopicRegex = new(strings.TrimSuffix(strings.TrimPrefix(pattern.String(), topicPatternPrefix), topicPatternSuffix))
 	}
 	out.InstanceID, out.RackID, out.ClientHost = nilIfEmpty(m.Instance), nilIfEmpty(m.Rack), mgr.clientHost(info, m.ID)
 	out.Assignment.TopicPartitions = mgr.describePartitions(slices.Concat(m.Assigned, m.Revoking))
