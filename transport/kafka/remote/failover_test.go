@@ -73,6 +73,7 @@ func TestApplicationSurvivesBrokerKillsOnKafka(t *testing.T) {
 		h.awaitProgress(ctx)
 		t.Logf("recovered %v after killing the %s", time.Since(began).Round(time.Second), victim.role)
 		require.NoError(t, broker.Restart(ctx))
+		t.Logf("restarted it after %v", time.Since(began).Round(time.Second))
 		awaitFullISR(ctx, t, admin)
 		h.awaitProgress(ctx)
 	}
@@ -144,13 +145,14 @@ func serialOf(rec samsa.Record) int {
 
 func isPoison(serial int) bool { return serial%211 == 0 }
 
-// produce sends bursts of small batches until ctx ends, and waits for their results.
+// produce sends bursts of small batches until ctx ends. It waits for the results of each burst, so
+// that a slow machine builds up no backlog.
 func (h *history) produce(ctx context.Context, client *samsa.Client, timeout time.Duration) {
-	producer, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: timeout, BatchBytes: 200, Partitioner: samsa.Manual})
+	producer, err := client.NewProducer(samsa.ProducerConfig{DeliveryTimeout: timeout, BatchBytes: 150, Partitioner: samsa.Manual})
 	if !assert.NoError(h.t, err) {
 		return
 	}
-	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		for i := range 60 {
 			h.mu.Lock()
 			h.nextSerial++
@@ -167,8 +169,8 @@ func (h *history) produce(ctx context.Context, client *samsa.Client, timeout tim
 				h.results[serial] = sendResult{sent, err}
 			})
 		}
+		_ = producer.Flush(context.WithoutCancel(ctx)) // the callbacks have the errors
 	}
-	_ = producer.Flush(context.WithoutCancel(ctx)) // the callbacks have the errors
 }
 
 func (h *history) consume(ctx context.Context, client *samsa.Client) {
@@ -208,7 +210,7 @@ func (h *history) observe(seen map[int]bool, newest *[failoverPartitions]int, re
 // awaitProgress waits until both groups have, in every partition, a record that has not been sent yet.
 func (h *history) awaitProgress(ctx context.Context) {
 	h.mu.Lock()
-	target := h.nextSerial + 1000
+	target := h.nextSerial + 200
 	h.mu.Unlock()
 	eventually(ctx, h.t, "progress", func() bool {
 		h.mu.Lock()

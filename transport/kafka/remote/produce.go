@@ -48,6 +48,7 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	switch result.Code {
 	case partition.OK:
 		l.sequencer.acknowledge(time.Now(), batch)
+		result.Start, result.AppendTime = log.Offset(max(got.LogStartOffset, 0)), max(got.LogAppendTime, 0)
 	case partition.NotLeader, partition.FencedEpoch:
 		// Kafka also responds so if it loses the leadership while the appended batch waits for the
 		// followers. The next leader may have the batch.

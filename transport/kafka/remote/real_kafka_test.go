@@ -21,7 +21,7 @@ func TestClientSuitePassesOnKafka(t *testing.T) {
 	broker := realkafka.Start(ctx, t, realkafka.Config{KeyAndCert: keyAndCert}).Brokers[0]
 	addrs := []string{broker.Addr}
 	runClientSuite(ctx, t, addrs)
-	t.Run("static member away", func(t *testing.T) { // kfake does not report instance IDs
+	t.Run("static member away", func(t *testing.T) {
 		client := dial(ctx, t, addrs)
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "away", Topics: []string{"instances"}, InstanceID: "pod-1"})
 		require.NoError(t, err)
