@@ -81,7 +81,9 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 	report := health.Check(ctx, health.Config{Client: c})
 	require.Empty(t, report.GroupsError)
 	for _, p := range report.Problems {
-		require.Contains(t, []health.Kind{health.Unchecked, health.SingleReplica}, p.Kind, p.Message)
+		if p.Group == "" || p.Group == name { // other tests may share the cluster
+			require.Contains(t, []health.Kind{health.Unchecked, health.SingleReplica}, p.Kind, p.Message)
+		}
 	}
 	works("Group.Evict", group.Evict(ctx, info.Members[0].ID))
 	works("Group.Delete", group.Delete(ctx))

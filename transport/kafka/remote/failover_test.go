@@ -27,7 +27,9 @@ const (
 func TestApplicationSurvivesBrokerKillsOnKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	kafka := realkafka.Start(ctx, t, realkafka.Config{Brokers: 3})
+	kafka := realkafka.Start(ctx, t, realkafka.Config{Brokers: 3, Properties: []string{
+		"initial.broker.registration.timeout.ms=600000", // on a busy machine, the first broker waits long for the quorum
+	}})
 	k := &Kafka{AcceptWeaker: true}
 	admin, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: kafka.Addrs(), Transport: k})
 	require.NoError(t, err)
