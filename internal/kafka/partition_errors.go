@@ -37,7 +37,7 @@ func (l *Listener) partitionOrEpochError(t partition.Topic, n int32, topicCode i
 	return leaderEpochError(st, log.Epoch(clientEpoch))
 }
 
-// unknownIfInvalid converts the result of a topic lookup for a request about records. Kafka does not
+// unknownIfInvalid converts the result of a topic lookup for a request about records or partitions. Kafka does not
 // validate the names in such requests, so to it an invalid name is that of an unknown topic.
 func unknownIfInvalid(t partition.Topic, code int16) (partition.Topic, int16) {
 	if code == errcode.InvalidTopic {
