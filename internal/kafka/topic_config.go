@@ -114,6 +114,11 @@ func (c *conn) applyConfigChange(ctx context.Context, change configChange, valid
 		return errcode.WithMessage(errcode.InvalidRequest, "the request names no topic")
 	}
 	t, code := c.authorizedTopic(ctx, samsa.OpAlter, change.name)
+	if code == errcode.UnknownTopicOrPartition { // Kafka validates the values before it looks for the topic
+		if _, err := c.listener.topicConfigs().Create(newTopicConfig(change.name), change.ops); err != nil {
+			return errcode.WithMessage(errcode.InvalidConfig, err.Error())
+		}
+	}
 	if code != 0 {
 		return code, nil
 	}
