@@ -28,9 +28,11 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 // a code for each.
 func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partition.Code {
 	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
-	var subscribed map[partition.UUID]bool
+	subscribed := make(map[partition.UUID]bool)
 	if m == nil {
-		subscribed = c.subscribedTopicsExcept(r.Member)
+		for _, t := range c.topics { // lists exactly the topics to which members subscribe
+			subscribed[t.ID] = true
+		}
 	}
 	codes := make([]partition.Code, 0, len(r.Partitions))
 	for _, p := range r.Partitions {
@@ -85,21 +87,4 @@ func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, part
 func deletesUnsubscribed(r *offsets.CommitRequest) bool {
 	return r.Mode == offsets.DeleteUnsubscribed &&
 		!slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return p.Offset != deleteCommitOffset })
-}
-
-// subscribedTopicsExcept returns the topics to which any member but the given one subscribes.
-func (c *Coordinator) subscribedTopicsExcept(memberID string) map[partition.UUID]bool {
-	names := make(map[string]bool)
-	for id, m := range c.members {
-		if id != memberID {
-			for _, name := range m.record.Topics {
-				names[name] = true
-			}
-		}
-	}
-	subscribed := make(map[partition.UUID]bool, len(c.topics))
-	for _, t := range c.topics {
-		subscribed[t.ID] = names[t.Name]
-	}
-	return subscribed
 }

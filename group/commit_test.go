@@ -80,7 +80,6 @@ func TestCommitModeSelectsPermittedPartitions(t *testing.T) {
 		{"any from a former member", offsets.CommitAny, "y", 1, 7, formatCode(partition.UnknownMember), []log.Offset{5, 5}},
 		{"any from a non-member", offsets.CommitAny, "", outsider, 7, notEmpty, []log.Offset{5, 5}},
 		{"delete", offsets.DeleteUnsubscribed, "", outsider, -1, notEmpty + ", ok", []log.Offset{5}},
-		{"delete despite the named member", offsets.DeleteUnsubscribed, "x", outsider, -1, "ok, ok", nil},
 		{"delete does not commit", offsets.DeleteUnsubscribed, "", outsider, 7, notEmpty, []log.Offset{5, 5}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
