@@ -83,6 +83,38 @@ var differences = []difference{
 	// Groups.
 	//
 	// Requests: those for membership, offsets and group administration.
+	{
+		behavior:   "A group ID has 1 to 249 bytes",
+		reason:     "That is Samsa's limit. Kafka accepts an empty ID only for offsets, and has deprecated it",
+		mismatches: []string{`* "250 bytes" *`, `* "empty ID" *`},
+	},
+	{
+		behavior: "DescribeGroups also describes groups of the consumer protocol. A static member of such a group has no host while it is away",
+		reason:   "Kafka reports them as dead, which would hide Samsa's own consumers from older tools. The host is not stored",
+		mismatches: []string{
+			`DescribeGroups v5 "consumer" *`,
+			`DescribeGroups v5 "consumer-empty" *`,
+			`ConsumerGroupDescribe v1 "the partitions are reserved" *.ClientHost: Kafka set, Samsa default`,
+		},
+	},
+	{
+		behavior: "A group without members and offsets is not listed, and deleting its last offset deletes it",
+		reason:   "Kafka removes such a group too, at a check that runs every 10 minutes",
+		mismatches: []string{
+			`ListGroups * "a group without offsets" .Groups[g]: Kafka present, Samsa absent`,
+			`DescribeGroups v5 "a group without offsets" .Groups[last].State: Kafka Empty, Samsa Dead`,
+		},
+	},
+	{
+		behavior:   "Committing a negative offset deletes the commit",
+		reason:     "Kafka stores the number, which clients read as a missing commit",
+		mismatches: []string{`OffsetFetch * "a negative offset" *.Offset: Kafka -2, Samsa -1`},
+	},
+	{
+		behavior:   "A session timeout may be as short as 1 s, and a join of the consumer protocol may omit its rebalance timeout and its empty list of partitions",
+		reason:     "Earlier releases accepted them, and short sessions make tests fast",
+		mismatches: []string{`JoinGroup * "a: a session timeout below 6 s" *`, `ConsumerGroupHeartbeat * "*: an incomplete join, *`},
+	},
 
 	// Logins.
 	//
