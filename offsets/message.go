@@ -80,8 +80,7 @@ const (
 	CommitAny
 
 	// DeleteUnsubscribed also lets a non-member delete commits while the group has members. A
-	// partition gets GroupNotEmpty if a member other than the request's Member subscribes to its
-	// topic.
+	// partition gets GroupNotEmpty if a member subscribes to its topic.
 	DeleteUnsubscribed
 )
 
