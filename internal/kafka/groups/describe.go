@@ -2,6 +2,7 @@ package groups
 
 import (
 	"cmp"
+	"net"
 	"slices"
 	"strings"
 
@@ -103,7 +104,7 @@ func describeInClassicMode(d *classic.Description, out *kmsg.DescribeGroupsRespo
 	out.State, out.ProtocolType = d.State.String(), d.ProtocolType
 	for _, m := range d.Members {
 		member := kmsg.NewDescribeGroupsResponseGroupMember()
-		member.MemberID, member.InstanceID, member.ClientID, member.ClientHost = m.ID, nilIfEmpty(m.Instance), m.Client, m.Host
+		member.MemberID, member.InstanceID, member.ClientID, member.ClientHost = m.ID, nilIfEmpty(m.Instance), m.Client, formatHost(m.Host)
 		member.MemberAssignment = m.Assignment.Data
 		if d.State == classic.Stable {
 			out.Protocol, member.ProtocolMetadata = d.Protocol, m.Metadata(d.Protocol)
@@ -169,12 +170,20 @@ func (mgr *Manager) describePartitions(ids []partition.ID) []kmsg.AssignmentTopi
 // clientHost returns the address of a member's client, or "" if its proxy is at another listener.
 func (mgr *Manager) clientHost(info group.Info, id string) string {
 	if client := classicClient(info, id); client != nil {
-		return client.Host
+		return formatHost(client.Host)
 	}
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	if m := mgr.members[id]; m != nil {
-		return m.clientHost
+		return formatHost(m.clientHost)
 	}
 	return ""
+}
+
+// formatHost converts a client's address to the form that Kafka reports, such as "/192.0.2.1".
+func formatHost(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return "/" + host
+	}
+	return addr
 }
