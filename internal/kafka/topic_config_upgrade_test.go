@@ -2,100 +2,18 @@ package kafka
 
 import (
 	"archive/zip"
-	"bytes"
 	"io/fs"
-	"log/slog"
 	"path"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// A configClient sends config requests to a listener without a network. Its settings have the form
-// name=value, and a name without a value is reset.
-type configClient struct {
-	t      *testing.T
-	conn   *conn
-	logged bytes.Buffer
-}
-
-func newConfigClient(t *testing.T, client *samsa.Client) *configClient {
-	c, internals := &configClient{t: t}, cluster.Of(client)
-	cfg := Config{Client: client, Logger: slog.New(slog.NewTextHandler(&c.logged, nil))}
-	c.conn = &conn{listener: &Listener{cfg: cfg, clientInternals: internals, router: internals.Router}}
-	return c
-}
-
-func (c *configClient) topic(name string) partition.Topic {
-	found, code := c.conn.listener.topicByName(c.t.Context(), name)
-	require.Zero(c.t, code)
-	return found
-}
-
-func (c *configClient) create(topic string, settings ...string) samsa.TopicConfig {
-	c.t.Helper()
-	req := kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: 1, ReplicationFactor: -1}
-	for _, s := range settings {
-		name, value, _ := strings.Cut(s, "=")
-		req.Configs = append(req.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
-	}
-	resp := c.conn.handleCreateTopics(c.t.Context(), &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{req}, TimeoutMillis: 30_000})
-	result := resp.(*kmsg.CreateTopicsResponse).Topics[0]
-	require.Zero(c.t, result.ErrorCode, errorMessageText(result.ErrorMessage))
-	return c.topic(topic).Config
-}
-
-// change alters a topic, first as a dry run, and expects wantCode both times.
-func (c *configClient) change(topic string, replace bool, wantCode int16, settings ...string) samsa.TopicConfig {
-	c.t.Helper()
-	change := configChange{configResource: configResource{kmsg.ConfigResourceTypeTopic, topic}, replace: replace}
-	for _, s := range settings {
-		if name, value, set := strings.Cut(s, "="); set {
-			change.ops = append(change.ops, setOrDeleteOp(name, &value))
-		} else {
-			change.ops = append(change.ops, setOrDeleteOp(name, nil))
-		}
-	}
-	for _, validateOnly := range []bool{true, false} {
-		changes := []configChange{change}
-		c.conn.applyConfigChanges(c.t.Context(), changes, validateOnly)
-		require.Equal(c.t, wantCode, changes[0].code, errorMessageText(changes[0].text))
-	}
-	return c.topic(topic).Config
-}
-
-func (c *configClient) alter(topic string, settings ...string) samsa.TopicConfig {
-	c.t.Helper()
-	return c.change(topic, false, 0, settings...)
-}
-
-// described returns the configs of a topic: all of them, or those that are set on it.
-func (c *configClient) described(topic string, onlySet bool) (settings []string) {
-	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}}
-	for _, config := range c.conn.handleDescribeConfigs(c.t.Context(), req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
-		if !onlySet || config.Source == kmsg.ConfigSourceDynamicTopicConfig {
-			settings = append(settings, config.Name+"="+*config.Value)
-		}
-	}
-	return settings
-}
-
-// errorMessageText returns an optional error message for an assertion.
-func errorMessageText(text *string) string {
-	if text == nil {
-		return ""
-	}
-	return *text
-}
 
 // openStoredBroker starts a broker on a directory that an earlier release has written. Its metadata
 // level stays the same for ten minutes.
