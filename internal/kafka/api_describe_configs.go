@@ -12,7 +12,7 @@ import (
 
 // DescribeConfigs, versions 1 to 4.
 //
-// Returns the configs of topics, which requires OpDescribe, and those of brokers.
+// Returns the configs of topics and groups, which requires OpDescribe, and those of brokers.
 
 func (c *conn) handleDescribeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	c.listener.refreshMetadata(ctx) // the client may have just changed a config through another listener
@@ -44,8 +44,10 @@ func (c *conn) describeConfigs(ctx context.Context, resource configResource) (al
 		return c.listener.topicConfigs().Describe(t), 0, nil
 	case kmsg.ConfigResourceTypeBroker:
 		return c.listener.describeBrokerConfigs(resource.name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.describeGroupConfigs(resource.name)
 	default:
-		code, text = errcode.WithMessage(errcode.InvalidRequest, noConfigsText)
+		code, text = errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only topics, groups and brokers have configs")
 		return nil, code, text
 	}
 }

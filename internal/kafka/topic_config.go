@@ -109,7 +109,7 @@ func (c *conn) applyConfigChange(ctx context.Context, change configChange, valid
 	case change.kind == kmsg.ConfigResourceTypeBroker:
 		return c.listener.alterBrokerConfigs(change)
 	case change.kind != kmsg.ConfigResourceTypeTopic:
-		return errcode.WithMessage(errcode.InvalidRequest, noConfigsText)
+		return errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only the configs of topics can be changed")
 	case change.name == "":
 		return errcode.WithMessage(errcode.InvalidRequest, "the request names no topic")
 	}
@@ -127,8 +127,6 @@ func (c *conn) applyConfigChange(ctx context.Context, change configChange, valid
 	}
 	return c.listener.alterTopic(ctx, t, c.listener.topicEditor(change), validateOnly)
 }
-
-const noConfigsText = "in Samsa, only topics and brokers have configs"
 
 // A topicEditor returns a topic after a change of its configs, or an error that matches
 // partition.InvalidTopic.
