@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -27,12 +28,14 @@ import (
 // partition. In version 3 the group's member has an InstanceID. In version 4 "rides" uses Kafka's
 // key hash. Version 5 adds the topic "tips", which has all lifecycle settings and whose log starts
 // inside its only batch. The directory version-6-recovered is version-5-killed after RecoverQuorum.
+// Version 7 is version-5-stopped plus the topic "audit", which has all timestamp settings and a Kafka
+// config, and was once compacted.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 11)
+	require.Len(t, files, 13)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -48,6 +51,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					require.Equal(t, strings.Contains(file, "version-4"), info.Config.KeyHash == samsa.Murmur2)
 					if strings.Contains(file, "version-5") {
 						requireCompactAndDeleteTopic(ctx, t, broker.Client())
+					}
+					if strings.Contains(file, "version-7") {
+						requireTopicWithKafkaConfigs(ctx, t, broker.Client())
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -114,6 +120,16 @@ func requireCompactAndDeleteTopic(ctx context.Context, t *testing.T, client *sam
 		values = append(values, string(rec.Value))
 	}
 	require.Equal(t, []string{"15", "16", "17", "18", "19"}, values)
+}
+
+func requireTopicWithKafkaConfigs(ctx context.Context, t *testing.T, client *samsa.Client) {
+	t.Helper()
+	topic, err := cluster.Of(client).Router.Find(ctx, "audit")
+	require.NoError(t, err)
+	want := samsa.TopicConfig{Name: "audit", LogAppendTime: true, MaxTimestampAge: time.Hour, MaxTimestampAhead: -1}
+	require.Equal(t, want.WithDefaults(1, false), topic.Config)
+	require.Equal(t, "compression.type=lz4\n", topic.KafkaConfigs)
+	require.True(t, topic.FormerlyCompacted)
 }
 
 // unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
