@@ -46,6 +46,43 @@ var differences = []difference{
 	// Topic configs.
 	//
 	// Requests: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs.
+	{
+		behavior: "Topics have two more configs, and other defaults for `segment.bytes`, `segment.ms`, `max.compaction.lag.ms`, `max.message.bytes` and `min.insync.replicas`",
+		reason:   "The defaults are those of Samsa's own API, which bound disk use and data loss without an operator",
+		mismatches: []string{
+			`* .*.Configs[samsa.*]: Kafka absent, Samsa present`,
+			`* .*.Configs[segment.bytes]*.Value: Kafka 1073741824, Samsa 67108864`,
+			`* .*.Configs[segment.ms].Value: Kafka 604800000, Samsa 9223372036854775807`,
+			`* .*.Configs[max.compaction.lag.ms]*.Value: Kafka 9223372036854775807, Samsa *`,
+			`* .*.Configs[max.message.bytes]*.Value: Kafka 1048588, Samsa 1048576`,
+			`DescribeConfigs * .*.Configs[min.insync.replicas]*.Source: Kafka DYNAMIC_DEFAULT_BROKER_CONFIG, Samsa DEFAULT_CONFIG`,
+			`DescribeConfigs * .*.Configs[min.insync.replicas].ConfigSynonyms[*]: Kafka present, Samsa absent`,
+		},
+	},
+	{
+		behavior:   "Automatic unclean elections, a `max.message.bytes` outside 256 bytes to 64 MiB, and a `max.decompressed.message.bytes` below 64 MiB are rejected",
+		reason:     "The topic would not behave as configured",
+		mismatches: []string{`IncrementalAlterConfigs v1 "unsupported: *" .Resources[a].ErrorCode: Kafka default, Samsa INVALID_CONFIG`},
+	},
+	{
+		behavior: "Null values, numbers such as `6e5` and a `segment.bytes` from 1 KiB are accepted, and CreateTopics returns values in their normal form",
+		reason:   "Earlier releases did the same",
+		mismatches: []string{
+			`* "input of earlier releases: *" .*.ErrorCode: Kafka INVALID_*, Samsa default`,
+			`CreateTopics v7 "other values" .Topics[other].Configs[*].Value: *`,
+		},
+	},
+	{
+		behavior: "Brokers and groups have only a few configs, which are read-only",
+		reason:   "The program that runs a broker configures it",
+		mismatches: []string{
+			`DescribeConfigs * "a broker" .*.ReadOnly: Kafka default, Samsa true`,
+			`DescribeConfigs v4 "a broker's other configs" *: Kafka present, Samsa absent`,
+			`DescribeConfigs v4 "a group" .*.ReadOnly: Kafka default, Samsa true`,
+			`DescribeConfigs v4 "a group" .*.Value: Kafka 45000, Samsa 30000`,
+			`IncrementalAlterConfigs v1 "not a topic: *" .*.ErrorCode: Kafka default, Samsa INVALID_REQUEST`,
+		},
+	},
 
 	// Records.
 	//
