@@ -57,6 +57,7 @@ var differences = []difference{
 			`* .*.Configs[max.message.bytes]*.Value: Kafka 1048588, Samsa 1048576`,
 			`DescribeConfigs * .*.Configs[min.insync.replicas]*.Source: Kafka DYNAMIC_DEFAULT_BROKER_CONFIG, Samsa DEFAULT_CONFIG`,
 			`DescribeConfigs * .*.Configs[min.insync.replicas].ConfigSynonyms[*]: Kafka present, Samsa absent`,
+			`CreateTopics * .*.Configs[min.insync.replicas].Source: Kafka 3, Samsa 5`,
 		},
 	},
 	{
