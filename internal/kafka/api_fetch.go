@@ -96,7 +96,7 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 			}
 			parts = append(parts, &fetchPartition{resp: respPart, allowCommitMarker: clientSkipsTransactionMarkers(req), readRequest: partition.ReadPartition{
 				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
-				Epoch: max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch), From: fetchOffset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
+				Epoch: max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch), From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
 			}})
 		}
 	}
@@ -107,10 +107,6 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 	}
 	return resp
 }
-
-// fetchOffset converts a client's offset. Every negative one is out of range, whereas a leader would take
-// -2 for the start of the log.
-func fetchOffset(offset int64) log.Offset { return log.Offset(max(offset, -1)) }
 
 // addLeaderHints names the current leader of each partition for which the client is fenced, which
 // saves the client a Metadata request (KIP-951).
@@ -291,7 +287,7 @@ func (p *fetchPartition) applyReadResult(result partition.ReadAnswer, data []byt
 		return false
 	}
 	records, next := dropEmptyBatches(data, result.HighWatermark, p.allowCommitMarker)
-	if len(records) == 0 && next > p.readRequest.From {
+	if len(data) > 0 && len(records) == 0 && next > p.readRequest.From {
 		p.readRequest.From, p.skippedEmptyBatches = next, next < result.HighWatermark
 	}
 	p.responseFilled = true

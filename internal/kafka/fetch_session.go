@@ -268,7 +268,7 @@ func (s *fetchSession) updatePartitions(topics []kmsg.FetchRequestTopic) {
 				s.unreportedPartitions = append(s.unreportedPartitions, p)
 			}
 			p.readRequest.Epoch = max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch)
-			p.readRequest.From = fetchOffset(reqPart.FetchOffset)
+			p.readRequest.From = log.Offset(reqPart.FetchOffset)
 			p.readRequest.MaxBytes = reqPart.PartitionMaxBytes
 			s.removeFromLeaderSession(p)
 			s.queueForLeader(p)

@@ -209,7 +209,7 @@ func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) 
 			continue
 		}
 		records, next := dropEmptyBatches(l.batchesForClient(p.readRequest, result.recordBatches[i]), got.HighWatermark, true)
-		if len(records) == 0 && next > p.readRequest.From {
+		if len(result.recordBatches[i]) > 0 && len(records) == 0 && next > p.readRequest.From {
 			p.readRequest.From, s.skippedEmptyBatches = next, true
 			s.queueForLeader(p)
 			continue
