@@ -23,7 +23,7 @@ func (c *conn) handleAlterPartitionAssignments(ctx context.Context, req *kmsg.Al
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	c.listener.refreshMetadata(ctx)
 	for _, reqTopic := range req.Topics {
-		t, code := c.administeredTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+		t, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic))
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(reqPart kmsg.AlterPartitionAssignmentsRequestTopicPartition) int32 { return reqPart.Partition })
 		respTopic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		respTopic.Topic = reqTopic.Topic

@@ -24,7 +24,7 @@ func (c *conn) handleAlterReplicaLogDirs(ctx context.Context, req *kmsg.AlterRep
 	for _, d := range req.Dirs {
 		known := slices.ContainsFunc(c.listener.router.View.Brokers(), func(b partition.Broker) bool { return d.Dir == fmt.Sprintf("broker-%d", b.ID) })
 		for _, reqTopic := range d.Topics {
-			t, code := c.administeredTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+			t, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic))
 			if code != errcode.TopicAuthorizationFailed && !known {
 				code = errcode.LogDirNotFound
 			}

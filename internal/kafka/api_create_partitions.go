@@ -37,7 +37,7 @@ func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreateParti
 // addPartitions validates one topic of a CreatePartitions request, and adds the partitions unless
 // validateOnly is set.
 func (c *conn) addPartitions(ctx context.Context, topic *kmsg.CreatePartitionsRequestTopic, validateOnly bool) (int16, *string) {
-	t, code := c.administeredTopic(ctx, samsa.OpAlter, topic.Topic)
+	t, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpAlter, topic.Topic))
 	if code != 0 {
 		return code, nil
 	}

@@ -39,7 +39,7 @@ func (c *conn) handleElectLeaders(ctx context.Context, req *kmsg.ElectLeadersReq
 		}
 	}
 	for _, reqTopic := range req.Topics {
-		t, code := c.administeredTopic(ctx, samsa.OpOperate, reqTopic.Topic)
+		t, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpOperate, reqTopic.Topic))
 		code = cmp.Or(resp.ErrorCode, code)
 		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(n int32) int32 { return n })
 		results := make([]kmsg.ElectLeadersResponseTopicPartition, len(reqTopic.Partitions))

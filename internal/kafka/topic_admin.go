@@ -1,10 +1,8 @@
 package kafka
 
 import (
-	"context"
 	"fmt"
 
-	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
@@ -16,16 +14,6 @@ type topicRef struct {
 	byID bool
 	name string
 	id   partition.UUID
-}
-
-// administeredTopic is like authorizedTopic for the requests that Kafka's controller serves. The
-// controller does not validate names, so an invalid one is merely unknown.
-func (c *conn) administeredTopic(ctx context.Context, op samsa.Operation, name string) (partition.Topic, int16) {
-	t, code := c.authorizedTopic(ctx, op, name)
-	if code == errcode.InvalidTopic {
-		code = errcode.UnknownTopicOrPartition
-	}
-	return t, code
 }
 
 // withoutRepeats is like distinctBy, and also returns the keys that occur more than once. Admin requests
