@@ -13,6 +13,7 @@ func TestAPIVersions(t *testing.T) {
 		send(c, "a version from the future", 99, &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1.0"})
 		send(c, "a version from the future", 99, metadataOf())
 		send(c, "a version that Kafka 4 has dropped", 1, createTopics())
+		send(c, "a version that is advertised only for librdkafka's feature detection", 0, &kmsg.ProduceRequest{Acks: 1})
 	})
 }
 
