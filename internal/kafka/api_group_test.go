@@ -55,7 +55,9 @@ func TestGroupRequestsRejectOrTruncateLongNames(t *testing.T) {
 	join := func(r *kmsg.JoinGroupRequest) int16 {
 		return c.handleJoinGroup(ctx, r).(*kmsg.JoinGroupResponse).ErrorCode
 	}
-	require.Equal(t, errcode.InvalidTopic, join(newJoinGroupRequest("range", long)))
+	unknownTopic := newJoinGroupRequest("range", long)
+	unknownTopic.Group = "other"
+	require.Zero(t, join(unknownTopic), "as in Kafka, the subscription is opaque")
 	static := newJoinGroupRequest("range", "a")
 	static.InstanceID = &long
 	require.Equal(t, errcode.InvalidRequest, join(static))

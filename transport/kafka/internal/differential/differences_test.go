@@ -149,9 +149,9 @@ var differences = []difference{
 		mismatches: []string{`OffsetFetch * "a negative offset" *.Offset: Kafka -2, Samsa -1`},
 	},
 	{
-		behavior:   "A session timeout may be as short as 1 s, and a join of the consumer protocol may omit its rebalance timeout and its empty list of partitions",
+		behavior:   "A session timeout may be as short as 1 s, SyncGroup may omit the protocol, and a join of the consumer protocol may omit its rebalance timeout and its empty list of partitions",
 		reason:     "Earlier releases accepted them, and short sessions make tests fast",
-		mismatches: []string{`JoinGroup * "a: a session timeout below 6 s" *`, `ConsumerGroupHeartbeat * "*: an incomplete join, *`},
+		mismatches: []string{`JoinGroup * "a: a session timeout below 6 s" *`, `SyncGroup * "names no protocol" *`, `ConsumerGroupHeartbeat * "*: an incomplete join, *`},
 	},
 
 	// Logins.
