@@ -33,11 +33,11 @@ func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 	}{
 		"range":           {[][]kgo.Opt{{byRange}, {byRange}}, "range"},
 		"roundrobin":      {[][]kgo.Opt{{roundRobin}, {roundRobin}}, "roundrobin"},
-		"sticky":          {[][]kgo.Opt{{sticky}, {sticky}}, "uniform"},
-		"cooperative":     {[][]kgo.Opt{{cooperative}, {cooperative}}, "uniform"},
+		"sticky":          {[][]kgo.Opt{{sticky}, {sticky}}, "sticky"},
+		"cooperative":     {[][]kgo.Opt{{cooperative}, {cooperative}}, "cooperative-sticky"},
 		"java":            {[][]kgo.Opt{{java}, {java}}, "range"},
-		"votes":           {[][]kgo.Opt{{java}, {cooperative}, {byRange}}, "range"},
-		"tied votes":      {[][]kgo.Opt{{java}, {cooperative}}, "uniform"},
+		"mixed votes":     {[][]kgo.Opt{{java}, {kgo.ServerSideBalancer(), sticky}, {byRange}}, "range"},
+		"common protocol": {[][]kgo.Opt{{java}, {cooperative}}, "cooperative-sticky"},
 		"KIP-848 range":   {[][]kgo.Opt{{kgo.ServerSideBalancer(), byRange}, {kgo.ServerSideBalancer(), byRange}}, "range"},
 		"KIP-848 uniform": {[][]kgo.Opt{{kgo.ServerSideBalancer(), sticky}, {kgo.ServerSideBalancer(), sticky}}, "uniform"},
 	} {

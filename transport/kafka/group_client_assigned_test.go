@@ -2,7 +2,6 @@ package kafka_test
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -154,8 +153,8 @@ func TestGroupWithClientSideAssignorRejectsInvalidRequests(t *testing.T) {
 	}, 10*time.Second, 20*time.Millisecond)
 }
 
-// Either the coordinator or a client assigns in a group, never both.
-func TestGroupCannotMixClientSideAndServerSideAssignors(t *testing.T) {
+// The classic clients of a group need the same protocol type, and a protocol in common.
+func TestClassicClientsNeedCommonProtocol(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	cl, ctx := newKafkaClient(t, cluster.Addr()), contextWithTimeout(t, 20*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
@@ -204,34 +203,40 @@ func TestGroupCannotMixClientSideAndServerSideAssignors(t *testing.T) {
 	require.Equal(t, "mine", *got.Protocol)
 }
 
-// Samsa consumers bypass the listener, so the coordinator lets them join a client-assigned group.
-// The listener must then give the group up, or each partition would have two owners.
-func TestGroupWithClientSideAssignorEndsWhenSamsaConsumerJoins(t *testing.T) {
+// The coordinator cannot assign in place of Kafka Connect, so it refuses other consumers.
+func TestGroupWithClientSideAssignorRefusesOtherConsumers(t *testing.T) {
 	cluster := kafkatest.Start(t, 1)
 	cl, ctx := newKafkaClient(t, cluster.Addr()), contextWithTimeout(t, 30*time.Second)
 	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a"}))
-	r, instance := kafkaConnectJoinRequest("workers", "", "one"), "i"
-	r.InstanceID, r.SessionTimeoutMillis = &instance, 60_000
-	join := func() error {
-		got, err := r.RequestWith(ctx, cl)
-		require.NoError(t, err)
-		return kerr.ErrorForCode(got.ErrorCode)
-	}
-	require.NoError(t, join())
+	r := kafkaConnectJoinRequest("workers", "", "one")
+	r.InstanceID, r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = new("i"), 60_000, 60_000
+	joined, err := r.RequestWith(ctx, cl)
+	require.NoError(t, err)
+	require.Zero(t, joined.ErrorCode)
 
-	own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "workers", Topics: []string{"a"}})
+	own, err := cluster.Client().NewConsumer(samsa.ConsumerConfig{Group: "workers", Topics: []string{"a"}, InstanceID: "j"})
 	require.NoError(t, err)
 	defer own.Close()
-	produceNumberedRecords(t, cl, "a", 0, 1)
-	for _, err := range own.Records(ctx) {
-		require.NoError(t, err)
-		require.Eventually(t, func() bool { return errors.Is(join(), kerr.InconsistentGroupProtocol) }, 10*time.Second, 20*time.Millisecond)
+	for _, err = range own.Records(ctx) {
 		break
 	}
+	require.ErrorIs(t, err, samsa.ErrUnsupported)
+	require.ErrorContains(t, err, "use another group name")
+
+	modern := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	modern.Group, modern.MemberID, modern.SubscribedTopicNames = "workers", "m", []string{"a"}
+	refused, err := modern.RequestWith(ctx, cl)
+	require.NoError(t, err)
+	require.Equal(t, kerr.GroupIDNotFound.Code, refused.ErrorCode)
+	require.Contains(t, *refused.ErrorMessage, "use another group name")
+
+	heartbeat, err := (&kmsg.HeartbeatRequest{Group: "workers", MemberID: joined.MemberID, Generation: joined.Generation}).RequestWith(ctx, cl)
+	require.NoError(t, err)
+	require.Zero(t, heartbeat.ErrorCode, "the group is undisturbed")
 }
 
-// If the listener that runs a client-assigned group closes or its broker dies, the clients rejoin
-// at another one. They reread uncommitted records and skip none.
+// If the listener at a group's coordinator closes or its broker dies, the clients continue at
+// another one. They reread uncommitted records and skip none.
 func TestGroupWithClientSideAssignorFailsOverToAnotherListener(t *testing.T) {
 	for name, end := range map[string]func(*samsatest.Cluster, *kafka.Listener, samsa.BrokerID) error{
 		"closed": func(_ *samsatest.Cluster, l *kafka.Listener, _ samsa.BrokerID) error { return l.Close() },

@@ -2,13 +2,11 @@ package kafka_test
 
 import (
 	"context"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
-	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -83,7 +81,7 @@ func TestConsumerProtocolMemberKeepsPartitionsAtAnotherListener(t *testing.T) {
 				return a.Assignment != nil && len(a.Assignment.Topics) == 3
 			}, 10*time.Second, 10*time.Millisecond, "the new listener knows the pattern")
 
-			require.Equal(t, kerr.FencedMemberEpoch.Code, heartbeat(two, next.MemberEpoch, func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "other" }).ErrorCode)
+			require.Equal(t, kerr.UnknownMemberID.Code, heartbeat(two, next.MemberEpoch, func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "other" }).ErrorCode)
 			left := heartbeat(two, -1, nil)
 			require.Zero(t, left.ErrorCode)
 			require.Empty(t, groupMembers(ctx, t, cluster.Client()))
@@ -129,76 +127,6 @@ func TestConsumerKeepsPartitionsWhenCoordinatorDies(t *testing.T) {
 			require.Empty(t, lost)
 		})
 	}
-}
-
-// A client with a cooperative assignor keeps reading its partitions while it fails over to another
-// listener, so no other member may get them until it has released them.
-func TestCooperativeClientKeepsPartitionsDuringFailover(t *testing.T) {
-	cluster := samsatest.Start(t, 1)
-	ctx := contextWithTimeout(t, 20*time.Second)
-	require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "a", Partitions: 2}))
-	listener := func(samsaClient *samsa.Client) *kgo.Client {
-		port, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		l, err := kafka.Listen(kafka.Config{Client: samsaClient, Listener: port})
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		return newKafkaClient(t, l.Addr())
-	}
-	join := func(cl *kgo.Client, id string, owned ...int32) (string, int32) {
-		sub := kmsg.NewConsumerMemberMetadata()
-		sub.Version, sub.Topics = 1, []string{"a"}
-		if len(owned) > 0 {
-			sub.OwnedPartitions = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "a", Partitions: owned}}
-		}
-		protocol := kmsg.NewJoinGroupRequestProtocol()
-		protocol.Name, protocol.Metadata = "cooperative-sticky", sub.AppendTo(nil)
-		req := kmsg.NewPtrJoinGroupRequest()
-		req.Group, req.MemberID, req.ProtocolType, req.SessionTimeoutMillis = "g", id, "consumer", 10_000
-		req.Protocols = []kmsg.JoinGroupRequestProtocol{protocol}
-		resp, err := req.RequestWith(ctx, cl)
-		require.NoError(t, err)
-		require.Zero(t, resp.ErrorCode)
-		return resp.MemberID, resp.Generation
-	}
-	sync := func(cl *kgo.Client, id string, generation int32) (partitions int) {
-		req := kmsg.NewPtrSyncGroupRequest()
-		req.Group, req.MemberID, req.Generation = "g", id, generation
-		resp, err := req.RequestWith(ctx, cl)
-		require.NoError(t, err)
-		require.Zero(t, resp.ErrorCode)
-		got := kmsg.NewConsumerMemberAssignment()
-		require.NoError(t, got.ReadFrom(resp.MemberAssignment))
-		for _, at := range got.Topics {
-			partitions += len(at.Partitions)
-		}
-		return partitions
-	}
-
-	firstClient, err := cluster.Dial(ctx)
-	require.NoError(t, err)
-	first, second := listener(firstClient), listener(cluster.Client())
-	old, generation := join(first, "")
-	require.Equal(t, 2, sync(first, old, generation))
-	require.NoError(t, firstClient.Close())
-
-	id, generation := join(second, old, 0, 1)
-	require.Zero(t, sync(second, id, generation), "the client must release all partitions")
-	commit := kmsg.NewPtrOffsetCommitRequest()
-	commit.Group, commit.MemberID, commit.Generation = "g", id, generation
-	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, LeaderEpoch: -1}}}}
-	resp, err := commit.RequestWith(ctx, second)
-	require.NoError(t, err)
-	require.Zero(t, resp.Topics[0].Partitions[0].ErrorCode, "the commit is accepted")
-	info, err := cluster.Client().Group("g").Info(ctx)
-	require.NoError(t, err)
-	require.Len(t, info.Members, 2)
-
-	id, _ = join(second, id)
-	require.Eventually(t, func() bool {
-		info, err := cluster.Client().Group("g").Info(ctx)
-		return err == nil && len(info.Members) == 1 && info.Members[0].ID == id && len(info.Members[0].Assigned) == 2
-	}, 10*time.Second, 5*time.Millisecond)
 }
 
 // The consumers of a closed listener fail over to another one. Their old members stay in the group

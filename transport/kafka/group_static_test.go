@@ -69,11 +69,9 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 			}
 			mine := held("i")
 			require.Len(t, mine, 3)
-			adm := kadm.NewClient(newKafkaClient(t, cluster.Addr()))
 			epoch := func() int32 {
-				g, err := adm.DescribeConsumerGroups(ctx, "g")
-				require.NoError(t, err)
-				return g["g"].Epoch
+				_, epoch := first.GroupMetadata()
+				return epoch
 			}
 			before := epoch()
 			for range 3 {
@@ -182,18 +180,10 @@ func TestStaticMembersKeepPartitionsDuringFailover(t *testing.T) {
 	at := kadm.NewClient(newKafkaClient(t, peers[1])).FindGroupCoordinators(ctx, "g")
 	require.NoError(t, at.Error())
 	require.NoError(t, cluster.Kill(samsa.BrokerID(at["g"].NodeID)))
-	for _, was := range before {
-		require.Eventually(t, func() bool {
-			for _, m := range groupMembers(ctx, t, cluster.Client()) {
-				if m.InstanceID == was.InstanceID {
-					require.Equal(t, was.Assigned, m.Assigned)
-					return !m.Away && m.ID != was.ID
-				}
-			}
-			t.Errorf("instance %s is no longer a member", was.InstanceID)
-			return false
-		}, 20*time.Second, 5*time.Millisecond)
+	for _, cl := range readers {
+		require.Eventually(t, func() bool { return cl.CommitRecords(ctx, &kgo.Record{Topic: "a", LeaderEpoch: -1}) == nil }, 20*time.Second, 5*time.Millisecond)
 	}
+	require.Equal(t, before, groupMembers(ctx, t, cluster.Client()))
 	for _, changes := range clients {
 		require.Empty(t, changes)
 	}
