@@ -103,7 +103,7 @@ func (mgr *Manager) SyncGroup(ctx context.Context, client Client, req *kmsg.Sync
 	r.Generation, r.ProtocolType, r.Protocol = req.Generation, emptyIfNil(req.ProtocolType), emptyIfNil(req.Protocol)
 	switch {
 	case code != 0:
-	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil), max(len(r.ProtocolType), len(r.Protocol)) > classic.MaxString:
+	case max(len(r.ProtocolType), len(r.Protocol)) > classic.MaxString: // unlike Kafka, and like earlier releases, accept null
 		code = errcode.InconsistentGroupProtocol
 	case len(req.GroupAssignment) > classic.MaxList:
 		code = errcode.InvalidRequest
