@@ -22,6 +22,7 @@ const (
 	// The range of session timeouts that a classic client may request.
 	minClassicSessionTimeout = time.Second
 	maxClassicSessionTimeout = 30 * time.Minute
+	kafkaMinSessionTimeout   = 6 * time.Second
 
 	// initialRebalanceDelay is how long an empty group waits for more members, unless they are plain
 	// consumers. Those start at once, because a second rebalance costs them little.
@@ -75,10 +76,11 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 
 func validateJoin(req *kmsg.JoinGroupRequest) int16 {
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
-	switch {
-	case session < minClassicSessionTimeout || session > maxClassicSessionTimeout:
+	switch noProtocol := req.ProtocolType == "" || len(req.Protocols) == 0; {
+	case session < minClassicSessionTimeout || session > maxClassicSessionTimeout,
+		noProtocol && session < kafkaMinSessionTimeout: // the request fails anyway, so give Kafka's reason
 		return errcode.InvalidSessionTimeout
-	case req.ProtocolType == "" || len(req.Protocols) == 0:
+	case noProtocol:
 		return errcode.InconsistentGroupProtocol
 	case len(req.ProtocolType) > classic.MaxString || len(req.Protocols) > classic.MaxList,
 		slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return len(p.Name) > classic.MaxString }):

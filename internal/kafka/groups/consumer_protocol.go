@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -205,7 +206,9 @@ func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) [
 		return all
 	}
 	for _, t := range mgr.router.View.Topics() {
-		if name := t.Config.Name; !topics.IsInternal(name) && pattern.MatchString(name) && !slices.Contains(names, name) {
+		name := t.Config.Name
+		hidden := topics.IsInternal(name) && !strings.Contains(pattern.String(), name) // ".*" must not match an internal topic
+		if !hidden && pattern.MatchString(name) && !slices.Contains(names, name) {
 			all = append(all, name)
 		}
 	}

@@ -167,8 +167,10 @@ func TestClassicClientNeverGetsTopicThatItHasLeft(t *testing.T) {
 	withBothReleases(t, func(t *testing.T, b *testBroker) {
 		c := b.newClient("range")
 		require.Equal(t, []string{"a"}, c.rebalance("a"))
-		require.NotContains(t, c.rebalance("b"), "a")
-		time.Sleep(time.Second)
+		for range 2 { // a proxy may need one rebalance to learn of the revocation, and one to confirm it
+			require.NotContains(t, c.rebalance("b"), "a")
+			time.Sleep(time.Second)
+		}
 		require.Equal(t, []string{"b"}, c.rebalance("b"))
 	})
 }
@@ -195,6 +197,14 @@ func TestLongPatternSurvivesFailover(t *testing.T) {
 		require.NoError(t, b.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "a2"}))
 		c.mgr, _ = b.newManager()
 		require.ElementsMatch(t, []string{"a", "a2"}, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{}))
+	})
+}
+
+func TestPatternMatchesInternalTopicOnlyByName(t *testing.T) {
+	withBroker(t, false, func(t *testing.T, b *testBroker) {
+		c := b.newClient("")
+		require.ElementsMatch(t, []string{"a", "b"}, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicRegex: new(".*")}))
+		require.Contains(t, c.consumerHeartbeat(kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicRegex: new(".*|__consumer_offsets")}), "__consumer_offsets")
 	})
 }
 
