@@ -66,3 +66,12 @@ func TestGroupRequestsRejectOrTruncateLongNames(t *testing.T) {
 	c.clientID = long
 	require.Zero(t, join(newJoinGroupRequest("range", "a")))
 }
+
+func TestOffsetRequestsReportMissingPermission(t *testing.T) {
+	c := newTestConn(t, Config{Authorize: func(samsa.Request) error { return errors.New("denied") }})
+	fetch := &kmsg.OffsetFetchRequest{Version: 1, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}}
+	fetched := c.handleOffsetFetch(t.Context(), fetch).(*kmsg.OffsetFetchResponse)
+	require.Equal(t, errcode.GroupAuthorizationFailed, fetched.Topics[0].Partitions[0].ErrorCode, "version 1 has no other place for it")
+	deleted := c.handleOffsetDelete(t.Context(), &kmsg.OffsetDeleteRequest{Group: "g"}).(*kmsg.OffsetDeleteResponse)
+	require.Equal(t, errcode.GroupAuthorizationFailed, deleted.ErrorCode)
+}
