@@ -12,9 +12,9 @@ import (
 	"github.com/samsalog/samsa/replica/control"
 )
 
-// To Kafka clients, the coordinator of a group is a listener. FindCoordinator names it, it runs the
-// group if the members use the classic protocol, and only it reports the group in ListGroups. All
-// listeners must therefore choose the same one, and do so from the metadata alone.
+// To Kafka clients, the coordinator of a group is a listener. FindCoordinator names it, and only it
+// reports the group in ListGroups, although any listener serves the group's other requests. All
+// listeners must therefore choose the same one.
 
 // coordinatorListener returns the listener that coordinates the groups in partition n of the offsets
 // topic. It prefers the one at the leader, which saves a network hop, and then one at another
