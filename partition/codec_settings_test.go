@@ -26,7 +26,7 @@ func topicWithAllSettings() Topic {
 func TestCompleteTopicEncodingMatchesGoldenFile(t *testing.T) {
 	var got []string
 	for _, prototype := range []Record{CreateTopic{}, ChangeTopic{}} {
-		for _, rec := range (structFieldFiller{keyHash: Murmur2, complete: true}).samples(prototype) {
+		for _, rec := range filledSamples(prototype, structFieldFiller{keyHash: Murmur2, complete: true}) {
 			b := EncodeRecords([]Record{rec})
 			got = append(got, hex.EncodeToString(b))
 			recs, err := DecodeRecords(b)

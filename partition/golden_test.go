@@ -79,10 +79,11 @@ func (f *structFieldFiller) setNumber(v reflect.Value) {
 
 // recordSamples returns a record like prototype with no flag set, and one for each of its flags.
 func recordSamples(prototype Record, hash KeyHash) []Record {
-	return structFieldFiller{keyHash: hash}.samples(prototype)
+	return filledSamples(prototype, structFieldFiller{keyHash: hash})
 }
 
-func (base structFieldFiller) samples(prototype Record) (all []Record) {
+// filledSamples is like recordSamples, but fills each record with a copy of base.
+func filledSamples(prototype Record, base structFieldFiller) (all []Record) {
 	for set := 0; ; set++ {
 		f := base
 		f.trueBoolFieldIndex = set
