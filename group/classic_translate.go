@@ -30,7 +30,14 @@ func (c *Coordinator) translate(r *classic.Request) classic.Response {
 		return c.translateLeave(r.Leaving)
 	case classic.Commit:
 		return c.translateCommit(r)
+	case classic.Sync, classic.Heartbeat:
+		return c.translateInGeneration(r)
 	}
+	return classic.Response{Error: classic.InvalidRequest}
+}
+
+// translateInGeneration handles a Sync or Heartbeat, and extends the sender's session.
+func (c *Coordinator) translateInGeneration(r *classic.Request) classic.Response {
 	m, err := c.knownClient(r.Member.Identity)
 	switch {
 	case err != 0:
