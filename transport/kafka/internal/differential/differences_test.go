@@ -4,8 +4,6 @@ package differential
 // would accept. docs/kafka.md shows the list.
 var differences = []difference{
 	// The cluster and its topics.
-	//
-	// Scenarios: cluster_admin_test.go, topics_test.go.
 	{
 		behavior: "There are no transactions, ACLs, quotas, SCRAM user management, share groups, streams groups or KRaft administration",
 		reason:   "They are out of scope. Permissions and passwords belong to the program that runs the listener",
@@ -17,14 +15,23 @@ var differences = []difference{
 		},
 	},
 	{
-		behavior: "Some requests lack Kafka's newest versions, and a few accept older versions or looser input than Kafka 4",
-		reason:   "Clients negotiate versions, and requests that earlier releases accepted keep working",
+		behavior:   "Some requests lack Kafka's newest versions",
+		reason:     "Clients negotiate versions",
+		mismatches: []string{`ApiVersions * .ApiKeys[*].MaxVersion: *`, `ApiVersions v99 * .ApiKeys[*]: Kafka absent, Samsa present`},
+	},
+	{
+		behavior: "Some input that Kafka rejects is accepted, such as session timeouts from 1 s, `segment.bytes` from 1 KiB, null config values and numbers like `6e5`",
+		reason:   "Earlier releases accepted it. CreateTopics returns such values in their normal form",
 		mismatches: []string{
-			`ApiVersions * .ApiKeys[*].MaxVersion: *`,
 			`ApiVersions * .ApiKeys[DescribeLogDirs].MinVersion: Kafka 1, Samsa default`,
-			`ApiVersions v99 * .ApiKeys[*]: Kafka absent, Samsa present`,
 			`DescribeLogDirs v0 "a version that Kafka 4 has dropped" *`,
 			`CreatePartitions v3 "an empty assignment" .Topics[a].ErrorCode: Kafka INVALID_REPLICA_ASSIGNMENT, Samsa default`,
+			`* "input of earlier releases: *" .*.ErrorCode: Kafka INVALID_*, Samsa default`,
+			`CreateTopics v7 "other values" .Topics[other].Configs[*].Value: *`,
+			`Produce * "tolerated: *" *, Samsa default`,
+			`JoinGroup * "a: a session timeout below 6 s" *`,
+			`SyncGroup * "names no protocol" *`,
+			`ConsumerGroupHeartbeat * "*: an incomplete join, *`,
 		},
 	},
 	{
@@ -44,8 +51,6 @@ var differences = []difference{
 	},
 
 	// Topic configs.
-	//
-	// Requests: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs.
 	{
 		behavior: "Topics have two more configs, and other defaults for `segment.bytes`, `segment.ms`, `max.compaction.lag.ms`, `max.message.bytes` and `min.insync.replicas`",
 		reason:   "The defaults are those of Samsa's own API, which bound disk use and data loss without an operator",
@@ -66,14 +71,6 @@ var differences = []difference{
 		mismatches: []string{`IncrementalAlterConfigs v1 "unsupported: *" .Resources[a].ErrorCode: Kafka default, Samsa INVALID_CONFIG`},
 	},
 	{
-		behavior: "Null values, numbers such as `6e5` and a `segment.bytes` from 1 KiB are accepted, and CreateTopics returns values in their normal form",
-		reason:   "Earlier releases did the same",
-		mismatches: []string{
-			`* "input of earlier releases: *" .*.ErrorCode: Kafka INVALID_*, Samsa default`,
-			`CreateTopics v7 "other values" .Topics[other].Configs[*].Value: *`,
-		},
-	},
-	{
 		behavior: "Brokers and groups have only a few configs, which are read-only",
 		reason:   "The program that runs a broker configures it",
 		mismatches: []string{
@@ -86,8 +83,6 @@ var differences = []difference{
 	},
 
 	// Records.
-	//
-	// Requests: Produce, Fetch, ListOffsets, DeleteRecords, InitProducerID, OffsetForLeaderEpoch.
 	{
 		behavior:   "The first batch of an idempotent producer must have sequence 0",
 		reason:     "Kafka accepts any, and so hides the loss of the batches before it (KAFKA-15591)",
@@ -103,11 +98,6 @@ var differences = []difference{
 		},
 	},
 	{
-		behavior:   "Produce accepts a base offset other than 0, and zstd before version 7",
-		reason:     "Earlier releases did, and the batch is stored correctly",
-		mismatches: []string{`Produce * "tolerated: *" *, Samsa default`},
-	},
-	{
 		behavior:   "Fetch returns each partition's first batch even if it exceeds `max.partition.fetch.bytes`, within `fetch.max.bytes`",
 		reason:     "Kafka does that for one partition per fetch, which makes topics with large batches slow to read",
 		mismatches: []string{`Fetch * "PartitionMaxBytes 0" *.Partitions[1].RecordBatches[0]: Kafka absent, Samsa present`},
@@ -119,8 +109,6 @@ var differences = []difference{
 	},
 
 	// Groups.
-	//
-	// Requests: those for membership, offsets and group administration.
 	{
 		behavior:   "A group ID has 1 to 249 bytes",
 		reason:     "That is Samsa's limit. Kafka accepts an empty ID only for offsets, and has deprecated it",
@@ -148,13 +136,4 @@ var differences = []difference{
 		reason:     "Kafka stores the number, which clients read as a missing commit",
 		mismatches: []string{`OffsetFetch * "a negative offset" *.Offset: Kafka -2, Samsa -1`},
 	},
-	{
-		behavior:   "A session timeout may be as short as 1 s, SyncGroup may omit the protocol, and a join of the consumer protocol may omit its rebalance timeout and its empty list of partitions",
-		reason:     "Earlier releases accepted them, and short sessions make tests fast",
-		mismatches: []string{`JoinGroup * "a: a session timeout below 6 s" *`, `SyncGroup * "names no protocol" *`, `ConsumerGroupHeartbeat * "*: an incomplete join, *`},
-	},
-
-	// Logins.
-	//
-	// Requests: SASLHandshake, SASLAuthenticate.
 }

@@ -177,6 +177,9 @@ func (g *requestGenerator) alterConfigs() {
 	name, _, _ := strings.Cut(g.config(), "=")
 	listOp := oneOf(g, "append cleanup.policy=compact", "append cleanup.policy=delete", "subtract cleanup.policy=compact", "append retention.ms=1")
 	req := incrementalAlterRequest(kmsg.ConfigResourceTypeTopic, g.topic(), oneOf(g, "set "+g.config(), "set "+g.config(), "delete "+name, listOp))
+	if r := &req.Resources[0]; r.Configs[0].Name == "retention.ms" && r.Configs[0].Op == kmsg.IncrementalAlterConfigOpAppend {
+		r.ResourceName = g.c.name("a") // with an invalid name too, Kafka and the listener would report different faults
+	}
 	req.ValidateOnly = mostly(g, false, true)
 	send(g.c, g.label(), g.version(0, 1), req)
 }
