@@ -14,10 +14,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"testing"
+	"testing" //nolint:depguard // only tests import this package
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kmsg" //nolint:depguard // only tests import this package
 )
 
 // User and Password are accepted by the listeners that require SASL.

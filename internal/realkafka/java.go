@@ -40,7 +40,7 @@ var resolveClasspath = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	project, output := filepath.Join(dir, "pom.xml"), filepath.Join(dir, "classpath")
 	if err := os.WriteFile(project, pom, 0o600); err != nil {
 		return "", err
