@@ -53,6 +53,7 @@ var supportedAPIs = []apiHandler{
 
 	// Cluster operations.
 	newAPIHandler(0, 2, (*conn).handleElectLeaders),
+	newAPIHandler(0, 2, (*conn).handleUpdateFeatures),
 	newAPIHandler(0, 1, (*conn).handleAlterPartitionAssignments),
 	newAPIHandler(0, 0, (*conn).handleListPartitionReassignments),
 	newAPIHandler(1, 2, (*conn).handleAlterReplicaLogDirs),

@@ -10,9 +10,9 @@ import (
 
 // ApiVersions, versions 0 to 3.
 //
-// Lists the supported requests and their versions. It is the first request of nearly every client,
-// and needs no authentication. A request with a newer version gets the list too, with
-// UNSUPPORTED_VERSION.
+// Lists the supported requests with their versions, and the feature flags. It is the first request of
+// nearly every client, and needs no authentication. A request with a newer version gets the list too,
+// with UNSUPPORTED_VERSION.
 
 // maxAPIVersionsVersion is the highest supported version of ApiVersions.
 const maxAPIVersionsVersion = 3
@@ -20,6 +20,7 @@ const maxAPIVersionsVersion = 3
 func (c *conn) handleAPIVersions(_ context.Context, req *kmsg.ApiVersionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ApiKeys = slices.Clone(c.listener.advertisedAPIs)
+	describeFeatures(resp)
 	if req.Version > maxAPIVersionsVersion {
 		resp.ErrorCode = errcode.UnsupportedVersion
 		req.Version = 0 // selects the version of the response; every client can read version 0

@@ -108,6 +108,7 @@ func TestClusterAdminRequestsRequireOperatePermission(t *testing.T) {
 		{dirs, func(r kmsg.Response) int16 {
 			return r.(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode
 		}, kerr.TopicAuthorizationFailed, 0},
+		{kmsg.NewPtrUpdateFeaturesRequest(), func(r kmsg.Response) int16 { return r.(*kmsg.UpdateFeaturesResponse).ErrorCode }, kerr.ClusterAuthorizationFailed, 0},
 		{kmsg.NewPtrDescribeClientQuotasRequest(), func(r kmsg.Response) int16 { return r.(*kmsg.DescribeClientQuotasResponse).ErrorCode }, kerr.ClusterAuthorizationFailed, 0},
 		{quota, func(r kmsg.Response) int16 { return r.(*kmsg.AlterClientQuotasResponse).Entries[0].ErrorCode }, kerr.ClusterAuthorizationFailed, 0},
 		{kmsg.NewPtrDescribeUserSCRAMCredentialsRequest(), func(r kmsg.Response) int16 { return r.(*kmsg.DescribeUserSCRAMCredentialsResponse).ErrorCode }, kerr.ClusterAuthorizationFailed, kerr.InvalidRequest.Code},

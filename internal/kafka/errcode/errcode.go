@@ -68,6 +68,7 @@ const (
 	GroupSubscribedToTopic       int16 = 86
 	InvalidRecord                int16 = 87
 	ResourceNotFound             int16 = 91
+	InvalidUpdateVersion         int16 = 95
 	UnknownTopicID               int16 = 100
 	FetchSessionTopicIDError     int16 = 106
 	FencedMemberEpoch            int16 = 110
