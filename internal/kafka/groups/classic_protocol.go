@@ -24,9 +24,10 @@ const (
 	maxClassicSessionTimeout = 30 * time.Minute
 	kafkaMinSessionTimeout   = 6 * time.Second
 
-	// initialRebalanceDelay is how long an empty group waits for more members, unless they are plain
-	// consumers. Those start at once, because a second rebalance costs them little.
-	initialRebalanceDelay = 500 * time.Millisecond
+	// initialRebalanceDelay is how long an empty group waits for more members. A second rebalance costs
+	// plain consumers little, so they wait only for those that a program starts together.
+	initialRebalanceDelay         = 500 * time.Millisecond
+	consumerInitialRebalanceDelay = 100 * time.Millisecond
 
 	// maxRebalanceWait limits how long a JoinGroup or SyncGroup request waits for its response. The
 	// client then repeats it. The listener does not notice earlier that a client has given up.
@@ -52,8 +53,9 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 	if req.ProtocolType == consumerProtocolType {
 		m.Subscription = mgr.convertSubscription(ctx, req.Protocols)
 	}
-	if !m.Subscription.Translatable {
-		r.InitialDelayMs = int32(initialRebalanceDelay.Milliseconds())
+	r.InitialDelayMs = int32(initialRebalanceDelay.Milliseconds())
+	if m.Subscription.Translatable {
+		r.InitialDelayMs = int32(consumerInitialRebalanceDelay.Milliseconds())
 	}
 	r.ProtocolType, r.NewID = req.ProtocolType, newClassicMemberID(cmp.Or(m.Instance, m.Client))
 	r.RequireID, r.CanSkipAssignment = req.Version >= 4, req.Version >= 9

@@ -311,3 +311,23 @@ func FuzzAssignment(f *testing.F) {
 		require.Equal(t, a.Topics, decodeAssignment(encodeAssignment(a.Topics, 0)).Topics)
 	})
 }
+
+// Otherwise the second consumer would wait for the first one's next heartbeat, which takes seconds.
+func TestConsumersThatStartTogetherShareFirstGeneration(t *testing.T) {
+	withBroker(t, false, func(t *testing.T, b *testBroker) {
+		c := b.newClient("range")
+		sub := kmsg.ConsumerMemberMetadata{Topics: []string{"a"}}
+		join := func(groupID string) *kmsg.JoinGroupResponse {
+			return c.mgr.JoinGroup(t.Context(), c, &kmsg.JoinGroupRequest{
+				Group: groupID, SessionTimeoutMillis: 20_000, ProtocolType: consumerProtocolType,
+				Protocols: []kmsg.JoinGroupRequestProtocol{{Name: c.assignor, Metadata: sub.AppendTo(nil)}},
+			})
+		}
+		require.Zero(t, join("creates the offsets topic").ErrorCode)
+		first := make(chan *kmsg.JoinGroupResponse, 1)
+		go func() { first <- join("g") }()
+		time.Sleep(consumerInitialRebalanceDelay / 2)
+		require.EqualValues(t, 1, join("g").Generation)
+		require.Len(t, (<-first).Members, 2)
+	})
+}
