@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -94,6 +95,10 @@ func TestUnusedConnectionsAndStateAreEvicted(t *testing.T) {
 		l := k.sharedConn
 		sizes := func() []int {
 			synctest.Wait()
+			for _, mu := range []*sync.Mutex{&l.pool.mu, &l.sequencer.mu, &l.mu} {
+				mu.Lock()
+				defer mu.Unlock()
+			}
 			return []int{len(l.pool.groups), len(l.sequencer.producers), len(l.groups), len(l.members)}
 		}
 		sendValues(ctx, t, client, "busy", "a")

@@ -48,7 +48,11 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	switch result.Code {
 	case partition.OK:
 		l.sequencer.acknowledge(time.Now(), batch)
-		result.Start, result.AppendTime = log.Offset(max(got.LogStartOffset, 0)), max(got.LogAppendTime, 0)
+		result.Start = log.Offset(max(got.LogStartOffset, 0))
+		// For a duplicate, Kafka reports the batch's own maximum timestamp even without LogAppendTime.
+		if topic, _ := l.metadata.topicByName(t.Topic); topic.Config.LogAppendTime || got.LogAppendTime != batch.MaxTimestamp() {
+			result.AppendTime = max(got.LogAppendTime, 0)
+		}
 	case partition.NotLeader, partition.FencedEpoch:
 		// Kafka also responds so if it loses the leadership while the appended batch waits for the
 		// followers. The next leader may have the batch.

@@ -102,3 +102,21 @@ func TestFirstBatchesOfProducerIDKeepTheirOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestDuplicateBatchKeepsTheTimesOfItsRecords(t *testing.T) {
+	inVirtualTime(t, 1, func(ctx context.Context, t *testing.T, kafka *virtualKafka) {
+		kafka.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			topic, resp := r.(*kmsg.ProduceRequest).Topics[0], r.ResponseKind().(*kmsg.ProduceResponse)
+			p := kmsg.NewProduceResponseTopicPartition()
+			p.LogAppendTime = log.Batch(topic.Partitions[0].Records).MaxTimestamp()
+			resp.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID, Partitions: []kmsg.ProduceResponseTopicPartition{p}}}
+			return resp, nil, true
+		})
+		producer, err := kafka.dial().NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		earlier := time.Now().Add(-time.Minute)
+		sent, err := producer.SendTogether(ctx, []samsa.Record{{Topic: "busy", Time: earlier}, {Topic: "busy"}})
+		require.NoError(t, err)
+		require.WithinDuration(t, earlier, sent[0].Time, 0)
+	})
+}
