@@ -27,7 +27,8 @@ const (
 	revokingHeartbeatInterval = 200 * time.Millisecond // while other members wait for this one to release partitions
 
 	// assignmentUpdateWait is how long a heartbeat waits for the coordinator's reaction to it. Without
-	// the wait, the client would learn of that only at its next heartbeat.
+	// the wait, the client would learn of that only at its next heartbeat. It must stay short, because
+	// clients apply their ordinary request timeout to heartbeats.
 	assignmentUpdateWait = time.Second
 )
 
@@ -157,7 +158,7 @@ func (mgr *Manager) joinAsConsumer(ctx context.Context, client Client, req *kmsg
 	}
 	code := m.awaitJoined(ctx)
 	if code == 0 {
-		m.awaitFirstAssignment(ctx)
+		m.awaitFirstAssignment(ctx, assignmentUpdateWait)
 		return m, nil
 	}
 	m.leaveGroup(0)

@@ -129,7 +129,7 @@ func (mgr *Manager) addClassicMember(ctx context.Context, r *classic.Request) (*
 
 // emulateSync returns the partitions that the client may own.
 func (m *memberProxy) emulateSync(ctx context.Context, r *classic.Request) classic.Response {
-	m.awaitFirstAssignment(ctx)
+	m.awaitFirstAssignment(ctx, firstAssignmentWait)
 	m.mu.Lock()
 	owned := m.classic.ownedPartitions
 	m.mu.Unlock()

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -138,7 +139,7 @@ func (c *testClient) commit(topic string) int16 {
 
 // consumerHeartbeat sends a heartbeat of the consumer protocol, and returns the assigned topics.
 func (c *testClient) consumerHeartbeat(req kmsg.ConsumerGroupHeartbeatRequest) (topics []string) {
-	req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = "g", "m", c.generation, 60_000
+	req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = "g", cmp.Or(c.id, "m"), c.generation, 60_000
 	resp := c.mgr.ConsumerGroupHeartbeat(c.t.Context(), c, &req)
 	require.Zero(c.t, resp.ErrorCode)
 	require.NotNil(c.t, resp.Assignment)
@@ -329,5 +330,18 @@ func TestConsumersThatStartTogetherShareFirstGeneration(t *testing.T) {
 		time.Sleep(consumerInitialRebalanceDelay / 2)
 		require.EqualValues(t, 1, join("g").Generation)
 		require.Len(t, (<-first).Members, 2)
+	})
+}
+
+// A client that times out repeats its join, so a slow response would keep it out of the group.
+func TestConsumerJoinWithoutPartitionsReturnsPromptly(t *testing.T) {
+	withBroker(t, false, func(t *testing.T, b *testBroker) {
+		join := kmsg.ConsumerGroupHeartbeatRequest{SubscribedTopicNames: []string{"a"}}
+		require.Equal(t, []string{"a"}, b.newClient("").consumerHeartbeat(join))
+		second := b.newClient("")
+		second.id = "second"
+		began := time.Now()
+		require.Empty(t, second.consumerHeartbeat(join))
+		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }

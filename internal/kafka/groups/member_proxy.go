@@ -18,8 +18,8 @@ const (
 	maxCoordinatorSessionTimeout = 10 * time.Second
 	joinTimeout                  = 10 * time.Second // how long to wait for the coordinator's first response
 
-	// firstAssignmentWait is how long a new member's request waits for other members to release
-	// partitions. Without the wait, the client would learn of its partitions only at its next
+	// firstAssignmentWait is how long a new classic member's request waits for other members to
+	// release partitions. Without the wait, the client would learn of its partitions only at its next
 	// heartbeat.
 	firstAssignmentWait = 4 * time.Second
 )
@@ -316,13 +316,13 @@ func (m *memberProxy) refusalReason() string {
 	return m.joinErrReason
 }
 
-// awaitFirstAssignment waits briefly for a new member to be assigned partitions.
-func (m *memberProxy) awaitFirstAssignment(ctx context.Context) {
+// awaitFirstAssignment waits up to timeout for a new member to be assigned partitions.
+func (m *memberProxy) awaitFirstAssignment(ctx context.Context, timeout time.Duration) {
 	m.mu.Lock()
 	grown, wait := m.partitionsAdded, !m.classic.assignmentSent && len(m.assignedPartitions) == 0 && m.classic.preFailoverMember.id == ""
 	m.mu.Unlock()
 	if wait {
-		m.await(ctx, grown, min(firstAssignmentWait, m.sessionTimeout/2))
+		m.await(ctx, grown, min(timeout, m.sessionTimeout/2))
 	}
 }
 
