@@ -27,7 +27,7 @@ const (
 	// initialRebalanceDelay is how long an empty group waits for more members. A second rebalance costs
 	// plain consumers little, so they wait only for those that a program starts together.
 	initialRebalanceDelay         = 500 * time.Millisecond
-	consumerInitialRebalanceDelay = 100 * time.Millisecond
+	consumerInitialRebalanceDelay = 250 * time.Millisecond
 
 	// maxRebalanceWait limits how long a JoinGroup or SyncGroup request waits for its response. The
 	// client then repeats it. The listener does not notice earlier that a client has given up.
