@@ -34,7 +34,7 @@ import (
 //
 //   - a group is running in either cluster, or the topic is still growing;
 //   - the target topic contains records other than those of an earlier call;
-//   - the target topic would delete records sooner than the source, by retention or compaction;
+//   - the target topic would compact records sooner than the source, or expire the keys of a compacted one;
 //   - the target is Kafka, and a record's timestamp is nearly as old as the topic's Retention;
 //   - the target topic would reject a record, or replace its timestamp;
 //   - producers would send a key to another partition. See [Kafka.XXHash64].

@@ -371,7 +371,7 @@ func testKafkaRefusals(t *testing.T, target copyTarget) {
 	configure("LogAppendTime", "86400000", "270")
 	err = Copy(ctx, from, to, "old")
 	require.ErrorIs(t, err, samsa.ErrInvalidTimestamp)
-	for _, remedy := range []string{"set its Retention to 168h", "raise it to 271", "CreateTime", "list the topic in Kafka.XXHash64"} {
+	for _, remedy := range []string{"raise the target's Retention", "raise it to 271", "CreateTime", "list the topic in Kafka.XXHash64"} {
 		require.ErrorContains(t, err, remedy)
 	}
 	require.Empty(t, formatTopic(t, to, "old"))

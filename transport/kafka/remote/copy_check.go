@@ -80,8 +80,8 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	refuse := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 
 	keeps := retentionOf(target)
-	if want := retentionOf(source); keeps < want {
-		refuse("the target would delete records after %v, sooner than the source; set its Retention to %s", keeps, formatLimit(want))
+	if !deletesRecords(source) && keeps != forever {
+		refuse("the target would delete after %v the keys that the compacted source keeps; set its Retention to -1", keeps)
 	}
 	if age := now.Sub(s.oldest); isKafka && keeps != forever && !s.oldest.IsZero() && age > withMargin(keeps) {
 		problems = append(problems, tooOldError{age, keeps})

@@ -27,8 +27,8 @@ func TestCheckTargetRefusesWhatWouldLoseRecords(t *testing.T) {
 		want           string
 	}{
 		"same settings":                    {rec: fresh},
-		"shorter retention":                {source: config{Retention: 30 * day}, rec: fresh, want: "set its Retention to 720h"},
-		"limited retention":                {source: config{Retention: -1}, rec: fresh, want: "set its Retention to -1"},
+		"shorter retention":                {source: config{Retention: 30 * day}, rec: fresh},
+		"limited retention":                {source: config{Retention: -1}, rec: aged(8 * day), want: "raise the target's Retention"},
 		"old record":                       {rec: aged(8 * day), want: "the oldest record is 192h0m0s old"},
 		"record about to expire":           {rec: aged(7*day - time.Minute), want: "raise the target's Retention"},
 		"record with time to spare":        {rec: aged(6 * day)},
