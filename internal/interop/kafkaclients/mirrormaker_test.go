@@ -36,7 +36,8 @@ func TestMirrorMakerCopiesBothWaysOnKafka(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	kafka := newMirrorSide(t, "kafka", realkafka.Start(ctx, t, realkafka.Config{}).Addrs())
+	keepOldRecords := []string{"log.initial.task.delay.ms=3600000"} // postpones Kafka's first retention check
+	kafka := newMirrorSide(t, "kafka", realkafka.Start(ctx, t, realkafka.Config{Properties: keepOldRecords}).Addrs())
 	brokers := startListenerCluster(t, 3)
 	ours := newMirrorSide(t, "samsa", brokers.addrs())
 
@@ -131,7 +132,9 @@ config.storage.replication.factor = 1
 	t.Cleanup(func() {
 		_ = c.Process.Kill()
 		_ = c.Wait()
-		t.Logf("MirrorMaker's warnings:\n%s", &output)
+		if t.Failed() {
+			t.Logf("MirrorMaker's warnings:\n%s", &output)
+		}
 	})
 }
 
