@@ -191,32 +191,28 @@ func TestClosingListenerRejectsNewMembers(t *testing.T) {
 		names[samsa.BrokerID(at[name].NodeID)] = name
 	}
 	one := newKafkaClient(t, closing.Addr()).Broker(0)
-	join := func(group string) *kmsg.JoinGroupResponse {
-		sub := kmsg.NewConsumerMemberMetadata()
-		sub.Topics = []string{"a"}
-		protocol := kmsg.NewJoinGroupRequestProtocol()
-		protocol.Name, protocol.Metadata = "range", sub.AppendTo(nil)
-		r := kmsg.NewPtrJoinGroupRequest()
-		r.Group, r.ProtocolType, r.SessionTimeoutMillis, r.Protocols = group, "consumer", 10_000, []kmsg.JoinGroupRequestProtocol{protocol}
+	heartbeat := func(group, member string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
+		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		r.Group, r.MemberID, r.MemberEpoch, r.SubscribedTopicNames = group, member, epoch, []string{"a"}
 		resp, err := one.Request(ctx, r)
 		if err != nil {
 			return nil // the listener has closed
 		}
-		return resp.(*kmsg.JoinGroupResponse)
+		return resp.(*kmsg.ConsumerGroupHeartbeatResponse)
 	}
-	slow, quick := join(names[2]), join(names[3])
+	slow, quick := heartbeat(names[2], "slow", 0), heartbeat(names[3], "quick", 0)
 	require.Zero(t, slow.ErrorCode)
 	require.Zero(t, quick.ErrorCode)
 	cluster.Pause(2)
 	closed := make(chan error, 1)
 	go func() { closed <- closing.Close() }()
 	require.Eventually(t, func() bool {
-		r := kmsg.NewPtrHeartbeatRequest()
-		r.Group, r.MemberID, r.Generation = names[3], quick.MemberID, quick.Generation
-		resp, err := one.Request(ctx, r)
-		return err != nil || resp.(*kmsg.HeartbeatResponse).ErrorCode != 0
+		resp := heartbeat(names[3], "quick", quick.MemberEpoch)
+		return resp == nil || resp.ErrorCode != 0
 	}, 5*time.Second, time.Millisecond)
-	join(names[3])
+	if resp := heartbeat(names[3], "rejoined", 0); resp != nil {
+		require.NotZero(t, resp.ErrorCode)
+	}
 	require.NoError(t, <-closed)
 	cluster.Resume(2)
 	info, err := cluster.Client().Group(names[3]).Info(ctx)
