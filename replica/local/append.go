@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -40,6 +41,11 @@ func (c *Replica) Append(b log.Batch) (Appended, error) {
 func (c *Replica) SetTopicConfig(t partition.TopicConfig) {
 	c.compacted.Store(t.Compact)
 	c.timestampPolicy.Store(&timestampPolicy{logAppendTime: t.LogAppendTime, limits: partition.TimestampLimitsOf(t)})
+	if topics.IsInternal(t.Name) {
+		// Only coordinators write here. They store all changes of a group in one batch, and a batch
+		// that is rejected interrupts every group of the partition.
+		t.MaxBatchBytes = partition.LargestBatch
+	}
 	c.maxBatchBytes.Store(int64(t.MaxBatchBytes))
 	c.retention.mu.Lock()
 	defer c.retention.mu.Unlock()
