@@ -22,6 +22,7 @@ var classicFirstSeed = flag.Uint64("classic.first", 0, "first seed of the model 
 // from its compacted records. It checks after every event that
 //
 //   - no partition has two owners with valid sessions;
+//   - a reloaded coordinator has the state of its predecessor;
 //   - a commit is accepted only if no other client owns the partition;
 //   - a client that is not in a rebalance can commit, whatever mode its group changes to;
 //
@@ -177,6 +178,7 @@ func (m *classicModel) newClient(i int) *modelClient {
 
 // reload replaces the coordinator. It loads the records in random order, as compaction allows.
 func (m *classicModel) reload() {
+	previous := m.coordinator
 	m.coordinator = NewCoordinator("g", Config{})
 	keys := slices.Sorted(maps.Keys(m.log))
 	m.random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
@@ -187,12 +189,25 @@ func (m *classicModel) reload() {
 		}
 		m.coordinator.Load(rec)
 	}
+	if previous != nil && durableState(previous) != durableState(m.coordinator) {
+		m.fail("the coordinator had\n%s\nbut has stored\n%s", durableState(previous), durableState(m.coordinator))
+	}
 	lost := m.waiting
 	m.waiting = map[uint64]func(any){}
 	m.step(Loaded{})
 	for _, token := range slices.Sorted(maps.Keys(lost)) {
 		lost[token](nil)
 	}
+}
+
+// durableState formats the state that the next coordinator must find in the records.
+func durableState(c *Coordinator) string {
+	text := fmt.Sprintln(c.groupEpoch, c.targetEpoch, c.groupRecord, c.topics, c.classicHeader)
+	for _, id := range c.memberIDs {
+		m := c.members[id]
+		text += fmt.Sprintln(m.record, m.options.Instance, m.options.Assignor, m.options.Away, m.targetAssignment, m.currentAssignment, m.classic)
+	}
+	return text
 }
 
 func (m *classicModel) step(in Input) {

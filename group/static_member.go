@@ -100,7 +100,8 @@ func (c *Coordinator) replaceStaticMember(r *HeartbeatRequest) bool {
 	record.Member, options.Member, current.Member = r.Member, r.Member, r.Member
 	current.Version++
 	m := c.getOrCreateMember(r.Member)
-	m.record, m.options = record, options // handleJoin writes these two records
+	options.Away = true                   // even for a classic client, so that the join changes the options
+	m.record, m.options = record, options // the join writes these two records
 	c.writeRecord(target)
 	c.writeRecord(current)
 	return true
