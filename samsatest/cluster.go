@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -99,6 +100,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads the map again later
 	c := &Cluster{cfg: cfg, network: transport.NewNetwork()}
+	openClusters.Add(1)
 	c.reportMisuse = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
 	c.brokerTransport = c.network
 	if cfg.TCP {
@@ -137,7 +139,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 //
 // The test fails if the cluster cannot be started or closed, if a fault names a broker that does
 // not exist, or if more of Samsa's goroutines are running after the cluster has closed than before
-// it started.
+// it started. That check is skipped while another cluster is open, as in parallel tests.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
 	before := samsaGoroutines()
@@ -153,8 +155,9 @@ func Start(t testing.TB, n int) *Cluster {
 			t.Errorf("samsatest: close: %v", err)
 		}
 		for try := 0; ; try++ {
+			shared := openClusters.Load() > 0
 			left := samsaGoroutines()
-			if len(left) <= len(before) {
+			if len(left) <= len(before) || shared || openClusters.Load() > 0 {
 				return
 			}
 			if try == 100 {
@@ -166,6 +169,10 @@ func Start(t testing.TB, n int) *Cluster {
 	})
 	return c
 }
+
+// openClusters counts the clusters of this process. A stack trace does not tell which of them a
+// goroutine belongs to.
+var openClusters atomic.Int64
 
 // samsaGoroutines returns the stacks of the goroutines that were started by Samsa's non-test code.
 func samsaGoroutines() []string {
@@ -281,6 +288,7 @@ func (c *Cluster) Close() error {
 	if closed {
 		return nil
 	}
+	defer openClusters.Add(-1)
 	var errs []error
 	var clients sync.WaitGroup // close clients first, so that consumers can leave their groups
 	for _, client := range dialed {
