@@ -12,9 +12,9 @@ import (
 // Kafka clients of the classic protocol are members like any other, with one more record. Their
 // listener forwards each request. A group is in one of two modes:
 //
-//   - Classic mode, while all members are classic clients. A classic.Group decides, and a client
-//     assigns. The coordinator mirrors the outcome in the members' ordinary records, with the
-//     generation as every epoch (classic_store.go).
+//   - Classic mode, while all members are classic clients with an assignor in common. A classic.Group
+//     decides, and a client assigns. The coordinator mirrors the outcome in the members' ordinary
+//     records, with the generation as every epoch (classic_store.go).
 //   - Otherwise the coordinator assigns, and translates for classic clients (classic_translate.go).
 //
 // Because the ordinary records always say which partitions each client may own, a change of mode
@@ -52,11 +52,20 @@ func (c *Coordinator) handleClassic(token uint64, r *classic.Request) {
 		c.replyClassic(token, r, classic.Response{Error: classic.GroupIDNotFound})
 	case r.Op == classic.Join && c.awaitsLegacyProxy():
 		c.replyClassic(token, r, classic.Response{Error: classic.CoordinatorLoadInProgress})
+	case r.Op == classic.Join && c.inClassicMode() && c.lacksCommonAssignor(r):
+		c.leaveClassicMode()
+		c.replyClassic(token, r, c.translate(r))
 	case c.inClassicMode() || len(c.members) == 0:
 		c.handleInClassicMode(token, r)
 	default:
 		c.replyClassic(token, r, c.translate(r))
 	}
+}
+
+// lacksCommonAssignor reports whether the sender of a Join shares no assignor with the members, although
+// the coordinator can assign for all of them. Kafka rejects such a client, but earlier releases did not.
+func (c *Coordinator) lacksCommonAssignor(r *classic.Request) bool {
+	return r.Member.Subscription.Translatable && !c.refusesOtherProtocols() && len(classic.CommonProtocols(append(c.classicMembers(), &r.Member))) == 0
 }
 
 func (c *Coordinator) handleInClassicMode(token uint64, r *classic.Request) {

@@ -31,15 +31,16 @@ func TestGroupUsesAssignorChosenByClients(t *testing.T) {
 		members [][]kgo.Opt
 		want    string
 	}{
-		"range":           {[][]kgo.Opt{{byRange}, {byRange}}, "range"},
-		"roundrobin":      {[][]kgo.Opt{{roundRobin}, {roundRobin}}, "roundrobin"},
-		"sticky":          {[][]kgo.Opt{{sticky}, {sticky}}, "sticky"},
-		"cooperative":     {[][]kgo.Opt{{cooperative}, {cooperative}}, "cooperative-sticky"},
-		"java":            {[][]kgo.Opt{{java}, {java}}, "range"},
-		"mixed votes":     {[][]kgo.Opt{{java}, {kgo.ServerSideBalancer(), sticky}, {byRange}}, "range"},
-		"common protocol": {[][]kgo.Opt{{java}, {cooperative}}, "cooperative-sticky"},
-		"KIP-848 range":   {[][]kgo.Opt{{kgo.ServerSideBalancer(), byRange}, {kgo.ServerSideBalancer(), byRange}}, "range"},
-		"KIP-848 uniform": {[][]kgo.Opt{{kgo.ServerSideBalancer(), sticky}, {kgo.ServerSideBalancer(), sticky}}, "uniform"},
+		"range":              {[][]kgo.Opt{{byRange}, {byRange}}, "range"},
+		"roundrobin":         {[][]kgo.Opt{{roundRobin}, {roundRobin}}, "roundrobin"},
+		"sticky":             {[][]kgo.Opt{{sticky}, {sticky}}, "sticky"},
+		"cooperative":        {[][]kgo.Opt{{cooperative}, {cooperative}}, "cooperative-sticky"},
+		"java":               {[][]kgo.Opt{{java}, {java}}, "range"},
+		"mixed votes":        {[][]kgo.Opt{{java}, {kgo.ServerSideBalancer(), sticky}, {byRange}}, "range"},
+		"common protocol":    {[][]kgo.Opt{{java}, {cooperative}}, "cooperative-sticky"},
+		"no common protocol": {[][]kgo.Opt{{byRange}, {cooperative}, {byRange}}, "range"},
+		"KIP-848 range":      {[][]kgo.Opt{{kgo.ServerSideBalancer(), byRange}, {kgo.ServerSideBalancer(), byRange}}, "range"},
+		"KIP-848 uniform":    {[][]kgo.Opt{{kgo.ServerSideBalancer(), sticky}, {kgo.ServerSideBalancer(), sticky}}, "uniform"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
