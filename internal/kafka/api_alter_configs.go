@@ -8,8 +8,8 @@ import (
 
 // AlterConfigs, versions 0 to 2.
 //
-// Replaces the configs of topics, and requires OpAlter on each. As in Kafka, every config that the
-// request omits is reset to its default, including cleanup.policy.
+// Replaces the configs of topics, and requires OpAlter on each. The configs that the request omits
+// are reset to their defaults, except for those in keptByAlterConfigs.
 
 func (c *conn) handleAlterConfigs(ctx context.Context, req *kmsg.AlterConfigsRequest) kmsg.Response {
 	changes := make([]configChange, len(req.Resources))

@@ -13,25 +13,35 @@ import (
 //
 // Raises the partition count of topics, and requires OpAlter on each. A manual replica assignment
 // also requires OpOperate, and is carried out by adding the partitions and then reassigning them.
+// If the request names a topic more than once, the highest count applies.
 
 func (c *conn) handleCreatePartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
 	defer cancel()
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	c.listener.refreshMetadata(ctx)
-	reqTopics, repeated := withoutRepeats(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
+	reqTopics := highestCounts(req.Topics)
 	resp.Topics = make([]kmsg.CreatePartitionsResponseTopic, len(reqTopics))
 	forEachParallel(len(reqTopics), func(i int) {
 		reqTopic, respTopic := &reqTopics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
-		if repeated[reqTopic.Topic] {
-			respTopic.ErrorCode, respTopic.ErrorMessage = repeatedTopicError(reqTopic.Topic)
-		} else {
-			respTopic.ErrorCode, respTopic.ErrorMessage = c.addPartitions(ctx, reqTopic, req.ValidateOnly)
-		}
+		respTopic.ErrorCode, respTopic.ErrorMessage = c.addPartitions(ctx, reqTopic, req.ValidateOnly)
 	})
 	return resp
+}
+
+// highestCounts returns the entry with the highest count for each topic, in the order of the request.
+func highestCounts(all []kmsg.CreatePartitionsRequestTopic) (highest []kmsg.CreatePartitionsRequestTopic) {
+	index := make(map[string]int)
+	for _, t := range all {
+		if i, seen := index[t.Topic]; !seen {
+			index[t.Topic], highest = len(highest), append(highest, t)
+		} else if t.Count > highest[i].Count {
+			highest[i] = t
+		}
+	}
+	return highest
 }
 
 // addPartitions validates one topic of a CreatePartitions request, and adds the partitions unless

@@ -43,7 +43,7 @@ func (c *conn) describeConfigs(ctx context.Context, resource configResource) (al
 		}
 		return c.listener.topicConfigs().Describe(t), 0, nil
 	case kmsg.ConfigResourceTypeBroker:
-		return c.listener.describeBrokerConfigs(resource.name)
+		return c.listener.describeBrokerConfigs(resource.name), 0, nil
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return c.describeGroupConfigs(resource.name)
 	default:

@@ -3,7 +3,8 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -28,7 +29,9 @@ func (l *Listener) topicConfigs() topicconfig.Cluster {
 func (c *conn) newTopicRequest(ctx context.Context, base samsa.TopicConfig, configs []kmsg.CreateTopicsRequestTopicConfig) (partition.CreateTopicRequest, error) {
 	var ops []topicconfig.Op
 	for _, config := range configs {
-		ops = append(ops, setOrDeleteOp(config.Name, config.Value))
+		if op := setOrDeleteOp(config.Name, config.Value); !topicconfig.IsIgnoredAtCreation(op) {
+			ops = append(ops, op)
+		}
 	}
 	t, err := c.listener.topicConfigs().Create(base, ops)
 	if err != nil {
@@ -76,38 +79,32 @@ type configChange struct {
 	text *string
 }
 
-// applyConfigChanges sets the result of each change that does not have an error yet.
+// applyConfigChanges sets the result of each change that does not have an error yet. Unlike Kafka, and
+// like earlier releases, it accepts a resource or a config more than once, and applies them in order.
 func (c *conn) applyConfigChanges(ctx context.Context, changes []configChange, validateOnly bool) {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
-	occurrences := make(map[configResource]int)
-	for _, change := range changes {
-		occurrences[change.configResource]++
+	byResource := make(map[configResource][]*configChange)
+	for i, change := range changes {
+		if change.code == 0 {
+			byResource[change.configResource] = append(byResource[change.configResource], &changes[i])
+		}
 	}
+	sequences := slices.Collect(maps.Values(byResource))
 	if validateOnly || c.listener.router.MetadataLevel() < partition.LevelOfKafkaConfigs {
 		c.listener.refreshMetadata(ctx) // otherwise the controller checks that the metadata is current
 	}
-	forEachParallel(len(changes), func(i int) {
-		switch change := &changes[i]; {
-		case occurrences[change.configResource] > 1:
-			change.code, change.text = errcode.WithMessage(errcode.InvalidRequest, fmt.Sprintf("the request names %.300q more than once", change.name))
-		case change.code == 0:
+	forEachParallel(len(sequences), func(i int) {
+		for _, change := range sequences[i] {
 			change.code, change.text = c.applyConfigChange(ctx, *change, validateOnly)
 		}
 	})
 }
 
 func (c *conn) applyConfigChange(ctx context.Context, change configChange, validateOnly bool) (int16, *string) {
-	named := make(map[string]bool)
-	for _, op := range change.ops {
-		if named[op.Name] {
-			return errcode.WithMessage(errcode.InvalidRequest, fmt.Sprintf("the request names the config %.200q more than once", op.Name))
-		}
-		named[op.Name] = true
-	}
 	switch {
 	case change.kind == kmsg.ConfigResourceTypeBroker:
-		return c.listener.alterBrokerConfigs(change)
+		return alterBrokerConfigs(change)
 	case change.kind != kmsg.ConfigResourceTypeTopic:
 		return errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only the configs of topics can be changed")
 	case change.name == "":
@@ -132,13 +129,17 @@ func (c *conn) applyConfigChange(ctx context.Context, change configChange, valid
 // partition.InvalidTopic.
 type topicEditor = func(partition.Topic) (partition.Topic, error)
 
-// topicEditor returns the editor for a change. If the change replaces all configs, it spares those in
-// keep.
-func (l *Listener) topicEditor(change configChange, keep ...string) topicEditor {
+// keptByAlterConfigs lists the configs that AlterConfigs does not reset if it omits them. Kafka does,
+// but programs written for earlier releases would expose the keys of a compacted topic to retention,
+// or have their large records rejected.
+var keptByAlterConfigs = []string{topicconfig.CleanupPolicy, topicconfig.MaxMessageBytes, topicconfig.SegmentBytes}
+
+// topicEditor returns the editor for a change.
+func (l *Listener) topicEditor(change configChange) topicEditor {
 	cl := l.topicConfigs()
 	return func(t partition.Topic) (next partition.Topic, err error) {
 		if change.replace {
-			next, err = cl.Replace(t, change.ops, keep...)
+			next, err = cl.Replace(t, change.ops, keptByAlterConfigs...)
 		} else {
 			next, err = cl.Alter(t, change.ops)
 		}

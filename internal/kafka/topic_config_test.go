@@ -12,7 +12,6 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/assert"
@@ -182,11 +181,43 @@ func TestConcurrentChangesOfDifferentConfigsAllTakeEffect(t *testing.T) {
 	})
 }
 
-func TestRequestThatNamesATopicTwiceIsRejected(t *testing.T) {
+func TestRepeatedTopicsAndConfigsApplyInOrder(t *testing.T) {
 	withConfigFixture(t, 1, samsa.TopicConfig{}, func(t *testing.T, f configFixture) {
-		resource := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"}
-		resp := f.conn.handleAlterConfigs(t.Context(), &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{resource, resource}})
-		require.Equal(t, errcode.InvalidRequest, resp.(*kmsg.AlterConfigsResponse).Resources[1].ErrorCode)
+		req := new(kmsg.IncrementalAlterConfigsRequest)
+		for _, configs := range [][]kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{{Name: "retention.ms", Value: new("1")}, {Name: "retention.bytes", Value: new("2")}},
+			{{Name: "retention.ms", Value: new("3")}, {Name: "retention.ms", Value: new("4")}},
+		} {
+			req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t", Configs: configs})
+		}
+		for _, result := range f.conn.handleIncrementalAlterConfigs(t.Context(), req).(*kmsg.IncrementalAlterConfigsResponse).Resources {
+			require.Zero(t, result.ErrorCode)
+		}
+		require.ElementsMatch(t, []string{"retention.ms=4", "retention.bytes=2"}, f.described("t", true))
+	})
+}
+
+func TestCreateTopicsAcceptsInputOfEarlierReleases(t *testing.T) {
+	withConfigFixture(t, 1, samsa.TopicConfig{}, func(t *testing.T, f configFixture) {
+		for _, name := range []string{"a.b", "a_b", "__cluster_metadata"} {
+			resp := f.conn.handleCreateTopics(t.Context(), &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{
+				Topic: name, NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{
+					{Name: "segment.ms", Value: new("0")}, {Name: "delete.retention.ms", Value: new("1.5")}, {Name: "remote.storage.enable", Value: new("0")},
+					{Name: "samsa.durability"}, {Name: "retention.ms", Value: new("5")},
+				},
+			}}})
+			require.Zero(t, resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, name)
+			require.Equal(t, []string{"retention.ms=5"}, f.described(name, true))
+		}
+	})
+}
+
+func TestCreatePartitionsAppliesTheHighestCountOfARepeatedTopic(t *testing.T) {
+	withConfigFixture(t, 1, samsa.TopicConfig{}, func(t *testing.T, f configFixture) {
+		f.conn.handleCreatePartitions(t.Context(), &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{
+			{Topic: "t", Count: 2}, {Topic: "t", Count: 4}, {Topic: "t", Count: 3},
+		}})
+		require.Len(t, f.topic("t").Partitions, 4)
 	})
 }
 

@@ -55,8 +55,7 @@ func (c *conn) adaptNewTopicToUpgrade(t partition.Topic) partition.Topic {
 // that can express it.
 func (c *conn) alterTopicDuringUpgrade(ctx context.Context, t partition.Topic, change configChange, validateOnly bool) (int16, *string) {
 	l, cl := c.listener, c.listener.topicConfigs()
-	// Earlier releases do not reset these three if AlterConfigs omits them.
-	edit := l.topicEditor(change, topicconfig.CleanupPolicy, topicconfig.MaxMessageBytes, topicconfig.SegmentBytes)
+	edit := l.topicEditor(change)
 	next, err := edit(t)
 	if err != nil || validateOnly {
 		return configError(err)

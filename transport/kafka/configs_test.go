@@ -107,7 +107,7 @@ func TestTopicConfigsCanBeDescribedAndAltered(t *testing.T) {
 	}
 }
 
-func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
+func TestAlterConfigsResetsOmittedConfigsButKeepsCompaction(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := newKafkaClient(t, cluster.Addr())
 	adm, ctx := kadm.NewClient(cl), contextWithTimeout(t, 20*time.Second)
@@ -120,7 +120,7 @@ func TestAlterConfigsResetsOmittedConfigs(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 5000, info.Config.RetentionBytes)
 	require.Equal(t, 7*24*time.Hour, info.Config.Retention, "the default")
-	require.False(t, info.Config.Compact, "the default")
+	require.True(t, info.Config.Compact, "or retention would delete its keys")
 
 	got, err = adm.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "flush.seconds", Value: kadm.StringPtr("1")}}, "a")
 	require.NoError(t, err)

@@ -30,7 +30,7 @@ type Op struct {
 // that no operation sets stay zero, so the controller chooses their defaults.
 func (cl Cluster) Create(base partition.TopicConfig, ops []Op) (partition.Topic, error) {
 	for _, op := range ops {
-		if d, ok := find(fixedDefinitions, op.Name); ok {
+		if d, ok := find(fixedDefinitions, op.Name); ok && op.Kind != kmsg.IncrementalAlterConfigOpDelete {
 			value, err := d.normalize(op.Value)
 			if err != nil {
 				return partition.Topic{}, err
