@@ -49,13 +49,8 @@ func (l *Listener) deleteRecords(ctx context.Context, topic partition.TopicConfi
 		return -1, errcode.PolicyViolation
 	}
 	start, err := l.cfg.Client.Topic(topic.Name).Partition(samsa.PartitionID(req.Partition)).DeleteBefore(ctx, samsa.Offset(req.Offset))
-	switch {
-	case err != nil:
+	if err != nil {
 		return -1, errcode.FromSamsaCode(codeOfError(err))
-	case int64(start) < req.Offset:
-		// During an upgrade from 0.2.0, only whole batches are deleted. This is Kafka's error for a
-		// low watermark that has not reached the offset.
-		return int64(start), errcode.RequestTimedOut
 	}
-	return int64(start), 0
+	return int64(start), 0 // may be below the offset during an upgrade from 0.2.0, which deletes only whole batches
 }

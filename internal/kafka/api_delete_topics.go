@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/samsalog/samsa"
@@ -13,7 +12,7 @@ import (
 // DeleteTopics, versions 1 to 6.
 //
 // Deletes topics by name or, in version 6, by ID, and requires OpDelete on each. A topic that the
-// request names more than once is not deleted.
+// request names more than once has one result.
 
 func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout(req.TimeoutMillis))
@@ -24,43 +23,38 @@ func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsReq
 		refs = append(refs, topicRef{name: name})
 	}
 	for _, t := range req.Topics {
-		switch hasID := t.TopicID != [16]byte{}; {
-		case hasID == (t.Topic != nil):
-			rejected := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
-			rejected.ErrorCode, rejected.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "give either the name or the ID of a topic")
-			resp.Topics = append(resp.Topics, rejected)
-		case hasID:
+		switch {
+		case t.Topic != nil: // Kafka rejects a name with an ID, but earlier releases went by the name
+			refs = append(refs, topicRef{name: *t.Topic})
+		case t.TopicID != [16]byte{}:
 			refs = append(refs, topicRef{byID: true, id: t.TopicID})
 		default:
-			refs = append(refs, topicRef{name: *t.Topic})
+			rejected := kmsg.DeleteTopicsResponseTopic{}
+			rejected.ErrorCode, rejected.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "give the name or the ID of a topic")
+			resp.Topics = append(resp.Topics, rejected)
 		}
 	}
 
 	c.listener.refreshMetadata(ctx)
-	refs, repeated := withoutRepeats(refs, func(ref topicRef) topicRef { return ref })
 	var found []partition.Topic
-	for _, ref := range refs {
-		t, code, text := c.topicToDelete(ref, repeated[ref])
+	for _, ref := range distinctBy(refs, func(ref topicRef) topicRef { return ref }) {
+		t, code := c.topicToDelete(ref)
 		switch {
 		case code == 0:
 			found = append(found, t)
 		case ref.byID:
-			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{TopicID: ref.id, ErrorCode: code, ErrorMessage: text})
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{TopicID: ref.id, ErrorCode: code})
 		default:
-			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &ref.name, ErrorCode: code, ErrorMessage: text})
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &ref.name, ErrorCode: code})
 		}
 	}
 
-	found, namedBothWays := withoutRepeats(found, func(t partition.Topic) partition.UUID { return t.ID })
+	found = distinctBy(found, func(t partition.Topic) partition.UUID { return t.ID }) // named once by name and once by ID
 	results := make([]kmsg.DeleteTopicsResponseTopic, len(found))
 	forEachParallel(len(found), func(i int) {
 		t, result := found[i], &results[i]
 		result.Topic, result.TopicID = &t.Config.Name, t.ID
-		if namedBothWays[t.ID] {
-			result.ErrorCode, result.ErrorMessage = repeatedTopicError(t.Config.Name)
-		} else {
-			result.ErrorCode, result.ErrorMessage = adminError(c.listener.cfg.Client.DeleteTopic(ctx, t.Config.Name))
-		}
+		result.ErrorCode, result.ErrorMessage = adminError(c.listener.cfg.Client.DeleteTopic(ctx, t.Config.Name))
 	})
 	resp.Topics = append(resp.Topics, results...)
 	return resp
@@ -68,7 +62,7 @@ func (c *conn) handleDeleteTopics(ctx context.Context, req *kmsg.DeleteTopicsReq
 
 // topicToDelete looks up one entry of a DeleteTopics request in the cached metadata, and checks that the
 // client may delete it.
-func (c *conn) topicToDelete(ref topicRef, repeated bool) (t partition.Topic, code int16, text *string) {
+func (c *conn) topicToDelete(ref topicRef) (t partition.Topic, code int16) {
 	var exists bool
 	if ref.byID {
 		t, exists = c.listener.router.View.TopicByID(ref.id)
@@ -76,8 +70,6 @@ func (c *conn) topicToDelete(ref topicRef, repeated bool) (t partition.Topic, co
 		t, exists = c.listener.router.View.Topic(ref.name)
 	}
 	switch {
-	case repeated:
-		code, text = repeatedTopicError(cmp.Or(ref.name, ref.id.String()))
 	case !exists && ref.byID:
 		code = errcode.UnknownTopicID
 	case !exists:
@@ -85,5 +77,5 @@ func (c *conn) topicToDelete(ref topicRef, repeated bool) (t partition.Topic, co
 	case !c.isAuthorized(samsa.OpDelete, t.Config.Name, ""):
 		code = errcode.TopicAuthorizationFailed
 	}
-	return t, code, text
+	return t, code
 }

@@ -20,7 +20,7 @@ const (
 func (c *conn) handleDescribeCluster(_ context.Context, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	switch req.EndpointType {
-	case endpointTypeBrokers:
+	case endpointTypeBrokers, 0: // earlier releases accepted a request that leaves the type unset
 	case endpointTypeControllers:
 		resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.MismatchedEndpointType, "controllers have no Kafka listener: connect with bootstrap.servers")
 		return resp

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -25,14 +24,6 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 	for _, reqTopic := range distinctBy(req.Topics, func(reqTopic kmsg.DescribeTopicPartitionsRequestTopic) string { return reqTopic.Topic }) {
 		names = append(names, reqTopic.Topic)
 	}
-	if cursor := req.Cursor; cursor != nil && (cursor.Partition < 0 || len(names) > 0 && !slices.Contains(names, cursor.Topic)) {
-		for _, name := range names {
-			respTopic := kmsg.NewDescribeTopicPartitionsResponseTopic()
-			respTopic.Topic, respTopic.ErrorCode = &name, errcode.InvalidRequest
-			resp.Topics = append(resp.Topics, respTopic)
-		}
-		return resp
-	}
 	if len(req.Topics) == 0 {
 		c.listener.refreshMetadata(ctx)
 		for _, t := range c.listener.router.View.Topics() {
@@ -48,7 +39,7 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 			case -1:
 				continue
 			case 0:
-				from = int(req.Cursor.Partition)
+				from = max(int(req.Cursor.Partition), 0)
 			}
 		}
 		if left == 0 {

@@ -17,7 +17,7 @@ import (
 func (*conn) handleInitProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	switch {
-	case req.TransactionalID != nil && *req.TransactionalID == "", (req.ProducerID == -1) != (req.ProducerEpoch == -1):
+	case req.TransactionalID != nil && *req.TransactionalID == "":
 		resp.ErrorCode, resp.ProducerEpoch = errcode.InvalidRequest, -1
 	case req.TransactionalID != nil:
 		resp.ErrorCode, resp.ProducerEpoch = errcode.UnsupportedVersion, -1

@@ -16,7 +16,8 @@ import (
 // Returns each partition's start offset, its high watermark, the first record with at least a given
 // timestamp, or the first record with the greatest timestamp. It requires OpDescribe on the topic.
 // There is no tiered storage, so the whole log is local, and no offset is tiered or waits for an
-// upload.
+// upload. The client's leader epoch is not checked, because the response always comes from the current
+// leader.
 
 // The special timestamps of ListOffsets.
 const (
@@ -33,28 +34,15 @@ var minVersionByTimestamp = map[int64]int16{
 	latestTimestamp: 0, earliestTimestamp: 0, maxTimestamp: 7, earliestLocalTimestamp: 8, latestTieredTimestamp: 9, earliestPendingUploadTimestamp: 11,
 }
 
-// A topicPartition names a partition as requests do.
-type topicPartition struct {
-	topic     string
-	partition int32
-}
-
 func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
-	mentions := make(map[topicPartition]int)
-	for _, reqTopic := range req.Topics {
-		for _, reqPart := range reqTopic.Partitions {
-			mentions[topicPartition{reqTopic.Topic, reqPart.Partition}]++
-		}
-	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
-		reqTopic.Partitions = distinctBy(reqTopic.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) int32 { return p.Partition })
 		respTopic.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(reqTopic.Partitions))
 		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpDescribe, reqTopic.Topic))
 		forEachParallel(len(reqTopic.Partitions), func(k int) {
@@ -64,12 +52,10 @@ func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsReque
 			switch since, special := minVersionByTimestamp[reqPart.Timestamp]; {
 			case code == errcode.TopicAuthorizationFailed:
 				respPart.ErrorCode = code
-			case mentions[topicPartition{reqTopic.Topic, reqPart.Partition}] > 1:
-				respPart.ErrorCode = errcode.InvalidRequest
 			case reqPart.Timestamp < 0 && (!special || req.Version < since):
 				respPart.ErrorCode = errcode.UnsupportedVersion
 			default:
-				respPart.ErrorCode = c.listener.partitionOrEpochError(topic, reqPart.Partition, code, reqPart.CurrentLeaderEpoch)
+				respPart.ErrorCode = partitionError(topic, reqPart.Partition, code)
 			}
 			if respPart.ErrorCode != 0 {
 				return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -20,8 +21,8 @@ import (
 // Appends one record batch to each partition, concurrently, and requires OpWrite on the topic. Only
 // record format 2 is accepted. Transactional batches and writes to the offsets topic are rejected.
 // If a partition changes its leader, the listener retries until the request times out, so the
-// client usually sees no error. With acks=0 there is no response, so an error closes the
-// connection, as in Kafka.
+// client usually sees no error. With acks=0 there is no response, so an error is only logged.
+// Kafka closes the connection, which also loses the valid requests that follow on it.
 
 // minProduceVersion is the lowest version of Produce that is served, because earlier ones use older
 // record formats. The advertised range still starts at 0, since librdkafka compresses only then
@@ -71,7 +72,9 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		forEachWithWorkers(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
 	}
 	if req.Acks == 0 {
-		c.closeErr = firstProduceError(resp)
+		if err := firstProduceError(resp); err != nil && c.listener.shouldWarn("acks=0", c.clientID) {
+			c.log(slog.LevelWarn, "records with acks=0 dropped", "error", err)
+		}
 		return nil // the client would mistake a response for that of its next request
 	}
 	return resp
@@ -88,7 +91,7 @@ func firstProduceError(resp *kmsg.ProduceResponse) error {
 			if p.ErrorMessage != nil {
 				reason = *p.ErrorMessage
 			}
-			return fmt.Errorf("records with acks=0 for partition %.300s/%d failed with error code %d: %s", t.Topic, p.Partition, p.ErrorCode, reason)
+			return fmt.Errorf("partition %.300s/%d: error code %d: %s", t.Topic, p.Partition, p.ErrorCode, reason)
 		}
 	}
 	return nil

@@ -16,8 +16,8 @@ type topicRef struct {
 	id   partition.UUID
 }
 
-// withoutRepeats is like distinctBy, and also returns the keys that occur more than once. Admin requests
-// reject those, because the entries may contradict each other.
+// withoutRepeats is like distinctBy, and also returns the keys that occur more than once. CreateTopics
+// rejects those, because the entries may contradict each other.
 func withoutRepeats[T any, K comparable](all []T, key func(T) K) (distinct []T, repeated map[K]bool) {
 	repeated = make(map[K]bool, len(all))
 	for _, x := range all {

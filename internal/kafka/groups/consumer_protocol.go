@@ -96,12 +96,12 @@ func (mgr *Manager) ConsumerGroupHeartbeat(ctx context.Context, client Client, r
 
 // validateConsumerHeartbeat checks a request regardless of its group's state, and returns its
 // subscription pattern, if it has one. Unlike Kafka, and like earlier releases, it lets a joining
-// client omit its rebalance timeout and its empty list of partitions.
+// client omit its member ID and rebalance timeout, list any partitions, and send an empty string for
+// its instance or rack.
 func validateConsumerHeartbeat(client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*regexp.Regexp, *heartbeatError) {
 	invalid := func(text string) (*regexp.Regexp, *heartbeatError) {
 		return nil, &heartbeatError{errcode.InvalidRequest, text}
 	}
-	isEmpty := func(s *string) bool { return s != nil && *s == "" }
 	switch epoch := group.MemberEpoch(req.MemberEpoch); {
 	case !client.Authorized(samsa.OpJoin, "", req.Group):
 		return nil, &heartbeatError{errcode.GroupAuthorizationFailed, ""}
@@ -109,16 +109,12 @@ func validateConsumerHeartbeat(client Client, req *kmsg.ConsumerGroupHeartbeatRe
 		return invalid("the group has no name")
 	case NameTooLong(req.Group):
 		return nil, &heartbeatError{errcode.InvalidGroupID, fmt.Sprintf("the name of the group has more than %d bytes", group.MaxName)}
-	case req.MemberID == "" && (req.Version > 0 || epoch != group.Join):
+	case req.MemberID == "" && epoch != group.Join:
 		return invalid("the member id is empty")
-	case isEmpty(req.InstanceID) || isEmpty(req.RackID):
-		return invalid("the instance id and the rack id must be null rather than empty")
 	case epoch < group.LeaveForNow || epoch == group.LeaveForNow && req.InstanceID == nil:
 		return invalid("a member leaves with epoch -1, or with -2 and its instance id")
 	case epoch == group.Join && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
 		return invalid("a member that joins must name its topics")
-	case epoch == group.Join && len(req.Topics) > 0:
-		return invalid("a member that joins must not own partitions")
 	case NameTooLong(req.MemberID, emptyIfNil(req.InstanceID)) || NameTooLong(req.SubscribedTopicNames...):
 		return invalid(fmt.Sprintf("the member id, the instance id or a topic name has more than %d bytes", group.MaxName))
 	case NameTooLong(emptyIfNil(req.ServerAssignor)):

@@ -139,8 +139,8 @@ func TestDescribeConfigs(t *testing.T) {
 			send(c, "a broker", v, describeConfigsRequest(brokerResource, "1",
 				"auto.create.topics.enable", "delete.topic.enable", "num.partitions", "log.retention.hours", "log.cleaner.enable",
 				"socket.request.max.bytes", "connections.max.idle.ms", "log.cleanup.policy", "log.message.timestamp.type"))
-			send(c, "a missing broker", v, describeConfigsRequest(brokerResource, "9"))
-			send(c, "an invalid broker ID", v, describeConfigsRequest(brokerResource, "one"))
+			send(c, "input of earlier releases: a missing broker", v, describeConfigsRequest(brokerResource, "9", "num.partitions"))
+			send(c, "input of earlier releases: an invalid broker ID", v, describeConfigsRequest(brokerResource, "one", "num.partitions"))
 			send(c, "the default broker", v, describeConfigsRequest(brokerResource, "", "log.retention.ms"))
 			send(c, "an unknown resource type", v, describeConfigsRequest(0, plain))
 		}
@@ -164,19 +164,21 @@ func TestCreateTopicsWithConfigs(t *testing.T) {
 		send(c, "a repeated name", 2, createWithConfigsRequest(c.name("repeated"), "retention.ms=5", "retention.ms=6"))
 		c.noteSetConfigs("a repeated name", c.name("repeated"))
 		send(c, "input of earlier releases: null", 2, createWithConfigsRequest(c.name("null"), "retention.ms"))
+		for i, config := range []string{"segment.ms=0", "flush.messages=0", "flush.ms=1.5", "preallocate=1", "segment.index.bytes=1e10"} {
+			send(c, "input of earlier releases: "+config, 2, createWithConfigsRequest(c.name(fmt.Sprint("ignored", i)), config))
+		}
 	})
 }
 
 func TestAlterConfigs(t *testing.T) {
 	run(t, func(c *client) {
 		for _, v := range []int16{0, 2} {
-			topic := c.createTopic(fmt.Sprint("a", v), 1, "cleanup.policy=compact", "max.message.bytes=2000000", "flush.ms=7")
+			topic := c.createTopic(fmt.Sprint("a", v), 1, "min.compaction.lag.ms=5", "retention.bytes=2000000", "flush.ms=7")
 			dryRun := alterConfigsRequest(topicResource, topic, "retention.ms=5")
 			dryRun.ValidateOnly = true
 			send(c, "a dry run", v, dryRun)
 			send(c, "an unknown name", v, alterConfigsRequest(topicResource, topic, "retention.ms=5", "retention.days=5"))
 			send(c, "an invalid value", v, alterConfigsRequest(topicResource, topic, "retention.ms=long"))
-			send(c, "a repeated name", v, alterConfigsRequest(topicResource, topic, "retention.ms=5", "retention.ms=6"))
 			c.noteSetConfigs("unchanged", topic)
 
 			send(c, "other names", v, alterConfigsRequest(topicResource, topic, "retention.ms=5", "compression.type=zstd"))
@@ -184,12 +186,17 @@ func TestAlterConfigs(t *testing.T) {
 			send(c, "no names", v, alterConfigsRequest(topicResource, topic))
 			c.noteSetConfigs("all names are reset", topic)
 			send(c, "input of earlier releases: null", v, alterConfigsRequest(topicResource, topic, "retention.ms"))
+			send(c, "input of earlier releases: a repeated name", v, alterConfigsRequest(topicResource, topic, "retention.ms=5", "retention.ms=6"))
+
+			compacted := c.createTopic(fmt.Sprint("compacted", v), 1, "cleanup.policy=compact", "max.message.bytes=2000000", "segment.bytes=2000000")
+			send(c, "the retention of a compacted topic", v, alterConfigsRequest(topicResource, compacted, "retention.ms=5"))
+			c.noteSetConfigs("three omitted names stay", compacted)
 
 			send(c, "a missing topic", v, alterConfigsRequest(topicResource, c.name("missing"), "retention.ms=5"))
 			send(c, "an invalid topic name", v, alterConfigsRequest(topicResource, "a b", "retention.ms=5"))
 			send(c, "an empty topic name", v, alterConfigsRequest(topicResource, "", "retention.ms=5"))
 			send(c, "an unknown resource type", v, alterConfigsRequest(0, topic))
-			send(c, "an invalid broker ID", v, alterConfigsRequest(brokerResource, "one"))
+			send(c, "input of earlier releases: an invalid broker ID", v, alterConfigsRequest(brokerResource, "one"))
 		}
 	})
 }
@@ -213,7 +220,6 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 				{"subtract no.such.name=5"},
 				{"set no.such.name=5"},
 				{"set retention.ms"},
-				{"set retention.ms=5", "delete retention.ms"},
 				{"set max.compaction.lag.ms=5"},
 				{"set min.compaction.lag.ms=6"},
 				{"set min.compaction.lag.ms=9223372036854775807", "delete max.compaction.lag.ms"},
@@ -227,12 +233,13 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 			dryRun.ValidateOnly = true
 			send(c, "a dry run", v, dryRun)
 			c.noteSetConfigs("a dry run", topic)
+			send(c, "input of earlier releases: a repeated name", v, incrementalAlterRequest(topicResource, topic, "set retention.ms=5", "delete retention.ms"))
 
 			send(c, "a missing topic", v, incrementalAlterRequest(topicResource, c.name("missing"), "set retention.ms=5"))
 			send(c, "an invalid topic name", v, incrementalAlterRequest(topicResource, "a b", "set retention.ms=5"))
 			send(c, "an empty topic name", v, incrementalAlterRequest(topicResource, "", "set retention.ms=5"))
 			send(c, "an unknown resource type", v, incrementalAlterRequest(0, topic))
-			send(c, "an invalid broker ID", v, incrementalAlterRequest(brokerResource, "one", "delete log.retention.ms"))
+			send(c, "input of earlier releases: an invalid broker ID", v, incrementalAlterRequest(brokerResource, "one", "delete log.retention.ms"))
 			send(c, "resetting a broker's throttle", v, incrementalAlterRequest(brokerResource, "", "delete leader.replication.throttled.rate"))
 		}
 		for _, resource := range []struct {

@@ -136,6 +136,7 @@ func TestClassicProtocolSelection(t *testing.T) {
 		rejoin(a, c)
 		syncAll(a, c)
 		g.describe("the first common protocol")
+		g.classicMember("e", orders).with(func(m *classicMember) { m.protocols, m.g.v.join = []string{"roundrobin"}, 3 }).tryJoin("no common built-in assignor")
 	})
 }
 

@@ -117,9 +117,6 @@ func TestConsumerInvalidHeartbeat(t *testing.T) {
 			change func(*heartbeatRequest)
 		}{
 			{"join without a subscription", func(req *heartbeatRequest) { req.SubscribedTopicNames = nil }},
-			{"join with partitions", func(req *heartbeatRequest) { req.Topics = a.request().Topics }},
-			{"an empty instance ID", func(req *heartbeatRequest) { req.InstanceID = new("") }},
-			{"an empty rack", func(req *heartbeatRequest) { req.RackID = new("") }},
 			{"an unknown assignor", func(req *heartbeatRequest) { req.ServerAssignor = new("unknown") }},
 			{"an epoch without a member ID", func(req *heartbeatRequest) { req.MemberID, req.MemberEpoch = "", 1 }},
 			{"an unknown member", withEpoch(1)},
@@ -136,11 +133,15 @@ func TestConsumerInvalidHeartbeat(t *testing.T) {
 
 		anonymous := g.withID(g.c.name("other")).consumerMember("c", orders)
 		anonymous.id = ""
-		anonymous.heartbeat("join without a member ID")
+		anonymous.heartbeat("an incomplete join, without a member ID")
 
 		g = g.withID(g.c.name("incomplete"))
 		g.consumerMember("d", orders).heartbeat("an incomplete join, without a rebalance timeout", func(req *heartbeatRequest) { req.RebalanceTimeoutMillis = -1 })
 		g.consumerMember("e", orders).heartbeat("an incomplete join, without a list of partitions", func(req *heartbeatRequest) { req.Topics = nil })
+		g.consumerMember("f", orders).heartbeat("an incomplete join, with an empty instance ID and rack", func(req *heartbeatRequest) { req.InstanceID, req.RackID = new(""), new("") })
+		g.consumerMember("h", orders).heartbeat("an incomplete join, with partitions", func(req *heartbeatRequest) {
+			req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: g.c.topicID(orders), Partitions: []int32{0}}}
+		})
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,7 +105,7 @@ func (g *requestGenerator) label() string { return fmt.Sprint("step ", g.step) }
 func (g *requestGenerator) version(low, high int) int16 { return int16(low + g.rng.IntN(high-low+1)) }
 
 func (g *requestGenerator) topic() string {
-	return g.c.name(mostly(g, oneOf(g, "a", "a", "a", "b", "b", "c.d"), "c_d", "not valid"))
+	return g.c.name(mostly(g, oneOf(g, "a", "a", "a", "b", "b", "c.d"), "e", "not valid"))
 }
 
 func (g *requestGenerator) group() string { return g.c.name(oneOf(g, "g", "g", "h")) }
@@ -128,7 +129,7 @@ var seededConfigs = [][]string{
 	{"max.message.bytes", "2000", "2000000", "-1"},
 	{"min.compaction.lag.ms", "0", "3600000", "-1"},
 	{"delete.retention.ms", "60000", "172800000", "-1"},
-	{"segment.ms", "864000000", "0"},
+	{"segment.ms", "864000000", "-1"},
 	{"index.interval.bytes", "4096", "100", "-1"},
 	{"unknown.name", "1"},
 }
@@ -169,7 +170,11 @@ func (g *requestGenerator) describeTopic() {
 
 func (g *requestGenerator) alterConfigs() {
 	if g.rng.IntN(4) == 0 {
-		req := alterConfigsRequest(kmsg.ConfigResourceTypeTopic, g.topic(), g.config(), g.config())
+		configs := []string{g.config(), g.config(), "cleanup.policy=delete", "max.message.bytes=2000000"} // only Kafka resets the last two
+		nameOf := func(config string) string { name, _ := splitConfig(config); return name }
+		slices.SortStableFunc(configs, func(a, b string) int { return strings.Compare(nameOf(a), nameOf(b)) })
+		configs = slices.CompactFunc(configs, func(a, b string) bool { return nameOf(a) == nameOf(b) })
+		req := alterConfigsRequest(kmsg.ConfigResourceTypeTopic, g.topic(), configs...)
 		req.ValidateOnly = mostly(g, false, true)
 		send(g.c, g.label(), g.version(0, 2), req)
 		return

@@ -55,8 +55,8 @@ func TestCreateTopics(t *testing.T) {
 		send(c.unrecorded(), "", 6, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new(c.name("Orders"))}}, TimeoutMillis: adminTimeoutMillis})
 
 		invalid := createTopics(
-			sizedTopic(c.name("orders"), 2, 1), sizedTopic(c.name("default"), 0, 0), sizedTopic(c.name("a_b"), 1, 1),
-			sizedTopic(c.name("twice"), 1, 1), sizedTopic(c.name("twice"), 2, 1), sizedTopic("__cluster_metadata", 1, 1),
+			sizedTopic(c.name("orders"), 2, 1), sizedTopic(c.name("default"), 0, 0),
+			sizedTopic(c.name("twice"), 1, 1), sizedTopic(c.name("twice"), 2, 1),
 			sizedTopic(c.name("no-partitions"), 0, 1), sizedTopic(c.name("negative-partitions"), -2, 1),
 			sizedTopic(c.name("no-replicas"), 1, 0), sizedTopic(c.name("negative-replicas"), 1, -2), sizedTopic(c.name("neither"), 0, 0),
 			sizedTopic(c.name("four-replicas"), 1, 4), sizedTopic(c.name("many-replicas"), 1, 30_000),
@@ -72,6 +72,9 @@ func TestCreateTopics(t *testing.T) {
 		dry := createTopics(sizedTopic(c.name("dry"), 2, 1))
 		dry.ValidateOnly = true
 		send(c, "validate only", 7, dry)
+		reserved := createTopics(sizedTopic(c.name("a_b"), 1, 1), sizedTopic("__cluster_metadata", 1, 1))
+		reserved.ValidateOnly = true
+		send(c, "input of earlier releases: names", 4, reserved)
 		send(c, "result", 12, &kmsg.MetadataRequest{})
 	})
 }
@@ -143,20 +146,21 @@ func TestDeleteTopics(t *testing.T) {
 		byNameOrID := func(topics ...topic) *kmsg.DeleteTopicsRequest {
 			return &kmsg.DeleteTopicsRequest{Topics: topics, TimeoutMillis: adminTimeoutMillis}
 		}
-		a, b, d, kept := c.createTopic("a", 2), c.createTopic("b", 1), c.createTopic("d", 1), c.createTopic("kept", 1)
-		keptID := c.topicID(kept)
+		a, b, d := c.createTopic("a", 2), c.createTopic("b", 1), c.createTopic("d", 1)
 		send(c, "an existing topic", 1, byName(a))
 		send(c, "a deleted topic", 1, byName(a))
 		send(c, "invalid names", 1, byName(invalidTopicNames(c)...))
-		send(c, "a repeated name", 5, byName(kept, kept))
 		send(c, "by name and by ID", 6, byNameOrID(topic{Topic: &b}, topic{TopicID: c.topicID(d)}))
 		send(c, "unknown", 6, byNameOrID(topic{Topic: &b}, topic{TopicID: unknownTopicID}))
 		send(c, "neither name nor ID", 6, byNameOrID(topic{}))
-		send(c, "both name and ID", 6, byNameOrID(topic{Topic: &kept, TopicID: keptID}))
-		send(c, "a repeated ID", 6, byNameOrID(topic{TopicID: keptID}, topic{TopicID: keptID}))
-		send(c, "one topic by name and by ID", 6, byNameOrID(topic{Topic: &kept}, topic{TopicID: keptID}))
 		c.createTopic("a", 1)
 		send(c, "result", 12, &kmsg.MetadataRequest{})
+
+		e, f, g, h := c.createTopic("e", 1), c.createTopic("f", 1), c.createTopic("g", 1), c.createTopic("h", 1)
+		send(c, "input of earlier releases: a repeated name", 5, byName(e, e))
+		send(c, "input of earlier releases: both name and ID", 6, byNameOrID(topic{Topic: &f, TopicID: c.topicID(f)}))
+		send(c, "input of earlier releases: a repeated ID", 6, byNameOrID(topic{TopicID: c.topicID(g)}, topic{TopicID: c.topicID(g)}))
+		send(c, "input of earlier releases: one topic by name and by ID", 6, byNameOrID(topic{Topic: &h}, topic{TopicID: c.topicID(h)}))
 	})
 }
 
@@ -173,7 +177,6 @@ func TestCreatePartitions(t *testing.T) {
 			send(c, "more", version, createPartitions(partitionGrowth{Topic: a, Count: int32(2 + i)}))
 			send(c, "invalid", version, createPartitions(
 				partitionGrowth{Topic: a, Count: 1}, partitionGrowth{Topic: b, Count: 2},
-				partitionGrowth{Topic: twice, Count: 2}, partitionGrowth{Topic: twice, Count: 3},
 				partitionGrowth{Topic: c.name("unknown"), Count: 2}, partitionGrowth{Topic: c.name("a b"), Count: 2},
 			))
 		}
@@ -182,6 +185,7 @@ func TestCreatePartitions(t *testing.T) {
 		dry.ValidateOnly = true
 		send(c, "validate only", 3, dry)
 		send(c, "result", 12, &kmsg.MetadataRequest{})
+		send(c, "input of earlier releases: a topic twice", 3, createPartitions(partitionGrowth{Topic: twice, Count: 2}, partitionGrowth{Topic: twice, Count: 3}))
 		send(c, "an empty assignment", 3, createPartitions(partitionGrowth{Topic: a, Count: 4, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{}}))
 	})
 }
