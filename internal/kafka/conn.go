@@ -135,7 +135,7 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	}
 	resp := c.dispatchRequest(ctx, req)
 	if resp == nil {
-		return cmp.Or(ctx.Err(), c.closeErr) // Produce with acks=0 has no response
+		return ctx.Err() // Produce with acks=0 has no response
 	}
 	return cmp.Or(c.writeResponse(correlationID, resp), c.closeErr)
 }
