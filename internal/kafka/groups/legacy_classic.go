@@ -47,7 +47,7 @@ func (mgr *Manager) emulateClassic(ctx context.Context, r *classic.Request) clas
 			resp.Left = append(resp.Left, classic.Error(mgr.emulateLeave(ctx, r.Group, id)))
 		}
 		return resp
-	case r.Op == classic.Commit && m == nil && mgr.isMemberIDFromOtherListener(r.Member.ID):
+	case r.Op == classic.Commit && m == nil && mgr.wasServedElsewhere(ctx, r.Group, r.Member.ID):
 		return mgr.commitAs(ctx, r, fixedIdentity(r.Member.ID, group.MemberEpoch(r.Generation)))
 	case m == nil:
 		return failure(mgr.unknownMemberError(ctx, r.Group, r.Member.ID, nilIfEmpty(r.Member.Instance)))
@@ -157,7 +157,7 @@ func (mgr *Manager) emulateLeave(ctx context.Context, groupID string, id classic
 	}
 	m := mgr.extendMemberSession(id.ID, groupID)
 	switch {
-	case m == nil && mgr.isMemberIDFromOtherListener(id.ID):
+	case m == nil && mgr.wasServedElsewhere(ctx, groupID, id.ID):
 		mgr.removeMemberAtCoordinator(mgr.ctx, groupID, id.ID, group.Leave)
 		return 0
 	case m == nil:

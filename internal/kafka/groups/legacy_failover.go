@@ -30,7 +30,7 @@ func (m *memberProxy) trackPreFailoverMember(ctx context.Context, previousID str
 	switch {
 	case !ownsPartitions:
 		m.removePreFailoverMember(ctx)
-	case m.mgr.isMemberIDFromOtherListener(previousID):
+	case previousID != m.id && m.mgr.wasServedElsewhere(ctx, m.groupID, previousID):
 		info, err := m.mgr.router.DescribeGroup(ctx, m.groupID)
 		if err != nil {
 			return errcode.CoordinatorNotAvailable

@@ -109,10 +109,17 @@ func (mgr *Manager) Drain(isLastListener func() bool) {
 // newMemberID returns a globally unique member ID that identifies this listener.
 func (mgr *Manager) newMemberID() string { return mgr.memberIDPrefix + "-" + rand.Text() }
 
-// isMemberIDFromOtherListener reports whether a member ID was issued by another listener. That
-// listener has probably stopped, because clients stay with one that works.
-func (mgr *Manager) isMemberIDFromOtherListener(id string) bool {
-	return id != "" && !strings.HasPrefix(id, mgr.memberIDPrefix+"-")
+// wasServedElsewhere reports whether the client with a member ID, which has no proxy here, may still
+// be a member. Usually another listener has issued the ID, and has stopped. An ID of this listener
+// outlives its proxy if a coordinator has served the client itself, and was then downgraded.
+func (mgr *Manager) wasServedElsewhere(ctx context.Context, groupID, id string) bool {
+	if !strings.HasPrefix(id, mgr.memberIDPrefix+"-") {
+		return id != ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	defer cancel()
+	info, _ := mgr.router.DescribeGroup(ctx, groupID) // on failure, the client joins as a new member
+	return slices.ContainsFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == id && !m.Away })
 }
 
 // extendMemberSession returns the member with the given ID and extends its session. It returns nil

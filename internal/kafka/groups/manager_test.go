@@ -284,6 +284,24 @@ func TestClientReplacesItsProxyAfterUpgrade(t *testing.T) {
 	})
 }
 
+func TestClientKeepsItsMemberAfterDowngrade(t *testing.T) {
+	withBroker(t, true, func(t *testing.T, b *testBroker) {
+		c := b.newClient("cooperative-sticky")
+		c.rebalance("a")
+		b.legacy.Store(false)
+		c.rebalance("a", "a")
+		c.rebalance("a", "a")
+		time.Sleep(15 * time.Second) // the proxy ends
+		require.Zero(t, c.heartbeat())
+
+		b.legacy.Store(true)
+		require.Equal(t, errcode.RebalanceInProgress, c.heartbeat())
+		require.Empty(t, c.rebalance("a", "a"))
+		require.Equal(t, []string{"a"}, c.rebalance("a"), "without waiting for a session to expire")
+		require.Len(t, b.info().Members, 1)
+	})
+}
+
 func TestListenerRunsClientAssignedGroupForLegacyCoordinator(t *testing.T) {
 	withBroker(t, true, func(t *testing.T, b *testBroker) {
 		c := b.newClient("custom")

@@ -94,8 +94,8 @@ func (mgr *Manager) forgetFencedMember(id string) {
 // unknownMemberError returns the error code for a member ID that has no proxy here:
 //   - FENCED_INSTANCE_ID if another client has taken over its instance ID. The client must stop, or
 //     the two would take the partitions from each other forever.
-//   - REBALANCE_IN_PROGRESS if the ID is from another listener. The client may still own its
-//     partitions, and rejoins.
+//   - REBALANCE_IN_PROGRESS if the client was served elsewhere. It may still own its partitions,
+//     and rejoins.
 //   - UNKNOWN_MEMBER_ID otherwise. The client's session has expired, and it has lost its
 //     partitions.
 func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, instance *string) int16 {
@@ -112,7 +112,7 @@ func (mgr *Manager) unknownMemberError(ctx context.Context, groupID, id string, 
 	switch {
 	case fenced:
 		return errcode.FencedInstanceID
-	case mgr.isMemberIDFromOtherListener(id):
+	case mgr.wasServedElsewhere(ctx, groupID, id):
 		return errcode.RebalanceInProgress
 	}
 	return errcode.UnknownMemberID
