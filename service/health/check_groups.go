@@ -134,7 +134,8 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 	p := c.partition(gp.TopicPartition)
 	gp.End, gp.Lag = p.HighWatermark, max(p.HighWatermark-max(gp.Committed, p.Start, 0), 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
-	if gp.Lag > 0 && (c.topic(gp.Topic).Config.Compact || mayBeKafka && gp.Lag <= maxTransactionMarkerLag) {
+	topic, _ := c.router.View.Topic(gp.Topic)
+	if gp.Lag > 0 && (topic.EverCompacted() || mayBeKafka && gp.Lag <= maxTransactionMarkerLag) {
 		for rec, err := range c.client.Topic(gp.Topic).Partition(gp.Partition).Range(ctx, gp.End-gp.Lag, gp.End) {
 			if err == nil {
 				gp.Lag = gp.End - rec.Offset
