@@ -168,7 +168,7 @@ func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req 
 		pending, leaders := c.pendingPartitionsByLeader(parts)
 		found = found || slices.ContainsFunc(parts, func(p *fetchPartition) bool { return p.resp.ErrorCode != 0 })
 		switch {
-		case pending == 0 && (found || remaining < time.Millisecond):
+		case len(parts) == 0, pending == 0 && (found || remaining < time.Millisecond):
 			return
 		case pending == 0: // no partition had records, so read again and let the leaders wait
 			for _, p := range parts {
