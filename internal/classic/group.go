@@ -127,11 +127,13 @@ func (g *Group) Members() []*Member {
 func (g *Group) Unused() bool { return len(g.members) == 0 && len(g.pendingIDs) == 0 }
 
 // Release resets the group, because another protocol takes over its members. It keeps the pending
-// IDs, and returns replies that make the waiting members rejoin.
+// IDs, and returns replies that make the waiting members rejoin. The reply to a Join names the
+// member, so that the listener can repeat the request.
 func (g *Group) Release() []Reply {
 	g.replies = nil
 	for _, m := range g.members {
-		g.failWaitingRequests(m, RebalanceInProgress)
+		g.complete(m, &m.joinToken, Response{Error: RebalanceInProgress, MemberID: m.ID})
+		g.complete(m, &m.syncToken, Response{Error: RebalanceInProgress})
 	}
 	replies := g.replies
 	*g = Group{pendingIDs: g.pendingIDs}

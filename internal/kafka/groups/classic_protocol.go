@@ -63,6 +63,11 @@ func (mgr *Manager) JoinGroup(ctx context.Context, client Client, req *kmsg.Join
 
 	client.ReleaseMemory() // the wait can take minutes, and the coordinator limits what a group retains
 	got := mgr.serveClassic(ctx, r)
+	if got.Error == classic.RebalanceInProgress && got.MemberID != "" {
+		// The coordinator has taken over the assignment. franz-go would report this code to the application.
+		m.ID = got.MemberID
+		got = mgr.serveClassic(ctx, r)
+	}
 	if resp.ErrorCode, resp.MemberID = int16(got.Error), cmp.Or(got.MemberID, req.MemberID); got.Error != 0 {
 		return resp
 	}
