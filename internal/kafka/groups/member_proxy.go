@@ -106,8 +106,12 @@ func (mgr *Manager) addMember(id string, params joinParams, existing *group.Memb
 	if mgr.draining {
 		return nil, errcode.CoordinatorNotAvailable
 	}
-	if other := mgr.members[id]; other != nil && existing != nil {
+	switch other := mgr.members[id]; {
+	case other == nil:
+	case existing != nil:
 		return other, 0
+	case other.groupID == m.groupID:
+		other.cancel() // it may still be retrying its leave request, which would remove the new member
 	}
 	m.ctx, m.cancel = context.WithCancel(mgr.ctx)
 	mgr.members[id] = m
