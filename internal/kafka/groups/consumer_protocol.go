@@ -37,6 +37,7 @@ const (
 type consumerProtocolState struct {
 	subscribedTopicNames  []string       // topics subscribed by name
 	topicPattern          *regexp.Regexp // nil if the client subscribes only by name
+	withheld              withheldTopics // new topics that match the pattern
 	lastSentAssignment    []partition.ID // the assignment as of the last response
 	ownedPartitions       []partition.ID // the client's last report, plus the partitions sent to it since
 	heartbeatResponseSent bool           // the client has been sent a successful response
@@ -195,7 +196,7 @@ func (mgr *Manager) leaveAsConsumer(ctx context.Context, req *kmsg.ConsumerGroup
 	return nil
 }
 
-// expandSubscription returns the subscription to send to the coordinator: names and, if there is a
+// expandSubscription returns the subscription to send to the coordinator: names, then, if there is a
 // pattern, the topics that match it and the pattern's own text (see topicPatternPrefix).
 func (mgr *Manager) expandSubscription(names []string, pattern *regexp.Regexp) []string {
 	all := append([]string{}, names...)
@@ -221,10 +222,12 @@ func (m *memberProxy) applyConsumerHeartbeat(ctx context.Context, req *kmsg.Cons
 	if req.MemberEpoch == 0 { // a member that rejoins has lost its partitions, and states its subscription anew
 		*c = consumerProtocolState{heartbeatResponseSent: c.heartbeatResponseSent, resendAssignment: true}
 	}
+	samePattern := c.topicPattern != nil
 	if req.SubscribedTopicNames != nil {
 		c.subscribedTopicNames = req.SubscribedTopicNames
 	}
 	if req.SubscribedTopicRegex != nil {
+		samePattern = samePattern && pattern != nil && pattern.String() == c.topicPattern.String()
 		c.topicPattern = pattern
 	}
 	if req.Topics != nil {
@@ -239,7 +242,11 @@ func (m *memberProxy) applyConsumerHeartbeat(ctx context.Context, req *kmsg.Cons
 	stillRevoking := len(subtractPartitions(m.partitionsToRevoke, owned)) < len(m.partitionsToRevoke)
 	m.mu.Unlock()
 
-	resubscribed := m.subscribe(m.mgr.expandSubscription(names, pattern))
+	subscription := m.mgr.expandSubscription(names, pattern)
+	if samePattern {
+		m.withholdNewMatches(subscription[len(names):])
+	}
+	resubscribed := m.subscribe(subscription)
 	released := m.reportOwnedPartitions(owned) // even without a report, since a client never reports a partition that it was not told about
 	if (resubscribed || released) && !stillRevoking {
 		m.await(ctx, updated, assignmentUpdateWait)
@@ -292,7 +299,7 @@ func (m *memberProxy) fillHeartbeatResponse(req *kmsg.ConsumerGroupHeartbeatRequ
 	if len(m.partitionsToRevoke) > 0 {
 		resp.HeartbeatIntervalMillis = int32(revokingHeartbeatInterval / time.Millisecond)
 	}
-	assignment := m.clientAssignment()
+	assignment := m.consumerAssignment()
 	changed := !samePartitions(assignment, m.consumer.lastSentAssignment)
 	// A client that sends all fields again is recovering from an error, and needs the assignment.
 	isFull := req.RebalanceTimeoutMillis >= 0 && req.Topics != nil && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil)
