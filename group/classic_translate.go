@@ -190,12 +190,20 @@ func (c *Coordinator) translateCommit(r *classic.Request) classic.Response {
 	if err != 0 {
 		return classic.Response{Error: err}
 	}
-	switch epoch := MemberEpoch(r.Generation); {
+	epoch := MemberEpoch(r.Generation)
+	switch {
 	case epoch == m.currentAssignment.Epoch:
 		return c.commitForClient(m, r, offsets.CommitAny)
 	case m.classic != nil:
 		return classic.Response{Error: classic.IllegalGeneration}
-	case slices.ContainsFunc(r.Commits, func(p offsets.PartitionCommit) bool { return !m.mayCommit(p.ID, epoch) }):
+	case classic.IsProxyID(r.Member.ID) && epoch > Join && epoch < m.currentAssignment.Epoch:
+		// The generation is the proxy's epoch at the client's Join, but its Sync may have returned
+		// partitions from a later epoch.
+		current := *r
+		epoch, current.Generation = m.currentAssignment.Epoch, int32(m.currentAssignment.Epoch)
+		r = &current
+	}
+	if slices.ContainsFunc(r.Commits, func(p offsets.PartitionCommit) bool { return !m.mayCommit(p.ID, epoch) }) {
 		if classic.IsProxyID(r.Member.ID) {
 			return classic.Response{Error: classic.IllegalGeneration}
 		}

@@ -284,6 +284,23 @@ func TestClientReplacesItsProxyAfterUpgrade(t *testing.T) {
 	})
 }
 
+func TestClientCommitsPartitionsFromALaterEpochAfterUpgrade(t *testing.T) {
+	withBroker(t, true, func(t *testing.T, b *testBroker) {
+		c := b.newClient("range")
+		c.rebalance("a")
+		c.rebalance("b")
+		var synced *kmsg.SyncGroupResponse
+		for range 2 { // the first releases a, and the second returns b
+			time.Sleep(5 * time.Second)
+			synced = c.mgr.SyncGroup(t.Context(), c, &kmsg.SyncGroupRequest{Group: "g", MemberID: c.id, Generation: c.generation})
+		}
+		require.Equal(t, "b", decodeAssignment(synced.MemberAssignment).Topics[0].Topic)
+		b.legacy.Store(false)
+		require.Zero(t, c.commit("b"))
+		require.Equal(t, errcode.IllegalGeneration, c.commit("a"))
+	})
+}
+
 func TestClientKeepsItsMemberAfterDowngrade(t *testing.T) {
 	withBroker(t, true, func(t *testing.T, b *testBroker) {
 		c := b.newClient("cooperative-sticky")
