@@ -50,8 +50,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func newBaseline(dir string, replicas int) systemUnderTest {
-	return &baselineLog{dir: dir, replicas: replicas, topics: make(map[string]*baselineTopic)}
+func newBaseline(s setup) cluster {
+	return &baselineLog{dir: s.dir, replicas: s.replicas, topics: make(map[string]*baselineTopic)}
 }
 
 func (b *baselineLog) start(context.Context) error { return nil }

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// brokerProcesses manages the brokers of a system that speaks the Kafka protocol. Each broker
-// runs as a separate process on the loopback interface, so that its memory and CPU time can be
-// measured separately from the client's.
+// brokerProcesses runs each broker of a system as a separate process on the loopback interface, so
+// that its memory and CPU time can be measured separately from the client's.
 type brokerProcesses struct {
-	kafkaClient
-	ports     []int // the client ports of all brokers, followed by their inter-broker ports
+	setup
+	addrs     []string // client addresses
+	ports     []int    // the client ports of all brokers, followed by their inter-broker ports
 	processes []*brokerProcess
 }
 
@@ -28,13 +28,13 @@ type brokerProcess struct {
 	exited chan struct{}
 }
 
-func newBrokerProcesses(replicas int) (*brokerProcesses, error) {
-	ports, err := freePorts(2 * replicas)
+func newBrokerProcesses(cfg setup) (*brokerProcesses, error) {
+	ports, err := freePorts(2 * cfg.replicas)
 	if err != nil {
 		return nil, err
 	}
-	s := &brokerProcesses{ports: ports}
-	for _, port := range ports[:replicas] {
+	s := &brokerProcesses{setup: cfg, ports: ports}
+	for _, port := range ports[:cfg.replicas] {
 		s.addrs = append(s.addrs, fmt.Sprint("127.0.0.1:", port))
 	}
 	return s, nil
@@ -102,19 +102,22 @@ func (s *brokerProcesses) stop() error {
 	return errors.Join(errs...)
 }
 
-// brokerCommand returns a command that runs this program as the broker with the given ID, starting
-// at 1. See serveBroker.
-func (s *brokerProcesses) brokerCommand(dir string, id int) (*exec.Cmd, error) {
+// launchSelf starts this program as each of the brokers. See serveBroker.
+func (s *brokerProcesses) launchSelf(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	args := []string{"-contestant", *systemName, "-serve", strconv.Itoa(id), "-dir", dir}
-	if *cpuProfile != "" {
-		args = append(args, "-cpuprofile", fmt.Sprint(*cpuProfile, ".broker", id))
+	var cmds []*exec.Cmd
+	for id := 1; id <= s.replicas; id++ {
+		args := []string{"-scenario", *scenarioFilter, "-contestant", *systemName, "-serve", strconv.Itoa(id), "-dir", s.dir}
+		if *cpuProfile != "" {
+			args = append(args, "-cpuprofile", fmt.Sprint(*cpuProfile, ".broker", id))
+		}
+		for _, port := range s.ports {
+			args = append(args, strconv.Itoa(port))
+		}
+		cmds = append(cmds, exec.Command(self, args...))
 	}
-	for _, port := range s.ports {
-		args = append(args, strconv.Itoa(port))
-	}
-	return exec.Command(self, args...), nil
+	return s.launch(ctx, cmds)
 }

@@ -12,20 +12,33 @@ import (
 	"time"
 )
 
-// A systemUnderTest is one of the compared systems. All systems run the same workloads. The harness
-// calls start once. For each run, it then calls createTopic, followed by produce and consume,
-// usually concurrently.
-type systemUnderTest interface {
+// A cluster is one of the compared systems. The harness calls start once. For each run, it then
+// calls createTopic, sends records, and calls consume.
+type cluster interface {
 	// start starts the brokers in an empty directory.
 	start(ctx context.Context) error
 	// createTopic creates the run's topic.
 	createTopic(ctx context.Context, j *workloadRun) error
-	// produce sends the run's records and returns once all are acknowledged.
-	produce(ctx context.Context, j *workloadRun) error
-	// consume reads the topic from the beginning and passes each record to j.verify.
+	// consume reads the topic from the beginning and passes each record to j.verifyNextRecord.
 	consume(ctx context.Context, j *workloadRun) error
 	// stop stops the brokers and releases their resources.
 	stop() error
+}
+
+// A systemUnderTest is a cluster that one goroutine can send a stream of records to, usually while
+// consume is running.
+type systemUnderTest interface {
+	cluster
+	// produce sends the run's records and returns once all are acknowledged.
+	produce(ctx context.Context, j *workloadRun) error
+}
+
+// A setup is the configuration that all systems of a scenario share.
+type setup struct {
+	dir      string
+	replicas int  // also the number of brokers
+	fsync    bool // records are fsynced before they are acknowledged
+	tls      bool // all connections use mutual TLS, with the certificates in dir
 }
 
 // Producer settings for every system that supports them. NATS supports neither.
@@ -39,11 +52,15 @@ const (
 type workload struct {
 	Name           string
 	Records        int
-	ValueBytes     int // size of each value; records have no keys
+	ValueBytes     int // size of each value
 	Partitions     int
 	Replicas       int
 	Synchronous    bool // the producer waits for each acknowledgement before it sends the next record
 	SeparatePhases bool // the consumer starts after the producer has finished, and each is timed separately
+
+	Senders int           // if positive, this many goroutines send keyed records for -duration (senders.go)
+	Workers int           // if positive, this many goroutines handle keyed records (handlers.go)
+	Wait    time.Duration // how long a worker waits for each record
 }
 
 // A workloadRun is one run of a workload on one system.
@@ -56,6 +73,7 @@ type workloadRun struct {
 	nextToRead            []int           // index of the next expected record, per partition
 	unreadRecords         atomic.Int64    // number of records still to be read
 	ackLatencies          []time.Duration // latency of each send, if the workload is synchronous
+	keyed                 *keyedRecords   // nil unless the workload has Senders or Workers
 }
 
 // distinctValues is the number of different record values in a run.
@@ -125,6 +143,9 @@ func (j *workloadRun) p99AckMillis() float64 {
 // reports whether all of the run's records have been read. It may be called concurrently for
 // different partitions.
 func (j *workloadRun) verifyNextRecord(partition int, value []byte) (done bool, err error) {
+	if j.keyed != nil {
+		return j.keyed.verifyInOrder(partition, value)
+	}
 	n := j.nextToRead[partition]
 	if !bytes.Equal(value, j.value(partition, n)) {
 		return false, fmt.Errorf("partition %d: record %d is missing, out of order or damaged", partition, n)

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/transport/kafka"
-	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
@@ -20,35 +18,29 @@ import (
 // is a child process that runs this program with -serve.
 type goBrokerProcesses struct {
 	*brokerProcesses
-	dir string
+	kafkaClient
 }
 
-func newGoBrokerProcesses(_ context.Context, dir string, replicas int) (systemUnderTest, error) {
-	s, err := newBrokerProcesses(replicas)
+func newGoBrokerProcesses(_ context.Context, s setup) (cluster, error) {
+	brokers, err := newBrokerProcesses(s)
 	if err != nil {
 		return nil, err
 	}
-	if *systemName == "listener" {
-		// Acknowledge without fsync, like the other systems.
-		s.topicConfig = map[string]*string{"samsa.durability": new("unsynced")}
+	g := &goBrokerProcesses{brokers, kafkaClient{seeds: brokers.addrs}}
+	if *systemName == "listener" && !s.fsync {
+		g.topicConfig = map[string]*string{"samsa.durability": new("unsynced")}
 	}
-	return &goBrokerProcesses{s, dir}, nil
+	return g, nil
 }
 
-func (g *goBrokerProcesses) start(ctx context.Context) error {
-	cmds := make([]*exec.Cmd, len(g.addrs))
-	for i := range cmds {
-		var err error
-		if cmds[i], err = g.brokerCommand(g.dir, i+1); err != nil {
-			return err
-		}
-	}
-	return g.launch(ctx, cmds)
-}
+func (g *goBrokerProcesses) start(ctx context.Context) error { return g.launchSelf(ctx) }
+
+// A serveFunc starts the broker with the given ID, from 1.
+type serveFunc func(ctx context.Context, s setup, id int, clientPorts, brokerPorts []int) (stop func() error, err error)
 
 // serveBroker runs one broker until ctx is done. The args list the client ports of all brokers,
 // followed by their inter-broker ports.
-func serveBroker(ctx context.Context, id int, args []string) error {
+func serveBroker(ctx context.Context, s setup, id int, args []string) error {
 	var ports []int
 	for _, arg := range args {
 		port, err := strconv.Atoi(arg)
@@ -57,14 +49,15 @@ func serveBroker(ctx context.Context, id int, args []string) error {
 		}
 		ports = append(ports, port)
 	}
-	replicas := len(ports) / 2
-	if id > replicas {
+	s.replicas = len(ports) / 2
+	if id > s.replicas {
 		return fmt.Errorf("-serve %d needs %d ports", id, 2*id)
 	}
-	dir := filepath.Join(*baseDir, fmt.Sprint("broker", id))
-	stop, err := map[string]func(context.Context, string, int, []int, []int) (func() error, error){
-		"listener": serveSamsa, "kfake": serveKfake,
-	}[*systemName](ctx, dir, id, ports[:replicas], ports[replicas:])
+	serve := map[string]serveFunc{"Samsa": serveSamsa, "listener": serveListener, "NATS": serveNATS, "kfake": serveKfake}[*systemName]
+	if serve == nil {
+		return fmt.Errorf("-serve: this program has no broker for %q", *systemName)
+	}
+	stop, err := serve(ctx, s, id, ports[:s.replicas], ports[s.replicas:])
 	if err != nil {
 		return err
 	}
@@ -72,24 +65,42 @@ func serveBroker(ctx context.Context, id int, args []string) error {
 	return stop()
 }
 
-// serveSamsa starts a Samsa broker and its Kafka listener.
-func serveSamsa(ctx context.Context, dir string, id int, clientPorts, brokerPorts []int) (stop func() error, err error) {
+// openSamsaBroker opens one broker of a cluster whose brokers listen at the given ports.
+func openSamsaBroker(ctx context.Context, s setup, id int, ports []int) (*samsa.Broker, error) {
 	var voters []samsa.Voter
-	peers := make(map[samsa.BrokerID]string)
-	for i, port := range brokerPorts {
+	for i, port := range ports {
 		voters = append(voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprint("127.0.0.1:", port)})
-		peers[samsa.BrokerID(i+1)] = fmt.Sprint("127.0.0.1:", clientPorts[i])
 	}
-	network, err := tcp.New(tcp.Config{})
+	network, err := s.samsaTransport()
 	if err != nil {
 		return nil, err
 	}
 	self := voters[id-1]
-	broker, err := samsa.Open(ctx, samsa.Config{ID: self.ID, Addr: self.Addr, Voters: voters, Transport: network, Dir: dir})
+	return samsa.Open(ctx, samsa.Config{ID: self.ID, Addr: self.Addr, Voters: voters, Transport: network, Dir: brokerDir(s, id)})
+}
+
+func brokerDir(s setup, id int) string { return filepath.Join(s.dir, fmt.Sprint("broker", id)) }
+
+// serveSamsa starts a Samsa broker, which serves clients and other brokers at the same port.
+func serveSamsa(ctx context.Context, s setup, id int, clientPorts, _ []int) (stop func() error, err error) {
+	broker, err := openSamsaBroker(ctx, s, id, clientPorts)
 	if err != nil {
 		return nil, err
 	}
-	port, err := net.Listen("tcp", peers[self.ID])
+	return broker.Close, nil
+}
+
+// serveListener starts a Samsa broker and its Kafka listener.
+func serveListener(ctx context.Context, s setup, id int, clientPorts, brokerPorts []int) (stop func() error, err error) {
+	peers := make(map[samsa.BrokerID]string)
+	for i, port := range clientPorts {
+		peers[samsa.BrokerID(i+1)] = fmt.Sprint("127.0.0.1:", port)
+	}
+	broker, err := openSamsaBroker(ctx, s, id, brokerPorts)
+	if err != nil {
+		return nil, err
+	}
+	port, err := net.Listen("tcp", peers[samsa.BrokerID(id)])
 	if err != nil {
 		return nil, errors.Join(err, broker.Close())
 	}
@@ -100,14 +111,28 @@ func serveSamsa(ctx context.Context, dir string, id int, clientPorts, brokerPort
 	return func() error { return errors.Join(listener.Close(), broker.Close()) }, nil
 }
 
-// serveKfake starts franz-go's fake Kafka as a single broker that stores its data on disk.
-func serveKfake(_ context.Context, dir string, _ int, clientPorts, _ []int) (stop func() error, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(clientPorts...), kfake.DataDir(dir))
+// serveNATS starts a JetStream server.
+func serveNATS(_ context.Context, s setup, id int, clientPorts, brokerPorts []int) (stop func() error, err error) {
+	srv, err := startNATSServer(s, id, clientPorts[id-1], brokerPorts)
 	if err != nil {
 		return nil, err
 	}
-	return func() error { cluster.Close(); return nil }, nil
+	return func() error { srv.Shutdown(); return nil }, nil
+}
+
+// serveKfake starts franz-go's fake Kafka as a single broker that stores its data on disk.
+func serveKfake(_ context.Context, s setup, id int, clientPorts, _ []int) (stop func() error, err error) {
+	dir := brokerDir(s, id)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.Ports(clientPorts...), kfake.DataDir(dir)}
+	if s.fsync {
+		opts = append(opts, kfake.SyncWrites())
+	}
+	fake, err := kfake.NewCluster(opts...)
+	if err != nil {
+		return nil, err
+	}
+	return func() error { fake.Close(); return nil }, nil
 }

@@ -18,13 +18,15 @@ const kafkaVersion = "4.4.0"
 // controller.
 type apacheKafka struct {
 	*brokerProcesses
+	kafkaClient
 	classPath   string
 	configFiles []string // path of each broker's configuration file
 }
 
 // newKafka writes each broker's configuration and formats its storage directory, as an
 // administrator does before the first start.
-func newKafka(ctx context.Context, dir string, replicas int) (systemUnderTest, error) {
+func newKafka(ctx context.Context, s setup) (cluster, error) {
+	dir, replicas := s.dir, s.replicas
 	k := &apacheKafka{classPath: *classPath}
 	if k.classPath == "" {
 		var err error
@@ -33,8 +35,15 @@ func newKafka(ctx context.Context, dir string, replicas int) (systemUnderTest, e
 		}
 	}
 	var err error
-	if k.brokerProcesses, err = newBrokerProcesses(replicas); err != nil {
+	if k.brokerProcesses, err = newBrokerProcesses(s); err != nil {
 		return nil, err
+	}
+	k.seeds = k.addrs
+	if k.dialTLS, err = s.tlsConfig(); err != nil {
+		return nil, err
+	}
+	if s.fsync {
+		k.topicConfig = map[string]*string{"flush.messages": new("1")}
 	}
 	var voters []string
 	for i, port := range k.ports[replicas:] {
@@ -45,13 +54,14 @@ func newKafka(ctx context.Context, dir string, replicas int) (systemUnderTest, e
 		config := fmt.Sprintf(`process.roles=broker,controller
 node.id=%[1]d
 controller.quorum.voters=%[2]s
-listeners=PLAINTEXT://%[3]s,CONTROLLER://127.0.0.1:%[4]d
+listeners=BROKER://%[3]s,CONTROLLER://127.0.0.1:%[4]d
+inter.broker.listener.name=BROKER
 controller.listener.names=CONTROLLER
 offsets.topic.replication.factor=%[5]d
 log.dirs=%[6]s
 `, i+1, strings.Join(voters, ","), addr, k.ports[replicas+i], replicas, filepath.ToSlash(filepath.Join(dir, fmt.Sprint("data", i+1))))
 		file := filepath.Join(dir, fmt.Sprintf("server%d.properties", i+1))
-		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(config+kafkaSecurityConfig(s)), 0o600); err != nil {
 			return nil, err
 		}
 		k.configFiles = append(k.configFiles, file)
@@ -65,6 +75,20 @@ log.dirs=%[6]s
 		})
 	}
 	return k, formats.Wait()
+}
+
+// kafkaSecurityConfig returns the properties that select the protocol of both listeners.
+func kafkaSecurityConfig(s setup) string {
+	if !s.tls {
+		return "listener.security.protocol.map=BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT\n"
+	}
+	return fmt.Sprintf(`listener.security.protocol.map=BROKER:SSL,CONTROLLER:SSL
+ssl.client.auth=required
+ssl.keystore.type=PEM
+ssl.keystore.location=%s
+ssl.truststore.type=PEM
+ssl.truststore.location=%s
+`, filepath.ToSlash(filepath.Join(s.dir, identityFile)), filepath.ToSlash(filepath.Join(s.dir, authorityFile)))
 }
 
 // start launches the brokers with the JVM flags of Kafka's own start script.

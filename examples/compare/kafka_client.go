@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"time"
 
@@ -13,13 +14,17 @@ import (
 // A kafkaClient runs workloads with the franz-go client over the loopback interface. It drives
 // Samsa's Kafka listener, kfake and Apache Kafka.
 type kafkaClient struct {
-	addrs       []string
+	seeds       []string
+	dialTLS     *tls.Config        // nil for no TLS
 	topicConfig map[string]*string // applied to every topic
 }
 
 func (f *kafkaClient) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	if f.dialTLS != nil {
+		opts = append(opts, kgo.DialTLSConfig(f.dialTLS))
+	}
 	return kgo.NewClient(append(opts,
-		kgo.SeedBrokers(f.addrs...),
+		kgo.SeedBrokers(f.seeds...),
 		kgo.MetadataMinAge(10*time.Millisecond), // discover new topics quickly
 	)...)
 }
@@ -56,17 +61,30 @@ func (f *kafkaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	}
 }
 
-// produce uses the defaults of Samsa's producer: acks=all, idempotence, no linger and no
+// newProducer uses the defaults of Samsa's producer: acks=all, idempotence, no linger and no
 // compression.
-func (f *kafkaClient) produce(ctx context.Context, j *workloadRun) error {
-	client, err := f.newClient(
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+func (f *kafkaClient) newProducer(opts ...kgo.Opt) (*kgo.Client, error) {
+	return f.newClient(append(opts,
 		kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(batchBytes),
 		kgo.MaxBufferedBytes(bufferBytes),
 		kgo.MaxBufferedRecords(bufferBytes), // high enough that only the byte limit applies
-	)
+	)...)
+}
+
+func (f *kafkaClient) openSender(j *workloadRun) (sendFunc, func() error, error) {
+	client, err := f.newProducer()
+	if err != nil {
+		return nil, nil, err
+	}
+	return func(ctx context.Context, key, value []byte) error {
+		return client.ProduceSync(ctx, &kgo.Record{Topic: j.topic, Key: key, Value: value}).FirstErr()
+	}, func() error { client.Close(); return nil }, nil
+}
+
+func (f *kafkaClient) produce(ctx context.Context, j *workloadRun) error {
+	client, err := f.newProducer(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}

@@ -2,28 +2,36 @@
 //
 //	cd examples/compare && go run .
 //
+// It has four scenarios (scenarios.go). Samsa keeps its default settings in the first three:
+//
+//   - senders: 128 goroutines that each wait for one record, with an fsync in every system
+//   - tls: three broker processes with mutual TLS, and each system's own client
+//   - handlers: a pool of workers that handles a backlog of records
+//   - unsynced: one producer and one consumer, and no system waits for an fsync
+//
 // The systems under test are:
 //
-//   - limit: a baseline that does only the work that no log can avoid (baseline.go)
-//   - Samsa: embedded, through its Go API (samsa.go)
+//   - limit: a baseline that does only the work that no log can avoid (baseline*.go)
+//   - Samsa: through its Go API (samsa.go)
 //   - listener: Samsa through its Kafka listener (go_brokers.go)
-//   - NATS: embedded NATS JetStream (nats.go)
+//   - NATS: NATS JetStream (nats.go)
 //   - kfake: franz-go's fake Kafka broker (go_brokers.go)
 //   - Kafka: Apache Kafka (kafka.go)
 //
-// In each round, the systems take turns running the workloads in workloads.go, each in a new
-// process. A consumer reads while the producer sends, and verifies every record. The tables show
-// the medians over all rounds. The exit code is 1 if a record is lost, reordered or corrupted.
+// In each round, the systems take turns running a scenario, each in a new process. A consumer
+// verifies every record. The tables show the medians over all rounds. The exit code is 1 if a
+// record is lost, repeated, reordered or corrupted.
 //
-// To compare only the systems that speak the Kafka protocol:
+// To select scenarios, rows and systems:
 //
-//	go run . -only listener,kfake,Kafka
+//	go run . -scenario senders -row "1 broker" -partitions 1,1000 -only limit,Samsa
+//	go run . -scenario unsynced -only listener,kfake,Kafka
 //
 // Kafka requires Java 17 or later, and either Maven or a Kafka installation (-kafka DIR). The
 // replicated workloads run three Kafka brokers, which need 3 GiB of memory. The machine should
 // otherwise be idle. To profile one system:
 //
-//	go run . -contestant Samsa -copies 1 -cpuprofile cpu.out
+//	go run . -scenario senders -contestant Samsa -copies 1 -cpuprofile cpu.out
 //
 // On a busy machine, results from separate processes are not comparable. The -pairs flag instead
 // alternates between Samsa and the baseline in one process. To see what fraction of the baseline's
@@ -44,37 +52,48 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 )
 
 var (
-	rounds       = flag.Int("rounds", 3, "`number` of times that each contestant runs")
-	systemFilter = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	short        = flag.Bool("short", false, "only show that everything works: one round with few records, and no Kafka without -kafka")
-	kafkaDir     = flag.String("kafka", "", "`directory` of an installed Kafka (default: Maven finds one)")
-	pairCount    = flag.Int("pairs", 0, "compare only Samsa and the limit, in this `number` of short turns within one process")
-	useBatches   = flag.Bool("batches", false, "with -pairs: Samsa sends with SendAll and reads with Poll")
-	rowFilter    = flag.String("row", "", "with -pairs: only rows with this `text` in their names")
-	baseDir      = flag.String("dir", "", "`directory` on the disk to be measured (default: that for temporary files)")
+	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
+	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, tls, handlers, unsynced (default: all)")
+	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
+	partitionCounts = countList{1, 24, 100}
+	short           = flag.Bool("short", false, "only show that everything works: one round with few records, and no Kafka without -kafka")
+	kafkaDir        = flag.String("kafka", "", "`directory` of an installed Kafka (default: Maven finds one)")
+	pairCount       = flag.Int("pairs", 0, "compare only Samsa and the limit, in this `number` of short turns within one process")
+	useBatches      = flag.Bool("batches", false, "with -pairs: Samsa sends with SendAll and reads with Poll")
+	rowFilter       = flag.String("row", "", "only rows with this `text` in their names")
+	baseDir         = flag.String("dir", "", "`directory` on the disk to be measured (default: that for temporary files)")
 
 	// The program passes the remaining flags to its child processes.
-	systemName   = flag.String("contestant", "", "run only the contestant with this `name`, and print its figures as JSON")
+	systemName   = flag.String("contestant", "", "run only the contestant with this `name`, and in one scenario (default: unsynced), and print its figures as JSON")
 	replicaCount = flag.Int("copies", 1, "with -contestant: the `number` of copies, 1 or 3")
-	classPath    = flag.String("classpath", "", "with -contestant Kafka: the class `path` of Kafka (default: as -kafka says)")
-	serveID      = flag.Int("serve", 0, "with -contestant listener or kfake: run only broker `number` N, at the ports that follow")
+	classPath    = flag.String("classpath", "", "the class `path` of Kafka (default: as -kafka says)")
+	serveID      = flag.Int("serve", 0, "with -contestant: run only broker `number` N, at the ports that follow")
 	cpuProfile   = flag.String("cpuprofile", "", "with -contestant: write a profile to `file`, and those of its other processes to FILE.broker1 and so on")
 )
 
+const minRunTime = 50 * time.Millisecond
+
 func main() {
+	flag.Var(&partitionCounts, "partitions", "`numbers` of partitions for the waiting senders, with commas")
 	flag.Parse()
+	if *short {
+		*rounds, *runTime = min(*rounds, 1), min(*runTime, minRunTime)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
-	case flag.NArg() > 0 && *serveID == 0 || *rounds < 1 || *pairCount < 0:
-		err = errors.New("usage: compare [-rounds N] [-only NAMES] [-short] [-kafka DIR] [-dir DIR], where N is at least 1")
+	case flag.NArg() > 0 && *serveID == 0 || *rounds < 1 || *pairCount < 0 || *runTime < minRunTime:
+		err = errors.New("usage: compare [-rounds N] [-scenario NAMES] [-row TEXT] [-only NAMES] [-duration TIME] [-short] [-kafka DIR] [-dir DIR], " +
+			"where N is at least 1, and TIME at least 50ms")
 	case *systemName != "":
 		err = runSingleSystem(ctx)
 	case *pairCount > 0:
@@ -90,10 +109,9 @@ func main() {
 
 // compareSystems runs all rounds and prints the tables.
 func compareSystems(ctx context.Context) error {
-	for _, name := range strings.Split(*systemFilter, ",") {
-		if name != "" && !slices.ContainsFunc(comparedSystems, func(c systemSpec) bool { return c.name == name }) {
-			return fmt.Errorf("-only: there is no contestant %q", name)
-		}
+	selected, err := selectScenarios()
+	if err != nil {
+		return err
 	}
 	began := time.Now()
 	dir, err := os.MkdirTemp(*baseDir, "compare-")
@@ -101,52 +119,109 @@ func compareSystems(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	path, kafkaErr := "", errors.New("-short leaves it out")
-	if !*short || *kafkaDir != "" {
-		fmt.Fprintln(os.Stderr, "looking for Kafka; the first time, Maven downloads it")
-		path, kafkaErr = findKafka(ctx, *kafkaDir)
-	}
+	path, kafkaErr := kafkaClassPath(ctx, selected)
 	if kafkaErr != nil && *kafkaDir != "" {
 		return kafkaErr
 	}
-	if *short {
-		*rounds = 1
-	}
 
-	results := make(resultSet)
 	var failures []error
-	for round := range *rounds {
-		for _, replicas := range []int{1, 3} {
-			for i := range comparedSystems {
-				c := comparedSystems[(i+round)%len(comparedSystems)] // Rotate the order from round to round.
-				if replicas > c.maxReplicas || *systemFilter != "" && !slices.Contains(strings.Split(*systemFilter, ","), c.name) || c.name == "Kafka" && kafkaErr != nil {
-					continue
-				}
-				fmt.Fprintf(os.Stderr, "round %d of %d: %s, copies: %d\n", round+1, *rounds, c.name, replicas)
-				err := runChildProcess(ctx, results, c.name, "-copies", fmt.Sprint(replicas), "-dir", dir, "-classpath", path)
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
-				if err != nil {
-					failures = append(failures, fmt.Errorf("%s: %w", c.name, err))
-				}
+	for _, s := range selected {
+		if kafkaErr != nil {
+			s.systems = slices.DeleteFunc(slices.Clone(s.systems), isKafka)
+		}
+		results := make(resultSet)
+		for round := range *rounds {
+			failures = append(failures, runRound(ctx, results, s, round, "-dir", dir, "-classpath", path))
+			if ctx.Err() != nil {
+				return ctx.Err()
 			}
 		}
-		if *systemFilter != "" {
-			continue
-		}
-		fmt.Fprintf(os.Stderr, "round %d of %d: growth\n", round+1, *rounds)
-		if err := runChildProcess(ctx, results, scalingBenchmarkName, "-dir", dir); err != nil {
-			failures = append(failures, fmt.Errorf("growth: %w", err))
-		}
+		fmt.Print(s.format(results, s))
 	}
-
-	fmt.Print(results.formatTables())
 	if kafkaErr != nil {
 		fmt.Printf("\nKafka is left out: %v.\n", kafkaErr)
 	}
-	fmt.Printf("\n%s\n\n```sh\ncd examples/compare && go run . %s\n```\n", describeMachine(dir), strings.Join(os.Args[1:], " "))
+	fmt.Printf("\n%s\n\n```sh\ncd examples/compare && go run . %s\n```\n", describeMachine(dir), shellWords(os.Args[1:]))
 	fmt.Fprintln(os.Stderr, "took", time.Since(began).Round(time.Second))
+	return errors.Join(failures...)
+}
+
+// shellWords joins args, and quotes those that a shell would split or expand.
+func shellWords(args []string) string {
+	words := slices.Clone(args)
+	for i, word := range words {
+		if strings.ContainsAny(word, " *") {
+			words[i] = strconv.Quote(word)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// selectScenarios validates -scenario and -only, and returns the scenarios in which the flags leave
+// something to measure.
+func selectScenarios() (selected []scenario, err error) {
+	for name := range strings.SplitSeq(*systemFilter, ",") {
+		if name != "" && !slices.ContainsFunc(comparedSystems, func(c systemSpec) bool { return c.name == name }) {
+			return nil, fmt.Errorf("-only: there is no contestant %q", name)
+		}
+	}
+	for name := range strings.SplitSeq(*scenarioFilter, ",") {
+		if _, err := findScenario(name); name != "" && err != nil {
+			return nil, err
+		}
+	}
+	for _, s := range scenarios {
+		if selects(*scenarioFilter, s.name) && len(s.rows()) > 0 && slices.ContainsFunc(s.systems, isSelected) {
+			selected = append(selected, s)
+		}
+	}
+	if len(selected) == 0 {
+		return nil, errors.New("-scenario, -row and -only leave nothing to measure")
+	}
+	return selected, nil
+}
+
+func isSelected(c systemSpec) bool { return selects(*systemFilter, c.name) }
+func isKafka(c systemSpec) bool    { return c.name == "Kafka" }
+
+// measuresScaling reports whether the unsynced scenario includes the scaling table.
+func measuresScaling() bool { return *systemFilter == "" && *rowFilter == "" }
+
+// kafkaClassPath returns Kafka's class path if a selected scenario needs it. The error explains why
+// Kafka is left out.
+func kafkaClassPath(ctx context.Context, selected []scenario) (string, error) {
+	needed := selects(*systemFilter, "Kafka") && slices.ContainsFunc(selected, func(s scenario) bool { return slices.ContainsFunc(s.systems, isKafka) })
+	switch {
+	case !needed || *classPath != "":
+		return *classPath, nil
+	case *short && *kafkaDir == "":
+		return "", errors.New("-short leaves it out")
+	}
+	fmt.Fprintln(os.Stderr, "looking for Kafka; the first time, Maven downloads it")
+	return findKafka(ctx, *kafkaDir)
+}
+
+// runRound runs every selected system of a scenario once. It passes args to the child processes.
+func runRound(ctx context.Context, results resultSet, s scenario, round int, args ...string) error {
+	var failures []error
+	run := func(name string, replicas int) {
+		fmt.Fprintf(os.Stderr, "%s, round %d of %d: %s, copies: %d\n", s.name, round+1, *rounds, name, replicas)
+		err := runChildProcess(ctx, results, name, append([]string{"-scenario", s.name, "-copies", fmt.Sprint(replicas)}, args...)...)
+		if err != nil {
+			failures = append(failures, fmt.Errorf("%s: %s: %w", s.name, name, err))
+		}
+	}
+	for _, replicas := range []int{1, 3} {
+		for i := range s.systems {
+			c := s.systems[(i+round)%len(s.systems)] // Rotate the order from round to round.
+			if ctx.Err() == nil && isSelected(c) && replicas <= c.maxReplicas && len(s.rowsWith(replicas)) > 0 {
+				run(c.name, replicas)
+			}
+		}
+	}
+	if s.name == unsyncedScenario && measuresScaling() {
+		run(scalingBenchmarkName, 1)
+	}
 	return errors.Join(failures...)
 }
 
@@ -157,7 +232,8 @@ func runChildProcess(ctx context.Context, results resultSet, name string, args .
 	if err != nil {
 		return err
 	}
-	args = append(args, "-contestant", name, fmt.Sprintf("-short=%v", *short))
+	args = append(args, "-contestant", name, fmt.Sprintf("-short=%v", *short),
+		"-row", *rowFilter, "-duration", runTime.String(), "-partitions", partitionCounts.String())
 	cmd := exec.CommandContext(ctx, self, args...)
 	// An interrupt lets the child stop its brokers.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,13 +20,20 @@ func TestMain(m *testing.M) {
 
 func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 	t.Setenv("COMPARE_AS_PROGRAM", "1")
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-dir", t.TempDir())
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-partitions", "1,3", "-dir", t.TempDir())
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	missing := map[string]int{ // expected number of empty cells, keyed by row prefix
+		"| records per second | limit | Samsa | listener | NATS | kfake | Samsa / limit |": 0,
+		"| 1 broker, 3 partitions |":                               0,
+		"| 3 brokers, 1 partition |":                               1, // kfake
+		"| 128 senders, 3 partitions |":                            0,
+		"| streaming, 12 partitions |":                             0,
+		"| 16 workers, no work |":                                  2, // there is no ideal rate
+		"| 200 workers, 20 ms of waiting |":                        0,
 		"| 1 KiB, 12 partitions |":                                 2, // Kafka and the listener/Kafka ratio
 		"| 1 KiB, 12 partitions, one after the other: only read |": 2,
 		"| 1 KiB, 3 partitions, 3 copies |":                        3, // also kfake, which does not replicate
@@ -109,6 +117,61 @@ func TestVerificationDetectsLostAndReorderedRecords(t *testing.T) {
 	} {
 		if _, err := read(change); err == nil {
 			t.Errorf("a %s record was not detected", name)
+		}
+	}
+}
+
+func TestFlagsSelectRowsAndSystems(t *testing.T) {
+	t.Setenv("COMPARE_AS_PROGRAM", "1")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-row", "1 broker", "-partitions", "2", "-only", "Samsa", "-dir", t.TempDir())
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var rows []string
+	for line := range strings.Lines(string(out)) {
+		if cells := strings.Split(line, " | "); len(cells) > 2 {
+			t.Errorf("want one column of figures: %s", line)
+		} else if strings.HasPrefix(line, "| 1") || strings.HasPrefix(line, "| 3") {
+			rows = append(rows, cells[0])
+		}
+	}
+	if rows = slices.Compact(rows); !slices.Equal(rows, []string{"| 1 broker, 2 partitions"}) {
+		t.Errorf("rows = %q:\n%s", rows, out)
+	}
+}
+
+func TestKeyedVerificationDetectsEveryFault(t *testing.T) {
+	read := func(change func([][]byte) [][]byte) (done bool, err error) {
+		records := newKeyedRecords(newWorkloadRun(workload{ValueBytes: 100, Partitions: 1}, "t"), 2)
+		var all [][]byte
+		for i := range 10 {
+			_, value := records.next(i % 2)
+			all = append(all, slices.Clone(value))
+		}
+		records.finishSending()
+		for _, value := range change(all) {
+			if done, err = records.verifyInOrder(0, value); err != nil {
+				break
+			}
+		}
+		return done, err
+	}
+	if done, err := read(func(all [][]byte) [][]byte { all[0], all[1] = all[1], all[0]; return all }); !done || err != nil {
+		t.Errorf("each sender's records in order: done = %v, err = %v", done, err)
+	}
+	if done, _ := read(func(all [][]byte) [][]byte { return all[1:] }); done {
+		t.Error("the run is done without its first record")
+	}
+	for want, change := range map[string]func([][]byte) [][]byte{
+		"repeated":     func(all [][]byte) [][]byte { all[4] = all[2]; return all },
+		"out of order": func(all [][]byte) [][]byte { all[2], all[4] = all[4], all[2]; return all },
+		"damaged":      func(all [][]byte) [][]byte { all[4][99]++; return all },
+		"never sent":   func(all [][]byte) [][]byte { all[4][3] = 2; return all },
+	} {
+		if _, err := read(change); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("err = %v, want %q", err, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,10 @@ import (
 // runSingleSystem is the entry point of a child process. It measures the system that -contestant
 // names and prints each measurement as a line of JSON. With -serve, it runs one broker instead.
 func runSingleSystem(ctx context.Context) (err error) {
+	sc, err := findScenario(cmp.Or(*scenarioFilter, unsyncedScenario))
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp(*baseDir, "compare-")
 	if err != nil {
 		return err
@@ -28,20 +33,31 @@ func runSingleSystem(ctx context.Context) (err error) {
 	}
 	defer stop()
 	out := json.NewEncoder(os.Stdout)
+	s := setup{dir: dir, replicas: *replicaCount, fsync: sc.fsync, tls: sc.tls}
 	if *serveID > 0 {
-		return serveBroker(ctx, *serveID, flag.Args())
+		s.dir = *baseDir
+		return serveBroker(ctx, s, *serveID, flag.Args())
 	}
 	report := func(label string, value float64) { _ = out.Encode(measurement{label, *systemName, value}) }
 	if *systemName == scalingBenchmarkName {
 		return measureScaling(ctx, dir, report)
 	}
-	for _, c := range comparedSystems {
-		if c.name == *systemName && *replicaCount <= c.maxReplicas {
-			contestant, err := c.open(ctx, dir, *replicaCount)
+	if s.tls {
+		if err := writeCertificates(dir); err != nil {
+			return err
+		}
+	}
+	rows := sc.rowsWith(s.replicas)
+	if len(rows) == 0 {
+		return fmt.Errorf("scenario %s has no such row with %d copies", sc.name, s.replicas)
+	}
+	for _, c := range sc.systems {
+		if c.name == *systemName && s.replicas <= c.maxReplicas {
+			contestant, err := c.open(ctx, s)
 			if err != nil {
 				return err
 			}
-			err = measureWorkloads(ctx, contestant, c.warmUpRecords, report)
+			err = sc.measure(ctx, contestant, c, rows, report)
 			return errors.Join(err, contestant.stop())
 		}
 	}
@@ -66,20 +82,17 @@ func startCPUProfile() (stop func(), err error) {
 	}, nil
 }
 
-// measureWorkloads starts a system, warms it up, and runs every workload whose replica count
-// matches
-// -copies.
-func measureWorkloads(ctx context.Context, c systemUnderTest, warmUp int, report func(label string, value float64)) error {
+// measureWorkloads starts a system, warms it up, and runs the given workloads of the unsynced
+// scenario.
+func measureWorkloads(ctx context.Context, system cluster, spec systemSpec, rows []workload, report reportFunc) error {
+	c, warmUp := system.(systemUnderTest), spec.warmUpRecords
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // A hung system must not block the others.
 	defer cancel()
-	var pids []int // broker processes; nil if the brokers run in this process
 	began := time.Now()
 	if err := c.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	if s, ok := c.(interface{ pids() []int }); ok {
-		pids = s.pids()
-	}
+	pids := brokerPIDs(c)
 	first := newWorkloadRun(workload{Records: 1, ValueBytes: 1 << 10, Partitions: 1, Replicas: *replicaCount, Synchronous: true}, "first")
 	if err := c.createTopic(ctx, first); err != nil {
 		return fmt.Errorf("create the first topic: %w", err)
@@ -105,10 +118,7 @@ func measureWorkloads(ctx context.Context, c systemUnderTest, warmUp int, report
 			return fmt.Errorf("warm-up: %w", err)
 		}
 	}
-	for i, w := range workloads {
-		if w.Replicas != *replicaCount {
-			continue
-		}
+	for i, w := range rows {
 		warm := w
 		warm.Records = max(w.Records/10, 100)
 		if _, err := runWorkload(ctx, c, newWorkloadRun(warm, fmt.Sprint("warm", i))); err != nil {
@@ -160,18 +170,31 @@ type workloadTimes struct {
 	produce, total time.Duration
 }
 
-// runWorkload creates the run's topic and times its producer and consumer, which run concurrently
-// unless j.SeparatePhases is set.
-func runWorkload(ctx context.Context, c systemUnderTest, j *workloadRun) (elapsed workloadTimes, err error) {
+// runWorkload creates the run's topic and times its producer and consumer.
+func runWorkload(ctx context.Context, c systemUnderTest, j *workloadRun) (workloadTimes, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
+	if err := prepareWorkload(ctx, c, j); err != nil {
+		return workloadTimes{}, err
+	}
+	return produceAndConsume(ctx, c, j)
+}
+
+// prepareWorkload does the part of a run that is not timed.
+func prepareWorkload(ctx context.Context, c systemUnderTest, j *workloadRun) error {
 	if err := c.createTopic(ctx, j); err != nil {
-		return elapsed, err
+		return err
 	}
 	if err := j.warmUpPartitions(ctx, c); err != nil {
-		return elapsed, fmt.Errorf("first record of each partition: %w", err)
+		return fmt.Errorf("first record of each partition: %w", err)
 	}
 	runtime.GC() // Do not charge this run for the previous run's garbage.
+	return nil
+}
+
+// produceAndConsume times the run's producer and consumer, which run concurrently unless
+// j.SeparatePhases is set.
+func produceAndConsume(ctx context.Context, c systemUnderTest, j *workloadRun) (elapsed workloadTimes, err error) {
 	began := time.Now()
 	group, ctx := errgroup.WithContext(ctx)
 	sent := make(chan struct{})

@@ -18,18 +18,53 @@ import (
 )
 
 // A natsCluster is one or three JetStream servers in this process. The client connects to the first
-// server in-process, and the servers connect to each other over the loopback interface. Each
-// partition is modeled as a stream.
+// server in-process, and the servers connect to each other over the loopback interface.
 type natsCluster struct {
-	dir      string
-	replicas int
-	servers  []*server.Server
-	conn     *nats.Conn
-	js       jetstream.JetStream
+	setup
+	natsClient
+	servers []*server.Server
 }
 
-func newNATS(dir string, replicas int) systemUnderTest {
-	return &natsCluster{dir: dir, replicas: replicas}
+// A natsClient runs workloads on JetStream. Each partition is modeled as a stream.
+type natsClient struct {
+	conn *nats.Conn
+	js   jetstream.JetStream
+}
+
+func newNATS(s setup) cluster { return &natsCluster{setup: s} }
+
+// newDefaultNATS ignores s.fsync, because NATS does not wait for an fsync by default.
+func newDefaultNATS(s setup) cluster {
+	s.fsync = false
+	return newNATS(s)
+}
+
+// startNATSServer starts the server with the given ID, from 1. routePorts lists the ports at which
+// the servers connect to each other.
+func startNATSServer(s setup, id, clientPort int, routePorts []int) (*server.Server, error) {
+	name := fmt.Sprint("server", id)
+	opts := &server.Options{
+		ServerName: name, DontListen: true, NoLog: true, NoSigs: true,
+		JetStream: true, StoreDir: filepath.Join(s.dir, name), SyncAlways: s.fsync,
+	}
+	if s.replicas > 1 {
+		opts.DontListen, opts.Host, opts.Port = false, "127.0.0.1", clientPort // Clustering requires a listener.
+		opts.Cluster = server.ClusterOpts{Name: "compare", Host: "127.0.0.1", Port: routePorts[id-1]}
+		for _, port := range routePorts {
+			opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprint("127.0.0.1:", port)})
+		}
+	}
+	cfg, err := s.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	opts.TLSConfig, opts.Cluster.TLSConfig = cfg, cfg
+	srv, err := server.NewServer(opts)
+	if err != nil {
+		return nil, err
+	}
+	srv.Start()
+	return srv, nil
 }
 
 func (n *natsCluster) start(ctx context.Context) error {
@@ -37,27 +72,12 @@ func (n *natsCluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var routes []*url.URL
-	for _, port := range ports {
-		routes = append(routes, &url.URL{Scheme: "nats", Host: fmt.Sprint("127.0.0.1:", port)})
-	}
-	for i, port := range ports {
-		name := fmt.Sprint("server", i+1)
-		opts := &server.Options{
-			ServerName: name, DontListen: true, NoLog: true, NoSigs: true,
-			JetStream: true, StoreDir: filepath.Join(n.dir, name),
-		}
-		if n.replicas > 1 {
-			opts.DontListen, opts.Host, opts.Port = false, "127.0.0.1", server.RANDOM_PORT // Clustering requires a listener.
-			opts.Cluster = server.ClusterOpts{Name: "compare", Host: "127.0.0.1", Port: port}
-			opts.Routes = routes
-		}
-		s, err := server.NewServer(opts)
+	for i := range ports {
+		s, err := startNATSServer(n.setup, i+1, server.RANDOM_PORT, ports)
 		if err != nil {
 			return err
 		}
 		n.servers = append(n.servers, s)
-		s.Start()
 	}
 	for _, s := range n.servers {
 		if !s.ReadyForConnections(20 * time.Second) {
@@ -72,11 +92,21 @@ func (n *natsCluster) start(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	if n.conn, err = nats.Connect("", nats.InProcessServer(n.servers[0])); err != nil {
+	return n.connect("", nats.InProcessServer(n.servers[0]))
+}
+
+func (n *natsClient) connect(addr string, option nats.Option) (err error) {
+	if n.conn, err = nats.Connect(addr, option); err != nil {
 		return err
 	}
 	n.js, err = jetstream.New(n.conn)
 	return err
+}
+
+func (n *natsClient) disconnect() {
+	if n.conn != nil {
+		n.conn.Close()
+	}
 }
 
 // freePorts returns n distinct loopback ports that are currently unused.
@@ -94,32 +124,37 @@ func freePorts(n int) (ports []int, err error) {
 
 func streamName(topic string, partition int) string { return fmt.Sprintf("%s-%d", topic, partition) }
 
-func (n *natsCluster) createTopic(ctx context.Context, j *workloadRun) error {
+func (n *natsClient) createTopic(ctx context.Context, j *workloadRun) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(8) // A replicated stream takes an election.
 	for p := range j.Partitions {
-		name := streamName(j.topic, p)
-		for {
-			attempt, cancel := context.WithTimeout(ctx, time.Second)
-			_, err := n.js.CreateStream(attempt, jetstream.StreamConfig{
-				Name: name, Subjects: []string{name}, Replicas: j.Replicas, AllowBatchPublish: true,
-			})
-			cancel()
-			if err == nil {
-				break
-			}
-			// A new cluster rejects streams until its servers have discovered each other.
-			select {
-			case <-time.After(10 * time.Millisecond):
-			case <-ctx.Done():
-				return errors.Join(ctx.Err(), err)
-			}
+		all.Go(func() error { return n.createStream(ctx, streamName(j.topic, p), j.Replicas) })
+	}
+	return all.Wait()
+}
+
+func (n *natsClient) createStream(ctx context.Context, name string, replicas int) error {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		_, err := n.js.CreateStream(attempt, jetstream.StreamConfig{
+			Name: name, Subjects: []string{name}, Replicas: replicas, AllowBatchPublish: true,
+		})
+		cancel()
+		if err == nil {
+			return nil
+		}
+		// A new cluster rejects streams until its servers have discovered each other.
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), err)
 		}
 	}
-	return nil
 }
 
 // produce uses one NATS fast publisher per stream, which is designed for bulk loads and
 // acknowledges many records at once. Synchronous workloads use Publish instead.
-func (n *natsCluster) produce(ctx context.Context, j *workloadRun) error {
+func (n *natsClient) produce(ctx context.Context, j *workloadRun) error {
 	if j.Synchronous {
 		for p, value := range j.records() {
 			if _, err := n.js.Publish(ctx, streamName(j.topic, p), value); err != nil {
@@ -150,7 +185,18 @@ func (n *natsCluster) produce(ctx context.Context, j *workloadRun) error {
 	return nil
 }
 
-func (n *natsCluster) consume(ctx context.Context, j *workloadRun) error {
+func (n *natsClient) openSender(j *workloadRun) (sendFunc, func() error, error) {
+	subjects := make([]string, j.Partitions)
+	for p := range subjects {
+		subjects[p] = streamName(j.topic, p)
+	}
+	return func(ctx context.Context, key, value []byte) error {
+		_, err := n.js.Publish(ctx, subjects[partitionForKey(key, len(subjects))], value)
+		return err
+	}, func() error { return nil }, nil
+}
+
+func (n *natsClient) consume(ctx context.Context, j *workloadRun) error {
 	all, ctx := errgroup.WithContext(ctx)
 	errComplete := errors.New("complete")
 	for p := range j.Partitions {
@@ -191,9 +237,7 @@ func (n *natsCluster) consume(ctx context.Context, j *workloadRun) error {
 }
 
 func (n *natsCluster) stop() error {
-	if n.conn != nil {
-		n.conn.Close()
-	}
+	n.disconnect()
 	for _, s := range n.servers {
 		s.Shutdown()
 	}

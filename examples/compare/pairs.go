@@ -51,9 +51,10 @@ func measureAgainstBaseline(ctx context.Context, dir string, replicas int) error
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	sides := []topicDeleter{newBaseline(dir, replicas).(topicDeleter), newSamsa(dir, replicas).(topicDeleter)}
+	s := setup{dir: dir, replicas: replicas}
+	sides := []topicDeleter{newBaseline(s).(topicDeleter), newSamsa(s).(topicDeleter)}
 	if *useBatches {
-		sides[1] = newBatchedSamsa(dir, replicas).(topicDeleter)
+		sides[1] = newBatchedSamsa(s).(topicDeleter)
 	}
 	names := []string{"limit", "Samsa"}
 	for i, c := range sides {

@@ -14,14 +14,26 @@ import (
 
 // A samsaCluster is one or three brokers in this process, each with its own directory.
 type samsaCluster struct {
-	dir      string
-	replicas int
-	brokers  []*samsa.Broker
-	client   *samsa.Client
+	setup
+	samsaClient
+	brokers []*samsa.Broker
 }
 
-func newSamsa(dir string, replicas int) systemUnderTest {
-	return &samsaCluster{dir: dir, replicas: replicas}
+// A samsaClient runs workloads through Samsa's Go API.
+type samsaClient struct {
+	client     *samsa.Client
+	durability samsa.Durability
+}
+
+func newSamsa(s setup) cluster {
+	return &samsaCluster{setup: s, samsaClient: samsaClient{durability: s.durability()}}
+}
+
+func (s setup) durability() samsa.Durability {
+	if s.fsync {
+		return samsa.Synced
+	}
+	return samsa.Unsynced
 }
 
 func (s *samsaCluster) start(ctx context.Context) error {
@@ -43,11 +55,11 @@ func (s *samsaCluster) start(ctx context.Context) error {
 	return nil
 }
 
-// createTopic creates a topic that acknowledges records without fsync, like the other systems.
-// It waits until every partition serves requests, as the Kafka client does.
-func (s *samsaCluster) createTopic(ctx context.Context, j *workloadRun) error {
+// createTopic creates the topic and waits until every partition serves requests, as the Kafka
+// client does.
+func (s *samsaClient) createTopic(ctx context.Context, j *workloadRun) error {
 	err := s.client.CreateTopic(ctx, samsa.TopicConfig{
-		Name: j.topic, Partitions: j.Partitions, Replicas: s.replicas, Durability: samsa.Unsynced,
+		Name: j.topic, Partitions: j.Partitions, Replicas: j.Replicas, Durability: s.durability,
 	})
 	if err != nil {
 		return err
@@ -56,7 +68,7 @@ func (s *samsaCluster) createTopic(ctx context.Context, j *workloadRun) error {
 	return err
 }
 
-func (s *samsaCluster) produce(ctx context.Context, j *workloadRun) error {
+func (s *samsaClient) produce(ctx context.Context, j *workloadRun) error {
 	producer, err := s.client.NewProducer(samsa.ProducerConfig{
 		Partitioner: samsa.Manual, BatchBytes: batchBytes, BufferBytes: bufferBytes,
 	})
@@ -84,7 +96,18 @@ func (s *samsaCluster) produce(ctx context.Context, j *workloadRun) error {
 	return failed
 }
 
-func (s *samsaCluster) consume(ctx context.Context, j *workloadRun) error {
+func (s *samsaClient) openSender(j *workloadRun) (sendFunc, func() error, error) {
+	producer, err := s.client.NewProducer(samsa.ProducerConfig{})
+	if err != nil {
+		return nil, nil, err
+	}
+	return func(ctx context.Context, key, value []byte) error {
+		_, err := producer.Send(ctx, samsa.Record{Topic: j.topic, Key: key, Value: value})
+		return err
+	}, producer.Close, nil
+}
+
+func (s *samsaClient) consume(ctx context.Context, j *workloadRun) error {
 	consumer, err := s.client.NewConsumer(samsa.ConsumerConfig{Partitions: partitionsOf(j.topic, j.Partitions)})
 	if err != nil {
 		return err

@@ -9,16 +9,14 @@ import (
 
 // batchedSamsa uses Samsa as an application that handles records in bulk would: it sends with
 // SendAll and reads with Poll.
-type batchedSamsa struct{ samsaCluster }
+type batchedSamsa struct{ *samsaCluster }
 
 const (
 	batchSenders = 4   // goroutines that call SendAll, each for a subset of the partitions
 	batchRecords = 655 // 64 KiB of 100-byte records
 )
 
-func newBatchedSamsa(dir string, replicas int) systemUnderTest {
-	return &batchedSamsa{samsaCluster{dir: dir, replicas: replicas}}
-}
+func newBatchedSamsa(s setup) cluster { return &batchedSamsa{newSamsa(s).(*samsaCluster)} }
 
 func (s *batchedSamsa) produce(ctx context.Context, j *workloadRun) error {
 	if j.Synchronous {

@@ -58,8 +58,8 @@ func (rs resultSet) median(label, contestant string) float64 {
 	return (values[len(values)/2] + values[(len(values)-1)/2]) / 2
 }
 
-// formatTables formats the results as Markdown tables.
-func (rs resultSet) formatTables() string {
+// formatTables formats the results of the unsynced scenario as Markdown tables.
+func (rs resultSet) formatTables(s scenario) string {
 	var b strings.Builder
 	names := []string{""}
 	for _, c := range comparedSystems {
@@ -88,7 +88,7 @@ func (rs resultSet) formatTables() string {
 
 	fmt.Fprintf(&b, "Records a second, sent, read and checked. All figures are medians, rounds: %d.\n\n", *rounds)
 	writeHeader(append(slices.Clone(names), "Samsa / limit", "Samsa / best other", "listener / Kafka")...)
-	for _, w := range workloads {
+	for _, w := range s.rows() {
 		if w.SeparatePhases {
 			writeRow(produceLabel(w), produceLabel(w), largest, true)
 			writeRow(consumeLabel(w), consumeLabel(w), largest, true)
@@ -105,7 +105,7 @@ func (rs resultSet) formatTables() string {
 	} {
 		fmt.Fprintf(&b, "\n%s\n\n", table.caption)
 		writeHeader(append(slices.Clone(names), "Samsa / best other", "listener / Kafka")...)
-		for _, w := range workloads {
+		for _, w := range s.rows() {
 			if !w.SeparatePhases {
 				writeRow(w.Name, table.key(w), largest, false)
 			}
@@ -125,7 +125,7 @@ func (rs resultSet) formatTables() string {
 	for _, c := range comparedSystems {
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", c.name, c.deployment, c.ackCondition)
 	}
-	if *systemFilter == "" {
+	if measuresScaling() {
 		b.WriteString("\n" + rs.scalingTable())
 	}
 	return b.String()

@@ -2,7 +2,7 @@ package main
 
 import "context"
 
-// workloads are the rows of the throughput table.
+// workloads are the rows of the unsynced scenario.
 var workloads = []workload{
 	{Name: "1 KiB, 1 partition", Records: 100_000, ValueBytes: 1 << 10, Partitions: 1, Replicas: 1},
 	{Name: "1 KiB, 12 partitions", Records: 100_000, ValueBytes: 1 << 10, Partitions: 12, Replicas: 1},
@@ -20,7 +20,7 @@ type systemSpec struct {
 	deployment    string // the system's processes and how they communicate
 	ackCondition  string // the condition for acknowledging a record
 	warmUpRecords int    // number of records to send before the first workload
-	open          func(ctx context.Context, dir string, replicas int) (systemUnderTest, error)
+	open          func(ctx context.Context, s setup) (cluster, error)
 }
 
 // kafkaWarmUpRecords is the number of 1 KiB records that warm up the JVM's just-in-time compiler.
@@ -29,21 +29,18 @@ type systemSpec struct {
 // longer. The Go systems are compiled ahead of time and need no such warm-up.
 const kafkaWarmUpRecords = 800_000
 
-// comparedSystems are the columns of the throughput table. All of them write to the page cache of
+// comparedSystems are the columns of the unsynced scenario. All of them write to the page cache of
 // the same disk, and none waits for fsync.
 var comparedSystems = []systemSpec{
 	{"limit", 3, "one process", "all copies are written", 0, withNilError(newBaseline)},
-	{"Samsa", 3, "one process, function calls", "all copies are written", 0, withNilError(newSamsa)},
-	{"listener", 3, "a process for each broker, loopback TCP, Kafka's protocol", "all copies are written", 0, newGoBrokerProcesses},
-	{"NATS", 3, "one process; the client uses a pipe, and the servers use loopback TCP",
-		"the copy is written; with 3 copies, two servers have the record", 0, withNilError(newNATS)},
+	{"Samsa", 3, embedded, "all copies are written", 0, withNilError(newSamsa)},
+	{"listener", 3, kafkaProcesses, "all copies are written", 0, newGoBrokerProcesses},
+	{"NATS", 3, embeddedNATS, "the copy is written; with 3 copies, two servers have the record", 0, withNilError(newNATS)},
 	{"kfake", 1, "a process for the broker, loopback TCP, Kafka's protocol", "the copy is written", 0, newGoBrokerProcesses},
-	{"Kafka", 3, "a process for each broker, loopback TCP, Kafka's protocol", "all copies are written", kafkaWarmUpRecords, newKafka},
+	{"Kafka", 3, kafkaProcesses, "all copies are written", kafkaWarmUpRecords, newKafka},
 }
 
 // withNilError adapts a constructor that cannot fail to the signature of systemSpec.open.
-func withNilError(open func(dir string, replicas int) systemUnderTest) func(context.Context, string, int) (systemUnderTest, error) {
-	return func(_ context.Context, dir string, replicas int) (systemUnderTest, error) {
-		return open(dir, replicas), nil
-	}
+func withNilError(open func(setup) cluster) func(context.Context, setup) (cluster, error) {
+	return func(_ context.Context, s setup) (cluster, error) { return open(s), nil }
 }

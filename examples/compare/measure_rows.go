@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// A rowResult holds the figures of one workload on one system. Zero means that a figure is
+// unavailable.
+type rowResult struct {
+	recordsPerSecond float64
+	p99Millis        float64
+	cpuMicros        float64 // per record, of the brokers and the client together
+}
+
+// timeRow times run, which returns its number of records. pids lists the broker processes, if any.
+func timeRow(pids []int, run func() (records int, err error)) (r rowResult, err error) {
+	before, _ := readCPUUsage(pids)
+	began := time.Now()
+	records, err := run()
+	if err != nil {
+		return r, err
+	}
+	r.recordsPerSecond = float64(records) / time.Since(began).Seconds()
+	if after, ok := readCPUUsage(pids); ok {
+		used := after.self - before.self + after.brokers - before.brokers
+		r.cpuMicros = float64(used) / float64(time.Microsecond) / float64(records)
+	}
+	return r, nil
+}
+
+// jvmWarmUpRuns is the number of runs of waiting senders that warm up a just-in-time compiler.
+const jvmWarmUpRuns = 6
+
+// measureRows starts a system, warms it up if it needs that, and runs the given workloads.
+func measureRows(ctx context.Context, c cluster, spec systemSpec, rows []workload, report reportFunc) error {
+	if err := c.start(ctx); err != nil {
+		return fmt.Errorf("start: %w", err)
+	}
+	if spec.warmUpRecords > 0 {
+		for i := range jvmWarmUpRuns {
+			w := rows[i%len(rows)]
+			w.Partitions = min(w.Partitions, 12)
+			if _, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
+				return fmt.Errorf("warm-up: %w", err)
+			}
+		}
+	}
+	for i, w := range rows {
+		r, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("row", i)))
+		if err != nil {
+			return fmt.Errorf("%s: %w", w.Name, err)
+		}
+		report(w.Name, r.recordsPerSecond)
+		report(p99Label(w), r.p99Millis)
+		report(cpuPerRecordLabel(w), r.cpuMicros)
+	}
+	return nil
+}
+
+// measureRow runs one workload. A scenario lists only systems that support its kinds of workload.
+func measureRow(ctx context.Context, c cluster, j *workloadRun) (r rowResult, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+2**runTime) // A hung system must not block the others.
+	defer cancel()
+	switch {
+	case j.Senders > 0:
+		return measureSenders(ctx, c.(keyedSystem), j, brokerPIDs(c))
+	case j.Workers > 0:
+		return measureHandlers(ctx, c.(handlerSystem), j)
+	}
+	if err := prepareWorkload(ctx, c.(systemUnderTest), j); err != nil {
+		return r, err
+	}
+	return timeRow(brokerPIDs(c), func() (int, error) {
+		_, err := produceAndConsume(ctx, c.(systemUnderTest), j)
+		return j.Records, err
+	})
+}
+
+// brokerPIDs returns the process IDs of the brokers, or nil if they run in this process.
+func brokerPIDs(c cluster) []int {
+	if s, ok := c.(interface{ pids() []int }); ok {
+		return s.pids()
+	}
+	return nil
+}

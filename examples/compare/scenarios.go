@@ -1,0 +1,163 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A scenario is a set of workloads and of the systems that run them, all configured alike.
+type scenario struct {
+	name       string // for -scenario
+	caption    string
+	fsync, tls bool
+	systems    []systemSpec
+	workloads  func() []workload
+	measure    func(ctx context.Context, c cluster, spec systemSpec, rows []workload, report reportFunc) error
+	format     func(rs resultSet, s scenario) string
+}
+
+// A reportFunc reports the value of the system under test for one row of a table.
+type reportFunc func(label string, value float64)
+
+const (
+	senderCount      = 128
+	senderValueBytes = 1 << 10
+
+	embedded       = "one process, function calls"
+	embeddedNATS   = "one process; the client uses a pipe, and the servers use loopback TCP"
+	kafkaProcesses = "a process for each broker, loopback TCP, Kafka's protocol"
+
+	allSynced   = "every replica has fsynced it"
+	kafkaSynced = allSynced + " (`flush.messages=1`)"
+	natsSynced  = "the stream has fsynced it; with 3 brokers, two have fsynced it in their Raft logs (`sync_interval: always`)"
+)
+
+// scenarios are in the order of the output. Samsa has its default settings in all but the last.
+var scenarios = []scenario{
+	{
+		name:    "senders",
+		caption: "128 senders that each wait for one keyed record of 1 KiB, with an fsync before every acknowledgement",
+		fsync:   true,
+		systems: []systemSpec{
+			{"limit", 3, "one process, one preallocated file for each broker", allSynced, 0, withNilError(newSyncedBaseline)},
+			{"Samsa", 3, embedded, allSynced, 0, withNilError(newSamsa)},
+			{"listener", 3, kafkaProcesses, allSynced, 0, newGoBrokerProcesses},
+			{"NATS", 3, embeddedNATS, natsSynced, 0, withNilError(newNATS)},
+			{"kfake", 1, kafkaProcesses, "the broker has fsynced it (`SyncWrites`)", 0, newGoBrokerProcesses},
+			{"Kafka", 3, kafkaProcesses, kafkaSynced, kafkaWarmUpRecords, newKafka},
+		},
+		workloads: func() []workload {
+			return slices.Concat(senderWorkloads("1 broker", 1), senderWorkloads("3 brokers", 3))
+		},
+		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
+		name:    "tls",
+		caption: "Three broker processes with mutual TLS, records of 1 KiB, and an fsync before every acknowledgement",
+		fsync:   true, tls: true,
+		systems: []systemSpec{
+			{"Samsa", 3, "a process for each broker, Samsa's client", allSynced, 0, newSamsaProcesses},
+			{"NATS", 3, "a process for each server, nats.go", natsSynced, 0, newNATSProcesses},
+			{"Kafka", 3, "a process for each broker, franz-go", kafkaSynced, kafkaWarmUpRecords, newKafka},
+		},
+		workloads: func() []workload {
+			return append(senderWorkloads("128 senders", 3),
+				workload{Name: "streaming, 12 partitions", Records: int(50_000 * runTime.Seconds()), ValueBytes: 1 << 10, Partitions: 12, Replicas: 3})
+		},
+		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
+		name:    "handlers",
+		caption: "Handlers that work through a backlog of keyed records of 100 B, on one embedded broker with its default settings",
+		fsync:   true,
+		systems: []systemSpec{
+			{"Samsa", 1, "`handle.Run` on 6 partitions; keeps the order of each key", "", 0, withNilError(newSamsa)},
+			{"NATS", 1, "a pull consumer on one stream, and a pool of workers; keeps no order, and does not fsync", "", 0, withNilError(newDefaultNATS)},
+		},
+		workloads: func() []workload {
+			return []workload{
+				handlerWorkload("16 workers, no work", 16, 0),
+				handlerWorkload("16 workers, 10 ms of waiting", 16, 10*time.Millisecond),
+				handlerWorkload("200 workers, 20 ms of waiting", 200, 20*time.Millisecond),
+				handlerWorkload("2,000 workers, 100 ms of waiting", 2000, 100*time.Millisecond),
+			}
+		},
+		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
+		name:      unsyncedScenario,
+		systems:   comparedSystems,
+		workloads: func() []workload { return workloads },
+		measure:   measureWorkloads, format: resultSet.formatTables,
+	},
+}
+
+const unsyncedScenario = "unsynced"
+
+// senderWorkloads returns a workload for each partition count of -partitions.
+func senderWorkloads(prefix string, replicas int) []workload {
+	var all []workload
+	for _, n := range partitionCounts {
+		name := fmt.Sprintf("%s, %d partitions", prefix, n)
+		if n == 1 {
+			name = strings.TrimSuffix(name, "s")
+		}
+		all = append(all, workload{Name: name, Senders: senderCount, ValueBytes: senderValueBytes, Partitions: n, Replicas: replicas})
+	}
+	return all
+}
+
+// handlerWorkload returns a workload whose backlog lasts for about -duration.
+func handlerWorkload(name string, workers int, wait time.Duration) workload {
+	w := workload{Name: name, Workers: workers, Wait: wait, ValueBytes: 100, Partitions: 6, Replicas: 1}
+	w.Records = max(workers, int(cmp.Or(w.idealRate(), 150_000)*runTime.Seconds()))
+	return w
+}
+
+// rows returns the workloads that -row selects.
+func (s scenario) rows() []workload {
+	return slices.DeleteFunc(slices.Clone(s.workloads()), func(w workload) bool { return !strings.Contains(w.Name, *rowFilter) })
+}
+
+// rowsWith returns the selected workloads that have the given replica count.
+func (s scenario) rowsWith(replicas int) []workload {
+	return slices.DeleteFunc(s.rows(), func(w workload) bool { return w.Replicas != replicas })
+}
+
+func findScenario(name string) (scenario, error) {
+	for _, s := range scenarios {
+		if s.name == name {
+			return s, nil
+		}
+	}
+	return scenario{}, fmt.Errorf("-scenario: there is no scenario %q", name)
+}
+
+// selects reports whether a flag's list of names is empty or contains name.
+func selects(list, name string) bool {
+	return list == "" || slices.Contains(strings.Split(list, ","), name)
+}
+
+// A countList is the value of a flag that lists positive numbers, with commas.
+type countList []int
+
+func (l *countList) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]int(*l)), "[]"), " ", ",")
+}
+
+func (l *countList) Set(text string) error {
+	*l = nil
+	for field := range strings.SplitSeq(text, ",") {
+		n, err := strconv.Atoi(field)
+		if err != nil || n < 1 {
+			return fmt.Errorf("%q is not a positive number", field)
+		}
+		*l = append(*l, n)
+	}
+	return nil
+}
