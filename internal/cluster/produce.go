@@ -36,6 +36,41 @@ func (r *Router) Produce(ctx context.Context, req partition.ProduceRequest, batc
 	return resp, err
 }
 
+// StartProduce appends a batch in the leader epoch of st, without waiting for the acknowledgement.
+// It returns false, and has appended nothing, unless the client's own broker is that leader. The
+// caller then uses [Router.Produce], because calls to other brokers are not ordered.
+//
+// If wait is nil, resp is final. Otherwise the batch is in the log, and the caller must call wait
+// once, which returns the code of resp. The broker does not retain the batch, unless resp.Code is
+// TimedOut.
+func (r *Router) StartProduce(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, wait func(context.Context) partition.Code, ok bool) {
+	if r.StartAppendLocally == nil || st.Leader != r.LocalBroker {
+		return resp, nil, false
+	}
+	req.Epoch = st.Epoch
+	stillLeader := r.sameLeaderEpoch(req.ID, st)
+	var awaitAcks func(context.Context) partition.Code
+	err := r.trackCall(ctx, r.LocalBroker, stillLeader, func(ctx context.Context, _ partition.Broker) error {
+		resp, awaitAcks = r.StartAppendLocally(ctx, req, batch)
+		return nil
+	})
+	if awaitAcks == nil {
+		return resp, nil, err == nil
+	}
+	return resp, func(ctx context.Context) (code partition.Code) {
+		refused := r.trackCall(ctx, r.LocalBroker, stillLeader, func(ctx context.Context, _ partition.Broker) error {
+			code = awaitAcks(ctx)
+			return nil
+		})
+		if refused != nil { // take the result if it has arrived, and otherwise withdraw the request
+			ctx, cancel := context.WithCancel(ctx)
+			cancel()
+			return awaitAcks(ctx)
+		}
+		return code
+	}, true
+}
+
 // sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that
 // is a direct function call without encoding.
 func (r *Router) sendBatch(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, err error) {

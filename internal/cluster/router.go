@@ -67,6 +67,9 @@ type Router struct {
 	// are sent as frames.
 	LocalBroker   partition.BrokerID
 	AppendLocally func(context.Context, partition.ProduceRequest, log.Batch) partition.ProduceResponse
+	// StartAppendLocally is the two-step form of AppendLocally, and may be nil. See
+	// [Router.StartProduce].
+	StartAppendLocally func(context.Context, partition.ProduceRequest, log.Batch) (_ partition.ProduceResponse, wait func(context.Context) partition.Code)
 
 	callBroker BrokerCallFunc
 	ctx        context.Context // cancelled when the router is closed

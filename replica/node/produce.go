@@ -18,8 +18,42 @@ import (
 // indicates that this process built them. Produce is safe for concurrent use, and each partition
 // appends batches in order of arrival.
 func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
+	resp, p := n.appendClientBatch(ctx, req, batch)
+	if p.op != nil {
+		resp.Code = p.awaitAcks(ctx, time.Duration(req.TimeoutMs)*time.Millisecond)
+	}
+	return resp
+}
+
+// StartProduce is like [Node.Produce], but returns as soon as the batch is in the log, so that the
+// caller can append further batches behind it. If wait is nil, resp is final. Otherwise the caller
+// must call wait once, which returns the code of resp. The request's timeout counts from the append.
+func (n *Node) StartProduce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
+	resp, p := n.appendClientBatch(ctx, req, batch)
+	if p.op == nil {
+		return resp, nil
+	}
+	appended, timeout := time.Now(), time.Duration(req.TimeoutMs)*time.Millisecond
+	return resp, func(ctx context.Context) partition.Code {
+		if timeout <= 0 {
+			return p.awaitAcks(ctx, 0)
+		}
+		return p.awaitAcks(ctx, max(timeout-time.Since(appended), 1))
+	}
+}
+
+// A pendingProduce is a batch that is in the log and waits for its acknowledgement.
+type pendingProduce struct {
+	replica *Replica
+	op      *produceOp
+	began   time.Time
+}
+
+// appendClientBatch validates and appends a batch, and schedules its flush. It leaves the flush to
+// another goroutine, because the disk may hang. The response is final unless p.op is set.
+func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, p pendingProduce) {
 	if req.Acks < partition.AcksAll || req.Acks > partition.AcksNone {
-		return partition.ProduceResponse{Code: partition.Malformed}
+		return partition.ProduceResponse{Code: partition.Malformed}, p
 	}
 	r, _, code := n.writableReplica(ctx, req.ID, req.Epoch)
 	now := time.Now()
@@ -27,34 +61,65 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 		batch, code = n.validateBatch(ctx, r, batch, req.Built, now)
 	}
 	if code != partition.OK {
-		return n.produceError(req.ID, code)
+		return n.produceError(req.ID, code), p
 	}
 	n.evictRecordsIfMemoryFull()
 	o := n.replicaEnv.newProduceOp(req.Epoch, req.Acks, batch)
 	if !r.appendBatch(ctx.Done(), now, o, o) {
-		return n.produceError(req.ID, partition.TimedOut)
+		return n.produceError(req.ID, partition.TimedOut), p
 	}
 	for o.Early {
 		if code := r.awaitEarlierBatch(ctx, o); code != partition.OK {
-			return n.produceError(req.ID, code)
+			return n.produceError(req.ID, code), p
 		}
 		o.reset(req.Epoch, batch)
 		if !r.appendBatch(ctx.Done(), time.Now(), o, o) {
-			return n.produceError(req.ID, partition.TimedOut)
+			return n.produceError(req.ID, partition.TimedOut), p
 		}
 	}
 	if o.appendResult != partition.OK {
 		code = o.appendResult
 		n.replicaEnv.releaseProduceOp(o)
-		return n.produceError(req.ID, code)
+		return n.produceError(req.ID, code), p
 	}
-	resp := partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self, Start: r.Log.FirstUndeletedOffset(), AppendTime: o.AppendTime}
-	resp.Code = r.awaitAcks(ctx, o, time.Duration(req.TimeoutMs)*time.Millisecond)
-	n.workers.counters.produceLatency.Add(time.Since(now))
-	if resp.Code == partition.OK {
-		n.replicaEnv.releaseProduceOp(o) // otherwise the owner may still send a result to the op
+	resp = partition.ProduceResponse{First: o.First, Epoch: o.Epoch, Leader: n.self, Start: r.Log.FirstUndeletedOffset(), AppendTime: o.AppendTime}
+	if r.Topic.Durability != partition.Synced || r.Noted.Load() < int64(o.End) { // the log may be flushed further than the leader state machine knows
+		r.ScheduleFlush()
 	}
-	return resp
+	p = pendingProduce{r, o, now}
+	if r.WaitsAfterAppend(o.Acks) {
+		select {
+		case resp.Code = <-o.done: // the ISR has no other replica, or all have already acknowledged
+		default:
+			return resp, p
+		}
+	}
+	p.finish(resp.Code)
+	return resp, pendingProduce{}
+}
+
+// awaitAcks waits until the batch meets the producer's acks setting, ctx is canceled, or a non-zero
+// timeout expires. A result that has already arrived takes precedence.
+func (p pendingProduce) awaitAcks(ctx context.Context, timeout time.Duration) (code partition.Code) {
+	select {
+	case code = <-p.op.done:
+	default:
+		var ok bool
+		if code, ok = p.replica.awaitProduceResult(ctx, p.op, timeout); !ok {
+			code = partition.TimedOut
+		}
+	}
+	p.finish(code)
+	return code
+}
+
+// finish records the latency, and releases the op.
+func (p pendingProduce) finish(code partition.Code) {
+	env := p.replica.env
+	env.workers.counters.produceLatency.Add(time.Since(p.began))
+	if code == partition.OK {
+		env.releaseProduceOp(p.op) // otherwise the owner may still send a result to the op
+	}
 }
 
 // validateBatch checks a batch for r. The sender may already know of a higher MaxBatchBytes, so a batch is
@@ -117,26 +182,6 @@ func (r *Replica) appendBatch(abort <-chan struct{}, now time.Time, o *produceOp
 	case <-abort:
 		return o.abandon()
 	}
-}
-
-// awaitAcks waits until an appended batch meets the producer's acks setting, ctx is canceled, or a
-// non-zero timeout expires. It leaves the flush to another goroutine, because the disk may hang.
-func (r *Replica) awaitAcks(ctx context.Context, o *produceOp, timeout time.Duration) partition.Code {
-	if r.Topic.Durability != partition.Synced || r.Noted.Load() < int64(o.End) { // the log may be flushed further than the leader state machine knows
-		r.ScheduleFlush()
-	}
-	if !r.WaitsAfterAppend(o.Acks) {
-		return partition.OK
-	}
-	select {
-	case code := <-o.done: // the ISR has no other replica, or all have already acknowledged
-		return code
-	default:
-	}
-	if code, ok := r.awaitProduceResult(ctx, o, timeout); ok {
-		return code
-	}
-	return partition.TimedOut
 }
 
 // awaitProduceResult waits for the result of o. If ctx is canceled or a non-zero timeout expires
