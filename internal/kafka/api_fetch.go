@@ -70,7 +70,7 @@ func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Res
 			size += len(resp.Topics[i].Partitions) * memoryPerProduceElement / 2
 		}
 	}
-	c.listener.memory.resizeReservation(&c.requestMemory, c.requestMemory.bytes+min(size, maxResponseReservationBytes)) // held until the response is written
+	c.listener.memory.resizeReservation(&c.requestMemory.memoryReservation, c.requestMemory.bytes+min(size, maxResponseReservationBytes)) // held until the response is written
 	return resp
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -23,6 +24,10 @@ import (
 // If a partition changes its leader, the listener retries until the request times out, so the
 // client usually sees no error. With acks=0 there is no response, so an error is only logged.
 // Kafka closes the connection, which also loses the valid requests that follow on it.
+//
+// A request has two steps. The first appends the batches whose leader is the listener's own broker.
+// The second waits for their acknowledgements, and forwards or retries the others. If it has only to
+// wait, it runs in the connection's pipeline; see produce_pipeline.go.
 
 // minProduceVersion is the lowest version of Produce that is served, because earlier ones use older
 // record formats. The advertised range still starts at 0, since librdkafka compresses only then
@@ -35,9 +40,64 @@ const (
 	maxProduceTimeout = 30 * time.Second
 )
 
+// A pendingProduce is a Produce request after its first step. finishProduce completes the response.
+type pendingProduce struct {
+	*kmsg.ProduceResponse
+	req     *kmsg.ProduceRequest
+	writes  []partitionWrite
+	timeout time.Duration // what the first step has left of the request's timeout
+}
+
+// A partitionWrite is the work of a Produce request for one partition.
+type partitionWrite struct {
+	topic *partition.Topic
+	req   *kmsg.ProduceRequestTopicPartition
+	resp  *kmsg.ProduceResponseTopicPartition
+
+	maxRecordErrors int // the partition's share of maxRecordErrors
+
+	batch     log.Batch                            // nil once resp is complete
+	result    partition.ProduceResponse            // of the latest attempt
+	awaitAcks func(context.Context) partition.Code // set if the batch is in the log, but result is not final
+}
+
+// handleProduce returns a *pendingProduce if the second step belongs in the pipeline.
 func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg.Response {
-	ctx = c.requestDeadline.start(ctx, min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, minProduceTimeout), maxProduceTimeout))
+	isFirst := c.pipeline.isEmpty()
+	if isFirst {
+		c.pipeline.metadataOutdated = c.listener.router.View.Outdated()
+	}
+	p := c.startProduce(ctx, req)
+	awaitsAcks, needsAttempt := false, false
+	for i := range p.writes {
+		w := &p.writes[i]
+		awaitsAcks = awaitsAcks || w.awaitAcks != nil
+		needsAttempt = needsAttempt || w.awaitAcks == nil && w.batch != nil
+	}
+	if !needsAttempt && (awaitsAcks || !isFirst) {
+		return p
+	}
+	_ = c.pipeline.drain() // serveRequest checks the error
+	return c.finishProduce(ctx, p, &c.requestDeadline, &c.requestMemory)
+}
+
+// startProduce is the first step of a request.
+func (c *conn) startProduce(ctx context.Context, req *kmsg.ProduceRequest) *pendingProduce {
+	began, timeout := time.Now(), min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, minProduceTimeout), maxProduceTimeout)
+	ctx = c.requestDeadline.start(ctx, timeout)
 	defer c.requestDeadline.stop()
+	resp, writes := c.planProduce(ctx, req)
+	if len(writes) == 1 { // the common case needs no goroutines and no closure
+		c.startWrite(ctx, req, &writes[0])
+	} else {
+		forEachWithWorkers(len(writes), produceParallelism, func(i int) { c.startWrite(ctx, req, &writes[i]) })
+	}
+	return &pendingProduce{resp, req, writes, timeout - time.Since(began)}
+}
+
+// planProduce returns the response with the errors that the metadata and the client's permissions
+// imply, and a write for each of the other partitions.
+func (c *conn) planProduce(ctx context.Context, req *kmsg.ProduceRequest) (*kmsg.ProduceResponse, []partitionWrite) {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	var writes []partitionWrite
@@ -46,6 +106,7 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		respTopic.Default()
 		respTopic.Topic = reqTopic.Topic
 		respTopic.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(reqTopic.Partitions))
+		writes = slices.Grow(writes, len(reqTopic.Partitions))
 		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic))
 		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
@@ -66,18 +127,60 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 	for i := range writes {
 		writes[i].maxRecordErrors = maxRecordErrors / len(writes)
 	}
-	if len(writes) == 1 { // the common case needs no goroutines and no closure
-		c.producePartition(ctx, req, writes[0])
-	} else {
-		forEachWithWorkers(len(writes), produceParallelism, func(i int) { c.producePartition(ctx, req, writes[i]) })
+	return resp, writes
+}
+
+// startWrite validates one partition's batch, and appends it if the listener's own broker is the
+// leader. It completes the write if the result is final.
+func (c *conn) startWrite(ctx context.Context, req *kmsg.ProduceRequest, w *partitionWrite) {
+	if w.batch, w.resp.ErrorCode, w.resp.ErrorMessage = validateBatch(req, w.req.Records); w.batch == nil {
+		return
 	}
-	if req.Acks == 0 {
-		if err := firstProduceError(resp); err != nil && c.listener.shouldWarn("acks=0", c.clientID) {
+	w.result.Code = partition.NotLeader // implies that nothing was written
+	router, appendReq := c.listener.router, w.appendRequest(req)
+	st, known := router.View.State(appendReq.ID)
+	if !known || c.pipeline.metadataOutdated.Load() {
+		return
+	}
+	if result, wait, ok := router.StartProduce(ctx, st, appendReq, w.batch); ok {
+		if w.result, w.awaitAcks = result, wait; wait == nil && !w.shouldRetry() {
+			c.completeWrite(ctx, w)
+		}
+	}
+}
+
+// finishProduce is the second step of a request that holds mem. It returns the response, or nil if
+// the client expects none.
+func (c *conn) finishProduce(ctx context.Context, p *pendingProduce, deadline *reusableDeadline, mem *requestMemory) kmsg.Response {
+	if slices.ContainsFunc(p.writes, func(w partitionWrite) bool { return w.batch != nil }) {
+		ctx = deadline.start(ctx, p.timeout)
+		defer deadline.stop()
+	}
+	var unfinished []*partitionWrite
+	timedOut := false
+	for i := range p.writes {
+		w := &p.writes[i]
+		if w.awaitAcks != nil {
+			if w.result.Code = w.awaitAcks(ctx); w.result.Code == partition.OK {
+				c.completeWrite(ctx, w)
+			}
+		}
+		if w.batch != nil {
+			unfinished = append(unfinished, w)
+		}
+		timedOut = timedOut || w.result.Code == partition.TimedOut
+	}
+	mem.reusable = len(unfinished) == 0 && !timedOut // a transport may keep a forwarded batch, and a replica one that timed out
+	if len(unfinished) > 0 {
+		forEachWithWorkers(len(unfinished), produceParallelism, func(i int) { c.finishWrite(ctx, p.req, unfinished[i]) })
+	}
+	if p.req.Acks == 0 {
+		if err := firstProduceError(p.ProduceResponse); err != nil && c.listener.shouldWarn("acks=0", c.clientID) {
 			c.log(slog.LevelWarn, "records with acks=0 dropped", "error", err)
 		}
 		return nil // the client would mistake a response for that of its next request
 	}
-	return resp
+	return p.ProduceResponse
 }
 
 // firstProduceError describes the first partition of resp that has failed, or returns nil.
@@ -97,64 +200,60 @@ func firstProduceError(resp *kmsg.ProduceResponse) error {
 	return nil
 }
 
-// A partitionWrite is the work of a Produce request for one partition.
-type partitionWrite struct {
-	topic *partition.Topic
-	req   *kmsg.ProduceRequestTopicPartition
-	resp  *kmsg.ProduceResponseTopicPartition
-
-	maxRecordErrors int // the partition's share of maxRecordErrors
-}
-
-// producePartition validates and appends one partition's batch, and fills in its response.
-func (c *conn) producePartition(ctx context.Context, req *kmsg.ProduceRequest, w partitionWrite) {
-	topic, reqPart, respPart := w.topic, w.req, w.resp
-	batch, code, text := validateBatch(req, reqPart.Records)
-	if code != 0 {
-		respPart.ErrorCode, respPart.ErrorMessage = code, text
-		return
-	}
-	appendReq := partition.ProduceRequest{
-		ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
-		Epoch: log.NoEpoch, Acks: acksByValue[req.Acks], TimeoutMs: req.TimeoutMillis,
-	}
-	result := c.listener.appendWithRetry(ctx, appendReq, batch)
-	if result.Code != partition.OK {
-		c.listener.reportRejection(ctx, w, batch, result.Code)
-		return
-	}
-	respPart.BaseOffset, respPart.LogStartOffset = int64(result.First), int64(result.Start)
-	if result.AppendTime != 0 {
-		respPart.LogAppendTime = result.AppendTime
-	}
-	c.warnIfKeysMispartitioned(ctx, *topic, appendReq.ID.Partition, batch)
-}
-
 // acksByValue maps the valid values of the acks field.
 var acksByValue = map[int16]partition.Acks{-1: partition.AcksAll, 0: partition.AcksNone, 1: partition.AcksLeader}
 
-// appendWithRetry sends a batch to the partition's leader. It retries as long as the batch has
-// certainly not been appended. If the outcome is unknown, it retries only for an idempotent
-// producer, whose duplicates the leader detects.
-func (l *Listener) appendWithRetry(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
-	last := partition.NotLeader // implies that nothing was written
-	for {
-		_, changed := l.router.View.Changed()
-		resp, err := l.router.Produce(ctx, req, batch)
-		switch {
-		case errors.Is(err, produce.ErrNotSent) || err == nil && isLeaderChange(resp.Code):
-		case err != nil || resp.Code.OutcomeUnknown():
-			if err != nil {
-				resp.Code = partition.TimedOut
-			}
-			if last = partition.TimedOut; batch.ProducerID() < 0 {
-				return resp
-			}
-		default:
-			return resp
+// appendRequest returns the request for the partition's leader.
+func (w *partitionWrite) appendRequest(req *kmsg.ProduceRequest) partition.ProduceRequest {
+	return partition.ProduceRequest{
+		ID:    partition.ID{Topic: w.topic.ID, Partition: partition.PartitionID(w.req.Partition)},
+		Epoch: log.NoEpoch, Acks: acksByValue[req.Acks], TimeoutMs: req.TimeoutMillis,
+	}
+}
+
+// shouldRetry reports whether the latest attempt calls for another. That is so if the leader has
+// changed and the batch has certainly not been appended. If the outcome is unknown, it is so only for
+// an idempotent producer, whose duplicates the leader detects.
+func (w *partitionWrite) shouldRetry() bool {
+	return isLeaderChange(w.result.Code) || w.result.Code.OutcomeUnknown() && w.batch.ProducerID() >= 0
+}
+
+// finishWrite sends the batch to the partition's leader until the result is final or ctx is done,
+// and completes the write.
+func (c *conn) finishWrite(ctx context.Context, req *kmsg.ProduceRequest, w *partitionWrite) {
+	router := c.listener.router
+	expired := partition.NotLeader // the code if ctx ends; this one implies that nothing was written
+	var changed <-chan struct{}
+	for attempt := 0; w.shouldRetry(); attempt++ {
+		if w.result.Code.OutcomeUnknown() {
+			expired = partition.TimedOut
 		}
-		if l.router.Pause(ctx, changed) != nil {
-			return partition.ProduceResponse{Code: last}
+		if attempt > 0 && router.Pause(ctx, changed) != nil {
+			w.result = partition.ProduceResponse{Code: expired}
+			break
+		}
+		_, changed = router.View.Changed()
+		var err error
+		switch w.result, err = router.Produce(ctx, w.appendRequest(req), w.batch); {
+		case errors.Is(err, produce.ErrNotSent):
+			w.result.Code = partition.NotLeader
+		case err != nil:
+			w.result.Code = partition.TimedOut
 		}
 	}
+	c.completeWrite(ctx, w)
+}
+
+// completeWrite fills in the partition's response from the final result.
+func (c *conn) completeWrite(ctx context.Context, w *partitionWrite) {
+	batch := w.batch
+	if w.batch = nil; w.result.Code != partition.OK {
+		c.listener.reportRejection(ctx, w, batch, w.result.Code)
+		return
+	}
+	w.resp.BaseOffset, w.resp.LogStartOffset = int64(w.result.First), int64(w.result.Start)
+	if w.result.AppendTime != 0 {
+		w.resp.LogAppendTime = w.result.AppendTime
+	}
+	c.warnIfKeysMispartitioned(ctx, *w.topic, partition.PartitionID(w.req.Partition), batch)
 }

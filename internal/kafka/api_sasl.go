@@ -61,7 +61,7 @@ func (c *conn) serveBareSASLMessage(ctx context.Context, n int) error {
 	if n < 0 || n > maxPreAuthBytes {
 		return fmt.Errorf("SASL message of %d bytes; the limit is %d", n, maxPreAuthBytes)
 	}
-	msg, err := c.listener.memory.readRequest(ctx, &c.requestMemory, c.reader, n)
+	msg, err := c.listener.memory.readRequest(ctx, &c.requestMemory.memoryReservation, c.reader, n)
 	if err != nil {
 		return err
 	}

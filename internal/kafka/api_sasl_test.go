@@ -46,7 +46,7 @@ func TestBareSASLMessagesFollowHandshakeVersion0(t *testing.T) {
 				roundTrip := func(msg []byte) (string, error) {
 					_, err := client.Write(msg)
 					require.NoError(t, err)
-					reply := make([]byte, maxReusedBufferBytes)
+					reply := make([]byte, minPooledBufferBytes)
 					n, err := client.Read(reply)
 					return string(reply[4:max(n, 4)]), err
 				}

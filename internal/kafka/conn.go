@@ -23,13 +23,13 @@ import (
 )
 
 const (
-	idleTimeout          = 10 * time.Minute // a connection without requests is closed after this, as in Kafka
-	authTimeout          = 10 * time.Second // for the TLS handshake and SASL together
-	maxReusedBufferBytes = 4 << 10          // a larger response buffer is not kept
+	idleTimeout = 10 * time.Minute // a connection without requests is closed after this, as in Kafka
+	authTimeout = 10 * time.Second // for the TLS handshake and SASL together
 )
 
-// A conn is one client connection. Like a Kafka broker, it handles one request at a time, because
-// producers rely on the order.
+// A conn is one client connection. It handles one request at a time, because clients rely on the
+// order. Only the wait for a Produce request's acknowledgements overlaps with later requests; see
+// [producePipeline].
 type conn struct {
 	listener           *Listener
 	socket             net.Conn
@@ -43,9 +43,10 @@ type conn struct {
 	sampledKeysByTopic map[partition.UUID]int // records sampled by warnIfKeysMispartitioned, by topic; guarded by keySamplesMu
 	fetchSession       *fetchSession          // nil if the client has no fetch session
 	requestDeadline    reusableDeadline       // times out the current request
-	writeBuf           []byte                 // reused for responses of up to maxReusedBufferBytes bytes
-	requestMemory      memoryReservation      // memory of the current request and its response
-	certExpiry         time.Time              // zero if the client has no verified certificate
+	writeBuf           []byte                 // reused for responses that are too small for a pooled buffer
+	requestMemory      requestMemory          // memory of the current request and its response
+	pipeline           producePipeline
+	certExpiry         time.Time // zero if the client has no verified certificate
 }
 
 func newConn(l *Listener, socket net.Conn) *conn {
@@ -60,19 +61,33 @@ func (c *conn) run(ctx context.Context) {
 	defer cancel()
 	raw := c.socket
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	defer func() {
-		if p := recover(); p != nil { // a bug in a handler must not crash the host program
-			c.log(slog.LevelError, "request failed", "error", fmt.Sprint(p), "stack", string(debug.Stack()))
-		}
-		_ = c.socket.Close()
-		c.closeFetchSession()
-	}()
-	err := c.initDeadlineAndTLS(ctx)
+	err := c.serve(ctx)
+	err = cmp.Or(c.pipeline.drain(), err) // the requests before a bad one still get their responses
+	if !errors.Is(err, io.EOF) && !errors.Is(err, errHandlerPanicked) && ctx.Err() == nil {
+		c.log(slog.LevelWarn, "connection closed", "error", err)
+	}
+	_ = c.socket.Close()
+	c.closeFetchSession()
+}
+
+// serve serves requests until one fails.
+func (c *conn) serve(ctx context.Context) (err error) {
+	defer c.recoverFromPanic(&err)
+	err = c.initDeadlineAndTLS(ctx)
 	for err == nil {
 		err = c.serveRequest(ctx)
 	}
-	if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-		c.log(slog.LevelWarn, "connection closed", "error", err)
+	return err
+}
+
+var errHandlerPanicked = errors.New("a handler panicked")
+
+// recoverFromPanic logs a panic and turns it into an error, because a bug in a handler must not
+// crash the host program. It must be deferred.
+func (c *conn) recoverFromPanic(err *error) {
+	if p := recover(); p != nil {
+		c.log(slog.LevelError, "request failed", "error", fmt.Sprint(p), "stack", string(debug.Stack()))
+		*err = errHandlerPanicked
 	}
 }
 
@@ -112,10 +127,10 @@ func (c *conn) Read(b []byte) (int, error) {
 	return c.socket.Read(b)
 }
 
-// serveRequest reads and handles one request, and writes the response. It returns io.EOF if the
-// client has disconnected.
+// serveRequest reads and handles one request, and writes the response or leaves that to the
+// pipeline. It returns io.EOF if the client has disconnected.
 func (c *conn) serveRequest(ctx context.Context) error {
-	defer c.listener.memory.resizeReservation(&c.requestMemory, 0)
+	defer c.listener.memory.release(&c.requestMemory)
 	c.readTimeout = idleTimeout
 	var size [4]byte
 	if _, err := io.ReadFull(c.reader, size[:]); err != nil {
@@ -133,11 +148,18 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if !c.certExpiry.IsZero() && time.Now().After(c.certExpiry) {
 		return fmt.Errorf("the client's certificate expired at %s; it must connect again with a new one", c.certExpiry.Format(time.RFC3339))
 	}
-	resp := c.dispatchRequest(ctx, req)
-	if resp == nil {
+	switch resp := c.dispatchRequest(ctx, req).(type) {
+	case nil:
 		return ctx.Err() // Produce with acks=0 has no response
+	case *pendingProduce:
+		c.enqueueProduce(ctx, correlationID, resp)
+		return ctx.Err()
+	default:
+		if err := c.pipeline.drain(); err != nil { // it is empty, but an earlier response may be missing
+			return err
+		}
+		return cmp.Or(c.writeResponse(correlationID, resp, &c.requestMemory), c.closeErr)
 	}
-	return cmp.Or(c.writeResponse(correlationID, resp), c.closeErr)
 }
 
 // eofIfDisconnected maps the I/O errors that mean that the client has disconnected to io.EOF, which
@@ -164,7 +186,7 @@ func (c *conn) readRequest(ctx context.Context, n int) (kmsg.Request, [4]byte, e
 	if n < minHeaderSize || n > limit {
 		return nil, [4]byte{}, fmt.Errorf("request of %d bytes; %d to %d are served: is this a client of Kafka, and does it use TLS as Config.TLS says?", n, minHeaderSize, limit)
 	}
-	body, err := c.listener.memory.readRequest(ctx, &c.requestMemory, c.reader, n)
+	body, err := c.readRequestBytes(ctx, n)
 	if err != nil {
 		return nil, [4]byte{}, err
 	}
@@ -172,7 +194,12 @@ func (c *conn) readRequest(ctx context.Context, n int) (kmsg.Request, [4]byte, e
 	if err != nil {
 		return nil, [4]byte{}, err
 	}
-	c.clientID = h.clientID
+	if h.clientID != c.clientID {
+		if err := c.pipeline.drain(); err != nil { // the pipeline logs the client ID
+			return nil, h.correlationID, err
+		}
+		c.clientID = h.clientID
+	}
 	if err := c.auth.checkRequestAllowed(h.key); err != nil {
 		return nil, h.correlationID, err
 	}
@@ -181,45 +208,36 @@ func (c *conn) readRequest(ctx context.Context, n int) (kmsg.Request, [4]byte, e
 	}
 	cost, err := h.estimateDecodeMemory()
 	if err == nil {
-		err = c.listener.memory.reserve(ctx, &c.requestMemory, memoryClaim{bytes: cost})
+		err = c.listener.memory.reserve(ctx, &c.requestMemory.memoryReservation, memoryClaim{bytes: cost})
 	}
 	if err != nil {
 		return nil, h.correlationID, fmt.Errorf("request %s of %d bytes: %w", kmsg.NameForKey(h.key), n, err)
 	}
 	req, err := h.decodeBody()
 	if f, ok := req.(*kmsg.FetchRequest); ok && err == nil { // a fetch may wait, so release the overestimate
-		c.listener.memory.resizeReservation(&c.requestMemory, n+min(cost, estimateFetchMemory(f)))
+		c.listener.memory.resizeReservation(&c.requestMemory.memoryReservation, n+min(cost, estimateFetchMemory(f)))
 	}
 	return req, h.correlationID, err
 }
 
-// writeResponse encodes and sends a response.
-func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response) error {
-	b := append(append(c.writeBuf[:0], 0, 0, 0, 0), correlationID[:]...)
-	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
-		b = append(b, 0) // no tagged fields in the header
+// readRequestBytes reads a request of n bytes, once the pipeline allows it. Only Produce uses a pooled
+// buffer: decoded requests refer to their bytes, and other handlers keep parts of them.
+func (c *conn) readRequestBytes(ctx context.Context, n int) ([]byte, error) {
+	memory := c.listener.memory
+	key, err := c.reader.Peek(2)
+	if err != nil {
+		return nil, fmt.Errorf("request of %d bytes ended early: %w", n, err)
 	}
-	b = resp.AppendTo(b)
-	if binary.BigEndian.PutUint32(b, uint32(len(b)-4)); cap(b) <= maxReusedBufferBytes {
-		c.writeBuf = b
-	}
-	if n := min(len(b), maxResponseReservationBytes); n > c.requestMemory.bytes { // charge the buffer, as the client may read slowly
-		c.listener.memory.resizeReservation(&c.requestMemory, n)
-	}
-	return c.write(b)
-}
-
-// write sends b to the client.
-func (c *conn) write(b []byte) error {
-	for len(b) > 0 { // a deadline per chunk tolerates a slow reader but not a stalled one
-		chunk := b[:min(len(b), 1<<20)]
-		_ = c.socket.SetWriteDeadline(time.Now().Add(stalledRequestTimeout))
-		if _, err := c.socket.Write(chunk); err != nil {
-			return fmt.Errorf("answer not sent: %w", eofIfDisconnected(err))
+	if kmsg.Key(binary.BigEndian.Uint16(key)) != kmsg.Produce {
+		if err := c.pipeline.drain(); err != nil {
+			return nil, err
 		}
-		b = b[len(chunk):]
+		return memory.readRequest(ctx, &c.requestMemory.memoryReservation, c.reader, n)
 	}
-	return nil
+	if err := c.pipeline.awaitCapacity(memory); err != nil {
+		return nil, err
+	}
+	return memory.readPooledRequest(ctx, &c.requestMemory, c.reader, n)
 }
 
 // dispatchRequest passes a decoded request to its handler, and prepares the response for encoding. It
@@ -231,7 +249,7 @@ func (c *conn) dispatchRequest(ctx context.Context, req kmsg.Request) kmsg.Respo
 	}
 	resp.SetVersion(req.GetVersion())
 	switch resp.(type) {
-	case *kmsg.FetchResponse, *kmsg.ProduceResponse, *kmsg.HeartbeatResponse: // hot paths, whose handlers leave no nil slices
+	case *kmsg.FetchResponse, *kmsg.ProduceResponse, *pendingProduce, *kmsg.HeartbeatResponse: // hot paths, whose handlers leave no nil slices
 	default:
 		replaceNilSlices(reflect.ValueOf(resp))
 	}
@@ -270,7 +288,7 @@ type groupClient struct{ c *conn }
 
 func (g groupClient) ID() string     { return g.c.clientID }
 func (g groupClient) Host() string   { return g.c.peer.Remote }
-func (g groupClient) ReleaseMemory() { g.c.listener.memory.resizeReservation(&g.c.requestMemory, 0) }
+func (g groupClient) ReleaseMemory() { g.c.listener.memory.release(&g.c.requestMemory) }
 
 func (g groupClient) Authorized(op samsa.Operation, topic, groupID string) bool {
 	return g.c.isAuthorized(op, topic, groupID)

@@ -59,7 +59,7 @@ func TestConnectionEndsWhenClientCertificateExpires(t *testing.T) {
 		for _, want := range []error{nil, io.EOF} {
 			_, err = client.Write(kmsg.NewRequestFormatter().AppendRequest(nil, new(kmsg.ApiVersionsRequest), 1))
 			require.NoError(t, err)
-			_, err = client.Read(make([]byte, maxReusedBufferBytes))
+			_, err = client.Read(make([]byte, minPooledBufferBytes))
 			require.Equal(t, want, err)
 			time.Sleep(2 * time.Minute)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -76,20 +77,26 @@ func forEachParallel(n int, fn func(i int)) { forEachWithWorkers(n, defaultParal
 
 // forEachWithWorkers calls fn for each i in [0, n) on at most the given number of goroutines, and
 // waits for all calls to return.
+//
+// The caller is the first worker, and each worker that finds work left starts one more. So calls
+// that block get a goroutine each, while quick ones use about one per idle CPU.
 func forEachWithWorkers(n, workers int, fn func(i int)) {
-	if n == 1 {
-		fn(0)
-		return
+	var next atomic.Int64
+	var calls sync.WaitGroup
+	calls.Add(n)
+	var work func(spareWorkers int)
+	work = func(spareWorkers int) {
+		i := int(next.Add(1)) - 1
+		if i < n-1 && spareWorkers > 0 {
+			go work(spareWorkers - 1)
+		}
+		for ; i < n; i = int(next.Add(1)) - 1 {
+			fn(i)
+			calls.Done()
+		}
 	}
-	var wg sync.WaitGroup
-	for w := range min(n, workers) {
-		wg.Go(func() {
-			for i := w; i < n; i += workers {
-				fn(i)
-			}
-		})
-	}
-	wg.Wait()
+	work(workers - 1)
+	calls.Wait()
 }
 
 // distinctBy returns the first element with each key, in order. Handlers use it because a small

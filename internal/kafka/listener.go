@@ -196,6 +196,7 @@ func (l *Listener) Close() error {
 	l.groups.Drain(func() bool { return len(l.advertisedBrokers()) == 1 })
 	l.cancel()
 	l.wg.Wait()
+	l.memory.dropIdleBuffers()
 	return nil
 }
 

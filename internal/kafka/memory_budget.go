@@ -37,7 +37,8 @@ const (
 //   - A response already exists, so it is charged without waiting. Requests then wait until usage
 //     is within the budget again.
 //
-// A request that fits does not queue behind one that does not.
+// A request that fits does not queue behind one that does not. Idle buffers use only the part
+// of the budget that is not reserved, and are dropped as soon as a request needs it.
 type memoryBudget struct {
 	limitBytes int
 
@@ -45,6 +46,17 @@ type memoryBudget struct {
 	usedBytes             int             // responses can push this above limitBytes
 	undecodedRequestBytes int             // the part of usedBytes that is held by requests that are not decoded yet
 	waiters               []*memoryWaiter // oldest first
+	buffers               bufferPool
+	bufferExpiry          *time.Timer // empties buffers; nil if it is not running
+}
+
+// A requestMemory is a request's reservation, and the pooled buffer that is a part of it.
+type requestMemory struct {
+	memoryReservation
+	buffer []byte
+	// reusable is set by a handler that knows that nothing refers to buffer once the request has
+	// ended. Otherwise the buffer is left to the garbage collector.
+	reusable bool
 }
 
 // A memoryReservation is the memory that one request holds.
@@ -122,6 +134,9 @@ func (b *memoryBudget) replaceReservation(res *memoryReservation, to memoryReser
 		b.undecodedRequestBytes += to.bytes
 	}
 	*res = to
+	if b.usedBytes+b.buffers.idleBytes > b.limitBytes {
+		b.buffers = bufferPool{}
+	}
 }
 
 // grantWaiters grants every waiting claim that fits. The caller must hold b.mu.
@@ -147,25 +162,112 @@ func (b *memoryBudget) resizeReservation(res *memoryReservation, bytes int) {
 	b.grantWaiters()
 }
 
+// release ends a request's reservation, and pools its buffer if that is reusable.
+func (b *memoryBudget) release(m *requestMemory) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.replaceReservation(&m.memoryReservation, memoryReservation{})
+	b.grantWaiters()
+	if m.reusable {
+		b.buffers.put(m.buffer, min(maxIdleBufferBytes, b.limitBytes-b.usedBytes))
+	}
+	*m = requestMemory{}
+	if b.buffers.idleBytes > 0 && b.bufferExpiry == nil {
+		b.bufferExpiry = time.AfterFunc(idleBufferLifetime, b.dropIdleBuffers)
+	}
+}
+
+// dropIdleBuffers empties the pool. A busy listener refills it at once, with the sizes that it needs
+// now.
+func (b *memoryBudget) dropIdleBuffers() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.bufferExpiry != nil {
+		b.bufferExpiry.Stop()
+	}
+	b.buffers, b.bufferExpiry = bufferPool{}, nil
+}
+
+// isHalfFree reports whether at most half of the budget is reserved.
+func (b *memoryBudget) isHalfFree() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.usedBytes <= b.limitBytes/2
+}
+
 // readRequest reads a request of n bytes and charges it to res, which must be empty. It reserves
 // memory as the bytes arrive, because a client may announce more than it sends. The caller must
 // release res, even after an error.
-func (b *memoryBudget) readRequest(ctx context.Context, res *memoryReservation, from io.Reader, n int) (buf []byte, err error) {
+func (b *memoryBudget) readRequest(ctx context.Context, res *memoryReservation, from io.Reader, n int) ([]byte, error) {
+	return b.readInSteps(ctx, res, from, n, n)
+}
+
+// readPooledRequest is like readRequest, but the result is valid only until m is released.
+func (b *memoryBudget) readPooledRequest(ctx context.Context, m *requestMemory, from io.Reader, n int) (buf []byte, err error) {
+	if n < minPooledBufferBytes {
+		return b.readRequest(ctx, &m.memoryReservation, from, n)
+	}
+	if buf = b.claimIdleBuffer(&m.memoryReservation, n); buf != nil {
+		err = readRest(from, buf, n)
+	} else {
+		buf, err = b.readInSteps(ctx, &m.memoryReservation, from, n, bufferCapacity(n))
+	}
+	m.buffer = buf
+	return buf, err
+}
+
+// responseBuffer returns a buffer of n bytes with stale contents, which is valid until m is released.
+// It charges the buffer to m, which must not have one yet, without waiting.
+func (b *memoryBudget) responseBuffer(m *requestMemory, n int) []byte {
+	b.mu.Lock()
+	m.buffer, m.reusable = b.buffers.take(n), true
+	b.replaceReservation(&m.memoryReservation, memoryReservation{bytes: m.bytes + bufferCapacity(n)})
+	b.mu.Unlock()
+	if m.buffer == nil {
+		m.buffer = make([]byte, n, bufferCapacity(n))
+	}
+	return m.buffer
+}
+
+// claimIdleBuffer returns an idle buffer for a request of n bytes and charges it to res, or returns
+// nil. It charges bytes that have not arrived, so it leaves most of the budget to requests that are
+// read in steps.
+func (b *memoryBudget) claimIdleBuffer(res *memoryReservation, n int) []byte {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.undecodedRequestBytes+bufferCapacity(n) > b.limitBytes/16 {
+		return nil
+	}
+	buf := b.buffers.take(n)
+	if buf != nil { // it fits, because idle buffers are within the budget
+		b.replaceReservation(res, memoryReservation{bytes: cap(buf), forUndecodedRequest: true})
+	}
+	return buf
+}
+
+// readInSteps reads n bytes into growing buffers, the last of which has the given capacity.
+func (b *memoryBudget) readInSteps(ctx context.Context, res *memoryReservation, from io.Reader, n, capacity int) (buf []byte, err error) {
 	headroom := 0
 	if n > maxRequestBytes { // large requests must leave memory for ordinary ones
 		headroom = b.limitBytes / 16
 	}
-	for size := min(n, initialReadBufferBytes); ; size = min(n, 4*size) {
-		if err := b.reserve(ctx, res, memoryClaim{bytes: size - len(buf), headroomBytes: n - size + headroom, forUndecodedRequest: true}); err != nil {
+	for size := min(capacity, initialReadBufferBytes); len(buf) < n; size = min(capacity, 4*size) {
+		if err := b.reserve(ctx, res, memoryClaim{bytes: size - len(buf), headroomBytes: capacity - size + headroom, forUndecodedRequest: true}); err != nil {
 			return nil, err
 		}
-		grown := make([]byte, size)
-		have := copy(grown, buf)
-		if _, err := io.ReadFull(from, grown[have:]); err != nil {
-			return nil, fmt.Errorf("request of %d bytes ended early: %w", n, err)
+		grown := make([]byte, min(n, size), size)
+		if err := readRest(from, grown[copy(grown, buf):], n); err != nil {
+			return nil, err
 		}
-		if buf = grown; size == n {
-			return buf, nil
-		}
+		buf = grown
 	}
+	return buf, nil
+}
+
+// readRest fills buf with the next bytes of a request of n bytes.
+func readRest(from io.Reader, buf []byte, n int) error {
+	if _, err := io.ReadFull(from, buf); err != nil {
+		return fmt.Errorf("request of %d bytes ended early: %w", n, err)
+	}
+	return nil
 }

@@ -64,7 +64,7 @@ func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, 
 }
 
 // reportRejection fills in the response for a batch that the leader has rejected with code.
-func (l *Listener) reportRejection(ctx context.Context, w partitionWrite, batch log.Batch, code partition.Code) {
+func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch log.Batch, code partition.Code) {
 	resp, topic := w.resp, w.topic.Config
 	resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.FromSamsaCode(code), code.Error())
 	switch code {
@@ -89,7 +89,7 @@ func (l *Listener) reportRejection(ctx context.Context, w partitionWrite, batch 
 
 // listInvalidRecords adds the records that lack a key or have a timestamp outside the topic's limits
 // to the response (KIP-467), so that the client can tell them from the others in their batch.
-func (l *Listener) listInvalidRecords(ctx context.Context, w partitionWrite, batch log.Batch) {
+func (l *Listener) listInvalidRecords(ctx context.Context, w *partitionWrite, batch log.Batch) {
 	resp, topic := w.resp, w.topic.Config
 	earliest, latest := partition.TimestampLimitsOf(topic).Range(time.Now())
 	missingKey := partition.MissingKey.Error()

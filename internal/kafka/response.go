@@ -1,0 +1,101 @@
+package kafka
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// writeChunkBytes is how much is written per deadline, which tolerates a slow reader but not a stalled
+// one.
+const writeChunkBytes = 1 << 20
+
+// writeResponse encodes and sends a response. It charges the encoded bytes to mem, as the client may
+// read slowly.
+func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response, mem *requestMemory) error {
+	b := c.writeBuf
+	fetch, isFetch := resp.(*kmsg.FetchResponse)
+	if isFetch {
+		if n := fetchBufferBytes(fetch); n >= minPooledBufferBytes {
+			b = c.listener.memory.responseBuffer(mem, n)
+		}
+	}
+	b = append(append(b[:0], 0, 0, 0, 0), correlationID[:]...)
+	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
+		b = append(b, 0) // no tagged fields in the header
+	}
+	var storage [1][]byte
+	pieces := storage[:]
+	if isFetch {
+		b, pieces = encodeFetchResponse(b, fetch)
+	} else {
+		b = resp.AppendTo(b)
+		pieces[0] = b
+	}
+	size := 0
+	for _, piece := range pieces {
+		size += len(piece)
+	}
+	if binary.BigEndian.PutUint32(b, uint32(size-4)); cap(b) < minPooledBufferBytes {
+		c.writeBuf = b
+	}
+	if n := min(size, maxResponseReservationBytes); n > mem.bytes {
+		c.listener.memory.resizeReservation(&mem.memoryReservation, n)
+	}
+	return c.write(pieces...)
+}
+
+// write sends the concatenation of pieces to the client. It modifies the list, but not the bytes.
+func (c *conn) write(pieces ...[]byte) error {
+	for len(pieces) > 0 {
+		n, size := 0, 0
+		for ; n < len(pieces) && size < writeChunkBytes; n++ {
+			size += len(pieces[n])
+		}
+		last := pieces[n-1]
+		cut := len(last) - max(size-writeChunkBytes, 0)
+		pieces[n-1] = last[:cut]
+		_ = c.socket.SetWriteDeadline(time.Now().Add(stalledRequestTimeout))
+		if err := writePieces(c.socket, pieces[:n]); err != nil {
+			return fmt.Errorf("answer not sent: %w", eofIfDisconnected(err))
+		}
+		if cut < len(last) {
+			n--
+			pieces[n] = last[cut:]
+		}
+		pieces = pieces[n:]
+	}
+	return nil
+}
+
+// coalescingWriters holds *bufio.Writer values whose size is that of a full TLS record.
+var coalescingWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 16<<10) }}
+
+// writePieces writes pieces with few system calls: by a vectored write if the socket has one. On any
+// other socket, such as one with TLS, net.Buffers would write each piece by itself, so small pieces
+// are copied together.
+func writePieces(socket net.Conn, pieces [][]byte) error {
+	if len(pieces) == 1 {
+		_, err := socket.Write(pieces[0])
+		return err
+	}
+	switch socket.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		vector := append(net.Buffers(nil), pieces...)
+		_, err := vector.WriteTo(socket)
+		return err
+	}
+	w := coalescingWriters.Get().(*bufio.Writer)
+	defer coalescingWriters.Put(w)
+	defer w.Reset(nil)
+	w.Reset(socket)
+	for _, piece := range pieces {
+		_, _ = w.Write(piece) // Flush returns the error
+	}
+	return w.Flush()
+}
