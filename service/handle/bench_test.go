@@ -1,36 +1,144 @@
+//go:build unix
+
 package handle_test
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// BenchmarkRun measures no-op handlers with 5,000 keys in 12 partitions on 3 brokers.
-func BenchmarkRun(b *testing.B) {
-	ctx, cancel := context.WithCancel(b.Context())
-	defer cancel()
-	client := samsatest.Start(b, 3).Client()
-	require.NoError(b, client.CreateTopic(ctx, samsa.TopicConfig{Name: "orders", Partitions: 12}))
-	producer, err := client.NewProducer(samsa.ProducerConfig{})
-	require.NoError(b, err)
-	for n := range b.N {
-		producer.SendAsync(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n%5000), 10), Value: make([]byte, 100)}, nil)
+func distinctKeys(n int) int { return n }
+func eightKeys(n int) int    { return n % 8 }
+
+// oneHotKey gives every twentieth record the same key.
+func oneHotKey(n int) int {
+	if n%20 == 0 {
+		return 0
 	}
-	require.NoError(b, producer.Close())
-	b.ResetTimer()
-	var handled atomic.Int64
-	require.NoError(b, handle.Run(ctx, client, handle.Config{Group: "mail", Topics: []string{"orders"}}, func(context.Context, samsa.Record) error {
-		if handled.Add(1) == int64(b.N) {
+	return n
+}
+
+// BenchmarkBacklog measures handlers that work off b.N records of 100 bytes, from the call of Run
+// to the end of the last handler. If the handlers wait, "of-ideal" is the share of the rate that
+// the number of workers and the order of the most frequent key allow.
+func BenchmarkBacklog(b *testing.B) {
+	for _, bc := range []struct {
+		name                string
+		partitions, workers int
+		wait                time.Duration
+		key                 func(n int) int
+	}{
+		{"no-work/distinct-keys", 6, 16, 0, distinctKeys},
+		{"no-work/8-keys", 6, 16, 0, eightKeys},
+		{"no-work/100-partitions", 100, 16, 0, distinctKeys},
+		{"wait/200x20ms", 6, 200, 20 * time.Millisecond, distinctKeys},
+		{"wait/200x20ms-1-partition", 1, 200, 20 * time.Millisecond, distinctKeys},
+		{"wait/2000x100ms", 6, 2000, 100 * time.Millisecond, distinctKeys},
+		{"wait/2000x100ms-100-partitions", 100, 2000, 100 * time.Millisecond, distinctKeys},
+		{"wait/16x5ms-8-keys", 6, 16, 5 * time.Millisecond, eightKeys},
+		{"wait/16x5ms-hot-key", 6, 16, 5 * time.Millisecond, oneHotKey},
+		{"wait/16x5ms-hot-key-1-partition", 1, 16, 5 * time.Millisecond, oneHotKey},
+	} {
+		b.Run(bc.name, func(b *testing.B) {
+			client, producer := openOnDisk(b, bc.partitions)
+			value, recordsByKey := make([]byte, 100), make([]int32, b.N)
+			for n := range b.N {
+				recordsByKey[bc.key(n)]++
+				producer.SendAsync(b.Context(), samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(bc.key(n)), 10), Value: value}, nil)
+			}
+			require.NoError(b, producer.Close())
+			rounds := max((b.N+bc.workers-1)/bc.workers, int(slices.Max(recordsByKey)))
+
+			ctx, cancel := context.WithCancel(b.Context())
+			defer cancel()
+			var handled atomic.Int64
+			var took time.Duration
+			b.ReportAllocs()
+			b.ResetTimer()
+			began, cpuBefore := time.Now(), cpuTime(b)
+			cfg := handle.Config{Group: "mail", Topics: []string{"orders"}, Workers: bc.workers}
+			require.NoError(b, handle.Run(ctx, client, cfg, func(context.Context, samsa.Record) error {
+				time.Sleep(bc.wait)
+				if handled.Add(1) == int64(b.N) {
+					took = time.Since(began)
+					cancel()
+				}
+				return nil
+			}))
+			b.StopTimer()
+			b.ReportMetric(float64(b.N)/took.Seconds(), "records/s")
+			b.ReportMetric(float64(cpuTime(b)-cpuBefore)/float64(b.N), "cpu-ns/op")
+			if bc.wait > 0 {
+				b.ReportMetric(float64(rounds)*bc.wait.Seconds()/took.Seconds(), "of-ideal")
+			}
+		})
+	}
+}
+
+// BenchmarkTrickle sends one record at a time, and measures the latency from the call of Send to
+// the start of the handler. "send-p50-µs" is the duration of Send itself, which includes an fsync.
+func BenchmarkTrickle(b *testing.B) {
+	for _, partitions := range []int{1, 6, 100} {
+		b.Run(strconv.Itoa(partitions)+"-partitions", func(b *testing.B) {
+			client, producer := openOnDisk(b, partitions)
+			ctx, cancel := context.WithCancel(b.Context())
+			defer cancel()
+			started, ended := make(chan time.Time, 1), make(chan error, 1)
+			go func() {
+				ended <- handle.Run(ctx, client, mailGroupConfig("orders"), func(context.Context, samsa.Record) error {
+					started <- time.Now()
+					return nil
+				})
+			}()
+			var sends, latencies []time.Duration
+			send := func(n int) {
+				began := time.Now()
+				_, err := producer.Send(ctx, samsa.Record{Topic: "orders", Key: strconv.AppendInt(nil, int64(n), 10), Value: make([]byte, 100)})
+				sends = append(sends, time.Since(began))
+				require.NoError(b, err)
+				latencies = append(latencies, (<-started).Sub(began))
+			}
+			send(0) // waits until the member has joined
+			sends, latencies = nil, nil
+			b.ReportAllocs()
+			for n := 0; b.Loop(); n++ {
+				send(n)
+			}
 			cancel()
-		}
-		return nil
-	}))
+			require.NoError(b, <-ended)
+			slices.Sort(sends)
+			slices.Sort(latencies)
+			b.ReportMetric(float64(sends[len(sends)/2].Microseconds()), "send-p50-µs")
+			b.ReportMetric(float64(latencies[len(latencies)/2].Microseconds()), "p50-µs")
+			b.ReportMetric(float64(latencies[len(latencies)*99/100].Microseconds()), "p99-µs")
+		})
+	}
+}
+
+// openOnDisk opens a broker with the default settings and the topic "orders".
+func openOnDisk(b *testing.B, partitions int) (*samsa.Client, *samsa.Producer) {
+	broker, err := samsa.Open(b.Context(), samsa.Config{Dir: b.TempDir()})
+	require.NoError(b, err)
+	b.Cleanup(func() { require.NoError(b, broker.Close()) })
+	require.NoError(b, broker.Client().CreateTopic(b.Context(), samsa.TopicConfig{Name: "orders", Partitions: partitions}))
+	producer, err := broker.Client().NewProducer(samsa.ProducerConfig{})
+	require.NoError(b, err)
+	return broker.Client(), producer
+}
+
+// cpuTime returns the CPU time that the process has used, including the broker's.
+func cpuTime(b *testing.B) time.Duration {
+	var u syscall.Rusage
+	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
