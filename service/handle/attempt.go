@@ -54,25 +54,24 @@ func (r *runner) attemptResultFromError(it *window.Item, err error) attemptResul
 	return res
 }
 
-// admitAndRunAttempt acquires the isolation lock and runs an attempt.
-func (r *runner) admitAndRunAttempt(s *partitionState, it *window.Item) {
+// admitAndRunAttempt acquires the isolation lock and runs an attempt. It returns the
+// worker's next attempt.
+func (r *runner) admitAndRunAttempt(s *partitionState, it *window.Item) (next attempt) {
 	if it.Alone {
-		r.runCrashSuspectAlone(s, it)
-		return
+		return r.runCrashSuspectAlone(s, it)
 	}
 	generation, ok := r.isolationLock.lockShared(s.attemptStartCtx)
 	if !ok {
-		r.finishAttempt(s, it, resultNotStarted)
-		return
+		return r.finishAttempt(s, it, resultNotStarted)
 	}
 	defer r.isolationLock.unlockShared(generation)
-	r.runAttempt(s, it)
+	return r.runAttempt(s, it)
 }
 
 // runCrashSuspectAlone runs a crash suspect while no other handler of the client runs. The attempt
 // is committed first, so that it counts if the process crashes. Its result is committed before any
 // other handler can crash the process.
-func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) {
+func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) (next attempt) {
 	release := r.isolationLock.lockExclusive(s.attemptStartCtx)
 	defer release()
 	defer context.AfterFunc(s.ctx, release)() // release even if the handler ignores its context
@@ -85,8 +84,7 @@ func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) {
 		}
 	}
 	if s.attemptStartCtx.Err() != nil {
-		r.finishAttempt(s, it, resultNotStarted)
-		return
+		return r.finishAttempt(s, it, resultNotStarted)
 	}
 	commit := func() {
 		if err := r.commitPositions(s.ctx, s); err != nil {
@@ -98,33 +96,27 @@ func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) {
 	r.mu.Unlock()
 	commit()
 	defer commit()
-	r.runAttempt(s, it)
+	return r.runAttempt(s, it)
 }
 
 // runAttempt makes one attempt for a record and records its result, even if the handler calls
 // runtime.Goexit.
-func (r *runner) runAttempt(s *partitionState, it *window.Item) {
+func (r *runner) runAttempt(s *partitionState, it *window.Item) (next attempt) {
 	if r.needsForwardingToOtherMember(s, it) {
-		r.finishAttempt(s, it, r.forwardDeadLetter(s, it))
-		return
+		return r.finishAttempt(s, it, r.forwardDeadLetter(s, it))
 	}
-	r.mu.Lock()
-	crashed := s.window.Crashed(it)
-	r.mu.Unlock()
-	if crashed {
-		r.finishAttempt(s, it, r.attemptResultFromError(it, errCrashed))
-		return
+	if s.window.Crashed(it) {
+		return r.finishAttempt(s, it, r.attemptResultFromError(it, errCrashed))
 	}
-	var res attemptResult
 	returned := false
 	defer func() {
-		if !returned {
-			res = r.attemptResultFromError(it, errGoexit)
+		if !returned { // this goroutine is exiting, so another one takes its place
+			go r.work(r.finishAttempt(s, it, r.attemptResultFromError(it, errGoexit)))
 		}
-		r.finishAttempt(s, it, res)
 	}()
-	res = r.callHandler(s, it)
+	res := r.callHandler(s, it)
 	returned = true
+	return r.finishAttempt(s, it, res)
 }
 
 // callHandler calls the handler and converts a panic into a failed result.
@@ -138,13 +130,14 @@ func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptRes
 		}
 	}()
 	defer s.counters.startTimer()()
-	ctx := context.WithValue(s.ctx, attemptContextKey{}, &currentAttempt{it.Record, it.Attempt})
+	ctx := &attemptContext{s.ctx, &it.Record, it.Attempt}
 	return r.attemptResultFromError(it, r.handler(ctx, it.Record))
 }
 
 // finishAttempt applies the result of an attempt: it writes a dead letter if one is due, updates
-// the window and the statistics, and starts further attempts.
-func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptResult) {
+// the window and the statistics, and starts further attempts. The caller must run the first of
+// those, which it returns.
+func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptResult) (next attempt) {
 	letter := r.deadLetterFor(s, it, res)
 	written := letter != nil && r.writeDeadLetter(s, letter) == nil
 
@@ -157,8 +150,10 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
-		if source := r.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil && s.isRequeueTopic {
-			source.window.ClearKeyFailure(it.Record.Key)
+		if s.isRequeueTopic {
+			if source := r.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil {
+				source.window.ClearKeyFailure(it.Record.Key)
+			}
 		}
 		counted = outcomeHandled
 	case written:
@@ -191,22 +186,29 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	if r.runningByPartition[s.tp]--; r.runningByPartition[s.tp] == 0 {
 		delete(r.runningByPartition, s.tp)
 	}
-	if next := r.partitions[s.tp]; next != nil && next != s && next.staleHandlers > 0 {
-		next.staleHandlers--
-		r.enqueuePartition(next)
+	if s.noLongerAssigned {
+		if successor := r.partitions[s.tp]; successor != nil && successor.staleHandlers > 0 {
+			successor.staleHandlers--
+			r.runQueue.push(successor)
+		}
 	}
 	r.pauseOrResumePartition(s)
-	r.enqueuePartition(s)
-	r.dispatchToWorkers()
+	r.runQueue.push(s)
+	next = r.nextAttempt(now)
+	r.dispatchToWorkers(now)
 	r.attemptEnded.Broadcast()
+	return next
 }
 
 // deadLetterFor returns the dead letter to write after an attempt, or nil if the record succeeded
 // or will be retried.
 func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptResult) *Letter {
+	if !res.failed || res.postponed {
+		return nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !res.failed || res.postponed || s.noLongerAssigned || s.ctx.Err() != nil || res.deadLetterReason == "" && !s.window.AttemptsExhausted(it) {
+	if s.noLongerAssigned || s.ctx.Err() != nil || res.deadLetterReason == "" && !s.window.AttemptsExhausted(it) {
 		return nil
 	}
 	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.deadLetterReason, ReasonAttempts), Error: res.errText, Returns: it.Returns}

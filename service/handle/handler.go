@@ -83,16 +83,26 @@ var (
 
 type attemptContextKey struct{}
 
-type currentAttempt struct {
-	rec     samsa.Record
+// An attemptContext is the context of one handler call. Unlike context.WithValue, it takes a single
+// allocation. It is never reused, because the handler may retain it.
+type attemptContext struct {
+	context.Context
+	rec     *samsa.Record
 	attempt int
+}
+
+func (c *attemptContext) Value(key any) any {
+	if key == (attemptContextKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
 }
 
 // Current returns the record being handled and the attempt number, starting at 1. If ctx is not a
 // handler's context or derived from one, it returns a zero record and attempt 0.
 func Current(ctx context.Context) (rec samsa.Record, attempt int) {
-	if c, ok := ctx.Value(attemptContextKey{}).(*currentAttempt); ok {
-		return c.rec, c.attempt
+	if c, ok := ctx.Value(attemptContextKey{}).(*attemptContext); ok {
+		return *c.rec, c.attempt
 	}
 	return samsa.Record{}, 0
 }

@@ -23,6 +23,7 @@ type partitionState struct {
 	noLongerAssigned         bool // the partition is no longer owned; results are not committed
 	paused                   bool
 	inRunQueue               bool
+	nextInRunQueue           *partitionState
 	staleHandlers            int // handlers from an earlier assignment that must return before new ones start
 	committedPositionVersion int // window version at the last commit; -1 forces a commit
 	timer                    *time.Timer
@@ -99,8 +100,8 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			s.staleHandlers = 0
-			r.enqueuePartition(s)
-			r.dispatchToWorkers()
+			r.runQueue.push(s)
+			r.dispatchToWorkers(time.Now())
 		})
 	}
 	return s
@@ -181,15 +182,6 @@ func (r *runner) dropPartition(s *partitionState) {
 	r.enforceMemoryBudget()
 }
 
-// enqueuePartition adds a partition to the run queue unless it is already there. The caller must
-// hold r.mu and call dispatchToWorkers afterwards.
-func (r *runner) enqueuePartition(s *partitionState) {
-	if !s.inRunQueue {
-		s.inRunQueue = true
-		r.runQueue = append(r.runQueue, s)
-	}
-}
-
 // scheduleRetryWakeup arranges for a partition to be enqueued when its earliest retry is due. The
 // caller must hold r.mu.
 func (r *runner) scheduleRetryWakeup(s *partitionState, now time.Time) {
@@ -208,8 +200,8 @@ func (r *runner) scheduleRetryWakeup(s *partitionState, now time.Time) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		s.retryWakeupAt = time.Time{}
-		r.enqueuePartition(s)
-		r.dispatchToWorkers()
+		r.runQueue.push(s)
+		r.dispatchToWorkers(time.Now())
 	})
 }
 

@@ -40,8 +40,8 @@ type runner struct {
 	mu                 sync.Mutex // guards the fields below; never held across a blocking call
 	attemptEnded       *sync.Cond // broadcast when an attempt ends
 	partitions         map[samsa.TopicPartition]*partitionState
-	runQueue           []*partitionState // partitions that may have runnable records, served round-robin
-	runningAttempts    int               // attempts in progress
+	runQueue           runQueue
+	runningAttempts    int // attempts in progress
 	runningByPartition map[samsa.TopicPartition]int
 	stopping           bool // no new attempts may start
 	shutdownWaitDone   bool // shutdown has finished waiting for handlers
@@ -186,9 +186,9 @@ func (r *runner) pollLoop() error {
 		r.mu.Lock()
 		for _, s := range takenOver {
 			s.initialCommitDone = true
-			r.enqueuePartition(s)
+			r.runQueue.push(s)
 		}
-		r.dispatchToWorkers()
+		r.dispatchToWorkers(time.Now())
 		r.mu.Unlock()
 	}
 }
@@ -199,13 +199,18 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
+	var s *partitionState
+	extended := make([]*partitionState, 0, 8)
 	for _, rec := range recs {
-		s := r.partitions[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]
-		if s == nil {
-			continue // the partition is no longer owned; its new owner gets the record
+		if tp := (samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}); s == nil || s.tp != tp {
+			if s = r.partitions[tp]; s == nil {
+				continue // the partition is no longer owned; its new owner gets the record
+			}
+			extended = append(extended, s)
 		}
 		if !s.window.AcceptsOffset(rec.Offset) {
 			s = r.rewindPartition(s, rec.Offset)
+			extended = append(extended, s)
 		}
 		r.reportExpiredRecords(s, s.window.DropInheritedBefore(rec.Offset))
 		it := s.newWindowItem(rec)
@@ -219,13 +224,11 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 			s.initialCommitStarted, s.topicID = true, rec.StoredPartition().TopicID
 			takenOver = append(takenOver, s)
 		}
-		r.enqueuePartition(s)
+		r.runQueue.push(s)
 	}
-	r.dispatchToWorkers()
-	for _, rec := range recs {
-		if s := r.partitions[samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}]; s != nil {
-			r.pauseOrResumePartition(s)
-		}
+	r.dispatchToWorkers(now)
+	for _, s := range extended {
+		r.pauseOrResumePartition(s)
 	}
 	return takenOver
 }
@@ -239,33 +242,6 @@ func (s *partitionState) newWindowItem(rec samsa.Record) *window.Item {
 		}
 	}
 	return &window.Item{Record: rec}
-}
-
-// dispatchToWorkers starts attempts on idle workers, taking partitions round-robin. The caller must
-// hold r.mu.
-func (r *runner) dispatchToWorkers() {
-	now := time.Now()
-	for r.runningAttempts < r.cfg.Workers && len(r.runQueue) > 0 && !r.stopping {
-		s := r.runQueue[0]
-		r.runQueue = r.runQueue[1:]
-		s.inRunQueue = false
-		if !s.canStartAttempts() {
-			continue
-		}
-		it := s.window.Start(now)
-		if it == nil {
-			r.scheduleRetryWakeup(s, now)
-			continue
-		}
-		if it.Alone {
-			s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
-		}
-		r.runningAttempts++
-		r.runningByPartition[s.tp]++
-		r.enqueuePartition(s)
-		go r.admitAndRunAttempt(s, it)
-	}
-	r.enforceMemoryBudget()
 }
 
 // awaitHandlers waits until running returns 0. It calls cancel after Config.Grace and gives up

@@ -1,28 +1,44 @@
 package window
 
-import (
-	"slices"
-	"time"
-)
+import "time"
+
+// A readyList is a list of records that is linked through Item.nextReady.
+type readyList struct{ head, tail *Item }
+
+func (l *readyList) append(it *Item) {
+	if l.head == nil {
+		l.head = it
+	} else {
+		l.tail.nextReady = it
+	}
+	l.tail = it
+}
+
+func (l *readyList) removeHead() {
+	it := l.head
+	if l.head, it.nextReady = it.nextReady, nil; l.head == nil {
+		l.tail = nil
+	}
+}
 
 // An attemptScheduler orders the unfinished records for execution.
 type attemptScheduler struct {
-	queuesByKey     map[string][]*Item // unfinished records by key; only the head of a queue runs or waits
-	ready           []*Item            // records that may run now, in FIFO order
-	awaitingRetry   []*Item            // records whose retry is not due yet
-	earliestRetryAt time.Time          // earliest retry time in awaitingRetry, or zero if that is empty
+	lastByKey       map[string]*Item // tail of each key's queue, which Item.nextWithKey links; only the head runs or waits
+	ready           readyList        // records that may run now, in FIFO order
+	awaitingRetry   []*Item          // records whose retry is not due yet
+	earliestRetryAt time.Time        // earliest retry time in awaitingRetry, or zero if that is empty
 }
 
 // add schedules a new record, or queues it behind earlier records with the same key.
 func (s *attemptScheduler) add(now time.Time, it *Item) {
 	if it.Record.Key != nil {
-		if s.queuesByKey == nil {
-			s.queuesByKey = make(map[string][]*Item)
+		if s.lastByKey == nil {
+			s.lastByKey = make(map[string]*Item)
 		}
-		key := string(it.Record.Key)
-		queue := append(s.queuesByKey[key], it)
-		s.queuesByKey[key] = queue
-		if len(queue) > 1 {
+		last := s.lastByKey[string(it.Record.Key)]
+		s.lastByKey[string(it.Record.Key)] = it
+		if last != nil {
+			last.nextWithKey = it
 			return
 		}
 	}
@@ -32,7 +48,7 @@ func (s *attemptScheduler) add(now time.Time, it *Item) {
 // enqueue appends a record to ready if it is due, and to awaitingRetry otherwise.
 func (s *attemptScheduler) enqueue(now time.Time, it *Item) {
 	if !it.nextAttemptAt.After(now) {
-		s.ready = append(s.ready, it)
+		s.ready.append(it)
 		return
 	}
 	s.awaitingRetry = append(s.awaitingRetry, it)
@@ -56,15 +72,12 @@ func (s *attemptScheduler) promoteDueRetries(now time.Time) {
 // remove removes a completed record from its key's queue and schedules the next record with that
 // key.
 func (s *attemptScheduler) remove(now time.Time, it *Item) {
-	if it.Record.Key == nil {
-		return
+	next := it.nextWithKey
+	it.nextWithKey = nil // a handler's context may outlive the record, and must not retain its successors
+	switch {
+	case next != nil:
+		s.enqueue(now, next)
+	case it.Record.Key != nil:
+		delete(s.lastByKey, string(it.Record.Key))
 	}
-	key := string(it.Record.Key)
-	queue := slices.Delete(s.queuesByKey[key], 0, 1)
-	if len(queue) == 0 {
-		delete(s.queuesByKey, key)
-		return
-	}
-	s.queuesByKey[key] = queue
-	s.enqueue(now, queue[0])
 }

@@ -1,7 +1,6 @@
 package window
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +25,8 @@ type Item struct {
 	nextAttemptAt            time.Time    // earliest time of the next attempt
 	sentAt                   time.Time    // Record.Time, or the time of reading if that is missing or in the future
 	attemptEndedWithoutCrash bool         // an attempt under this owner ended without a crash
+	nextWithKey              *Item        // the next unfinished record with the same key
+	nextReady                *Item        // the next record in attemptScheduler.ready
 }
 
 // copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
@@ -171,15 +172,15 @@ func (w *Window) Full() bool {
 // run now.
 func (w *Window) Start(now time.Time) *Item {
 	w.scheduler.promoteDueRetries(now)
-	if len(w.scheduler.ready) == 0 || w.crashSuspectRunning {
+	it := w.scheduler.ready.head
+	if it == nil || w.crashSuspectRunning {
 		return nil
 	}
-	it := w.scheduler.ready[0]
 	alone := w.poisonDetector.mustRunAlone(it)
 	if alone && w.runningAttempts > 0 {
 		return nil
 	}
-	w.scheduler.ready = w.scheduler.ready[1:]
+	w.scheduler.ready.removeHead()
 	w.runningAttempts++
 	it.Attempt, it.Alone, it.nextAttemptAt = it.failedAttempts+1, alone, time.Time{}
 	if alone {
@@ -206,7 +207,8 @@ func (w *Window) Open() (n int, oldest time.Time) {
 }
 
 // Crashed reports whether a record returned by [Window.Start] has exhausted its attempts by
-// crashing the process. If so, the caller must not call the handler.
+// crashing the process. If so, the caller must not call the handler. Unlike the other methods,
+// it may be called concurrently with them.
 func (w *Window) Crashed(it *Item) bool {
 	return it.Alone && w.maxAttempts > 0 && it.Attempt > w.maxAttempts
 }
@@ -251,8 +253,10 @@ func (w *Window) scheduleRetry(now time.Time, it *Item, wait time.Duration) {
 
 func (w *Window) completeRecord(now time.Time, it *Item) {
 	w.endAttempt(it)
-	at, _ := slices.BinarySearchFunc(w.unfinishedItems, it.offset, func(it *Item, at samsa.Offset) int { return cmp.Compare(it.offset, at) })
-	w.unfinishedItems = slices.Delete(w.unfinishedItems, at, at+1)
+	// Records tend to finish in order, so search from the front and shift the older ones.
+	items := w.unfinishedItems
+	copy(items[1:], items[:slices.Index(items, it)])
+	items[0], w.unfinishedItems = nil, items[1:]
 	w.scheduler.remove(now, it)
 }
 
