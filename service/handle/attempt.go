@@ -183,14 +183,8 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 		s.counters.add(counted)
 	}
 	r.runningAttempts--
-	if r.runningByPartition[s.tp]--; r.runningByPartition[s.tp] == 0 {
-		delete(r.runningByPartition, s.tp)
-	}
 	if s.noLongerAssigned {
-		if successor := r.partitions[s.tp]; successor != nil && successor.staleHandlers > 0 {
-			successor.staleHandlers--
-			r.runQueue.push(successor)
-		}
+		r.endStaleAttempt(s.tp)
 	}
 	r.pauseOrResumePartition(s)
 	r.runQueue.push(s)

@@ -108,7 +108,9 @@ func BenchmarkTrickle(b *testing.B) {
 				require.NoError(b, err)
 				latencies = append(latencies, (<-started).Sub(began))
 			}
-			send(0) // waits until the member has joined
+			for n := range 5 * partitions { // the first record of a partition waits for a commit
+				send(n)
+			}
 			sends, latencies = nil, nil
 			b.ReportAllocs()
 			for n := 0; b.Loop(); n++ {

@@ -20,7 +20,8 @@ type Config struct {
 	// topics.
 	Topics []string
 
-	// Workers is the maximum number of handlers that run concurrently.
+	// Workers is the maximum number of handlers that run concurrently. One partition keeps up to
+	// 350 of them busy.
 	//
 	// Zero means 16.
 	Workers int

@@ -23,11 +23,10 @@ func (q *runQueue) push(s *partitionState) {
 	q.tail, s.inRunQueue = s, true
 }
 
-// pop removes and returns the first partition. The queue must not be empty.
-func (q *runQueue) pop() *partitionState {
+// pop removes the first partition. The queue must not be empty.
+func (q *runQueue) pop() {
 	s := q.head
 	q.head, s.nextInRunQueue, s.inRunQueue = s.nextInRunQueue, nil, false
-	return s
 }
 
 // An attempt is a record that its window has started. The zero value means no attempt.
@@ -47,26 +46,41 @@ func (r *runner) dispatchToWorkers(now time.Time) {
 
 // nextAttempt starts an attempt if a worker is free, taking partitions round-robin. The caller must
 // hold r.mu, and must pass the attempt to a worker.
+//
+// A record that blocks others with its key earns its partition a second start in the same turn.
+// Otherwise a partition with a frequent key would fall behind, and end a backlog on a single worker.
 func (r *runner) nextAttempt(now time.Time) attempt {
 	for r.runningAttempts < r.cfg.Workers && r.runQueue.head != nil && !r.stopping {
-		s := r.runQueue.pop()
-		if !s.canStartAttempts() {
-			continue
+		s := r.runQueue.head
+		it := r.startAttempt(s, now)
+		s.hasSecondStart = it != nil && it.BlocksKey() && !s.hasSecondStart
+		if !s.hasSecondStart {
+			r.runQueue.pop()
 		}
-		it := s.window.Start(now)
-		if it == nil {
-			r.scheduleRetryWakeup(s, now)
-			continue
+		if it != nil {
+			r.runQueue.push(s)
+			return attempt{s, it}
 		}
-		if it.Alone {
-			s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
-		}
-		r.runningAttempts++
-		r.runningByPartition[s.tp]++
-		r.runQueue.push(s)
-		return attempt{s, it}
 	}
 	return attempt{}
+}
+
+// startAttempt starts the next runnable record of s, or returns nil. The caller must hold r.mu.
+func (r *runner) startAttempt(s *partitionState, now time.Time) *window.Item {
+	if !s.canStartAttempts() {
+		return nil
+	}
+	it := s.window.Start(now)
+	if it == nil {
+		r.scheduleRetryWakeup(s, now)
+		return nil
+	}
+	if it.Alone {
+		s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
+	}
+	r.runningAttempts++
+	r.pauseOrResumePartition(s)
+	return it
 }
 
 // work runs a, and then further attempts until no record is runnable. Staying on one goroutine

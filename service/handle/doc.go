@@ -24,8 +24,9 @@
 //     only when the previous one is no longer open. Records without a key and requeued dead letters
 //     are not ordered.
 //   - A record that is waiting for a retry blocks only later records with the same key. When a
-//     partition has 150 open records, Run stops reading it until fewer than 75 remain, so a long
-//     outage of a downstream service produces few dead letters.
+//     partition has 150 open records, Run stops reading it until fewer than 75 are waiting for a
+//     worker, their key or a retry, so a long outage of a downstream service produces few dead
+//     letters. A partition never has more than 500 open records.
 //   - When the open records exceed 64 MiB, Run also pauses the partitions that hold more than an
 //     equal share of that budget.
 //   - Attempt counts and retry delays survive restarts and rebalances.

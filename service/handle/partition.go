@@ -23,6 +23,7 @@ type partitionState struct {
 	noLongerAssigned         bool // the partition is no longer owned; results are not committed
 	paused                   bool
 	inRunQueue               bool
+	hasSecondStart           bool // the partition stays at the head of the run queue for one more attempt
 	nextInRunQueue           *partitionState
 	staleHandlers            int // handlers from an earlier assignment that must return before new ones start
 	committedPositionVersion int // window version at the last commit; -1 forces a commit
@@ -88,7 +89,7 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 	if old := r.partitions[pos.TopicPartition]; old != nil {
 		r.dropPartition(old)
 	}
-	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), staleHandlers: r.runningByPartition[pos.TopicPartition]}
+	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), staleHandlers: r.staleAttempts[pos.TopicPartition]}
 	s.isRequeueTopic, s.committedOffset, s.deadLetterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
 	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
 	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
@@ -171,6 +172,9 @@ func (r *runner) onLost(tps []samsa.TopicPartition) {
 // dropPartition discards a partition's state and cancels its handlers. The caller must hold r.mu.
 func (r *runner) dropPartition(s *partitionState) {
 	r.addMemoryUsage(s, -s.unfinishedBytes)
+	if running := s.window.Running(); running > 0 && !s.noLongerAssigned {
+		r.staleAttempts[s.tp] += running
+	}
 	s.noLongerAssigned = true
 	s.cancel()
 	if s.timer != nil {
@@ -180,6 +184,18 @@ func (r *runner) dropPartition(s *partitionState) {
 		delete(r.partitions, s.tp)
 	}
 	r.enforceMemoryBudget()
+}
+
+// endStaleAttempt records the end of an attempt whose partition was dropped, which the partition's
+// next assignment may be waiting for. The caller must hold r.mu and dispatch afterwards.
+func (r *runner) endStaleAttempt(tp samsa.TopicPartition) {
+	if r.staleAttempts[tp]--; r.staleAttempts[tp] == 0 {
+		delete(r.staleAttempts, tp)
+	}
+	if s := r.partitions[tp]; s != nil && s.staleHandlers > 0 {
+		s.staleHandlers--
+		r.runQueue.push(s)
+	}
 }
 
 // scheduleRetryWakeup arranges for a partition to be enqueued when its earliest retry is due. The

@@ -37,14 +37,14 @@ type runner struct {
 	commitLock             chan struct{}           // capacity 1; serializes commits
 	commitTimeout          time.Duration           // timeout of the next commit; guarded by commitLock
 
-	mu                 sync.Mutex // guards the fields below; never held across a blocking call
-	attemptEnded       *sync.Cond // broadcast when an attempt ends
-	partitions         map[samsa.TopicPartition]*partitionState
-	runQueue           runQueue
-	runningAttempts    int // attempts in progress
-	runningByPartition map[samsa.TopicPartition]int
-	stopping           bool // no new attempts may start
-	shutdownWaitDone   bool // shutdown has finished waiting for handlers
+	mu               sync.Mutex // guards the fields below; never held across a blocking call
+	attemptEnded     *sync.Cond // broadcast when an attempt ends
+	partitions       map[samsa.TopicPartition]*partitionState
+	runQueue         runQueue
+	runningAttempts  int                          // attempts in progress
+	staleAttempts    map[samsa.TopicPartition]int // attempts in progress whose partition was dropped
+	stopping         bool                         // no new attempts may start
+	shutdownWaitDone bool                         // shutdown has finished waiting for handlers
 
 	memoryBudget          memoryBudget
 	forwardTopicCheckedAt map[string]time.Time // time of the last check by source topic; see ensureForwardTopic
@@ -95,7 +95,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Fu
 		client: client, requeueTopics: requeueTopics(client, cfg), deadLetterIDs: newDeadLetterIDIndex(client, cfg.Group), isolationLock: isolationLock,
 		maintenanceTrigger: make(chan struct{}, 1), forwardTopicCheckedAt: make(map[string]time.Time),
 		cfg: cfg, handler: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
-		partitions: make(map[samsa.TopicPartition]*partitionState), runningByPartition: make(map[samsa.TopicPartition]int),
+		partitions: make(map[samsa.TopicPartition]*partitionState), staleAttempts: make(map[samsa.TopicPartition]int),
 	}
 	r.attemptEnded = sync.NewCond(&r.mu)
 	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))
@@ -200,7 +200,7 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 	defer r.mu.Unlock()
 	now := time.Now()
 	var s *partitionState
-	extended := make([]*partitionState, 0, 8)
+	extended := make([]*partitionState, 0, 8) // partitions that received records
 	for _, rec := range recs {
 		if tp := (samsa.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}); s == nil || s.tp != tp {
 			if s = r.partitions[tp]; s == nil {

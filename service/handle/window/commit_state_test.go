@@ -50,6 +50,24 @@ func TestLargestCommitStateFitsInMetadata(t *testing.T) {
 	require.Empty(t, s.encode(0), "an oversized state is omitted")
 }
 
+func TestCommitStateAtBusyLimitFitsInMetadata(t *testing.T) {
+	for _, tt := range []struct {
+		gap      samsa.Offset
+		attempts int
+		delay    time.Duration
+	}{
+		{63, math.MaxInt, 1000 * time.Hour},
+		{1<<13 - 1, 127, 1000 * time.Hour},
+		{1<<20 - 1, 127, 4 * time.Hour},
+	} {
+		s := commitState{nextOffset: busyLimit * tt.gap, committedAt: now, uncleanTakeovers: math.MaxInt32}
+		for i := range samsa.Offset(busyLimit) {
+			s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{i * tt.gap, tt.attempts, now.Add(tt.delay)})
+		}
+		require.NotEmpty(t, s.encode(0), tt)
+	}
+}
+
 func TestUnrecognizedCommitMetadataIsIgnored(t *testing.T) {
 	good := commitState{nextOffset: 900, committedAt: now, unfinishedRecords: []unfinishedRecord{{offset: 700}, {offset: 750}}}.encode(700)
 	for _, text := range []string{"", "h", "h1", "note", "h2" + good[2:], "h1!!", good[:len(good)-2], good + "AA", strings.Replace(good, "h1y", "h1_", 1)} {

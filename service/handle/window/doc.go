@@ -13,8 +13,8 @@
 //   - The committed offset is that of the oldest unfinished record. The commit metadata lists the
 //     open records with their attempt counts and remaining delays, so the next owner skips the
 //     finished records and resumes the retries.
-//   - A partition has at most [Limit] unfinished records, because their state must fit in the
-//     commit metadata.
+//   - A partition has at most [Limit] unfinished records, or 500 if enough workers run them,
+//     because their state must fit in the commit metadata.
 //   - If an attempt crashes the process, the partition gets a new owner. The commit metadata counts
 //     the owners that ended without a clean handover. After three of them, the records that may
 //     have caused the crashes run one at a time, and each attempt is committed before it starts.

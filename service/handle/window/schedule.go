@@ -14,6 +14,20 @@ func (l *readyList) append(it *Item) {
 	l.tail = it
 }
 
+// insertByOffset inserts it before the first record with a higher offset, or appends it if the last
+// record has a lower one.
+func (l *readyList) insertByOffset(it *Item) {
+	if l.head == nil || l.tail.offset < it.offset {
+		l.append(it)
+		return
+	}
+	link := &l.head
+	for (*link).offset < it.offset {
+		link = &(*link).nextReady
+	}
+	*link, it.nextReady = it, *link
+}
+
 func (l *readyList) removeHead() {
 	it := l.head
 	if l.head, it.nextReady = it.nextReady, nil; l.head == nil {
@@ -24,7 +38,7 @@ func (l *readyList) removeHead() {
 // An attemptScheduler orders the unfinished records for execution.
 type attemptScheduler struct {
 	lastByKey       map[string]*Item // tail of each key's queue, which Item.nextWithKey links; only the head runs or waits
-	ready           readyList        // records that may run now, in FIFO order
+	ready           readyList        // records that may run now, in the order in which they start
 	awaitingRetry   []*Item          // records whose retry is not due yet
 	earliestRetryAt time.Time        // earliest retry time in awaitingRetry, or zero if that is empty
 }
@@ -35,8 +49,9 @@ func (s *attemptScheduler) add(now time.Time, it *Item) {
 		if s.lastByKey == nil {
 			s.lastByKey = make(map[string]*Item)
 		}
-		last := s.lastByKey[string(it.Record.Key)]
-		s.lastByKey[string(it.Record.Key)] = it
+		it.key = string(it.Record.Key)
+		last := s.lastByKey[it.key]
+		s.lastByKey[it.key] = it
 		if last != nil {
 			last.nextWithKey = it
 			return
@@ -70,14 +85,17 @@ func (s *attemptScheduler) promoteDueRetries(now time.Time) {
 }
 
 // remove removes a completed record from its key's queue and schedules the next record with that
-// key.
+// key. That record goes ahead of newer ones: at the back, a frequent key would run once per pass
+// through the list, and its records would fill the window.
 func (s *attemptScheduler) remove(now time.Time, it *Item) {
 	next := it.nextWithKey
 	it.nextWithKey = nil // a handler's context may outlive the record, and must not retain its successors
 	switch {
+	case next != nil && !next.nextAttemptAt.After(now):
+		s.ready.insertByOffset(next)
 	case next != nil:
 		s.enqueue(now, next)
 	case it.Record.Key != nil:
-		delete(s.lastByKey, string(it.Record.Key))
+		delete(s.lastByKey, it.key)
 	}
 }

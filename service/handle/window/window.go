@@ -8,8 +8,13 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// Limit is the maximum number of unfinished records in a partition.
+// Limit is the maximum number of unfinished records in a partition, unless more than Limit/4 of
+// them run concurrently. The caller adds at most Limit/2 records between calls of [Window.Full].
 const Limit = 300
+
+// busyLimit replaces Limit while the records are running rather than waiting. The commit metadata
+// has room for 6 bytes for each of them.
+const busyLimit = 500
 
 // An Item is one unfinished record. The caller sets Record, Returns and Bytes; the window sets the
 // other fields.
@@ -25,9 +30,16 @@ type Item struct {
 	nextAttemptAt            time.Time    // earliest time of the next attempt
 	sentAt                   time.Time    // Record.Time, or the time of reading if that is missing or in the future
 	attemptEndedWithoutCrash bool         // an attempt under this owner ended without a crash
+	key                      string       // copy of Record.Key, which the handler could modify
 	nextWithKey              *Item        // the next unfinished record with the same key
 	nextReady                *Item        // the next record in attemptScheduler.ready
 }
+
+// BlocksKey reports whether a later record with the same key is waiting for this one.
+func (it *Item) BlocksKey() bool { return it.nextWithKey != nil }
+
+// isFirstAttempt reports whether the running attempt follows no failed or postponed one.
+func (it *Item) isFirstAttempt() bool { return it.Attempt == 1 && !it.attemptEndedWithoutCrash }
 
 // copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
 // record per partition could pin a decompressed batch of 64 MiB in memory.
@@ -61,6 +73,7 @@ type Window struct {
 	inheritedRecords       []unfinishedRecord // unfinished records of earlier owners that this owner has not read yet
 	unfinishedItems        []*Item            // sorted by offset
 	runningAttempts        int
+	runningFirstAttempts   int  // running attempts that are not retries
 	crashSuspectRunning    bool // a crash suspect is running, so no other record may start
 	full                   bool
 	positionVersion        int
@@ -157,13 +170,14 @@ func (w *Window) UnfinishedOffsets() []samsa.Offset {
 }
 
 // Full reports whether the caller should stop reading the partition. It becomes true at Limit/2
-// unfinished records and stays true until there are fewer than Limit/4.
+// unfinished records and stays true until fewer than Limit/4 are waiting, so that the workers do not
+// run out of records. A running retry counts as waiting, so that an outage stops the reading.
 func (w *Window) Full() bool {
 	switch n := len(w.unfinishedItems); {
+	case n-w.runningFirstAttempts < Limit/4 && n+Limit/2 <= busyLimit:
+		w.full = false
 	case n >= Limit/2:
 		w.full = true
-	case n < Limit/4:
-		w.full = false
 	}
 	return w.full
 }
@@ -183,6 +197,9 @@ func (w *Window) Start(now time.Time) *Item {
 	w.scheduler.ready.removeHead()
 	w.runningAttempts++
 	it.Attempt, it.Alone, it.nextAttemptAt = it.failedAttempts+1, alone, time.Time{}
+	if it.isFirstAttempt() {
+		w.runningFirstAttempts++
+	}
 	if alone {
 		w.crashSuspectRunning = true
 		it.failedAttempts = it.Attempt // count the attempt in advance, because the process may crash
@@ -264,6 +281,9 @@ func (w *Window) completeRecord(now time.Time, it *Item) {
 func (w *Window) endAttempt(it *Item) {
 	w.positionVersion++
 	w.runningAttempts--
+	if it.isFirstAttempt() {
+		w.runningFirstAttempts--
+	}
 	w.crashSuspectRunning = w.crashSuspectRunning && !it.Alone
 	it.attemptEndedWithoutCrash = true
 }

@@ -112,9 +112,52 @@ func TestReadingPausesAndResumesAtDifferentThresholds(t *testing.T) {
 	require.False(t, w.Full())
 	addRecordsWithKeys(w, "-")
 	require.True(t, w.Full())
-	items, _ := startRunnableRecords(w, now)
-	for i, it := range items {
+	for i := range Limit / 2 {
 		require.Equal(t, i <= Limit/4, w.Full(), i)
+		w.Handled(now, w.Start(now))
+	}
+}
+
+func TestReadingContinuesUpToBusyLimitWhileRecordsRun(t *testing.T) {
+	w := newWindow()
+	for w.Running() <= busyLimit-Limit/2 {
+		require.False(t, w.Full(), w.Running())
+		addRecordsWithKeys(w, "-")
+		w.Start(now)
+	}
+	require.True(t, w.Full(), "another poll could exceed the limit")
+}
+
+func TestRunningRetriesKeepReadingPaused(t *testing.T) {
+	for name, retry := range map[string]func(*Window, time.Time, *Item, time.Duration){"failed": (*Window).Failed, "postponed": (*Window).Postponed} {
+		w := newWindow()
+		addRecordsWithKeys(w, strings.Repeat("- ", Limit/2))
+		items, _ := startRunnableRecords(w, now)
+		require.False(t, w.Full(), name)
+		for _, it := range items {
+			retry(w, now, it, 0)
+		}
+		startRunnableRecords(w, now)
+		require.True(t, w.Full(), name)
+	}
+}
+
+func TestKeyIsReleasedEvenIfHandlerModifiesIt(t *testing.T) {
+	w := newWindow()
+	addRecordsWithKeys(w, "a")
+	it := w.Start(now)
+	clear(it.Record.Key)
+	w.Handled(now, it)
+	addRecordsWithKeys(w, "a")
+	require.NotNil(t, w.Start(now))
+}
+
+func TestNextRecordOfKeyStartsBeforeNewerRecords(t *testing.T) {
+	w := newWindow()
+	addRecordsWithKeys(w, "a a b a c a")
+	for want := range samsa.Offset(6) {
+		it := w.Start(now)
+		require.Equal(t, want, it.offset)
 		w.Handled(now, it)
 	}
 }
