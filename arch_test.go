@@ -21,7 +21,8 @@ const modulePath = "github.com/samsalog/samsa"
 // is a design change: update docs/architecture.md with it.
 var allowedImports = map[string][]string{
 	// base
-	"log":              {},
+	"log":              {"internal/journal"},
+	"internal/journal": {"log/vfs"},
 	"transport":        {},
 	"transport/wire":   {},
 	"internal":         {},
@@ -30,7 +31,7 @@ var allowedImports = map[string][]string{
 
 	// rules, and the runtime around them
 	"partition": {"log", "transport/wire", "internal/metrics"},
-	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/topics"},
+	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/topics", "internal/journal"},
 	"offsets":   {"log", "partition", "transport/wire"},
 	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic"},
 
@@ -71,7 +72,7 @@ var allowedImports = map[string][]string{
 	"samsatest": {".", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":   {".", "service/health"},
 	"examples":  {".", "service", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
-	"cmd":       {".", "internal/kafka", "log", "replica/datadir", "transport", "service", "service/health"},
+	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/health"},
 
 	// It reads the client's metadata directly, because the public API takes a request per partition.
 	"service/health": {".", "service", "internal/cluster", "internal/topics", "partition", "offsets", "group"},

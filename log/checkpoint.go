@@ -354,6 +354,9 @@ func (l *Log) Checkpoint() error {
 	if l.checkpoint == nil {
 		return nil
 	}
+	if err := l.leaveJournalIfIdle(); err != nil {
+		return err
+	}
 	if now, last := l.cfg.Now(), l.lastInactiveSegmentSync; now.Sub(last.syncedAt) >= writebackDelay {
 		if err := l.flushSegments(func() logPosition { return l.collectDirtySegmentsBefore(last.activeSegmentBase) }); err != nil {
 			return err

@@ -248,11 +248,11 @@ func (r *logLRUHeap) Pop() any {
 func (l *Log) closeIdleFiles() {
 	l.mu.Lock()
 	err := l.state.checkWritable()
-	if l.state.maintenanceLocked || err != nil && !errors.Is(err, ErrReadOnly) {
+	if l.state.maintenance.held() || err != nil && !errors.Is(err, ErrReadOnly) {
 		l.mu.Unlock()
 		return
 	}
-	l.state.maintenanceLocked = true
+	l.acquireMaintenanceLockLocked()
 	dirty := slices.ContainsFunc(l.state.segments, func(s *segment) bool { return s.dirty })
 	l.mu.Unlock()
 	defer l.releaseMaintenanceLock()

@@ -87,24 +87,26 @@ func (l *Log) isFlushedTo(target Offset) (bool, error) {
 // have arrived by then. It must be called with l.mu held, and releases it.
 func (l *Log) flushForAllWaiters(target Offset) (Offset, error) {
 	var group *flushWaiters // stays nil if the flush starts at once, since no caller can join it
-	if l.state.maintenanceLocked {
+	if l.state.maintenance.held() {
 		group = &flushWaiters{done: make(chan struct{})}
 		l.state.nextFlushWaiters = group
-		for l.state.maintenanceLocked {
-			l.stateChanged.Wait()
-		}
-		l.state.nextFlushWaiters = nil
 	}
+	l.acquireMaintenanceLockLocked()
+	l.state.nextFlushWaiters = nil
 	done, err := l.isFlushedTo(target)
 	if done || err != nil {
+		l.releaseMaintenanceLockLocked()
 		l.mu.Unlock()
 		group.wakeAll()
 		return l.Flushed(), err
 	}
-	l.state.maintenanceLocked = true
 	l.mu.Unlock()
 	defer l.releaseMaintenanceLock()
 
+	if journaled, err := l.flushToJournal(); journaled || err != nil {
+		group.wakeAll()
+		return l.Flushed(), err
+	}
 	err = l.flushAll()
 	group.wakeAll()
 	if err == nil {

@@ -122,7 +122,7 @@ type Log struct {
 
 	mu           sync.Mutex // guards state; never held during a call to a File or an FS
 	state        sharedLogState
-	stateChanged sync.Cond // signaled when state.maintenanceLocked or state.permanentErr changes; uses mu
+	stateChanged sync.Cond // signaled when state.maintenance or state.permanentErr changes; uses mu
 
 	// These fields are owned by the writer and by the holder of the maintenance lock. The writer
 	// may use a field without the maintenance lock only if nothing but appends touches it.
@@ -137,10 +137,11 @@ type Log struct {
 
 	// These fields are owned by the holder of the maintenance lock, as are bounds,
 	// segmentsPendingRemoval and the snapshot offsets below.
-	flushedPos              logPosition         // position of the flushed end
+	flushedPos              logPosition         // end of the batches that are synced in the segments
 	segmentsToFlush         segmentsToFlush     // segments of the flush in progress
 	lastInactiveSegmentSync inactiveSegmentSync // used by Checkpoint
 	checkpoint              *checkpointFile     // nil until the first batch
+	journal                 *journalMember      // nil without a journal
 
 	bounds                 logBounds  // contents of the bounds file
 	segmentsPendingRemoval []*segment // removed from the log, but not yet from disk
@@ -160,7 +161,7 @@ type sharedLogState struct {
 	preallocHeuristic   preallocHeuristic // drives preallocation
 	appendInProgress    bool              // an append is writing to the active segment
 	truncationCount     int               // incremented by each truncation, to invalidate concurrent reads
-	maintenanceLocked   bool              // the maintenance lock; held to flush, truncate, remove or swap segments, or close
+	maintenance         ticketLock        // the maintenance lock; held to flush, truncate, remove or swap segments, or close
 	nextFlushWaiters    *flushWaiters     // callers waiting for the next flush, or nil
 	hasUnsealedSegments bool              // some full segments may lack a seal
 	pendingSnapshots    []pendingProducerSnapshot
@@ -254,29 +255,6 @@ func (l *Log) failOnSyncError(err error) error {
 	return err
 }
 
-// acquireMaintenanceLock waits until the maintenance lock, state.maintenanceLocked, is free and
-// then takes it. If the log is not writable, it returns an error instead.
-func (l *Log) acquireMaintenanceLock() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.state.maintenanceLocked {
-		l.stateChanged.Wait()
-	}
-	if err := l.state.checkWritable(); err != nil {
-		return err
-	}
-	l.state.maintenanceLocked = true
-	return nil
-}
-
-// releaseMaintenanceLock releases the maintenance lock and wakes the calls that wait for it.
-func (l *Log) releaseMaintenanceLock() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.state.maintenanceLocked = false
-	l.stateChanged.Broadcast()
-}
-
 // Close flushes and closes the log. Reads in progress complete normally. Further calls to Close
 // return nil.
 func (l *Log) Close() error {
@@ -292,6 +270,9 @@ func (l *Log) Close() error {
 		err = l.flushAndCheckpoint()
 	}
 	l.mu.Lock()
+	if !failed {
+		l.releaseMaintenanceLockLocked() // the next holder finds the log closed
+	}
 	if l.state.closed {
 		l.mu.Unlock()
 		return nil
@@ -300,8 +281,6 @@ func (l *Log) Close() error {
 	trimmed := l.pinActiveIfPreallocated(failed)
 	files := l.retireSegments(l.state.segments)
 	l.state.tailCache.clear(true)
-	l.state.maintenanceLocked = l.state.maintenanceLocked && failed
-	l.stateChanged.Broadcast()
 	l.mu.Unlock()
 	if trimmed != nil {
 		err = errors.Join(err, l.trimPreallocatedOnClose(trimmed))
@@ -343,7 +322,7 @@ func (l *Log) unchangedSinceOpen() bool {
 }
 
 // flushAndCheckpoint flushes the log, durably moves the recovery point to its end and seals full
-// segments, so that recovery has nothing to scan. The maintenance lock must be held.
+// segments, so that recovery has nothing to scan or replay. The maintenance lock must be held.
 func (l *Log) flushAndCheckpoint() error {
 	if err := l.flushAll(); err != nil || l.checkpoint == nil {
 		return err
@@ -355,6 +334,9 @@ func (l *Log) flushAndCheckpoint() error {
 		return err
 	}
 	if err := l.syncCheckpoint(); err != nil {
+		return err
+	}
+	if err := l.leaveJournal(); err != nil {
 		return err
 	}
 	return l.sealFullSegments()

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
@@ -35,8 +36,21 @@ type Recovery struct {
 // Open does not lock the directory. If others may use it, call [LockDir] first, and unlock it after
 // [Log.Close].
 func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
+	journaled, hasJournal := fsys.(journal.FS)
+	if hasJournal {
+		fsys = journaled.FS
+	}
 	l := newLog(fsys, dir, cfg)
+	if hasJournal {
+		l.journal = newJournalMember(l, journaled.Journal)
+	}
 	names, err := fsys.ReadDir(dir)
+	if journal.Involves(names) {
+		if err := journal.Replay(fsys, dir); err != nil {
+			return nil, Recovery{}, journalError(err)
+		}
+		names, err = fsys.ReadDir(dir)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		l.unsyncedDirs, err = makeParentDirs(fsys, dir)
 		if err == nil {
@@ -57,6 +71,10 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 // If the other process truncates, compacts or removes segments, View or a later Read may fail with
 // a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
+	fsys, _, err := previewJournal(fsys, dir) // damage shows in Recovery.Lost
+	if err != nil {
+		return nil, Recovery{}, err
+	}
 	l := newLog(fsys, dir, cfg)
 	l.readOnly, l.state.permanentErr = true, ErrReadOnly
 	// Read the checkpoint before listing the directory, so that it refers only to listed segments.
@@ -104,9 +122,10 @@ func (l *Log) recover(o *logOpener, names []string) (*Log, Recovery, error) {
 }
 
 // The file "lost" records that recovery has discarded non-zero bytes. It is a small file without a
-// payload. It is written before the truncation, and stays until [Log.Reported] is called.
+// payload, or empty if a journal replay has created it. It is written before the truncation, and
+// stays until [Log.Reported] is called.
 const (
-	dataLossMarkerFileName = "lost"
+	dataLossMarkerFileName = journal.LossMarkerFile
 	dataLossMarkerMagic    = 0x534C5354 // "SLST"
 	dataLossMarkerVersion  = 1
 )

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/samsalog/samsa/internal/journal"
 )
 
 // quarantineSuffix is appended to the names of the segments that [SetAside] quarantines.
@@ -68,7 +70,7 @@ func isMetadataFile(name string) bool {
 	case checkpointFileName, epochCheckpointFileName, boundsFileName, dataLossMarkerFileName:
 		return true
 	}
-	return false
+	return journal.IsMarker(name)
 }
 
 // DropAside durably removes the segments that [SetAside] has quarantined in dir, and reports

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/samsalog/samsa/internal/journal"
 )
 
 // Repairs reports the result of [Repair].
@@ -41,6 +43,14 @@ const damagedSuffix = ".damaged"
 // could mistake lost data for durable data. Nothing else may use the directory during Repair; see
 // [LockDir].
 func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
+	err := journal.Replay(fsys, dir)
+	_, journalDamaged := errors.AsType[*journal.Damage](err)
+	if journalDamaged {
+		err = journal.Abandon(fsys, dir)
+	}
+	if err != nil {
+		return Repairs{}, journalError(err)
+	}
 	x, err := inspectLog(fsys, dir)
 	if err != nil {
 		return Repairs{}, err
@@ -48,7 +58,7 @@ func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
 	if x.bounds.resetPending {
 		return Repairs{End: x.bounds.startOffset}, nil // Open completes the reset
 	}
-	if end, intact := x.isIntact(); intact {
+	if end, intact := x.isIntact(); intact && !journalDamaged {
 		return Repairs{End: end}, nil
 	}
 	if x.hasCompactionSwapFile() {

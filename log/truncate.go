@@ -31,6 +31,9 @@ func (l *Log) Truncate(end Offset) error {
 			return err
 		}
 		end = pos.offset
+		if err := l.leaveJournal(); err != nil {
+			return err
+		}
 		if err := l.lowerLogBoundsTo(end); err != nil {
 			return err
 		}
@@ -232,6 +235,9 @@ func (l *Log) Reset(start Offset) error {
 		return err
 	}
 	defer l.releaseMaintenanceLock()
+	if err := l.leaveJournal(); err != nil {
+		return err
+	}
 	b := l.bounds
 	b.startOffset, b.firstUndeletedOffset, b.compactedBelow, b.nextDeleteHorizon, b.resetPending = start, 0, 0, noDeleteHorizon, true
 	if err := l.syncDirEntries(); err != nil {

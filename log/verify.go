@@ -26,6 +26,10 @@ type Report struct {
 // Corruption is listed in the [Report]. Verify returns an error only if the disk cannot be read, or
 // one that matches [ErrNewer].
 func Verify(fsys FS, dir string) (Report, error) {
+	fsys, journalDamage, err := previewJournal(fsys, dir)
+	if err != nil {
+		return Report{}, err
+	}
 	x, err := inspectLog(fsys, dir)
 	if err != nil {
 		return Report{}, err
@@ -34,6 +38,9 @@ func Verify(fsys FS, dir string) (Report, error) {
 		return Report{Start: x.bounds.startOffset, End: x.bounds.startOffset}, nil
 	}
 	var r Report
+	if journalDamage != nil {
+		r.Damage = append(r.Damage, journalDamage)
+	}
 	for _, err := range []error{x.boundsErr, x.epochsErr, x.checkpointErr} {
 		if err == nil || len(x.segments) == 0 {
 			continue

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica/datadir"
 )
@@ -111,7 +112,7 @@ type partitionDiagnosis struct {
 	hasSegments  bool
 }
 
-func diagnosePartitionDir(dir string, brokers brokerDirCache) (d partitionDiagnosis, err error) {
+func diagnosePartitionDir(fsys log.FS, dir string, brokers brokerDirCache) (d partitionDiagnosis, err error) {
 	if d.identityFile, err = brokers.checkIdentityFile(dir); err != nil {
 		return d, err
 	}
@@ -121,7 +122,7 @@ func diagnosePartitionDir(dir string, brokers brokerDirCache) (d partitionDiagno
 	}
 	d.hasSegments = slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == ".log" })
 	if err == nil && (d.hasSegments || !d.identityFile.dirBeingDeleted) {
-		if d.Report, err = log.Verify(log.OS(), dir); err != nil {
+		if d.Report, err = log.Verify(fsys, dir); err != nil {
 			return d, err
 		}
 	}
@@ -160,9 +161,10 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			return err
 		}
 		var bad []string
+		fsys := journal.Caching(log.OS())
 		for i, dir := range dirs {
 			c.showProgress("logs verified: %d of %d", i, len(dirs))
-			d, err := diagnosePartitionDir(dir, brokers)
+			d, err := diagnosePartitionDir(fsys, dir, brokers)
 			if err != nil {
 				return fmt.Errorf("verify %s: %w", dir, err)
 			}
@@ -227,7 +229,7 @@ func repairPartition(f *flagSet) func(*invocation) error {
 		if dirs[0] != dir {
 			return notPartitionError(dir, dirs)
 		}
-		d, err := diagnosePartitionDir(dir, brokers)
+		d, err := diagnosePartitionDir(log.OS(), dir, brokers)
 		if err != nil {
 			return err
 		}

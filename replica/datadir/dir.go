@@ -12,11 +12,12 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-// Config configures a [Dir]. All fields except Each are required.
+// Config configures a [Dir]. All fields except Each and JournalBytes are required.
 type Config struct {
 	FS    log.FS
 	Path  string
@@ -32,6 +33,9 @@ type Config struct {
 	//
 	// If Each is nil, the calls are sequential.
 	Each func(n int, do func(i int))
+
+	// JournalBytes is the size at which the journal is due for a checkpoint. Zero means the default.
+	JournalBytes int64
 }
 
 // A Kind is the type of an [Event].
@@ -75,8 +79,9 @@ type Found struct {
 // A Dir is the data directory of one broker. Its methods must not be called concurrently, except
 // for [Dir.Found], [Dir.Has], [Dir.IDs] and those whose documentation allows it.
 type Dir struct {
-	cfg    Config
-	unlock func() error
+	cfg     Config
+	unlock  func() error
+	journal *journal.Journal // nil until the previous process's journal is gone
 
 	id                         partition.UUID
 	brokerStartCount           uint64
@@ -116,10 +121,11 @@ func Open(cfg Config) (*Dir, error) {
 
 func (d *Dir) load() error {
 	fsys, path := d.cfg.FS, d.cfg.Path
-	var err error
-	if d.id, err = loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
+	identity, err := loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh)
+	if err != nil {
 		return err
 	}
+	d.id = identity.directory
 	if err := checkStaleCopyMarker(fsys, path); err != nil {
 		return err
 	}
@@ -140,6 +146,9 @@ func (d *Dir) load() error {
 		d.replicaListComplete = false
 		d.emitEvent(Event{Kind: ListUnreadable, Path: path, Err: err})
 	case err != nil:
+		return err
+	}
+	if err := d.replaceJournal(identity.journalInUse); err != nil {
 		return err
 	}
 	if err := d.scanAndOpenReplicas(); err != nil {
@@ -239,8 +248,8 @@ func (d *Dir) scanAndOpenReplicas() error {
 			continue
 		}
 		owner, listed := d.persistedReplicaList[name]
-		if errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name) {
-			continue // it belongs to another program, like lost+found
+		if d.isForeign(name, err) {
+			continue
 		}
 		if listed && log.Unreadable(err) {
 			d.emitEvent(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
@@ -262,6 +271,13 @@ func (d *Dir) scanAndOpenReplicas() error {
 		return err
 	}
 	return d.openReplicas(replicas)
+}
+
+// isForeign reports whether err, from reading the named subdirectory, shows that it belongs to
+// another program, like lost+found.
+func (d *Dir) isForeign(name string, err error) bool {
+	_, listed := d.persistedReplicaList[name]
+	return errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name)
 }
 
 // unidentifiedPartitionDirError returns the error for a directory whose partition cannot be
@@ -314,15 +330,20 @@ func (d *Dir) markMissingReplicasDamaged() {
 	}
 }
 
-// CloseLogs closes the logs of the replicas that are not in use.
+// CloseLogs closes the logs of the replicas that are not in use, and then the journal. The caller
+// must have closed the other logs.
 func (d *Dir) CloseLogs() error {
 	ids := d.IDs()
-	return errors.Join(d.runUnlessFailed(make([]error, len(ids)), func(i int) error {
+	err := errors.Join(d.runUnlessFailed(make([]error, len(ids)), func(i int) error {
 		if f, _ := d.Found(ids[i]); f.Log != nil {
 			return f.Log.Close()
 		}
 		return nil
 	})...)
+	if d.journal != nil {
+		err = errors.Join(err, d.journal.Close())
+	}
+	return err
 }
 
 // MarkClean writes the clean-shutdown marker. All logs must be closed. epoch is this process's

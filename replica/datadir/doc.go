@@ -20,6 +20,7 @@
 //	copies       the replica list; see list.go
 //	whole        marks the replica list as complete; see list.go
 //	watermarks   a checkpoint of the high watermarks; see watermarks.go
+//	journal*     the journal that the logs share, while it is in use; see journal.go
 //	old-copy     marks the directory as an old copy that must not be used; see old_copy.go
 //
 // Each partition's directory has these files in addition to those of its log:
@@ -28,5 +29,6 @@
 //	damage       known damage to the replica; see damage.go
 //	unsynced.tmp empty; a change to those two may not be durable yet; see unsynced.go
 //
-// All files except lock and unsynced.tmp have the format of log.WriteFile. Integers are big-endian.
+// All files except lock, unsynced.tmp and the journal have the format of log.WriteFile. Integers are
+// big-endian.
 package datadir

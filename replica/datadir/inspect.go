@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
-	"github.com/samsalog/samsa/transport/wire"
 )
 
 // An Inventory lists the contents of a stopped broker's directory.
@@ -44,24 +44,22 @@ func IsBrokerDir(fsys log.FS, path string) (bool, error) {
 
 // Inventory reads the identity of the directory and the end of each log. It changes nothing.
 func (s *StoppedBrokerDir) Inventory() (Inventory, error) {
-	inv := Inventory{Replicas: make(map[partition.ID]StoredReplica)}
-	_, err := readSmallFile(s.fsys, filepath.Join(s.path, brokerIdentityFile), brokerIdentityMagic, func(r *wire.Reader) {
-		inv.Broker, inv.Directory = partition.BrokerID(r.Int32()), r.ID()
-	})
+	identity, _, err := readIdentity(s.fsys, s.path)
 	if err != nil {
 		return Inventory{}, err
 	}
+	inv := Inventory{Broker: identity.broker, Directory: identity.directory, Replicas: make(map[partition.ID]StoredReplica)}
 	names, err := s.fsys.ReadDir(s.path)
 	if err != nil {
 		return Inventory{}, err
 	}
 	inv.OldCopy = slices.Contains(names, staleCopyMarkerFile)
 	_, err = log.ReadFile(s.fsys, filepath.Join(s.path, cleanShutdownFile), cleanShutdownMagic, fileVersion)
-	clean := err == nil
+	clean, logs := err == nil, journal.Caching(s.fsys)
 	for _, name := range names {
 		dir := filepath.Join(s.path, name)
 		if l, err := ReadLabel(s.fsys, dir); err == nil {
-			if inv.Replicas[l.ID], err = readStoredReplica(s.fsys, dir, l, clean); err != nil {
+			if inv.Replicas[l.ID], err = readStoredReplica(logs, dir, l, clean); err != nil {
 				return Inventory{}, fmt.Errorf("read %s: %w", dir, err)
 			}
 		}
@@ -81,7 +79,7 @@ func readStoredReplica(fsys log.FS, dir string, label Label, cleanShutdown bool)
 	if err != nil || discarded { // a discarded replica is empty, and its label says that it is behind
 		return r, err
 	}
-	l, recovery, err := log.View(fsys, dir, log.Config{SegmentBytes: label.Topic.SegmentBytes, MaxBatchBytes: partition.LargestBatch})
+	l, recovery, err := viewIntactLog(fsys, dir, label)
 	if log.Unreadable(err) {
 		r.Unreadable, r.Damage = true, err
 		return r, nil
@@ -99,6 +97,14 @@ func readStoredReplica(fsys log.FS, dir string, label Label, cleanShutdown bool)
 		}
 	}
 	return r, l.Close()
+}
+
+// viewIntactLog is like [log.View], but fails like [log.Open] if the journal has lost records.
+func viewIntactLog(fsys log.FS, dir string, label Label) (*log.Log, log.Recovery, error) {
+	if _, damage, err := journal.Preview(fsys, dir); err == nil && damage != nil {
+		return nil, log.Recovery{}, damage
+	}
+	return log.View(fsys, dir, log.Config{SegmentBytes: label.Topic.SegmentBytes, MaxBatchBytes: partition.LargestBatch})
 }
 
 // ClearOldCopyMarker lets [Open] accept a directory that was marked as an old copy.

@@ -27,7 +27,7 @@ func (d *Dir) openReplicas(replicas []Found) error {
 	recoveries, failed := make([]log.Recovery, len(replicas)), make([]error, len(replicas))
 	open := func(i int) {
 		if f := &replicas[i]; errs[i] == nil {
-			f.Log, recoveries[i], failed[i] = log.Open(d.cfg.FS, f.Path, d.cfg.Log(f.Topic))
+			f.Log, recoveries[i], failed[i] = d.openLog(f.Path, f.Topic)
 		}
 	}
 	if d.cfg.Each != nil {

@@ -41,7 +41,7 @@ func (d *Dir) Make(wanted []Label) []error {
 	}
 	recoveries := make([]log.Recovery, len(made))
 	errs = d.runUnlessFailed(errs, func(i int) (err error) {
-		made[i].Log, recoveries[i], err = log.Open(d.cfg.FS, made[i].Path, d.cfg.Log(made[i].Topic))
+		made[i].Log, recoveries[i], err = d.openLog(made[i].Path, made[i].Topic)
 		return err
 	})
 	for i, f := range made {
@@ -182,7 +182,7 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 			return err
 		}
 	}
-	l, recovery, err := log.Open(fsys, f.Path, d.cfg.Log(topic))
+	l, recovery, err := d.openLog(f.Path, topic)
 	if err != nil {
 		return err
 	}

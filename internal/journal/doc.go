@@ -1,0 +1,53 @@
+// Package journal lets the logs of one directory share an fsync.
+//
+// A log normally makes a batch durable by syncing its segment, so a broker's throughput falls with
+// the number of partitions that are being written. With a journal, the log still writes the batch
+// to its segment, but then commits a copy to the journal, whose single fsync covers the batches of
+// all logs. The segments are synced later, by a checkpoint, and the journal's space is reused.
+// Readers never use the journal.
+//
+// The package starts no goroutines and reads no clock, so a broker and the simulator run the same
+// code.
+//
+// # Membership
+//
+// A log that uses the journal is a [Member], and has a marker file whose name holds the journal's
+// ID and a member number. Neither is ever reused. Every entry carries that number, and is replayed
+// only into the directory that has the matching marker.
+//
+// A log only appends while it is a member. Before it truncates, compacts or deletes anything, or is
+// closed, it syncs its segments and durably removes the marker, which invalidates all its entries.
+// Any intact entry of a current member therefore holds the bytes that belong at its position. Replay
+// can be repeated, in any order, and never brings back removed data.
+//
+// The marker is also the evidence that a log depends on the journal. If the journal is missing or
+// cannot supply the log's entries, the marker stays, and the log counts as corrupt.
+//
+// The journal's files exist only while it has members. A broker that is idle, writes to one
+// partition or has stopped cleanly has neither a journal nor markers.
+//
+// # Generations
+//
+// Commits append frames to the current generation. [Journal.Maintain] starts the next generation in
+// the other of two files, syncs the logs that have entries in the previous one, and then retires it.
+// Reusing the files means that a commit overwrites allocated blocks, so its fsync has no file system
+// metadata to write.
+//
+// The journal is only an optimization. If it refuses a commit, because the disk is full or a
+// checkpoint is slow, the log syncs its segment instead. A failed sync of the journal or of a member
+// is permanent.
+//
+// # Torn writes and damage
+//
+// Each frame is synced before the next is written, so a crash can tear only the last one. Anything
+// invalid is damage if a later frame follows it, or if the state file records it as committed.
+//
+//	                       damage                      possibly torn
+//	an entry's data        its log is corrupt          its log reports a possible loss
+//	a header or end mark   all members are corrupt     all members report a possible loss
+//
+// An entry whose data is intact in the segment is not lost. As with a log's flush checkpoint, the
+// state file lags by about a second.
+//
+// The files are described in format.go, state.go and marker.go.
+package journal

@@ -1,0 +1,208 @@
+package journal_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
+)
+
+const dataDir = "data"
+
+// A broker is a journal and the logs that share it, on a disk with fault injection.
+type broker struct {
+	t       testing.TB
+	disk    *logtest.Disk
+	journal *journal.Journal
+	config  log.Config
+	logs    []*log.Log
+	now     time.Time
+	serial  int // makes every record unique
+}
+
+func newBroker(t testing.TB, logs int, segmentBytes int64, cfg journal.Config) *broker {
+	b := &broker{t: t, disk: logtest.NewDisk(log.NewMemFS()), logs: make([]*log.Log, logs), now: time.Unix(1e9, 0)}
+	require.NoError(t, log.MakeDir(b.disk, dataDir))
+	b.config = log.Config{SegmentBytes: segmentBytes, ZerosAhead: 512, Now: func() time.Time { return b.now }}
+	cfg.FS, cfg.Dir, cfg.ID = b.disk, dataDir, 0x1D
+	b.journal = journal.New(cfg)
+	b.journal.Enable()
+	for i := range logs {
+		require.NoError(t, b.open(i))
+	}
+	return b
+}
+
+// newBusyBroker returns a broker with three logs that have joined the journal.
+func newBusyBroker(t testing.TB, cfg journal.Config) *broker {
+	b := newBroker(t, 3, 0, cfg)
+	b.writeRounds(7)
+	for i := range b.logs {
+		require.True(t, b.joined(i))
+	}
+	return b
+}
+
+func logDir(i int) string { return fmt.Sprintf("%s/t-%d", dataDir, i) }
+
+func (b *broker) open(i int) (err error) {
+	b.logs[i], _, err = log.Open(b.journal.FS(), logDir(i), b.config)
+	return err
+}
+
+func (b *broker) joined(i int) bool { return journal.Involves(listDir(b.t, b.disk, logDir(i))) }
+
+func listDir(t testing.TB, fsys log.FS, dir string) []string {
+	names, err := fsys.ReadDir(dir)
+	require.NoError(t, err)
+	return names
+}
+
+func (b *broker) append(i, padding int) error {
+	b.serial++
+	var batch log.Builder
+	batch.Append(1, fmt.Append(nil, b.serial%5), fmt.Append(nil, b.serial, strings.Repeat(".", padding)), nil)
+	_, err := b.logs[i].Append(1, batch.Build())
+	return err
+}
+
+// write appends a record and flushes it.
+func (b *broker) write(i, padding int) error {
+	if err := b.append(i, padding); err != nil {
+		return err
+	}
+	end, err := b.logs[i].Flush()
+	if err == nil {
+		require.Equal(b.t, b.logs[i].End(), end)
+	}
+	return err
+}
+
+// writeRounds writes n records to each log, in turn.
+func (b *broker) writeRounds(n int) {
+	for i := range n * len(b.logs) {
+		require.NoError(b.t, b.write(i%len(b.logs), 0))
+	}
+}
+
+func (b *broker) maintain(after time.Duration) error {
+	b.now = b.now.Add(after)
+	_, err := b.journal.Maintain(b.now)
+	return err
+}
+
+// checkpoint retires the current generation.
+func (b *broker) checkpoint() error { return errors.Join(b.maintain(0), b.maintain(time.Minute)) }
+
+func (b *broker) close() error {
+	var err error
+	for _, l := range b.logs {
+		err = errors.Join(err, l.Close())
+	}
+	return errors.Join(err, b.journal.Close())
+}
+
+func clone(t testing.TB, disk *logtest.Disk) *logtest.Disk {
+	c, err := disk.Clone(dataDir, log.NewMemFS())
+	require.NoError(t, err)
+	return c
+}
+
+// afterPowerFailure returns a copy of the disk. If rng is nil, all unsynced data is lost.
+func (b *broker) afterPowerFailure(rng *rand.Rand) *logtest.Disk {
+	c := clone(b.t, b.disk)
+	require.NoError(b.t, c.PowerFail(rng))
+	return c
+}
+
+// A logState is what a reader sees of a log.
+type logState struct {
+	records map[log.Offset]string
+	flushed log.Offset
+	lost    bool
+	corrupt bool
+}
+
+func readLog(t testing.TB, l *log.Log) logState {
+	s := logState{records: make(map[log.Offset]string), flushed: l.Flushed()}
+	for at := l.Start(); at < l.End(); {
+		data, err := l.Read(at, l.End(), 1<<20)
+		require.NoError(t, err)
+		for len(data) > 0 {
+			var batch log.Batch
+			batch, data, err = log.SplitBatch(data)
+			require.NoError(t, err)
+			for r, err := range batch.Records() {
+				require.NoError(t, err)
+				s.records[r.Offset] = string(r.Value)
+			}
+			at = batch.Next()
+		}
+	}
+	return s
+}
+
+func (b *broker) states() []logState {
+	all := make([]logState, len(b.logs))
+	for i, l := range b.logs {
+		all[i] = readLog(b.t, l)
+	}
+	return all
+}
+
+// replayAll replays and removes the journal, as a broker does when it starts.
+func replayAll(disk *logtest.Disk) error {
+	names, err := disk.ReadDir(dataDir)
+	if err != nil || !journal.Exists(names) {
+		return err
+	}
+	contents, err := journal.Read(disk, dataDir)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "t-") }) {
+		if err := contents.Replay(dataDir + "/" + name); err != nil && !errors.Is(err, log.ErrCorrupt) {
+			return err
+		}
+	}
+	return contents.Remove(false)
+}
+
+type openFunc func(log.FS, string, log.Config) (*log.Log, log.Recovery, error)
+
+// readLogs reads the first n logs with log.Open or log.View.
+func readLogs(t testing.TB, disk *logtest.Disk, n int, open openFunc) []logState {
+	all := make([]logState, n)
+	for i := range all {
+		l, recovery, err := open(disk, logDir(i), log.Config{})
+		if all[i].corrupt = errors.Is(err, log.ErrCorrupt); all[i].corrupt {
+			continue
+		}
+		require.NoError(t, err)
+		all[i] = readLog(t, l)
+		all[i].lost = recovery.Lost
+		require.NoError(t, l.Close())
+	}
+	return all
+}
+
+// restart returns the logs that a broker finds on the disk.
+func (b *broker) restart(disk *logtest.Disk) []logState {
+	require.NoError(b.t, replayAll(disk))
+	return readLogs(b.t, disk, len(b.logs), log.Open)
+}
+
+// requireDurable checks that a power failure now would lose nothing, and would not be reported.
+func (b *broker) requireDurable() {
+	b.t.Helper()
+	require.Equal(b.t, b.states(), b.restart(b.afterPowerFailure(nil)))
+}

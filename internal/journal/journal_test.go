@@ -1,0 +1,246 @@
+package journal_test
+
+import (
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
+)
+
+// syncedFilesOf runs do, and returns which of "journal" and "segment" it has synced.
+func syncedFilesOf(b *broker, do func()) (kinds []string) {
+	b.disk.Before(func(op logtest.Op, name string) {
+		switch {
+		case op != logtest.Sync:
+		case strings.HasSuffix(name, ".log"):
+			kinds = append(kinds, "segment")
+		case strings.Contains(name, "journal."):
+			kinds = append(kinds, "journal")
+		}
+	})
+	defer b.disk.Before(nil)
+	do()
+	slices.Sort(kinds)
+	return slices.Compact(kinds)
+}
+
+func TestConcurrentFlushesShareOneSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, 20, 0, journal.Config{})
+		b.writeRounds(6)
+		var syncs, flushed atomic.Int32
+		b.disk.Before(func(op logtest.Op, _ string) {
+			if op == logtest.Sync {
+				syncs.Add(1)
+			}
+		})
+		release := b.disk.Hold(logtest.Sync, "")
+		for i, l := range b.logs {
+			require.NoError(t, b.append(i, 0))
+			go func() {
+				if _, err := l.Flush(); err == nil {
+					flushed.Add(1)
+				}
+			}()
+			synctest.Wait()
+		}
+		require.Zero(t, flushed.Load())
+		release()
+		synctest.Wait()
+		require.EqualValues(t, 20, flushed.Load())
+		require.EqualValues(t, 2, syncs.Load(), "one for the first log, and one for all that arrived meanwhile")
+		b.requireDurable()
+	})
+}
+
+func TestCheckpointsAndTruncationsRunAlongsideFlushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, 4, 4000, journal.Config{GenerationBytes: 2000})
+		b.disk.Delay(time.Millisecond)
+		var writers sync.WaitGroup
+		for i, l := range b.logs {
+			writer := *b
+			writer.serial = 1000 * i
+			writers.Go(func() {
+				for n := range 60 {
+					if err := writer.write(i, 20); err != nil {
+						t.Error(err)
+					}
+					if n%25 == 24 {
+						if err := l.Truncate(l.End() - 3); err != nil {
+							t.Error(err)
+						}
+					}
+				}
+			})
+		}
+		done := make(chan struct{})
+		go func() { writers.Wait(); close(done) }()
+		checkpoints := 0
+		for running := true; running; checkpoints++ {
+			select {
+			case <-b.journal.Due():
+				_, err := b.journal.Maintain(b.now)
+				require.NoError(t, err)
+			case <-done:
+				running = false
+			}
+		}
+		require.Greater(t, checkpoints, 3)
+		b.requireDurable()
+	})
+}
+
+func TestLogThatIsFlushedWithoutPauseDoesNotStarveCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBusyBroker(t, journal.Config{})
+		b.disk.Delay(time.Millisecond)
+		var stop atomic.Bool
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for n := 0; n < 500 && !stop.Load(); n++ {
+				if err := b.write(0, 0); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		synctest.Wait()
+		began := time.Now()
+		require.NoError(t, b.logs[0].Checkpoint())
+		require.Less(t, time.Since(began), 5*time.Millisecond)
+		stop.Store(true)
+		writer.Wait()
+	})
+}
+
+func TestFlushChoosesBetweenJournalAndSegment(t *testing.T) {
+	writes := func(b *broker, n, padding int, logs ...int) []string {
+		return syncedFilesOf(b, func() {
+			for i := range n {
+				require.NoError(t, b.write(logs[i%len(logs)], padding))
+			}
+		})
+	}
+	segment, shared := []string{"segment"}, []string{"journal"}
+
+	b := newBroker(t, 3, 0, journal.Config{})
+	require.Equal(t, segment, writes(b, 30, 0, 0), "a lone log")
+	require.Equal(t, segment, writes(b, 6, 0, 0, 1, 2), "a few flushes")
+	require.False(t, journal.Exists(listDir(t, b.disk, dataDir)))
+
+	b.writeRounds(7)
+	require.Equal(t, shared, writes(b, 6, 0, 0, 1, 2), "several busy logs")
+	require.Equal(t, segment, writes(b, 2, 130<<10, 0, 1), "large flushes")
+	writes(b, 8, 0, 0)
+	require.Equal(t, segment, writes(b, 3, 0, 0), "a log that has become the only busy one")
+	require.Equal(t, shared, writes(b, 6, 100<<10, 1, 0))
+	require.Equal(t, segment, writes(b, 1, 0, 1), "a log with much unsynced data")
+	require.Equal(t, shared, writes(b, 1, 0, 0), "the next such log waits for its turn")
+	b.requireDurable()
+}
+
+func TestDisabledJournalIsNotUsed(t *testing.T) {
+	b := newBroker(t, 3, 0, journal.Config{})
+	b.journal = journal.New(journal.Config{FS: b.disk, Dir: dataDir})
+	for i := range b.logs {
+		require.NoError(t, b.open(i))
+	}
+	require.Equal(t, []string{"segment"}, syncedFilesOf(b, func() { b.writeRounds(10) }))
+}
+
+func TestFlushSyncsSegmentIfItsPagesAreLost(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	require.NoError(t, b.append(0, 0))
+	size, err := b.logs[0].Size()
+	require.NoError(t, err)
+	require.NoError(t, b.disk.FlipBit(logDir(0)+"/00000000000000000000.log", size-3, 0))
+	b.disk.Inject(logtest.Fault{Op: logtest.Sync, Name: "*.log", Err: os.ErrInvalid})
+	_, err = b.logs[0].Flush()
+	require.ErrorIs(t, err, log.ErrFailed)
+}
+
+func TestJournalStopsGrowingWithoutCheckpoints(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{GenerationBytes: 1000})
+	b.writeRounds(20)
+	require.Len(t, b.journal.Due(), 1)
+	require.Less(t, len(readFile(t, b.disk, firstGeneration)), 4000)
+	require.Equal(t, []string{"segment"}, syncedFilesOf(b, func() { b.writeRounds(1) }))
+	require.NoError(t, b.maintain(0))
+	require.Equal(t, []string{"journal"}, syncedFilesOf(b, func() { b.writeRounds(1) }))
+	b.requireDurable()
+}
+
+func TestJournalTakesNoSpaceFromNearlyFullDisk(t *testing.T) {
+	canGrow := false
+	b := newBroker(t, 3, 0, journal.Config{CanGrow: func() bool { return canGrow }})
+	b.writeRounds(7)
+	require.False(t, journal.Exists(listDir(t, b.disk, dataDir)))
+	canGrow = true
+	b.writeRounds(1)
+	size := len(readFile(t, b.disk, firstGeneration))
+	canGrow = false
+	b.writeRounds(20)
+	require.Len(t, readFile(t, b.disk, firstGeneration), size)
+	b.requireDurable()
+}
+
+func TestJournalIsRemovedWhenIdleAndOnClose(t *testing.T) {
+	var inUse []bool
+	b := newBusyBroker(t, journal.Config{SetInUse: func(on bool) error {
+		inUse = append(inUse, on)
+		return nil
+	}})
+	requirePlain := func() {
+		disk := b.afterPowerFailure(nil)
+		require.Equal(t, []string{"t-0", "t-1", "t-2"}, listDir(t, disk, dataDir))
+		for i := range b.logs {
+			require.False(t, b.joined(i))
+		}
+	}
+	for round := range 2 {
+		for _, l := range b.logs {
+			require.NoError(t, l.Checkpoint())
+		}
+		active, err := b.journal.Maintain(b.now)
+		require.NoError(t, err)
+		require.Equal(t, round == 0, active)
+	}
+	requirePlain()
+	b.requireDurable()
+
+	b.writeRounds(7)
+	b.requireDurable()
+	want := b.states()
+	require.NoError(t, b.close())
+	requirePlain()
+	require.Equal(t, want, b.restart(b.afterPowerFailure(nil)))
+	require.Equal(t, []bool{true, false, true, false}, inUse)
+	require.Empty(t, b.disk.Handles())
+}
+
+// Files on users' disks must stay readable. If this test fails, add a format version instead of
+// changing the golden files.
+func TestFilesMatchGoldenBytes(t *testing.T) {
+	c := newCrashedJournal(t)
+	for name, got := range map[string][]byte{
+		"state-1.hex":      readFile(t, c.crashed, stateFile),
+		"generation-1.hex": readFile(t, c.crashed, firstGeneration)[:6*c.frameSize+headerSize],
+	} {
+		want, err := os.ReadFile(filepath.Join("testdata", name))
+		require.NoError(t, err)
+		require.Equal(t, strings.ReplaceAll(string(want), "\r", ""), hex.Dump(got), name)
+	}
+	require.Contains(t, listDir(t, c.crashed, logDir(2)), "journaled.000000000000001d.3")
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// runJournalLoop enables the journal and does its background work. Below metadata level 4 the
+// journal stays off, so that a broker can be rolled back to release 0.2.0 even after a crash.
+func (n *Node) runJournalLoop() {
+	if n.flushEveryAppend || !n.awaitMetadataLevel(partition.LevelOfCleanupSettings) {
+		return
+	}
+	j := n.dir.Journal()
+	j.Enable()
+	var tick <-chan time.Time // nil while the journal is inactive
+	for {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-j.Due():
+		case <-tick:
+		}
+		active, err := j.Maintain(time.Now())
+		if err != nil && !log.Transient(err) { // after a transient error, logs sync their segments if need be
+			n.stopOnDiskFailure(err)
+			return
+		}
+		if tick = nil; active {
+			tick = time.After(journal.MaintenanceInterval)
+		}
+	}
+}
+
+// awaitMetadataLevel waits until the cluster has reached a level. It returns false if the node stops
+// first.
+func (n *Node) awaitMetadataLevel(level int32) bool {
+	for {
+		n.mu.RLock()
+		reached, changed := n.table.Level() >= level, n.changed
+		n.mu.RUnlock()
+		if reached {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-n.ctx.Done():
+			return false
+		}
+	}
+}
