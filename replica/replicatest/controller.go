@@ -151,6 +151,10 @@ func (p *brokerProcess) runPeriodicTasks() {
 		return
 	}
 	now := p.w.clock()
+	if _, err := p.dir.Journal().Maintain(now); err != nil && !log.Transient(err) {
+		p.Offline(err)
+		return
+	}
 	if p.membership.DiskFullCooldownElapsed(now) && p.diskSpace.Ample() && p.membership.ClearDiskFull(now) {
 		p.heartbeatNow()
 	}

@@ -62,7 +62,7 @@ func TestMistakesInjectedIntoSourceAreDetected(t *testing.T) {
 		found++
 		fmt.Fprintf(&table, "%-28s %6d  %s\n", bug.name, r.seed, r.violatedInvariant)
 		// The seed must pass without the bug, or the violation has another cause.
-		if baseline := runSeed(t, Options{Seed: r.seed, Events: eventsPerBugSearchRun}); baseline.Err != nil {
+		if baseline := runSeed(t, Options{Seed: r.seed, Events: eventsPerBugSearchRun, Journal: bug.inJournal}); baseline.Err != nil {
 			t.Errorf("%s: seed %d of %d events breaks %v without the injected bug", bug.name, r.seed, eventsPerBugSearchRun, baseline.Err)
 		}
 	}
@@ -105,7 +105,7 @@ func (m injectedBug) findFailingSeed(t *testing.T) bugDetection {
 	}
 	search := func(first, seeds uint64) ([]byte, []string, error) {
 		out, err := exec.Command(bin, "-test.run=^TestRandomSeedsRunUntilInvariantIsViolated$", "-until.broken", fmt.Sprint("-first=", first),
-			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", eventsPerBugSearchRun)).CombinedOutput()
+			fmt.Sprint("-seeds=", seeds), fmt.Sprint("-events=", eventsPerBugSearchRun), fmt.Sprint("-journal=", m.inJournal)).CombinedOutput()
 		return out, violationPattern.FindStringSubmatch(string(out)), err
 	}
 	out, match, err := search(max(m.recordedSeed(t), 1), 1)
@@ -189,7 +189,7 @@ func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 		t.Skip("-until.broken is not set")
 	}
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
-		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag}); r.Err != nil {
+		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag}); r.Err != nil {
 			t.Fatalf("seed %d breaks %s: %v", seed, violatedRule(r.Err), r.Err)
 		}
 	}

@@ -13,6 +13,8 @@ type injectedBug struct {
 	// rarelyFoundBySeeds means that random seeds may miss the bug, because another mechanism masks
 	// it or its preconditions seldom coincide. Such a bug must have a detectingTest.
 	rarelyFoundBySeeds bool
+	// inJournal means that the seeds must run with [Options.Journal].
+	inJournal bool
 }
 
 // A sourceEdit replaces text that occurs exactly once in a file. It should match code rather than
@@ -205,6 +207,12 @@ var injectedBugs = []injectedBug{
 	// Leader balancing undoes an operator's transfer.
 	{name: "balancing ignores pins", edits: []sourceEdit{{"replica/control/balance.go",
 		"desired := c.table.DesiredLeader(id)", "desired := s.Replicas[0]"}}},
+	// A log's journal entries stay valid when it is truncated or compacted, so replay restores them.
+	{name: "journal outlives a cut", inJournal: true, edits: []sourceEdit{{"internal/journal/member.go",
+		"func (m *Member) Leave() error {\n\tif !m.Joined() {", "func (m *Member) Leave() error {\n\tif true {"}}},
+	// A generation of the journal is reused before the segments are synced.
+	{name: "journal reused early", inJournal: true, edits: []sourceEdit{{"internal/journal/checkpoint.go",
+		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil"}}},
 }
 
 // ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as

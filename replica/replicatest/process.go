@@ -65,9 +65,13 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
 		FS: p.fs, Path: dataDir, Self: p.id, Fresh: randomUUID(w.rng), Log: p.logConfig, Tell: p.onDataDirEvent,
+		JournalBytes: journalBytes,
 	})
 	if err != nil {
 		return nil, err
+	}
+	if w.opt.Journal {
+		p.dir.Journal().Enable()
 	}
 	p.dirtyPartitions, p.roles = roles.NewDirtySet(p.id, p.metadata, p.dir.Has), roles.New(p.id, p.dir, p)
 	b.directoryID = p.dir.ID()
@@ -93,6 +97,9 @@ const retainedQuorumEntries = 8
 
 // preallocBytes limits log preallocation. It is small because simulated segments are small.
 const preallocBytes = 1 << 10
+
+// journalBytes is the size of a journal generation. It is small so that checkpoints are frequent.
+const journalBytes = 4 << 10
 
 // configuredVoters returns the broker's Config.Voters.
 func (b *simBroker) configuredVoters() []quorum.Voter {

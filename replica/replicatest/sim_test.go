@@ -16,6 +16,7 @@ import (
 var (
 	seedFlag        = flag.Uint64("seed", 0, "play this seed alone")
 	printEventsFlag = flag.Bool("story", false, "with -seed, print every event")
+	journalFlag     = flag.Bool("journal", false, "with -seed or -until.broken, let the brokers use their journals")
 	firstSeedFlag   = flag.Uint64("first", 1, "the first of many seeds")
 	numSeedsFlag    = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
 	eventsFlag      = flag.Int("events", 5000, "events of a seed before its faults end")
@@ -117,10 +118,10 @@ func runSeed(t *testing.T, opt Options) Result {
 
 // TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
 // seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
-// must produce the same trace.
+// must produce the same trace. Three in four use the journal.
 func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if *seedFlag != 0 {
-		opt := Options{Seed: *seedFlag, Events: *eventsFlag}
+		opt := Options{Seed: *seedFlag, Events: *eventsFlag, Journal: *journalFlag}
 		if *printEventsFlag {
 			opt.Story = func(line string) { fmt.Println(line) }
 		}
@@ -153,7 +154,7 @@ func runSeedRange(t *testing.T, n uint64) {
 	var total Counts
 	played, sum := 0, 0
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
-		opt := Options{Seed: seed, Events: *eventsFlag}
+		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
 		r := runSeed(t, opt)
 		if r.Err != nil {
 			reportFailure(t, opt, r)
@@ -211,8 +212,8 @@ func reportFailure(t *testing.T, opt Options, r Result) {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, *eventsFlag)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -journal=%t -story",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal)
 }
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")

@@ -16,6 +16,9 @@ type Options struct {
 	Seed   uint64
 	Events int // number of events before fault injection ends; 0 means 5,000
 
+	// Journal lets the brokers use their journals, as they do from metadata level 4 on.
+	Journal bool
+
 	// Spare holds the numbers ([Fault.N]) of the faults to skip. [Shrink] uses it to find out which
 	// faults a failure depends on.
 	Spare map[int]bool
