@@ -74,10 +74,32 @@ func (p releaseBinaries) testSharedDirectory(t *testing.T) {
 		c.runApplication(p.old, p.new)
 		trimmed.checkLogStart()
 	}
+	c.requireUnreplayedJournalRejected(p)
 	info, err := c.client.Topic("events").Info(c.ctx)
 	require.NoError(t, err)
 	require.Equal(t, time.Hour, info.Config.SegmentAge, "an old client's AlterTopic keeps the settings that it does not know")
 	require.Empty(t, c.logsContaining(" ERROR "))
+}
+
+// requireUnreplayedJournalRejected kills broker 1 while it uses its journal. The previous release
+// must stop at the first file that it reads, because it would take the segments for complete.
+func (c *mixedReleaseCluster) requireUnreplayedJournalRejected(p releaseBinaries) {
+	require.NoError(c, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "busy", Partitions: 2}))
+	producer, err := c.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(c, err)
+	dir, sent := filepath.Join(c.dir, "data1"), 0
+	c.await("a journal", func() bool {
+		sent++
+		_, err := producer.Send(c.ctx, samsa.Record{Topic: "busy", Partition: samsa.PartitionID(sent % 2)})
+		require.NoError(c, err)
+		markers, _ := filepath.Glob(filepath.Join(dir, "busy-0", "journaled.*"))
+		return len(markers) > 0
+	})
+	require.NoError(c, producer.Close())
+	c.restart(1, p.new, func(id int) {
+		c.kill(id)
+		require.Contains(c, c.requireStartFails(id, p.old), filepath.Join(dir, "broker"))
+	})
 }
 
 // A cluster that starts on the current release raises the metadata level without delay, so a broker
@@ -191,8 +213,8 @@ func (c *mixedReleaseCluster) requireNewSettingsRejected(wantErr string) {
 }
 
 // requireStartFails checks that program exits on its own when started as the given broker, with an
-// error that tells the operator to run a newer release.
-func (c *mixedReleaseCluster) requireStartFails(id int, program string) {
+// error that tells the operator to run a newer release. It returns that error.
+func (c *mixedReleaseCluster) requireStartFails(id int, program string) string {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, c.brokerArgs(id)...)
@@ -203,6 +225,7 @@ func (c *mixedReleaseCluster) requireStartFails(id int, program string) {
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	require.Contains(c, lines[len(lines)-1], "newer release", "%s", out)
 	c.Logf("broker %d refused after %v: %s", id, time.Since(began).Round(time.Millisecond), lines[len(lines)-1])
+	return lines[len(lines)-1]
 }
 
 // requireStartFailsUnmodified is like requireStartFails, and also checks that the attempt does not

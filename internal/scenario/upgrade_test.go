@@ -29,13 +29,15 @@ import (
 // key hash. Version 5 adds the topic "tips", which has all lifecycle settings and whose log starts
 // inside its only batch. The directory version-6-recovered is version-5-killed after RecoverQuorum.
 // Version 7 is version-5-stopped plus the topic "audit", which has all timestamp settings and a Kafka
-// config, and was once compacted.
+// config, and was once compacted. The directory version-8-killed is version-7-stopped plus the topic
+// "busy", after a power failure that left half of its records only in the journal. A stopped broker of
+// version 8 leaves version 7.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 13)
+	require.Len(t, files, 14)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,6 +56,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					}
 					if strings.Contains(file, "version-7") {
 						requireTopicWithKafkaConfigs(ctx, t, broker.Client())
+					}
+					if strings.Contains(file, "version-8") {
+						requireEveryPartitionEndsAt(ctx, t, broker.Client(), "busy", 10)
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
