@@ -26,7 +26,10 @@ type sendFunc func(ctx context.Context, key, value []byte) error
 // faster system finishes early.
 const maxRecordsPerSecond = 250_000
 
-// senderPhases returns the durations of a run's warm-up and of its measurement.
+// warmUpRecordsPerPartition prolongs the warm-up until every partition has created its files.
+const warmUpRecordsPerPartition = 30
+
+// senderPhases returns the durations of a run's shortest warm-up and of its measurement.
 func senderPhases() (warmUp, measured time.Duration) { return *runTime / 4, *runTime }
 
 func maxRecordsIn(d time.Duration) int { return int(d.Seconds() * maxRecordsPerSecond) }
@@ -43,7 +46,10 @@ func measureSenders(ctx context.Context, c keyedSystem, j *workloadRun, pids []i
 		return r, err
 	}
 	warmUp, measured := senderPhases()
-	if _, err = runSenders(ctx, j.keyed, send, warmUp); err == nil {
+	for sent := 0; sent < warmUpRecordsPerPartition*j.Partitions && err == nil; sent += len(j.ackLatencies) {
+		j.ackLatencies, err = runSenders(ctx, j.keyed, send, warmUp)
+	}
+	if err == nil {
 		runtime.GC()
 		r, err = timeRow(pids, func() (int, error) {
 			j.ackLatencies, err = runSenders(ctx, j.keyed, send, measured)
