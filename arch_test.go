@@ -23,15 +23,15 @@ var allowedImports = map[string][]string{
 	// base
 	"log":              {"internal/journal"},
 	"internal/journal": {"log/vfs"},
-	"transport":        {},
+	"transport":        {"internal/stack"},
 	"transport/wire":   {},
 	"internal":         {},
 	"internal/metrics": {},
 	"internal/topics":  {},
 
 	// rules, and the runtime around them
-	"partition": {"log", "transport/wire", "internal/metrics"},
-	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/topics", "internal/journal"},
+	"partition": {"log", "transport/wire", "internal/metrics", "internal/stack"},
+	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal"},
 	"offsets":   {"log", "partition", "transport/wire"},
 	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic"},
 

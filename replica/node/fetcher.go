@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
 	"github.com/samsalog/samsa/replica"
@@ -53,7 +54,10 @@ func newFetcher(c *sharedNodeState, leader partition.BrokerID) *fetcher {
 		}),
 	}
 	for kind := range f.loops {
-		f.loops[kind].run = func() { f.runFetchLoop(replica.FetchKind(kind)) }
+		f.loops[kind].run = func() {
+			stack.Grow()
+			f.runFetchLoop(replica.FetchKind(kind))
+		}
 	}
 	return f
 }
