@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +37,51 @@ func BenchmarkAnswerOf1MiB(b *testing.B) {
 	resp := transport.Frame{Kind: 1, Data: [][]byte{make([]byte, 1<<20)}}
 	b.SetBytes(1 << 20)
 	benchCall(b, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) { return resp, nil }, transport.Frame{Kind: 1, Bulk: true})
+}
+
+// BenchmarkTLS measures the calls of waiting producers, of a streaming producer, and of a consumer.
+func BenchmarkTLS(b *testing.B) {
+	for _, tt := range []struct {
+		name                                 string
+		callers, requestBytes, responseBytes int
+	}{
+		{"1x1KiB-request", 1, 1 << 10, 0},
+		{"32x1KiB-request", 32, 1 << 10, 0},
+		{"32x6KiB-request", 32, 6 << 10, 0},
+		{"4x512KiB-request", 4, 512 << 10, 0},
+		{"1x1MiB-response", 1, 0, 1 << 20},
+	} {
+		b.Run(tt.name, func(b *testing.B) {
+			frame := func(size int) transport.Frame {
+				f := transport.Frame{Kind: 1, Head: make([]byte, 40), Bulk: true}
+				if size > 0 {
+					f.Data = [][]byte{make([]byte, size)}
+				}
+				return f
+			}
+			req, resp := frame(tt.requestBytes), frame(tt.responseBytes)
+			ca := newTestCA(b)
+			cfg := mutualTLSConfig(ca, ca.issue("127.0.0.1"))
+			_, at := joinLoopback(b, cfg, func(context.Context, transport.Addr, transport.Frame) (transport.Frame, error) { return resp, nil })
+			n := joinNode(b, mustNew(b, cfg), "", nil)
+			b.SetBytes(int64(tt.requestBytes + tt.responseBytes))
+			b.ReportAllocs()
+			b.ResetTimer()
+			var started atomic.Int64
+			var callers sync.WaitGroup
+			for range tt.callers {
+				callers.Go(func() {
+					for started.Add(1) <= int64(b.N) {
+						if _, err := n.Call(b.Context(), at, req); err != nil {
+							b.Error(err)
+							return
+						}
+					}
+				})
+			}
+			callers.Wait()
+		})
+	}
 }
 
 // latencyPercentile times sequential calls, and returns the given percentile in microseconds.

@@ -13,6 +13,7 @@ import (
 // then watches the socket. If nothing arrives in the meantime, the same goroutine or the next
 // caller acquires the role again. A small call therefore needs no handoff to another goroutine.
 type connection struct {
+	class     trafficClass
 	writer    messageWriter
 	keepalive keepaliveReader
 	reader    messageReader
@@ -38,13 +39,23 @@ const dedicatedReaderMessageCount = 256
 // newConnection returns a connection over conn, which is either raw itself or a TLS connection on
 // top of raw. If acceptor is true, the connection receives requests; otherwise it receives
 // responses.
-func newConnection(raw, conn net.Conn, cfg *Config, acceptor bool) *connection {
+func newConnection(raw, conn net.Conn, cfg *Config, class trafficClass, acceptor bool) *connection {
 	limitUnsent(raw)
-	c := &connection{writer: messageWriter{rawConn: raw, conn: conn, interleaveLargeMessages: acceptor}, unregisterFromPoller: func() {}}
+	c := &connection{class: class, writer: messageWriter{rawConn: raw, conn: conn, interleaveLargeMessages: acceptor}, unregisterFromPoller: func() {}}
 	c.writer.idle.L = &c.writer.mu
 	c.keepalive = keepaliveReader{conn: conn, tickInterval: cfg.Silence / 3, writer: &c.writer}
 	c.reader = messageReader{in: bufio.NewReaderSize(&c.keepalive, readBufferSize), maxMessageBytes: cfg.MaxMessage, expectRequests: acceptor, partialMessages: make(map[uint32]*incomingMessage)}
 	return c
+}
+
+// minCallsForBurst is the number of calls in flight from which messages are likely to come in bursts.
+const minCallsForBurst = 4
+
+// expectsBurst reports whether m should wait for other messages, in order to share a write. Only
+// produce requests and their responses do: the calls in flight of the other classes are mostly long
+// polls.
+func (c *connection) expectsBurst(m *outgoingMessage) bool {
+	return c.class == classBulkWrite && m.totalLen <= maxSmallMessageBytes && c.keepalive.callsInFlight.Load() >= minCallsForBurst
 }
 
 // tryReleaseReaderRole tries to give up the reader role. It returns false if the caller must keep

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/transport"
 	"golang.org/x/sync/semaphore"
 )
@@ -30,7 +31,6 @@ type incomingConn struct {
 	*connection
 	ctx                 context.Context // parent of the handlers' contexts; carries the authenticated Peer, if any
 	peerAddr            transport.Addr
-	class               trafficClass
 	peerMaxMessageBytes int // size of the largest response that the peer accepts
 	handler             transport.Handler
 	budget              *memoryBudget
@@ -48,7 +48,7 @@ type incomingConn struct {
 
 func newIncomingConn(n *node, raw, conn net.Conn, hello preface, peer *transport.Peer) *incomingConn {
 	s := &incomingConn{
-		connection: newConnection(raw, conn, &n.tcp.cfg, true), ctx: context.Background(), peerAddr: hello.from, class: hello.class, peerMaxMessageBytes: hello.maxMessageBytes,
+		connection: newConnection(raw, conn, &n.tcp.cfg, hello.class, true), ctx: context.Background(), peerAddr: hello.from, peerMaxMessageBytes: hello.maxMessageBytes,
 		handler: n.handler, budget: n.memoryBudgets[hello.class], wg: &n.wg, nodeCtx: n.ctx, cancelByCallID: make(map[uint32]context.CancelCauseFunc),
 	}
 	if peer != nil {
@@ -222,6 +222,7 @@ func (s *incomingConn) acceptRequest(m *incomingMessage) (handle func(), err err
 
 // runHandler calls the handler for m, releases the request's memory and sends the response.
 func (s *incomingConn) runHandler(ctx context.Context, cancel context.CancelCauseFunc, m *incomingMessage) {
+	stack.Grow()
 	resp, err := s.handler(ctx, s.peerAddr, m.toFrame())
 	s.mu.Lock()
 	delete(s.cancelByCallID, m.callID)
@@ -242,9 +243,7 @@ func (s *incomingConn) runHandler(ctx context.Context, cancel context.CancelCaus
 		text := err.Error()
 		out = newOutgoingMessage(fragmentError, m.callID, transport.Frame{Head: []byte(text[:min(len(text), maxErrorTextBytes)])})
 	}
-	if s.writer.enqueue(out) {
-		s.writer.drainQueues()
-	}
+	s.writer.sendResponse(out, s.expectsBurst(out))
 }
 
 // shutdown cancels the calls in flight, and sends a final goaway with the ID of the last accepted

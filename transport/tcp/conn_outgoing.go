@@ -53,7 +53,7 @@ func (o *outgoingConn) call(ctx context.Context, nodeClosed <-chan struct{}, req
 		return transport.Frame{}, err
 	}
 	isReader := o.tryAcquireReaderRole()
-	o.writer.sendRequest(p.request)
+	o.writer.sendRequest(p.request, o.expectsBurst(p.request))
 	if isReader {
 		o.readOnCallerGoroutine(ctx, p)
 	}

@@ -185,7 +185,7 @@ func (n *node) dialHandshake(ctx context.Context, raw net.Conn, key connKey) (*o
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoingConn{connection: newConnection(raw, conn, &n.tcp.cfg, false), peerMaxMessageBytes: reply.maxMessageBytes, expiresAt: expiresAt, calls: make(map[uint32]*pendingCall)}
+	o := &outgoingConn{connection: newConnection(raw, conn, &n.tcp.cfg, key.class, false), peerMaxMessageBytes: reply.maxMessageBytes, expiresAt: expiresAt, calls: make(map[uint32]*pendingCall)}
 	o.reader.admitter = o
 	o.startReader = func() { n.startGoroutine(o.readLoop) }
 	o.stopCloseHook = context.AfterFunc(n.ctx, func() { _ = o.writer.closeWithError(transport.ErrClosed) })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/samsalog/samsa/transport"
 )
@@ -21,6 +22,7 @@ type messageReader struct {
 
 	admitter messageAdmitter
 
+	header          [fragmentHeaderSize]byte    // a local variable would escape to the heap
 	lengthTable     []byte                      // length table of the latest message; the buffer is reused
 	partialMessages map[uint32]*incomingMessage // partially received messages, by call ID
 }
@@ -58,6 +60,10 @@ type incomingMessage struct {
 	remainingBytes     int      // bytes not yet received
 	reservedBytes      int      // bytes charged to the memory budget
 	refusalReason
+
+	// These arrays back the slices of a message with at most one element of Data.
+	fewPartSizes [2]int
+	fewParts     [2][]byte
 }
 
 func (m *incomingMessage) toFrame() transport.Frame {
@@ -146,11 +152,10 @@ func (r *messageReader) readFragment() (*incomingMessage, error) {
 }
 
 func (r *messageReader) readHeader() (fragmentHeader, error) {
-	var b [fragmentHeaderSize]byte
-	if _, err := io.ReadFull(r.in, b[:]); err != nil {
+	if _, err := io.ReadFull(r.in, r.header[:]); err != nil {
 		return fragmentHeader{}, err
 	}
-	return parseFragmentHeader(&b)
+	return parseFragmentHeader(&r.header)
 }
 
 // beginMessage reads and validates the length table of a new message, and asks the admitter whether
@@ -174,7 +179,8 @@ func (r *messageReader) beginMessage(h fragmentHeader) (*incomingMessage, error)
 	if err != nil {
 		return nil, err
 	}
-	m := &incomingMessage{fragmentHeader: h, remainingPartSizes: append(make([]int, 0, 1+min(count, 64)), head), remainingBytes: head}
+	m := &incomingMessage{fragmentHeader: h, remainingBytes: head}
+	m.remainingPartSizes = append(slices.Grow(m.fewPartSizes[:0], 1+min(count, 64)), head)
 	for range count {
 		size, err := r.readLengthTableEntry(h.length, h.messageLen)
 		if err != nil {
@@ -190,7 +196,8 @@ func (r *messageReader) beginMessage(h fragmentHeader) (*incomingMessage, error)
 	}
 	m.reservedBytes = h.messageLen + messagePartOverheadBytes*len(m.remainingPartSizes)
 	if m.refusalReason = r.admitter.admitMessage(h, m.reservedBytes); m.refusalReason == 0 {
-		m.parts = make([][]byte, len(m.remainingPartSizes))
+		n := len(m.remainingPartSizes)
+		m.parts = slices.Grow(m.fewParts[:0], n)[:n:n]
 	}
 	return m, nil
 }

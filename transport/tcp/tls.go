@@ -28,7 +28,7 @@ func (t *TCP) tlsDial(ctx context.Context, raw net.Conn, to transport.Addr) (net
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	conn := tls.Client(raw, cfg)
+	conn := tls.Client(&tlsSocket{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return nil, fmt.Errorf("TLS: the other end closed the connection; a node without Config.TLS does so: %w", err)
@@ -48,7 +48,7 @@ func (t *TCP) tlsAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	conn := tls.Server(raw, cfg)
+	conn := tls.Server(&tlsSocket{Conn: raw}, cfg)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, handshakeError(err)
 	}

@@ -44,7 +44,7 @@ func skipOwnCertificateCheck(config func() (*tls.Config, error)) func() (*tls.Co
 	}
 }
 
-func mustNew(t *testing.T, cfg Config) *TCP {
+func mustNew(t testing.TB, cfg Config) *TCP {
 	t.Helper()
 	tr, err := New(cfg)
 	require.NoError(t, err)
@@ -53,7 +53,7 @@ func mustNew(t *testing.T, cfg Config) *TCP {
 
 // joinLoopback creates a node that is closed when the test ends, and returns it with its address.
 // The node listens on a free loopback port, unless handler is nil.
-func joinLoopback(t *testing.T, cfg Config, handler transport.Handler) (transport.Node, transport.Addr) {
+func joinLoopback(t testing.TB, cfg Config, handler transport.Handler) (transport.Node, transport.Addr) {
 	t.Helper()
 	var addr transport.Addr
 	if handler != nil {

@@ -2,8 +2,11 @@ package tcp
 
 import (
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
+
+	"github.com/samsalog/samsa/internal/stack"
 )
 
 // A messageWriter queues messages and writes them to a connection. It has no permanent goroutine: the
@@ -86,11 +89,24 @@ func (w *messageWriter) sendKeepalive(t fragmentType) {
 	}
 }
 
+// drainAfterYield is like drainQueues, but first lets the other runnable goroutines queue their
+// messages. Calls tend to start and finish in bursts, such as after an fsync, and a system call for
+// each message would cost more than the rest of the call.
+func (w *messageWriter) drainAfterYield() {
+	runtime.Gosched()
+	stack.Grow()
+	w.drainQueues()
+}
+
 // sendRequest sends a message without blocking on the socket, so that the caller can still react to
 // cancellation. It writes on the calling goroutine only if the message is certain to fit in the
-// socket buffer.
-func (w *messageWriter) sendRequest(m *outgoingMessage) {
+// socket buffer. If expectMore is set, it lets other requests share the write.
+func (w *messageWriter) sendRequest(m *outgoingMessage, expectMore bool) {
 	if !w.enqueue(m) {
+		return
+	}
+	if expectMore {
+		go w.drainAfterYield()
 		return
 	}
 	if w.bytesWrittenSinceLastRead.Load()+int64(m.totalLen) > maxNonblockingWriteBytes {
@@ -108,6 +124,18 @@ func (w *messageWriter) sendRequest(m *outgoingMessage) {
 		return
 	}
 	w.stopWritingLocked()
+}
+
+// sendResponse queues a message, and writes on the calling goroutine unless another one is writing.
+// If expectMore is set, it lets other responses share the write.
+func (w *messageWriter) sendResponse(m *outgoingMessage, expectMore bool) {
+	switch {
+	case !w.enqueue(m):
+	case expectMore:
+		w.drainAfterYield()
+	default:
+		w.drainQueues()
+	}
 }
 
 // drainQueues writes until the queues are empty or the connection fails. After sendAndCloseWrite,

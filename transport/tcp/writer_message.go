@@ -1,6 +1,8 @@
 package tcp
 
 import (
+	"cmp"
+	"crypto/tls"
 	"encoding/binary"
 	"hash/crc32"
 	"net"
@@ -14,7 +16,8 @@ type outgoingMessage struct {
 	callID      uint32
 	frame       transport.Frame
 	lengthTable []byte
-	totalLen    int // length in bytes, including the length table
+	shortTable  [16]byte // backs lengthTable unless the frame has many elements
+	totalLen    int      // length in bytes, including the length table
 
 	partIndex, partOffset int // position of the next byte; part 0 is the table, 1 is Head, and the rest are Data
 	remainingBytes        int // bytes not yet put in a fragment
@@ -22,8 +25,8 @@ type outgoingMessage struct {
 }
 
 func newOutgoingMessage(typ fragmentType, callID uint32, f transport.Frame) *outgoingMessage {
-	m := &outgoingMessage{typ: typ, callID: callID, frame: f, lengthTable: make([]byte, 0, 16)}
-	m.lengthTable = binary.AppendUvarint(m.lengthTable, uint64(len(f.Head)))
+	m := &outgoingMessage{typ: typ, callID: callID, frame: f}
+	m.lengthTable = binary.AppendUvarint(m.shortTable[:0], uint64(len(f.Head)))
 	m.lengthTable = binary.AppendUvarint(m.lengthTable, uint64(len(f.Data)))
 	m.totalLen = len(f.Head)
 	for _, d := range f.Data {
@@ -99,6 +102,8 @@ type writeBuffer struct {
 	copyBlock      []byte // holds the copies of small slices
 	copyBlockStart int    // offset of the first byte in copyBlock that is not yet in bufs
 	size           int    // total bytes collected
+
+	header [fragmentHeaderSize]byte // a local variable would escape to the heap
 }
 
 const (
@@ -107,9 +112,8 @@ const (
 )
 
 func (g *writeBuffer) addHeader(h fragmentHeader) {
-	var b [fragmentHeaderSize]byte
-	h.encodeTo(&b)
-	g.add(b[:])
+	h.encodeTo(&g.header)
+	g.add(g.header[:])
 }
 
 func (g *writeBuffer) add(b []byte) {
@@ -142,8 +146,21 @@ func (g *writeBuffer) appendCopyBlock() {
 func (g *writeBuffer) writeTo(c net.Conn) error {
 	g.appendCopyBlock()
 	all := g.bufs
-	_, err := g.bufs.WriteTo(c)
+	err := g.writeBuffers(c)
 	clear(all) // do not retain the senders' slices
 	*g = writeBuffer{bufs: all[:0], copyBlock: g.copyBlock[:0]}
 	return err
+}
+
+// writeBuffers writes g.bufs with as few system calls as possible.
+func (g *writeBuffer) writeBuffers(c net.Conn) error {
+	tlsConn, ok := c.(*tls.Conn)
+	if !ok || len(g.bufs) == 1 && g.size <= maxRecordBytes {
+		_, err := g.bufs.WriteTo(c)
+		return err
+	}
+	socket := tlsConn.NetConn().(*tlsSocket)
+	socket.cork()
+	_, err := g.bufs.WriteTo(c)
+	return cmp.Or(err, socket.uncork())
 }
