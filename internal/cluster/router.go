@@ -83,13 +83,16 @@ type Router struct {
 	callContexts span.Stock
 	// callsInFlight holds the calls in flight. Each function reports whether the call's target is
 	// still the right broker.
-	callsInFlight map[*span.Span]func() bool
+	callsInFlight map[callEnder]func() bool
 	missingTopics map[string]bool // topics for which a "not found" warning has been logged
 	// brokersWithoutFetchSessions holds the brokers that do not support fetch sessions, with the
 	// broker epoch in which they rejected one. An upgraded broker has a higher epoch, and is tried
 	// again.
 	brokersWithoutFetchSessions map[partition.BrokerID]partition.BrokerEpoch
 }
+
+// A callEnder cancels the context of a call in flight.
+type callEnder interface{ End(cause error) }
 
 var (
 	_ produce.Cluster = (*Router)(nil)
@@ -99,7 +102,7 @@ var (
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close
 // it.
 func New(v View, l BrokerCallFunc, logger *slog.Logger) *Router {
-	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[*span.Span]func() bool), missingTopics: make(map[string]bool), brokersWithoutFetchSessions: make(map[partition.BrokerID]partition.BrokerEpoch)}
+	r := &Router{View: v, Logger: logger, callBroker: l, callsInFlight: make(map[callEnder]func() bool), missingTopics: make(map[string]bool), brokersWithoutFetchSessions: make(map[partition.BrokerID]partition.BrokerEpoch)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.goroutines.Go(r.cancelStaleCalls)
 	return r
@@ -189,16 +192,8 @@ func (r *Router) trackCall(ctx context.Context, to partition.BrokerID, stillTarg
 	if !ok {
 		return fmt.Errorf("broker %d is not known: %w", to, transport.ErrRefused)
 	}
-	r.mu.Lock()
-	s := r.callContexts.Take(ctx)
-	r.callsInFlight[s] = stillTarget
-	r.mu.Unlock()
-	defer func() {
-		r.mu.Lock()
-		delete(r.callsInFlight, s)
-		r.callContexts.Give(s)
-		r.mu.Unlock()
-	}()
+	callCtx, ender := r.beginCall(ctx, stillTarget)
+	defer r.endCall(ender)
 	switch {
 	case r.ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", ErrClosed, transport.ErrRefused)
@@ -207,7 +202,30 @@ func (r *Router) trackCall(ctx context.Context, to partition.BrokerID, stillTarg
 	case !stillTarget():
 		return fmt.Errorf("%w: %w", errLeaderChanged, transport.ErrRefused)
 	}
-	return send(s.Ctx, b)
+	return send(callCtx, b)
+}
+
+// beginCall registers a call in flight and returns its context. A producer has a context for each
+// partition, which are too many for callContexts, but lets the router cancel them.
+func (r *Router) beginCall(ctx context.Context, stillTarget func() bool) (context.Context, callEnder) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if attempt, ok := ctx.(*produce.AttemptContext); ok {
+		r.callsInFlight[attempt] = stillTarget
+		return attempt, attempt
+	}
+	s := r.callContexts.Take(ctx)
+	r.callsInFlight[s] = stillTarget
+	return s.Ctx, s
+}
+
+func (r *Router) endCall(call callEnder) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.callsInFlight, call)
+	if s, ok := call.(*span.Span); ok {
+		r.callContexts.Give(s)
+	}
 }
 
 // WaitUntil evaluates cond now and after each metadata change, until it returns true. It returns an

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/window"
@@ -31,7 +32,7 @@ type pipelinedAttempt struct {
 // return when its context ends.
 func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sendAttempt) {
 	data := b.encode(q.beginAttempt(b), q.producer.cfg.Compression)
-	began := time.Now()
+	began := q.producer.clock.now()
 	ctx := w.acquireContext(b, a.timeout)
 	resp, err := q.producer.cluster.Produce(ctx, partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
@@ -40,7 +41,7 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 		Built:     b.sizeIfValidationSkippable(),
 	}, data)
 	w.releaseContext()
-	ended := time.Now()
+	ended := q.producer.clock.now()
 	took := ended.Sub(began)
 	b.retry.recordAttempt(resp, err)
 	if err == nil && (resp.Code == partition.UnknownTopic || resp.Code == partition.TopicDeleted) {
@@ -95,6 +96,7 @@ func (q *partitionQueue) nextBatchToPipeline() *batch {
 
 // sendPipelinedBatch makes the single attempt that a batch gets before it is the oldest.
 func (q *partitionQueue) sendPipelinedBatch(b *batch) {
+	stack.Grow()
 	q.runSendAttempt(&b.pipelinedAttempt.contextCache, b, &b.pipelinedAttempt.sendAttempt)
 	b.pipelinedAttempt.done <- struct{}{}
 }

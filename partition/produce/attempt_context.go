@@ -2,27 +2,32 @@ package produce
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 )
 
-// An attemptContext is the context for one attempt or one backoff. Unless it was canceled, it is
+// An AttemptContext is the context for one attempt or one backoff. Unless it was canceled, it is
 // reused for the next one: most batches are small, and a new context would cost more than the rest
 // of a send.
-type attemptContext struct {
-	ctx                       context.Context // a child of the producer's context
-	cancel                    context.CancelFunc
+type AttemptContext struct {
+	context.Context           // a child of the producer's context
+	cancel                    context.CancelCauseFunc
 	timer                     *time.Timer
-	stopWatchFuncs            []func() bool   // stop watching the records' contexts
-	sharedRecordContextDone   <-chan struct{} // Done channel shared by all records of the last batch; nil if they differed
-	keepWatchingSharedContext bool            // the same context was shared twice in a row, so it stays watched between uses
+	stopWatch                 func() bool       // stops watching the first record context; nil if none is watched
+	otherContextsDone         []<-chan struct{} // Done channels of the other record contexts
+	onFirstContextEnded       func()            // cancelAfterOtherContexts, bound once
+	sharedRecordContextDone   <-chan struct{}   // Done channel shared by all records of the last batch; nil if they differed
+	keepWatchingSharedContext bool              // the same context was shared twice in a row, so it stays watched between uses
 }
+
+// End cancels w with the given cause. It lets [Cluster.Produce] abort its call without deriving a
+// context of its own, and must not be called after Produce has returned.
+func (w *AttemptContext) End(cause error) { w.cancel(cause) }
 
 // An attemptContextCache provides the contexts for the consecutive attempts and backoffs of one
 // sender.
 type attemptContextCache struct {
 	parent context.Context // canceled when the producer aborts
-	cached *attemptContext // nil if acquireContext must create a new one
+	cached *AttemptContext // nil if acquireContext must create a new one
 }
 
 // acquireContext returns a context that ends after timeout, when the contexts of all records of b
@@ -31,13 +36,11 @@ type attemptContextCache struct {
 func (s *attemptContextCache) acquireContext(b *batch, timeout time.Duration) context.Context {
 	w, soleDone := s.cached, b.sharedContextDone()
 	if w != nil && w.keepWatchingSharedContext && w.sharedRecordContextDone != soleDone && !w.stopWatchingContexts() {
-		w.cancel() // the previously watched context is about to cancel it
+		w.cancel(nil) // the previously watched context is about to cancel it
 		w = nil
 	}
 	if w == nil {
-		w = new(attemptContext)
-		w.ctx, w.cancel = context.WithCancel(s.parent)
-		w.timer = time.AfterFunc(timeout, w.cancel)
+		w = newAttemptContext(s.parent, timeout)
 		s.cached = w
 	} else {
 		w.timer.Reset(timeout)
@@ -47,7 +50,15 @@ func (s *attemptContextCache) acquireContext(b *batch, timeout time.Duration) co
 		w.cancelWhenAllContextsEnd(b.recordContexts)
 	}
 	w.sharedRecordContextDone, w.keepWatchingSharedContext = soleDone, repeated
-	return w.ctx
+	return w
+}
+
+func newAttemptContext(parent context.Context, timeout time.Duration) *AttemptContext {
+	w := new(AttemptContext)
+	w.Context, w.cancel = context.WithCancelCause(parent)
+	w.timer = time.AfterFunc(timeout, func() { w.cancel(nil) })
+	w.onFirstContextEnded = w.cancelAfterOtherContexts
+	return w
 }
 
 // sharedContextDone returns the Done channel of the context that all records of b share, or nil if
@@ -60,20 +71,28 @@ func (b *batch) sharedContextDone() <-chan struct{} {
 }
 
 // cancelWhenAllContextsEnd arranges for w to be canceled once all the given contexts have ended.
-func (w *attemptContext) cancelWhenAllContextsEnd(contexts []recordContext) {
-	ended := w.cancel
-	if len(contexts) > 1 {
-		left := new(atomic.Int64)
-		left.Store(int64(len(contexts)))
-		ended = func() {
-			if left.Add(-1) == 0 {
-				w.cancel()
-			}
+// A service often has a context for each record, so the others are watched only after the first has
+// ended.
+func (w *AttemptContext) cancelWhenAllContextsEnd(contexts []recordContext) {
+	if len(contexts) == 0 {
+		return
+	}
+	for _, c := range contexts[1:] {
+		w.otherContextsDone = append(w.otherContextsDone, c.done)
+	}
+	w.stopWatch = context.AfterFunc(contexts[0].ctx, w.onFirstContextEnded)
+}
+
+// cancelAfterOtherContexts runs on its own goroutine. Once it has started, w is not reused, and is
+// canceled at the end of the attempt.
+func (w *AttemptContext) cancelAfterOtherContexts() {
+	for _, done := range w.otherContextsDone {
+		select {
+		case <-done:
+		case <-w.Done():
 		}
 	}
-	for _, c := range contexts {
-		w.stopWatchFuncs = append(w.stopWatchFuncs, context.AfterFunc(c.ctx, ended))
-	}
+	w.cancel(nil)
 }
 
 // releaseContext finishes the use of the context that acquireContext returned. A context that has
@@ -84,7 +103,7 @@ func (s *attemptContextCache) releaseContext() {
 	if !w.keepWatchingSharedContext {
 		reusable = w.stopWatchingContexts() && reusable
 	}
-	if !reusable || w.ctx.Err() != nil {
+	if !reusable || w.Err() != nil {
 		s.close()
 	}
 }
@@ -93,21 +112,24 @@ func (s *attemptContextCache) releaseContext() {
 func (s *attemptContextCache) close() {
 	if w := s.cached; w != nil {
 		w.stopWatchingContexts()
-		w.cancel()
+		w.cancel(nil)
 		s.cached = nil
 	}
 }
 
-// stopWatchingContexts stops watching the records' contexts, and reports whether none of them has
-// ended.
-func (w *attemptContext) stopWatchingContexts() bool {
-	noneEnded := true
-	for _, stop := range w.stopWatchFuncs {
-		noneEnded = stop() && noneEnded
+// stopWatchingContexts stops watching the records' contexts. It returns false if the first one has
+// ended, in which case the caller must cancel w.
+func (w *AttemptContext) stopWatchingContexts() bool {
+	if w.stopWatch == nil {
+		return true
 	}
-	clear(w.stopWatchFuncs)
-	w.stopWatchFuncs = w.stopWatchFuncs[:0]
-	return noneEnded
+	stopped := w.stopWatch()
+	w.stopWatch = nil
+	if stopped {
+		clear(w.otherContextsDone)
+		w.otherContextsDone = w.otherContextsDone[:0]
+	}
+	return stopped
 }
 
 // allRecordsCanceled reports whether the contexts of all records have ended.

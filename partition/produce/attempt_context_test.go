@@ -18,6 +18,8 @@ func TestAttemptContextIsReusedUntilCanceled(t *testing.T) {
 	}{
 		{"nothing", func(_, _ context.CancelFunc, _ *Producer) { time.Sleep(time.Second - 1) }, false},
 		{"one context of two", func(one, _ context.CancelFunc, _ *Producer) { one() }, false},
+		{"the other context", func(_, other context.CancelFunc, _ *Producer) { other() }, false},
+		{"both contexts, one after the other", func(one, other context.CancelFunc, _ *Producer) { one(); synctest.Wait(); other() }, true},
 		{"both contexts", func(one, other context.CancelFunc, _ *Producer) { one(); other() }, true},
 		{"the timeout", func(_, _ context.CancelFunc, _ *Producer) { time.Sleep(time.Second) }, true},
 		{"the producer", func(_, _ context.CancelFunc, p *Producer) { p.abort() }, true},

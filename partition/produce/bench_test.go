@@ -2,7 +2,11 @@ package produce
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/samsalog/samsa/log"
@@ -59,5 +63,72 @@ func BenchmarkSendSync(b *testing.B) {
 	}
 	if err := p.Close(context.Background()); err != nil {
 		b.Fatal(err)
+	}
+}
+
+// A groupCommitCluster acknowledges batches in groups, as a broker does after an fsync, but stores
+// nothing.
+type groupCommitCluster struct {
+	partitions int
+	mu         sync.Mutex
+	committed  chan struct{} // closed when the open group is acknowledged; nil if there is none
+}
+
+func (c *groupCommitCluster) Topic(context.Context, string) (Topic, error) {
+	return Topic{ID: partition.UUID{1}, Partitions: c.partitions}, nil
+}
+
+func (c *groupCommitCluster) Produce(context.Context, partition.ProduceRequest, log.Batch) (partition.ProduceResponse, error) {
+	c.mu.Lock()
+	committed := c.committed
+	if committed == nil {
+		committed = make(chan struct{})
+		c.committed = committed
+		go func() {
+			runtime.Gosched()
+			c.mu.Lock()
+			c.committed = nil
+			c.mu.Unlock()
+			close(committed)
+		}()
+	}
+	c.mu.Unlock()
+	<-committed
+	return partition.ProduceResponse{}, nil
+}
+
+// BenchmarkWaitingSenders measures the cost per record of 128 goroutines that each wait for one
+// record, with a context of its own.
+func BenchmarkWaitingSenders(b *testing.B) {
+	for _, partitions := range []int{1, 24, 100, 1000} {
+		b.Run(fmt.Sprint(partitions, "parts"), func(b *testing.B) {
+			p, err := New(Config{}, &groupCommitCluster{partitions: partitions})
+			if err != nil {
+				b.Fatal(err)
+			}
+			b.ReportAllocs()
+			var sent atomic.Int64
+			var senders sync.WaitGroup
+			for range 128 {
+				senders.Go(func() {
+					rec := &Record{Topic: "t", Key: make([]byte, 8), Value: make([]byte, 1024)}
+					for n := sent.Add(1); n <= int64(b.N); n = sent.Add(1) {
+						binary.BigEndian.PutUint64(rec.Key, uint64(n))
+						rec.Timestamp = Now
+						ctx, cancel := context.WithCancel(context.Background())
+						_, err := p.SendSync(ctx, rec)
+						cancel()
+						if err != nil {
+							b.Error(err)
+							return
+						}
+					}
+				})
+			}
+			senders.Wait()
+			if err := p.Close(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+		})
 	}
 }

@@ -15,7 +15,7 @@ type Cluster interface {
 
 	// Produce makes one attempt to append batch at the current leader of req.ID. It waits until a
 	// leader is known, and fills in req.Epoch. It returns soon after ctx ends, or when newer
-	// metadata shows that no response can arrive any more.
+	// metadata shows that no response can arrive any more. ctx is an [*AttemptContext].
 	//
 	// An error means that there was no response, so the outcome is unknown unless the error matches
 	// [ErrNotSent]. If Produce returns a nil error, it must not retain batch. After an error it

@@ -33,6 +33,9 @@
 // Linger has passed, so batches grow under load. A full batch is dispatched immediately, pipelined
 // with up to four others, if the link is fast enough.
 //
+// While many calls of [Producer.SendSync] are waiting, the sender yields the processor before it
+// dispatches a batch, so that goroutines that are already runnable can add their records.
+//
 // A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
 // sends its batch on the calling goroutine.
 package produce

@@ -24,6 +24,7 @@ type Producer struct {
 	syncReceiverPool  sync.Pool // idle *syncSendReceiver values
 	clock             timestampClock
 	closed            atomic.Bool
+	syncCalls         atomic.Int32               // number of SendSync calls that are waiting for a result
 	closeContextsOnce sync.Once                  // closes the cached contexts of all queues
 	lastWarning       atomic.Int64               // time of the last timeout warning, in Unix nanoseconds
 	topics            atomic.Pointer[topicIndex] // replaced under mu
@@ -135,8 +136,10 @@ func (p *Producer) SendSync(ctx context.Context, rec *Record) (RecordMetadata, e
 		return unsent, q.countRejectedRecords(1, err)
 	}
 	c := p.getSyncReceiver()
+	p.syncCalls.Add(1)
+	defer p.syncCalls.Add(-1)
 	var res enqueueResult
-	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0, &res); err != nil {
+	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0 && !p.expectsBurst(), &res); err != nil {
 		p.memoryBudget.release(size, false)
 		return unsent, q.countRejectedRecords(1, err)
 	}
@@ -144,12 +147,8 @@ func (p *Producer) SendSync(ctx context.Context, rec *Record) (RecordMetadata, e
 		go q.sendPipelinedBatch(res.batchToPipeline)
 	}
 	res.encodeFullBatchEarly(p.cfg.Compression)
-	switch {
-	case res.batchToDeliver != nil:
-		q.deliverBatch(res.batchToDeliver)
-		q.giveUpSenderRole()
-	case res.becameSender:
-		go q.runSender()
+	if res.becameSender {
+		q.sendForSyncCall(&res)
 	}
 	select {
 	case a := <-c.result:
@@ -261,7 +260,7 @@ func (p *Producer) queues() []*partitionQueue {
 
 func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
 	b := p.batchPool.get()
-	b.initEmpty(number, time.Now().Add(p.cfg.DeliveryTimeout), hint)
+	b.initEmpty(number, p.clock.now().Add(p.cfg.DeliveryTimeout), hint)
 	p.clock.timestamp(Now)
 	b.openedAt = p.clock.coarseElapsed()
 	return b

@@ -642,3 +642,40 @@ func TestConcurrentSendSyncGetsDistinctOffsets(t *testing.T) {
 		require.Len(t, seen, 400)
 	})
 }
+
+// Other records may join a batch while its SendSync caller yields. The caller must then stay free to
+// return when its own context ends.
+func TestSyncCallerDeliversOnlyBatchWithItsSoleRecord(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		values  []string
+		batches int
+		blocked time.Duration
+	}{
+		{"alone", []string{"own"}, 1, time.Second},
+		{"joined by another record", []string{"own", "other"}, 1, 0},
+		{"sealed before another record", []string{"own", strings.Repeat("x", 900)}, 2, 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster()
+				f.delay = time.Second
+				p := startProducer(t, Config{BatchBytes: 980}, f)
+				q, err := p.queueForRecord(t.Context(), newRecord(""), waitFullDeliveryTimeout)
+				require.NoError(t, err)
+				var l resultRecorder
+				var own enqueueResult
+				require.NoError(t, q.add(t.Context(), newRecord(tt.values[0]), 0, l.callbackFor(tt.values[0]), false, &own))
+				for _, v := range tt.values[1:] {
+					p.Send(t.Context(), newRecord(v), l.callbackFor(v))
+				}
+				began := time.Now()
+				q.sendForSyncCall(&own)
+				require.Equal(t, tt.blocked, time.Since(began))
+				require.NoError(t, p.Flush(t.Context()))
+				require.Equal(t, tt.values, l.values())
+				require.Len(t, f.writtenBatches(), tt.batches)
+			})
+		})
+	}
+}

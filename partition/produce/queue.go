@@ -199,11 +199,22 @@ func (q *partitionQueue) dispatchOldestBatch() *batch {
 	}
 	b.needsRebuild = b.rejectCanceledRecords(q.wrapError)
 	if n := b.sendableRecordCount(); n > 0 {
-		q.inFlightWindow.Add(time.Now(), &b.inFlightState, n)
+		q.inFlightWindow.Add(q.producer.clock.now(), &b.inFlightState, n)
 		q.updateExpectedBatchIDs(q.inFlightWindow.Next())
 	}
 	q.inFlight, q.lastDispatchedBatchNumber = append(q.inFlight, b), b.numberInQueue
 	return b
+}
+
+// dispatchIfSoleRecord dispatches the batch with the given number, which must be the oldest, if it
+// is still open and has a single record. Otherwise it returns nil.
+func (q *partitionQueue) dispatchIfSoleRecord(number uint64) *batch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if b := q.currentBatch; b == nil || b.numberInQueue != number || b.recordCount > 1 {
+		return nil
+	}
+	return q.dispatchOldestBatch()
 }
 
 // updateExpectedBatchIDs recomputes the expected IDs of the waiting batches, given the ID that the

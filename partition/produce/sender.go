@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
+	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -15,6 +17,7 @@ import (
 // runSender delivers batches until the queue is empty. The caller must have claimed the sender
 // role.
 func (q *partitionQueue) runSender() {
+	stack.Grow()
 	linger := q.producer.cfg.Linger > 0
 	for {
 		b := q.nextBatch(linger)
@@ -23,7 +26,41 @@ func (q *partitionQueue) runSender() {
 		}
 		q.deliverBatch(b)
 		linger = false // later records have already waited for the previous batch
+		q.producer.yieldToBurst()
 	}
+}
+
+// minSyncCallsForBurst is the number of waiting SendSync calls from which records are likely to come
+// in bursts.
+const minSyncCallsForBurst = 8
+
+// expectsBurst reports whether many goroutines are waiting for their records. One fsync then wakes
+// several of them, and their next records arrive at almost the same time.
+func (p *Producer) expectsBurst() bool { return p.syncCalls.Load() >= minSyncCallsForBurst }
+
+// yieldToBurst lets the runnable goroutines add their records before a batch is dispatched. A record
+// that just misses a batch has to wait for that batch's fsync as well as for its own.
+func (p *Producer) yieldToBurst() {
+	if p.expectsBurst() {
+		runtime.Gosched()
+	}
+}
+
+// sendForSyncCall starts delivery for a SendSync call that has claimed the sender role. The caller
+// delivers a batch itself only if that holds nothing but its own record. Otherwise the attempt could
+// outlast the caller's context.
+func (q *partitionQueue) sendForSyncCall(res *enqueueResult) {
+	b := res.batchToDeliver
+	if b == nil && q.producer.cfg.Linger == 0 {
+		q.producer.yieldToBurst()
+		b = q.dispatchIfSoleRecord(res.batchNumber)
+	}
+	if b == nil {
+		go q.runSender()
+		return
+	}
+	q.deliverBatch(b)
+	q.giveUpSenderRole()
 }
 
 // giveUpSenderRole gives up the sender role, or passes it to a new goroutine if batches remain.
@@ -41,7 +78,13 @@ func (q *partitionQueue) giveUpSenderRole() {
 // deliverRemainingBatches is like runSender but never lingers, because the remaining batches have
 // already waited.
 func (q *partitionQueue) deliverRemainingBatches() {
-	for b := q.nextBatch(false); b != nil; b = q.nextBatch(false) {
+	stack.Grow()
+	for {
+		q.producer.yieldToBurst()
+		b := q.nextBatch(false)
+		if b == nil {
+			return
+		}
 		q.deliverBatch(b)
 	}
 }
@@ -53,7 +96,7 @@ func (q *partitionQueue) deliverBatch(b *batch) batchOutcome {
 	if b.sendableRecordCount() > 0 {
 		out = q.sendWithRetries(b)
 	}
-	now := time.Now()
+	now := q.producer.clock.now()
 	prompt := q.deliveredPromptly(q.countResults(now, b, out))
 	q.producer.memoryBudget.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
 	q.producer.memoryBudget.runCallbacks(b.reservedBytes, func() { b.notifyReceivers(q.topic.name, q.id, out) })
@@ -73,7 +116,7 @@ func (q *partitionQueue) sendWithRetries(b *batch) batchOutcome {
 	}
 	timeout := q.attemptTimeout()
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		now := time.Now()
+		now := q.producer.clock.now()
 		if reason := q.abandonReason(now, b); reason != nil {
 			if reason == ErrTimeout && b.retry.lastErr == nil {
 				q.recordQueueTimeout(b)

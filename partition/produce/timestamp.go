@@ -24,6 +24,10 @@ type timestampClock struct {
 	validUntil atomic.Int64 // when unixMilli expires, in nanoseconds since start
 }
 
+// now is like time.Now at half the cost, because it reads only the monotonic clock. The result is
+// meant for deadlines and durations, as it ignores adjustments of the wall clock.
+func (s *timestampClock) now() time.Time { return s.start.Add(time.Since(s.start)) }
+
 // coarseElapsed returns the monotonic time at which [Now] was last resolved, rounded up by at most
 // a millisecond, without reading a clock. It returns 0 before the first use and during an update.
 func (s *timestampClock) coarseElapsed() time.Duration { return time.Duration(s.validUntil.Load()) }

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/transport"
+)
+
+func TestLeaderChangeCancelsProducersCallAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newRemoteMetadataView([]string{"a"}, nil, slog.New(slog.DiscardHandler))
+		setLeader := func(leader partition.BrokerID) {
+			both := []partition.BrokerID{1, 2}
+			state := &partition.State{Leader: leader, Epoch: log.Epoch(leader), Replicas: both, ISR: both}
+			_, err := v.applyMetadata(partition.Image{
+				Cluster: partition.UUID{9}, Offset: log.Offset(leader), Brokers: []partition.Broker{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}},
+				Topics: []partition.Topic{{ID: partition.UUID{1}, Config: partition.TopicConfig{Name: "t"}, Partitions: []*partition.State{state}}},
+			})
+			require.NoError(t, err)
+		}
+		setLeader(1)
+		causes := make(chan error, 2)
+		r := New(v, func(ctx context.Context, _ partition.Broker, _ transport.Frame) (transport.Frame, error) {
+			<-ctx.Done()
+			causes <- context.Cause(ctx)
+			return transport.Frame{}, ctx.Err()
+		}, v.logger)
+		defer r.Close()
+		p, err := produce.New(produce.Config{}, r)
+		require.NoError(t, err)
+		p.Send(t.Context(), &produce.Record{Topic: "t", Timestamp: produce.Now}, nil)
+		synctest.Wait()
+
+		setLeader(2)
+		require.Equal(t, errLeaderChanged, <-causes)
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, 1, r.CallsInFlight(), "the retry must have a context that is not canceled")
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		require.ErrorIs(t, p.Close(ended), context.Canceled)
+		require.Zero(t, r.CallsInFlight())
+	})
+}
