@@ -275,6 +275,7 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 	if cached {
 		l.state.tailCache.commitStaged(len(data), end)
 	}
+	l.journal.stage(s, pos, data, first, epoch)
 	l.indexBatches(s, data, pos, first, epoch)
 	l.updateProducerState(data, first, epoch)
 	s.size, s.preallocEnd = after, preallocEnd

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/samsalog/samsa/internal/journal"
 )
@@ -14,19 +15,63 @@ import (
 // A journalMember connects a log to its journal. The holder of the maintenance lock owns it.
 type journalMember struct {
 	*journal.Member
-	log *Log
-
+	log       *Log
 	committed logPosition // end of the newest entry; zero if the log has not joined
 
-	// These fields describe the commit in progress.
-	file File
-	from logPosition
+	// Log.mu guards these fields.
+	staging bool           // the log has joined, so appends copy their batches
+	staged  *stagedBatches // nil if there are none
 }
 
 func newJournalMember(l *Log, j *journal.Journal) *journalMember {
 	m := &journalMember{log: l}
 	m.Member = j.NewMember(l.dir, m)
 	return m
+}
+
+// stagedBatches is a copy of the bytes appended since the last flush. Reading them back from the
+// segment would cost a system call, and could return other data after a failed writeback.
+type stagedBatches struct {
+	segment *segment
+	filePos int64
+	data    []byte
+}
+
+var stagedBatchesPool = sync.Pool{New: func() any { return new(stagedBatches) }}
+
+func (b *stagedBatches) release() {
+	if b != nil {
+		b.segment = nil
+		stagedBatchesPool.Put(b)
+	}
+}
+
+// stage copies data, which has been appended to s at pos, for the next flush. first and epoch are as
+// in Log.writeBatches. It does nothing if m is nil. Log.mu must be held.
+func (m *journalMember) stage(s *segment, pos int64, data []byte, first Offset, epoch Epoch) {
+	if m == nil || !m.staging {
+		return
+	}
+	if m.staged == nil {
+		m.staged = stagedBatchesPool.Get().(*stagedBatches)
+	}
+	b := m.staged
+	if b.segment != s || b.filePos+int64(len(b.data)) != pos {
+		*b = stagedBatches{s, pos, b.data[:0]}
+	}
+	n := len(b.data)
+	if n+len(data) > journal.MaxEntrySize {
+		m.takeStaged().release()
+		return
+	}
+	if b.data = append(b.data, data...); epoch != keepAssignedEpochs {
+		Batch(b.data[n:]).Place(first, epoch)
+	}
+}
+
+func (m *journalMember) takeStaged() (b *stagedBatches) {
+	b, m.staged = m.staged, nil
+	return b
 }
 
 // flushToJournal flushes the log by committing its newest batches to the journal. It returns false
@@ -36,52 +81,36 @@ func (l *Log) flushToJournal() (flushed bool, err error) {
 	if m == nil {
 		return false, nil
 	}
-	m.from = l.flushedPos
-	if m.committed.offset > m.from.offset {
-		m.from = m.committed
+	from := l.flushedPos
+	if m.committed.offset > from.offset {
+		from = m.committed
 	}
 	l.mu.Lock()
 	s := l.state.segments[len(l.state.segments)-1]
-	if s != m.from.segment || !s.dirty {
-		l.mu.Unlock()
+	to, staged := logPosition{offset: l.End(), segment: s, filePos: s.size}, m.takeStaged()
+	l.mu.Unlock()
+	defer staged.release()
+	if s != from.segment {
 		return false, nil
 	}
-	to := logPosition{offset: l.End(), segment: s, filePos: s.size}
-	m.file = s.file
-	s.pin()
-	l.mu.Unlock()
-	defer l.unpin(s)
 
-	extent := journal.Extent{Segment: int64(s.baseOffset), Pos: m.from.filePos, Size: int(to.filePos - m.from.filePos)}
-	flushed, err = m.Commit(extent, m.from.filePos-l.flushedPos.filePos)
-	if err != nil {
+	extent := journal.Extent{Segment: int64(s.baseOffset), Pos: from.filePos, Size: int(to.filePos - from.filePos)}
+	var data []byte
+	if staged != nil && staged.segment == s && staged.filePos <= from.filePos {
+		data = staged.data[from.filePos-staged.filePos:]
+	}
+	if flushed, err = m.Commit(extent, data, from.filePos-l.flushedPos.filePos); err != nil {
 		return false, l.failPermanently(err)
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m.staging = m.Joined()
 	if flushed {
 		m.committed = to
-		l.mu.Lock()
-		defer l.mu.Unlock()
 		l.state.preallocHeuristic = preallocHeuristic{} // zeros would only slow down the next checkpoint
 		l.flushedOffset.Store(int64(to.offset))
 	}
 	return flushed, nil
-}
-
-// ReadPending implements [journal.Log]. It validates the batches, because a read returns other data
-// if the operating system has dropped a page that it failed to write. The log then syncs the
-// segment, which reports that failure.
-func (m *journalMember) ReadPending(data []byte) bool {
-	if n, _ := m.file.ReadAt(data, m.from.filePos); n < len(data) {
-		return false
-	}
-	for next := m.from.offset; len(data) > 0; {
-		b, rest, err := SplitBatch(data)
-		if err != nil || b.First() != next || b.Check() != nil {
-			return false
-		}
-		data, next = rest, b.Next()
-	}
-	return true
 }
 
 // SyncSegments implements [journal.Log].
@@ -130,6 +159,10 @@ func (l *Log) leaveJournal() error {
 		return err
 	}
 	m.committed = logPosition{}
+	l.mu.Lock()
+	m.staging = false
+	m.takeStaged().release()
+	l.mu.Unlock()
 	return l.failOnSyncError(m.Leave())
 }
 

@@ -9,7 +9,8 @@ var zeroBlock [128 << 10]byte
 
 type pendingEntry struct {
 	member *Member
-	Extent
+	row    row
+	data   []byte
 }
 
 // A commitGroup is the set of entries that share one frame and one fsync. The first caller writes
@@ -30,13 +31,13 @@ func (j *Journal) commit(e pendingEntry) (committed bool, err error) {
 	if first {
 		g = &commitGroup{done: make(chan struct{})}
 		j.next = g
-	} else if g.header.frameSize()+rowSize+int64(e.Size) > maxFrameSize {
+	} else if g.header.frameSize()+rowSize+int64(len(e.data)) > maxFrameSize {
 		j.mu.Unlock()
 		return false, nil
 	}
 	g.entries = append(g.entries, e)
 	g.header.entries++
-	g.header.dataSize += int64(e.Size)
+	g.header.dataSize += int64(len(e.data))
 	j.mu.Unlock()
 	if !first {
 		<-g.done
@@ -70,9 +71,7 @@ func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
 		}
 		return false, err
 	}
-	if !j.encodeFrame(g) {
-		return false, nil
-	}
+	j.encodeFrame(g)
 	if err := writeAndSync(f, j.frame, j.end); err != nil {
 		j.tornGeneration = j.generation
 		j.requestMaintenance()
@@ -90,25 +89,19 @@ func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
 	return true, nil
 }
 
-// encodeFrame puts the group's frame and an end mark into j.frame. It returns false if a log cannot
-// supply its data.
-func (j *Journal) encodeFrame(g *commitGroup) bool {
+// encodeFrame puts the group's frame and an end mark into j.frame.
+func (j *Journal) encodeFrame(g *commitGroup) {
 	h := g.header
 	h.id, h.generation = j.cfg.ID, j.generation
 	size := h.frameSize()
 	j.frame = slices.Grow(j.frame[:0], int(size)+headerSize)[:size+headerSize]
 	rest := j.frame[h.tableEnd():]
 	for i, e := range g.entries {
-		data := rest[:e.Size]
-		if !e.member.log.ReadPending(data) {
-			return false
-		}
-		row{e.member.number, e.Extent, checksum(data)}.put(j.frame[headerSize+i*rowSize:])
-		rest = rest[e.Size:]
+		e.row.put(j.frame[headerSize+i*rowSize:])
+		rest = rest[copy(rest, e.data):]
 	}
 	h.put(j.frame, j.end)
 	header{id: h.id, generation: h.generation}.put(rest, j.end+size)
-	return true
 }
 
 // makeSpace reports whether f may hold a write of n bytes at the end of the generation. If a small

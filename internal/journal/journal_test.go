@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/journal"
-	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
 
@@ -160,15 +159,26 @@ func TestDisabledJournalIsNotUsed(t *testing.T) {
 	require.Equal(t, []string{"segment"}, syncedFilesOf(b, func() { b.writeRounds(10) }))
 }
 
-func TestFlushSyncsSegmentIfItsPagesAreLost(t *testing.T) {
+func TestEntryDoesNotDependOnSegmentPages(t *testing.T) {
 	b := newBusyBroker(t, journal.Config{})
 	require.NoError(t, b.append(0, 0))
 	size, err := b.logs[0].Size()
 	require.NoError(t, err)
 	require.NoError(t, b.disk.FlipBit(logDir(0)+"/00000000000000000000.log", size-3, 0))
-	b.disk.Inject(logtest.Fault{Op: logtest.Sync, Name: "*.log", Err: os.ErrInvalid})
 	_, err = b.logs[0].Flush()
-	require.ErrorIs(t, err, log.ErrFailed)
+	require.NoError(t, err)
+	b.requireDurable()
+}
+
+func TestFlushAfterManyAppendsIsDurable(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	for _, paddings := range [][]int{{0, 9, 0}, {0, 200 << 10, 0}, {100 << 10, 100 << 10, 0}, {0}} {
+		for _, padding := range paddings {
+			require.NoError(t, b.append(0, padding))
+		}
+		b.writeRounds(1)
+		b.requireDurable()
+	}
 }
 
 func TestJournalStopsGrowingWithoutCheckpoints(t *testing.T) {
@@ -188,7 +198,7 @@ func TestJournalTakesNoSpaceFromNearlyFullDisk(t *testing.T) {
 	b.writeRounds(7)
 	require.False(t, journal.Exists(listDir(t, b.disk, dataDir)))
 	canGrow = true
-	b.writeRounds(1)
+	b.writeRounds(2)
 	size := len(readFile(t, b.disk, firstGeneration))
 	canGrow = false
 	b.writeRounds(20)

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// maxEntrySize is the largest flush that goes through the journal. Above it, writing the data
+	// MaxEntrySize is the largest flush that goes through the journal. Above it, writing the data
 	// twice costs more than a separate fsync.
-	maxEntrySize = 128 << 10
+	MaxEntrySize = 128 << 10
 
 	// flushesBeforeJoining is how many flushes a log syncs itself, between two calls of
 	// [Member.Idle], before it joins. Joining and leaving cost about as much.
-	flushesBeforeJoining = 4
+	flushesBeforeJoining = 3
 
 	// loneFlushes is how many flushes in a row make a log the only busy one, which has nobody to
 	// share an fsync with.
@@ -26,9 +26,6 @@ const (
 
 // A Log is the journal's view of a log.
 type Log interface {
-	// ReadPending fills b with the extent of the current call to [Member.Commit], and reports whether
-	// the data is intact.
-	ReadPending(b []byte) bool
 	// SyncSegments makes everything that the log has committed durable in its segments. It must wait
 	// for any call of the log's Member in progress.
 	SyncSegments() error
@@ -53,18 +50,20 @@ func (j *Journal) NewMember(dir string, l Log) *Member { return &Member{journal:
 func (m *Member) Joined() bool { return m.number != 0 }
 
 // Commit makes an extent durable in the journal. All earlier data of the log must be durable, and
-// unsynced is how many bytes of it are not synced in the segment. If committed is false, the log must
-// sync the segment itself. An error matches [vfs.ErrFailed].
-func (m *Member) Commit(e Extent, unsynced int64) (committed bool, err error) {
+// unsynced is how many bytes of it are not synced in the segment. data holds the extent's bytes. It
+// may be nil, for example because the log has not joined yet, and then nothing is committed.
+//
+// If committed is false, the log must sync the segment itself. An error matches [vfs.ErrFailed].
+func (m *Member) Commit(e Extent, data []byte, unsynced int64) (committed bool, err error) {
 	j := m.journal
-	if e.Size > maxEntrySize || !j.enabled.Load() || j.prefersSegment(m, e, unsynced) {
+	if e.Size > MaxEntrySize || !j.enabled.Load() || j.prefersSegment(m, e, unsynced) {
 		return false, nil
 	}
 	if m.recentFlushes++; !m.Joined() && m.recentFlushes > flushesBeforeJoining {
 		err = j.fail(m.join())
 	}
-	if m.Joined() && err == nil {
-		committed, err = j.commit(pendingEntry{m, e})
+	if m.Joined() && err == nil && len(data) == e.Size {
+		committed, err = j.commit(pendingEntry{m, row{m.number, e, checksum(data)}, data})
 	}
 	if vfs.Transient(err) {
 		return false, nil
