@@ -112,7 +112,7 @@ func startListenerPerBroker(t *testing.T, cluster *samsatest.Cluster) (map[samsa
 
 // selfSignedCertificate returns a self-signed certificate for 127.0.0.1 and name, and a pool that
 // trusts it.
-func selfSignedCertificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
+func selfSignedCertificate(t testing.TB, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
