@@ -65,5 +65,8 @@ func TestStalledRequestsClaimFewIdleBuffers(t *testing.T) {
 			require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 			require.Equal(t, want, m.bytes)
 		}
+		require.Equal(t, size, budget.buffers.idleBytes)
+		readPooled(t, budget, size)
+		require.Zero(t, budget.buffers.idleBytes, "a request that is read in steps ends in an idle buffer")
 	})
 }

@@ -199,7 +199,7 @@ func (b *memoryBudget) isHalfFree() bool {
 // memory as the bytes arrive, because a client may announce more than it sends. The caller must
 // release res, even after an error.
 func (b *memoryBudget) readRequest(ctx context.Context, res *memoryReservation, from io.Reader, n int) ([]byte, error) {
-	return b.readInSteps(ctx, res, from, n, n)
+	return b.readInSteps(ctx, res, from, n, false)
 }
 
 // readPooledRequest is like readRequest, but the result is valid only until m is released.
@@ -210,7 +210,7 @@ func (b *memoryBudget) readPooledRequest(ctx context.Context, m *requestMemory, 
 	if buf = b.claimIdleBuffer(&m.memoryReservation, n); buf != nil {
 		err = readRest(from, buf, n)
 	} else {
-		buf, err = b.readInSteps(ctx, &m.memoryReservation, from, n, bufferCapacity(n))
+		buf, err = b.readInSteps(ctx, &m.memoryReservation, from, n, true)
 	}
 	m.buffer = buf
 	return buf, err
@@ -219,14 +219,20 @@ func (b *memoryBudget) readPooledRequest(ctx context.Context, m *requestMemory, 
 // responseBuffer returns a buffer of n bytes with stale contents, which is valid until m is released.
 // It charges the buffer to m, which must not have one yet, without waiting.
 func (b *memoryBudget) responseBuffer(m *requestMemory, n int) []byte {
-	b.mu.Lock()
-	m.buffer, m.reusable = b.buffers.take(n), true
-	b.replaceReservation(&m.memoryReservation, memoryReservation{bytes: m.bytes + bufferCapacity(n)})
-	b.mu.Unlock()
-	if m.buffer == nil {
-		m.buffer = make([]byte, n, bufferCapacity(n))
-	}
+	m.buffer, m.reusable = b.takeBuffer(n), true
+	b.resizeReservation(&m.memoryReservation, m.bytes+cap(m.buffer))
 	return m.buffer
+}
+
+// takeBuffer returns a buffer of n bytes, from the pool if possible. The caller charges its capacity.
+func (b *memoryBudget) takeBuffer(n int) []byte {
+	b.mu.Lock()
+	buf := b.buffers.take(n)
+	b.mu.Unlock()
+	if buf == nil {
+		return make([]byte, n, bufferCapacity(n))
+	}
+	return buf
 }
 
 // claimIdleBuffer returns an idle buffer for a request of n bytes and charges it to res, or returns
@@ -235,7 +241,7 @@ func (b *memoryBudget) responseBuffer(m *requestMemory, n int) []byte {
 func (b *memoryBudget) claimIdleBuffer(res *memoryReservation, n int) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.undecodedRequestBytes+bufferCapacity(n) > b.limitBytes/16 {
+	if b.undecodedRequestBytes+bufferCapacity(n) > b.limitBytes/16 || b.usedBytes > b.limitBytes/2 {
 		return nil
 	}
 	buf := b.buffers.take(n)
@@ -245,8 +251,13 @@ func (b *memoryBudget) claimIdleBuffer(res *memoryReservation, n int) []byte {
 	return buf
 }
 
-// readInSteps reads n bytes into growing buffers, the last of which has the given capacity.
-func (b *memoryBudget) readInSteps(ctx context.Context, res *memoryReservation, from io.Reader, n, capacity int) (buf []byte, err error) {
+// readInSteps reads n bytes into growing buffers. If pooled is true, the last one suits the pool, and
+// comes from it if possible.
+func (b *memoryBudget) readInSteps(ctx context.Context, res *memoryReservation, from io.Reader, n int, pooled bool) (buf []byte, err error) {
+	capacity := n
+	if pooled {
+		capacity = bufferCapacity(n)
+	}
 	headroom := 0
 	if n > maxRequestBytes { // large requests must leave memory for ordinary ones
 		headroom = b.limitBytes / 16
@@ -255,7 +266,12 @@ func (b *memoryBudget) readInSteps(ctx context.Context, res *memoryReservation, 
 		if err := b.reserve(ctx, res, memoryClaim{bytes: size - len(buf), headroomBytes: capacity - size + headroom, forUndecodedRequest: true}); err != nil {
 			return nil, err
 		}
-		grown := make([]byte, min(n, size), size)
+		var grown []byte
+		if pooled && size == capacity {
+			grown = b.takeBuffer(n)
+		} else {
+			grown = make([]byte, size)
+		}
 		if err := readRest(from, grown[copy(grown, buf):], n); err != nil {
 			return nil, err
 		}
