@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -33,6 +32,7 @@ const (
 type conn struct {
 	listener           *Listener
 	socket             net.Conn
+	corkable           *corkableSocket // socket, or the one below it; nil if socket has vectored writes
 	reader             *bufio.Reader
 	readTimeout        time.Duration // applies to each read once the client has authenticated
 	peer               transport.Peer
@@ -102,7 +102,7 @@ func (c *conn) log(level slog.Level, event string, args ...any) {
 func (c *conn) initDeadlineAndTLS(ctx context.Context) error {
 	_ = c.socket.SetDeadline(time.Now().Add(authTimeout))
 	if c.listener.cfg.TLS != nil {
-		tlsConn := tls.Server(c.socket, c.listener.cfg.TLS)
+		tlsConn, corkable := newTLSServer(c.socket, c.listener.cfg.TLS)
 		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			return fmt.Errorf("TLS: %w", err)
 		}
@@ -111,7 +111,11 @@ func (c *conn) initDeadlineAndTLS(ctx context.Context) error {
 		if len(state.VerifiedChains) > 0 {
 			c.certExpiry = state.PeerCertificates[0].NotAfter
 		}
-		c.socket = tlsConn
+		c.socket, c.corkable = tlsConn, corkable
+	}
+	if c.corkable == nil && !hasVectoredWrites(c.socket) {
+		c.corkable = &corkableSocket{Conn: c.socket}
+		c.socket = c.corkable
 	}
 	c.reader = bufio.NewReader(c)
 	return nil

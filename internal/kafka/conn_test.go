@@ -36,28 +36,33 @@ func newTestConn(t *testing.T, cfg Config) *conn {
 	return &conn{listener: l}
 }
 
+// newMutualTLSConfig returns a configuration for both sides, whose certificate expires in a minute.
+func newMutualTLSConfig(t *testing.T) *tls.Config {
+	public, key, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	template := &x509.Certificate{DNSNames: []string{"shop"}, NotAfter: time.Now().Add(time.Minute)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	require.NoError(t, err)
+	leaf, err := x509.ParseCertificate(der)
+	require.NoError(t, err)
+	pool := x509.NewCertPool()
+	pool.AddCert(leaf)
+	return &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, ServerName: "shop",
+		RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, SessionTicketsDisabled: true,
+	}
+}
+
 func TestConnectionEndsWhenClientCertificateExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		public, key, err := ed25519.GenerateKey(nil)
-		require.NoError(t, err)
-		template := &x509.Certificate{DNSNames: []string{"shop"}, NotAfter: time.Now().Add(time.Minute)}
-		der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
-		require.NoError(t, err)
-		leaf, err := x509.ParseCertificate(der)
-		require.NoError(t, err)
-		pool := x509.NewCertPool()
-		pool.AddCert(leaf)
-		cfg := &tls.Config{
-			Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, ServerName: "shop",
-			RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, SessionTicketsDisabled: true,
-		}
+		cfg := newMutualTLSConfig(t)
 		near, far := net.Pipe()
 		defer near.Close()
 		l := &Listener{cfg: Config{TLS: cfg, Logger: slog.New(slog.DiscardHandler)}, memory: newMemoryBudget(memoryBudgetBytes)}
 		go newConn(l, far).run(t.Context())
 		client := tls.Client(near, cfg)
 		for _, want := range []error{nil, io.EOF} {
-			_, err = client.Write(kmsg.NewRequestFormatter().AppendRequest(nil, new(kmsg.ApiVersionsRequest), 1))
+			_, err := client.Write(kmsg.NewRequestFormatter().AppendRequest(nil, new(kmsg.ApiVersionsRequest), 1))
 			require.NoError(t, err)
 			_, err = client.Read(make([]byte, minPooledBufferBytes))
 			require.Equal(t, want, err)

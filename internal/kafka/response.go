@@ -1,11 +1,10 @@
 package kafka
 
 import (
-	"bufio"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,6 +43,9 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response, mem *req
 	if binary.BigEndian.PutUint32(b, uint32(size-4)); cap(b) < minPooledBufferBytes {
 		c.writeBuf = b
 	}
+	if c.needsCork(pieces) {
+		size += corkBufferBytes
+	}
 	if n := min(size, maxResponseReservationBytes); n > mem.bytes {
 		c.listener.memory.resizeReservation(&mem.memoryReservation, n)
 	}
@@ -61,7 +63,7 @@ func (c *conn) write(pieces ...[]byte) error {
 		cut := len(last) - max(size-writeChunkBytes, 0)
 		pieces[n-1] = last[:cut]
 		_ = c.socket.SetWriteDeadline(time.Now().Add(stalledRequestTimeout))
-		if err := writePieces(c.socket, pieces[:n]); err != nil {
+		if err := c.writePieces(pieces[:n]); err != nil {
 			return fmt.Errorf("answer not sent: %w", eofIfDisconnected(err))
 		}
 		if cut < len(last) {
@@ -73,29 +75,27 @@ func (c *conn) write(pieces ...[]byte) error {
 	return nil
 }
 
-// coalescingWriters holds *bufio.Writer values whose size is that of a full TLS record.
-var coalescingWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 16<<10) }}
+// writePieces writes pieces with few system calls.
+func (c *conn) writePieces(pieces [][]byte) error {
+	switch {
+	case c.needsCork(pieces):
+		c.corkable.cork()
+		var err error
+		for i := 0; i < len(pieces) && err == nil; i++ {
+			_, err = c.socket.Write(pieces[i])
+		}
+		return cmp.Or(err, c.corkable.uncork())
+	case len(pieces) == 1:
+		_, err := c.socket.Write(pieces[0])
+		return err
+	}
+	vector := append(net.Buffers(nil), pieces...)
+	_, err := vector.WriteTo(c.socket)
+	return err
+}
 
-// writePieces writes pieces with few system calls: by a vectored write if the socket has one. On any
-// other socket, such as one with TLS, net.Buffers would write each piece by itself, so small pieces
-// are copied together.
-func writePieces(socket net.Conn, pieces [][]byte) error {
-	if len(pieces) == 1 {
-		_, err := socket.Write(pieces[0])
-		return err
-	}
-	switch socket.(type) {
-	case *net.TCPConn, *net.UnixConn:
-		vector := append(net.Buffers(nil), pieces...)
-		_, err := vector.WriteTo(socket)
-		return err
-	}
-	w := coalescingWriters.Get().(*bufio.Writer)
-	defer coalescingWriters.Put(w)
-	defer w.Reset(nil)
-	w.Reset(socket)
-	for _, piece := range pieces {
-		_, _ = w.Write(piece) // Flush returns the error
-	}
-	return w.Flush()
+// needsCork reports whether pieces would take several system calls unless the socket is corked.
+func (c *conn) needsCork(pieces [][]byte) bool {
+	const maxTLSRecordBytes = 16 << 10
+	return c.corkable != nil && (len(pieces) > 1 || len(pieces[0]) > maxTLSRecordBytes)
 }

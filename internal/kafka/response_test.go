@@ -47,22 +47,15 @@ func TestFetchEncodingEqualsKmsgAndSharesRecords(t *testing.T) {
 	}
 }
 
-// A recordingSocket is a net.Conn without vectored writes.
+// A recordingSocket is a net.Conn that keeps the bytes that are written to it.
 type recordingSocket struct {
 	net.Conn
-	written           bytes.Buffer
-	writes, deadlines int
+	written   bytes.Buffer
+	deadlines int
 }
 
 func (s *recordingSocket) SetWriteDeadline(time.Time) error { s.deadlines++; return nil }
-func (s *recordingSocket) Write(b []byte) (int, error)      { s.writes++; return s.written.Write(b) }
-
-func TestWriteCoalescesSmallPiecesWithoutVectoredWrites(t *testing.T) {
-	socket, pieces := new(recordingSocket), slices.Collect(slices.Chunk(randomBytes(30_000), 1000))
-	require.NoError(t, (&conn{socket: socket}).write(pieces...))
-	require.Equal(t, randomBytes(30_000), socket.written.Bytes())
-	require.Equal(t, 2, socket.writes)
-}
+func (s *recordingSocket) Write(b []byte) (int, error)      { return s.written.Write(b) }
 
 func TestWriteSendsAllPiecesWithDeadlinePerChunk(t *testing.T) {
 	want := randomBytes(3*writeChunkBytes + 50)
