@@ -34,6 +34,7 @@ type conn struct {
 	socket             net.Conn
 	corkable           *corkableSocket // socket, or the one below it; nil if socket has vectored writes
 	reader             *bufio.Reader
+	abort              func()        // closes the socket and cancels all requests
 	readTimeout        time.Duration // applies to each read once the client has authenticated
 	peer               transport.Peer
 	auth               authState
@@ -57,11 +58,12 @@ func newConn(l *Listener, socket net.Conn) *conn {
 
 // run serves the connection until it fails, the client closes it, or ctx is canceled.
 func (c *conn) run(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
+	connCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	c.abort = cancel
 	raw := c.socket
-	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	err := c.serve(ctx)
+	defer context.AfterFunc(connCtx, func() { _ = raw.Close() })()
+	err := c.serve(connCtx)
 	err = cmp.Or(c.pipeline.drain(), err) // the requests before a bad one still get their responses
 	if !errors.Is(err, io.EOF) && !errors.Is(err, errHandlerPanicked) && ctx.Err() == nil {
 		c.log(slog.LevelWarn, "connection closed", "error", err)

@@ -82,13 +82,13 @@ func (c *conn) enqueueProduce(ctx context.Context, correlationID [4]byte, pendin
 }
 
 // runPipeline completes r, the oldest request, and those behind it until the pipeline is empty.
-// After an error it still completes them, but sends no more responses.
+// After an error it cancels them, and sends no more responses.
 func (c *conn) runPipeline(ctx context.Context, r pipelinedRequest, err error) {
 	p := &c.pipeline
 	for more := true; more; {
 		if failure := c.completePipelined(ctx, r, err == nil); failure != nil && err == nil {
 			err = failure
-			_ = c.socket.Close() // interrupts the connection's read
+			c.abort()
 		}
 		p.mu.Lock()
 		p.queue[0] = pipelinedRequest{}

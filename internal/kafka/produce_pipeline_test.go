@@ -88,11 +88,11 @@ func TestForwardedBatchKeepsItsOrderAndItsBuffer(t *testing.T) {
 		require.NoError(t, err)
 		require.NotEqual(t, f.leader, other)
 		f.Delay(f.leader, other, 50*time.Millisecond)
-		f.send(produceRequest(-1, 0, batchOf("local")), produceRequest(0, 1, batchOf(largeValue(1))))
-		f.expectOffset(1)
+		f.send(produceRequest(0, 1, batchOf(largeValue(1))), produceRequest(-1, 0, batchOf("local")))
+		f.expectLogEnd(1)
 		f.Heal() // the next batch would overtake the delayed one
 		f.send(produceRequest(-1, 1, batchOf(largeValue(2))))
-		f.expectOffset(1)
+		f.expectOffset(1, 1)
 		_, idle := f.memoryUse()
 		require.Zero(t, idle)
 	})
@@ -156,16 +156,16 @@ func TestPipelineRespondsBeforeBadRequestClosesConnection(t *testing.T) {
 	})
 }
 
-func TestPipelineEndsWhenClientStopsReading(t *testing.T) {
+func TestPipelineIsCanceledWhenResponseCannotBeSent(t *testing.T) {
 	withWireFixture(t, 1, func(t *testing.T, f *wireFixture) {
-		release := f.holdSyncs()
-		f.send(produceRequest(-1, 0, batchOf("1")), produceRequest(-1, 0, batchOf("2")))
-		release()
-		time.Sleep(stalledRequestTimeout + time.Second)
+		defer f.holdSyncs()()
+		first := produceRequest(-1, 0, batchOf("1"))
+		first.TimeoutMillis = 100
+		f.send(first, produceRequest(-1, 0, batchOf("2")))
+		require.NoError(t, f.socket.Close())
+		time.Sleep(200 * time.Millisecond)
 		reserved, _ := f.memoryUse()
 		require.Zero(t, reserved)
-		_, err := f.socket.Read(make([]byte, 1))
-		require.ErrorIs(t, err, io.EOF)
 	})
 }
 
