@@ -30,21 +30,27 @@ func timeRow(pids []int, run func() (records int, err error)) (r rowResult, err 
 	return r, nil
 }
 
-// jvmWarmUpRuns is the number of runs of waiting senders that warm up a just-in-time compiler.
-const jvmWarmUpRuns = 6
+// warmUpRuns returns the number of runs that precede the measured ones.
+func warmUpRuns(spec systemSpec, brokers int) int {
+	switch {
+	case spec.warmUpRecords > 0:
+		return 6 // for the just-in-time compiler
+	case brokers > 1:
+		return 1 // A topic that is created before all brokers are ready has uneven leaders.
+	}
+	return 0
+}
 
 // measureRows starts a system, warms it up if it needs that, and runs the given workloads.
 func measureRows(ctx context.Context, c cluster, spec systemSpec, rows []workload, report reportFunc) error {
 	if err := c.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	if spec.warmUpRecords > 0 {
-		for i := range jvmWarmUpRuns {
-			w := rows[i%len(rows)]
-			w.Partitions = min(w.Partitions, 12)
-			if _, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
-				return fmt.Errorf("warm-up: %w", err)
-			}
+	for i := range warmUpRuns(spec, rows[0].Replicas) {
+		w := rows[i%len(rows)]
+		w.Partitions = min(w.Partitions, 12)
+		if _, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
+			return fmt.Errorf("warm-up: %w", err)
 		}
 	}
 	for i, w := range rows {
