@@ -9,9 +9,11 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/journal"
 )
 
-// Flush checkpoint format, version 1
+// Flush checkpoint format, versions 1 and 2
 //
 // The file "flushed" records how much of the log is known to be durable, so that recovery can
 // distinguish a torn tail from corruption. It has two slots, at bytes 0 and 512 so that they are in
@@ -31,8 +33,8 @@ import (
 //	      +---------------+-------+-------+-------+-------+
 //
 //	magic     uint32  0x53464C53, "SFLS"
-//	ver       uint16  1; a reader rejects a newer version if the CRC is valid. The CRC never
-//	                  moves, so a corrupt version field is not mistaken for a newer version
+//	ver       uint16  1 or 2; a reader rejects a newer version if the CRC is valid. The CRC
+//	                  never moves, so a corrupt version field is not mistaken for a newer version
 //	flags     uint16  bit 0: there may be producer state below the recovery point (see
 //	                  producer_snapshot.go); all other bits must be 0
 //	sequence  uint64  starts at 1 and increases with each write; even in slot 0, odd in slot 1
@@ -45,6 +47,15 @@ import (
 //	entries   uint32  CRC-32C of that segment's .index entries below the recovery point
 //	times     uint32  CRC-32C of that segment's .timeindex entries below the recovery point
 //	crc       uint32  CRC-32C of bytes 0 to 59
+//
+// A slot has version 2 only while batches above end may be durable in the broker's journal alone.
+// It then continues with:
+//
+//	journal   uint64  the journal's ID
+//	member    uint64  the log's number in it; not 0
+//	crc       uint32  CRC-32C of bytes 0 to 79
+//
+// A change of these fields is written to both slots before anything relies on it.
 //
 // A reader uses the valid slot with the higher sequence, since the other one may be torn. If no
 // slot is valid and a segment contains data, the log is corrupt, because the file is written and
@@ -65,6 +76,8 @@ const (
 	checkpointSlotMagic   = 0x53464C53
 	checkpointSlotVersion = 1
 	checkpointSlotSize    = 64
+	memberSlotVersion     = 2
+	memberSlotSize        = 84
 	checkpointSlotCRCPos  = 60  // the checksum covers the bytes before it
 	checkpointSlotStride  = 512 // distance between the slots: one sector
 	minCheckpointInterval = time.Second
@@ -79,12 +92,17 @@ type checkpointSlot struct {
 	hasProducerState          bool           // there may be producer state below the recovery point
 	digest                    segmentDigest  // segment digest up to the recovery point
 	indexChecksums            indexChecksums // index checksums up to the recovery point; the counts are unused
+	membership                journal.Membership
 }
 
 func appendCheckpointSlot(b []byte, s checkpointSlot) []byte {
 	n := len(b)
 	b = binary.BigEndian.AppendUint32(b, checkpointSlotMagic)
-	b = binary.BigEndian.AppendUint16(b, checkpointSlotVersion)
+	version := uint16(checkpointSlotVersion)
+	if s.isMember() {
+		version = memberSlotVersion
+	}
+	b = binary.BigEndian.AppendUint16(b, version)
 	b = binary.BigEndian.AppendUint16(b, s.flags())
 	b = binary.BigEndian.AppendUint64(b, s.sequence)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.flushedEnd))
@@ -95,8 +113,15 @@ func appendCheckpointSlot(b []byte, s checkpointSlot) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(s.digest.maxTimestampOffset))
 	b = binary.BigEndian.AppendUint32(b, s.indexChecksums.offsetIndexCRC)
 	b = binary.BigEndian.AppendUint32(b, s.indexChecksums.timeIndexCRC)
+	if s.isMember() {
+		b = binary.BigEndian.AppendUint32(b, checksum(b[n:]))
+		b = binary.BigEndian.AppendUint64(b, s.membership.Journal)
+		b = binary.BigEndian.AppendUint64(b, s.membership.Number)
+	}
 	return binary.BigEndian.AppendUint32(b, checksum(b[n:]))
 }
+
+func (s checkpointSlot) isMember() bool { return s.membership.Number != 0 }
 
 const checkpointFlagProducerState = 1
 
@@ -117,7 +142,8 @@ func parseCheckpointSlot(b []byte) (checkpointSlot, error) {
 	if binary.BigEndian.Uint32(b[checkpointSlotCRCPos:]) != checksum(b[:checkpointSlotCRCPos]) {
 		return checkpointSlot{}, errNoValidCheckpointSlot
 	}
-	if binary.BigEndian.Uint16(b[4:]) > checkpointSlotVersion {
+	version := binary.BigEndian.Uint16(b[4:])
+	if version > memberSlotVersion {
 		return checkpointSlot{}, fmt.Errorf("%s: %w", checkpointFileName, ErrNewer)
 	}
 	s := checkpointSlot{
@@ -127,6 +153,12 @@ func parseCheckpointSlot(b []byte) (checkpointSlot, error) {
 		recoveryFilePos: binary.BigEndian.Uint32(b[32:]),
 		digest:          segmentDigest{binary.BigEndian.Uint32(b[36:]), int64(binary.BigEndian.Uint64(b[40:])), int32(binary.BigEndian.Uint32(b[48:]))},
 		indexChecksums:  indexChecksums{offsetIndexCRC: binary.BigEndian.Uint32(b[52:]), timeIndexCRC: binary.BigEndian.Uint32(b[56:])},
+	}
+	if version == memberSlotVersion {
+		if len(b) < memberSlotSize || binary.BigEndian.Uint32(b[memberSlotSize-4:]) != checksum(b[:memberSlotSize-4]) {
+			return checkpointSlot{}, errNoValidCheckpointSlot
+		}
+		s.membership = journal.Membership{Journal: binary.BigEndian.Uint64(b[64:]), Number: binary.BigEndian.Uint64(b[72:])}
 	}
 	flags := binary.BigEndian.Uint16(b[6:])
 	s.hasProducerState = flags&checkpointFlagProducerState != 0
@@ -160,7 +192,7 @@ func hasCorruptCheckpointSlot(b []byte) bool {
 	for i := range 2 {
 		s := b[min(i*checkpointSlotStride, len(b)):min(i*checkpointSlotStride+checkpointSlotSize, len(b))]
 		written := slices.ContainsFunc(s, func(c byte) bool { return c != 0 })
-		if _, err := parseCheckpointSlot(s); err != nil && written {
+		if _, err := parseCheckpointSlot(b[min(i*checkpointSlotStride, len(b)):]); err != nil && written {
 			return true
 		}
 	}
@@ -189,8 +221,11 @@ type checkpointFile struct {
 	// maybeUnsynced is set from opening the file until its first sync. The slot that was read may
 	// exist only in the page cache, if the previous process crashed.
 	maybeUnsynced        bool
-	mayPredateCompaction bool                     // the other slot was corrupt, so lastSlot may be the older one
-	buf                  [checkpointSlotSize]byte // encoding buffer
+	mayPredateCompaction bool                 // the other slot was corrupt, so lastSlot may be the older one
+	buf                  [memberSlotSize]byte // encoding buffer
+	// membership goes into every slot that is written. storedMembership is what each slot has now.
+	membership       journal.Membership
+	storedMembership [2]journal.Membership
 }
 
 // checkpointBuffers pools the buffers in which createCheckpoint builds a new two-slot file. It only
@@ -238,10 +273,15 @@ func openCheckpoint(fsys FS, dir string, now time.Time) (*checkpointFile, error)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &checkpointFile{
+	w := &checkpointFile{
 		fsys: fsys, path: path, file: f, lastSlot: s, syncedSequence: s.sequence, syncedAt: now,
-		maybeUnsynced: true, mayPredateCompaction: hasCorruptCheckpointSlot(b[:n]),
-	}, nil
+		maybeUnsynced: true, mayPredateCompaction: hasCorruptCheckpointSlot(b[:n]), membership: s.membership,
+	}
+	for i := range w.storedMembership {
+		slot, _ := parseCheckpointSlot(b[i*checkpointSlotStride:])
+		w.storedMembership[i] = slot.membership
+	}
+	return w, nil
 }
 
 // write assigns s the next sequence and writes it to the slot that was not synced last.
@@ -249,15 +289,31 @@ func (w *checkpointFile) write(s checkpointSlot) error {
 	if err := w.syncIfFirstSinceOpen(w.syncedAt); err != nil {
 		return err
 	}
-	s.sequence = w.lastSlot.sequence + 1
+	s.sequence, s.membership = w.lastSlot.sequence+1, w.membership
 	if s.sequence%2 == w.syncedSequence%2 {
 		s.sequence++
 	}
 	if err := w.writeSlot(s); err != nil {
+		w.needsRewrite = w.needsRewrite || w.syncedSequence != w.lastSlot.sequence // the write may have torn lastSlot
 		return err
 	}
-	w.lastSlot, w.needsRewrite = s, false
+	w.lastSlot, w.needsRewrite, w.storedMembership[s.sequence%2] = s, false, s.membership
 	return nil
+}
+
+// storeMembership makes w.membership durable in both slots, so that it survives the loss of either.
+func (w *checkpointFile) storeMembership(now time.Time) error {
+	for w.storedMembership != [2]journal.Membership{w.membership, w.membership} {
+		if w.lastSlot.membership == w.membership { // otherwise the write would replace the same slot
+			if err := w.sync(now); err != nil {
+				return err
+			}
+		}
+		if err := w.write(w.lastSlot); err != nil {
+			return err
+		}
+	}
+	return w.sync(now)
 }
 
 // writeSlot writes s to the slot that its sequence selects, reopening the file if necessary.

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/journal"
 )
 
 func FuzzSlots(f *testing.F) {
@@ -11,6 +13,7 @@ func FuzzSlots(f *testing.F) {
 	appendCheckpointSlot(file[:0], checkpointSlot{sequence: 2, flushedEnd: 5, recoveryPoint: 3, recoveryFilePos: 9})
 	appendCheckpointSlot(file[checkpointSlotStride:checkpointSlotStride], checkpointSlot{sequence: 3, flushedEnd: 6, recoveryPoint: 3, recoveryFilePos: 9})
 	f.Add(file)
+	f.Add(appendCheckpointSlot(nil, checkpointSlot{sequence: 2, membership: journal.Membership{Journal: 7, Number: 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parseNewestCheckpointSlot(b)
 		if err != nil {

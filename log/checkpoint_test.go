@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -202,4 +203,31 @@ func TestStaleRecoveryPointIsNotCopiedIntoNewCheckpoint(t *testing.T) {
 		d.Fail(logtest.ErrCrashed)
 		d.Revive()
 	}
+}
+
+// A write that fails may tear the unsynced slot. A sync must then not make that slot count as the
+// fallback for the next write.
+func TestCheckpointKeepsOneValidSlotAfterTwoFailedWrites(t *testing.T) {
+	d := logtest.NewDisk(log.NewMemFS())
+	now := time.Unix(1e9, 0)
+	l := openLog(t, d, "d", log.Config{Now: func() time.Time { return now }})
+	flush := func(tear bool) {
+		if tear {
+			d.Inject(logtest.Fault{Op: logtest.Write, Name: "flushed", Err: syscall.ENOSPC, Short: true})
+		}
+		_, err := l.Flush()
+		require.NoError(t, err)
+	}
+	appendValues(t, l, 1, "a")
+	flush(false)
+	appendValues(t, l, 1, "b")
+	flush(true)
+	require.NoError(t, l.Truncate(1)) // the slot that was written last is correct again
+	require.NoError(t, l.Checkpoint())
+	appendValues(t, l, 1, "c")
+	flush(true)
+
+	d.Fail(logtest.ErrCrashed)
+	d.Revive()
+	require.Equal(t, []string{"a", "c"}, readValues(t, openLog(t, d, "d", log.Config{}), 0))
 }

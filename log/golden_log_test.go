@@ -303,7 +303,7 @@ func withNewerVersion(name string, b []byte) []byte {
 	}
 	for at := 0; at < len(b); at += checkpointSlotStride {
 		s := b[at : at+checkpointSlotSize]
-		binary.BigEndian.PutUint16(s[4:], checkpointSlotVersion+1)
+		binary.BigEndian.PutUint16(s[4:], memberSlotVersion+1)
 		binary.BigEndian.PutUint32(s[checkpointSlotCRCPos:], checksum(s[:checkpointSlotCRCPos]))
 	}
 	return b

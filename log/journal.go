@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/samsalog/samsa/internal/journal"
@@ -18,14 +17,14 @@ type journalMember struct {
 	log       *Log
 	committed logPosition // end of the newest entry; zero if the log has not joined
 
-	// Log.mu guards these fields.
-	staging bool           // the log has joined, so appends copy their batches
+	// Log.mu guards these fields. Changing staging takes the maintenance lock too.
+	staging bool           // the membership is durable, so appends copy their batches
 	staged  *stagedBatches // nil if there are none
 }
 
 func newJournalMember(l *Log, j *journal.Journal) *journalMember {
 	m := &journalMember{log: l}
-	m.Member = j.NewMember(l.dir, m)
+	m.Member = j.NewMember(m)
 	return m
 }
 
@@ -94,7 +93,7 @@ func (l *Log) flushToJournal() (flushed bool, err error) {
 		return false, nil
 	}
 
-	extent := journal.Extent{Segment: int64(s.baseOffset), Pos: from.filePos, Size: int(to.filePos - from.filePos)}
+	extent := journal.Extent{Segment: int64(s.baseOffset), Pos: from.filePos, Size: int(to.filePos - from.filePos), End: int64(to.offset)}
 	var data []byte
 	if staged != nil && staged.segment == s && staged.filePos <= from.filePos {
 		data = staged.data[from.filePos-staged.filePos:]
@@ -102,15 +101,35 @@ func (l *Log) flushToJournal() (flushed bool, err error) {
 	if flushed, err = m.Commit(extent, data, from.filePos-l.flushedPos.filePos); err != nil {
 		return false, l.failPermanently(err)
 	}
+	if !flushed {
+		return false, l.completeJoin()
+	}
+	m.committed = to
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m.staging = m.Joined()
-	if flushed {
-		m.committed = to
-		l.state.preallocHeuristic = preallocHeuristic{} // zeros would only slow down the next checkpoint
-		l.flushedOffset.Store(int64(to.offset))
+	l.state.preallocHeuristic = preallocHeuristic{} // zeros would only slow down the next checkpoint
+	l.flushedOffset.Store(int64(to.offset))
+	return true, nil
+}
+
+// completeJoin stores the membership of a log that has joined the journal, after which the log may
+// commit to it. The maintenance lock must be held.
+func (l *Log) completeJoin() error {
+	m := l.journal
+	if !m.Joined() || m.staging {
+		return nil
 	}
-	return flushed, nil
+	l.checkpoint.membership = m.Membership()
+	switch err := l.checkpoint.storeMembership(l.cfg.Now()); {
+	case Transient(err):
+		return nil // the next flush tries again
+	case err != nil:
+		return l.failPermanently(err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m.staging = true
+	return nil
 }
 
 // SyncSegments implements [journal.Log].
@@ -129,41 +148,48 @@ func (m *journalMember) SyncSegments() error {
 	if !m.Joined() {
 		return nil
 	}
-	return l.syncJournaled()
-}
-
-// syncJournaled syncs the segments, and records that in the flush checkpoint, which takes over from
-// the journal as the evidence that the batches existed. The maintenance lock must be held.
-func (l *Log) syncJournaled() error {
-	err := l.flushAll()
-	if err == nil {
-		err = l.writeCheckpoint(false)
-	}
-	if err == nil {
-		err = l.syncCheckpoint()
-	}
-	if Transient(err) {
-		return nil // the data is durable, and the checkpoint may lag
-	}
-	return err
-}
-
-// leaveJournal invalidates the log's journal entries. It must precede every change to the segments
-// other than an append. The maintenance lock must be held.
-func (l *Log) leaveJournal() error {
-	m := l.journal
-	if m == nil || !m.Joined() {
-		return nil
-	}
-	if err := l.syncJournaled(); err != nil {
+	// The flush checkpoint takes over from the journal as the evidence that the batches existed.
+	if err := l.flushAll(); err != nil {
 		return err
 	}
-	m.committed = logPosition{}
+	if err := l.writeCheckpoint(false); err != nil {
+		return err
+	}
+	return l.syncCheckpoint()
+}
+
+// leaveJournal syncs the segments and invalidates the log's journal entries. It must precede every
+// change to the segments other than an append. The maintenance lock must be held.
+func (l *Log) leaveJournal() error {
+	if l.journal == nil || !l.journal.Joined() {
+		return nil
+	}
+	if err := l.flushAll(); err != nil {
+		return err
+	}
+	return l.leaveJournalWith(func() error { return l.writeCheckpoint(false) })
+}
+
+// leaveJournalWith is like leaveJournal for a log whose segments are synced. It calls checkpoint in
+// any case, whose write to the flush checkpoint then saves one for clearing the membership.
+func (l *Log) leaveJournalWith(checkpoint func() error) error {
+	m := l.journal
+	if m == nil || !m.Joined() {
+		return checkpoint()
+	}
 	l.mu.Lock()
-	m.staging = false
+	m.committed, m.staging = logPosition{}, false
 	m.takeStaged().release()
 	l.mu.Unlock()
-	return l.failOnSyncError(m.Leave())
+	l.checkpoint.membership = journal.Membership{}
+	if err := checkpoint(); err != nil {
+		return err
+	}
+	if err := l.checkpoint.storeMembership(l.cfg.Now()); err != nil {
+		return l.failOnSyncError(err)
+	}
+	m.Leave()
+	return nil
 }
 
 // leaveJournalIfIdle leaves the journal if no flush has used it since the previous call. The
@@ -173,29 +199,4 @@ func (l *Log) leaveJournalIfIdle() error {
 		return nil
 	}
 	return l.leaveJournal()
-}
-
-// previewJournal returns a file system on which the log in dir has the batches that are durable
-// only in its journal. If some may be lost, damage says why.
-func previewJournal(fsys FS, dir string) (view FS, damage *CorruptError, err error) {
-	view, d, err := journal.Preview(fsys, dir)
-	if d != nil {
-		damage = journalCorruption(d)
-	}
-	return view, damage, journalError(err)
-}
-
-// journalError converts an error of package journal to its equivalent in this package.
-func journalError(err error) error {
-	if d, ok := errors.AsType[*journal.Damage](err); ok {
-		return journalCorruption(d)
-	}
-	if errors.Is(err, journal.ErrNewer) {
-		return fmt.Errorf("journal: %w", ErrNewer)
-	}
-	return err
-}
-
-func journalCorruption(d *journal.Damage) *CorruptError {
-	return &CorruptError{File: d.File, At: d.At, Offset: -1, Reason: d.Reason + "; the log's newest records may have been only in the broker's journal"}
 }

@@ -330,13 +330,10 @@ func (l *Log) flushAndCheckpoint() error {
 	if err := l.saveProducerSnapshots(true); errors.Is(err, ErrFailed) {
 		return err
 	}
-	if err := l.writeCheckpoint(true); err != nil {
+	if err := l.leaveJournalWith(func() error { return l.writeCheckpoint(true) }); err != nil {
 		return err
 	}
 	if err := l.syncCheckpoint(); err != nil {
-		return err
-	}
-	if err := l.leaveJournal(); err != nil {
 		return err
 	}
 	return l.sealFullSegments()

@@ -173,7 +173,7 @@ func bumpCheckpointVersion(d *logtest.Disk) error {
 		if _, err := f.ReadAt(b, at); err != nil {
 			return err
 		}
-		b[5] = 2
+		b[5] = 3
 		binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], crc32.MakeTable(crc32.Castagnoli)))
 		if _, err := f.WriteAt(b, at); err != nil {
 			return err

@@ -15,6 +15,7 @@ type Recovery struct {
 	// Lost is true if Open had to discard non-zero bytes, and stays true in later calls to Open
 	// until [Log.Reported] is called. The bytes were at or above the checkpointed flushed end. The
 	// checkpoint may lag by a second, or more on a slow disk, so they may include synced records.
+	// It is also true if the last write to the journal of the log's broker was torn.
 	Lost bool
 	// CutAt is the offset at which Open truncated the log, or -1 if it did not.
 	CutAt Offset
@@ -30,27 +31,22 @@ type Recovery struct {
 // Open returns a [*CorruptError] and truncates nothing; see [Repair]. If a file has a newer format
 // version, the error matches [ErrNewer].
 //
+// If the log belongs to a broker that has crashed, Open first restores the batches that were durable
+// only in the broker's journal, which is in the parent of dir. Without that journal the log is corrupt.
+//
 // If a sync fails, the error matches [ErrFailed]. Retry only in a new process, because this one
 // could mistake lost data for durable data.
 //
 // Open does not lock the directory. If others may use it, call [LockDir] first, and unlock it after
 // [Log.Close].
 func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
-	journaled, hasJournal := fsys.(journal.FS)
-	if hasJournal {
-		fsys = journaled.FS
-	}
+	journals := journal.Unwrap(fsys)
+	fsys = journals.FS
 	l := newLog(fsys, dir, cfg)
-	if hasJournal {
-		l.journal = newJournalMember(l, journaled.Journal)
+	if journals.Journal != nil {
+		l.journal = newJournalMember(l, journals.Journal)
 	}
 	names, err := fsys.ReadDir(dir)
-	if journal.Involves(names) {
-		if err := journal.Replay(fsys, dir); err != nil {
-			return nil, Recovery{}, journalError(err)
-		}
-		names, err = fsys.ReadDir(dir)
-	}
 	if errors.Is(err, fs.ErrNotExist) {
 		l.unsyncedDirs, err = makeParentDirs(fsys, dir)
 		if err == nil {
@@ -61,17 +57,20 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 		return nil, Recovery{}, l.failOnSyncError(err)
 	}
 	l.unsyncedDirs = append(l.unsyncedDirs, dir) // the process that created dir may not have synced its parent
-	return l.recover(&logOpener{log: l, recovery: Recovery{CutAt: -1}}, names)
+	return l.recover(&logOpener{log: l, journals: journals, recovery: Recovery{CutAt: -1}}, names)
 }
 
 // View opens the log in dir read-only. It writes and locks nothing, so another process may append
 // to the log at the same time. The result is a snapshot that ends at the last complete batch; call
 // View again to see newer ones. Methods that would write return [ErrReadOnly].
 //
+// View includes the batches in the journal of the log's broker. If that is missing or damaged,
+// Recovery.Lost is true.
+//
 // If the other process truncates, compacts or removes segments, View or a later Read may fail with
 // a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
-	fsys, _, err := previewJournal(fsys, dir) // damage shows in Recovery.Lost
+	fsys, replay, err := previewJournal(fsys, dir)
 	if err != nil {
 		return nil, Recovery{}, err
 	}
@@ -85,7 +84,7 @@ func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 		(&logOpener{log: l}).closeFiles()
 		return nil, Recovery{}, err
 	}
-	return l.recover(&logOpener{log: l, readOnly: true, recovery: Recovery{CutAt: -1}}, names)
+	return l.recover(&logOpener{log: l, readOnly: true, recovery: Recovery{CutAt: -1, Lost: replay.torn || replay.damage != nil}}, names)
 }
 
 func newLog(fsys FS, dir string, cfg Config) *Log {
@@ -103,7 +102,11 @@ func newLog(fsys FS, dir string, cfg Config) *Log {
 
 func (l *Log) recover(o *logOpener, names []string) (*Log, Recovery, error) {
 	l.noStaleSidecarFiles = !slices.ContainsFunc(names, func(name string) bool { return '0' <= name[0] && name[0] <= '9' })
-	if err := o.recoverLog(names); err != nil {
+	err := o.recoverLog(names)
+	if err == nil && !o.readOnly {
+		err = l.leaveEarlierJournal()
+	}
+	if err != nil {
 		if errors.Is(err, ErrCorrupt) && l.checkpoint != nil && !o.readOnly {
 			// The corruption was diagnosed against a checkpoint that a killed process may have left
 			// unsynced. If a power failure lost it, the next Open would see a torn tail and
@@ -122,10 +125,9 @@ func (l *Log) recover(o *logOpener, names []string) (*Log, Recovery, error) {
 }
 
 // The file "lost" records that recovery has discarded non-zero bytes. It is a small file without a
-// payload, or empty if a journal replay has created it. It is written before the truncation, and
-// stays until [Log.Reported] is called.
+// payload. It is written before the truncation, and stays until [Log.Reported] is called.
 const (
-	dataLossMarkerFileName = journal.LossMarkerFile
+	dataLossMarkerFileName = "lost"
 	dataLossMarkerMagic    = 0x534C5354 // "SLST"
 	dataLossMarkerVersion  = 1
 )
@@ -152,6 +154,8 @@ type logOpener struct {
 	log      *Log
 	readOnly bool // set for View and Verify
 	recovery Recovery
+	journals journal.FS
+	replay   journalReplay
 	segments []*segment
 	epochs   epochCache
 	// epochsErr is non-nil if the epoch checkpoint is missing or corrupt.
@@ -215,6 +219,9 @@ func (o *logOpener) recoverLog(names []string) error {
 	if err != nil {
 		return err
 	}
+	if err := o.replayJournal(); err != nil {
+		return err
+	}
 	if len(o.segments) == 0 {
 		if l.checkpoint.lastSlot.sequence > 1 {
 			return &CorruptError{File: checkpointFileName, Offset: l.checkpoint.lastSlot.flushedEnd, Reason: "the segments are missing"}
@@ -239,7 +246,9 @@ func (o *logOpener) resumeReset() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errNoValidCheckpointSlot) {
 		return err
 	}
-	l.checkpoint = w // if nil, finishReset creates the file
+	if l.checkpoint = w; w != nil { // otherwise finishReset creates the file
+		w.membership = journal.Membership{} // Repair resets a member whose segments are missing
+	}
 	err = l.finishReset(old)
 	if err != nil && l.activeSegment != nil {
 		err = errors.Join(err, l.activeSegment.close())

@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/samsalog/samsa/internal/journal"
 )
 
 // quarantineSuffix is appended to the names of the segments that [SetAside] quarantines.
@@ -70,7 +68,7 @@ func isMetadataFile(name string) bool {
 	case checkpointFileName, epochCheckpointFileName, boundsFileName, dataLossMarkerFileName:
 		return true
 	}
-	return journal.IsMarker(name)
+	return false
 }
 
 // DropAside durably removes the segments that [SetAside] has quarantined in dir, and reports

@@ -51,14 +51,14 @@ func (o *logOpener) scanFromRecoveryPoint() error {
 	if err := o.scanSegments(&t); err != nil {
 		return err
 	}
-	s := o.segments[t.segmentIdx]
+	s, flushedEnd := o.segments[t.segmentIdx], max(checkpoint.flushedEnd, o.replay.end)
 	switch {
-	case t.nextOffset < checkpoint.flushedEnd && t.tornTailErr != nil:
+	case t.nextOffset < flushedEnd && t.tornTailErr != nil:
 		return errorWithFileLocation(t.tornTailErr, s.name(), t.filePos, t.nextOffset)
-	case t.nextOffset < max(checkpoint.flushedEnd, l.bounds.startOffset):
+	case t.nextOffset < max(flushedEnd, l.bounds.startOffset):
 		return &CorruptError{
 			File: s.name(), At: t.filePos, Offset: t.nextOffset,
-			Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(checkpoint.flushedEnd, l.bounds.startOffset)),
+			Reason: fmt.Sprintf("the log ends below its flushed end, %d", max(flushedEnd, l.bounds.startOffset)),
 		}
 	case o.hasData && o.epochsErr != nil:
 		return o.epochsErr
@@ -222,7 +222,7 @@ func (o *logOpener) finishReadOnlyOpen(t recoveryScanPosition) error {
 func (o *logOpener) truncateTail(t recoveryScanPosition) error {
 	l := o.log
 	removed := o.segments[t.segmentIdx+1:]
-	lost := t.hasTornTail
+	lost := t.hasTornTail || o.replay.torn
 	for _, s := range removed {
 		empty, err := o.isSegmentEmpty(s)
 		if err != nil {

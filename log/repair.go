@@ -29,7 +29,8 @@ const damagedSuffix = ".damaged"
 //
 // Repair also rebuilds a corrupt epoch checkpoint, bounds file or flush checkpoint from the
 // batches. Afterwards, [Recovery] reports a loss until [Log.Reported] is called. An intact log is
-// left unchanged.
+// left unchanged. If the journal of the log's broker is damaged, Repair restores the batches that it
+// still has, up to the first gap.
 //
 // If all segments are missing, the log restarts empty at the highest offset that its other files
 // record, so that no offset is reused. If such a replica later becomes the leader, its followers
@@ -43,23 +44,22 @@ const damagedSuffix = ".damaged"
 // could mistake lost data for durable data. Nothing else may use the directory during Repair; see
 // [LockDir].
 func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
-	err := journal.Replay(fsys, dir)
-	_, journalDamaged := errors.AsType[*journal.Damage](err)
-	if journalDamaged {
-		err = journal.Abandon(fsys, dir)
-	}
-	if err != nil {
-		return Repairs{}, journalError(err)
-	}
-	x, err := inspectLog(fsys, dir)
+	x, err := inspectLogWithJournal(fsys, dir)
 	if err != nil {
 		return Repairs{}, err
 	}
 	if x.bounds.resetPending {
 		return Repairs{End: x.bounds.startOffset}, nil // Open completes the reset
 	}
-	if end, intact := x.isIntact(); intact && !journalDamaged {
+	if end, intact := x.isIntact(); intact {
 		return Repairs{End: end}, nil
+	}
+	if s := x.checkpoint; s.isMember() {
+		journals := journal.Unwrap(fsys)
+		if _, err := newJournalReplay(journals.Replay(dir, s.membership, int64(s.flushedEnd), true)); err != nil {
+			return Repairs{}, err
+		}
+		x.fsys = journals.FS
 	}
 	if x.hasCompactionSwapFile() {
 		// Complete the swap first, or the original segments would reappear once the .swap file is
@@ -91,7 +91,7 @@ func (x *logInspection) isIntact() (end Offset, intact bool) {
 		return x.checkpoint.flushedEnd, !x.allSegmentsMissing()
 	}
 	n := x.intactSegmentCount()
-	if n < len(x.segments) || x.boundsErr != nil || x.epochsErr != nil || x.checkpointErr != nil {
+	if n < len(x.segments) || x.boundsErr != nil || x.epochsErr != nil || x.checkpointErr != nil || x.replay.damage != nil {
 		return 0, false
 	}
 	end = x.segmentWalkers[n-1].nextOffset
@@ -270,6 +270,7 @@ func (r *logRepairer) writeCheckpoint(s checkpointSlot) error {
 	if err != nil {
 		return err
 	}
+	existing.membership = journal.Membership{}
 	return errors.Join(existing.write(s), existing.sync(now), closeAll(existing.detachFile()))
 }
 

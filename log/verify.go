@@ -21,16 +21,13 @@ type Report struct {
 }
 
 // Verify reads the whole log in dir and checks every byte against the checksum that covers it. It
-// changes nothing. The log must not be appended to in the meantime.
+// changes nothing, and includes the batches in the journal of the log's broker. The log must not
+// be appended to in the meantime.
 //
 // Corruption is listed in the [Report]. Verify returns an error only if the disk cannot be read, or
 // one that matches [ErrNewer].
 func Verify(fsys FS, dir string) (Report, error) {
-	fsys, journalDamage, err := previewJournal(fsys, dir)
-	if err != nil {
-		return Report{}, err
-	}
-	x, err := inspectLog(fsys, dir)
+	x, err := inspectLogWithJournal(fsys, dir)
 	if err != nil {
 		return Report{}, err
 	}
@@ -38,8 +35,8 @@ func Verify(fsys FS, dir string) (Report, error) {
 		return Report{Start: x.bounds.startOffset, End: x.bounds.startOffset}, nil
 	}
 	var r Report
-	if journalDamage != nil {
-		r.Damage = append(r.Damage, journalDamage)
+	if x.replay.damage != nil {
+		r.Damage = append(r.Damage, x.replay.damage)
 	}
 	for _, err := range []error{x.boundsErr, x.epochsErr, x.checkpointErr} {
 		if err == nil || len(x.segments) == 0 {
@@ -162,6 +159,7 @@ type logInspection struct {
 	boundsErr     error
 	epochsErr     error
 	checkpointErr error
+	replay        journalReplay
 
 	segments       []*segment
 	segmentWalkers []*batchWalker // per segment; stopped at its end or at its first invalid batch
@@ -169,6 +167,20 @@ type logInspection struct {
 
 	producerSnapshotOffsets []Offset // offsets of the producer snapshots
 	fileNames               []string // all entries of the directory
+}
+
+// inspectLogWithJournal is like inspectLog, but sees the log as it would be after a replay.
+func inspectLogWithJournal(fsys FS, dir string) (*logInspection, error) {
+	view, replay, err := previewJournal(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	x, err := inspectLog(view, dir)
+	if err != nil {
+		return nil, err
+	}
+	x.replay = replay
+	return x, nil
 }
 
 // inspectLog reads all files of a log. It fails only for I/O errors and [ErrNewer].
@@ -275,7 +287,7 @@ func (x *logInspection) intactSegmentCount() int {
 // minRequiredEndOffset returns the offset that the log must at least reach, according to its
 // metadata.
 func (x *logInspection) minRequiredEndOffset() Offset {
-	return max(x.checkpoint.flushedEnd, x.bounds.startOffset)
+	return max(x.checkpoint.flushedEnd, x.bounds.startOffset, x.replay.end)
 }
 
 // allSegmentsMissing reports whether the directory has no segments although its metadata shows that

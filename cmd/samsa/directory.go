@@ -161,7 +161,7 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			return err
 		}
 		var bad []string
-		fsys := journal.Caching(log.OS())
+		fsys := journal.FS{FS: log.OS(), Cache: journal.NewCache()}
 		for i, dir := range dirs {
 			c.showProgress("logs verified: %d of %d", i, len(dirs))
 			d, err := diagnosePartitionDir(fsys, dir, brokers)

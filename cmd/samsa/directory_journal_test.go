@@ -44,7 +44,10 @@ func TestVerifyDumpAndRepairUseJournal(t *testing.T) {
 	require.Contains(t, s.mustRun("verify", dir), orders+": offsets 0 to 10, 10 batches")
 	require.Contains(t, s.mustRun("repair", orders), "is not damaged")
 
-	require.NoError(t, os.Remove(filepath.Join(dir, "journal")))
+	files, err := filepath.Glob(filepath.Join(dir, "__journal.*"))
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(files[0])) // the state file
+	s.requireExit(3, "records from offset 10 on may be missing", "dump", orders)
 	s.requireExit(3, "damaged: "+orders, "verify", dir)
 	require.Contains(t, s.mustRun("repair -yes", orders), "ends at offset 10 now")
 	s.mustRun("verify", orders)

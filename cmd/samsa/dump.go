@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -33,12 +34,17 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 		if err := checkPartitionDir(c.args[0]); err != nil {
 			return err
 		}
-		l, _, err := log.View(log.OS(), c.args[0], log.Config{})
+		var damage *journal.Damage
+		l, _, err := log.View(journal.FS{FS: log.OS(), OnDamage: func(d *journal.Damage) { damage = d }}, c.args[0], log.Config{})
 		if err != nil {
 			return err
 		}
 		defer l.Close() //nolint:errcheck // the log is read-only
-		return p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), logRecords(l, log.Offset(from)))
+		err = p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), logRecords(l, log.Offset(from)))
+		if err == nil && damage != nil {
+			err = problemFoundError(fmt.Sprintf("records from offset %d on may be missing, because the broker's journal is lost or damaged: %v", l.End(), damage))
+		}
+		return err
 	}
 }
 

@@ -21,9 +21,9 @@ func (j *Journal) requestMaintenance() {
 	}
 }
 
-// Maintain does the journal's background work: it checkpoints a generation that is full or old,
-// records the committed position, and removes a journal that has no members. If active is false,
-// there is nothing more to do until [Journal.Due] says so.
+// Maintain does the next step of the journal's background work: it checkpoints a generation that is
+// full or old, records the committed position, and removes a journal that has no members. If active
+// is false, there is nothing more to do until [Journal.Due] says so.
 //
 // The journal stays usable after a [vfs.Transient] error. Any other error is permanent.
 func (j *Journal) Maintain(now time.Time) (active bool, err error) {
@@ -35,33 +35,46 @@ func (j *Journal) Maintain(now time.Time) (active bool, err error) {
 	if unused, err := j.removeIfUnused(); unused {
 		return err != nil, j.fail(err)
 	}
-	return true, j.fail(j.maintain(now))
+	if j.saved.first != j.generation {
+		err = j.continueCheckpoint()
+	} else if j.needsCheckpoint(now) {
+		err = j.beginCheckpoint()
+	}
+	if err == nil && now.Sub(j.savedAt) >= MaintenanceInterval {
+		j.savedAt, err = now, j.saveState(j.withCommittedPosition(j.saved))
+	}
+	return true, j.fail(err)
 }
 
-func (j *Journal) maintain(now time.Time) error {
-	if j.saved.first != j.generation {
-		return j.retireGeneration() // the previous attempt failed
-	}
+func (j *Journal) needsCheckpoint(now time.Time) bool {
 	j.writing.lock()
-	end, full := j.end, j.tornGeneration != 0 || j.outOfSpace || j.end >= j.cfg.GenerationBytes
-	j.writing.unlock()
-	if end > 0 && j.startsAt.IsZero() {
-		j.startsAt = now
+	defer j.writing.unlock()
+	if j.end > 0 && j.firstUsedAt.IsZero() {
+		j.firstUsedAt = now
 	}
-	s := j.saved
-	s.committed = end
-	if !full && (end == 0 || now.Sub(j.startsAt) < maxGenerationAge) {
-		return j.saveState(s)
-	}
-	s.last++
-	if err := j.prepareGeneration(s.last); err != nil {
+	old := j.end > 0 && now.Sub(j.firstUsedAt) >= maxGenerationAge
+	return old || j.end >= j.cfg.GenerationBytes || j.cannotGrow || j.tornGeneration != 0
+}
+
+// withCommittedPosition returns s with the end of the current generation, which s must list.
+func (j *Journal) withCommittedPosition(s state) state {
+	j.writing.lock()
+	defer j.writing.unlock()
+	s.committed[j.generation-s.first] = j.end
+	return s
+}
+
+// beginCheckpoint starts the next generation.
+func (j *Journal) beginCheckpoint() error {
+	if err := j.prepareGeneration(j.generation + 1); err != nil {
 		return err
 	}
-	if err := j.saveState(s); err != nil {
+	if err := j.saveState(j.withCommittedPosition(state{first: j.generation, last: j.generation + 1})); err != nil {
 		return err
 	}
 	j.switchGeneration()
-	return j.retireGeneration()
+	j.requestMaintenance()
+	return nil
 }
 
 // prepareGeneration durably writes an empty generation to its file, which must not be live.
@@ -69,7 +82,7 @@ func (j *Journal) prepareGeneration(generation uint64) error {
 	f := j.files[generation%2].File // commits use only the other element
 	if f == nil {
 		var err error
-		if f, err = j.cfg.FS.Create(filepath.Join(j.cfg.Dir, generationFileName(generation))); err != nil {
+		if f, err = j.cfg.FS.Create(filepath.Join(j.cfg.Dir, generationFileName(j.cfg.ID, generation))); err != nil {
 			return err
 		}
 		j.files[generation%2] = generationFile{f, headerSize}
@@ -87,30 +100,37 @@ func (j *Journal) switchGeneration() {
 	j.writing.lock()
 	defer j.writing.unlock()
 	j.generation++
-	j.end, j.outOfSpace, j.startsAt = 0, false, time.Time{}
+	j.end, j.cannotGrow, j.firstUsedAt = 0, false, time.Time{}
 	j.retiring, j.unsynced = j.unsynced, nil
+	j.syncers = 1 + len(j.retiring)/logsPerSyncer
 }
 
-// retireGeneration syncs the logs that have entries in the previous generation, and frees its file.
-func (j *Journal) retireGeneration() error {
-	// With more logs, each has less data, so more can be synced at once without delaying commits.
-	workers := 1 + len(j.retiring)/(defaultGenerationBytes/writebackBytes)
-	errs := make([]error, workers)
-	j.cfg.Each(workers, func(w int) {
-		for i := w; i < len(j.retiring) && errs[w] == nil; i += workers {
-			errs[w] = j.fail(j.retiring[i].log.SyncSegments())
-		}
-	})
+// logsPerSyncer is the number of retiring logs for which one is synced at a time. With more logs,
+// each has less data, so more can be synced at once without delaying commits.
+const logsPerSyncer = 256
+
+// continueCheckpoint syncs some of the logs that have entries in the previous generation. Once all
+// are synced, it retires that generation.
+func (j *Journal) continueCheckpoint() error {
+	if len(j.retiring) == 0 {
+		return j.retireGeneration()
+	}
+	errs := make([]error, min(j.syncers, len(j.retiring)))
+	j.cfg.Each(len(errs), func(i int) { errs[i] = j.fail(j.retiring[i].log.SyncSegments()) })
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	j.retiring = nil
-	j.writing.lock()
-	s := state{id: j.cfg.ID, first: j.generation, last: j.generation, committed: j.end}
-	j.writing.unlock()
-	if err := j.saveState(s); err != nil {
+	j.retiring = j.retiring[len(errs):]
+	j.requestMaintenance()
+	return nil
+}
+
+// retireGeneration frees the file of the previous generation.
+func (j *Journal) retireGeneration() error {
+	if err := j.saveState(j.withCommittedPosition(state{first: j.generation, last: j.generation})); err != nil {
 		return err
 	}
+	j.retiring = nil
 	j.writing.lock()
 	defer j.writing.unlock()
 	if j.tornGeneration < j.generation {
@@ -123,7 +143,7 @@ func (j *Journal) saveState(s state) error {
 	if s == j.saved {
 		return nil
 	}
-	if err := writeState(j.cfg.FS, j.cfg.Dir, s); err != nil {
+	if err := writeState(j.cfg.FS, j.cfg.Dir, j.cfg.ID, s); err != nil {
 		return err
 	}
 	j.saved = s

@@ -66,7 +66,7 @@ func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
 	}
 	if fits, err := j.makeSpace(f, size+headerSize); !fits {
 		if j.end > 0 {
-			j.outOfSpace = true
+			j.cannotGrow = true
 			j.requestMaintenance()
 		}
 		return false, err

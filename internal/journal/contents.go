@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/samsalog/samsa/log/vfs"
 )
@@ -34,28 +33,28 @@ func asDamage(err error, file string) error {
 	return err
 }
 
-// Contents is an index of the journal that a process has left in a directory. It is safe for
-// concurrent use, and holds no open files.
-type Contents struct {
+// contents is an index of the journal that a process has left in a directory. It is immutable, and
+// holds no open files.
+type contents struct {
 	fsys vfs.FS
 	dir  string
+	id   uint64
 
-	id      uint64
 	entries map[uint64][]entry // by member number, oldest first
 	damage  *Damage            // any member may have lost committed entries
 	torn    bool               // any member may have had an entry in a torn last frame
 }
 
-// Read indexes the journal in dir. A missing or damaged journal is not an error here, but for each
-// log that depends on it.
-func Read(fsys vfs.FS, dir string) (*Contents, error) {
+// readContents indexes a journal. A missing or damaged one is not an error here, but for each log
+// that depends on it.
+func readContents(fsys vfs.FS, dir string, id uint64) (*contents, error) {
 	// The journal of a running broker may change during a scan, which then seems to find damage.
 	// Real damage is found twice.
 	var previous *Damage
 	for attempts := 5; ; attempts-- {
-		c := &Contents{fsys: fsys, dir: dir, entries: make(map[uint64][]entry)}
+		c := &contents{fsys: fsys, dir: dir, id: id, entries: make(map[uint64][]entry)}
 		if err := c.read(); err != nil {
-			return nil, fmt.Errorf("read the journal in %s: %w", dir, err)
+			return nil, fmt.Errorf("read %s: %w", filepath.Join(dir, stateFileName(id)), err)
 		}
 		if c.damage == nil || previous != nil && *previous == *c.damage || attempts == 1 {
 			return c, nil
@@ -65,7 +64,7 @@ func Read(fsys vfs.FS, dir string) (*Contents, error) {
 }
 
 // recordDamage records err and returns nil if it is a [*Damage]. It returns other errors unchanged.
-func (c *Contents) recordDamage(err error) error {
+func (c *contents) recordDamage(err error) error {
 	if d, ok := errors.AsType[*Damage](err); ok {
 		c.damage = cmp.Or(c.damage, d)
 		return nil
@@ -73,23 +72,26 @@ func (c *Contents) recordDamage(err error) error {
 	return err
 }
 
-func (c *Contents) read() error {
-	s, err := readState(c.fsys, c.dir)
+func (c *contents) recordInvalidFrame(generation uint64, pos int64) {
+	c.damage = cmp.Or(c.damage, &Damage{File: generationFileName(c.id, generation), At: pos, Reason: "a committed frame is missing or invalid"})
+}
+
+func (c *contents) read() error {
+	s, err := readState(c.fsys, c.dir, c.id)
 	if err != nil {
 		if err := c.recordDamage(err); err != nil {
 			return err
 		}
 		return c.salvage()
 	}
-	c.id = s.id
 	scans := make([]generationScan, s.last-s.first+1)
 	for i := range scans {
 		if scans[i], err = c.scanGeneration(s.first + uint64(i)); err != nil {
 			return err
 		}
-	}
-	if scans[0].end < s.committed {
-		c.recordInvalidFrame(s.first, scans[0].end)
+		if scans[i].end < s.committed[i] {
+			c.recordInvalidFrame(s.first+uint64(i), scans[i].end)
+		}
 	}
 	// The next generation is listed, and is empty, before commits move to it.
 	newest := len(scans) - 1
@@ -100,29 +102,25 @@ func (c *Contents) read() error {
 	}
 	g := scans[newest]
 	c.torn = !g.hasEndMark
-	if committed := g.endMarkLater || newest == 0 && g.end <= s.committed; !committed {
+	if committed := g.nextFrameBegun || g.end <= s.committed[newest]; !committed {
 		for i := g.lastFrame; i < len(g.entries); i++ {
 			g.entries[i].mayBeTorn = true
 		}
 	}
-	for _, g := range scans {
-		c.addEntries(g.entries)
-	}
+	c.addEntries(scans)
 	return nil
 }
 
-func (c *Contents) recordInvalidFrame(generation uint64, pos int64) {
-	c.damage = cmp.Or(c.damage, &Damage{File: generationFileName(generation), At: pos, Reason: "a committed frame is missing or invalid"})
-}
-
-func (c *Contents) addEntries(entries []entry) {
-	for _, e := range entries {
-		c.entries[e.member] = append(c.entries[e.member], e)
+func (c *contents) addEntries(scans []generationScan) {
+	for _, g := range scans {
+		for _, e := range g.entries {
+			c.entries[e.member] = append(c.entries[e.member], e)
+		}
 	}
 }
 
-func (c *Contents) scanGeneration(generation uint64) (generationScan, error) {
-	name := generationFileName(generation)
+func (c *contents) scanGeneration(generation uint64) (generationScan, error) {
+	name := generationFileName(c.id, generation)
 	f, err := c.fsys.Open(filepath.Join(c.dir, name))
 	if err != nil {
 		return generationScan{}, c.recordDamage(asDamage(err, name))
@@ -136,11 +134,12 @@ func (c *Contents) scanGeneration(generation uint64) (generationScan, error) {
 }
 
 // salvage indexes the generations that the two files begin with, if the state file is lost.
-func (c *Contents) salvage() error {
+func (c *contents) salvage() error {
+	scans := make([]generationScan, 2)
 	for parity := range uint64(2) {
-		f, err := c.fsys.Open(filepath.Join(c.dir, generationFileName(parity)))
+		f, err := c.fsys.Open(filepath.Join(c.dir, generationFileName(c.id, parity)))
 		if err != nil {
-			if err := c.recordDamage(asDamage(err, generationFileName(parity))); err != nil {
+			if err := ignoreLostData(err); err != nil {
 				return err
 			}
 			continue
@@ -148,35 +147,12 @@ func (c *Contents) salvage() error {
 		b := make([]byte, headerSize)
 		_, _ = f.ReadAt(b, 0) // after an error the header is invalid
 		_ = f.Close()
-		h, ok := parseHeader(b)
-		if !ok || h.generation%2 != parity || c.id != 0 && c.id != h.id {
-			continue
+		if h, ok := parseHeader(b); ok && h.generation%2 == parity {
+			if scans[parity], err = c.scanGeneration(h.generation); err != nil {
+				return err
+			}
 		}
-		c.id = h.id
-		g, err := c.scanGeneration(h.generation)
-		if err != nil {
-			return err
-		}
-		c.addEntries(g.entries)
 	}
+	c.addEntries(scans)
 	return nil
-}
-
-// Exists reports whether a directory with the given names has any of a journal's files.
-func Exists(names []string) bool {
-	return slices.ContainsFunc(fileNames, func(name string) bool { return slices.Contains(names, name) })
-}
-
-const damagedSuffix = ".damaged"
-
-// Remove durably removes the journal, after every log has been replayed. If keep is set, the files
-// are renamed instead, as evidence. Nothing reads them again.
-func (c *Contents) Remove(keep bool) error {
-	for i := 0; keep && i < len(fileNames); i++ {
-		path := filepath.Join(c.dir, fileNames[i])
-		if err := ignoreNotExist(c.fsys.Rename(path, path+damagedSuffix)); err != nil {
-			return err
-		}
-	}
-	return removeFiles(c.fsys, c.dir)
 }

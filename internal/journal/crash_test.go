@@ -4,9 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"math/rand"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -162,9 +160,9 @@ func TestFlushSurvivesFullDiskAtEveryFileOperation(t *testing.T) {
 	forEachSeed(t, 200, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
 		// Faults are injected one at a time, because a log retries some steps until they succeed.
-		fault := logtest.Fault{Op: logtest.Create | logtest.Write | logtest.Rename, Name: "journal*", Err: syscall.ENOSPC}
+		fault := logtest.Fault{Op: logtest.Create | logtest.Write | logtest.Rename, Err: syscall.ENOSPC}
 		for n := range 120 {
-			fault.Nth, fault.Short = 1+rng.Intn(8), rng.Intn(2) == 0
+			fault.Name, fault.Nth, fault.Short = []string{"__journal*", "flushed"}[rng.Intn(4)/3], 1+rng.Intn(4), rng.Intn(2) == 0
 			end := b.disk.Inject(fault)
 			err := b.step(rng)
 			end()
@@ -175,6 +173,56 @@ func TestFlushSurvivesFullDiskAtEveryFileOperation(t *testing.T) {
 		require.NoError(t, b.checkpoint())
 		require.Contains(t, syncedFilesOf(b, func() { b.writeRounds(7) }), "journal", "the journal is in use again")
 	})
+}
+
+// Several processes use one disk in turn, with few file descriptors. Each ends in a crash or a failed
+// sync, which a power failure may follow.
+func TestLogsSurviveManyCrashesInARow(t *testing.T) {
+	forEachSeed(t, 100, func(t *testing.T, rng *rand.Rand) {
+		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
+		for life := range 5 {
+			if rng.Intn(3) == 0 {
+				b.disk.FailNth(logtest.Sync|logtest.SyncDir, 1+rng.Intn(100), syscall.EIO)
+			} else {
+				b.disk.Crash(1 + rng.Intn(300))
+			}
+			flushed := make([]log.Offset, len(b.logs))
+			for err := error(nil); err == nil; {
+				i := rng.Intn(len(b.logs))
+				if err = b.write(i, rng.Intn(200)); err == nil {
+					flushed[i], err = b.logs[i].Flushed(), b.maintain(time.Duration(rng.Intn(3))*time.Second)
+				}
+			}
+			b.disk.Fail(logtest.ErrCrashed)
+			if b.disk.Revive(); rng.Intn(2) == 0 {
+				require.NoError(t, b.disk.PowerFail(rng))
+			}
+			require.NoError(t, replayAll(b.disk))
+			b.journal = journal.New(journal.Config{FS: b.disk, Dir: dataDir, ID: uint64(100 + life), GenerationBytes: 1500})
+			b.journal.Enable()
+			b.config.Files = log.NewFileLimit(3 + rng.Intn(6))
+			for i := range b.logs {
+				require.NoError(t, b.open(i))
+				require.GreaterOrEqual(t, b.logs[i].End(), flushed[i], "life %d, log %d", life, i)
+			}
+			got := b.states()
+			requireBetween(t, got, got, b.restart(b.afterPowerFailure(rng)), fmt.Sprint("life ", life))
+		}
+	})
+}
+
+func TestFailedWriteSuspendsJournalUntilItsGenerationIsRetired(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	require.NoError(t, b.write(0, 2000)) // extends the file, so that the next write is a frame
+	b.disk.Inject(logtest.Fault{Op: logtest.Write, Name: "__journal.*.?", Err: syscall.ENOSPC, Short: true})
+	for range 5 { // the checkpoint begins, syncs three logs, and ends
+		require.Equal(t, []string{"segment"}, syncedFilesOf(b, func() { b.writeRounds(1) }))
+		want := b.states()
+		requireBetween(t, want, want, b.restart(clone(t, b.disk)), "during the checkpoint")
+		_, err := b.journal.Maintain(b.now)
+		require.NoError(t, err)
+	}
+	require.Equal(t, []string{"journal"}, syncedFilesOf(b, func() { b.writeRounds(1) }))
 }
 
 func TestReplayIgnoresEntriesOfEarlierLogInSameDirectory(t *testing.T) {
@@ -214,10 +262,11 @@ func TestFailedSyncIsPermanentAndLosesNothing(t *testing.T) {
 		file string
 		do   func(*broker) error
 	}{
-		"of a commit":                  {"journal.?", func(b *broker) error { return b.write(0, 0) }},
-		"of the next generation":       {"journal.?", (*broker).checkpoint},
-		"of the state file":            {"journal.tmp", (*broker).checkpoint},
+		"of a commit":                  {"__journal.*.?", func(b *broker) error { return b.write(0, 0) }},
+		"of the next generation":       {"__journal.*.?", (*broker).checkpoint},
+		"of the state file":            {"__journal.*.tmp", (*broker).checkpoint},
 		"of a segment in a checkpoint": {"*.log", (*broker).checkpoint},
+		"of a cleared membership":      {"flushed", func(b *broker) error { return errors.Join(b.logs[0].Close(), b.checkpoint()) }},
 		"of a segment in Close":        {"*.log", func(b *broker) error { return errors.Join(b.logs[0].Close(), b.checkpoint()) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -238,21 +287,9 @@ func TestFailedSyncIsPermanentAndLosesNothing(t *testing.T) {
 
 func TestReplayRejectsNewerJournal(t *testing.T) {
 	disk := newBusyBroker(t, journal.Config{}).afterPowerFailure(nil)
-	require.NoError(t, log.WriteFile(disk, dataDir+"/journal", 0x534A524E, 2, nil))
+	require.NoError(t, log.WriteFile(disk, stateFile, 0x534A524E, 2, nil))
 	before := disk.Mutations()
 	_, _, err := log.Open(disk, logDir(0), log.Config{})
 	require.ErrorIs(t, err, log.ErrNewer)
 	require.Equal(t, before, disk.Mutations())
-}
-
-func TestReplayReportsMissingSegmentAsCorruption(t *testing.T) {
-	b := newBusyBroker(t, journal.Config{})
-	disk := b.afterPowerFailure(nil)
-	require.NoError(t, disk.Remove(logDir(1)+"/00000000000000000000.log"))
-	want := b.states()
-	want[1] = logState{corrupt: true}
-	require.Equal(t, want, b.restart(disk))
-	_, err := disk.Open(logDir(1) + "/00000000000000000000.log")
-	require.ErrorIs(t, err, fs.ErrNotExist)
-	require.True(t, slices.ContainsFunc(listDir(t, disk, logDir(1)), journal.IsMarker))
 }

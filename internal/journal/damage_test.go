@@ -5,6 +5,7 @@ import (
 	"maps"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,10 +16,8 @@ import (
 )
 
 const (
-	stateFile       = dataDir + "/journal"
-	firstGeneration = dataDir + "/journal.1"
-	headerSize      = 32
-	rowSize         = 32
+	headerSize = 32
+	rowSize    = 40
 )
 
 func readFile(t testing.TB, fsys log.FS, name string) []byte {
@@ -53,7 +52,7 @@ type crashedJournal struct {
 func newCrashedJournal(t testing.TB) crashedJournal {
 	b := newBroker(t, 3, 0, journal.Config{})
 	b.writeRounds(6)
-	require.NoError(t, b.maintain(0))
+	require.NoError(t, b.maintain(time.Second))
 	b.writeRounds(1)
 	var batch log.Builder
 	batch.Append(1, []byte("k"), []byte("10"), nil)
@@ -65,6 +64,7 @@ func newCrashedJournal(t testing.TB) crashedJournal {
 func (c crashedJournal) outcome(damage func(*logtest.Disk)) string {
 	disk := clone(c.t, c.crashed)
 	damage(disk)
+	viewed := readLogs(c.t, disk, len(c.want), log.View)
 	var verified []bool
 	for i := range c.want {
 		report, err := log.Verify(disk, logDir(i))
@@ -72,7 +72,8 @@ func (c crashedJournal) outcome(damage func(*logtest.Disk)) string {
 		verified = append(verified, len(report.Damage) == 0)
 	}
 	letters := ""
-	for i, got := range c.restart(disk) {
+	for i, got := range readLogs(c.t, disk, len(c.want), log.Open) {
+		require.Equal(c.t, got.corrupt || got.lost, viewed[i].corrupt || viewed[i].lost)
 		require.Equal(c.t, !got.corrupt, verified[i])
 		require.Subset(c.t, c.want[i].records, got.records)
 		switch {
@@ -143,10 +144,43 @@ func TestLostJournalFileMakesEveryMemberCorrupt(t *testing.T) {
 	}
 }
 
-func TestJournalOfAnotherProcessDoesNotCoverLog(t *testing.T) {
+func TestLossOfAnyFileOfMemberIsHarmlessOrReported(t *testing.T) {
 	c := newCrashedJournal(t)
-	require.Equal(t, ".C.", c.outcome(func(d *logtest.Disk) {
-		require.NoError(t, d.Rename(logDir(1)+"/journaled.000000000000001d.2", logDir(1)+"/journaled.000000000000001e.2"))
+	for _, name := range listDir(t, c.crashed, logDir(1)) {
+		require.Equal(t, ".C.", c.outcome(func(d *logtest.Disk) { require.NoError(t, d.Remove(logDir(1)+"/"+name)) }), name)
+	}
+	for _, at := range []int64{20, 70, 512 + 20, 512 + 70} {
+		require.Equal(t, "...", c.outcome(func(d *logtest.Disk) { require.NoError(t, d.FlipBit(logDir(1)+"/flushed", at, 0)) }), at)
+	}
+}
+
+// The flush checkpoint may lag far behind, but the journal proves that the earlier batches existed.
+func TestCorruptBatchBelowJournalEntryIsNotTakenForTornTail(t *testing.T) {
+	c := newCrashedJournal(t)
+	require.Equal(t, ".C.", c.outcome(func(d *logtest.Disk) { require.NoError(t, d.FlipBit(logDir(1)+"/00000000000000000000.log", 100, 0)) }))
+}
+
+func TestInvalidEndOfOlderGenerationIsDamage(t *testing.T) {
+	c := newCrashedJournal(t)
+	c.disk.Before(func(op logtest.Op, name string) { // one more frame goes to the older generation
+		if op == logtest.Rename && c.logs[0].End() == 7 {
+			require.NoError(t, c.write(0, 0))
+		}
+	})
+	c.now = c.now.Add(time.Hour)
+	_, err := c.journal.Maintain(c.now)
+	require.NoError(t, err)
+	require.NoError(t, c.write(1, 0))
+	c.crashed, c.want = c.afterPowerFailure(nil), c.states()
+	require.Equal(t, "...", c.outcome(func(*logtest.Disk) {}))
+	require.Equal(t, "CCC", c.outcome(func(d *logtest.Disk) { require.NoError(t, d.FlipBit(firstGeneration, int64(6*c.frameSize+5), 0)) }))
+}
+
+func TestFrameBeforeTornOneCountsAsCommitted(t *testing.T) {
+	c := newCrashedJournal(t)
+	require.Equal(t, "LCL", c.outcome(func(d *logtest.Disk) {
+		require.NoError(t, d.FlipBit(firstGeneration, int64(5*c.frameSize+5), 0))
+		require.NoError(t, d.FlipBit(firstGeneration, int64(5*c.frameSize-5), 0))
 	}))
 }
 
@@ -174,13 +208,23 @@ func TestRepairKeepsEveryRecordThatDamagedJournalStillHas(t *testing.T) {
 				if restarted {
 					require.True(t, c.restart(disk)[0].corrupt)
 				}
-				done, err := log.Repair(disk, logDir(0), log.Config{})
-				require.NoError(t, err)
+				var done log.Repairs
+				points := crashPointsOf(t, disk, func() {
+					var err error
+					done, err = log.Repair(disk, logDir(0), log.Config{})
+					require.NoError(t, err)
+				})
 				want := logState{records: maps.Clone(c.want[0].records), flushed: done.End, lost: true}
 				for _, offset := range test.lost {
 					delete(want.records, offset)
 				}
 				require.Equal(t, want, readLogs(t, disk, 1, log.Open)[0])
+				for _, p := range points {
+					require.NoError(t, p.disk.PowerFail(nil))
+					if got := readLogs(t, p.disk, 1, log.Open)[0]; !got.corrupt {
+						require.Equal(t, want, got, "crash %s", p.call)
+					}
+				}
 				if test.lost != nil {
 					require.Len(t, done.Aside, 1, "the record after the gap is kept in a file")
 				}
@@ -194,7 +238,7 @@ func TestSyncThatLiesIsDetected(t *testing.T) {
 		file string
 		then func(*broker) error
 	}{
-		"journal": {"journal.?", func(b *broker) error { return b.maintain(0) }},
+		"journal": {"__journal.*.?", func(b *broker) error { return b.maintain(time.Second) }},
 		"segment": {"*.log", (*broker).checkpoint},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,6 +251,33 @@ func TestSyncThatLiesIsDetected(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSyncThatLiesDuringCheckpointOrReplayIsDetected(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	disk := b.afterPowerFailure(nil)
+	disk.Lie("*.log")
+	require.NoError(t, replayAll(disk))
+	require.NoError(t, disk.PowerFail(nil))
+	require.True(t, b.restart(disk)[0].corrupt)
+
+	require.NoError(t, b.maintain(0))
+	_, err := b.journal.Maintain(b.now.Add(time.Minute)) // begins the checkpoint
+	require.NoError(t, err)
+	b.disk.Lie("__journal.*.?")
+	b.writeRounds(1)
+	_, err = b.journal.Maintain(b.now.Add(time.Minute + time.Second))
+	require.NoError(t, err)
+	require.True(t, b.restart(b.afterPowerFailure(nil))[2].corrupt)
+}
+
+func TestRepairOfMemberWithoutSegmentsReusesNoOffset(t *testing.T) {
+	c := newCrashedJournal(t)
+	require.NoError(t, c.crashed.Remove(logDir(0)+"/00000000000000000000.log"))
+	done, err := log.Repair(c.crashed, logDir(0), log.Config{})
+	require.NoError(t, err)
+	require.Equal(t, c.want[0].flushed, done.End)
+	require.False(t, isMember(t, c.crashed, 0))
 }
 
 // FuzzReplay replaces a generation with arbitrary bytes. Replay must not panic, invent a record or

@@ -11,20 +11,20 @@
 //
 // # Membership
 //
-// A log that uses the journal is a [Member], and has a marker file whose name holds the journal's
-// ID and a member number. Neither is ever reused. Every entry carries that number, and is replayed
-// only into the directory that has the matching marker.
+// A log that uses the journal is a [Member]. It stores a [Membership], the journal's ID and a member
+// number, in both slots of its flush checkpoint. Neither is ever reused. Every entry carries the
+// number, and is replayed only into the log that has it.
 //
 // A log only appends while it is a member. Before it truncates, compacts or deletes anything, or is
-// closed, it syncs its segments and durably removes the marker, which invalidates all its entries.
+// closed, it syncs its segments and durably clears the membership, which invalidates all its entries.
 // Any intact entry of a current member therefore holds the bytes that belong at its position. Replay
 // can be repeated, in any order, and never brings back removed data.
 //
-// The marker is also the evidence that a log depends on the journal. If the journal is missing or
-// cannot supply the log's entries, the marker stays, and the log counts as corrupt.
+// The membership is also the evidence that a log depends on the journal. If the journal is missing or
+// cannot supply the log's entries, the log counts as corrupt. Releases without a journal reject it.
 //
 // The journal's files exist only while it has members. A broker that is idle, writes to one
-// partition or has stopped cleanly has neither a journal nor markers.
+// partition or has stopped cleanly has no journal.
 //
 // # Generations
 //
@@ -49,5 +49,5 @@
 // An entry whose data is intact in the segment is not lost. As with a log's flush checkpoint, the
 // state file lags by about a second.
 //
-// The files are described in format.go, state.go and marker.go.
+// The files are described in format.go and state.go.
 package journal

@@ -8,9 +8,9 @@ import (
 
 // Frame format, version 1
 //
-// The files "journal.0" and "journal.1" hold the even and the odd generations. A generation is a
-// sequence of frames from byte 0 on, one per commit, followed by an end mark. The rest of the file
-// holds zeros or the remains of earlier generations. All integers are big-endian.
+// The files "__journal.<ID>.0" and "__journal.<ID>.1" hold the even and the odd generations. A
+// generation is a sequence of frames from byte 0 on, one per commit, followed by an end mark. The rest
+// of the file holds zeros or the remains of earlier generations. All integers are big-endian.
 //
 // A frame consists of a header, a table with one row per entry, and the entries' data in the same
 // order. The header is:
@@ -25,9 +25,10 @@ import (
 //
 // A row is:
 //
-//	member      uint64  the number in the log's marker
+//	member      uint64  the log's member number
 //	segment     int64   base offset of the segment
 //	position    int64   where the data belongs in the segment
+//	end         int64   the offset after the last record in the data
 //	size        uint32  size of the data
 //	crc         uint32  CRC-32C of the data
 //
@@ -37,7 +38,7 @@ const (
 	frameMagic  = 0x534A4652
 	headerSize  = 32
 	headerCRCAt = 28
-	rowSize     = 32
+	rowSize     = 40
 
 	// maxFrameSize bounds the memory of a commit, and how far a reader searches for the frame that
 	// follows an invalid one.
@@ -50,8 +51,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-func generationFileName(generation uint64) string {
-	return fmt.Sprintf("%s.%d", stateFileName, generation%2)
+func generationFileName(id, generation uint64) string {
+	return fmt.Sprintf("%s.%d", stateFileName(id), generation%2)
 }
 
 // segmentFileName must agree with package log.
@@ -62,6 +63,7 @@ type Extent struct {
 	Segment int64 // base offset
 	Pos     int64
 	Size    int
+	End     int64 // the offset after its last record
 }
 
 // A row describes one entry of a frame.
@@ -75,8 +77,9 @@ func (r row) put(b []byte) {
 	binary.BigEndian.PutUint64(b, r.member)
 	binary.BigEndian.PutUint64(b[8:], uint64(r.Segment))
 	binary.BigEndian.PutUint64(b[16:], uint64(r.Pos))
-	binary.BigEndian.PutUint32(b[24:], uint32(r.Size))
-	binary.BigEndian.PutUint32(b[28:], r.crc)
+	binary.BigEndian.PutUint64(b[24:], uint64(r.End))
+	binary.BigEndian.PutUint32(b[32:], uint32(r.Size))
+	binary.BigEndian.PutUint32(b[36:], r.crc)
 }
 
 func parseRow(b []byte) row {
@@ -85,9 +88,10 @@ func parseRow(b []byte) row {
 		Extent: Extent{
 			Segment: int64(binary.BigEndian.Uint64(b[8:])),
 			Pos:     int64(binary.BigEndian.Uint64(b[16:])),
-			Size:    int(int32(binary.BigEndian.Uint32(b[24:]))),
+			End:     int64(binary.BigEndian.Uint64(b[24:])),
+			Size:    int(int32(binary.BigEndian.Uint32(b[32:]))),
 		},
-		crc: binary.BigEndian.Uint32(b[28:]),
+		crc: binary.BigEndian.Uint32(b[36:]),
 	}
 }
 

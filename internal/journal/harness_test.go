@@ -16,7 +16,11 @@ import (
 	"github.com/samsalog/samsa/log/logtest"
 )
 
-const dataDir = "data"
+const (
+	dataDir         = "data"
+	stateFile       = dataDir + "/__journal.000000000000001d"
+	firstGeneration = stateFile + ".1"
+)
 
 // A broker is a journal and the logs that share it, on a disk with fault injection.
 type broker struct {
@@ -55,11 +59,20 @@ func newBusyBroker(t testing.TB, cfg journal.Config) *broker {
 func logDir(i int) string { return fmt.Sprintf("%s/t-%d", dataDir, i) }
 
 func (b *broker) open(i int) (err error) {
-	b.logs[i], _, err = log.Open(b.journal.FS(), logDir(i), b.config)
+	b.logs[i], _, err = log.Open(journal.FS{FS: b.disk, Journal: b.journal}, logDir(i), b.config)
 	return err
 }
 
-func (b *broker) joined(i int) bool { return journal.Involves(listDir(b.t, b.disk, logDir(i))) }
+func (b *broker) joined(i int) bool { return isMember(b.t, b.disk, i) }
+
+// isMember reports whether either slot of a log's flush checkpoint has version 2, which makes release
+// 0.2.0 reject the log.
+func isMember(t testing.TB, disk log.FS, i int) bool {
+	slots := readFile(t, disk, logDir(i)+"/flushed")
+	return slots[5] == 2 || slots[512+5] == 2
+}
+
+func hasJournal(t testing.TB, disk log.FS) bool { return journal.IDs(listDir(t, disk, dataDir)) != nil }
 
 func listDir(t testing.TB, fsys log.FS, dir string) []string {
 	names, err := fsys.ReadDir(dir)
@@ -94,10 +107,19 @@ func (b *broker) writeRounds(n int) {
 	}
 }
 
+// maintain does all the background work that is due after some time.
 func (b *broker) maintain(after time.Duration) error {
 	b.now = b.now.Add(after)
-	_, err := b.journal.Maintain(b.now)
-	return err
+	for {
+		if _, err := b.journal.Maintain(b.now); err != nil {
+			return err
+		}
+		select {
+		case <-b.journal.Due():
+		default:
+			return nil
+		}
+	}
 }
 
 // checkpoint retires the current generation.
@@ -159,22 +181,29 @@ func (b *broker) states() []logState {
 	return all
 }
 
-// replayAll replays and removes the journal, as a broker does when it starts.
+// replayAll opens every log, and removes the journals unless a log is corrupt, as a broker does when
+// it starts. It then abandons the logs, like a process that is killed.
 func replayAll(disk *logtest.Disk) error {
+	defer disk.Revive()
+	defer disk.Fail(logtest.ErrCrashed)
 	names, err := disk.ReadDir(dataDir)
-	if err != nil || !journal.Exists(names) {
-		return err
-	}
-	contents, err := journal.Read(disk, dataDir)
 	if err != nil {
 		return err
 	}
+	fsys, journals := journal.FS{FS: disk, Cache: journal.NewCache()}, journal.IDs(names)
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "t-") }) {
-		if err := contents.Replay(dataDir + "/" + name); err != nil && !errors.Is(err, log.ErrCorrupt) {
+		if _, _, err := log.Open(fsys, dataDir+"/"+name, log.Config{}); errors.Is(err, log.ErrCorrupt) {
+			journals = nil
+		} else if err != nil {
 			return err
 		}
 	}
-	return contents.Remove(false)
+	for _, id := range journals {
+		if err := journal.Remove(disk, dataDir, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type openFunc func(log.FS, string, log.Config) (*log.Log, log.Recovery, error)

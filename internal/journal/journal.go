@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +15,7 @@ import (
 type Config struct {
 	FS  vfs.FS
 	Dir string // the parent of the logs' directories
-	ID  uint64 // must differ from that of every earlier journal in Dir
+	ID  uint64 // must differ from that of every other journal in Dir
 
 	// GenerationBytes is the size at which a generation is due for a checkpoint. A generation may
 	// grow to twice this size while the previous checkpoint is running.
@@ -28,10 +27,6 @@ type Config struct {
 	//
 	// Nil means always.
 	CanGrow func() bool
-
-	// SetInUse is called with true before the journal's files are created, and with false after they
-	// are removed. It may be nil.
-	SetInUse func(bool) error
 
 	// Each calls do with 0 to n-1, possibly concurrently, and waits for the calls.
 	//
@@ -57,17 +52,19 @@ type Journal struct {
 	maintenance, writing chanMutex
 
 	// The maintenance lock guards these fields.
-	inUse    bool      // files may exist
-	saved    state     // contents of the state file
-	retiring []*Member // members with entries in generation saved.first, if that is not the current one
-	startsAt time.Time // when Maintain first saw the current generation in use
+	inUse       bool      // files may exist
+	saved       state     // contents of the state file
+	retiring    []*Member // members that are still to be synced before the previous generation is retired
+	syncers     int       // how many of them are synced at once
+	savedAt     time.Time // when Maintain last recorded the committed position
+	firstUsedAt time.Time // when Maintain first saw the current generation in use
 
 	// The writing lock guards these fields. Changing files or generation takes the maintenance lock too.
 	files      [2]generationFile
 	generation uint64
 	end        int64     // position of the end mark
 	unsynced   []*Member // members with entries in the current generation
-	outOfSpace bool      // a frame did not fit into the current generation
+	cannotGrow bool      // a frame did not fit, because of the size limit or the disk
 	frame      []byte    // encoding buffer
 	// tornGeneration is a live generation in which a write has failed, or 0. Nothing is committed
 	// until it is retired, because a frame that follows a torn one would make that look like damage.
@@ -103,15 +100,11 @@ func (m chanMutex) tryLock() bool {
 	}
 }
 
-// New returns a journal that is not enabled yet. It does no I/O. Any earlier journal in the
-// directory must have been replayed and removed; see [Contents].
+// New returns a journal that is not enabled yet. It does no I/O.
 func New(cfg Config) *Journal {
 	cfg.GenerationBytes = cmp.Or(cfg.GenerationBytes, defaultGenerationBytes)
 	if cfg.CanGrow == nil {
 		cfg.CanGrow = func() bool { return true }
-	}
-	if cfg.SetInUse == nil {
-		cfg.SetInUse = func(bool) error { return nil }
 	}
 	if cfg.Each == nil {
 		cfg.Each = func(n int, do func(i int)) {
@@ -125,15 +118,6 @@ func New(cfg Config) *Journal {
 
 // Enable lets logs use the journal from now on.
 func (j *Journal) Enable() { j.enabled.Store(true) }
-
-// FS is a file system with a journal. A log that is opened on one uses the journal.
-type FS struct {
-	vfs.FS
-	Journal *Journal
-}
-
-// FS returns the file system on which to open the logs that may use the journal.
-func (j *Journal) FS() FS { return FS{j.cfg.FS, j} }
 
 // Close closes the journal. Call it after the logs are closed. If they have all left the journal,
 // it removes the files. Otherwise they stay for the next process to replay.
@@ -202,14 +186,11 @@ func (j *Journal) dropMember() {
 func (j *Journal) createFiles() error {
 	j.inUse = true
 	j.requestMaintenance()
-	if err := j.cfg.SetInUse(true); err != nil {
-		return err
-	}
 	next := j.generation + 1
 	if err := j.prepareGeneration(next); err != nil {
 		return err
 	}
-	if err := j.saveState(state{id: j.cfg.ID, first: next, last: next}); err != nil {
+	if err := j.saveState(state{first: next, last: next}); err != nil {
 		return err
 	}
 	j.switchGeneration()
@@ -229,10 +210,7 @@ func (j *Journal) removeIfUnused() (unused bool, err error) {
 	if !unused || !j.inUse {
 		return unused, nil
 	}
-	if err := errors.Join(j.closeFiles(), removeFiles(j.cfg.FS, j.cfg.Dir)); err != nil {
-		return true, err
-	}
-	if err := j.cfg.SetInUse(false); err != nil {
+	if err := errors.Join(j.closeFiles(), Remove(j.cfg.FS, j.cfg.Dir, j.cfg.ID)); err != nil {
 		return true, err
 	}
 	j.inUse, j.retiring = false, nil
@@ -249,16 +227,4 @@ func (j *Journal) closeFiles() (err error) {
 	}
 	j.files, j.unsynced, j.frame, j.tornGeneration = [2]generationFile{}, nil, nil, 0
 	return err
-}
-
-// fileNames are the names that a journal may have in its directory.
-var fileNames = []string{stateFileName, stateFileName + tempSuffix, generationFileName(0), generationFileName(1)}
-
-func removeFiles(fsys vfs.FS, dir string) error {
-	for _, name := range fileNames {
-		if err := ignoreNotExist(fsys.Remove(filepath.Join(dir, name))); err != nil {
-			return err
-		}
-	}
-	return vfs.SyncDir(fsys, dir)
 }

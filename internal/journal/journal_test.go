@@ -2,6 +2,7 @@ package journal_test
 
 import (
 	"encoding/hex"
+	"math/rand"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 )
 
@@ -25,7 +27,7 @@ func syncedFilesOf(b *broker, do func()) (kinds []string) {
 		case op != logtest.Sync:
 		case strings.HasSuffix(name, ".log"):
 			kinds = append(kinds, "segment")
-		case strings.Contains(name, "journal."):
+		case strings.HasPrefix(name, dataDir+"/__journal"):
 			kinds = append(kinds, "journal")
 		}
 	})
@@ -64,41 +66,66 @@ func TestConcurrentFlushesShareOneSync(t *testing.T) {
 	})
 }
 
-func TestCheckpointsAndTruncationsRunAlongsideFlushes(t *testing.T) {
+func TestFlushThatDoesNotFitFrameSyncsItsSegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, 4, 4000, journal.Config{GenerationBytes: 2000})
-		b.disk.Delay(time.Millisecond)
-		var writers sync.WaitGroup
+		b := newBroker(t, 36, 0, journal.Config{})
+		b.writeRounds(5)
+		release := b.disk.Hold(logtest.Sync, "__journal*")
 		for i, l := range b.logs {
-			writer := *b
-			writer.serial = 1000 * i
-			writers.Go(func() {
-				for n := range 60 {
-					if err := writer.write(i, 20); err != nil {
-						t.Error(err)
-					}
-					if n%25 == 24 {
-						if err := l.Truncate(l.End() - 3); err != nil {
+			require.NoError(t, b.append(i, 127<<10))
+			go l.Flush()
+			synctest.Wait()
+		}
+		require.Less(t, b.logs[32].Flushed(), b.logs[32].End())
+		require.Equal(t, b.logs[33].End(), b.logs[33].Flushed())
+		release()
+		synctest.Wait()
+		b.requireDurable()
+	})
+}
+
+func TestCheckpointSyncsEveryOneOfManyLogs(t *testing.T) {
+	b := newBroker(t, 257, 0, journal.Config{})
+	b.writeRounds(6)
+	require.NoError(t, b.checkpoint())
+	b.requireDurable()
+}
+
+func TestConcurrentOperationsWithFewFilesAreDurable(t *testing.T) {
+	forEachSeed(t, 20, func(t *testing.T, rng *rand.Rand) {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBroker(t, 6, 3000, journal.Config{GenerationBytes: 2000})
+			b.config.Files, b.config.Flushes = log.NewFileLimit(9), log.NewFlushLimit(2)
+			for i := range b.logs {
+				require.NoError(t, b.open(i))
+			}
+			b.disk.Delay(time.Millisecond)
+			var all sync.WaitGroup
+			for i, l := range b.logs {
+				writer, rng := *b, rand.New(rand.NewSource(rng.Int63()))
+				writer.logs, writer.serial = []*log.Log{l}, 1000*i
+				all.Go(func() {
+					for range 80 {
+						if err := writer.step(rng); err != nil {
 							t.Error(err)
 						}
 					}
-				}
-			})
-		}
-		done := make(chan struct{})
-		go func() { writers.Wait(); close(done) }()
-		checkpoints := 0
-		for running := true; running; checkpoints++ {
-			select {
-			case <-b.journal.Due():
-				_, err := b.journal.Maintain(b.now)
-				require.NoError(t, err)
-			case <-done:
-				running = false
+				})
+				all.Go(func() {
+					for range 50 {
+						if _, err := l.Flush(); err != nil {
+							t.Error(err)
+						}
+						time.Sleep(3 * time.Millisecond)
+					}
+				})
 			}
-		}
-		require.Greater(t, checkpoints, 3)
-		b.requireDurable()
+			all.Wait()
+			want := b.states()
+			requireBetween(t, want, want, b.restart(b.afterPowerFailure(nil)), "at the end")
+			require.NoError(t, b.close())
+			require.Empty(t, b.disk.Handles())
+		})
 	})
 }
 
@@ -137,7 +164,7 @@ func TestFlushChoosesBetweenJournalAndSegment(t *testing.T) {
 	b := newBroker(t, 3, 0, journal.Config{})
 	require.Equal(t, segment, writes(b, 30, 0, 0), "a lone log")
 	require.Equal(t, segment, writes(b, 6, 0, 0, 1, 2), "a few flushes")
-	require.False(t, journal.Exists(listDir(t, b.disk, dataDir)))
+	require.False(t, hasJournal(t, b.disk))
 
 	b.writeRounds(7)
 	require.Equal(t, shared, writes(b, 6, 0, 0, 1, 2), "several busy logs")
@@ -196,7 +223,7 @@ func TestJournalTakesNoSpaceFromNearlyFullDisk(t *testing.T) {
 	canGrow := false
 	b := newBroker(t, 3, 0, journal.Config{CanGrow: func() bool { return canGrow }})
 	b.writeRounds(7)
-	require.False(t, journal.Exists(listDir(t, b.disk, dataDir)))
+	require.False(t, hasJournal(t, b.disk))
 	canGrow = true
 	b.writeRounds(2)
 	size := len(readFile(t, b.disk, firstGeneration))
@@ -207,16 +234,12 @@ func TestJournalTakesNoSpaceFromNearlyFullDisk(t *testing.T) {
 }
 
 func TestJournalIsRemovedWhenIdleAndOnClose(t *testing.T) {
-	var inUse []bool
-	b := newBusyBroker(t, journal.Config{SetInUse: func(on bool) error {
-		inUse = append(inUse, on)
-		return nil
-	}})
+	b := newBusyBroker(t, journal.Config{})
 	requirePlain := func() {
 		disk := b.afterPowerFailure(nil)
 		require.Equal(t, []string{"t-0", "t-1", "t-2"}, listDir(t, disk, dataDir))
 		for i := range b.logs {
-			require.False(t, b.joined(i))
+			require.False(t, isMember(t, disk, i))
 		}
 	}
 	for round := range 2 {
@@ -236,7 +259,6 @@ func TestJournalIsRemovedWhenIdleAndOnClose(t *testing.T) {
 	require.NoError(t, b.close())
 	requirePlain()
 	require.Equal(t, want, b.restart(b.afterPowerFailure(nil)))
-	require.Equal(t, []bool{true, false, true, false}, inUse)
 	require.Empty(t, b.disk.Handles())
 }
 
@@ -245,6 +267,7 @@ func TestJournalIsRemovedWhenIdleAndOnClose(t *testing.T) {
 func TestFilesMatchGoldenBytes(t *testing.T) {
 	c := newCrashedJournal(t)
 	for name, got := range map[string][]byte{
+		"flushed-2.hex":    readFile(t, c.crashed, logDir(2)+"/flushed"),
 		"state-1.hex":      readFile(t, c.crashed, stateFile),
 		"generation-1.hex": readFile(t, c.crashed, firstGeneration)[:6*c.frameSize+headerSize],
 	} {
@@ -252,5 +275,4 @@ func TestFilesMatchGoldenBytes(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, strings.ReplaceAll(string(want), "\r", ""), hex.Dump(got), name)
 	}
-	require.Contains(t, listDir(t, c.crashed, logDir(2)), "journaled.000000000000001d.3")
 }

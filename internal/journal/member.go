@@ -1,10 +1,6 @@
 package journal
 
-import (
-	"path/filepath"
-
-	"github.com/samsalog/samsa/log/vfs"
-)
+import "github.com/samsalog/samsa/log/vfs"
 
 const (
 	// MaxEntrySize is the largest flush that goes through the journal. Above it, writing the data
@@ -27,40 +23,46 @@ const (
 // A Log is the journal's view of a log.
 type Log interface {
 	// SyncSegments makes everything that the log has committed durable in its segments. It must wait
-	// for any call of the log's Member in progress.
+	// for a [Member.Commit] in progress, whose entry may be in the generation being retired.
 	SyncSegments() error
 }
+
+// A Membership identifies the entries of one log. The zero value means that the log has none.
+type Membership struct{ Journal, Number uint64 }
 
 // A Member connects one log to the journal. The log must not call its methods concurrently.
 type Member struct {
 	journal *Journal
 	log     Log
-	dir     string
 
-	number        uint64 // 0 while the log has no marker
+	number        uint64 // 0 unless the log has joined
 	recentFlushes int    // flushes suitable for the journal since the last call of Idle
 	generation    uint64 // of the log's newest entry; guarded by the writing lock
 }
 
-// NewMember returns the Member for the log in dir, which must be a child of the journal's
-// directory. The log joins the journal once it is flushed often enough.
-func (j *Journal) NewMember(dir string, l Log) *Member { return &Member{journal: j, log: l, dir: dir} }
+// NewMember returns the Member for a log, whose directory must be a child of the journal's. The log
+// joins the journal once it is flushed often enough.
+func (j *Journal) NewMember(l Log) *Member { return &Member{journal: j, log: l} }
 
-// Joined reports whether the log has a marker.
+// Joined reports whether the log has joined the journal.
 func (m *Member) Joined() bool { return m.number != 0 }
+
+// Membership returns the membership of a log that has joined.
+func (m *Member) Membership() Membership { return Membership{m.journal.cfg.ID, m.number} }
 
 // Commit makes an extent durable in the journal. All earlier data of the log must be durable, and
 // unsynced is how many bytes of it are not synced in the segment. data holds the extent's bytes. It
-// may be nil, for example because the log has not joined yet, and then nothing is committed.
+// must be nil until the log has joined and stored its membership, and then nothing is committed.
 //
 // If committed is false, the log must sync the segment itself. An error matches [vfs.ErrFailed].
 func (m *Member) Commit(e Extent, data []byte, unsynced int64) (committed bool, err error) {
 	j := m.journal
-	if e.Size > MaxEntrySize || !j.enabled.Load() || j.prefersSegment(m, e, unsynced) {
+	if e.Size > MaxEntrySize || !j.enabled.Load() || j.routeFlush(m, e, unsynced) {
 		return false, nil
 	}
 	if m.recentFlushes++; !m.Joined() && m.recentFlushes > flushesBeforeJoining {
-		err = j.fail(m.join())
+		m.number, err = j.addMember()
+		err = j.fail(err)
 	}
 	if m.Joined() && err == nil && len(data) == e.Size {
 		committed, err = j.commit(pendingEntry{m, row{m.number, e, checksum(data)}, data})
@@ -71,9 +73,9 @@ func (m *Member) Commit(e Extent, data []byte, unsynced int64) (committed bool, 
 	return committed, err
 }
 
-// prefersSegment records a flush by m, and reports whether it should sync the segment: because no
-// other log is busy, or because it is m's turn to write back.
-func (j *Journal) prefersSegment(m *Member, e Extent, unsynced int64) bool {
+// routeFlush records a flush by m, and reports whether it should sync the segment: because no other
+// log is busy, or because it is m's turn to write back.
+func (j *Journal) routeFlush(m *Member, e Extent, unsynced int64) (toSegment bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.lastFlusher != m {
@@ -89,35 +91,10 @@ func (j *Journal) prefersSegment(m *Member, e Extent, unsynced int64) bool {
 	return true
 }
 
-func (m *Member) join() error {
-	j := m.journal
-	number, err := j.addMember()
-	if number == 0 {
-		return err
-	}
-	f, err := j.cfg.FS.Create(filepath.Join(m.dir, marker{j.cfg.ID, number}.name()))
-	if err != nil {
-		j.dropMember()
-		return err
-	}
-	_ = f.Close() // the file is empty
-	m.number = number
-	return vfs.SyncDir(j.cfg.FS, m.dir)
-}
-
-// Leave durably invalidates the log's entries, if it has joined. Its segments must be synced. After
-// an error that does not match [vfs.ErrFailed], the log is still a member.
-func (m *Member) Leave() error {
-	if !m.Joined() {
-		return nil
-	}
-	j := m.journal
-	if err := (marker{j.cfg.ID, m.number}).remove(j.cfg.FS, m.dir); err != nil {
-		return err
-	}
+// Leave ends the membership, which the log must have durably cleared.
+func (m *Member) Leave() {
 	m.number, m.recentFlushes = 0, 0
-	j.dropMember()
-	return nil
+	m.journal.dropMember()
 }
 
 // Idle reports whether the log has had no use for the journal since the previous call, and so should

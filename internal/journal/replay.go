@@ -10,66 +10,23 @@ import (
 	"github.com/samsalog/samsa/log/vfs"
 )
 
-// Replay replays the log in dir from the journal in its parent directory; see [Contents.Replay].
-func Replay(fsys vfs.FS, dir string) error {
-	if names, err := fsys.ReadDir(dir); !Involves(names) {
-		return err
-	}
-	c, err := readParent(fsys, dir)
-	if err != nil {
-		return err
-	}
-	return c.Replay(dir)
+// A Result says what a log may have lost, apart from the entries that were restored.
+type Result struct {
+	End    int64   // the log must reach this offset
+	Torn   bool    // an entry may be lost that was probably not committed
+	Damage *Damage // committed entries may be lost
 }
 
-// Replay writes the entries of the log in dir to its segments, syncs them, and removes its marker.
-// It does nothing if the log has no marker. The log must not be open.
-//
-// If committed entries may be missing, Replay writes the others, leaves the marker and returns a
-// [*Damage].
-func (c *Contents) Replay(dir string) error {
-	names, err := c.fsys.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	if slices.Contains(names, removedMarkerName) || slices.Contains(names, LossMarkerFile) { // a marker's rename may be unsynced
-		if err := finishMarkerRemoval(c.fsys, dir); err != nil {
+// Replay writes a member's intact entries to the segments of the closed log in dir, except for those
+// that end at or below the offset synced. Unless sync is set, the caller must sync the segments before
+// it clears the membership.
+func (f FS) Replay(dir string, m Membership, synced int64, sync bool) (Result, error) {
+	return f.restore(dir, m, synced, func(_ string, segment vfs.File, p patch, last bool) error {
+		if _, err := segment.WriteAt(p.data, p.pos); err != nil || !last || !sync {
 			return err
 		}
-	}
-	m, found := findMarker(names)
-	if !found {
-		return nil
-	}
-	v, err := c.restore(dir, m, func(_ string, segment vfs.File, p patch) error {
-		_, err := segment.WriteAt(p.data, p.pos)
-		return err
-	}, syncFile)
-	switch {
-	case err != nil:
-		return err
-	case v.damage != nil:
-		return v.damage
-	case v.torn:
-		return m.replaceWithLossMarker(c.fsys, dir)
-	}
-	return m.remove(c.fsys, dir)
-}
-
-// Abandon gives up the entries that [Replay] could not restore to the log in dir, which then reports
-// a loss of records.
-func Abandon(fsys vfs.FS, dir string) error {
-	names, err := fsys.ReadDir(dir)
-	if m, found := findMarker(names); found {
-		return m.replaceWithLossMarker(fsys, dir)
-	}
-	return err
-}
-
-// A verdict says what a log may have lost.
-type verdict struct {
-	damage *Damage // committed entries
-	torn   bool    // an entry that was probably not committed
+		return syncFile(segment)
+	})
 }
 
 // A patch is data that belongs at a position in a segment.
@@ -81,43 +38,37 @@ type patch struct {
 // maxPatchSize is the size up to which adjacent entries are merged into one patch.
 const maxPatchSize = 1 << 20
 
-// restore calls apply with the data of every intact entry of a log, and finish after the last call
-// for each segment. apply must not keep the data.
-func (c *Contents) restore(dir string, m marker, apply func(path string, segment vfs.File, p patch) error, finish func(vfs.File) error) (verdict, error) {
-	if m.id != c.id {
-		return verdict{damage: cmp.Or(c.damage, &Damage{File: stateFileName, Reason: "the log's journal is missing"})}, nil
+// An applyFunc receives the patches of a segment in order. It must not keep their data. The last
+// one may be empty.
+type applyFunc func(path string, segment vfs.File, p patch, last bool) error
+
+// restore passes the data of a member's intact entries above the offset synced to apply.
+func (f FS) restore(dir string, m Membership, synced int64, apply applyFunc) (Result, error) {
+	c, err := f.contentsFor(dir, m.Journal)
+	if err != nil {
+		return Result{}, err
 	}
-	r := entryReader{contents: c, verdict: verdict{c.damage, c.torn}}
+	r := entryReader{contents: c, Result: Result{Torn: c.torn, Damage: c.damage}}
 	defer r.close()
-	for entries := c.entries[m.member]; len(entries) > 0; {
+	entries := slices.DeleteFunc(slices.Clone(c.entries[m.Number]), func(e entry) bool { return e.End <= synced })
+	for len(entries) > 0 {
 		n := 1
 		for n < len(entries) && entries[n].Segment == entries[0].Segment {
 			n++
 		}
-		name := segmentFileName(entries[0].Segment)
-		path := filepath.Join(dir, name)
-		segment, err := c.fsys.Open(path)
-		if err == nil {
-			if err = r.readPatches(segment, entries[:n], func(p patch) error { return apply(path, segment, p) }); err == nil {
-				err = finish(segment)
-			}
-			err = errors.Join(err, segment.Close())
-		} else if d, ok := errors.AsType[*Damage](asDamage(err, name)); ok {
-			r.damage, err = cmp.Or(r.damage, d), nil
-		}
-		if err != nil {
-			return r.verdict, err
+		if err := r.restoreSegment(dir, entries[:n], apply); err != nil {
+			return Result{}, err
 		}
 		entries = entries[n:]
 	}
-	return r.verdict, nil
+	return r.Result, nil
 }
 
 // An entryReader reads the data of entries, and records which are lost.
 type entryReader struct {
-	contents *Contents
+	contents *contents
 	files    [2]vfs.File
-	verdict
+	Result
 }
 
 func (r *entryReader) close() {
@@ -128,12 +79,23 @@ func (r *entryReader) close() {
 	}
 }
 
-// readPatches reads the entries of one segment, and passes their data to apply.
-func (r *entryReader) readPatches(segment vfs.File, entries []entry, apply func(patch) error) error {
+// restoreSegment reads the entries of one segment, and passes their data to apply.
+func (r *entryReader) restoreSegment(dir string, entries []entry, apply applyFunc) error {
+	name := segmentFileName(entries[0].Segment)
+	path := filepath.Join(dir, name)
+	segment, err := r.contents.fsys.Open(path)
+	if d, ok := errors.AsType[*Damage](asDamage(err, name)); ok {
+		r.Damage, r.End = cmp.Or(r.Damage, d), max(r.End, entries[len(entries)-1].End)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer segment.Close()
 	var p patch
 	for _, e := range entries {
 		if len(p.data) > 0 && (e.Pos != p.pos+int64(len(p.data)) || len(p.data) >= maxPatchSize) {
-			if err := apply(p); err != nil {
+			if err := apply(path, segment, p, false); err != nil {
 				return err
 			}
 			p.data = p.data[:0]
@@ -148,24 +110,21 @@ func (r *entryReader) readPatches(segment vfs.File, entries []entry, apply func(
 		case err != nil:
 			return err
 		case intact:
-			p = patch{e.Pos - int64(n), grown}
+			p, r.End = patch{e.Pos - int64(n), grown}, max(r.End, e.End)
 		case e.mayBeTorn:
-			r.torn = true
+			r.Torn = true
 		default:
-			r.damage = cmp.Or(r.damage, &Damage{File: generationFileName(e.generation), At: e.dataPos, Reason: "a committed entry is corrupt"})
+			r.Damage = cmp.Or(r.Damage, &Damage{File: generationFileName(r.contents.id, e.generation), At: e.dataPos, Reason: "a committed entry is corrupt"})
 		}
 	}
-	if len(p.data) == 0 {
-		return nil
-	}
-	return apply(p)
+	return apply(path, segment, p, true)
 }
 
 // readJournal reads the data of e into b, and reports whether it is intact.
 func (r *entryReader) readJournal(e entry, b []byte) (intact bool, err error) {
 	f := &r.files[e.generation%2]
 	if *f == nil {
-		if *f, err = r.contents.fsys.Open(filepath.Join(r.contents.dir, generationFileName(e.generation))); err != nil {
+		if *f, err = r.contents.fsys.Open(filepath.Join(r.contents.dir, generationFileName(r.contents.id, e.generation))); err != nil {
 			*f = nil
 			return false, ignoreLostData(err)
 		}

@@ -24,8 +24,8 @@ type generationScan struct {
 	end       int64 // position after the last valid frame
 	gapAt     int64 // position of an invalid header that valid frames follow, or -1
 
-	hasEndMark   bool // the end mark follows the last valid frame
-	endMarkLater bool // an end mark follows further on, so a frame was begun at end
+	hasEndMark     bool // the end mark follows the last valid frame
+	nextFrameBegun bool // an end mark follows further on, so a frame was begun at end
 }
 
 // A scanner reads the frames of one generation.
@@ -51,7 +51,7 @@ func (s *scanner) scan() (generationScan, error) {
 		}
 		g.hasEndMark = valid
 		next, endMark, err := s.findFrameAfter(pos)
-		if g.endMarkLater = endMark; next < 0 || err != nil {
+		if g.nextFrameBegun = endMark; next < 0 || err != nil {
 			return g, err
 		}
 		if g.gapAt < 0 {

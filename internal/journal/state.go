@@ -13,15 +13,15 @@ import (
 
 // State format, version 1
 //
-// The file "journal" says which generations are live. It is replaced atomically, and has the header
-// of a log's small files (see log/smallfile.go), with the magic 0x534A524E, "SJRN". The payload is:
+// The file "__journal.<ID>", with the ID as 16 hexadecimal digits, says which generations are live.
+// It is replaced atomically, and has the header of a log's small files (see log/smallfile.go), with
+// the magic 0x534A524E, "SJRN". The payload is:
 //
-//	journal     uint64  the journal's ID
 //	first       uint64  the oldest live generation
 //	last        uint64  the newest one: first or first + 1
-//	committed   int64   every frame of generation first below this position was synced
+//	committed   int64   for each of the two, a position below which every frame was synced
 const (
-	stateFileName   = "journal"
+	baseFileName    = "__journal"
 	stateMagic      = 0x534A524E
 	stateVersion    = 1
 	stateHeaderSize = 16
@@ -30,12 +30,14 @@ const (
 	tempSuffix      = ".tmp"
 )
 
+func stateFileName(id uint64) string { return fmt.Sprintf("%s.%016x", baseFileName, id) }
+
 // ErrNewer means that the journal was written in a newer format version.
 var ErrNewer = errors.New("the journal was written by a newer release")
 
 type state struct {
-	id, first, last uint64
-	committed       int64
+	first, last uint64
+	committed   [2]int64 // by generation, counted from first
 }
 
 func (s state) encode() []byte {
@@ -43,7 +45,7 @@ func (s state) encode() []byte {
 	binary.BigEndian.PutUint32(b, stateMagic)
 	binary.BigEndian.PutUint16(b[4:], stateVersion)
 	binary.BigEndian.PutUint32(b[8:], statePayload)
-	for _, field := range []uint64{s.id, s.first, s.last, uint64(s.committed)} {
+	for _, field := range []uint64{s.first, s.last, uint64(s.committed[0]), uint64(s.committed[1])} {
 		b = binary.BigEndian.AppendUint64(b, field)
 	}
 	binary.BigEndian.PutUint32(b[12:], stateChecksum(b))
@@ -52,39 +54,40 @@ func (s state) encode() []byte {
 
 func stateChecksum(b []byte) uint32 { return checksum(append(b[:12:12], b[stateHeaderSize:]...)) }
 
-func decodeState(b []byte) (state, error) {
+func decodeState(b []byte, name string) (state, error) {
 	if len(b) < stateHeaderSize || binary.BigEndian.Uint32(b) != stateMagic || binary.BigEndian.Uint32(b[12:]) != stateChecksum(b) {
-		return state{}, &Damage{File: stateFileName, Reason: "bad checksum"}
+		return state{}, &Damage{File: name, Reason: "bad checksum"}
 	}
 	if binary.BigEndian.Uint16(b[4:]) > stateVersion {
 		return state{}, ErrNewer
 	}
 	if b = b[stateHeaderSize:]; len(b) == statePayload {
-		s := state{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint64(b[16:]), int64(binary.BigEndian.Uint64(b[24:]))}
-		if s.first <= s.last && s.last-s.first <= 1 {
+		field := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
+		if s := (state{field(0), field(1), [2]int64{int64(field(2)), int64(field(3))}}); s.first <= s.last && s.last-s.first <= 1 {
 			return s, nil
 		}
 	}
-	return state{}, &Damage{File: stateFileName, Reason: "invalid fields"}
+	return state{}, &Damage{File: name, Reason: "invalid fields"}
 }
 
 // readState returns a [*Damage] if the file is missing, unreadable or corrupt.
-func readState(fsys vfs.FS, dir string) (state, error) {
-	f, err := fsys.Open(filepath.Join(dir, stateFileName))
+func readState(fsys vfs.FS, dir string, id uint64) (state, error) {
+	name := stateFileName(id)
+	f, err := fsys.Open(filepath.Join(dir, name))
 	if err != nil {
-		return state{}, asDamage(err, stateFileName)
+		return state{}, asDamage(err, name)
 	}
 	defer f.Close()
 	b := make([]byte, maxStateSize)
 	n, err := f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return state{}, asDamage(err, stateFileName)
+		return state{}, asDamage(err, name)
 	}
-	return decodeState(b[:n])
+	return decodeState(b[:n], name)
 }
 
-func writeState(fsys vfs.FS, dir string, s state) error {
-	name := filepath.Join(dir, stateFileName)
+func writeState(fsys vfs.FS, dir string, id uint64, s state) error {
+	name := filepath.Join(dir, stateFileName(id))
 	f, err := fsys.Create(name + tempSuffix)
 	if err != nil {
 		return err

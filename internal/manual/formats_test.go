@@ -32,7 +32,7 @@ func TestDataFilesAreDocumented(t *testing.T) {
 			}
 		}
 	}
-	require.GreaterOrEqual(t, found, 31, "fileNameConstant misses a constant; was one renamed or moved?")
+	require.GreaterOrEqual(t, found, 30, "fileNameConstant misses a constant; was one renamed or moved?")
 }
 
 func TestMetadataLevelsAreDocumented(t *testing.T) {

@@ -82,7 +82,7 @@ func (p releaseBinaries) testSharedDirectory(t *testing.T) {
 }
 
 // requireUnreplayedJournalRejected kills broker 1 while it uses its journal. The previous release
-// must stop at the first file that it reads, because it would take the segments for complete.
+// must reject the logs, whose segments it would take for complete.
 func (c *mixedReleaseCluster) requireUnreplayedJournalRejected(p releaseBinaries) {
 	require.NoError(c, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "busy", Partitions: 2}))
 	producer, err := c.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
@@ -92,13 +92,13 @@ func (c *mixedReleaseCluster) requireUnreplayedJournalRejected(p releaseBinaries
 		sent++
 		_, err := producer.Send(c.ctx, samsa.Record{Topic: "busy", Partition: samsa.PartitionID(sent % 2)})
 		require.NoError(c, err)
-		markers, _ := filepath.Glob(filepath.Join(dir, "busy-0", "journaled.*"))
-		return len(markers) > 0
+		slots, _ := os.ReadFile(filepath.Join(dir, "busy-0", "flushed"))
+		return len(slots) > 5 && slots[5] == 2 // the version
 	})
 	require.NoError(c, producer.Close())
 	c.restart(1, p.new, func(id int) {
 		c.kill(id)
-		require.Contains(c, c.requireStartFails(id, p.old), filepath.Join(dir, "broker"))
+		require.Contains(c, c.requireStartFails(id, p.old), "flushed: log: written by a newer release")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/samsatest"
@@ -21,7 +22,7 @@ func loadUntilJournalsAreUsed(ctx context.Context, t *testing.T, c *samsatest.Cl
 	l := startProducerLoad(ctx, t, c.Client(), 8)
 	l.waitAcked(200)
 	for _, id := range c.Brokers() {
-		require.Contains(t, topicDirs(t, c, id, "journal"), "journal")
+		require.True(t, hasJournal(c.Disk(id)))
 	}
 	return l.stopSenders()
 }
@@ -43,11 +44,11 @@ func TestReplicasAreRebuiltAfterJournalIsLost(t *testing.T) {
 	withCluster(t, 3, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		acked := loadUntilJournalsAreUsed(ctx, t, c)
 		require.NoError(t, c.PowerFailAll())
-		require.NoError(t, c.Disk(1).Remove("samsa/journal.1"))
+		require.NoError(t, c.Disk(1).Remove("samsa/"+topicDirs(t, c, 1, "__journal")[1]))
 		for _, id := range c.Brokers() {
 			require.NoError(t, c.Restart(ctx, id))
 		}
-		require.Contains(t, topicDirs(t, c, 1, "journal"), "journal.damaged")
+		require.True(t, hasJournal(c.Disk(1)), "it is kept for the damaged replicas")
 		require.NoError(t, c.WaitISR(ctx, ordersTopic, 3))
 		requireAckedReadable(ctx, t, c.Client(), "fresh", acked)
 		closeAndCompareReplicas(ctx, t, c)
@@ -64,8 +65,8 @@ func writeInTurn(t *testing.T, broker *samsa.Broker, topic string) {
 }
 
 func hasJournal(disk log.FS) bool {
-	f, err := disk.Open("samsa/journal")
-	return err == nil && f.Close() == nil
+	names, _ := disk.ReadDir("samsa")
+	return journal.IDs(names) != nil
 }
 
 func TestJournalWaitsForMetadataLevelAndIsRemovedWhenIdle(t *testing.T) {

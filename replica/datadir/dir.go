@@ -79,9 +79,10 @@ type Found struct {
 // A Dir is the data directory of one broker. Its methods must not be called concurrently, except
 // for [Dir.Found], [Dir.Has], [Dir.IDs] and those whose documentation allows it.
 type Dir struct {
-	cfg     Config
-	unlock  func() error
-	journal *journal.Journal // nil until the previous process's journal is gone
+	cfg             Config
+	unlock          func() error
+	journal         *journal.Journal // nil if Open has failed early
+	earlierJournals []uint64         // journals of earlier processes that are still on the disk
 
 	id                         partition.UUID
 	brokerStartCount           uint64
@@ -121,11 +122,10 @@ func Open(cfg Config) (*Dir, error) {
 
 func (d *Dir) load() error {
 	fsys, path := d.cfg.FS, d.cfg.Path
-	identity, err := loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh)
-	if err != nil {
+	var err error
+	if d.id, err = loadOrCreateIdentity(fsys, path, d.cfg.Self, d.cfg.Fresh); err != nil {
 		return err
 	}
-	d.id = identity.directory
 	if err := checkStaleCopyMarker(fsys, path); err != nil {
 		return err
 	}
@@ -148,13 +148,14 @@ func (d *Dir) load() error {
 	case err != nil:
 		return err
 	}
-	if err := d.replaceJournal(identity.journalInUse); err != nil {
-		return err
-	}
+	d.journal = d.newJournal()
 	if err := d.scanAndOpenReplicas(); err != nil {
 		return err
 	}
 	d.markMissingReplicasDamaged()
+	if err := d.removeEarlierJournals(); err != nil {
+		return err
+	}
 	d.replicaListDirty = !maps.Equal(d.partitionsByDirName, d.persistedReplicaList)
 	for _, id := range d.IDs() {
 		if f := d.unusedReplicas[id]; f.Suspect {
@@ -228,6 +229,7 @@ func (d *Dir) scanAndOpenReplicas() error {
 	if err != nil {
 		return err
 	}
+	d.earlierJournals = journal.IDs(names)
 	labels, removed := make([]Label, len(names)), []string(nil)
 	errs := d.runUnlessFailed(make([]error, len(names)), func(i int) (err error) {
 		labels[i], err = ReadLabel(d.cfg.FS, filepath.Join(d.cfg.Path, names[i]))
@@ -248,8 +250,8 @@ func (d *Dir) scanAndOpenReplicas() error {
 			continue
 		}
 		owner, listed := d.persistedReplicaList[name]
-		if d.isForeign(name, err) {
-			continue
+		if errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name) {
+			continue // it belongs to another program, like lost+found
 		}
 		if listed && log.Unreadable(err) {
 			d.emitEvent(Event{Kind: Unlabelled, ID: owner, Path: dir, Err: err})
@@ -271,13 +273,6 @@ func (d *Dir) scanAndOpenReplicas() error {
 		return err
 	}
 	return d.openReplicas(replicas)
-}
-
-// isForeign reports whether err, from reading the named subdirectory, shows that it belongs to
-// another program, like lost+found.
-func (d *Dir) isForeign(name string, err error) bool {
-	_, listed := d.persistedReplicaList[name]
-	return errors.Is(err, fs.ErrPermission) && !listed && !isReplicaDirName(name)
 }
 
 // unidentifiedPartitionDirError returns the error for a directory whose partition cannot be
@@ -352,6 +347,9 @@ func (d *Dir) CloseLogs() error {
 func (d *Dir) MarkClean(epoch partition.BrokerEpoch) error {
 	if epoch = cmp.Or(epoch, d.cleanShutdownEpoch); epoch == 0 {
 		return nil
+	}
+	if err := d.removeEarlierJournals(); err != nil {
+		return err
 	}
 	return writeCleanShutdownMarker(d.cfg.FS, d.cfg.Path, epoch)
 }

@@ -20,7 +20,7 @@
 //	copies       the replica list; see list.go
 //	whole        marks the replica list as complete; see list.go
 //	watermarks   a checkpoint of the high watermarks; see watermarks.go
-//	journal*     the journal that the logs share, while it is in use; see journal.go
+//	__journal.*  the journal that the logs share, while it is in use; see journal.go
 //	old-copy     marks the directory as an old copy that must not be used; see old_copy.go
 //
 // Each partition's directory has these files in addition to those of its log:

@@ -24,7 +24,7 @@ func TestBrokerAndPartitionIdentityFilesMatchGoldenBytes(t *testing.T) {
 	require.NoError(t, fsys.MkdirAll("data"))
 	directory, err := loadOrCreateIdentity(fsys, "data", 7, partition.UUID{0: 0xAB, 15: 0xCD})
 	require.NoError(t, err)
-	require.Equal(t, partition.UUID{0: 0xAB, 15: 0xCD}, directory.directory)
+	require.Equal(t, partition.UUID{0: 0xAB, 15: 0xCD}, directory)
 	require.NoError(t, writeCleanShutdownMarker(fsys, "data", 0x1122))
 	_, err = incrementStartCount(fsys, "data")
 	require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestDirectoryIdentityIsPermanent(t *testing.T) {
 	require.Equal(t, first, again)
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 8, partition.UUID{3})
 	require.ErrorContains(t, err, "is broker 7's, not broker 8's")
-	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerIdentityMagic, identityVersionWithJournal+1, nil))
+	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerIdentityMagic, fileVersion+1, nil))
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{2})
 	require.ErrorIs(t, err, log.ErrNewer)
 }

@@ -13,9 +13,8 @@ import (
 
 // These files identify the directory and its broker:
 //
-//	broker       version 1: broker ID int32, directory ID 16 bytes. Written when the
-//	             directory is created. While a journal may exist, the file has version 2, with
-//	             the same fields, so that a release without a journal rejects the directory.
+//	broker       version 1: broker ID int32, directory ID 16 bytes. Written once, when
+//	             the directory is created.
 //	lives        version 1, uint64: the start count, which is how many processes have opened
 //	             the directory. Incremented before a process registers, so that its
 //	             registration can be told from a delayed one of its predecessor.
@@ -29,19 +28,12 @@ const (
 	cleanShutdownFile   = "clean"
 	cleanShutdownMagic  = 0x53434C4E // "SCLN"
 	fileVersion         = 1
-
-	identityVersionWithJournal = 2
 )
 
 // readSmallFile reads a file written by log.WriteFile, and decodes it with fields. It returns false
 // if the file does not exist.
 func readSmallFile(fsys log.FS, name string, magic uint32, fields func(r *wire.Reader)) (bool, error) {
-	return readSmallFileUpTo(fileVersion, fsys, name, magic, fields)
-}
-
-// readSmallFileUpTo is like readSmallFile for a file that may have a later version.
-func readSmallFileUpTo(version uint16, fsys log.FS, name string, magic uint32, fields func(r *wire.Reader)) (bool, error) {
-	b, err := log.ReadFile(fsys, name, magic, version)
+	b, err := log.ReadFile(fsys, name, magic, fileVersion)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -56,49 +48,26 @@ func readSmallFileUpTo(version uint16, fsys log.FS, name string, magic uint32, f
 	return true, nil
 }
 
-// An identity is the contents of the file "broker".
-type identity struct {
-	broker       partition.BrokerID
-	directory    partition.UUID
-	journalInUse bool
-}
-
-// readIdentity returns false if the file does not exist.
-func readIdentity(fsys log.FS, dir string) (id identity, found bool, err error) {
+// loadOrCreateIdentity returns the ID of the directory, which must exist and must not belong to
+// another broker. A directory without a broker file is assigned to self, with the ID fresh.
+func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fresh partition.UUID) (partition.UUID, error) {
 	name := filepath.Join(dir, brokerIdentityFile)
-	fields := func(r *wire.Reader) { id.broker, id.directory = partition.BrokerID(r.Int32()), r.ID() }
-	found, err = readSmallFile(fsys, name, brokerIdentityMagic, fields)
-	if id.journalInUse = errors.Is(err, log.ErrNewer); id.journalInUse {
-		found, err = readSmallFileUpTo(identityVersionWithJournal, fsys, name, brokerIdentityMagic, fields)
-	}
-	return id, found, err
-}
-
-func writeIdentity(fsys log.FS, dir string, id identity) error {
-	w := wire.NewWriter(nil)
-	w.Int32(int32(id.broker))
-	w.ID(id.directory)
-	version := uint16(fileVersion)
-	if id.journalInUse {
-		version = identityVersionWithJournal
-	}
-	return log.WriteFile(fsys, filepath.Join(dir, brokerIdentityFile), brokerIdentityMagic, version, w.Bytes())
-}
-
-// loadOrCreateIdentity returns the identity of the directory, which must exist and must not belong
-// to another broker. A directory without a broker file is assigned to self, with the ID fresh.
-func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fresh partition.UUID) (identity, error) {
-	id, found, err := readIdentity(fsys, dir)
+	owner, directory := self, fresh
+	found, err := readSmallFile(fsys, name, brokerIdentityMagic, func(r *wire.Reader) {
+		owner, directory = partition.BrokerID(r.Int32()), r.ID()
+	})
 	switch {
 	case err != nil:
-		return identity{}, err
+		return partition.UUID{}, err
+	case owner != self:
+		return partition.UUID{}, fmt.Errorf("directory %s is broker %d's, not broker %d's; give each broker its own", dir, owner, self)
 	case !found:
-		id = identity{broker: self, directory: fresh}
-		return id, writeIdentity(fsys, dir, id)
-	case id.broker != self:
-		return identity{}, fmt.Errorf("directory %s is broker %d's, not broker %d's; give each broker its own", dir, id.broker, self)
+		w := wire.NewWriter(nil)
+		w.Int32(int32(self))
+		w.ID(fresh)
+		err = log.WriteFile(fsys, name, brokerIdentityMagic, fileVersion, w.Bytes())
 	}
-	return id, nil
+	return directory, err
 }
 
 // incrementStartCount durably increments the start count, and returns the new value.

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 // An Inventory lists the contents of a stopped broker's directory.
@@ -44,18 +45,20 @@ func IsBrokerDir(fsys log.FS, path string) (bool, error) {
 
 // Inventory reads the identity of the directory and the end of each log. It changes nothing.
 func (s *StoppedBrokerDir) Inventory() (Inventory, error) {
-	identity, _, err := readIdentity(s.fsys, s.path)
+	inv := Inventory{Replicas: make(map[partition.ID]StoredReplica)}
+	_, err := readSmallFile(s.fsys, filepath.Join(s.path, brokerIdentityFile), brokerIdentityMagic, func(r *wire.Reader) {
+		inv.Broker, inv.Directory = partition.BrokerID(r.Int32()), r.ID()
+	})
 	if err != nil {
 		return Inventory{}, err
 	}
-	inv := Inventory{Broker: identity.broker, Directory: identity.directory, Replicas: make(map[partition.ID]StoredReplica)}
 	names, err := s.fsys.ReadDir(s.path)
 	if err != nil {
 		return Inventory{}, err
 	}
 	inv.OldCopy = slices.Contains(names, staleCopyMarkerFile)
 	_, err = log.ReadFile(s.fsys, filepath.Join(s.path, cleanShutdownFile), cleanShutdownMagic, fileVersion)
-	clean, logs := err == nil, journal.Caching(s.fsys)
+	clean, logs := err == nil, journal.FS{FS: s.fsys, Cache: journal.NewCache()}
 	for _, name := range names {
 		dir := filepath.Join(s.path, name)
 		if l, err := ReadLabel(s.fsys, dir); err == nil {
@@ -73,13 +76,14 @@ func (s *StoppedBrokerDir) Inventory() (Inventory, error) {
 	return inv, nil
 }
 
-func readStoredReplica(fsys log.FS, dir string, label Label, cleanShutdown bool) (StoredReplica, error) {
+func readStoredReplica(fsys journal.FS, dir string, label Label, cleanShutdown bool) (StoredReplica, error) {
 	r := StoredReplica{Label: label, Path: dir, LastEpoch: log.NoEpoch, NewestEpoch: log.NoEpoch}
 	damage, discarded, err := readDamageFile(fsys, dir)
 	if err != nil || discarded { // a discarded replica is empty, and its label says that it is behind
 		return r, err
 	}
-	l, recovery, err := viewIntactLog(fsys, dir, label)
+	fsys.OnDamage = func(d *journal.Damage) { r.Unreadable, damage = true, d }
+	l, recovery, err := log.View(fsys, dir, log.Config{SegmentBytes: label.Topic.SegmentBytes, MaxBatchBytes: partition.LargestBatch})
 	if log.Unreadable(err) {
 		r.Unreadable, r.Damage = true, err
 		return r, nil
@@ -97,14 +101,6 @@ func readStoredReplica(fsys log.FS, dir string, label Label, cleanShutdown bool)
 		}
 	}
 	return r, l.Close()
-}
-
-// viewIntactLog is like [log.View], but fails like [log.Open] if the journal has lost records.
-func viewIntactLog(fsys log.FS, dir string, label Label) (*log.Log, log.Recovery, error) {
-	if _, damage, err := journal.Preview(fsys, dir); err == nil && damage != nil {
-		return nil, log.Recovery{}, damage
-	}
-	return log.View(fsys, dir, log.Config{SegmentBytes: label.Topic.SegmentBytes, MaxBatchBytes: partition.LargestBatch})
 }
 
 // ClearOldCopyMarker lets [Open] accept a directory that was marked as an old copy.

@@ -1,10 +1,13 @@
 package datadir
 
 import (
+	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
@@ -43,17 +46,19 @@ func ridesPartition(n int) partition.ID {
 	return partition.ID{Topic: partition.UUID{1}, Partition: partition.PartitionID(n)}
 }
 
-// readAsRelease2 reads the first file that release 0.2.0 reads in a directory, as it does.
-func readAsRelease2(fsys log.FS) error {
-	_, err := log.ReadFile(fsys, "data/broker", brokerIdentityMagic, 1)
-	return err
+// firstGeneration is the file of the first process's journal that receives the commits.
+const firstGeneration = "data/__journal.0000000109000000.1"
+
+func journalCount(t *testing.T, fsys log.FS) int {
+	names, err := fsys.ReadDir("data")
+	require.NoError(t, err)
+	return len(journal.IDs(names))
 }
 
 func TestOpenReplaysJournalAfterCrashAtEveryFileOperation(t *testing.T) {
 	for n, crashed := 1, true; crashed; n++ {
 		disk, _, logs := dirWithJournal(t)
 		require.NoError(t, disk.PowerFail(nil))
-		require.ErrorIs(t, readAsRelease2(disk), log.ErrNewer)
 		disk.Crash(n)
 		_, err := openDir(disk)
 		crashed = err != nil
@@ -67,7 +72,7 @@ func TestOpenReplaysJournalAfterCrashAtEveryFileOperation(t *testing.T) {
 			require.Equal(t, l.End(), f.Log.End())
 		}
 		require.Equal(t, []partition.ID{ridesPartition(2)}, d.Suspects())
-		require.NoError(t, readAsRelease2(disk))
+		require.Zero(t, journalCount(t, disk))
 	}
 }
 
@@ -78,7 +83,6 @@ func TestCleanCloseLeavesNoJournal(t *testing.T) {
 	}
 	require.NoError(t, d.CloseLogs())
 	require.NoError(t, disk.PowerFail(nil))
-	require.NoError(t, readAsRelease2(disk))
 	names, err := disk.ReadDir("data")
 	require.NoError(t, err)
 	require.Equal(t, []string{"broker", "copies", "lives", "rides-0", "rides-1", "rides-2"}, names)
@@ -87,13 +91,13 @@ func TestCleanCloseLeavesNoJournal(t *testing.T) {
 func TestLostJournalDamagesOnlyReplicasThatUsedIt(t *testing.T) {
 	disk, _, _ := dirWithJournal(t)
 	require.NoError(t, disk.PowerFail(nil))
-	require.NoError(t, disk.Remove("data/journal.1"))
+	require.NoError(t, disk.Remove(firstGeneration))
 
 	stopped, err := ReadStoppedBrokerDir(disk, "data")
 	require.NoError(t, err)
 	inventory, err := stopped.Inventory()
 	require.NoError(t, err)
-	for range 2 { // the damage outlives the journal's files
+	for range 2 {
 		d, err := openDir(disk)
 		require.NoError(t, err)
 		for i := range 3 {
@@ -111,6 +115,43 @@ func TestLostJournalDamagesOnlyReplicasThatUsedIt(t *testing.T) {
 	f, _ := d.Found(ridesPartition(0))
 	require.NoError(t, f.Damage)
 	require.Zero(t, f.Log.End())
+}
+
+func TestJournalIsKeptWhileReplicaCannotBeOpened(t *testing.T) {
+	for name, fault := range map[string]logtest.Fault{
+		"journal unreadable": {Op: logtest.Read, Name: "__journal*"},
+		"segment unwritable": {Op: logtest.Write, Name: "*.log"},
+		"label unreadable":   {Op: logtest.Read, Name: "partition"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, _, logs := dirWithJournal(t)
+			require.NoError(t, disk.PowerFail(nil))
+			fault.Err, fault.Every = syscall.EIO, 1
+			disk.Inject(fault)
+			d, err := openDir(disk)
+			require.NoError(t, err)
+			f, _ := d.Found(ridesPartition(0))
+			require.Error(t, f.Damage)
+
+			require.NoError(t, disk.PowerFail(nil))
+			d, err = openDir(disk)
+			require.NoError(t, err)
+			f, _ = d.Found(ridesPartition(0))
+			require.NoError(t, f.Damage)
+			require.Equal(t, logs[0].End(), f.Log.End())
+			require.Zero(t, journalCount(t, disk))
+		})
+	}
+}
+
+func TestCleanCloseRemovesJournalAfterRemovalOnFullDisk(t *testing.T) {
+	disk, d, logs := dirWithJournal(t)
+	disk.Limit(disk.Used())
+	for i, l := range logs {
+		require.NoError(t, d.Remove([]Unwanted{{ID: ridesPartition(i), Path: fmt.Sprint("data/rides-", i), Log: l}})[0])
+	}
+	require.NoError(t, d.CloseLogs())
+	require.Zero(t, journalCount(t, disk))
 }
 
 func TestInventoryIncludesRecordsInJournal(t *testing.T) {

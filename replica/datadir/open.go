@@ -3,6 +3,7 @@ package datadir
 import (
 	"fmt"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica"
 )
@@ -25,9 +26,10 @@ func (d *Dir) openReplicas(replicas []Found) error {
 		}
 	}
 	recoveries, failed := make([]log.Recovery, len(replicas)), make([]error, len(replicas))
+	journals := journal.NewCache()
 	open := func(i int) {
 		if f := &replicas[i]; errs[i] == nil {
-			f.Log, recoveries[i], failed[i] = d.openLog(f.Path, f.Topic)
+			f.Log, recoveries[i], failed[i] = d.openLog(f.Path, f.Topic, journals)
 		}
 	}
 	if d.cfg.Each != nil {

@@ -41,7 +41,7 @@ func (d *Dir) Make(wanted []Label) []error {
 	}
 	recoveries := make([]log.Recovery, len(made))
 	errs = d.runUnlessFailed(errs, func(i int) (err error) {
-		made[i].Log, recoveries[i], err = d.openLog(made[i].Path, made[i].Topic)
+		made[i].Log, recoveries[i], err = d.openLog(made[i].Path, made[i].Topic, nil)
 		return err
 	})
 	for i, f := range made {
@@ -182,7 +182,7 @@ func (d *Dir) Discard(a *replica.Assignment, id partition.ID, topic partition.To
 			return err
 		}
 	}
-	l, recovery, err := d.openLog(f.Path, topic)
+	l, recovery, err := d.openLog(f.Path, topic, nil)
 	if err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func (p *brokerProcess) runPeriodicTasks() {
 		return
 	}
 	now := p.w.clock()
-	if _, err := p.dir.Journal().Maintain(now); err != nil && !log.Transient(err) {
+	if err := p.maintainJournal(); err != nil && !log.Transient(err) {
 		p.Offline(err)
 		return
 	}

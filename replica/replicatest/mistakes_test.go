@@ -208,8 +208,10 @@ var injectedBugs = []injectedBug{
 	{name: "balancing ignores pins", edits: []sourceEdit{{"replica/control/balance.go",
 		"desired := c.table.DesiredLeader(id)", "desired := s.Replicas[0]"}}},
 	// A log's journal entries stay valid when it is truncated or compacted, so replay restores them.
-	{name: "journal outlives a cut", inJournal: true, edits: []sourceEdit{{"internal/journal/member.go",
-		"func (m *Member) Leave() error {\n\tif !m.Joined() {", "func (m *Member) Leave() error {\n\tif true {"}}},
+	{name: "journal outlives a cut", inJournal: true, edits: []sourceEdit{
+		{"log/journal.go", "	l.checkpoint.membership = journal.Membership{}\n", ""},
+		{"log/journal.go", "	m.Leave()\n", ""},
+	}},
 	// A generation of the journal is reused before the segments are synced.
 	{name: "journal reused early", inJournal: true, edits: []sourceEdit{{"internal/journal/checkpoint.go",
 		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil"}}},

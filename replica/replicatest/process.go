@@ -179,6 +179,20 @@ func (p *brokerProcess) start() {
 	w.schedule(randomDuration(w.rng, 0, scrubInterval), b, needsResponsiveDisk, "scrub", p.scrubAllLogs)
 }
 
+// maintainJournal runs a few steps of the journal's background work, so that some checkpoints span
+// other events.
+func (p *brokerProcess) maintainJournal() error {
+	if !p.w.opt.Journal {
+		return nil
+	}
+	for range 1 + p.w.diskRand.IntN(8) {
+		if _, err := p.dir.Journal().Maintain(p.w.clock()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Offline ends the process because of a fatal error. A simulated crash ends it on the spot. After
 // any other error, the process notifies the controller and closes its files first.
 func (p *brokerProcess) Offline(err error) {
