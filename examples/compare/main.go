@@ -63,6 +63,7 @@ var (
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
 	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, tls, handlers, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
+	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}
 	short           = flag.Bool("short", false, "only show that everything works: one round with few records, and no Kafka without -kafka")
 	kafkaDir        = flag.String("kafka", "", "`directory` of an installed Kafka (default: Maven finds one)")
@@ -85,7 +86,7 @@ func main() {
 	flag.Var(&partitionCounts, "partitions", "`numbers` of partitions for the waiting senders, with commas")
 	flag.Parse()
 	if *short {
-		*rounds, *runTime = min(*rounds, 1), min(*runTime, minRunTime)
+		*rounds, *runTime, *jvmWarmUpTime = min(*rounds, 1), min(*runTime, minRunTime), 0
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -233,7 +234,7 @@ func runChildProcess(ctx context.Context, results resultSet, name string, args .
 		return err
 	}
 	args = append(args, "-contestant", name, fmt.Sprintf("-short=%v", *short),
-		"-row", *rowFilter, "-duration", runTime.String(), "-partitions", partitionCounts.String())
+		"-row", *rowFilter, "-duration", runTime.String(), "-warmup", jvmWarmUpTime.String(), "-partitions", partitionCounts.String())
 	cmd := exec.CommandContext(ctx, self, args...)
 	// An interrupt lets the child stop its brokers.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

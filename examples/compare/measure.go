@@ -85,7 +85,7 @@ func startCPUProfile() (stop func(), err error) {
 // measureWorkloads starts a system, warms it up, and runs the given workloads of the unsynced
 // scenario.
 func measureWorkloads(ctx context.Context, system cluster, spec systemSpec, rows []workload, report reportFunc) error {
-	c, warmUp := system.(systemUnderTest), spec.warmUpRecords
+	c, warmUpRecords := system.(systemUnderTest), spec.warmUpRecords
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // A hung system must not block the others.
 	defer cancel()
 	began := time.Now()
@@ -106,14 +106,14 @@ func measureWorkloads(ctx context.Context, system cluster, spec systemSpec, rows
 	}
 
 	if *replicaCount > 1 {
-		warmUp /= 2
+		warmUpRecords /= 2
 	}
 	if *short {
-		warmUp /= 100
+		warmUpRecords /= 100
 	}
 	const warmUpJobRecords = 50_000
-	for i := 0; i < warmUp; i += warmUpJobRecords {
-		w := workload{Records: min(warmUpJobRecords, warmUp), ValueBytes: 1 << 10, Partitions: 12, Replicas: *replicaCount}
+	for i := 0; i < warmUpRecords; i += warmUpJobRecords {
+		w := workload{Records: min(warmUpJobRecords, warmUpRecords), ValueBytes: 1 << 10, Partitions: 12, Replicas: *replicaCount}
 		if _, err := runWorkload(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}

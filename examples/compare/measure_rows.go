@@ -30,28 +30,27 @@ func timeRow(pids []int, run func() (records int, err error)) (r rowResult, err 
 	return r, nil
 }
 
-// warmUpRuns returns the number of runs that precede the measured ones.
-func warmUpRuns(spec systemSpec, brokers int) int {
-	switch {
-	case spec.warmUpRecords > 0:
-		return 6 // for the just-in-time compiler
-	case brokers > 1:
-		return 1 // A topic that is created before all brokers are ready has uneven leaders.
+// warmUp runs workloads without measuring them. A JVM runs them for the time of -warmup. Any other
+// cluster runs one, because a topic that is created before all brokers are ready has uneven leaders.
+func warmUp(ctx context.Context, c cluster, spec systemSpec, rows []workload) error {
+	began := time.Now()
+	for i := 0; i == 0 && rows[0].Replicas > 1 || isKafka(spec) && time.Since(began) < *jvmWarmUpTime; i++ {
+		w := rows[i%len(rows)]
+		w.Partitions = min(w.Partitions, 12)
+		if _, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
+			return err
+		}
 	}
-	return 0
+	return nil
 }
 
-// measureRows starts a system, warms it up if it needs that, and runs the given workloads.
+// measureRows starts a system, warms it up, and runs the given workloads.
 func measureRows(ctx context.Context, c cluster, spec systemSpec, rows []workload, report reportFunc) error {
 	if err := c.start(ctx); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
-	for i := range warmUpRuns(spec, rows[0].Replicas) {
-		w := rows[i%len(rows)]
-		w.Partitions = min(w.Partitions, 12)
-		if _, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("warm-up", i))); err != nil {
-			return fmt.Errorf("warm-up: %w", err)
-		}
+	if err := warmUp(ctx, c, spec, rows); err != nil {
+		return fmt.Errorf("warm-up: %w", err)
 	}
 	for i, w := range rows {
 		r, err := measureRow(ctx, c, newWorkloadRun(w, fmt.Sprint("row", i)))

@@ -49,7 +49,7 @@ var scenarios = []scenario{
 			{"listener", 3, kafkaProcesses, allSynced, 0, newGoBrokerProcesses},
 			{"NATS", 3, embeddedNATS, natsSynced, 0, withNilError(newNATS)},
 			{"kfake", 1, kafkaProcesses, "the broker has fsynced it (`SyncWrites`)", 0, newGoBrokerProcesses},
-			{"Kafka", 3, kafkaProcesses, kafkaSynced, kafkaWarmUpRecords, newKafka},
+			{"Kafka", 3, kafkaProcesses, kafkaSynced, 0, newKafka},
 		},
 		workloads: func() []workload {
 			return slices.Concat(senderWorkloads("1 broker", 1), senderWorkloads("3 brokers", 3))
@@ -63,7 +63,7 @@ var scenarios = []scenario{
 		systems: []systemSpec{
 			{"Samsa", 3, "a process for each broker, Samsa's client", allSynced, 0, newSamsaProcesses},
 			{"NATS", 3, "a process for each server, nats.go", natsSynced, 0, newNATSProcesses},
-			{"Kafka", 3, "a process for each broker, franz-go", kafkaSynced, kafkaWarmUpRecords, newKafka},
+			{"Kafka", 3, "a process for each broker, franz-go", kafkaSynced, 0, newKafka},
 		},
 		workloads: func() []workload {
 			return append(senderWorkloads("128 senders", 3),

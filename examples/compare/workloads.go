@@ -19,7 +19,7 @@ type systemSpec struct {
 	maxReplicas   int
 	deployment    string // the system's processes and how they communicate
 	ackCondition  string // the condition for acknowledging a record
-	warmUpRecords int    // number of records to send before the first workload
+	warmUpRecords int    // number of records to send before the first workload of the unsynced scenario
 	open          func(ctx context.Context, s setup) (cluster, error)
 }
 
