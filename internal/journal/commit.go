@@ -1,6 +1,9 @@
 package journal
 
-import "slices"
+import (
+	"runtime"
+	"slices"
+)
 
 // maxPreallocatedWrite is the largest write for which writing zeros ahead costs less than it saves.
 const maxPreallocatedWrite = 16 << 10
@@ -47,14 +50,30 @@ func (j *Journal) commit(e pendingEntry) (committed bool, err error) {
 	j.writing.lock()
 	defer j.writing.unlock()
 	defer close(g.done)
-	j.mu.Lock()
-	j.next, g.err = nil, j.err
-	j.mu.Unlock()
-	if g.err == nil {
+	if g.err = j.closeGroup(g); g.err == nil {
 		g.committed, err = j.writeFrame(g)
 		g.err = j.fail(err)
 	}
 	return g.committed, g.err
+}
+
+// maxYields bounds how long a commit waits for more entries.
+const maxYields = 4
+
+// closeGroup stops g from taking entries, and returns the journal's permanent error, if any. First it
+// yields for as long as that brings in more, because the flushes of one fetch response or one wave of
+// requests become runnable together, and the first would otherwise take an fsync for itself.
+func (j *Journal) closeGroup(g *commitGroup) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for yields, entries := 0, 0; yields < maxYields && len(g.entries) > entries; yields++ {
+		entries = len(g.entries)
+		j.mu.Unlock()
+		runtime.Gosched()
+		j.mu.Lock()
+	}
+	j.next = nil
+	return j.err
 }
 
 // writeFrame appends the group's frame to the current generation and syncs it. It returns false if
