@@ -45,6 +45,12 @@
 //   - Logs can share limits: [Memory] for cached batches, [FlushLimit] for concurrent syncs,
 //     [FileLimit] for open files, and [Space] for disk usage.
 //
+// # Logs of a broker
+//
+// A broker's logs share a journal, in which a flush may make batches durable before their segment is
+// synced. [Open], [View], [Verify] and [Repair] find that journal in the parent of the log's
+// directory. A log that a program opens itself never writes to one.
+//
 // # Tools
 //
 //   - [View] reads a log that another process has open.

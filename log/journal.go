@@ -9,7 +9,7 @@ import (
 
 // A broker's logs share a journal, which package internal/journal describes. A flush may then make
 // the newest batches durable there, and leave the segment dirty. The flush checkpoint covers only
-// what is synced in the segments, so a log's own files are consistent without the journal.
+// what is synced in the segments, and names the journal that has the rest.
 
 // A journalMember connects a log to its journal. The holder of the maintenance lock owns it.
 type journalMember struct {

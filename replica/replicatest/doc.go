@@ -30,7 +30,9 @@
 // written by the time it ends. A broker that has no vote follows the voters as it does in
 // production. Followers schedule full and incremental fetches with
 // [replica.FetchScheduler], and leaders serve them with [replica.Serving] and
-// [replica.FetchSession]. Only the interleaving of goroutines within one broker is not simulated.
+// [replica.FetchSession]. With [Options.Journal], logs share the broker's journal, whose checkpoints
+// are spread over several events. Only the interleaving of goroutines within one broker is not
+// simulated.
 //
 // # Terms
 //
