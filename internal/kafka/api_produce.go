@@ -48,6 +48,11 @@ type pendingProduce struct {
 	timeout time.Duration // what the first step has left of the request's timeout
 }
 
+// needsAttempt reports whether the first step has left a batch that must be forwarded or retried.
+func (p *pendingProduce) needsAttempt() bool {
+	return slices.ContainsFunc(p.writes, func(w partitionWrite) bool { return w.batch != nil && w.awaitAcks == nil })
+}
+
 // A partitionWrite is the work of a Produce request for one partition.
 type partitionWrite struct {
 	topic *partition.Topic
@@ -68,13 +73,8 @@ func (c *conn) handleProduce(ctx context.Context, req *kmsg.ProduceRequest) kmsg
 		c.pipeline.metadataOutdated = c.listener.router.View.Outdated()
 	}
 	p := c.startProduce(ctx, req)
-	awaitsAcks, needsAttempt := false, false
-	for i := range p.writes {
-		w := &p.writes[i]
-		awaitsAcks = awaitsAcks || w.awaitAcks != nil
-		needsAttempt = needsAttempt || w.awaitAcks == nil && w.batch != nil
-	}
-	if !needsAttempt && (awaitsAcks || !isFirst) {
+	awaitsAcks := slices.ContainsFunc(p.writes, func(w partitionWrite) bool { return w.awaitAcks != nil })
+	if !p.needsAttempt() && (awaitsAcks || !isFirst) {
 		return p
 	}
 	_ = c.pipeline.drain() // serveRequest checks the error
@@ -157,13 +157,11 @@ func (c *conn) finishProduce(ctx context.Context, p *pendingProduce, deadline *r
 		defer deadline.stop()
 	}
 	var unfinished []*partitionWrite
-	timedOut := false
+	timedOut, needsAttempt := false, p.needsAttempt()
 	for i := range p.writes {
 		w := &p.writes[i]
-		if w.awaitAcks != nil {
-			if w.result.Code = w.awaitAcks(ctx); w.result.Code == partition.OK {
-				c.completeWrite(ctx, w)
-			}
+		if !needsAttempt { // otherwise this wait would delay the attempts, or use up their time
+			c.awaitWrite(ctx, w)
 		}
 		if w.batch != nil {
 			unfinished = append(unfinished, w)
@@ -218,9 +216,23 @@ func (w *partitionWrite) shouldRetry() bool {
 	return isLeaderChange(w.result.Code) || w.result.Code.OutcomeUnknown() && w.batch.ProducerID() >= 0
 }
 
+// awaitWrite waits for the acknowledgement of a batch that the first step has appended, if that is
+// outstanding. It completes the write if it has succeeded.
+func (c *conn) awaitWrite(ctx context.Context, w *partitionWrite) {
+	if w.awaitAcks == nil {
+		return
+	}
+	if w.result.Code, w.awaitAcks = w.awaitAcks(ctx), nil; w.result.Code == partition.OK {
+		c.completeWrite(ctx, w)
+	}
+}
+
 // finishWrite sends the batch to the partition's leader until the result is final or ctx is done,
 // and completes the write.
 func (c *conn) finishWrite(ctx context.Context, req *kmsg.ProduceRequest, w *partitionWrite) {
+	if c.awaitWrite(ctx, w); w.batch == nil {
+		return
+	}
 	router := c.listener.router
 	expired := partition.NotLeader // the code if ctx ends; this one implies that nothing was written
 	var changed <-chan struct{}

@@ -206,3 +206,20 @@ func TestProduceReusesBuffersWithoutChangingStoredRecords(t *testing.T) {
 		require.Equal(t, want, f.fetchValues(5))
 	})
 }
+
+// A listener also stands in for the brokers that have none, so one request may have both kinds.
+func TestForwardedBatchDoesNotWaitForLocalBatchOfSameRequest(t *testing.T) {
+	withWireFixture(t, 3, func(t *testing.T, f *wireFixture) {
+		other, err := f.Leader(t.Context(), "a", 1)
+		require.NoError(t, err)
+		f.Delay(f.leader, other, 10*time.Millisecond)
+		defer f.holdSyncs()()
+		req := produceRequest(1, 0, batchOf("local"))
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: batchOf("forwarded")})
+		req.TimeoutMillis = 1000
+		f.send(req)
+		got := f.receive().(*kmsg.ProduceResponse).Topics[0].Partitions
+		require.Equal(t, errcode.RequestTimedOut, got[0].ErrorCode)
+		require.Zero(t, got[1].ErrorCode)
+	})
+}
