@@ -23,7 +23,7 @@ var allowedImports = map[string][]string{
 	// base
 	"log":              {"internal/journal"},
 	"internal/journal": {"log/vfs"},
-	"transport":        {"internal/stack"},
+	"transport":        {"internal/cork", "internal/stack"},
 	"transport/wire":   {},
 	"internal":         {},
 	"internal/metrics": {},
@@ -57,7 +57,7 @@ var allowedImports = map[string][]string{
 
 	// adapters
 	"internal/kafka": {
-		".", "internal/classic", "internal/cluster", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
+		".", "internal/classic", "internal/cluster", "internal/cork", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
 	},
 	"transport/kafka":           {".", "internal/kafka", "transport"},
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},

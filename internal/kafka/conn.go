@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cork"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +33,7 @@ const (
 type conn struct {
 	listener           *Listener
 	socket             net.Conn
-	corkable           *corkableSocket // socket, or the one below it; nil if socket has vectored writes
+	corkable           *cork.Socket // socket, or the one below it; nil if socket has vectored writes
 	reader             *bufio.Reader
 	abort              func()        // closes the socket and cancels all requests
 	readTimeout        time.Duration // applies to each read once the client has authenticated
@@ -104,7 +105,7 @@ func (c *conn) log(level slog.Level, event string, args ...any) {
 func (c *conn) initDeadlineAndTLS(ctx context.Context) error {
 	_ = c.socket.SetDeadline(time.Now().Add(authTimeout))
 	if c.listener.cfg.TLS != nil {
-		tlsConn, corkable := newTLSServer(c.socket, c.listener.cfg.TLS)
+		tlsConn, corkable := cork.TLSServer(c.socket, c.listener.cfg.TLS)
 		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			return fmt.Errorf("TLS: %w", err)
 		}
@@ -116,7 +117,7 @@ func (c *conn) initDeadlineAndTLS(ctx context.Context) error {
 		c.socket, c.corkable = tlsConn, corkable
 	}
 	if c.corkable == nil && !hasVectoredWrites(c.socket) {
-		c.corkable = &corkableSocket{Conn: c.socket}
+		c.corkable = &cork.Socket{Conn: c.socket}
 		c.socket = c.corkable
 	}
 	c.reader = bufio.NewReader(c)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/cork"
 )
 
 // A countingSocket is a net.Conn of a program's own type, which has no vectored writes.
@@ -54,7 +56,7 @@ func writeThroughConn(t *testing.T, server, client *tls.Config, pieces [][]byte)
 func TestPiecesShareWritesWithoutVectoredWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, cfg := range []*tls.Config{nil, newMutualTLSConfig(t)} {
-			_, writes := writeThroughConn(t, cfg, cfg, slices.Collect(slices.Chunk(randomBytes(corkBufferBytes*3/2), 1000)))
+			_, writes := writeThroughConn(t, cfg, cfg, slices.Collect(slices.Chunk(randomBytes(cork.BufferBytes*3/2), 1000)))
 			require.Equal(t, 2, writes)
 		}
 	})

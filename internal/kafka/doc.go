@@ -9,7 +9,7 @@
 //
 // Produce and Fetch have fast paths. A Produce request is read into a pooled buffer (buffer_pool.go),
 // and waits for its acknowledgements while the connection goes on (produce_pipeline.go). A Fetch
-// response is written without copying its records (fetch_encode.go, response.go, cork.go).
+// response is written without copying its records (fetch_encode.go, response.go).
 //
 // Package groups implements the consumer group protocols, package sasl the authentication
 // mechanisms, and package errcode the error codes.

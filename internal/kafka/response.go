@@ -1,12 +1,12 @@
 package kafka
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net"
 	"time"
 
+	"github.com/samsalog/samsa/internal/cork"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -44,7 +44,7 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response, mem *req
 		c.writeBuf = b
 	}
 	if c.needsCork(pieces) {
-		size += corkBufferBytes
+		size += cork.BufferBytes
 	}
 	if n := min(size, maxResponseReservationBytes); n > mem.bytes {
 		c.listener.memory.resizeReservation(&mem.memoryReservation, n)
@@ -79,12 +79,7 @@ func (c *conn) write(pieces ...[]byte) error {
 func (c *conn) writePieces(pieces [][]byte) error {
 	switch {
 	case c.needsCork(pieces):
-		c.corkable.cork()
-		var err error
-		for i := 0; i < len(pieces) && err == nil; i++ {
-			_, err = c.socket.Write(pieces[i])
-		}
-		return cmp.Or(err, c.corkable.uncork())
+		return c.corkable.WriteAll(c.socket, pieces)
 	case len(pieces) == 1:
 		_, err := c.socket.Write(pieces[0])
 		return err
@@ -95,7 +90,13 @@ func (c *conn) writePieces(pieces [][]byte) error {
 }
 
 // needsCork reports whether pieces would take several system calls unless the socket is corked.
-func (c *conn) needsCork(pieces [][]byte) bool {
-	const maxTLSRecordBytes = 16 << 10
-	return c.corkable != nil && (len(pieces) > 1 || len(pieces[0]) > maxTLSRecordBytes)
+func (c *conn) needsCork(pieces [][]byte) bool { return c.corkable != nil && cork.Helps(pieces) }
+
+// hasVectoredWrites reports whether net.Buffers writes to socket with one system call.
+func hasVectoredWrites(socket net.Conn) bool {
+	switch socket.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return true
+	}
+	return false
 }

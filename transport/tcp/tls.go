@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/cork"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -28,7 +29,7 @@ func (t *TCP) tlsDial(ctx context.Context, raw net.Conn, to transport.Addr) (net
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	conn := tls.Client(&tlsSocket{Conn: raw}, cfg)
+	conn := tls.Client(&cork.Socket{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return nil, fmt.Errorf("TLS: the other end closed the connection; a node without Config.TLS does so: %w", err)
@@ -48,7 +49,7 @@ func (t *TCP) tlsAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	conn := tls.Server(&tlsSocket{Conn: raw}, cfg)
+	conn, _ := cork.TLSServer(raw, cfg)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, handshakeError(err)
 	}

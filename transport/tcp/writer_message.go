@@ -1,12 +1,12 @@
 package tcp
 
 import (
-	"cmp"
 	"crypto/tls"
 	"encoding/binary"
 	"hash/crc32"
 	"net"
 
+	"github.com/samsalog/samsa/internal/cork"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -154,13 +154,11 @@ func (g *writeBuffer) writeTo(c net.Conn) error {
 
 // writeBuffers writes g.bufs with as few system calls as possible.
 func (g *writeBuffer) writeBuffers(c net.Conn) error {
-	tlsConn, ok := c.(*tls.Conn)
-	if !ok || len(g.bufs) == 1 && g.size <= maxRecordBytes {
-		_, err := g.bufs.WriteTo(c)
-		return err
+	if tlsConn, ok := c.(*tls.Conn); ok && cork.Helps(g.bufs) {
+		if socket, ok := tlsConn.NetConn().(*cork.Socket); ok {
+			return socket.WriteAll(c, g.bufs)
+		}
 	}
-	socket := tlsConn.NetConn().(*tlsSocket)
-	socket.cork()
 	_, err := g.bufs.WriteTo(c)
-	return cmp.Or(err, socket.uncork())
+	return err
 }

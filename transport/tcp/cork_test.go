@@ -3,6 +3,7 @@ package tcp
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/cork"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -72,7 +74,7 @@ func TestFailedWriteOfTLSRecordsFailsCallAtOnce(t *testing.T) {
 		synctest.Wait()
 		socket.broken.Store(true)
 		began := time.Now()
-		_, err = call(make([]byte, 2*maxRecordBytes))
+		_, err = call(make([]byte, 2*cork.MaxRecordBytes))
 		require.ErrorContains(t, err, "broken socket")
 		require.Zero(t, time.Since(began))
 	})
@@ -99,5 +101,25 @@ func TestBurstOfCallsGetsMatchingResponses(t *testing.T) {
 		close(synced)
 		callers.Wait()
 		require.Zero(t, time.Since(began), "no message may wait for a later one")
+	})
+}
+
+// A program's callback may assert the type of the socket that its listener has returned.
+func TestGetCertificateGetsAcceptedSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := newTestCA(t)
+		own := ca.issue("a")
+		var got net.Conn
+		cfg := &tls.Config{RootCAs: ca.pool(), GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			got = hello.Conn
+			return nil, errors.New("no certificate")
+		}}
+		server := mustNew(t, Config{TLS: func() (*tls.Config, error) { return cfg, nil }})
+		client := mustNew(t, mutualTLSConfig(ca, own))
+		near, far := net.Pipe()
+		go func() { _, _ = client.tlsDial(t.Context(), near, "a:1") }()
+		_, err := server.tlsAccept(t.Context(), far)
+		require.ErrorContains(t, err, "no certificate")
+		require.IsType(t, far, got)
 	})
 }
