@@ -100,7 +100,7 @@ func requireLogin(next http.Handler, users *usersFile, logger *slog.Logger) http
 // server fails, it calls fail. The returned function closes all connections.
 func serveHTTP(e endpoint, handler http.Handler, tlsConfig *tls.Config, logger *slog.Logger, fail func(error)) (stop func()) {
 	server := &http.Server{
-		Handler: handler, TLSConfig: tlsConfig,
+		Handler: handler, TLSConfig: tlsConfig.Clone(), // the server adds its protocols
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelInfo), // mostly failed TLS handshakes
 	}
