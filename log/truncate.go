@@ -11,8 +11,8 @@ import (
 )
 
 // Truncate durably removes the batch that contains end and all later batches. The log then ends at
-// the first offset of that batch, which may be below end. Once Truncate has returned, no crash
-// brings the removed batches back.
+// the first offset of that batch, which may be below end, but never below the start of the log. Once
+// Truncate has returned, no crash brings the removed batches back.
 //
 // If end is at or after the end of the log, Truncate removes only the epochs that have no batches
 // (KAFKA-10706). If end is before the start, the error is a [*RangeError]; use [Log.Reset] instead.
@@ -30,7 +30,9 @@ func (l *Log) Truncate(end Offset) error {
 		if err != nil {
 			return err
 		}
-		end = pos.offset
+		if end = pos.offset; end < l.Start() { // compaction has merged the start into an empty batch
+			return l.resetLocked(l.Start())
+		}
 		if err := l.leaveJournal(); err != nil {
 			return err
 		}
@@ -235,6 +237,11 @@ func (l *Log) Reset(start Offset) error {
 		return err
 	}
 	defer l.releaseMaintenanceLock()
+	return l.resetLocked(start)
+}
+
+// resetLocked is like Reset, but the maintenance lock must be held.
+func (l *Log) resetLocked(start Offset) error {
 	if err := l.leaveJournal(); err != nil {
 		return err
 	}
