@@ -295,11 +295,15 @@ func (w *checkpointFile) write(s checkpointSlot) error {
 	}
 	if err := w.writeSlot(s); err != nil {
 		w.needsRewrite = w.needsRewrite || w.syncedSequence != w.lastSlot.sequence // the write may have torn lastSlot
+		w.storedMembership[s.sequence%2] = unknownMembership
 		return err
 	}
 	w.lastSlot, w.needsRewrite, w.storedMembership[s.sequence%2] = s, false, s.membership
 	return nil
 }
+
+// unknownMembership stands for the contents of a slot after a failed write.
+var unknownMembership = journal.Membership{Journal: 1}
 
 // storeMembership makes w.membership durable in both slots, so that it survives the loss of either.
 func (w *checkpointFile) storeMembership(now time.Time) error {

@@ -65,6 +65,14 @@ type Cache struct {
 // NewCache returns an empty cache.
 func NewCache() *Cache { return &Cache{make(chanMutex, 1), make(map[string]*contents)} }
 
+// Needed reports whether a log has asked for the journal with the given ID in dir.
+func (c *Cache) Needed(dir string, id uint64) bool {
+	c.mu.lock()
+	defer c.mu.unlock()
+	_, asked := c.contents[filepath.Join(dir, stateFileName(id))]
+	return asked
+}
+
 // contentsFor reads a journal in the parent of a log's directory.
 func (f FS) contentsFor(logDir string, id uint64) (_ *contents, err error) {
 	dir := filepath.Join(logDir, "..")

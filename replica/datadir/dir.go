@@ -82,7 +82,7 @@ type Dir struct {
 	cfg             Config
 	unlock          func() error
 	journal         *journal.Journal // nil if Open has failed early
-	earlierJournals []uint64         // journals of earlier processes that are still on the disk
+	earlierJournals []earlierJournal
 
 	id                         partition.UUID
 	brokerStartCount           uint64
@@ -229,7 +229,6 @@ func (d *Dir) scanAndOpenReplicas() error {
 	if err != nil {
 		return err
 	}
-	d.earlierJournals = journal.IDs(names)
 	labels, removed := make([]Label, len(names)), []string(nil)
 	errs := d.runUnlessFailed(make([]error, len(names)), func(i int) (err error) {
 		labels[i], err = ReadLabel(d.cfg.FS, filepath.Join(d.cfg.Path, names[i]))
@@ -272,7 +271,12 @@ func (d *Dir) scanAndOpenReplicas() error {
 	if err := d.resumeRemovals(removed); err != nil {
 		return err
 	}
-	return d.openReplicas(replicas)
+	journals := journal.NewCache()
+	err = d.openReplicas(replicas, journals)
+	for _, id := range journal.IDs(names) {
+		d.earlierJournals = append(d.earlierJournals, earlierJournal{id, journals.Needed(d.cfg.Path, id)})
+	}
+	return err
 }
 
 // unidentifiedPartitionDirError returns the error for a directory whose partition cannot be

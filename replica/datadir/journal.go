@@ -33,25 +33,32 @@ func (d *Dir) openLog(path string, topic partition.TopicConfig, earlier *journal
 	return log.Open(fsys, path, d.cfg.Log(topic))
 }
 
-// maxKeptJournals bounds the disk space of a broker that keeps crashing while it has a replica that
-// it cannot open.
-const maxKeptJournals = 4
+// maxUnclaimedJournals is how many journals are kept for replicas that are too damaged to name theirs.
+// It bounds the disk space of a broker that keeps crashing while it has such a replica.
+const maxUnclaimedJournals = 2
 
 // removeEarlierJournals removes the journals of earlier processes. While a replica's log cannot be
-// opened, it keeps the oldest ones, which may hold that replica's newest records.
+// opened, it keeps those that may hold its newest records: the oldest ones, and all that a log has
+// asked for during Open.
 func (d *Dir) removeEarlierJournals() error {
 	if len(d.earlierJournals) == 0 {
 		return nil
 	}
-	keep := 0
-	if slices.ContainsFunc(d.IDs(), func(id partition.ID) bool { f, _ := d.Found(id); return f.Log == nil }) {
-		keep = min(maxKeptJournals, len(d.earlierJournals))
-	}
-	for _, id := range d.earlierJournals[keep:] {
-		if err := journal.Remove(d.cfg.FS, d.cfg.Path, id); err != nil {
+	anyUnopened := slices.ContainsFunc(d.IDs(), func(id partition.ID) bool { f, _ := d.Found(id); return f.Log == nil })
+	var kept []earlierJournal
+	for i, j := range d.earlierJournals {
+		if anyUnopened && (j.needed || i < maxUnclaimedJournals) {
+			kept = append(kept, j)
+		} else if err := journal.Remove(d.cfg.FS, d.cfg.Path, j.id); err != nil {
 			return err
 		}
 	}
-	d.earlierJournals = d.earlierJournals[:keep]
+	d.earlierJournals = kept
 	return nil
+}
+
+// An earlierJournal is the journal of an earlier process that is still on the disk.
+type earlierJournal struct {
+	id     uint64
+	needed bool // a log has asked for it during Open
 }

@@ -165,3 +165,37 @@ func TestInventoryIncludesRecordsInJournal(t *testing.T) {
 	require.Equal(t, logs[0].End(), inventory.Replicas[ridesPartition(0)].End)
 	require.Equal(t, changes, disk.Mutations())
 }
+
+// Partition 2, which never used a journal, stays corrupt while the broker crashes several times.
+func TestNewestJournalIsKeptBesideLongDamagedReplica(t *testing.T) {
+	disk, _, logs := dirWithJournal(t)
+	require.NoError(t, disk.Remove("data/rides-2/flushed"))
+	require.NoError(t, disk.SyncDir("data/rides-2"))
+	for range maxUnclaimedJournals + 3 {
+		require.NoError(t, disk.PowerFail(nil))
+		d, err := openDir(disk)
+		require.NoError(t, err)
+		d.Journal().Enable()
+		for n := range 2 * journaledBatches {
+			f, _ := d.Found(ridesPartition(n % 2))
+			logs[n%2] = f.Log
+			_, err = f.Log.Append(0, newBatch())
+			require.NoError(t, err)
+			_, err = f.Log.Flush()
+			require.NoError(t, err)
+		}
+	}
+
+	require.NoError(t, disk.PowerFail(nil))
+	disk.Inject(logtest.Fault{Op: logtest.Read, Name: "__journal*", Err: syscall.EIO, Every: 1})
+	_, err := openDir(disk)
+	require.NoError(t, err)
+
+	require.NoError(t, disk.PowerFail(nil)) // also ends the fault
+	d, err := openDir(disk)
+	require.NoError(t, err)
+	f, _ := d.Found(ridesPartition(0))
+	require.NoError(t, f.Damage)
+	require.Equal(t, logs[0].End(), f.Log.End())
+	require.Equal(t, maxUnclaimedJournals+1, journalCount(t, disk))
+}

@@ -11,7 +11,7 @@ import (
 // openReplicas opens the logs of the replicas that scanAndOpenReplicas found, and adds the replicas
 // to d.unusedReplicas. It opens them concurrently, to use the parallelism of the disk and the CPUs.
 // If one fails, the others are still added, so that the caller can close them.
-func (d *Dir) openReplicas(replicas []Found) error {
+func (d *Dir) openReplicas(replicas []Found, journals *journal.Cache) error {
 	discarded := make([]bool, len(replicas))
 	errs := d.runUnlessFailed(make([]error, len(replicas)), func(i int) (err error) {
 		replicas[i].Damage, discarded[i], err = readDamageFile(d.cfg.FS, replicas[i].Path)
@@ -26,7 +26,6 @@ func (d *Dir) openReplicas(replicas []Found) error {
 		}
 	}
 	recoveries, failed := make([]log.Recovery, len(replicas)), make([]error, len(replicas))
-	journals := journal.NewCache()
 	open := func(i int) {
 		if f := &replicas[i]; errs[i] == nil {
 			f.Log, recoveries[i], failed[i] = d.openLog(f.Path, f.Topic, journals)
