@@ -161,3 +161,25 @@ func TestCallbacksCanSendWhileBufferIsFull(t *testing.T) {
 		require.Equal(t, 400, c.records)
 	})
 }
+
+// A waitingCluster answers like a broker in the same process whose wait for replicas is canceled.
+type waitingCluster struct{ slowLinkCluster }
+
+func (*waitingCluster) Produce(ctx context.Context, _ partition.ProduceRequest, _ log.Batch) (partition.ProduceResponse, error) {
+	<-ctx.Done()
+	return partition.ProduceResponse{Code: partition.TimedOut}, nil
+}
+
+func TestCanceledSendDoesNotCountAsSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logOutput bytes.Buffer
+		p, err := New(Config{Logger: slog.New(slog.NewTextHandler(&logOutput, nil))}, &waitingCluster{})
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, err = p.SendSync(ctx, &Record{Topic: "t"})
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NoError(t, p.Close(t.Context()))
+		require.Empty(t, logOutput.String())
+	})
+}

@@ -128,7 +128,7 @@ func (q *partitionQueue) sendWithRetries(b *batch) batchOutcome {
 		if a.resultClass != window.Retry {
 			return q.finalOutcome(b, &a)
 		}
-		if a.timedOut {
+		if a.timedOut && !b.allRecordsCanceled() { // a local broker reports a canceled wait as a timeout
 			q.recordAttemptTimeout(b, a.timeout)
 			timeout = max(timeout, min(2*timeout, pace.Longest))
 		}
