@@ -169,16 +169,18 @@ func (f *latencyTrackingFile) Truncate(size int64) error {
 // diskStallDetector decides when a disk counts as unresponsive: once a call has been pending for
 // the session timeout, or for three times the duration of the slowest recent call if that is
 // longer. A disk that is merely slow therefore stalls its broker once, rather than at every sync.
-// It is a pure state machine.
+// A disk that is fast again after a hang gets the short threshold back. It is a pure state machine.
 type diskStallDetector struct {
 	sessionTimeout time.Duration
 	slowestCall    time.Duration // duration of the slowest recent call
 	slowestCallAt  time.Time     // when slowestCall was observed
+	fastPolls      int           // consecutive polls that found only fast calls; those that found no call are not counted
 	stalled        bool
 }
 
 const (
 	slowDiskCallHistoryWindow = 10 * time.Minute // how long a slow call is remembered
+	fastPollsToRecover        = 20               // polls after which a fast disk's slow calls are forgotten sooner
 	maxStallThreshold         = time.Minute      // upper limit on the threshold that slow calls can cause
 )
 
@@ -190,7 +192,13 @@ func (s *diskStallDetector) stallThreshold() time.Duration {
 // observeLatencies updates the detector with the result of pollLatencies.
 func (s *diskStallDetector) observeLatencies(now time.Time, pending, slow time.Duration) {
 	s.stalled = pending >= s.stallThreshold()
-	if !s.stalled && (slow >= s.slowestCall || now.Sub(s.slowestCallAt) > slowDiskCallHistoryWindow) {
+	if max(pending, slow) >= s.sessionTimeout/6 {
+		s.fastPolls = 0
+	} else if slow > 0 {
+		s.fastPolls++
+	}
+	forgotten := s.fastPolls >= fastPollsToRecover || now.Sub(s.slowestCallAt) > slowDiskCallHistoryWindow
+	if !s.stalled && (slow >= s.slowestCall || forgotten) {
 		s.slowestCall, s.slowestCallAt = slow, now
 	}
 }

@@ -36,7 +36,13 @@ func TestDiskStallThresholdAdaptsToSlowDisk(t *testing.T) {
 	}
 	st = diskStallDetector{sessionTimeout: 3 * s}
 	st.observeLatencies(start, 0, time.Hour)
-	require.Equal(t, maxStallThreshold, st.stallThreshold())
+	for _, slow := range []time.Duration{0, 2 * s, time.Millisecond} { // an idle, a slow and a fast disk
+		require.Equal(t, maxStallThreshold, st.stallThreshold())
+		for range fastPollsToRecover {
+			st.observeLatencies(start, 0, slow)
+		}
+	}
+	require.Equal(t, 3*s, st.stallThreshold())
 }
 
 const syncOps = logtest.Sync | logtest.SyncDir
