@@ -249,3 +249,19 @@ func TestRepairWithoutSegmentsSurvivesCrashes(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyAcceptsLogThatCrashedBeforeItsFirstBatch(t *testing.T) {
+	for n, crashed := 1, true; crashed; n++ {
+		d := logtest.NewDisk(log.NewMemFS())
+		l := openLog(t, d, "d", log.Config{})
+		var b log.Builder
+		b.Append(1, nil, []byte("value"), nil)
+		d.Crash(n)
+		_, err := l.Append(1, b.Build())
+		crashed = err != nil
+		d.Revive()
+		report, err := log.Verify(d, "d")
+		require.NoError(t, err)
+		require.Empty(t, report.Damage, "crash at change %d", n)
+	}
+}

@@ -213,6 +213,9 @@ func inspectLog(fsys FS, dir string) (*logInspection, error) {
 	if x.epochsErr != nil {
 		x.epochs = learned
 	}
+	if len(x.segments) == 1 && x.segmentWalkers[0].size == 0 {
+		x.epochsErr = nil // a crash may precede the first epoch checkpoint, and the first append writes it
+	}
 	return x, nil
 }
 
