@@ -62,8 +62,8 @@ func previewJournal(fsys FS, dir string) (view FS, replay journalReplay, err err
 		view, result, previewErr := journals.Preview(dir, s.membership, int64(s.flushedEnd))
 		previewed := s.membership
 		if s, err = readCheckpointSlot(journals.FS, dir); s.membership == previewed { // a running broker may have ended it
-			if result.Damage != nil && journals.OnDamage != nil {
-				journals.OnDamage(result.Damage)
+			if journals.OnPreview != nil {
+				journals.OnPreview(result)
 			}
 			replay, err = newJournalReplay(result, previewErr)
 			return view, replay, err

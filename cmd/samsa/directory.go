@@ -161,7 +161,8 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			return err
 		}
 		var bad []string
-		fsys := journal.FS{FS: log.OS(), Cache: journal.NewCache()}
+		torn := false
+		fsys := journal.FS{FS: log.OS(), Cache: journal.NewCache(), OnPreview: func(r journal.Result) { torn = torn || r.Torn && r.Damage == nil }}
 		for i, dir := range dirs {
 			c.showProgress("logs verified: %d of %d", i, len(dirs))
 			d, err := diagnosePartitionDir(fsys, dir, brokers)
@@ -177,6 +178,10 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			if len(d.Damage) > 0 {
 				bad = append(bad, dir)
 			}
+		}
+		if torn {
+			c.warn("the broker's journal ends in an incomplete write. That is normal after a power failure, and loses no acknowledged record; " +
+				"if the file was cut short in another way, records of the last second may be missing")
 		}
 		if len(bad) > 0 {
 			return problemFoundError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))

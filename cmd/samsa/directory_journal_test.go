@@ -53,3 +53,11 @@ func TestVerifyDumpAndRepairUseJournal(t *testing.T) {
 	s.mustRun("verify", orders)
 	require.Equal(t, "8\n9\n", s.mustRun("dump -raw -from 8", filepath.Join(orders, firstSegmentFile)))
 }
+
+func TestVerifyWarnsOfTornJournal(t *testing.T) {
+	dir := createPowerFailedBrokerDir(t)
+	files, err := filepath.Glob(filepath.Join(dir, "__journal.*.1"))
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(files[0], 500))
+	(&cliRunner{t: t}).requireExit(0, "ends in an incomplete write", "verify", dir)
+}

@@ -35,7 +35,7 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 			return err
 		}
 		var damage *journal.Damage
-		l, _, err := log.View(journal.FS{FS: log.OS(), OnDamage: func(d *journal.Damage) { damage = d }}, c.args[0], log.Config{})
+		l, _, err := log.View(journal.FS{FS: log.OS(), OnPreview: func(r journal.Result) { damage = r.Damage }}, c.args[0], log.Config{})
 		if err != nil {
 			return err
 		}

@@ -127,6 +127,9 @@ func (c *contents) scanGeneration(generation uint64) (generationScan, error) {
 	}
 	defer f.Close()
 	g, err := (&scanner{file: f, id: c.id, generation: generation}).scan()
+	if size, err := f.Size(); err == nil && size < headerSize { // an end mark is synced before the generation is listed
+		c.recordInvalidFrame(generation, 0)
+	}
 	if g.gapAt >= 0 {
 		c.recordInvalidFrame(generation, g.gapAt)
 	}

@@ -124,6 +124,12 @@ func TestShortenedJournalIsDamagedBelowCommittedPosition(t *testing.T) {
 	}
 }
 
+func TestEmptiedJournalIsDamagedEvenInItsFirstSecond(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	c := crashedJournal{broker: b, crashed: b.afterPowerFailure(nil), want: b.states()}
+	require.Equal(t, "CCC", c.outcome(func(d *logtest.Disk) { writeFile(t, d, firstGeneration, nil) }))
+}
+
 func TestLostJournalFileMakesEveryMemberCorrupt(t *testing.T) {
 	c := newCrashedJournal(t)
 	for _, name := range []string{stateFile, firstGeneration} {

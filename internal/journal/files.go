@@ -43,8 +43,8 @@ type FS struct {
 	Journal *Journal // the journal that an opened log uses; may be nil
 	Cache   *Cache   // of the journals of earlier processes; may be nil
 
-	// OnDamage, if set, is called if a log that is opened read-only may lack committed entries.
-	OnDamage func(*Damage)
+	// OnPreview, if set, receives the result for a member that is read without a replay.
+	OnPreview func(Result)
 }
 
 // Unwrap returns fsys if it is an [FS], and otherwise an FS without a journal or a cache.

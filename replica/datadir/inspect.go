@@ -82,7 +82,11 @@ func readStoredReplica(fsys journal.FS, dir string, label Label, cleanShutdown b
 	if err != nil || discarded { // a discarded replica is empty, and its label says that it is behind
 		return r, err
 	}
-	fsys.OnDamage = func(d *journal.Damage) { r.Unreadable, damage = true, d }
+	fsys.OnPreview = func(result journal.Result) {
+		if result.Damage != nil {
+			r.Unreadable, damage = true, result.Damage
+		}
+	}
 	l, recovery, err := log.View(fsys, dir, log.Config{SegmentBytes: label.Topic.SegmentBytes, MaxBatchBytes: partition.LargestBatch})
 	if log.Unreadable(err) {
 		r.Unreadable, r.Damage = true, err

@@ -24,6 +24,8 @@ func (n *Node) logDataDirEvent(e datadir.Event) {
 	case datadir.Opened:
 		if e.Err != nil {
 			n.logger.Warn("copy found damaged; it serves nothing until it is repaired", "dir", e.Path, "error", e.Err)
+		} else if e.Recovery.Lost {
+			n.logger.Warn("log found with an incomplete last write", "dir", e.Path, "end", e.Log.End())
 		}
 	case datadir.Unlabelled:
 		n.logger.Warn("copy found without a readable label; it serves nothing until it is repaired", "dir", e.Path, "error", e.Err)
