@@ -37,8 +37,8 @@ func (j *Journal) Maintain(now time.Time) (active bool, err error) {
 	}
 	if j.saved.first != j.generation {
 		err = j.continueCheckpoint()
-	} else if j.needsCheckpoint(now) {
-		err = j.beginCheckpoint()
+	} else if due, old := j.needsCheckpoint(now); due {
+		err = j.beginCheckpoint(now, old)
 	}
 	if err == nil && now.Sub(j.savedAt) >= MaintenanceInterval {
 		j.savedAt, err = now, j.saveState(j.withCommittedPosition(j.saved))
@@ -46,14 +46,15 @@ func (j *Journal) Maintain(now time.Time) (active bool, err error) {
 	return true, j.fail(err)
 }
 
-func (j *Journal) needsCheckpoint(now time.Time) bool {
+// needsCheckpoint reports whether the current generation should end, and whether it is old.
+func (j *Journal) needsCheckpoint(now time.Time) (due, old bool) {
 	j.writing.lock()
 	defer j.writing.unlock()
-	if j.end > 0 && j.firstUsedAt.IsZero() {
-		j.firstUsedAt = now
+	if j.begunAt.IsZero() {
+		j.begunAt = now
 	}
-	old := j.end > 0 && now.Sub(j.firstUsedAt) >= maxGenerationAge
-	return old || j.end >= j.cfg.GenerationBytes || j.cannotGrow || j.tornGeneration != 0
+	old = now.Sub(j.begunAt) >= maxGenerationAge
+	return old || j.end >= j.cfg.GenerationBytes || j.cannotGrow || j.tornGeneration != 0, old
 }
 
 // withCommittedPosition returns s with the end of the current generation, which s must list.
@@ -64,15 +65,24 @@ func (j *Journal) withCommittedPosition(s state) state {
 	return s
 }
 
-// beginCheckpoint starts the next generation.
-func (j *Journal) beginCheckpoint() error {
+// beginCheckpoint starts the next generation. If the current one is old, commits are too few to
+// overwrite the records in either file soon, so both are emptied.
+func (j *Journal) beginCheckpoint(now time.Time, old bool) error {
+	if old {
+		if err := j.truncateIdleFile(0); err != nil {
+			return err
+		}
+	}
 	if err := j.prepareGeneration(j.generation + 1); err != nil {
 		return err
 	}
 	if err := j.saveState(j.withCommittedPosition(state{first: j.generation, last: j.generation + 1})); err != nil {
 		return err
 	}
-	j.switchGeneration()
+	if j.reusableBytes = j.switchGeneration(); old {
+		j.reusableBytes = 0
+	}
+	j.begunAt = now
 	j.requestMaintenance()
 	return nil
 }
@@ -95,14 +105,17 @@ func (j *Journal) prepareGeneration(generation uint64) error {
 	return writeAndSync(f, endMark, 0)
 }
 
-// switchGeneration directs commits to the next generation, which the state file must list.
-func (j *Journal) switchGeneration() {
+// switchGeneration directs commits to the next generation, which the state file must list. It returns
+// the size of the previous one.
+func (j *Journal) switchGeneration() (previousSize int64) {
 	j.writing.lock()
 	defer j.writing.unlock()
 	j.generation++
-	j.end, j.cannotGrow, j.firstUsedAt = 0, false, time.Time{}
+	previousSize = j.end
+	j.end, j.cannotGrow, j.begunAt = 0, false, time.Time{}
 	j.retiring, j.unsynced = j.unsynced, nil
 	j.syncers = 1 + len(j.retiring)/logsPerSyncer
+	return previousSize
 }
 
 // logsPerSyncer is the number of retiring logs for which one is synced at a time. With more logs,
@@ -132,11 +145,22 @@ func (j *Journal) retireGeneration() error {
 	}
 	j.retiring = nil
 	j.writing.lock()
-	defer j.writing.unlock()
 	if j.tornGeneration < j.generation {
 		j.tornGeneration = 0
 	}
-	return nil
+	j.writing.unlock()
+	return j.truncateIdleFile(j.reusableBytes)
+}
+
+// truncateIdleFile shortens the file that has no live generation, so that the records in it do not
+// outlive their deletion from the logs.
+func (j *Journal) truncateIdleFile(size int64) error {
+	f := &j.files[(j.generation+1)%2]
+	if f.File == nil || f.size <= size {
+		return nil
+	}
+	f.size = max(size, headerSize) // the next generation begins with an end mark
+	return f.Truncate(size)
 }
 
 func (j *Journal) saveState(s state) error {

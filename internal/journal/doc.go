@@ -31,7 +31,8 @@
 // Commits append frames to the current generation. [Journal.Maintain] starts the next generation in
 // the other of two files, syncs the logs that have entries in the previous one, and then retires it.
 // Reusing the files means that a commit overwrites allocated blocks, so its fsync has no file system
-// metadata to write.
+// metadata to write. Retired records must not stay in them, because their logs may delete them. So
+// the files are emptied whenever a generation lasts 30 s, and are otherwise soon overwritten.
 //
 // The journal is only an optimization. If it refuses a commit, because the disk is full or a
 // checkpoint is slow, the log syncs its segment instead. A failed sync of the journal or of a member

@@ -52,12 +52,13 @@ type Journal struct {
 	maintenance, writing chanMutex
 
 	// The maintenance lock guards these fields.
-	inUse       bool      // files may exist
-	saved       state     // contents of the state file
-	retiring    []*Member // members that are still to be synced before the previous generation is retired
-	syncers     int       // how many of them are synced at once
-	savedAt     time.Time // when Maintain last recorded the committed position
-	firstUsedAt time.Time // when Maintain first saw the current generation in use
+	inUse         bool      // files may exist
+	saved         state     // contents of the state file
+	retiring      []*Member // members that are still to be synced before the previous generation is retired
+	syncers       int       // how many of them are synced at once
+	savedAt       time.Time // when Maintain last recorded the committed position
+	reusableBytes int64     // how much of the previous generation's file is kept for reuse
+	begunAt       time.Time // when Maintain first saw the current generation
 
 	// The writing lock guards these fields. Changing files or generation takes the maintenance lock too.
 	files      [2]generationFile

@@ -233,6 +233,32 @@ func TestJournalTakesNoSpaceFromNearlyFullDisk(t *testing.T) {
 	b.requireDurable()
 }
 
+func TestRetiredRecordsDoNotStayInJournal(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{GenerationBytes: 4000})
+	hasLargeRecord := func() bool {
+		both := append(readFile(t, b.disk, stateFile+".0"), readFile(t, b.disk, stateFile+".1")...)
+		return strings.Contains(string(both), strings.Repeat(".", 100))
+	}
+	fill := func(generations, writes, padding int) {
+		for range generations {
+			for i := range writes {
+				require.NoError(t, b.write(i%3, padding))
+			}
+			require.NoError(t, b.maintain(0))
+		}
+	}
+	fill(2, 6, 900)
+	require.True(t, hasLargeRecord())
+	fill(2, 30, 0)
+	require.False(t, hasLargeRecord(), "after two shorter generations")
+
+	fill(2, 6, 900)
+	require.NoError(t, b.maintain(30*time.Second))
+	require.False(t, hasLargeRecord(), "after an empty generation has become old")
+	b.writeRounds(1)
+	b.requireDurable()
+}
+
 func TestJournalIsRemovedWhenIdleAndOnClose(t *testing.T) {
 	b := newBusyBroker(t, journal.Config{})
 	requirePlain := func() {

@@ -81,6 +81,7 @@ func checkExpiredRecordsDeleted(m *model, s *clusterSnapshot) error {
 			limit := ""
 			switch {
 			case strings.HasPrefix(f.dir, handlerGroup+".again"): // requeue topics are checked by finish
+			case strings.Contains(f.path, "/__journal.") && !r.failedAt.IsZero(): // it may be there as a recent letter
 			case !strings.HasPrefix(f.dir, handlerGroup+".dead"):
 				limit = r.exceededLimit(s.startedAt)
 			case !r.deadLetterRemovedAt.IsZero() && s.startedAt.Sub(r.deadLetterRemovedAt) > day:
