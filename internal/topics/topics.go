@@ -1,4 +1,4 @@
-// Package topics names Samsa's internal topics.
+// Package topics names the topics that Samsa keeps for itself, and matches topic names with patterns.
 package topics
 
 import (

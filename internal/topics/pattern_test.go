@@ -1,0 +1,82 @@
+package topics
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestMatch(t *testing.T) {
+	names := []string{"orders", "orders.eu", "orders.eu.paid", "orders-eu", "Orders.eu", "old.orders.eu", "users.paid"}
+	for entry, want := range map[string][]string{
+		"orders":        {"orders"},
+		"orders.*":      {"orders.eu"},
+		"orders.**":     {"orders.eu", "orders.eu.paid"},
+		"orders*":       {"orders", "orders-eu"},
+		"orders.*.paid": {"orders.eu.paid"},
+		"*.paid":        {"users.paid"},
+		"**.paid":       {"orders.eu.paid", "users.paid"},
+		"*":             {"orders", "orders-eu"},
+		"**":            names,
+	} {
+		require.NoError(t, Validate(entry))
+		require.Equal(t, want, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !Match(entry, name) }), entry)
+	}
+	require.True(t, MatchAny([]string{"users", "orders.*"}, "orders.eu"))
+	require.False(t, MatchAny([]string{"users", "orders.*"}, "users.paid"))
+	require.False(t, Match(strings.Repeat("**a", 80)+"b", strings.Repeat("a", 249)), "backtracking would never finish")
+}
+
+func randomString(rng *rand.Rand, alphabet string, maxLen int) string {
+	b := make([]byte, 1+rng.IntN(maxLen))
+	for i := range b {
+		b[i] = alphabet[rng.IntN(len(alphabet))]
+	}
+	return string(b)
+}
+
+func TestMatchAgreesWithRegexp(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	translate := strings.NewReplacer("**", ".*", "*", `[^.]*`, ".", `\.`)
+	for range 300 {
+		pattern := randomString(rng, "ab.**", 6)
+		re := regexp.MustCompile("^" + translate.Replace(pattern) + "$")
+		for range 30 {
+			name := randomString(rng, "ab.", 6)
+			require.Equal(t, re.MatchString(name), Match(pattern, name), "%q, %q", pattern, name)
+		}
+	}
+}
+
+func TestValidateExplainsForeignSyntax(t *testing.T) {
+	for entry, want := range map[string]string{
+		"orders.#":                     "use **",
+		"orders.>":                     "use **",
+		`^orders\..*`:                  "regular expressions",
+		"orders-.*":                    "regular expressions",
+		".*":                           "regular expressions",
+		"orders.[a-z]":                 "regular expressions",
+		"orders.***":                   "only wildcards",
+		"orders.* ":                    "use 1 to 249",
+		"":                             "use 1 to 249",
+		strings.Repeat("a", 249) + "*": "use 1 to 249",
+	} {
+		require.ErrorContains(t, Validate(entry), want, entry)
+	}
+}
+
+func TestBelongsToHandlers(t *testing.T) {
+	exists := func(name string) bool { return name == "a.b.dead" || name == "a.b.again" }
+	for name, want := range map[string]bool{
+		"a.b.dead": true, "a.b.again": true, "g.again-0123456789abcdef": true, "g.wait-0123456789abcdef": true,
+		"players.dead": false, "try.again": false, "g.wait-list": false, "g.wait-0123456789abcdeX": false, "dead": false,
+	} {
+		require.Equal(t, want, BelongsToHandlers(name, 1<<20, exists), name)
+	}
+	require.True(t, BelongsToHandlers("new.dead", HandlerBatchBytes, exists))
+	require.False(t, BelongsToHandlers("videos", HandlerBatchBytes, exists))
+}
