@@ -29,11 +29,13 @@ var allowedImports = map[string][]string{
 	"internal/metrics": {},
 	"internal/topics":  {},
 
+	"internal/testhook": {},
+
 	// rules, and the runtime around them
-	"partition": {"log", "transport/wire", "internal/metrics", "internal/stack"},
+	"partition": {"log", "transport/wire", "internal/metrics", "internal/stack", "internal/testhook"},
 	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook"},
 
 	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
 
@@ -41,6 +43,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol": {"internal/classic", "log", "partition", "offsets", "group", "transport", "transport/wire"},
 	"internal/cluster": {
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
+		"internal/testhook",
 	},
 	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
@@ -69,8 +72,8 @@ var allowedImports = map[string][]string{
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
 
 	// programs
-	"samsatest": {".", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":   {".", "service/health"},
+	"samsatest": {".", "internal/cluster", "internal/testhook", "log", "partition", "replica", "offsets", "group", "transport"},
+	"service":   {".", "service/health", "internal/testhook"},
 	"examples":  {".", "service", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
 	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/health"},
 

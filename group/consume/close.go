@@ -41,6 +41,7 @@ func (c *Consumer) Close(ctx context.Context) error {
 	signalNonBlocking(c.wakeDelivery)
 	c.mu.Unlock()
 	defer close(done)
+	defer c.unregisterTestHooks()
 
 	timeout := time.AfterFunc(shutdownTimeout, func() { close(c.closeTimedOut) })
 	defer timeout.Stop()

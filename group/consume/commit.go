@@ -30,6 +30,11 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	if c.ctx.Err() != nil {
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}
+	return c.interceptCommit(func() error { return c.commitRecords(ctx, recs) })
+}
+
+// commitRecords implements Commit for an open consumer in a group.
+func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 	if len(recs) == 0 {
 		return c.commitProcessedOffsets(ctx, nil)
 	}

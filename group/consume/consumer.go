@@ -59,6 +59,8 @@ type Consumer struct {
 	membership             membership
 
 	externalStoreOutage externalStoreOutage // errors of Config.External; not guarded by mu
+
+	testHooks testHooks
 }
 
 // New returns a consumer, or an error that lists all problems with cfg. It starts no goroutines.
@@ -88,6 +90,7 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 			Assignor: cfg.Assignor, Instance: cfg.Instance, Rack: cfg.Rack, Client: cfg.Client, Home: cfg.Home, Seen: cfg.Seen, Retention: cfg.CommitRetention,
 		})
 	}
+	c.registerTestHooks()
 	return c, nil
 }
 
@@ -246,6 +249,7 @@ func (c *Consumer) acquireForReading() error {
 		return ErrInUse
 	}
 	c.loopOrPollActive = true
+	c.testHooks.recordReader()
 	if !c.started {
 		c.started = true
 		c.goroutines.Go(c.run)

@@ -114,6 +114,11 @@ func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 			return &Error{p.Place, fmt.Errorf("its metadata have %d bytes, and may have %d", len(p.Metadata), offsets.MaxMetadata)}
 		}
 	}
+	return c.interceptCommit(func() error { return c.commitPositions(ctx, positions) })
+}
+
+// commitPositions implements CommitAt for valid positions.
+func (c *Consumer) commitPositions(ctx context.Context, positions []Position) error {
 	metadata := make([]string, len(positions))
 	for i, p := range positions {
 		metadata[i] = p.Metadata

@@ -19,6 +19,7 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
@@ -78,6 +79,8 @@ type Router struct {
 
 	lastSyncFailed atomic.Bool  // whether the last SyncMetadataBestEffort failed
 	openListeners  atomic.Int32 // number of open listeners; see RegisterListener
+
+	testHooks atomic.Pointer[testhook.Registry] // nil outside a test cluster
 
 	mu           sync.Mutex // guards the fields below
 	callContexts span.Stock

@@ -34,7 +34,7 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 	data := b.encode(q.beginAttempt(b), q.producer.cfg.Compression)
 	began := q.producer.clock.now()
 	ctx := w.acquireContext(b, a.timeout)
-	resp, err := q.producer.cluster.Produce(ctx, partition.ProduceRequest{
+	resp, err := q.produce(ctx, partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
 		// The leader's timeout is slightly shorter, so that its TimedOut response arrives in time.
 		TimeoutMs: int32(min(max(1, (a.timeout-a.timeout/16)/time.Millisecond), math.MaxInt32)),
@@ -65,7 +65,12 @@ func (q *partitionQueue) beginAttempt(b *batch) window.BatchID {
 func (q *partitionQueue) classifyAttemptResult(b *batch, code partition.Code, err error) window.Verdict {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch {
+	switch injected, ok := errors.AsType[injectedError](err); {
+	case ok:
+		if injected.outcomeUnknown {
+			q.inFlightWindow.Lost(&b.inFlightState)
+		}
+		return window.Refused
 	case errors.Is(err, ErrNotSent):
 		return q.inFlightWindow.NotSent()
 	case err != nil:

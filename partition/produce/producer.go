@@ -33,6 +33,7 @@ type Producer struct {
 
 	metadata      metadataCache
 	failureLogger sendFailureLogger
+	testHooks     testHooks
 
 	mu            sync.Mutex // guards writes to topics and the fields below; acquired before queue.mu
 	missingTopics map[string]missingTopic
@@ -52,6 +53,7 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	p.metadata, p.missingTopics, p.failureLogger.logger = metadataCacheFor(cluster), make(map[string]missingTopic), cfg.Logger
 	p.failureLogger.allProducersFailures = &cfg.Counts.failuresWithoutCallback
 	p.topics.Store(&topicIndex{stale: p.metadata.Outdated()})
+	p.registerTestHooks()
 	return p, nil
 }
 
@@ -200,6 +202,7 @@ func (p *Producer) Close(ctx context.Context) error {
 		}
 	})
 	p.failureLogger.flush()
+	p.unregisterTestHooks()
 	return err
 }
 

@@ -72,6 +72,8 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	if fn == nil {
 		return errors.New("handle: the handler is nil")
 	}
+	activity := newActivityReporter(client, cfg.Group)
+	defer activity.unregister()
 	if err := createDeadLetterTopics(ctx, client, cfg.Group); err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -82,7 +84,7 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	isolationLock, release := isolationLockFor(client)
 	defer release()
 	for {
-		if err := runGroupMember(ctx, client, cfg, fn, isolationLock); !errors.Is(err, errResubscribe) {
+		if err := runGroupMember(ctx, client, cfg, fn, isolationLock, activity); !errors.Is(err, errResubscribe) {
 			return err
 		}
 	}
@@ -90,7 +92,7 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 
 // runGroupMember joins the group and handles records until ctx is done, an error occurs, or the
 // subscription must change (errResubscribe).
-func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, isolationLock *handlerIsolationLock) (err error) {
+func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, isolationLock *handlerIsolationLock, activity *activityReporter) (err error) {
 	r := &runner{
 		client: client, requeueTopics: requeueTopics(client, cfg), deadLetterIDs: newDeadLetterIDIndex(client, cfg.Group), isolationLock: isolationLock,
 		maintenanceTrigger: make(chan struct{}, 1), forwardTopicCheckedAt: make(map[string]time.Time),
@@ -116,6 +118,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Fu
 	if r.consumer, err = client.NewConsumer(consumerCfg); err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
+	defer activity.track(r)()
 	return r.run(ctx, cancelHandlers)
 }
 

@@ -1,0 +1,85 @@
+package consume
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// testHooks connects a consumer to package samsatest. It is zero outside a test cluster.
+type testHooks struct {
+	registry   *testhook.Registry
+	unregister func()
+	reader     int64 // see testhook.ConsumerState.Reader; guarded by the consumer's mu
+}
+
+func (c *Consumer) registerTestHooks() {
+	r := testhook.Of(c.cluster)
+	if r == nil {
+		return
+	}
+	c.testHooks.registry = r
+	c.testHooks.unregister = r.Consumers.Add(testhook.Consumer{
+		State: c.stateForTest,
+		Seek: func(p testhook.Partition, offset int64) error {
+			return c.Seek(TopicPartition{p.Topic, partition.PartitionID(p.Number)}, log.Offset(offset))
+		},
+	})
+}
+
+func (c *Consumer) unregisterTestHooks() {
+	if c.testHooks.registry != nil {
+		c.testHooks.unregister()
+	}
+}
+
+// recordReader records the calling goroutine as the one that reads. The caller must hold mu.
+func (h *testHooks) recordReader() {
+	if h.registry != nil {
+		h.reader = testhook.GoroutineID()
+	}
+}
+
+func (c *Consumer) stateForTest() testhook.ConsumerState {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := &c.membership
+	s := testhook.ConsumerState{
+		Group: c.cfg.Group, Member: c.cfg.Member, Topics: c.cfg.Topics,
+		Reader: c.testHooks.reader, Reading: c.loopOrPollActive, Processing: c.appProcessingRecords,
+		Rebalancing: c.closing || m.rebalanceWorkerRunning || m.session != nil && !m.sessionEnded && m.session.Epoch() == group.Join,
+	}
+	for _, tp := range c.cfg.Partitions {
+		s.Partitions = append(s.Partitions, testhook.Partition{Topic: tp.Topic, Number: int(tp.Partition)})
+	}
+	for _, p := range c.partitions {
+		pos := testhook.Position{Partition: testhook.Partition{Topic: p.name.Topic, Number: int(p.name.Partition)}, TopicID: p.id.Topic, Next: -1, Paused: p.paused}
+		if p.hasPosition {
+			pos.Next = int64(p.nextOffset)
+		}
+		s.Positions = append(s.Positions, pos)
+	}
+	return s
+}
+
+// interceptCommit runs a commit that the application has requested, subject to the faults that a
+// test has armed. The commits of package handle are exempt, because it repeats a failed one and the
+// application never sees the error.
+func (c *Consumer) interceptCommit(commit func() error) (err error) {
+	r := c.testHooks.registry
+	if r == nil || slices.ContainsFunc(r.Handlers.All(), func(h testhook.Handler) bool { return h.Group == c.cfg.Group }) {
+		return commit()
+	}
+	fault, triggered := r.Intercept(testhook.Target{Group: c.cfg.Group}, func() bool {
+		err = commit()
+		return err == nil
+	})
+	if triggered {
+		err = &CommitError{Group: c.cfg.Group, Unknown: fault.Unknown, Err: testhook.ErrInjected}
+		c.countCommitError(err)
+	}
+	return err
+}

@@ -1,0 +1,61 @@
+package testhook
+
+import (
+	"errors"
+	"slices"
+)
+
+// ErrInjected is the cause of every failure that a [Fault] produces.
+var ErrInjected = errors.New("failure injected by samsatest")
+
+// A Target selects the writes that a fault applies to. Exactly one field is set.
+type Target struct {
+	Topic string // sends to this topic
+	Group string // commits of this group
+}
+
+// A Fault makes one write fail.
+type Fault struct {
+	Target
+	Unknown bool // the caller is told that the outcome is unknown
+	Stored  bool // the write takes effect nevertheless; requires Unknown
+}
+
+// Arm makes f apply to the next write to its target that no earlier fault applies to.
+func (r *Registry) Arm(f Fault) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.faults = append(r.faults, f)
+}
+
+// Disarm removes the faults for a target that have not been triggered, and returns their number.
+func (r *Registry) Disarm(target Target) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := len(r.faults)
+	r.faults = slices.DeleteFunc(r.faults, func(f Fault) bool { return f.Target == target })
+	return before - len(r.faults)
+}
+
+// Intercept performs a write, unless a fault prevents it. write reports whether it took effect. If
+// triggered is true, the caller must report the fault in place of the result, and must not retry.
+//
+// A fault with Stored stays armed until a write takes effect.
+func (r *Registry) Intercept(target Target, write func() (stored bool)) (f Fault, triggered bool) {
+	r.mu.Lock()
+	if i := slices.IndexFunc(r.faults, func(f Fault) bool { return f.Target == target }); i >= 0 {
+		f, triggered = r.faults[i], true
+		r.faults = slices.Delete(r.faults, i, i+1)
+	}
+	r.mu.Unlock()
+	if triggered && !f.Stored {
+		return f, true
+	}
+	if stored := write(); triggered && !stored {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.faults = slices.Insert(r.faults, 0, f)
+		return Fault{}, false
+	}
+	return f, triggered
+}

@@ -1,0 +1,141 @@
+// Package testhook connects package samsatest to the producers, consumers and handlers of the
+// clients in a test cluster. They report their activity to a [Registry], and consult it for injected
+// faults. Outside such a cluster the registry is nil, and they do neither.
+package testhook
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A Registry is shared by the clients of one test cluster. It is safe for concurrent use.
+type Registry struct {
+	Producers Set[Producer]
+	Consumers Set[Consumer]
+	Handlers  Set[Handler]
+
+	mu     sync.Mutex
+	faults []Fault // armed and not yet triggered, oldest first
+}
+
+// Of returns the registry of a client's router, or nil if it has none.
+func Of(router any) *Registry {
+	if r, ok := router.(interface{ TestHooks() *Registry }); ok {
+		return r.TestHooks()
+	}
+	return nil
+}
+
+// OfClient returns the registry of a *samsa.Client, or nil if it has none.
+func OfClient(client any) *Registry { return Of(routerOfClient(client)) }
+
+// routerOfClient is supplied by package cluster, which this package cannot import.
+var routerOfClient func(client any) any
+
+// RegisterRouterLookup installs the function with which [OfClient] finds a client's router. It is
+// called once, from a variable declaration, which is why it has a result.
+func RegisterRouterLookup(f func(client any) any) struct{} {
+	routerOfClient = f
+	return struct{}{}
+}
+
+// A Set holds the open producers, consumers or handlers. The zero value is empty.
+type Set[T any] struct {
+	mu     sync.Mutex
+	nextID int
+	items  map[int]T
+}
+
+// Add adds an item, and returns a function that removes it and may be called more than once.
+func (s *Set[T]) Add(item T) (remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.items == nil {
+		s.items = make(map[int]T)
+	}
+	id := s.nextID
+	s.nextID++
+	s.items[id] = item
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.items, id)
+	}
+}
+
+// All returns the items in the order in which they were added.
+func (s *Set[T]) All() []T {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make([]T, 0, len(s.items))
+	for _, id := range slices.Sorted(maps.Keys(s.items)) {
+		all = append(all, s.items[id])
+	}
+	return all
+}
+
+// A Producer is an open producer.
+type Producer struct {
+	// Pending returns the topics with records whose results have not been reported yet.
+	Pending func() []string
+}
+
+// A Consumer is an open consumer.
+type Consumer struct {
+	State func() ConsumerState
+	Seek  func(p Partition, offset int64) error
+}
+
+// A Partition identifies a partition by topic name and partition number.
+type Partition struct {
+	Topic  string
+	Number int
+}
+
+// ConsumerState is a consistent snapshot of a consumer.
+type ConsumerState struct {
+	Group, Member string      // empty without a group
+	Topics        []string    // the topics of which it, or its group, reads every partition
+	Partitions    []Partition // the partitions that its configuration lists
+
+	Reader      int64 // ID of the goroutine that began the latest loop or Poll; 0 before the first
+	Reading     bool  // a loop or Poll is running
+	Processing  bool  // the application has received records, and has not requested more
+	Rebalancing bool  // the consumer is joining or leaving its group, or changing its partitions
+	Positions   []Position
+}
+
+// A Position is a consumer's progress in one of its partitions.
+type Position struct {
+	Partition
+	TopicID [16]byte
+	Next    int64 // the next offset to deliver; -1 if it is not known yet
+	Paused  bool
+}
+
+// A Handler is a call of handle.Run that has not returned.
+type Handler struct {
+	Group string
+	State func() HandlerState
+}
+
+// HandlerState is a consistent snapshot of a handler's work on the records that its consumer has
+// delivered. The consumer reports the undelivered ones.
+type HandlerState struct {
+	// Busy says what the handler is doing, such as "is handling 2 records". It is empty only if the
+	// handler will do nothing but commit until a record arrives or a waiting one is due.
+	Busy string
+	// Waiting lists records that wait for a time. If there are many, it may omit all but the
+	// earliest retry and the earliest scheduled record.
+	Waiting []WaitingRecord
+}
+
+// A WaitingRecord is a record that a handler will start at a known time.
+type WaitingRecord struct {
+	Partition
+	Offset int64
+	Due    time.Time
+	Retry  bool // an attempt has failed or was postponed; otherwise the sender scheduled the record
+}

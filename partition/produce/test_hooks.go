@@ -1,0 +1,62 @@
+package produce
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// testHooks connects a producer to package samsatest. It is zero outside a test cluster.
+type testHooks struct {
+	registry   *testhook.Registry
+	unregister func()
+}
+
+func (p *Producer) registerTestHooks() {
+	if r := testhook.Of(p.cluster); r != nil {
+		p.testHooks.registry = r
+		p.testHooks.unregister = r.Producers.Add(testhook.Producer{Pending: p.pendingTopics})
+	}
+}
+
+func (p *Producer) unregisterTestHooks() {
+	if p.testHooks.registry != nil {
+		p.testHooks.unregister()
+	}
+}
+
+// pendingTopics returns the topic of each queue that has records or is running their callbacks.
+func (p *Producer) pendingTopics() (topics []string) {
+	for _, q := range p.queues() {
+		q.mu.Lock()
+		if q.hasSender {
+			topics = append(topics, q.topic.name)
+		}
+		q.mu.Unlock()
+	}
+	return topics
+}
+
+// An injectedError is the result of an attempt that a test has made fail. It is never retried.
+type injectedError struct{ outcomeUnknown bool }
+
+func (injectedError) Error() string { return testhook.ErrInjected.Error() }
+func (injectedError) Unwrap() error { return testhook.ErrInjected }
+
+// produce calls [Cluster.Produce], subject to the faults that a test has armed.
+func (q *partitionQueue) produce(ctx context.Context, req partition.ProduceRequest, data log.Batch) (resp partition.ProduceResponse, err error) {
+	p := q.producer
+	if p.testHooks.registry == nil {
+		return p.cluster.Produce(ctx, req, data)
+	}
+	fault, triggered := p.testHooks.registry.Intercept(testhook.Target{Topic: q.topic.name}, func() bool {
+		resp, err = p.cluster.Produce(ctx, req, data)
+		return err == nil && resp.Code == partition.OK
+	})
+	if triggered {
+		return partition.ProduceResponse{}, injectedError{fault.Unknown}
+	}
+	return resp, err
+}

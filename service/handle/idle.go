@@ -1,0 +1,59 @@
+package handle
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/testhook"
+)
+
+// An activityReporter lets package samsatest determine whether a call of Run is idle.
+type activityReporter struct {
+	runner     atomic.Pointer[runner] // nil while there is no group member
+	unregister func()
+}
+
+// newActivityReporter registers a call of Run with the client's test cluster, if it has one. The
+// call counts as busy whenever it has no runner.
+func newActivityReporter(client *samsa.Client, group string) *activityReporter {
+	a := &activityReporter{unregister: func() {}}
+	if hooks := testhook.OfClient(client); hooks != nil {
+		a.unregister = hooks.Handlers.Add(testhook.Handler{Group: group, State: a.state})
+	}
+	return a
+}
+
+// track reports the state of r, whose consumer must exist, until the returned function is called.
+func (a *activityReporter) track(r *runner) (untrack func()) {
+	a.runner.Store(r)
+	return func() { a.runner.Store(nil) }
+}
+
+func (a *activityReporter) state() (state testhook.HandlerState) {
+	r := a.runner.Load()
+	if r == nil {
+		return testhook.HandlerState{Busy: "is starting"}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.stopping || r.readCtx.Err() != nil:
+		state.Busy = "is stopping"
+	case r.runningAttempts > 0:
+		state.Busy = fmt.Sprintf("has %d calls in progress", r.runningAttempts)
+	}
+	for _, s := range r.partitions {
+		unfinished := s.window.UnfinishedOffsets()
+		switch due := s.window.Due(); {
+		case len(unfinished) == 0:
+		case !due.IsZero():
+			state.Waiting = append(state.Waiting, testhook.WaitingRecord{
+				Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(unfinished[0]), Due: due, Retry: true,
+			})
+		case state.Busy == "":
+			state.Busy = fmt.Sprintf("has not started offset %d of %s/%d", unfinished[0], s.tp.Topic, s.tp.Partition)
+		}
+	}
+	return state
+}
