@@ -35,7 +35,7 @@ var allowedImports = map[string][]string{
 	"partition": {"log", "transport/wire", "internal/metrics", "internal/stack", "internal/testhook"},
 	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook", "internal/topics"},
 
 	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
 

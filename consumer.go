@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Start selects where a consumer begins to read a partition that has no committed offset. The zero
@@ -69,6 +70,12 @@ type ConsumerConfig struct {
 	// Group is the name of the consumer group, and Topics is the subscription. The members of a
 	// group share the partitions of Topics, and commit the offsets of the records that they have
 	// processed. If a topic does not exist yet, the consumer waits for it.
+	//
+	// An entry of Topics may be a pattern, in which * matches any characters except a dot, and **
+	// matches any characters: "orders.*" matches "orders.eu", and "orders.**" also "orders.eu.paid".
+	// The consumer follows the matching topics as they are created and deleted, and reads new ones
+	// from their first record, even with StartLatest. A pattern never matches internal topics, the
+	// topics that package service/handle keeps for a group, or topics that the client may not read.
 	Group  string
 	Topics []string
 
@@ -191,7 +198,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	if !cfg.Start.timestamp.IsZero() {
 		in.Start, in.Since = consume.AtTime, unixMillis(cfg.Start.timestamp)
 	}
-	inner, err := consume.New(in, c.router)
+	inner, err := consume.New(in, c.router.ForConsumer(in))
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
@@ -203,9 +210,9 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	return out, nil
 }
 
-// subscribedTopics returns the topics that a consumer with this configuration reads.
+// subscribedTopics returns the topics that the configuration names.
 func subscribedTopics(cfg ConsumerConfig) []string {
-	names := slices.Clone(cfg.Topics)
+	names := slices.DeleteFunc(slices.Clone(cfg.Topics), topics.IsPattern)
 	for _, p := range cfg.Partitions {
 		if !slices.Contains(names, p.Topic) {
 			names = append(names, p.Topic)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -184,7 +185,7 @@ func (c Config) withDefaults() Config {
 }
 
 // validate reports all problems of a config whose defaults have been applied.
-func (c Config) validate() error {
+func (c Config) validate(allowPatterns bool) error {
 	var errs []error
 	switch {
 	case c.Group != "" && len(c.Partitions) > 0:
@@ -215,7 +216,7 @@ func (c Config) validate() error {
 	if c.Start > AtTime {
 		errs = append(errs, fmt.Errorf("Start has no value %d: %w", c.Start, partition.Unsupported))
 	}
-	if errs = append(append(errs, c.checkNames()...), c.checkLimits()...); len(errs) > 0 {
+	if errs = append(append(errs, c.checkNames(allowPatterns)...), c.checkLimits()...); len(errs) > 0 {
 		return fmt.Errorf("bad ConsumerConfig: %w", errors.Join(errs...))
 	}
 	return nil
@@ -223,13 +224,17 @@ func (c Config) validate() error {
 
 // checkNames rejects invalid names and partition numbers. Otherwise the consumer would wait forever
 // for something that cannot exist.
-func (c Config) checkNames() (errs []error) {
+func (c Config) checkNames(allowPatterns bool) (errs []error) {
 	const maxTopics = 1 << 16 // the most that a coordinator decodes
 	if c.Group != "" && len(c.Topics) > maxTopics {
 		errs = append(errs, fmt.Errorf("Topics has %d names; the limit for a group is %d", len(c.Topics), maxTopics))
 	}
 	for _, name := range c.Topics {
-		errs = append(errs, partition.CheckName(name))
+		if err := topics.Validate(name); err != nil {
+			errs = append(errs, fmt.Errorf("%w: Topics has %w", partition.InvalidTopic, err))
+		} else if !allowPatterns {
+			errs = append(errs, partition.CheckName(name))
+		}
 	}
 	for _, p := range c.Partitions {
 		errs = append(errs, partition.CheckName(p.Topic))

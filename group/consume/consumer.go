@@ -57,6 +57,7 @@ type Consumer struct {
 	resolvingStartOffsets  bool
 	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
 	membership             membership
+	subscription           subscription
 
 	externalStoreOutage externalStoreOutage // errors of Config.External; not guarded by mu
 
@@ -66,11 +67,12 @@ type Consumer struct {
 // New returns a consumer, or an error that lists all problems with cfg. It starts no goroutines.
 func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	subscription := newSubscription(cfg.Topics, cluster)
+	if err := cfg.validate(subscription.matcher != nil); err != nil {
 		return nil, err
 	}
 	c := &Consumer{
-		cfg: cfg, cluster: cluster,
+		cfg: cfg, cluster: cluster, subscription: subscription,
 		wakeDelivery: make(chan struct{}, 1), checkAllPartitions: make(chan struct{}, 1), checkFetchQueue: make(chan struct{}, 1), appIdleSignal: make(chan struct{}, 1),
 		commitSem: make(chan struct{}, 1), closeTimedOut: make(chan struct{}),
 	}
@@ -85,7 +87,7 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	if cfg.Group != "" {
 		c.membership.session = group.NewSession(group.SessionConfig{
-			Group: cfg.Group, Member: cfg.Member, Topics: cfg.Topics,
+			Group: cfg.Group, Member: cfg.Member, Topics: subscription.names,
 			Session: cfg.SessionTimeout, Rebalance: cfg.RebalanceTimeout,
 			Assignor: cfg.Assignor, Instance: cfg.Instance, Rack: cfg.Rack, Client: cfg.Client, Home: cfg.Home, Seen: cfg.Seen, Retention: cfg.CommitRetention,
 		})

@@ -358,7 +358,7 @@ type namedPartition struct {
 // earlier revocations are confirmed.
 func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPartition {
 	for waited := false; ; waited = true {
-		topics, changed := c.cluster.Topics(c.cfg.Topics)
+		topics, changed := c.cluster.Topics(c.subscribedTopics())
 		var resolved []namedPartition
 		missing := false
 		c.mu.Lock()

@@ -17,6 +17,9 @@ func (c *Consumer) run() {
 	if c.membership.session == nil {
 		c.goroutines.Go(c.watchTopics)
 	}
+	if m := c.subscription.matcher; m != nil {
+		c.goroutines.Go(func() { m.WatchMatches(c.ctx, c.subscribe) })
+	}
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for all := true; c.ctx.Err() == nil; {
@@ -49,7 +52,8 @@ func (c *Consumer) tickGroupSession(now time.Time) {
 		return
 	}
 	c.mu.Lock()
-	due := !c.membership.sessionEnded && (!c.membership.started || !c.membership.nextTickAt.IsZero() && !now.Before(c.membership.nextTickAt))
+	first := !c.membership.started && c.subscription.matcher == nil // with patterns, subscribe sends the join
+	due := !c.membership.sessionEnded && (first || !c.membership.nextTickAt.IsZero() && !now.Before(c.membership.nextTickAt))
 	c.membership.started = true
 	c.mu.Unlock()
 	if due {
@@ -119,35 +123,40 @@ func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, change
 // watchTopics tracks the partitions of a consumer without a group. It waits for partitions that do
 // not exist yet, and follows topics that are deleted and recreated.
 func (c *Consumer) watchTopics() {
-	names := slices.Clone(c.cfg.Topics)
-	for _, tp := range c.cfg.Partitions {
-		names = append(names, tp.Topic)
-	}
 	warned := make(map[TopicPartition]bool)
 	for {
+		subscribed := c.subscribedTopics()
+		names := slices.Clone(subscribed)
+		for _, tp := range c.cfg.Partitions {
+			names = append(names, tp.Topic)
+		}
 		topics, changed := c.cluster.Topics(names)
 		for i, tp := range c.cfg.Partitions {
-			if n := topics[len(c.cfg.Topics)+i].Partitions; n > 0 && int(tp.Partition) >= n && !warned[tp] {
+			if n := topics[len(subscribed)+i].Partitions; n > 0 && int(tp.Partition) >= n && !warned[tp] {
 				warned[tp] = true
 				c.cfg.Logger.Warn("partition not found; its consumer waits until it is added", "topic", tp.Topic, "partition", tp.Partition, "partitions", n)
 			}
 		}
 		c.mu.Lock()
+		if c.subscription.matcher != nil {
+			c.dropUnmatchedPartitions(subscribed)
+		}
 		parts := make(map[TopicPartition]*partitionState, len(c.partitions))
 		for _, p := range c.partitions {
 			parts[p.name] = p
 		}
 		for i, t := range topics {
-			if i < len(c.cfg.Topics) {
+			if i < len(subscribed) {
 				c.trackTopic(parts, t)
 			} else {
-				c.trackPartition(parts, t, c.cfg.Partitions[i-len(c.cfg.Topics)])
+				c.trackPartition(parts, t, c.cfg.Partitions[i-len(subscribed)])
 			}
 		}
 		c.mu.Unlock()
 		signalNonBlocking(c.checkAllPartitions)
 		select {
 		case <-changed:
+		case <-c.subscription.changed:
 		case <-c.ctx.Done():
 			return
 		}
@@ -166,13 +175,15 @@ func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t To
 	}
 }
 
-// trackTopic tracks all partitions of a topic. Partitions that are added later are read from their
-// first record, even if Start is Latest. The caller must hold mu.
+// trackTopic tracks all partitions of a topic. Partitions that are added later, and matching topics
+// that are created later, are read from their first record, even if Start is Latest. The caller must
+// hold mu.
 func (c *Consumer) trackTopic(parts map[TopicPartition]*partitionState, t Topic) {
-	known := parts[TopicPartition{t.Name, 0}] != nil
+	m := c.subscription.matcher
+	fromStart := parts[TopicPartition{t.Name, 0}] != nil || m != nil && m.CreatedLater(t)
 	for n := range partition.PartitionID(t.Partitions) {
 		tp := TopicPartition{t.Name, n}
-		added := known && parts[tp] == nil
+		added := fromStart && parts[tp] == nil
 		c.trackPartition(parts, t, tp)
 		if added && c.cfg.Start == Latest {
 			parts[tp].resetPosition(offsetEpoch{0, log.NoEpoch})

@@ -48,9 +48,12 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 	defer c.mu.Unlock()
 	m := &c.membership
 	s := testhook.ConsumerState{
-		Group: c.cfg.Group, Member: c.cfg.Member, Topics: c.cfg.Topics,
+		Group: c.cfg.Group, Member: c.cfg.Member, Topics: c.subscription.names,
 		Reader: c.testHooks.reader, Reading: c.loopOrPollActive, Processing: c.appProcessingRecords,
 		Rebalancing: c.closing || m.rebalanceWorkerRunning || m.session != nil && !m.sessionEnded && m.session.Epoch() == group.Join,
+	}
+	if sub := &c.subscription; sub.matcher != nil && c.started && (sub.pending || !sub.matcher.MatchesSettled()) {
+		s.Topics, s.Rebalancing = nil, true
 	}
 	for _, tp := range c.cfg.Partitions {
 		s.Partitions = append(s.Partitions, testhook.Partition{Topic: tp.Topic, Number: int(tp.Partition)})

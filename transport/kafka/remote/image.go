@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -18,7 +19,7 @@ import (
 // offsetsTopicID is the ID of a placeholder for the offsets topic, which Samsa clients use to
 // locate a group's coordinator. Group requests ignore that address and look up the real coordinator,
 // so the placeholder needs only one partition, on any broker.
-var offsetsTopicID = partition.UUID{15: 1}
+var offsetsTopicID = cluster.KafkaOffsetsTopicID
 
 // brokerID converts a Kafka node ID to a Samsa broker ID. Kafka counts from 0 and Samsa from 1.
 func brokerID(node int32) partition.BrokerID { return partition.BrokerID(node + 1) }

@@ -1,0 +1,199 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// forbiddenRecheckInterval is how often a consumer checks whether it may read a forbidden topic now.
+const forbiddenRecheckInterval = time.Minute
+
+// ForConsumer returns the cluster for a consumer with the given configuration. If cfg.Topics has a
+// pattern, the result also resolves it.
+func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
+	if !slices.ContainsFunc(cfg.Topics, topics.IsPattern) {
+		return r
+	}
+	p := &patternRouter{
+		Router: r, logger: r.Logger, named: make(map[string]bool), older: make(map[partition.UUID]bool),
+		candidates: make(map[string]*candidate), denied: make(chan struct{}, 1),
+	}
+	if cfg.Group != "" {
+		p.logger = p.logger.With("group", cfg.Group)
+	}
+	for _, entry := range cfg.Topics {
+		if topics.IsPattern(entry) {
+			p.patterns = append(p.patterns, entry)
+		} else {
+			p.named[entry] = true
+		}
+	}
+	for _, t := range r.View.Topics() {
+		if p.matches(t.Config.Name) {
+			p.older[t.ID] = true
+		}
+	}
+	if cfg.Group != "" && r.isKafka() {
+		return &kafkaPatternRouter{patternRouter: p, group: cfg.Group, startLatest: cfg.Start == consume.Latest}
+	}
+	return p
+}
+
+// A patternRouter is the Router of one consumer that subscribes to patterns. It resolves them in the
+// client's metadata, so brokers need not know about patterns.
+type patternRouter struct {
+	*Router
+	logger   *slog.Logger
+	patterns []string
+	named    map[string]bool         // the topics that the consumer lists by name
+	older    map[partition.UUID]bool // the matching topics that existed when the consumer was created
+	denied   chan struct{}           // capacity 1; wakes WatchMatches when a permission is revoked
+
+	stateMu    sync.Mutex            // guards the fields below
+	candidates map[string]*candidate // by name, as permissions are
+	settled    bool                  // no candidate was undecided at settledAt
+	settledAt  log.Offset            // the metadata offset of the latest update
+}
+
+// A candidate is an existing topic whose name a pattern matches.
+type candidate struct {
+	status  candidateStatus
+	probeAt time.Time // when to check the permission next, if the status is undecided or forbidden
+	probes  int
+}
+
+type candidateStatus uint8
+
+const (
+	undecided candidateStatus = iota
+	readable
+	forbidden
+	ownedByHandlers
+)
+
+// matches reports whether the consumer would read a topic only because of a pattern.
+func (p *patternRouter) matches(name string) bool {
+	return !p.named[name] && !topics.IsInternal(name) && topics.MatchAny(p.patterns, name)
+}
+
+// CreatedLater reports whether a pattern matches a topic that is younger than the consumer.
+func (p *patternRouter) CreatedLater(t consume.Topic) bool {
+	return !p.older[t.ID] && p.matches(t.Name)
+}
+
+// MatchesSettled reports whether the latest update of WatchMatches reflects the current metadata.
+func (p *patternRouter) MatchesSettled() bool {
+	offset, _ := p.View.Changed()
+	p.stateMu.Lock()
+	defer p.stateMu.Unlock()
+	return p.settled && p.settledAt == offset
+}
+
+// WatchMatches calls update with the sorted names of the topics to read, at first and after each
+// change, until ctx is done.
+func (p *patternRouter) WatchMatches(ctx context.Context, update func(names []string)) {
+	var current []string
+	for first := true; ; first = false {
+		offset, changed := p.View.Changed()
+		p.probeReadPermissions(ctx, p.updateCandidates())
+		if ctx.Err() != nil {
+			return
+		}
+		names, settled, probeAt := p.subscription()
+		if first {
+			p.warnOfUnmatchedPatterns()
+		}
+		if first || !slices.Equal(names, current) {
+			current = names
+			update(names)
+		}
+		p.stateMu.Lock()
+		p.settled, p.settledAt = settled, offset
+		p.stateMu.Unlock()
+		var probeDue <-chan time.Time
+		if !probeAt.IsZero() {
+			probeDue = time.After(time.Until(probeAt))
+		}
+		select {
+		case <-changed:
+		case <-p.denied:
+		case <-probeDue:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// updateCandidates brings the candidates up to date with the metadata, and returns the permission
+// checks that are due.
+func (p *patternRouter) updateCandidates() (due []readProbe) {
+	exists := func(name string) bool { _, ok := p.View.Topic(name); return ok }
+	all, now := p.View.Topics(), time.Now()
+	p.stateMu.Lock()
+	defer p.stateMu.Unlock()
+	previous := p.candidates
+	p.candidates = make(map[string]*candidate, len(previous))
+	for _, t := range all {
+		name := t.Config.Name
+		c := previous[name]
+		if c == nil {
+			if len(t.Partitions) == 0 || !p.matches(name) {
+				continue
+			}
+			c = new(candidate)
+		}
+		p.candidates[name] = c
+		switch handlers := topics.BelongsToHandlers(name, t.Config.MaxBatchBytes, exists); {
+		case handlers && c.status != ownedByHandlers:
+			c.status = ownedByHandlers
+			p.logger.Info("pattern skips a topic of a handler group; list it by name to read it", "topic", name)
+		case !handlers && c.status == ownedByHandlers:
+			*c = candidate{}
+		}
+		if (c.status == undecided || c.status == forbidden) && !now.Before(c.probeAt) {
+			// Each attempt uses another partition, in case one of them is offline.
+			due = append(due, readProbe{name, partition.ID{Topic: t.ID, Partition: partition.PartitionID(c.probes % max(1, len(t.Partitions)))}})
+		}
+	}
+	return due
+}
+
+// subscription returns the sorted names of the topics to read, whether all candidates are decided,
+// and when the next permission check is due, which is zero if none is.
+func (p *patternRouter) subscription() (names []string, settled bool, probeAt time.Time) {
+	for name := range p.named {
+		names = append(names, name)
+	}
+	p.stateMu.Lock()
+	defer p.stateMu.Unlock()
+	settled = true
+	for name, c := range p.candidates {
+		settled = settled && c.status != undecided
+		if c.status == readable {
+			names = append(names, name)
+		} else if c.status != ownedByHandlers && (probeAt.IsZero() || c.probeAt.Before(probeAt)) {
+			probeAt = c.probeAt
+		}
+	}
+	slices.Sort(names)
+	return names, settled, probeAt
+}
+
+func (p *patternRouter) warnOfUnmatchedPatterns() {
+	p.stateMu.Lock()
+	defer p.stateMu.Unlock()
+	unmatched := slices.Clone(p.patterns)
+	for name := range p.candidates {
+		unmatched = slices.DeleteFunc(unmatched, func(pattern string) bool { return topics.Match(pattern, name) })
+	}
+	for _, pattern := range unmatched {
+		p.logger.Warn("pattern matches no topic; its consumer waits until one is created", "pattern", pattern)
+	}
+}

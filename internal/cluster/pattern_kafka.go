@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+)
+
+// KafkaOffsetsTopicID is the ID of the offsets topic in the metadata of a Kafka cluster, as package
+// transport/kafka/remote presents it. A Samsa cluster's IDs are random.
+var KafkaOffsetsTopicID = partition.UUID{15: 1}
+
+func (r *Router) isKafka() bool {
+	_, ok := r.View.TopicByID(KafkaOffsetsTopicID)
+	return ok
+}
+
+// A kafkaPatternRouter is the patternRouter of a group member on Kafka.
+//
+// Kafka does not record whether a topic is younger than a group. So with StartLatest, a new group
+// commits the end offsets of all matching topics before it joins. A matching partition without a
+// commit must then have been created later.
+type kafkaPatternRouter struct {
+	*patternRouter
+	group       string
+	startLatest bool
+}
+
+// WatchMatches is like [patternRouter.WatchMatches], but first commits the start of a new group.
+func (k *kafkaPatternRouter) WatchMatches(ctx context.Context, update func(names []string)) {
+	started := !k.startLatest
+	k.patternRouter.WatchMatches(ctx, func(names []string) {
+		for !started {
+			err := k.commitStartOfNewGroup(ctx)
+			// A group with members has started already. If access is denied, the join reports it.
+			if started = err == nil || errors.Is(err, partition.GroupNotEmpty) || errors.Is(err, partition.Denied); started {
+				break
+			}
+			k.logger.Debug("commit of the first offsets failed", "error", err)
+			select {
+			case <-time.After(maxProbeBackoff):
+			case <-ctx.Done():
+				return
+			}
+		}
+		update(names)
+	})
+}
+
+func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
+	if _, err := k.DescribeGroup(ctx, k.group); !errors.Is(err, partition.UnknownGroup) {
+		return err
+	}
+	var ends []offsets.PartitionCommit
+	for _, t := range k.View.Topics() {
+		if !k.older[t.ID] || !k.mayBeReadable(t.Config.Name) {
+			continue
+		}
+		for n := range partition.PartitionID(len(t.Partitions)) {
+			id, _, end, err := k.Bounds(ctx, t.Config.Name, n)
+			if errors.Is(err, partition.Denied) || err == nil && id.Topic != t.ID {
+				break
+			} else if err != nil {
+				return err
+			}
+			ends = append(ends, offsets.PartitionCommit{ID: id, Offset: end, Epoch: log.NoEpoch})
+		}
+	}
+	if len(ends) == 0 {
+		return nil
+	}
+	return k.CommitFor(ctx, k.group, ends)
+}
+
+func (k *kafkaPatternRouter) mayBeReadable(topic string) bool {
+	k.stateMu.Lock()
+	defer k.stateMu.Unlock()
+	c := k.candidates[topic]
+	return c != nil && (c.status == readable || c.status == undecided)
+}
+
+// FetchOffsets implements [consume.Cluster].
+func (k *kafkaPatternRouter) FetchOffsets(ctx context.Context, req offsets.FetchRequest) (offsets.FetchResponse, error) {
+	resp, err := k.Router.FetchOffsets(ctx, req)
+	for i, a := range resp.Partitions {
+		t, _ := k.View.TopicByID(a.ID.Topic)
+		resp.Partitions[i].Younger = !a.Found && !k.named[t.Config.Name]
+	}
+	return resp, err
+}
+
+// Heartbeat implements [consume.Cluster]. Kafka rejects a heartbeat that involves a topic which the
+// client may no longer describe. Such a topic leaves the subscription with the next metadata, so a
+// member retries. If the group itself is forbidden, the session expires, and the join fails.
+func (k *kafkaPatternRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	resp, err := k.Router.Heartbeat(ctx, req)
+	if err == nil && resp.Code == partition.Denied && req.Epoch > group.Join {
+		err = fmt.Errorf("heartbeat of group %q: %w", req.Group, resp.Code)
+	}
+	return resp, err
+}
