@@ -30,6 +30,11 @@ var (
 	// with [Client.AlterTopic].
 	ErrTooLarge error = produce.ErrTooLarge
 
+	// ErrConflict means that [Producer.SendIf] stored nothing, because the partition does not end at
+	// the expected offset. A [*ConflictError] in the chain has the actual end. Read the new records,
+	// and decide again.
+	ErrConflict error = produce.ErrConflict
+
 	// ErrTopicExists means that the topic exists with a different configuration. The message names
 	// each field that differs, and the call that changes it.
 	ErrTopicExists error = partition.TopicExists

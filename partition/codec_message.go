@@ -28,11 +28,16 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 // errors match [wire.ErrMalformed].
 func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 	d := newDecoder(b)
+	m := d.readProduceRequest()
+	return m, d.skipOptionalFields()
+}
+
+func (d *decoder) readProduceRequest() ProduceRequest {
 	m := ProduceRequest{ID: DecodeID(&d.Reader), Epoch: d.readLeaderEpoch(), Acks: Acks(d.Uint8()), TimeoutMs: d.Int32()}
 	if m.Acks < AcksAll || m.Acks > AcksNone {
 		d.failMalformedf("%v", m.Acks)
 	}
-	return m, d.skipOptionalFields()
+	return m
 }
 
 // Encode appends m to a message.
@@ -59,6 +64,11 @@ func encodeInt64Field(w *wire.Writer, number int, v int64) {
 // DecodeProduceResponse is the inverse of Encode.
 func DecodeProduceResponse(b []byte) (ProduceResponse, error) {
 	d := newDecoder(b)
+	return d.readProduceResponse()
+}
+
+// readProduceResponse reads the rest of a message, including its optional fields.
+func (d *decoder) readProduceResponse() (ProduceResponse, error) {
 	m := ProduceResponse{Code: d.readErrorCode(), First: d.readOffset(), Epoch: d.readLeaderEpoch(), Leader: d.readBrokerID()}
 	err := d.readOptionalFields(func(field int, r *wire.Reader) {
 		switch field {

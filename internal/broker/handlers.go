@@ -37,6 +37,13 @@ func (s *Server) handleProduce(ctx context.Context, req partition.ProduceRequest
 	return s.cfg.Node.Produce(ctx, req, batches[0]), nil
 }
 
+func (s *Server) handleProduceIf(ctx context.Context, req partition.ProduceIfRequest, batches [][]byte) (partition.ProduceIfResponse, [][]byte) {
+	if len(batches) != 1 {
+		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.Malformed}}, nil
+	}
+	return s.cfg.Node.ProduceIf(ctx, req, batches[0]), nil
+}
+
 func (s *Server) handleFetch(ctx context.Context, req partition.ReadRequest, _ [][]byte) (partition.ReadResponse, [][]byte) {
 	req.MaxBytes = min(req.MaxBytes, maxReadBytes)
 	return s.cfg.Node.HandleRead(ctx, req)

@@ -44,6 +44,11 @@ func authorizeProduce(_ context.Context, a *authorizer, req partition.ProduceReq
 	return allowOrReject(code, partition.ProduceResponse{Code: code})
 }
 
+func authorizeProduceIf(ctx context.Context, a *authorizer, req partition.ProduceIfRequest) authorizationDecision[partition.ProduceIfResponse] {
+	rejection := authorizeProduce(ctx, a, req.ProduceRequest).rejection
+	return allowOrReject(rejection.Code, partition.ProduceIfResponse{ProduceResponse: rejection})
+}
+
 // readPermissionCache caches the result of the read check by topic, so that a fetch checks each
 // topic once.
 type readPermissionCache map[partition.UUID]partition.Code

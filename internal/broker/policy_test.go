@@ -136,6 +136,10 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"CreateTopic", 33, create, on("new", "", samsa.OpCreate), createDenied, 0},
 		{"CreateTopic of the offsets topic", 33, &partition.CreateTopicRequest{Config: samsa.TopicConfig{Name: control.OffsetsTopic}}, nil, nil, 0},
 		{"Produce", 34, &partition.ProduceRequest{ID: rides}, on("rides", "", samsa.OpWrite), &partition.ProduceResponse{Code: denied}, 0},
+		{
+			"ProduceIf", 65, &partition.ProduceIfRequest{ProduceRequest: partition.ProduceRequest{ID: rides}}, on("rides", "", samsa.OpWrite),
+			&partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: denied}}, 0,
+		},
 		{"Produce to an unknown topic", 34, &partition.ProduceRequest{ID: unknown}, nil, &partition.ProduceResponse{Code: partition.UnknownTopic}, 0},
 		{"Read", 35, &partition.ReadRequest{Partitions: reads}, readChecks, &readDenied, 4},
 		{"PartitionInfo", 36, &partition.InfoRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.InfoResponse{Code: denied}, 0},

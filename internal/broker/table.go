@@ -21,6 +21,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.BrokerStatus, authorizeBrokerStatus, s.handleBrokerStatus).withResponseFilter(filterBrokerStatus),
 
 		newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce),
+		newRouteWithData(protocol.ProduceIf, authorizeProduceIf, s.handleProduceIf),
 		newRouteWithData(protocol.Read, authorizeRead, s.handleFetch),
 		newRouteWithData(protocol.ReadSession, authorizeReadSession, s.handleSessionFetch).withResponseFilter(filterSessionResponse),
 		newRoute(protocol.PartitionInfo, authorizePartitionInfo, node.HandleInfo),

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var packageQualifier = regexp.MustCompile(`\b(log|partition|quorum)\.`)
+var packageQualifier = regexp.MustCompile(`\b(log|partition|produce|quorum)\.`)
 
 // aliasNames maps the types whose alias has another name.
 var aliasNames = strings.NewReplacer("recovery.", "Recovery", "vfs.FS", "log.FS")
@@ -29,6 +29,7 @@ func TestAliasCommentsListStructFields(t *testing.T) {
 		"Voter": reflect.TypeFor[samsa.Voter](), "QuorumStatus": reflect.TypeFor[samsa.QuorumStatus](),
 		"RecoveryConfig": reflect.TypeFor[samsa.RecoveryConfig](), "RecoveryPlan": reflect.TypeFor[samsa.RecoveryPlan](),
 		"RecoveryDirectory": reflect.TypeFor[samsa.RecoveryDirectory](), "RecoveryPartition": reflect.TypeFor[samsa.RecoveryPartition](),
+		"PartitionEnd": reflect.TypeFor[samsa.PartitionEnd](), "ConflictError": reflect.TypeFor[samsa.ConflictError](),
 	}
 	for name := range comments {
 		if field := regexp.MustCompile(`(?m)^\t\w+ +\S+`); field.MatchString(comments[name]) {

@@ -23,7 +23,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 		"ErrOldDirectory": samsa.ErrOldDirectory, "ErrOutcomeUnknown": samsa.ErrOutcomeUnknown, "ErrTimeout": samsa.ErrTimeout, "ErrTooLarge": samsa.ErrTooLarge,
 		"ErrTopicExists": samsa.ErrTopicExists, "ErrUnknownGroup": samsa.ErrUnknownGroup, "ErrUnknownMember": samsa.ErrUnknownMember,
 		"ErrUnknownPartition": samsa.ErrUnknownPartition, "ErrUnknownTopic": samsa.ErrUnknownTopic, "ErrUnsupported": samsa.ErrUnsupported,
-		"ErrResizeInterrupted": samsa.ErrResizeInterrupted,
+		"ErrResizeInterrupted": samsa.ErrResizeInterrupted, "ErrConflict": samsa.ErrConflict,
 	}
 	page := readPages(t)[filepath.Join(root, "docs", "operations.md")]
 	for name, err := range all {

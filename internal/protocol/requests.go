@@ -25,6 +25,9 @@ var (
 var (
 	// Produce appends the one batch in the request's Frame.Data.
 	Produce = declareMethod(34, "Produce", partition.DecodeProduceRequest, partition.DecodeProduceResponse).markCarriesBatches()
+	// ProduceIf is Produce on the condition that the partition ends at an offset. An older broker
+	// would skip an optional field and append the batch anyway, so the request has its own kind.
+	ProduceIf = declareMethod(65, "ProduceIf", partition.DecodeProduceIfRequest, partition.DecodeProduceIfResponse).markCarriesBatches()
 	// Read is a fetch without a session. The response's Frame.Data has one entry per partition.
 	Read = declareMethod(35, "Read", partition.DecodeReadRequest, partition.DecodeReadResponse).markCarriesBatches()
 	// ReadSession is a fetch that opens, continues or closes a fetch session. The response's

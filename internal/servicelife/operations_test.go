@@ -25,6 +25,7 @@ var operations = []operation{
 	{1, (*simulation).handlerOutage, nil},
 	{1, (*simulation).pauseBacklog, nil},
 	{3, (*simulation).commitBookmark, nil},
+	{6, (*simulation).appendConditionally, nil},
 	{3, (*simulation).churnTempTopics, nil},
 	{3, (*simulation).alterRetention, nil},
 	{2, (*simulation).addPartition, nil},

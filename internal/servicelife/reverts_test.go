@@ -51,6 +51,8 @@ var reverts = []revertedFix{
 		edit("partition/produce/metadata.go", "found.ID == id:\n\t\t\tt.applyMetadata(p, found)", "found.ID == id:")},
 	{"producers keep deleted topics", "resources", 5,
 		edit("partition/produce/metadata.go", "delete(p.topicsByID, id)", "")},
+	{"leaders ignore the expected end", "condition", 0,
+		edit("replica/local/produce.go", "p.ExpectedEnd != nil && ", "false && ")},
 	{"paused partitions fill the fetch buffer", "progress", 0,
 		edit("group/consume/buffer.go", "c.fetch.bufferedBytes = active", "c.fetch.bufferedBytes = active + paused")},
 	{"an altered topic breaks the next start", "availability", 0,

@@ -61,6 +61,8 @@ type simulation struct {
 	workers    *workers  // nil while the workers are stopped
 	crashedAt  time.Time // zero unless a broker is down after a crash
 	tempTopics int       // number of temporary topics created so far
+
+	usedEnds []samsa.PartitionEnd // the ends at which appendConditionally has stored a record
 }
 
 // The simulations run sequentially, because each measures the heap and goroutines of the whole

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"context"
 	"errors"
 	"math"
 	"time"
@@ -34,7 +35,7 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 	data := b.encode(q.beginAttempt(b), q.producer.cfg.Compression)
 	began := q.producer.clock.now()
 	ctx := w.acquireContext(b, a.timeout)
-	resp, err := q.produce(ctx, partition.ProduceRequest{
+	resp, verdict, err := q.sendAndClassify(ctx, b, partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
 		// The leader's timeout is slightly shorter, so that its TimedOut response arrives in time.
 		TimeoutMs: int32(min(max(1, (a.timeout-a.timeout/16)/time.Millisecond), math.MaxInt32)),
@@ -43,20 +44,32 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 	w.releaseContext()
 	ended := q.producer.clock.now()
 	took := ended.Sub(began)
-	b.retry.recordAttempt(resp, err)
 	if err == nil && (resp.Code == partition.UnknownTopic || resp.Code == partition.TopicDeleted) {
 		q.producer.invalidateTopic(q.topic)
 	}
 	a.resp = resp
 	a.timedOut = resp.Code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
-	a.resultClass = q.classifyAttemptResult(b, resp.Code, err)
+	a.resultClass = verdict
 	if a.resultClass == window.Written {
 		q.recordAck(ended, b, took)
 	}
 }
 
+// sendAndClassify sends the bytes of b once, records the result in b, and classifies it.
+func (q *partitionQueue) sendAndClassify(ctx context.Context, b *batch, req partition.ProduceRequest, data log.Batch) (partition.ProduceResponse, window.Verdict, error) {
+	if b.condition != nil {
+		return q.sendIfAndClassify(ctx, b, req, data)
+	}
+	resp, err := q.produce(ctx, req, data)
+	b.retry.recordAttempt(resp, err)
+	return resp, q.classifyAttemptResult(b, resp.Code, err), err
+}
+
 // beginAttempt records the start of an attempt in the window, and returns the ID to send b with.
 func (q *partitionQueue) beginAttempt(b *batch) window.BatchID {
+	if b.condition != nil {
+		return b.condition.batchID
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.inFlightWindow.Begin(&b.inFlightState)
@@ -80,10 +93,13 @@ func (q *partitionQueue) classifyAttemptResult(b *batch, code partition.Code, er
 }
 
 // nextBatchToPipeline dispatches a sealed batch for sending alongside those in flight. It returns
-// nil if there is none, if the window is full, or if the link is too slow for pipelining. The
-// caller holds mu, and must pass the batch to sendPipelinedBatch.
+// nil if there is none, if the window is full, if the link is too slow for pipelining, or if a
+// conditional batch is involved. The caller holds mu, and must pass the batch to sendPipelinedBatch.
 func (q *partitionQueue) nextBatchToPipeline() *batch {
 	if len(q.inFlight) == 0 || len(q.sealedBatches) == 0 || !q.canPipeline || !q.inFlightWindow.CanSend() {
+		return nil
+	}
+	if q.inFlight[0].condition != nil || q.sealedBatches[0].condition != nil {
 		return nil
 	}
 	b := q.dispatchOldestBatch()

@@ -33,7 +33,8 @@ type batch struct {
 	completed             chan struct{} // closed once all receivers are notified; created by flush
 	bufferCapacity        int           // size that the builder's buffer is known to hold
 
-	inFlightState    window.Flight // valid once the batch is dispatched
+	inFlightState    window.Flight // valid once the batch is dispatched, unless it has a condition
+	condition        *condition    // nil unless the batch is from SendIf
 	retry            retryState
 	pipelinedAttempt *pipelinedAttempt // nil unless the batch was dispatched while others were in flight
 }
@@ -185,6 +186,14 @@ func (b *batch) contextIndex(ctx context.Context) int32 {
 
 // sendableRecordCount returns the number of records that are sent.
 func (b *batch) sendableRecordCount() int { return b.recordCount - b.rejectedRecordCount }
+
+// isInWindow reports whether the queue's window tracks b while it is in flight.
+func (b *batch) isInWindow() bool { return b.sendableRecordCount() > 0 && b.condition == nil }
+
+// inDoubt reports whether an attempt may have written b, or may still do so.
+func (b *batch) inDoubt() bool {
+	return b.inFlightState.InDoubt() || b.condition != nil && b.condition.inDoubt
+}
 
 // rejectCanceledRecords marks the records whose contexts have ended as rejected. It reports whether
 // there are any, in which case the batch must be rebuilt.

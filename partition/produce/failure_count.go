@@ -107,6 +107,9 @@ func (c *Counts) WatchDroppedRecords() func() error {
 
 // countDroppedRecords counts the failed records of b for [Counts.WatchDroppedRecords].
 func (c *Counts) countDroppedRecords(b *batch, out batchOutcome) {
+	if out.err != nil && errors.Is(out.err, ErrConflict) {
+		return // the caller asked for the records to be rejected in this case
+	}
 	var n failureCount
 	for i, e := range b.callbackEntries {
 		sent := b.rejectedEntryErrors[i] == nil

@@ -39,6 +39,9 @@ type partitionQueue struct {
 	inFlightWindow  window.Window
 	expectedBatchID window.BatchID // the ID that the current batch will probably get
 
+	lastConditionalID window.BatchID  // the ID of the latest batch from SendIf
+	unresolvedSends   unresolvedSends // has its own lock
+
 	attemptContexts  attemptContextCache // for the sender's attempts and backoffs
 	reusableAttempts []*pipelinedAttempt // for reuse by later pipelined batches
 }
@@ -198,8 +201,8 @@ func (q *partitionQueue) dispatchOldestBatch() *batch {
 		return nil
 	}
 	b.needsRebuild = b.rejectCanceledRecords(q.wrapError)
-	if n := b.sendableRecordCount(); n > 0 {
-		q.inFlightWindow.Add(q.producer.clock.now(), &b.inFlightState, n)
+	if b.isInWindow() {
+		q.inFlightWindow.Add(q.producer.clock.now(), &b.inFlightState, b.sendableRecordCount())
 		q.updateExpectedBatchIDs(q.inFlightWindow.Next())
 	}
 	q.inFlight, q.lastDispatchedBatchNumber = append(q.inFlight, b), b.numberInQueue
@@ -274,7 +277,7 @@ func (q *partitionQueue) completeBatch(b *batch, written bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight = slices.Delete(q.inFlight, 0, 1)
-	if b.sendableRecordCount() > 0 {
+	if b.isInWindow() {
 		q.inFlightWindow.RemoveOldest(written)
 	}
 	if b.pipelinedAttempt != nil {

@@ -19,19 +19,8 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 		p.countFailuresWithoutPartition(recs...)
 		return err
 	}
-	total := 0
-	for i := range recs {
-		total += recordSize(&recs[i])
-	}
-	for i := range recs {
-		if err := p.validateRecord(q, &recs[i], total); err != nil {
-			return q.countRejectedRecords(len(recs), err)
-		}
-	}
-	if err := ctx.Err(); err != nil {
-		return q.countRejectedRecords(len(recs), err)
-	}
-	if err := p.memoryBudget.reserve(ctx, p.ctx.Done(), total); err != nil {
+	total, err := p.validateAndReserveAll(ctx, q, recs)
+	if err != nil {
 		return q.countRejectedRecords(len(recs), err)
 	}
 	var res enqueueResult
@@ -43,10 +32,37 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 	return nil
 }
 
+// validateAndReserveAll validates records that must share a batch, and reserves buffer space for
+// them. It returns their total size.
+func (p *Producer) validateAndReserveAll(ctx context.Context, q *partitionQueue, recs []Record) (int, error) {
+	total := 0
+	for i := range recs {
+		total += recordSize(&recs[i])
+	}
+	for i := range recs {
+		if err := p.validateRecord(q, &recs[i], total); err != nil {
+			return 0, err
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	return total, p.memoryBudget.reserve(ctx, p.ctx.Done(), total)
+}
+
 // addAllToOneBatch appends validated records to one batch.
 func (q *partitionQueue) addAllToOneBatch(ctx context.Context, recs []Record, total int, done Receiver, res *enqueueResult) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if err := q.appendAllLocked(ctx, recs, total, done, res); err != nil {
+		return err
+	}
+	q.sealIfFullAndPlanSends(res)
+	return nil
+}
+
+// appendAllLocked appends records to the current batch, as one entry. The caller holds mu.
+func (q *partitionQueue) appendAllLocked(ctx context.Context, recs []Record, total int, done Receiver, res *enqueueResult) error {
 	if err := q.ensureBatchHasSpace(total, res); err != nil {
 		return err
 	}
@@ -54,7 +70,6 @@ func (q *partitionQueue) addAllToOneBatch(ctx context.Context, recs []Record, to
 		q.currentBatch.append(&recs[i])
 	}
 	q.currentBatch.addEntry(callbackEntry{done, recs[0].Timestamp, q.currentBatch.contextIndex(ctx), int32(len(recs))}, total)
-	q.sealIfFullAndPlanSends(res)
 	return nil
 }
 

@@ -208,7 +208,7 @@ func (q *partitionQueue) failedOutcome(b *batch, reason error) batchOutcome {
 	case last != nil:
 		err = fmt.Errorf("%w: %w", reason, last)
 	}
-	return batchOutcome{err: &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: b.inFlightState.InDoubt(), Err: err}}
+	return batchOutcome{err: &Error{Topic: q.topic.name, Partition: q.id.Partition, Unknown: b.inDoubt(), Err: err}}
 }
 
 // withCause returns an error like e that also matches reason.

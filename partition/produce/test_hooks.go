@@ -60,3 +60,20 @@ func (q *partitionQueue) produce(ctx context.Context, req partition.ProduceReque
 	}
 	return resp, err
 }
+
+// produceIf is [partitionQueue.produce] for [ConditionalCluster.ProduceIf].
+func (q *partitionQueue) produceIf(ctx context.Context, req partition.ProduceIfRequest, data log.Batch) (resp partition.ProduceIfResponse, err error) {
+	p := q.producer
+	cluster := p.cluster.(ConditionalCluster) // checked by SendIf
+	if p.testHooks.registry == nil {
+		return cluster.ProduceIf(ctx, req, data)
+	}
+	fault, triggered := p.testHooks.registry.Intercept(testhook.Target{Topic: q.topic.name}, func() bool {
+		resp, err = cluster.ProduceIf(ctx, req, data)
+		return err == nil && resp.Code == partition.OK && resp.Outcome == partition.AppendStored
+	})
+	if triggered {
+		return partition.ProduceIfResponse{}, injectedError{fault.Unknown}
+	}
+	return resp, err
+}

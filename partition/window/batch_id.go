@@ -16,6 +16,16 @@ func (m BatchID) After(n int) BatchID {
 	return m
 }
 
+// NextUnsequenced returns the ID for another batch that does not depend on this one: a leader
+// accepts it whether or not this batch was written. It calls newProducerID only if m is zero or its
+// epochs are exhausted, because each producer ID takes an entry in the log's producer state.
+func (m BatchID) NextUnsequenced(newProducerID func() int64) BatchID {
+	if m = m.nextEpoch(); m.ID == 0 {
+		return BatchID{ID: newProducerID()}
+	}
+	return m
+}
+
 // nextEpoch returns the ID of the first batch of the next epoch. If the epochs are exhausted, it
 // returns the zero BatchID, and a new producer ID is needed.
 func (m BatchID) nextEpoch() BatchID {

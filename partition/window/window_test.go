@@ -152,3 +152,10 @@ func TestNonIdempotentProducerHasOneBatchInFlight(t *testing.T) {
 	require.Equal(t, BatchID{}, w.Next())
 	require.True(t, w.CanSend())
 }
+
+func TestUnsequencedBatchIDsReuseProducerIDUntilEpochsAreExhausted(t *testing.T) {
+	draw := func() int64 { return 9 }
+	require.Equal(t, BatchID{ID: 9}, BatchID{}.NextUnsequenced(draw))
+	require.Equal(t, BatchID{ID: 7, Epoch: 4}, BatchID{ID: 7, Epoch: 3}.NextUnsequenced(draw))
+	require.Equal(t, BatchID{ID: 9}, BatchID{ID: 7, Epoch: 1<<15 - 1}.NextUnsequenced(draw))
+}

@@ -19,6 +19,10 @@ type Producer struct {
 	Early bool      // the batch is out of order and waits in the reorder buffer
 	First log.Offset
 	End   log.Offset
+	// ExpectedEnd, unless it is nil, is the log end at which the batch must be appended. If the log
+	// ends elsewhere, Produce appends nothing, sets First and End to the actual end, and the request
+	// waits until that is committed.
+	ExpectedEnd *log.Offset
 	// AppendTime is the timestamp that the leader has given to the records, or 0 if it kept theirs.
 	AppendTime int64
 	// Done is called with the result. If Early is set, OK means that the batch can be retried. Done
@@ -43,6 +47,11 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		return code
 	}
 	p.Epoch = c.Leader.Epoch()
+	if p.ExpectedEnd != nil && *p.ExpectedEnd != c.Log.End() {
+		p.First, p.End, p.AppendTime, p.Batch = c.Log.End(), c.Log.End(), 0, nil
+		c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
+		return partition.OK
+	}
 	at, appendTime, err := c.appendWithTimestamps(now, p.Batch)
 	if err != nil {
 		code := replica.WriteCode(err)

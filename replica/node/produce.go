@@ -18,7 +18,7 @@ import (
 // indicates that this process built them. Produce is safe for concurrent use, and each partition
 // appends batches in order of arrival.
 func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
-	resp, p := n.appendClientBatch(ctx, req, batch)
+	resp, p := n.appendClientBatch(ctx, req, batch, nil)
 	if p.op != nil {
 		resp.Code = p.awaitAcks(ctx, time.Duration(req.TimeoutMs)*time.Millisecond)
 	}
@@ -29,7 +29,7 @@ func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch 
 // caller can append further batches behind it. If wait is nil, resp is final. Otherwise the caller
 // must call wait once, which returns the code of resp. The request's timeout counts from the append.
 func (n *Node) StartProduce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
-	resp, p := n.appendClientBatch(ctx, req, batch)
+	resp, p := n.appendClientBatch(ctx, req, batch, nil)
 	if p.op == nil {
 		return resp, nil
 	}
@@ -50,8 +50,9 @@ type pendingProduce struct {
 }
 
 // appendClientBatch validates and appends a batch, and schedules its flush. It leaves the flush to
-// another goroutine, because the disk may hang. The response is final unless p.op is set.
-func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, p pendingProduce) {
+// another goroutine, because the disk may hang. The response is final unless p.op is set. For
+// expectedEnd, see [local.Producer].
+func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceRequest, batch log.Batch, expectedEnd *log.Offset) (resp partition.ProduceResponse, p pendingProduce) {
 	if req.Acks < partition.AcksAll || req.Acks > partition.AcksNone {
 		return partition.ProduceResponse{Code: partition.Malformed}, p
 	}
@@ -65,6 +66,7 @@ func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceReque
 	}
 	n.evictRecordsIfMemoryFull()
 	o := n.replicaEnv.newProduceOp(req.Epoch, req.Acks, batch)
+	o.ExpectedEnd = expectedEnd
 	if !r.appendBatch(ctx.Done(), now, o, o) {
 		return n.produceError(req.ID, partition.TimedOut), p
 	}
@@ -296,6 +298,6 @@ func (s *replicaEnv) newProduceOp(epoch log.Epoch, acks partition.Acks, b log.Ba
 // releaseProduceOp returns o to the pool. The owner must have no more results to send on its
 // channels, and any that it has sent must have been received.
 func (s *replicaEnv) releaseProduceOp(o *produceOp) {
-	o.Batch = nil
+	o.Batch, o.ExpectedEnd = nil, nil
 	s.produceOpPool.Put(o)
 }

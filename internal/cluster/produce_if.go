@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/transport"
+)
+
+var _ produce.ConditionalCluster = (*Router)(nil)
+
+// ResolveWritable implements [produce.ConditionalCluster].
+func (r *Router) ResolveWritable(ctx context.Context, topic, topicID string, p partition.PartitionID) (partition.ID, error) {
+	if err := errors.Join(partition.CheckName(topic), CheckNotInternal(topic)); err != nil {
+		return partition.ID{}, err
+	}
+	isNamed := func(t partition.Topic) bool { return topicID == "" || t.ID.String() == topicID }
+	t, err := r.Find(ctx, topic)
+	if err == nil && !isNamed(t) { // the caller may have learned the ID from a more recent view
+		if err = r.Sync(ctx); err == nil {
+			t, err = r.Find(ctx, topic)
+		}
+	}
+	if err != nil {
+		return partition.ID{}, err
+	}
+	if !isNamed(t) {
+		return partition.ID{}, fmt.Errorf("%w and recreated: read the new topic from its start", partition.TopicDeleted)
+	}
+	id, err := r.ResolvePartition(ctx, topic, p)
+	if err == nil && id.Topic != t.ID {
+		err = partition.TopicDeleted
+	}
+	return id, err
+}
+
+// ProduceIf implements [produce.ConditionalCluster].
+func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) (resp partition.ProduceIfResponse, err error) {
+	st, err := r.awaitLeader(ctx, req.ID)
+	if errors.Is(err, partition.UnknownTopic) {
+		resp.Code = partition.TopicDeleted
+		return resp, nil
+	}
+	if err != nil {
+		return resp, fmt.Errorf("no leader: %w: %w", produce.ErrNotSent, err)
+	}
+	req.Epoch = st.Epoch
+	f, stillLeader := protocol.ProduceIf.RequestFrame(req), r.sameLeaderEpoch(req.ID, st)
+	f.Data = [][]byte{batch}
+	if f, err = r.call(ctx, st.Leader, f, stillLeader); err == nil {
+		resp, err = protocol.ProduceIf.DecodeResponse(f.Head)
+	}
+	switch {
+	case errors.Is(err, transport.ErrUnknownKind):
+		resp.Code = partition.Unsupported
+		return resp, nil
+	case errors.Is(err, transport.ErrRefused):
+		r.awaitLeaderChange(ctx, req.ID, st)
+		return resp, fmt.Errorf("%w: %w", produce.ErrNotSent, err)
+	case err != nil:
+		return resp, err
+	}
+	r.awaitLeaderEpoch(ctx, req.ID, resp.Code, resp.Epoch)
+	// A deposed leader lacks the records of its successor, which may end at the expected offset.
+	// Leader epochs only increase, so if this one is current now, it was when the broker responded.
+	if resp.Outcome == partition.AppendAhead && !r.confirmWithController(ctx, stillLeader) {
+		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.NotLeader}}, nil
+	}
+	return resp, nil
+}
+
+// confirmWithController reports whether cond holds once the view is up to date.
+func (r *Router) confirmWithController(ctx context.Context, cond func() bool) bool {
+	ctx, cancel := context.WithCancel(ctx) // so that a change of controller does not end the producer's attempt
+	defer cancel()
+	return r.Sync(ctx) == nil && cond()
+}

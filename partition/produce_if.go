@@ -1,0 +1,71 @@
+package partition
+
+import (
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// ProduceIfRequest appends one batch only if the partition ends at ExpectedEnd. Acks must be
+// AcksAll. The batch must have a producer ID, epoch and sequence that no other batch has, because
+// the leader recognizes a retry by finding them at ExpectedEnd.
+type ProduceIfRequest struct {
+	ExpectedEnd log.Offset
+	ProduceRequest
+}
+
+// ProduceIfResponse is the response to a [ProduceIfRequest]. Outcome and End are set only with OK.
+type ProduceIfResponse struct {
+	Outcome AppendOutcome
+	End     log.Offset // a committed end of the partition, unless Outcome is AppendStored
+	ProduceResponse
+}
+
+// An AppendOutcome is the result of a conditional append. It is based only on committed records.
+// The numbers are part of the wire format.
+type AppendOutcome uint8
+
+// The possible outcomes.
+const (
+	// AppendStored means that this request or an earlier one has stored the batch at ExpectedEnd.
+	AppendStored AppendOutcome = iota
+	// AppendLost means that ExpectedEnd belongs to another batch, so no request has stored this one
+	// or ever will.
+	AppendLost
+	// AppendAhead means that the partition ends before ExpectedEnd. A deposed leader may be wrong
+	// about that, and a request that is still in flight may store the batch later.
+	AppendAhead
+	// AppendUnverifiable means that the batch at ExpectedEnd has been deleted. This request has
+	// stored nothing, but an earlier one may have.
+	AppendUnverifiable
+)
+
+// Encode appends m to a message.
+func (m *ProduceIfRequest) Encode(w *wire.Writer) {
+	w.Int64(int64(m.ExpectedEnd))
+	m.ProduceRequest.Encode(w)
+}
+
+// DecodeProduceIfRequest is the inverse of Encode.
+func DecodeProduceIfRequest(b []byte) (ProduceIfRequest, error) {
+	d := newDecoder(b)
+	m := ProduceIfRequest{ExpectedEnd: d.readOffset(), ProduceRequest: d.readProduceRequest()}
+	return m, d.skipOptionalFields()
+}
+
+// Encode appends m to a message.
+func (m *ProduceIfResponse) Encode(w *wire.Writer) {
+	w.Uint8(uint8(m.Outcome))
+	w.Int64(int64(m.End))
+	m.ProduceResponse.Encode(w)
+}
+
+// DecodeProduceIfResponse is the inverse of Encode.
+func DecodeProduceIfResponse(b []byte) (m ProduceIfResponse, err error) {
+	d := newDecoder(b)
+	m.Outcome, m.End = AppendOutcome(d.Uint8()), d.readOffset()
+	if m.Outcome > AppendUnverifiable {
+		d.failMalformedf("append outcome %d", m.Outcome)
+	}
+	m.ProduceResponse, err = d.readProduceResponse()
+	return m, err
+}
