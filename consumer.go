@@ -204,6 +204,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	}
 	out := &Consumer{client: c, group: cfg.Group, inner: inner}
 	if err := registerForClose(c, c.consumers, out); err != nil {
+		_ = inner.Close(context.Background()) // it has not started, so this cannot fail
 		return nil, err
 	}
 	c.router.WarnIfTopicsMissing(subscribedTopics(cfg)...)

@@ -251,7 +251,7 @@ func (c *Consumer) acquireForReading() error {
 		return ErrInUse
 	}
 	c.loopOrPollActive = true
-	c.testHooks.recordReader()
+	c.reportRead()
 	if !c.started {
 		c.started = true
 		c.goroutines.Go(c.run)

@@ -1,10 +1,13 @@
 package consume
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -22,12 +25,16 @@ func (c *Consumer) registerTestHooks() {
 		return
 	}
 	c.testHooks.registry = r
-	c.testHooks.unregister = r.Consumers.Add(testhook.Consumer{
+	hook := testhook.Consumer{
 		State: c.stateForTest,
 		Seek: func(p testhook.Partition, offset int64) error {
 			return c.Seek(TopicPartition{p.Topic, partition.PartitionID(p.Number)}, log.Offset(offset))
 		},
-	})
+	}
+	if router, ok := c.subscription.matcher.(interface{ Sync(context.Context) error }); ok {
+		hook.SyncMetadata = router.Sync
+	}
+	c.testHooks.unregister = r.Consumers.Add(hook)
 }
 
 func (c *Consumer) unregisterTestHooks() {
@@ -36,11 +43,54 @@ func (c *Consumer) unregisterTestHooks() {
 	}
 }
 
-// recordReader records the calling goroutine as the one that reads. The caller must hold mu.
-func (h *testHooks) recordReader() {
-	if h.registry != nil {
-		h.reader = testhook.GoroutineID()
+// reportRead records that the calling goroutine begins a loop or Poll. The caller must hold mu.
+func (c *Consumer) reportRead() {
+	if c.testHooks.registry == nil {
+		return
 	}
+	if c.testHooks.reader == 0 {
+		c.reportMissingTopics()
+	}
+	c.testHooks.reader = testhook.GoroutineID()
+}
+
+// reportMissingTopics reports each configured topic that the metadata lacks, until it appears.
+func (c *Consumer) reportMissingTopics() {
+	names := slices.DeleteFunc(slices.Clone(c.cfg.Topics), topics.IsPattern)
+	for _, tp := range c.cfg.Partitions {
+		names = append(names, tp.Topic)
+	}
+	slices.Sort(names)
+	who := "a consumer"
+	if c.cfg.Group != "" {
+		who = fmt.Sprintf("group %q", c.cfg.Group)
+	}
+	for _, name := range slices.Compact(names) {
+		found, changed := c.cluster.Topics([]string{name})
+		if found[0].Partitions > 0 {
+			continue
+		}
+		done := c.testHooks.registry.AwaitTopic(testhook.TopicWait{Topic: name, Who: who, Abort: c.abortRead})
+		c.goroutines.Go(func() {
+			defer done()
+			for found[0].Partitions == 0 {
+				select {
+				case <-changed:
+					found, changed = c.cluster.Topics([]string{name})
+				case <-c.ctx.Done():
+					return
+				}
+			}
+		})
+	}
+}
+
+// abortRead makes the current or next loop or Poll fail with err.
+func (c *Consumer) abortRead(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pendingErr = err
+	signalNonBlocking(c.wakeDelivery)
 }
 
 func (c *Consumer) stateForTest() testhook.ConsumerState {

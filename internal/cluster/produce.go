@@ -104,6 +104,8 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 	t, err := r.Find(ctx, name)
 	if errors.Is(err, partition.UnknownTopic) {
 		r.warnMissingTopic(name)
+		ctx, done := r.reportTopicWait(ctx, name)
+		defer done()
 		waited := r.WaitUntil(ctx, func() (ok bool) {
 			t, ok = r.View.Topic(name)
 			return ok

@@ -71,6 +71,8 @@ type Router struct {
 	// StartAppendLocally is the two-step form of AppendLocally, and may be nil. See
 	// [Router.StartProduce].
 	StartAppendLocally func(context.Context, partition.ProduceRequest, log.Batch) (_ partition.ProduceResponse, wait func(context.Context) partition.Code)
+	// CompactLocally compacts that broker's replica of a partition at once, for package samsatest.
+	CompactLocally func(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error
 
 	callBroker BrokerCallFunc
 	ctx        context.Context // cancelled when the router is closed

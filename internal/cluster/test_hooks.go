@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/samsalog/samsa/internal/testhook"
+import (
+	"context"
+
+	"github.com/samsalog/samsa/internal/testhook"
+)
 
 var _ = testhook.RegisterRouterLookup(func(client any) any { return Of(client).Router })
 
@@ -13,4 +17,16 @@ func (r *Router) TestHooks() *testhook.Registry {
 		return nil
 	}
 	return r.testHooks.Load()
+}
+
+// reportTopicWait tells the test cluster, if any, that a producer waits for a topic until done is
+// called. The returned context is canceled if the test aborts the wait.
+func (r *Router) reportTopicWait(ctx context.Context, topic string) (_ context.Context, done func()) {
+	hooks := r.TestHooks()
+	if hooks == nil {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	remove := hooks.AwaitTopic(testhook.TopicWait{Topic: topic, Who: "a producer", Abort: cancel})
+	return ctx, func() { remove(); cancel(nil) }
 }

@@ -4,6 +4,7 @@
 package testhook
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -15,6 +16,9 @@ type Registry struct {
 	Producers Set[Producer]
 	Consumers Set[Consumer]
 	Handlers  Set[Handler]
+
+	TopicWaits     Set[TopicWait]
+	TopicWaitAdded chan struct{} // capacity 1, or nil
 
 	mu     sync.Mutex
 	faults []Fault // armed and not yet triggered, oldest first
@@ -41,7 +45,7 @@ func RegisterRouterLookup(f func(client any) any) struct{} {
 	return struct{}{}
 }
 
-// A Set holds the open producers, consumers or handlers. The zero value is empty.
+// A Set holds the current items of one kind, such as the open producers. The zero value is empty.
 type Set[T any] struct {
 	mu     sync.Mutex
 	nextID int
@@ -86,6 +90,9 @@ type Producer struct {
 type Consumer struct {
 	State func() ConsumerState
 	Seek  func(p Partition, offset int64) error
+	// SyncMetadata brings the client's metadata up to date. It is nil unless the consumer subscribes
+	// to patterns, whose matches depend on that metadata.
+	SyncMetadata func(context.Context) error
 }
 
 // A Partition identifies a partition by topic name and partition number.

@@ -1,0 +1,18 @@
+package testhook
+
+// A TopicWait is a producer or consumer that is waiting for a topic to be created.
+type TopicWait struct {
+	Topic string
+	Who   string      // such as "a producer"
+	Abort func(error) // makes the waiting call return the error
+}
+
+// AwaitTopic lists w in TopicWaits until done is called.
+func (r *Registry) AwaitTopic(w TopicWait) (done func()) {
+	done = r.TopicWaits.Add(w)
+	select {
+	case r.TopicWaitAdded <- struct{}{}:
+	default:
+	}
+	return done
+}
