@@ -72,7 +72,7 @@ var allowedImports = map[string][]string{
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
 
 	// programs
-	"samsatest": {".", "internal/cluster", "internal/testhook", "log", "partition", "replica", "offsets", "group", "transport"},
+	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":   {".", "service/health", "internal/testhook"},
 	"examples":  {".", "service", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
 	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/health"},

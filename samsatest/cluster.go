@@ -1,13 +1,13 @@
 package samsatest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -51,10 +53,22 @@ type Config struct {
 	//
 	// If Logger is nil, the output is discarded.
 	Logger *slog.Logger
+
+	// Topics are created when the cluster starts.
+	Topics []samsa.TopicConfig
+
+	// Timeout limits each call of a function or method that takes a [testing.TB], such as
+	// [Cluster.WaitIdle].
+	//
+	// Zero means 10 s.
+	Timeout time.Duration
 }
 
 // A Cluster is a set of brokers that run in the current process, with methods to inject faults and
-// to wait for recovery. Create one with [Start] or [New].
+// to wait for recovery. Create one with [Setup], [Start] or [New].
+//
+// A method that takes a [testing.TB] calls its Fatal method on failure, and so must be called from
+// the test's goroutine.
 //
 // Its methods are safe for concurrent use, except that calls for the same broker must not overlap.
 type Cluster struct {
@@ -62,7 +76,10 @@ type Cluster struct {
 	network         *transport.Network  // applies the network faults
 	brokerTransport transport.Transport // network, or loopback sockets gated by it
 	voters          []samsa.Voter
-	reportMisuse    func(error) // reports invalid arguments to methods that return no error
+	reportMisuse    func(error)           // reports invalid arguments to methods that return no error
+	hooks           *testhook.Registry    // shared by the clients that the application gets
+	creator         int64                 // ID of the goroutine that called New
+	failure         atomic.Pointer[error] // the first failure outside the test's goroutine; it ends every wait
 
 	mu            sync.Mutex // guards the fields below
 	machines      []*simulatedMachine
@@ -95,11 +112,16 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Brokers < 0 {
 		return nil, fmt.Errorf("samsatest: Brokers is %d; give 1 or more, or 0 for 3 brokers", cfg.Brokers)
 	}
+	if cfg.Timeout < 0 {
+		return nil, fmt.Errorf("samsatest: Timeout is %v; give a positive time, or 0 for 10 s", cfg.Timeout)
+	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads the map again later
-	c := &Cluster{cfg: cfg, network: transport.NewNetwork()}
+	c := &Cluster{cfg: cfg, network: transport.NewNetwork(), creator: testhook.GoroutineID()}
+	c.hooks = &testhook.Registry{TopicWaitAdded: make(chan struct{}, 1)}
 	openClusters.Add(1)
 	c.reportMisuse = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }
 	c.brokerTransport = c.network
@@ -131,6 +153,11 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if c.client, err = c.Dial(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	for _, topic := range cfg.Topics {
+		if err := c.client.CreateTopic(ctx, topic); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+	}
 	return c, nil
 }
 
@@ -142,10 +169,43 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 // it started. That check is skipped while another cluster is open, as in parallel tests.
 func Start(t testing.TB, n int) *Cluster {
 	t.Helper()
+	return start(t, Config{Brokers: n})
+}
+
+// Setup starts one in-memory broker with the given topics, each with one partition. It is short for
+// [SetupConfig].
+func Setup(t testing.TB, topics ...string) *Cluster {
+	t.Helper()
+	cfg := Config{Brokers: 1}
+	for _, name := range topics {
+		cfg.Topics = append(cfg.Topics, samsa.TopicConfig{Name: name})
+	}
+	return SetupConfig(t, cfg)
+}
+
+// SetupConfig is like [Start], for any configuration. In addition, a send to or a read from a topic
+// that does not exist fails at once, and so does the test, unless one of the test's goroutines is
+// still running and may be about to create the topic.
+func SetupConfig(t testing.TB, cfg Config) *Cluster {
+	t.Helper()
+	c := start(t, cfg)
+	ctx, cancel := context.WithCancel(context.Background())
+	var watcher sync.WaitGroup
+	watcher.Go(func() { c.watchTopicWaits(ctx, t) })
+	t.Cleanup(func() { cancel(); watcher.Wait() })
+	// Otherwise the first consumer would join before its coordinator has started, and back off.
+	if _, err := routerOf(c.client).OffsetsTopic(ctx); err != nil {
+		t.Fatalf("samsatest: %v", err)
+	}
+	return c
+}
+
+func start(t testing.TB, cfg Config) *Cluster {
+	t.Helper()
 	before := samsaGoroutines()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	c, err := New(ctx, Config{Brokers: n})
+	c, err := New(ctx, cfg)
 	if err != nil {
 		t.Fatalf("samsatest: %v", err)
 	}
@@ -176,9 +236,7 @@ var openClusters atomic.Int64
 
 // samsaGoroutines returns the stacks of the goroutines that were started by Samsa's non-test code.
 func samsaGoroutines() []string {
-	buf := make([]byte, 1<<20)
-	buf = buf[:runtime.Stack(buf, true)]
-	return slices.DeleteFunc(strings.Split(string(buf), "\n\n"), func(stack string) bool {
+	return slices.DeleteFunc(allStacks(), func(stack string) bool {
 		_, by, ok := strings.Cut(stack, "\ncreated by ")
 		return !ok || !strings.HasPrefix(by, "github.com/samsalog/samsa") || strings.Contains(by, "_test.go")
 	})
@@ -204,6 +262,7 @@ func (c *Cluster) openBroker(ctx context.Context, h *simulatedMachine) error {
 	if err != nil {
 		return err
 	}
+	routerOf(b.Client()).SetTestHooks(c.hooks)
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -222,14 +281,11 @@ func (c *Cluster) Client() *samsa.Client { return c.client }
 // Dial returns a new client with its own connections, for example to simulate a second process.
 // [Cluster.Close] closes the client if the caller has not.
 func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
-	var addrs []string
-	for _, v := range c.voters {
-		addrs = append(addrs, v.Addr)
-	}
-	client, err := samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.brokerTransport, Logger: c.cfg.Logger})
+	client, err := c.dialUnobserved(ctx)
 	if err != nil {
 		return nil, err
 	}
+	routerOf(client).SetTestHooks(c.hooks)
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -239,6 +295,24 @@ func (c *Cluster) Dial(ctx context.Context) (*samsa.Client, error) {
 	c.mu.Unlock()
 	return client, nil
 }
+
+// dialUnobserved returns a client that reports no activity and triggers no injected fault. The
+// caller must close it.
+func (c *Cluster) dialUnobserved(ctx context.Context) (*samsa.Client, error) {
+	c.mu.Lock()
+	closed := c.closed
+	c.mu.Unlock()
+	if closed {
+		return nil, errClosed
+	}
+	var addrs []string
+	for _, v := range c.voters {
+		addrs = append(addrs, v.Addr)
+	}
+	return samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: c.brokerTransport, Logger: c.cfg.Logger})
+}
+
+func routerOf(client *samsa.Client) *cluster.Router { return cluster.Of(client).Router }
 
 // Broker returns the broker with the given ID, or nil if it has been killed or does not exist.
 // [Cluster.Restart] creates a new [samsa.Broker], so call Broker again after a restart.

@@ -1,12 +1,27 @@
-// Package samsatest runs Samsa clusters inside a test and injects failures into them, so that you
-// can check how your program handles broker crashes, network partitions and slow disks.
+// Package samsatest runs Samsa inside a test. It seeds and collects records, waits until a service
+// has done its work, and injects failures, from a lost response to a broker crash.
 //
 // A [Cluster] is a set of real brokers in the current process. They run the same code as in
 // production. Faults are injected only into their transport and file system, so they also react as
 // they would in production. By default the network and the disks are in memory.
 //
-// [Start] creates a cluster and closes it when the test ends. Use [New] to configure the cluster,
-// or to create one outside a test.
+// # Testing a service
+//
+// [Setup] starts a broker with topics, and closes it when the test ends. [SetupConfig] takes options.
+//
+//	cluster := samsatest.Setup(t, "orders", "invoices")
+//	cluster.Go(t, func(ctx context.Context) error { return runBilling(ctx, cluster.Client()) })
+//	cluster.Seed(t, "orders", samsatest.Record{Value: "tea"})
+//	cluster.WaitIdle(t)
+//	require.Equal(t, []samsatest.Record{{Value: "1 tea"}}, cluster.Collect(t, "invoices", 1))
+//
+// [SeedValues] and [CollectValues] do the same for typed topics. [Cluster.FailNextSend] and
+// [Cluster.FailNextCommit] exercise error handling, [Cluster.Redeliver] checks idempotence, and
+// [Cluster.RunCleanup] applies retention and compaction.
+//
+// # Testing with several brokers
+//
+// [Start] creates a cluster without topics. Use [New] to create one outside a test.
 //
 //	cluster := samsatest.Start(t, 3)
 //	client := cluster.Client()

@@ -52,6 +52,8 @@ func book(context.Context, *sql.Tx, samsa.Record) error
 func thank(ctx context.Context, customer string) error
 func isOperator(*http.Request) bool
 type Order struct{ Customer, Item string }
+type Invoice struct{ Item string }
+func runBilling(context.Context, *samsa.Client) error
 `
 
 var goBlockPattern = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")

@@ -1,0 +1,112 @@
+package samsatest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// A call is one invocation of a function or method that takes a testing.TB.
+type call struct {
+	cluster *Cluster
+	t       testing.TB
+	name    string          // the invocation as failure messages show it
+	ctx     context.Context // ends after Config.Timeout
+	client  *samsa.Client   // used by this call only
+}
+
+// begin starts a call, which lasts until end is called.
+func (c *Cluster) begin(t testing.TB, format string, args ...any) (_ *call, end func()) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.Timeout) // t.Context has ended in a cleanup function
+	client, err := c.dialUnobserved(ctx)
+	k := &call{cluster: c, t: t, name: fmt.Sprintf(format, args...), ctx: ctx, client: client}
+	if err != nil {
+		cancel()
+		k.must(err)
+	}
+	return k, func() { _ = client.Close(); cancel() }
+}
+
+// must ends the test unless err is nil.
+func (k *call) must(err error) {
+	k.t.Helper()
+	if err != nil {
+		k.t.Fatalf("samsatest: %s: %v", k.name, err)
+	}
+}
+
+// A finalError is a reason why a wait cannot succeed, so that it ends before its timeout.
+type finalError struct{ error }
+
+func finalf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
+
+// nextPollDelay returns the delay before the next check of a wait. Most waits end within a few
+// milliseconds, and a long one stays cheap.
+func nextPollDelay(begun time.Time) time.Duration {
+	return max(200*time.Microsecond, time.Since(begun)/4)
+}
+
+// poll calls check until it returns nil. The test ends, with the last error and a description of the
+// cluster, if the call times out, check returns a finalError, or the test has failed in the
+// background.
+func (k *call) poll(check func() error) {
+	k.t.Helper()
+	var last error
+	for begun := time.Now(); k.ctx.Err() == nil; sleep(k.ctx, nextPollDelay(begun)) {
+		err := check()
+		if failure := k.cluster.failure.Load(); failure != nil {
+			err = finalError{*failure}
+		}
+		if err == nil {
+			return
+		}
+		if errors.As(err, new(finalError)) || errors.Is(err, samsa.ErrClosed) {
+			k.must(fmt.Errorf("%w%s", err, k.describeCluster()))
+		}
+		if last == nil || k.ctx.Err() == nil { // the timeout may have cut the last check short
+			last = err
+		}
+	}
+	if last == nil {
+		last = k.ctx.Err()
+	}
+	k.must(fmt.Errorf("timed out after %v: %w%s", k.cluster.cfg.Timeout, last, k.describeCluster()))
+}
+
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// failInBackground fails the test from another goroutine than its own, and ends its waits.
+func (c *Cluster) failInBackground(t testing.TB, err error) {
+	t.Errorf("samsatest: %v", err)
+	c.failure.CompareAndSwap(nil, &err)
+}
+
+// Go runs a service, such as a call of handle.Run, in a new goroutine. Its context is canceled when
+// stop is called or the test ends, and both wait for it to return. If it returns an error other
+// than that cancellation, the test fails, and a wait such as [Cluster.WaitIdle] ends at once.
+func (c *Cluster) Go(t testing.TB, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := run(ctx); err != nil && (ctx.Err() == nil || !errors.Is(err, context.Canceled)) {
+			c.failInBackground(t, fmt.Errorf("the function passed to Go failed: %w", err))
+		}
+	}()
+	stop = func() { cancel(); <-done }
+	t.Cleanup(stop)
+	return stop
+}

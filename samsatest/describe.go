@@ -1,0 +1,98 @@
+package samsatest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
+)
+
+const (
+	describeTimeout     = time.Second  // the cluster may be unavailable
+	maxDescribedRecords = 10           // per topic
+	deadLetterErrorKey  = "dead.error" // the header in which package handle stores the error of the last attempt
+)
+
+// userTopics returns the sorted names of the topics in the client's metadata, except internal ones.
+func userTopics(client *samsa.Client) (names []string) {
+	for _, t := range routerOf(client).View.Topics() {
+		if !topics.IsInternal(t.Config.Name) {
+			names = append(names, t.Config.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// describeCluster returns the lines that follow the message of a failed wait: the records that have
+// arrived, and those that are not being delivered.
+func (k *call) describeCluster() string {
+	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
+	defer cancel()
+	var b strings.Builder
+	for _, name := range userTopics(k.client) {
+		switch recs, err := readTopic(ctx, k.client, name); {
+		case err != nil:
+			fmt.Fprintf(&b, "\ntopic %q cannot be read: %v", name, err)
+		case len(recs) > 0:
+			fmt.Fprintf(&b, "\ntopic %q has %s:", name, countRecords(len(recs)))
+			describeRecords(&b, recs)
+		}
+	}
+	for _, h := range k.cluster.hooks.Handlers.All() {
+		state := h.State()
+		if state.Busy != "" {
+			fmt.Fprintf(&b, "\nthe handler of group %q %s", h.Group, state.Busy)
+		}
+		for _, w := range state.Waiting[:min(len(state.Waiting), maxDescribedRecords)] {
+			fmt.Fprintf(&b, "\n%v", waitingRecord{w, h.Group})
+		}
+	}
+	consumers := k.cluster.hooks.Consumers.All()
+	if len(consumers) == 0 {
+		b.WriteString("\nno consumer or handler is running")
+	}
+	for _, consumer := range consumers {
+		con := consumerState{ConsumerState: consumer.State()}
+		for _, pos := range con.Positions {
+			if pos.Paused {
+				fmt.Fprintf(&b, "\n%v has paused %s/%d at offset %d", con, pos.Topic, pos.Number, pos.Next)
+			}
+		}
+	}
+	return b.String()
+}
+
+func describeRecords(b *strings.Builder, recs []samsa.Record) {
+	if omitted := len(recs) - maxDescribedRecords; omitted > 0 {
+		fmt.Fprintf(b, "\n\t(%d omitted)", omitted)
+		recs = recs[omitted:]
+	}
+	for _, r := range recs {
+		fmt.Fprintf(b, "\n\t%s/%d@%d", r.Topic, r.Partition, r.Offset)
+		if r.Key != nil {
+			fmt.Fprintf(b, " key %#.80q", r.Key)
+		}
+		if r.Value == nil {
+			b.WriteString(" tombstone")
+		} else {
+			fmt.Fprintf(b, " value %#.200q", r.Value)
+		}
+		for _, h := range r.Headers {
+			if h.Key == deadLetterErrorKey {
+				fmt.Fprintf(b, " failed with %#q", h.Value)
+			}
+		}
+	}
+}
+
+func countRecords(n int) string {
+	if n == 1 {
+		return "1 record"
+	}
+	return fmt.Sprintf("%d records", n)
+}

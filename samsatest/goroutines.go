@@ -1,0 +1,164 @@
+package samsatest
+
+import (
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A goroutine that has been started, but has not called Samsa yet, can report nothing. Only the
+// runtime knows of it, so this file reads the stack traces.
+
+// These are functions, or prefixes of functions, as stack traces name them.
+const (
+	modulePrefix    = "github.com/samsalog/samsa"
+	routerPrefix    = modulePrefix + "/internal/cluster."
+	awaitTopicFunc  = routerPrefix + "(*Router).Topic"
+	awaitRecordFunc = modulePrefix + "/group/consume.(*Consumer).nextBatch"
+	goFunc          = modulePrefix + "/samsatest.(*Cluster).Go"
+	pollFunc        = modulePrefix + "/samsatest.(*call).poll"
+	pollUntilFunc   = modulePrefix + "/samsatest.pollUntil"
+)
+
+// allStacks returns the stack trace of each goroutine, the caller's first.
+func allStacks() []string {
+	for size := 256 << 10; ; size *= 4 {
+		buf := make([]byte, size)
+		if n := runtime.Stack(buf, true); n < size {
+			return strings.Split(string(buf[:n]), "\n\n")
+		}
+	}
+}
+
+// A goroutine is a parsed stack trace.
+type goroutine struct {
+	id, parent int64   // parent is 0 if the runtime started the goroutine
+	state      string  // such as "runnable" or "chan receive"
+	bubble     string  // the number of its synctest bubble, if any
+	frames     []frame // innermost first
+	creator    frame   // zero for the main goroutine
+}
+
+type frame struct{ function, location string }
+
+// inSamsa reports whether the frame is in Samsa's own code, other than tests and examples.
+func (f frame) inSamsa() bool {
+	return hasAnyPrefix(f.function, modulePrefix+".", modulePrefix+"/") && !strings.HasPrefix(f.function, modulePrefix+"/examples/") &&
+		!strings.Contains(f.location, "_test.go:")
+}
+
+func hasAnyPrefix(s string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
+}
+
+var goroutineHeader = regexp.MustCompile(`^goroutine (\d+) [^\[]*\[([^,\]]*)(?:.*synctest bubble (\d+))?`)
+
+func parseGoroutine(stack string) (g goroutine) {
+	lines := strings.Split(stack, "\n")
+	if m := goroutineHeader.FindStringSubmatch(lines[0]); m != nil {
+		g.id, _ = strconv.ParseInt(m[1], 10, 64)
+		g.state, g.bubble = m[2], m[3]
+	}
+	for i := 2; i < len(lines); i++ {
+		location, isLocation := strings.CutPrefix(lines[i], "\t")
+		if !isLocation {
+			continue
+		}
+		location, _, _ = strings.Cut(location, " +0x")
+		if creator, ok := strings.CutPrefix(lines[i-1], "created by "); ok {
+			creator, parent, _ := strings.Cut(creator, " in goroutine ")
+			g.creator = frame{creator, location}
+			g.parent, _ = strconv.ParseInt(parent, 10, 64)
+			break
+		}
+		function := lines[i-1][:max(strings.LastIndexByte(lines[i-1], '('), 0)]
+		if !hasAnyPrefix(function, "runtime.", "sync.", "time.", "context.", "internal/") {
+			g.frames = append(g.frames, frame{function, location})
+		}
+	}
+	return g
+}
+
+// isInternal reports whether Samsa or a timer started the goroutine.
+func (g goroutine) isInternal() bool {
+	if strings.HasPrefix(g.creator.function, "sync.") { // WaitGroup.Go
+		return len(g.frames) > 0 && g.frames[len(g.frames)-1].inSamsa()
+	}
+	return g.creator.inSamsa() && g.creator.function != goFunc || hasAnyPrefix(g.creator.function, "time.", "context.", "runtime.")
+}
+
+// isTest reports whether the goroutine runs a test function.
+func (g goroutine) isTest() bool {
+	return g.creator.function == "" || strings.HasPrefix(g.creator.function, "testing.")
+}
+
+func hasFrame(frames []frame, prefixes ...string) bool {
+	return slices.ContainsFunc(frames, func(f frame) bool { return hasAnyPrefix(f.function, prefixes...) })
+}
+
+// samsaCall returns the frames of the call into Samsa that the goroutine is executing, if any.
+func (g goroutine) samsaCall() []frame {
+	if i := slices.IndexFunc(g.frames, func(f frame) bool { return !f.inSamsa() }); i >= 0 {
+		return g.frames[:i]
+	}
+	return g.frames
+}
+
+// isActive reports whether the goroutine will continue without a new event: it is running, or is
+// waiting for the response to a request, such as the creation of a topic.
+func (g goroutine) isActive() bool {
+	blocked := hasAnyPrefix(g.state, "chan ", "select", "sleep", "IO wait", "sync.Cond", "sync.WaitGroup", "synctest", "coroutine") ||
+		hasFrame(g.frames, "os/signal.", "os.(*Process).") // system calls that last indefinitely
+	if !blocked {
+		return true
+	}
+	call := g.samsaCall()
+	if hasFrame(call, awaitRecordFunc, pollUntilFunc) || hasFrame(call, awaitTopicFunc) && !hasFrame(call, routerPrefix+"(*Router).Find") {
+		return false
+	}
+	return hasFrame(call, routerPrefix) || g.isTest() && len(call) > 0
+}
+
+// A goroutineDump holds the goroutines of the process at one instant.
+type goroutineDump struct {
+	self int64
+	byID map[int64]goroutine
+}
+
+func dumpGoroutines() *goroutineDump {
+	d := &goroutineDump{byID: make(map[int64]goroutine)}
+	for i, stack := range allStacks() {
+		g := parseGoroutine(stack)
+		if d.byID[g.id] = g; i == 0 {
+			d.self = g.id
+		}
+	}
+	return d
+}
+
+// active returns the other active goroutines of the application that descend from the calling
+// goroutine or from ancestor. That excludes the goroutines of parallel tests, and those outside the
+// caller's synctest bubble.
+func (d *goroutineDump) active(ancestor int64) (all []goroutine) {
+	for _, g := range d.byID {
+		if g.id != d.self && g.bubble == d.byID[d.self].bubble && !g.isInternal() && g.isActive() && d.mayDescendFrom(g, ancestor, d.self) {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// mayDescendFrom reports whether g is or descends from one of the given goroutines. If one of its
+// ancestors has exited, that cannot be ruled out.
+func (d *goroutineDump) mayDescendFrom(g goroutine, ancestors ...int64) bool {
+	for !slices.Contains(ancestors, g.id) {
+		parent, alive := d.byID[g.parent]
+		if !alive {
+			return g.parent != 0
+		}
+		g = parent
+	}
+	return true
+}

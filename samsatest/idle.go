@@ -1,0 +1,357 @@
+package samsatest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/testhook"
+)
+
+// WaitIdle waits until the producers, consumers and handlers of all the cluster's clients have
+// finished their work, including the work that they cause for each other. It does not wait for
+// commits. The cluster is idle when:
+//
+//   - Every send has been acknowledged or has failed, and its callback has returned.
+//   - Every consumer has started, has joined its group, and has requested the record after the last
+//     one in each of its partitions.
+//   - No handler is running, and no record is waiting for a retry. If a retry is due after the
+//     timeout, WaitIdle fails at once.
+//   - No goroutine that the test has started is running or waiting for a broker's response. A
+//     service started with a go statement has therefore reached its consumer or handler.
+//   - Group members that use another client, such as a Kafka client, have committed all records.
+//
+// It does not wait for paused partitions, for scheduled records that are not due, for groups without
+// members, or for a consumer that the calling goroutine polls or whose goroutine has exited. It
+// cannot see work that the application does after a sleep or a network call, unless that is inside a
+// handler or the body of a consumer's loop.
+func (c *Cluster) WaitIdle(t testing.TB) {
+	t.Helper()
+	k, end := c.begin(t, "WaitIdle")
+	defer end()
+	k.waitIdle()
+}
+
+func (k *call) waitIdle() {
+	k.t.Helper()
+	k.poll(func() error {
+		if err := k.checkTopicWaits(); err != nil {
+			return err
+		}
+		s, err := k.stableSurvey()
+		if err != nil {
+			return err
+		}
+		deadline, _ := k.ctx.Deadline()
+		for _, w := range s.retries {
+			if w.Due.After(deadline) {
+				return finalf("%s, which is after the timeout of %v; shorten the handler's Backoff, or raise Config.Timeout", w, k.cluster.cfg.Timeout)
+			}
+		}
+		if len(s.retries) > 0 {
+			return errors.New(s.retries[0].String())
+		}
+		return nil
+	})
+}
+
+// stableSurvey returns a survey if nothing is active, and otherwise an error that names an
+// activity. Records may still be waiting for a retry.
+//
+// A survey is not atomic, so work can pass from a consumer that it has yet to check to one that it
+// has checked. That changes an offset, so two equal surveys prove that nothing was active between
+// them.
+func (k *call) stableSurvey() (*survey, error) {
+	first, err := k.cluster.survey(k.ctx, k.client)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.cluster.checkGoroutines(); err != nil {
+		return nil, err
+	}
+	second, err := k.cluster.survey(k.ctx, k.client)
+	if err != nil {
+		return nil, err
+	}
+	if !maps.Equal(first.ends, second.ends) || !slices.Equal(first.positions, second.positions) || !slices.Equal(first.retries, second.retries) {
+		return nil, errors.New("records keep arriving")
+	}
+	return second, k.checkTopicWaits()
+}
+
+// checkGoroutines returns an error if one of the test's goroutines is active.
+func (c *Cluster) checkGoroutines() error {
+	for _, g := range dumpGoroutines().active(c.creator) {
+		if !hasFrame(g.frames, pollFunc) { // a parallel subtest may be waiting too
+			return fmt.Errorf("goroutine %d, started at %s, is still active (%s)", g.id, g.creator.location, g.state)
+		}
+	}
+	return nil
+}
+
+// A survey is one pass over the producers, consumers, handlers and groups of a cluster.
+type survey struct {
+	ctx    context.Context
+	client *samsa.Client
+
+	ends      map[testhook.Partition]int64 // the high watermarks of the partitions that are being read
+	positions []testhook.Position
+	retries   []waitingRecord
+}
+
+// A waitingRecord is a record that a group's handler will start at a known time.
+type waitingRecord struct {
+	testhook.WaitingRecord
+	group string
+}
+
+func (w waitingRecord) String() string {
+	event := "is scheduled"
+	if w.Retry {
+		event = "will be retried"
+	}
+	return fmt.Sprintf("record %s/%d@%d %s by group %q in %v", w.Topic, w.Number, w.Offset, event, w.group, time.Until(w.Due).Round(time.Millisecond))
+}
+
+// survey returns an error that names the first activity that it finds. The checks without requests
+// come first.
+func (c *Cluster) survey(ctx context.Context, client *samsa.Client) (*survey, error) {
+	s := &survey{ctx: ctx, client: client, ends: make(map[testhook.Partition]int64)}
+	for _, h := range c.hooks.Handlers.All() {
+		if err := s.checkHandler(h); err != nil {
+			return nil, err
+		}
+	}
+	consumers, err := c.surveyConsumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range c.hooks.Producers.All() {
+		if topics := p.Pending(); len(topics) > 0 {
+			return nil, fmt.Errorf("a producer is sending to topic %q", topics[0])
+		}
+	}
+	if err := routerOf(client).Sync(ctx); err != nil {
+		return nil, err
+	}
+	for _, con := range consumers {
+		if err := s.checkConsumer(con); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.checkGroups(consumers)
+}
+
+func (s *survey) checkHandler(h testhook.Handler) error {
+	state := h.State()
+	if state.Busy != "" {
+		return fmt.Errorf("the handler of group %q %s", h.Group, state.Busy)
+	}
+	slices.SortFunc(state.Waiting, func(a, b testhook.WaitingRecord) int { return a.Due.Compare(b.Due) })
+	for _, w := range state.Waiting {
+		switch w := (waitingRecord{w, h.Group}); {
+		case w.Retry:
+			s.retries = append(s.retries, w)
+		case !w.Due.After(time.Now()):
+			return errors.New(w.String())
+		}
+	}
+	return nil
+}
+
+// A consumerState is the state of a consumer at the time of a survey.
+type consumerState struct {
+	testhook.ConsumerState
+	unattended bool // no goroutine will read from the consumer while the caller waits
+}
+
+func (con consumerState) String() string {
+	if con.Group == "" {
+		return "a consumer without a group"
+	}
+	return fmt.Sprintf("a consumer of group %q", con.Group)
+}
+
+// surveyConsumers returns the states of all consumers, or an error if one is not waiting for records.
+func (c *Cluster) surveyConsumers(ctx context.Context) (all []consumerState, _ error) {
+	for _, consumer := range c.hooks.Consumers.All() {
+		if consumer.SyncMetadata != nil {
+			if err := consumer.SyncMetadata(ctx); err != nil && !errors.Is(err, samsa.ErrClosed) {
+				return nil, err
+			}
+		}
+		con := consumerState{ConsumerState: consumer.State()}
+		if con.Reader != 0 && !con.Reading {
+			dump := dumpGoroutines()
+			_, alive := dump.byID[con.Reader]
+			con.unattended = con.Reader == dump.self || !alive
+		}
+		switch {
+		case con.unattended:
+		case con.Reader == 0:
+			return nil, fmt.Errorf("%v has been created, but nothing reads from it; start its loop, close it, or create it later", con)
+		case con.Rebalancing:
+			return nil, fmt.Errorf("%v is joining, rebalancing or closing", con)
+		case con.Processing:
+			return nil, fmt.Errorf("%v is processing records, and has not requested more", con)
+		}
+		all = append(all, con)
+	}
+	return all, nil
+}
+
+// checkConsumer checks that a consumer has reached the end of its partitions and, if it has no
+// group, that it reads all those that it should.
+func (s *survey) checkConsumer(con consumerState) error {
+	if con.unattended {
+		return nil
+	}
+	for _, pos := range con.Positions {
+		s.positions = append(s.positions, pos)
+		topic, _ := routerOf(s.client).View.Topic(pos.Topic)
+		if deleted := pos.Number >= len(topic.Partitions); deleted || pos.Paused {
+			continue
+		}
+		if topic.ID != pos.TopicID {
+			return fmt.Errorf("%v has not noticed that topic %q was recreated", con, pos.Topic)
+		}
+		end, err := s.endOf(pos.Partition)
+		if err != nil {
+			return err
+		}
+		if pos.Next != end {
+			return fmt.Errorf("%v is at offset %d of %s/%d, which ends at %d", con, pos.Next, pos.Topic, pos.Number, end)
+		}
+	}
+	if con.Group != "" {
+		return nil
+	}
+	return con.checkReads(s.subscribedPartitions(con))
+}
+
+// checkReads returns an error unless the consumer has begun to read all the partitions.
+func (con consumerState) checkReads(partitions []testhook.Partition) error {
+	reads := make(map[testhook.Partition]bool)
+	for _, pos := range con.Positions {
+		reads[pos.Partition] = true
+	}
+	for _, p := range partitions {
+		if !reads[p] {
+			return fmt.Errorf("%v has not begun to read %s/%d", con, p.Topic, p.Number)
+		}
+	}
+	return nil
+}
+
+// subscribedPartitions returns the existing partitions that a consumer or its group must read.
+func (s *survey) subscribedPartitions(con consumerState) (all []testhook.Partition) {
+	view := routerOf(s.client).View
+	for _, name := range con.Topics {
+		topic, _ := view.Topic(name)
+		for n := range topic.Partitions {
+			all = append(all, testhook.Partition{Topic: name, Number: n})
+		}
+	}
+	for _, p := range con.Partitions {
+		if topic, _ := view.Topic(p.Topic); p.Number < len(topic.Partitions) {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// endOf returns the high watermark of a partition, or an error if it is about to advance.
+func (s *survey) endOf(p testhook.Partition) (int64, error) {
+	if end, ok := s.ends[p]; ok {
+		return end, nil
+	}
+	info, err := s.client.Topic(p.Topic).Partition(samsa.PartitionID(p.Number)).Info(s.ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case info.Leader == 0:
+		return 0, fmt.Errorf("%s/%d has no leader", p.Topic, p.Number)
+	case info.HighWatermark != info.End:
+		return 0, fmt.Errorf("%s/%d has records that are not replicated yet", p.Topic, p.Number)
+	}
+	s.ends[p] = int64(info.End)
+	return s.ends[p], nil
+}
+
+func (s *survey) checkGroups(consumers []consumerState) error {
+	names, err := s.client.Groups(s.ctx)
+	if err != nil {
+		return err
+	}
+	members := make(map[string][]consumerState)
+	for _, con := range consumers {
+		if con.Group != "" {
+			members[con.Group] = append(members[con.Group], con)
+			names = append(names, con.Group)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		info, err := s.client.Group(name).Info(s.ctx)
+		if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) {
+			return err
+		}
+		if err := s.checkGroup(info, members[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkGroup checks that each partition of a group has reached its final owner. local holds the
+// group's consumers in the cluster's clients. The progress of other members is known only from
+// their commits.
+func (s *survey) checkGroup(info samsa.GroupInfo, local []consumerState) error {
+	owners := make(map[testhook.Partition]samsa.MemberInfo)
+	assigned := make(map[string][]testhook.Partition) // by member ID
+	for _, m := range info.Members {
+		assigned[m.ID] = nil
+		for _, tp := range m.Assigned {
+			p := testhook.Partition{Topic: tp.Topic, Number: int(tp.Partition)}
+			owners[p], assigned[m.ID] = m, append(assigned[m.ID], p)
+		}
+	}
+	if len(info.Members) > 0 && info.Status != "stable" {
+		return fmt.Errorf("group %q is %s", info.Name, info.Status)
+	}
+	isLocal := make(map[string]bool)
+	for _, con := range local {
+		if isLocal[con.Member] = true; con.unattended {
+			continue
+		}
+		partitions, joined := assigned[con.Member]
+		if !joined {
+			return fmt.Errorf("%v is joining", con)
+		}
+		if err := con.checkReads(partitions); err != nil {
+			return err
+		}
+		for _, p := range s.subscribedPartitions(con) {
+			if _, ok := owners[p]; !ok {
+				return fmt.Errorf("group %q has not assigned %s/%d", con.Group, p.Topic, p.Number)
+			}
+		}
+	}
+	for _, gp := range info.Partitions {
+		p := testhook.Partition{Topic: gp.Topic, Number: int(gp.Partition)}
+		if m, owned := owners[p]; owned && !m.Away && !isLocal[m.ID] {
+			if _, err := s.endOf(p); err != nil {
+				return err
+			}
+			if gp.Lag > 0 || int64(gp.End) != s.ends[p] {
+				return fmt.Errorf("member %s of group %q has not committed all records of %s/%d", m.ID, info.Name, p.Topic, p.Number)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package samsatest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/testhook"
+)
+
+// Redeliver delivers all records of a topic to a group again, with their original offsets, as
+// happens after a crash that loses the group's commits. Use it to check that the group's consumers
+// or handlers are idempotent. It calls [Cluster.WaitIdle] before and after.
+//
+// If the group has no members, the next one receives the records. The test fails if the group has
+// never read the topic, or if a member that reads it is a Kafka client.
+func (c *Cluster) Redeliver(t testing.TB, group, topic string) {
+	t.Helper()
+	k, end := c.begin(t, "Redeliver(%q, %q)", group, topic)
+	defer end()
+	k.requireTopic(topic)
+	k.waitIdle()
+	info, err := k.client.Group(group).Info(k.ctx)
+	k.must(err)
+	if !slices.ContainsFunc(info.Partitions, func(p samsa.GroupPartition) bool { return p.Topic == topic }) {
+		k.must(errors.New("the group has never read the topic"))
+	}
+	starts, err := k.client.Group(group).Positions(k.ctx, samsa.StartEarliest, topic)
+	k.must(err)
+	if len(info.Members) == 0 {
+		k.must(k.client.Group(group).Commit(k.ctx, starts...))
+		return
+	}
+	owners := c.consumersByPartition(group)
+	for _, start := range starts {
+		p := testhook.Partition{Topic: topic, Number: int(start.Partition)}
+		owner, ok := owners[p]
+		if !ok {
+			k.must(fmt.Errorf("no consumer of the cluster's clients reads %s/%d for the group; start one, or stop the group's other members", topic, p.Number))
+		}
+		k.must(owner.Seek(p, int64(start.Offset)))
+	}
+	k.waitIdle()
+}
+
+// consumersByPartition returns the consumer that reads each partition for a group.
+func (c *Cluster) consumersByPartition(group string) map[testhook.Partition]testhook.Consumer {
+	owners := make(map[testhook.Partition]testhook.Consumer)
+	for _, consumer := range c.hooks.Consumers.All() {
+		if state := consumer.State(); state.Group == group {
+			for _, pos := range state.Positions {
+				owners[pos.Partition] = consumer
+			}
+		}
+	}
+	return owners
+}
