@@ -20,23 +20,20 @@ func TestShopSurvivesLeaderCrash(t *testing.T) {
 		cluster := samsatest.Start(t, 3)
 		s := newShop(t.Context(), cluster.Client())
 		s.mail = func(context.Context, Order) error { return nil }
-		ctx, stop := context.WithCancel(t.Context())
-		stopped := make(chan error)
-		go func() { stopped <- s.run(ctx) }()
+		cluster.Go(t, s.run)
 
 		for i := range 100 {
 			if i == 50 {
-				leader, err := cluster.Leader(ctx, orders.Name, 0)
+				leader, err := cluster.Leader(t.Context(), orders.Name, 0)
 				require.NoError(t, err)
 				require.NoError(t, cluster.Kill(leader))
 			}
 			code, response := s.request(http.MethodPost, "/orders", fmt.Sprintf(`{"Customer":"c%d","Item":"lamp","Cents":1}`, i))
 			require.Equal(t, http.StatusOK, code, response)
 		}
-		s.awaitSales(t, "lamp 100\n")
+		cluster.WaitIdle(t)
+		require.Equal(t, "lamp 100\n", s.getSales())
 		time.Sleep(time.Minute) // Give a duplicate payment time to appear.
-		s.awaitSales(t, "lamp 100\n")
-		stop()
-		require.NoError(t, <-stopped)
+		require.Equal(t, "lamp 100\n", s.getSales())
 	})
 }
