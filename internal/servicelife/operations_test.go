@@ -32,6 +32,8 @@ var operations = []operation{
 	{3, (*simulation).recreateTopic, nil},
 	{3, (*simulation).deleteBefore, nil},
 	{3, (*simulation).resetGroup, nil},
+	{2, (*simulation).failSend, nil},
+	{1, (*simulation).testPipeline, nil},
 	{5, func(sim *simulation) { sim.removeDeadLetters(2, sim.oneIn(4)) }, nil},
 	{4, restartAfter((*simulation).shutDown), mayRestart},
 	{2, restartAfter((*simulation).closeAbruptly), mayRestart},

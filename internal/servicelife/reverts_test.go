@@ -57,6 +57,8 @@ var reverts = []revertedFix{
 		edit("group/consume/buffer.go", "c.fetch.bufferedBytes = active", "c.fetch.bufferedBytes = active + paused")},
 	{"an altered topic breaks the next start", "availability", 0,
 		edit("client.go", "c.router.EnsureTopic(ctx, cfg)", "c.CreateTopic(ctx, cfg)")},
+	{"WaitIdle overlooks a running loop body", "helpers", 0,
+		edit("samsatest/idle.go", "case con.Processing:", "case false:")},
 	{"a loss from offset 0 is not reported", "progress", 3,
 		edit("group/consume/fetch_response.go", "to > 0 && !p.seekCalled", "false")},
 	{"overtaken retries are not reported", "progress", 0,
