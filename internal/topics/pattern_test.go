@@ -80,3 +80,21 @@ func TestBelongsToHandlers(t *testing.T) {
 	require.True(t, BelongsToHandlers("new.dead", HandlerBatchBytes, exists))
 	require.False(t, BelongsToHandlers("videos", HandlerBatchBytes, exists))
 }
+
+func TestCompareAgreesWithMatch(t *testing.T) {
+	names := []string{""}
+	for i := 0; len(names[i]) < 6; i++ {
+		names = append(names, names[i]+"a", names[i]+"x", names[i]+".")
+	}
+	rng := rand.New(rand.NewPCG(3, 4))
+	for range 150 {
+		a, b := randomString(rng, "a.**", 3), randomString(rng, "a.**", 3)
+		var want, got [3]bool
+		for _, name := range names[1:] {
+			inA, inB := Match(a, name), Match(b, name)
+			want = [3]bool{want[0] || inA && !inB, want[1] || inB && !inA, want[2] || inA && inB}
+		}
+		got[0], got[1], got[2] = Compare(a, b)
+		require.Equal(t, want, got, "%q, %q", a, b)
+	}
+}
