@@ -45,6 +45,7 @@ var allowedImports = map[string][]string{
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 		"internal/testhook",
 	},
+	"internal/table":    {"internal/cluster", "log", "partition", "group"},
 	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
 	"internal/broker": {
@@ -54,7 +55,7 @@ var allowedImports = map[string][]string{
 
 	// API
 	".": {
-		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/metrics", "internal/topics",
+		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/table", "internal/metrics", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
@@ -73,7 +74,7 @@ var allowedImports = map[string][]string{
 
 	// programs
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":   {".", "service/health", "internal/testhook"},
+	"service":   {".", "service/health", "internal/testhook", "internal/topics"},
 	"examples":  {".", "service", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
 	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/health"},
 

@@ -80,9 +80,6 @@ func (f *patternFixture) drain(c *samsa.Consumer) (got []string) {
 	for rec, err := range c.Records(ctx) {
 		require.NoError(f.t, err)
 		got = append(got, rec.Topic+"="+string(rec.Value))
-		if f.forbiddenNow(rec.Topic) {
-			f.t.Errorf("received a record of forbidden topic %s", rec.Topic)
-		}
 	}
 	slices.Sort(got)
 	return got

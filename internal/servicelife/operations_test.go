@@ -27,6 +27,8 @@ var operations = []operation{
 	{3, (*simulation).commitBookmark, nil},
 	{6, (*simulation).appendConditionally, nil},
 	{3, (*simulation).churnTempTopics, nil},
+	{3, (*simulation).routeByPattern, nil},
+	{6, (*simulation).checkTable, nil},
 	{3, (*simulation).alterRetention, nil},
 	{2, (*simulation).addPartition, nil},
 	{3, (*simulation).recreateTopic, nil},

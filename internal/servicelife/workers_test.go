@@ -63,7 +63,8 @@ type workers struct {
 	*model
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	crashed atomic.Bool // set once the service has crashed; later work must not affect the model
+	tables  map[string]*samsa.Table[string] // by topic; only the test goroutine uses the map
+	crashed atomic.Bool                     // set once the service has crashed; later work must not affect the model
 }
 
 func (sim *simulation) startWorkers() {
@@ -92,6 +93,7 @@ func (sim *simulation) stopWorkers() {
 	sim.logEvent("stop the workers")
 	sim.workers.stop()
 	sim.workers.running.Wait()
+	sim.closeTables()
 	sim.workers = nil
 	sim.withLock(func() { sim.workersSince = time.Time{} })
 }

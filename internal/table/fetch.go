@@ -1,0 +1,261 @@
+package table
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/pace"
+)
+
+const (
+	fetchBytes     = 1 << 20
+	fetchMaxWait   = 500 * time.Millisecond
+	fetchTimeout   = 5 * time.Second // grows on a slow link
+	initialBackoff = 5 * time.Millisecond
+	maxBackoff     = 500 * time.Millisecond
+)
+
+// A fetcher sends the requests of a state, and publishes its changes. Only the goroutine in run uses
+// its fields.
+type fetcher[V any] struct {
+	router  *cluster.Router
+	name    string
+	state   *state[V]
+	view    *view[V]
+	streams map[streamID]*stream
+	done    chan *fetch
+	fetches sync.WaitGroup
+}
+
+// A streamID identifies a sequence of fetches from one broker, of which one is in flight at a time.
+type streamID struct {
+	broker partition.BrokerID
+	sweep  bool
+}
+
+type stream struct {
+	pace.Pace
+	busy bool
+	sent int
+}
+
+// requestStatus tracks one of the two request streams of a cursor.
+type requestStatus struct {
+	inFlight bool
+	backoff  time.Duration
+	retryAt  time.Time
+	err      error // a failure that retrying is unlikely to fix
+}
+
+func (c *cursor) statusOf(sweep bool) *requestStatus {
+	if sweep {
+		return &c.sweep
+	}
+	return &c.following
+}
+
+// A fetch is one request to a broker, and its outcome.
+type fetch struct {
+	streamID
+	requests []request
+	answers  []partition.ReadAnswer
+	data     [][]byte
+	err      error
+	timedOut bool
+	took     time.Duration
+}
+
+// run maintains the table until ctx is done.
+func (f *fetcher[V]) run(ctx context.Context) {
+	defer f.fetches.Wait()
+	for ctx.Err() == nil {
+		_, changed := f.router.View.Changed()
+		topic, _ := f.router.View.Topic(f.name)
+		if f.state.topic != (partition.UUID{}) && f.state.topic != topic.ID {
+			f.router.Logger.Warn("topic of a table deleted; its entries are dropped", "topic", f.name)
+		}
+		f.state.setTopic(topic)
+		f.publish()
+		var retry <-chan time.Time
+		if at := f.sendFetches(ctx); !at.IsZero() {
+			retry = time.After(time.Until(at))
+		}
+		select {
+		case done := <-f.done:
+			f.handleFetch(done)
+		case <-changed:
+		case <-retry:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (f *fetcher[V]) publish() {
+	next := f.view.currentStatus()
+	changes, ok := f.state.flush()
+	if next.err = nil; ok {
+		next.topic, next.partitions = f.state.topic, make([]progress, len(f.state.cursors))
+	}
+	for i, c := range f.state.cursors {
+		if ok {
+			next.partitions[i] = c.progress
+		}
+		if next.err = cmp.Or(next.err, c.following.err); c.sweeping {
+			next.err = cmp.Or(next.err, c.sweep.err)
+		}
+	}
+	f.view.publish(changes, next)
+}
+
+// sendFetches starts a fetch on each idle stream that has requests. It returns the time of the next
+// retry, or zero.
+func (f *fetcher[V]) sendFetches(ctx context.Context) (retryAt time.Time) {
+	ids := make([]partition.ID, len(f.state.cursors))
+	for i, c := range f.state.cursors {
+		ids[i] = c.id
+	}
+	leaders, _ := f.router.Leaders(ids)
+	now, planned := time.Now(), make(map[streamID][]request)
+	for i, c := range f.state.cursors {
+		for _, id := range []streamID{{leaders[i].Broker, false}, {leaders[i].Broker, true}} {
+			status := c.statusOf(id.sweep)
+			switch s := f.streams[id]; {
+			case id.broker == partition.NoBroker || status.inFlight || s != nil && s.busy:
+			case now.Before(status.retryAt):
+				if retryAt.IsZero() || status.retryAt.Before(retryAt) {
+					retryAt = status.retryAt
+				}
+			case !id.sweep:
+				planned[id], status.inFlight = append(planned[id], c.nextRequest(now, leaders[i].Epoch)), true
+			default:
+				if r, ok := c.nextSweepRequest(); ok {
+					planned[id], status.inFlight = append(planned[id], r), true
+				}
+			}
+		}
+	}
+	for id, requests := range planned {
+		f.startFetch(ctx, id, requests)
+	}
+	return retryAt
+}
+
+func (f *fetcher[V]) startFetch(ctx context.Context, id streamID, requests []request) {
+	s := f.streams[id]
+	if s == nil {
+		s = &stream{Pace: pace.New(fetchBytes, fetchTimeout)}
+		f.streams[id] = s
+	}
+	s.busy = true
+	s.sent++
+	first := s.sent % len(requests) // a leader fills its response in request order, so each takes a turn
+	out := &fetch{streamID: id, requests: slices.Concat(requests[first:], requests[:first])}
+	req := partition.ReadRequest{MaxWaitMs: int32(fetchMaxWait.Milliseconds()), MinBytes: 1, MaxBytes: int32(s.Bytes())}
+	positions := make([]log.Offset, len(requests))
+	for i, r := range out.requests {
+		req.Partitions = append(req.Partitions, partition.ReadPartition{ID: r.cursor.id, Epoch: r.epoch, From: r.from, MaxBytes: req.MaxBytes})
+		if !id.sweep {
+			positions[i] = r.cursor.position
+		}
+		if r.cursor.needsPromptResponse() {
+			req.MaxWaitMs = 0
+		}
+	}
+	timeout := fetchMaxWait + s.Limit()
+	f.fetches.Go(func() {
+		callCtx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		started := time.Now()
+		var resp partition.ReadResponse
+		resp, out.data, out.err = f.router.Fetch(callCtx, id.broker, req)
+		out.answers, out.took, out.timedOut = resp.Partitions, time.Since(started), callCtx.Err() != nil
+		for i := range out.answers {
+			f.verifyTruncation(callCtx, id.broker, req.Partitions[i].ID, positions[i], &out.answers[i])
+		}
+		select {
+		case f.done <- out:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// verifyTruncation turns an answer whose high watermark is below position into a retriable failure,
+// unless the leader confirms it. A new leader may serve fetches before it knows the high watermark,
+// and the table must not go back in time because of that.
+func (f *fetcher[V]) verifyTruncation(ctx context.Context, leader partition.BrokerID, id partition.ID, position log.Offset, a *partition.ReadAnswer) {
+	if a.Code != partition.OK && a.Code != partition.OutOfRange || a.HighWatermark >= position {
+		return
+	}
+	info, err := f.router.Info(ctx, leader, partition.InfoRequest{ID: id})
+	if err != nil || info.Code != partition.OK || info.HighWatermark >= position {
+		a.Code = partition.NotAvailable
+	}
+}
+
+// handleFetch passes the outcome of a fetch to the state.
+func (f *fetcher[V]) handleFetch(done *fetch) {
+	s, bytes := f.streams[done.streamID], 0
+	for _, data := range done.data {
+		bytes += len(data)
+	}
+	if s.busy = false; done.err == nil {
+		s.Arrived(bytes, done.took)
+	} else if done.timedOut {
+		s.TimedOut()
+	}
+	now := time.Now()
+	for i, r := range done.requests {
+		c, status := r.cursor, r.cursor.statusOf(done.sweep)
+		if status.inFlight = false; !f.state.isCurrent(c) {
+			continue
+		}
+		err := errRetry
+		if done.err == nil {
+			err = f.handleAnswer(now, done.sweep, r, done.answers[i], done.data[i])
+		}
+		if err == nil {
+			status.backoff, status.err = 0, nil
+			continue
+		}
+		if !done.sweep {
+			c.interrupt()
+		}
+		if !errors.Is(err, errRetry) {
+			status.err = fmt.Errorf("partition %d, offset %d: %w", c.id.Partition, r.from, err)
+		}
+		status.backoff = min(max(2*status.backoff, initialBackoff), maxBackoff)
+		status.retryAt = now.Add(status.backoff)
+	}
+}
+
+func (f *fetcher[V]) handleAnswer(now time.Time, sweep bool, r request, a partition.ReadAnswer, data []byte) error {
+	switch {
+	case a.Code.Retriable(), a.Code == partition.TopicDeleted, a.Code == partition.OutOfRange && sweep:
+		return errRetry
+	case a.Code != partition.OK && a.Code != partition.OutOfRange:
+		return a.Code
+	}
+	var batches []log.Batch
+	for len(data) > 0 {
+		b, rest, err := log.SplitBatch(data)
+		if err == nil {
+			err = b.Check()
+		}
+		if err != nil {
+			return err
+		}
+		batches, data = append(batches, b), rest
+	}
+	if sweep {
+		return f.state.handleSweepResponse(r, batches)
+	}
+	return f.state.handleResponse(now, r, a, batches)
+}

@@ -1,0 +1,188 @@
+package table
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// unknownTombstoneRetention is assumed if the client may not see the topic's settings, as on Kafka.
+const unknownTombstoneRetention = time.Minute
+
+// errRetry means that a response was of no use, and that the request is repeated after a backoff.
+var errRetry = errors.New("retry")
+
+// A state is the working copy of a table, with the cursors that maintain it. It does no I/O, and is
+// not safe for concurrent use.
+type state[V any] struct {
+	decode  func(*consume.Record) V
+	topic   partition.UUID // zero while the topic does not exist
+	config  partition.TopicConfig
+	cursors []*cursor // indexed by partition
+
+	versions map[string]*version[V] // for each key, a list with the latest record in each partition
+	dirty    map[string]struct{}    // the keys that have changed since the last flush
+	prune    bool                   // some versions may be obsolete
+	lastMark int
+	sequence int64 // the number of records applied
+}
+
+func newState[V any](decode func(*consume.Record) V) *state[V] {
+	return &state[V]{decode: decode, versions: make(map[string]*version[V]), dirty: make(map[string]struct{})}
+}
+
+// setTopic applies the topic's current metadata, which is zero if the topic does not exist.
+func (s *state[V]) setTopic(t partition.Topic) {
+	if t.ID != s.topic {
+		s.topic, s.cursors, s.prune = t.ID, nil, true
+	}
+	s.config = t.Config
+	if s.config.MaxBatchBytes == 0 {
+		s.config.TombstoneRetention = unknownTombstoneRetention
+	}
+	if len(t.Partitions) <= len(s.cursors) {
+		return
+	}
+	// Keys move to the new partitions. Their earlier records must be known before the later ones
+	// are published.
+	for _, c := range s.cursors {
+		c.beginRebuild()
+	}
+	for n := len(s.cursors); n < len(t.Partitions); n++ {
+		c := &cursor{id: partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)}, leaderEpoch: log.NoEpoch}
+		s.reload(c, 0)
+		s.cursors = append(s.cursors, c)
+	}
+}
+
+// isCurrent reports whether c belongs to the current topic.
+func (s *state[V]) isCurrent(c *cursor) bool { return c.id.Topic == s.topic }
+
+// reload makes the partition's versions obsolete, and reads it again from start.
+func (s *state[V]) reload(c *cursor, start log.Offset) {
+	s.lastMark++
+	c.mark, c.minMark, s.prune = s.lastMark, s.lastMark, true
+	c.start, c.position, c.empty = start, start, true
+	c.rebuilding, c.suspect, c.sweeping = true, false, false
+	c.dropTarget()
+}
+
+// handleResponse applies the response to a request from nextRequest. Its code is OK or OutOfRange.
+func (s *state[V]) handleResponse(now time.Time, r request, a partition.ReadAnswer, batches []log.Batch) error {
+	c := r.cursor
+	outOfRange := a.Start > r.from || a.HighWatermark < c.position
+	diverged := r.from < c.position && len(batches) > 0 && (batches[0].First() > r.from || batches[0].Epoch() != c.batchEpoch)
+	switch {
+	case outOfRange || diverged || !c.confirmed && a.Code == partition.OK && a.Start < c.start:
+		s.reload(c, a.Start)
+		c.confirmed, c.epoch = true, r.epoch
+		return nil
+	case a.Code != partition.OK || r.from < c.position && len(batches) == 0:
+		return errRetry
+	}
+	c.confirmed, c.epoch = true, r.epoch
+	maySetTarget := r.round == c.round
+	if a.Start > c.start {
+		c.start, s.prune = a.Start, true
+		c.beginRebuild()
+	}
+	if err := s.applyBatches(now, r, batches); err != nil {
+		return err
+	}
+	if c.targetAt.IsZero() && maySetTarget {
+		c.target, c.targetAt = a.HighWatermark, r.sentAt
+	}
+	if !c.targetAt.IsZero() && c.position >= c.target {
+		s.caughtUp(c)
+	}
+	s.endSweepIfComplete(c)
+	return nil
+}
+
+// applyBatches applies the records from the cursor's position on, and checks for gaps between them.
+func (s *state[V]) applyBatches(now time.Time, r request, batches []log.Batch) error {
+	c := r.cursor
+	if c.empty { // a tombstone matters only if its value is read, which is from now on
+		c.currentAt = r.sentAt
+	}
+	gapIsSuspect := !c.empty && c.mayHaveLostTombstones(now, cmp.Or(s.config.TombstoneRetention, partition.DefaultTombstoneRetention))
+	if gapIsSuspect {
+		c.beginRebuild() // also withhold the records before a possible gap
+	}
+	skipTo := func(offset log.Offset, epoch log.Epoch) {
+		if offset > c.position && gapIsSuspect {
+			c.suspectMissedTombstone()
+		}
+		c.position, c.batchEpoch = offset, epoch
+	}
+	for _, b := range batches {
+		if b.Next() <= c.position {
+			continue
+		}
+		rec := consume.Record{Topic: s.config.Name, TopicID: s.topic, Partition: c.id.Partition, Epoch: b.Epoch()}
+		for record, err := range b.Records() {
+			if err != nil {
+				return err
+			}
+			if record.Offset >= c.position {
+				skipTo(record.Offset, b.Epoch())
+				rec.Record = record
+				s.apply(c, &rec)
+				c.position, c.empty = record.Offset+1, false
+			}
+		}
+		skipTo(b.Next(), b.Epoch())
+	}
+	return nil
+}
+
+// caughtUp starts a pending sweep, or ends the rebuild, when the cursor has reached its target.
+func (s *state[V]) caughtUp(c *cursor) {
+	c.currentAt, c.targetAt = c.targetAt, time.Time{}
+	if c.suspect {
+		s.lastMark++
+		c.mark, c.suspect = s.lastMark, false
+		c.sweeping, c.sweepPosition, c.sweepEnd = true, c.start, c.position
+	}
+	c.rebuilding = c.sweeping
+}
+
+// handleSweepResponse applies the successful response to a request from nextSweepRequest. It gives
+// the current mark to the versions whose records still exist.
+func (s *state[V]) handleSweepResponse(r request, batches []log.Batch) error {
+	c := r.cursor
+	if !c.sweeping || r.mark != c.mark {
+		return nil
+	}
+	for _, b := range batches {
+		for rec, err := range b.Records() {
+			if err != nil {
+				return err
+			}
+			v := s.versions[string(rec.Key)].in(c.id.Partition)
+			switch {
+			case v == nil || v.mark < c.minMark || rec.Offset >= c.sweepEnd:
+			case rec.Offset == v.offset:
+				v.mark = c.mark
+			case rec.Offset > v.offset: // an earlier leader had removed this tombstone already
+				v.mark = c.minMark
+			}
+		}
+		c.sweepPosition = b.Next()
+	}
+	s.endSweepIfComplete(c)
+	return nil
+}
+
+// endSweepIfComplete makes the versions that a complete sweep has not found obsolete. A later record
+// may be the reason for that, so the rebuild continues to the current end of the log.
+func (s *state[V]) endSweepIfComplete(c *cursor) {
+	if c.sweeping && max(c.sweepPosition, c.start) >= c.sweepEnd {
+		c.sweeping, c.minMark, s.prune = false, c.mark, true
+		c.dropTarget()
+	}
+}

@@ -1,0 +1,172 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A Table is a view of a topic that a background goroutine keeps current. It is safe for concurrent
+// use.
+type Table[V any] struct {
+	*view[V]
+	router  *cluster.Router
+	name    string
+	stop    context.CancelFunc
+	stopped chan struct{}
+}
+
+// Open returns a table once it has caught up with its topic. It calls decode for each record that is
+// not a tombstone, on one goroutine. The table runs until it or the router is closed.
+func Open[V any](ctx context.Context, router *cluster.Router, name string, decode func(*consume.Record) V) (*Table[V], error) {
+	topic, err := router.Find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if settingsKnown := topic.Config.MaxBatchBytes != 0; settingsKnown && !topic.Config.Compact {
+		return nil, fmt.Errorf("%w: the topic is not compacted, so retention would delete the table's entries; set TopicConfig.Compact", partition.InvalidTopic)
+	}
+	runCtx, stop := context.WithCancel(router.Context())
+	t := &Table[V]{view: newView[V](), router: router, name: name, stop: stop, stopped: make(chan struct{})}
+	go func() {
+		defer close(t.stopped)
+		f := fetcher[V]{router: router, name: name, state: newState(decode), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
+		f.run(runCtx)
+		t.publish(nil, status{err: cluster.ErrClosed})
+	}()
+	if err := t.Sync(ctx); err != nil {
+		t.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// Close stops the table, and waits for its goroutines.
+func (t *Table[V]) Close() {
+	t.stop()
+	<-t.stopped
+}
+
+// Sync waits until the table reflects everything that was committed before the call.
+func (t *Table[V]) Sync(ctx context.Context) error {
+	for {
+		topic, goals, err := t.currentBounds(ctx)
+		if errors.Is(err, partition.TopicDeleted) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		reached := false
+		err = t.await(ctx, topic, func(s status) (stop bool) {
+			if s.topic != topic || len(s.partitions) < len(goals) {
+				return false
+			}
+			reached = true
+			for i, goal := range goals {
+				if p := s.partitions[i]; !p.covers(goal) {
+					reached, stop = false, stop || p.epoch > goal.epoch // a new leader may have a shorter log
+				}
+			}
+			return stop || reached
+		})
+		if reached || err != nil {
+			return err
+		}
+	}
+}
+
+func (p progress) covers(goal progress) bool {
+	return p.epoch >= goal.epoch && p.start >= goal.start && p.position >= goal.position
+}
+
+// currentBounds returns the topic's ID, and the progress of a table that is up to date.
+func (t *Table[V]) currentBounds(ctx context.Context) (partition.UUID, []progress, error) {
+	var topic partition.Topic
+	err := t.router.Sync(ctx)
+	if err == nil {
+		topic, err = t.router.Find(ctx, t.name)
+	}
+	goals := make([]progress, len(topic.Partitions))
+	for i := 0; i < len(goals) && err == nil; i++ {
+		var info partition.InfoResponse
+		info, err = t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)})
+		goals[i] = progress{info.Start, info.HighWatermark, info.Epoch}
+	}
+	return topic.ID, goals, err
+}
+
+// leaderInfo returns the offsets of a partition. If its topic was replaced, the error is TopicDeleted.
+func (t *Table[V]) leaderInfo(ctx context.Context, id partition.ID) (info partition.InfoResponse, err error) {
+	err = t.router.AskLeader(ctx, t.name, id.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		if found != id {
+			return partition.TopicDeleted, nil
+		}
+		info, err = t.router.Info(ctx, leader, partition.InfoRequest{ID: id})
+		return info.Code, err
+	})
+	return info, err
+}
+
+// Wait waits until the table has read the record at offset, which was written in the given leader
+// epoch. If id.Topic is zero, it stands for the current topic.
+func (t *Table[V]) Wait(ctx context.Context, id partition.ID, offset log.Offset, epoch log.Epoch) error {
+	if id.Topic == (partition.UUID{}) {
+		topic, err := t.router.Find(ctx, t.name)
+		if err != nil {
+			return err
+		}
+		id.Topic = topic.ID
+	}
+	for goal := (progress{position: offset + 1, epoch: epoch}); ; {
+		reached := false
+		err := t.await(ctx, id.Topic, func(s status) (stop bool) {
+			if s.topic != id.Topic || int(id.Partition) >= len(s.partitions) {
+				return false
+			}
+			p := s.partitions[id.Partition]
+			reached = p.covers(goal)
+			return reached || p.epoch > goal.epoch
+		})
+		if reached || err != nil {
+			return err
+		}
+		// The topic or its leader has changed, so the record may be gone.
+		if err := t.router.Sync(ctx); err != nil {
+			return err
+		}
+		info, err := t.leaderInfo(ctx, id)
+		if err != nil {
+			return err
+		}
+		if info.End <= offset {
+			return fmt.Errorf("%w: partition %d ends at offset %d, so the record at %d was lost", partition.OutOfRange, id.Partition, info.End, offset)
+		}
+		goal.epoch = info.Epoch
+	}
+}
+
+// await waits until stop returns true for the table's status, or until the client's metadata lacks
+// the topic.
+func (t *Table[V]) await(ctx context.Context, topic partition.UUID, stop func(status) bool) error {
+	for {
+		_, metadataChanged := t.router.View.Changed()
+		s := t.currentStatus()
+		if s.err != nil {
+			return s.err
+		}
+		if _, exists := t.router.View.TopicByID(topic); stop(s) || !exists {
+			return nil
+		}
+		select {
+		case <-s.changed:
+		case <-metadataChanged:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

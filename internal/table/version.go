@@ -1,0 +1,144 @@
+package table
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// An origin identifies a record, also across truncations and recreated topics.
+type origin struct {
+	topic     partition.UUID
+	partition partition.PartitionID
+	epoch     log.Epoch
+	offset    log.Offset
+}
+
+// A version is the latest record of a key in one partition. A key has several after partitions were
+// added. Only the state uses mark and next, and the other fields never change.
+type version[V any] struct {
+	origin
+	value     V
+	tombstone bool
+	timestamp int64
+	sequence  int64 // the order in which the table has read its records
+
+	mark int
+	next *version[V] // the key's version in another partition
+}
+
+// in returns the element of the list that belongs to partition p, or nil.
+func (v *version[V]) in(p partition.PartitionID) *version[V] {
+	for v != nil && v.partition != p {
+		v = v.next
+	}
+	return v
+}
+
+// without removes the matching elements from the list, and returns its head.
+func (v *version[V]) without(remove func(*version[V]) bool) *version[V] {
+	if v == nil {
+		return nil
+	}
+	if v.next = v.next.without(remove); remove(v) {
+		return v.next
+	}
+	return v
+}
+
+// A change gives a key a new value, or deletes it if version is nil.
+type change[V any] struct {
+	key      string
+	version  *version[V]
+	sequence int64 // of the record that caused the change; 0 if there is none
+}
+
+// apply makes rec the version of its key in its partition.
+func (s *state[V]) apply(c *cursor, rec *consume.Record) {
+	if rec.Key == nil {
+		return // written before the topic was compacted
+	}
+	s.sequence++
+	key := string(rec.Key)
+	v := &version[V]{
+		origin: origin{s.topic, rec.Partition, rec.Epoch, rec.Offset}, tombstone: rec.Value == nil, timestamp: rec.Timestamp, sequence: s.sequence,
+		mark: c.mark, next: s.versions[key].without(func(old *version[V]) bool { return old.partition == rec.Partition }),
+	}
+	if !v.tombstone {
+		v.value = s.decode(rec)
+	}
+	s.versions[key], s.dirty[key] = v, struct{}{}
+}
+
+// flush returns the changes since the last flush, and false while a partition is being rebuilt.
+func (s *state[V]) flush() (changes []change[V], ok bool) {
+	if slices.ContainsFunc(s.cursors, func(c *cursor) bool { return c.rebuilding }) {
+		return nil, false
+	}
+	if s.prune {
+		s.pruneVersions()
+	}
+	if len(s.dirty) == 0 {
+		return nil, true
+	}
+	changes = make([]change[V], 0, len(s.dirty))
+	for key := range s.dirty {
+		changes = append(changes, s.resolve(key))
+	}
+	s.dirty = make(map[string]struct{}) // clearing would keep the memory of the initial load
+	return changes, true
+}
+
+// pruneVersions removes the obsolete versions.
+func (s *state[V]) pruneVersions() {
+	s.prune = false
+	obsolete := func(v *version[V]) bool {
+		return v.topic != s.topic || v.mark < s.cursors[v.partition].minMark || v.offset < s.cursors[v.partition].start
+	}
+	for key, v := range s.versions {
+		if v.next != nil || obsolete(v) { // which of several versions counts depends on the number of partitions
+			s.versions[key], s.dirty[key] = v.without(obsolete), struct{}{}
+		}
+	}
+}
+
+// resolve chooses the version of a key that counts. It forgets a key that has only tombstones.
+func (s *state[V]) resolve(key string) change[V] {
+	latest, hasValue := s.versions[key], false
+	for v := latest; v != nil; v = v.next {
+		hasValue = hasValue || !v.tombstone
+	}
+	if latest != nil && latest.next != nil {
+		latest = s.latestOfSeveral(key)
+	}
+	if !hasValue {
+		delete(s.versions, key)
+	}
+	switch {
+	case latest == nil:
+		return change[V]{key: key}
+	case latest.tombstone:
+		return change[V]{key, nil, latest.sequence}
+	}
+	return change[V]{key, latest, latest.sequence}
+}
+
+// latestOfSeveral chooses among the versions of a key in several partitions. Offsets do not order
+// them, so the latest timestamp wins, and then the partition to which the key hashes now. If that
+// partition has a value, a tombstone elsewhere only cleans up after the move, and does not count.
+func (s *state[V]) latestOfSeveral(key string) (latest *version[V]) {
+	home, _ := s.config.KeyHash.Partition([]byte(key), len(s.cursors))
+	atHome := s.versions[key].in(home)
+	for v := s.versions[key]; v != nil; v = v.next {
+		switch {
+		case v.tombstone && atHome != nil && !atHome.tombstone:
+		case latest == nil || v.timestamp > latest.timestamp:
+			latest = v
+		case v.timestamp == latest.timestamp && latest != atHome && (v == atHome || v.partition > latest.partition):
+			latest = v
+		}
+	}
+	return latest
+}

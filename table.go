@@ -1,0 +1,137 @@
+package samsa
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/table"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A Table holds the latest value of each key of a compacted topic in memory, and follows the topic in
+// the background. Open one with [TypedTopic.OpenTable], and change it by sending records to the topic.
+// It is safe for concurrent use. Its callers share the values, and must not modify them.
+//
+// A key disappears with a tombstone, and when its record is deleted or lost, or its topic is deleted.
+// If the table has to read the topic again for that, it keeps its old content until the new one is
+// complete. It also keeps its content while no broker is reachable; [Table.Sync] ensures that it is
+// current.
+//
+// If the latest value of a key cannot be decoded, a [*DecodeError] takes its place. While the table
+// cannot read its topic for a lasting reason, such as [ErrDenied], all methods return that error.
+type Table[T any] struct {
+	name  string
+	inner *table.Table[decoded[T]]
+}
+
+// A TableEntry is a key of a [Table] with its value.
+type TableEntry[T any] struct {
+	Key     string
+	Value   T
+	Deleted bool // [Table.Watch] reports that the key is gone; Value is zero
+}
+
+// decoded is the result of decoding a record's value.
+type decoded[T any] struct {
+	value T
+	err   error
+}
+
+// OpenTable reads the topic into a new table, and returns when the table has all records that were
+// committed before the call. ctx does not limit the lifetime of the table, which lasts until it or
+// the client is closed.
+//
+// If the topic does not exist, the error matches [ErrUnknownTopic]. If it is not compacted, the error
+// matches [ErrInvalidTopic].
+func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T], error) {
+	out := &Table[T]{name: t.Name}
+	if t.Decode == nil {
+		return nil, out.wrapError(errors.New("TypedTopic.Decode is nil; set it, or use JSON"))
+	}
+	var err error
+	out.inner, err = table.Open(ctx, client.router, t.Name, func(r *consume.Record) decoded[T] {
+		rec := fromConsumedRecord(r)
+		rec.Value = bytes.Clone(rec.Value) // a value that refers to its bytes must not keep the whole batch in memory
+		m, err := t.Message(rec)
+		return decoded[T]{m.Value, err}
+	})
+	if err != nil {
+		return nil, out.wrapError(err)
+	}
+	return out, nil
+}
+
+// Get returns the value of a key, and whether the table has the key. It does not wait for a broker.
+func (t *Table[T]) Get(key string) (value T, ok bool, err error) {
+	d, ok, err := t.inner.Get(key)
+	if err != nil {
+		return value, false, t.wrapError(err)
+	}
+	return d.value, ok, d.err
+}
+
+// All returns an iterator over the entries as of the start of the iteration, sorted by key.
+//
+// A [*DecodeError] comes with an entry that has only its Key, and the loop may continue. Any other
+// error ends the iteration.
+func (t *Table[T]) All() iter.Seq2[TableEntry[T], error] { return t.convertEntries(t.inner.All()) }
+
+// Watch returns an iterator that yields the same as [Table.All], and then each change of the table.
+// It stops without an error when ctx ends.
+//
+// A slow loop delays neither the table nor other watchers. If a key changes several times before the
+// loop reaches it, the loop receives only the latest state. So the changes that wait for a loop take
+// memory per key, not per record.
+func (t *Table[T]) Watch(ctx context.Context) iter.Seq2[TableEntry[T], error] {
+	return t.convertEntries(t.inner.Watch(ctx))
+}
+
+func (t *Table[T]) convertEntries(all iter.Seq2[table.Entry[decoded[T]], error]) iter.Seq2[TableEntry[T], error] {
+	return func(yield func(TableEntry[T], error) bool) {
+		for e, err := range all {
+			if err = t.wrapError(err); err == nil {
+				err = e.Value.err
+			}
+			if !yield(TableEntry[T]{e.Key, e.Value.value, e.Deleted}, err) {
+				return
+			}
+		}
+	}
+}
+
+// Wait waits until the table has read rec, a record that a Send has returned. Afterwards, the table
+// has that value for the key, or a later one. If the record's topic has been deleted, the error
+// matches [ErrUnknownTopic].
+func (t *Table[T]) Wait(ctx context.Context, rec Record) error {
+	switch {
+	case rec.Topic != t.name:
+		return t.wrapError(fmt.Errorf("%w: the record belongs to topic %.300q", ErrInvalidTopic, rec.Topic))
+	case rec.Partition < 0 || rec.Offset < 0:
+		return t.wrapError(fmt.Errorf("%w: the record has no offset; send it with acknowledgements", ErrOutOfRange))
+	}
+	return t.wrapError(t.inner.Wait(ctx, partition.ID{Topic: rec.topicID, Partition: rec.Partition}, rec.Offset, rec.Epoch))
+}
+
+// Sync waits until the table has read all records that were committed before the call, by any
+// producer. It sends a request to the controller, and one for each partition. While the topic does
+// not exist, the error matches [ErrUnknownTopic].
+func (t *Table[T]) Sync(ctx context.Context) error { return t.wrapError(t.inner.Sync(ctx)) }
+
+// Close stops the table. Its methods and watchers then return an error that matches [ErrClosed]. Close
+// itself always returns nil.
+func (t *Table[T]) Close() error {
+	t.inner.Close()
+	return nil
+}
+
+func (t *Table[T]) wrapError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cluster.WrapError(fmt.Sprintf("table of topic %.300q", t.name), err)
+}
