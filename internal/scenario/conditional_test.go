@@ -75,11 +75,14 @@ func sendIfInBackground(ctx context.Context, p *samsa.Producer, end samsa.Partit
 type unreliableBroker struct {
 	transport.Transport
 	loseRequests, loseResponses, oldRelease atomic.Bool
+	losePlainRequests                       atomic.Bool // of unconditional appends
 }
 
 func (b *unreliableBroker) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
 	return b.Transport.Join(addr, func(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 		switch {
+		case f.Kind == protocol.Produce.Kind && b.losePlainRequests.Load():
+			return transport.Frame{}, transport.ErrBroken
 		case f.Kind != protocol.ProduceIf.Kind:
 			return handler(ctx, from, f)
 		case b.oldRelease.Load():
@@ -137,6 +140,27 @@ func TestSendIfStoresRecordsOnlyAtExpectedEnd(t *testing.T) {
 		stats := client.Stats().Sent.Topics[0]
 		require.EqualValues(t, 5, stats.Records)
 		require.EqualValues(t, 6, stats.Failed)
+	})
+}
+
+func TestSendIfKeepsItsPlaceAmongPipelinedBatches(t *testing.T) {
+	withUnreliableBroker(t, samsa.TopicConfig{}, func(ctx context.Context, t *testing.T, link *unreliableBroker, client *samsa.Client, _ *samsa.Producer) {
+		p := ordersProducer(t, client, samsa.ProducerConfig{BatchBytes: 1}) // every batch is full
+		plain := samsa.Record{Topic: ordersTopic, Value: []byte("plain")}
+		mustSendIf(ctx, t, p, ordersEnd(ctx, t, client), "enables pipelining")
+		for _, delayed := range []*atomic.Bool{&link.losePlainRequests, &link.loseRequests} {
+			end := ordersEnd(ctx, t, client)
+			end.Offset++
+			delayed.Store(true)
+			p.SendAsync(ctx, plain, nil)
+			result := sendIfInBackground(ctx, p, end, "conditional")
+			synctest.Wait()
+			p.SendAsync(ctx, plain, nil)
+			synctest.Wait()
+			delayed.Store(false)
+			require.NoError(t, <-result)
+			require.NoError(t, p.Flush(ctx))
+		}
 	})
 }
 
@@ -357,6 +381,20 @@ func TestSendIfDoesNotConflictWithTailThatIsTruncated(t *testing.T) {
 		_, err = p.SendIf(ctx, end, eventsOf("uncommitted"))
 		requireConflict(t, err, 1)
 		require.Equal(t, []string{"rival"}, storedOrders(ctx, t, c.Client()))
+	})
+}
+
+func TestConflictReportsOnlyCommittedEnd(t *testing.T) {
+	withReplicatedOrders(t, func(ctx context.Context, t *testing.T, c *samsatest.Cluster, p *samsa.Producer, leader samsa.BrokerID) {
+		stale := ordersEnd(ctx, t, c.Client())
+		mustSendIf(ctx, t, p, stale, "committed")
+		c.Isolate(leader)
+		_, err := ordersProducer(t, c.Client(), samsa.ProducerConfig{Acks: samsa.AcksLeader}).Send(ctx, samsa.Record{Topic: ordersTopic})
+		require.NoError(t, err)
+		result := sendIfInBackground(ctx, p, stale, "late")
+		time.Sleep(10 * time.Millisecond)
+		require.NoError(t, c.Kill(leader))
+		requireConflict(t, <-result, 1)
 	})
 }
 
