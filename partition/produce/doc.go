@@ -36,6 +36,8 @@
 // While many calls of [Producer.SendSync] are waiting, the sender yields the processor before it
 // dispatches a batch, so that goroutines that are already runnable can add their records.
 //
+// The records of [Producer.SendIf] get a batch of their own, which is never pipelined.
+//
 // A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
-// sends its batch on the calling goroutine.
+// or [Producer.SendIf] sends its batch on the calling goroutine.
 package produce

@@ -146,7 +146,9 @@ func (q *partitionQueue) sendConditionalBatch(ctx context.Context, send *conditi
 		q.topic.counts.failed.Add(int64(len(recs)))
 		return failed(inDoubt, err)
 	}
-	q.startSends(&res)
+	if res.becameSender {
+		q.sendForSyncCall(&res)
+	}
 	var result sendResult
 	select {
 	case result = <-receiver.result:
@@ -181,6 +183,8 @@ func (q *partitionQueue) addConditionalBatch(ctx context.Context, send *conditio
 	}
 	q.currentBatch.condition = &condition{expectedEnd: send.expectedEnd, batchID: send.batchID, inDoubt: inDoubt}
 	q.sealCurrentBatch()
-	res.becameSender = q.tryBecomeSender()
+	if res.becameSender = q.tryBecomeSender(); res.becameSender {
+		res.batchToDeliver = q.dispatchOldestBatch() // a queue without a sender had no other batch
+	}
 	return nil
 }
