@@ -47,8 +47,8 @@ func finalf(format string, args ...any) error { return finalError{fmt.Errorf(for
 
 // nextPollDelay returns the delay before the next check of a wait. Most waits end within a few
 // milliseconds, and a long one stays cheap.
-func nextPollDelay(begun time.Time) time.Duration {
-	return max(200*time.Microsecond, time.Since(begun)/4)
+func (c *Cluster) nextPollDelay(begun time.Time) time.Duration {
+	return max(200*time.Microsecond, min(time.Since(begun)/4, c.cfg.Timeout/50))
 }
 
 // poll calls check until it returns nil. The test ends, with the last error and a description of the
@@ -57,7 +57,7 @@ func nextPollDelay(begun time.Time) time.Duration {
 func (k *call) poll(check func() error) {
 	k.t.Helper()
 	var last error
-	for begun := time.Now(); k.ctx.Err() == nil; sleep(k.ctx, nextPollDelay(begun)) {
+	for begun := time.Now(); k.ctx.Err() == nil; sleep(k.ctx, k.cluster.nextPollDelay(begun)) {
 		err := check()
 		if failure := k.cluster.failure.Load(); failure != nil {
 			err = finalError{*failure}

@@ -76,9 +76,9 @@ type Cluster struct {
 	network         *transport.Network  // applies the network faults
 	brokerTransport transport.Transport // network, or loopback sockets gated by it
 	voters          []samsa.Voter
-	reportMisuse    func(error)           // reports invalid arguments to methods that return no error
-	hooks           *testhook.Registry    // shared by the clients that the application gets
-	creator         int64                 // ID of the goroutine that called New
+	reportMisuse    func(error)        // reports invalid arguments to methods that return no error
+	hooks           *testhook.Registry // shared by the clients that the application gets
+	origin          origin
 	failure         atomic.Pointer[error] // the first failure outside the test's goroutine; it ends every wait
 
 	mu            sync.Mutex // guards the fields below
@@ -120,7 +120,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	cfg.Broker.Assignors = maps.Clone(cfg.Broker.Assignors) // Restart reads the map again later
-	c := &Cluster{cfg: cfg, network: transport.NewNetwork(), creator: testhook.GoroutineID()}
+	c := &Cluster{cfg: cfg, network: transport.NewNetwork(), origin: newOrigin()}
 	c.hooks = &testhook.Registry{TopicWaitAdded: make(chan struct{}, 1)}
 	openClusters.Add(1)
 	c.reportMisuse = func(err error) { cfg.Logger.Error("fault has no effect", "error", err) }

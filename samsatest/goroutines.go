@@ -138,25 +138,39 @@ func dumpGoroutines() *goroutineDump {
 	return d
 }
 
-// active returns the other active goroutines of the application that descend from the calling
-// goroutine or from ancestor. That excludes the goroutines of parallel tests, and those outside the
-// caller's synctest bubble.
-func (d *goroutineDump) active(ancestor int64) (all []goroutine) {
+// An origin describes the goroutines at the time when a cluster was created.
+type origin struct {
+	creator  int64
+	existing map[int64]bool
+}
+
+func newOrigin() origin {
+	d := dumpGoroutines()
+	o := origin{creator: d.self, existing: make(map[int64]bool)}
+	for id := range d.byID {
+		o.existing[id] = true
+	}
+	return o
+}
+
+// active returns the other active goroutines that the test has started. That excludes those of
+// parallel tests, and those outside the caller's synctest bubble.
+func (d *goroutineDump) active(o origin) (all []goroutine) {
 	for _, g := range d.byID {
-		if g.id != d.self && g.bubble == d.byID[d.self].bubble && !g.isInternal() && g.isActive() && d.mayDescendFrom(g, ancestor, d.self) {
+		if g.id != d.self && g.bubble == d.byID[d.self].bubble && !g.isInternal() && g.isActive() && d.belongsToTest(g, o) {
 			all = append(all, g)
 		}
 	}
 	return all
 }
 
-// mayDescendFrom reports whether g is or descends from one of the given goroutines. If one of its
-// ancestors has exited, that cannot be ruled out.
-func (d *goroutineDump) mayDescendFrom(g goroutine, ancestors ...int64) bool {
-	for !slices.Contains(ancestors, g.id) {
+// belongsToTest reports whether g descends from the calling goroutine or from the cluster's creator.
+// If an ancestor has exited, that is assumed unless its child is older than the cluster.
+func (d *goroutineDump) belongsToTest(g goroutine, o origin) bool {
+	for g.id != d.self && g.id != o.creator {
 		parent, alive := d.byID[g.parent]
 		if !alive {
-			return g.parent != 0
+			return g.parent != 0 && !o.existing[g.id]
 		}
 		g = parent
 	}

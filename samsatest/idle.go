@@ -86,7 +86,7 @@ func (k *call) stableSurvey() (*survey, error) {
 
 // checkGoroutines returns an error if one of the test's goroutines is active.
 func (c *Cluster) checkGoroutines() error {
-	for _, g := range dumpGoroutines().active(c.creator) {
+	for _, g := range dumpGoroutines().active(c.origin) {
 		if !hasFrame(g.frames, pollFunc) { // a parallel subtest may be waiting too
 			return fmt.Errorf("goroutine %d, started at %s, is still active (%s)", g.id, g.creator.location, g.state)
 		}

@@ -98,14 +98,20 @@ func TestWaitIdleFollowsChainsAcrossClients(t *testing.T) {
 func TestWaitIdleWaitsForServiceThatHasNotCalledSamsaYet(t *testing.T) {
 	c, got := samsatest.Setup(t, "in"), new(received)
 	c.Seed(t, "in", values("a")...)
-	c.Go(t, func(ctx context.Context) error {
-		for range 5000 {
-			runtime.Gosched()
-		}
-		return runHandler(ctx, c.Client(), "g", "in", got.add)
-	})
+	start := func(group string) {
+		c.Go(t, func(ctx context.Context) error {
+			for range 5000 {
+				runtime.Gosched()
+			}
+			return runHandler(ctx, c.Client(), group, "in", got.add)
+		})
+	}
+	start("child")
 	c.WaitIdle(t)
 	require.Equal(t, []string{"a"}, got.all())
+	go start("orphan")
+	c.WaitIdle(t)
+	require.Equal(t, []string{"a", "a"}, got.all())
 }
 
 func TestWaitIdleWaitsForServiceThatIsCreatingItsTopics(t *testing.T) {
@@ -287,16 +293,15 @@ func TestWaitIdleNamesTheActivityThatDoesNotEnd(t *testing.T) {
 	}
 }
 
-func TestWaitIdleIgnoresGoroutinesOfParallelTests(t *testing.T) {
+func TestWaitIdleIgnoresGoroutinesOfOtherTests(t *testing.T) {
 	var done atomic.Bool
-	spinning := make(chan struct{})
-	go func() { // stands for another test, because it does not descend from the subtest
-		close(spinning)
+	defer done.Store(true)
+	spin := func() {
 		for !done.Load() {
 			runtime.Gosched()
 		}
-	}()
-	defer done.Store(true)
-	<-spinning
+	}
+	t.Run("earlier", func(*testing.T) { go spin() })
+	go spin() // like that of a parallel test, it does not descend from the next subtest
 	t.Run("idle", func(t *testing.T) { samsatest.Setup(t).WaitIdle(t) })
 }

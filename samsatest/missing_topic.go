@@ -88,12 +88,12 @@ func (c *Cluster) watchTopicWaits(ctx context.Context, t testing.TB) {
 		case <-ctx.Done():
 			return
 		}
-		for begun := time.Now(); ctx.Err() == nil; sleep(ctx, nextPollDelay(begun)) {
+		for begun := time.Now(); ctx.Err() == nil; sleep(ctx, c.nextPollDelay(begun)) {
 			waits := c.hooks.TopicWaits.All()
 			if len(waits) == 0 {
 				break
 			}
-			if len(dumpGoroutines().active(c.creator)) > 0 {
+			if len(dumpGoroutines().active(c.origin)) > 0 {
 				continue
 			}
 			client, err := c.dialUnobserved(ctx)
