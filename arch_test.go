@@ -45,7 +45,7 @@ var allowedImports = map[string][]string{
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 		"internal/testhook",
 	},
-	"internal/table":    {"internal/cluster", "log", "partition", "group"},
+	"internal/table":    {"internal/cluster", "internal/testhook", "log", "partition", "group"},
 	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
 	"internal/broker": {

@@ -33,8 +33,10 @@ func Open[V any](ctx context.Context, router *cluster.Router, name string, decod
 	}
 	runCtx, stop := context.WithCancel(router.Context())
 	t := &Table[V]{view: newView[V](), router: router, name: name, stop: stop, stopped: make(chan struct{})}
+	unregister := t.registerTestHooks()
 	go func() {
 		defer close(t.stopped)
+		defer unregister()
 		f := fetcher[V]{router: router, name: name, state: newState(decode), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
 		f.run(runCtx)
 		t.publish(nil, status{err: cluster.ErrClosed})

@@ -21,6 +21,8 @@ type Entry[V any] struct {
 
 // A view is the published content of a table. It is safe for concurrent use.
 type view[V any] struct {
+	observed bool // the table reports to package samsatest; constant once it is open
+
 	mu       sync.RWMutex // guards the fields below, and the watchers
 	entries  map[string]*version[V]
 	watchers map[*watcher]struct{}
@@ -127,7 +129,7 @@ func yieldSorted[V any](ctx context.Context, snapshot []change[V], yield func(En
 // ctx is done, or with the error that keeps the table from following its topic.
 func (v *view[V]) Watch(ctx context.Context) iter.Seq2[Entry[V], error] {
 	return func(yield func(Entry[V], error) bool) {
-		w := &watcher{pending: make(map[string]*list.Element)}
+		w := &watcher{pending: make(map[string]*list.Element), goroutine: v.watcherGoroutine()}
 		v.mu.Lock()
 		v.watchers[w] = struct{}{}
 		snapshot, err := v.snapshot(), v.status.err
@@ -169,6 +171,7 @@ func (v *view[V]) nextChange(w *watcher) (e Entry[V], found bool, s status) {
 			e.Deleted = true
 		}
 	}
+	w.waiting = !found
 	return e, found, v.status
 }
 
@@ -177,6 +180,9 @@ func (v *view[V]) nextChange(w *watcher) (e Entry[V], found bool, s status) {
 type watcher struct {
 	queue   list.List // of pendingKey
 	pending map[string]*list.Element
+
+	waiting   bool  // the loop has requested a change, and there was none
+	goroutine int64 // see watcherGoroutine
 }
 
 type pendingKey struct {

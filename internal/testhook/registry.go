@@ -16,6 +16,7 @@ type Registry struct {
 	Producers Set[Producer]
 	Consumers Set[Consumer]
 	Handlers  Set[Handler]
+	Tables    Set[Table]
 
 	TopicWaits     Set[TopicWait]
 	TopicWaitAdded chan struct{} // capacity 1, or nil
@@ -120,6 +121,14 @@ type Position struct {
 	TopicID [16]byte
 	Next    int64 // the next offset to deliver; -1 if it is not known yet
 	Paused  bool
+}
+
+// A Table is an open table.
+type Table struct {
+	Topic string
+	Sync  func(context.Context) error
+	// BusyWatchers returns the IDs of the goroutines whose Watch loops have changes to process.
+	BusyWatchers func() []int64
 }
 
 // A Handler is a call of handle.Run that has not returned.

@@ -1,0 +1,33 @@
+package table
+
+import "github.com/samsalog/samsa/internal/testhook"
+
+// registerTestHooks lets package samsatest wait for the table and its watchers, if the client belongs
+// to a test cluster.
+func (t *Table[V]) registerTestHooks() (unregister func()) {
+	hooks := t.router.TestHooks()
+	if hooks == nil {
+		return func() {}
+	}
+	t.observed = true
+	return hooks.Tables.Add(testhook.Table{Topic: t.name, Sync: t.Sync, BusyWatchers: t.busyWatchers})
+}
+
+// watcherGoroutine returns the ID of the calling goroutine, or 0 outside a test cluster.
+func (v *view[V]) watcherGoroutine() int64 {
+	if !v.observed {
+		return 0
+	}
+	return testhook.GoroutineID()
+}
+
+func (v *view[V]) busyWatchers() (goroutines []int64) {
+	v.mu.Lock() // a watcher changes its state under the read lock
+	defer v.mu.Unlock()
+	for w := range v.watchers {
+		if !w.waiting || w.queue.Len() > 0 {
+			goroutines = append(goroutines, w.goroutine)
+		}
+	}
+	return goroutines
+}
