@@ -22,12 +22,13 @@ import (
 //     one in each of its partitions.
 //   - No handler is running, and no record is waiting for a retry. If a retry is due after the
 //     timeout, WaitIdle fails at once.
+//   - Every table is current, and its watchers have processed all changes.
 //   - No goroutine that the test has started is running or waiting for a broker's response. A
 //     service started with a go statement has therefore reached its consumer or handler.
 //   - Group members that use another client, such as a Kafka client, have committed all records.
 //
 // It does not wait for paused partitions, for scheduled records that are not due, for groups without
-// members, or for a consumer that the calling goroutine polls or whose goroutine has exited. It
+// members, or for a consumer that the calling goroutine reads or whose goroutine has exited. It
 // cannot see work that the application does after a sleep or a network call, unless that is inside a
 // handler or the body of a consumer's loop.
 func (c *Cluster) WaitIdle(t testing.TB) {
@@ -144,6 +145,11 @@ func (c *Cluster) survey(ctx context.Context, client *samsa.Client) (*survey, er
 			return nil, err
 		}
 	}
+	for _, table := range c.hooks.Tables.All() {
+		if err := s.checkTable(table); err != nil {
+			return nil, err
+		}
+	}
 	return s, s.checkGroups(consumers)
 }
 
@@ -179,6 +185,7 @@ func (con consumerState) String() string {
 
 // surveyConsumers returns the states of all consumers, or an error if one is not waiting for records.
 func (c *Cluster) surveyConsumers(ctx context.Context) (all []consumerState, _ error) {
+	self := testhook.GoroutineID()
 	for _, consumer := range c.hooks.Consumers.All() {
 		if consumer.SyncMetadata != nil {
 			if err := consumer.SyncMetadata(ctx); err != nil && !errors.Is(err, samsa.ErrClosed) {
@@ -186,10 +193,9 @@ func (c *Cluster) surveyConsumers(ctx context.Context) (all []consumerState, _ e
 			}
 		}
 		con := consumerState{ConsumerState: consumer.State()}
-		if con.Reader != 0 && !con.Reading {
-			dump := dumpGoroutines()
-			_, alive := dump.byID[con.Reader]
-			con.unattended = con.Reader == dump.self || !alive
+		if con.unattended = con.Reader == self; !con.unattended && con.Reader != 0 && !con.Reading {
+			_, alive := dumpGoroutines().byID[con.Reader]
+			con.unattended = !alive
 		}
 		switch {
 		case con.unattended:
@@ -250,19 +256,41 @@ func (con consumerState) checkReads(partitions []testhook.Partition) error {
 
 // subscribedPartitions returns the existing partitions that a consumer or its group must read.
 func (s *survey) subscribedPartitions(con consumerState) (all []testhook.Partition) {
-	view := routerOf(s.client).View
 	for _, name := range con.Topics {
-		topic, _ := view.Topic(name)
-		for n := range topic.Partitions {
-			all = append(all, testhook.Partition{Topic: name, Number: n})
-		}
+		all = append(all, s.partitionsOf(name)...)
 	}
 	for _, p := range con.Partitions {
-		if topic, _ := view.Topic(p.Topic); p.Number < len(topic.Partitions) {
+		if topic, _ := routerOf(s.client).View.Topic(p.Topic); p.Number < len(topic.Partitions) {
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// partitionsOf returns the partitions of a topic, or none if it does not exist.
+func (s *survey) partitionsOf(name string) (all []testhook.Partition) {
+	topic, _ := routerOf(s.client).View.Topic(name)
+	for n := range topic.Partitions {
+		all = append(all, testhook.Partition{Topic: name, Number: n})
+	}
+	return all
+}
+
+// checkTable waits until a table is current, and checks that its watchers are.
+func (s *survey) checkTable(table testhook.Table) error {
+	for _, p := range s.partitionsOf(table.Topic) {
+		if _, err := s.endOf(p); err != nil {
+			return err
+		}
+	}
+	if err := table.Sync(s.ctx); err != nil && s.ctx.Err() != nil { // after any other error, the table has stopped following its topic
+		return err
+	}
+	self := testhook.GoroutineID()
+	if slices.ContainsFunc(table.BusyWatchers(), func(id int64) bool { return id != self }) {
+		return fmt.Errorf("a watcher of the table of topic %q is processing changes", table.Topic)
+	}
+	return nil
 }
 
 // endOf returns the high watermark of a partition, or an error if it is about to advance.

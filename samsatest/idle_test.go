@@ -222,6 +222,40 @@ func TestWaitIdleIgnoresRecordsThatNothingWillRead(t *testing.T) {
 	})
 }
 
+func TestWaitIdleMayBeCalledFromTheBodyOfALoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, got := samsatest.Setup(t, "in"), new(received)
+		goRead(t, c, runLoop, "g", "in", slowly(got.add))
+		c.Seed(t, "in", values("a", "b")...)
+		for range c.Client().Topic("in").Partition(0).Records(t.Context(), 0) {
+			c.WaitIdle(t)
+			break
+		}
+		require.Equal(t, []string{"a", "b"}, got.all())
+	})
+}
+
+func TestWaitIdleWaitsForTablesAndTheirWatchers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{{Name: "prices", Compact: true}}})
+		prices := samsa.JSON[int]("prices")
+		prices.Decode = func(b []byte) (int, error) { time.Sleep(time.Second); return len(b), nil }
+		table, err := prices.OpenTable(t.Context(), c.Client())
+		require.NoError(t, err)
+		var watched atomic.Int32
+		c.Go(t, func(ctx context.Context) error {
+			for range table.Watch(ctx) {
+				time.Sleep(time.Second)
+				watched.Add(1)
+			}
+			return nil
+		})
+		c.Seed(t, "prices", samsatest.Record{Key: "tea", Value: "3"}, samsatest.Record{Key: "cake", Value: "4"})
+		c.WaitIdle(t)
+		require.EqualValues(t, 2, watched.Load())
+	})
+}
+
 func TestWaitIdleWaitsForCommitsOfMembersInOtherClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, got := samsatest.Setup(t, "in"), new(received)
