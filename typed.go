@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"time"
 )
 
 const contentTypeHeader = "content-type" // the key of the header that names a value's encoding
@@ -66,6 +67,15 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 // Send encodes one value and sends it with [Producer.Send]. A nil key means no key. To delete a key
 // from a compacted topic, send a [Record] with a nil Value through the producer instead.
 func (t TypedTopic[T]) Send(ctx context.Context, p *Producer, key []byte, value T) (Record, error) {
+	return t.send(ctx, p, key, value, nil)
+}
+
+// SendAt is like [TypedTopic.Send], but schedules the record for the given time; see [NotBefore].
+func (t TypedTopic[T]) SendAt(ctx context.Context, p *Producer, key []byte, value T, due time.Time) (Record, error) {
+	return t.send(ctx, p, key, value, []Header{NotBefore(due)})
+}
+
+func (t TypedTopic[T]) send(ctx context.Context, p *Producer, key []byte, value T, headers []Header) (Record, error) {
 	b, err := t.Encode(value)
 	if err != nil {
 		return Record{}, fmt.Errorf("samsa: encode a value for topic %q: %w", t.Name, err)
@@ -73,9 +83,9 @@ func (t TypedTopic[T]) Send(ctx context.Context, p *Producer, key []byte, value 
 	if b == nil {
 		b = []byte{} // nil would be a tombstone
 	}
-	rec := Record{Topic: t.Name, Key: key, Value: b}
+	rec := Record{Topic: t.Name, Key: key, Value: b, Headers: headers}
 	if t.ContentType != "" {
-		rec.Headers = []Header{{Key: contentTypeHeader, Value: []byte(t.ContentType)}}
+		rec.Headers = append(rec.Headers, Header{Key: contentTypeHeader, Value: []byte(t.ContentType)})
 	}
 	return p.Send(ctx, rec)
 }

@@ -130,6 +130,13 @@ func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 	return producerTopic(t)
 }
 
+// CachedTopicConfig returns the configuration of a topic in the view. Producers use it to check
+// scheduled records.
+func (r *Router) CachedTopicConfig(id partition.UUID) (partition.TopicConfig, bool) {
+	t, ok := r.View.TopicByID(id)
+	return t.Config, ok
+}
+
 // Outdated returns a flag that is set at the next change of the view.
 func (r *Router) Outdated() *atomic.Bool { return r.View.Outdated() }
 

@@ -238,6 +238,11 @@ func (p *Producer) validateRecord(q *partitionQueue, rec *Record, n int) error {
 	if q.topic.requiresKey.Load() && rec.Key == nil {
 		return partition.MissingKey
 	}
+	if len(rec.Headers) > 0 {
+		if err := p.validateSchedule(q.topic, rec); err != nil {
+			return err
+		}
+	}
 	if c := q.topic.timestampCheck.Load(); rec.Timestamp > c.acceptUpTo.Load() {
 		return c.check(rec.Timestamp)
 	}
