@@ -1,0 +1,47 @@
+package backlog
+
+import "slices"
+
+// A minHeap is a binary heap of values. Unlike container/heap, it does not allocate for each one.
+type minHeap[T interface{ before(T) bool }] []T
+
+func (h *minHeap[T]) push(v T) {
+	s := append(*h, v)
+	for i := len(s) - 1; i > 0 && s[i].before(s[(i-1)/2]); i = (i - 1) / 2 {
+		s[i], s[(i-1)/2] = s[(i-1)/2], s[i]
+	}
+	*h = s
+}
+
+func (h *minHeap[T]) pop() T {
+	s := *h
+	first, last := s[0], len(s)-1
+	s[0] = s[last]
+	clear(s[last:])
+	s = s[:last]
+	s.siftDown(0)
+	if cap(s) > 1024 && len(s) < cap(s)/4 {
+		s = slices.Clone(s)
+	}
+	*h = s
+	return first
+}
+
+// init establishes the heap order.
+func (h minHeap[T]) init() {
+	for i := len(h)/2 - 1; i >= 0; i-- {
+		h.siftDown(i)
+	}
+}
+
+func (h minHeap[T]) siftDown(i int) {
+	for child := 2*i + 1; child < len(h); i, child = child, 2*child+1 {
+		if child+1 < len(h) && h[child+1].before(h[child]) {
+			child++
+		}
+		if !h[child].before(h[i]) {
+			return
+		}
+		h[i], h[child] = h[child], h[i]
+	}
+}

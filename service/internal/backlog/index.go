@@ -1,0 +1,182 @@
+package backlog
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// An Index knows the jobs of one wait log, and decides when to load them. Its times are Unix
+// milliseconds. It is not safe for concurrent use.
+//
+// A job is either in memory, where the caller orders it, or in the queue of its key. The jobs in a
+// queue come after the caller's records with that key. See [Index.Plan] for the way into memory, and
+// [Index.PushFront] and [Index.PushBack] for the way out.
+type Index struct {
+	checkpoint  Checkpoint
+	budget      *Budget
+	maxAttempts int
+	end         samsa.Offset // no payload that the index knows of is at or after this offset
+	jobs        int          // unfinished Job values
+	lastRetryAt int64
+
+	ordered         []*Job // the ordered jobs by source offset, including some finished ones
+	finishedOrdered int
+	queues          keyQueues
+	schedule        schedule
+
+	// The first job of each queue is in one of these, unless the caller has yet to call Wake for its
+	// key. So are the jobs without a key. A job that is no longer first is skipped when its turn comes.
+	timers       minHeap[*Job] // its retry is not due
+	lastAttempts jobQueue      // it needs a token
+	ready        jobQueue
+	ration       lastAttemptRation
+}
+
+func (j *Job) before(other *Job) bool {
+	return j.retryAt < other.retryAt || j.retryAt == other.retryAt && j.At < other.At
+}
+
+// Owner returns the owner for new payloads.
+func (x *Index) Owner() Owner { return x.checkpoint.Owner }
+
+// StoredBefore returns the source offset below which every unfinished record is a job.
+func (x *Index) StoredBefore() samsa.Offset { return x.checkpoint.StoredBefore }
+
+// Close returns the memory of the index to its budget.
+func (x *Index) Close() {
+	x.budget.jobs -= x.jobs
+	x.budget = new(Budget) // attempts that are still running may finish their jobs
+}
+
+// Add registers a payload that has been written at the given offset. Ordered jobs must be added in
+// the order of their source offsets, and are in memory afterwards. For a scheduled job, Add returns nil.
+func (x *Index) Add(now int64, at samsa.Offset, p *Payload) *Job {
+	x.end = max(x.end, at+1)
+	if p.Due != 0 {
+		x.schedule.add(scheduledJob{dueOrder{p.Due, at}, KeyOf(p.Record.Key)}, x.budget.scheduledLimit())
+		return nil
+	}
+	j := newJob(at, p, now)
+	x.ordered, x.checkpoint.StoredBefore = append(x.ordered, j), p.Source+1
+	x.count(j)
+	return j
+}
+
+func (x *Index) count(j *Job) {
+	x.jobs++
+	x.budget.jobs++
+	x.lastRetryAt = max(x.lastRetryAt, j.retryAt)
+}
+
+// Update sets the state of a job that is in memory, and returns the entry that stores it.
+func (x *Index) Update(j *Job, id ID, s State) samsa.Record {
+	if j.is(holdsToken) && s.Attempts < x.maxAttempts { // the attempt did not count
+		j.flags &^= holdsToken
+		x.ration.refund(1)
+	}
+	j.setState(s)
+	j.flags |= hasState
+	x.lastRetryAt = max(x.lastRetryAt, s.RetryAt)
+	return id.StateEntry(j.At, s)
+}
+
+// Finish removes a job that is in memory, and appends its tombstones to entries.
+func (x *Index) Finish(entries []samsa.Record, j *Job, id ID, succeeded bool) []samsa.Record {
+	if succeeded && j.is(holdsToken) {
+		x.ration.refund(2)
+	}
+	j.flags |= finished
+	x.budget.jobs--
+	if x.jobs--; x.jobs == 0 { // a map does not shrink
+		x.queues, x.lastRetryAt = make(keyQueues), 0
+	}
+	if j.Source >= 0 {
+		x.finishedOrdered++
+	}
+	for len(x.ordered) > 0 && x.ordered[0].is(finished) {
+		(*jobQueue)(&x.ordered).pop()
+		x.finishedOrdered--
+	}
+	if x.finishedOrdered > len(x.ordered)/2 {
+		x.ordered, x.finishedOrdered = slices.Clone(slices.DeleteFunc(x.ordered, func(j *Job) bool { return j.is(finished) })), 0
+	}
+	return id.AppendTombstones(entries, j.At, j.is(hasState))
+}
+
+// Holds reports whether the queue of a key has jobs.
+func (x *Index) Holds(key Key) bool { return x.queues[key] != nil }
+
+// HoldsAny reports whether the queue of any key has jobs.
+func (x *Index) HoldsAny() bool { return len(x.queues) > 0 }
+
+// PushFront moves a job from memory to the front of its queue. The caller must call [Index.Wake] when
+// it has no earlier record of the key left.
+func (x *Index) PushFront(j *Job) {
+	if j.key == NoKey {
+		x.makePending(j)
+	} else {
+		x.queues.pushFront(j)
+	}
+}
+
+// PushBack moves a job from memory to the back of its queue.
+func (x *Index) PushBack(j *Job) {
+	if j.key != NoKey {
+		x.queues.pushBack(j)
+	}
+	if x.isFirst(j) {
+		x.makePending(j)
+	}
+}
+
+// Wake reports that the caller has no record in memory that precedes the queue of a key.
+func (x *Index) Wake(key Key) {
+	if j := x.queues.front(key); j != nil {
+		x.makePending(j)
+	}
+}
+
+func (x *Index) isFirst(j *Job) bool { return j.key == NoKey || x.queues.front(j.key) == j }
+
+func (x *Index) makePending(j *Job) {
+	switch {
+	case j.is(pending):
+	case j.retryAt == 0 && j.attempts == 0:
+		x.ready = append(x.ready, j)
+	default:
+		x.timers.push(j)
+	}
+	j.flags |= pending
+}
+
+// Ordered returns the number of ordered jobs, and an iterator over them by source offset.
+func (x *Index) Ordered() (int, iter.Seq[*Job]) {
+	return len(x.ordered) - x.finishedOrdered, func(yield func(*Job) bool) {
+		for _, j := range x.ordered {
+			if !j.is(finished) && !yield(j) {
+				return
+			}
+		}
+	}
+}
+
+// Oldest returns the timestamp of the first ordered job, or the zero time if there is none.
+func (x *Index) Oldest() time.Time {
+	if len(x.ordered) == 0 {
+		return time.Time{}
+	}
+	return time.Unix(int64(x.ordered[0].sentAt), 0)
+}
+
+// Checkpoint returns the checkpoint for a commit.
+func (x *Index) Checkpoint() Checkpoint {
+	c, s := x.checkpoint, &x.schedule
+	c.Summary = Summary{
+		Waiting: x.jobs, LastRetryAt: (x.lastRetryAt + 999) / 1000,
+		Scheduled: len(s.heap) + s.beyond + len(s.duringScan), NextDue: (x.NextDue() + 999) / 1000,
+	}
+	return c
+}

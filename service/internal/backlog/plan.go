@@ -1,0 +1,96 @@
+package backlog
+
+// maxJobsPerKey is the number of jobs with the same key that one plan loads.
+const maxJobsPerKey = 64
+
+// Plan returns up to about n jobs to load, those of one key in order. The caller reads their
+// payloads, and then passes every job, in order, to [Index.Claim] or [Index.Abandon]. Only one plan
+// may be in progress.
+func (x *Index) Plan(now int64, n int) (plan []*Job) {
+	x.advance(now, n)
+	for len(plan) < n && len(x.ready) > 0 {
+		j := x.ready.pop()
+		if !x.isFirst(j) {
+			j.flags &^= pending
+			continue
+		}
+		plan = append(plan, j)
+		if j.key == NoKey || j.retryAt != 0 { // a retry is likely to fail again
+			continue
+		}
+		for k, taken := j.next, 1; k != j && taken < maxJobsPerKey && k.retryAt == 0 && !k.is(pending); k, taken = k.next, taken+1 {
+			k.flags |= pending
+			plan = append(plan, k)
+		}
+	}
+	return plan
+}
+
+// advance makes the jobs ready whose time has come, until there are n of each kind.
+func (x *Index) advance(now int64, n int) {
+	for i := 0; i < n && len(x.timers) > 0 && x.timers[0].retryAt <= now; i++ {
+		if j := x.timers.pop(); j.attempts > 0 && int(j.attempts) == x.maxAttempts-1 && !j.is(holdsToken) {
+			x.lastAttempts = append(x.lastAttempts, j)
+		} else {
+			x.ready = append(x.ready, j)
+		}
+	}
+	for i := 0; i < n && len(x.lastAttempts) > 0 && x.ration.availableAt() <= now; i++ {
+		j := x.lastAttempts.pop()
+		j.flags |= holdsToken
+		x.ration.take(now)
+		x.ready = append(x.ready, j)
+	}
+	for i := 0; i < n && len(x.ready) < 2*n && x.canTakeScheduled() && x.schedule.heap[0].due <= now; i++ {
+		j := x.schedule.take()
+		x.count(j)
+		x.PushBack(j)
+	}
+}
+
+func (x *Index) canTakeScheduled() bool { return len(x.schedule.heap) > 0 && !x.Full() }
+
+// Claim moves a planned job into memory. It returns false if another job is ahead of it, because
+// that one was abandoned or has left memory in the meantime.
+func (x *Index) Claim(j *Job) bool {
+	j.flags &^= pending
+	if !x.isFirst(j) {
+		return false
+	}
+	if j.key != NoKey {
+		x.queues.popFront(j.key)
+	}
+	return true
+}
+
+// Abandon leaves a planned job for a later plan.
+func (x *Index) Abandon(j *Job) {
+	j.flags &^= pending
+	if x.isFirst(j) {
+		j.flags |= pending
+		x.ready = append(x.ready, j)
+	}
+}
+
+// NextPlanAt returns the time from which [Index.Plan] has work to do, which may be in the past. ok is
+// false if it has none.
+func (x *Index) NextPlanAt() (at int64, ok bool) {
+	at, ok = x.NextRetryAt()
+	if x.canTakeScheduled() && (!ok || x.schedule.heap[0].due < at) {
+		return x.schedule.heap[0].due, true
+	}
+	return at, ok
+}
+
+// NextRetryAt is like [Index.NextPlanAt], but disregards the scheduled jobs that are still to be taken.
+func (x *Index) NextRetryAt() (at int64, ok bool) {
+	switch {
+	case len(x.ready) > 0:
+		return 0, true
+	case len(x.lastAttempts) > 0 && (len(x.timers) == 0 || x.ration.availableAt() < x.timers[0].retryAt):
+		return x.ration.availableAt(), true
+	case len(x.timers) > 0:
+		return x.timers[0].retryAt, true
+	}
+	return 0, false
+}
