@@ -21,18 +21,19 @@ const modulePath = "github.com/samsalog/samsa"
 // is a design change: update docs/architecture.md with it.
 var allowedImports = map[string][]string{
 	// base
-	"log":              {"internal/journal"},
-	"internal/journal": {"log/vfs"},
-	"transport":        {"internal/cork", "internal/stack"},
-	"transport/wire":   {},
-	"internal":         {},
-	"internal/metrics": {},
-	"internal/topics":  {},
+	"log":                {"internal/journal"},
+	"internal/journal":   {"log/vfs"},
+	"transport":          {"internal/cork", "internal/stack"},
+	"transport/wire":     {},
+	"internal":           {},
+	"internal/metrics":   {},
+	"internal/notbefore": {"log"},
+	"internal/topics":    {},
 
 	"internal/testhook": {},
 
 	// rules, and the runtime around them
-	"partition": {"log", "transport/wire", "internal/metrics", "internal/stack", "internal/testhook"},
+	"partition": {"log", "transport/wire", "internal/metrics", "internal/notbefore", "internal/stack", "internal/testhook"},
 	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal"},
 	"offsets":   {"log", "partition", "transport/wire"},
 	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook", "internal/topics"},
@@ -55,7 +56,8 @@ var allowedImports = map[string][]string{
 
 	// API
 	".": {
-		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/table", "internal/metrics", "internal/topics",
+		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/table", "internal/metrics",
+		"internal/notbefore", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
@@ -74,12 +76,15 @@ var allowedImports = map[string][]string{
 
 	// programs
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":   {".", "service/health", "internal/testhook", "internal/topics"},
-	"examples":  {".", "service", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
-	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/health"},
+	"service":   {".", "service/handle", "service/health"},
+	"examples":  {".", "service", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
+	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
+
+	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
+	"service/handle": {".", "service", "internal/cluster", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
 
 	// It reads the client's metadata directly, because the public API takes a request per partition.
-	"service/health": {".", "service", "internal/cluster", "internal/topics", "partition", "offsets", "group"},
+	"service/health": {".", "service", "service/handle", "internal/cluster", "internal/topics", "partition", "offsets", "group"},
 }
 
 // pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read

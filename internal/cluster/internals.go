@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -19,6 +20,19 @@ var clientInternalsFunc func(client any) ClientInternals
 // a variable declaration, which is why it has a result.
 func RegisterClientInternals(f func(client any) ClientInternals) struct{} {
 	clientInternalsFunc = f
+	return struct{}{}
+}
+
+// SetRecordTopicID sets the unexported topic ID of a *samsa.Record. Package handle uses it to restore
+// records that it has stored.
+func SetRecordTopicID(record any, id partition.UUID) { setRecordTopicID(record, id) }
+
+var setRecordTopicID func(record any, id partition.UUID)
+
+// RegisterRecordInternals installs the implementation of [SetRecordTopicID], in the same way as
+// [RegisterClientInternals].
+func RegisterRecordInternals(f func(record any, id partition.UUID)) struct{} {
+	setRecordTopicID = f
 	return struct{}{}
 }
 

@@ -32,7 +32,7 @@ func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionI
 		}
 		var batches []log.Batch
 		for err == nil && from < to {
-			batches, err = r.fetchBatches(ctx, topic, id, from)
+			batches, err = r.FetchBatches(ctx, topic, id, from, rangeFetchMaxBytes)
 			for _, b := range batches {
 				rec := consume.Record{Topic: topic, TopicID: id.Topic, Partition: p, Epoch: b.Epoch()}
 				if !yieldInRange(b, from, to, rec, yield) {
@@ -69,12 +69,12 @@ func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield fu
 	return true
 }
 
-// fetchBatches fetches whole batches, starting with the one that contains offset from. That offset
-// must be committed.
-func (r *Router) fetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset) ([]log.Batch, error) {
+// FetchBatches fetches whole batches of up to maxBytes, but at least one, starting with the one that
+// contains offset from. That offset must be committed.
+func (r *Router) FetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) ([]log.Batch, error) {
 	var data []byte
-	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: rangeFetchMaxBytes, Partitions: []partition.ReadPartition{
-		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: rangeFetchMaxBytes},
+	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: maxBytes, Partitions: []partition.ReadPartition{
+		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: maxBytes},
 	}}
 	err := r.AskLeader(ctx, topic, id.Partition, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
 		if found != id {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -102,11 +103,8 @@ func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) (next 
 // runAttempt makes one attempt for a record and records its result, even if the handler calls
 // runtime.Goexit.
 func (r *runner) runAttempt(s *partitionState, it *window.Item) (next attempt) {
-	if r.needsForwardingToOtherMember(s, it) {
-		return r.finishAttempt(s, it, r.forwardDeadLetter(s, it))
-	}
-	if s.window.Crashed(it) {
-		return r.finishAttempt(s, it, r.attemptResultFromError(it, errCrashed))
+	if res, ok := r.resultWithoutHandler(s, it); ok {
+		return r.finishAttempt(s, it, res)
 	}
 	returned := false
 	defer func() {
@@ -119,19 +117,38 @@ func (r *runner) runAttempt(s *partitionState, it *window.Item) (next attempt) {
 	return r.finishAttempt(s, it, res)
 }
 
+// resultWithoutHandler completes an attempt for a record that the handler must not get. For any other
+// record, it returns ok == false.
+func (r *runner) resultWithoutHandler(s *partitionState, it *window.Item) (res attemptResult, ok bool) {
+	if r.needsForwardingToOtherMember(s, it) {
+		return r.forwardDeadLetter(s, it), true
+	}
+	if s.window.Crashed(it) {
+		return r.attemptResultFromError(it, errCrashed), true
+	}
+	if _, err := notbefore.Parse(it.Record.Headers); err != nil && !s.isRequeueTopic {
+		return r.attemptResultFromError(it, &permanentError{ReasonDecode, err}), true
+	}
+	return attemptResult{}, false
+}
+
 // callHandler calls the handler and converts a panic into a failed result.
 func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptResult) {
 	defer func() {
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
 			res = r.attemptResultFromError(it, err)
-			r.cfg.Logger.Warn("handler panicked", "topic", it.Record.Topic, "partition", it.Record.Partition, "offset", it.Record.Offset,
-				"error", err, "stack", string(debug.Stack()))
+			r.logPanic(it, err)
 		}
 	}()
 	defer s.counters.startTimer()()
 	ctx := &attemptContext{s.ctx, &it.Record, it.Attempt}
-	return r.attemptResultFromError(it, r.handler(ctx, it.Record))
+	return r.attemptResultFromError(it, r.handlers.single(ctx, it.Record))
+}
+
+func (r *runner) logPanic(it *window.Item, err error) {
+	r.cfg.Logger.Warn("handler panicked", "topic", it.Record.Topic, "partition", it.Record.Partition, "offset", it.Record.Offset,
+		"error", err, "stack", string(debug.Stack()))
 }
 
 // finishAttempt applies the result of an attempt: it writes a dead letter if one is due, updates
@@ -144,6 +161,27 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
+	r.applyResult(s, it, res, letter, written, now)
+	r.busyWorkers--
+	next = r.nextAttempt(now)
+	r.dispatchToWorkers(now)
+	r.progress.Broadcast()
+	return next
+}
+
+// finishAttemptInBatch is like finishAttempt, but keeps the worker and starts nothing, so that the
+// records which the batch unblocks can form the next one.
+func (r *runner) finishAttemptInBatch(s *partitionState, it *window.Item, res attemptResult) {
+	letter := r.deadLetterFor(s, it, res)
+	written := letter != nil && r.writeDeadLetter(s, letter) == nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.applyResult(s, it, res, letter, written, time.Now())
+}
+
+// applyResult updates the window and the statistics after an attempt. written reports whether the
+// dead letter, if there is one, has been written. The caller must hold r.mu and dispatch afterwards.
+func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResult, letter *Letter, written bool, now time.Time) {
 	counted := outcomePostponed
 	writeFailures := s.deadLetterWriteFailures[it]
 	delete(s.deadLetterWriteFailures, it)
@@ -186,12 +224,7 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	if s.noLongerAssigned {
 		r.endStaleAttempt(s.tp)
 	}
-	r.pauseOrResumePartition(s)
-	r.runQueue.push(s)
-	next = r.nextAttempt(now)
-	r.dispatchToWorkers(now)
-	r.attemptEnded.Broadcast()
-	return next
+	r.updatePartition(s, now)
 }
 
 // deadLetterFor returns the dead letter to write after an attempt, or nil if the record succeeded

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 const (
@@ -42,8 +43,8 @@ func (r *runner) partitionHandle(s *partitionState) *samsa.Partition {
 	return r.client.Topic(s.tp.Topic).Partition(s.tp.Partition)
 }
 
-// maintainPartition trims a requeue topic and reports the unfinished records that have been deleted
-// from their partition. After an error, the next call tries again.
+// maintainPartition trims a requeue topic, moves stalled records to the wait log, and reports the
+// unfinished records that have been deleted from their partition. After an error, the next call tries again.
 func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
 	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
 	defer cancel()
@@ -51,9 +52,14 @@ func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
 		r.trimRequeueTopic(ctx, s)
 	}
 	r.mu.Lock()
+	if s.wait.log != nil && !s.wait.log.exists() {
+		r.restartAfterWaitLogFailure(s, errWaitLogChanged)
+	}
+	r.moveWaitingRecords(s, time.Now(), true)
+	r.resumePartition(s) // the wall clock may have jumped past a due time
 	unread, inherited := s.window.FirstUnreadInheritedOffset()
 	inherited = inherited && !s.paused // if paused, the record may be in the consumer's buffer
-	needed := inherited || !s.window.Due().IsZero() || s.window.IsolatingCrashSuspects()
+	needed := !s.wait.restoring && (inherited || !s.window.Due().IsZero() || s.window.IsolatingCrashSuspects())
 	r.mu.Unlock()
 	if !needed {
 		return
@@ -96,7 +102,18 @@ func (r *runner) cleanUpRevokedPartitions(states []*partitionState) {
 		}
 		r.mu.Lock()
 		open, topicID := s.window.UnfinishedOffsets(), s.topicID
+		var jobs backlog.Summary
+		if s.wait.index != nil {
+			jobs = s.wait.index.Checkpoint().Summary
+		}
 		r.mu.Unlock()
+		if n := jobs.Waiting + jobs.Scheduled; n > 0 { // if the topic has been recreated, its next owner reports them
+			if _, err := r.partitionHandle(s).Info(ctx); errors.Is(err, samsa.ErrUnknownTopic) {
+				s.counters.addN(outcomeExpired, n)
+				r.cfg.Logger.Error("open records expired", "topic", s.tp.Topic, "partition", s.tp.Partition, "records", n,
+					"wait_topic", s.wait.log.topic, "group", r.cfg.Group)
+			}
+		}
 		if len(open) > 0 && topicWasDeleted(ctx, r.partitionHandle(s), topicID, open[0]) {
 			r.reportExpiredRecords(s, open)
 		}
@@ -126,9 +143,7 @@ func (r *runner) reportExpiredRecords(s *partitionState, offsets []samsa.Offset)
 	if len(offsets) == 0 {
 		return
 	}
-	for range offsets {
-		s.counters.add(outcomeExpired)
-	}
+	s.counters.addN(outcomeExpired, len(offsets))
 	r.cfg.Logger.Error("open records expired",
 		"topic", s.tp.Topic, "partition", s.tp.Partition, "records", len(offsets), "offsets", offsets, "group", r.cfg.Group)
 }

@@ -15,6 +15,7 @@ func postponingHandler(context.Context, samsa.Record) error { return handle.Late
 
 func TestUnfinishedRecordsDeletedByRetentionAreReportedOnce(t *testing.T) {
 	withFixture(t, func(f *fixture) {
+		f.forbidWaitTopics()
 		f.send("orders", "a")
 		f.send("orders", "b")
 		cfg := mailGroupConfig("orders")
@@ -22,7 +23,8 @@ func TestUnfinishedRecordsDeletedByRetentionAreReportedOnce(t *testing.T) {
 		f.runHandlersBriefly(cfg, postponingHandler)
 		stop := f.startHandlers(cfg, postponingHandler)
 		time.Sleep(time.Minute)
-		f.requireLogged(0, "level=")
+		f.requireLogged(2, `level=WARN msg="wait topic not usable`) // once for each Run
+		f.requireLogged(2, "level=")
 		_, err := f.client.Topic("orders").Partition(0).DeleteBefore(f.Context(), -1)
 		require.NoError(f, err)
 		time.Sleep(time.Minute)

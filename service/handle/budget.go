@@ -1,11 +1,19 @@
 package handle
 
-import "github.com/samsalog/samsa"
+import (
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
+)
 
 const (
 	memoryBudgetBytes   = 64 << 20 // size of the unfinished records above which partitions are paused
 	headerOverheadBytes = 40       // size of a decoded header, excluding its key and value
 )
+
+// newJobBudget returns the budget for the indexes of a runner's wait logs. Tests replace it.
+var newJobBudget = backlog.NewBudget
 
 // A memoryBudget bounds the memory used by a runner's unfinished records. While a worker is idle,
 // it never pauses a partition that holds less than its share, so records waiting for a retry cannot
@@ -52,12 +60,20 @@ func (r *runner) addMemoryUsage(s *partitionState, bytes int) {
 	}
 }
 
+// isMemoryScarce reports whether a partition has more than its share of the budget. The caller must
+// hold r.mu.
+func (r *runner) isMemoryScarce(s *partitionState) bool {
+	return r.memoryBudget.shouldPause(s.unfinishedBytes, len(r.partitions))
+}
+
 // enforceMemoryBudget reevaluates the budget and, if a limit has changed, pauses or resumes
-// partitions. The caller must hold r.mu.
-func (r *runner) enforceMemoryBudget() {
-	if r.memoryBudget.updateExceededFlags(r.runningAttempts < r.cfg.Workers) {
+// partitions. The caller must hold r.mu, and should dispatch if the result is true.
+func (r *runner) enforceMemoryBudget() (changed bool) {
+	if changed = r.memoryBudget.updateExceededFlags(r.busyWorkers < r.cfg.Workers); changed {
+		now := time.Now()
 		for _, s := range r.partitions {
-			r.pauseOrResumePartition(s)
+			r.updatePartition(s, now)
 		}
 	}
+	return changed
 }

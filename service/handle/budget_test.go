@@ -11,11 +11,13 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-// The records decompress to 128 MiB. They first wait for a worker and then for a retry.
+// The records decompress to 128 MiB. They first wait for a worker and then for a retry. Without a wait
+// topic, all open records are in memory.
 func TestUnfinishedRecordsStayWithinMemoryBudget(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		const partitions, films = 8, 128
 		f.createTopics(samsa.TopicConfig{Name: "films", Partitions: partitions, MaxBatchBytes: 2 << 20})
+		f.forbidWaitTopics()
 		p, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual, Compression: samsa.LZ4})
 		require.NoError(f, err)
 		film := make([]byte, 1<<20)

@@ -11,6 +11,12 @@ import (
 	"github.com/samsalog/samsa"
 )
 
+// waitLogFlushTimeout is how long a commit waits for writes to wait logs. It then leaves out the
+// partitions whose writes are still pending.
+const waitLogFlushTimeout = 5 * time.Second
+
+var errWaitLogBehind = errors.New("the wait topic has not acknowledged its writes")
+
 // commitLoop commits every CommitInterval until ctx is done.
 func (r *runner) commitLoop(ctx context.Context) {
 	ticker := time.NewTicker(r.cfg.Consumer.CommitInterval)
@@ -32,6 +38,7 @@ type pendingCommit struct {
 	partition       *partitionState
 	position        samsa.Position
 	positionVersion int
+	written         func() bool // reports whether the wait log allows the commit yet; nil means yes
 }
 
 // commitPositions commits the changed positions of the given partitions, or of all partitions if
@@ -40,9 +47,9 @@ type pendingCommit struct {
 func (r *runner) commitPositions(ctx context.Context, states ...*partitionState) error {
 	r.commitLock <- struct{}{}
 	defer func() { <-r.commitLock }()
-	pending := r.pendingCommits(states)
+	pending, omitted := r.pendingCommits(states)
 	if len(pending) == 0 {
-		return nil
+		return omitted
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout)
 	defer cancel()
@@ -60,12 +67,31 @@ func (r *runner) commitPositions(ctx context.Context, states ...*partitionState)
 	case !errors.Is(err, context.Canceled):
 		r.commitTimeout = min(2*r.commitTimeout, r.cfg.Consumer.RebalanceTimeout)
 	}
-	return err
+	return errors.Join(err, omitted)
+}
+
+// proveOwnership returns nil if a commit shows that this member still owns a partition. If the
+// partition is not running yet, it repeats the commit that it has found.
+func (r *runner) proveOwnership(s *partitionState, found samsa.Position, running bool) error {
+	r.commitLock <- struct{}{}
+	defer func() { <-r.commitLock }()
+	r.mu.Lock()
+	commit := pendingCommit{partition: s, position: found, positionVersion: -1}
+	if running {
+		commit.position = s.window.Position(time.Now())
+	}
+	r.mu.Unlock()
+	ctx, cancel := context.WithTimeout(s.wait.ctx, r.commitTimeout)
+	defer cancel()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return r.sendCommit(ctx, commit)
 }
 
 // pendingCommits returns the positions that have changed since their last commit, sorted by topic
-// and partition.
-func (r *runner) pendingCommits(states []*partitionState) (pending []pendingCommit) {
+// and partition. omitted is not nil if it has left some out for the sake of their wait logs.
+func (r *runner) pendingCommits(states []*partitionState) (pending []pendingCommit, omitted error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(states) == 0 {
@@ -76,17 +102,44 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 	r.skipOffsetsWithoutRecords()
 	now := time.Now()
 	for _, s := range states {
-		if s.noLongerAssigned || s.committedPositionVersion == s.window.Version() {
+		if s.noLongerAssigned || s.wait.restoring || s.committedPositionVersion == s.window.Version() {
 			continue
 		}
+		r.moveWaitingRecords(s, now, false)
 		if pos := s.window.Position(now); pos.Offset >= 0 {
-			pending = append(pending, pendingCommit{s, pos, s.window.Version()})
+			pending = append(pending, pendingCommit{s, pos, s.window.Version(), s.window.PendingWrites()})
 		}
 	}
+	isBlocked := func(d pendingCommit) bool { return d.written != nil && !d.written() }
+	r.awaitProgress(waitLogFlushTimeout, func() bool {
+		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return isBlocked(d) && d.partition.wait.writing })
+	})
+	if slices.ContainsFunc(pending, isBlocked) {
+		omitted = errWaitLogBehind
+	}
+	pending = slices.DeleteFunc(pending, func(d pendingCommit) bool { return isBlocked(d) || d.partition.noLongerAssigned })
 	slices.SortFunc(pending, func(a, b pendingCommit) int {
 		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
-	return pending
+	return pending, omitted
+}
+
+// awaitProgress waits until done returns true, for at most timeout. The caller must hold r.mu.
+func (r *runner) awaitProgress(timeout time.Duration, done func() bool) {
+	if done() {
+		return
+	}
+	timedOut := false
+	deadline := time.AfterFunc(timeout, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		timedOut = true
+		r.progress.Broadcast()
+	})
+	defer deadline.Stop()
+	for !done() && !timedOut {
+		r.progress.Wait()
+	}
 }
 
 // skipOffsetsWithoutRecords moves the windows past the offsets at which the consumer has found no
@@ -95,7 +148,7 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 // they are in their windows. The caller must hold r.mu.
 func (r *runner) skipOffsetsWithoutRecords() {
 	for _, pos := range r.consumer.Processed() {
-		if s := r.partitions[pos.TopicPartition]; s != nil {
+		if s := r.partitions[pos.TopicPartition]; s != nil && !s.wait.restoring {
 			r.reportExpiredRecords(s, s.window.SkipTo(pos.Offset, pos.Epoch))
 		}
 	}

@@ -28,7 +28,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	cfg, err := Config{Group: "mail", Topics: []string{"orders"}}.withDefaults()
 	require.NoError(t, err)
 	r := &runner{cfg: cfg, handlerCtx: ctx, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, partitions: make(map[samsa.TopicPartition]*partitionState)}
-	r.attemptEnded = sync.NewCond(&r.mu)
+	r.progress = sync.NewCond(&r.mu)
 	r.consumer, err = client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
 	require.NoError(t, err)
 	_, err = r.consumer.Poll(ctx, 1)
@@ -37,7 +37,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
 		s := r.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
-		s.window.Take(s.retryWakeupAt, 0, 0, &window.Item{})
+		s.window.Take(s.wakeupAt, 0, 0, &window.Item{})
 		states = append(states, s)
 	}
 	require.ErrorIs(t, r.commitPositions(ctx), samsa.ErrNotAssigned)

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Config configures [Run]. Group and Topics are required.
@@ -16,8 +18,8 @@ type Config struct {
 	// share the partitions. It must be valid as a topic name, because the group's dead letters are
 	// stored in the topic "<Group>.dead".
 	Group string
-	// Topics are the topics to consume. They must not include the group's own ".dead" and ".again"
-	// topics.
+	// Topics are the topics to consume, as names or as patterns such as "orders.*"; see
+	// [samsa.ConsumerConfig]. They must not include the group's own ".dead" and ".again" topics.
 	Topics []string
 
 	// Workers is the maximum number of handlers that run concurrently. One partition keeps up to
@@ -25,6 +27,18 @@ type Config struct {
 	//
 	// Zero means 16.
 	Workers int
+
+	// Rate is the maximum number of handler calls per second, including retries. The calls are spaced
+	// evenly. The limit applies to each call of Run, so the rates of a group's members add up.
+	//
+	// Zero means no limit.
+	Rate float64
+
+	// BatchSize is the maximum number of records in one call of a [BatchFunc]. One partition
+	// contributes about 150 at a time. Only [RunBatch] uses it.
+	//
+	// Zero means 100.
+	BatchSize int
 
 	// Attempts is the number of times a record is passed to the handler before it becomes a dead
 	// letter. -1 means no limit.
@@ -79,11 +93,15 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.Topics = slices.Clone(c.Topics)
 	for _, topic := range c.Topics {
-		errs = append(errs, checkTopicName("topic", topic, ""))
+		if err := topics.Validate(topic); err != nil {
+			errs = append(errs, fmt.Errorf("%w: topic %w", samsa.ErrInvalidTopic, err))
+		}
 		check(topic == c.Group+deadLetterTopicSuffix || topic == c.Group+requeueTopicSuffix,
 			"Topics has %q, which belongs to this group's dead letters; read them with another group", topic)
 	}
 	check(c.Workers < 0, "Workers is %d; give 1 or more, or 0 for 16", c.Workers)
+	check(c.Rate < 0 || math.IsNaN(c.Rate), "Rate is %v; give a positive number, or 0 for no limit", c.Rate)
+	check(c.BatchSize < 0, "BatchSize is %d; give 1 or more, or 0 for 100", c.BatchSize)
 	check(c.Attempts < -1, "Attempts is %d; give 1 or more, 0 for 10, or -1 for no limit", c.Attempts)
 	check(c.Grace < 0, "Grace is %v; give a positive time, or 0 for 10 s", c.Grace)
 	consumer := c.Consumer
@@ -95,6 +113,9 @@ func (c Config) withDefaults() (Config, error) {
 	check(consumer.OnAssigned != nil || consumer.OnRevoked != nil || consumer.OnLost != nil, "call-backs in Consumer: %w", samsa.ErrUnsupported)
 	if c.Workers == 0 {
 		c.Workers = 16
+	}
+	if c.BatchSize == 0 {
+		c.BatchSize = 100
 	}
 	if c.Attempts == 0 {
 		c.Attempts = 10

@@ -18,7 +18,7 @@ type Reason string
 const (
 	ReasonAttempts  Reason = "attempts"  // every allowed attempt failed
 	ReasonPermanent Reason = "permanent" // the handler returned a Permanent error
-	ReasonDecode    Reason = "decode"    // Typed could not decode the record
+	ReasonDecode    Reason = "decode"    // Typed could not decode the record, or its NotBefore header is malformed
 	ReasonCrash     Reason = "crash"     // the record's attempts crashed the process
 )
 

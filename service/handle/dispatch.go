@@ -33,36 +33,53 @@ func (q *runQueue) pop() {
 type attempt struct {
 	partition *partitionState
 	item      *window.Item
+	batch     []attempt // all attempts of the handler call, starting with this one; nil for a single record
 }
 
 // dispatchToWorkers starts a worker for each runnable record, up to Config.Workers. The caller must
 // hold r.mu.
 func (r *runner) dispatchToWorkers(now time.Time) {
-	for a := r.nextAttempt(now); a.item != nil; a = r.nextAttempt(now) {
-		go r.work(a)
+	for again := true; again; again = r.enforceMemoryBudget() {
+		for a := r.nextAttempt(now); a.item != nil; a = r.nextAttempt(now) {
+			go r.work(a)
+		}
 	}
-	r.enforceMemoryBudget()
 }
 
-// nextAttempt starts an attempt if a worker is free, taking partitions round-robin. The caller must
-// hold r.mu, and must pass the attempt to a worker.
+// nextAttempt starts an attempt, or a batch of them, if a worker is free. The caller must hold r.mu,
+// and must pass the result to a worker.
+func (r *runner) nextAttempt(now time.Time) attempt {
+	for r.busyWorkers < r.cfg.Workers && r.runQueue.head != nil && !r.stopping && r.rateAllows(now) {
+		a := r.startFirstInQueue(now)
+		if a.item == nil {
+			continue
+		}
+		r.busyWorkers++
+		r.rateLimiter.recordCall(now)
+		if r.handlers.batch != nil && !a.item.Alone {
+			a.batch = r.fillBatch(a, now)
+		}
+		return a
+	}
+	return attempt{}
+}
+
+// startFirstInQueue gives the first partition of the run queue its turn to start an attempt. The
+// caller must hold r.mu.
 //
 // A record that blocks others with its key earns its partition a second start in the same turn.
 // Otherwise a partition with a frequent key would fall behind, and end a backlog on a single worker.
-func (r *runner) nextAttempt(now time.Time) attempt {
-	for r.runningAttempts < r.cfg.Workers && r.runQueue.head != nil && !r.stopping {
-		s := r.runQueue.head
-		it := r.startAttempt(s, now)
-		s.hasSecondStart = it != nil && it.BlocksKey() && !s.hasSecondStart
-		if !s.hasSecondStart {
-			r.runQueue.pop()
-		}
-		if it != nil {
-			r.runQueue.push(s)
-			return attempt{s, it}
-		}
+func (r *runner) startFirstInQueue(now time.Time) attempt {
+	s := r.runQueue.head
+	it := r.startAttempt(s, now)
+	s.hasSecondStart = it != nil && it.BlocksKey() && !s.hasSecondStart
+	if !s.hasSecondStart {
+		r.runQueue.pop()
 	}
-	return attempt{}
+	if it != nil {
+		r.runQueue.push(s)
+	}
+	return attempt{partition: s, item: it}
 }
 
 // startAttempt starts the next runnable record of s, or returns nil. The caller must hold r.mu.
@@ -72,14 +89,16 @@ func (r *runner) startAttempt(s *partitionState, now time.Time) *window.Item {
 	}
 	it := s.window.Start(now)
 	if it == nil {
-		r.scheduleRetryWakeup(s, now)
+		r.moveWaitingRecords(s, now, false)
+		r.pauseOrResumePartition(s, now)
+		r.scheduleWakeup(s, now)
 		return nil
 	}
 	if it.Alone {
 		s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
 	}
 	r.runningAttempts++
-	r.pauseOrResumePartition(s)
+	r.pauseOrResumePartition(s, now)
 	return it
 }
 
@@ -88,6 +107,10 @@ func (r *runner) startAttempt(s *partitionState, now time.Time) *window.Item {
 // grown.
 func (r *runner) work(a attempt) {
 	for a.item != nil {
-		a = r.admitAndRunAttempt(a.partition, a.item)
+		if a.batch != nil {
+			a = r.runBatch(a.batch)
+		} else {
+			a = r.admitAndRunAttempt(a.partition, a.item)
+		}
 	}
 }

@@ -55,6 +55,13 @@ func (f *fixture) createTopics(topics ...samsa.TopicConfig) {
 	}
 }
 
+// forbidWaitTopics creates the dead-letter topics of the group "mail", and then denies the creation of
+// topics.
+func (f *fixture) forbidWaitTopics() {
+	f.createTopics(samsa.TopicConfig{Name: "mail.dead", Compact: true}, samsa.TopicConfig{Name: "mail.again", Retention: -1, RetentionBytes: -1})
+	f.deniedOperations.Store("create", true)
+}
+
 func (f *fixture) recreateTopic(topic string) {
 	require.NoError(f, f.client.DeleteTopic(f.Context(), topic))
 	f.createTopics(samsa.TopicConfig{Name: topic})

@@ -3,6 +3,7 @@ package handle
 import (
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/testhook"
@@ -43,16 +44,22 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 	case r.runningAttempts > 0:
 		state.Busy = fmt.Sprintf("has %d calls in progress", r.runningAttempts)
 	}
+	now := time.Now()
 	for _, s := range r.partitions {
-		unfinished := s.window.UnfinishedOffsets()
-		switch due := s.window.Due(); {
-		case len(unfinished) == 0:
-		case !due.IsZero():
-			state.Waiting = append(state.Waiting, testhook.WaitingRecord{
-				Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(unfinished[0]), Due: due, Retry: true,
-			})
-		case state.Busy == "":
-			state.Busy = fmt.Sprintf("has not started offset %d of %s/%d", unfinished[0], s.tp.Topic, s.tp.Partition)
+		status := s.window.Status()
+		for i, due := range []time.Time{status.NextRetry, status.NextScheduled} {
+			if !due.IsZero() {
+				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
+					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: -1, Due: due, Retry: i == 0,
+				})
+			}
+		}
+		switch {
+		case state.Busy != "":
+		case s.wait.restoring || s.wait.writing || s.wait.loading:
+			state.Busy = fmt.Sprintf("is using the wait topic of %s/%d", s.tp.Topic, s.tp.Partition)
+		case status.Runnable, s.window.Throttled(now):
+			state.Busy = fmt.Sprintf("has records of %s/%d to start", s.tp.Topic, s.tp.Partition)
 		}
 	}
 	return state

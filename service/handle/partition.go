@@ -3,6 +3,7 @@ package handle
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -25,10 +26,12 @@ type partitionState struct {
 	inRunQueue               bool
 	hasSecondStart           bool // the partition stays at the head of the run queue for one more attempt
 	nextInRunQueue           *partitionState
-	staleHandlers            int // handlers from an earlier assignment that must return before new ones start
-	committedPositionVersion int // window version at the last commit; -1 forces a commit
-	timer                    *time.Timer
-	retryWakeupAt            time.Time
+	staleHandlers            int         // handlers from an earlier assignment that must return before new ones start
+	committedPositionVersion int         // window version at the last commit; -1 forces a commit
+	staleHandlersTimer       *time.Timer // ends the wait for staleHandlers
+	wakeupTimer              *time.Timer
+	wakeupAt                 time.Time // when wakeupTimer fires; zero if it does not
+	wait                     waitLogState
 
 	unfinishedBytes         int             // total size of the unfinished records
 	attemptStartCtx         context.Context // canceled when attempts waiting for the isolation lock must not start
@@ -56,8 +59,10 @@ func (r *runner) onAssigned(tps []samsa.TopicPartition) {
 		}
 		return
 	}
+	existing := r.client.Topics()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.jobBudget.Partitions = len(r.partitions) + len(positions)
 	for _, pos := range positions {
 		start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
 		switch {
@@ -74,6 +79,10 @@ func (r *runner) onAssigned(tps []samsa.TopicPartition) {
 			r.addPartition(start).committedPositionVersion = -1
 		default:
 			r.addPartition(pos)
+		}
+		_, hasWaitTopic := slices.BinarySearch(existing, waitTopicName(r.cfg.Group, pos.Topic))
+		if s := r.partitions[pos.TopicPartition]; s != nil && (hasWaitTopic || s.wait.takeover.Checkpoint != nil) {
+			r.beginRestore(s)
 		}
 	}
 	select {
@@ -94,15 +103,16 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
 	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
 	s.attemptStartCtx, s.stopStartingAttempts = context.WithCancel(s.ctx)
+	s.wait.ctx, s.wait.cancel = context.WithCancel(context.WithoutCancel(r.handlerCtx))
+	s.wait.takeover = window.ParseCommit(pos)
 	r.partitions[s.tp] = s
-	r.pauseOrResumePartition(s)
+	r.pauseOrResumePartition(s, time.Now())
 	if s.staleHandlers > 0 {
-		s.timer = time.AfterFunc(r.cfg.Grace, func() {
+		s.staleHandlersTimer = time.AfterFunc(r.cfg.Grace, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			s.staleHandlers = 0
-			r.runQueue.push(s)
-			r.dispatchToWorkers(time.Now())
+			r.resumePartition(s)
 		})
 	}
 	return s
@@ -111,8 +121,12 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 // rewindPartition resets a partition's state after the consumer has moved backward because the
 // cluster lost records. The caller must hold r.mu.
 func (r *runner) rewindPartition(s *partitionState, to samsa.Offset) *partitionState {
-	next := r.addPartition(samsa.Position{TopicPartition: s.tp, Offset: to, Epoch: -1})
+	next := r.addPartition(s.window.RewoundTo(to))
 	next.paused = next.paused || s.paused // the consumer still has the partition paused
+	if s.wait.index != nil {
+		_ = r.consumer.Seek(s.tp, to) // fails only if the partition is being lost
+		r.beginRestore(next)
+	}
 	return next
 }
 
@@ -141,6 +155,9 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 			running += s.window.Running()
 		}
 		return running
+	})
+	r.awaitProgress(waitLogFlushTimeout, func() bool {
+		return !slices.ContainsFunc(revoking, func(s *partitionState) bool { return s.wait.writing })
 	})
 	for _, s := range revoking {
 		s.window.Release()
@@ -175,15 +192,22 @@ func (r *runner) dropPartition(s *partitionState) {
 	if running := s.window.Running(); running > 0 && !s.noLongerAssigned {
 		r.staleAttempts[s.tp] += running
 	}
+	if s.wait.index != nil && !s.noLongerAssigned {
+		s.wait.index.Close()
+	}
 	s.noLongerAssigned = true
 	s.cancel()
-	if s.timer != nil {
-		s.timer.Stop()
+	s.wait.cancel()
+	for _, timer := range []*time.Timer{s.staleHandlersTimer, s.wakeupTimer} {
+		if timer != nil {
+			timer.Stop()
+		}
 	}
+	r.progress.Broadcast()
 	if r.partitions[s.tp] == s {
 		delete(r.partitions, s.tp)
 	}
-	r.enforceMemoryBudget()
+	r.dispatchToWorkers(time.Now()) // the memory that it held may let other partitions continue
 }
 
 // endStaleAttempt records the end of an attempt whose partition was dropped, which the partition's
@@ -198,34 +222,46 @@ func (r *runner) endStaleAttempt(tp samsa.TopicPartition) {
 	}
 }
 
-// scheduleRetryWakeup arranges for a partition to be enqueued when its earliest retry is due. The
-// caller must hold r.mu.
-func (r *runner) scheduleRetryWakeup(s *partitionState, now time.Time) {
-	due := s.window.Due()
-	if due.Equal(s.retryWakeupAt) {
+// updatePartition acts on a change of a partition's window. The caller must hold r.mu and dispatch
+// afterwards.
+func (r *runner) updatePartition(s *partitionState, now time.Time) {
+	r.moveWaitingRecords(s, now, false)
+	r.pauseOrResumePartition(s, now)
+	r.scheduleWakeup(s, now)
+	r.runQueue.push(s)
+}
+
+// resumePartition is updatePartition followed by a dispatch.
+func (r *runner) resumePartition(s *partitionState) {
+	now := time.Now()
+	r.updatePartition(s, now)
+	r.dispatchToWorkers(now)
+}
+
+// scheduleWakeup arranges for a partition to be resumed when its window may have new work. The caller
+// must hold r.mu.
+func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
+	at := s.window.NextWakeup(now)
+	if at.IsZero() || s.noLongerAssigned || !s.wakeupAt.IsZero() && !at.Before(s.wakeupAt) {
+		return // a timer that fires too early does no harm
+	}
+	if s.wakeupAt = at; s.wakeupTimer != nil {
+		s.wakeupTimer.Reset(at.Sub(now))
 		return
 	}
-	s.retryWakeupAt = due
-	if s.timer != nil {
-		s.timer.Stop()
-	}
-	if due.IsZero() {
-		return
-	}
-	s.timer = time.AfterFunc(due.Sub(now), func() {
+	s.wakeupTimer = time.AfterFunc(at.Sub(now), func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		s.retryWakeupAt = time.Time{}
-		r.runQueue.push(s)
-		r.dispatchToWorkers(time.Now())
+		s.wakeupAt = time.Time{}
+		r.resumePartition(s)
 	})
 }
 
 // pauseOrResumePartition pauses or resumes a partition according to its window and the memory
 // budget. The caller must hold r.mu, so that an older decision cannot overwrite a newer one. That
 // is safe because Pause and Resume do not block.
-func (r *runner) pauseOrResumePartition(s *partitionState) {
-	full := s.window.Full() || r.memoryBudget.shouldPause(s.unfinishedBytes, len(r.partitions))
+func (r *runner) pauseOrResumePartition(s *partitionState, now time.Time) {
+	full := s.window.Full() || r.isMemoryScarce(s) || s.wait.restoring || s.window.Throttled(now)
 	if full == s.paused || s.noLongerAssigned {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -17,9 +18,8 @@ import (
 // Both kinds are called requeue topics. They have no retention limit; instead, their owner deletes
 // the records that it has finished.
 
-// errResubscribe stops a runner so that Run starts a new one, which subscribes to a newly created
-// forward topic.
-var errResubscribe = errors.New("a forward topic was created")
+// errNewForwardTopic makes Run start a runner that subscribes to a newly created forward topic.
+var errNewForwardTopic = fmt.Errorf("%w: a forward topic was created", errRejoin)
 
 // forwardTopicCheckInterval is the minimum time between two checks of the same forward topic.
 const forwardTopicCheckInterval = time.Minute
@@ -30,7 +30,9 @@ const forwardTopicCheckInterval = time.Minute
 func requeueTopics(client *samsa.Client, cfg Config) []string {
 	names := []string{cfg.Group + requeueTopicSuffix}
 	existing := client.Topics()
-	for _, topic := range cfg.Topics {
+	sources := slices.DeleteFunc(slices.Clone(existing), func(name string) bool { return !topics.MatchAny(cfg.Topics, name) })
+	sources = slices.Compact(slices.Sorted(slices.Values(append(sources, cfg.Topics...)))) // a named topic may have been deleted
+	for _, topic := range sources {
 		name := forwardTopicName(cfg.Group, topic)
 		if _, ok := slices.BinarySearch(existing, name); ok {
 			names = append(names, name)
@@ -41,12 +43,12 @@ func requeueTopics(client *samsa.Client, cfg Config) []string {
 
 func (r *runner) isRequeueTopic(topic string) bool { return slices.Contains(r.requeueTopics, topic) }
 
-// resubscribeIfNeeded stops the runner with errResubscribe if a forward topic has been created for
+// resubscribeIfNeeded stops the runner with errNewForwardTopic if a forward topic has been created for
 // one of its topics.
 func (r *runner) resubscribeIfNeeded() {
 	for _, name := range requeueTopics(r.client, r.cfg) {
 		if !r.isRequeueTopic(name) {
-			r.abort(errResubscribe)
+			r.abort(errNewForwardTopic)
 		}
 	}
 }
@@ -72,7 +74,7 @@ func (r *runner) wouldSkipRequeuedDeadLetters(pos samsa.Position) bool {
 // needsForwardingToOtherMember reports whether an item is a requeued dead letter from a topic that
 // this member does not handle.
 func (r *runner) needsForwardingToOtherMember(s *partitionState, it *window.Item) bool {
-	return s.isRequeueTopic && it.Record.Topic != s.tp.Topic && !slices.Contains(r.cfg.Topics, it.Record.Topic)
+	return s.isRequeueTopic && it.Record.Topic != s.tp.Topic && !topics.MatchAny(r.cfg.Topics, it.Record.Topic)
 }
 
 // forwardDeadLetter moves a requeued dead letter to the forward topic of its original topic. A

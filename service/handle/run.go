@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 const (
@@ -19,10 +21,21 @@ const (
 	deadLetterWriteTimeout = 10 * time.Second // for writing a dead letter; afterwards the record stays unfinished
 )
 
+var (
+	errNilHandler = errors.New("handle: the handler is nil")
+	errRejoin     = errors.New("the member must rejoin") // stops a runner so that Run starts a new one
+)
+
+// handlers holds the function of Run or RunBatch.
+type handlers struct {
+	single Func
+	batch  BatchFunc // nil for Run
+}
+
 // A runner holds the state of one group membership of Run.
 type runner struct {
 	cfg                    Config
-	handler                Func
+	handlers               handlers
 	client                 *samsa.Client
 	requeueTopics          []string // requeue topics that this member subscribes to
 	deadLetterIDs          *deadLetterIDIndex
@@ -31,6 +44,8 @@ type runner struct {
 	maintenanceTrigger     chan struct{} // wakes maintenanceLoop; capacity 1
 	consumer               *samsa.Consumer
 	deadLetterProducer     *samsa.Producer
+	waitLogProducer        *samsa.Producer
+	background             sync.WaitGroup          // work on wait logs; it ends when its partition is dropped
 	readCtx                context.Context         // canceled with the context of Run, or by abort
 	abort                  context.CancelCauseFunc // stops the runner with an error
 	handlerCtx             context.Context         // parent of all handler contexts
@@ -38,16 +53,20 @@ type runner struct {
 	commitTimeout          time.Duration           // timeout of the next commit; guarded by commitLock
 
 	mu               sync.Mutex // guards the fields below; never held across a blocking call
-	attemptEnded     *sync.Cond // broadcast when an attempt ends
+	progress         *sync.Cond // broadcast when an attempt or a write to a wait log ends
 	partitions       map[samsa.TopicPartition]*partitionState
 	runQueue         runQueue
-	runningAttempts  int                          // attempts in progress
+	runningAttempts  int // attempts in progress
+	busyWorkers      int // handler calls in progress; a batch has several attempts
+	rateLimiter      rateLimiter
 	staleAttempts    map[samsa.TopicPartition]int // attempts in progress whose partition was dropped
 	stopping         bool                         // no new attempts may start
 	shutdownWaitDone bool                         // shutdown has finished waiting for handlers
 
 	memoryBudget          memoryBudget
-	forwardTopicCheckedAt map[string]time.Time // time of the last check by source topic; see ensureForwardTopic
+	jobBudget             *backlog.Budget
+	waitLogWarnedAt       map[[2]string]time.Time // time of the last warning by source topic and message
+	forwardTopicCheckedAt map[string]time.Time    // time of the last check by source topic; see ensureForwardTopic
 }
 
 // Run joins the consumer group and calls fn for each record of the configured topics until ctx is
@@ -55,7 +74,8 @@ type runner struct {
 //
 // Run creates the group's two dead-letter topics. If the client may not create topics, create them
 // in advance with one partition each: "<group>.dead", which must be compacted, and "<group>.again",
-// with Retention -1. Run raises their MaxBatchBytes if a dead letter does not fit.
+// with Retention -1. Run raises their MaxBatchBytes if a dead letter does not fit. It creates a wait
+// topic when records first have to wait long, and keeps them in memory if it may not.
 //
 // When ctx is done, Run starts no more handlers and gives the running ones Config.Grace to finish.
 // It then commits their results, leaves the group and returns nil. Wait for Run to return before
@@ -65,12 +85,16 @@ type runner struct {
 // Run also returns an error if cfg is invalid or it cannot continue, for example because the group
 // rejects the member.
 func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
+	return run(ctx, client, cfg, handlers{single: fn})
+}
+
+func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) error {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
 	}
-	if fn == nil {
-		return errors.New("handle: the handler is nil")
+	if fn.single == nil {
+		return errNilHandler
 	}
 	activity := newActivityReporter(client, cfg.Group)
 	defer activity.unregister()
@@ -84,22 +108,25 @@ func Run(ctx context.Context, client *samsa.Client, cfg Config, fn Func) error {
 	isolationLock, release := isolationLockFor(client)
 	defer release()
 	for {
-		if err := runGroupMember(ctx, client, cfg, fn, isolationLock, activity); !errors.Is(err, errResubscribe) {
+		if err := runGroupMember(ctx, client, cfg, fn, isolationLock, activity); !errors.Is(err, errRejoin) {
 			return err
+		} else if !errors.Is(err, errNewForwardTopic) {
+			sleep(ctx, waitLogRetryDelay)
 		}
 	}
 }
 
 // runGroupMember joins the group and handles records until ctx is done, an error occurs, or the
-// subscription must change (errResubscribe).
-func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Func, isolationLock *handlerIsolationLock, activity *activityReporter) (err error) {
+// member must rejoin (errRejoin).
+func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn handlers, isolationLock *handlerIsolationLock, activity *activityReporter) (err error) {
 	r := &runner{
 		client: client, requeueTopics: requeueTopics(client, cfg), deadLetterIDs: newDeadLetterIDIndex(client, cfg.Group), isolationLock: isolationLock,
 		maintenanceTrigger: make(chan struct{}, 1), forwardTopicCheckedAt: make(map[string]time.Time),
-		cfg: cfg, handler: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
+		rateLimiter: newRateLimiter(cfg.Rate), jobBudget: newJobBudget(), waitLogWarnedAt: make(map[[2]string]time.Time),
+		cfg: cfg, handlers: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
 		partitions: make(map[samsa.TopicPartition]*partitionState), staleAttempts: make(map[samsa.TopicPartition]int),
 	}
-	r.attemptEnded = sync.NewCond(&r.mu)
+	r.progress = sync.NewCond(&r.mu)
 	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelHandlers()
 	r.handlerCtx = handlerCtx
@@ -111,6 +138,10 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn Fu
 		return fmt.Errorf("handle: %w", err)
 	}
 	defer func() { _ = r.deadLetterProducer.Close() }() // every write has completed, or its record stays unfinished
+	if r.waitLogProducer, err = newWaitLogProducer(client); err != nil {
+		return fmt.Errorf("handle: %w", err)
+	}
+	defer func() { _ = r.waitLogProducer.Close() }() // every write has completed or been canceled
 	defer cfg.Stats.registerRunner(r)()
 	consumerCfg := cfg.Consumer
 	consumerCfg.Group, consumerCfg.Topics, consumerCfg.Manual = cfg.Group, slices.Concat(r.requeueTopics, cfg.Topics), true
@@ -147,7 +178,11 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 	for _, s := range r.partitions { // some remain if the consumer could not leave the group
 		r.dropPartition(s)
 	}
+	if r.rateLimiter.timer != nil {
+		r.rateLimiter.timer.Stop()
+	}
 	r.mu.Unlock()
+	r.background.Wait()
 	if ctx.Err() != nil {
 		err = nil
 	}
@@ -179,21 +214,26 @@ func (r *runner) pollLoop() error {
 		if err != nil {
 			return err
 		}
-		takenOver := r.addRecords(recs)
-		if len(takenOver) == 0 {
-			continue
+		if takenOver := r.addRecords(recs); len(takenOver) > 0 {
+			r.commitTakeover(takenOver...)
 		}
-		if err := r.commitPositions(r.readCtx, takenOver...); err != nil { // commit the takeover before any handler starts
-			r.cfg.Logger.Debug("commit of a take-over failed", "group", r.cfg.Group, "error", err)
-		}
-		r.mu.Lock()
-		for _, s := range takenOver {
-			s.initialCommitDone = true
-			r.runQueue.push(s)
-		}
-		r.dispatchToWorkers(time.Now())
-		r.mu.Unlock()
 	}
+}
+
+// commitTakeover records in a commit that partitions have a new owner, and then lets their handlers
+// start.
+func (r *runner) commitTakeover(states ...*partitionState) {
+	if err := r.commitPositions(r.readCtx, states...); err != nil {
+		r.cfg.Logger.Debug("commit of a take-over failed", "group", r.cfg.Group, "error", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	for _, s := range states {
+		s.initialCommitDone = true
+		r.updatePartition(s, now)
+	}
+	r.dispatchToWorkers(now)
 }
 
 // addRecords adds polled records to the windows of their partitions and starts handlers. It returns
@@ -211,9 +251,12 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 			}
 			extended = append(extended, s)
 		}
-		if !s.window.AcceptsOffset(rec.Offset) {
+		if !s.wait.restoring && !s.window.AcceptsOffset(rec.Offset) {
 			s = r.rewindPartition(s, rec.Offset)
 			extended = append(extended, s)
+		}
+		if s.wait.restoring { // after a rewind, from which the consumer will deliver the records again
+			continue
 		}
 		r.reportExpiredRecords(s, s.window.DropInheritedBefore(rec.Offset))
 		it := s.newWindowItem(rec)
@@ -223,16 +266,20 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 		if after, _ := s.window.Open(); after > before { // otherwise an earlier owner has finished the record
 			r.addMemoryUsage(s, it.Bytes)
 		}
-		if !s.initialCommitDone && !s.initialCommitStarted {
-			s.initialCommitStarted, s.topicID = true, rec.StoredPartition().TopicID
+		if s.topicID == "" {
+			s.topicID = rec.StoredPartition().TopicID
+		}
+		if !s.initialCommitStarted {
+			s.initialCommitStarted = true
 			takenOver = append(takenOver, s)
 		}
 		r.runQueue.push(s)
 	}
 	r.dispatchToWorkers(now)
 	for _, s := range extended {
-		r.pauseOrResumePartition(s)
+		r.updatePartition(s, now)
 	}
+	r.dispatchToWorkers(now)
 	return takenOver
 }
 
@@ -243,26 +290,18 @@ func (s *partitionState) newWindowItem(rec samsa.Record) *window.Item {
 		if l, ok := decodeDeadLetter(rec); ok {
 			return &window.Item{Record: l.Record, Returns: l.Returns}
 		}
+		return &window.Item{Record: rec}
 	}
-	return &window.Item{Record: rec}
+	due, _ := notbefore.Parse(rec.Headers) // resultWithoutHandler reports the error
+	return &window.Item{Record: rec, NotBefore: due}
 }
 
 // awaitHandlers waits until running returns 0. It calls cancel after Config.Grace and gives up
 // handlerCancelTimeout later. It returns the number of handlers still running. The caller must hold
 // r.mu.
 func (r *runner) awaitHandlers(cancel func(), running func() int) int {
-	timedOut := false
 	grace := time.AfterFunc(r.cfg.Grace, cancel)
 	defer grace.Stop()
-	deadline := time.AfterFunc(r.cfg.Grace+handlerCancelTimeout, func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		timedOut = true
-		r.attemptEnded.Broadcast()
-	})
-	defer deadline.Stop()
-	for running() > 0 && !timedOut && !r.shutdownWaitDone {
-		r.attemptEnded.Wait()
-	}
+	r.awaitProgress(r.cfg.Grace+handlerCancelTimeout, func() bool { return running() == 0 || r.shutdownWaitDone })
 	return running()
 }

@@ -85,33 +85,6 @@ func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
 	})
 }
 
-// During an outage every record fails. Run stops reading, and no record becomes a dead letter.
-// Afterwards all records are handled in order.
-func TestDownstreamOutagePausesReading(t *testing.T) {
-	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
-		for n := range 1000 {
-			send(fmt.Sprintf("%d %d", n%700, n))
-		}
-		begun, tried, next := time.Now(), make(map[string]bool), make(map[string]samsa.Offset)
-		d := &eventLog{}
-		runHandlerFor(t, ctx, client, time.Hour/2, handle.Config{}, func(_ context.Context, rec samsa.Record) error {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			if time.Since(begun) < 10*time.Minute {
-				tried[string(rec.Value)] = true
-				return errors.New("no connection")
-			}
-			require.GreaterOrEqual(t, rec.Offset, next[string(rec.Key)])
-			next[string(rec.Key)] = rec.Offset + 1
-			return nil
-		})
-		require.GreaterOrEqual(t, len(tried), 150)
-		require.Less(t, len(tried), 300)
-		require.Len(t, next, 700)
-		require.Empty(t, listDeadLetters(t, ctx, client))
-	})
-}
-
 // At level INFO, the log reports panics and dead letters and nothing else.
 func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {

@@ -27,7 +27,7 @@ func TestRestartPreservesAttemptCountsAndRetryDelays(t *testing.T) {
 			case string(rec.Key) == "ann" && attempt < 3:
 				return errors.New("mailbox is full")
 			case string(rec.Key) == "bob" && time.Since(d.start) < 20*time.Second:
-				return handle.Later(30500*time.Millisecond, nil)
+				return handle.Later(29500*time.Millisecond, nil)
 			}
 			return nil
 		}
@@ -36,7 +36,7 @@ func TestRestartPreservesAttemptCountsAndRetryDelays(t *testing.T) {
 		runHandlerFor(t, ctx, client, time.Minute, cfg, fn)
 		require.ElementsMatch(t, []string{ // delays are stored in whole seconds
 			"11.0 ann 1, attempt 2", "21.5 ann 1, attempt 3", "21.5 ann 2, attempt 1", "32.0 ann 2, attempt 2", "42.5 ann 2, attempt 3",
-			"31.0 bob 1, attempt 1",
+			"30.0 bob 1, attempt 1",
 		}, d.drain())
 	})
 }

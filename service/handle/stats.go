@@ -49,6 +49,8 @@ type TopicStats struct {
 	Paused  []samsa.PartitionID // partitions that Run has paused until fewer records are unfinished
 
 	Expired int64 // unfinished records that were lost because they were deleted from their topic before their next attempt
+
+	Scheduled int // records that were read but are not due yet; they do not count as Open
 }
 
 // Topics returns a snapshot of the statistics, sorted by group and topic. The counters remain
@@ -121,7 +123,7 @@ const (
 	numOutcomes
 )
 
-// topicCounters counts the attempts for one group and topic. Its add and startTimer methods do
+// topicCounters counts the attempts for one group and topic. Its add, addN and startTimer methods do
 // nothing on a nil receiver.
 type topicCounters struct {
 	mu              sync.Mutex // guards the fields below
@@ -129,13 +131,15 @@ type topicCounters struct {
 	durations       samsa.Durations
 }
 
-func (c *topicCounters) add(o attemptOutcome) {
+func (c *topicCounters) add(o attemptOutcome) { c.addN(o, 1) }
+
+func (c *topicCounters) addN(o attemptOutcome, n int) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.countsByOutcome[o]++
+	c.countsByOutcome[o] += int64(n)
 }
 
 // startTimer returns a function that records the time elapsed since this call.
@@ -178,10 +182,10 @@ func (r *runner) addGauges(all map[statsKey]*TopicStats) {
 			continue
 		}
 		t.Running += s.window.Running()
-		open, oldest := s.window.Open()
-		t.Open += open
-		if open > 0 && (t.Oldest.IsZero() || oldest.Before(t.Oldest)) {
-			t.Oldest = oldest
+		status := s.window.Status()
+		t.Open, t.Scheduled = t.Open+status.Open, t.Scheduled+status.Scheduled
+		if !status.Oldest.IsZero() && (t.Oldest.IsZero() || status.Oldest.Before(t.Oldest)) {
+			t.Oldest = status.Oldest
 		}
 		if s.paused {
 			t.Paused = append(t.Paused, s.tp.Partition)

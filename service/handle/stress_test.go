@@ -99,6 +99,10 @@ func (s *stressTest) handleRecord(m *groupMember, rec samsa.Record) error {
 	if m.crashed.Load() {
 		return gone
 	}
+	if rand.N(100) == 0 { // this moves records to the wait topic
+		s.history.recordEnd(n, false)
+		return handle.Later(rand.N(time.Minute), nil)
+	}
 	ok := n%499 != 7 && rand.N(100) >= 5
 	s.history.recordEnd(n, ok)
 	if !ok {

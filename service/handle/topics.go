@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Suffixes that turn a group's name into the names of its topics.
@@ -16,8 +17,8 @@ const (
 )
 
 const (
-	initialMaxBatchBytes = 32 << 20 // MaxBatchBytes with which a group's topics are created
-	maxBatchBytes        = 64 << 20 // the highest MaxBatchBytes that a broker accepts
+	initialMaxBatchBytes = topics.HandlerBatchBytes // MaxBatchBytes with which a group's topics are created
+	maxBatchBytes        = 64 << 20                 // the highest MaxBatchBytes that a broker accepts
 	maxNameBytes         = 249
 )
 

@@ -1,17 +1,21 @@
 package window
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 const (
 	commitMetadataPrefix   = "h1" // identifies the format of the commit metadata
+	jobsOmittedPrefix      = "h2" // the same format for a commitState with omitsJobs, which c2f5cd0 must not trust
 	maxMetadataBytes       = 4096 // maximum size of commit metadata in bytes
 	maxEncodedAttempts     = 1<<14 - 1
 	maxEncodedDelaySeconds = 1<<21 - 1 // in seconds; about 24 days
@@ -21,12 +25,38 @@ const (
 //
 // The encoding is commitMetadataPrefix followed by a base64 sequence of uvarints: nextOffset minus
 // the committed offset, committedAt in Unix milliseconds, uncleanTakeovers, and then one or three
-// numbers for each unfinished record (see [unfinishedRecord]).
+// numbers for each unfinished record (see [unfinishedRecord]). A checkpoint follows as line breaks; see
+// [appendAsLineBreaks].
 type commitState struct {
 	nextOffset        samsa.Offset       // lower offsets have been read, and are finished unless in unfinishedRecords
 	committedAt       time.Time          // time of the commit
 	uncleanTakeovers  int                // the partition's owners since its last clean handover or progress
 	unfinishedRecords []unfinishedRecord // sorted by offset
+
+	checkpoint *backlog.Checkpoint // nil if the owner had no wait log
+	omitsJobs  bool                // unfinishedRecords lacks the ordered jobs, because they are too many
+}
+
+// firstUnfinishedOffset returns the offset from which the state needs the partition.
+func (s commitState) firstUnfinishedOffset() samsa.Offset {
+	if len(s.unfinishedRecords) > 0 {
+		return s.unfinishedRecords[0].offset
+	}
+	return s.nextOffset
+}
+
+// withoutJobs returns s as seen by an owner that has the wait log of its checkpoint.
+func (s commitState) withoutJobs() commitState {
+	for len(s.unfinishedRecords) > 0 && s.unfinishedRecords[0].offset < s.checkpoint.StoredBefore {
+		s.unfinishedRecords = s.unfinishedRecords[1:]
+	}
+	return s
+}
+
+// isUnfinished reports whether the record at an offset is listed or has not been read.
+func (s commitState) isUnfinished(offset samsa.Offset) bool {
+	_, listed := slices.BinarySearchFunc(s.unfinishedRecords, offset, func(e unfinishedRecord, at samsa.Offset) int { return cmp.Compare(e.offset, at) })
+	return listed || offset >= s.nextOffset
 }
 
 // An unfinishedRecord describes one unfinished record in a commitState.
@@ -44,7 +74,7 @@ type unfinishedRecord struct {
 // describes the state, or if the encoding is too long. In the latter case the next owner handles
 // some records again.
 func (s commitState) encode(from samsa.Offset) string {
-	if len(s.unfinishedRecords) == 0 && s.uncleanTakeovers == 0 {
+	if len(s.unfinishedRecords) == 0 && s.uncleanTakeovers == 0 && s.checkpoint == nil {
 		return ""
 	}
 	b := binary.AppendUvarint(nil, uint64(s.nextOffset-from))
@@ -61,13 +91,42 @@ func (s commitState) encode(from samsa.Offset) string {
 		}
 		b = binary.AppendUvarint(b, gap|1)
 		b = binary.AppendUvarint(b, uint64(min(e.failedAttempts, maxEncodedAttempts)))
-		b = binary.AppendUvarint(b, uint64(min((wait+time.Second-1)/time.Second, maxEncodedDelaySeconds)))
+		b = binary.AppendUvarint(b, uint64((min(wait, maxEncodedDelaySeconds*time.Second)+time.Second-1)/time.Second))
 	}
-	text := commitMetadataPrefix + base64.RawStdEncoding.EncodeToString(b)
+	text := []byte(commitMetadataPrefix)
+	if s.omitsJobs {
+		text = []byte(jobsOmittedPrefix)
+	}
+	text = base64.RawStdEncoding.AppendEncode(text, b)
+	if s.checkpoint != nil {
+		text = appendAsLineBreaks(text, s.checkpoint.Encode())
+	}
 	if len(text) > maxMetadataBytes {
 		return ""
 	}
+	return string(text)
+}
+
+// appendAsLineBreaks appends a carriage return for each 0 bit of data, and a line feed for each 1.
+// The format of c2f5cd0 has no room for another field, but its base64 decoder skips these characters.
+func appendAsLineBreaks(text, data []byte) []byte {
+	for i := range 8 * len(data) {
+		text = append(text, "\r\n"[data[i/8]>>(i%8)&1])
+	}
 	return text
+}
+
+// cutLineBreaks is the inverse of appendAsLineBreaks.
+func cutLineBreaks(text string) (before string, data []byte) {
+	before = strings.TrimRight(text, "\r\n")
+	bits := text[len(before):]
+	data = make([]byte, len(bits)/8)
+	for i := range 8 * len(data) {
+		if bits[i] == '\n' {
+			data[i/8] |= 1 << (i % 8)
+		}
+	}
+	return before, data
 }
 
 // decodeCommitState parses the metadata that was committed with offset from. It returns ok == false
@@ -75,6 +134,10 @@ func (s commitState) encode(from samsa.Offset) string {
 func decodeCommitState(metadata string, from samsa.Offset) (s commitState, ok bool) {
 	text, ok := strings.CutPrefix(metadata, commitMetadataPrefix)
 	if !ok {
+		text, s.omitsJobs = strings.CutPrefix(metadata, jobsOmittedPrefix)
+	}
+	text, checkpoint := cutLineBreaks(text)
+	if s.checkpoint = backlog.ParseCheckpoint(checkpoint); !ok && (!s.omitsJobs || s.checkpoint == nil) {
 		return commitState{}, false
 	}
 	b, err := base64.RawStdEncoding.DecodeString(text)

@@ -19,8 +19,8 @@ func TestCommitStateRoundTrip(t *testing.T) {
 		commitState
 		text string
 	}{
-		"one record has failed twice":       {700, commitState{701, now, 1, []unfinishedRecord{{700, 2, now.Add(3 * time.Second)}}}, "h1AYDQlf+8MQEBAgM"},
-		"handled records between open ones": {700, commitState{900, now, 0, []unfinishedRecord{{700, 0, time.Time{}}, {750, 1, time.Time{}}, {899, 0, now.Add(time.Second)}}}, "h1yAGA0JX/vDEAAGUBAKsCAAE"},
+		"one record has failed twice":       {700, commitState{nextOffset: 701, committedAt: now, uncleanTakeovers: 1, unfinishedRecords: []unfinishedRecord{{700, 2, now.Add(3 * time.Second)}}}, "h1AYDQlf+8MQEBAgM"},
+		"handled records between open ones": {700, commitState{nextOffset: 900, committedAt: now, uncleanTakeovers: 0, unfinishedRecords: []unfinishedRecord{{700, 0, time.Time{}}, {750, 1, time.Time{}}, {899, 0, now.Add(time.Second)}}}, "h1yAGA0JX/vDEAAGUBAKsCAAE"},
 		"no open records":                   {5, commitState{nextOffset: 5, committedAt: now, uncleanTakeovers: 4}, "h1AIDQlf+8MQQ"},
 	}
 	for name, tt := range tests {

@@ -9,17 +9,24 @@ import (
 
 // Lag returns the offset of the first record that a group has yet to handle in a partition, and the
 // number of such records. If the commit metadata does not list the unfinished records, as for a
-// group that does not use package handle, every record from the committed offset on counts.
+// group that does not use package handle, every record from the committed offset on counts. Scheduled
+// records in the wait log count once their handlers have found them due.
 func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	first = p.End - p.Lag
 	s, ok := decodeCommitState(p.Metadata, p.Committed)
-	if !ok || p.Lag == 0 {
-		return first, p.Lag
+	if ok && s.checkpoint != nil {
+		s, records = s.withoutJobs(), samsa.Offset(s.checkpoint.Waiting)
 	}
+	if !ok || p.Lag == 0 {
+		return first, p.Lag + records
+	}
+	oldest, hasOrderedJobs := first, p.Committed < s.firstUnfinishedOffset()
 	open := slices.DeleteFunc(s.unfinishedRecords, func(e unfinishedRecord) bool { return e.offset < first || e.offset >= p.End })
 	first = max(first, s.nextOffset)
-	records = samsa.Offset(len(open)) + max(p.End-first, 0)
-	if len(open) > 0 {
+	records += samsa.Offset(len(open)) + max(p.End-first, 0)
+	if hasOrderedJobs {
+		first = oldest
+	} else if len(open) > 0 {
 		first = open[0].offset
 	}
 	return first, records
@@ -30,6 +37,11 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 // unfinished records.
 func Retries(p samsa.GroupPartition) (records int, lastDue time.Time, ok bool) {
 	s, ok := decodeCommitState(p.Metadata, p.Committed)
+	if c := s.checkpoint; c != nil {
+		if s, records = s.withoutJobs(), c.Waiting; c.LastRetryAt != 0 {
+			lastDue = time.Unix(c.LastRetryAt, 0)
+		}
+	}
 	for _, e := range s.unfinishedRecords {
 		if e.failedAttempts > 0 || !e.nextAttemptAt.IsZero() {
 			records++
@@ -39,4 +51,14 @@ func Retries(p samsa.GroupPartition) (records int, lastDue time.Time, ok bool) {
 		}
 	}
 	return records, lastDue, ok
+}
+
+// Scheduled returns the number of scheduled records in a partition's wait log that its handlers have
+// not found due yet, and the time at which the first of them is due.
+func Scheduled(p samsa.GroupPartition) (records int, firstDue time.Time) {
+	s, _ := decodeCommitState(p.Metadata, p.Committed)
+	if s.checkpoint == nil || s.checkpoint.Scheduled == 0 {
+		return 0, time.Time{}
+	}
+	return s.checkpoint.Scheduled, time.Unix(s.checkpoint.NextDue, 0)
 }

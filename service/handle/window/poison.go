@@ -1,6 +1,11 @@
 package window
 
-import "github.com/samsalog/samsa"
+import (
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
 
 const (
 	crashesBeforeIsolation = 3   // after this many owners crash in a row, records run one at a time
@@ -13,19 +18,34 @@ type poisonRecordDetector struct {
 	uncleanTakeovers      int          // see commitState.uncleanTakeovers
 	startOffset           samsa.Offset // committed offset when this owner took over, or -1 if unknown
 	crashSuspectEndOffset samsa.Offset // records below this offset may have crashed the previous owner
+	suspectJobsToLoad     int          // the next so many jobs from the wait log may have crashed it too
+	jobAttempted          bool         // an attempt for a job from the wait log has ended
 }
 
 // mustRunAlone reports whether a record must run alone. A record is no longer a suspect once one of
 // its attempts has ended without a crash.
 func (g *poisonRecordDetector) mustRunAlone(it *Item) bool {
-	return g.uncleanTakeovers > crashesBeforeIsolation && it.offset < g.crashSuspectEndOffset && !it.attemptEndedWithoutCrash
+	if g.uncleanTakeovers <= crashesBeforeIsolation || it.attemptEndedWithoutCrash {
+		return false
+	}
+	return it.suspect || !it.loaded && it.offset < g.crashSuspectEndOffset
+}
+
+// hasSuspectJobs reports whether a job that was due at the takeover may yet crash the process. Once
+// no job is due, those that are loaded later are not suspected.
+func (w *Window) hasSuspectJobs(now time.Time) bool {
+	g := &w.poisonDetector
+	if g.suspectJobsToLoad > 0 && !w.waitLog.loading && !w.hasDueJobs(now) {
+		g.suspectJobsToLoad = 0
+	}
+	return g.suspectJobsToLoad > 0 || slices.ContainsFunc(w.waitLog.loadedItems, func(it *Item) bool { return it.suspect })
 }
 
 // resetCrashCountOnProgress resets the crash count if the offset about to be committed shows that
 // this owner got further than the previous one. During isolation, the offset must pass all
-// suspects.
-func (g *poisonRecordDetector) resetCrashCountOnProgress(to samsa.Offset) {
-	if g.uncleanTakeovers > 1 && to > g.startOffset && (g.uncleanTakeovers <= crashesBeforeIsolation || to >= g.crashSuspectEndOffset) {
+// suspects. If no record up to end is unfinished, an attempt for a job is progress too.
+func (g *poisonRecordDetector) resetCrashCountOnProgress(to, end samsa.Offset) {
+	if g.uncleanTakeovers > 1 && (to > g.startOffset || g.jobAttempted && to == end) && (g.uncleanTakeovers <= crashesBeforeIsolation || to >= g.crashSuspectEndOffset) {
 		g.uncleanTakeovers = 1
 	}
 }
@@ -49,6 +69,7 @@ func (w *Window) SetAttemptCountsOnCrash(it *Item, counts bool) {
 	if counts {
 		it.failedAttempts++
 	}
+	w.saveState(it)
 	w.positionVersion++
 }
 

@@ -1,6 +1,11 @@
 package window
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/service/internal/backlog"
+)
 
 // A readyList is a list of records that is linked through Item.nextReady.
 type readyList struct{ head, tail *Item }
@@ -35,16 +40,49 @@ func (l *readyList) removeHead() {
 	}
 }
 
-// An attemptScheduler orders the unfinished records for execution.
+// An attemptScheduler orders the unfinished records for execution. The order of a key consists of
+// its queue here, then its queue in the wait log's index, and then its blocked records.
 type attemptScheduler struct {
 	lastByKey       map[string]*Item // tail of each key's queue, which Item.nextWithKey links; only the head runs or waits
 	ready           readyList        // records that may run now, in the order in which they start
-	awaitingRetry   []*Item          // records whose retry is not due yet
+	awaitingRetry   []*Item          // records whose retry is not due yet, and scheduled records
 	earliestRetryAt time.Time        // earliest retry time in awaitingRetry, or zero if that is empty
+
+	waitChanged bool                    // a record has begun to wait since the last call of Window.NeedsWrite
+	index       *backlog.Index          // nil without a wait log
+	blocked     map[backlog.Key][]*Item // records that follow jobs which are not in memory
 }
 
 // add schedules a new record, or queues it behind earlier records with the same key.
+// A record that is not due yet joins its key only later.
 func (s *attemptScheduler) add(now time.Time, it *Item) {
+	if it.NotBefore.After(now) {
+		it.nextAttemptAt = it.NotBefore
+		s.enqueue(now, it)
+		return
+	}
+	it.NotBefore = time.Time{}
+	if s.index != nil && s.index.HoldsAny() {
+		if key := backlog.KeyOf(it.Record.Key); s.index.Holds(key) {
+			s.blocked[key] = append(s.blocked[key], it)
+			return
+		}
+	}
+	s.addAheadOfJobs(now, it)
+}
+
+// unblock queues the blocked records of a key if no job is ahead of them any more.
+func (s *attemptScheduler) unblock(now time.Time, key backlog.Key) {
+	if items := s.blocked[key]; items != nil && !s.index.Holds(key) {
+		delete(s.blocked, key)
+		for _, it := range items {
+			s.addAheadOfJobs(now, it)
+		}
+	}
+}
+
+// addAheadOfJobs is like add, but disregards the wait log.
+func (s *attemptScheduler) addAheadOfJobs(now time.Time, it *Item) {
 	if it.Record.Key != nil {
 		if s.lastByKey == nil {
 			s.lastByKey = make(map[string]*Item)
@@ -66,7 +104,7 @@ func (s *attemptScheduler) enqueue(now time.Time, it *Item) {
 		s.ready.append(it)
 		return
 	}
-	s.awaitingRetry = append(s.awaitingRetry, it)
+	s.awaitingRetry, s.waitChanged = append(s.awaitingRetry, it), true
 	if s.earliestRetryAt.IsZero() || it.nextAttemptAt.Before(s.earliestRetryAt) {
 		s.earliestRetryAt = it.nextAttemptAt
 	}
@@ -77,11 +115,31 @@ func (s *attemptScheduler) promoteDueRetries(now time.Time) {
 	if s.earliestRetryAt.IsZero() || now.Before(s.earliestRetryAt) {
 		return
 	}
-	waiting := s.awaitingRetry
-	s.awaitingRetry, s.earliestRetryAt = nil, time.Time{}
-	for _, it := range waiting {
-		s.enqueue(now, it)
+	due := s.removeWaiting(func(it *Item) bool { return !it.nextAttemptAt.After(now) })
+	slices.SortStableFunc(due, func(a, b *Item) int { return a.NotBefore.Compare(b.NotBefore) })
+	for _, it := range due {
+		if it.NotBefore.IsZero() {
+			s.ready.append(it)
+		} else {
+			s.add(now, it)
+		}
 	}
+}
+
+// removeWaiting removes the matching records from awaitingRetry, and returns them.
+func (s *attemptScheduler) removeWaiting(matches func(*Item) bool) (removed []*Item) {
+	s.earliestRetryAt = time.Time{}
+	s.awaitingRetry = slices.DeleteFunc(s.awaitingRetry, func(it *Item) bool {
+		if matches(it) {
+			removed = append(removed, it)
+			return true
+		}
+		if s.earliestRetryAt.IsZero() || it.nextAttemptAt.Before(s.earliestRetryAt) {
+			s.earliestRetryAt = it.nextAttemptAt
+		}
+		return false
+	})
+	return removed
 }
 
 // remove removes a completed record from its key's queue and schedules the next record with that
@@ -97,5 +155,8 @@ func (s *attemptScheduler) remove(now time.Time, it *Item) {
 		s.enqueue(now, next)
 	case it.Record.Key != nil:
 		delete(s.lastByKey, it.key)
+		if s.index != nil && s.index.HoldsAny() {
+			s.index.Wake(backlog.KeyOf([]byte(it.key)))
+		}
 	}
 }

@@ -4,14 +4,18 @@ import "github.com/samsalog/samsa"
 
 // Translate returns the position that corresponds to pos in a copy of the partition whose records
 // have other offsets. It translates the offsets in the commit metadata too, and leaves metadata
-// that package handle did not write unchanged.
+// that package handle did not write unchanged. The result does not refer to a wait log, so it has the
+// ordered jobs read from the partition again.
 //
 // inCopy must return the copy's offset of the first record at or after a given offset, or the
 // copy's end if there is none. The arguments of its calls do not depend on its results, so a caller
 // can use a first call of Translate to learn which offsets it needs.
 func Translate(pos samsa.Position, inCopy func(samsa.Offset) samsa.Offset) samsa.Position {
 	s, ok := decodeCommitState(pos.Metadata, pos.Offset)
-	if !ok {
+	if s.omitsJobs {
+		pos.Metadata = ""
+	}
+	if !ok || s.omitsJobs {
 		pos.Offset = inCopy(pos.Offset)
 		return pos
 	}
@@ -24,11 +28,8 @@ func Translate(pos samsa.Position, inCopy func(samsa.Offset) samsa.Offset) samsa
 			copied = append(copied, e)
 		}
 	}
-	s.nextOffset, s.unfinishedRecords = inCopy(s.nextOffset), copied
-	pos.Offset = s.nextOffset
-	if len(copied) > 0 {
-		pos.Offset = copied[0].offset
-	}
+	s.nextOffset, s.unfinishedRecords, s.checkpoint = inCopy(s.nextOffset), copied, nil
+	pos.Offset = s.firstUnfinishedOffset()
 	pos.Metadata = s.encode(pos.Offset)
 	return pos
 }

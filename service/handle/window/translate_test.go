@@ -18,7 +18,7 @@ func TestTranslateMapsOffsetsInCommitMetadata(t *testing.T) {
 	}
 	due := now.Add(time.Minute)
 	at := func(offset, next samsa.Offset, takeovers int, open ...unfinishedRecord) samsa.Position {
-		return samsa.Position{Offset: offset, Metadata: commitState{next, now, takeovers, open}.encode(offset)}
+		return samsa.Position{Offset: offset, Metadata: commitState{nextOffset: next, committedAt: now, uncleanTakeovers: takeovers, unfinishedRecords: open}.encode(offset)}
 	}
 	for name, tt := range map[string]struct{ pos, want samsa.Position }{
 		"no metadata":      {samsa.Position{Offset: 15}, samsa.Position{Offset: 1}},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 // Limit is the maximum number of unfinished records in a partition, unless more than Limit/4 of
@@ -16,14 +17,16 @@ const Limit = 300
 // has room for 6 bytes for each of them.
 const busyLimit = 500
 
-// An Item is one unfinished record. The caller sets Record, Returns and Bytes; the window sets the
-// other fields.
+// An Item is one unfinished record in memory. The caller sets Record, Returns, Bytes and NotBefore;
+// the window sets the other fields.
 type Item struct {
 	Record  samsa.Record // the record as it is passed to the handler
 	Returns int          // number of times the record was requeued from the dead-letter topic
 	Bytes   int          // size that the caller has charged to its memory budget
 	Attempt int          // number of the current attempt, starting at 1
 	Alone   bool         // the record is a crash suspect; commit the position before calling the handler
+
+	NotBefore time.Time // when a scheduled record is due; cleared when it joins the queue of its key
 
 	offset                   samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
 	failedAttempts           int          // attempts that count toward the limit
@@ -33,6 +36,17 @@ type Item struct {
 	key                      string       // copy of Record.Key, which the handler could modify
 	nextWithKey              *Item        // the next unfinished record with the same key
 	nextReady                *Item        // the next record in attemptScheduler.ready
+
+	addedAt   int64         // when the record entered memory, in Unix milliseconds
+	startedAt int64         // when its last attempt started
+	job       *backlog.Job  // the record's copy in the wait log; nil if it has none
+	owner     backlog.Owner // the owner that stored job
+	loaded    bool          // the record came from the wait log, and is in Window.loadedItems
+	suspect   bool          // a loaded record that may have crashed the previous owner
+	running   bool
+	finished  bool
+	storing   bool // a write with a copy of the record is in progress
+	evicted   bool
 }
 
 // BlocksKey reports whether a later record with the same key is waiting for this one.
@@ -71,7 +85,7 @@ type Window struct {
 	leaderEpoch            samsa.Epoch        // leader epoch of the last record read
 	previousOwnerEndOffset samsa.Offset       // records below this offset are finished unless they are in inheritedRecords
 	inheritedRecords       []unfinishedRecord // unfinished records of earlier owners that this owner has not read yet
-	unfinishedItems        []*Item            // sorted by offset
+	unfinishedItems        []*Item            // the records in memory that were read from the partition, sorted by offset
 	runningAttempts        int
 	runningFirstAttempts   int  // running attempts that are not retries
 	crashSuspectRunning    bool // a crash suspect is running, so no other record may start
@@ -81,6 +95,8 @@ type Window struct {
 	scheduler      attemptScheduler
 	poisonDetector poisonRecordDetector
 	failingKeys    failingKeys
+	waitLog        waitLogState
+	outage         outageThrottle
 }
 
 // New returns the window for a newly assigned partition, resuming from the group's committed
@@ -89,7 +105,7 @@ func New(committed samsa.Position, attempts int) *Window {
 	w := &Window{partition: committed.TopicPartition, maxAttempts: attempts, nextOffset: committed.Offset, leaderEpoch: committed.Epoch}
 	w.previousOwnerEndOffset = committed.Offset
 	s, ok := decodeCommitState(committed.Metadata, committed.Offset)
-	if ok {
+	if ok && !s.omitsJobs {
 		w.previousOwnerEndOffset, w.inheritedRecords = s.nextOffset, s.unfinishedRecords
 	}
 	w.poisonDetector = poisonRecordDetector{uncleanTakeovers: s.uncleanTakeovers + 1, startOffset: committed.Offset, crashSuspectEndOffset: w.previousOwnerEndOffset + Limit}
@@ -110,10 +126,6 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 	w.nextOffset, w.leaderEpoch = offset+1, epoch
 	w.positionVersion++
 	expired = len(w.DropInheritedBefore(offset))
-	it.offset, it.sentAt = offset, it.Record.Time
-	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
-		it.sentAt = now
-	}
 	if offset < w.previousOwnerEndOffset {
 		if len(w.inheritedRecords) == 0 || w.inheritedRecords[0].offset > offset {
 			return expired // an earlier owner finished this record
@@ -121,10 +133,18 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 		it.failedAttempts, it.nextAttemptAt = w.inheritedRecords[0].failedAttempts, w.inheritedRecords[0].nextAttemptAt
 		w.inheritedRecords = w.inheritedRecords[1:]
 	}
-	copyRecordData(&it.Record)
+	it.init(now, offset)
 	w.unfinishedItems = append(w.unfinishedItems, it)
 	w.scheduler.add(now, it)
 	return expired
+}
+
+func (it *Item) init(now time.Time, offset samsa.Offset) {
+	it.offset, it.sentAt, it.addedAt = offset, it.Record.Time, now.UnixMilli()
+	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
+		it.sentAt = now
+	}
+	copyRecordData(&it.Record)
 }
 
 // SkipTo records that the partition has no further records below offset, so that the position can
@@ -159,12 +179,14 @@ func (w *Window) DropInheritedBefore(before samsa.Offset) (expired []samsa.Offse
 	return expired
 }
 
-// UnfinishedOffsets returns the offsets of the unfinished records that this owner has read, in
-// ascending order.
+// UnfinishedOffsets returns the offsets of the unfinished records that this owner has read and that
+// have no copy in the wait log, in ascending order.
 func (w *Window) UnfinishedOffsets() []samsa.Offset {
-	offsets := make([]samsa.Offset, len(w.unfinishedItems))
-	for i, it := range w.unfinishedItems {
-		offsets[i] = it.offset
+	offsets := make([]samsa.Offset, 0, len(w.unfinishedItems))
+	for _, it := range w.unfinishedItems {
+		if it.job == nil {
+			offsets = append(offsets, it.offset)
+		}
 	}
 	return offsets
 }
@@ -182,22 +204,34 @@ func (w *Window) Full() bool {
 	return w.full
 }
 
-// Start begins an attempt for the next runnable record and returns that record, or nil if none may
-// run now.
-func (w *Window) Start(now time.Time) *Item {
+// Peek reports whether [Window.Start] would return a record, and if so, the values that its fields
+// Attempt and Alone would have.
+func (w *Window) Peek(now time.Time) (attempt int, alone, ok bool) {
 	w.scheduler.promoteDueRetries(now)
 	it := w.scheduler.ready.head
 	if it == nil || w.crashSuspectRunning {
+		return 0, false, false
+	}
+	alone = w.poisonDetector.mustRunAlone(it)
+	return it.failedAttempts + 1, alone, !alone || w.runningAttempts == 0
+}
+
+// Start begins an attempt for the next runnable record and returns that record, or nil if none may
+// run now.
+func (w *Window) Start(now time.Time) *Item {
+	attempt, alone, ok := w.Peek(now)
+	if !ok {
 		return nil
 	}
-	alone := w.poisonDetector.mustRunAlone(it)
-	if alone && w.runningAttempts > 0 {
-		return nil
-	}
+	it := w.scheduler.ready.head
 	w.scheduler.ready.removeHead()
 	w.runningAttempts++
-	it.Attempt, it.Alone, it.nextAttemptAt = it.failedAttempts+1, alone, time.Time{}
-	if it.isFirstAttempt() {
+	it.Attempt, it.Alone, it.nextAttemptAt, it.running = attempt, alone, time.Time{}, true
+	it.startedAt = now.UnixMilli()
+	switch {
+	case it.loaded:
+		w.waitLog.runningLoaded++
+	case it.isFirstAttempt():
 		w.runningFirstAttempts++
 	}
 	if alone {
@@ -208,14 +242,15 @@ func (w *Window) Start(now time.Time) *Item {
 	return it
 }
 
-// Due returns the time of the earliest pending retry, or the zero time if there is none.
+// Due returns the earliest time at which a record in memory is due, or the zero time if none is
+// waiting for a time.
 func (w *Window) Due() time.Time { return w.scheduler.earliestRetryAt }
 
 // Running returns the number of attempts in progress.
 func (w *Window) Running() int { return w.runningAttempts }
 
-// Open returns the number of unfinished records that this owner has read, and the timestamp of the
-// one with the lowest offset.
+// Open returns the number of unfinished records in memory that this owner has read from the
+// partition, and the timestamp of the one with the lowest offset. See also [Window.Status].
 func (w *Window) Open() (n int, oldest time.Time) {
 	if len(w.unfinishedItems) > 0 {
 		oldest = w.unfinishedItems[0].sentAt
@@ -238,7 +273,8 @@ func (w *Window) AttemptsExhausted(it *Item) bool {
 // Handled completes a record whose attempt has succeeded.
 func (w *Window) Handled(now time.Time, it *Item) {
 	w.failingKeys.recordSuccess(it)
-	w.completeRecord(now, it)
+	w.outage = outageThrottle{}
+	w.completeRecord(now, it, true)
 }
 
 // MarkDeadLettered completes a record that has been written to the dead-letter topic. If exhausted
@@ -247,12 +283,15 @@ func (w *Window) MarkDeadLettered(now time.Time, it *Item, exhausted bool) {
 	if exhausted {
 		w.failingKeys.markFailing(it)
 	}
-	w.completeRecord(now, it)
+	w.completeRecord(now, it, false)
 }
 
 // Failed counts the current attempt as failed and schedules a retry after wait.
 func (w *Window) Failed(now time.Time, it *Item, wait time.Duration) {
 	it.failedAttempts = it.Attempt
+	if it.Attempt == 1 && !it.loaded {
+		w.outage.recordFirstFailure(now)
+	}
 	w.scheduleRetry(now, it, wait)
 }
 
@@ -265,27 +304,45 @@ func (w *Window) Postponed(now time.Time, it *Item, wait time.Duration) {
 func (w *Window) scheduleRetry(now time.Time, it *Item, wait time.Duration) {
 	w.endAttempt(it)
 	it.nextAttemptAt = now.Add(wait)
+	w.saveState(it)
 	w.scheduler.enqueue(now, it)
 }
 
-func (w *Window) completeRecord(now time.Time, it *Item) {
+func (w *Window) completeRecord(now time.Time, it *Item, succeeded bool) {
 	w.endAttempt(it)
-	// Records tend to finish in order, so search from the front and shift the older ones.
-	items := w.unfinishedItems
-	copy(items[1:], items[:slices.Index(items, it)])
-	items[0], w.unfinishedItems = nil, items[1:]
+	it.finished = true
+	w.forget(it)
+	if it.job != nil {
+		w.finishJob(it, succeeded)
+	}
 	w.scheduler.remove(now, it)
+}
+
+// forget removes a record from the list that holds it.
+func (w *Window) forget(it *Item) {
+	list := &w.unfinishedItems
+	if it.loaded {
+		list = &w.waitLog.loadedItems
+	}
+	// Records tend to finish in order, so search from the front and shift the older ones.
+	items := *list
+	copy(items[1:], items[:slices.Index(items, it)])
+	items[0], *list = nil, items[1:]
 }
 
 // endAttempt records that the running attempt for an item has ended.
 func (w *Window) endAttempt(it *Item) {
 	w.positionVersion++
 	w.runningAttempts--
-	if it.isFirstAttempt() {
+	switch {
+	case it.loaded:
+		w.waitLog.runningLoaded--
+		w.poisonDetector.jobAttempted = true
+	case it.isFirstAttempt():
 		w.runningFirstAttempts--
 	}
 	w.crashSuspectRunning = w.crashSuspectRunning && !it.Alone
-	it.attemptEndedWithoutCrash = true
+	it.attemptEndedWithoutCrash, it.running, it.suspect = true, false, false
 }
 
 // Release marks a clean handover of the partition, which resets the crash count in the next
@@ -297,23 +354,3 @@ func (w *Window) Release() {
 
 // Version returns a counter that increases whenever the position to commit may have changed.
 func (w *Window) Version() int { return w.positionVersion }
-
-// Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
-// partition had no committed offset and no record has been read.
-func (w *Window) Position(now time.Time) samsa.Position {
-	s := commitState{
-		nextOffset: max(w.nextOffset, w.previousOwnerEndOffset), committedAt: now,
-		unfinishedRecords: make([]unfinishedRecord, 0, len(w.unfinishedItems)+len(w.inheritedRecords)),
-	}
-	for _, it := range w.unfinishedItems {
-		s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{it.offset, it.failedAttempts, it.nextAttemptAt})
-	}
-	s.unfinishedRecords = append(s.unfinishedRecords, w.inheritedRecords...)
-	offset := s.nextOffset
-	if len(s.unfinishedRecords) > 0 {
-		offset = s.unfinishedRecords[0].offset
-	}
-	w.poisonDetector.resetCrashCountOnProgress(offset)
-	s.uncleanTakeovers = w.poisonDetector.uncleanTakeovers
-	return samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.leaderEpoch, Metadata: s.encode(offset)}
-}

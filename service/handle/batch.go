@@ -1,0 +1,167 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// A BatchFunc handles several records in one call. It returns nil if all of them are handled, or
+// [Results] to give each one its own result. Any other error, or a panic, is the result of every
+// record. The results mean the same as those of a [Func].
+//
+// The records may come from different topics and partitions, but no two of them have the same key in
+// the same partition. The context is canceled when one of the results can no longer be committed, and
+// [Current] returns the first record.
+type BatchFunc func(ctx context.Context, recs []samsa.Record) error
+
+// Results holds the result of each record of a batch, in the same order. A nil entry means that the
+// record is handled.
+type Results []error
+
+func (r Results) Error() string {
+	failed := r.Unwrap()
+	if len(failed) == 0 {
+		return fmt.Sprintf("none of %d records failed", len(r))
+	}
+	return fmt.Sprintf("%d of %d records failed: %v", len(failed), len(r), failed[0])
+}
+
+// Unwrap returns the non-nil results.
+func (r Results) Unwrap() []error {
+	return slices.DeleteFunc(slices.Clone(r), func(err error) bool { return err == nil })
+}
+
+// RunBatch is like [Run], but passes up to Config.BatchSize records to each call of fn, and runs up
+// to Config.Workers calls concurrently.
+//
+// RunBatch does not wait for a batch to fill. Batches grow while all workers are busy, or while
+// Config.Rate holds them back. Retries run in smaller and smaller batches, and the last one alone, so
+// that a record which fails its whole batch does not turn the others into dead letters.
+func RunBatch(ctx context.Context, client *samsa.Client, cfg Config, fn BatchFunc) error {
+	if fn == nil {
+		return errNilHandler
+	}
+	return run(ctx, client, cfg, handlers{batch: fn, single: func(ctx context.Context, rec samsa.Record) error {
+		return splitResults(fn(ctx, []samsa.Record{rec}), 1)[0]
+	}})
+}
+
+// splitResults converts the error of a BatchFunc to the results of its n records.
+func splitResults(err error, n int) Results {
+	var results Results
+	switch {
+	case !errors.As(err, &results):
+	case results == nil:
+		err = nil
+	case len(results) == n:
+		return results
+	default:
+		err = fmt.Errorf("the handler returned %d results for %d records", len(results), n)
+	}
+	return slices.Repeat(Results{err}, n)
+}
+
+// batchLimit returns the size of the largest batch in which a record may make the given attempt.
+func (c *Config) batchLimit(attempt int) int {
+	if attempt > 1 && attempt == c.Attempts {
+		return 1
+	}
+	return max(c.BatchSize>>(attempt-1), 1)
+}
+
+// fillBatch starts the attempts that can share a call with first. The caller must hold r.mu.
+func (r *runner) fillBatch(first attempt, now time.Time) (batch []attempt) {
+	batch = append(batch, first)
+	for limit := r.cfg.batchLimit(first.item.Attempt); len(batch) < limit && r.runQueue.head != nil; {
+		s := r.runQueue.head
+		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(number) <= len(batch)) {
+			break
+		}
+		if a := r.startFirstInQueue(now); a.item != nil {
+			batch, limit = append(batch, a), min(limit, r.cfg.batchLimit(a.item.Attempt))
+		}
+	}
+	return batch
+}
+
+// runBatch makes one attempt for each record of a batch. It returns the worker's next attempt.
+func (r *runner) runBatch(batch []attempt) (next attempt) {
+	results := slices.Repeat([]attemptResult{resultNotStarted}, len(batch))
+	finish := func() attempt {
+		for i, a := range batch[:len(batch)-1] {
+			r.finishAttemptInBatch(a.partition, a.item, results[i])
+		}
+		last := batch[len(batch)-1]
+		return r.finishAttempt(last.partition, last.item, results[len(batch)-1])
+	}
+	generation, ok := r.isolationLock.lockShared(batch[0].partition.attemptStartCtx)
+	if !ok {
+		return finish()
+	}
+	defer r.isolationLock.unlockShared(generation)
+
+	var handled []attempt // the part of batch that the handler gets
+	var indexes []int
+	for i, a := range batch {
+		var decided bool
+		if results[i], decided = r.resultWithoutHandler(a.partition, a.item); !decided {
+			handled, indexes = append(handled, a), append(indexes, i)
+			results[i] = attemptResult{}
+		}
+	}
+	if len(handled) == 0 {
+		return finish()
+	}
+	returned := false
+	defer func() {
+		if !returned { // this goroutine is exiting, so another one takes its place
+			for k, i := range indexes {
+				results[i] = r.attemptResultFromError(handled[k].item, errGoexit)
+			}
+			go r.work(finish())
+		}
+	}()
+	for k, res := range r.callBatchHandler(handled) {
+		results[indexes[k]] = res
+	}
+	returned = true
+	return finish()
+}
+
+// callBatchHandler calls the handler, and converts a panic into failed results.
+func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult) {
+	ctx, cancel := context.WithCancel(r.handlerCtx)
+	defer cancel()
+	recs, partitions := make([]samsa.Record, len(batch)), make(map[*partitionState]bool)
+	for i, a := range batch {
+		if recs[i] = a.item.Record; !partitions[a.partition] {
+			partitions[a.partition] = true
+			defer context.AfterFunc(a.partition.ctx, cancel)()
+		}
+	}
+	convert := func(err error) {
+		results = make([]attemptResult, len(batch))
+		for i, err := range splitResults(err, len(batch)) {
+			// Another partition may have canceled the call, which is not this record's fault.
+			if results[i] = r.attemptResultFromError(batch[i].item, err); results[i].failed && ctx.Err() != nil {
+				results[i] = resultNotStarted
+			}
+		}
+	}
+	first := batch[0]
+	defer func() {
+		if p := recover(); p != nil {
+			err := fmt.Errorf("panic: %v", p)
+			convert(err)
+			r.logPanic(first.item, err)
+		}
+	}()
+	defer first.partition.counters.startTimer()()
+	convert(r.handlers.batch(&attemptContext{ctx, &first.item.Record, first.item.Attempt}, recs))
+	return results
+}

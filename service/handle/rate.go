@@ -1,0 +1,55 @@
+package handle
+
+import (
+	"math"
+	"time"
+)
+
+// maxRateCatchUp is how much lateness of its timer a rateLimiter makes up for.
+const maxRateCatchUp = 10 * time.Millisecond
+
+// A rateLimiter spaces handler calls evenly. The zero value does not limit them. It is guarded by
+// runner.mu.
+type rateLimiter struct {
+	interval time.Duration
+	next     time.Time   // earliest time of the next call
+	timer    *time.Timer // fires at next; nil if it is not running
+	wokeAt   time.Time   // when the timer last fired
+}
+
+func newRateLimiter(perSecond float64) rateLimiter {
+	if perSecond == 0 {
+		return rateLimiter{}
+	}
+	return rateLimiter{interval: time.Duration(min(math.Ceil(float64(time.Second)/perSecond), math.MaxInt64/2))}
+}
+
+// rateAllows reports whether a handler may be called now. If not, it arranges for another dispatch.
+// The caller must hold r.mu.
+func (r *runner) rateAllows(now time.Time) bool {
+	l := &r.rateLimiter
+	if l.interval == 0 || !now.Before(l.next) {
+		return true
+	}
+	if l.timer == nil {
+		l.timer = time.AfterFunc(l.next.Sub(now), func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			l.timer, l.wokeAt = nil, time.Now()
+			r.dispatchToWorkers(l.wokeAt)
+		})
+	}
+	return false
+}
+
+// recordCall accounts for a call at now. Time in which nothing was waiting earns no burst.
+func (l *rateLimiter) recordCall(now time.Time) {
+	if l.interval == 0 {
+		return
+	}
+	earliest := now
+	if now.Sub(l.wokeAt) < maxRateCatchUp && l.wokeAt.Sub(l.next) >= 0 {
+		earliest = now.Add(-maxRateCatchUp)
+	}
+	l.next = later(l.next, earliest).Add(l.interval)
+}

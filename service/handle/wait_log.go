@@ -1,0 +1,204 @@
+package handle
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/backlog"
+)
+
+const (
+	// waitLogBatchBytes keeps batches small, because loading one job fetches its whole batch.
+	waitLogBatchBytes = 32 << 10
+	// waitLogTombstoneRetention must exceed replayTimeout. Otherwise a replay could read a payload
+	// and miss its tombstone.
+	waitLogTombstoneRetention = time.Hour
+	replayTimeout             = 30 * time.Minute
+)
+
+var (
+	errNoWaitLog      = errors.New("the wait topic does not exist, or lacks the partition")
+	errBadWaitTopic   = errors.New("the wait topic must be compacted, without CompactAndDelete")
+	errWaitLogChanged = errors.New("the wait topic was deleted")
+)
+
+// waitTopicName returns the name of the topic that holds a group's waiting records of a source topic.
+// Keep the format in sync with topics.BelongsToHandlers.
+func waitTopicName(group, source string) string {
+	sum := sha256.Sum256([]byte(group + "/" + source))
+	suffix := fmt.Sprintf(".wait-%x", sum[:8])
+	return group[:min(len(group), maxNameBytes-len(suffix))] + suffix
+}
+
+// A waitLog is one partition of a wait topic; see package backlog.
+type waitLog struct {
+	router   *cluster.Router
+	producer *samsa.Producer
+	topic    string
+	id       partition.ID
+}
+
+// newWaitLogProducer returns the producer for wait logs. It never gives up on a record, because a
+// payload with an unknown outcome could not be deleted.
+func newWaitLogProducer(client *samsa.Client) (*samsa.Producer, error) {
+	return client.NewProducer(samsa.ProducerConfig{
+		Partitioner: samsa.Manual, BatchBytes: waitLogBatchBytes, BufferBytes: maxBatchBytes, Compression: samsa.Snappy,
+		DeliveryTimeout: 10 * 365 * 24 * time.Hour,
+	})
+}
+
+// findWaitLog returns the wait log of a source partition.
+func (r *runner) findWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
+	l := &waitLog{router: cluster.Of(r.client).Router, producer: r.waitLogProducer, topic: waitTopicName(r.cfg.Group, source.Topic)}
+	var err error
+	l.id, err = l.router.ResolvePartition(ctx, l.topic, source.Partition)
+	if errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition) {
+		return nil, errNoWaitLog
+	} else if err != nil {
+		return nil, err
+	}
+	// Retention is zero for a Kafka topic whose configuration this client may not read.
+	if t, _ := l.router.View.TopicByID(l.id.Topic); t.Config.Retention != 0 && (!t.Config.Compact || t.Config.CompactAndDelete) {
+		return nil, errBadWaitTopic
+	}
+	return l, nil
+}
+
+// createWaitLog is like findWaitLog, but creates the wait topic or adds partitions to it if necessary.
+func (r *runner) createWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
+	if l, err := r.findWaitLog(ctx, source); !errors.Is(err, errNoWaitLog) {
+		return l, err
+	}
+	router, name := cluster.Of(r.client).Router, waitTopicName(r.cfg.Group, source.Topic)
+	t, err := router.Find(ctx, source.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if _, exists := router.View.Topic(name); exists {
+		err = r.client.AddPartitions(ctx, name, len(t.Partitions))
+	} else {
+		err = r.client.CreateTopic(ctx, samsa.TopicConfig{
+			Name: name, Partitions: len(t.Partitions), Compact: true, MaxBatchBytes: initialMaxBatchBytes, TombstoneRetention: waitLogTombstoneRetention,
+		})
+	}
+	l, findErr := r.findWaitLog(ctx, source) // another member may have been faster
+	if findErr != nil && err != nil {
+		return nil, err
+	}
+	return l, findErr
+}
+
+// fingerprint distinguishes the log from that of a deleted topic with the same name.
+func (l *waitLog) fingerprint() uint32 {
+	sum := sha256.Sum256(l.id.Topic[:])
+	return binary.BigEndian.Uint32(sum[:])
+}
+
+func (l *waitLog) exists() bool {
+	_, ok := l.router.View.TopicByID(l.id.Topic)
+	return ok
+}
+
+// append writes entries, and returns the offset of each one, or -1 if it was not acknowledged.
+func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
+	for i := range entries {
+		entries[i].Topic, entries[i].Partition = l.topic, l.id.Partition
+	}
+	sent, err := l.producer.SendAll(ctx, entries)
+	offsets := make([]samsa.Offset, len(sent))
+	for i, rec := range sent {
+		if offsets[i] = rec.Offset; rec.Topic == "" {
+			offsets[i] = -1
+		}
+	}
+	if !l.exists() { // the entries may have gone to a new topic of the same name
+		return offsets, errWaitLogChanged
+	}
+	return offsets, err
+}
+
+// end returns an offset above every entry that has been acknowledged so far. It takes a write to find
+// one, because a deposed leader could report an outdated high watermark.
+func (l *waitLog) end(ctx context.Context, owner backlog.Owner) (samsa.Offset, error) {
+	offsets, err := l.append(ctx, backlog.ID{Owner: owner}.AppendTombstones(nil, math.MaxInt64, false))
+	return offsets[0] + 1, err
+}
+
+// replay applies the entries below end to r. It returns the number of records that are not entries.
+func (l *waitLog) replay(ctx context.Context, r *backlog.Replay, end samsa.Offset) (malformed int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
+	defer cancel()
+	_, start, _, err := l.router.Bounds(ctx, l.topic, l.id.Partition)
+	if err != nil {
+		return 0, err
+	}
+	for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, start, end) {
+		switch {
+		case err != nil:
+			return 0, err
+		case rec.TopicID != l.id.Topic:
+			return 0, errWaitLogChanged
+		case r.Apply(rec.Offset, rec.Key, rec.Value, rec.Headers) != nil:
+			malformed++
+		}
+	}
+	return malformed, nil
+}
+
+// maxBytesPerLoad is the size of the payloads after which waitLog.read starts no further fetch.
+const maxBytesPerLoad = 4 << 20
+
+// read returns the payloads for the first jobs of a plan. A payload is nil if the log no longer has it.
+func (l *waitLog) read(ctx context.Context, plan []*backlog.Job) ([]*backlog.Payload, error) {
+	payloads, wanted := make([]*backlog.Payload, len(plan)), make(map[samsa.Offset]int, len(plan))
+	for i, j := range plan {
+		wanted[j.At] = i
+	}
+	bytes := 0
+	for i, j := range plan {
+		if payloads[i] != nil {
+			continue
+		}
+		if bytes >= maxBytesPerLoad {
+			return payloads[:i], nil
+		}
+		err := l.fetch(ctx, j.At, func(at samsa.Offset, key, value []byte) {
+			if k, ok := wanted[at]; ok && k >= i && payloads[k] == nil {
+				// The clone keeps the payload from pinning its batch.
+				if p, err := backlog.ParsePayload(key, append([]byte(nil), value...)); err == nil {
+					payloads[k], bytes = &p, bytes+len(value)
+				}
+			}
+		})
+		if err != nil {
+			return payloads[:i], err
+		}
+	}
+	return payloads, nil
+}
+
+// fetch passes the entries of the first batch that reaches the offset from to visit.
+func (l *waitLog) fetch(ctx context.Context, from samsa.Offset, visit func(at samsa.Offset, key, value []byte)) error {
+	batches, err := l.router.FetchBatches(ctx, l.topic, l.id, from, 1)
+	for err == nil && len(batches) == 0 { // a new leader may not know its high watermark yet
+		batches, err = l.router.FetchBatches(ctx, l.topic, l.id, from, 1)
+	}
+	if err != nil {
+		return err
+	}
+	for rec, err := range batches[0].Records() {
+		if err != nil {
+			return err
+		}
+		visit(rec.Offset, rec.Key, rec.Value)
+	}
+	return nil
+}

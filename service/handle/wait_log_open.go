@@ -1,0 +1,250 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/backlog"
+)
+
+const (
+	waitLogRetryDelay   = time.Second      // after a transient failure
+	waitLogRefusalDelay = 10 * time.Minute // after a failure that an operator must fix
+	waitLogOpenTimeout  = time.Minute      // for creating a wait topic
+)
+
+// A waitLogState is the part of a partitionState that concerns its wait log. It is guarded by runner.mu.
+type waitLogState struct {
+	ctx      context.Context // canceled when the partition is dropped, which may be later than its handlers
+	cancel   context.CancelFunc
+	takeover window.Commit  // the commit that this owner found
+	log      *waitLog       // nil until the log is open
+	index    *backlog.Index // likewise
+
+	restoring  bool      // the partition is paused until the log has been replayed
+	writing    bool      // a goroutine is opening the log or writing to it
+	loading    bool      // a goroutine is reading jobs
+	refused    bool      // the log exists and may have jobs, but could not be opened
+	storeAfter time.Time // no record is moved to the log before this time, because that has failed
+}
+
+// An openedWaitLog is a wait log that has been replayed and cleared of invalid jobs.
+type openedWaitLog struct {
+	log        *waitLog
+	topicID    [16]byte
+	replay     *backlog.Replay
+	checkpoint backlog.Checkpoint
+	policy     backlog.Policy
+}
+
+// isRefusal reports whether err keeps this client from using a wait log until an operator acts.
+func isRefusal(err error) bool {
+	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, errBadWaitTopic) || errors.Is(err, samsa.ErrUnsupported) || errors.Is(err, samsa.ErrInvalidTopic)
+}
+
+// beginRestore pauses a new partition, and replays its wait log in the background. The caller must
+// hold r.mu.
+func (r *runner) beginRestore(s *partitionState) {
+	s.wait.restoring = true
+	r.pauseOrResumePartition(s, time.Now())
+	if c := s.wait.takeover; c.ResumeOffset() != c.Offset { // the records of the jobs may have expired
+		_ = r.consumer.Seek(s.tp, c.ResumeOffset()) // fails only if the partition is being lost
+	}
+	r.background.Go(func() {
+		for err := r.restore(s); err != nil && s.wait.ctx.Err() == nil; err = r.restore(s) {
+			r.warnAboutWaitLog(s, "wait topic not readable; its partition is paused", err)
+			sleep(s.wait.ctx, waitLogRetryDelay)
+		}
+	})
+}
+
+// restore makes one attempt to continue a partition with the jobs in its wait log. If there is no
+// log that this client can use, the partition continues as it would with an earlier release.
+func (r *runner) restore(s *partitionState) error {
+	c := s.wait.takeover
+	seekedTo := c.ResumeOffset()
+	log, err := r.findWaitLog(s.wait.ctx, s.tp)
+	if c.Checkpoint != nil && (errors.Is(err, errNoWaitLog) || err == nil && log.fingerprint() != c.Checkpoint.Log) {
+		r.reportDeletedWaitLog(s, c.Checkpoint)
+		c = c.WithoutWaitLog()
+	}
+	var opened *openedWaitLog
+	if err == nil && c.Offset < 0 {
+		c, err = r.awaitStartOffset(s)
+		seekedTo = c.Offset
+	}
+	if err == nil {
+		opened, err = r.openWaitLog(s, log, c, false)
+	}
+	if isRefusal(err) {
+		r.warnAboutRefusal(s, err)
+	} else if err != nil && !errors.Is(err, errNoWaitLog) {
+		return err
+	}
+
+	r.mu.Lock()
+	if s.noLongerAssigned {
+		r.mu.Unlock()
+		return nil
+	}
+	if s.wait.refused = isRefusal(err); s.wait.refused {
+		s.wait.storeAfter = time.Now().Add(waitLogRefusalDelay)
+	}
+	from, expired := c.Offset, []samsa.Offset(nil)
+	if opened != nil {
+		r.attachWaitLog(s, opened)
+		from, expired = s.window.Restore(c, opened.replay.Rescued())
+	}
+	if from != seekedTo {
+		_ = r.consumer.Seek(s.tp, from)
+	}
+	r.reportExpiredRecords(s, expired)
+	s.wait.restoring, s.initialCommitStarted = false, opened != nil
+	r.resumePartition(s)
+	r.mu.Unlock()
+	if opened != nil {
+		r.commitTakeover(s)
+	}
+	return nil
+}
+
+// awaitStartOffset returns the position at which the consumer starts in a partition without a commit.
+func (r *runner) awaitStartOffset(s *partitionState) (window.Commit, error) {
+	for delay := time.Millisecond; s.wait.ctx.Err() == nil; delay = min(2*delay, time.Second) {
+		positions := r.consumer.Processed()
+		if i := slices.IndexFunc(positions, func(p samsa.Position) bool { return p.TopicPartition == s.tp }); i >= 0 {
+			return window.ParseCommit(positions[i]), nil
+		}
+		sleep(s.wait.ctx, delay)
+	}
+	return window.Commit{}, s.wait.ctx.Err()
+}
+
+// openWhileRunning gives a wait log to a partition that has been running without one.
+func (r *runner) openWhileRunning(s *partitionState) {
+	ctx, cancel := context.WithTimeout(s.wait.ctx, waitLogOpenTimeout)
+	defer cancel()
+	var opened *openedWaitLog
+	log, err := r.createWaitLog(ctx, s.tp)
+	if err == nil {
+		opened, err = r.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog(), true)
+	}
+	delay := waitLogRetryDelay
+	if isRefusal(err) {
+		r.warnAboutRefusal(s, err)
+		delay = waitLogRefusalDelay
+	} else if err != nil {
+		r.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		s.wait.storeAfter = time.Now().Add(delay)
+	} else if !s.noLongerAssigned {
+		r.attachWaitLog(s, opened)
+	}
+}
+
+// openWaitLog replays a wait log, and deletes the jobs that are not valid according to c.
+func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit, running bool) (*openedWaitLog, error) {
+	o := &openedWaitLog{log: log, policy: backlog.Policy{MaxAttempts: r.cfg.Attempts}}
+	o.checkpoint = backlog.Checkpoint{Log: log.fingerprint(), Owner: backlog.Owner(max(rand.Uint64(), 1))}
+	if c.Checkpoint != nil {
+		o.checkpoint.StoredBefore = c.Checkpoint.StoredBefore
+	}
+	if r.cfg.Attempts > 1 {
+		o.policy.LastBackoff = r.cfg.Backoff(r.cfg.Attempts - 1)
+	}
+	source, start, _, err := log.router.Bounds(s.wait.ctx, s.tp.Topic, s.tp.Partition)
+	if err != nil {
+		return nil, err
+	}
+	if running { // this owner has read the later records itself
+		start = min(start, c.Offset)
+	}
+	if o.checkpoint.Replayed, err = log.end(s.wait.ctx, o.checkpoint.Owner); err != nil {
+		return nil, err
+	}
+	o.topicID = source.Topic
+	r.mu.Lock()
+	o.replay = backlog.NewReplay(time.Now().UnixMilli(), backlog.Takeover{
+		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: start, Unfinished: c.Unfinished,
+	}, r.jobBudget)
+	r.mu.Unlock()
+	malformed, err := log.replay(s.wait.ctx, o.replay, o.checkpoint.Replayed)
+	if err != nil {
+		return nil, err
+	}
+	if malformed > 0 {
+		r.cfg.Logger.Warn("foreign records in a wait topic ignored", "group", r.cfg.Group, "wait_topic", log.topic, "partition", s.tp.Partition, "records", malformed)
+	}
+	return o, r.deleteRejectedJobs(s, o, c, running)
+}
+
+// deleteRejectedJobs deletes the jobs that a replay has rejected, once a commit has proved that they
+// are not the jobs of a later owner.
+func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c window.Commit, running bool) error {
+	proved := false
+	for tombstones := range o.replay.Rejected() {
+		if !proved {
+			if err := r.proveOwnership(s, c.Position, running); err != nil {
+				return err
+			}
+			proved = true
+		}
+		if _, err := o.log.append(s.wait.ctx, tombstones); err != nil {
+			return err
+		}
+	}
+	for orphans := range slices.Chunk(o.replay.Orphans(), 1000) {
+		r.reportExpiredRecords(s, orphans)
+	}
+	return nil
+}
+
+// attachWaitLog makes a partition use a wait log. The caller must hold r.mu.
+func (r *runner) attachWaitLog(s *partitionState, o *openedWaitLog) {
+	s.wait.log, s.wait.index = o.log, o.replay.Index(o.checkpoint, o.policy, r.jobBudget)
+	s.wait.refused = false
+	s.window.Attach(s.wait.index, o.topicID)
+}
+
+func (r *runner) reportDeletedWaitLog(s *partitionState, c *backlog.Checkpoint) {
+	if c.Waiting+c.Scheduled > 0 {
+		r.cfg.Logger.Error("wait topic was deleted; its scheduled and expired records are lost",
+			"group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition, "waiting", c.Waiting, "scheduled", c.Scheduled)
+	}
+}
+
+func (r *runner) warnAboutRefusal(s *partitionState, err error) {
+	r.warnAboutWaitLog(s, "wait topic not usable; 150 waiting records will stop their partition", err)
+}
+
+// warnAboutWaitLog logs a problem, unless it has already done so for the topic within a day.
+func (r *runner) warnAboutWaitLog(s *partitionState, msg string, err error) {
+	if s.wait.ctx.Err() != nil {
+		return
+	}
+	key := [2]string{s.tp.Topic, msg}
+	r.mu.Lock()
+	due := time.Since(r.waitLogWarnedAt[key]) > 24*time.Hour
+	if due {
+		r.waitLogWarnedAt[key] = time.Now()
+	}
+	r.mu.Unlock()
+	if due {
+		r.cfg.Logger.Warn(msg, "group", r.cfg.Group, "topic", s.tp.Topic, "wait_topic", waitTopicName(r.cfg.Group, s.tp.Topic), "error", err)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

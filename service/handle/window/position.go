@@ -1,0 +1,70 @@
+package window
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
+// partition had no committed offset and no record has been read.
+//
+// If the window has a wait log, the position must not be committed before the writes that are
+// pending now have succeeded; see [Window.PendingWrites].
+func (w *Window) Position(now time.Time) samsa.Position {
+	s := commitState{
+		nextOffset: max(w.nextOffset, w.previousOwnerEndOffset), committedAt: now,
+		unfinishedRecords: make([]unfinishedRecord, 0, len(w.unfinishedItems)+len(w.inheritedRecords)),
+	}
+	for _, it := range w.unfinishedItems {
+		if it.job == nil {
+			s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{it.offset, it.failedAttempts, it.nextAttemptAt})
+		}
+	}
+	s.unfinishedRecords = append(s.unfinishedRecords, w.inheritedRecords...)
+	offset := s.firstUnfinishedOffset()
+	if !w.hasSuspectJobs(now) {
+		w.poisonDetector.resetCrashCountOnProgress(offset, s.nextOffset)
+	}
+	s.uncleanTakeovers = w.poisonDetector.uncleanTakeovers
+	pos := samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.leaderEpoch}
+	if w.waitLog.index == nil {
+		pos.Metadata = s.encode(offset)
+	} else {
+		pos.Offset, pos.Metadata = w.encodeWithJobs(s)
+	}
+	return pos
+}
+
+// maxListedJobs is more ordered jobs than the commit metadata can list.
+const maxListedJobs = maxMetadataBytes
+
+// encodeWithJobs adds the wait log's checkpoint to s, and returns the offset and metadata to commit.
+// For the sake of members that do not know the wait log, the offset does not pass the ordered jobs,
+// and the metadata lists them if they fit.
+func (w *Window) encodeWithJobs(s commitState) (offset samsa.Offset, metadata string) {
+	checkpoint := w.waitLog.index.Checkpoint()
+	s.checkpoint = &checkpoint
+	n, jobs := w.waitLog.index.Ordered()
+	listing := s
+	listing.unfinishedRecords = nil
+	for j := range jobs {
+		e := unfinishedRecord{offset: j.Source, failedAttempts: j.State().Attempts}
+		if retryAt := j.State().RetryAt; retryAt != 0 {
+			e.nextAttemptAt = time.UnixMilli(retryAt)
+		}
+		if listing.unfinishedRecords = append(listing.unfinishedRecords, e); n > maxListedJobs {
+			break
+		}
+	}
+	listing.unfinishedRecords = append(listing.unfinishedRecords, s.unfinishedRecords...)
+	offset = listing.firstUnfinishedOffset()
+	if n <= maxListedJobs {
+		metadata = listing.encode(offset)
+	}
+	if metadata == "" {
+		s.omitsJobs = true
+		metadata = s.encode(offset)
+	}
+	return offset, metadata
+}

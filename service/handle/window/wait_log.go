@@ -1,0 +1,195 @@
+package window
+
+import (
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
+)
+
+// A waitLogState is the part of a window that concerns its wait log; see package backlog.
+type waitLogState struct {
+	index   *backlog.Index // nil until Attach is called
+	topicID [16]byte       // of the window's topic
+
+	loadedItems   []*Item // the records in memory that came from the wait log
+	runningLoaded int
+	loading       bool // a plan is in progress
+
+	entries []samsa.Record // state entries and tombstones that are yet to be written
+	queued  int            // calls that have added to entries so far
+	written int            // value of queued that the durable entries reflect
+}
+
+// A Commit is the position that a new owner has found.
+type Commit struct {
+	samsa.Position
+	Checkpoint *backlog.Checkpoint // nil if the position has none
+
+	state commitState
+}
+
+// ParseCommit decodes a committed position.
+func ParseCommit(pos samsa.Position) Commit {
+	s, ok := decodeCommitState(pos.Metadata, pos.Offset)
+	if !ok {
+		s.nextOffset = pos.Offset
+	}
+	if s.checkpoint != nil {
+		s = s.withoutJobs()
+	}
+	return Commit{pos, s.checkpoint, s}
+}
+
+// WithoutWaitLog returns the commit as seen by an owner that lacks the wait log of its checkpoint.
+func (c Commit) WithoutWaitLog() Commit {
+	s, ok := decodeCommitState(c.Metadata, c.Offset)
+	if !ok || s.omitsJobs {
+		s = commitState{nextOffset: c.Offset}
+	}
+	return Commit{c.Position, nil, s}
+}
+
+// ResumeOffset returns the offset from which the partition must be read.
+func (c Commit) ResumeOffset() samsa.Offset { return c.state.firstUnfinishedOffset() }
+
+// Unfinished reports whether the record at an offset must be read from the partition.
+func (c Commit) Unfinished(offset samsa.Offset) bool { return c.state.isUnfinished(offset) }
+
+// RewoundTo returns a position that has the partition read again from an offset, and keeps the jobs
+// below it.
+func (w *Window) RewoundTo(offset samsa.Offset) samsa.Position {
+	pos := samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: -1}
+	if w.waitLog.index == nil {
+		return pos
+	}
+	c := w.waitLog.index.Checkpoint()
+	c.StoredBefore = min(c.StoredBefore, offset)
+	_, jobs := w.waitLog.index.Ordered()
+	for first := range jobs {
+		pos.Offset = min(offset, first.Source)
+		break
+	}
+	pos.Metadata = commitState{nextOffset: offset, checkpoint: &c, omitsJobs: true}.encode(pos.Offset)
+	return pos
+}
+
+// Restore makes a window that has a wait log, but has not taken any record, continue from a commit.
+// rescued comes from the log's replay. It returns the offset from which to read the partition, and the offsets of
+// the unfinished records that have expired without a copy.
+func (w *Window) Restore(c Commit, rescued []samsa.Offset) (from samsa.Offset, expired []samsa.Offset) {
+	index := w.waitLog.index
+	w.inheritedRecords = slices.DeleteFunc(slices.Clone(c.state.unfinishedRecords), func(e unfinishedRecord) bool {
+		_, ok := slices.BinarySearch(rescued, e.offset)
+		return ok
+	})
+	expired = w.DropInheritedBefore(index.StoredBefore())
+	w.previousOwnerEndOffset = max(c.state.nextOffset, index.StoredBefore())
+	w.nextOffset = commitState{nextOffset: w.previousOwnerEndOffset, unfinishedRecords: w.inheritedRecords}.firstUnfinishedOffset()
+	g := &w.poisonDetector
+	g.startOffset, g.crashSuspectEndOffset, g.suspectJobsToLoad = w.nextOffset, w.previousOwnerEndOffset+Limit, Limit
+	return w.nextOffset, expired
+}
+
+// Attach gives the window a wait log for the records of the topic with the given ID.
+func (w *Window) Attach(index *backlog.Index, topicID [16]byte) {
+	w.waitLog.index, w.waitLog.topicID = index, topicID
+	w.scheduler.index, w.scheduler.blocked = index, make(map[backlog.Key][]*Item)
+	w.positionVersion++
+}
+
+func (it *Item) jobID() backlog.ID { return backlog.ID{Owner: it.owner, Source: it.offset} }
+
+func (it *Item) state() backlog.State {
+	return backlog.State{Attempts: it.failedAttempts, RetryAt: backlog.Millis(it.nextAttemptAt)}
+}
+
+// saveState queues a state entry if the record has a copy in the wait log whose state is outdated.
+func (w *Window) saveState(it *Item) {
+	if l := &w.waitLog; it.job != nil && it.job.State() != it.state() {
+		l.entries = append(l.entries, l.index.Update(it.job, it.jobID(), it.state()))
+		l.queued++
+	}
+}
+
+func (w *Window) finishJob(it *Item, succeeded bool) {
+	l := &w.waitLog
+	l.entries = l.index.Finish(l.entries, it.job, it.jobID(), succeeded)
+	l.queued++
+}
+
+// PendingWrites returns a function that reports whether the state entries and tombstones that are
+// pending now have been written. It returns nil if there are none.
+func (w *Window) PendingWrites() (written func() bool) {
+	l := &w.waitLog
+	queued := l.queued
+	if l.written == queued {
+		return nil
+	}
+	return func() bool { return l.written >= queued }
+}
+
+// A Status describes the unfinished records of a window, wherever they are.
+type Status struct {
+	Open      int       // records that are due, or wait for their key or a retry
+	Oldest    time.Time // timestamp of the one with the lowest offset
+	Scheduled int       // records that are not due yet
+	Runnable  bool      // a record in memory waits only for a worker
+
+	NextRetry, NextScheduled time.Time // zero if there is none; may be in the past
+}
+
+// Status returns the status of the records that this owner has read or found in the wait log.
+func (w *Window) Status() (s Status) {
+	earlier := func(t *time.Time, other time.Time) {
+		if t.IsZero() || other.Before(*t) {
+			*t = other
+		}
+	}
+	if x := w.waitLog.index; x != nil {
+		c := x.Checkpoint()
+		s = Status{Open: c.Waiting, Oldest: x.Oldest(), Scheduled: c.Scheduled}
+		if at, ok := x.NextRetryAt(); ok {
+			s.NextRetry = time.UnixMilli(at)
+		}
+		if at := x.NextDue(); at != 0 {
+			s.NextScheduled = time.UnixMilli(at)
+		}
+	}
+	s.Runnable = w.scheduler.ready.head != nil
+	for _, it := range w.unfinishedItems {
+		switch {
+		case !it.NotBefore.IsZero():
+			s.Scheduled++
+			earlier(&s.NextScheduled, it.NotBefore)
+		case it.job == nil:
+			if s.Open++; s.Oldest.IsZero() {
+				s.Oldest = it.sentAt
+			}
+		}
+	}
+	for _, it := range w.scheduler.awaitingRetry {
+		if it.NotBefore.IsZero() {
+			earlier(&s.NextRetry, it.nextAttemptAt)
+		}
+	}
+	return s
+}
+
+// NextWakeup returns the next time after now at which the window may have new work, or the zero time.
+func (w *Window) NextWakeup(now time.Time) (next time.Time) {
+	consider := func(t time.Time) {
+		if t.After(now) && (next.IsZero() || t.Before(next)) {
+			next = t
+		}
+	}
+	consider(w.scheduler.earliestRetryAt)
+	if x := w.waitLog.index; x != nil {
+		consider(w.outage.pausedUntil)
+		if at, ok := x.NextPlanAt(); ok {
+			consider(time.UnixMilli(at))
+		}
+	}
+	return next
+}
