@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // An activityReporter lets package samsatest determine whether a call of Run is idle.
@@ -47,10 +48,10 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 	now := time.Now()
 	for _, s := range r.partitions {
 		status := s.window.Status()
-		for i, due := range []time.Time{status.NextRetry, status.NextScheduled} {
-			if !due.IsZero() {
+		for i, next := range []window.Waiter{status.NextRetry, status.NextScheduled} {
+			if !next.Due.IsZero() {
 				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
-					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: -1, Due: due, Retry: i == 0,
+					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(next.Offset), Due: next.Due, Retry: i == 0,
 				})
 			}
 		}

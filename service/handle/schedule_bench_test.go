@@ -5,6 +5,7 @@ package handle_test
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strconv"
@@ -28,6 +29,7 @@ import (
 //	restart-ms       the time from closing the broker until every partition has handled a record
 //	peak-heap-MiB    the largest heap of the process, garbage and broker included, once all are sent
 func BenchmarkWaiting(b *testing.B) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the default, which TestMain has changed
 	for _, name := range []string{"scheduled", "postponed"} {
 		b.Run(name, func(b *testing.B) {
 			w := &waitingBenchmark{B: b, dir: b.TempDir(), started: make(chan time.Time, 1000)}

@@ -137,24 +137,30 @@ type Status struct {
 	Scheduled int       // records that are not due yet
 	Runnable  bool      // a record in memory waits only for a worker
 
-	NextRetry, NextScheduled time.Time // zero if there is none; may be in the past
+	NextRetry, NextScheduled Waiter
+}
+
+// A Waiter is a record that waits for a time.
+type Waiter struct {
+	Offset samsa.Offset // -1 for a scheduled record in the wait log
+	Due    time.Time    // zero if there is no such record; may be in the past
 }
 
 // Status returns the status of the records that this owner has read or found in the wait log.
 func (w *Window) Status() (s Status) {
-	earlier := func(t *time.Time, other time.Time) {
-		if t.IsZero() || other.Before(*t) {
-			*t = other
+	earlier := func(first *Waiter, it *Item) {
+		if first.Due.IsZero() || it.nextAttemptAt.Before(first.Due) {
+			*first = Waiter{it.offset, it.nextAttemptAt}
 		}
 	}
 	if x := w.waitLog.index; x != nil {
 		c := x.Checkpoint()
 		s = Status{Open: c.Waiting, Oldest: x.Oldest(), Scheduled: c.Scheduled}
-		if at, ok := x.NextRetryAt(); ok {
-			s.NextRetry = time.UnixMilli(at)
+		if j, at := x.NextRetry(); j != nil {
+			s.NextRetry = Waiter{j.Source, time.UnixMilli(at)}
 		}
 		if at := x.NextDue(); at != 0 {
-			s.NextScheduled = time.UnixMilli(at)
+			s.NextScheduled = Waiter{-1, time.UnixMilli(at)}
 		}
 	}
 	s.Runnable = w.scheduler.ready.head != nil
@@ -162,7 +168,7 @@ func (w *Window) Status() (s Status) {
 		switch {
 		case !it.NotBefore.IsZero():
 			s.Scheduled++
-			earlier(&s.NextScheduled, it.NotBefore)
+			earlier(&s.NextScheduled, it)
 		case it.job == nil:
 			if s.Open++; s.Oldest.IsZero() {
 				s.Oldest = it.sentAt
@@ -171,7 +177,7 @@ func (w *Window) Status() (s Status) {
 	}
 	for _, it := range w.scheduler.awaitingRetry {
 		if it.NotBefore.IsZero() {
-			earlier(&s.NextRetry, it.nextAttemptAt)
+			earlier(&s.NextRetry, it)
 		}
 	}
 	return s

@@ -75,22 +75,24 @@ func (x *Index) Abandon(j *Job) {
 // NextPlanAt returns the time from which [Index.Plan] has work to do, which may be in the past. ok is
 // false if it has none.
 func (x *Index) NextPlanAt() (at int64, ok bool) {
-	at, ok = x.NextRetryAt()
+	j, at := x.NextRetry()
+	ok = j != nil
 	if x.canTakeScheduled() && (!ok || x.schedule.heap[0].due < at) {
 		return x.schedule.heap[0].due, true
 	}
 	return at, ok
 }
 
-// NextRetryAt is like [Index.NextPlanAt], but disregards the scheduled jobs that are still to be taken.
-func (x *Index) NextRetryAt() (at int64, ok bool) {
+// NextRetry returns the job that is loaded next and from when, disregarding the scheduled jobs that
+// are still to be taken. It returns nil if there is none.
+func (x *Index) NextRetry() (j *Job, at int64) {
 	switch {
 	case len(x.ready) > 0:
-		return 0, true
+		return x.ready[0], 0
 	case len(x.lastAttempts) > 0 && (len(x.timers) == 0 || x.ration.availableAt() < x.timers[0].retryAt):
-		return x.ration.availableAt(), true
+		return x.lastAttempts[0], x.ration.availableAt()
 	case len(x.timers) > 0:
-		return x.timers[0].retryAt, true
+		return x.timers[0], x.timers[0].retryAt
 	}
-	return 0, false
+	return nil, 0
 }
