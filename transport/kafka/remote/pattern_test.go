@@ -85,3 +85,24 @@ func TestPatternGroupSurvivesTopicThatKafkaForbids(t *testing.T) {
 		require.True(t, rejected.Load())
 	})
 }
+
+// testPatternGroupReadsFirstMatch joins with an empty subscription, which Kafka must accept.
+func testPatternGroupReadsFirstMatch(ctx context.Context, t *testing.T, _ []string, client *samsa.Client) {
+	c, err := client.NewConsumer(samsa.ConsumerConfig{Group: "pattern", Topics: []string{"pattern.*"}, Start: samsa.StartLatest})
+	require.NoError(t, err)
+	defer c.Close()
+	for joined := false; !joined; {
+		brief, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		_, err := c.Poll(brief, 1)
+		cancel()
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NoError(t, ctx.Err())
+		info, _ := client.Group("pattern").Info(ctx)
+		joined = len(info.Members) > 0
+	}
+	require.NoError(t, client.CreateTopic(ctx, samsa.TopicConfig{Name: "pattern.eu"}))
+	sendValues(ctx, t, client, "pattern.eu", "first")
+	recs, err := c.Poll(ctx, 1)
+	require.NoError(t, err)
+	require.Equal(t, "first", string(recs[0].Value))
+}

@@ -38,6 +38,7 @@ func runClientSuite(ctx context.Context, t *testing.T, addrs []string) {
 		"all partitions":             testGrouplessConsumerReadsAllPartitions,
 		"offset reset":               testEmptyGroupOffsetsCanBeReset,
 		"typed records":              testTypedRecordsRoundTrip,
+		"pattern":                    testPatternGroupReadsFirstMatch,
 		"table":                      testTableFollowsTopic,
 		"topic created later":        testGroupConsumesTopicCreatedLater,
 		"assignors":                  testServerSideAssignorSelection,
