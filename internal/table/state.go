@@ -25,14 +25,14 @@ type state[V any] struct {
 	cursors []*cursor // indexed by partition
 
 	versions map[string]*version[V] // for each key, a list with the latest record in each partition
-	dirty    map[string]struct{}    // the keys that have changed since the last flush
+	dirty    map[string]struct{}    // the keys that have changed since the last flush; nil before the first
 	prune    bool                   // some versions may be obsolete
 	lastMark int
 	sequence int64 // the number of records applied
 }
 
 func newState[V any](decode func(*consume.Record) V) *state[V] {
-	return &state[V]{decode: decode, versions: make(map[string]*version[V]), dirty: make(map[string]struct{})}
+	return &state[V]{decode: decode, versions: make(map[string]*version[V])}
 }
 
 // setTopic applies the topic's current metadata, which is zero if the topic does not exist.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -260,5 +261,32 @@ func TestTableRejectsBadInput(t *testing.T) {
 		defer cancel()
 		_, err = prices.OpenTable(ctx, f.reader)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+func TestTableFollowsNewLeaderAndWaitIdleWaitsForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cluster := t.Context(), samsatest.Start(t, 3)
+		require.NoError(t, cluster.Client().CreateTopic(ctx, samsa.TopicConfig{Name: prices.Name, Compact: true}))
+		leader, err := cluster.Leader(ctx, prices.Name, 0)
+		require.NoError(t, err)
+		survivor := cluster.Broker(leader%3 + 1).Client()
+		producer, err := survivor.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		_, err = prices.Send(ctx, producer, []byte("tea"), 1)
+		require.NoError(t, err)
+		table, err := prices.OpenTable(ctx, cluster.Client())
+		require.NoError(t, err)
+
+		require.NoError(t, cluster.Kill(leader))
+		for _, id := range cluster.Brokers() {
+			cluster.Delay(id, 0, 100*time.Millisecond)
+		}
+		_, err = prices.Send(ctx, producer, []byte("tea"), 2)
+		require.NoError(t, err)
+		cluster.WaitIdle(t)
+		price, _, err := table.Get("tea")
+		require.NoError(t, err)
+		require.Equal(t, 2, price)
 	})
 }

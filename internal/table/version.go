@@ -69,7 +69,14 @@ func (s *state[V]) apply(c *cursor, rec *consume.Record) {
 	if !v.tombstone {
 		v.value = s.decode(rec)
 	}
-	s.versions[key], s.dirty[key] = v, struct{}{}
+	s.store(key, v)
+}
+
+func (s *state[V]) store(key string, versions *version[V]) {
+	s.versions[key] = versions
+	if s.dirty != nil {
+		s.dirty[key] = struct{}{}
+	}
 }
 
 // flush returns the changes since the last flush, and false while a partition is being rebuilt.
@@ -80,14 +87,16 @@ func (s *state[V]) flush() (changes []change[V], ok bool) {
 	if s.prune {
 		s.pruneVersions()
 	}
-	if len(s.dirty) == 0 {
-		return nil, true
+	if s.dirty == nil {
+		changes = make([]change[V], 0, len(s.versions))
+		for key, versions := range s.versions {
+			changes = append(changes, s.resolve(key, versions))
+		}
 	}
-	changes = make([]change[V], 0, len(s.dirty))
 	for key := range s.dirty {
-		changes = append(changes, s.resolve(key))
+		changes = append(changes, s.resolve(key, s.versions[key]))
 	}
-	s.dirty = make(map[string]struct{}) // clearing would keep the memory of the initial load
+	s.dirty = make(map[string]struct{}) // clearing would keep the memory of a rebuild
 	return changes, true
 }
 
@@ -99,14 +108,14 @@ func (s *state[V]) pruneVersions() {
 	}
 	for key, v := range s.versions {
 		if v.next != nil || obsolete(v) { // which of several versions counts depends on the number of partitions
-			s.versions[key], s.dirty[key] = v.without(obsolete), struct{}{}
+			s.store(key, v.without(obsolete))
 		}
 	}
 }
 
 // resolve chooses the version of a key that counts. It forgets a key that has only tombstones.
-func (s *state[V]) resolve(key string) change[V] {
-	latest, hasValue := s.versions[key], false
+func (s *state[V]) resolve(key string, versions *version[V]) change[V] {
+	latest, hasValue := versions, false
 	for v := latest; v != nil; v = v.next {
 		hasValue = hasValue || !v.tombstone
 	}

@@ -62,6 +62,9 @@ func (v *view[V]) publish(changes []change[V], next status) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if len(v.entries) == 0 {
+		v.entries = make(map[string]*version[V], len(changes))
+	}
 	for _, c := range changes {
 		before := v.entries[c.key]
 		if c.version == nil {
