@@ -108,3 +108,36 @@ func TestUnmatchedRecordWaitsForNewerProcessOrBecomesDeadLetter(t *testing.T) {
 		require.Equal(t, []string{`handle: no route for topic "orders" with type="unheard of"; add one to the mux`}, reasons)
 	})
 }
+
+func TestMuxWithPatternHandlesLaterTopicAndItsRequeuedLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := samsatest.Start(t, 1).Client()
+		var topics []string
+		runRelease := func(eventType string) {
+			route := namedRoute("", "**", eventType)
+			route.Func = func(_ context.Context, rec samsa.Record) error {
+				topics = append(topics, rec.Topic)
+				return nil
+			}
+			mux, err := handle.NewMux(route)
+			require.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			cfg := handle.Config{Group: "mail", Topics: mux.Topics(), Attempts: 1, Consumer: samsa.ConsumerConfig{Start: samsa.StartLatest}}
+			require.NoError(t, handle.Run(ctx, client, cfg, mux.Handle))
+		}
+		runRelease("paid")
+		require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders.eu"}))
+		producer, err := client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(t, err)
+		_, err = producer.Send(t.Context(), eventRecord("orders.eu", "refunded"))
+		require.NoError(t, err)
+		runRelease("paid")
+		for letter, err := range handle.Letters(t.Context(), client, "mail") {
+			require.NoError(t, err)
+			require.NoError(t, handle.SendBack(t.Context(), client, "mail", letter))
+		}
+		runRelease("refunded")
+		require.Equal(t, []string{"orders.eu"}, topics)
+	})
+}
