@@ -112,7 +112,7 @@ type waitingRecord struct {
 }
 
 func (w waitingRecord) String() string {
-	event := "is scheduled"
+	event := "is scheduled to be handled"
 	if w.Retry {
 		event = "will be retried"
 	}

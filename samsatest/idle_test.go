@@ -15,7 +15,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/log/logtest"
+	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -118,10 +118,11 @@ func TestWaitIdleWaitsForServiceThatIsCreatingItsTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, got := samsatest.Setup(t, "in"), new(received)
 		c.Seed(t, "in", values("a")...)
-		release := c.Disk(1).Hold(logtest.Sync, "")
-		time.AfterFunc(time.Second, release)
 		c.Go(t, func(ctx context.Context) error {
-			return errors.Join(c.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: "out"}), runLoop(ctx, c.Client(), "", "in", got.add))
+			createCtx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_ = c.Client().EnsureTopic(createCtx, samsa.TopicConfig{Name: "out", Replicas: 2}) // waits for a second broker
+			return runLoop(ctx, c.Client(), "", "in", got.add)
 		})
 		c.WaitIdle(t)
 		require.Equal(t, []string{"a"}, got.all())
@@ -298,6 +299,20 @@ func TestWaitIdleFailsAtOnceForRetryAfterItsTimeout(t *testing.T) {
 		begun := time.Now()
 		require.Contains(t, failureOf(t, c.WaitIdle), `record in/0@0 will be retried by group "g" in`)
 		require.Less(t, time.Since(begun), 3*time.Second)
+	})
+}
+
+func TestWaitIdleWaitsForScheduledRecordOnlyWhenItIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t, "in")
+		scheduled := testhook.WaitingRecord{Partition: testhook.Partition{Topic: "in"}, Offset: 7, Due: time.Now().Add(11 * time.Second)}
+		testhook.OfClient(c.Client()).Handlers.Add(testhook.Handler{Group: "g", State: func() testhook.HandlerState {
+			return testhook.HandlerState{Waiting: []testhook.WaitingRecord{scheduled}}
+		}})
+		c.WaitIdle(t)
+		require.Contains(t, failureOf(t, func(t testing.TB) { c.Collect(t, "in", 1) }), `record in/0@7 is scheduled to be handled by group "g" in`)
+		time.Sleep(time.Second)
+		require.Contains(t, failureOf(t, c.WaitIdle), "timed out after 10s: record in/0@7 is scheduled")
 	})
 }
 
