@@ -3,6 +3,7 @@ package samsatest
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,9 @@ const (
 	maxDescribedRecords = 10           // per topic
 	deadLetterErrorKey  = "dead.error" // the header in which package handle stores the error of the last attempt
 )
+
+// waitTopicName matches the topics in which package handle stores waiting records in a binary format.
+var waitTopicName = regexp.MustCompile(`\.wait-[0-9a-f]{16}$`)
 
 // userTopics returns the sorted names of the topics in the client's metadata, except internal ones.
 func userTopics(client *samsa.Client) (names []string) {
@@ -35,6 +39,9 @@ func (k *call) describeCluster() string {
 	defer cancel()
 	var b strings.Builder
 	for _, name := range userTopics(k.client) {
+		if waitTopicName.MatchString(name) {
+			continue
+		}
 		switch recs, err := readTopic(ctx, k.client, name); {
 		case err != nil:
 			fmt.Fprintf(&b, "\ntopic %q cannot be read: %v", name, err)

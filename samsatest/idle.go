@@ -116,7 +116,11 @@ func (w waitingRecord) String() string {
 	if w.Retry {
 		event = "will be retried"
 	}
-	return fmt.Sprintf("record %s/%d@%d %s by group %q in %v", w.Topic, w.Number, w.Offset, event, w.group, time.Until(w.Due).Round(time.Millisecond))
+	record := fmt.Sprintf("record %s/%d@%d", w.Topic, w.Number, w.Offset)
+	if w.Offset < 0 {
+		record = fmt.Sprintf("a record of %s/%d", w.Topic, w.Number)
+	}
+	return fmt.Sprintf("%s %s by group %q in %v", record, event, w.group, time.Until(w.Due).Round(time.Millisecond))
 }
 
 // survey returns an error that names the first activity that it finds. The checks without requests

@@ -15,7 +15,6 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
-	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -40,6 +39,9 @@ func TestWaitIdleWaitsForEachKindOfReaderButNotForCommits(t *testing.T) {
 				}
 			}
 			return nil
+		},
+		"rate limit": func(ctx context.Context, client *samsa.Client, group, topic string, fn handle.Func) error {
+			return handle.Run(ctx, client, handle.Config{Group: group, Topics: []string{topic}, Rate: 10}, fn)
 		},
 	}
 	maps.Copy(readers, groupReaders)
@@ -304,15 +306,28 @@ func TestWaitIdleFailsAtOnceForRetryAfterItsTimeout(t *testing.T) {
 
 func TestWaitIdleWaitsForScheduledRecordOnlyWhenItIsDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := samsatest.Setup(t, "in")
-		scheduled := testhook.WaitingRecord{Partition: testhook.Partition{Topic: "in"}, Offset: 7, Due: time.Now().Add(11 * time.Second)}
-		testhook.OfClient(c.Client()).Handlers.Add(testhook.Handler{Group: "g", State: func() testhook.HandlerState {
-			return testhook.HandlerState{Waiting: []testhook.WaitingRecord{scheduled}}
-		}})
+		c, got := samsatest.Setup(t, "in"), new(received)
+		stop := goRead(t, c, runHandler, "g", "in", slowly(got.add))
+		due := time.Now().Add(time.Minute)
+		_, err := producerOf(t, c.Client(), samsa.ProducerConfig{}).Send(t.Context(),
+			samsa.Record{Topic: "in", Value: []byte("later"), Headers: []samsa.Header{samsa.NotBefore(due)}})
+		require.NoError(t, err)
+		c.Seed(t, "in", values("now")...)
 		c.WaitIdle(t)
-		require.Contains(t, failureOf(t, func(t testing.TB) { c.Collect(t, "in", 1) }), `record in/0@7 is scheduled to be handled by group "g" in`)
-		time.Sleep(time.Second)
-		require.Contains(t, failureOf(t, c.WaitIdle), "timed out after 10s: record in/0@7 is scheduled")
+		require.Equal(t, []string{"now"}, got.all())
+		failure := failureOf(t, func(t testing.TB) { c.Collect(t, "in", 3) })
+		require.Regexp(t, `in/0(@0)? is scheduled to be handled by group "g" in`, failure)
+		require.NotContains(t, failure, "g.wait-")
+
+		c.Redeliver(t, "g", "in")
+		require.Equal(t, []string{"now", "now"}, got.all())
+		stop()
+		goRead(t, c, runHandler, "g", "in", slowly(got.add))
+		time.Sleep(time.Until(due))
+		c.WaitIdle(t)
+		require.Equal(t, []string{"now", "now", "later"}, got.all())
+		c.Redeliver(t, "g", "in")
+		require.ElementsMatch(t, []string{"now", "later"}, got.all()[3:])
 	})
 }
 

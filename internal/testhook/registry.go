@@ -151,7 +151,7 @@ type HandlerState struct {
 // A WaitingRecord is a record that a handler will start at a known time.
 type WaitingRecord struct {
 	Partition
-	Offset int64
+	Offset int64 // -1 if the handler does not keep it in memory
 	Due    time.Time
 	Retry  bool // an attempt has failed or was postponed; otherwise the sender scheduled the record
 }
