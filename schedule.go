@@ -14,5 +14,6 @@ import (
 //
 // The record must survive until t even if no handler runs, so a send fails with
 // [ErrInvalidTimestamp] if t is further ahead than the topic's Retention or 366 days, or if the topic
-// is compacted or has RetentionBytes. A time in the past is always accepted.
+// is compacted or has RetentionBytes other than the default of an in-memory broker. A time in the past
+// is always accepted.
 func NotBefore(t time.Time) Header { return notbefore.Header(t) }

@@ -41,7 +41,7 @@ func scheduleProblem(delay time.Duration, cfg partition.TopicConfig) string {
 		return "the topic's Retention is unknown; allow this client to read the topic's configuration"
 	case cfg.Compact:
 		return "compaction could remove it earlier; send it to a topic that is not compacted"
-	case cfg.RetentionBytes > 0:
+	case cfg.RetentionBytes > 0 && !cfg.HasDefaultSize(): // an in-memory broker keeps nothing for certain
 		return "the topic's RetentionBytes could delete it earlier; set that to -1"
 	case cfg.Retention > 0 && delay > cfg.Retention:
 		return fmt.Sprintf("the topic deletes records after %v; raise its Retention", cfg.Retention)

@@ -14,6 +14,8 @@
 //	Permanent(err)        it becomes a dead letter immediately
 //	Later(d, err)         it is retried after d, and the attempt does not count
 //
+// [RunBatch] passes several records to each call, and a [Mux] dispatches them by topic and header.
+//
 // A record is called open from the time Run reads it until it is handled or becomes a dead letter.
 //
 // # Guarantees
@@ -23,12 +25,14 @@
 //   - Records with the same key are handled one at a time, in partition order: the next one starts
 //     only when the previous one is no longer open. Records without a key and requeued dead letters
 //     are not ordered.
-//   - A record that is waiting for a retry blocks only later records with the same key. When a
-//     partition has 150 open records, Run stops reading it until fewer than 75 are waiting for a
-//     worker, their key or a retry, so a long outage of a downstream service produces few dead
-//     letters. A partition never has more than 500 open records.
-//   - When the open records exceed 64 MiB, Run also pauses the partitions that hold more than an
-//     equal share of that budget.
+//   - A record that is waiting for a retry blocks only later records with the same key. Records that
+//     wait long move to a topic of the group, where they outlive the retention of their own.
+//   - A record with a [samsa.NotBefore] header does not start before that time. It blocks nothing
+//     until then, and joins the end of its key's queue when it is due.
+//   - An outage of a downstream service produces few dead letters: in the time that the attempts of
+//     one record take, about 150 records of a partition make their last attempt and fail.
+//   - Open records take about 64 MiB of memory at most. Those in the wait topic take about 100 bytes
+//     each, for up to 1.2 million, and scheduled ones 32 MiB in all.
 //   - Attempt counts and retry delays survive restarts and rebalances.
 //
 // # Duplicates
@@ -61,10 +65,11 @@
 // the same client wait. Each further crash then counts as an attempt of the record that was
 // running, which eventually becomes a dead letter.
 //
-// # Retention
+// # Without a wait topic
 //
-// With the default settings, a record's retry delays add up to 21 minutes. The topic's Retention
-// must be longer than the delays, because an expired record cannot be read again after a restart or
-// rebalance. If that happens, Run logs the ERROR "open records expired" and counts the record in
-// [TopicStats].Expired.
+// Run creates the topic "<group>.wait-<hash>" for a source topic when its records first have to wait.
+// If the client may not, Run logs a warning and keeps them in memory. 150 waiting records then stop
+// their partition, and the topic's Retention must be longer than their delays, which add up to 21
+// minutes by default. An expired record cannot be read again after a restart or rebalance; Run then
+// logs the ERROR "open records expired" and counts the record in TopicStats.Expired.
 package handle

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
@@ -47,4 +48,70 @@ func ExampleRun() {
 	// Output:
 	// the mail server is busy
 	// thank ann for a lamp
+}
+
+// openShop returns a client with the topic "orders", and a producer.
+func openShop(ctx context.Context) (client *samsa.Client, producer *samsa.Producer, closeBroker func() error) {
+	broker, err := samsa.Open(ctx, samsa.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := broker.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
+		log.Fatal(err)
+	}
+	if producer, err = broker.Client().NewProducer(samsa.ProducerConfig{}); err != nil {
+		log.Fatal(err)
+	}
+	return broker.Client(), producer, broker.Close
+}
+
+// The handler gets the scheduled record when it is due.
+func ExampleRunTyped_scheduled() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	client, producer, closeBroker := openShop(ctx)
+	defer closeBroker()
+
+	orders, due := samsa.JSON[string]("orders"), time.Now().Add(50*time.Millisecond)
+	if _, err := orders.SendAt(ctx, producer, []byte("ann"), "ask for a review", due); err != nil {
+		log.Fatal(err)
+	}
+	err := handle.RunTyped(ctx, client, handle.Config{Group: "mail"}, orders, func(_ context.Context, task string) error {
+		fmt.Println(task, "- early:", time.Now().Before(due))
+		stop()
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: ask for a review - early: false
+}
+
+// One call indexes all records, except for one that becomes a dead letter.
+func ExampleRunBatch() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	client, producer, closeBroker := openShop(ctx)
+	defer closeBroker()
+	_, err := producer.SendTogether(ctx, []samsa.Record{{Topic: "orders", Value: []byte("a lamp")}, {Topic: "orders"}, {Topic: "orders", Value: []byte("a desk")}})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	cfg := handle.Config{Group: "search", Topics: []string{"orders"}, Rate: 10} // at most 10 calls per second
+	err = handle.RunBatch(ctx, client, cfg, func(_ context.Context, recs []samsa.Record) error {
+		defer stop()
+		results := make(handle.Results, len(recs))
+		for i, rec := range recs {
+			if rec.Value == nil {
+				results[i] = handle.Permanent(errors.New("empty order"))
+			}
+		}
+		fmt.Println(results)
+		return results
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: 1 of 3 records failed: empty order
 }

@@ -1,6 +1,7 @@
 package window
 
 import (
+	"encoding/base64"
 	"math"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 var now = time.UnixMilli(1_700_000_000_000)
@@ -79,9 +81,32 @@ func TestUnrecognizedCommitMetadataIsIgnored(t *testing.T) {
 	}
 }
 
+// Release c2f5cd0 cuts off the prefix "h1", and passes the rest to the base64 decoder.
+func TestCheckpointIsInvisibleToEarlierRelease(t *testing.T) {
+	s := commitState{nextOffset: 900, committedAt: now, unfinishedRecords: []unfinishedRecord{{offset: 700}, {offset: 750}}}
+	want, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(s.encode(700), "h1"))
+	require.NoError(t, err)
+	s.checkpoint = &backlog.Checkpoint{Log: 1, Owner: math.MaxUint64, Replayed: 3, StoredBefore: 701, Summary: backlog.Summary{Waiting: 1, Scheduled: 2, NextDue: 1e9}}
+	got, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(s.encode(700), "h1"))
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+
+	for _, s.omitsJobs = range []bool{false, true} {
+		decoded, ok := decodeCommitState(s.encode(700), 700)
+		require.True(t, ok)
+		require.Equal(t, s, decoded)
+		require.Equal(t, !s.omitsJobs, strings.HasPrefix(s.encode(700), "h1"))
+		c := ParseCommit(samsa.Position{Offset: 700, Metadata: s.encode(700)})
+		require.EqualValues(t, 750, c.ResumeOffset())
+		require.EqualValues(t, 700, c.WithoutWaitLog().ResumeOffset())
+		require.Equal(t, s.omitsJobs, c.WithoutWaitLog().Unfinished(720))
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add("h1AYDQlf+8MQEBAgM", int64(700))
 	f.Add("h1yAGA0JX/vDEAAGUBAKsCAAE", int64(700))
+	f.Add(commitState{nextOffset: 9, unfinishedRecords: []unfinishedRecord{{offset: 7}}, checkpoint: new(backlog.Checkpoint), omitsJobs: true}.encode(5), int64(5))
 	f.Fuzz(func(t *testing.T, text string, from int64) {
 		s, ok := decodeCommitState(text, samsa.Offset(max(from, 0)))
 		if !ok || len(text) > maxMetadataBytes {
