@@ -12,14 +12,15 @@ import (
 )
 
 // invariants are checked after each operation and during waits, with the model locked. The rules
-// "routing", "integrity" and "availability" are instead checked wherever records and errors are
-// received, and "resources" is checked at the end of a simulation.
+// "routing", "integrity", "order", "schedule" and "availability" are instead checked wherever records
+// and errors are received, and "resources" is checked at the end of a simulation.
 var invariants = []struct {
 	name  string
 	check func(*model, *clusterSnapshot) error
 }{
 	{"durability", checkNoEarlyDeletion},
 	{"expiry", checkExpiredRecordsDeleted},
+	{"expiry", checkFinishedRecordsLeaveWaitTopics},
 	{"letters", checkDeadLettersRetained},
 	{"progress", checkDueRecordsFinished},
 	{"lag", checkLagReachesZero},
@@ -81,7 +82,8 @@ func checkExpiredRecordsDeleted(m *model, s *clusterSnapshot) error {
 			limit := ""
 			switch {
 			case strings.HasPrefix(f.dir, handlerGroup+".again"): // requeue topics are checked by finish
-			case strings.Contains(f.path, "/__journal.") && !r.failedAt.IsZero(): // it may be there as a recent letter
+			case f.isInWaitTopic(): // see checkFinishedRecordsLeaveWaitTopics
+			case strings.Contains(f.path, "/__journal.") && (!r.failedAt.IsZero() || r.seenInWaitTopic): // it may be there as a recent letter or copy
 			case !strings.HasPrefix(f.dir, handlerGroup+".dead"):
 				limit = r.exceededLimit(s.startedAt)
 			case !r.deadLetterRemovedAt.IsZero() && s.startedAt.Sub(r.deadLetterRemovedAt) > day:
@@ -124,8 +126,8 @@ func checkDueRecordsFinished(m *model, s *clusterSnapshot) error {
 	for _, r := range m.records {
 		switch {
 		case !r.awaitsDelivery(s.endedAt):
-		case !r.requeued && !r.missingSince.IsZero():
-			if m.deadlinePassed(s, r.missingSince, r.topic.blockedUntil) {
+		case !r.requeued && !r.isWaiting() && !r.missingSince.IsZero():
+			if m.deadlinePassed(s, r.missingSince, r.deadlineIfStored(), r.topic.blockedUntil) {
 				return fmt.Errorf("%v was deleted before it was handled, and no log message reports it", r)
 			}
 		case m.deadlinePassed(s, r.deliveryDue, r.topic.blockedUntil):

@@ -31,6 +31,7 @@ type model struct {
 	records      []*record         // indexed by record ID
 	upSince      time.Time         // time of the latest broker start or stop
 	workersSince time.Time         // when the workers started; zero while they are stopped
+	rebalancedAt time.Time         // time of the latest change that may make the workers rebalance
 	history      []string
 	violation    string // the first violation; empty if there is none
 }
@@ -90,6 +91,8 @@ type record struct {
 	hasDeadLetter       bool
 	failedAt            time.Time // time of the latest failed attempt
 	deadLetterRemovedAt time.Time // when Drop or SendBack removed the dead letter; zero if one may exist
+
+	waitState
 }
 
 func (r *record) String() string {
@@ -188,7 +191,7 @@ func (r *record) markStored(at samsa.Record) {
 // It has no effect on a finished or requeued record.
 func (r *record) waiveDelivery(state deliveryState) {
 	if r.delivery == pending && !r.requeued {
-		r.delivery = state
+		r.delivery, r.waitingSince = state, time.Time{}
 	}
 }
 
@@ -220,5 +223,6 @@ func (m *model) applyCrashRecovery(crash time.Time) {
 		if crash.Sub(r.deadLetterRemovedAt) <= crashWindow {
 			r.deadLetterRemovedAt = now
 		}
+		r.applyCrashToWaiting(crash)
 	}
 }

@@ -23,6 +23,9 @@ var operations = []operation{
 	{7, (*simulation).waitWithoutWorkers, nil},
 	{2, (*simulation).stopWorkers, nil},
 	{1, (*simulation).handlerOutage, nil},
+	{1, (*simulation).floodWithWaitingRecords, nil},
+	{5, (*simulation).scheduleRecords, nil},
+	{1, (*simulation).handleInBatches, nil},
 	{1, (*simulation).pauseBacklog, nil},
 	{3, (*simulation).commitBookmark, nil},
 	{6, (*simulation).appendConditionally, nil},
@@ -97,7 +100,7 @@ func (sim *simulation) addPartition() {
 	t := sim.topics[pick(sim, allTopics...)]
 	sim.logEvent("add partition %d to %s", t.Partitions, t.Name)
 	sim.must(sim.client.AddPartitions(sim.ctx, t.Name, t.Partitions+1))
-	sim.withLock(func() { t.Partitions++ })
+	sim.withLock(func() { t.Partitions, sim.rebalancedAt = t.Partitions+1, time.Now() })
 }
 
 func (sim *simulation) recreateTopic() {
@@ -114,6 +117,7 @@ func (sim *simulation) recreateTopic() {
 	})
 	sim.sleep(pick(sim, 0, 11*time.Second))
 	sim.must(sim.client.CreateTopic(sim.ctx, cfg))
+	sim.withLock(func() { sim.rebalancedAt = time.Now() })
 	if !cfg.Compact && sim.oneIn(2) {
 		sim.send(sim.newRecord(cfg.Name, invalid)) // this dead letter may have the same source offset as an older one
 	}
@@ -166,9 +170,12 @@ func (sim *simulation) resetGroup() {
 func (m *model) applyReset(t *topic, p samsa.GroupPartition, start samsa.Start) {
 	now := time.Now()
 	for _, r := range t.records {
+		if r.partition == p.Partition {
+			r.applyResetToWaiting()
+		}
 		switch {
 		case r.partition != p.Partition || r.offset < 0 || r.requeued:
-		case start == samsa.StartLatest, r.offset < p.Committed && r.mayBeDeleted(now):
+		case start == samsa.StartLatest, r.offset < p.Committed && r.mayBeDeleted(now) && !r.isWaiting():
 			r.waiveDelivery(skipped)
 		default:
 			r.delivery = pending
@@ -196,7 +203,7 @@ func (sim *simulation) removeDeadLetters(n int, drop bool) {
 				r.handlerBehavior = healthy
 			}
 			if !drop {
-				r.delivery, r.requeued = pending, true
+				r.delivery, r.requeued, sim.rebalancedAt = pending, true, time.Now()
 				r.scheduleDelivery(time.Now())
 			}
 		})

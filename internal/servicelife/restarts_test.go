@@ -33,14 +33,18 @@ func (sim *simulation) deployService() {
 // all pending work to complete without leaving records, files or memory behind.
 func (sim *simulation) drainAndCheck() {
 	sim.logEvent("fix the handlers, and finish all work")
+	lastDue := time.Now().Add(postponeDelay)
 	sim.withLock(func() {
 		for _, r := range sim.records {
 			r.handlerBehavior = healthy
+			if r.outcome == sendAccepted {
+				lastDue = latest(lastDue, r.notBefore)
+			}
 		}
 	})
 	sim.stopWorkers()
 	sim.removeDeadLetters(1, false)
-	if remaining := max(sim.minDuration-time.Since(sim.startedAt), postponeDelay); sim.restarts {
+	if remaining := max(sim.minDuration-time.Since(sim.startedAt), time.Until(lastDue), postponeDelay); sim.restarts {
 		sim.shutDown()
 		sim.sleep(remaining)
 		sim.startService()
@@ -55,7 +59,7 @@ func (sim *simulation) drainAndCheck() {
 	}
 	sim.withLock(func() {
 		for _, r := range sim.records {
-			if r.awaitsDelivery(time.Now()) && r.missingSince.IsZero() {
+			if r.awaitsDelivery(time.Now()) && (r.missingSince.IsZero() || r.isWaiting()) {
 				sim.recordViolation("progress", "%v is never finished", r)
 			}
 		}

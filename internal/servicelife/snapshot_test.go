@@ -27,6 +27,9 @@ func (r *record) payloadMarker() string { return fmt.Sprintf("<record %d>", r.id
 func (r *record) toSamsaRecord() samsa.Record {
 	marker := samsa.Header{Key: "id", Value: []byte(r.payloadMarker())}
 	rec := samsa.Record{Topic: r.topic.Name, Key: []byte(r.key), Headers: []samsa.Header{marker}}
+	if !r.notBefore.IsZero() {
+		rec.Headers = append(rec.Headers, samsa.NotBefore(r.notBefore))
+	}
 	if !r.tombstone {
 		rec.Value = fmt.Append(nil, "value ", r.id)
 	}
@@ -177,6 +180,9 @@ func (sim *simulation) readFiles(s *clusterSnapshot, f diskFile) {
 	}
 	sim.must(err)
 	f.size = len(data)
+	if f.isInWaitTopic() && filepath.Ext(f.path) == ".log" {
+		data = decompressedValues(data)
+	}
 	sim.withLock(func() { f.records = sim.findMarkers(data) })
 	s.files = append(s.files, f)
 }
@@ -204,7 +210,7 @@ func (m *model) applySnapshot(s *clusterSnapshot) {
 	for _, r := range m.records {
 		if len(s.deadLetters[r]) > 0 {
 			r.hasDeadLetter, r.deadLetterRemovedAt = true, time.Time{}
-			r.delivery, r.requeued = deadLettered, false
+			r.delivery, r.requeued, r.waitingSince = deadLettered, false, time.Time{}
 		}
 		if r.outcome == sendAccepted && !s.readable[r] && r.missingSince.IsZero() {
 			r.missingSince = s.endedAt
@@ -213,4 +219,5 @@ func (m *model) applySnapshot(s *clusterSnapshot) {
 			r.compactionDeadline = s.endedAt
 		}
 	}
+	m.applySnapshotToWaiting(s)
 }

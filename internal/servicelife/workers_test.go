@@ -122,6 +122,7 @@ func (w *workers) handler(topics []string) handle.Func {
 		var takesTime bool
 		w.withLock(func() {
 			r = w.recordOf(rec)
+			w.checkStart(r)
 			takesTime = r.handlerBehavior == slow
 			if !slices.Contains(topics, r.topic.Name) {
 				w.recordViolation("routing", "the handler of %v received %v", topics, r)
@@ -157,16 +158,19 @@ func (r *record) handlerResult(n int) error {
 	case r.handlerBehavior == broken, r.handlerBehavior == flaky && n <= 3, now.Before(r.topic.outageUntil):
 	default:
 		r.delivery, r.requeued = handled, false
+		r.applyWait(n, 0)
 		r.scheduleDelivery(now)
 		return nil
 	}
 	r.failedAt, r.deadLetterRemovedAt = now, time.Time{}
 	r.scheduleDelivery(now.Add(wait))
+	r.applyWait(n, wait)
 	return err
 }
 
 // lossLogHandler is a slog.Handler that reads warnings and errors as an operator would. It copies them
-// to the event history, and marks the records that they report as lost.
+// to the event history, and marks the records that they report as lost. No report excuses the loss of a
+// waiting record.
 type lossLogHandler struct {
 	*model
 	attrs []slog.Attr
@@ -200,7 +204,7 @@ func (w lossLogHandler) Handle(_ context.Context, entry slog.Record) error {
 	if t := w.topics[fmt.Sprint(values["topic"])]; t != nil {
 		for _, r := range t.records {
 			named := slices.Contains(offsets, r.offset) || from <= r.offset && r.offset < to
-			if named && values["partition"] == r.partition && r.mayBeDeleted(time.Now()) {
+			if named && values["partition"] == r.partition && r.mayBeDeleted(time.Now()) && !r.isWaiting() {
 				r.waiveDelivery(reportedLost)
 			}
 		}
