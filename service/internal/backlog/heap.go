@@ -3,11 +3,11 @@ package backlog
 import "slices"
 
 // A minHeap is a binary heap of values. Unlike container/heap, it does not allocate for each one.
-type minHeap[T interface{ before(T) bool }] []T
+type minHeap[T interface{ Before(T) bool }] []T
 
 func (h *minHeap[T]) push(v T) {
 	s := append(*h, v)
-	for i := len(s) - 1; i > 0 && s[i].before(s[(i-1)/2]); i = (i - 1) / 2 {
+	for i := len(s) - 1; i > 0 && s[i].Before(s[(i-1)/2]); i = (i - 1) / 2 {
 		s[i], s[(i-1)/2] = s[(i-1)/2], s[i]
 	}
 	*h = s
@@ -36,10 +36,10 @@ func (h minHeap[T]) init() {
 
 func (h minHeap[T]) siftDown(i int) {
 	for child := 2*i + 1; child < len(h); i, child = child, 2*child+1 {
-		if child+1 < len(h) && h[child+1].before(h[child]) {
+		if child+1 < len(h) && h[child+1].Before(h[child]) {
 			child++
 		}
-		if !h[child].before(h[i]) {
+		if !h[child].Before(h[i]) {
 			return
 		}
 		h[i], h[child] = h[child], h[i]

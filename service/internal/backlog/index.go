@@ -35,7 +35,8 @@ type Index struct {
 	ration       lastAttemptRation
 }
 
-func (j *Job) before(other *Job) bool {
+// Before orders jobs by the time of their retry.
+func (j *Job) Before(other *Job) bool {
 	return j.retryAt < other.retryAt || j.retryAt == other.retryAt && j.At < other.At
 }
 

@@ -25,7 +25,8 @@ type scheduledJob struct {
 	key Key
 }
 
-func (a scheduledJob) before(b scheduledJob) bool { return a.less(b.dueOrder) }
+// Before orders jobs for delivery.
+func (a scheduledJob) Before(b scheduledJob) bool { return a.less(b.dueOrder) }
 
 func compareScheduled(a, b scheduledJob) int {
 	return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.at, b.at))
