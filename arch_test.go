@@ -69,16 +69,16 @@ var allowedImports = map[string][]string{
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},
 	"transport/kafka/remote": {
 		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
-		"service/handle/window",
+		"internal/notbefore", "internal/topics", "service/handle/window",
 	},
 	"offsets/sqloffsets":         {"."},
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
 
 	// programs
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":   {".", "service/handle", "service/health"},
+	"service":   {".", "internal/topics", "service/handle", "service/health"},
 	"examples":  {".", "service", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
-	"cmd":       {".", "internal/kafka", "internal/journal", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
+	"cmd":       {".", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
 
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
