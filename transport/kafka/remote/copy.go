@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Copy copies the records of a topic from one cluster to another, for example from Samsa to Kafka.
@@ -23,10 +24,10 @@ import (
 // the target cluster only if the group is named, and never moves them back. In a partition where
 // a group has no offset, it resumes at the first record.
 //
-// Groups of package service/handle keep their open records, attempt counts and delays. Their dead
-// letters and requeued records are copied too, and Copy creates the topics for them. Any other
-// commit metadata is copied unchanged. For groups with [samsa.ExternalOffsets], use
-// [CopyWithExternalOffsets].
+// Groups of package service/handle keep their open records, attempt counts and delays. Their
+// waiting and scheduled records, dead letters and requeued records are copied too, and Copy creates
+// the topics for them. Any other commit metadata is copied unchanged. For groups with
+// [samsa.ExternalOffsets], use [CopyWithExternalOffsets].
 //
 // # Checks
 //
@@ -37,6 +38,8 @@ import (
 //   - the target topic would compact records sooner than the source, or expire the keys of a compacted one;
 //   - the target is Kafka, and a record's timestamp is nearly as old as the topic's Retention;
 //   - the target topic would reject a record, or replace its timestamp;
+//   - the target topic could delete a scheduled record before it is due;
+//   - a record that waits for handlers has been removed from the topic, and exists only in their wait topic;
 //   - producers would send a key to another partition. See [Kafka.XXHash64].
 //
 // After writing, Copy reads the new records back, and verifies their count and checksum. It commits
@@ -62,7 +65,7 @@ func CopyWithExternalOffsets(
 	ctx context.Context, from, to *samsa.Client, topic string, external map[string]samsa.ExternalOffsets, groups ...string,
 ) error {
 	m := &migration{
-		from: cluster.Of(from).Router, to: cluster.Of(to).Router,
+		from: cluster.Of(from).Router, to: cluster.Of(to).Router, target: to,
 		topic: topic, named: slices.Concat(groups, slices.Sorted(maps.Keys(external))), external: external,
 	}
 	if err := m.run(ctx); err != nil {
@@ -75,6 +78,7 @@ func CopyWithExternalOffsets(
 // are its only checkpoint.
 type migration struct {
 	from, to *cluster.Router
+	target   *samsa.Client // the owner of to
 	topic    string
 	named    []string // the groups that the caller has named, including the keys of external
 	external map[string]samsa.ExternalOffsets
@@ -84,22 +88,22 @@ func (m *migration) run(ctx context.Context) error {
 	if m.from == nil || m.to == nil {
 		return errors.New("a client is nil")
 	}
-	topics, err := m.plan(ctx)
+	copies, err := m.plan(ctx)
 	if err != nil {
 		return err
 	}
-	if err := m.checkSourceUnchanged(ctx, topics); err != nil {
+	if err := m.checkSourceUnchanged(ctx, copies); err != nil {
 		return err
 	}
-	for _, t := range topics {
-		if err := t.copyRecords(ctx); err != nil {
+	for _, t := range copies {
+		if err := t.copyRecords(ctx, m.target); err != nil {
 			return m.inTopic(t.name, err)
 		}
 	}
-	if err := m.checkSourceUnchanged(ctx, topics); err != nil {
+	if err := m.checkSourceUnchanged(ctx, copies); err != nil {
 		return err
 	}
-	for _, t := range topics {
+	for _, t := range copies {
 		for _, g := range t.groups {
 			if err := g.commit(ctx, t); err != nil {
 				return m.inTopic(t.name, fmt.Errorf("group %q: %w", g.name, err))
@@ -112,6 +116,9 @@ func (m *migration) run(ctx context.Context) error {
 // plan reads and checks everything that is to be copied: the topic, followed by the topics with the
 // dead letters of its groups. It writes nothing.
 func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
+	if _, ok := topics.WaitTopicGroup(m.topic); ok {
+		return nil, errors.New("it is a wait topic of handlers; skip it, because its records move with the topic that they came from")
+	}
 	if err := m.to.Sync(ctx); err != nil { // the caller may just have altered the topic, with another client
 		return nil, fmt.Errorf("target cluster: %w", err)
 	}
@@ -119,14 +126,14 @@ func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
 	if err != nil {
 		return nil, err
 	}
-	var topics []*topicCopy
-	for names := []string{m.topic}; len(topics) < len(names); {
-		name := names[len(topics)]
+	var copies []*topicCopy
+	for names := []string{m.topic}; len(copies) < len(names); {
+		name := names[len(copies)]
 		t, err := m.planTopic(ctx, name, groups)
 		if err != nil {
 			return nil, m.inTopic(name, err)
 		}
-		topics = append(topics, t)
+		copies = append(copies, t)
 		for _, g := range t.groups {
 			more, err := deadLetterTopics(ctx, m.from, g.name)
 			if err != nil {
@@ -135,17 +142,17 @@ func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
 			names = append(names, slices.DeleteFunc(more, func(name string) bool { return slices.Contains(names, name) })...)
 		}
 	}
-	return topics, nil
+	return copies, nil
 }
 
 // checkSourceUnchanged returns an error if a producer or a group has been active in the source
 // since the topics were planned.
-func (m *migration) checkSourceUnchanged(ctx context.Context, topics []*topicCopy) error {
+func (m *migration) checkSourceUnchanged(ctx context.Context, copies []*topicCopy) error {
 	groups, err := describeGroups(ctx, m.from)
 	if err != nil {
 		return err
 	}
-	for _, t := range topics {
+	for _, t := range copies {
 		if err := t.checkNoNewRecords(ctx); err != nil {
 			return m.inTopic(t.name, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -24,6 +25,9 @@ type recordSummary struct {
 	partitionBytes               int64     // upper bound on the size of the largest partition
 	largestBatch                 int       // size of the largest record in a batch of its own
 	oldest, newest               time.Time // zero if no record has a timestamp
+
+	lastDue      time.Time     // the latest due time of a scheduled record that is not due yet; zero if there is none
+	longestDelay time.Duration // the longest time from the timestamp of such a record to its due time
 }
 
 // add includes a record, which must be from the same partition as the previous ones.
@@ -45,17 +49,31 @@ func (s *recordSummary) add(rec *log.Record) {
 	if rec.Timestamp >= 0 { // Kafka ignores negative timestamps
 		s.includeTime(time.UnixMilli(rec.Timestamp))
 	}
+	if due, _ := notbefore.Parse(rec.Headers); !due.IsZero() && time.Until(due) > 0 {
+		var delay time.Duration
+		if rec.Timestamp >= 0 {
+			delay = due.Sub(time.UnixMilli(rec.Timestamp))
+		}
+		s.includeSchedule(due, delay)
+	}
 }
 
 // merge includes the records of another partition.
 func (s *recordSummary) merge(other recordSummary) {
 	s.records += other.records
 	s.keyless += other.keyless
+	s.includeSchedule(other.lastDue, other.longestDelay)
 	s.tombstones += other.tombstones
 	s.partitionBytes, s.largestBatch = max(s.partitionBytes, other.partitionBytes), max(s.largestBatch, other.largestBatch)
 	if !other.oldest.IsZero() {
 		s.includeTime(other.oldest)
 		s.includeTime(other.newest)
+	}
+}
+
+func (s *recordSummary) includeSchedule(due time.Time, delay time.Duration) {
+	if s.longestDelay = max(s.longestDelay, delay); due.After(s.lastDue) {
+		s.lastDue = due
 	}
 }
 
@@ -88,6 +106,19 @@ func checkTarget(source, target partition.TopicConfig, isKafka bool, s recordSum
 	}
 	if deletesRecords(target) && target.RetentionBytes >= 0 && target.RetentionBytes < s.partitionBytes {
 		refuse("a partition needs up to %d bytes, and the target keeps %d; raise its RetentionBytes, or set it to -1", s.partitionBytes, target.RetentionBytes)
+	}
+	if !s.lastDue.IsZero() {
+		needed := s.lastDue.Sub(now)
+		if isKafka {
+			needed = max(needed, s.longestDelay)
+		}
+		if keeps < needed {
+			refuse("%w: the target deletes records after %v, before a scheduled one is due; raise its Retention to %v, or set it to -1",
+				samsa.ErrInvalidTimestamp, keeps, needed.Truncate(time.Hour)+time.Hour)
+		}
+		if deletesRecords(target) && target.RetentionBytes > 0 && !target.HasDefaultSize() { // as in a producer
+			refuse("%w: the target's RetentionBytes could delete a scheduled record before it is due; set that to -1", samsa.ErrInvalidTimestamp)
+		}
 	}
 
 	switch {

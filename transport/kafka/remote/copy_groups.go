@@ -25,6 +25,7 @@ type groupCopy struct {
 	named     bool
 	store     samsa.ExternalOffsets // nil if the group resumes at its commits
 	positions []samsa.Position      // by partition; only Offset and Metadata are set
+	wait      *waitTopicCopy        // nil if the group has no wait topic for the topic
 }
 
 func (g *groupCopy) equal(other *groupCopy) bool {
@@ -142,6 +143,9 @@ func storedPartition(t partition.Topic, i int) samsa.StoredPartition {
 
 // translated returns the group's position in a partition of the target.
 func (g *groupCopy) translated(p *partitionCopy) samsa.Position {
+	if g.wait != nil {
+		return g.wait.logs[p.id].Position(g.wait.destination(p))
+	}
 	pos := window.Translate(g.positions[p.id], p.offsets.translate)
 	// In a requeue topic, handlers would take a commit with neither epoch nor metadata for an offset
 	// reset. For a group that is not named, the metadata identifies the commits of an earlier call.
@@ -156,6 +160,11 @@ func (g *groupCopy) check(ctx context.Context, t *topicCopy) error {
 	for _, p := range t.partitions {
 		if offset := g.positions[p.id].Offset; offset > p.source.end {
 			return fmt.Errorf("%w: it is at offset %d of partition %d, which ends at %d; reset it", samsa.ErrOutOfRange, offset, p.id, p.source.end)
+		}
+	}
+	if g.wait != nil {
+		if err := g.wait.checkOriginals(); err != nil {
+			return err
 		}
 	}
 	if g.store != nil && !t.mustCreate {
@@ -199,6 +208,10 @@ func (g *groupCopy) checkTargetGroup(ctx context.Context, t *topicCopy) error {
 		case p.target.isEmpty():
 		case has.Offset > want.Offset, lastReadOffset(has) > lastReadOffset(want):
 			return fmt.Errorf("it has read further in partition %d of the other cluster; to repeat those records, delete its offsets there", p.id)
+		case window.IsTransferred(has): // the commit of an earlier call
+		case g.wait != nil && g.wait.targetExists() && window.ParseCommit(has).Checkpoint != nil:
+			return fmt.Errorf("its handlers have run in partition %d of the other cluster, and may have finished waiting records; "+
+				"to repeat those, delete its offsets there", p.id)
 		case !g.named && has.Metadata != copiedCommitMetadata:
 			return errors.New("the topic has records in the other cluster, and the group has offsets there; name the group to replace them")
 		}

@@ -26,11 +26,14 @@ type translation struct {
 // newOffsetMap returns a map for the offsets that the groups' positions in a partition refer to.
 func newOffsetMap(groups []*groupCopy, partition int) offsetMap {
 	var needed []log.Offset
+	need := func(offset log.Offset) log.Offset {
+		needed = append(needed, offset)
+		return offset
+	}
 	for _, g := range groups {
-		window.Translate(g.positions[partition], func(offset log.Offset) log.Offset {
-			needed = append(needed, offset)
-			return offset
-		})
+		if window.Translate(g.positions[partition], need); g.wait != nil {
+			g.wait.visitOffsets(partition, need)
+		}
 	}
 	slices.Sort(needed)
 	return offsetMap{source: slices.Compact(needed)}

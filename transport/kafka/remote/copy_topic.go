@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
@@ -39,6 +40,11 @@ func (m *migration) planTopic(ctx context.Context, name string, groups []group.I
 	if t.groups, err = m.readGroups(ctx, t.source, groups); err != nil {
 		return nil, err
 	}
+	for _, g := range t.groups {
+		if g.wait, err = planWaitTopic(ctx, t, g); err != nil {
+			return nil, fmt.Errorf("group %q: %w", g.name, err)
+		}
+	}
 	for i := range t.source.Partitions {
 		t.partitions = append(t.partitions, &partitionCopy{topic: t, id: partition.PartitionID(i), offsets: newOffsetMap(t.groups, i)})
 	}
@@ -67,7 +73,7 @@ func (t *topicCopy) findTopics(ctx context.Context, deadLetters bool) (err error
 	t.target, err = t.to.Find(ctx, t.name)
 	switch want := len(t.source.Partitions); {
 	case errors.Is(err, partition.UnknownTopic) && deadLetters:
-		t.target.Config, t.mustCreate = deadLetterTopicConfig(t.source.Config), true
+		t.target.Config, t.mustCreate = handlerTopicConfig(t.source.Config), true
 	case errors.Is(err, partition.UnknownTopic):
 		return fmt.Errorf("target cluster: %w; create it with %d partitions", err, want)
 	case err != nil:
@@ -80,8 +86,12 @@ func (t *topicCopy) findTopics(ctx context.Context, deadLetters bool) (err error
 	return nil
 }
 
-// copyRecords appends the records that the target lacks, and verifies them.
-func (t *topicCopy) copyRecords(ctx context.Context) (err error) {
+// copyRecords appends the records that the target lacks, and verifies them. It then moves the
+// groups' waiting records.
+func (t *topicCopy) copyRecords(ctx context.Context, to *samsa.Client) (err error) {
+	if err := t.forEachWaitTopic(func(w *waitTopicCopy) error { return w.prepareTarget(ctx, to) }); err != nil {
+		return err
+	}
 	if t.mustCreate {
 		if err := t.to.CreateUserTopic(ctx, t.target.Config); err != nil {
 			return err
@@ -93,7 +103,22 @@ func (t *topicCopy) copyRecords(ctx context.Context) (err error) {
 	if err := t.forEachPartition(ctx, (*partitionCopy).appendMissing); err != nil {
 		return err
 	}
-	return t.forEachPartition(ctx, (*partitionCopy).verify)
+	if err := t.forEachPartition(ctx, (*partitionCopy).verify); err != nil {
+		return err
+	}
+	return t.forEachWaitTopic(func(w *waitTopicCopy) error { return w.copyJobs(ctx, to) })
+}
+
+func (t *topicCopy) forEachWaitTopic(do func(*waitTopicCopy) error) error {
+	for _, g := range t.groups {
+		if g.wait == nil {
+			continue
+		}
+		if err := do(g.wait); err != nil {
+			return fmt.Errorf("group %q: wait topic %q: %w", g.name, g.wait.name, err)
+		}
+	}
+	return nil
 }
 
 // checkNoNewRecords returns an error if the source topic has grown since it was planned.
@@ -148,9 +173,9 @@ func deadLetterTopics(ctx context.Context, r *cluster.Router, groupName string) 
 	return names, nil
 }
 
-// deadLetterTopicConfig returns the configuration for the copy of a dead-letter or requeue topic.
+// handlerTopicConfig returns the configuration for the copy of a dead-letter, requeue or wait topic.
 // As in package handle, its records never expire.
-func deadLetterTopicConfig(source partition.TopicConfig) partition.TopicConfig {
+func handlerTopicConfig(source partition.TopicConfig) partition.TopicConfig {
 	c := partition.TopicConfig{Name: source.Name, Partitions: 1, MaxBatchBytes: source.MaxBatchBytes, Compact: source.Compact}
 	if c.Compact {
 		c.MinCompactionLag, c.TombstoneRetention = source.MinCompactionLag, source.TombstoneRetention
