@@ -25,6 +25,7 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
 	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
 	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
+	t.Run("SharesWaitingRecords", p.testMixedHandlers)
 }
 
 // A user may upgrade the root module while keeping the released versions of the nested modules.

@@ -1,5 +1,5 @@
-// Probe is a broker and an application that uses only the API of the previous release. The tests
-// build it with that release and with this one.
+// Probe is a broker, an application and a worker that use only the API of the previous release. The
+// tests build it with that release and with this one.
 package main
 
 import (
@@ -29,6 +29,8 @@ var (
 	id      = flag.Int("id", 1, "ID of this broker")
 	data    = flag.String("data", "", "directory of this broker")
 	round   = flag.Int("round", 0, "how often the application has run on this cluster")
+	group   = flag.String("group", "", "group and topic of a worker")
+	limit   = flag.String("limit", "", "file that limits the progress of a worker")
 	_       = flag.String("certs", "", "ignored")
 )
 
@@ -36,9 +38,12 @@ func main() {
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	if addrs := strings.Split(*brokers, ","); os.Args[1] == "broker" {
+	switch addrs := strings.Split(*brokers, ","); os.Args[1] {
+	case "broker":
 		serve(ctx, addrs)
-	} else {
+	case "worker":
+		work(ctx, addrs)
+	default:
 		application(ctx, addrs)
 	}
 }
