@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // These limits keep a check cheap however far the groups are behind.
@@ -104,8 +105,10 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(partitions), comparePartitions) {
 		g.Partitions = append(g.Partitions, c.withLag(ctx, partitions[tp]))
+		scheduled, _ := window.Scheduled(partitions[tp])
+		g.Scheduled += scheduled
 	}
-	return g, findBacklogs(g.GroupInfo, committedAt), nil
+	return g, findBacklogs(g.GroupInfo, committedAt, c.Time), nil
 }
 
 func (c *collector) memberInfo(m group.MemberInfo) samsa.MemberInfo {
@@ -154,6 +157,9 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 	samples, foundStalled := make(map[bool]int), false
 	for i := range backlogs {
 		b := &backlogs[i]
+		if !b.dueAt.IsZero() { // the record may exist only in a wait topic
+			b.age = max(c.Time.Sub(b.dueAt), 0)
+		}
 		progressing := c.isProgressing(*b)
 		if samples[progressing] >= ageSamplesPerGroup && (progressing || foundStalled) {
 			continue
@@ -163,7 +169,7 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 		if err != nil {
 			return err
 		}
-		b.age = lags[0].Age
+		b.age = max(b.age, lags[0].Age)
 		foundStalled = foundStalled || c.isStalled(*b)
 	}
 	return nil

@@ -14,6 +14,7 @@ type backlog struct {
 	samsa.GroupPartition
 	records  samsa.Offset
 	age      time.Duration // of the oldest record; 0 if it was not sampled
+	dueAt    time.Time     // a scheduled record or a retry is due from this time on; zero if there is none
 	assigned bool          // a member is responsible for the partition
 	retries  int           // records that wait for another attempt
 	// activeAt is when the partition's consumer last committed, or when its last retry is due, which
@@ -21,11 +22,12 @@ type backlog struct {
 	activeAt time.Time
 }
 
-// findBacklogs returns the partitions in which a group lags, without their ages.
+// findBacklogs returns the partitions in which a group lags or has a scheduled record that is due
+// by now, without their ages.
 //
 // A consumer works through its partitions in turn, so a commit in any of them shows that it is
 // progressing. Handlers work on all partitions at once, so each partition is judged by itself.
-func findBacklogs(g samsa.GroupInfo, committedAt map[samsa.TopicPartition]time.Time) []backlog {
+func findBacklogs(g samsa.GroupInfo, committedAt map[samsa.TopicPartition]time.Time, now time.Time) []backlog {
 	ownerActiveAt := make(map[samsa.TopicPartition]time.Time)
 	for _, m := range g.Members {
 		owned := slices.Concat(m.Assigned, m.Target)
@@ -40,12 +42,18 @@ func findBacklogs(g samsa.GroupInfo, committedAt map[samsa.TopicPartition]time.T
 	var all []backlog
 	for _, p := range g.Partitions {
 		_, records := window.Lag(p)
-		if records == 0 {
-			continue
-		}
+		retries, lastDue, isHandler := window.Retries(p)
 		b := backlog{GroupPartition: p, records: records, activeAt: committedAt[p.TopicPartition]}
 		ownerActive, assigned := ownerActiveAt[p.TopicPartition]
-		switch retries, lastDue, isHandler := window.Retries(p); {
+		switch scheduled, firstDue := window.Scheduled(p); {
+		case scheduled > 0 && firstDue.Before(now):
+			b.dueAt = firstDue
+		case records == 0:
+			continue
+		case retries > 0 && (!assigned || !b.activeAt.IsZero()): // lastDue alone may be that of a finished record
+			b.dueAt = later(lastDue, b.activeAt)
+		}
+		switch {
 		case assigned && isHandler:
 			b.assigned, b.retries, b.activeAt = true, retries, later(b.activeAt, lastDue)
 		case assigned:

@@ -256,7 +256,7 @@ func TestEvaluateGroupProgress(t *testing.T) {
 			for _, assigned := range tc.members {
 				info.Members = append(info.Members, samsa.MemberInfo{Assigned: assigned})
 			}
-			backlogs := findBacklogs(info, tc.commits)
+			backlogs := findBacklogs(info, tc.commits, now)
 			require.Len(t, backlogs, 1)
 			backlogs[0].age = tc.age
 			s := healthySnapshot(1)

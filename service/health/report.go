@@ -99,6 +99,10 @@ type Group struct {
 	// all of them.
 	Age time.Duration
 
+	// Scheduled is the number of scheduled records that the group's handlers have set aside. They count
+	// as Lag only once a handler has found them due.
+	Scheduled int `json:",omitempty"`
+
 	LastCommit time.Time `json:",omitzero"` // zero if unknown
 	Stalled    bool      // the report has a problem of kind StalledGroup for this group
 
