@@ -11,7 +11,7 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 	if len(topics) == 0 {
 		return
 	}
-	var results, running, open, oldest, paused, expired []metricSample
+	var results, running, open, scheduled, oldest, paused, expired []metricSample
 	var durations []histogramSample
 	for _, h := range topics {
 		labels := []string{"group", h.Group, "topic", h.Topic}
@@ -27,6 +27,7 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 		}
 		running = append(running, metricSample{float64(h.Running), labels})
 		open = append(open, metricSample{float64(h.Open), labels})
+		scheduled = append(scheduled, metricSample{float64(h.Scheduled), labels})
 		oldest = append(oldest, metricSample{age, labels})
 		paused = append(paused, metricSample{float64(len(h.Paused)), labels})
 		expired = append(expired, metricSample{float64(h.Expired), labels})
@@ -36,6 +37,7 @@ func (w *promWriter) writeHandlerMetrics(topics []handle.TopicStats) {
 	w.writeHistograms("samsa_handler_duration_seconds", "How long attempts to handle a record took.", durations)
 	w.writeMetric("samsa_handler_running", metricTypeGauge, "Handlers that run now.", running)
 	w.writeMetric("samsa_handler_open_records", metricTypeGauge, "Records that this program has read, and that are neither handled nor dead letters.", open)
+	w.writeMetric("samsa_handler_scheduled_records", metricTypeGauge, "Scheduled records that this program has read, and that are not due yet.", scheduled)
 	w.writeMetric("samsa_handler_oldest_seconds", metricTypeGauge, "Age of the oldest open record.", oldest)
 	w.writeMetric("samsa_handler_paused_partitions", metricTypeGauge, "Partitions that are not read until fewer of their records are open.", paused)
 	w.writeMetric("samsa_handler_expired_records_total", metricTypeCounter, "Open records that were deleted from their topic before their next attempt.", expired)

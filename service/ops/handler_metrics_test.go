@@ -26,6 +26,8 @@ func TestMetricsReportHandlerStats(t *testing.T) {
 			_, err := producer.Send(t.Context(), samsa.Record{Topic: "orders", Key: []byte(key)})
 			require.NoError(t, err)
 		}
+		_, err = producer.Send(t.Context(), samsa.Record{Topic: "orders", Headers: []samsa.Header{samsa.NotBefore(time.Now().Add(time.Hour))}})
+		require.NoError(t, err)
 		var stats handle.Stats
 		metrics := ops.Metrics(ops.MetricsConfig{Client: client, Handlers: &stats})
 		require.NotContains(t, scrapeMetrics(t, metrics), `samsa_handler_open_records{group="mail",topic="orders"}`)
@@ -54,6 +56,7 @@ func TestMetricsReportHandlerStats(t *testing.T) {
 			`samsa_handler_duration_seconds_count{group="mail",topic="orders"}`:           3,
 			`samsa_handler_running{group="mail",topic="orders"}`:                          0,
 			`samsa_handler_open_records{group="mail",topic="orders"}`:                     1,
+			`samsa_handler_scheduled_records{group="mail",topic="orders"}`:                1,
 			`samsa_handler_paused_partitions{group="mail",topic="orders"}`:                0,
 		} {
 			require.Contains(t, got, name)

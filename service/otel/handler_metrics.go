@@ -20,6 +20,7 @@ import (
 //	samsa.handler.running           handlers currently running
 //	samsa.handler.open.records      records read but neither handled nor dead letters
 //	samsa.handler.open.age          age of the oldest open record in seconds
+//	samsa.handler.scheduled.records scheduled records read but not due yet
 //	samsa.handler.paused.partitions partitions paused until fewer records are open
 //	samsa.handler.expired.records   open records deleted before their next attempt
 //
@@ -31,7 +32,8 @@ func HandlerMetrics(meter metric.Meter, stats *handle.Stats) (metric.Registratio
 	age, err4 := meter.Float64ObservableGauge("samsa.handler.open.age", metric.WithUnit("s"), metric.WithDescription("Age of the oldest open record."))
 	paused, err5 := meter.Int64ObservableGauge("samsa.handler.paused.partitions", metric.WithUnit("{partition}"), metric.WithDescription("Partitions that are not read until fewer records are open."))
 	expired, err6 := meter.Int64ObservableCounter("samsa.handler.expired.records", metric.WithUnit("{record}"), metric.WithDescription("Open records that were deleted from their topic before their next attempt."))
-	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
+	scheduled, err7 := meter.Int64ObservableGauge("samsa.handler.scheduled.records", metric.WithUnit("{record}"), metric.WithDescription("Scheduled records that are not due yet."))
+	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
 		return nil, fmt.Errorf("otel: %w", err)
 	}
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
@@ -43,6 +45,7 @@ func HandlerMetrics(meter metric.Meter, stats *handle.Stats) (metric.Registratio
 			attrs := metric.WithAttributes(topic...)
 			o.ObserveInt64(running, int64(t.Running), attrs)
 			o.ObserveInt64(open, int64(t.Open), attrs)
+			o.ObserveInt64(scheduled, int64(t.Scheduled), attrs)
 			o.ObserveInt64(paused, int64(len(t.Paused)), attrs)
 			o.ObserveInt64(expired, t.Expired, attrs)
 			if !t.Oldest.IsZero() {
@@ -50,5 +53,5 @@ func HandlerMetrics(meter metric.Meter, stats *handle.Stats) (metric.Registratio
 			}
 		}
 		return nil
-	}, results, running, open, age, paused, expired)
+	}, results, running, open, age, paused, expired, scheduled)
 }

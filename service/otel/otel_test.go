@@ -139,6 +139,7 @@ func TestSendAndHandlerSpansShareTrace(t *testing.T) {
 	for result, want := range map[string]int64{"ok": 1, "retry": 2, "later": 0, "dead": 0} {
 		require.Equal(t, want, got["samsa.handler.results messaging.consumer.group.name=mail,messaging.destination.name=orders,result="+result], result)
 	}
+	require.Contains(t, got, "samsa.handler.scheduled.records messaging.consumer.group.name=mail,messaging.destination.name=orders")
 	labels := "messaging.destination.name=orders,messaging.operation.name=process,messaging.system.name=samsa"
 	for _, name := range []string{"messaging.process.duration ", "messaging.process.duration error.type=panic,"} {
 		require.Equal(t, before[name+labels]+1, got[name+labels], name)

@@ -80,7 +80,8 @@ func (p *server) describeGroup(ctx context.Context, name string) (groupRow, erro
 	g := health.Group{GroupInfo: info, DeadLetters: unknown}
 	for _, part := range info.Partitions {
 		_, records := window.Lag(part)
-		g.Lag += records
+		scheduled, _ := window.Scheduled(part)
+		g.Lag, g.Scheduled = g.Lag+records, g.Scheduled+scheduled
 	}
 	if err != nil || slices.ContainsFunc(info.Partitions, func(p samsa.GroupPartition) bool { return p.End < 0 }) {
 		g.Lag = unknown

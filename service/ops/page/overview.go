@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -110,11 +111,14 @@ func sortByRank[R any](rows []R, rank func(R) int) {
 	slices.SortStableFunc(rows, func(a, b R) int { return rank(a) - rank(b) })
 }
 
-// topicRank puts topics with a problem first, and the groups' dead-letter and requeue topics last.
+// topicRank puts topics with a problem first, and the groups' dead-letter, requeue and wait topics last.
 func (s *snapshot) topicRank(t topicRow) int {
 	rank := 0
 	if t.Problem.Badge.Tone != toneBad {
 		rank += 2
+	}
+	if _, ok := topics.WaitTopicGroup(t.Config.Name); ok {
+		rank++
 	}
 	for _, suffix := range []string{".dead", ".again"} {
 		if group, ok := strings.CutSuffix(t.Config.Name, suffix); ok {

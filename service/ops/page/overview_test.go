@@ -16,7 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/ops/page"
 )
 
@@ -198,5 +200,19 @@ func BenchmarkOverview(b *testing.B) {
 		for b.Loop() {
 			refresh(page.New(page.Config{Client: client}))
 		}
+	})
+}
+
+func TestWaitTopicsComeLastAndScheduledRecordsAreCounted(t *testing.T) {
+	withSiteInVirtualTime(t, func(s *testSite, _ *samsatest.Cluster) {
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
+		s.produceRecords(samsa.Record{Topic: "orders", Headers: []samsa.Header{samsa.NotBefore(time.Now().Add(time.Hour))}})
+		ctx, cancel := context.WithTimeout(s.Context(), 5*time.Second)
+		defer cancel()
+		cfg := handle.Config{Group: "mail", Topics: []string{"orders"}}
+		require.NoError(s, handle.Run(ctx, s.client, cfg, func(context.Context, samsa.Record) error { return nil }))
+
+		require.Equal(s, []string{"orders", "mail.again", "mail.dead", topics.WaitTopic("mail", "orders")}, rowKeys(s.get(200), "topics"))
+		require.Contains(s, visibleText(s.click(s.get(200), "mail")), "lag 0 · 1 scheduled record")
 	})
 }
