@@ -235,7 +235,9 @@ func (g *Group) Positions(ctx context.Context, start Start, topics ...string) ([
 // Reset makes the group continue from start in each partition of the given topics. If no topics are
 // given, it uses the same ones as [Group.Positions], so requeued dead letters are not skipped.
 // Reset also clears the commit metadata, which restarts the attempt counts of package
-// service/handle. The errors are the same as for [Group.Commit].
+// service/handle. Handlers drop their waiting records before start, with two exceptions that remain
+// in their wait topic: scheduled records, and records that the topic no longer has. To drop those
+// too, delete the wait topic. The errors are the same as for [Group.Commit].
 func (g *Group) Reset(ctx context.Context, start Start, topics ...string) error {
 	ps, err := g.Positions(ctx, start, topics...)
 	if err != nil {

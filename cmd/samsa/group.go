@@ -107,6 +107,9 @@ func writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) 
 			row(fmt.Sprintf("the oldest record to read in %s is %v old", l.Topic, l.Age.Round(time.Second)))
 		}
 	}
+	for _, line := range describeScheduled(info.Partitions) {
+		row(line)
+	}
 }
 
 // formatOffset formats an offset for a table, with "-" for an unknown one.
@@ -155,6 +158,7 @@ func deleteGroup(*flagSet) func(*invocation) error {
 			return err
 		}
 		c.printInfo("group %s is deleted", info.Name)
+		c.warnAboutWaitTopics(func(_, group string) bool { return group == info.Name })
 		return nil
 	}
 }

@@ -20,6 +20,12 @@ func produceRecords(f *flagSet) func(*invocation) error {
 		headers = append(headers, h)
 		return err
 	})
+	f.Func("not-before", "handlers start the records only after this `time`, or a delay such as 10m", func(text string) error {
+		due, err := parseDueTime(text)
+		h := samsa.NotBefore(due)
+		headers = append(headers, jsonHeader{Key: h.Key, Value: h.Value})
+		return err
+	})
 	var fields textLineDecoder
 	fields.defineFlags(f)
 	partition := f.Int("partition", -1, "send all records to this `partition`; -1 lets the key select it")

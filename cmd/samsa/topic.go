@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // findTopic returns the named topic, or an error if it does not exist.
@@ -356,6 +357,7 @@ func deleteTopic(*flagSet) func(*invocation) error {
 			return err
 		}
 		c.printInfo("topic %s is deleted", t.Name())
+		c.warnAboutWaitTopics(func(waitTopic, group string) bool { return waitTopic == topics.WaitTopic(group, t.Name()) })
 		return nil
 	}
 }
