@@ -179,6 +179,8 @@ type Consumer struct {
 
 // NewConsumer returns a new consumer. It joins its group when the first Records loop or Poll call
 // starts. Close the consumer when you no longer need it.
+//
+// With [StartLatest], it may wait up to a second for current metadata, to learn which topics exist.
 func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	in := consume.Config{
 		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.ToTopicPartitions(cfg.Partitions), Manual: cfg.Manual,
@@ -188,7 +190,6 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 		OnAssigned: adaptAssignmentCallback(cfg.OnAssigned), OnRevoked: adaptAssignmentCallback(cfg.OnRevoked), OnLost: adaptAssignmentCallback(cfg.OnLost),
 		Logger: c.router.Logger, External: cfg.ExternalOffsets, Counts: &c.consumeCounts,
 	}
-	in.Seen, _ = c.router.View.Changed()
 	if cfg.Group != "" {
 		in.Member = cluster.NewUUID().String()
 	}
@@ -198,7 +199,9 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	if !cfg.Start.timestamp.IsZero() {
 		in.Start, in.Since = consume.AtTime, unixMillis(cfg.Start.timestamp)
 	}
-	inner, err := consume.New(in, c.router.ForConsumer(in))
+	router := c.router.ForConsumer(in) // may update the metadata
+	in.Seen, _ = c.router.View.Changed()
+	inner, err := consume.New(in, router)
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}

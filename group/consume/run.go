@@ -163,27 +163,35 @@ func (c *Consumer) watchTopics() {
 	}
 }
 
+// A partitionAges is a [Cluster] that knows which partitions are younger than the consumer.
+type partitionAges interface {
+	CreatedLater(partition.ID) bool
+}
+
 // trackPartition starts reading a partition if it exists and is not being read yet, or if its topic
-// was recreated. The caller must hold mu.
+// was recreated. A partition that is younger than the consumer is read from its first record, even
+// if Start is Latest. The caller must hold mu.
 func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t Topic, tp TopicPartition) {
 	switch old := parts[tp]; {
 	case int(tp.Partition) >= t.Partitions: // the partition does not exist at the moment
 	case old == nil:
-		parts[tp] = c.addPartition(tp, partitionIDOf(t, tp.Partition))
+		p := c.addPartition(tp, partitionIDOf(t, tp.Partition))
+		parts[tp] = p
+		if ages, ok := c.cluster.(partitionAges); ok && c.cfg.Start == Latest && ages.CreatedLater(p.id) {
+			p.resetPosition(offsetEpoch{0, log.NoEpoch})
+		}
 	case old.id.Topic != t.ID:
 		parts[tp] = c.replaceRecreatedPartition(old, partitionIDOf(t, tp.Partition))
 	}
 }
 
-// trackTopic tracks all partitions of a topic. Partitions that are added later, and matching topics
-// that are created later, are read from their first record, even if Start is Latest. The caller must
-// hold mu.
+// trackTopic tracks all partitions of a topic. Partitions that are added later are read from their
+// first record, even if Start is Latest. The caller must hold mu.
 func (c *Consumer) trackTopic(parts map[TopicPartition]*partitionState, t Topic) {
-	m := c.subscription.matcher
-	fromStart := parts[TopicPartition{t.Name, 0}] != nil || m != nil && m.CreatedLater(t)
+	known := parts[TopicPartition{t.Name, 0}] != nil
 	for n := range partition.PartitionID(t.Partitions) {
 		tp := TopicPartition{t.Name, n}
-		added := fromStart && parts[tp] == nil
+		added := known && parts[tp] == nil
 		c.trackPartition(parts, t, tp)
 		if added && c.cfg.Start == Latest {
 			parts[tp].resetPosition(offsetEpoch{0, log.NoEpoch})

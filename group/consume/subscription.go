@@ -15,8 +15,6 @@ type patternMatcher interface {
 	WatchMatches(ctx context.Context, update func(names []string))
 	// MatchesSettled reports whether the latest update reflects the client's current metadata.
 	MatchesSettled() bool
-	// CreatedLater reports whether a pattern matches a topic that is younger than the consumer.
-	CreatedLater(Topic) bool
 }
 
 // subscription is the set of topics that Config.Topics currently stands for. It is guarded by the

@@ -17,13 +17,14 @@ import (
 const forbiddenRecheckInterval = time.Minute
 
 // ForConsumer returns the cluster for a consumer with the given configuration. If cfg.Topics has a
-// pattern, the result also resolves it.
+// pattern, the result also resolves it. With StartLatest, it may wait briefly for current metadata.
 func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
+	baseline := r.newBaseline(cfg)
 	if !slices.ContainsFunc(cfg.Topics, topics.IsPattern) {
-		return r
+		return baselineRouter{r, baseline}
 	}
 	p := &patternRouter{
-		Router: r, logger: r.Logger, named: make(map[string]bool), older: make(map[partition.UUID]bool),
+		Router: r, baseline: baseline, logger: r.Logger, named: make(map[string]bool),
 		candidates: make(map[string]*candidate), denied: make(chan struct{}, 1),
 	}
 	if cfg.Group != "" {
@@ -36,11 +37,6 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 			p.named[entry] = true
 		}
 	}
-	for _, t := range r.View.Topics() {
-		if p.matches(t.Config.Name) {
-			p.older[t.ID] = true
-		}
-	}
 	if cfg.Group != "" && r.isKafka() {
 		return &kafkaPatternRouter{patternRouter: p, group: cfg.Group, startLatest: cfg.Start == consume.Latest}
 	}
@@ -51,11 +47,11 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 // client's metadata, so brokers need not know about patterns.
 type patternRouter struct {
 	*Router
+	*baseline
 	logger   *slog.Logger
 	patterns []string
-	named    map[string]bool         // the topics that the consumer lists by name
-	older    map[partition.UUID]bool // the matching topics that existed when the consumer was created
-	denied   chan struct{}           // capacity 1; wakes WatchMatches when a permission is revoked
+	named    map[string]bool // the topics that the consumer lists by name
+	denied   chan struct{}   // capacity 1; wakes WatchMatches when a permission is revoked
 
 	stateMu    sync.Mutex            // guards the fields below
 	candidates map[string]*candidate // by name, as permissions are
@@ -82,11 +78,6 @@ const (
 // matches reports whether the consumer would read a topic only because of a pattern.
 func (p *patternRouter) matches(name string) bool {
 	return !p.named[name] && !topics.IsInternal(name) && topics.MatchAny(p.patterns, name)
-}
-
-// CreatedLater reports whether a pattern matches a topic that is younger than the consumer.
-func (p *patternRouter) CreatedLater(t consume.Topic) bool {
-	return !p.older[t.ID] && p.matches(t.Name)
 }
 
 // MatchesSettled reports whether the latest update of WatchMatches reflects the current metadata.

@@ -59,10 +59,13 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 	}
 	var ends []offsets.PartitionCommit
 	for _, t := range k.View.Topics() {
-		if !k.older[t.ID] || !k.mayBeReadable(t.Config.Name) {
+		if !k.mayBeReadable(t.Config.Name) {
 			continue
 		}
 		for n := range partition.PartitionID(len(t.Partitions)) {
+			if k.CreatedLater(partition.ID{Topic: t.ID, Partition: n}) {
+				break
+			}
 			id, _, end, err := k.Bounds(ctx, t.Config.Name, n)
 			if errors.Is(err, partition.Denied) || err == nil && id.Topic != t.ID {
 				break
