@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/group"
@@ -57,6 +58,11 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 	if _, err := k.DescribeGroup(ctx, k.group); !errors.Is(err, partition.UnknownGroup) {
 		return err
 	}
+	// Kafka still lists a group without members and offsets until its next periodic cleanup.
+	listed, err := k.GroupNames(ctx)
+	if err != nil && !errors.Is(err, partition.Denied) || slices.Contains(listed, k.group) {
+		return err
+	}
 	var ends []offsets.PartitionCommit
 	for _, t := range k.View.Topics() {
 		if !k.mayBeReadable(t.Config.Name) {
@@ -76,6 +82,7 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 		}
 	}
 	if len(ends) == 0 {
+		k.logger.Warn("new group has no topic to commit; if it stops, Kafka forgets its start", "remedy", "use StartEarliest, or create a matching topic")
 		return nil
 	}
 	return k.CommitFor(ctx, k.group, ends)

@@ -19,8 +19,9 @@
 //     offsets.retention.minutes, which is 7 days by default.
 //   - [samsa.StartLatest] also applies to partitions that are added after the group has started.
 //     The group skips records that were written to such a partition before the group discovered it.
-//     Topics that a pattern matches are exempt, provided that the group has members or committed
-//     offsets when it discovers them. Otherwise it counts as new.
+//     Topics that a pattern matches are exempt, unless Kafka has deleted the group, which then counts
+//     as new. Kafka does that within 10 minutes by default if the group has neither members nor
+//     committed offsets. So if a pattern has no match yet, use [samsa.StartEarliest].
 //   - Kafka's configuration determines the session timeout of group members.
 //     ConsumerConfig.SessionTimeout is ignored.
 //   - A [samsa.Group.Commit] that sets some offsets and deletes others is not atomic. A member that

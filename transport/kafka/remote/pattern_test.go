@@ -38,7 +38,9 @@ func TestPatternGroupReadsLaterTopicsFromTheirStart(t *testing.T) {
 			return c
 		}
 		create("orders.eu", "old")
-		orders, users := subscribe("orders.*"), subscribe("users.*")
+		orders, users, items := subscribe("orders.*"), subscribe("users.*"), subscribe("items.*")
+		require.Empty(t, drainValues(ctx, t, items))
+		require.NoError(t, items.Close())
 		require.Empty(t, drainValues(ctx, t, orders))
 		require.Empty(t, drainValues(ctx, t, users))
 
@@ -50,6 +52,8 @@ func TestPatternGroupReadsLaterTopicsFromTheirStart(t *testing.T) {
 
 		create("orders.asia", "while down")
 		require.Equal(t, []string{"while down"}, drainValues(ctx, t, subscribe("orders.*")))
+		create("items.asia", "first match while down")
+		require.Equal(t, []string{"first match while down"}, drainValues(ctx, t, subscribe("items.*")))
 	})
 }
 
