@@ -25,7 +25,7 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 	}
 	p := &patternRouter{
 		Router: r, baseline: baseline, logger: r.Logger, named: make(map[string]bool),
-		candidates: make(map[string]*candidate), denied: make(chan struct{}, 1),
+		candidates: make(map[string]*candidate), probed: make(chan struct{}, 1),
 	}
 	if cfg.Group != "" {
 		p.logger = p.logger.With("group", cfg.Group)
@@ -51,7 +51,8 @@ type patternRouter struct {
 	logger   *slog.Logger
 	patterns []string
 	named    map[string]bool // the topics that the consumer lists by name
-	denied   chan struct{}   // capacity 1; wakes WatchMatches when a permission is revoked
+	probed   chan struct{}   // capacity 1; wakes WatchMatches when a permission has been recorded
+	probes   sync.WaitGroup  // the requests of probeReadPermissions
 
 	stateMu    sync.Mutex            // guards the fields below
 	candidates map[string]*candidate // by name, as permissions are
@@ -91,6 +92,7 @@ func (p *patternRouter) MatchesSettled() bool {
 // WatchMatches calls update with the sorted names of the topics to read, at first and after each
 // change, until ctx is done.
 func (p *patternRouter) WatchMatches(ctx context.Context, update func(names []string)) {
+	defer p.probes.Wait()
 	var current []string
 	for first := true; ; first = false {
 		offset, changed := p.View.Changed()
@@ -115,7 +117,7 @@ func (p *patternRouter) WatchMatches(ctx context.Context, update func(names []st
 		}
 		select {
 		case <-changed:
-		case <-p.denied:
+		case <-p.probed:
 		case <-probeDue:
 		case <-ctx.Done():
 		}
@@ -149,6 +151,7 @@ func (p *patternRouter) updateCandidates() (due []readProbe) {
 			*c = candidate{}
 		}
 		if (c.status == undecided || c.status == forbidden) && !now.Before(c.probeAt) {
+			c.probeAt = now.Add(2 * probeTimeout) // the result arrives earlier, and replaces it
 			// Each attempt uses another partition, in case one of them is offline.
 			due = append(due, readProbe{name, partition.ID{Topic: t.ID, Partition: partition.PartitionID(c.probes % max(1, len(t.Partitions)))}})
 		}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -12,6 +11,7 @@ import (
 const (
 	probeOffset     = log.Offset(1) << 62 // beyond the end of any log, so that a probe transfers no records
 	probeTimeout    = 10 * time.Second
+	probeWait       = time.Second // after that, the subscription proceeds without the pending probes
 	minProbeBackoff = 5 * time.Millisecond
 	maxProbeBackoff = time.Second
 )
@@ -23,16 +23,18 @@ type readProbe struct {
 	id    partition.ID
 }
 
-// probeReadPermissions sends the probes, in one request per broker, and records their results.
+// probeReadPermissions sends the probes, in one request per broker, and records their results. It
+// waits for them only briefly, so that an unreachable broker does not hold up the other topics.
 func (p *patternRouter) probeReadPermissions(ctx context.Context, probes []readProbe) {
 	byLeader := make(map[partition.BrokerID][]readProbe)
 	for _, probe := range probes {
 		st, _ := p.routingState(probe.id)
 		byLeader[st.Leader] = append(byLeader[st.Leader], probe)
 	}
-	var requests sync.WaitGroup
+	done := make(chan struct{}, len(byLeader))
 	for leader, probes := range byLeader {
-		requests.Go(func() {
+		p.probes.Go(func() {
+			defer func() { done <- struct{}{} }()
 			req := partition.ReadRequest{MaxBytes: 1}
 			for _, probe := range probes {
 				req.Partitions = append(req.Partitions, partition.ReadPartition{ID: probe.id, Epoch: log.NoEpoch, From: probeOffset, MaxBytes: 1})
@@ -53,7 +55,14 @@ func (p *patternRouter) probeReadPermissions(ctx context.Context, probes []readP
 			}
 		})
 	}
-	requests.Wait()
+	timeout := time.After(probeWait)
+	for range len(byLeader) {
+		select {
+		case <-done:
+		case <-timeout:
+			return
+		}
+	}
 }
 
 // recordPermission updates a candidate with the code of a request for one of its partitions.
@@ -63,6 +72,10 @@ func (p *patternRouter) recordPermission(topic string, code partition.Code) {
 	c := p.candidates[topic]
 	if c == nil || c.status == ownedByHandlers {
 		return
+	}
+	select {
+	case p.probed <- struct{}{}:
+	default:
 	}
 	switch code {
 	case partition.Denied:
@@ -89,10 +102,6 @@ func (p *patternRouter) absorbDenial(id partition.ID, code partition.Code) parti
 		return code
 	}
 	p.recordPermission(t.Config.Name, code)
-	select {
-	case p.denied <- struct{}{}:
-	default:
-	}
 	return partition.NotAvailable
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -232,4 +233,20 @@ func TestConsumerRejectsUnsupportedPatterns(t *testing.T) {
 	}
 	_, err := client.NewConsumer(samsa.ConsumerConfig{Partitions: []samsa.TopicPartition{{Topic: "orders.*"}}})
 	require.ErrorIs(t, err, samsa.ErrInvalidTopic)
+}
+
+func TestUnreachableLeaderDelaysOnlyItsOwnMatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := samsatest.Start(t, 2)
+		f := &patternFixture{t: t, admin: cluster.Broker(1).Client(), client: cluster.Client()}
+		f.send("1", "orders.eu", "orders.us")
+		require.NoError(t, f.admin.TransferLeader(t.Context(), "orders.eu", 0, 1))
+		require.NoError(t, f.admin.TransferLeader(t.Context(), "orders.us", 0, 2))
+		synctest.Wait()
+		cluster.Delay(2, 0, 4*time.Second)
+		c := f.subscribe(samsa.ConsumerConfig{AllPartitions: true}, "orders.*")
+		require.Equal(t, []string{"orders.eu=1"}, f.drain(c))
+		cluster.Heal()
+		require.Equal(t, []string{"orders.us=1"}, f.drain(c))
+	})
 }
