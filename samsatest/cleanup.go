@@ -26,6 +26,11 @@ func (c *Cluster) RunCleanup(t testing.TB, topic string, after time.Duration) {
 	}
 	k.must(cluster.CheckNotInternal(topic))
 	found := k.requireTopic(topic)
+	for _, table := range c.hooks.Tables.All() {
+		if table.Topic == topic {
+			table.AdvanceClock(after)
+		}
+	}
 	for n := range samsa.PartitionID(len(found.Partitions)) {
 		if found.Config.Compact {
 			k.poll(func() error { return k.compact(topic, partition.ID{Topic: found.ID, Partition: n}, after) })

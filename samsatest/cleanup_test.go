@@ -69,3 +69,27 @@ func TestRunCleanupCompactsEveryReplica(t *testing.T) {
 		}
 	})
 }
+
+func TestTableNoticesTombstoneThatRunCleanupRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{{Name: "in", Compact: true}}})
+		c.Seed(t, "in", samsatest.Record{Key: "a", Value: "1"})
+		decoding := make(chan struct{})
+		table, err := samsa.TypedTopic[string]{Name: "in", Decode: func(value []byte) (string, error) {
+			if string(value) == "slow" {
+				<-decoding
+			}
+			return string(value), nil
+		}}.OpenTable(t.Context(), c.Client())
+		require.NoError(t, err)
+		c.Seed(t, "in", samsatest.Record{Key: "b", Value: "slow"})
+		synctest.Wait()
+		c.Seed(t, "in", samsatest.Record{Key: "a", Tombstone: true})
+		c.RunCleanup(t, "in", 24*time.Hour)
+		close(decoding)
+		c.WaitIdle(t)
+		_, found, err := table.Get("a")
+		require.NoError(t, err)
+		require.False(t, found)
+	})
+}

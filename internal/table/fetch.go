@@ -28,6 +28,7 @@ const (
 type fetcher[V any] struct {
 	router  *cluster.Router
 	name    string
+	clock   *tombstoneClock
 	state   *state[V]
 	view    *view[V]
 	streams map[streamID]*stream
@@ -134,7 +135,7 @@ func (f *fetcher[V]) sendFetches(ctx context.Context) (retryAt time.Time) {
 					retryAt = status.retryAt
 				}
 			case !id.sweep:
-				planned[id], status.inFlight = append(planned[id], c.nextRequest(now, leaders[i].Epoch)), true
+				planned[id], status.inFlight = append(planned[id], c.nextRequest(f.clock.now(), leaders[i].Epoch)), true
 			default:
 				if r, ok := c.nextSweepRequest(); ok {
 					planned[id], status.inFlight = append(planned[id], r), true
@@ -219,7 +220,7 @@ func (f *fetcher[V]) handleFetch(done *fetch) {
 		}
 		err := errRetry
 		if done.err == nil {
-			err = f.handleAnswer(now, done.sweep, r, done.answers[i], done.data[i])
+			err = f.handleAnswer(done.sweep, r, done.answers[i], done.data[i])
 		}
 		if err == nil {
 			status.backoff, status.err = 0, nil
@@ -236,7 +237,7 @@ func (f *fetcher[V]) handleFetch(done *fetch) {
 	}
 }
 
-func (f *fetcher[V]) handleAnswer(now time.Time, sweep bool, r request, a partition.ReadAnswer, data []byte) error {
+func (f *fetcher[V]) handleAnswer(sweep bool, r request, a partition.ReadAnswer, data []byte) error {
 	switch {
 	case a.Code.Retriable(), a.Code == partition.TopicDeleted, a.Code == partition.OutOfRange && sweep:
 		return errRetry
@@ -257,5 +258,5 @@ func (f *fetcher[V]) handleAnswer(now time.Time, sweep bool, r request, a partit
 	if sweep {
 		return f.state.handleSweepResponse(r, batches)
 	}
-	return f.state.handleResponse(now, r, a, batches)
+	return f.state.handleResponse(f.clock.now(), r, a, batches)
 }

@@ -17,6 +17,7 @@ type Table[V any] struct {
 	*view[V]
 	router  *cluster.Router
 	name    string
+	clock   tombstoneClock
 	stop    context.CancelFunc
 	stopped chan struct{}
 }
@@ -37,7 +38,7 @@ func Open[V any](ctx context.Context, router *cluster.Router, name string, decod
 	go func() {
 		defer close(t.stopped)
 		defer unregister()
-		f := fetcher[V]{router: router, name: name, state: newState(decode), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
+		f := fetcher[V]{router: router, name: name, clock: &t.clock, state: newState(decode), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
 		f.run(runCtx)
 		t.publish(nil, status{err: cluster.ErrClosed})
 	}()

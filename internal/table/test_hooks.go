@@ -1,6 +1,11 @@
 package table
 
-import "github.com/samsalog/samsa/internal/testhook"
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa/internal/testhook"
+)
 
 // registerTestHooks lets package samsatest wait for the table and its watchers, if the client belongs
 // to a test cluster.
@@ -10,8 +15,16 @@ func (t *Table[V]) registerTestHooks() (unregister func()) {
 		return func() {}
 	}
 	t.observed = true
-	return hooks.Tables.Add(testhook.Table{Topic: t.name, Sync: t.Sync, BusyWatchers: t.busyWatchers})
+	return hooks.Tables.Add(testhook.Table{Topic: t.name, Sync: t.Sync, BusyWatchers: t.busyWatchers, AdvanceClock: t.clock.advance})
 }
+
+// A tombstoneClock measures the time in which tombstones expire. Package samsatest advances it when
+// it makes them expire early.
+type tombstoneClock struct{ ahead atomic.Int64 }
+
+func (c *tombstoneClock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+func (c *tombstoneClock) advance(d time.Duration) { c.ahead.Add(int64(d)) }
 
 // watcherGoroutine returns the ID of the calling goroutine, or 0 outside a test cluster.
 func (v *view[V]) watcherGoroutine() int64 {

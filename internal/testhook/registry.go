@@ -129,6 +129,8 @@ type Table struct {
 	Sync  func(context.Context) error
 	// BusyWatchers returns the IDs of the goroutines whose Watch loops have changes to process.
 	BusyWatchers func() []int64
+	// AdvanceClock tells the table that its topic is about to be compacted as if d had passed.
+	AdvanceClock func(d time.Duration)
 }
 
 // A Handler is a call of handle.Run that has not returned.
