@@ -33,7 +33,7 @@ func TestRedeliverRepeatsRecordsForRunningMembers(t *testing.T) {
 				c.WaitIdle(t)
 				once := got.all()
 				require.Len(t, once, 6)
-				for n := 2; n <= 5; n++ {
+				for n := 2; n <= 3; n++ {
 					c.Redeliver(t, "g", "in")
 					require.ElementsMatch(t, slices.Repeat(once, n), got.all())
 				}

@@ -11,11 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
 
 func TestHelpersKeepRecordsInWaitTopic(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	const week = 7 * 24 * time.Hour
 	for name, act := range map[string]func(t *testing.T, c *samsatest.Cluster, stop func()){
 		"RunCleanup": func(t *testing.T, c *samsatest.Cluster, stop func()) {

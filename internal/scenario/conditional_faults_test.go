@@ -138,6 +138,7 @@ func disruptOrdersLeader(ctx context.Context, t *testing.T, rng *rand.Rand, c *s
 }
 
 func TestConditionalAppendsAreLinearizableUnderFaults(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	for seed := range uint64(sample.Of(20)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			withReplicatedOrders(t, func(ctx context.Context, t *testing.T, c *samsatest.Cluster, shared *samsa.Producer, leader samsa.BrokerID) {

@@ -16,6 +16,7 @@ import (
 // Whatever happens to the topic and to the link, a table that has synced must equal the model: the
 // latest value of each key among the records that the topic still stores.
 func TestTableAgreesWithModel(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	for seed := range uint64(sample.Of(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := pricesConfig
