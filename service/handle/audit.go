@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 const (
@@ -102,21 +101,30 @@ func (r *runner) cleanUpRevokedPartitions(states []*partitionState) {
 		}
 		r.mu.Lock()
 		open, topicID := s.window.UnfinishedOffsets(), s.topicID
-		var jobs backlog.Summary
-		if s.wait.index != nil {
-			jobs = s.wait.index.Checkpoint().Summary
-		}
 		r.mu.Unlock()
-		if n := jobs.Waiting + jobs.Scheduled; n > 0 { // if the topic has been recreated, its next owner reports them
-			if _, err := r.partitionHandle(s).Info(ctx); errors.Is(err, samsa.ErrUnknownTopic) {
-				s.counters.addN(outcomeExpired, n)
-				r.cfg.Logger.Error("open records expired", "topic", s.tp.Topic, "partition", s.tp.Partition, "records", n,
-					"wait_topic", s.wait.log.topic, "group", r.cfg.Group)
-			}
-		}
+		r.reportJobsOfDeletedTopic(ctx, s)
 		if len(open) > 0 && topicWasDeleted(ctx, r.partitionHandle(s), topicID, open[0]) {
 			r.reportExpiredRecords(s, open)
 		}
+	}
+}
+
+// reportJobsOfDeletedTopic reports the jobs of a revoked partition if its topic has been deleted.
+func (r *runner) reportJobsOfDeletedTopic(ctx context.Context, s *partitionState) {
+	r.mu.Lock()
+	wait, jobs := s.wait, 0
+	if wait.index != nil {
+		c := wait.index.Checkpoint()
+		jobs = c.Waiting + c.Scheduled
+	}
+	r.mu.Unlock()
+	if jobs == 0 {
+		return
+	}
+	id, _, _, err := wait.log.router.Bounds(ctx, s.tp.Topic, s.tp.Partition)
+	if errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition) || err == nil && id.Topic != wait.topicID {
+		s.counters.addN(outcomeExpired, jobs)
+		r.cfg.Logger.Error("open records expired", "topic", s.tp.Topic, "partition", s.tp.Partition, "records", jobs, "wait_topic", wait.log.topic, "group", r.cfg.Group)
 	}
 }
 

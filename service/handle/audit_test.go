@@ -50,6 +50,7 @@ func TestUnfinishedRecordsOfDeletedTopicAreReported(t *testing.T) {
 		require.NoError(f, f.client.DeleteTopic(f.Context(), "refunds"))
 		time.Sleep(time.Minute)
 		f.requireLogged(1, `expired" topic=orders partition=0 records=1`)
+		f.requireLogged(1, `discarded" topic=orders partition=0 records=1`)
 		f.requireLogged(1, `expired" topic=refunds partition=0 records=1`)
 	})
 }

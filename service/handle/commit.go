@@ -11,9 +11,14 @@ import (
 	"github.com/samsalog/samsa"
 )
 
-// waitLogFlushTimeout is how long a commit waits for writes to wait logs. It then leaves out the
-// partitions whose writes are still pending.
-const waitLogFlushTimeout = 5 * time.Second
+// These are the times to wait for writes to wait logs. Those of a commit and of a handover must fit in
+// the 5 s that Consumer.Close has.
+const (
+	commitFlushTimeout   = time.Second
+	handoverFlushTimeout = 2 * time.Second
+	shutdownFlushTimeout = 5 * time.Second
+	maxCommitHoldTime    = 30 * time.Second // afterwards the partition stops, which limits the duplicates
+)
 
 var errWaitLogBehind = errors.New("the wait topic has not acknowledged its writes")
 
@@ -70,23 +75,17 @@ func (r *runner) commitPositions(ctx context.Context, states ...*partitionState)
 	return errors.Join(err, omitted)
 }
 
-// proveOwnership returns nil if a commit shows that this member still owns a partition. If the
-// partition is not running yet, it repeats the commit that it has found.
-func (r *runner) proveOwnership(s *partitionState, found samsa.Position, running bool) error {
+// proveOwnership repeats the commit that a new owner has found. It returns nil only if this member
+// still owns the partition.
+func (r *runner) proveOwnership(s *partitionState, found samsa.Position) error {
 	r.commitLock <- struct{}{}
 	defer func() { <-r.commitLock }()
-	r.mu.Lock()
-	commit := pendingCommit{partition: s, position: found, positionVersion: -1}
-	if running {
-		commit.position = s.window.Position(time.Now())
-	}
-	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(s.wait.ctx, r.commitTimeout)
 	defer cancel()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return r.sendCommit(ctx, commit)
+	return r.sendCommit(ctx, pendingCommit{partition: s, position: found, positionVersion: -1})
 }
 
 // pendingCommits returns the positions that have changed since their last commit, sorted by topic
@@ -110,18 +109,56 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 			pending = append(pending, pendingCommit{s, pos, s.window.Version(), s.window.PendingWrites()})
 		}
 	}
-	isBlocked := func(d pendingCommit) bool { return d.written != nil && !d.written() }
-	r.awaitProgress(waitLogFlushTimeout, func() bool {
-		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return isBlocked(d) && d.partition.wait.writing })
+	r.awaitProgress(commitFlushTimeout, func() bool {
+		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return d.isBlocked() && d.partition.wait.writing })
 	})
-	if slices.ContainsFunc(pending, isBlocked) {
-		omitted = errWaitLogBehind
+	allowed := pending[:0]
+	for _, d := range pending {
+		if d.isBlocked() {
+			omitted = errWaitLogBehind
+		}
+		if d, ok := r.allowedCommit(d); ok {
+			allowed = append(allowed, d)
+		}
 	}
-	pending = slices.DeleteFunc(pending, func(d pendingCommit) bool { return isBlocked(d) || d.partition.noLongerAssigned })
+	pending = allowed
 	slices.SortFunc(pending, func(a, b pendingCommit) int {
 		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
 	return pending, omitted
+}
+
+func (d *pendingCommit) isBlocked() bool { return d.written != nil && !d.written() }
+
+// allowedCommit returns d if the partition's wait log allows it. Otherwise it holds d for a later
+// call, and returns the position that it has held before if that is allowed by now, so that a slow log
+// only delays commits. The caller must hold r.mu.
+func (r *runner) allowedCommit(d pendingCommit) (allowed pendingCommit, ok bool) {
+	s := d.partition
+	switch held := s.wait.heldCommit; {
+	case s.noLongerAssigned:
+	case !d.isBlocked():
+		s.wait.heldCommit = nil
+		return d, true
+	case held == nil:
+		s.wait.heldCommit, s.wait.heldSince = &d, time.Now()
+	case !held.isBlocked():
+		s.wait.heldCommit, s.wait.heldSince = &d, time.Now()
+		return *held, true
+	case !s.wait.behind && time.Since(s.wait.heldSince) > maxCommitHoldTime:
+		s.wait.behind = true
+		r.cfg.Logger.Warn("wait topic not writable; its partition is paused", "group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition,
+			"wait_topic", s.wait.log.topic)
+	}
+	return pendingCommit{}, false
+}
+
+// awaitWrites waits until the given partitions have written everything to their wait logs, for at
+// most timeout. The caller must hold r.mu.
+func (r *runner) awaitWrites(timeout time.Duration, states []*partitionState) {
+	r.awaitProgress(timeout, func() bool {
+		return !slices.ContainsFunc(states, func(s *partitionState) bool { return s.wait.writing })
+	})
 }
 
 // awaitProgress waits until done returns true, for at most timeout. The caller must hold r.mu.

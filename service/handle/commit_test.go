@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 // The runner still has state for a partition that is not assigned to it. It must drop that
@@ -45,6 +46,14 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	require.ErrorIs(t, states[0].ctx.Err(), context.Canceled)
 	require.False(t, states[1].noLongerAssigned)
 	require.NoError(t, r.commitPositions(ctx))
+
+	// The jobs that a former owner rejects may be those of its successor. Deleting them from this
+	// nil log would panic.
+	stale, entry := backlog.NewReplay(0, backlog.Takeover{TopicID: [16]byte{1}}, backlog.NewBudget()), new(backlog.Payload).Entry()
+	require.NoError(t, stale.Apply(0, entry.Key, entry.Value, nil))
+	lost := r.addPartition(samsa.Position{TopicPartition: states[0].tp})
+	require.ErrorIs(t, r.deleteRejectedJobs(lost, &openedWaitLog{replay: stale}, lost.wait.takeover), samsa.ErrNotAssigned)
+
 	got, err := r.consumer.Committed(ctx)
 	require.NoError(t, err)
 	require.EqualValues(t, 0, got[0].Offset)

@@ -58,7 +58,7 @@
 //
 // After a record has exhausted its attempts, later records with its key get one attempt each until
 // one of them succeeds. This rule does not apply while all other records of the partition are
-// failing too.
+// failing too, or while 150 of them are waiting.
 //
 // A record may crash the process, for example by using too much memory. After a partition's owner
 // has crashed three times in a row, its next records run one at a time while all other handlers of

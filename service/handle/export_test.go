@@ -1,6 +1,8 @@
 package handle
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/samsalog/samsa/service/internal/backlog"
@@ -14,4 +16,17 @@ func LimitScheduledIndex(t *testing.T, n int) {
 		b.MaxScheduled = n
 		return b
 	}
+}
+
+// MemoryUsage returns the bytes and the jobs that the runners have charged to their budgets.
+func (s *Stats) MemoryUsage() (bytes, jobs int) {
+	s.mu.Lock()
+	runners := slices.Collect(maps.Keys(s.runners))
+	s.mu.Unlock()
+	for _, r := range runners {
+		r.mu.Lock()
+		bytes, jobs = bytes+r.memoryBudget.usedBytes, jobs+r.jobBudget.Used()
+		r.mu.Unlock()
+	}
+	return bytes, jobs
 }

@@ -223,3 +223,15 @@ func (f *fixture) awaitCompaction(topic string, want int) {
 func fastCompactionTopicConfig(name string) samsa.TopicConfig {
 	return samsa.TopicConfig{Name: name, Compact: true, MaxCompactionLag: time.Minute, TombstoneRetention: time.Minute}
 }
+
+func keyed(key, value string) samsa.Record {
+	return samsa.Record{Topic: "orders", Key: []byte(key), Value: []byte(value)}
+}
+
+func withBrokers(t *testing.T, n int, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{T: t, cluster: samsatest.Start(t, n)}
+		f.client = f.cluster.Client()
+		test(f)
+	})
+}

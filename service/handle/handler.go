@@ -34,6 +34,12 @@ func Typed[T any](topic samsa.TypedTopic[T], fn func(context.Context, T) error) 
 // RunTyped calls [Run] with the handler that [Typed] returns for topic and fn. If cfg.Topics is
 // empty, it consumes just that topic.
 func RunTyped[T any](ctx context.Context, client *samsa.Client, cfg Config, topic samsa.TypedTopic[T], fn func(context.Context, T) error) error {
+	if fn == nil {
+		return errNilHandler
+	}
+	if topic.Decode == nil {
+		return fmt.Errorf("handle: typed topic %q has no Decode function", topic.Name)
+	}
 	if len(cfg.Topics) == 0 {
 		cfg.Topics = []string{topic.Name}
 	}

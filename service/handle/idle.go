@@ -57,7 +57,7 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 		}
 		switch {
 		case state.Busy != "":
-		case s.wait.restoring || s.wait.writing || s.wait.loading:
+		case s.wait.restoring || s.wait.writing || status.Loading:
 			state.Busy = fmt.Sprintf("is using the wait topic of %s/%d", s.tp.Topic, s.tp.Partition)
 		case status.Runnable, s.window.Throttled(now):
 			state.Busy = fmt.Sprintf("has records of %s/%d to start", s.tp.Topic, s.tp.Partition)

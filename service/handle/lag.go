@@ -30,10 +30,14 @@ type Lag struct {
 // Ages are based on record timestamps. If the oldest record's timestamp is missing or in the
 // future, the following records are used instead. If a backfilled record is far older than the
 // topic's Retention, the age is reported as the Retention.
+//
+// A scheduled record in a wait topic counts from when it is due. Those of a partition that no handler
+// has found due yet, because none is running or free, count as one record.
 func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]Lag, error) {
 	parts := slices.Clone(info.Partitions)
 	slices.SortStableFunc(parts, func(a, b samsa.GroupPartition) int { return cmp.Compare(a.Topic, b.Topic) })
 	var all []Lag
+	jobAges := make(map[string]time.Duration) // by topic; Retention does not cap them
 	ages := lagAgeEstimator{client: client}
 	for _, p := range parts {
 		if last := len(all) - 1; last < 0 || all[last].Topic != p.Topic && last < maxLagTopics {
@@ -45,19 +49,39 @@ func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]L
 		}
 		l.Incomplete = l.Incomplete || p.End < 0
 		first, records := window.Lag(p)
+		overdue, age := waitLogLag(p, time.Now())
+		l.Records, jobAges[l.Topic] = l.Records+records+overdue, max(jobAges[l.Topic], age)
 		if records == 0 {
 			continue
 		}
-		l.Records += records
 		var err error
 		if l.Age, err = ages.maxAge(ctx, l.Age, p, first); err != nil {
 			return nil, err
 		}
 	}
 	for i, l := range all {
-		all[i].Age = capAgeAtRetention(ctx, client, l)
+		all[i].Age = max(capAgeAtRetention(ctx, client, l), jobAges[l.Topic])
 	}
 	return all, nil
+}
+
+// waitLogSlack is how outdated the times in a commit may be while its handlers are on time.
+const waitLogSlack = 5 * time.Second
+
+// waitLogLag returns how long the oldest record in a partition's wait log has waited. overdue is 1 if
+// scheduled records are due that the commit does not count as waiting; their number is unknown.
+func waitLogLag(p samsa.GroupPartition, now time.Time) (overdue samsa.Offset, age time.Duration) {
+	c := window.ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).Checkpoint
+	if c == nil {
+		return 0, 0
+	}
+	if late := now.Sub(time.Unix(c.NextDue, 0)); c.Scheduled > 0 && late > waitLogSlack {
+		overdue, age = 1, late
+	}
+	if waited := now.Sub(time.Unix(c.WaitingSince+1, 0)); c.Waiting > 0 && waited > waitLogSlack {
+		age = max(age, waited)
+	}
+	return overdue, age
 }
 
 // Topics beyond the first maxLagTopics are reported together as otherTopicsLabel. Client and broker

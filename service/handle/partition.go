@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -46,7 +47,7 @@ type partitionState struct {
 }
 
 func (s *partitionState) canStartAttempts() bool {
-	return s.initialCommitDone && !s.revoking && !s.noLongerAssigned && s.staleHandlers == 0
+	return s.initialCommitDone && !s.revoking && !s.noLongerAssigned && s.staleHandlers == 0 && !s.wait.behind
 }
 
 // onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
@@ -80,7 +81,7 @@ func (r *runner) onAssigned(tps []samsa.TopicPartition) {
 		default:
 			r.addPartition(pos)
 		}
-		_, hasWaitTopic := slices.BinarySearch(existing, waitTopicName(r.cfg.Group, pos.Topic))
+		_, hasWaitTopic := slices.BinarySearch(existing, topics.WaitTopic(r.cfg.Group, pos.Topic))
 		if s := r.partitions[pos.TopicPartition]; s != nil && (hasWaitTopic || s.wait.takeover.Checkpoint != nil) {
 			r.beginRestore(s)
 		}
@@ -156,9 +157,7 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 		}
 		return running
 	})
-	r.awaitProgress(waitLogFlushTimeout, func() bool {
-		return !slices.ContainsFunc(revoking, func(s *partitionState) bool { return s.wait.writing })
-	})
+	r.awaitWrites(handoverFlushTimeout, revoking)
 	for _, s := range revoking {
 		s.window.Release()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -96,6 +97,9 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 	if fn.single == nil {
 		return errNilHandler
 	}
+	if client == nil {
+		return errors.New("handle: the client is nil")
+	}
 	activity := newActivityReporter(client, cfg.Group)
 	defer activity.unregister()
 	if err := createDeadLetterTopics(ctx, client, cfg.Group); err != nil {
@@ -170,6 +174,7 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 	}
 	stuck := r.awaitHandlers(cancelHandlers, func() int { return r.runningAttempts })
 	r.shutdownWaitDone = true
+	r.awaitWrites(shutdownFlushTimeout, slices.Collect(maps.Values(r.partitions)))
 	r.mu.Unlock()
 	stop()
 	committer.Wait()

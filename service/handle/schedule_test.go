@@ -69,9 +69,9 @@ func TestScheduledRecordWaitsForAYear(t *testing.T) {
 	}
 }
 
-// The index has room for 100 of the records, and finds the others by scanning the wait topic.
+// The index has room for 200 of the records, and finds the others by scanning the wait topic.
 func TestScheduledRecordsBeyondTheIndexStartOnTime(t *testing.T) {
-	handle.LimitScheduledIndex(t, 200) // half of it is the share of "mail.again"
+	handle.LimitScheduledIndex(t, 200)
 	withFixture(t, func(f *fixture) {
 		const records = 1000
 		begun, recs := time.Now(), numbered(records, strconv.Itoa)
@@ -114,6 +114,7 @@ func TestScheduledRecordRunsOnceAfterResetOrGroupDeletion(t *testing.T) {
 					} else {
 						require.NoError(f, f.client.Group("mail").Reset(f.Context(), start))
 					}
+					f.runHandlersBriefly(cfg, f.recordingHandler("early "))
 					f.startHandlers(cfg, f.recordingHandler(""))
 					time.Sleep(2 * time.Minute)
 					f.requireHandled("a")
@@ -172,5 +173,73 @@ func TestSendRefusesScheduleThatTopicCannotKeep(t *testing.T) {
 				require.ErrorContains(f, err, tc.problem)
 			}
 		}
+	})
+}
+
+func TestScanDeletesNoScheduledRecord(t *testing.T) {
+	handle.LimitScheduledIndex(t, 200)
+	withFixture(t, func(f *fixture) {
+		recs := []samsa.Record{scheduled("first", "0", 20*time.Minute)}
+		for i := 1; i < 300; i++ {
+			recs = append(recs, scheduled(strconv.Itoa(i), strconv.Itoa(i), time.Minute))
+		}
+		f.produce(recs...)
+		var got successLog
+		f.startHandlers(mailGroupConfig("orders"), got.handle)
+		time.Sleep(2 * time.Minute)
+		f.cluster.RunCleanup(f, f.waitTopic(), 0)
+		time.Sleep(20 * time.Minute)
+		f.requireLogged(0, "level=")
+		got.requireEachOnceInOrder(f, recs)
+	})
+}
+
+func TestPostponedScheduledRecordKeepsItsPlaceAcrossRestart(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		first, second := scheduled("k", "first", time.Minute), keyed("k", "second")
+		f.produce(first)
+		stop := f.startHandlers(mailGroupConfig("orders"), func(context.Context, samsa.Record) error { return handle.Later(5*time.Minute, nil) })
+		time.Sleep(2 * time.Minute)
+		f.produce(second)
+		time.Sleep(time.Minute)
+		require.NoError(f, stop())
+		var got successLog
+		f.startHandlers(mailGroupConfig("orders"), got.handle)
+		time.Sleep(10 * time.Minute)
+		got.requireEachOnceInOrder(f, []samsa.Record{first, second})
+	})
+}
+
+func TestDueRecordDoesNotOvertakeWaitingOnes(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		first, second, third := keyed("k", "first"), keyed("k", "second"), scheduled("k", "third", 10*time.Second)
+		f.produce(first)
+		begun := time.Now()
+		var got successLog
+		f.startHandlers(mailGroupConfig("orders"), func(ctx context.Context, rec samsa.Record) error {
+			if time.Since(begun) < time.Minute {
+				return handle.Later(time.Minute, nil)
+			}
+			return got.handle(ctx, rec)
+		})
+		time.Sleep(time.Second)
+		f.produce(third)
+		time.Sleep(time.Second)
+		f.produce(second)
+		time.Sleep(2 * time.Minute)
+		got.requireEachOnceInOrder(f, []samsa.Record{first, second, third})
+	})
+}
+
+func TestScheduledRecordsSurviveRewind(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.produce(scheduled("k", "expired", time.Minute))
+		f.startHandlers(mailGroupConfig("orders"), f.recordingHandler(""))
+		time.Sleep(2 * time.Second)
+		f.expireOrders()
+		f.produce(keyed("k", "now"), scheduled("k", "kept", time.Minute))
+		f.cluster.Redeliver(f, "mail", "orders")
+		time.Sleep(2 * time.Minute)
+		f.requireHandled("now", "now", "expired", "kept")
 	})
 }

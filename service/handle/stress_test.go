@@ -164,6 +164,7 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 		}
 		members[i] = s.startMember(ctx, memberClient)
 	}
+	require.NoError(t, s.cluster.WaitAssigned(ctx, "mail", len(members)))
 	begun, changes := time.Now(), 0
 	for ; ; changes++ {
 		time.Sleep(rand.N(20 * time.Second))

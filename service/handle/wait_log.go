@@ -2,15 +2,13 @@ package handle
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -29,14 +27,6 @@ var (
 	errBadWaitTopic   = errors.New("the wait topic must be compacted, without CompactAndDelete")
 	errWaitLogChanged = errors.New("the wait topic was deleted")
 )
-
-// waitTopicName returns the name of the topic that holds a group's waiting records of a source topic.
-// Keep the format in sync with topics.BelongsToHandlers.
-func waitTopicName(group, source string) string {
-	sum := sha256.Sum256([]byte(group + "/" + source))
-	suffix := fmt.Sprintf(".wait-%x", sum[:8])
-	return group[:min(len(group), maxNameBytes-len(suffix))] + suffix
-}
 
 // A waitLog is one partition of a wait topic; see package backlog.
 type waitLog struct {
@@ -57,7 +47,7 @@ func newWaitLogProducer(client *samsa.Client) (*samsa.Producer, error) {
 
 // findWaitLog returns the wait log of a source partition.
 func (r *runner) findWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
-	l := &waitLog{router: cluster.Of(r.client).Router, producer: r.waitLogProducer, topic: waitTopicName(r.cfg.Group, source.Topic)}
+	l := &waitLog{router: cluster.Of(r.client).Router, producer: r.waitLogProducer, topic: topics.WaitTopic(r.cfg.Group, source.Topic)}
 	var err error
 	l.id, err = l.router.ResolvePartition(ctx, l.topic, source.Partition)
 	if errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition) {
@@ -77,7 +67,7 @@ func (r *runner) createWaitLog(ctx context.Context, source samsa.TopicPartition)
 	if l, err := r.findWaitLog(ctx, source); !errors.Is(err, errNoWaitLog) {
 		return l, err
 	}
-	router, name := cluster.Of(r.client).Router, waitTopicName(r.cfg.Group, source.Topic)
+	router, name := cluster.Of(r.client).Router, topics.WaitTopic(r.cfg.Group, source.Topic)
 	t, err := router.Find(ctx, source.Topic)
 	if err != nil {
 		return nil, err
@@ -85,21 +75,19 @@ func (r *runner) createWaitLog(ctx context.Context, source samsa.TopicPartition)
 	if _, exists := router.View.Topic(name); exists {
 		err = r.client.AddPartitions(ctx, name, len(t.Partitions))
 	} else {
-		err = r.client.CreateTopic(ctx, samsa.TopicConfig{
+		cfg := samsa.TopicConfig{
 			Name: name, Partitions: len(t.Partitions), Compact: true, MaxBatchBytes: initialMaxBatchBytes, TombstoneRetention: waitLogTombstoneRetention,
-		})
+		}
+		if t.Config.Replicas > 3 || t.Config.MinISR > 2 { // more than the defaults
+			cfg.Replicas, cfg.MinISR = t.Config.Replicas, t.Config.MinISR
+		}
+		err = r.client.CreateTopic(ctx, cfg)
 	}
 	l, findErr := r.findWaitLog(ctx, source) // another member may have been faster
 	if findErr != nil && err != nil {
 		return nil, err
 	}
 	return l, findErr
-}
-
-// fingerprint distinguishes the log from that of a deleted topic with the same name.
-func (l *waitLog) fingerprint() uint32 {
-	sum := sha256.Sum256(l.id.Topic[:])
-	return binary.BigEndian.Uint32(sum[:])
 }
 
 func (l *waitLog) exists() bool {
@@ -127,8 +115,8 @@ func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.O
 
 // end returns an offset above every entry that has been acknowledged so far. It takes a write to find
 // one, because a deposed leader could report an outdated high watermark.
-func (l *waitLog) end(ctx context.Context, owner backlog.Owner) (samsa.Offset, error) {
-	offsets, err := l.append(ctx, backlog.ID{Owner: owner}.AppendTombstones(nil, math.MaxInt64, false))
+func (l *waitLog) end(ctx context.Context) (samsa.Offset, error) {
+	offsets, err := l.append(ctx, backlog.ID{}.AppendTombstones(nil, math.MaxInt64, false)) // no job has this ID
 	return offsets[0] + 1, err
 }
 

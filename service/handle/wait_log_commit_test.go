@@ -65,8 +65,7 @@ func TestCommitWaitsForTombstones(t *testing.T) {
 		direct.produce(recs[1])
 		time.Sleep(30 * time.Second)
 		got.requireEachOnceInOrder(t, recs)
-		_ = stop()              // its last commit fails
-		time.Sleep(time.Minute) // it may have had no time to leave the group
+		require.NoError(t, stop())
 
 		var repeated successLog
 		direct.runHandlersBriefly(mailGroupConfig("orders"), repeated.handle)

@@ -16,7 +16,7 @@ import (
 // log. Unless thorough is true, it disregards records that have stalled only because time has passed.
 // The caller must hold r.mu.
 func (r *runner) moveWaitingRecords(s *partitionState, now time.Time, thorough bool) {
-	if s.isRequeueTopic || s.wait.restoring || s.wait.ctx.Err() != nil {
+	if s.wait.restoring || s.wait.ctx.Err() != nil {
 		return
 	}
 	scarce := r.isMemoryScarce(s)
@@ -30,8 +30,7 @@ func (r *runner) moveWaitingRecords(s *partitionState, now time.Time, thorough b
 	if s.wait.index == nil || !s.canStartAttempts() || r.stopping {
 		return
 	}
-	if !s.wait.loading && s.window.WantsLoad(now, scarce) {
-		s.wait.loading = true
+	if s.window.WantsLoad(now, scarce) {
 		plan := s.window.PlanLoad(now)
 		r.background.Go(func() { r.load(s, plan) })
 	}
@@ -67,6 +66,7 @@ func (r *runner) writeLoop(s *partitionState) {
 			break
 		}
 		s.wait.storeAfter = later(s.wait.storeAfter, time.Now().Add(retryDelay))
+		s.wait.behind = false
 		r.addMemoryUsage(s, -s.window.Written(time.Now(), write, offsets))
 		r.resumePartition(s)
 		r.progress.Broadcast()
@@ -124,11 +124,15 @@ func (r *runner) load(s *partitionState, plan []*backlog.Job) {
 	payloads, err := s.wait.log.read(s.wait.ctx, plan)
 	read := make([]window.LoadedJob, len(payloads))
 	for i, p := range payloads {
-		if p != nil {
+		if p == nil {
+			r.cfg.Logger.Warn("record missing from a wait topic", "group", r.cfg.Group, "wait_topic", s.wait.log.topic, "partition", s.tp.Partition, "offset", plan[i].At)
+			continue
+		}
+		if !p.Requeued {
 			p.Record.Topic, p.Record.Partition = s.tp.Topic, s.tp.Partition
 			cluster.SetRecordTopicID(&p.Record, p.TopicID)
-			read[i] = window.LoadedJob{ID: p.ID, Item: &window.Item{Record: p.Record, Bytes: recordSize(&p.Record)}}
 		}
+		read[i] = window.LoadedJob{ID: p.ID, Item: &window.Item{Record: p.Record, Returns: p.Returns, Bytes: recordSize(&p.Record)}}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,13 +141,12 @@ func (r *runner) load(s *partitionState, plan []*backlog.Job) {
 		return
 	}
 	r.addMemoryUsage(s, s.window.Load(time.Now(), plan, read))
-	s.wait.loading = false
 	r.resumePartition(s)
 }
 
 // scanForScheduledJobs finds the scheduled jobs that did not fit in the index before.
 func (r *runner) scanForScheduledJobs(s *partitionState, scan *backlog.Replay) {
-	end, err := s.wait.log.end(s.wait.ctx, s.wait.index.Owner())
+	end, err := s.wait.log.end(s.wait.ctx)
 	if err == nil {
 		_, err = s.wait.log.replay(s.wait.ctx, scan, end)
 	}

@@ -3,11 +3,13 @@ package handle
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -25,15 +27,19 @@ type waitLogState struct {
 	takeover window.Commit  // the commit that this owner found
 	log      *waitLog       // nil until the log is open
 	index    *backlog.Index // likewise
+	topicID  [16]byte       // of the source topic; likewise
 
 	restoring  bool      // the partition is paused until the log has been replayed
 	writing    bool      // a goroutine is opening the log or writing to it
-	loading    bool      // a goroutine is reading jobs
+	behind     bool      // commits have long been waiting for a write, so no attempts start
 	refused    bool      // the log exists and may have jobs, but could not be opened
 	storeAfter time.Time // no record is moved to the log before this time, because that has failed
+
+	heldCommit *pendingCommit // the oldest position that waits for a write
+	heldSince  time.Time
 }
 
-// An openedWaitLog is a wait log that has been replayed and cleared of invalid jobs.
+// An openedWaitLog is a wait log that has been replayed.
 type openedWaitLog struct {
 	log        *waitLog
 	topicID    [16]byte
@@ -69,7 +75,7 @@ func (r *runner) restore(s *partitionState) error {
 	c := s.wait.takeover
 	seekedTo := c.ResumeOffset()
 	log, err := r.findWaitLog(s.wait.ctx, s.tp)
-	if c.Checkpoint != nil && (errors.Is(err, errNoWaitLog) || err == nil && log.fingerprint() != c.Checkpoint.Log) {
+	if c.Checkpoint != nil && (errors.Is(err, errNoWaitLog) || err == nil && backlog.Fingerprint(log.id.Topic) != c.Checkpoint.Log) {
 		r.reportDeletedWaitLog(s, c.Checkpoint)
 		c = c.WithoutWaitLog()
 	}
@@ -79,7 +85,10 @@ func (r *runner) restore(s *partitionState) error {
 		seekedTo = c.Offset
 	}
 	if err == nil {
-		opened, err = r.openWaitLog(s, log, c, false)
+		opened, err = r.openWaitLog(s, log, c)
+	}
+	if err == nil {
+		err = r.deleteRejectedJobs(s, opened, c)
 	}
 	if isRefusal(err) {
 		r.warnAboutRefusal(s, err)
@@ -96,7 +105,7 @@ func (r *runner) restore(s *partitionState) error {
 		s.wait.storeAfter = time.Now().Add(waitLogRefusalDelay)
 	}
 	from, expired := c.Offset, []samsa.Offset(nil)
-	if opened != nil {
+	if err == nil {
 		r.attachWaitLog(s, opened)
 		from, expired = s.window.Restore(c, opened.replay.Rescued())
 	}
@@ -104,10 +113,10 @@ func (r *runner) restore(s *partitionState) error {
 		_ = r.consumer.Seek(s.tp, from)
 	}
 	r.reportExpiredRecords(s, expired)
-	s.wait.restoring, s.initialCommitStarted = false, opened != nil
+	s.wait.restoring, s.initialCommitStarted = false, err == nil
 	r.resumePartition(s)
 	r.mu.Unlock()
-	if opened != nil {
+	if err == nil {
 		r.commitTakeover(s)
 	}
 	return nil
@@ -125,14 +134,15 @@ func (r *runner) awaitStartOffset(s *partitionState) (window.Commit, error) {
 	return window.Commit{}, s.wait.ctx.Err()
 }
 
-// openWhileRunning gives a wait log to a partition that has been running without one.
+// openWhileRunning gives a wait log to a partition that has been running without one. If the log
+// turns out to have jobs, the member rejoins, because they may belong before records that it has read.
 func (r *runner) openWhileRunning(s *partitionState) {
 	ctx, cancel := context.WithTimeout(s.wait.ctx, waitLogOpenTimeout)
 	defer cancel()
 	var opened *openedWaitLog
 	log, err := r.createWaitLog(ctx, s.tp)
 	if err == nil {
-		opened, err = r.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog(), true)
+		opened, err = r.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog())
 	}
 	delay := waitLogRetryDelay
 	if isRefusal(err) {
@@ -143,19 +153,24 @@ func (r *runner) openWhileRunning(s *partitionState) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil {
+	switch {
+	case s.noLongerAssigned:
+	case err != nil:
 		s.wait.storeAfter = time.Now().Add(delay)
-	} else if !s.noLongerAssigned {
+	case !opened.replay.Empty():
+		s.wait.storeAfter = time.Now().Add(waitLogRefusalDelay)
+		r.abort(fmt.Errorf("%w: the wait topic has become usable", errRejoin))
+	default:
 		r.attachWaitLog(s, opened)
 	}
 }
 
-// openWaitLog replays a wait log, and deletes the jobs that are not valid according to c.
-func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit, running bool) (*openedWaitLog, error) {
+// openWaitLog replays a wait log for an owner that has found the commit c.
+func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit) (*openedWaitLog, error) {
 	o := &openedWaitLog{log: log, policy: backlog.Policy{MaxAttempts: r.cfg.Attempts}}
-	o.checkpoint = backlog.Checkpoint{Log: log.fingerprint(), Owner: backlog.Owner(max(rand.Uint64(), 1))}
+	o.checkpoint = backlog.Checkpoint{Log: backlog.Fingerprint(log.id.Topic), Owner: backlog.Owner(max(rand.Uint64(), 1))}
 	if c.Checkpoint != nil {
-		o.checkpoint.StoredBefore = c.Checkpoint.StoredBefore
+		o.checkpoint.StoredBefore, o.checkpoint.RationFullAt = c.Checkpoint.StoredBefore, c.Checkpoint.RationFullAt
 	}
 	if r.cfg.Attempts > 1 {
 		o.policy.LastBackoff = r.cfg.Backoff(r.cfg.Attempts - 1)
@@ -164,10 +179,7 @@ func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit, r
 	if err != nil {
 		return nil, err
 	}
-	if running { // this owner has read the later records itself
-		start = min(start, c.Offset)
-	}
-	if o.checkpoint.Replayed, err = log.end(s.wait.ctx, o.checkpoint.Owner); err != nil {
+	if o.checkpoint.Replayed, err = log.end(s.wait.ctx); err != nil {
 		return nil, err
 	}
 	o.topicID = source.Topic
@@ -183,16 +195,16 @@ func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit, r
 	if malformed > 0 {
 		r.cfg.Logger.Warn("foreign records in a wait topic ignored", "group", r.cfg.Group, "wait_topic", log.topic, "partition", s.tp.Partition, "records", malformed)
 	}
-	return o, r.deleteRejectedJobs(s, o, c, running)
+	return o, nil
 }
 
 // deleteRejectedJobs deletes the jobs that a replay has rejected, once a commit has proved that they
 // are not the jobs of a later owner.
-func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c window.Commit, running bool) error {
+func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c window.Commit) error {
 	proved := false
 	for tombstones := range o.replay.Rejected() {
 		if !proved {
-			if err := r.proveOwnership(s, c.Position, running); err != nil {
+			if err := r.proveOwnership(s, c.Position); err != nil {
 				return err
 			}
 			proved = true
@@ -202,7 +214,8 @@ func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c windo
 		}
 	}
 	for orphans := range slices.Chunk(o.replay.Orphans(), 1000) {
-		r.reportExpiredRecords(s, orphans)
+		r.cfg.Logger.Warn("waiting records of a deleted topic discarded",
+			"topic", s.tp.Topic, "partition", s.tp.Partition, "records", len(orphans), "offsets", orphans, "group", r.cfg.Group)
 	}
 	return nil
 }
@@ -210,7 +223,7 @@ func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c windo
 // attachWaitLog makes a partition use a wait log. The caller must hold r.mu.
 func (r *runner) attachWaitLog(s *partitionState, o *openedWaitLog) {
 	s.wait.log, s.wait.index = o.log, o.replay.Index(o.checkpoint, o.policy, r.jobBudget)
-	s.wait.refused = false
+	s.wait.topicID, s.wait.refused = o.topicID, false
 	s.window.Attach(s.wait.index, o.topicID)
 }
 
@@ -238,7 +251,7 @@ func (r *runner) warnAboutWaitLog(s *partitionState, msg string, err error) {
 	}
 	r.mu.Unlock()
 	if due {
-		r.cfg.Logger.Warn(msg, "group", r.cfg.Group, "topic", s.tp.Topic, "wait_topic", waitTopicName(r.cfg.Group, s.tp.Topic), "error", err)
+		r.cfg.Logger.Warn(msg, "group", r.cfg.Group, "topic", s.tp.Topic, "wait_topic", topics.WaitTopic(r.cfg.Group, s.tp.Topic), "error", err)
 	}
 }
 

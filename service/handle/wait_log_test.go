@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +47,12 @@ func (l *successLog) handle(_ context.Context, rec samsa.Record) error {
 	l.byKey[string(rec.Key)] = append(l.byKey[string(rec.Key)], string(rec.Value))
 	l.total++
 	return nil
+}
+
+func (l *successLog) count() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total
 }
 
 // requireEachOnceInOrder checks that exactly the given records have succeeded, in order per key.
@@ -91,7 +98,7 @@ func TestWaitingRecordsHoldUpOnlyTheirKeys(t *testing.T) {
 		"postponed keys":        {strconv.Itoa, func(context.Context) error { return handle.Later(time.Hour, nil) }, time.Second},
 		"briefly postponed key": {sameKey, func(context.Context) error { return handle.Later(50*time.Millisecond, nil) }, time.Second},
 		"failing key":           {sameKey, func(context.Context) error { return errors.New("gone") }, time.Second},
-		"failing keys":          {strconv.Itoa, func(context.Context) error { return errors.New("gone") }, 2 * time.Minute},
+		"failing keys":          {strconv.Itoa, func(context.Context) error { return errors.New("gone") }, 2 * time.Second},
 		"hanging key":           {sameKey, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -290,46 +297,6 @@ func TestShutdownCompletesWhileWaitTopicIsUnreachable(t *testing.T) {
 	})
 }
 
-// An outage lasts four times as long as a record's attempts. As many records become dead letters as
-// if the partition had stopped at 150 waiting records, and the others are handled soon afterwards.
-func TestOutageCausesFewDeadLetters(t *testing.T) {
-	for name, affected := range map[string]func(samsa.Record) bool{
-		"total":   func(samsa.Record) bool { return true },
-		"partial": func(rec samsa.Record) bool { return rec.Offset%2 == 0 },
-	} {
-		t.Run(name, func(t *testing.T) {
-			withFixture(t, func(f *fixture) {
-				const records, outage = 4000, 4 * time.Minute
-				f.produce(numbered(records, strconv.Itoa)...)
-				cfg := mailGroupConfig("orders")
-				cfg.Attempts, cfg.Stats = 3, new(handle.Stats)
-				cfg.Backoff = func(int) time.Duration { return 30 * time.Second }
-				var got successLog
-				begun := time.Now()
-				f.startHandlers(cfg, func(ctx context.Context, rec samsa.Record) error {
-					if affected(rec) && time.Since(begun) < outage {
-						return errors.New("no connection")
-					}
-					return got.handle(ctx, rec)
-				})
-				time.Sleep(outage - time.Second)
-				if stats := cfg.Stats.Topics()[1]; name == "total" {
-					require.Less(f, stats.Open+int(stats.Dead), 3000, "records read")
-				} else {
-					require.EqualValues(f, records/2, stats.Handled)
-				}
-				time.Sleep(2 * time.Minute)
-				dead := f.deadLetters()
-				require.Less(f, len(dead), 800)
-				require.Equal(f, records, len(dead)+int(cfg.Stats.Topics()[1].Handled))
-				for _, l := range dead {
-					require.Equal(f, 3, l.Attempts)
-				}
-			})
-		})
-	}
-}
-
 func TestPatternReceivesNewTopicsAndRequeuedLetters(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		stop := f.startHandlers(mailGroupConfig("**"), func(_ context.Context, rec samsa.Record) error {
@@ -350,5 +317,89 @@ func TestPatternReceivesNewTopicsAndRequeuedLetters(t *testing.T) {
 		})
 		time.Sleep(time.Minute)
 		f.requireHandled("orders a", "shop.eu b")
+	})
+}
+
+func TestWaitingRecordsOfFewKeysUseWorkersAndDelayNoOtherKey(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		begun := time.Now()
+		f.produce(append(numbered(1600, func(i int) string { return strconv.Itoa(i % 16) }), scheduled("other", "due", 70*time.Second))...)
+		cfg := mailGroupConfig("orders")
+		cfg.Workers = 32
+		var got successLog
+		var late atomic.Int64
+		f.startHandlers(cfg, func(ctx context.Context, rec samsa.Record) error {
+			if string(rec.Key) == "other" {
+				late.Store(int64(time.Since(begun) - 70*time.Second))
+				return nil
+			}
+			if time.Since(begun) < time.Minute {
+				return handle.Later(time.Minute, nil)
+			}
+			time.Sleep(time.Second)
+			return got.handle(ctx, rec)
+		})
+		for got.count() < 1600 {
+			time.Sleep(time.Second)
+		}
+		drained := time.Since(begun) - time.Minute
+		require.Less(f, time.Duration(late.Load()), time.Second)
+		require.Less(f, drained, 120*time.Second)
+	})
+}
+
+func TestWaitingRequeuedLettersHoldUpOnlyTheirKeys(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.produce(numbered(200, strconv.Itoa)...)
+		f.runHandlersBriefly(mailGroupConfig("orders"), rejectingHandler)
+		f.requeueDeadLetters()
+		f.send("orders", "urgent")
+		f.runHandlersBriefly(mailGroupConfig("orders"), func(ctx context.Context, rec samsa.Record) error {
+			if rec.Key == nil {
+				return rejectingHandler(ctx, rec)
+			}
+			return handle.Later(time.Minute, nil)
+		})
+		f.requeueDeadLetters()
+		f.startHandlers(mailGroupConfig("orders"), func(ctx context.Context, rec samsa.Record) error {
+			if rec.Key == nil {
+				return f.recordingHandler("")(ctx, rec)
+			}
+			return rejectingHandler(ctx, rec)
+		})
+		time.Sleep(time.Second)
+		f.requireHandled("urgent")
+		time.Sleep(time.Minute)
+		letters := f.deadLetters()
+		require.Len(f, letters, 200)
+		for _, l := range letters {
+			require.Equal(f, fmt.Sprintf("orders/0@%s#1", l.Record.Value), l.ID())
+		}
+	})
+}
+
+func TestLagAgeCoversRecordsInWaitTopic(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		requireLag := func(topic string, records int, age time.Duration) {
+			info, err := f.client.Group("mail").Info(f.Context())
+			require.NoError(f, err)
+			lags, err := handle.LagOf(f.Context(), f.client, info)
+			require.NoError(f, err)
+			l := lags[slices.IndexFunc(lags, func(l handle.Lag) bool { return l.Topic == topic })]
+			require.EqualValues(f, records, l.Records)
+			require.InDelta(f, age, l.Age, float64(2*time.Second))
+		}
+		reminder := scheduled("k", "a", time.Minute)
+		reminder.Topic = "refunds"
+		f.produce(keyed("k", "a"), reminder, reminder)
+		cfg := mailGroupConfig("orders", "refunds")
+		f.runHandlersBriefly(cfg, postponingHandler)
+		f.expireOrders()
+		requireLag("refunds", 0, 0)
+		time.Sleep(85 * time.Second)
+		requireLag("orders", 1, 90*time.Second)
+		requireLag("refunds", 1, 30*time.Second)
+		f.runHandlersBriefly(cfg, postponingHandler)
+		requireLag("refunds", 2, 35*time.Second)
 	})
 }

@@ -1,6 +1,7 @@
 package window
 
 import (
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/service/internal/backlog"
@@ -14,10 +15,22 @@ func (w *Window) hasDueJobs(now time.Time) bool {
 	return ok && at <= now.UnixMilli()
 }
 
+// maxLoadedFollowers is the number of loaded records above which only the first job of each key is loaded.
+const maxLoadedFollowers = 1000
+
 // loadedEnough reports whether the records from the wait log have used up their share of the window.
 // The share is separate from that of the partition's records, so that neither starves the other.
+// Records behind another one of their key do not count, or a few keys would use it up.
 func (w *Window) loadedEnough() bool {
-	return len(w.waitLog.loadedItems)-w.waitLog.runningLoaded >= Limit/4
+	waiting := 0
+	for _, it := range slices.Backward(w.waitLog.loadedItems) {
+		if !it.running && !it.followsKey {
+			if waiting++; waiting >= Limit/4 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // WantsLoad reports whether the caller should call [Window.PlanLoad]. If memory is scarce, the window
@@ -31,7 +44,7 @@ func (w *Window) WantsLoad(now time.Time, memoryScarce bool) bool {
 func (w *Window) PlanLoad(now time.Time) []*backlog.Job {
 	w.waitLog.loading = true
 	w.positionVersion++ // the summary changes
-	return w.waitLog.index.Plan(now.UnixMilli(), Limit/2)
+	return w.waitLog.index.Plan(now.UnixMilli(), Limit/2, maxLoadedFollowers-len(w.waitLog.loadedItems))
 }
 
 // A LoadedJob is a payload that has been read. The zero value stands for one that the log no longer has.

@@ -3,8 +3,9 @@ package window
 import "time"
 
 const (
+	failuresPerPause = 1000
 	firstOutagePause = time.Second
-	maxOutagePause   = time.Minute
+	maxOutagePause   = 10 * time.Second
 )
 
 // An outageThrottle slows down the reading of a partition in which every record fails. Moving failed
@@ -17,7 +18,7 @@ type outageThrottle struct {
 }
 
 func (t *outageThrottle) recordFirstFailure(now time.Time) {
-	if t.firstFailures++; t.firstFailures%(Limit/2) == 0 {
+	if t.firstFailures++; t.firstFailures%failuresPerPause == 0 {
 		t.pause = min(max(2*t.pause, firstOutagePause), maxOutagePause)
 		t.pausedUntil = now.Add(t.pause)
 	}
@@ -31,4 +32,16 @@ func (w *Window) Throttled(now time.Time) bool {
 	}
 	jobs, _ := w.waitLog.index.Ordered()
 	return jobs+len(w.unfinishedItems) >= Limit/4
+}
+
+// mayBeInOutage reports whether so many records are waiting that a failing key may be the victim of an
+// outage, although other keys succeed. Its records then keep all their attempts, unless the wait log
+// is filling up.
+func (w *Window) mayBeInOutage() bool {
+	x := w.waitLog.index
+	if x == nil || x.HalfFull() {
+		return false
+	}
+	jobs, _ := x.Ordered()
+	return jobs >= Limit/2
 }

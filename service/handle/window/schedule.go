@@ -64,7 +64,7 @@ func (s *attemptScheduler) add(now time.Time, it *Item) {
 	it.NotBefore = time.Time{}
 	if s.index != nil && s.index.HoldsAny() {
 		if key := backlog.KeyOf(it.Record.Key); s.index.Holds(key) {
-			s.blocked[key] = append(s.blocked[key], it)
+			s.blocked[key], s.waitChanged = append(s.blocked[key], it), true
 			return
 		}
 	}
@@ -90,7 +90,7 @@ func (s *attemptScheduler) addAheadOfJobs(now time.Time, it *Item) {
 		it.key = string(it.Record.Key)
 		last := s.lastByKey[it.key]
 		s.lastByKey[it.key] = it
-		if last != nil {
+		if it.followsKey = last != nil; it.followsKey {
 			last.nextWithKey = it
 			return
 		}
@@ -148,6 +148,9 @@ func (s *attemptScheduler) removeWaiting(matches func(*Item) bool) (removed []*I
 func (s *attemptScheduler) remove(now time.Time, it *Item) {
 	next := it.nextWithKey
 	it.nextWithKey = nil // a handler's context may outlive the record, and must not retain its successors
+	if next != nil {
+		next.followsKey = false
+	}
 	switch {
 	case next != nil && !next.nextAttemptAt.After(now):
 		s.ready.insertByOffset(next)

@@ -63,14 +63,22 @@ func (w *Window) lastOffsetToStore(now time.Time, pressure bool) samsa.Offset {
 			}
 		}
 	}
+	urgent := pressure || len(w.scheduler.blocked) > 0 && w.hasJobDueSoon(now)
 	for _, items := range w.scheduler.blocked {
 		for _, it := range items {
-			if it.job == nil && (pressure || now.UnixMilli()-it.addedAt >= longWait.Milliseconds()) {
+			if it.job == nil && (urgent || now.UnixMilli()-it.addedAt >= longWait.Milliseconds()) {
 				last = max(last, it.offset)
 			}
 		}
 	}
 	return last
+}
+
+// hasJobDueSoon reports whether a scheduled job may join a queue in the index before a blocked record
+// would otherwise be stored, and so overtake it.
+func (w *Window) hasJobDueSoon(now time.Time) bool {
+	due := w.waitLog.index.NextDue()
+	return due != 0 && due < now.Add(2*longWait).UnixMilli()
 }
 
 // itemsToStore returns the records to copy to the wait log, sorted by offset.
@@ -122,6 +130,7 @@ func (w *Window) PlanWrite(now time.Time, memoryScarce, updatesOnly bool) *Write
 	for i, it := range write.items {
 		p := &write.Payloads[i]
 		p.ID, p.TopicID, p.Record = backlog.ID{Owner: l.index.Owner(), Source: it.offset}, l.topicID, it.Record
+		p.Requeued, p.Returns = it.Record.Topic != w.partition.Topic, it.Returns
 		if p.Due = backlog.Millis(it.NotBefore); p.Due == 0 {
 			p.State = it.state()
 		}

@@ -116,6 +116,8 @@ func (t *Transfer) Position(d Destination) samsa.Position {
 func (s commitState) translated(inCopy func(samsa.Offset) samsa.Offset) commitState {
 	var copied []unfinishedRecord
 	for _, e := range s.unfinishedRecords {
+		// If the record no longer exists, its entry must not pass to the next one, which may be
+		// finished.
 		if at := inCopy(e.offset); at < inCopy(e.offset+1) {
 			e.offset = at
 			copied = append(copied, e)

@@ -19,16 +19,8 @@ func Translate(pos samsa.Position, inCopy func(samsa.Offset) samsa.Offset) samsa
 		pos.Offset = inCopy(pos.Offset)
 		return pos
 	}
-	var copied []unfinishedRecord
-	for _, e := range s.unfinishedRecords {
-		// If the record no longer exists, its entry must not pass to the next one, which may be
-		// finished.
-		if at := inCopy(e.offset); at < inCopy(e.offset+1) {
-			e.offset = at
-			copied = append(copied, e)
-		}
-	}
-	s.nextOffset, s.unfinishedRecords, s.checkpoint = inCopy(s.nextOffset), copied, nil
+	s = s.translated(inCopy)
+	s.checkpoint = nil
 	pos.Offset = s.firstUnfinishedOffset()
 	pos.Metadata = s.encode(pos.Offset)
 	return pos

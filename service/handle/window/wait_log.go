@@ -13,9 +13,8 @@ type waitLogState struct {
 	index   *backlog.Index // nil until Attach is called
 	topicID [16]byte       // of the window's topic
 
-	loadedItems   []*Item // the records in memory that came from the wait log
-	runningLoaded int
-	loading       bool // a plan is in progress
+	loadedItems []*Item // the records in memory that came from the wait log
+	loading     bool    // a plan is in progress
 
 	entries []samsa.Record // state entries and tombstones that are yet to be written
 	queued  int            // calls that have added to entries so far
@@ -133,9 +132,10 @@ func (w *Window) PendingWrites() (written func() bool) {
 // A Status describes the unfinished records of a window, wherever they are.
 type Status struct {
 	Open      int       // records that are due, or wait for their key or a retry
-	Oldest    time.Time // timestamp of the one with the lowest offset
+	Oldest    time.Time // when the first of them was sent or became due
 	Scheduled int       // records that are not due yet
 	Runnable  bool      // a record in memory waits only for a worker
+	Loading   bool      // jobs are being read from the wait log
 
 	NextRetry, NextScheduled Waiter
 }
@@ -155,7 +155,9 @@ func (w *Window) Status() (s Status) {
 	}
 	if x := w.waitLog.index; x != nil {
 		c := x.Checkpoint()
-		s = Status{Open: c.Waiting, Oldest: x.Oldest(), Scheduled: c.Scheduled}
+		if s.Open, s.Scheduled = c.Waiting, c.Scheduled; c.Waiting > 0 {
+			s.Oldest = time.Unix(c.WaitingSince, 0)
+		}
 		if j, at := x.NextRetry(); j != nil {
 			s.NextRetry = Waiter{j.Source, time.UnixMilli(at)}
 		}
@@ -163,7 +165,7 @@ func (w *Window) Status() (s Status) {
 			s.NextScheduled = Waiter{-1, time.UnixMilli(at)}
 		}
 	}
-	s.Runnable = w.scheduler.ready.head != nil
+	s.Runnable, s.Loading = w.scheduler.ready.head != nil, w.waitLog.loading
 	for _, it := range w.unfinishedItems {
 		switch {
 		case !it.NotBefore.IsZero():

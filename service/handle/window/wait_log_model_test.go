@@ -341,7 +341,7 @@ func (m *queueModel) takeOver() {
 	}, o.budget)
 	checkpoint := backlog.Checkpoint{Owner: backlog.Owner(m.rand.Uint64()), Replayed: m.logEnd}
 	if c.Checkpoint != nil {
-		checkpoint.StoredBefore = c.Checkpoint.StoredBefore
+		checkpoint.StoredBefore, checkpoint.RationFullAt = c.Checkpoint.StoredBefore, c.Checkpoint.RationFullAt
 	}
 	m.replay(replay)
 	for tombstones := range replay.Rejected() {

@@ -37,16 +37,17 @@ type Item struct {
 	nextWithKey              *Item        // the next unfinished record with the same key
 	nextReady                *Item        // the next record in attemptScheduler.ready
 
-	addedAt   int64         // when the record entered memory, in Unix milliseconds
-	startedAt int64         // when its last attempt started
-	job       *backlog.Job  // the record's copy in the wait log; nil if it has none
-	owner     backlog.Owner // the owner that stored job
-	loaded    bool          // the record came from the wait log, and is in Window.loadedItems
-	suspect   bool          // a loaded record that may have crashed the previous owner
-	running   bool
-	finished  bool
-	storing   bool // a write with a copy of the record is in progress
-	evicted   bool
+	addedAt    int64         // when the record entered memory, in Unix milliseconds
+	startedAt  int64         // when its last attempt started
+	job        *backlog.Job  // the record's copy in the wait log; nil if it has none
+	owner      backlog.Owner // the owner that stored job
+	loaded     bool          // the record came from the wait log, and is in Window.loadedItems
+	suspect    bool          // a loaded record that may have crashed the previous owner
+	followsKey bool          // an earlier record with the same key is in memory
+	running    bool
+	finished   bool
+	storing    bool // a write with a copy of the record is in progress
+	evicted    bool
 }
 
 // BlocksKey reports whether a later record with the same key is waiting for this one.
@@ -228,10 +229,7 @@ func (w *Window) Start(now time.Time) *Item {
 	w.runningAttempts++
 	it.Attempt, it.Alone, it.nextAttemptAt, it.running = attempt, alone, time.Time{}, true
 	it.startedAt = now.UnixMilli()
-	switch {
-	case it.loaded:
-		w.waitLog.runningLoaded++
-	case it.isFirstAttempt():
+	if !it.loaded && it.isFirstAttempt() {
 		w.runningFirstAttempts++
 	}
 	if alone {
@@ -267,7 +265,7 @@ func (w *Window) Crashed(it *Item) bool {
 
 // AttemptsExhausted reports whether a record whose attempt has just failed has no attempts left.
 func (w *Window) AttemptsExhausted(it *Item) bool {
-	return w.maxAttempts > 0 && (it.Attempt >= w.maxAttempts || w.failingKeys.limitsToOneAttempt(it))
+	return w.maxAttempts > 0 && (it.Attempt >= w.maxAttempts || w.failingKeys.limitsToOneAttempt(it) && !w.mayBeInOutage())
 }
 
 // Handled completes a record whose attempt has succeeded.
@@ -336,7 +334,6 @@ func (w *Window) endAttempt(it *Item) {
 	w.runningAttempts--
 	switch {
 	case it.loaded:
-		w.waitLog.runningLoaded--
 		w.poisonDetector.jobAttempted = true
 	case it.isFirstAttempt():
 		w.runningFirstAttempts--

@@ -4,17 +4,39 @@ package backlog
 type Budget struct {
 	MaxJobs      int // limit of ordered and due jobs, which take about 90 bytes each
 	MaxScheduled int // limit of the other scheduled jobs in memory, which take 24 bytes each
-	Partitions   int // number of partitions that share MaxScheduled equally
+	Partitions   int // number of partitions that share MaxScheduled
 
-	jobs int
+	jobs, scheduled int // in use
 }
 
 // NewBudget returns a budget of about 100 MiB for ordered and due jobs, and 32 MiB for scheduled ones.
 func NewBudget() *Budget { return &Budget{MaxJobs: 1_200_000, MaxScheduled: 1_400_000} }
 
-func (b *Budget) scheduledLimit() int {
-	return max(b.MaxScheduled/min(max(b.Partitions, 1), 100), 4)
+// Used returns the number of jobs that the indexes hold.
+func (b *Budget) Used() int { return b.jobs + b.scheduled }
+
+func (b *Budget) fairShare() int { return max(b.MaxScheduled/max(b.Partitions, 1), 4) }
+
+// scheduledLimit returns how many scheduled jobs the index may hold: its fair share, or else what the
+// others leave. They do not give anything back, so all together can reach twice MaxScheduled.
+func (x *Index) scheduledLimit() int {
+	return max(x.budget.fairShare(), x.budget.MaxScheduled-x.budget.scheduled+x.schedule.charged)
 }
+
+func (x *Index) charge(scheduled int) {
+	x.budget.scheduled += scheduled - x.schedule.charged
+	x.schedule.charged = scheduled
+}
+
+// chargeSchedule updates the budget, unless a scan has reserved its part.
+func (x *Index) chargeSchedule() {
+	if !x.schedule.scanning {
+		x.charge(len(x.schedule.heap))
+	}
+}
+
+// HalfFull reports whether ordered and due jobs have used half of their budget.
+func (x *Index) HalfFull() bool { return x.budget.jobs >= x.budget.MaxJobs/2 }
 
 // Full reports whether the index may get no more ordered or due jobs. Every partition may have a
 // thousandth of the budget, so that one cannot stop all others.

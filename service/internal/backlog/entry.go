@@ -32,8 +32,11 @@ type Payload struct {
 	TopicID [16]byte // the topic of the original record
 	Due     int64    // when a scheduled job is due, in Unix milliseconds; 0 for an ordered job
 
-	// Record is the original record. Its topic and partition are not stored.
-	Record samsa.Record
+	// Record is the original record. Its topic, partition and offset are stored only if it is a dead
+	// letter from a requeue topic, because they are otherwise those of the source.
+	Record   samsa.Record
+	Requeued bool
+	Returns  int // how often such a record had been requeued
 }
 
 // The key of an entry is its kind, followed by the ID as two big-endian numbers. State entries and
@@ -83,6 +86,14 @@ func (p *Payload) Entry() samsa.Record {
 	for _, n := range [...]int64{p.Due, rec.Time.UnixMilli(), int64(rec.Epoch)} {
 		b = binary.AppendVarint(b, n)
 	}
+	if p.Requeued {
+		b = appendBytes(b, append([]byte{}, rec.Topic...))
+		for _, n := range [...]int64{int64(rec.Partition), int64(rec.Offset), int64(p.Returns)} {
+			b = binary.AppendVarint(b, n)
+		}
+	} else {
+		b = appendBytes(b, nil)
+	}
 	b = appendBytes(appendBytes(b, rec.Key), rec.Value)
 	for _, h := range rec.Headers {
 		b = appendBytes(append(binary.AppendVarint(b, int64(len(h.Key))), h.Key...), h.Value)
@@ -116,8 +127,12 @@ func parsePayloadWithoutHeaders(key, value []byte) (p Payload, rest reader, err 
 	p.ID, p.State, p.Due = id, rest.state(), rest.number(0, math.MaxInt64)
 	p.Record = samsa.Record{
 		Offset: id.Source, Time: time.UnixMilli(rest.number(math.MinInt64, math.MaxInt64)), Epoch: samsa.Epoch(rest.number(math.MinInt32, math.MaxInt32)),
-		Key: rest.bytes(), Value: rest.bytes(),
 	}
+	if topic := rest.bytes(); topic != nil {
+		p.Requeued, p.Record.Topic, p.Record.Partition = true, string(topic), samsa.PartitionID(rest.number(math.MinInt32, math.MaxInt32))
+		p.Record.Offset, p.Returns = samsa.Offset(rest.number(math.MinInt64, math.MaxInt64)), int(rest.number(math.MinInt32, math.MaxInt32))
+	}
+	p.Record.Key, p.Record.Value = rest.bytes(), rest.bytes()
 	return p, rest, rest.err
 }
 

@@ -27,18 +27,23 @@ func TestEncodingIsStable(t *testing.T) {
 		}
 		got = append(got, line)
 	}
-	checkpoint := Checkpoint{Log: 1, Owner: 2, Replayed: 3, StoredBefore: 4, Summary: Summary{5, 6, 7, 8}}
+	checkpoint := Checkpoint{Log: 1, Owner: 2, Replayed: 3, StoredBefore: 4, RationFullAt: 9, Summary: Summary{5, 1, 6, 7, 8}}
 	require.Equal(t, []string{
-		"700000000000000007000000000000012c 0000000000000000000000000000000104904ec03ed00f06000102610262066e696c01",
+		"700000000000000007000000000000012c 0000000000000000000000000000000104904ec03ed00f0601000102610262066e696c01",
 		"730000000000000007000000000000012c 06e05d at=12",
 		"730000000000000007000000000000012c  at=12",
 		"700000000000000007000000000000012c  at=12",
-		"00000001000000000000000206080a0c0e10",
+		"0000000100000000000000020608120a020c0e10",
 	}, append(got, hex.EncodeToString(checkpoint.Encode())))
 
 	p, err := ParsePayload(entries[0].Key, entries[0].Value)
 	require.NoError(t, err)
 	require.Equal(t, examplePayload, p)
+	p.Requeued, p.Returns, p.Record.Topic, p.Record.Partition, p.Record.Offset = true, 1, "t", 2, 3
+	require.Contains(t, hex.EncodeToString(p.Entry().Value), "d00f06"+"0274040602"+"0001")
+	requeued, err := ParsePayload(p.Entry().Key, p.Entry().Value)
+	require.NoError(t, err)
+	require.Equal(t, p, requeued)
 	require.Equal(t, &checkpoint, ParseCheckpoint(append(checkpoint.Encode(), "a later field"...)))
 }
 

@@ -2,8 +2,6 @@ package backlog
 
 import (
 	"iter"
-	"slices"
-	"time"
 
 	"github.com/samsalog/samsa"
 )
@@ -22,10 +20,10 @@ type Index struct {
 	jobs        int          // unfinished Job values
 	lastRetryAt int64
 
-	ordered         []*Job // the ordered jobs by source offset, including some finished ones
-	finishedOrdered int
-	queues          keyQueues
-	schedule        schedule
+	ordered  jobList // by source offset
+	due      jobList // the scheduled jobs that have been taken from schedule
+	queues   keyQueues
+	schedule schedule
 
 	// The first job of each queue is in one of these, unless the caller has yet to call Wake for its
 	// key. So are the jobs without a key. A job that is no longer first is skipped when its turn comes.
@@ -33,6 +31,7 @@ type Index struct {
 	lastAttempts jobQueue      // it needs a token
 	ready        jobQueue
 	ration       lastAttemptRation
+	newestIsNext bool // see nextLastAttempt
 }
 
 // Before orders jobs by the time of their retry.
@@ -49,6 +48,7 @@ func (x *Index) StoredBefore() samsa.Offset { return x.checkpoint.StoredBefore }
 // Close returns the memory of the index to its budget.
 func (x *Index) Close() {
 	x.budget.jobs -= x.jobs
+	x.charge(0)
 	x.budget = new(Budget) // attempts that are still running may finish their jobs
 }
 
@@ -57,16 +57,26 @@ func (x *Index) Close() {
 func (x *Index) Add(now int64, at samsa.Offset, p *Payload) *Job {
 	x.end = max(x.end, at+1)
 	if p.Due != 0 {
-		x.schedule.add(scheduledJob{dueOrder{p.Due, at}, KeyOf(p.Record.Key)}, x.budget.scheduledLimit())
+		x.schedule.add(scheduledJob{dueOrder{p.Due, at}, KeyOf(p.Record.Key)}, x.scheduledLimit())
+		x.chargeSchedule()
 		return nil
 	}
 	j := newJob(at, p, now)
-	x.ordered, x.checkpoint.StoredBefore = append(x.ordered, j), p.Source+1
-	x.count(j)
+	x.checkpoint.StoredBefore = p.Source + 1
+	x.register(j)
 	return j
 }
 
-func (x *Index) count(j *Job) {
+func (x *Index) listOf(j *Job) *jobList {
+	if j.Source < 0 {
+		return &x.due
+	}
+	return &x.ordered
+}
+
+func (x *Index) register(j *Job) {
+	l := x.listOf(j)
+	l.jobs = append(l.jobs, j)
 	x.jobs++
 	x.budget.jobs++
 	x.lastRetryAt = max(x.lastRetryAt, j.retryAt)
@@ -94,16 +104,7 @@ func (x *Index) Finish(entries []samsa.Record, j *Job, id ID, succeeded bool) []
 	if x.jobs--; x.jobs == 0 { // a map does not shrink
 		x.queues, x.lastRetryAt = make(keyQueues), 0
 	}
-	if j.Source >= 0 {
-		x.finishedOrdered++
-	}
-	for len(x.ordered) > 0 && x.ordered[0].is(finished) {
-		(*jobQueue)(&x.ordered).pop()
-		x.finishedOrdered--
-	}
-	if x.finishedOrdered > len(x.ordered)/2 {
-		x.ordered, x.finishedOrdered = slices.Clone(slices.DeleteFunc(x.ordered, func(j *Job) bool { return j.is(finished) })), 0
-	}
+	x.listOf(j).recordFinish()
 	return id.AppendTombstones(entries, j.At, j.is(hasState))
 }
 
@@ -155,8 +156,8 @@ func (x *Index) makePending(j *Job) {
 
 // Ordered returns the number of ordered jobs, and an iterator over them by source offset.
 func (x *Index) Ordered() (int, iter.Seq[*Job]) {
-	return len(x.ordered) - x.finishedOrdered, func(yield func(*Job) bool) {
-		for _, j := range x.ordered {
+	return len(x.ordered.jobs) - x.ordered.finished, func(yield func(*Job) bool) {
+		for _, j := range x.ordered.jobs {
 			if !j.is(finished) && !yield(j) {
 				return
 			}
@@ -164,20 +165,18 @@ func (x *Index) Ordered() (int, iter.Seq[*Job]) {
 	}
 }
 
-// Oldest returns the timestamp of the first ordered job, or the zero time if there is none.
-func (x *Index) Oldest() time.Time {
-	if len(x.ordered) == 0 {
-		return time.Time{}
-	}
-	return time.Unix(int64(x.ordered[0].sentAt), 0)
-}
-
 // Checkpoint returns the checkpoint for a commit.
 func (x *Index) Checkpoint() Checkpoint {
 	c, s := x.checkpoint, &x.schedule
+	c.RationFullAt = max(x.ration.fullAt, 0) / 1000
 	c.Summary = Summary{
 		Waiting: x.jobs, LastRetryAt: (x.lastRetryAt + 999) / 1000,
 		Scheduled: len(s.heap) + s.beyond + len(s.duringScan), NextDue: (x.NextDue() + 999) / 1000,
+	}
+	for _, jobs := range []jobQueue{x.ordered.jobs, x.due.jobs} {
+		if len(jobs) > 0 && (c.WaitingSince == 0 || int64(jobs[0].since) < c.WaitingSince) {
+			c.WaitingSince = int64(jobs[0].since)
+		}
 	}
 	return c
 }

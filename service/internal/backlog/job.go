@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -33,7 +34,7 @@ type Job struct {
 	retryAt  int64
 	key      Key
 	next     *Job   // the next job in the key's circular queue
-	sentAt   uint32 // Unix seconds
+	since    uint32 // when the record was sent or became due, in Unix seconds
 	attempts uint16
 	flags    jobFlags
 }
@@ -64,7 +65,7 @@ func newJob(at samsa.Offset, p *Payload, now int64) *Job {
 	if sent <= 0 || sent > now {
 		sent = now
 	}
-	j := &Job{At: at, Source: p.Source, key: KeyOf(p.Record.Key), sentAt: uint32(sent / 1000)}
+	j := &Job{At: at, Source: p.Source, key: KeyOf(p.Record.Key), since: uint32(sent / 1000)}
 	j.setState(p.State)
 	return j
 }
@@ -87,6 +88,23 @@ func (q *jobQueue) pop() *Job {
 		*q = nil
 	}
 	return j
+}
+
+// A jobList keeps jobs in the order in which they were added, and removes finished ones lazily. Its
+// first job is unfinished.
+type jobList struct {
+	jobs     jobQueue
+	finished int
+}
+
+// recordFinish must be called when one of the jobs has finished.
+func (l *jobList) recordFinish() {
+	for l.finished++; len(l.jobs) > 0 && l.jobs[0].is(finished); l.finished-- {
+		l.jobs.pop()
+	}
+	if l.finished > len(l.jobs)/2 {
+		l.jobs, l.finished = slices.Clone(slices.DeleteFunc(l.jobs, func(j *Job) bool { return j.is(finished) })), 0
+	}
 }
 
 // keyQueues maps each key to the last job of its queue.

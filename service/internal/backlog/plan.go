@@ -1,24 +1,26 @@
 package backlog
 
-// maxJobsPerKey is the number of jobs with the same key that one plan loads.
-const maxJobsPerKey = 64
+// maxFollowersPerKey is the number of jobs that one plan loads behind the first job of a key.
+const maxFollowersPerKey = 63
 
-// Plan returns up to about n jobs to load, those of one key in order. The caller reads their
-// payloads, and then passes every job, in order, to [Index.Claim] or [Index.Abandon]. Only one plan
-// may be in progress.
-func (x *Index) Plan(now int64, n int) (plan []*Job) {
+// Plan returns the first jobs of up to n keys, and up to the given number of jobs that follow them.
+// The caller reads their payloads, and then passes every job, in order, to [Index.Claim] or
+// [Index.Abandon]. Only one plan may be in progress.
+func (x *Index) Plan(now int64, n, followers int) (plan []*Job) {
 	x.advance(now, n)
 	for len(plan) < n && len(x.ready) > 0 {
-		j := x.ready.pop()
-		if !x.isFirst(j) {
+		if j := x.ready.pop(); x.isFirst(j) {
+			plan = append(plan, j)
+		} else {
 			j.flags &^= pending
-			continue
 		}
-		plan = append(plan, j)
+	}
+	perKey := min(followers/max(len(plan), 1), maxFollowersPerKey)
+	for _, j := range plan {
 		if j.key == NoKey || j.retryAt != 0 { // a retry is likely to fail again
 			continue
 		}
-		for k, taken := j.next, 1; k != j && taken < maxJobsPerKey && k.retryAt == 0 && !k.is(pending); k, taken = k.next, taken+1 {
+		for k, taken := j.next, 0; k != j && taken < perKey && k.retryAt == 0 && !k.is(pending); k, taken = k.next, taken+1 {
 			k.flags |= pending
 			plan = append(plan, k)
 		}
@@ -36,16 +38,29 @@ func (x *Index) advance(now int64, n int) {
 		}
 	}
 	for i := 0; i < n && len(x.lastAttempts) > 0 && x.ration.availableAt() <= now; i++ {
-		j := x.lastAttempts.pop()
+		j := x.nextLastAttempt()
 		j.flags |= holdsToken
 		x.ration.take(now)
 		x.ready = append(x.ready, j)
 	}
 	for i := 0; i < n && len(x.ready) < 2*n && x.canTakeScheduled() && x.schedule.heap[0].due <= now; i++ {
 		j := x.schedule.take()
-		x.count(j)
+		x.register(j)
 		x.PushBack(j)
 	}
+	x.chargeSchedule()
+}
+
+// nextLastAttempt removes the oldest and the newest of the last attempts in turn, so that a pile of
+// hopeless jobs does not hold up a recent one.
+func (x *Index) nextLastAttempt() *Job {
+	if x.newestIsNext = !x.newestIsNext; x.newestIsNext {
+		q := x.lastAttempts
+		j := q[len(q)-1]
+		q[len(q)-1], x.lastAttempts = nil, q[:len(q)-1]
+		return j
+	}
+	return x.lastAttempts.pop()
 }
 
 func (x *Index) canTakeScheduled() bool { return len(x.schedule.heap) > 0 && !x.Full() }

@@ -18,8 +18,10 @@ type lastAttemptRation struct {
 
 // newLastAttemptRation returns the ration for jobs that wait for lastBackoff before their last
 // attempt. With exponential backoff, all waits together take about twice as long.
-func newLastAttemptRation(lastBackoff time.Duration) lastAttemptRation {
-	return lastAttemptRation{interval: max(lastBackoff.Milliseconds(), 0) * 2 / lastAttemptsPerRound}
+// fullAt comes from the previous owner, whose clock or backoff may differ.
+func newLastAttemptRation(lastBackoff time.Duration, now, fullAt int64) lastAttemptRation {
+	interval := max(lastBackoff.Milliseconds(), 0) * 2 / lastAttemptsPerRound
+	return lastAttemptRation{interval, min(fullAt, now+lastAttemptBurst*interval)}
 }
 
 // availableAt returns the time from which there is a token.

@@ -80,7 +80,7 @@ func (j rejectedJob) offset() samsa.Offset  { return j.at }
 // NewReplay returns the replay for a new owner. Apply all entries of the log to it, delete the
 // [Replay.Rejected] jobs, and then call [Replay.Index].
 func NewReplay(now int64, t Takeover, budget *Budget) *Replay {
-	return newReplay(budget.scheduledLimit(), now, t.verdict)
+	return newReplay(budget.fairShare(), now, t.verdict)
 }
 
 func newReplay(limit int, now int64, verdict func(samsa.Offset, *Payload) verdict) *Replay {
@@ -163,6 +163,11 @@ func (r *Replay) setState(at samsa.Offset, s State) {
 	}
 }
 
+// Empty reports whether the log has no job, valid or not.
+func (r *Replay) Empty() bool {
+	return r.ordered.len()+r.scheduled.len()+r.rejected.len()+r.beyond == 0
+}
+
 // Rejected returns an iterator over the tombstones for the jobs that are not valid, a few at a time.
 func (r *Replay) Rejected() iter.Seq[[]samsa.Record] {
 	return func(yield func([]samsa.Record) bool) {
@@ -203,16 +208,22 @@ type Policy struct {
 // of the replay.
 func (r *Replay) Index(c Checkpoint, p Policy, budget *Budget) *Index {
 	x := &Index{
-		checkpoint: c, budget: budget, maxAttempts: p.MaxAttempts, end: c.Replayed, ration: newLastAttemptRation(p.LastBackoff),
-		ordered: r.ordered.compact(), queues: make(keyQueues),
+		checkpoint: c, budget: budget, maxAttempts: p.MaxAttempts, end: c.Replayed, ration: newLastAttemptRation(p.LastBackoff, r.now, c.RationFullAt*1000),
+		queues: make(keyQueues),
 	}
-	slices.SortStableFunc(x.ordered, func(a, b *Job) int { return cmp.Compare(a.Source, b.Source) })
-	for _, j := range x.ordered {
-		x.count(j)
+	ordered := r.ordered.compact()
+	slices.SortStableFunc(ordered, func(a, b *Job) int { return cmp.Compare(a.Source, b.Source) })
+	r.moveScheduledTo(&x.schedule)
+	for _, j := range x.schedule.takeAttempted() { // each of them was the first of its key
+		x.register(j)
+		x.PushBack(j)
+	}
+	for _, j := range ordered {
+		x.register(j)
 		x.PushBack(j)
 		x.checkpoint.StoredBefore = max(x.checkpoint.StoredBefore, j.Source+1) // it may have been rescued
 	}
-	r.moveScheduledTo(&x.schedule)
+	x.chargeSchedule()
 	return x
 }
 

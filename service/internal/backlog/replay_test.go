@@ -58,5 +58,5 @@ func TestScheduledJobsStayWithinBudget(t *testing.T) {
 		require.LessOrEqual(t, len(x.schedule.heap), 100)
 	}
 	require.Equal(t, Summary{Scheduled: 2000, NextDue: 1}, x.Checkpoint().Summary)
-	require.Len(t, x.Plan(2000, 100), 10, "due jobs count towards MaxJobs")
+	require.Len(t, x.Plan(2000, 100, 0), 10, "due jobs count towards MaxJobs")
 }

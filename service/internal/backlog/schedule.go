@@ -41,6 +41,8 @@ type schedule struct {
 	beyond  int      // number of jobs at or after horizon; an estimate
 	taken   dueOrder // the greatest job that has left heap; horizon stays above it, so no scan finds it
 
+	charged int // the schedule's part of Budget.scheduled
+
 	scanning   bool
 	duringScan []scheduledJob // jobs at or after horizon that the running scan does not cover
 }
@@ -77,12 +79,30 @@ func (s *schedule) trim(limit int) {
 }
 
 // take removes the first job.
-func (s *schedule) take() *Job {
-	first := s.heap.pop()
+func (s *schedule) take() *Job { return s.newJob(s.heap.pop()) }
+
+// takeAttempted removes the jobs that have a state.
+func (s *schedule) takeAttempted() (jobs []*Job) {
+	if len(s.states) == 0 {
+		return nil
+	}
+	s.heap = slices.DeleteFunc(s.heap, func(j scheduledJob) bool {
+		_, attempted := s.states[j.at]
+		if attempted {
+			jobs = append(jobs, s.newJob(j))
+		}
+		return attempted
+	})
+	s.heap.init()
+	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(a.At, b.At)) })
+	return jobs
+}
+
+func (s *schedule) newJob(first scheduledJob) *Job {
 	if s.taken.less(first.dueOrder) {
 		s.taken = first.dueOrder
 	}
-	j := &Job{At: first.at, Source: -1, key: first.key}
+	j := &Job{At: first.at, Source: -1, key: first.key, since: uint32(first.due / 1000)}
 	if state, ok := s.states[j.At]; ok {
 		delete(s.states, j.At)
 		j.setState(state)
@@ -105,16 +125,18 @@ func (x *Index) NextDue() int64 {
 // ScanNeeded reports whether the index is running out of scheduled jobs while the log has more.
 func (x *Index) ScanNeeded() bool {
 	s := &x.schedule
-	return s.horizon != never && !s.scanning && len(s.heap) <= x.budget.scheduledLimit()/4
+	return s.horizon != never && !s.scanning && len(s.heap) <= x.budget.fairShare()/4
 }
 
 // BeginScan returns a replay that finds further scheduled jobs. The caller must apply all entries
 // of the log to it, and then call [Index.EndScan].
 func (x *Index) BeginScan() *Replay {
 	s := &x.schedule
+	limit := x.scheduledLimit()
 	s.scanning = true
+	x.charge(limit)
 	from, end, replayed, owner := s.horizon, x.end, x.checkpoint.Replayed, x.checkpoint.Owner
-	return newReplay(x.budget.scheduledLimit()-len(s.heap), 0, func(at samsa.Offset, p *Payload) verdict {
+	return newReplay(limit-len(s.heap), 0, func(at samsa.Offset, p *Payload) verdict {
 		if p.Due == 0 || (dueOrder{p.Due, at}).less(from) || at >= end || at >= replayed && p.Owner != owner {
 			return ignore
 		}
@@ -131,6 +153,7 @@ func (x *Index) EndScan(scan *Replay) {
 	added := s.duringScan
 	s.scanning, s.duringScan = false, nil
 	for _, j := range added {
-		s.add(j, x.budget.scheduledLimit())
+		s.add(j, x.scheduledLimit())
 	}
+	x.chargeSchedule()
 }
