@@ -25,6 +25,7 @@ var operations = []operation{
 	{1, (*simulation).handlerOutage, nil},
 	{1, (*simulation).floodWithWaitingRecords, nil},
 	{5, (*simulation).scheduleRecords, nil},
+	{1, (*simulation).resetAfterWaitingRecordExpired, nil},
 	{1, (*simulation).handleInBatches, nil},
 	{1, (*simulation).pauseBacklog, nil},
 	{3, (*simulation).commitBookmark, nil},
@@ -128,14 +129,17 @@ func (sim *simulation) deleteBefore() {
 	p := sim.client.Topic(t.Name).Partition(samsa.PartitionID(sim.rng.IntN(t.Partitions)))
 	info, err := p.Info(sim.ctx)
 	sim.must(err)
-	before := max(info.HighWatermark-samsa.Offset(sim.rng.IntN(8)), 0)
+	sim.truncate(t, p, max(info.HighWatermark-samsa.Offset(sim.rng.IntN(8)), 0))
+}
+
+func (sim *simulation) truncate(t *topic, p *samsa.Partition, before samsa.Offset) {
 	sim.logEvent("delete %s/%d before %d", t.Name, p.ID(), before)
 	sim.withLock(func() {
 		for _, r := range t.records {
 			r.truncated = r.truncated || r.partition == p.ID() && 0 <= r.offset && r.offset < before
 		}
 	})
-	_, err = p.DeleteBefore(sim.ctx, before)
+	_, err := p.DeleteBefore(sim.ctx, before)
 	sim.must(err)
 }
 

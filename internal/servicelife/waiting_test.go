@@ -136,6 +136,20 @@ func (sim *simulation) floodWithWaitingRecords() {
 	sim.sleep(2 * longWait) // the end of the queue does not keep other records out, so it is stored later
 }
 
+// resetAfterWaitingRecordExpired deletes the original of a waiting record, and then resets the group,
+// so that no commit refers to the record's only copy.
+func (sim *simulation) resetAfterWaitingRecordExpired() {
+	sim.startWorkers()
+	r := sim.newRecord(permanentTopic, postponed)
+	sim.send(r)
+	sim.sleep(2 * time.Second)
+	if r.outcome == sendAccepted {
+		sim.truncate(r.topic, sim.client.Topic(permanentTopic).Partition(r.partition), r.offset+1)
+		sim.checkInvariants()
+		sim.resetGroup()
+	}
+}
+
 // otherKeyOfPartition returns an unused key that belongs in the same partition as that of r.
 func (m *model) otherKeyOfPartition(r *record) string {
 	for i := 0; ; i++ {
