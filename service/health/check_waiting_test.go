@@ -61,7 +61,7 @@ func TestCheckFollowsWaitingRecordsThatHaveExpired(t *testing.T) {
 			_, err := client.Topic("orders").Partition(0).DeleteBefore(t.Context(), -1)
 			require.NoError(t, err)
 			time.Sleep(2 * stallAfter)
-			require.EqualValues(t, 1, check(t, client).Groups[0].Lag)
+			require.EqualValues(t, 1, check(t, client, health.RetryingGroup).Groups[0].Lag)
 		})
 		time.Sleep(4 * stallAfter)
 		check(t, client, health.StalledGroup)
