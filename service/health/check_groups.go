@@ -157,9 +157,6 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 	samples, foundStalled := make(map[bool]int), false
 	for i := range backlogs {
 		b := &backlogs[i]
-		if !b.dueAt.IsZero() { // the record may exist only in a wait topic
-			b.age = max(c.Time.Sub(b.dueAt), 0)
-		}
 		progressing := c.isProgressing(*b)
 		if samples[progressing] >= ageSamplesPerGroup && (progressing || foundStalled) {
 			continue
@@ -169,7 +166,7 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 		if err != nil {
 			return err
 		}
-		b.age = max(b.age, lags[0].Age)
+		b.age = lags[0].Age
 		foundStalled = foundStalled || c.isStalled(*b)
 	}
 	return nil

@@ -44,9 +44,11 @@ func TestCheckReportsOnlyOverdueScheduledRecords(t *testing.T) {
 			require.Zero(t, g.Lag)
 		}
 		runHandlers(t, client, 2*stallAfter, nil, func() { requireScheduled(2) })
-		time.Sleep(time.Until(due.Add(stallAfter / 2)))
+		time.Sleep(time.Until(due) - time.Second)
 		requireScheduled(2)
 
+		time.Sleep(stallAfter / 2)
+		require.EqualValues(t, 1, check(t, client).Groups[0].Lag)
 		time.Sleep(stallAfter)
 		require.Contains(t, check(t, client, health.StalledGroup).Problems[0].Message, "the group has no members")
 		runHandlers(t, client, 2*stallAfter, nil, func() { requireScheduled(1) })

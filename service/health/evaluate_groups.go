@@ -14,7 +14,6 @@ type backlog struct {
 	samsa.GroupPartition
 	records  samsa.Offset
 	age      time.Duration // of the oldest record; 0 if it was not sampled
-	dueAt    time.Time     // a scheduled record or a retry is due from this time on; zero if there is none
 	assigned bool          // a member is responsible for the partition
 	retries  int           // records that wait for another attempt
 	// activeAt is when the partition's consumer last committed, or when its last retry is due, which
@@ -42,18 +41,15 @@ func findBacklogs(g samsa.GroupInfo, committedAt map[samsa.TopicPartition]time.T
 	var all []backlog
 	for _, p := range g.Partitions {
 		_, records := window.Lag(p)
-		retries, lastDue, isHandler := window.Retries(p)
+		if scheduled, firstDue := window.Scheduled(p); scheduled > 0 && firstDue.Before(now) {
+			records++ // at least one is due
+		}
+		if records == 0 {
+			continue
+		}
 		b := backlog{GroupPartition: p, records: records, activeAt: committedAt[p.TopicPartition]}
 		ownerActive, assigned := ownerActiveAt[p.TopicPartition]
-		switch scheduled, firstDue := window.Scheduled(p); {
-		case scheduled > 0 && firstDue.Before(now):
-			b.dueAt = firstDue
-		case records == 0:
-			continue
-		case retries > 0 && (!assigned || !b.activeAt.IsZero()): // lastDue alone may be that of a finished record
-			b.dueAt = later(lastDue, b.activeAt)
-		}
-		switch {
+		switch retries, lastDue, isHandler := window.Retries(p); {
 		case assigned && isHandler:
 			b.assigned, b.retries, b.activeAt = true, retries, later(b.activeAt, lastDue)
 		case assigned:

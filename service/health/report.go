@@ -99,8 +99,8 @@ type Group struct {
 	// all of them.
 	Age time.Duration
 
-	// Scheduled is the number of scheduled records that the group's handlers have set aside. They count
-	// as Lag only once a handler has found them due.
+	// Scheduled is the number of scheduled records that the group's handlers have set aside. They are no
+	// Lag until they are due. Until a handler finds them due, those of a partition count as one record.
 	Scheduled int `json:",omitempty"`
 
 	LastCommit time.Time `json:",omitzero"` // zero if unknown
