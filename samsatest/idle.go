@@ -51,7 +51,7 @@ func (k *call) waitIdle() {
 		deadline, _ := k.ctx.Deadline()
 		for _, w := range s.retries {
 			if w.Due.After(deadline) {
-				return finalf("%s, which is after the timeout of %v; shorten the handler's Backoff, or raise Config.Timeout", w, k.cluster.cfg.Timeout)
+				return finalf("%s, which is after the timeout of %v; if the failure is intended, shorten the handler's Backoff or raise Config.Timeout", w, k.cluster.cfg.Timeout)
 			}
 		}
 		if len(s.retries) > 0 {
@@ -120,7 +120,11 @@ func (w waitingRecord) String() string {
 	if w.Offset < 0 {
 		record = fmt.Sprintf("a record of %s/%d", w.Topic, w.Number)
 	}
-	return fmt.Sprintf("%s %s by group %q in %v", record, event, w.group, time.Until(w.Due).Round(time.Millisecond))
+	text := fmt.Sprintf("%s %s by group %q in %v", record, event, w.group, time.Until(w.Due).Round(time.Millisecond))
+	if w.Retry && w.LastError != "" {
+		text += fmt.Sprintf(" (last error: %s)", w.LastError)
+	}
+	return text
 }
 
 // survey returns an error that names the first activity that it finds. The checks without requests

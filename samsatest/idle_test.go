@@ -296,10 +296,10 @@ func TestWaitIdleWaitsForRetries(t *testing.T) {
 func TestWaitIdleFailsAtOnceForRetryAfterItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t, "in")
-		goRead(t, c, runHandler, "g", "in", func(context.Context, samsa.Record) error { return handle.Later(time.Hour, nil) })
+		goRead(t, c, runHandler, "g", "in", func(context.Context, samsa.Record) error { return handle.Later(time.Hour, errors.New("db is down")) })
 		c.Seed(t, "in", values("a")...)
 		begun := time.Now()
-		require.Contains(t, failureOf(t, c.WaitIdle), `record in/0@0 will be retried by group "g" in`)
+		require.Regexp(t, `record in/0@0 will be retried by group "g" in .*last error: .*db is down`, failureOf(t, c.WaitIdle))
 		require.Less(t, time.Since(begun), 3*time.Second)
 	})
 }

@@ -156,4 +156,6 @@ type WaitingRecord struct {
 	Offset int64 // -1 if the handler does not keep it in memory
 	Due    time.Time
 	Retry  bool // an attempt has failed or was postponed; otherwise the sender scheduled the record
+
+	LastError string // of the partition's latest failed attempt, which may have been for another record
 }

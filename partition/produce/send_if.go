@@ -92,6 +92,8 @@ func (p *Producer) queueForEnd(ctx context.Context, end PartitionEnd, recs []Rec
 		return nil, errors.New("a conditional send needs a producer with AcksAll, and no AllowDuplicates")
 	case len(recs) == 0:
 		return nil, errors.New("no records")
+	case end.Topic == "":
+		return nil, fmt.Errorf("%w: the expected end names no topic; get it from Partition.Bounds", partition.InvalidTopic)
 	case end.Offset < 0:
 		return nil, fmt.Errorf("%w: the expected end is %d; get it from Partition.Bounds", partition.OutOfRange, end.Offset)
 	}

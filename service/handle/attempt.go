@@ -183,6 +183,7 @@ func (r *runner) finishAttemptInBatch(s *partitionState, it *window.Item, res at
 // dead letter, if there is one, has been written. The caller must hold r.mu and dispatch afterwards.
 func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResult, letter *Letter, written bool, now time.Time) {
 	counted := outcomePostponed
+	s.lastError = cmp.Or(res.errText, s.lastError)
 	writeFailures := s.deadLetterWriteFailures[it]
 	delete(s.deadLetterWriteFailures, it)
 	switch {

@@ -52,6 +52,7 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 			if !next.Due.IsZero() {
 				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
 					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(next.Offset), Due: next.Due, Retry: i == 0,
+					LastError: s.lastError,
 				})
 			}
 		}

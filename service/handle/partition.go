@@ -34,6 +34,7 @@ type partitionState struct {
 	wakeupAt                 time.Time // when wakeupTimer fires; zero if it does not
 	wait                     waitLogState
 
+	lastError               string          // of the latest failed attempt, for the messages of package samsatest
 	unfinishedBytes         int             // total size of the unfinished records
 	attemptStartCtx         context.Context // canceled when attempts waiting for the isolation lock must not start
 	stopStartingAttempts    context.CancelFunc

@@ -149,3 +149,14 @@ func TestInvalidNamesAreRejectedWithoutContactingCluster(t *testing.T) {
 		require.NoError(f, ctx.Err())
 	})
 }
+
+func TestRunRejectsMissingArguments(t *testing.T) {
+	ctx, cfg, client := t.Context(), mailGroupConfig("orders"), new(samsa.Client)
+	require.ErrorContains(t, handle.Run(ctx, nil, cfg, noopHandler), "the client is nil")
+	require.ErrorContains(t, handle.RunBatch(ctx, client, cfg, nil), "the handler is nil")
+	require.ErrorContains(t, handle.RunTyped(ctx, client, cfg, samsa.JSON[int]("orders"), nil), "the handler is nil")
+	require.ErrorContains(t, handle.RunTyped(ctx, client, cfg, samsa.TypedTopic[int]{}, func(context.Context, int) error { return nil }), "no Decode")
+	cfg.Rate, cfg.BatchSize, cfg.Topics = -1, -1, []string{"orders.#"}
+	err := handle.Run(ctx, client, cfg, noopHandler)
+	require.Regexp(t, `(?s)orders\.#.*Rate is -1.*BatchSize is -1`, err)
+}
