@@ -88,7 +88,9 @@ func (w *Window) Restore(c Commit, rescued []samsa.Offset) (from samsa.Offset, e
 	w.nextOffset = commitState{nextOffset: w.previousOwnerEndOffset, unfinishedRecords: w.inheritedRecords}.firstUnfinishedOffset()
 	g := &w.poisonDetector
 	g.startOffset, g.crashSuspectEndOffset, g.suspectJobsToLoad = w.nextOffset, w.previousOwnerEndOffset+Limit, Limit
-	return w.nextOffset, expired
+	// Rescued jobs may lie beyond the commit. The records between have expired, which the consumer
+	// reports only if it tries to read them.
+	return min(w.nextOffset, c.state.nextOffset), expired
 }
 
 // Attach gives the window a wait log for the records of the topic with the given ID.
