@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 const stressKeyCount = 500
@@ -176,6 +178,8 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 		i := rand.N(len(members))
 		id := samsa.BrokerID(i + 1)
 		switch {
+		case slices.ContainsFunc(info.Partitions, isIsolatingCrashSuspects):
+			// Isolation takes minutes, and each further crash would start it over.
 		case crashes:
 			members[i] = s.crashMemberAndBroker(ctx, members[i], id)
 		case changes%3 == 0:
@@ -198,6 +202,10 @@ func runStressTest(t *testing.T, records int, crashes bool) {
 	}
 	s.verifyDeliveryGuarantees(ctx, client, crashes)
 	t.Logf("%d records in %v of virtual time, with %d changes: %d handled again", records, took.Round(time.Second), changes, s.history.duplicates)
+}
+
+func isIsolatingCrashSuspects(p samsa.GroupPartition) bool {
+	return p.Lag > 0 && window.New(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}, 1).IsolatingCrashSuspects()
 }
 
 func totalLag(info samsa.GroupInfo) (lag samsa.Offset) {

@@ -1,6 +1,7 @@
 package window
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -44,7 +45,11 @@ func (w *Window) WantsLoad(now time.Time, memoryScarce bool) bool {
 func (w *Window) PlanLoad(now time.Time) []*backlog.Job {
 	w.waitLog.loading = true
 	w.positionVersion++ // the summary changes
-	return w.waitLog.index.Plan(now.UnixMilli(), Limit/2, maxLoadedFollowers-len(w.waitLog.loadedItems))
+	plan := w.waitLog.index.Plan(now.UnixMilli(), Limit/2, maxLoadedFollowers-len(w.waitLog.loadedItems))
+	if g := &w.poisonDetector; g.oldestDueJob == nil && len(plan) > 0 {
+		g.oldestDueJob = slices.MinFunc(plan, func(a, b *backlog.Job) int { return cmp.Compare(a.At, b.At) })
+	}
+	return plan
 }
 
 // A LoadedJob is a payload that has been read. The zero value stands for one that the log no longer has.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 const (
@@ -19,6 +20,7 @@ type poisonRecordDetector struct {
 	startOffset           samsa.Offset // committed offset when this owner took over, or -1 if unknown
 	crashSuspectEndOffset samsa.Offset // records below this offset may have crashed the previous owner
 	suspectJobsToLoad     int          // the next so many jobs from the wait log may have crashed it too
+	oldestDueJob          *backlog.Job // of those that this owner loaded first
 	jobAttempted          bool         // an attempt for a job from the wait log has ended
 }
 
@@ -32,9 +34,13 @@ func (g *poisonRecordDetector) mustRunAlone(it *Item) bool {
 }
 
 // hasSuspectJobs reports whether a job that was due at the takeover may yet crash the process. Once
-// no job is due, those that are loaded later are not suspected.
+// no job is due, those that are loaded later are not suspected. Until isolation begins, it suffices that
+// the oldest job has finished: if another one crashes the process, it will soon be the oldest.
 func (w *Window) hasSuspectJobs(now time.Time) bool {
 	g := &w.poisonDetector
+	if g.oldestDueJob != nil && g.oldestDueJob.Finished() && !w.IsolatingCrashSuspects() {
+		return false
+	}
 	if g.suspectJobsToLoad > 0 && !w.waitLog.loading && !w.hasDueJobs(now) {
 		g.suspectJobsToLoad = 0
 	}
@@ -45,7 +51,11 @@ func (w *Window) hasSuspectJobs(now time.Time) bool {
 // this owner got further than the previous one. During isolation, the offset must pass all
 // suspects. If no record up to end is unfinished, an attempt for a job is progress too.
 func (g *poisonRecordDetector) resetCrashCountOnProgress(to, end samsa.Offset) {
-	if g.uncleanTakeovers > 1 && (to > g.startOffset || g.jobAttempted && to == end) && (g.uncleanTakeovers <= crashesBeforeIsolation || to >= g.crashSuspectEndOffset) {
+	progress := to > g.startOffset || g.jobAttempted && to == end
+	if g.uncleanTakeovers > crashesBeforeIsolation {
+		progress = to >= g.crashSuspectEndOffset
+	}
+	if g.uncleanTakeovers > 1 && progress {
 		g.uncleanTakeovers = 1
 	}
 }
@@ -58,7 +68,10 @@ func (w *Window) IsolatingCrashSuspects() bool {
 // LimitCrashSuspects exempts the records at or after end from isolation, because they were written
 // after the last crash.
 func (w *Window) LimitCrashSuspects(end samsa.Offset) {
-	w.poisonDetector.crashSuspectEndOffset = min(w.poisonDetector.crashSuspectEndOffset, end)
+	if end < w.poisonDetector.crashSuspectEndOffset {
+		w.poisonDetector.crashSuspectEndOffset = end
+		w.positionVersion++
+	}
 }
 
 // SetAttemptCountsOnCrash sets whether the current attempt of an isolated record counts if the

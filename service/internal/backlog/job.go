@@ -50,6 +50,9 @@ const (
 
 func (j *Job) is(f jobFlags) bool { return j.flags&f != 0 }
 
+// Finished reports whether [Index.Finish] has been called for the job.
+func (j *Job) Finished() bool { return j.is(finished) }
+
 // Key returns the key of the job's queue.
 func (j *Job) Key() Key { return j.key }
 
