@@ -2,11 +2,9 @@ package window
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
 // Limit is the maximum number of unfinished records in a partition, unless more than Limit/4 of
@@ -16,67 +14,6 @@ const Limit = 300
 // busyLimit replaces Limit while the records are running rather than waiting. The commit metadata
 // has room for 6 bytes for each of them.
 const busyLimit = 500
-
-// An Item is one unfinished record in memory. The caller sets Record, Returns, Bytes and NotBefore;
-// the window sets the other fields.
-type Item struct {
-	Record  samsa.Record // the record as it is passed to the handler
-	Returns int          // number of times the record was requeued from the dead-letter topic
-	Bytes   int          // size that the caller has charged to its memory budget
-	Attempt int          // number of the current attempt, starting at 1
-	Alone   bool         // the record is a crash suspect; commit the position before calling the handler
-
-	NotBefore time.Time // when a scheduled record is due; cleared when it joins the queue of its key
-
-	offset                   samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
-	failedAttempts           int          // attempts that count toward the limit
-	nextAttemptAt            time.Time    // earliest time of the next attempt
-	sentAt                   time.Time    // Record.Time, or the time of reading if that is missing or in the future
-	attemptEndedWithoutCrash bool         // an attempt under this owner ended without a crash
-	key                      string       // copy of Record.Key, which the handler could modify
-	nextWithKey              *Item        // the next unfinished record with the same key
-	nextReady                *Item        // the next record in attemptScheduler.ready
-
-	addedAt    int64         // when the record entered memory, in Unix milliseconds
-	startedAt  int64         // when its last attempt started
-	job        *backlog.Job  // the record's copy in the wait log; nil if it has none
-	owner      backlog.Owner // the owner that stored job
-	loaded     bool          // the record came from the wait log, and is in Window.loadedItems
-	suspect    bool          // a loaded record that may have crashed the previous owner
-	followsKey bool          // an earlier record with the same key is in memory
-	running    bool
-	finished   bool
-	storing    bool // a write with a copy of the record is in progress
-	evicted    bool
-}
-
-// BlocksKey reports whether a later record with the same key is waiting for this one.
-func (it *Item) BlocksKey() bool { return it.nextWithKey != nil }
-
-// isFirstAttempt reports whether the running attempt follows no failed or postponed one.
-func (it *Item) isFirstAttempt() bool { return it.Attempt == 1 && !it.attemptEndedWithoutCrash }
-
-// copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
-// record per partition could pin a decompressed batch of 64 MiB in memory.
-func copyRecordData(rec *samsa.Record) {
-	size := len(rec.Key) + len(rec.Value)
-	for _, h := range rec.Headers {
-		size += len(h.Value)
-	}
-	buf := make([]byte, 0, size)
-	clone := func(b []byte) []byte {
-		if b == nil {
-			return nil
-		}
-		buf = append(buf, b...)
-		return slices.Clip(buf[len(buf)-len(b):])
-	}
-	rec.Key, rec.Value = clone(rec.Key), clone(rec.Value)
-	rec.Headers = slices.Clip(slices.Clone(rec.Headers))
-	for i, h := range rec.Headers {
-		rec.Headers[i] = samsa.Header{Key: strings.Clone(h.Key), Value: clone(h.Value)}
-	}
-}
 
 // A Window holds the unfinished records of one partition. It is not safe for concurrent use.
 type Window struct {
@@ -138,14 +75,6 @@ func (w *Window) Take(now time.Time, offset samsa.Offset, epoch samsa.Epoch, it 
 	w.unfinishedItems = append(w.unfinishedItems, it)
 	w.scheduler.add(now, it)
 	return expired
-}
-
-func (it *Item) init(now time.Time, offset samsa.Offset) {
-	it.offset, it.sentAt, it.addedAt = offset, it.Record.Time, now.UnixMilli()
-	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
-		it.sentAt = now
-	}
-	copyRecordData(&it.Record)
 }
 
 // SkipTo records that the partition has no further records below offset, so that the position can
