@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.2
-	github.com/samsalog/samsa v0.0.0-20261226101357-f0994a35783e
+	github.com/samsalog/samsa v0.0.0-20261226124014-b0d1a39761c3
 	github.com/stretchr/testify v1.12.1
 )
 
