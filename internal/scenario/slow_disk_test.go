@@ -91,33 +91,37 @@ func runGroupOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
 		defer cluster.Disk(id).Delay(0)
 	}
 	var lost atomic.Int32
-	got := make(chan samsa.Record, 100)
+	got := make(chan error, 100) // nil for each record
 	read := func() {
 		consumer, err := client.NewConsumer(samsa.ConsumerConfig{
 			Group: "g", Topics: []string{"t"}, OnLost: func([]samsa.TopicPartition) { lost.Add(1) },
 		})
 		require.NoError(t, err)
 		go func() {
-			for rec, err := range consumer.Records(ctx) {
-				if err != nil {
-					return
-				}
-				got <- rec
+			for _, err := range consumer.Records(ctx) {
+				got <- err
 			}
 		}()
 	}
+	sendAndReceive := func() {
+		sendToEachPartition(t, ctx, client, "t", 2)
+		for range 2 {
+			select {
+			case err := <-got:
+				require.NoError(t, err)
+			case <-ctx.Done():
+				require.FailNow(t, "a record was not delivered")
+			}
+		}
+	}
 	read()
-	sendToEachPartition(t, ctx, client, "t", 2)
-	<-got
-	<-got
+	sendAndReceive()
 	began := time.Now()
 	read()
 	require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 	require.Less(t, time.Since(began), time.Minute+10*sync)
 	for range 20 {
-		sendToEachPartition(t, ctx, client, "t", 2)
-		<-got
-		<-got
+		sendAndReceive()
 		time.Sleep(3 * time.Second)
 	}
 	if sync < 5*time.Second {

@@ -26,7 +26,7 @@ type scheduledJob struct {
 }
 
 // Before orders jobs for delivery.
-func (a scheduledJob) Before(b scheduledJob) bool { return a.less(b.dueOrder) }
+func (j scheduledJob) Before(other scheduledJob) bool { return j.less(other.dueOrder) }
 
 func compareScheduled(a, b scheduledJob) int {
 	return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.at, b.at))
