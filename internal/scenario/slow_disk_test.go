@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -126,6 +127,31 @@ func runGroupOnSlowDisks(t *testing.T, brokers int, sync time.Duration) {
 	}
 	if sync < 5*time.Second {
 		require.Zero(t, lost.Load())
+	}
+}
+
+// Storing a vote takes far longer than the election timeout, on every voter.
+func TestControllerIsElectedOnSlowDisks(t *testing.T) {
+	sample.SkipInPlainRun(t)
+	for _, sync := range []time.Duration{time.Second, 5 * time.Second} {
+		t.Run(sync.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := samsatest.Start(t, 3)
+				time.Sleep(10 * time.Second)
+				for _, id := range cluster.Brokers() {
+					cluster.Disk(id).Delay(sync)
+					defer cluster.Disk(id).Delay(0)
+				}
+				old := cluster.Broker(1).Quorum().Leader
+				cluster.Isolate(old)
+				defer cluster.Heal()
+				survivor := cluster.Broker(old%3 + 1)
+				for deadline := time.Now().Add(300 * sync); slices.Contains([]samsa.BrokerID{0, old}, survivor.Quorum().Leader); time.Sleep(time.Second) {
+					require.True(t, time.Now().Before(deadline), "no controller in term %d", survivor.Quorum().Term)
+				}
+				require.Less(t, survivor.Quorum().Term, samsa.Epoch(12))
+			})
+		})
 	}
 }
 

@@ -32,6 +32,7 @@ type engineRunner struct {
 
 	syncWatchdog *time.Timer // armed for the duration of each sync
 	diskSyncHung bool        // a sync exceeded hungSyncThreshold, and the engine has not been notified yet
+	slowVotesDue time.Time   // see extendElectionAfterSlowWrite
 
 	pendingRequests   map[Token]chan<- engineRequestResult
 	completedRequests []completedRequest // results to deliver after the status has been published
@@ -96,8 +97,10 @@ func (r *engineRunner) awaitInput() (dead partition.BrokerID) {
 	case <-r.ctx.Done():
 		return dead
 	case <-r.ticker.C:
-		r.engine.Tick()
-		r.engine.checkpointCommitIndex()
+		if !r.awaitsSlowVotes() {
+			r.engine.Tick()
+			r.engine.checkpointCommitIndex()
+		}
 	case <-r.wakeTimer.C:
 		r.engine.Wake()
 	case <-r.guardEnded:
@@ -139,7 +142,9 @@ func (r *engineRunner) startRequest(req engineRequest) {
 // before it delivers results, so that a caller never sees a status older than its result.
 func (r *engineRunner) drainEngineWork() error {
 	for {
+		began := time.Now()
 		worked, err := r.engine.Work()
+		r.extendElectionAfterSlowWrite(began)
 		if r.diskSyncHung && err == nil {
 			r.diskSyncHung, worked = false, true
 			r.engine.Late()
