@@ -58,7 +58,7 @@ func TestScheduledRecordWaitsForAYear(t *testing.T) {
 					require.Zero(f, f.lag())
 					f.expireOrders()
 				}
-				f.sleepWithBrokerOff(365*day - 2*time.Minute)
+				f.sleepWithBrokerOff(365*day - 90*time.Second)
 				f.startHandlers(mailGroupConfig("orders"), f.recordingHandler(""))
 				time.Sleep(time.Minute)
 				f.requireHandled()
