@@ -83,6 +83,11 @@ var allowedImports = map[string][]string{
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
 
+	// It reads and loads whole batches at their offsets.
+	"service/backup": {
+		".", "service/handle/window", "internal/cluster", "internal/protocol", "internal/topics", "log", "partition", "offsets", "transport/wire",
+	},
+
 	// It reads the client's metadata directly, because the public API takes a request per partition.
 	"service/health": {".", "service", "service/handle", "internal/cluster", "internal/topics", "partition", "offsets", "group"},
 }
@@ -92,7 +97,7 @@ var allowedImports = map[string][]string{
 var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go",
-	"service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
+	"service/backup", "service/backup/s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
 // ioAndConcurrencyImports lists the standard packages, with their subpackages, that pure code may
