@@ -78,7 +78,10 @@ var allowedImports = map[string][]string{
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":   {".", "internal/topics", "service/handle", "service/health"},
 	"examples":  {".", "service", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
-	"cmd":       {".", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
+	"cmd":       {".", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
+
+	// The code that cmd/samsa shares with the commands of nested modules.
+	"internal/cli": {".", "log", "replica/datadir", "service/backup", "transport"},
 
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // findCommand returns the command that args name, or nil. It also returns the words that it read as
@@ -61,7 +63,7 @@ func isHelp(arg string) bool {
 // whether a flag takes a value.
 func lookupAnyFlag(name string) *flag.Flag {
 	for _, cmd := range commands {
-		if f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer)); f.Lookup(name) != nil {
+		if f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer)); f.Lookup(name) != nil {
 			return f.Lookup(name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +33,7 @@ func TestFlagsAcceptUnitsAndAnyOrder(t *testing.T) {
 // on which flags take a value.
 func TestFlagNameIsBooleanInAllCommandsOrNone(t *testing.T) {
 	for _, cmd := range commands {
-		f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
+		f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer))
 		f.VisitAll(func(f *flag.Flag) { require.Equal(t, isBoolFlag(f), isBoolFlag(lookupAnyFlag(f.Name)), f.Name) })
 	}
 }

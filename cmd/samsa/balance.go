@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // A leaderMove is a planned transfer of a partition's leadership.
@@ -24,10 +25,10 @@ func balanceLeaders(*flagSet) func(*invocation) error {
 			return err
 		}
 		if len(moves) == 0 {
-			c.printInfo("no leader has to move")
+			c.PrintInfo("no leader has to move")
 			return nil
 		}
-		err = printList(c, moves, []any{"PARTITION", "LEADER", "NEW"}, func(m leaderMove) []any {
+		err = cli.PrintList(&c.Console, moves, []any{"PARTITION", "LEADER", "NEW"}, func(m leaderMove) []any {
 			return []any{formatPartition(m.TopicPartition), m.Leader, m.New}
 		})
 		if err != nil {
@@ -41,9 +42,9 @@ func balanceLeaders(*flagSet) func(*invocation) error {
 			if err := c.client.TransferLeader(c.ctx, m.Topic, m.Partition, m.New); err != nil {
 				return fmt.Errorf("after %d of %d partitions: %w", i, len(moves), c.wrapChangeError(err))
 			}
-			c.showProgress("leaders moved: %d of %d", i+1, len(moves))
+			c.ShowProgress("leaders moved: %d of %d", i+1, len(moves))
 		}
-		c.printInfo("leaders moved: %d", len(moves))
+		c.PrintInfo("leaders moved: %d", len(moves))
 		return nil
 	}
 }

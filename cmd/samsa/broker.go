@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // removeBroker unregisters a broker that is permanently gone. If it is a voter, it is first removed
@@ -14,7 +15,7 @@ func removeBroker(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		n, err := strconv.ParseInt(c.args[0], 10, 32)
 		if err != nil {
-			return usageError(fmt.Sprintf("%q is no number of a broker", c.args[0]))
+			return cli.UsageError(fmt.Sprintf("%q is no number of a broker", c.args[0]))
 		}
 		id, info := samsa.BrokerID(n), c.client.Cluster()
 		b, err := findBroker(info, id)
@@ -37,7 +38,7 @@ func removeBroker(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.RemoveBroker(c.ctx, id)); err != nil {
 			return err
 		}
-		c.printInfo("broker %d is removed", id)
+		c.PrintInfo("broker %d is removed", id)
 		return nil
 	}
 }

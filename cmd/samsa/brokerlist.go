@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // parseBrokerIDs parses a list of broker IDs that spans any number of arguments, as in "1,2,3",
@@ -19,15 +20,15 @@ func parseBrokerIDs(args ...string) ([]samsa.BrokerID, error) {
 	for word := range strings.FieldsFuncSeq(strings.Trim(text, "[] "), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		n, err := strconv.ParseInt(word, 10, 32)
 		if err != nil || n < 1 {
-			return nil, usageError(fmt.Sprintf("%q is not a broker ID; give numbers from samsa status, such as 1,2,3", word))
+			return nil, cli.UsageError(fmt.Sprintf("%q is not a broker ID; give numbers from samsa status, such as 1,2,3", word))
 		}
 		if slices.Contains(ids, samsa.BrokerID(n)) {
-			return nil, usageError(fmt.Sprintf("broker %d is listed twice", n))
+			return nil, cli.UsageError(fmt.Sprintf("broker %d is listed twice", n))
 		}
 		ids = append(ids, samsa.BrokerID(n))
 	}
 	if len(ids) == 0 && len(args) > 0 { // for example, an unset shell variable
-		return nil, usageError(fmt.Sprintf("%q lists no broker; give numbers from samsa status, such as 1,2,3", text))
+		return nil, cli.UsageError(fmt.Sprintf("%q lists no broker; give numbers from samsa status, such as 1,2,3", text))
 	}
 	return ids, nil
 }
@@ -37,7 +38,7 @@ func parseOptionalBrokerID(args ...string) (samsa.BrokerID, error) {
 	ids, err := parseBrokerIDs(args...)
 	switch {
 	case len(ids) > 1:
-		return 0, usageError(fmt.Sprintf("give one broker, not %s", joinBrokerIDs(ids)))
+		return 0, cli.UsageError(fmt.Sprintf("give one broker, not %s", joinBrokerIDs(ids)))
 	case len(ids) == 1:
 		return ids[0], nil
 	}

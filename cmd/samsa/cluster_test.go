@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -43,18 +44,18 @@ func (v virtualCLI) run(line string, more ...string) (code int, stdout, stderr s
 		defer time.AfterFunc(v.interruptAfter, interrupt).Stop()
 	}
 	var out, errOut bytes.Buffer
-	con := console{in: strings.NewReader(v.stdin), out: &out, err: &errOut, canClearScreen: v.terminal}
-	c := &invocation{console: con, interruptCtx: ctx, client: v.client}
+	con := cli.Console{In: strings.NewReader(v.stdin), Out: &out, Err: &errOut, CanClearScreen: v.terminal}
+	c := &invocation{Console: con, interruptCtx: ctx, client: v.client}
 	cmd, _, args := findCommand(append(strings.Fields(line), more...))
 	require.NotNil(v.t, cmd, line)
-	f, action := cmd.newFlagSet(c, new(clusterDialer))
+	f, action := cmd.newFlagSet(c, new(cli.Dialer))
 	var err error
 	if c.args, err = cmd.parseArgs(f, args); err == nil {
 		c.resetTimeout()
 		defer func() { c.cancel() }()
 		err = action(c)
 	}
-	return c.reportError(err), out.String(), errOut.String()
+	return c.ReportError(err), out.String(), errOut.String()
 }
 
 // mustRun runs a command that must succeed without warnings, and returns its output.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // A command is one subcommand of the program.
@@ -76,8 +77,7 @@ var commands = []command{
 
 // An invocation holds the state of one run of a command.
 type invocation struct {
-	console
-	jsonOutput       bool
+	cli.Console
 	wideOutput       bool
 	skipConfirmation bool
 	args             []string        // positional arguments
@@ -86,8 +86,6 @@ type invocation struct {
 	cancel           context.CancelFunc
 	timeout          time.Duration
 	client           *samsa.Client // nil if the command does not connect to a cluster
-	progress         *progressLine // nil if standard error is not a terminal
-	nextProgressLog  time.Time     // when reportProgress may next write a line; zero before its first call
 }
 
 // resetTimeout replaces c.ctx with a context that has the full timeout.
@@ -108,78 +106,57 @@ func (c *invocation) pause(d time.Duration) bool {
 	}
 }
 
-// A usageError is an error in the command line. Its exit code is 2.
-type usageError string
-
-func (m usageError) Error() string { return string(m) }
-
-// A problemFoundError means that the command ran and found something that needs attention, such as
-// an offline partition. Its exit code is 3.
-type problemFoundError string
-
-func (p problemFoundError) Error() string { return string(p) }
-
-// An unfinishedError means that the command stopped waiting for a change that has started and is not
-// complete. Its exit code is 4.
-type unfinishedError string
-
-func (u unfinishedError) Error() string { return string(u) }
-
-// errOutcomeUnknown marks the error of a change that may have been applied. Its exit code is 4.
-var errOutcomeUnknown = errors.New("the change may or may not have happened: look, and repeat the command")
-
 // run runs the command in args and returns the program's exit code.
-func run(ctx context.Context, args []string, con console) int {
+func run(ctx context.Context, args []string, con cli.Console) int {
 	if len(args) > 0 && args[0] == hiddenCompletionCommand {
-		printCompletions(ctx, args[1:], con.out)
+		printCompletions(ctx, args[1:], con.Out)
 		return 0
 	}
 	args = expandHelpAndVersion(args)
 	cmd, words, rest := findCommand(args)
 	switch {
 	case cmd != nil:
-		return con.reportError(cmd.run(ctx, rest, con))
+		return con.ReportError(cmd.run(ctx, rest, con))
 	case slices.ContainsFunc(args, isHelp) && len(words) > 0 && len(nextCommandWords(words[:1])) > 0:
-		printGroupHelp(con.out, words[0])
+		printGroupHelp(con.Out, words[0])
 		return 0
 	case len(args) == 0 || slices.ContainsFunc(args, isHelp):
-		printUsage(con.out)
+		printUsage(con.Out)
 		return 0
 	}
 	for _, arg := range rest {
 		if name, ok := flagName(arg); ok && lookupAnyFlag(name) == nil {
-			return con.reportError(usageError(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
+			return con.ReportError(cli.UsageError(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
 		}
 	}
 	if len(words) == 0 {
-		return con.reportError(usageError("the command is missing; samsa help lists them"))
+		return con.ReportError(cli.UsageError("the command is missing; samsa help lists them"))
 	} else if more := nextCommandWords(words[:1]); len(more) > 0 {
-		return con.reportError(usageError(fmt.Sprintf("samsa %s does one of these: %s; samsa help %[1]s explains them", words[0], strings.Join(more, ", "))))
+		return con.ReportError(cli.UsageError(fmt.Sprintf("samsa %s does one of these: %s; samsa help %[1]s explains them", words[0], strings.Join(more, ", "))))
 	}
-	return con.reportError(usageError(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(words, " "))))
+	return con.ReportError(cli.UsageError(fmt.Sprintf("%q is no command; samsa help lists them", strings.Join(words, " "))))
 }
 
-func (cmd command) run(ctx context.Context, args []string, con console) error {
-	c := &invocation{console: con, interruptCtx: ctx}
-	dialer := clusterDialer{fallbackAddr: con.fallbackAddr}
+func (cmd command) run(ctx context.Context, args []string, con cli.Console) error {
+	c := &invocation{Console: con, interruptCtx: ctx}
+	var dialer cli.Dialer
 	f, action := cmd.newFlagSet(c, &dialer)
 	var err error
 	if c.args, err = cmd.parseArgs(f, args); errors.Is(err, flag.ErrHelp) {
-		cmd.printHelp(con.out, f)
+		cmd.printHelp(con.Out, f)
 		return nil
 	} else if err != nil {
 		return err
 	}
 	c.resetTimeout()
 	defer func() { c.cancel() }()
-	c.startProgress()
-	defer c.progress.hide()
+	c.StartProgress()
+	defer c.HideProgress()
 	c.warnOctalFlags(f, args)
 	if cmd.traits&needsCluster == 0 {
 		return action(c)
 	}
-	dialer.onRetry = func() { c.showProgress("no broker answers at %s; trying for %v", dialer.addrs, c.timeout) }
-	if c.client, err = dialer.dial(c.ctx); err != nil {
+	if c.client, err = dialer.Dial(ctx, &c.Console, c.timeout); err != nil {
 		return err
 	}
 	err = action(c)
@@ -191,13 +168,13 @@ func (cmd command) run(ctx context.Context, args []string, con console) error {
 
 // newFlagSet returns the command's flag set, including the shared flags, and the function that runs
 // the command. The shared flags are stored in c and dialer.
-func (cmd command) newFlagSet(c *invocation, dialer *clusterDialer) (*flagSet, func(*invocation) error) {
+func (cmd command) newFlagSet(c *invocation, dialer *cli.Dialer) (*flagSet, func(*invocation) error) {
 	f := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
-	f.BoolVar(&c.jsonOutput, "json", false, "print one JSON object a line")
+	f.BoolVar(&c.JSON, "json", false, "print one JSON object a line")
 	action := cmd.defineFlags(f)
 	if cmd.traits&needsCluster != 0 {
 		f.DurationVar(&c.timeout, "timeout", 15*time.Second, "`time` to wait for the cluster")
-		dialer.defineFlags(f)
+		dialer.DefineFlags(f)
 	}
 	if cmd.traits&needsConfirmation != 0 {
 		f.BoolVar(&c.skipConfirmation, "yes", false, "make the change without a question")
@@ -217,7 +194,7 @@ func (cmd command) parseArgs(f *flagSet, args []string) (positional []string, er
 		if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return nil, err
 		} else if err != nil {
-			return nil, usageError(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
+			return nil, cli.UsageError(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
 		}
 		if f.NArg() == 0 {
 			break
@@ -225,7 +202,7 @@ func (cmd command) parseArgs(f *flagSet, args []string) (positional []string, er
 		positional, args = append(positional, f.Arg(0)), f.Args()[1:]
 	}
 	if minArgs, maxArgs := cmd.argCount(); len(positional) < minArgs || len(positional) > maxArgs {
-		return nil, usageError(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))
+		return nil, cli.UsageError(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))
 	}
 	return positional, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -56,9 +57,9 @@ func printCompletionScript(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		script, ok := completionScripts[c.args[0]]
 		if !ok {
-			return usageError(fmt.Sprintf("there is no completion for %q; give bash, zsh or fish", c.args[0]))
+			return cli.UsageError(fmt.Sprintf("there is no completion for %q; give bash, zsh or fish", c.args[0]))
 		}
-		_, err := io.WriteString(c.out, script)
+		_, err := io.WriteString(c.Out, script)
 		return err
 	}
 }
@@ -89,7 +90,7 @@ func completionCandidates(ctx context.Context, words []string, prefix string) []
 	if cmd == nil {
 		return nextCommandWords(name)
 	}
-	var dialer clusterDialer
+	var dialer cli.Dialer
 	f, _ := cmd.newFlagSet(new(invocation), &dialer)
 	args, pendingFlag := parsePartialCommandLine(f, rest)
 	switch {
@@ -100,7 +101,7 @@ func completionCandidates(ctx context.Context, words []string, prefix string) []
 		f.VisitAll(func(f *flag.Flag) { all = append(all, "-"+f.Name) })
 		return all
 	}
-	return dialer.completeArg(ctx, cmd.argPlaceholder(len(args)), args, prefix)
+	return completeArg(ctx, &dialer, cmd.argPlaceholder(len(args)), args, prefix)
 }
 
 func flagValueCompletions(f *flag.Flag) []string {
@@ -166,16 +167,17 @@ func (cmd command) argPlaceholder(at int) string {
 
 // completeArg returns the possible values of an argument of the given kind. It returns nil if it
 // needs the cluster and cannot reach it.
-func (n *clusterDialer) completeArg(ctx context.Context, kind string, args []string, prefix string) (all []string) {
+func completeArg(ctx context.Context, dialer *cli.Dialer, kind string, args []string, prefix string) (all []string) {
 	if kind == "SHELL" {
 		return []string{"bash", "zsh", "fish"}
 	}
 	if !slices.Contains([]string{"TOPIC", "PARTITION", "BROKER", "GROUP", "MEMBER", "LETTER"}, kind) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the user is waiting at the prompt
+	const timeout = 2 * time.Second // the user is waiting at the prompt
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	client, err := n.dial(ctx)
+	client, err := dialer.Dial(ctx, new(cli.Console), timeout)
 	if err != nil {
 		return nil
 	}

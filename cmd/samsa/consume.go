@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // consumeOptions selects the records that "consume" reads.
@@ -30,9 +31,9 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 	return func(c *invocation) (err error) {
 		switch {
 		case isFlagSet(f, "last") && r.last < 1:
-			return usageError("-last needs a number from 1 on")
+			return cli.UsageError("-last needs a number from 1 on")
 		case r.follow && r.until != "":
-			return usageError("-follow waits for new records, and -until stops; give only one of them")
+			return cli.UsageError("-follow waits for new records, and -until stops; give only one of them")
 		}
 		if r.selection, err = c.findSelection(c.args[0], r.partition); err != nil {
 			return err
@@ -59,7 +60,7 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 				return err
 			}
 			read++
-			c.showProgress("records read: %d, up to %s", read, rec.Time.Local().Format(time.DateTime))
+			c.ShowProgress("records read: %d, up to %s", read, rec.Time.Local().Format(time.DateTime))
 			if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil {
 				return err
 			}
@@ -81,7 +82,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 	}
 	start, err := parseStartPosition(r.from)
 	if err != nil {
-		return nil, usageError("-from: " + err.Error())
+		return nil, cli.UsageError("-from: " + err.Error())
 	}
 	cfg := samsa.ConsumerConfig{Start: start}
 	for _, p := range r.named() {
@@ -94,7 +95,7 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 	return consumer.Records(c.interruptCtx), nil
 }
 
-var errNeedsPartition = usageError("an offset needs -partition, because each partition has its own offsets")
+var errNeedsPartition = cli.UsageError("an offset needs -partition, because each partition has its own offsets")
 
 func (r *consumeOptions) parseOffset(text string) (samsa.Offset, bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
@@ -106,7 +107,7 @@ func (r *consumeOptions) parseBound(name, text string) (position, error) {
 	pos, err := parsePosition(text)
 	switch {
 	case err != nil:
-		return pos, usageError(name + ": " + err.Error())
+		return pos, cli.UsageError(name + ": " + err.Error())
 	case pos.isOffset && r.partition < 0:
 		return pos, errNeedsPartition
 	}
@@ -150,7 +151,7 @@ func (r *consumeOptions) resolvePositions(c *invocation, name, text string) ([]s
 	}
 	start, err := parseStartPosition(text)
 	if err != nil {
-		return nil, usageError(name + ": " + err.Error())
+		return nil, cli.UsageError(name + ": " + err.Error())
 	}
 	all, err := c.client.Group("samsa").Positions(c.ctx, start, r.topic.Name()) // the group need not exist
 	if err == nil && r.partition >= 0 {

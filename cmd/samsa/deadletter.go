@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -37,10 +38,10 @@ func listDeadLetters(f *flagSet) func(*invocation) error {
 			if found = append(found, l); len(found) == *limit {
 				break
 			}
-			c.showProgress("dead letters: %d", len(found))
+			c.ShowProgress("dead letters: %d", len(found))
 		}
 		if len(found) == 0 {
-			c.printInfo("group %s has no such dead letters", c.args[0])
+			c.PrintInfo("group %s has no such dead letters", c.args[0])
 			return nil
 		}
 		return c.printDeadLetters(found)
@@ -49,15 +50,15 @@ func listDeadLetters(f *flagSet) func(*invocation) error {
 
 // printDeadLetters prints one dead letter per line.
 func (c *invocation) printDeadLetters(all []handle.Letter) error {
-	if c.jsonOutput {
+	if c.JSON {
 		for _, l := range all {
-			if err := c.printJSONOrTable(deadLetterJSON{l.ID(), toJSONRecord(l.Record), l.Time, l.Attempts, l.Reason, l.Error}, nil); err != nil {
+			if err := c.PrintJSONOrTable(deadLetterJSON{l.ID(), toJSONRecord(l.Record), l.Time, l.Attempts, l.Reason, l.Error}, nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return c.printJSONOrTable(nil, func(row func(...any)) {
+	return c.PrintJSONOrTable(nil, func(row func(...any)) {
 		row("LETTER", "GIVEN UP", "REASON", "ATTEMPTS", "KEY", "ERROR")
 		for _, l := range all {
 			row(l.ID(), l.Time.Local().Format(time.DateTime), l.Reason, l.Attempts, formatBytes(l.Record.Key, "-"), l.Error)
@@ -71,11 +72,11 @@ func showDeadLetter(*flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if c.jsonOutput {
+		if c.JSON {
 			return c.printDeadLetters(found)
 		}
 		l := found[0]
-		return c.printJSONOrTable(nil, func(row func(...any)) {
+		return c.PrintJSONOrTable(nil, func(row func(...any)) {
 			row("letter", l.ID())
 			row("given up", l.Time.Local().Format(time.DateTime))
 			row("reason", l.Reason)
@@ -109,7 +110,7 @@ func (c *invocation) findDeadLetters(group string, ids []string) ([]handle.Lette
 			return found, nil
 		}
 		read++
-		c.showProgress("dead letters searched: %d", read)
+		c.ShowProgress("dead letters searched: %d", read)
 	}
 	return nil, fmt.Errorf("group %s has no dead letter %s; samsa dead list %s shows them", group, strings.Join(left, ", "), group)
 }
@@ -128,7 +129,7 @@ func changeDeadLetters(f *flagSet, question, done string, do func(context.Contex
 	return func(c *invocation) error {
 		group, ids := c.args[0], c.args[1:]
 		if *all == (len(ids) > 0) {
-			return usageError("which dead letters? Name them, or give -all")
+			return cli.UsageError("which dead letters? Name them, or give -all")
 		}
 		var letters []handle.Letter
 		var err error
@@ -138,13 +139,13 @@ func changeDeadLetters(f *flagSet, question, done string, do func(context.Contex
 					return err
 				}
 				letters = append(letters, l)
-				c.showProgress("dead letters read: %d", len(letters))
+				c.ShowProgress("dead letters read: %d", len(letters))
 			}
 		} else if letters, err = c.findDeadLetters(group, ids); err != nil {
 			return err
 		}
 		if len(letters) == 0 {
-			c.printInfo("group %s has no dead letters", group)
+			c.PrintInfo("group %s has no dead letters", group)
 			return nil
 		}
 		if err := c.printDeadLetters(letters[:min(len(letters), 20)]); err != nil {
@@ -160,9 +161,9 @@ func changeDeadLetters(f *flagSet, question, done string, do func(context.Contex
 				return fmt.Errorf("after %d of %d dead letters: %w", count, len(letters), c.wrapChangeError(err))
 			}
 			count += len(batch)
-			c.showProgress(done, count)
+			c.ShowProgress(done, count)
 		}
-		c.printInfo(done, count)
+		c.PrintInfo(done, count)
 		return nil
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // A recordDeletion moves the log start offset of a partition from Start to New.
@@ -17,11 +18,11 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 	partition := f.Int("partition", -1, "delete only from this `partition`; -1 means all")
 	return func(c *invocation) error {
 		if *before == "" {
-			return usageError("which records? Give -before with an offset, a time, or end")
+			return cli.UsageError("which records? Give -before with an offset, a time, or end")
 		}
 		pos, err := parsePosition(*before)
 		if err != nil {
-			return usageError("-before: " + err.Error())
+			return cli.UsageError("-before: " + err.Error())
 		}
 		s, err := c.findUnambiguousSelection(c.args[0], *partition)
 		if err != nil {
@@ -35,14 +36,14 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 			return err
 		}
 		if len(plan) == 0 {
-			c.printInfo("there are no records before %s", *before)
+			c.PrintInfo("there are no records before %s", *before)
 			return nil
 		}
 		var count samsa.Offset // an upper bound, because compaction leaves gaps
 		for _, d := range plan {
 			count += d.New - d.Start
 		}
-		err = printList(c, plan, []any{"PARTITION", "START", "NEW START", "END"}, func(d recordDeletion) []any {
+		err = cli.PrintList(&c.Console, plan, []any{"PARTITION", "START", "NEW START", "END"}, func(d recordDeletion) []any {
 			return []any{formatPartition(d.TopicPartition), d.Start, d.New, d.End}
 		})
 		if err != nil {
@@ -58,9 +59,9 @@ func deleteRecords(f *flagSet) func(*invocation) error {
 				return fmt.Errorf("after %d of %d partitions: %w", i, len(plan), c.wrapChangeError(err))
 			}
 			if start < d.New {
-				c.warn("%s keeps offsets %d to %d, because only whole batches are deleted until all brokers are upgraded", formatPartition(d.TopicPartition), start, d.New-1)
+				c.Warn("%s keeps offsets %d to %d, because only whole batches are deleted until all brokers are upgraded", formatPartition(d.TopicPartition), start, d.New-1)
 			}
-			c.printInfo("%s starts at offset %d", formatPartition(d.TopicPartition), start)
+			c.PrintInfo("%s starts at offset %d", formatPartition(d.TopicPartition), start)
 		}
 		return nil
 	}

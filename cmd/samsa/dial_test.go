@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -49,7 +50,7 @@ func TestCommandsWithoutAnAddressTryTheLocalBroker(t *testing.T) {
 	t.Setenv("SAMSA_ADDR", "")
 	broker, addr := startBroker(t, samsa.Config{}, tcp.Config{})
 	var out bytes.Buffer
-	con := console{out: &out, err: &out, fallbackAddr: addr}
+	con := cli.Console{Out: &out, Err: &out, FallbackAddr: addr}
 	require.Zero(t, run(t.Context(), []string{"topic", "create", "orders"}, con), &out)
 	require.Equal(t, []string{"orders"}, broker.Client().Topics())
 
@@ -64,7 +65,7 @@ func TestDialShowsProgressWhileNoBrokerResponds(t *testing.T) {
 	defer silent.Close()
 	addr := silent.Addr().String()
 	var terminal bytes.Buffer
-	con := console{out: &terminal, err: &terminal, progressInterval: time.Millisecond}
+	con := cli.Console{Out: &terminal, Err: &terminal, ProgressInterval: time.Millisecond}
 	require.Equal(t, 1, run(t.Context(), []string{"status", "-addr", addr, "-timeout", "2100ms"}, con))
 	require.Contains(t, terminal.String(), "no broker answers at "+addr+"; trying for 2.1s")
 }

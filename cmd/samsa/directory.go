@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica/datadir"
@@ -164,7 +165,7 @@ func verifyLogs(*flagSet) func(*invocation) error {
 		torn := false
 		fsys := journal.FS{FS: log.OS(), Cache: journal.NewCache(), OnPreview: func(r journal.Result) { torn = torn || r.Torn && r.Damage == nil }}
 		for i, dir := range dirs {
-			c.showProgress("logs verified: %d of %d", i, len(dirs))
+			c.ShowProgress("logs verified: %d of %d", i, len(dirs))
 			d, err := diagnosePartitionDir(fsys, dir, brokers)
 			if err != nil {
 				return fmt.Errorf("verify %s: %w", dir, err)
@@ -172,7 +173,7 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			if !d.hasSegments && len(d.Damage) == 0 && len(dirs) > 1 {
 				continue // The partition has had no records yet.
 			}
-			if err := c.printJSONOrTable(verifyResult{dir, d.Report}, func(row func(...any)) { row(formatReport(dir, d.Report)) }); err != nil {
+			if err := c.PrintJSONOrTable(verifyResult{dir, d.Report}, func(row func(...any)) { row(formatReport(dir, d.Report)) }); err != nil {
 				return err
 			}
 			if len(d.Damage) > 0 {
@@ -180,11 +181,11 @@ func verifyLogs(*flagSet) func(*invocation) error {
 			}
 		}
 		if torn {
-			c.warn("the broker's journal ends in an incomplete write. That is normal after a power failure, and loses no acknowledged record; " +
+			c.Warn("the broker's journal ends in an incomplete write. That is normal after a power failure, and loses no acknowledged record; " +
 				"if the file was cut short in another way, records of the last second may be missing")
 		}
 		if len(bad) > 0 {
-			return problemFoundError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
+			return cli.ProblemFoundError(fmt.Sprintf("damaged: %s\nIf another replica has the records, start the broker: it rebuilds the copy. Otherwise use samsa repair", strings.Join(bad, ", ")))
 		}
 		return nil
 	}
@@ -239,10 +240,10 @@ func repairPartition(f *flagSet) func(*invocation) error {
 			return err
 		}
 		if len(d.Damage) == 0 {
-			c.printInfo("%s is not damaged", dir)
+			c.PrintInfo("%s is not damaged", dir)
 			return nil
 		}
-		c.printInfo("%s", formatReport(dir, d.Report))
+		c.PrintInfo("%s", formatReport(dir, d.Report))
 		if d.identityFile.damage != nil && d.identityFile.repair == nil {
 			return fmt.Errorf("%s cannot be repaired, because neither its file %q nor the broker's list of replicas identifies the partition; "+
 				"move the directory elsewhere, and read its records with samsa dump", dir, partitionIdentityFile)
@@ -267,9 +268,9 @@ func repairPartition(f *flagSet) func(*invocation) error {
 			}
 		}
 		if !d.hasSegments && done.End == 0 {
-			c.warn("no file records where %s ended, so its offsets start again at 0; reset the groups that read it with samsa group reset", dir)
+			c.Warn("no file records where %s ended, so its offsets start again at 0; reset the groups that read it with samsa group reset", dir)
 		}
-		return c.printJSONOrTable(done, func(row func(...any)) {
+		return c.PrintJSONOrTable(done, func(row func(...any)) {
 			text := fmt.Sprintf("%s ends at offset %d now", dir, done.End)
 			if len(done.Aside) > 0 {
 				text += ". The rest is kept in " + strings.Join(done.Aside, ", ")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 )
@@ -21,7 +22,7 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		from, err := strconv.ParseInt(*start, 0, 64)
 		if at, bad := parseStartPosition(*start); err != nil && (bad != nil || at != samsa.StartEarliest) {
-			return usageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
+			return cli.UsageError(fmt.Sprintf("-from: %q is not an offset; give a number, or start", *start))
 		}
 		c.warnOctal("from", *start)
 		if info, err := os.Stat(c.args[0]); err == nil && info.Mode().IsRegular() {
@@ -42,7 +43,7 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 		defer l.Close() //nolint:errcheck // the log is read-only
 		err = p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), logRecords(l, log.Offset(from)))
 		if err == nil && damage != nil {
-			err = problemFoundError(fmt.Sprintf("records from offset %d on may be missing, because the broker's journal is lost or damaged: %v", l.End(), damage))
+			err = cli.ProblemFoundError(fmt.Sprintf("records from offset %d on may be missing, because the broker's journal is lost or damaged: %v", l.End(), damage))
 		}
 		return err
 	}
@@ -55,7 +56,7 @@ func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, record
 		if err != nil {
 			return err
 		}
-		c.showProgress("offset %d%s", r.Offset, total)
+		c.ShowProgress("offset %d%s", r.Offset, total)
 		rec := samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
 		if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil || c.interruptCtx.Err() != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 )
@@ -42,7 +43,7 @@ func showGroup(f *flagSet) func(*invocation) error {
 			for i, p := range info.Partitions {
 				_, info.Partitions[i].Lag = window.Lag(p)
 			}
-			if err := c.printJSONOrTable(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
+			if err := c.PrintJSONOrTable(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
 				return err
 			}
 			return checkLagLimits(info, lags, *maxLag, *maxAge)
@@ -50,22 +51,22 @@ func showGroup(f *flagSet) func(*invocation) error {
 	}
 }
 
-// checkLagLimits returns a problemFoundError if a group exceeds maxLag or maxAge, or if that
+// checkLagLimits returns a cli.ProblemFoundError if a group exceeds maxLag or maxAge, or if that
 // cannot be ruled out. A negative maxLag and a zero maxAge mean no limit.
 func checkLagLimits(info samsa.GroupInfo, lags []handle.Lag, maxLag int64, maxAge time.Duration) error {
 	for _, p := range info.Partitions {
 		if maxLag >= 0 && int64(p.Lag) > maxLag {
-			return problemFoundError(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, maxLag))
+			return cli.ProblemFoundError(fmt.Sprintf("group %s is %d records behind in %s/%d; the limit is %d", info.Name, p.Lag, p.Topic, p.Partition, maxLag))
 		}
 	}
 	for _, p := range info.Partitions {
 		if p.End < 0 && (maxLag >= 0 || maxAge > 0) {
-			return problemFoundError(fmt.Sprintf("the lag of group %s in %s/%d is unknown, because the partition has no working leader; see samsa status", info.Name, p.Topic, p.Partition))
+			return cli.ProblemFoundError(fmt.Sprintf("the lag of group %s in %s/%d is unknown, because the partition has no working leader; see samsa status", info.Name, p.Topic, p.Partition))
 		}
 	}
 	for _, l := range lags {
 		if maxAge > 0 && l.Age > maxAge {
-			return problemFoundError(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, maxAge))
+			return cli.ProblemFoundError(fmt.Sprintf("group %s is %v behind in %s; the limit is %v", info.Name, l.Age.Round(time.Second), l.Topic, maxAge))
 		}
 	}
 	return nil
@@ -138,7 +139,7 @@ func evictMember(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.Group(info.Name).Evict(c.ctx, id)); err != nil {
 			return err
 		}
-		c.printInfo("member %s is evicted", c.args[1])
+		c.PrintInfo("member %s is evicted", c.args[1])
 		return nil
 	}
 }
@@ -157,7 +158,7 @@ func deleteGroup(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.Group(info.Name).Delete(c.ctx)); err != nil {
 			return err
 		}
-		c.printInfo("group %s is deleted", info.Name)
+		c.PrintInfo("group %s is deleted", info.Name)
 		c.warnAboutWaitTopics(func(_, group string) bool { return group == info.Name })
 		return nil
 	}

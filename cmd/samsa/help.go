@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"text/tabwriter"
 )
@@ -50,37 +49,4 @@ func (cmd command) printHelp(w io.Writer, f *flagSet) {
 	fmt.Fprintf(w, "Examples:\n  %s\n\nFlags:\n", strings.Join(help.examples, "\n  "))
 	f.SetOutput(w)
 	f.PrintDefaults()
-}
-
-// commandsByMethod maps the methods of samsa.Client and samsa.Partition to the commands that call them.
-var commandsByMethod = map[string]string{
-	"Client.AddPartitions":  "samsa topic alter -partitions",
-	"Client.AddVoter":       "samsa voter add",
-	"Client.AlterTopic":     "samsa topic alter",
-	"Client.CancelReassign": "samsa partition reassign -cancel",
-	"Client.CancelResize":   "samsa resize -cancel",
-	"Client.Drain":          "samsa broker drain",
-	"Client.Resize":         "samsa resize",
-	"Client.CreateTopic":    "samsa topic create",
-	"Client.ElectUnclean":   "samsa partition elect-unclean",
-	"Client.Reassign":       "samsa partition reassign",
-	"Client.RemoveBroker":   "samsa broker remove",
-	"Client.RemoveVoter":    "samsa voter remove",
-	"Partition.Info":        "samsa partition show",
-}
-
-// methodReference matches a method together with the word before it, because "Client.Reassign" is also a
-// valid topic name. It matches quoted text too, so that the user's input is skipped.
-var methodReference = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?:\b(?:with|[cC]all|[uU]se|[sS]ee|and|or)|corrupt:|;) (?:Client|Partition)\.\w+`)
-
-// referToCommands rewrites a remedy from the library or a broker, which names Go methods, to name commands.
-func referToCommands(text string) string {
-	return methodReference.ReplaceAllStringFunc(text, func(match string) string {
-		word, method, _ := strings.Cut(match, " ")
-		cmd, ok := commandsByMethod[method]
-		if !ok || match[0] == '"' {
-			return match
-		}
-		return strings.NewReplacer("call", "run", "Call", "Run").Replace(word) + " " + cmd
-	})
 }

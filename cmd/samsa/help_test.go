@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,7 +17,7 @@ func TestEveryCommandHasExamplesThatParse(t *testing.T) {
 			found, _, args := findCommand(strings.Fields(line))
 			require.NotNil(t, found, example)
 			require.Equal(t, cmd.name, found.name, example)
-			f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
+			f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer))
 			_, err := cmd.parseArgs(f, args)
 			require.NoError(t, err, example)
 		}
@@ -47,9 +48,9 @@ func TestRemediesNameCommandsInsteadOfMethods(t *testing.T) {
 		`line 1: "so call Client.AddVoter" has no key`:      `line 1: "so call Client.AddVoter" has no key`,
 		"with Client.Unknown":                               "with Client.Unknown",
 	} {
-		require.Equal(t, want, referToCommands(text))
+		require.Equal(t, want, cli.ReferToCommands(text))
 	}
-	for _, line := range commandsByMethod {
+	for _, line := range cli.CommandsByMethod {
 		cmd, _, _ := findCommand(strings.Fields(line)[1:])
 		require.NotNil(t, cmd, line)
 	}

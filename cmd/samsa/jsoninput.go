@@ -8,6 +8,8 @@ import (
 	"iter"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // maxWarnings bounds the distinct warnings about one input.
@@ -90,7 +92,7 @@ func decodeTime(value []byte, rec *jsonRecord) error {
 	}
 	var text string
 	if json.Unmarshal(value, &text) == nil {
-		if at, ok := parseTime(text); ok {
+		if at, ok := cli.ParseTime(text); ok {
 			rec.Time = at
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -98,10 +99,10 @@ func FuzzInput(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		_, _ = parseSize(text)
+		_, _ = cli.ParseSize(text)
 		_, _ = parseStartPosition(text)
 		findCommand(strings.Fields(text))
-		if d, err := parseDuration(text); err == nil && d < 0 {
+		if d, err := cli.ParseDuration(text); err == nil && d < 0 {
 			require.Contains(t, text, "-")
 		}
 		var kept string
@@ -118,9 +119,9 @@ func FuzzInput(f *testing.F) {
 			require.Equal(t, "null", string(fields.Value))
 		}
 		want := jsonRecord{Key: jsonBytes(text), Value: jsonBytes(text)}
-		printed, err := encodeJSON(want)
+		printed, err := cli.EncodeJSON(want)
 		require.NoError(t, err)
-		got, _, err := decodeLine(string(escapeJSON(printed)))
+		got, _, err := decodeLine(string(cli.EscapeJSON(printed)))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	})

@@ -5,11 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/health"
 )
-
-// unknownCell stands for a value that a broker did not report. It must never read as 0.
-const unknownCell = "?"
 
 func listTopics(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
@@ -17,8 +15,8 @@ func listTopics(*flagSet) func(*invocation) error {
 			return c.printNames(c.client.Topics())
 		}
 		topics := slices.DeleteFunc(c.checkHealth(true).Topics, func(t health.Topic) bool { return t.Internal })
-		return printList(c, topics, []any{"TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "RETENTION"}, func(t health.Topic) []any {
-			records, retention := formatCount(t.Records), formatDuration(t.Config.Retention)
+		return cli.PrintList(&c.Console, topics, []any{"TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "RETENTION"}, func(t health.Topic) []any {
+			records, retention := formatCount(t.Records), cli.FormatDuration(t.Config.Retention)
 			if t.Config.Compact && t.Records > 0 {
 				records = "up to " + records // compaction leaves gaps between the offsets
 			}
@@ -27,7 +25,7 @@ func listTopics(*flagSet) func(*invocation) error {
 			} else if t.Config.Compact {
 				retention = "compacted"
 			}
-			return []any{t.Config.Name, len(t.Partitions), t.Config.Replicas, records, formatSize(t.Bytes), retention}
+			return []any{t.Config.Name, len(t.Partitions), t.Config.Replicas, records, cli.FormatSize(t.Bytes), retention}
 		})
 	}
 }
@@ -45,17 +43,17 @@ func listGroups(*flagSet) func(*invocation) error {
 		for _, g := range c.checkHealth(false).Groups {
 			groups[g.Name] = g
 		}
-		return printList(c, names, []any{"GROUP", "STATE", "MEMBERS", "LAG", "OLDEST", "DEAD LETTERS"}, func(name string) []any {
+		return cli.PrintList(&c.Console, names, []any{"GROUP", "STATE", "MEMBERS", "LAG", "OLDEST", "DEAD LETTERS"}, func(name string) []any {
 			g := groups[name]
 			if g.Status == "" {
-				return []any{name, unknownCell, unknownCell, unknownCell, unknownCell, unknownCell}
+				return []any{name, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell}
 			}
 			state, age, dead := g.Status, "-", formatCount(int64(g.DeadLetters))
 			if g.Stalled {
 				state += ", stalled"
 			}
 			if g.Age >= time.Second {
-				age = formatDuration(g.Age.Round(time.Second))
+				age = cli.FormatDuration(g.Age.Round(time.Second))
 			}
 			if g.MoreDeadLetters {
 				dead += "+"
@@ -68,7 +66,7 @@ func listGroups(*flagSet) func(*invocation) error {
 // formatCount formats a number that is negative if it is unknown.
 func formatCount(n int64) string {
 	if n < 0 {
-		return unknownCell
+		return cli.UnknownCell
 	}
 	return fmt.Sprint(n)
 }

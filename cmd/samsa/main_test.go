@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -61,7 +62,7 @@ func (s *cliRunner) run(command string, more ...string) (code int, out, err stri
 	} else {
 		s.t.Setenv("SAMSA_ADDR", s.addr)
 	}
-	code = run(ctx, args, console{in: strings.NewReader(s.stdin), out: &stdout, err: &stderr, interactive: s.interactive})
+	code = run(ctx, args, cli.Console{In: strings.NewReader(s.stdin), Out: &stdout, Err: &stderr, Interactive: s.interactive})
 	return code, stdout.String(), stderr.String()
 }
 
@@ -140,15 +141,15 @@ func openLocalBroker(t *testing.T, dir string) localBroker {
 func (b localBroker) run(line, input string) (code int, stdout, stderr string) {
 	b.t.Helper()
 	var out, errOut bytes.Buffer
-	c := &invocation{console: console{in: strings.NewReader(input), out: &out, err: &errOut}, interruptCtx: b.t.Context(), client: b.Client()}
+	c := &invocation{Console: cli.Console{In: strings.NewReader(input), Out: &out, Err: &errOut}, interruptCtx: b.t.Context(), client: b.Client()}
 	cmd, _, args := findCommand(strings.Fields(line))
-	f, work := cmd.newFlagSet(c, new(clusterDialer))
+	f, work := cmd.newFlagSet(c, new(cli.Dialer))
 	var err error
 	c.args, err = cmd.parseArgs(f, args)
 	require.NoError(b.t, err)
 	c.resetTimeout()
 	defer func() { c.cancel() }()
-	code = c.reportError(work(c))
+	code = c.ReportError(work(c))
 	return code, out.String(), errOut.String()
 }
 

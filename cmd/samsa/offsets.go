@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -14,10 +15,10 @@ func resetGroup(f *flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		pos, err := parsePosition(*to)
 		if err != nil {
-			return usageError("-to: " + err.Error())
+			return cli.UsageError("-to: " + err.Error())
 		}
 		if *partition >= 0 && len(c.args) == 1 {
-			return usageError("-partition needs a topic, as in samsa group reset GROUP TOPIC -partition 3")
+			return cli.UsageError("-partition needs a topic, as in samsa group reset GROUP TOPIC -partition 3")
 		}
 		partitions, err := c.findPartitions(c.args[1:], *partition)
 		if err != nil {
@@ -45,7 +46,7 @@ func resetGroup(f *flagSet) func(*invocation) error {
 			question := "let group %s go on there"
 			if creates {
 				question = "create group %s at these offsets"
-				c.warn("group %q does not exist, so this reset would create it; samsa group list shows the names", g.Name())
+				c.Warn("group %q does not exist, so this reset would create it; samsa group list shows the names", g.Name())
 			}
 			if err := c.confirm(question, g.Name()); err != nil {
 				return err
@@ -94,7 +95,7 @@ func (c *invocation) resolveReset(g *samsa.Group, pos position, partitions []nam
 // printReset prints the offsets that a reset would commit.
 func (c *invocation) printReset(info samsa.GroupInfo, positions []samsa.Position) error {
 	committed := committedOffsets(info)
-	return printList(c, positions, []any{"PARTITION", "COMMITTED", "NEW"}, func(p samsa.Position) []any {
+	return cli.PrintList(&c.Console, positions, []any{"PARTITION", "COMMITTED", "NEW"}, func(p samsa.Position) []any {
 		old, ok := committed[p.TopicPartition]
 		if !ok {
 			old = -1
@@ -141,7 +142,7 @@ func deleteOffsets(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.Group(info.Name).Commit(c.ctx, deletions...)); err != nil {
 			return err
 		}
-		c.printInfo("offsets deleted: %d", len(deletions))
+		c.PrintInfo("offsets deleted: %d", len(deletions))
 		return nil
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 func showPartition(*flagSet) func(*invocation) error {
@@ -22,13 +23,13 @@ func showPartition(*flagSet) func(*invocation) error {
 			return err
 		}
 		if info.Leader != 0 {
-			c.printInfo("%s: offsets %s to %s, leader epoch %d", p, formatOffset(info.Start), formatOffset(info.HighWatermark), info.Epoch)
+			c.PrintInfo("%s: offsets %s to %s, leader epoch %d", p, formatOffset(info.Start), formatOffset(info.HighWatermark), info.Epoch)
 		}
-		if err := c.printJSONOrTable(info, func(row func(...any)) { writeReplicaTable(info, c.replicaStates(p, info), row) }); err != nil {
+		if err := c.PrintJSONOrTable(info, func(row func(...any)) { writeReplicaTable(info, c.replicaStates(p, info), row) }); err != nil {
 			return err
 		}
 		if info.Leader == 0 {
-			return problemFoundError(fmt.Sprintf("%s has no leader; samsa status shows the remedy", p))
+			return cli.ProblemFoundError(fmt.Sprintf("%s has no leader; samsa status shows the remedy", p))
 		}
 		return nil
 	}
@@ -76,7 +77,7 @@ func writeReplicaTable(info samsa.PartitionInfo, replicas []replicaState, row fu
 		if i := slices.IndexFunc(info.Lag, func(l samsa.Lag) bool { return l.Broker == r.broker }); i >= 0 {
 			lag = fmt.Sprint(info.Lag[i].Records)
 		}
-		row(r.broker, broker, formatReplicaState(info, r.broker), formatCount(int64(r.end)), lag, formatSize(r.bytes), info.Damage[r.broker])
+		row(r.broker, broker, formatReplicaState(info, r.broker), formatCount(int64(r.end)), lag, cli.FormatSize(r.bytes), info.Damage[r.broker])
 	}
 }
 
@@ -128,7 +129,7 @@ func transferLeader(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.TransferLeader(c.ctx, p.topic, p.ID(), to)); err != nil {
 			return err
 		}
-		return c.printResult(leaderMove{p.topicPartition(), info.Leader, to}, "broker %d leads %s", to, p)
+		return c.PrintResult(leaderMove{p.topicPartition(), info.Leader, to}, "broker %d leads %s", to, p)
 	}
 }
 
@@ -145,11 +146,11 @@ func electUnclean(*flagSet) func(*invocation) error {
 			return err
 		}
 		if info.Leader != 0 {
-			return c.printResult(electionJSON{TopicPartition: p.topicPartition()}, "broker %d leads %s, so no election is needed", info.Leader, p)
+			return c.PrintResult(electionJSON{TopicPartition: p.topicPartition()}, "broker %d leads %s, so no election is needed", info.Leader, p)
 		}
 		replicas := c.replicaStates(p, info)
-		if !c.jsonOutput {
-			if err := c.printJSONOrTable(nil, func(row func(...any)) { writeReplicaTable(info, replicas, row) }); err != nil {
+		if !c.JSON {
+			if err := c.PrintJSONOrTable(nil, func(row func(...any)) { writeReplicaTable(info, replicas, row) }); err != nil {
 				return err
 			}
 		}
@@ -174,7 +175,7 @@ func electUnclean(*flagSet) func(*invocation) error {
 		if err != nil {
 			return c.wrapChangeError(err)
 		}
-		return c.printResult(electionJSON{p.topicPartition(), loss}, "%s: %s", p, loss)
+		return c.PrintResult(electionJSON{p.topicPartition(), loss}, "%s: %s", p, loss)
 	}
 }
 
@@ -183,12 +184,12 @@ func (c *invocation) warnOfElectionLoss(p namedPartition, info samsa.PartitionIn
 	holders := slices.Sorted(slices.Values(slices.Concat(info.ISR, info.ELR, info.LastKnownELR)))
 	holders = slices.DeleteFunc(holders, func(id samsa.BrokerID) bool { return slices.Contains(candidates, id) })
 	if len(holders) > 0 {
-		c.warn("acknowledged records that are only on %s will be lost for good, even after a restart; to lose nothing, start the missing brokers instead", nameBrokers(holders))
+		c.Warn("acknowledged records that are only on %s will be lost for good, even after a restart; to lose nothing, start the missing brokers instead", nameBrokers(holders))
 	} else {
-		c.warn("no replica is known to be complete, so acknowledged records may be lost for good")
+		c.Warn("no replica is known to be complete, so acknowledged records may be lost for good")
 	}
-	c.warn("%s continues at the END of the elected replica, and reuses the offsets from there on; check the groups that read it", p)
+	c.Warn("%s continues at the END of the elected replica, and reuses the offsets from there on; check the groups that read it", p)
 	if topic, _ := c.topicInfo(c.client.Topic(p.topic)); topic.Config.Compact {
-		c.warn("topic %s is compacted, so keys may be lost entirely", p.topic)
+		c.Warn("topic %s is compacted, so keys may be lost entirely", p.topic)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 const startPositionUsage = "`place`: start (earliest), end (latest), a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m or 7d"
@@ -34,10 +35,10 @@ func parsePosition(text string) (position, error) {
 	} else if err == nil {
 		return position{isOffset: true, offset: samsa.Offset(n)}, nil
 	}
-	if ago, err := parseDuration(strings.TrimSuffix(strings.TrimPrefix(text, "-"), " ago")); err == nil && ago >= 0 {
+	if ago, err := cli.ParseDuration(strings.TrimSuffix(strings.TrimPrefix(text, "-"), " ago")); err == nil && ago >= 0 {
 		return position{time: time.Now().Add(-ago)}, nil
 	}
-	if at, ok := parseTime(text); ok {
+	if at, ok := cli.ParseTime(text); ok {
 		return position{time: at}, nil
 	}
 	return position{}, fmt.Errorf("%q is no place; use start, end, a time such as 2026-01-31T08:00:00Z, or how long ago, such as 1h30m", text)
@@ -64,7 +65,7 @@ func (pos position) start() samsa.Start {
 }
 
 func offsetNeedsPartitionError(flag string, offset samsa.Offset) error {
-	return usageError(fmt.Sprintf("%s: %d may be an offset, and each partition has its own; name one partition, such as orders/3, or use start, end or a time", flag, offset))
+	return cli.UsageError(fmt.Sprintf("%s: %d may be an offset, and each partition has its own; name one partition, such as orders/3, or use start, end or a time", flag, offset))
 }
 
 // A resolvedPosition is an offset, with the log start offset and the high watermark of its partition.
@@ -96,21 +97,4 @@ func (pos position) resolve(ctx context.Context, p namedPartition) (resolvedPosi
 		offset = info.Start
 	}
 	return resolvedPosition{offset, info.Start, info.HighWatermark}, err
-}
-
-var timeNormalizer = strings.NewReplacer(" +0000 UTC", "Z", " UTC", "Z", " Z", "Z", " +", "+", " -", "-", "T", " ", "/", "-")
-
-// parseTime reads a date that starts with the year, with an optional time of day and zone. A time
-// without a zone is local.
-func parseTime(text string) (time.Time, bool) {
-	text = timeNormalizer.Replace(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
-	for _, clock := range []string{" 15:04:05", " 15:04"} {
-		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07"} {
-			if at, err := time.ParseInLocation("2006-1-2"+clock+zone, text, time.Local); err == nil {
-				return at, true
-			}
-		}
-	}
-	at, err := time.ParseInLocation("2006-1-2", text, time.Local)
-	return at, err == nil
 }

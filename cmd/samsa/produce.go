@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 func produceRecords(f *flagSet) func(*invocation) error {
@@ -33,10 +34,10 @@ func produceRecords(f *flagSet) func(*invocation) error {
 	defineEnumFlag(f, &cfg.Compression, "compression", "`codec` of the batches", samsa.NoCompression, samsa.Gzip, samsa.Snappy, samsa.LZ4, samsa.Zstd)
 	return func(c *invocation) error {
 		switch {
-		case c.jsonOutput && fields.splitsLines():
-			return usageError("-json takes keys and headers from the fields Key and Headers; leave out the separators")
+		case c.JSON && fields.splitsLines():
+			return cli.UsageError("-json takes keys and headers from the fields Key and Headers; leave out the separators")
 		case key != nil && fields.keySeparator != nil:
-			return usageError("-key sets the key of all records, and -key-separator reads it from each line; give only one of them")
+			return cli.UsageError("-key sets the key of all records, and -key-separator reads it from each line; give only one of them")
 		}
 		target, err := c.findSelection(c.args[0], *partition)
 		if err != nil {
@@ -53,16 +54,16 @@ func produceRecords(f *flagSet) func(*invocation) error {
 		var results sendResults
 		ctx := context.WithoutCancel(c.interruptCtx) // after an interrupt, still deliver the lines already read
 		read := 0
-		input := readLines(c.interruptCtx, c.in)
-		if c.jsonOutput {
+		input := readLines(c.interruptCtx, c.In)
+		if c.JSON {
 			input = splitJSONLines(input)
 		}
-		fields.onWarning = func(warning string) { c.warn("line %d: %s", read, warning) }
+		fields.onWarning = func(warning string) { c.Warn("line %d: %s", read, warning) }
 		decode := fields.decode
-		if c.jsonOutput {
+		if c.JSON {
 			decode = (&jsonLineDecoder{onWarning: fields.onWarning}).decode
 		}
-		structured := c.jsonOutput || fields.splitsLines()
+		structured := c.JSON || fields.splitsLines()
 		for text, err := range input {
 			read++
 			line := read                                 // captured by the asynchronous callback
@@ -82,7 +83,7 @@ func produceRecords(f *flagSet) func(*invocation) error {
 			if results.failed() {
 				break
 			}
-			c.showProgress("lines read: %d", line)
+			c.ShowProgress("lines read: %d", line)
 			rec.Headers = slices.Concat(headers, rec.Headers)
 			out := rec.toSamsaRecord(topic.Name())
 			out.Partition = target.partitions[0].ID() // only samsa.Manual uses it
@@ -91,8 +92,8 @@ func produceRecords(f *flagSet) func(*invocation) error {
 		if err := producer.Flush(ctx); err != nil && !results.failed() {
 			return err
 		}
-		c.printInfo("records sent to %s: %d", topic.Name(), results.ackedCount)
-		if results.firstErr != nil && c.jsonOutput {
+		c.PrintInfo("records sent to %s: %d", topic.Name(), results.ackedCount)
+		if results.firstErr != nil && c.JSON {
 			return fmt.Errorf("%w (records sent to %s: %d)", results.firstErr, topic.Name(), results.ackedCount)
 		}
 		return results.firstErr

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // reassignmentPollInterval is the time between two checks of a reassignment in progress.
@@ -27,7 +28,7 @@ func reassignPartition(f *flagSet) func(*invocation) error {
 			return err
 		}
 		if *cancel && target != nil {
-			return usageError("-cancel takes no brokers: it restores the original replicas")
+			return cli.UsageError("-cancel takes no brokers: it restores the original replicas")
 		}
 		p, err := c.findPartition(c.args[0])
 		if err != nil {
@@ -38,7 +39,7 @@ func reassignPartition(f *flagSet) func(*invocation) error {
 		case err != nil:
 			return err
 		case target == nil && !isReassigning(info):
-			return c.printResult(reassignmentJSON{p.topicPartition(), info.Replicas, true},
+			return c.PrintResult(reassignmentJSON{p.topicPartition(), info.Replicas, true},
 				"%s has no reassignment in progress; its replicas are %s", p, joinBrokerIDs(info.Replicas))
 		case *cancel:
 			return c.cancelReassignment(p)
@@ -50,7 +51,7 @@ func reassignPartition(f *flagSet) func(*invocation) error {
 			}
 		}
 		if *noWait {
-			return c.printResult(reassignmentJSON{p.topicPartition(), target, false}, "%s is moving to %s; %s", p, joinBrokerIDs(target), reassignmentHint(p))
+			return c.PrintResult(reassignmentJSON{p.topicPartition(), target, false}, "%s is moving to %s; %s", p, joinBrokerIDs(target), reassignmentHint(p))
 		}
 		return c.awaitReassignment(p, target)
 	}
@@ -73,11 +74,11 @@ func (c *invocation) startReassignment(p namedPartition, info samsa.PartitionInf
 		if b, err := findBroker(cluster, id); err != nil {
 			return err
 		} else if !isLive(b) && !slices.Contains(info.Replicas, id) {
-			c.warn("broker %d is away, and the reassignment cannot finish without it", id)
+			c.Warn("broker %d is away, and the reassignment cannot finish without it", id)
 		}
 	}
 	if isReassigning(info) && !slices.Equal(target, targetReplicas(info)) {
-		c.warn("this replaces the reassignment to %s that is in progress", joinBrokerIDs(targetReplicas(info)))
+		c.Warn("this replaces the reassignment to %s that is in progress", joinBrokerIDs(targetReplicas(info)))
 	}
 	if err := c.confirm("move %s from %s to %s", p, nameBrokers(info.Replicas), joinBrokerIDs(target)); err != nil {
 		return err
@@ -96,7 +97,7 @@ func (c *invocation) cancelReassignment(p namedPartition) error {
 	if err != nil {
 		return fmt.Errorf("%w\nthe reassignment is cancelled", err)
 	}
-	return c.printResult(reassignmentJSON{p.topicPartition(), info.Replicas, true}, "the replicas of %s are %s", p, joinBrokerIDs(info.Replicas))
+	return c.PrintResult(reassignmentJSON{p.topicPartition(), info.Replicas, true}, "the replicas of %s are %s", p, joinBrokerIDs(info.Replicas))
 }
 
 // awaitReassignment shows the progress of a reassignment until it ends. -timeout limits only the time
@@ -114,7 +115,7 @@ func (c *invocation) awaitReassignment(p namedPartition, target []samsa.BrokerID
 		case !isReassigning(info) && !slices.Equal(info.Replicas, target):
 			return fmt.Errorf("the reassignment was cancelled or replaced; the replicas of %s are %s", p, joinBrokerIDs(info.Replicas))
 		case !isReassigning(info):
-			return c.printResult(reassignmentJSON{p.topicPartition(), target, true}, "the replicas of %s are %s", p, joinBrokerIDs(target))
+			return c.PrintResult(reassignmentJSON{p.topicPartition(), target, true}, "the replicas of %s are %s", p, joinBrokerIDs(target))
 		}
 		var left int64
 		for _, l := range info.Lag {
@@ -126,7 +127,7 @@ func (c *invocation) awaitReassignment(p namedPartition, target []samsa.BrokerID
 				c.resetTimeout()
 			}
 		}
-		c.reportProgress("%s: records left to copy: %d", p, left)
+		c.ReportProgress("%s: records left to copy: %d", p, left)
 		c.pause(reassignmentPollInterval)
 	}
 	return c.unfinished("the reassignment", c.timeout, reassignmentHint(p))

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // jsonRecord is the JSON form of a record, which "consume" and "dump" print and "produce" reads.
@@ -39,9 +40,9 @@ func (c jsonBytes) MarshalJSON() ([]byte, error) {
 	case c == nil:
 		return []byte("null"), nil
 	case utf8.Valid(c):
-		return encodeJSON(string(c))
+		return cli.EncodeJSON(string(c))
 	}
-	return encodeJSON(base64Object{c})
+	return cli.EncodeJSON(base64Object{c})
 }
 
 // UnmarshalJSON implements [json.Unmarshaler]. It reverses MarshalJSON, and stores any other JSON
@@ -129,11 +130,11 @@ func (p *recordPrinter) print(c *invocation, r jsonRecord) (more bool, err error
 	}
 	switch {
 	case p.rawOutput:
-		_, err = c.out.Write(append(bytes.Clone(r.Value), '\n'))
-	case c.jsonOutput:
-		err = c.printJSONOrTable(r, nil)
+		_, err = c.Out.Write(append(bytes.Clone(r.Value), '\n'))
+	case c.JSON:
+		err = c.PrintJSONOrTable(r, nil)
 	default:
-		_, err = fmt.Fprintf(c.out, "%s/%d@%d  %s  %s  %s\n", escapeText(r.Topic), r.Partition, r.Offset,
+		_, err = fmt.Fprintf(c.Out, "%s/%d@%d  %s  %s  %s\n", cli.EscapeText(r.Topic), r.Partition, r.Offset,
 			r.Time.Local().Format(time.DateTime), formatBytes(r.Key, "-"), formatBytes(r.Value, "(deleted)"))
 	}
 	p.printedCount++
@@ -145,5 +146,5 @@ func formatBytes(c jsonBytes, ifNil string) string {
 	if c == nil {
 		return ifNil
 	}
-	return escapeText(string(c))
+	return cli.EscapeText(string(c))
 }

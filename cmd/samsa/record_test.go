@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -81,7 +82,7 @@ func TestConsumeWaitsForNewRecords(t *testing.T) {
 	out, in := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
-		code <- run(ctx, []string{"consume", "orders", "-raw", "-from", "start"}, console{out: in, err: in})
+		code <- run(ctx, []string{"consume", "orders", "-raw", "-from", "start"}, cli.Console{Out: in, Err: in})
 	}()
 	read := bufio.NewReader(out)
 	for i := range 3 {

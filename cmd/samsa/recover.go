@@ -23,11 +23,11 @@ func recoverQuorum(f *flagSet) func(*invocation) error {
 		if err != nil {
 			return err
 		}
-		if err := c.printJSONOrTable(plan, func(row func(...any)) { writeRecoveryPlan(plan, row) }); err != nil {
+		if err := c.PrintJSONOrTable(plan, func(row func(...any)) { writeRecoveryPlan(plan, row) }); err != nil {
 			return err
 		}
 		for _, warning := range recoveryWarnings(plan) {
-			c.warn("%s", warning)
+			c.Warn("%s", warning)
 		}
 		if *planOnly {
 			return nil
@@ -42,7 +42,7 @@ func recoverQuorum(f *flagSet) func(*invocation) error {
 		if plan, err = samsa.RecoverQuorum(c.interruptCtx, cfg); err != nil {
 			return fmt.Errorf("%w\nthe recovery may be incomplete: repeat this command before you start a broker", err)
 		}
-		return c.printJSONOrTable(plan, func(row func(...any)) { writeStepsAfterRecovery(plan, cfg.Rejoining, row) })
+		return c.PrintJSONOrTable(plan, func(row func(...any)) { writeStepsAfterRecovery(plan, cfg.Rejoining, row) })
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,7 +26,7 @@ func TestReleasedFlagsAreUnchanged(t *testing.T) {
 	var now []string
 	for _, cmd := range commands {
 		now = append(now, cmd.usage())
-		f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
+		f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer))
 		f.VisitAll(func(f *flag.Flag) {
 			value := " VALUE"
 			if isBoolFlag(f) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 const resizeHint = "samsa resize shows the progress, and samsa resize -cancel stops it"
@@ -24,7 +25,7 @@ type resizeFunc func(context.Context, samsa.ResizeConfig) error
 
 func (o *resizeOptions) defineFlags(f *flagSet) {
 	f.Func("rate", "`bytes` per second that each broker may copy, such as 50MB; -1 lifts the limit of a running resize (default no limit)", func(text string) (err error) {
-		o.BytesPerSecond, err = parseRate(text)
+		o.BytesPerSecond, err = cli.ParseRate(text)
 		return err
 	})
 	f.BoolVar(&o.planOnly, "plan", false, "show the plan, and change nothing")
@@ -43,11 +44,11 @@ func resizeCluster(f *flagSet) func(*invocation) error {
 		}
 		switch {
 		case *cancel && (o.Brokers != nil || o.planOnly || o.BytesPerSecond != 0 || o.RaiseReplicas):
-			return usageError("-cancel takes neither brokers nor the flags of a plan")
+			return cli.UsageError("-cancel takes neither brokers nor the flags of a plan")
 		case *cancel:
 			return c.cancelResize()
 		case o.Brokers == nil && (o.planOnly || o.RaiseReplicas):
-			return usageError("which brokers? List all that are to form the cluster, as in samsa resize 1,2,3")
+			return cli.UsageError("which brokers? List all that are to form the cluster, as in samsa resize 1,2,3")
 		case o.Brokers == nil:
 			return o.resume(c)
 		}
@@ -77,7 +78,7 @@ func drainBroker(f *flagSet) func(*invocation) error {
 
 // execute shows a plan, asks for confirmation, and carries it out.
 func (o *resizeOptions) execute(c *invocation, plan samsa.ResizePlan, question string, resize resizeFunc) error {
-	if err := c.printJSONOrTable(plan, func(row func(...any)) { writeResizePlan(plan, o.BytesPerSecond, row) }); err != nil {
+	if err := c.PrintJSONOrTable(plan, func(row func(...any)) { writeResizePlan(plan, o.BytesPerSecond, row) }); err != nil {
 		return err
 	}
 	o.warnOnce(c, plan.Warnings)
@@ -100,16 +101,16 @@ func writeResizePlan(plan samsa.ResizePlan, bytesPerSecond int64, row func(...an
 	if len(plan.Topics) > 0 {
 		row("TOPIC", "REPLICAS", "MIN ISR", "PARTITIONS", "COPY")
 		for _, t := range plan.Topics {
-			row(t.Name, change(t.ReplicasBefore, t.ReplicasAfter), change(t.MinISRBefore, t.MinISRAfter), t.Partitions, formatSize(t.Bytes))
+			row(t.Name, change(t.ReplicasBefore, t.ReplicasAfter), change(t.MinISRBefore, t.MinISRAfter), t.Partitions, cli.FormatSize(t.Bytes))
 		}
 		row()
 	}
 	row("brokers", joinBrokerIDs(plan.Brokers)+formatBrokerChange("draining", plan.Leaving))
 	row("voters", joinBrokerIDs(plan.Voters)+formatBrokerChange("adding", plan.AddVoters)+formatBrokerChange("removing", plan.RemoveVoters))
 	row("partitions to change", plan.Partitions)
-	size := formatSize(plan.Bytes)
+	size := cli.FormatSize(plan.Bytes)
 	if bytesPerSecond > 0 {
-		size += fmt.Sprintf(", at up to %s/s for each broker", formatSize(bytesPerSecond))
+		size += fmt.Sprintf(", at up to %s/s for each broker", cli.FormatSize(bytesPerSecond))
 	}
 	row("to copy", size)
 }
@@ -130,9 +131,9 @@ func (o *resizeOptions) resume(c *invocation) error {
 	case !status.Running && o.BytesPerSecond != 0:
 		return errors.New("no resize is in progress; to start one, list its brokers, as in samsa resize 1,2,3")
 	case !status.Running:
-		return c.printResult(status, "no resize is in progress; to start one, list its brokers, as in samsa resize 1,2,3")
+		return c.PrintResult(status, "no resize is in progress; to start one, list its brokers, as in samsa resize 1,2,3")
 	case status.Cancelling:
-		return c.printResult(status, "%s", formatResizeProgress(status))
+		return c.PrintResult(status, "%s", formatResizeProgress(status))
 	}
 	o.Brokers = status.Brokers
 	return o.await(c, c.client.Resize)
@@ -158,19 +159,19 @@ func (o *resizeOptions) await(c *invocation, resize resizeFunc) error {
 		if o.noWait {
 			stop()
 		} else if p.Running {
-			c.reportProgress("%s", formatResizeProgress(p))
+			c.ReportProgress("%s", formatResizeProgress(p))
 		}
 	}
 	err := resize(ctx, cfg)
 	switch {
 	case err == nil:
-		return c.printResult(last, "the resize is complete%s", formatDrained(c.client.Cluster(), last.Drained))
+		return c.PrintResult(last, "the resize is complete%s", formatDrained(c.client.Cluster(), last.Drained))
 	case ctx.Err() == nil:
 		return err
 	case advancedAt.IsZero():
-		return fmt.Errorf("%w\n%w", err, errOutcomeUnknown)
+		return fmt.Errorf("%w\n%w", err, cli.ErrOutcomeUnknown)
 	case o.noWait:
-		return c.printResult(last, "%s; %s", formatResizeProgress(last), resizeHint)
+		return c.PrintResult(last, "%s; %s", formatResizeProgress(last), resizeHint)
 	}
 	return c.unfinished("the resize", time.Since(advancedAt), resizeHint)
 }
@@ -201,7 +202,7 @@ func (o *resizeOptions) warnOnce(c *invocation, warnings []string) {
 	for _, text := range warnings {
 		if !o.warned[text] {
 			o.warned[text] = true
-			c.warn("%s", referToCommands(text))
+			c.Warn("%s", cli.ReferToCommands(text))
 		}
 	}
 }
@@ -211,9 +212,9 @@ func formatResizeProgress(p samsa.ResizeProgress) string {
 	if p.Cancelling {
 		return "the resize is cancelled, and its unfinished moves are being reverted"
 	}
-	left := []string{plural(p.PartitionsLeft, "partition"), formatSize(p.BytesLeft)}
+	left := []string{cli.Plural(p.PartitionsLeft, "partition"), cli.FormatSize(p.BytesLeft)}
 	if n := len(p.AddVoters) + len(p.RemoveVoters); n > 0 {
-		left = append(left, plural(n, "vote"))
+		left = append(left, cli.Plural(n, "vote"))
 	}
 	text := fmt.Sprintf("resizing to %s; left: %s", nameBrokers(p.Brokers), strings.Join(left, ", "))
 	if p.Bytes > p.BytesLeft {
@@ -242,7 +243,7 @@ func (c *invocation) cancelResize() error {
 		return err
 	}
 	if !status.Running {
-		c.printInfo("no resize is in progress")
+		c.PrintInfo("no resize is in progress")
 		return nil
 	}
 	if err := c.confirm("cancel the resize to %s. Partitions that have moved stay where they are. Go on", nameBrokers(status.Brokers)); err != nil {
@@ -251,6 +252,6 @@ func (c *invocation) cancelResize() error {
 	if err := c.wrapChangeError(c.client.CancelResize(c.ctx)); err != nil {
 		return err
 	}
-	c.printInfo("the resize is cancelled")
+	c.PrintInfo("the resize is cancelled")
 	return nil
 }

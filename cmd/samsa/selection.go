@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // A selection is a whole topic, or one of its partitions.
@@ -47,7 +48,7 @@ func (s selection) narrow(n int) (selection, error) {
 	case n < 0:
 		return s, nil
 	case !s.wholeTopic && int(s.partitions[0].ID()) != n:
-		return s, usageError(fmt.Sprintf("-partition %d contradicts %s", n, s.named()[0]))
+		return s, cli.UsageError(fmt.Sprintf("-partition %d contradicts %s", n, s.named()[0]))
 	case !s.wholeTopic:
 		return s, nil
 	case n >= len(s.partitions):
@@ -77,7 +78,7 @@ func (c *invocation) findSelection(arg string, partition int) (selection, error)
 func (c *invocation) findUnambiguousSelection(arg string, partition int) (selection, error) {
 	if _, isTopic := c.selectTopic(arg); isTopic {
 		if other, err := c.selectPartition(arg); err == nil {
-			return selection{}, usageError(fmt.Sprintf("%s is ambiguous: write %s for the partition, or %s/ for the topic", arg, other.named()[0], arg))
+			return selection{}, cli.UsageError(fmt.Sprintf("%s is ambiguous: write %s for the partition, or %s/ for the topic", arg, other.named()[0], arg))
 		}
 	}
 	return c.findSelection(arg, partition)
@@ -91,7 +92,7 @@ func (c *invocation) findPartition(arg string) (namedPartition, error) {
 		return namedPartition{}, err
 	}
 	if len(s.partitions) > 1 {
-		return namedPartition{}, usageError(fmt.Sprintf("topic %s has %d partitions; name one, such as %s", s.topic.Name(), len(s.partitions), s.named()[0]))
+		return namedPartition{}, cli.UsageError(fmt.Sprintf("topic %s has %d partitions; name one, such as %s", s.topic.Name(), len(s.partitions), s.named()[0]))
 	}
 	return s.named()[0], nil
 }

@@ -29,7 +29,7 @@ func serveBroker(f *flagSet) func(*invocation) error {
 			return err
 		}
 		for _, variable := range unknown {
-			c.warn("%s is ignored; samsa serve -help lists the variables", variable)
+			c.Warn("%s is ignored; samsa serve -help lists the variables", variable)
 		}
 		if err := s.complete(); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (s *server) serve(ctx context.Context, c *invocation) error {
 			}
 			defer func() { _ = listener.Close() }()
 		}
-		if err := c.printJSONOrTable(struct{ Ready bool }{true}, func(row func(...any)) { row("ready") }); err != nil {
+		if err := c.PrintJSONOrTable(struct{ Ready bool }{true}, func(row func(...any)) { row("ready") }); err != nil {
 			return err
 		}
 		<-ctx.Done()
@@ -116,10 +116,10 @@ func (s *server) serve(ctx context.Context, c *invocation) error {
 func (s *server) newLogger(c *invocation) *slog.Logger {
 	level, _ := s.level() // complete has validated it
 	options := &slog.HandlerOptions{Level: level}
-	if c.jsonOutput {
-		return slog.New(slog.NewJSONHandler(c.err, options))
+	if c.JSON {
+		return slog.New(slog.NewJSONHandler(c.Err, options))
 	}
-	return slog.New(slog.NewTextHandler(c.err, options))
+	return slog.New(slog.NewTextHandler(c.Err, options))
 }
 
 // certificateLoader returns a function that loads the files in -certs, and follows changes to them.
@@ -226,7 +226,7 @@ type serverAddresses struct {
 func (s *server) printAddresses(c *invocation) error {
 	a := serverAddresses{ID: s.id, Dir: s.dir, Addr: s.native.advertise, Kafka: s.kafka.advertise, Page: baseURL(s.page, s.tlsConfig != nil)}
 	a.Health = cmp.Or(baseURL(s.health, false), a.Page)
-	return c.printJSONOrTable(a, func(row func(...any)) {
+	return c.PrintJSONOrTable(a, func(row func(...any)) {
 		if a.Dir == "" {
 			row(fmt.Sprintf("broker %d, in memory; -dir keeps the data", a.ID))
 		} else {

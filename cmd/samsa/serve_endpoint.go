@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"unicode"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // An endpoint is one of the ports of samsa serve.
@@ -135,11 +135,6 @@ func isWildcard(addr string) bool {
 	return err == nil && ip.IsUnspecified() || host == ""
 }
 
-// splitList splits text at commas and white space.
-func splitList(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-}
-
 // brokerAddrs is the value of a flag that lists an address for each broker, as in
 // 1=a:7070,2=b:7070. Kafka's form, 1@a:7070, works too. A repeated flag adds to the list.
 type brokerAddrs map[samsa.BrokerID]string
@@ -151,7 +146,7 @@ func (b *brokerAddrs) Set(text string) error {
 		*b = make(brokerAddrs)
 	}
 	text = brokerAddrSeparator.ReplaceAllString(text, "=")
-	for _, entry := range splitList(text) {
+	for _, entry := range cli.SplitList(text) {
 		number, addr, _ := strings.Cut(entry, "=")
 		n, err := strconv.ParseInt(number, 10, 32)
 		if err != nil || n < 1 {

@@ -15,12 +15,13 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/kafka"
 )
 
 // The addresses of a broker that is given none.
 const (
-	defaultNativeAddr = "127.0.0.1:7070"
+	defaultNativeAddr = cli.DefaultAddr
 	defaultKafkaAddr  = "127.0.0.1:9092"
 	defaultPageAddr   = "127.0.0.1:7080"
 )
@@ -77,7 +78,7 @@ func (o *serveOptions) defineFlags(f *flagSet) {
 	f.StringVar(&o.certsDir, "certs", "", "`directory` with the broker's tls.crt, tls.key and ca.crt; turns on TLS")
 	f.StringVar(&o.brokerName, "broker-name", "", "`name` in the certificate of each broker, if it is not the host")
 	f.Func("clients", "`names` of the only client certificates that may use -listen, such as operator,shop (default all)", func(text string) error {
-		if o.clients = append(o.clients, splitList(text)...); len(o.clients) == 0 {
+		if o.clients = append(o.clients, cli.SplitList(text)...); len(o.clients) == 0 {
 			return errors.New("give at least one name")
 		}
 		return nil
@@ -115,7 +116,7 @@ func setFlagsFromEnvironment(f *flagSet, environ []string) (unknown []string, er
 		case value == "" || given[name]:
 		case known:
 			if err := f.Set(name, value); err != nil {
-				return nil, usageError(fmt.Sprintf("invalid value %q for %s: %v; samsa serve -help explains it", value, variable, err))
+				return nil, cli.UsageError(fmt.Sprintf("invalid value %q for %s: %v; samsa serve -help explains it", value, variable, err))
 			}
 		case strings.HasPrefix(variable, "SAMSA_") && variable != "SAMSA_ADDR" && variable != "SAMSA_TLS" && !injectedVariable.MatchString(variable):
 			unknown = append(unknown, variable)
@@ -138,7 +139,7 @@ func (o *serveOptions) complete() error {
 		err = o.validateReachability()
 	}
 	if err != nil {
-		return usageError(err.Error())
+		return cli.UsageError(err.Error())
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/stretchr/testify/require"
 )
 
@@ -14,7 +15,7 @@ import (
 func parseServeOptions(args string, environ ...string) (o *serveOptions, unknown []string, err error) {
 	o = new(serveOptions)
 	cmd := command{name: "serve", defineFlags: func(f *flagSet) func(*invocation) error { o.defineFlags(f); return nil }}
-	f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
+	f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer))
 	if _, err = cmd.parseArgs(f, strings.Fields(args)); err != nil {
 		return nil, nil, err
 	}
@@ -91,7 +92,7 @@ func TestServeOptionsRefuseWithARemedy(t *testing.T) {
 		"-shutdown-timeout 0s":                 "give a time such as 25s",
 	} {
 		_, _, err := parseServeOptions(args)
-		require.ErrorAs(t, err, new(usageError), args)
+		require.ErrorAs(t, err, new(cli.UsageError), args)
 		require.ErrorContains(t, err, want, args)
 	}
 }
@@ -111,7 +112,7 @@ func TestServeOptionsComeFromFlagsThenEnvironment(t *testing.T) {
 	}, o.brokerConfig())
 
 	_, _, err = parseServeOptions("", "SAMSA_ID=rides-1")
-	require.ErrorAs(t, err, new(usageError))
+	require.ErrorAs(t, err, new(cli.UsageError))
 	require.ErrorContains(t, err, `invalid value "rides-1" for SAMSA_ID`)
 }
 
@@ -119,7 +120,7 @@ func TestServeFlagsHaveTheirOwnVariablesAndAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/serve.md")
 	require.NoError(t, err)
 	cmd, _, _ := findCommand([]string{"serve"})
-	f, _ := cmd.newFlagSet(new(invocation), new(clusterDialer))
+	f, _ := cmd.newFlagSet(new(invocation), new(cli.Dialer))
 	f.VisitAll(func(one *flag.Flag) {
 		variable := variableOfFlag(one.Name)
 		require.NotContains(t, []string{"SAMSA_ADDR", "SAMSA_TLS"}, variable)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
@@ -60,7 +61,7 @@ func startServe(t testing.TB, args ...string) *servedBroker {
 	b := &servedBroker{t: t, interrupt: interrupt, output: json.NewDecoder(r)}
 	b.exitCode = sync.OnceValue(func() int {
 		defer w.Close()
-		return run(ctx, slices.Concat(onFreePorts, []string{"-json"}, args), console{out: w, err: b})
+		return run(ctx, slices.Concat(onFreePorts, []string{"-json"}, args), cli.Console{Out: w, Err: b})
 	})
 	go b.exitCode()
 	t.Cleanup(func() { b.stop(); r.Close() })
@@ -232,7 +233,7 @@ func TestServePrintsItsAddresses(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	out, stderr := &interruptAtReady{interrupt: interrupt}, new(strings.Builder)
-	require.Zero(t, run(ctx, onFreePorts, console{out: out, err: stderr}), stderr)
+	require.Zero(t, run(ctx, onFreePorts, cli.Console{Out: out, Err: stderr}), stderr)
 	require.Regexp(t, strings.ReplaceAll(`^broker 1, in memory; -dir keeps the data
   Samsa    ADDR
   Kafka    ADDR
@@ -246,15 +247,15 @@ $`, "ADDR", `127\.0\.0\.1:[1-9]\d*`), out.String())
 func TestServeExplainsWhyItCannotStart(t *testing.T) {
 	dir := t.TempDir()
 	other := startServe(t, "-dir", dir).awaitReady()
-	cli := &cliRunner{t: t}
+	v := &cliRunner{t: t}
 	serve := strings.Join(onFreePorts, " ")
 	for _, flag := range []string{"-listen", "-kafka", "-page", "-health"} {
-		cli.requireExit(1, other.Kafka+" is in use; stop the program that listens there, or give another address with "+flag, serve, flag, other.Kafka)
+		v.requireExit(1, other.Kafka+" is in use; stop the program that listens there, or give another address with "+flag, serve, flag, other.Kafka)
 	}
-	cli.requireExit(1, "is locked by process", serve, "-dir", dir)
-	cli.requireExit(1, "needs tls.crt, tls.key and ca.crt", serve, "-certs", dir)
+	v.requireExit(1, "is locked by process", serve, "-dir", dir)
+	v.requireExit(1, "needs tls.crt, tls.key and ca.crt", serve, "-certs", dir)
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	cli.requireExit(1, "set -broker-name to a name", serve, "-certs", issueCert(t, "broker.rides.internal", authority, signCert(t, authority, authority, nil)))
+	v.requireExit(1, "set -broker-name to a name", serve, "-certs", issueCert(t, "broker.rides.internal", authority, signCert(t, authority, authority, nil)))
 }
 
 func TestServeRequiresCertificatesAndLogins(t *testing.T) {
@@ -265,9 +266,9 @@ func TestServeRequiresCertificatesAndLogins(t *testing.T) {
 		"-users", writeUsersFile(t, "\ufeffann:s3cret\r\n"), "-health", "0", "-log-level", "debug").awaitReady()
 	require.Contains(t, b.String(), "certificate lacks the Kafka host")
 
-	cli := &cliRunner{t: t, addr: b.Addr}
-	cli.mustRun("topic create orders -broker-name "+name+" -tls", issueCert(t, "operator", authority, key))
-	cli.requireExit(1, `-clients of broker 1 does not list "guest"`, "topic delete orders -yes -broker-name "+name+" -tls", issueCert(t, "guest", authority, key))
+	v := &cliRunner{t: t, addr: b.Addr}
+	v.mustRun("topic create orders -broker-name "+name+" -tls", issueCert(t, "operator", authority, key))
+	v.requireExit(1, `-clients of broker 1 does not list "guest"`, "topic delete orders -yes -broker-name "+name+" -tls", issueCert(t, "guest", authority, key))
 	plain, err := tcp.New(tcp.Config{})
 	require.NoError(t, err)
 	node, err := plain.Join("", nil)
@@ -340,9 +341,9 @@ func TestServeFailsWithItsBroker(t *testing.T) {
 func TestServeKeepsItsDataAndJoinsACluster(t *testing.T) {
 	dir := t.TempDir()
 	first := startServe(t, "-dir", dir).awaitReady()
-	cli := &cliRunner{t: t, addr: first.Addr, stdin: "tea\n"}
-	cli.mustRun("topic create orders")
-	cli.mustRun("produce orders")
+	v := &cliRunner{t: t, addr: first.Addr, stdin: "tea\n"}
+	v.mustRun("topic create orders")
+	v.mustRun("produce orders")
 	require.Zero(t, first.stop(), first)
 
 	first = startServe(t, "-dir", dir).awaitReady() // on another port
@@ -359,8 +360,8 @@ func TestServeKeepsItsDataAndJoinsACluster(t *testing.T) {
 	require.Error(t, first.dial().Reassign(ctx, "orders", 0, []samsa.BrokerID{3}), "broker 3 holds no partitions")
 	require.NoError(t, ctx.Err())
 
-	cli.addr = second.Addr
-	require.Contains(t, cli.mustRun("consume orders -from start -until end"), "tea")
+	v.addr = second.Addr
+	require.Contains(t, v.mustRun("consume orders -from start -until end"), "tea")
 }
 
 // BenchmarkServeStartup measures the time until a new in-memory broker has created a topic for a

@@ -19,6 +19,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
 )
 
@@ -51,7 +52,7 @@ func openUsersFile(path string, logger *slog.Logger) (*usersFile, error) {
 	_, unreadable := errors.AsType[*fs.PathError](err)
 	switch {
 	case unreadable && strings.Contains(path[len(filepath.VolumeName(path)):], ":"): // probably NAME:PASSWORD, which must not be logged
-		return nil, usageError("-users names no file that can be read; write the lines NAME:PASSWORD into a file, and give its path")
+		return nil, cli.UsageError("-users names no file that can be read; write the lines NAME:PASSWORD into a file, and give its path")
 	case err != nil:
 		return nil, fmt.Errorf("-users: %w", err)
 	case len(u.users) == 0:

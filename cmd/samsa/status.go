@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -66,7 +67,7 @@ func (c *invocation) printStatus(report health.Report, failOn health.Severity) e
 		status.BrokerStates = append(status.BrokerStates, newBrokerState(b))
 	}
 	if resize, err := c.client.ResizeStatus(c.ctx); err != nil {
-		c.warn("%v", err)
+		c.Warn("%v", err)
 	} else if resize.Running {
 		status.Resize = &resize
 	}
@@ -74,7 +75,7 @@ func (c *invocation) printStatus(report health.Report, failOn health.Severity) e
 	if c.printsForPerson() {
 		table = status.writeReport
 	}
-	if err := c.printJSONOrTable(status, table); err != nil {
+	if err := c.PrintJSONOrTable(status, table); err != nil {
 		return err
 	}
 	failed := slices.ContainsFunc(status.Problems, func(p health.Problem) bool { return p.Severity >= failOn })
@@ -87,10 +88,10 @@ func (c *invocation) printStatus(report health.Report, failOn health.Severity) e
 		failed, lines = true, append(lines, fmt.Sprintf("partitions whose new replicas are not in sync yet: %d", n))
 	}
 	if failed {
-		return problemFoundError(strings.Join(lines, "\n"))
+		return cli.ProblemFoundError(strings.Join(lines, "\n"))
 	}
 	for _, line := range lines {
-		fmt.Fprintln(c.err, "samsa:", escapeText(referToCommands(line)))
+		fmt.Fprintln(c.Err, "samsa:", cli.EscapeText(cli.ReferToCommands(line)))
 	}
 	return nil
 }
@@ -135,7 +136,7 @@ func (s statusJSON) writeReport(row func(...any)) {
 		row()
 		row(formatResizeProgress(*s.Resize))
 		for _, obstacle := range s.Resize.Waiting {
-			row("  waiting: " + referToCommands(obstacle))
+			row("  waiting: " + cli.ReferToCommands(obstacle))
 		}
 	}
 	row()
@@ -143,7 +144,7 @@ func (s statusJSON) writeReport(row func(...any)) {
 		row("No problems.")
 	}
 	for _, p := range s.Problems {
-		row(strings.ToUpper(p.Severity.String()), referToCommands(p.Message))
+		row(strings.ToUpper(p.Severity.String()), cli.ReferToCommands(p.Message))
 		row("", p.Remedy)
 	}
 }
@@ -158,9 +159,9 @@ func (s brokerState) formatDisk() string {
 	} else if s.DiskFree < 0 {
 		return "unknown"
 	}
-	text := formatSize(s.DiskFree) + " free"
+	text := cli.FormatSize(s.DiskFree) + " free"
 	if s.DiskTotal > 0 {
-		text += " of " + formatSize(s.DiskTotal)
+		text += " of " + cli.FormatSize(s.DiskTotal)
 	}
 	if s.InMemory {
 		text += " in memory"

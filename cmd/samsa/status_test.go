@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/transport/tcp"
@@ -45,30 +46,30 @@ func TestStatusReportsProblemWhileReplicaIsDown(t *testing.T) {
 
 func TestStatusShowsHealthAndKeepsScriptOutput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, cli := startVirtualCluster(t, 3)
-		cli.mustRun("topic create orders")
-		cli.withInput("a\nb\n").mustRun("produce orders")
-		require.Regexp(t, `^BROKER +ADDRESS +STATE +LEADS +REPLICAS\n(\d +broker-\d +live(, controller)? +\d +1\n){3}$`, cli.mustRun("status"))
-		report := cli.onTerminal().mustRun("status")
+		cluster, v := startVirtualCluster(t, 3)
+		v.mustRun("topic create orders")
+		v.withInput("a\nb\n").mustRun("produce orders")
+		require.Regexp(t, `^BROKER +ADDRESS +STATE +LEADS +REPLICAS\n(\d +broker-\d +live(, controller)? +\d +1\n){3}$`, v.mustRun("status"))
+		report := v.onTerminal().mustRun("status")
 		require.Regexp(t, `(?s)VOTE +DISK\n1 [^\n]* yes .*Brokers that may fail now: 1\..*No problems`, report)
-		require.Equal(t, report, cli.mustRun("status -wide"))
+		require.Equal(t, report, v.mustRun("status -wide"))
 		var released samsa.ClusterInfo
-		require.NoError(t, json.Unmarshal([]byte(cli.onTerminal().mustRun("status -json")), &released))
-		require.Equal(t, cli.client.Cluster(), released)
-		require.Equal(t, "orders\n", cli.mustRun("topic list"))
-		require.Regexp(t, `(?m)^orders +1 +3 +2 +\d+ B +7d$`, cli.onTerminal().mustRun("topic list"))
+		require.NoError(t, json.Unmarshal([]byte(v.onTerminal().mustRun("status -json")), &released))
+		require.Equal(t, v.client.Cluster(), released)
+		require.Equal(t, "orders\n", v.mustRun("topic list"))
+		require.Regexp(t, `(?m)^orders +1 +3 +2 +\d+ B +7d$`, v.onTerminal().mustRun("topic list"))
 
-		cli.mustRun("topic create single -replicas 1")
-		cli.requireExit(0, "advice: The loss of one disk", "status")
-		cli.requireExit(3, "advice: The loss of one disk", "status -fail-on advice")
-		cli.mustRun("topic delete single -yes")
+		v.mustRun("topic create single -replicas 1")
+		v.requireExit(0, "advice: The loss of one disk", "status")
+		v.requireExit(3, "advice: The loss of one disk", "status -fail-on advice")
+		v.mustRun("topic delete single -yes")
 
 		require.NoError(t, cluster.Broker(3).Shutdown(t.Context()))
 		time.Sleep(time.Second)
-		out := cli.requireExit(3, "degraded: A replica is not in sync", "status")
+		out := v.requireExit(3, "degraded: A replica is not in sync", "status")
 		require.Equal(t, 4, strings.Count(out, "\n"), out)
-		cli.requireExit(0, "Brokers that may fail now: 0.", "status -fail-on critical")
-		code, out, stderr := cli.onTerminal().run("status")
+		v.requireExit(0, "Brokers that may fail now: 0.", "status -fail-on critical")
+		code, out, stderr := v.onTerminal().run("status")
 		require.Equal(t, 3, code)
 		require.Empty(t, stderr)
 		require.Regexp(t, `(?s)away, stopping +0 +1 +unknown +unknown\n.*DEGRADED +A replica is not in sync[^\n]*\n +Start broker 3`, out)
@@ -89,20 +90,20 @@ func TestStatusSucceedsForClientThatMayNotDescribeGroups(t *testing.T) {
 		own := virtualCLI{t: t, client: cluster.Broker(1).Client()}
 		own.mustRun("topic create orders")
 		own.requireExit(0, "", "group reset mail orders -to start -yes")
-		cli := virtualCLI{t: t, client: cluster.Client()}
-		require.Contains(t, cli.requireExit(0, "", "status"), "live, controller")
-		cli.mustRun("status -skip-groups")
+		v := virtualCLI{t: t, client: cluster.Client()}
+		require.Contains(t, v.requireExit(0, "", "status"), "live, controller")
+		v.mustRun("status -skip-groups")
 	})
 }
 
 func TestStatusExitCodeFollowsSeverity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, cli := startVirtualCluster(t, 1)
+		_, v := startVirtualCluster(t, 1)
 		for kind, want := range map[health.Kind]int{health.LostVote: 3, health.Damaged: 3, health.StalledGroup: 0, health.DeadLetters: 0, health.Unchecked: 0} {
 			var stderr strings.Builder
-			c := &invocation{console: console{out: io.Discard, err: &stderr}, ctx: t.Context(), client: cli.client}
+			c := &invocation{Console: cli.Console{Out: io.Discard, Err: &stderr}, ctx: t.Context(), client: v.client}
 			problem := health.Problem{Kind: kind, Severity: kind.Severity(), Message: "Message\x1b.", Remedy: "Remedy."}
-			require.Equal(t, want, c.reportError(c.printStatus(health.Report{Problems: []health.Problem{problem}}, health.Degraded)), kind)
+			require.Equal(t, want, c.ReportError(c.printStatus(health.Report{Problems: []health.Problem{problem}}, health.Degraded)), kind)
 			require.Contains(t, stderr.String(), `Message\x1b. Remedy.`, kind)
 		}
 	})

@@ -23,7 +23,7 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 	var last []samsa.Record
 	var ends []samsa.Position
 	for i, p := range r.named() {
-		c.showProgress("partitions read: %d of %d", i, len(r.partitions))
+		c.ShowProgress("partitions read: %d of %d", i, len(r.partitions))
 		c.resetTimeout()
 		low, err := from.resolve(c.ctx, p)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/topics"
 )
 
@@ -37,9 +38,9 @@ func showTopic(*flagSet) func(*invocation) error {
 		} else if err != nil {
 			return err
 		}
-		c.printInfo("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
+		c.PrintInfo("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
 		unresponsive := 0
-		err = c.printJSONOrTable(info, func(row func(...any)) {
+		err = c.PrintJSONOrTable(info, func(row func(...any)) {
 			if c.printsForPerson() {
 				row()
 				writeSettingsTable(info.Config, row)
@@ -62,7 +63,7 @@ func showTopic(*flagSet) func(*invocation) error {
 			}
 		}
 		if err == nil && unresponsive > 0 {
-			err = problemFoundError(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", unresponsive))
+			err = cli.ProblemFoundError(fmt.Sprintf("partitions without a leader that answers: %d; samsa status shows which brokers are away", unresponsive))
 		}
 		return err
 	}
@@ -139,7 +140,7 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 		if d <= 0 {
 			return ifNegative
 		}
-		return formatDuration(d)
+		return cli.FormatDuration(d)
 	}
 	row("SETTING", "VALUE")
 	row("partitions", cfg.Partitions)
@@ -150,13 +151,13 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 	if !cfg.Compact || cfg.CompactAndDelete {
 		size := "no limit"
 		if cfg.RetentionBytes > 0 {
-			size = formatSize(cfg.RetentionBytes)
+			size = cli.FormatSize(cfg.RetentionBytes)
 		}
-		row("retention", formatDuration(cfg.Retention))
+		row("retention", cli.FormatDuration(cfg.Retention))
 		row("retention-bytes", size)
 	}
-	row("max-batch-bytes", formatSize(int64(cfg.MaxBatchBytes)))
-	row("segment-bytes", formatSize(cfg.SegmentBytes))
+	row("max-batch-bytes", cli.FormatSize(int64(cfg.MaxBatchBytes)))
+	row("segment-bytes", cli.FormatSize(cfg.SegmentBytes))
 	row("segment-age", limit(cfg.SegmentAge, "no limit"))
 	row("log-append-time", cfg.LogAppendTime)
 	row("max-timestamp-age", limit(cfg.MaxTimestampAge, "no limit"))
@@ -165,8 +166,8 @@ func writeSettingsTable(cfg samsa.TopicConfig, row func(...any)) {
 	if cfg.Compact {
 		row("compact-and-delete", cfg.CompactAndDelete)
 		row("min-compaction-lag", limit(cfg.MinCompactionLag, "none"))
-		row("max-compaction-lag", limit(cmp.Or(cfg.MaxCompactionLag, max(cfg.MinCompactionLag, 0)+day), "no limit"))
-		row("tombstone-retention", formatDuration(cmp.Or(cfg.TombstoneRetention, day)))
+		row("max-compaction-lag", limit(cmp.Or(cfg.MaxCompactionLag, max(cfg.MinCompactionLag, 0)+cli.Day), "no limit"))
+		row("tombstone-retention", cli.FormatDuration(cmp.Or(cfg.TombstoneRetention, cli.Day)))
 	}
 	row()
 }
@@ -264,7 +265,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 		cfg.Name = c.args[0]
 		f.Visit(func(given *flag.Flag) {
 			if given.Value.String() == given.DefValue && (given.DefValue == "0" || given.DefValue == "0s") {
-				c.warn("-%s=%s selects the default%s", given.Name, given.Value, zeroFlagValueHints[given.Name])
+				c.Warn("-%s=%s selects the default%s", given.Name, given.Value, zeroFlagValueHints[given.Name])
 			}
 		})
 		create := c.client.CreateTopic
@@ -281,7 +282,7 @@ func createTopic(f *flagSet) func(*invocation) error {
 		} else if err != nil {
 			return err
 		}
-		c.printInfo("topic %s is ready", cfg.Name)
+		c.PrintInfo("topic %s is ready", cfg.Name)
 		return nil
 	}
 }
@@ -312,11 +313,11 @@ func alterTopic(f *flagSet) func(*invocation) error {
 		}
 		f.Visit(func(given *flag.Flag) {
 			if slices.Contains(names, given.Name) && given.Value.String() == given.DefValue {
-				c.warn("-%s=%s leaves the setting as it is", given.Name, given.Value)
+				c.Warn("-%s=%s leaves the setting as it is", given.Name, given.Value)
 			}
 		})
 		if changes == "" {
-			return usageError("what shall change? samsa topic alter -help lists the flags")
+			return cli.UsageError("what shall change? samsa topic alter -help lists the flags")
 		}
 		t, err := c.findTopic(c.args[0])
 		if err != nil {
@@ -339,7 +340,7 @@ func alterTopic(f *flagSet) func(*invocation) error {
 				return err
 			}
 		}
-		c.printInfo("topic %s is changed", t.Name())
+		c.PrintInfo("topic %s is changed", t.Name())
 		return nil
 	}
 }
@@ -356,7 +357,7 @@ func deleteTopic(*flagSet) func(*invocation) error {
 		if err := c.wrapChangeError(c.client.DeleteTopic(c.ctx, t.Name())); err != nil {
 			return err
 		}
-		c.printInfo("topic %s is deleted", t.Name())
+		c.PrintInfo("topic %s is deleted", t.Name())
 		c.warnAboutWaitTopics(func(waitTopic, group string) bool { return waitTopic == topics.WaitTopic(group, t.Name()) })
 		return nil
 	}

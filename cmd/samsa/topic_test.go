@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -55,7 +56,7 @@ func TestTopicSegmentAndCompactionSettingsRoundTrip(t *testing.T) {
 	shown, _, _ := strings.Cut(s.mustRun("topic show a"), "\n")
 	s.mustRun(strings.Replace(shown, "samsa topic create a", "topic create b", 1))
 	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{
-		Name: "b", SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 7 * day, TombstoneRetention: -1, CompactAndDelete: true,
+		Name: "b", SegmentAge: time.Hour, MinCompactionLag: 2 * time.Hour, MaxCompactionLag: 7 * cli.Day, TombstoneRetention: -1, CompactAndDelete: true,
 	}), "CreateTopic fails if a setting differs")
 	s.requireExit(0, "warning: -compact=false leaves the setting as it is", "topic alter a -yes -compact=false -retention 1d")
 }
@@ -98,24 +99,24 @@ func TestTopicCreateWarnsAboutZeroValues(t *testing.T) {
 // The configuration sets every field, so the test fails for a new setting until it has a flag.
 func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, cli := startVirtualCluster(t, 1)
+		_, v := startVirtualCluster(t, 1)
 		want := samsa.TopicConfig{
-			Name: "a", Partitions: 2, Replicas: 1, MinISR: 1, Retention: 2 * day, RetentionBytes: 1 << 30, SegmentBytes: 1 << 20, MaxBatchBytes: 4096,
+			Name: "a", Partitions: 2, Replicas: 1, MinISR: 1, Retention: 2 * cli.Day, RetentionBytes: 1 << 30, SegmentBytes: 1 << 20, MaxBatchBytes: 4096,
 			Compact: true, Durability: samsa.Unsynced, KeyHash: samsa.Murmur2,
 			SegmentAge: time.Hour, MinCompactionLag: time.Minute, MaxCompactionLag: 90 * time.Minute, TombstoneRetention: -1, CompactAndDelete: true,
 			LogAppendTime: true, MaxTimestampAge: time.Hour, MaxTimestampAhead: -1,
 		}
-		require.NoError(t, cli.client.CreateTopic(t.Context(), want))
-		shown, _, _ := strings.Cut(cli.mustRun("topic show a"), "\n")
+		require.NoError(t, v.client.CreateTopic(t.Context(), want))
+		shown, _, _ := strings.Cut(v.mustRun("topic show a"), "\n")
 		flags := strings.TrimPrefix(shown, "samsa topic create a")
-		cli.mustRun("topic create b" + flags)
-		cli.mustRun("topic alter b -yes" + flags)
-		info, err := cli.client.Topic("b").Info(t.Context())
+		v.mustRun("topic create b" + flags)
+		v.mustRun("topic alter b -yes" + flags)
+		info, err := v.client.Topic("b").Info(t.Context())
 		require.NoError(t, err)
 		want.Name = "b"
 		require.Equal(t, want, info.Config)
 
-		table := cli.onTerminal().mustRun("topic show b")
+		table := v.onTerminal().mustRun("topic show b")
 		settings := reflect.ValueOf(want)
 		for i := 1; i < settings.NumField(); i++ {
 			name := settings.Type().Field(i).Name
@@ -124,12 +125,12 @@ func TestEveryTopicSettingIsCreatedAndShown(t *testing.T) {
 		}
 		require.Regexp(t, `(?s)retention +2d\n.*segment-bytes +1.0 MiB\n.*max-compaction-lag +1h30m\ntombstone-retention +forever\n`, table)
 
-		cli.requireExit(1, "topic b has -durability unsynced, not synced; it is fixed", "topic alter b -durability synced -retention 1h -yes")
-		cli.requireExit(1, "topic b has -key-hash murmur2, not xxhash64", "topic create b -key-hash xxhash64")
-		cli.requireExit(1, "change it with samsa partition reassign", "topic alter b -replicas 3 -yes")
-		cli.requireExit(1, "(change it with samsa topic alter)", "topic create b -retention 1h")
-		cli.requireExit(2, "give one of synced, replicated, unsynced", "topic create c -durability fsync")
-		cli.mustRun("topic create b -retention 1h -if-not-exists")
-		require.Equal(t, table, cli.onTerminal().mustRun("topic show b"))
+		v.requireExit(1, "topic b has -durability unsynced, not synced; it is fixed", "topic alter b -durability synced -retention 1h -yes")
+		v.requireExit(1, "topic b has -key-hash murmur2, not xxhash64", "topic create b -key-hash xxhash64")
+		v.requireExit(1, "change it with samsa partition reassign", "topic alter b -replicas 3 -yes")
+		v.requireExit(1, "(change it with samsa topic alter)", "topic create b -retention 1h")
+		v.requireExit(2, "give one of synced, replicated, unsynced", "topic create c -durability fsync")
+		v.mustRun("topic create b -retention 1h -if-not-exists")
+		require.Equal(t, table, v.onTerminal().mustRun("topic show b"))
 	})
 }

@@ -19,6 +19,6 @@ func printVersion(*flagSet) func(*invocation) error {
 		if build, ok := debug.ReadBuildInfo(); ok {
 			v.Version = cmp.Or(build.Main.Version, v.Version)
 		}
-		return c.printResult(v, "samsa %s %s %s", v.Version, v.Go, v.Platform)
+		return c.PrintResult(v, "samsa %s %s %s", v.Version, v.Go, v.Platform)
 	}
 }

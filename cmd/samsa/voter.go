@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -33,7 +34,7 @@ func listVoters(*flagSet) func(*invocation) error {
 			}
 			voters = append(voters, v)
 		}
-		return printList(c, voters, []any{"VOTER", "ADDRESS", "STATE", "VOTE"}, func(v voterJSON) []any {
+		return cli.PrintList(&c.Console, voters, []any{"VOTER", "ADDRESS", "STATE", "VOTE"}, func(v voterJSON) []any {
 			state := "never started"
 			if b, err := findBroker(cluster, v.ID); err == nil {
 				state = formatBrokerState(b, cluster.Controller)
@@ -51,7 +52,7 @@ func addVoters(*flagSet) func(*invocation) error {
 		}
 		for _, id := range ids {
 			for !isBrokerLive(c.client.Cluster(), id) { // a script may have started it a moment ago
-				c.showProgress("waiting for broker %d to start", id)
+				c.ShowProgress("waiting for broker %d to start", id)
 				if !c.pause(250 * time.Millisecond) {
 					return fmt.Errorf("broker %d is not running, and a new voter must copy the metadata; start it first", id)
 				}
@@ -106,7 +107,7 @@ func (c *invocation) changeVoters(ids []samsa.BrokerID, isVoter bool) error {
 		} else if err != nil {
 			return err
 		}
-		c.printInfo(done, id)
+		c.PrintInfo(done, id)
 	}
 	return nil
 }

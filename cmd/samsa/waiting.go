@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // parseDueTime reads a time, or a delay from now.
 func parseDueTime(text string) (time.Time, error) {
-	if at, ok := parseTime(text); ok {
+	if at, ok := cli.ParseTime(text); ok {
 		return at, nil
 	}
-	if delay, err := parseDuration(text); err == nil && delay >= 0 {
+	if delay, err := cli.ParseDuration(text); err == nil && delay >= 0 {
 		return time.Now().Add(delay), nil
 	}
 	return time.Time{}, errors.New("give a delay such as 10m or 7d, or a time such as 2031-01-31 08:00")
@@ -34,7 +35,7 @@ func describeScheduled(partitions []samsa.GroupPartition) (lines []string) {
 			}
 		}
 		if total > 0 && (i == len(partitions)-1 || partitions[i+1].Topic != p.Topic) {
-			lines = append(lines, fmt.Sprintf("%s has %s; the first is due at %s", p.Topic, plural(total, "scheduled record"), first.Format(time.RFC3339)))
+			lines = append(lines, fmt.Sprintf("%s has %s; the first is due at %s", p.Topic, cli.Plural(total, "scheduled record"), first.Format(time.RFC3339)))
 			total, first = 0, time.Time{}
 		}
 	}
@@ -49,6 +50,6 @@ func (c *invocation) warnAboutWaitTopics(owns func(waitTopic, group string) bool
 		return !ok || !owns(name, group)
 	})
 	if len(left) > 0 {
-		c.warn("handlers keep waiting and scheduled records in %s, where they never expire; use samsa topic delete unless you need them", strings.Join(left, ", "))
+		c.Warn("handlers keep waiting and scheduled records in %s, where they never expire; use samsa topic delete unless you need them", strings.Join(left, ", "))
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"time"
+
+	"github.com/samsalog/samsa/internal/cli"
 )
 
 // watchInterval is the time between refreshes with -watch.
@@ -19,25 +21,25 @@ func (c *invocation) renderOnceOrWatch(repeat bool, render func() error) error {
 	if !repeat {
 		return render()
 	}
-	out := c.out
-	defer func() { c.out = out }()
+	out := c.Out
+	defer func() { c.Out = out }()
 	for first := true; ; first = false {
 		var page bytes.Buffer // written at once, so that a terminal does not flicker
-		if c.canClearScreen {
+		if c.CanClearScreen {
 			page.WriteString("\x1b[H\x1b[2J")
 		}
-		c.out = &page
+		c.Out = &page
 		err := render()
-		var found problemFoundError
+		var found cli.ProblemFoundError
 		switch {
 		case c.interruptCtx.Err() != nil:
 			return nil
 		case err != nil && first && !errors.As(err, &found): // for example, a misspelled name
 			return err
-		case err != nil && c.jsonOutput:
-			c.reportError(err)
+		case err != nil && c.JSON:
+			c.ReportError(err)
 		case err != nil:
-			console{err: &page}.reportError(err)
+			(&cli.Console{Err: &page}).ReportError(err)
 		}
 		if _, err := out.Write(page.Bytes()); err != nil {
 			return err
@@ -51,12 +53,12 @@ func (c *invocation) renderOnceOrWatch(repeat bool, render func() error) error {
 	}
 }
 
-// withoutProblemMessage returns an empty problemFoundError if err is a problemFoundError, and nil
+// withoutProblemMessage returns an empty cli.ProblemFoundError if err is a cli.ProblemFoundError, and nil
 // otherwise. This sets the exit code without printing the message again.
 func withoutProblemMessage(err error) error {
-	var found problemFoundError
+	var found cli.ProblemFoundError
 	if errors.As(err, &found) {
-		return problemFoundError("")
+		return cli.ProblemFoundError("")
 	}
 	return nil
 }

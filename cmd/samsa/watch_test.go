@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/stretchr/testify/require"
 )
@@ -23,7 +24,7 @@ func TestWatchFlagRefreshesAndExitsWithLastStatus(t *testing.T) {
 		interruptCtx, interrupt := context.WithTimeout(t.Context(), 5*time.Second)
 		defer interrupt()
 		var out bytes.Buffer
-		c := &invocation{console: console{out: &out, err: io.Discard, canClearScreen: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
+		c := &invocation{Console: cli.Console{Out: &out, Err: io.Discard, CanClearScreen: true}, interruptCtx: interruptCtx, timeout: time.Second, args: []string{"mail"}, client: client}
 		c.resetTimeout()
 		time.AfterFunc(time.Second, func() {
 			producer, err := client.NewProducer(samsa.ProducerConfig{})
@@ -34,7 +35,7 @@ func TestWatchFlagRefreshesAndExitsWithLastStatus(t *testing.T) {
 		var f flagSet
 		work := showGroup(&f)
 		require.NoError(t, f.Parse([]string{"-watch", "-max-lag", "0"}))
-		require.Equal(t, 3, c.reportError(work(c)))
+		require.Equal(t, 3, c.ReportError(work(c)))
 		pages := strings.Split(out.String(), "\x1b[H\x1b[2J")[1:]
 		require.Len(t, pages, 3)
 		require.NotContains(t, pages[0], "behind")
@@ -43,6 +44,6 @@ func TestWatchFlagRefreshesAndExitsWithLastStatus(t *testing.T) {
 		c.interruptCtx, c.args = t.Context(), []string{"mial"}
 		c.resetTimeout()
 		defer c.cancel()
-		require.Equal(t, 1, c.reportError(work(c)), "an unknown group ends the watch")
+		require.Equal(t, 1, c.ReportError(work(c)), "an unknown group ends the watch")
 	})
 }

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -19,33 +19,37 @@ import (
 	"github.com/samsalog/samsa/transport/tcp"
 )
 
-// A clusterDialer holds the connection flags and connects to the cluster.
-type clusterDialer struct {
+// DefaultAddr is the address at which samsa serve listens if it is given none.
+const DefaultAddr = "127.0.0.1:7070"
+
+// A Dialer holds the connection flags and connects to the cluster.
+type Dialer struct {
 	addrs         string
-	fallbackAddr  string // used if addrs is empty; may be empty too
 	tlsDir        string // directory of the certificates; empty for no TLS
 	tlsServerName string
-	onRetry       func() // called if the first attempt times out; may be nil
 }
 
-func (n *clusterDialer) defineFlags(f *flagSet) {
+// DefineFlags registers -addr, -tls and -broker-name.
+func (n *Dialer) DefineFlags(f Flags) {
 	f.StringVar(&n.addrs, "addr", os.Getenv("SAMSA_ADDR"), "`addresses` of brokers, such as a:7070,b:7070; or SAMSA_ADDR. Without it, a local samsa serve is tried")
 	f.StringVar(&n.tlsDir, "tls", os.Getenv("SAMSA_TLS"), "`directory` with tls.crt, tls.key and ca.crt; or SAMSA_TLS. Without it, only this machine is reached")
 	f.StringVar(&n.tlsServerName, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
 }
 
-const errNoAddr = usageError("which cluster? Give the address of a broker with -addr, or in SAMSA_ADDR")
+const errNoAddr = UsageError("which cluster? Give the address of a broker with -addr, or in SAMSA_ADDR")
 
 // firstDialTimeout limits the first connection attempt. If its error points to a wrong flag, dial
 // fails then. Other errors may be transient, so dial keeps trying.
 const firstDialTimeout = 2 * time.Second
 
-// dial connects to the cluster. If no broker responds before ctx ends, the error says what to
+// Dial connects to the cluster. If no broker responds within the timeout, the error says what to
 // correct.
-func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
+func (n *Dialer) Dial(ctx context.Context, con *Console, timeout time.Duration) (*samsa.Client, error) {
+	ctx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
 	guessed := n.addrs == ""
 	if guessed {
-		n.addrs = n.fallbackAddr
+		n.addrs = con.FallbackAddr
 	}
 	addrs, err := n.parseAddrs()
 	if err != nil {
@@ -64,12 +68,10 @@ func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
 	defer cancel()
 	client, err := samsa.Dial(first, samsa.DialConfig{Addrs: addrs, Transport: t})
 	if guessed && errors.Is(err, transport.ErrGone) {
-		return nil, usageError(fmt.Sprintf("%s. No samsa serve listens at %s", errNoAddr, n.addrs))
+		return nil, UsageError(fmt.Sprintf("%s. No samsa serve listens at %s", errNoAddr, n.addrs))
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && n.flagHintForDialError(err) == "" {
-		if n.onRetry != nil {
-			n.onRetry()
-		}
+		con.ShowProgress("no broker answers at %s; trying for %v", n.addrs, timeout)
 		client, err = samsa.Dial(ctx, samsa.DialConfig{Addrs: addrs, Transport: t})
 	}
 	file, isPathErr := errors.AsType[*fs.PathError](err)
@@ -87,14 +89,14 @@ func (n *clusterDialer) dial(ctx context.Context) (*samsa.Client, error) {
 }
 
 // parseAddrs returns the broker addresses in -addr.
-func (n *clusterDialer) parseAddrs() ([]string, error) {
+func (n *Dialer) parseAddrs() ([]string, error) {
 	var all []string
 	for addr := range strings.SplitSeq(n.addrs, ",") {
 		if addr = strings.TrimSpace(addr); addr == "" {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, usageError(fmt.Sprintf("-addr: %q is no address such as host:7070", addr))
+			return nil, UsageError(fmt.Sprintf("-addr: %q is no address such as host:7070", addr))
 		}
 		all = append(all, addr)
 	}
@@ -106,7 +108,7 @@ func (n *clusterDialer) parseAddrs() ([]string, error) {
 
 // flagHintForDialError returns advice on which flag to correct after a failed dial, or "" if the
 // error points to no flag.
-func (n *clusterDialer) flagHintForDialError(err error) string {
+func (n *Dialer) flagHintForDialError(err error) string {
 	if host, ok := errors.AsType[x509.HostnameError](err); ok {
 		names := strings.Join(host.Certificate.DNSNames, " or ")
 		if names == "" {

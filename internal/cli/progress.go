@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -16,23 +16,26 @@ type progressLine struct {
 	visible    bool
 }
 
-// startProgress enables the progress line if standard error is a terminal.
-func (c *invocation) startProgress() {
-	if c.progressInterval > 0 {
-		c.progress = &progressLine{terminal: c.err, out: c.out, interval: c.progressInterval, nextUpdate: time.Now().Add(c.progressInterval)}
-		c.out = c.progress
+// StartProgress enables the progress line if standard error is a terminal.
+func (c *Console) StartProgress() {
+	if c.ProgressInterval > 0 {
+		c.progress = &progressLine{terminal: c.Err, out: c.Out, interval: c.ProgressInterval, nextUpdate: time.Now().Add(c.ProgressInterval)}
+		c.Out = c.progress
 	}
 }
 
-// showProgress updates the progress line, if there is one.
-func (c *invocation) showProgress(format string, args ...any) { c.progress.show(format, args...) }
+// ShowProgress updates the progress line, if there is one.
+func (c *Console) ShowProgress(format string, args ...any) { c.progress.show(format, args...) }
+
+// HideProgress erases the progress line, if it is visible.
+func (c *Console) HideProgress() { c.progress.hide() }
 
 // progressLogInterval is the time between the progress reports of a long change if there is no terminal.
 const progressLogInterval = 10 * time.Second
 
-// reportProgress is showProgress for a change that may take hours. Without a terminal, it writes a line to
+// ReportProgress is ShowProgress for a change that may take hours. Without a terminal, it writes a line to
 // standard error now and then.
-func (c *invocation) reportProgress(format string, args ...any) {
+func (c *Console) ReportProgress(format string, args ...any) {
 	switch now := time.Now(); {
 	case c.progress != nil:
 		c.progress.show(format, args...)
@@ -40,17 +43,8 @@ func (c *invocation) reportProgress(format string, args ...any) {
 		c.nextProgressLog = now.Add(progressLogInterval)
 	case !now.Before(c.nextProgressLog):
 		c.nextProgressLog = now.Add(progressLogInterval)
-		fmt.Fprintln(c.err, "samsa:", escapeText(fmt.Sprintf(format, args...)))
+		fmt.Fprintln(c.Err, "samsa:", EscapeText(fmt.Sprintf(format, args...)))
 	}
-}
-
-// unfinished returns the error for a long change that the command has stopped waiting for, after an
-// interrupt or -timeout. hint says how to resume or cancel it.
-func (c *invocation) unfinished(change string, stalledFor time.Duration, hint string) error {
-	if c.interruptCtx.Err() != nil {
-		return unfinishedError(fmt.Sprintf("interrupted, but %s continues\n%s", change, hint))
-	}
-	return unfinishedError(fmt.Sprintf("%s has made no progress for %v, but continues; samsa status shows which brokers are away\n%s", change, stalledFor.Round(time.Second), hint))
 }
 
 // show updates the line, at most once per interval.
@@ -58,7 +52,7 @@ func (p *progressLine) show(format string, args ...any) {
 	if p == nil || time.Now().Before(p.nextUpdate) {
 		return
 	}
-	fmt.Fprintf(p.terminal, "\r\x1b[K%s", escapeText(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(p.terminal, "\r\x1b[K%s", EscapeText(fmt.Sprintf(format, args...)))
 	p.visible, p.nextUpdate = true, time.Now().Add(p.interval)
 }
 
