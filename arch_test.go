@@ -49,15 +49,17 @@ var allowedImports = map[string][]string{
 	"internal/table":    {"internal/cluster", "internal/testhook", "log", "partition", "group"},
 	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
+
+	"internal/backupstatus": {"internal/protocol", "log", "transport/wire"},
 	"internal/broker": {
-		"internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics",
+		"internal/backupstatus", "internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
 	// API
 	".": {
 		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/table", "internal/metrics",
-		"internal/notbefore", "internal/topics",
+		"internal/backupstatus", "internal/notbefore", "internal/topics",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 

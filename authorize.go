@@ -29,7 +29,7 @@ const (
 	OpDelete   Operation = "delete"   // delete a topic, or its oldest records
 	OpJoin     Operation = "join"     // be a member of a group, and commit offsets for it
 	OpDescribe Operation = "describe" // see the offsets of a topic, the members and offsets of a group, or the names of all groups
-	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, and remove brokers
+	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, remove brokers, and report backups
 )
 
 // adaptAuthorize converts Config.Authorize to the form that internal packages use. It returns nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/backupstatus"
 	"github.com/samsalog/samsa/internal/broker"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/resize"
@@ -36,6 +37,7 @@ type Broker struct {
 	server            *broker.Server
 	client            *Client
 	groupCoordinators *broker.Coordinators
+	backups           *backupstatus.Tracker
 
 	ctx              context.Context // cancelled when the broker begins to stop
 	cancel           context.CancelFunc
@@ -96,8 +98,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	b.replicaNode.Attach(b.network.NodePeers(), b.metadataQuorum)
 	authorize := adaptAuthorize(cfg.Authorize)
+	b.backups = backupstatus.Open(b.replicaNode.FS(), dir, cfg.Logger)
 	b.server = broker.NewServer(broker.Config{
-		ID: cfg.ID, Node: b.replicaNode, Quorum: b.metadataQuorum, Groups: b.groupCoordinators, Network: b.network, Authorize: authorize,
+		ID: cfg.ID, Node: b.replicaNode, Quorum: b.metadataQuorum, Groups: b.groupCoordinators, Network: b.network, Backups: b.backups, Authorize: authorize,
 	})
 	if cfg.Transport != nil {
 		if err := b.network.Join(cfg.Transport, cfg.Addr, b.server.Handle); err != nil {
@@ -134,7 +137,7 @@ func (b *Broker) startGoroutines() {
 	context.AfterFunc(b.ctx, b.client.router.Close) // otherwise calls that wait for this broker would hang
 	var running sync.WaitGroup
 	resizer := &resize.Executor{Node: b.replicaNode, Quorum: b.metadataQuorum, Router: b.client.router, Logger: b.cfg.Logger}
-	parts := []func(context.Context) error{b.metadataQuorum.Run, b.replicaNode.Run, b.groupCoordinators.WatchMetadata, resizer.Run}
+	parts := []func(context.Context) error{b.metadataQuorum.Run, b.replicaNode.Run, b.groupCoordinators.WatchMetadata, resizer.Run, b.backups.Run}
 	failed := make(chan error, len(parts)) // one slot per goroutine, so that none blocks
 	for _, run := range parts {
 		running.Go(func() {

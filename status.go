@@ -36,6 +36,28 @@ type BrokerStatus struct {
 
 	Replicas       []ReplicaStatus // sorted by topic and partition, including Samsa's internal topics
 	HiddenReplicas int             // replicas that are omitted because the client may not describe their topics
+
+	Uptime  time.Duration  // time since the broker was opened
+	Backups []BackupStatus `json:",omitempty"` // sorted by archive
+}
+
+// BackupStatus summarizes what the writers of one archive have reported. See package service/backup.
+type BackupStatus struct {
+	Archive string // the name of the archive's store
+
+	// Age is the time since the archive last held everything. Unless Complete is set, it is the time
+	// since its first writer started.
+	Age      time.Duration
+	Complete bool          // the archive has a complete point
+	Point    uint64        // the number of that point
+	MaxAge   time.Duration // the age from which the backup is stale; 0 for a single backup, which never is
+	Error    string        `json:",omitempty"` // the last failure of a writer, until the archive is up to date again
+
+	SinceReport time.Duration // time since a writer last reported
+
+	// Forgotten marks a record that the archive was retired, SinceReport ago, which voids the earlier
+	// reports that other brokers still have. A writer that reports later adds a separate status.
+	Forgotten bool `json:",omitempty"`
 }
 
 // ReplicaStatus describes one broker's replica of a partition. Its size and offsets are -1 if they
@@ -50,9 +72,10 @@ type ReplicaStatus struct {
 	Damage        string // the corruption that was found on opening, reading or scrubbing the replica; empty if none
 }
 
-// BrokerStatus asks one broker for its vote, its disk, its certificate, and the sizes and offsets
-// of all its replicas. It sends a single request, needs no controller, and does not retry. If the
-// broker's disk hangs, the broker responds within a second, and reports the sizes as unknown.
+// BrokerStatus asks one broker for its vote, its disk, its certificate, the status of backups,
+// and the sizes and offsets of all its replicas. It sends a single request, needs no controller, and
+// does not retry. If the broker's disk hangs, the broker responds within a second, and reports the
+// sizes as unknown.
 //
 // The client needs [OpDescribe] without a topic or group. If the broker runs an older release or is
 // Apache Kafka, the error matches [ErrUnsupported]. Package service/health evaluates the statuses
@@ -66,6 +89,13 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 		ID: id, Epoch: int64(resp.Epoch), Voting: resp.Voting, QuorumProblem: resp.QuorumProblem, Learners: resp.Learners,
 		InMemory: resp.InMemory, DiskFree: resp.FreeBytes, DiskTotal: resp.TotalBytes, DiskWait: time.Duration(resp.DiskWaitMs) * time.Millisecond,
 		Replicas: make([]ReplicaStatus, 0, len(resp.Replicas)), HiddenReplicas: int(resp.Hidden),
+		Uptime: time.Duration(resp.UptimeMs) * time.Millisecond,
+	}
+	for _, b := range resp.Backups {
+		s.Backups = append(s.Backups, BackupStatus{
+			Archive: b.Archive, Age: b.Age, Complete: b.Complete, Point: b.Point, MaxAge: b.MaxAge, Error: b.Error,
+			SinceReport: b.SinceReport, Forgotten: b.Forget,
+		})
 	}
 	if resp.NotAfter != 0 {
 		s.CertificateNotBefore, s.CertificateNotAfter = time.Unix(resp.NotBefore, 0), time.Unix(resp.NotAfter, 0)

@@ -172,6 +172,7 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"ReplaceTopicConfig", 62, &partition.ReplaceTopicConfigRequest{Change: partition.ChangeTopic{Topic: rides.Topic}}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"AlterTopicExtended", 57, &partition.AlterTopicRequest{Topic: rides.Topic}, on("rides", "", samsa.OpAlter), changeDenied, 0},
 		{"BrokerStatus", 58, &protocol.BrokerStatusRequest{}, on("", "", samsa.OpDescribe), &protocol.BrokerStatusResponse{Code: denied}, 0},
+		{"ReportBackup", 70, &protocol.BackupReport{Archive: "a"}, on("", "", samsa.OpOperate), &protocol.BackupResponse{Code: denied}, 0},
 		{"Resize", 59, &partition.ResizeRequest{Drain: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"Resize, only the plan", 59, &partition.ResizeRequest{Drain: 2, ValidateOnly: true}, on("", "", samsa.OpDescribe), changeDenied, 0},
 	}

@@ -13,7 +13,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/samsalog/samsa/internal/backupstatus"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
@@ -29,6 +31,7 @@ type Config struct {
 	Quorum  *quorum.Quorum
 	Groups  *Coordinators
 	Network *Network
+	Backups *backupstatus.Tracker
 
 	// Authorize is consulted for the requests of clients that arrive over the transport. If it is
 	// nil, all requests are allowed.
@@ -38,6 +41,7 @@ type Config struct {
 // A Server serves the requests of one broker. It is safe for concurrent use.
 type Server struct {
 	cfg          Config
+	createdAt    time.Time
 	metadataView LocalMetadataView
 	routes       map[transport.Kind]requestRoute
 	router       *cluster.Router // the router of the broker's own client; set by Start
@@ -48,6 +52,7 @@ type Server struct {
 func NewServer(cfg Config) *Server {
 	s := &Server{
 		cfg:          cfg,
+		createdAt:    time.Now(),
 		metadataView: LocalMetadataView{cfg.Node, cfg.Quorum},
 		routes:       make(map[transport.Kind]requestRoute),
 		started:      make(chan struct{}),

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
@@ -38,6 +39,7 @@ func (s *Server) handleBrokerStatus(ctx context.Context, _ protocol.BrokerStatus
 		QuorumProblem: member.Problem, Epoch: s.cfg.Node.Epoch(),
 		InMemory: storage.InMemory, FreeBytes: storage.FreeBytes, TotalBytes: storage.TotalBytes, DiskWaitMs: storage.DiskWait.Milliseconds(),
 		Replicas: make([]protocol.ReplicaStatus, len(storage.Replicas)),
+		UptimeMs: time.Since(s.createdAt).Milliseconds(), Backups: s.cfg.Backups.Statuses(),
 	}
 	for _, learner := range member.Learners {
 		resp.Learners = append(resp.Learners, learner.ID)
@@ -49,4 +51,14 @@ func (s *Server) handleBrokerStatus(ctx context.Context, _ protocol.BrokerStatus
 		resp.Replicas[i] = protocol.ReplicaStatus(r)
 	}
 	return resp
+}
+
+func authorizeReportBackup(_ context.Context, a *authorizer, _ protocol.BackupReport) authorizationDecision[protocol.BackupResponse] {
+	code, _ := a.checkPermission(opManageCluster, "", "")
+	return allowOrReject(code, protocol.BackupResponse{Code: code})
+}
+
+func (s *Server) handleReportBackup(_ context.Context, report protocol.BackupReport) protocol.BackupResponse {
+	s.cfg.Backups.Report(report)
+	return protocol.BackupResponse{}
 }

@@ -19,6 +19,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.Ping, allowAnyone, s.handlePing),
 
 		newRoute(protocol.BrokerStatus, authorizeBrokerStatus, s.handleBrokerStatus).withResponseFilter(filterBrokerStatus),
+		newRoute(protocol.ReportBackup, authorizeReportBackup, s.handleReportBackup),
 
 		newRouteWithData(protocol.Produce, authorizeProduce, s.handleProduce),
 		newRouteWithData(protocol.ProduceIf, authorizeProduceIf, s.handleProduceIf),

@@ -19,6 +19,8 @@ var (
 	Ping = declareMethod(52, "Ping", decodePingRequest, decodePingResponse)
 	// BrokerStatus returns the state that only the broker itself knows, such as its free disk space.
 	BrokerStatus = declareMethod(58, "BrokerStatus", decodeBrokerStatusRequest, decodeBrokerStatusResponse)
+	// ReportBackup tells a broker the state of a backup, which it then includes in its status.
+	ReportBackup = declareMethod(70, "ReportBackup", decodeBackupReport, decodeBackupResponse)
 )
 
 // Requests to the leader of a partition.

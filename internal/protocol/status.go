@@ -36,7 +36,17 @@ type BrokerStatusResponse struct {
 
 	Replicas []ReplicaStatus
 	Hidden   int32 // number of replicas that are omitted because the client may not describe them
+
+	// Older releases omit these fields.
+	UptimeMs int64
+	Backups  []BackupStatus
 }
+
+// These are the tags of the optional fields of a BrokerStatusResponse.
+const (
+	statusUptimeFieldTag  = 1
+	statusBackupsFieldTag = 2
+)
 
 // ReplicaStatus describes one replica in a [BrokerStatusResponse].
 type ReplicaStatus struct {
@@ -78,6 +88,8 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 	for _, id := range m.Learners {
 		w.Int32(int32(id))
 	}
+	w.Field(statusUptimeFieldTag, func(w *wire.Writer) { w.Int64(m.UptimeMs) })
+	w.Field(statusBackupsFieldTag, func(w *wire.Writer) { writeBackupStatuses(w, m.Backups) })
 }
 
 func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
@@ -96,5 +108,13 @@ func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
 	})
 	m.Hidden, m.Epoch = r.Int32(), partition.BrokerEpoch(r.Int64())
 	m.Learners = wire.List(r, unlimited, 4, func() partition.BrokerID { return partition.BrokerID(r.Int32()) })
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, content *wire.Reader) {
+		switch field {
+		case statusUptimeFieldTag:
+			m.UptimeMs = content.Int64()
+		case statusBackupsFieldTag:
+			m.Backups = readBackupStatuses(content)
+		}
+	})
+	return m, err
 }

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
+)
+
+// backupReportTimeout limits how long an unresponsive broker delays a backup's writer.
+const backupReportTimeout = 2 * time.Second
+
+// ReportBackup sends the state of an archive to all live brokers, once, and returns within 2 s. It
+// succeeds if any broker accepts the report, because a health check combines the statuses of all
+// brokers. Strings that are too long are truncated. If no broker knows the request, the error
+// matches Unsupported.
+func (r *Router) ReportBackup(ctx context.Context, report protocol.BackupReport) error {
+	report.Archive, report.Error = truncateText(report.Archive, protocol.MaxArchiveName), truncateText(report.Error, protocol.MaxBackupError)
+	if report.Archive == "" {
+		return fmt.Errorf("%w: the archive has no name", partition.Malformed)
+	}
+	live := slices.DeleteFunc(slices.Clone(r.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
+	if len(live) == 0 {
+		return fmt.Errorf("%w: no broker is live", partition.NotAvailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupReportTimeout)
+	defer cancel()
+	errs := make([]error, len(live))
+	var wg sync.WaitGroup
+	for i, b := range live {
+		wg.Go(func() {
+			resp, err := invoke(ctx, r, protocol.ReportBackup, b.ID, report, func() bool { return true })
+			if errs[i] = err; err == nil {
+				errs[i] = resp.Code.Err()
+			}
+		})
+	}
+	wg.Wait()
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	for i, err := range errs {
+		if !errors.Is(err, transport.ErrUnknownKind) {
+			return fmt.Errorf("broker %d: %w", live[i].ID, err)
+		}
+	}
+	return fmt.Errorf("%w: the brokers run an older release, or are not Samsa brokers", partition.Unsupported)
+}
+
+// truncateText returns s as valid UTF-8 of at most limit bytes.
+func truncateText(s string, limit int) string {
+	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
+}
