@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
@@ -16,6 +17,7 @@ type statusJSON struct {
 	Problems     []health.Problem
 	Tolerance    health.Tolerance
 	BrokerStates []brokerState
+	Backups      []health.Backup       `json:",omitempty"`
 	Resize       *samsa.ResizeProgress `json:",omitempty"` // nil unless one is in progress
 }
 
@@ -62,7 +64,7 @@ func (c *invocation) checkHealth(skipGroups bool) health.Report {
 }
 
 func (c *invocation) printStatus(report health.Report, failOn health.Severity) error {
-	status := statusJSON{ClusterInfo: report.Cluster, Problems: append([]health.Problem{}, report.Problems...), Tolerance: report.Tolerance}
+	status := statusJSON{ClusterInfo: report.Cluster, Problems: append([]health.Problem{}, report.Problems...), Tolerance: report.Tolerance, Backups: report.Backups}
 	for _, b := range report.Brokers {
 		status.BrokerStates = append(status.BrokerStates, newBrokerState(b))
 	}
@@ -132,6 +134,9 @@ func (s statusJSON) writeReport(row func(...any)) {
 	row()
 	row(s.formatTolerance())
 	row(fmt.Sprintf("Disks that may be lost without losing records: %d. %s", s.Tolerance.Disks, s.Tolerance.DisksReason))
+	for _, b := range s.Backups {
+		row(formatBackupStatus(b))
+	}
 	if s.Resize != nil {
 		row()
 		row(formatResizeProgress(*s.Resize))
@@ -151,6 +156,17 @@ func (s statusJSON) writeReport(row func(...any)) {
 
 func (s statusJSON) formatTolerance() string {
 	return fmt.Sprintf("Brokers that may fail now: %d. %s", s.Tolerance.Brokers, s.Tolerance.Reason)
+}
+
+func formatBackupStatus(b health.Backup) string {
+	state := "no complete point yet"
+	if b.Complete {
+		state = fmt.Sprintf("point %d, up to date %v ago", b.Point, b.Age.Round(time.Second))
+	}
+	if b.Error != "" && !b.Stale { // otherwise the problem has the error
+		state += ". Last error: " + strings.TrimSuffix(b.Error, ".")
+	}
+	return fmt.Sprintf("Backup to %s: %s.", b.Archive, state)
 }
 
 func (s brokerState) formatDisk() string {

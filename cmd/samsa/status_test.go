@@ -13,6 +13,8 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/transport/tcp"
@@ -106,5 +108,18 @@ func TestStatusExitCodeFollowsSeverity(t *testing.T) {
 			require.Equal(t, want, c.ReportError(c.printStatus(health.Report{Problems: []health.Problem{problem}}, health.Degraded)), kind)
 			require.Contains(t, stderr.String(), `Message\x1b. Remedy.`, kind)
 		}
+	})
+}
+
+func TestStatusShowsBackupsButKeepsScriptOutput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, v := startVirtualCluster(t, 1)
+		script := v.mustRun("status")
+		require.NotContains(t, v.mustRun("status -json"), "Backups")
+		report := protocol.BackupReport{Archive: "/backups", Complete: true, Point: 7, Age: time.Minute, Error: "no \x1bspace"}
+		require.NoError(t, cluster.Of(v.client).Router.ReportBackup(t.Context(), report))
+		require.Equal(t, script, v.mustRun("status"))
+		require.Contains(t, v.onTerminal().mustRun("status"), `Backup to /backups: point 7, up to date 1m0s ago. Last error: no \x1bspace.`)
+		require.Contains(t, v.mustRun("status -json"), "/backups")
 	})
 }

@@ -89,6 +89,20 @@ func shellWord(name string) string {
 	return "GROUP"
 }
 
+// formatArchive returns an archive's name for a message and for a command, like formatGroup and
+// shellWord. The name is usually a path or a URL.
+func formatArchive(archive string) (name, word string) {
+	if isPlainWord(strings.NewReplacer("/", "_", ":", "_").Replace(archive)) {
+		return archive, archive
+	}
+	return strconv.Quote(archive), "ARCHIVE"
+}
+
+// formatLine returns a client's text as one line without control characters.
+func formatLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !strconv.IsPrint(r) }), " ")
+}
+
 // formatCause returns the clause that appends an optional explanation to a sentence.
 func formatCause(cause string) string {
 	if cause == "" {

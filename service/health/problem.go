@@ -16,6 +16,7 @@ type Problem struct {
 	Broker     samsa.BrokerID         `json:",omitempty"`
 	Topic      string                 `json:",omitempty"` // set if all Partitions belong to one topic
 	Group      string                 `json:",omitempty"`
+	Archive    string                 `json:",omitempty"`
 	Partitions []samsa.TopicPartition `json:",omitempty"` // sorted; Message names only the first few
 
 	// Message says what is wrong, and Remedy what to do. Both are whole sentences for people, and
@@ -78,6 +79,7 @@ const (
 	DiskFull            Kind = "disk_full"            // a broker has no space for records
 	DiskLow             Kind = "disk_low"             // a broker's disk is nearly full
 	CertificateExpiring Kind = "certificate_expiring" // a broker's TLS certificate expires soon, or has expired
+	StaleBackup         Kind = "stale_backup"         // a continuous backup is failing, is behind, or has stopped
 	StalledGroup        Kind = "stalled_group"        // a group has old records to consume, and makes no progress
 	DeadLetters         Kind = "dead_letters"         // a group's handlers have given up on records
 	Unchecked           Kind = "unchecked"            // part of the check failed, so there may be further problems
@@ -93,7 +95,7 @@ var kindsBySeverity = []struct {
 }{
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
-	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StalledGroup, DeadLetters, Unchecked}},
+	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, StalledGroup, DeadLetters, Unchecked}},
 	{Advice, []Kind{RetryingGroup, SingleReplica, FewVoters}},
 }
 

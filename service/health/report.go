@@ -18,6 +18,7 @@ type Report struct {
 	Brokers []Broker // sorted by ID
 	Topics  []Topic  // sorted by name, including Samsa's internal topics
 	Groups  []Group  // sorted by name
+	Backups []Backup `json:",omitempty"` // sorted by archive
 
 	// GroupsError says why the groups could not be listed. If it is empty, Groups is complete, or
 	// Config.SkipGroups was set.
@@ -62,6 +63,13 @@ type Broker struct {
 	Drained bool                // a resize has left the broker out, so it may stop
 	Status  *samsa.BrokerStatus // nil if the request failed
 	Error   string              `json:",omitempty"` // why Status is nil
+}
+
+// A Backup is the state of one archive, from the reports of all its writers to all brokers. It is
+// never Forgotten.
+type Backup struct {
+	samsa.BackupStatus
+	Stale bool // the report has a problem of kind StaleBackup for this archive
 }
 
 // A Topic is a topic with the state of its partitions.

@@ -82,6 +82,7 @@ func (m metricsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	var out promWriter
 	out.writeHealthMetrics(report)
+	out.writeBackupMetrics(report.Backups)
 	out.writeClusterMetrics(info)
 	if m.Broker != nil {
 		out.writeBrokerMetrics(m.Broker.Stats())
@@ -116,6 +117,19 @@ func (w *promWriter) writeHealthMetrics(r health.Report) {
 	w.writeMetric("samsa_health_problems", metricTypeGauge, "Problems by kind. The command samsa status shows their remedies.", problems)
 	w.writeMetric("samsa_health_tolerated_broker_failures", metricTypeGauge, "Brokers that may stop now while all writes still succeed.", unlabeledSample(float64(r.Tolerance.Brokers)))
 	w.writeMetric("samsa_health_tolerated_disk_losses", metricTypeGauge, "Disks that may be lost now without losing a committed record.", unlabeledSample(float64(r.Tolerance.Disks)))
+}
+
+func (w *promWriter) writeBackupMetrics(backups []health.Backup) {
+	var ages, stale []metricSample
+	for _, b := range backups {
+		labels := []string{"archive", b.Archive}
+		stale = append(stale, metricSample{boolToFloat(b.Stale), labels})
+		if b.Complete {
+			ages = append(ages, metricSample{b.Age.Seconds(), labels})
+		}
+	}
+	w.writeMetric("samsa_backup_age_seconds", metricTypeGauge, "Time since an archive last held everything.", ages)
+	w.writeMetric("samsa_backup_stale", metricTypeGauge, "1 if a continuous backup is failing, is behind or has stopped, 0 if not.", stale)
 }
 
 func (w *promWriter) writeClusterMetrics(info samsa.ClusterInfo) {

@@ -33,6 +33,8 @@ import (
 //	samsa.health.problems                     problems of package health, by kind and severity
 //	samsa.health.tolerated_broker_failures    brokers that may stop while all writes still succeed
 //	samsa.health.tolerated_disk_losses        disks that may be lost without losing a committed record
+//	samsa.backup.age                          seconds since an archive last held everything; omitted until it has
+//	samsa.backup.stale                        1 if a continuous backup is failing, is behind or has stopped, otherwise 0
 //	samsa.cluster.has_controller              1 if the cluster has a controller, otherwise 0
 //	samsa.cluster.offline_partitions          partitions without a leader
 //	samsa.cluster.below_min_isr_partitions    partitions that reject writes with AcksAll
@@ -73,6 +75,9 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	m.problems = gauge("samsa.health.problems", "{problem}", "Problems by kind. The command samsa status shows their remedies.")
 	m.toleratedBrokerFailures = gauge("samsa.health.tolerated_broker_failures", "{broker}", "Brokers that may stop now while all writes still succeed.")
 	m.toleratedDiskLosses = gauge("samsa.health.tolerated_disk_losses", "{disk}", "Disks that may be lost now without losing a committed record.")
+	m.backupAge, err = meter.Float64ObservableGauge("samsa.backup.age", metric.WithUnit("s"), metric.WithDescription("Time since an archive last held everything."))
+	errs = append(errs, err)
+	m.backupStale = gauge("samsa.backup.stale", "", "1 if a continuous backup is failing, is behind or has stopped, 0 if not.")
 	m.hasController = gauge("samsa.cluster.has_controller", "", "1 if the cluster has a controller, 0 if not.")
 	m.offlinePartitions = gauge("samsa.cluster.offline_partitions", "{partition}", "Partitions without a leader.")
 	m.partitionsBelowMinISR = gauge("samsa.cluster.below_min_isr_partitions", "{partition}", "Partitions that refuse writes with AcksAll.")
@@ -82,7 +87,7 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	}
 	return meter.RegisterCallback(m.observe, m.sentRecords, m.consumedRecords, m.sentBytes, m.bufferedBytes, m.rebalances, m.commitErrors,
 		m.lag, m.lagAge, m.hasController, m.offlinePartitions, m.partitionsBelowMinISR, m.underReplicatedPartitions,
-		m.lagKnown, m.problems, m.toleratedBrokerFailures, m.toleratedDiskLosses)
+		m.lagKnown, m.problems, m.toleratedBrokerFailures, m.toleratedDiskLosses, m.backupAge, m.backupStale)
 }
 
 type clientMetrics struct {
@@ -92,8 +97,8 @@ type clientMetrics struct {
 
 	sentRecords, consumedRecords, sentBytes, rebalances, commitErrors                                      metric.Int64ObservableCounter
 	bufferedBytes, lag, hasController, offlinePartitions, partitionsBelowMinISR, underReplicatedPartitions metric.Int64ObservableGauge
-	lagKnown, problems, toleratedBrokerFailures, toleratedDiskLosses                                       metric.Int64ObservableGauge
-	lagAge                                                                                                 metric.Float64ObservableGauge
+	lagKnown, problems, toleratedBrokerFailures, toleratedDiskLosses, backupStale                          metric.Int64ObservableGauge
+	lagAge, backupAge                                                                                      metric.Float64ObservableGauge
 }
 
 // observe reports all metrics. It neither returns an error nor outlasts ctx, because either makes
@@ -134,6 +139,13 @@ func (m *clientMetrics) observeHealth(o metric.Observer, r health.Report) {
 	}
 	o.ObserveInt64(m.toleratedBrokerFailures, int64(r.Tolerance.Brokers))
 	o.ObserveInt64(m.toleratedDiskLosses, int64(r.Tolerance.Disks))
+	for _, b := range r.Backups {
+		attrs := metric.WithAttributes(attribute.String("archive", b.Archive))
+		o.ObserveInt64(m.backupStale, boolToInt(b.Stale), attrs)
+		if b.Complete {
+			o.ObserveFloat64(m.backupAge, b.Age.Seconds(), attrs)
+		}
+	}
 }
 
 func boolToInt(b bool) int64 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	global "go.opentelemetry.io/otel"
@@ -15,6 +16,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/otel"
 )
@@ -185,8 +188,11 @@ func TestMetricsReportClientStatsLagAndClusterHealth(t *testing.T) {
 	recs, err := consumer.Poll(t.Context(), 2)
 	require.NoError(t, err)
 	require.NoError(t, consumer.Commit(t.Context(), recs...))
+	require.NoError(t, cluster.Of(client).Router.ReportBackup(t.Context(), protocol.BackupReport{Archive: "a", Complete: true, Age: time.Hour}))
 
 	got := collectMetrics(t)
+	require.GreaterOrEqual(t, got["samsa.backup.age archive=a"], int64(3600))
+	require.Contains(t, got, "samsa.backup.stale archive=a")
 	topic := "messaging.destination.name=orders,"
 	require.Equal(t, int64(5), got["messaging.client.sent.messages "+topic+"messaging.operation.name=send,messaging.system.name=samsa"])
 	require.Equal(t, int64(len(recs)), got["messaging.client.consumed.messages messaging.consumer.group.name=mail,"+topic+"messaging.operation.name=receive,messaging.system.name=samsa"])

@@ -15,6 +15,7 @@ type overviewPageData struct {
 	Cluster   samsa.ClusterInfo
 	Problems  problemList
 	Tolerance health.Tolerance
+	Backups   []backupRow
 	Resize    samsa.ResizeProgress
 	ResizeErr error
 
@@ -57,6 +58,9 @@ func (p *server) overviewView(s *snapshot, q query) view {
 		Cluster: s.Cluster, Tolerance: s.Tolerance, Resize: s.resize, ResizeErr: s.resizeErr, GroupsErr: s.GroupsError, GroupCount: len(s.groups),
 		Problems: newProblemList(s.Problems, func(health.Problem) bool { return true }),
 		Filter:   strings.TrimSpace(q.Get("find")), TableState: make(map[string]string),
+	}
+	for _, b := range s.Backups {
+		o.Backups = append(o.Backups, backupRow{b})
 	}
 	for param := range q {
 		if strings.HasPrefix(param, "sort-") || strings.HasPrefix(param, "all-") {

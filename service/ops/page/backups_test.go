@@ -1,0 +1,27 @@
+package page_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
+)
+
+func TestOverviewListsBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSite(t)
+		require.NotContains(t, s.get(200), "Backups")
+		for _, r := range []protocol.BackupReport{
+			{Archive: "local", Complete: true, Point: 1234, MaxAge: time.Minute},
+			{Archive: "remote", MaxAge: time.Minute, Error: "<denied>"},
+		} {
+			require.NoError(t, cluster.Of(s.client).Router.ReportBackup(t.Context(), r))
+		}
+		time.Sleep(5 * time.Second)
+		require.Contains(t, visibleText(section(s.get(200), "backups")), "local up to date 5s 1,234 remote last attempt failed - - <denied>")
+	})
+}
