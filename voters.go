@@ -27,6 +27,8 @@ import (
 //	Applied    Offset    // the last metadata entry that this broker has applied; 0 if none
 //	Commit     Offset    // the last metadata entry that this broker knows to be committed; 0 if none
 //	Problem    string    // a readable explanation if this broker cannot take part in the quorum; otherwise empty
+//
+//	Predecessors []UUID  // the cluster IDs from before each RecoverQuorum, oldest first; a UUID is a [16]byte
 type QuorumStatus = quorum.Status
 
 // Quorum returns this broker's view of the metadata quorum: the voters, the controller, and any

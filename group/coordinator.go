@@ -203,6 +203,8 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.handleHeartbeat(in.Token, &in.Request)
 	case Commit:
 		c.handleCommit(in.Token, &in.Request)
+	case restoredCommit:
+		c.reply(in.token, offsets.CommitResponse{Partitions: c.writeCommits(nil, &in.request)})
 	case classicInput:
 		c.latestTopics = in.topics
 		c.handleClassic(in.token, &in.request)

@@ -217,6 +217,10 @@ func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.C
 		return offsets.CommitResponse{Code: partition.Malformed}
 	}
 	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		if slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return s.isRestoring(p.ID) }) {
+			s.queueReply(t, token, offsets.CommitResponse{Code: partition.CoordinatorLoading})
+			return
+		}
 		if c := t.coordinator(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
 			s.stepCoordinator(t, r.Group, c, Commit{Token: token, Request: clearRequeueEpochOnOffsetReset(r, s.meta)})
 			return
@@ -225,10 +229,29 @@ func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.C
 	}).(offsets.CommitResponse)
 }
 
+// CommitRestored commits the offsets of a restore, provided that all topics have its mark.
+func (s *Service) CommitRestored(ctx context.Context, r offsets.RestoreRequest) offsets.CommitResponse {
+	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
+	if r.Mark == "" || r.Group == "" || len(r.Group) > maxDecodedNameBytes {
+		return offsets.CommitResponse{Code: partition.Malformed}
+	}
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		if code := s.checkRestoreMarks(&r); code != partition.OK {
+			s.queueReply(t, token, errorResponse(code))
+			return
+		}
+		s.stepCoordinator(t, r.Group, t.coordinator(s.cfg.Config, r.Group, true), restoredCommit{token, r.CommitRequest})
+	}).(offsets.CommitResponse)
+}
+
 // Fetch returns a group's commits. An unknown group has none.
 func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.FetchResponse {
 	errorResponse := func(code partition.Code) any { return offsets.FetchResponse{Code: code} }
 	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		if slices.ContainsFunc(r.Partitions, s.isRestoring) {
+			s.queueReply(t, token, offsets.FetchResponse{Code: partition.CoordinatorLoading})
+			return
+		}
 		c := t.coordinator(s.cfg.Config, r.Group, false)
 		if c == nil {
 			c = NewCoordinator(r.Group, s.cfg.Config)

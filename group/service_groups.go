@@ -72,11 +72,12 @@ func (s *Service) cancelCall(token uint64) {
 	}
 }
 
-// lookupTopics returns the metadata of the named topics, and skips those that do not exist.
+// lookupTopics returns the metadata of the named topics, and skips those that do not exist or are
+// being restored.
 func (s *Service) lookupTopics(names []string) []Topic {
 	topics := make([]Topic, 0, len(names))
 	for _, name := range names {
-		if id, n, ok := s.meta.Topic(name); ok {
+		if id, n, ok := s.meta.Topic(name); ok && s.isAssignable(id) {
 			topics = append(topics, Topic{Name: name, ID: id, Partitions: n})
 		}
 	}

@@ -35,7 +35,7 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 	}
 	before := l.state.epochs
 	if err = l.prepareAppend(epochCache{{epoch, first}}, len(b), first+count-1); err == nil {
-		err = l.writeBatches(b, first, first+count, epoch)
+		err = l.writeBatches(b, first, first+count, epoch, true)
 	}
 	if err != nil {
 		l.setEpochs(before)
@@ -212,10 +212,10 @@ func (l *Log) addSegment(base Offset) error {
 // epochs.
 const keepAssignedEpochs = NoEpoch
 
-// writeBatches appends data, which covers the offsets [first, end), to the active segment and the
-// tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which first and epoch
-// are assigned.
-func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
+// writeBatches appends data, which covers the offsets [first, end), to the active segment and, with
+// mayCache, to the tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which
+// first and epoch are assigned.
+func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch, mayCache bool) error {
 	s := l.activeSegment
 	pos := s.size
 	after := pos + int64(len(data))
@@ -243,10 +243,10 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch) error {
 
 	cached := true
 	switch t, m := &l.state.tailCache, l.cfg.Memory; {
-	case epoch == keepAssignedEpochs && m.shouldCacheWithoutCopy(len(data)):
+	case mayCache && epoch == keepAssignedEpochs && m.shouldCacheWithoutCopy(len(data)):
 		t.stageWithoutCopy(s, pos, first, data)
 		_, err = file.WriteAt(data, pos)
-	case epoch != keepAssignedEpochs && m.shouldCacheCopy(len(data)):
+	case mayCache && epoch != keepAssignedEpochs && m.shouldCacheCopy(len(data)):
 		buf := t.stageCopy(s, pos, first, data)
 		if epoch != keepAssignedEpochs {
 			Batch(buf).Place(first, epoch)

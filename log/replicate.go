@@ -34,7 +34,7 @@ func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, er
 			last, rest, _ = SplitBatch(rest)
 		}
 		if err = l.prepareAppend(starts, len(run), last.Last()); err == nil {
-			err = l.writeBatches(run, l.End(), last.Next(), keepAssignedEpochs)
+			err = l.writeBatches(run, l.End(), last.Next(), keepAssignedEpochs, true)
 		}
 		if err != nil {
 			l.rollBackEpochs(before, starts)

@@ -31,6 +31,14 @@ type (
 		Metadata string
 	}
 
+	// RestoreRequest commits a group's offsets for topics that have the restore mark Mark, whether or
+	// not the group has members. Only Group and Partitions of the CommitRequest are used. The
+	// response is a CommitResponse.
+	RestoreRequest struct {
+		Mark string
+		CommitRequest
+	}
+
 	// CommitResponse is the response to a CommitRequest. If Code is OK, Partitions has one code per
 	// partition, in request order; StaleMember there means that the member has not held the
 	// partition continuously since the request's epoch. NotCoordinator and TimedOut leave the
@@ -113,7 +121,11 @@ func (m *CommitRequest) Encode(w *wire.Writer) {
 
 // DecodeCommitRequest decodes a whole message.
 func DecodeCommitRequest(b []byte) (CommitRequest, error) {
-	r := wire.NewReader(b)
+	return readCommitRequest(wire.NewReader(b))
+}
+
+// readCommitRequest reads the rest of a message, including its optional fields.
+func readCommitRequest(r *wire.Reader) (CommitRequest, error) {
 	m := CommitRequest{
 		Group:       r.String(maxNameBytes),
 		Member:      r.String(maxNameBytes),
@@ -133,6 +145,20 @@ func DecodeCommitRequest(b []byte) (CommitRequest, error) {
 			m.Mode = CommitMode(r.Uint8())
 		}
 	})
+	return m, err
+}
+
+// Encode appends the message to w.
+func (m *RestoreRequest) Encode(w *wire.Writer) {
+	w.String(m.Mark)
+	m.CommitRequest.Encode(w)
+}
+
+// DecodeRestoreRequest decodes a whole message.
+func DecodeRestoreRequest(b []byte) (m RestoreRequest, err error) {
+	r := wire.NewReader(b)
+	m.Mark = r.String(partition.MaxRestoreMark)
+	m.CommitRequest, err = readCommitRequest(r)
 	return m, err
 }
 

@@ -163,12 +163,18 @@ func FuzzRecord(f *testing.F) {
 
 func FuzzMessages(f *testing.F) {
 	f.Add(encodeMessage(&CommitRequest{Group: "g", Partitions: []PartitionCommit{{ID: partitionID(1, 2), Offset: 10}}}))
+	f.Add(encodeMessage(&RestoreRequest{Mark: "m", CommitRequest: CommitRequest{Group: "g"}}))
 	f.Add(encodeMessage(&CommitResponse{Partitions: []partition.Code{1, 2}}))
 	f.Add(encodeMessage(&FetchRequest{Group: "g", Partitions: []partition.ID{partitionID(1, 1)}}))
 	f.Add(encodeMessage(&FetchResponse{Partitions: []FetchAnswer{{ID: partitionID(1, 1), Found: true}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := DecodeCommitRequest(b); err == nil {
 			again, err := DecodeCommitRequest(encodeMessage(&m))
+			require.NoError(t, err)
+			require.True(t, reflect.DeepEqual(m, again))
+		}
+		if m, err := DecodeRestoreRequest(b); err == nil {
+			again, err := DecodeRestoreRequest(encodeMessage(&m))
 			require.NoError(t, err)
 			require.True(t, reflect.DeepEqual(m, again))
 		}

@@ -40,6 +40,10 @@ func (a *recordApplier) apply(rec Record) bool {
 		return a.pinLeader(r)
 	case SetResize:
 		return a.setResize(r)
+	case RestoreTopic:
+		return a.restoreTopic(r)
+	case FinishRestore:
+		return a.finishRestore(r)
 	default:
 		return false
 	}
@@ -95,7 +99,7 @@ func (a *recordApplier) createTopic(r CreateTopic) bool {
 	if _, taken := a.TopicLike(topic.Config.Name); taken || topic.Config.Name == "" {
 		return false
 	}
-	if _, taken := a.topics[topic.ID]; taken || topic.ID == (UUID{}) {
+	if a.TopicIDUsed(topic.ID) || topic.ID == (UUID{}) {
 		return false
 	}
 	if !a.validNewPartitions(topic.Partitions, r.Members) {

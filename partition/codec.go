@@ -34,6 +34,8 @@ import (
 //	    16 CreateTopic      topic, extension, additions, members; from level 6 on, if an addition is set
 //	    17 ChangeTopic      id 16 bytes, then twice: config, extension, timestamps, Kafka configs
 //	                        string; likewise
+//	    18 RestoreTopic     topic, extension, additions, members, mark string; from level 7 on
+//	    19 FinishRestore    mark string; from level 7 on
 //
 //	broker   id int32, epoch int64, addr string, rack string, directory 16 bytes,
 //	         incarnation 16 bytes, fenced bool, status, voter only bool
@@ -78,6 +80,8 @@ const (
 	typeSetResize
 	typeCreateTopicComplete
 	typeChangeTopicComplete
+	typeRestoreTopic
+	typeFinishRestore
 )
 
 // Decoding limits, which are far above anything that is written, and the minimum encoded sizes of
@@ -141,6 +145,12 @@ func EncodeRecords(recs []Record) []byte {
 		case SetResize:
 			w.Uint8(typeSetResize)
 			r.Resize.encode(&w)
+		case RestoreTopic:
+			w.Uint8(typeRestoreTopic)
+			r.encode(&w)
+		case FinishRestore:
+			w.Uint8(typeFinishRestore)
+			w.String(r.Mark)
 		}
 	}
 	return w.Bytes()
@@ -222,6 +232,10 @@ func (d *decoder) readRecord(kind uint8) (Record, bool) {
 		return decodePinLeader(&d.Reader), true
 	case typeSetResize:
 		return SetResize{Resize: decodeResize(&d.Reader)}, true
+	case typeRestoreTopic:
+		return d.readRestoreTopic(), true
+	case typeFinishRestore:
+		return FinishRestore{Mark: d.String(MaxRestoreMark)}, true
 	default:
 		return nil, false
 	}

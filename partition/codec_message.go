@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport/wire"
 )
@@ -98,14 +100,34 @@ func DecodeReadRequest(b []byte) (ReadRequest, error) {
 }
 
 // Encode appends m to a message.
-func (m *ReadResponse) Encode(w *wire.Writer) { encodeList(w, m.Partitions, ReadAnswer.encode) }
+func (m *ReadResponse) Encode(w *wire.Writer) {
+	encodeList(w, m.Partitions, ReadAnswer.encode)
+	if !slices.ContainsFunc(m.Partitions, func(p ReadAnswer) bool { return p.RemovedKnown }) {
+		return
+	}
+	w.Count(1) // an optional field, written without the allocation of wire.Writer.Field
+	w.Count(8 * len(m.Partitions))
+	for _, p := range m.Partitions {
+		if !p.RemovedKnown {
+			p.Removed = -1
+		}
+		w.Int64(int64(p.Removed))
+	}
+}
 
 // DecodeReadResponse is the inverse of Encode.
 func DecodeReadResponse(b []byte) (ReadResponse, error) {
 	d := newDecoder(b)
 	var m ReadResponse
 	m.Partitions = decodeList(d, maxListLength, minEncodedReadResultSize, func(*wire.Reader) ReadAnswer { return d.readPartitionResult() })
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		for i := 0; field == 1 && i < len(m.Partitions); i++ {
+			if removed := log.Offset(r.Int64()); removed >= 0 {
+				m.Partitions[i].Removed, m.Partitions[i].RemovedKnown = removed, true
+			}
+		}
+	})
+	return m, err
 }
 
 // Encode appends m to a message.
@@ -287,6 +309,16 @@ func (m *Image) Encode(w *wire.Writer) {
 		}
 	})
 	w.Field(7, func(w *wire.Writer) { encodeTopicAdditions(w, m.Topics) })
+	w.Field(8, func(w *wire.Writer) {
+		if len(m.Restored) > 0 {
+			encodeRestored(w, m.Restored)
+		}
+	})
+	w.Field(9, func(w *wire.Writer) {
+		if len(m.Predecessors) > 0 {
+			encodeList(w, m.Predecessors, func(id UUID, w *wire.Writer) { w.ID(id) })
+		}
+	})
 }
 
 // DecodeImage is the inverse of Encode.
@@ -311,6 +343,10 @@ func DecodeImage(b []byte) (Image, error) {
 			m.PinnedLeaders = wire.List(r, maxListLength, minEncodedIDSize+4, func() PinLeader { return decodePinLeader(r) })
 		case 7:
 			decodeTopicAdditions(r, m.Topics)
+		case 8:
+			m.Restored = decodeRestored(r)
+		case 9:
+			m.Predecessors = wire.List(r, maxListLength, 16, func() UUID { return r.ID() })
 		}
 	})
 	return m, err

@@ -158,6 +158,10 @@ func allMessageCodecs() []messageCodec {
 		codecOf(ElectRequest{Seen: 1, ID: id, To: 2}, DecodeElectRequest),
 		codecOf(ChangeResponse{Code: InvalidReplicas, Text: "no", Offset: 1, Controller: 2}, DecodeChangeResponse),
 		codecOf(ResizeRequest{Seen: 1, Brokers: ids(2), Drain: 3, Cancel: true, BytesPerSecond: 4, ValidateOnly: true}, DecodeResizeRequest),
+		codecOf(RestoreTopicRequest{Config: create.Config, KafkaConfigs: "k", FormerlyCompacted: true, Topic: ridesTopicID, Mark: "m"}, DecodeRestoreTopicRequest),
+		codecOf(FinishRestoreRequest{Seen: 1, Mark: "m"}, DecodeFinishRestoreRequest),
+		codecOf(LoadRequest{ID: id, Mark: "m", Follows: 1, End: 2, Start: 3}, DecodeLoadRequest),
+		codecOf(LoadResponse{Code: NotRestoring, Text: "no", End: 1}, DecodeLoadResponse),
 	}
 }
 
@@ -211,6 +215,7 @@ func TestEncodeTruncatesLongErrorText(t *testing.T) {
 
 func FuzzDecodeRecords(f *testing.F) {
 	f.Add(EncodeRecords(nil))
+	f.Add(EncodeRecords([]Record{RestoreTopic{sampleRecordsOfEveryType()[2].(CreateTopic), "m"}, FinishRestore{"m"}}))
 	f.Add(EncodeRecords(sampleRecordsOfEveryType()))
 	f.Add([]byte{1, 1, typeRegisterBroker, 255, 255, 255, 255, 15})
 	f.Fuzz(func(t *testing.T, b []byte) {

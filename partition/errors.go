@@ -24,12 +24,14 @@ const (
 	TopicExists          Code = 12 // permanent: the topic exists with a different configuration
 	InvalidTopic         Code = 13 // permanent: invalid name or configuration
 	TopicDeleted         Code = 14 // permanent, because topic IDs are never reused; matches UnknownTopic
+	TopicIDUsed          Code = 15 // permanent: a restore asks for a topic ID that this cluster has used
+	NotRestoring         Code = 16 // permanent: the topic does not have the request's restore mark
 	NotLeader            Code = 20 // refresh the metadata and retry at the leader
 	FencedEpoch          Code = 21 // the request's leader epoch is older than the leader's
 	UnknownEpoch         Code = 22 // the request's leader epoch is newer than the broker's, whose metadata is behind
 	StaleBroker          Code = 23 // the sender's broker epoch is outdated
 	OutOfRange           Code = 24 // the offset is before the start of the log or past its end
-	NotAvailable         Code = 25 // a new leader does not know its high watermark yet; retry
+	NotAvailable         Code = 25 // a new leader does not know its high watermark yet, or the topic is being restored; retry
 	SnapshotRequired     Code = 26 // compaction removed tombstones that the follower has not seen; it must rebuild its replica
 	ReplicaDamaged       Code = 27 // the only replica is damaged and cannot lead until an operator acts; matches log.ErrCorrupt
 	TimestampTooOld      Code = 28 // a timestamp is older than MaxTimestampAge or, on Kafka, Retention; nothing was written; matches InvalidTimestamp
@@ -71,6 +73,7 @@ const (
 var codeText = map[Code]string{
 	OK: "ok", Internal: "internal error", Malformed: "malformed request", Unsupported: "unsupported", Denied: "not allowed by the broker's Config.Authorize",
 	UnknownTopic: "topic does not exist", UnknownPartition: "partition does not exist", TopicExists: "topic exists with another configuration", InvalidTopic: "invalid topic", TopicDeleted: "topic was deleted",
+	TopicIDUsed: "this cluster has used the topic ID before", NotRestoring: "the restore has finished, or another one has created the topic",
 	NotLeader: "not the leader", FencedEpoch: "leader epoch is fenced", UnknownEpoch: "leader epoch is not known yet",
 	StaleBroker: "stale broker epoch", OutOfRange: "offset out of range", NotAvailable: "offset not available yet", SnapshotRequired: "tombstones are gone: begin anew",
 	NotEnoughReplicas: "fewer replicas in sync than MinISR", NotEnoughAfterAppend: "fewer replicas in sync than MinISR after the write",

@@ -51,7 +51,7 @@ func TestErrorCodeReportsWhetherItIsRetriable(t *testing.T) {
 	definite := []Code{
 		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, SnapshotRequired,
 		NewLeaderElected, UnknownBroker, InvalidVoters, BrokerInUse, UnknownMember, FencedMember, StaleMember, UnknownGroup, GroupNotEmpty, FencedInstance,
-		OutOfSequence, UnknownProducer, StaleProducer, ReplicaDamaged,
+		OutOfSequence, UnknownProducer, StaleProducer, ReplicaDamaged, TopicIDUsed, NotRestoring,
 	}
 	retriable := make(map[Code]bool)
 	for c := range codeText {

@@ -117,8 +117,10 @@ func TestRecordEncodingMatchesGoldenFile(t *testing.T) {
 	pin(ChangeTopic{}, Murmur2)
 	pin(PinLeader{}, XXHash64)
 	pin(SetResize{}, XXHash64)
+	pin(RestoreTopic{}, Murmur2)
+	pin(FinishRestore{}, XXHash64)
 	require.Equal(t, want, got)
-	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeChangeTopicComplete + 1})
+	_, err = DecodeRecords([]byte{recordsFormatVersion, 1, typeFinishRestore + 1})
 	require.ErrorIs(t, err, Unsupported, "a record type has no golden sample")
 }
 

@@ -40,6 +40,7 @@ func (t *Table) Image(cluster UUID, controller BrokerID, voters []BrokerID) Imag
 		Recovery:   t.recovery(),
 
 		PinnedLeaders: t.allPinnedLeaders(),
+		Restored:      maps.Clone(t.restored),
 	}
 	if len(t.replication) > 0 {
 		im.Replication = maps.Clone(t.replication)
@@ -72,7 +73,7 @@ func (m *Image) Supersedes(now Image) (bool, error) {
 // offsets behind [Table.CreatedAt] and [Table.PredatesCleanupSettings].
 func Restore(im Image) (*Table, error) {
 	t := NewTable()
-	t.lastAppliedOffset, t.metadataLevel = im.Offset, im.Level
+	t.lastAppliedOffset, t.metadataLevel, t.restored = im.Offset, im.Level, maps.Clone(im.Restored)
 	t.restoreRecovery(im.Recovery)
 	if err := t.restoreResize(im); err != nil {
 		return nil, err

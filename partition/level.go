@@ -16,10 +16,11 @@ import "fmt"
 //	level 4  records 12 and 13, snapshot records 6 and 7, and new files in a partition's directory
 //	level 5  records 14 and 15, and snapshot records 8 to 10
 //	level 6  records 16 and 17, snapshot record 11, and any change of a topic that [TopicConfig.With] rejects
+//	level 7  records 18 and 19, and snapshot record 12
 //
 // To add a record type, add a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has reached that level.
-const NewestLevel = 6
+const NewestLevel = 7
 
 // LevelOfKeyHash is the lowest level at which a topic may have a KeyHash other than XXHash64.
 const LevelOfKeyHash = 2
@@ -38,6 +39,9 @@ const LevelOfClusterOperations = 5
 // LevelOfKafkaConfigs is the lowest level at which a topic may have LogAppendTime, timestamp limits
 // or KafkaConfigs, and at which a [ReplaceTopicConfigRequest] may change a topic.
 const LevelOfKafkaConfigs = 6
+
+// LevelOfRestore is the lowest level at which a topic may be restored.
+const LevelOfRestore = 7
 
 // PredatesCleanupSettings reports whether a partition was created below [LevelOfCleanupSettings], so that it
 // may hold records whose arrival time was never stored.

@@ -70,6 +70,14 @@ type (
 		Start         log.Offset
 		Epoch         Epoch // Epoch and Leader are set as in ProduceResponse
 		Leader        BrokerID
+
+		// Removed is the offset below which compaction may have removed tombstones by the time the
+		// batches were read. It is valid only with RemovedKnown, which also means that compaction had
+		// seen no key at or above HighWatermark. RemovedKnown is false in a fetch session, after an
+		// error, from Kafka or a broker of an earlier release, and while a new leader does not know
+		// its high watermark.
+		Removed      log.Offset
+		RemovedKnown bool
 	}
 
 	// InfoRequest queries a partition's leader for its offsets, or any replica for damage to its
@@ -164,6 +172,14 @@ type (
 		Recovery Recovery // zero unless the cluster was recovered from a lost quorum
 
 		PinnedLeaders []PinLeader // in the order of [ID.Compare]
+
+		// Restored has the ID of every topic that a restore has created. The value is the topic's mark,
+		// or "" if the restore has finished or the topic was deleted.
+		Restored map[UUID]string
+
+		// Predecessors lists the cluster's IDs from before its recoveries from a lost quorum, oldest
+		// first. Like Cluster, it is not stored in records.
+		Predecessors []UUID
 	}
 
 	// CreateTopicRequest asks the controller to create a topic.

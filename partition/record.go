@@ -27,13 +27,25 @@ type (
 		Full     bool
 	}
 
-	// CreateTopic creates a topic and its partitions. It is skipped if the ID or the name (ignoring
-	// case) is taken, if a member is not registered with the given epoch, if a replica is not
-	// registered, or if an ISR member is fenced or missing from Members.
+	// CreateTopic creates a topic and its partitions. It is skipped if the ID has been used (see
+	// [Table.TopicIDUsed]), if the name (ignoring case) is taken, if a member is not registered with
+	// the given epoch, if a replica is not registered, or if an ISR member is fenced or missing from
+	// Members.
 	CreateTopic struct {
 		Topic   Topic
 		Members []Member // the brokers of all replicas
 	}
+
+	// RestoreTopic creates a topic with a restore mark; see restore.go. It is skipped under the
+	// conditions of CreateTopic, or if Mark is empty.
+	RestoreTopic struct {
+		CreateTopic
+		Mark string
+	}
+
+	// FinishRestore removes a restore mark from all topics that have it. It is skipped if there are
+	// none.
+	FinishRestore struct{ Mark string }
 
 	// ChangeTopic replaces a topic's configuration. The name, number of partitions, durability and
 	// key hash must stay the same. If MinISR changes, the ELR of each partition is cleared, and its
@@ -113,6 +125,8 @@ func (SetLevel) record()        {}
 func (RemoveBroker) record()    {}
 func (PinLeader) record()       {}
 func (SetResize) record()       {}
+func (RestoreTopic) record()    {}
+func (FinishRestore) record()   {}
 
 // A Member identifies one incarnation of a broker.
 type Member struct {

@@ -32,6 +32,8 @@ import (
 //	    10 recovery offset int64, ids: the partitions whose MinISR is waived; comes last, and only
 //	                in a cluster that was recovered from a lost quorum
 //	    11 topic    topic, extension, additions; replaces types 2, 5 and 6 if an addition is set
+//	    12 restored uvarint and that many of: topic 16 bytes, mark string; sorted by topic ID;
+//	                precedes the recovery, and is omitted before the first restore
 //
 // As with entries, a released record type is supported forever, and changing its fields requires a
 // new type. Tables built from the same entries produce identical bytes.
@@ -49,6 +51,7 @@ const (
 	snapshotTypeResize
 	snapshotTypeRecovery
 	snapshotTypeTopicComplete
+	snapshotTypeRestored
 )
 
 // Snapshot serializes the table. [DecodeSnapshot] is its inverse.
@@ -60,7 +63,8 @@ func (t *Table) Snapshot() []byte {
 	upgrades := int(min(t.cleanupSettingsEnabledAt, 1))
 	resizes := int(min(t.resize.Version, 1))
 	recoveries := int(min(t.recoveredAt, 1))
-	w.Count(levels + upgrades + resizes + recoveries + len(t.brokers) + len(t.topicIDsSortedByName) + len(t.creationOffsets) + len(t.pinnedLeaders))
+	restores := min(len(t.restored), 1)
+	w.Count(levels + upgrades + resizes + restores + recoveries + len(t.brokers) + len(t.topicIDsSortedByName) + len(t.creationOffsets) + len(t.pinnedLeaders))
 	if levels > 0 {
 		w.Uint8(snapshotTypeMetadataLevel)
 		w.Int32(t.metadataLevel)
@@ -81,6 +85,10 @@ func (t *Table) Snapshot() []byte {
 	if resizes > 0 {
 		w.Uint8(snapshotTypeResize)
 		encodeResizeState(&w, t.resize, t.replication)
+	}
+	if restores > 0 {
+		w.Uint8(snapshotTypeRestored)
+		encodeRestored(&w, t.restored)
 	}
 	if recoveries > 0 {
 		w.Uint8(snapshotTypeRecovery)
@@ -147,6 +155,8 @@ func DecodeSnapshot(b []byte) (*Table, error) {
 			im.PinnedLeaders = append(im.PinnedLeaders, decodePinLeader(&d.Reader))
 		case snapshotTypeResize:
 			im.decodeResizeState(&d.Reader)
+		case snapshotTypeRestored:
+			im.Restored = decodeRestored(&d.Reader)
 		case snapshotTypeRecovery:
 			im.Recovery = decodeRecovery(&d.Reader)
 		case snapshotTypeMetadataLevel:

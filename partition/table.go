@@ -27,6 +27,8 @@ type Table struct {
 
 	recoveredAt  log.Offset // see Recovery
 	minISRWaived map[ID]bool
+
+	restored map[UUID]string // see Image.Restored
 }
 
 // Changes describes the effect of one metadata entry. The lists of IDs are sorted and contain no
@@ -34,7 +36,7 @@ type Table struct {
 type Changes struct {
 	Partitions []ID       // partitions that were created or deleted, or whose State changed
 	Brokers    []BrokerID // brokers that were registered or removed, or whose status changed
-	Topics     []UUID     // topics that were created, deleted or reconfigured
+	Topics     []UUID     // topics that were created, deleted, reconfigured or unmarked
 	Applied    []bool     // one element per record of the entry; false if the record was skipped
 	Level      bool       // whether the metadata level was raised
 }
@@ -184,6 +186,9 @@ func (t *Table) removeTopic(topic *Topic) {
 	delete(t.topics, topic.ID)
 	delete(t.creationOffsets, topic.ID)
 	delete(t.replication, topic.ID)
+	if t.restored[topic.ID] != "" {
+		t.restored[topic.ID] = ""
+	}
 	for n := range topic.Partitions {
 		delete(t.pinnedLeaders, ID{topic.ID, PartitionID(n)})
 		delete(t.minISRWaived, ID{topic.ID, PartitionID(n)})

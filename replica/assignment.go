@@ -21,6 +21,8 @@ type Assignment struct {
 	// Self is the broker's own epoch, or 0 while it is unregistered or fenced and so must not lead.
 	// Leadership granted to an earlier incarnation does not carry over.
 	Self partition.BrokerEpoch
+
+	Restoring bool // the topic has a restore mark
 }
 
 // Assign returns the assignment of a partition for broker self. epoch is the broker epoch of its
@@ -31,7 +33,7 @@ func Assign(t *partition.Table, id partition.ID, self partition.BrokerID, epoch 
 	if !known || !slices.Contains(st.Replicas, self) {
 		return Assignment{}, false
 	}
-	a := Assignment{State: st, MinISR: t.MinISR(id)}
+	a := Assignment{State: st, MinISR: t.MinISR(id), Restoring: t.RestoreMark(id.Topic) != ""}
 	for _, p := range st.Replicas {
 		if p == self {
 			continue

@@ -185,6 +185,10 @@ func (l *Leader) follower(id partition.BrokerID) *followerProgress {
 	return nil
 }
 
+// SetSynced changes [LeaderConfig.Synced] at the end of a restore. The caller must step [Flushed]
+// next.
+func (l *Leader) SetSynced(synced bool) { l.acksRequireFlush = synced }
+
 // Epoch returns the leader epoch.
 func (l *Leader) Epoch() log.Epoch { return l.state.Epoch }
 

@@ -16,11 +16,12 @@ import (
 )
 
 // MetadataSource is the broker metadata that the group coordinators read. CreatedAt is documented
-// at [group.Metadata], and the other methods at cluster.View.
+// at [group.Metadata], RestoreMark at [node.Node], and the other methods at cluster.View.
 type MetadataSource interface {
 	Topic(name string) (partition.Topic, bool)
 	Brokers() []partition.Broker
 	CreatedAt(id partition.ID) (log.Offset, bool)
+	RestoreMark(topic partition.UUID) (mark string, exists bool)
 	InTouch() bool
 	Changed() (log.Offset, <-chan struct{})
 }
@@ -159,6 +160,11 @@ func (c *Coordinators) Classic(ctx context.Context, req classic.Request) classic
 // Commit commits offsets for a group.
 func (c *Coordinators) Commit(ctx context.Context, req offsets.CommitRequest) offsets.CommitResponse {
 	return c.serviceForGroup(req.Group).Commit(ctx, req)
+}
+
+// CommitRestored commits the offsets of a restore for a group.
+func (c *Coordinators) CommitRestored(ctx context.Context, req offsets.RestoreRequest) offsets.CommitResponse {
+	return c.serviceForGroup(req.Group).CommitRestored(ctx, req)
 }
 
 // Fetch returns the committed offsets of a group.

@@ -174,6 +174,10 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"BrokerStatus", 58, &protocol.BrokerStatusRequest{}, on("", "", samsa.OpDescribe), &protocol.BrokerStatusResponse{Code: denied}, 0},
 		{"ReportBackup", 70, &protocol.BackupReport{Archive: "a"}, on("", "", samsa.OpOperate), &protocol.BackupResponse{Code: denied}, 0},
 		{"Resize", 59, &partition.ResizeRequest{Drain: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
+		{"RestoreTopic", 66, &partition.RestoreTopicRequest{Config: create.Config, Mark: "m"}, on("", "", samsa.OpOperate), changeDenied, 0},
+		{"Load", 67, &partition.LoadRequest{ID: rides}, on("", "", samsa.OpOperate), &partition.LoadResponse{Code: denied, Text: "no rights"}, 0},
+		{"CommitRestored", 68, &offsets.RestoreRequest{Mark: "m"}, on("", "", samsa.OpOperate), &offsets.CommitResponse{Code: denied}, 0},
+		{"FinishRestore", 69, &partition.FinishRestoreRequest{Mark: "m"}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"Resize, only the plan", 59, &partition.ResizeRequest{Drain: 2, ValidateOnly: true}, on("", "", samsa.OpDescribe), changeDenied, 0},
 	}
 }

@@ -53,6 +53,11 @@ func (s *Server) allRoutes() []requestRoute {
 		newControllerRoute(s, protocol.RemoveBroker, authorizeClusterChange),
 		newRoute(protocol.Resize, authorizeResize, s.handleResize),
 		newRoute(protocol.ChangeVoters, authorizeClusterChange, node.HandleVoter),
+
+		newRoute(protocol.RestoreTopic, authorizeClusterChange, s.handleRestoreTopic),
+		newRouteWithData(protocol.Load, authorizeLoad, s.handleLoad),
+		newRoute(protocol.CommitRestored, authorizeCommitRestored, groups.CommitRestored),
+		newControllerRoute(s, protocol.FinishRestore, authorizeClusterChange),
 	}
 }
 

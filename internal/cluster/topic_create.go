@@ -12,7 +12,8 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// CreateTopic creates a topic and waits until each of its partitions has a leader.
+// CreateTopic creates a topic and waits until each of its partitions has a leader. If the topic is
+// being restored, it waits for the end of the restore.
 func (r *Router) CreateTopic(ctx context.Context, cfg partition.TopicConfig) error {
 	return r.createTopic(ctx, partition.CreateTopicRequest{Config: cfg}, false)
 }
@@ -48,6 +49,9 @@ func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicReque
 		case err == nil && resp.Code == partition.OK:
 			err := r.AwaitLeaders(ctx, resp.Topic, resp.Offset)
 			r.WarnSuspiciousSettings(cfg)
+			if err == nil {
+				return WrapError(op, r.awaitRestored(ctx, cfg.Name))
+			}
 			return WrapError(op+": wait for leaders", err)
 		case errors.Is(err, transport.ErrUnknownKind) && (method == protocol.CreateTopicExtended || method == protocol.CreateTopicComplete):
 			return WrapError(op, r.unknownRequestError(method.Descriptor))
@@ -121,7 +125,9 @@ func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) err
 			if differs := r.mismatch(t, cfg); differs != nil {
 				r.Logger.Warn("existing topic keeps its configuration", "topic", cfg.Name, "difference", differs)
 			}
-			err = r.awaitLeadersServing(ctx, cfg.Name)
+			if err = WrapError(fmt.Sprintf("create topic %q", cfg.Name), r.awaitRestored(ctx, cfg.Name)); err == nil {
+				err = r.awaitLeadersServing(ctx, cfg.Name)
+			}
 		default:
 			err = r.CreateTopic(ctx, cfg)
 		}

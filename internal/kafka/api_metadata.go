@@ -15,6 +15,10 @@ import (
 // permission. A broker without a listener appears among the replicas, but never as a leader or as
 // the controller: this listener takes its place. With Config.AutoCreate, a missing topic is created
 // if the request allows it and the client has OpCreate.
+//
+// A topic that is being restored has no partitions and a retriable error, and the list of all topics
+// omits it. So a group whose clients assign partitions keeps consuming its other topics, and
+// rebalances when the restore has finished.
 
 func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := kmsg.NewPtrMetadataResponse()
@@ -34,11 +38,16 @@ func (c *conn) handleMetadata(ctx context.Context, req *kmsg.MetadataRequest) km
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		c.listener.refreshMetadata(ctx)
 		for _, t := range view.Topics() {
-			resp.Topics = append(resp.Topics, c.listener.topicMetadata(nodes, t))
+			if !c.listener.isRestoring(t) {
+				resp.Topics = append(resp.Topics, c.listener.topicMetadata(nodes, t))
+			}
 		}
 	}
 	for _, ref := range distinctBy(topicRefsOf(req.Topics), func(ref topicRef) topicRef { return ref }) {
 		t, code := c.findOrCreateTopic(ctx, ref, req.AllowAutoTopicCreation || req.Version < 4)
+		if code == 0 && c.listener.isRestoring(t) {
+			t, code = partition.Topic{}, errcode.LeaderNotAvailable
+		}
 		topic := c.listener.topicMetadata(nodes, t)
 		if topic.ErrorCode = code; code != 0 && ref.byID {
 			topic.Topic, topic.TopicID = nil, ref.id

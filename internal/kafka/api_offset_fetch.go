@@ -107,6 +107,11 @@ func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequest
 		return nil, errcode.GroupAuthorizationFailed
 	case cluster.ValidateGroupName(req.Group) != nil:
 		return nil, errcode.InvalidGroupID
+	case slices.ContainsFunc(req.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool {
+		topic, _ := c.listener.router.View.Topic(t.Topic)
+		return c.listener.isRestoring(topic) // before the fetch, because the commits are complete only afterwards
+	}):
+		return nil, errcode.CoordinatorLoadInProgress
 	case req.MemberID != nil && *req.MemberID != "" && req.MemberEpoch >= 0:
 		return c.listener.committedOffsetsForMember(ctx, req.Group, *req.MemberID, req.MemberEpoch)
 	}

@@ -50,6 +50,9 @@ func (l *Listener) topicByID(ctx context.Context, id partition.UUID) (partition.
 	return partition.Topic{}, errcode.UnknownTopicID
 }
 
+// isRestoring reports whether a topic is being restored, according to the cached metadata.
+func (l *Listener) isRestoring(t partition.Topic) bool { return l.router.RestoreMark(t.ID) != "" }
+
 // authorizedTopic returns a topic on which the client may perform op, or an error code.
 func (c *conn) authorizedTopic(ctx context.Context, op samsa.Operation, name string) (partition.Topic, int16) {
 	t, code := c.listener.topicByName(ctx, name)

@@ -102,3 +102,15 @@ var (
 	// RemoveBroker unregisters a broker.
 	RemoveBroker = declareMethod(55, "RemoveBroker", partition.DecodeRemoveBrokerRequest, partition.DecodeChangeResponse)
 )
+
+// Requests of a restore, in the order of their use.
+var (
+	// RestoreTopic asks the controller to create a topic with a given ID and a restore mark.
+	RestoreTopic = declareMethod(66, "RestoreTopic", partition.DecodeRestoreTopicRequest, partition.DecodeChangeResponse)
+	// Load asks a leader to append the batches in the request's Frame.Data at their own offsets.
+	Load = declareMethod(67, "Load", partition.DecodeLoadRequest, partition.DecodeLoadResponse).markCarriesBatches()
+	// CommitRestored asks a group coordinator to commit offsets for marked topics.
+	CommitRestored = declareMethod(68, "CommitRestored", offsets.DecodeRestoreRequest, offsets.DecodeCommitResponse)
+	// FinishRestore asks the controller to remove a restore mark from all its topics.
+	FinishRestore = declareMethod(69, "FinishRestore", partition.DecodeFinishRestoreRequest, partition.DecodeChangeResponse)
+)

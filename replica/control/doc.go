@@ -92,4 +92,7 @@
 //	C22 A broker that is drained, or that a running resize leaves out, gets no new replicas and
 //	    counts towards no default. During a resize, only its own steps reassign partitions or
 //	    change the MinISR of a user's topic. It ends only when the brokers left out have no replicas.
+//	C23 A restore creates a topic only under a free name, and with an ID that no topic has and no
+//	    restore has used. The topic keeps its mark and its number of partitions until one entry
+//	    removes the mark from all topics of that restore.
 package control

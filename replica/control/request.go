@@ -45,6 +45,10 @@ func newRequestHandler(in any) requestHandler {
 		return &createTopicHandler{req: in}
 	case CreateTopicWithKafkaConfigs:
 		return &createTopicHandler{req: in.CreateTopic, kafkaConfigs: in.KafkaConfigs}
+	case partition.RestoreTopicRequest:
+		return &restoreTopicHandler{req: in}
+	case partition.FinishRestoreRequest:
+		return &finishRestoreHandler{adminRequest{senderMetadataOffset: in.Seen}, in.Mark}
 	case partition.DeleteTopicRequest:
 		return &deleteTopicHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
 	case partition.AddPartitionsRequest:

@@ -71,6 +71,8 @@ func (r *addPartitionsHandler) respondOrPlanRecords(p *metadataPlan) any {
 		return r.successResponse(t, "")
 	case topics.IsInternal(cfg.Name):
 		return r.reject(partition.InvalidTopic, internalTopicErrorText)
+	case t.RestoreMark(topic.ID) != "":
+		return r.reject(partition.InvalidTopic, "it is being restored; add partitions after the restore")
 	case r.req.Total < have:
 		return r.reject(partition.InvalidTopic, "it has %d partitions, and they cannot be taken away", have)
 	case r.attempts >= maxProposalAttempts:

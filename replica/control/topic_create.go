@@ -87,15 +87,20 @@ func (r *createTopicHandler) resolveConfig(p *metadataPlan, brokers []partition.
 	if internal {
 		cfg, replicas = offsetsTopicConfig(r.req.Config, len(brokers), len(p.activeBrokers(brokers)), p.controller.cfg.InMemory)
 	} else {
-		// A voter that stores no replicas is recognized as such only once it has registered.
-		others := len(p.controller.table.Brokers()) - len(brokers)
-		cfg = r.req.Config.WithDefaults(max(p.controller.cfg.Voters-others, len(brokers)), p.controller.cfg.InMemory)
+		cfg = p.withTopicDefaults(r.req.Config, brokers)
 		replicas = cfg.Replicas
 	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, 0, r.reject(partition.InvalidTopic, errorText(err))
 	}
 	return cfg, replicas, nil
+}
+
+// withTopicDefaults fills in the defaults of a user's topic. brokers is the result of dataBrokers.
+func (p *metadataPlan) withTopicDefaults(cfg partition.TopicConfig, brokers []partition.Broker) partition.TopicConfig {
+	// A voter that stores no replicas is recognized as such only once it has registered.
+	others := len(p.controller.table.Brokers()) - len(brokers)
+	return cfg.WithDefaults(max(p.controller.cfg.Voters-others, len(brokers)), p.controller.cfg.InMemory)
 }
 
 // errorText returns the message of an error without its code, which is sent separately.

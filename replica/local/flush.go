@@ -12,7 +12,7 @@ import (
 // ScheduleFlush arranges the flush that the topic's durability requires: immediately for Synced,
 // within a second for Replicated, and none for Unsynced.
 func (c *Replica) ScheduleFlush() {
-	switch c.Topic.Durability {
+	switch c.durability() {
 	case partition.Synced:
 		c.FlushSoon()
 	case partition.Replicated:
@@ -41,7 +41,7 @@ func (c *Replica) FlushAppended(now time.Time) {
 // [Config.Eager] is set, which means that a flush costs nothing, as on an in-memory file system. It
 // reports whether it attempted a flush, even one that failed.
 func (c *Replica) FlushInline(now time.Time) bool {
-	if !c.cfg.Eager || c.Topic.Durability != partition.Synced || c.host.Down() {
+	if !c.cfg.Eager || c.durability() != partition.Synced || c.host.Down() {
 		return false
 	}
 	end, err := c.Log.Flush()

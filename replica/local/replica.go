@@ -120,6 +120,7 @@ type Replica struct {
 
 	role          atomic.Pointer[Role]
 	soleISRMember atomic.Bool // the ISR has at most one member
+	restoring     atomic.Bool // see Restoring
 
 	compacted      atomic.Bool  // the topic is compacted, so every record needs a key
 	maxBatchBytes  atomic.Int64 // the topic's maximum batch size in bytes
@@ -176,6 +177,7 @@ func (c *Replica) Assign(now time.Time, a *replica.Assignment) bool {
 	if a.Registered && !c.retention.storageTimesLoaded.Load() {
 		c.loadRecordStorageTimes(now)
 	}
+	c.setRestoring(now, a.Restoring)
 	transition := a.RoleTransition(c.cfg.Self, c.State, c.Leader != nil, c.Follower != nil)
 	switch transition {
 	case replica.Ignore:
@@ -231,7 +233,7 @@ func (c *Replica) becomeLeader(now time.Time, a *replica.Assignment) {
 	}
 	c.Leader = replica.NewLeader(now, replica.LeaderConfig{
 		ID: c.ID, Self: c.cfg.Self, SelfEpoch: a.Self, MinISR: a.MinISR,
-		Synced: c.Topic.Durability == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
+		Synced: c.durability() == partition.Synced, Lag: c.cfg.Lag, Unfetched: c.cfg.Unfetched,
 		State: *a.State, Peers: a.Peers,
 		Start: c.Log.Start(), Removed: c.Log.RemovedBelow(), End: c.Log.End(), Flushed: c.Log.Flushed(),
 		HighWatermark: c.initialHighWatermark(),

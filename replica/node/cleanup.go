@@ -182,14 +182,14 @@ func (j *logMaintainer) runPeriodically(interval time.Duration, do func()) {
 	}
 }
 
-// forEachReplica calls visit for each replica in service, with its topic's current configuration.
+// forEachReplica calls visit for each replica in service, with its topic's current cleanupConfig.
 func (j *logMaintainer) forEachReplica(visit func(*Replica, partition.TopicConfig)) {
 	for _, r := range j.allReplicas() {
 		if j.ctx.Err() != nil {
 			return
 		}
-		if topic, ok := j.TopicByID(r.ID.Topic); ok && !r.Lost.Load() {
-			visit(r, topic.Config)
+		if topic, ok := j.cleanupConfig(r.ID.Topic); ok && !r.Lost.Load() {
+			visit(r, topic)
 		}
 	}
 }

@@ -29,28 +29,29 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 	switch {
 	case high < role.Begin:
 		resp.Code = partition.NotAvailable
-		return resp
 	case before > high || before < 0:
-		resp.Code = partition.OutOfRange
+		resp.Code, resp.Start = partition.OutOfRange, r.Log.FirstUndeletedOffset()
 	default:
-		trimmed := make(chan error, 1)
-		n.workers.Go(func() { trimmed <- r.Trim(before) }) // the disk may hang
-		var err error
-		select {
-		case err = <-trimmed:
-		case <-ctx.Done():
-			resp.Code, resp.Start = partition.NotAvailable, before
-			return resp
-		}
-		if err != nil {
-			resp.Code, resp.Start = replica.ReadCode(err), before
-			return resp
-		}
-	}
-	if resp.Start = r.Log.FirstUndeletedOffset(); resp.Code == partition.OK {
-		resp.Code = r.awaitDeletionOnAllReplicas(ctx, resp.Start)
+		resp.Start, resp.Code = r.deleteRecordsBefore(ctx, before)
 	}
 	return resp
+}
+
+// deleteRecordsBefore deletes the committed records below an offset from all replicas. It returns the
+// new log start or, if the leader's own deletion failed, before.
+func (r *Replica) deleteRecordsBefore(ctx context.Context, before log.Offset) (log.Offset, partition.Code) {
+	trimmed := make(chan error, 1)
+	r.env.workers.Go(func() { trimmed <- r.Trim(before) }) // the disk may hang
+	select {
+	case err := <-trimmed:
+		if err != nil {
+			return before, replica.ReadCode(err)
+		}
+	case <-ctx.Done():
+		return before, partition.NotAvailable
+	}
+	start := r.Log.FirstUndeletedOffset()
+	return start, r.awaitDeletionOnAllReplicas(ctx, start)
 }
 
 // awaitDeletionOnAllReplicas waits until all replicas that could become leader have deleted the

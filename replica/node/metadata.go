@@ -184,7 +184,9 @@ func (n *Node) metadataImage(req partition.MetadataRequest) partition.Image {
 	if n.table.Offset() == req.After && st.Cluster == req.Cluster {
 		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.controllerToAdvertise(st.Leader), Voters: voters}
 	}
-	return n.table.Image(st.Cluster, n.controllerToAdvertise(st.Leader), voters)
+	image := n.table.Image(st.Cluster, n.controllerToAdvertise(st.Leader), voters)
+	image.Predecessors = st.Predecessors
+	return image
 }
 
 // controllerToAdvertise returns the quorum's leader, or NoBroker if clients should not rely on it.

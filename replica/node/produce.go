@@ -151,10 +151,10 @@ func (n *Node) validateBatch(ctx context.Context, r *Replica, batch log.Batch, b
 	}
 }
 
-// writableReplica is [Node.leaderReplica] for a client that appends or deletes records. It rejects
+// writableReplica is [Node.servingReplica] for a client that appends or deletes records. It rejects
 // internal topics, which only the coordinators change, through [LeaderLog].
 func (n *Node) writableReplica(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
-	r, role, code := n.leaderReplica(ctx, id, epoch)
+	r, role, code := n.servingReplica(ctx, id, epoch)
 	if code == partition.OK && topics.IsInternal(r.Topic.Name) {
 		return nil, nil, partition.InvalidTopic
 	}

@@ -29,14 +29,31 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 		resp.Partitions[i] = partition.ReadAnswer{
 			Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: epoch, Leader: leader,
 		}
+		if a.Code == partition.OK {
+			addCompactionBounds(&resp.Partitions[i], &s.Parts[i], len(data[i]) > 0)
+		}
 	}
 	return resp, data
+}
+
+// addCompactionBounds sets a.Removed, and raises a.HighWatermark above the keys that compaction may
+// have seen during the read of p. Compaction stays below the high watermark, but before this leader
+// epoch that may have been as high as the epoch's start.
+func addCompactionBounds(a *partition.ReadAnswer, p *local.Part, hasBatches bool) {
+	removed, high := p.Copy.Log.RemovedBelow(), p.Copy.HighWatermark()
+	if p.Copy.Role() != p.Role || high < p.Role.Begin {
+		return
+	}
+	a.Removed, a.RemovedKnown = removed, true
+	if hasBatches {
+		a.HighWatermark = high
+	}
 }
 
 // validateRead checks whether this broker can serve a read of the partition at the requested
 // offset.
 func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition) local.Part {
-	r, role, code := n.leaderReplica(ctx, p.ID, p.Epoch)
+	r, role, code := n.servingReplica(ctx, p.ID, p.Epoch)
 	if code != partition.OK {
 		return local.Part{Served: replica.RefuseRead(p, code)}
 	}
@@ -56,8 +73,9 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		return resp
 	}
 	resp.Leader = n.self
+	restoring := r.Restoring() // before the offsets, which are final only afterwards
 	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.FirstUndeletedOffset(), r.HighWatermark(), r.Log.End()
-	if resp.HighWatermark < role.Begin {
+	if restoring || resp.HighWatermark < role.Begin {
 		resp.Code = partition.NotAvailable
 	}
 	if first, ok := r.Log.EpochAt(resp.Start); ok {
@@ -85,7 +103,7 @@ func (n *Node) HandleFindMaxTime(ctx context.Context, req partition.FindMaxTimeR
 // findCommittedRecord searches the log of a partition that this broker leads, up to its high
 // watermark.
 func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, search func(l *log.Log, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
-	r, role, code := n.leaderReplica(ctx, id, log.NoEpoch)
+	r, role, code := n.servingReplica(ctx, id, log.NoEpoch)
 	epoch, leader := n.leaderOf(id)
 	resp := partition.FindTimeResponse{Code: code, Epoch: epoch, Leader: leader}
 	if code != partition.OK {
@@ -121,6 +139,16 @@ func (r *Replica) followerProgress() (list []partition.FollowerAnswer) {
 // metadataWaitTimeout is how long a request waits for this broker to catch up with metadata that
 // the sender already has.
 const metadataWaitTimeout = 100 * time.Millisecond
+
+// servingReplica is [Node.leaderReplica] for a client that reads or writes records, and must wait
+// while the topic is being restored.
+func (n *Node) servingReplica(ctx context.Context, id partition.ID, epoch log.Epoch) (*Replica, *local.Role, partition.Code) {
+	r, role, code := n.leaderReplica(ctx, id, epoch)
+	if code == partition.OK && r.Restoring() {
+		return nil, nil, partition.NotAvailable
+	}
+	return r, role, code
+}
 
 // leaderReplica returns the replica and role of a partition that this broker leads. It waits for
 // pending role changes, and also waits briefly if the sender seems to have newer metadata.

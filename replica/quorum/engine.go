@@ -353,10 +353,12 @@ func (e *Engine) Propose(term log.Epoch, data []byte) (Token, error) {
 // Status returns the current status. Once writes have been stalled for two election timeouts, it
 // reports that this voter is not the leader and knows no leader.
 func (e *Engine) Status() Status {
+	s := e.status
+	s.Predecessors = e.storage.state.Predecessors
 	if e.stalledWrite != nil && e.stalledWrite.stalledTicks >= 2*e.cfg.ElectionTicks {
-		return e.status.withoutLeader()
+		return s.withoutLeader()
 	}
-	return e.status
+	return s
 }
 
 // Close closes the engine's files. Unless the engine has failed, it first persists the commit

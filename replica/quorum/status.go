@@ -58,6 +58,9 @@ type Status struct {
 	// Problem is a human-readable reason why the cluster cannot be formed or why this broker cannot
 	// take part. It is empty if no problem is known.
 	Problem string
+
+	// Predecessors lists the cluster's IDs from before its recoveries from a lost quorum, oldest first.
+	Predecessors []partition.UUID
 }
 
 // hasCluster reports whether the broker belongs to a cluster.

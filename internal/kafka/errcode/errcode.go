@@ -9,6 +9,7 @@ const (
 	OffsetOutOfRange             int16 = 1
 	CorruptMessage               int16 = 2
 	UnknownTopicOrPartition      int16 = 3
+	LeaderNotAvailable           int16 = 5
 	NotLeaderOrFollower          int16 = 6
 	RequestTimedOut              int16 = 7
 	MessageTooLarge              int16 = 10
@@ -94,6 +95,8 @@ var kafkaCodeBySamsaCode = map[partition.Code]int16{
 	partition.TopicDeleted:     UnknownTopicOrPartition,
 	partition.TopicExists:      TopicAlreadyExists,
 	partition.InvalidTopic:     InvalidTopic,
+	partition.TopicIDUsed:      InvalidRequest,
+	partition.NotRestoring:     InvalidRequest,
 
 	partition.NotLeader:            NotLeaderOrFollower,
 	partition.FencedEpoch:          NotLeaderOrFollower,

@@ -1,0 +1,61 @@
+package group
+
+import (
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+)
+
+// While a topic is being restored, a coordinator assigns none of its partitions, and makes ordinary
+// commits and fetches for it wait. So the first member that gets a partition starts at the restored
+// commit.
+//
+// This holds with stale metadata too, because a topic is marked from its creation and unmarked only
+// once, and all checks run in tasks. As long as a coordinator sees the mark, it has accepted no
+// progress that a restored commit could rewind. Its successor has seen at least the same metadata.
+
+// restoreMetadata is implemented by a [Metadata] that knows restore marks.
+type restoreMetadata interface {
+	// RestoreMark returns the mark of a topic that is being restored, and "" for any other topic. It
+	// returns false if the topic does not exist.
+	RestoreMark(topic partition.UUID) (mark string, exists bool)
+}
+
+// restoredCommit is the input for commits whose topics have the mark of their restore.
+type restoredCommit struct {
+	token   uint64
+	request offsets.CommitRequest
+}
+
+func (restoredCommit) input() {}
+
+// checkRestoreMarks returns OK if all topics of r have its mark. Otherwise it returns NotRestoring, or
+// UnknownTopic if this broker's metadata may be behind.
+func (s *Service) checkRestoreMarks(r *offsets.RestoreRequest) partition.Code {
+	for _, p := range r.Partitions {
+		switch mark, exists := s.restoreMark(p.ID.Topic); {
+		case !exists:
+			return partition.UnknownTopic
+		case mark != r.Mark:
+			return partition.NotRestoring
+		}
+	}
+	return partition.OK
+}
+
+func (s *Service) restoreMark(topic partition.UUID) (mark string, exists bool) {
+	if meta, ok := s.meta.(restoreMetadata); ok {
+		return meta.RestoreMark(topic)
+	}
+	return "", true
+}
+
+func (s *Service) isRestoring(id partition.ID) bool {
+	mark, _ := s.restoreMark(id.Topic)
+	return mark != ""
+}
+
+// isAssignable reports whether a topic exists and is not being restored.
+func (s *Service) isAssignable(topic partition.UUID) bool {
+	mark, exists := s.restoreMark(topic)
+	return exists && mark == ""
+}
