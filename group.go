@@ -50,8 +50,12 @@ type GroupPartition struct {
 	TopicPartition
 	Committed Offset // the next offset to read; -1 if none is committed
 	End       Offset // the high watermark; -1 if it is currently unknown
-	Lag       Offset // the distance from the group's oldest unread record to End
+	Lag       Offset // the distance from the group's oldest unread record to End, without Gap
 	Metadata  string // the metadata of the commit; see [Position]
+
+	// Gap is the number of offsets between that record and End that a restore from a backup has left
+	// unused. Gaps of fewer than 100,000 offsets count as Lag, and so may those that are smaller than Lag.
+	Gap Offset `json:",omitempty"`
 }
 
 // Groups returns the sorted names of all groups that have members or committed offsets. It waits
@@ -119,10 +123,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		if c, ok := commits[id]; ok {
 			gp.Committed, gp.Metadata, next = c.Offset, c.Metadata, max(c.Offset, next)
 		}
-		if lag := gp.End - next; lag > 0 && (t.EverCompacted() || lag <= maxTransactionMarkerLag) {
-			next = g.nextRecordOffset(probeCtx, tp, next, gp.End)
-		}
-		gp.Lag = max(gp.End-next, 0)
+		gp.Lag, gp.Gap = g.router.Lag(probeCtx, t, id.Partition, next, gp.End, t.EverCompacted() || gp.End-next <= maxTransactionMarkerLag)
 		out.Partitions = append(out.Partitions, gp)
 	}
 	return out, nil
@@ -130,24 +131,12 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 
 const (
 	// maxTransactionMarkerLag is the largest lag that may consist only of transaction markers. In a
-	// topic without compaction, Info does not check a larger lag for offsets that have no record.
+	// topic without compaction, Info checks a larger lag only for the gaps that a restore leaves.
 	maxTransactionMarkerLag = 8
 	// offsetGapScanTimeout limits the time that one call of Info spends skipping offsets that have
 	// no record.
 	offsetGapScanTimeout = 2 * time.Second
 )
-
-// nextRecordOffset returns the first offset in [from, end) that has a record, or end. If the
-// partition cannot be read, it returns from, which overstates the lag at worst.
-func (g *Group) nextRecordOffset(ctx context.Context, tp TopicPartition, from, end Offset) Offset {
-	for rec, err := range g.router.Range(ctx, tp.Topic, tp.Partition, from, end) {
-		if err != nil {
-			return from
-		}
-		return rec.Offset
-	}
-	return end
-}
 
 // isUnknownTopic reports whether the client's metadata lacks the topic of id.
 func (g *Group) isUnknownTopic(id partition.ID) bool {

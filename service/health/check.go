@@ -45,7 +45,7 @@ const (
 
 // Check examines a cluster. It returns within cfg.Timeout, or when ctx ends if that is earlier. It
 // sends one request to each broker and one for each group, and reads a few records for each group
-// that lags or has dead letters. It changes nothing.
+// that lags or has dead letters, and for each partition that may have a gap. It changes nothing.
 func Check(ctx context.Context, cfg Config) Report {
 	s := snapshot{Report: Report{Time: time.Now()}, stallAfter: cmp.Or(max(cfg.StallAfter, 0), defaultStallAfter)}
 	if cfg.Client == nil {
@@ -146,6 +146,7 @@ func (c *collector) collectTopics(ctx context.Context) {
 		}
 	}
 	c.collectMissingOffsets(ctx)
+	c.collectGaps(ctx)
 	for i := range c.Topics {
 		c.Topics[i].sumPartitions()
 	}
@@ -172,6 +173,30 @@ func (c *collector) collectMissingOffsets(ctx context.Context) {
 	})
 }
 
+// likelyGapOffsets is the number of retained offsets from which a partition is searched for gaps
+// whatever its size. Below it, a partition must have more offsets than bytes.
+const likelyGapOffsets = 100_000_000
+
+// collectGaps measures the gaps that restores have left.
+func (c *collector) collectGaps(ctx context.Context) {
+	var suspects []samsa.TopicPartition
+	for _, t := range c.Topics {
+		for _, p := range t.Partitions {
+			if n := p.HighWatermark - p.Start; n >= cluster.MinGap && p.Bytes >= 0 && int64(n) >= min(p.Bytes, likelyGapOffsets) && !t.Internal {
+				suspects = append(suspects, samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID})
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout/10)
+	defer cancel()
+	forEachConcurrently(len(suspects), func(i int) {
+		if t, ok := c.router.View.Topic(suspects[i].Topic); ok {
+			p := c.partition(suspects[i])
+			p.Gap = c.router.OffsetsInGaps(ctx, t, p.ID, p.Start, p.HighWatermark)
+		}
+	})
+}
+
 func (t *Topic) sumPartitions() {
 	for _, p := range t.Partitions {
 		if t.Bytes += p.Bytes; p.Bytes < 0 {
@@ -180,7 +205,7 @@ func (t *Topic) sumPartitions() {
 		}
 	}
 	for _, p := range t.Partitions {
-		if t.Records += int64(max(p.HighWatermark-p.Start, 0)); p.HighWatermark < 0 {
+		if t.Records += int64(max(p.HighWatermark-p.Start-p.Gap, 0)); p.HighWatermark < 0 {
 			t.Records = -1
 			break
 		}

@@ -131,22 +131,16 @@ func (c *collector) resolve(id partition.ID) (tp samsa.TopicPartition, ok bool) 
 	return tp, ok && c.partition(tp) != nil
 }
 
-// withLag returns gp with its End and Lag. Offsets without records, which compaction and Kafka's
+// withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and Kafka's
 // transactions leave behind, do not count at the start of the lag.
 func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.GroupPartition {
 	p := c.partition(gp.TopicPartition)
-	gp.End, gp.Lag = p.HighWatermark, max(p.HighWatermark-max(gp.Committed, p.Start, 0), 0)
+	next := max(gp.Committed, p.Start, 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
 	topic, _ := c.router.View.Topic(gp.Topic)
-	if gp.Lag > 0 && (topic.EverCompacted() || mayBeKafka && gp.Lag <= maxTransactionMarkerLag) {
-		for rec, err := range c.client.Topic(gp.Topic).Partition(gp.Partition).Range(ctx, gp.End-gp.Lag, gp.End) {
-			if err == nil {
-				gp.Lag = gp.End - rec.Offset
-			}
-			return gp
-		}
-		gp.Lag = 0
-	}
+	expectEmpty := topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag
+	gp.End = p.HighWatermark
+	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, next, gp.End, expectEmpty)
 	return gp
 }
 

@@ -77,7 +77,7 @@ type Topic struct {
 	Config     samsa.TopicConfig
 	Internal   bool  // one of Samsa's own topics
 	Bytes      int64 // size of the leaders' replicas; -1 if that of any is unknown
-	Records    int64 // retained offsets, which exceed the records of a compacted topic; -1 if unknown
+	Records    int64 // retained offsets outside gaps, which exceed the records of a compacted topic; -1 if unknown
 	Partitions []Partition
 	Groups     []string // sorted names of the groups that consume the topic or have offsets in it
 }
@@ -94,6 +94,7 @@ type Partition struct {
 	Bytes         int64
 	Start         samsa.Offset
 	HighWatermark samsa.Offset
+	Gap           samsa.Offset `json:",omitempty"` // offsets between those two that a restore is known to have left unused
 }
 
 // A Group is a consumer group with its backlog.

@@ -12,7 +12,7 @@ import (
 // group that does not use package handle, every record from the committed offset on counts. Scheduled
 // records in the wait log count once their handlers have found them due.
 func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
-	first = p.End - p.Lag
+	first = p.End - p.Lag - p.Gap
 	s, ok := decodeCommitState(p.Metadata, p.Committed)
 	if ok && s.checkpoint != nil {
 		s, records = s.withoutJobs(), samsa.Offset(s.checkpoint.Waiting)
@@ -23,7 +23,11 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	oldest, hasOrderedJobs := first, p.Committed < s.firstUnfinishedOffset()
 	open := slices.DeleteFunc(s.unfinishedRecords, func(e unfinishedRecord) bool { return e.offset < first || e.offset >= p.End })
 	first = max(first, s.nextOffset)
-	records += samsa.Offset(len(open)) + max(p.End-first, 0)
+	unread := max(p.End-first, 0)
+	if read := first - oldest; read < p.Gap && unread >= p.Gap { // the handlers have yet to pass the gap
+		unread -= p.Gap
+	}
+	records += min(samsa.Offset(len(open))+unread, p.Lag) // that bounds the error between two gaps
 	if hasOrderedJobs {
 		first = oldest
 	} else if len(open) > 0 {

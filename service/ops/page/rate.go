@@ -21,15 +21,18 @@ const (
 // endOffsets holds the high watermarks of all partitions at one time. Some may be unknown.
 type endOffsets struct {
 	at      time.Time
-	byTopic map[string][]samsa.Offset
+	byTopic map[string][]partitionEnd
 }
 
+// A partitionEnd is a high watermark, and the number of offsets in the gaps below it.
+type partitionEnd struct{ offset, gap samsa.Offset }
+
 func endOffsetsOf(r health.Report) endOffsets {
-	e := endOffsets{r.Time, make(map[string][]samsa.Offset, len(r.Topics))}
+	e := endOffsets{r.Time, make(map[string][]partitionEnd, len(r.Topics))}
 	for _, t := range r.Topics {
-		ends := make([]samsa.Offset, len(t.Partitions))
+		ends := make([]partitionEnd, len(t.Partitions))
 		for i, p := range t.Partitions {
-			ends[i] = p.HighWatermark
+			ends[i] = partitionEnd{p.HighWatermark, p.Gap}
 		}
 		e.byTopic[t.Config.Name] = ends
 	}
@@ -47,15 +50,17 @@ func pastEndOffsets(ctx context.Context, client *samsa.Client, r health.Report) 
 	slots := make(chan struct{}, maxTimeIndexRequests)
 	for topic, ends := range e.byTopic {
 		for i, end := range ends {
-			if end <= 0 {
+			if end.offset <= 0 {
 				continue
 			}
 			slots <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-slots }()
 				past, err := client.Topic(topic).Partition(samsa.PartitionID(i)).OffsetAt(ctx, e.at)
-				if ends[i] = min(past, end); err != nil {
-					ends[i] = unknown
+				if ends[i].offset = min(past, end.offset); err != nil {
+					ends[i].offset = unknown
+				} else if end.offset-past > end.gap { // the gap is recent
+					ends[i].gap = 0
 				}
 			})
 		}
@@ -81,13 +86,17 @@ func advanceBaselines(all []endOffsets, r health.Report) []endOffsets {
 func (e endOffsets) rates(t *health.Topic, now time.Time) (total float64, byPartition []float64) {
 	ends := e.byTopic[t.Config.Name]
 	for i, p := range t.Partitions {
-		var from samsa.Offset // a partition that is newer than e began at 0
+		var from partitionEnd // a partition that is newer than e began at 0
 		if i < len(ends) {
 			from = ends[i]
 		}
 		rate := float64(unknown)
-		if from >= 0 && p.HighWatermark >= from {
-			rate = float64(p.HighWatermark-from) / now.Sub(e.at).Seconds()
+		if from.offset >= 0 && p.HighWatermark >= from.offset {
+			records := p.HighWatermark - from.offset
+			if newGap := p.Gap - from.gap; newGap > 0 && newGap <= records { // otherwise an old one has been found
+				records -= newGap
+			}
+			rate = float64(records) / now.Sub(e.at).Seconds()
 		}
 		total, byPartition = addKnown(total, rate), append(byPartition, rate)
 	}

@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A restore leaves a gap in each partition: a billion offsets without records, covered by a few empty
+// batches. Nothing records where gaps are. But a range in which one matters consists mostly of the
+// gap, so reading one batch from its middle finds it.
+const (
+	// MinGap is the size below which gaps are not searched for, and count as records.
+	MinGap = 100_000
+
+	maxGapMisses = 2  // reads without a result, which is what a search costs if there is no gap
+	maxGapProbes = 32 // all reads
+)
+
+// An offsetRange is the half-open interval [from, to).
+type offsetRange struct{ from, to log.Offset }
+
+func (o offsetRange) size() log.Offset { return max(o.to-o.from, 0) }
+
+// findGaps returns the sorted gaps within a range of committed offsets. It may miss those that are
+// small in comparison to the records around them, and returns what it has found if a read fails.
+func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, within offsetRange) (gaps []offsetRange) {
+	unknown := []offsetRange{within} // sorted by size
+	for misses := 0; misses < maxGapMisses && misses+len(gaps) < maxGapProbes; {
+		largest := unknown[len(unknown)-1]
+		if largest.size() < MinGap {
+			break
+		}
+		batches, err := r.FetchBatches(ctx, topic, id, largest.from+largest.size()/2, 1)
+		if err != nil || len(batches) == 0 {
+			break
+		}
+		b := batches[0]
+		if b.Count() == 0 && b.Next()-b.First() >= MinGap {
+			gaps = append(gaps, offsetRange{max(b.First(), largest.from), min(b.Next(), largest.to)})
+		} else {
+			misses++
+		}
+		unknown = append(unknown[:len(unknown)-1], offsetRange{largest.from, min(b.First(), largest.to)}, offsetRange{b.Next(), largest.to})
+		slices.SortFunc(unknown, func(a, b offsetRange) int { return cmp.Compare(a.size(), b.size()) })
+	}
+	slices.SortFunc(gaps, func(a, b offsetRange) int { return cmp.Compare(a.from, b.from) })
+	return gaps
+}
+
+// OffsetsInGaps returns how many of the committed offsets in [from, to) are known to lie in gaps.
+func (r *Router) OffsetsInGaps(ctx context.Context, t partition.Topic, p partition.PartitionID, from, to log.Offset) log.Offset {
+	return offsetsFrom(from, r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, to}))
+}
+
+// offsetsFrom counts the offsets of ranges that are at least from.
+func offsetsFrom(from log.Offset, ranges []offsetRange) (n log.Offset) {
+	for _, o := range ranges {
+		n += offsetRange{max(o.from, from), o.to}.size()
+	}
+	return n
+}
+
+// Lag estimates the number of records at the committed offsets [from, end). It leaves out the offsets
+// before the first record if it finds a gap, or if the caller expects offsets without records. inGaps
+// counts those that it leaves out after that record. If reads fail, the lag is too high at worst.
+func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.PartitionID, from, end log.Offset, expectEmpty bool) (lag, inGaps log.Offset) {
+	gaps := r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, end})
+	for _, gap := range gaps {
+		if gap.from == from {
+			from = gap.to
+		}
+	}
+	if from < end && (expectEmpty || len(gaps) > 0) {
+		from = r.nextRecordOffset(ctx, t.Config.Name, p, from, end)
+	}
+	inGaps = offsetsFrom(from, gaps)
+	return max(end-from-inGaps, 0), inGaps
+}
+
+// nextRecordOffset returns the first offset in [from, end) that has a record, or end. If the
+// partition cannot be read, it returns from.
+func (r *Router) nextRecordOffset(ctx context.Context, topic string, p partition.PartitionID, from, end log.Offset) log.Offset {
+	for rec, err := range r.Range(ctx, topic, p, from, end) {
+		if err != nil {
+			return from
+		}
+		return rec.Offset
+	}
+	return end
+}
