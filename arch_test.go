@@ -77,16 +77,19 @@ var allowedImports = map[string][]string{
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
 
 	// programs
+	"internal/gaps":         {"."},
+	"internal/gaps/gaptest": {".", "internal/cluster", "partition"},
+
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
-	"service":   {".", "internal/topics", "service/handle", "service/health"},
+	"service":   {".", "internal/gaps", "internal/topics", "service/handle", "service/health"},
 	"examples":  {".", "service", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
-	"cmd":       {".", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
+	"cmd":       {".", "internal/gaps", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
 
 	// The code that cmd/samsa shares with the commands of nested modules.
 	"internal/cli": {".", "log", "replica/datadir", "service/backup", "transport"},
 
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
-	"service/handle": {".", "service", "internal/cluster", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
+	"service/handle": {".", "service", "internal/cluster", "internal/gaps", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
 
 	// It reads and loads whole batches at their offsets.
 	"service/backup": {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/gaps/gaptest"
 	"github.com/samsalog/samsa/internal/kafka/compacttest"
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
@@ -44,6 +46,27 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 	}
 	kafkaGo := &kmsg.FetchRequest{Version: 10, MaxBytes: 1, SessionEpoch: sessionlessEpoch}
 	require.Empty(t, fetchCompactedTopic(t, c, kafkaGo, compacttest.EndOffset-2), "this client would deliver the marker")
+}
+
+func TestFetchInsideTheGapOfARestoreReachesTheEndAndThenTheNextRecord(t *testing.T) {
+	client := compacttest.OpenBrokerWithCompactedTopic(t).Client()
+	c := newTestConn(t, Config{Client: client})
+	gaptest.Append(t, client, compacttest.Topic)
+	const end = compacttest.EndOffset + gaptest.Size
+	requireFetchReturns := func(last log.Offset, control bool) {
+		for _, epoch := range []int32{sessionlessEpoch, initialSessionEpoch} {
+			b := log.Batch(fetchCompactedTopic(t, c, &kmsg.FetchRequest{Version: 11, MaxBytes: 1, SessionEpoch: epoch}, compacttest.EndOffset+7))
+			require.NoError(t, b.Check())
+			require.Equal(t, last, b.First())
+			require.Equal(t, control, b.Attributes()&batchAttrControl != 0)
+		}
+	}
+	requireFetchReturns(end-1, true)
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(t, err)
+	_, err = producer.Send(t.Context(), compacttest.Record("new", 0))
+	require.NoError(t, err)
+	requireFetchReturns(end, false)
 }
 
 // fetchCompactedTopic fetches the compacted topic from an offset, and advances the session epoch in

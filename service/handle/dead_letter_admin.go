@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/internal/gaps"
+	"github.com/samsalog/samsa/internal/gaps"
 )
 
 // Letters returns an iterator over the dead letters of a group, oldest first. It covers the dead

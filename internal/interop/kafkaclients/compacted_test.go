@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/gaps/gaptest"
 	"github.com/samsalog/samsa/internal/kafka/compacttest"
 	"github.com/samsalog/samsa/transport/kafka"
 	"github.com/stretchr/testify/require"
 )
 
 // TestClientsReadCompactedTopic checks that each client reads exactly the records that survived
-// compaction, does not busy-poll at the end of the log, and then receives a new record.
+// compaction, does not busy-poll at the end of the log, and then receives a new record, and another
+// after the gap of a restore.
 func TestClientsReadCompactedTopic(t *testing.T) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
@@ -53,6 +55,14 @@ func TestClientsReadCompactedTopic(t *testing.T) {
 			_, err = producer.Send(ctx, compacttest.Record("new", compacttest.EndOffset))
 			require.NoError(t, err)
 			want := append(compacttest.RemainingOffsets(), compacttest.EndOffset)
+			consumed.awaitRecords(t, len(want))
+
+			gaptest.Append(t, native, compacttest.Topic)
+			before = fetches.Load()
+			require.Eventually(t, func() bool { return fetches.Load() > before }, time.Minute, 10*time.Millisecond, "no fetch while the log ends with the gap")
+			last, err := producer.Send(ctx, compacttest.Record("restored", compacttest.EndOffset+1))
+			require.NoError(t, err)
+			want = append(want, int64(last.Offset))
 			consumed.awaitRecords(t, len(want))
 			stop()
 			reading.Wait()

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/internal/gaps"
+	"github.com/samsalog/samsa/internal/gaps"
 )
 
 // An offsetRange is the range [low, high) that a search has yet to read in one partition.
