@@ -127,6 +127,7 @@ func (c *collector) collectBrokers(ctx context.Context) {
 func (c *collector) collectTopics(ctx context.Context) {
 	for _, t := range c.router.View.Topics() {
 		topic := Topic{Config: t.Config, Internal: topics.IsInternal(t.Config.Name), Partitions: make([]Partition, len(t.Partitions))}
+		topic.Restoring = c.router.RestoreMark(t.ID) != ""
 		for i, st := range t.Partitions {
 			topic.Partitions[i] = Partition{
 				ID: samsa.PartitionID(i), Leader: st.Leader, Replicas: slices.Clone(st.Replicas), ISR: slices.Clone(st.ISR), Adding: st.Adding(),
@@ -158,7 +159,7 @@ func (c *collector) collectMissingOffsets(ctx context.Context) {
 	var missing []samsa.TopicPartition
 	for _, t := range c.Topics {
 		for _, p := range t.Partitions {
-			if p.HighWatermark < 0 && c.isResponsive(p.Leader) {
+			if p.HighWatermark < 0 && !t.Restoring && c.isResponsive(p.Leader) {
 				missing = append(missing, samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID})
 			}
 		}
@@ -182,7 +183,7 @@ func (c *collector) collectGaps(ctx context.Context) {
 	var suspects []samsa.TopicPartition
 	for _, t := range c.Topics {
 		for _, p := range t.Partitions {
-			if n := p.HighWatermark - p.Start; n >= cluster.MinGap && p.Bytes >= 0 && int64(n) >= min(p.Bytes, likelyGapOffsets) && !t.Internal {
+			if n := p.HighWatermark - p.Start; n >= cluster.MinGap && p.Bytes >= 0 && int64(n) >= min(p.Bytes, likelyGapOffsets) && !t.Internal && !t.Restoring {
 				suspects = append(suspects, samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID})
 			}
 		}

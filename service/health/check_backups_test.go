@@ -10,8 +10,11 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/gaps/gaptest"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -60,5 +63,32 @@ func TestForgottenBackupStaysForgottenWhenABrokerReturns(t *testing.T) {
 		r := check(t, c.Client())
 		require.False(t, r.Brokers[2].Status.Backups[0].Forgotten)
 		require.Empty(t, r.Backups)
+	})
+}
+
+func TestCheckReportsUnfinishedRestoreAndNothingElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, ctx := samsatest.Start(t, 1).Client(), t.Context()
+		router := cluster.Of(client).Router
+		for _, cfg := range []samsa.TopicConfig{{Name: "mail.dead", Compact: true}, {Name: "orders"}} {
+			topic, err := router.RestoreTopic(ctx, partition.RestoreTopicRequest{Config: cfg, Mark: "m"})
+			require.NoError(t, err)
+			var batch log.Builder
+			batch.Append(time.Now().UnixMilli(), []byte("key"), nil, nil)
+			id := partition.ID{Topic: topic}
+			_, err = router.Load(ctx, partition.LoadRequest{ID: id, Mark: "m", End: gaptest.Size}, batch.Build())
+			require.NoError(t, err)
+			if !cfg.Compact {
+				require.NoError(t, router.CommitRestored(ctx, "mail", "m", []offsets.PartitionCommit{{ID: id}}))
+			}
+		}
+		time.Sleep(2 * stallAfter)
+		r := check(t, client, health.UnfinishedRestore)
+		require.Contains(t, r.Problems[0].Message, "2 topics: mail.dead, orders.")
+		require.Less(t, time.Since(r.Time), 100*time.Millisecond, "the check must not wait for these topics")
+		require.EqualValues(t, -1, r.Groups[0].Lag)
+
+		require.NoError(t, router.FinishRestore(ctx, "m"))
+		require.EqualValues(t, 1, check(t, client, health.StalledGroup).Groups[0].Lag)
 	})
 }

@@ -40,7 +40,7 @@ func (c *collector) collectGroups(ctx context.Context) {
 	forEachConcurrently(len(names), func(i int) { groups[i], backlogs[i], errs[i] = c.describeGroup(ctx, names[i]) })
 	forEachConcurrently(len(names), func(i int) {
 		if g := &groups[i]; errs[i] == nil {
-			errs[i] = cmp.Or(c.sampleAges(ctx, backlogs[i]), c.countDeadLetters(ctx, g), g.sumLags(backlogs[i]))
+			errs[i] = cmp.Or(c.sampleAges(ctx, backlogs[i]), c.countDeadLetters(ctx, g), c.sumLags(g, backlogs[i]))
 		}
 	})
 	c.backlogs = make(map[string][]backlog)
@@ -108,7 +108,8 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 		scheduled, _ := window.Scheduled(partitions[tp])
 		g.Scheduled += scheduled
 	}
-	return g, findBacklogs(g.GroupInfo, committedAt, c.Time), nil
+	backlogs := findBacklogs(g.GroupInfo, committedAt, c.Time)
+	return g, slices.DeleteFunc(backlogs, func(b backlog) bool { return c.topic(b.Topic).Restoring }), nil
 }
 
 func (c *collector) memberInfo(m group.MemberInfo) samsa.MemberInfo {
@@ -134,6 +135,10 @@ func (c *collector) resolve(id partition.ID) (tp samsa.TopicPartition, ok bool) 
 // withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and Kafka's
 // transactions leave behind, do not count at the start of the lag.
 func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.GroupPartition {
+	if c.topic(gp.Topic).Restoring {
+		gp.End = -1
+		return gp
+	}
 	p := c.partition(gp.TopicPartition)
 	next := max(gp.Committed, p.Start, 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
@@ -167,16 +172,18 @@ func (c *collector) sampleAges(ctx context.Context, backlogs []backlog) error {
 }
 
 // sumLags sets the group's lag and age, in total and by topic. It returns an error if the lag of a
-// partition is unknown.
-func (g *Group) sumLags(backlogs []backlog) (err error) {
-	index := make(map[string]int)
+// partition is unknown for another reason than a restore.
+func (c *collector) sumLags(g *Group, backlogs []backlog) (err error) {
+	index, complete := make(map[string]int), true
 	for _, p := range g.Partitions {
 		if _, ok := index[p.Topic]; !ok {
 			index[p.Topic] = len(g.Lags)
 			g.Lags = append(g.Lags, handle.Lag{Topic: p.Topic})
 		}
 		if p.End < 0 {
-			g.Lags[index[p.Topic]].Incomplete = true
+			g.Lags[index[p.Topic]].Incomplete, complete = true, false
+		}
+		if p.End < 0 && !c.topic(p.Topic).Restoring {
 			err = fmt.Errorf("the end of %s is unknown", formatPartition(p.TopicPartition))
 		}
 	}
@@ -186,7 +193,7 @@ func (g *Group) sumLags(backlogs []backlog) (err error) {
 		l.Records, l.Age = l.Records+b.records, max(l.Age, b.age)
 		total, g.Age = total+b.records, max(g.Age, b.age)
 	}
-	if err == nil {
+	if complete {
 		g.Lag = total
 	}
 	return err
@@ -195,6 +202,8 @@ func (g *Group) sumLags(backlogs []backlog) (err error) {
 func (c *collector) countDeadLetters(ctx context.Context, g *Group) error {
 	t := c.topic(g.Name + ".dead")
 	switch {
+	case t != nil && t.Restoring:
+		return nil
 	case t == nil || !t.Config.Compact || t.Records == 0: // package handle always compacts the topic
 		g.DeadLetters = 0
 		return nil

@@ -17,6 +17,7 @@ func evaluate(s snapshot) Report {
 		s.evaluateBroker(b)
 	}
 	s.evaluatePartitions()
+	s.evaluateRestores()
 	s.evaluateBackups()
 	s.evaluateGroups()
 	s.evaluateCoverage()

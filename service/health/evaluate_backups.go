@@ -117,3 +117,24 @@ func staleBackupProblem(b samsa.BackupStatus) Problem {
 	p.Message += formatCause(strings.TrimSuffix(formatLine(b.Error), ".")) + "."
 	return p
 }
+
+// evaluateRestores reports the topics of restores that are running or were interrupted. The cluster
+// cannot tell those apart, because a restore is a client.
+func (s *snapshot) evaluateRestores() {
+	p := Problem{
+		Kind: UnfinishedRestore,
+		Remedy: "Wait if the restore is running. If it was interrupted, repeat `samsa backup restore`, or start the program that calls backup.Recover. " +
+			"To abandon it, run `samsa topic delete` for each topic.",
+	}
+	restoring := slices.DeleteFunc(slices.Clone(s.Topics), func(t Topic) bool { return !t.Restoring })
+	for _, t := range restoring {
+		for _, part := range t.Partitions {
+			p.Partitions = append(p.Partitions, samsa.TopicPartition{Topic: t.Config.Name, Partition: part.ID})
+		}
+	}
+	if n := len(restoring); n > 0 {
+		p.Message = fmt.Sprintf("A restore has not finished, so clients cannot read or write %s: %s.",
+			plural(n, "topic"), formatList(restoring, func(t Topic) string { return t.Config.Name }))
+		s.add(p)
+	}
+}

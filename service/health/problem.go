@@ -71,6 +71,7 @@ const (
 	NoController        Kind = "no_controller"        // a majority of the voters is down or unreachable
 	Offline             Kind = "offline"              // partitions have no leader
 	BelowMinISR         Kind = "below_min_isr"        // partitions reject writes with AcksAll
+	UnfinishedRestore   Kind = "unfinished_restore"   // topics are unavailable until their restore from a backup has finished
 	Damaged             Kind = "damaged"              // a broker has corrupt replicas
 	LostVote            Kind = "lost_vote"            // a running voter has no vote, usually after the loss of its directory
 	UnderReplicated     Kind = "under_replicated"     // partitions have a replica that is not in sync
@@ -93,7 +94,7 @@ var kindsBySeverity = []struct {
 	severity Severity
 	kinds    []Kind
 }{
-	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR}},
+	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, UnfinishedRestore}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
 	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, StalledGroup, DeadLetters, Unchecked}},
 	{Advice, []Kind{RetryingGroup, SingleReplica, FewVoters}},

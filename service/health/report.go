@@ -76,6 +76,7 @@ type Backup struct {
 type Topic struct {
 	Config     samsa.TopicConfig
 	Internal   bool  // one of Samsa's own topics
+	Restoring  bool  `json:",omitempty"` // its restore from a backup has not finished; sizes and offsets show the progress
 	Bytes      int64 // size of the leaders' replicas; -1 if that of any is unknown
 	Records    int64 // retained offsets outside gaps, which exceed the records of a compacted topic; -1 if unknown
 	Partitions []Partition

@@ -59,7 +59,7 @@ func checkedLags(g health.Group) (lags []groupLag, err error) {
 		}
 	}
 	if g.Lag < 0 {
-		err = fmt.Errorf("samsa: group %.32q: %s", g.Name, cmp.Or(g.Error, "a partition has no working leader"))
+		err = fmt.Errorf("samsa: group %.32q: %s", g.Name, cmp.Or(g.Error, "a topic is being restored"))
 	}
 	return lags, err
 }
