@@ -9,14 +9,15 @@ import (
 
 // A broker that has received reports keeps its table in this file, in the format of log.WriteFile:
 //
-//	backups   version 1: the number of entries as a uvarint, and for each, from the least to the
-//	          most recently reported: the archive's name; forgotten and complete, a byte each;
-//	          reportedAt, currentAt and failedAt in Unix milliseconds, maxAge in nanoseconds and
-//	          the point, each an int64; and the last error. A string is a uvarint length and bytes.
+//	backup-status   version 1: the number of entries as a uvarint, and for each, from the least to
+//	                the most recently reported: the archive's name; forgotten and complete, a byte
+//	                each; reportedAt, currentAt and failedAt in Unix milliseconds, maxAge in
+//	                nanoseconds and the point, each an int64; and the last error. A string is a
+//	                uvarint length and bytes.
 //
 // The file may lag, be missing or be damaged.
 const (
-	fileName    = "backups"
+	statusFile  = "backup-status"
 	fileMagic   = 0x5342414B // "SBAK"
 	fileVersion = 1
 

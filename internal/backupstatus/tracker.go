@@ -37,7 +37,7 @@ type Tracker struct {
 // Open loads the statuses from a broker's directory. It starts without any if the file is unreadable.
 func Open(fsys log.FS, dir string, logger *slog.Logger) *Tracker {
 	now := time.Now()
-	t := &Tracker{fsys: fsys, path: filepath.Join(dir, fileName), logger: logger, wake: make(chan struct{}, 1), nextSave: now.Add(saveInterval)}
+	t := &Tracker{fsys: fsys, path: filepath.Join(dir, statusFile), logger: logger, wake: make(chan struct{}, 1), nextSave: now.Add(saveInterval)}
 	payload, err := log.ReadFile(fsys, t.path, fileMagic, fileVersion)
 	if err == nil {
 		t.table, err = decodeTable(payload, now)
