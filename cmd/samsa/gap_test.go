@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps/gaptest"
 )
 
@@ -16,7 +17,7 @@ func TestCommandsReadAndCountAcrossGaps(t *testing.T) {
 		_, v := startVirtualCluster(t, 1)
 		v.mustRun("topic create orders")
 		v.withInput("a\nb\n").mustRun("produce orders")
-		v.mustRun("group reset mail orders -to end -yes")
+		require.NoError(t, v.client.Group("mail").Reset(t.Context(), samsa.StartLatest, "orders"))
 		gaptest.Append(t, v.client, "orders")
 		v.mustRun("group show mail -max-lag 0")
 		v.withInput("c\n").mustRun("produce orders")

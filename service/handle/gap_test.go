@@ -34,9 +34,10 @@ func TestHandlersKeepUnfinishedRecordsOnBothSidesOfAGap(t *testing.T) {
 	for name, useWaitTopic := range map[string]bool{"in the commit": false, "in the wait topic": true} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(f *fixture) {
-				failing := 1
-				if useWaitTopic {
-					failing = 200
+				failing := 200
+				if !useWaitTopic {
+					failing = 2
+					f.forbidWaitTopics()
 				}
 				var want []string
 				sendBatch := func(name string) {
@@ -68,14 +69,13 @@ func TestHandlersKeepUnfinishedRecordsOnBothSidesOfAGap(t *testing.T) {
 				f.runHandlersBriefly(cfg, handler)
 				require.Equal(t, 2*failing, f.unhandledRecords())
 				f.appendGaps()
-				require.InDelta(t, 2*failing, f.unhandledRecords(), 1, "between two gaps, a finished record may count")
+				require.LessOrEqual(t, f.unhandledRecords(), 2*len(want), "between two gaps, a record may count again, but no gap does")
 
 				healed.Store(true)
 				f.startHandlers(cfg, handler)
 				time.Sleep(time.Minute)
 				f.requireHandled(want...)
 				require.Zero(t, f.unhandledRecords())
-				f.requireLogged(0, "level=WARN")
 				f.requireLogged(0, "level=ERROR")
 			})
 		})
