@@ -206,7 +206,7 @@ func (t *Topic) sumPartitions() {
 		}
 	}
 	for _, p := range t.Partitions {
-		if t.Records += int64(max(p.HighWatermark-p.Start-p.Gap, 0)); p.HighWatermark < 0 {
+		if t.Records += int64(max(p.HighWatermark-p.Start-p.Gap, 0)); p.HighWatermark < 0 || t.Restoring {
 			t.Records = -1
 			break
 		}

@@ -87,6 +87,7 @@ func TestCheckReportsUnfinishedRestoreAndNothingElse(t *testing.T) {
 		require.Contains(t, r.Problems[0].Message, "2 topics: mail.dead, orders.")
 		require.Less(t, time.Since(r.Time), 100*time.Millisecond, "the check must not wait for these topics")
 		require.EqualValues(t, -1, r.Groups[0].Lag)
+		require.EqualValues(t, -1, r.Topics[2].Records)
 
 		require.NoError(t, router.FinishRestore(ctx, "m"))
 		require.EqualValues(t, 1, check(t, client, health.StalledGroup).Groups[0].Lag)

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/gaps/gaptest"
+	"github.com/samsalog/samsa/partition"
 )
 
 func TestPageCountsAndFindsRecordsAcrossGaps(t *testing.T) {
@@ -26,5 +28,21 @@ func TestPageCountsAndFindsRecordsAcrossGaps(t *testing.T) {
 		require.Regexp(t, "first-order .* second-order", visibleText(s.get(200, "topic", "orders", "records", "", "from", "start")))
 		require.Contains(t, s.get(200, "topic", "orders", "records", "", "text", "first"), "first-order")
 		require.Contains(t, s.get(200, "topic", "orders", "tail", "", "after", "0.1"), "second-order")
+	})
+}
+
+func TestOverviewLabelsTopicThatIsBeingRestored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSite(t)
+		s.get(200)
+		router := cluster.Of(s.client).Router
+		topic, err := router.RestoreTopic(t.Context(), partition.RestoreTopicRequest{Config: samsa.TopicConfig{Name: "orders"}, Mark: "m"})
+		require.NoError(t, err)
+		_, err = router.Load(t.Context(), partition.LoadRequest{ID: partition.ID{Topic: topic}, Mark: "m", End: gaptest.Size}, nil)
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		topics := visibleText(section(s.get(200), "topics"))
+		require.Contains(t, topics, "orders restoring")
+		require.NotRegexp(t, `\d,\d\d\d`, topics)
 	})
 }

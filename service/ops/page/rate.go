@@ -32,7 +32,9 @@ func endOffsetsOf(r health.Report) endOffsets {
 	for _, t := range r.Topics {
 		ends := make([]partitionEnd, len(t.Partitions))
 		for i, p := range t.Partitions {
-			ends[i] = partitionEnd{p.HighWatermark, p.Gap}
+			if ends[i] = (partitionEnd{p.HighWatermark, p.Gap}); t.Restoring {
+				ends[i].offset = unknown
+			}
 		}
 		e.byTopic[t.Config.Name] = ends
 	}
@@ -91,7 +93,7 @@ func (e endOffsets) rates(t *health.Topic, now time.Time) (total float64, byPart
 			from = ends[i]
 		}
 		rate := float64(unknown)
-		if from.offset >= 0 && p.HighWatermark >= from.offset {
+		if !t.Restoring && from.offset >= 0 && p.HighWatermark >= from.offset {
 			records := p.HighWatermark - from.offset
 			if newGap := p.Gap - from.gap; newGap > 0 && newGap <= records { // otherwise an old one has been found
 				records -= newGap
