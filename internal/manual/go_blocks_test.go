@@ -24,6 +24,7 @@ var importPaths = map[string]string{
 	"context": "context", "sql": "database/sql", "errors": "errors", "fmt": "fmt", "http": "net/http", "os": "os", "signal": "os/signal",
 	"slog": "log/slog", "syscall": "syscall", "testing": "testing", "time": "time",
 	"samsa": "github.com/samsalog/samsa", "samsatest": "github.com/samsalog/samsa/samsatest",
+	"backup":     "github.com/samsalog/samsa/service/backup",
 	"handle":     "github.com/samsalog/samsa/service/handle",
 	"health":     "github.com/samsalog/samsa/service/health",
 	"sqloffsets": sqlOffsets, "ops": "github.com/samsalog/samsa/service/ops", "page": "github.com/samsalog/samsa/service/ops/page",

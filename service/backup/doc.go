@@ -1,2 +1,37 @@
 // Package backup continuously copies a cluster to a directory or an object store, and restores it.
+//
+//	store := backup.Dir("/mnt/backups/orders")
+//	_, err := backup.Recover(ctx, client, store) // at each start, before topics are created
+//	go backup.Run(ctx, client, store, backup.Config{})
+//
+// The archive is a sequence of points, and each of them can be restored. [Run] adds one every 10
+// seconds unless nothing has changed. A restore keeps offsets, topic IDs, configurations and the
+// positions of groups, with the retries, scheduled records and dead letters of package handle. It works
+// into a cluster of any size, and never overwrites a topic.
+//
+// # Guarantees
+//
+// Of each partition, a complete point has all records up to some offset. Unless the cluster had
+// deleted them, it also has every record that a group had committed, and every record that had been
+// acknowledged before that commit. So after a restore, work may repeat, but none is skipped. Otherwise
+// partitions are not cut at the same instant: a point may have a record without the one that caused it.
+//
+// The records after the point are lost, and their offsets are not used again, because an application's
+// database may remember them. See [RestoreConfig.Gap].
+//
+// # Design
+//
+// The backup is a client. It reads committed batches from the leaders, stores one copy for any number
+// of replicas, and does not hold back retention. Package service/backup/internal/archive describes the
+// objects. A point is made by these rules:
+//
+//   - B1. Progress is read before its effects: first the commits, then the ends of the wait topics,
+//     then those of the dead-letter topics, then all others. Each partition is copied exactly to its end.
+//   - B2. The ends are read again if a leader epoch has changed meanwhile, because a deposed leader
+//     reports an old end.
+//   - B4. The ends are read again if compaction may have removed a record in favor of one behind them.
+//   - B5. A partition is copied anew if tombstones were removed before the archive had them.
+//   - B6. If records were deleted before the archive had them, the copy continues at the log start.
+//   - B7. A partition is copied anew if its log no longer has the last archived batch. Earlier points
+//     keep the earlier history.
 package backup

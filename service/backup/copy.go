@@ -1,0 +1,226 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+// errCopyAnew means that the archived records of a partition cannot be continued.
+var errCopyAnew = errors.New("the partition must be copied anew")
+
+// A partitionCopy brings one partition of a draft up to a cut.
+type partitionCopy struct {
+	*draft
+	topic *archive.Topic
+	id    partition.ID
+	part  *archive.Partition
+	log   logEnd
+}
+
+// checkHistory drops the archived records unless the log continues them (B7), and applies the log
+// start offset (B6).
+func (c *partitionCopy) checkHistory(ctx context.Context) error {
+	p := c.part
+	epoch, checked := c.checkedEpochs[c.id]
+	switch {
+	case c.log.end < p.End:
+		c.startOver("it ends earlier")
+	case c.upkeep.outdated[c.id] && !c.fresh[c.id], p.Tail == archive.Tail{} && c.log.start < p.Start:
+		c.reset(c.log.start)
+	case p.Tail.Next > c.log.start && (c.log.end > p.End || !checked || epoch != c.log.epoch):
+		f, err := fetch(ctx, c.router, c.id, c.log, max(p.Tail.First, c.log.start), 1)
+		switch {
+		case err != nil:
+			return err
+		case f.batches == nil:
+			c.log.start = f.Start
+			return c.checkHistory(ctx)
+		case p.Tail.Matches(f.batches[0]):
+		case c.isCompacted(): // compaction is the likely cause
+			c.reset(c.log.start)
+		default:
+			c.startOver("it has other records")
+		}
+	}
+	c.checked[c.id] = c.log.epoch
+	c.skipTo(c.log.start)
+	return nil
+}
+
+func (c *partitionCopy) startOver(reason string) {
+	c.cfg.Logger.Warn("log differs from its backup; copying it anew",
+		"archive", c.store.String(), "topic", c.topic.Config.Name, "partition", c.id.Partition, "reason", reason, "archived_end", c.part.End, "last_point", c.head.number)
+	c.reset(c.log.start)
+}
+
+func (c *partitionCopy) reset(start log.Offset) {
+	c.part.Reset(start)
+	c.fresh[c.id] = true
+}
+
+// skipTo applies a log start offset.
+func (c *partitionCopy) skipTo(start log.Offset) {
+	if start > c.part.End && !c.fresh[c.id] && time.Since(c.warnedAboutMissed) >= warningInterval {
+		c.warnedAboutMissed = time.Now()
+		c.cfg.Logger.Warn("records deleted before their backup",
+			"archive", c.store.String(), "topic", c.topic.Config.Name, "partition", c.id.Partition, "from", c.part.End, "to", start)
+	}
+	c.part.DeleteBefore(start)
+}
+
+func (c *partitionCopy) isCompacted() bool {
+	now, _ := c.router.View.TopicByID(c.id.Topic) // compaction may have been turned on since the cut
+	return c.topic.EverCompacted() || now.EverCompacted()
+}
+
+// copyNewRecords copies the log from the archived end to the cut.
+func (c *partitionCopy) copyNewRecords(ctx context.Context) error {
+	p := c.part
+	for p.End < c.log.end {
+		r := rangeReader{partitionCopy: c, from: p.End, to: c.log.end, removed: p.Removed, hasEarlierRecords: len(p.Extents) > 0}
+		r.mayMissTombstones = !c.fresh[c.id] && c.tombstonesMayHaveExpired(c.topic.Config)
+		e, err := r.readExtent(ctx)
+		if errors.Is(err, errCopyAnew) {
+			c.reset(max(p.Start, c.log.start))
+			continue
+		} else if err != nil {
+			return err
+		}
+		if e.Size > 0 {
+			p.Extents, p.Tail = append(p.Extents, e), r.tail
+		}
+		p.End, p.Removed = r.from, r.removed
+		c.skipTo(r.start)
+		if err := c.saveProgress(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rewriteAll copies the damaged extents again and, within the budget, the wasteful and the small ones.
+func (c *partitionCopy) rewriteAll(ctx context.Context) error {
+	for _, optional := range []bool{false, true} {
+		objects := c.upkeep.damaged
+		if optional {
+			objects = c.upkeep.wasteful
+		} else if len(objects) == 0 {
+			continue
+		}
+		for _, rw := range c.part.Rewrites(func(e archive.Extent) bool { return objects[e.Object] }, optional) {
+			if optional && c.rewriteBudget <= 0 {
+				break
+			}
+			c.rewriteBudget -= rw.Bytes
+			if err := c.rewrite(ctx, rw.Range); errors.Is(err, errCopyAnew) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// rewrite replaces archived extents by a new copy of their range.
+func (c *partitionCopy) rewrite(ctx context.Context, rg archive.Range) error {
+	p := c.part
+	r := rangeReader{partitionCopy: c, from: max(rg.First, p.Start), to: rg.Next, mayMissTombstones: true}
+	r.hasEarlierRecords = len(p.ExtentsFrom(rg.First)) < len(p.Extents)
+	var extents []archive.Extent
+	for r.from < r.to {
+		e, err := r.readExtent(ctx)
+		if errors.Is(err, errCopyAnew) {
+			c.reset(max(p.Start, c.log.start))
+		}
+		if err != nil {
+			return err
+		}
+		if e.Size > 0 {
+			extents, r.hasEarlierRecords = append(extents, e), true
+		}
+		r.from = max(r.from, r.start)
+	}
+	p.Replace(rg, extents)
+	c.skipTo(r.start)
+	return c.saveProgress(ctx)
+}
+
+// A rangeReader copies a range of a log to the uploader.
+type rangeReader struct {
+	*partitionCopy
+	from, to log.Offset // from advances
+
+	hasEarlierRecords bool       // the archive has records below from
+	removed           log.Offset // see [archive.Bounds.Removed]
+	mayMissTombstones bool       // the assumption for a leader that does not report Removed
+
+	start log.Offset   // set if the log has turned out to start after from
+	tail  archive.Tail // of the last extent
+}
+
+// readExtent copies the next extent, whose Size is 0 if there are no records.
+func (r *rangeReader) readExtent(ctx context.Context) (e archive.Extent, err error) {
+	u := r.uploader
+	e = archive.Extent{Object: u.object, At: int32(len(u.buf))}
+	for r.from < r.to && r.start <= r.from && e.Size < extentBytes && !u.objectIsFull() && err == nil {
+		err = r.fetchInto(ctx, &e)
+	}
+	if err != nil {
+		u.buf = u.buf[:e.At]
+		return e, err
+	}
+	e.Checksum = archive.Checksum(u.buf[e.At:])
+	r.meter.add(int64(e.Size))
+	if u.objectIsFull() {
+		u.closeObject()
+	}
+	return e, nil
+}
+
+func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
+	f, err := fetch(ctx, r.router, r.id, r.log, r.from, fetchBytes)
+	if err != nil {
+		return err
+	}
+	if f.batches == nil {
+		r.start = f.Start
+		return nil
+	}
+	from, hasEarlierRecords, holes := r.from, r.hasEarlierRecords || e.Size > 0, false
+	for _, b := range f.batches {
+		holes = holes || b.First() > r.from || b.Count() < int(b.Next()-b.First())
+		if b.First() < r.to && b.Count() > 0 {
+			if b.First() < r.from && r.from > r.part.Start {
+				return errCopyAnew // the batch overlaps archived ones
+			}
+			if e.Size == 0 {
+				e.First = max(b.First(), r.from)
+			}
+			r.uploader.add(b)
+			e.Next, e.Size, e.Records, r.tail = b.Next(), e.Size+int32(len(b)), e.Records+int32(b.Count()), archive.TailOf(b)
+		}
+		if r.from = min(b.Next(), r.to); r.from == r.to {
+			break
+		}
+	}
+	if !r.isCompacted() {
+		return nil
+	}
+	if holes && f.HighWatermark > r.log.end {
+		r.compactedPastCut = true // B4
+	}
+	missed := holes && r.mayMissTombstones
+	if f.RemovedKnown {
+		missed, r.removed = from < f.Removed && r.removed < f.Removed, f.Removed
+	}
+	if missed && hasEarlierRecords {
+		return errCopyAnew // B5
+	}
+	return nil
+}

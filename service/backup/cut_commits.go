@@ -1,0 +1,103 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+// readCommits returns the sorted commits of all groups.
+func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, error) {
+	listCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	names, err := r.GroupNames(listCtx)
+	if err != nil {
+		return nil, err
+	}
+	names = slices.Compact(names)
+	byGroup := make([][]archive.Commit, len(names))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(metadataParallelism)
+	for i, name := range names {
+		g.Go(func() (err error) {
+			if byGroup[i], err = readGroupCommits(ctx, r, name); err != nil && !errors.Is(err, partition.UnknownGroup) {
+				return fmt.Errorf("group %q: %w", name, err)
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.SortedFunc(slices.Values(slices.Concat(byGroup...)), archive.Commit.Compare), nil
+}
+
+func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]archive.Commit, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	info, err := r.DescribeGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	answers := info.Commits
+	if uncommitted := uncommittedPartitions(r, answers); len(uncommitted) > 0 {
+		more, err := fetchOffsets(ctx, r, offsets.FetchRequest{Group: group, MemberEpoch: offsets.NoMember, Partitions: uncommitted})
+		if err != nil {
+			return nil, err
+		}
+		answers = slices.Concat(answers, more)
+	}
+	var commits []archive.Commit
+	for _, a := range answers {
+		if a.Found {
+			commits = append(commits, archive.Commit{Group: group, ID: a.ID, Offset: a.Commit.Offset, Epoch: a.Commit.Epoch, Metadata: a.Commit.Metadata})
+		} else if a.Younger {
+			commits = append(commits, archive.Commit{Group: group, ID: a.ID, Offset: archive.FromStart, Epoch: log.NoEpoch})
+		}
+	}
+	return commits, nil
+}
+
+// uncommittedPartitions returns the other partitions of the topics that have commits.
+func uncommittedPartitions(r *cluster.Router, commits []offsets.FetchAnswer) []partition.ID {
+	committed, seen := make(map[partition.ID]bool), make(map[partition.UUID]bool)
+	for _, c := range commits {
+		committed[c.ID] = true
+	}
+	var others []partition.ID
+	for _, c := range commits {
+		if seen[c.ID.Topic] {
+			continue
+		}
+		seen[c.ID.Topic] = true
+		t, _ := r.View.TopicByID(c.ID.Topic)
+		for i := range t.Partitions {
+			if id := (partition.ID{Topic: t.ID, Partition: partition.PartitionID(i)}); !committed[id] {
+				others = append(others, id)
+			}
+		}
+	}
+	return others
+}
+
+func fetchOffsets(ctx context.Context, r *cluster.Router, req offsets.FetchRequest) ([]offsets.FetchAnswer, error) {
+	for {
+		_, changed := r.View.Changed()
+		resp, err := r.FetchOffsets(ctx, req)
+		if err == nil && !resp.Code.Retriable() {
+			return resp.Partitions, resp.Code.Err()
+		}
+		if err := r.Pause(ctx, changed); err != nil {
+			return nil, err
+		}
+	}
+}

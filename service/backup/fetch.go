@@ -1,0 +1,93 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A fetched is a leader's response for one partition.
+type fetched struct {
+	partition.ReadAnswer
+	batches []log.Batch // nil if the offset is below the log start
+}
+
+// fetch reads batches from the leader of a cut, in its epoch. from must be below that leader's end.
+func fetch(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32) (fetched, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for {
+		// Kafka returns nothing to a client that is over its quota.
+		if f, err := fetchOnce(ctx, r, id, at, from, maxBytes); err != nil || f.Code != partition.OK || len(f.batches) > 0 {
+			return f, err
+		}
+		if !sleep(ctx, 50*time.Millisecond) {
+			return fetched{}, fmt.Errorf("its leader returns no records at offset %d, although its log ends at %d", from, at.end)
+		}
+	}
+}
+
+func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32) (f fetched, err error) {
+	resp, data, err := r.Fetch(ctx, at.leader, partition.ReadRequest{
+		MinBytes: 1, MaxBytes: maxBytes, Partitions: []partition.ReadPartition{{ID: id, Epoch: at.epoch, From: from, MaxBytes: maxBytes}},
+	})
+	if err != nil {
+		return f, err
+	}
+	switch f.ReadAnswer = resp.Partitions[0]; {
+	case f.Code == partition.OutOfRange && f.Start > from:
+		return f, nil
+	case f.Code != partition.OK:
+		return f, f.Code
+	}
+	for rest := data[0]; len(rest) > 0; {
+		var b log.Batch
+		if b, rest, err = log.SplitBatch(rest); err == nil {
+			err = b.Check()
+		}
+		if err != nil {
+			return f, fmt.Errorf("after offset %d: %w", from, err)
+		}
+		if b.Next() > from {
+			f.batches = append(f.batches, withoutTransaction(b))
+		}
+	}
+	return f, nil
+}
+
+// withoutTransaction returns b as an ordinary batch. A fetch returns only committed records, and no
+// markers, so in a restored log the transaction would never end.
+func withoutTransaction(b log.Batch) log.Batch {
+	const crcPos, attributesPos, transactional = 17, 21, 0x10
+	if b.Attributes()&transactional == 0 {
+		return b
+	}
+	b = slices.Clone(b)
+	binary.BigEndian.PutUint16(b[attributesPos:], b.Attributes()&^transactional)
+	binary.BigEndian.PutUint32(b[crcPos:], crc32.Checksum(b[attributesPos:], crc32.MakeTable(crc32.Castagnoli)))
+	return b
+}
+
+// countRecords returns the number of records in the batches that begin between from and to.
+func countRecords(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from, to log.Offset) (n int64, err error) {
+	for from < to {
+		f, err := fetch(ctx, r, id, at, from, fetchBytes)
+		if err != nil || f.batches == nil {
+			return 0, cmp.Or(err, error(partition.OutOfRange))
+		}
+		for _, b := range f.batches {
+			if from = b.Next(); b.First() < to {
+				n += int64(b.Count())
+			}
+		}
+	}
+	return n, nil
+}

@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+const (
+	// startupCheckTimeout limits how long the store can delay the start of a cluster that has its data.
+	startupCheckTimeout = 10 * time.Second
+	// maxPartialTime is how much newer than the last complete point a partial one may be before Recover
+	// leaves the choice between them to an operator.
+	maxPartialTime  = time.Hour
+	recoverAttempts = 3
+)
+
+// Recover restores the cluster if it has lost its data. Call it at each start, before the application
+// creates topics, in any number of processes.
+//
+//   - If the cluster has no topics, Recover restores the newest complete point and adopts the archive. If
+//     that fails, so does Recover: the application must not start empty. An empty archive is no error.
+//   - If such a restore was interrupted, Recover finishes it.
+//   - Otherwise Recover changes nothing. It fails with [ErrForeign] if the archive is another cluster's,
+//     and with [samsa.ErrOldDirectory] if the archive has records that the cluster has lost. If the store
+//     is unavailable, it only logs a warning.
+func Recover(ctx context.Context, client *samsa.Client, store Store) (report Report, err error) {
+	r, err := routerOf(client, store)
+	if err != nil {
+		return report, err
+	}
+	for range recoverAttempts {
+		// A concurrent call may win with another point, or finish first.
+		if report, err = recoverOnce(ctx, r, store); !errors.Is(err, samsa.ErrTopicExists) && !errors.Is(err, ErrTopicIDUsed) && !errors.Is(err, partition.NotRestoring) {
+			break
+		}
+	}
+	return report, wrap("recover from", store, err)
+}
+
+func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, error) {
+	s, err := surveyCluster(ctx, r, store)
+	if err != nil {
+		return Report{}, err
+	}
+	inUse := slices.ContainsFunc(s.image.Topics, func(t partition.Topic) bool { return !topics.IsInternal(t.Config.Name) && s.marks[t.ID] == "" })
+	if inUse && !slices.ContainsFunc(slices.Collect(maps.Values(s.marks)), isRecovery) {
+		return Report{}, s.checkRunningCluster(ctx)
+	}
+	if err := s.surveyArchive(ctx); err != nil {
+		return Report{}, err
+	}
+	if all := s.unfinished(); len(all) == 1 && all[0].selection == 0 {
+		m := all[0]
+		return s.restore(ctx, RestoreConfig{Point: m.point, Gap: m.gap, Adopt: m.adopt, Partial: m.partial})
+	}
+	for _, text := range s.marks {
+		return Report{}, fmt.Errorf("%w: the cluster has an unfinished restore (%s); run it again, or start with empty directories", ErrIncomplete, text)
+	}
+	if s.head.number == 0 {
+		return Report{}, nil
+	}
+	if s.ownsArchive() {
+		if err := s.checkForLostRecords(ctx); err != nil || len(r.RestoreMarks()) == 0 {
+			return Report{}, err
+		}
+		return Report{}, fmt.Errorf("%w: another process has begun a restore", samsa.ErrTopicExists)
+	}
+	if err := s.checkCompletePointIsRecent(ctx); err != nil {
+		return Report{}, err
+	}
+	return s.restore(ctx, RestoreConfig{Adopt: true})
+}
+
+// isRecovery reports whether a mark is that of a restore of everything that adopts the archive.
+func isRecovery(text string) bool {
+	m, ok := parseMark(text)
+	return ok && m.selection == 0 && m.adopt
+}
+
+func (s *site) checkCompletePointIsRecent(ctx context.Context) error {
+	newest := s.head.header
+	if !newest.Partial || newest.LastComplete == 0 {
+		return nil
+	}
+	// Restore reports any error of this read.
+	if complete, err := s.header(ctx, newest.LastComplete); err == nil && newest.Time.Sub(complete.Time) > maxPartialTime {
+		return fmt.Errorf("%w: object %s, point %v, is partial, and the newest usable point is %v; restore one of them with RestoreConfig.Point",
+			ErrIncomplete, archive.PointName(newest.Number), pointOf(newest), pointOf(complete))
+	}
+	return nil
+}
+
+func (s *site) checkRunningCluster(ctx context.Context) error {
+	storeCtx, cancel := context.WithTimeout(ctx, startupCheckTimeout)
+	defer cancel()
+	switch err := s.surveyArchive(storeCtx); {
+	case err != nil:
+		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", err)
+		return ctx.Err()
+	case s.head.header.Number == 0:
+		return nil
+	case !s.ownsArchive():
+		return foreignError(s.head.header, s.clusterIDs[0])
+	}
+	return s.checkForLostRecords(ctx)
+}
+
+// checkForLostRecords fails if a log ends before its archive, although the cluster has promised to keep
+// those records and knows of no loss.
+func (s *site) checkForLostRecords(ctx context.Context) error {
+	p := cmp.Or(s.head.point, &archive.Point{}).Clone()
+	keepTopics(p, func(t *archive.Topic) bool { return t.Config.Durability == samsa.Synced })
+	ends, _ := readEnds(ctx, s.router, cutOrder(p), false) // an unavailable partition must not prevent the start
+	if err := s.router.Sync(ctx); err != nil {
+		return err
+	}
+	_ = dropDeposedLeaders(s.router, p, ends)
+	for _, t := range p.Topics {
+		for i, part := range t.Partitions {
+			id := partitionID(&t, i)
+			st, _ := s.router.View.State(id)
+			if end, ok := ends[id]; ok && end.end < part.End && st.LossyEpoch <= part.Tail.Epoch {
+				return partitionError(&t, i, fmt.Errorf("%w: its log ends at offset %d, and point %v has %d; "+
+					"move the data directories aside and start again, which restores the archive", samsa.ErrOldDirectory, end.end, pointOf(p.Header), part.End))
+			}
+		}
+	}
+	return nil
+}
+
+// Skip leaves gap offsets unused at the end of every partition. Zero means [DefaultGap].
+//
+// Call it after starting a cluster from an old copy of its directories, before the application sends
+// anything. Otherwise new records get the offsets of lost ones; see [RestoreConfig.Gap].
+func Skip(ctx context.Context, client *samsa.Client, gap samsa.Offset) error {
+	if client == nil {
+		return errors.New("backup: the client must not be nil")
+	}
+	r := cluster.Of(client).Router
+	if err := cmp.Or(validateGap("the gap", gap, 0), r.Sync(ctx)); err != nil {
+		return fmt.Errorf("backup: skip offsets: %w", err)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(metadataParallelism)
+	for _, t := range describeCluster(r, time.Now(), nil, nil).Topics {
+		for i := range t.Partitions {
+			g.Go(func() error {
+				id, _, end, err := r.Bounds(ctx, t.Config.Name, partition.PartitionID(i))
+				if err == nil {
+					_, err = r.Load(ctx, partition.LoadRequest{ID: id, End: end + cmp.Or(gap, DefaultGap)}, nil)
+				}
+				if err != nil {
+					return fmt.Errorf("backup: skip offsets: %w", err)
+				}
+				return nil
+			})
+		}
+	}
+	return g.Wait()
+}

@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// These are values of [RestoreConfig.Gap].
+const (
+	DefaultGap samsa.Offset = 1_000_000_000
+	NoGap      samsa.Offset = -1
+
+	maxGap samsa.Offset = 1 << 40
+)
+
+// RestoreConfig configures [Restore]. The zero value restores everything from the newest complete point,
+// and does not write to the archive.
+type RestoreConfig struct {
+	// Point selects a point by its number, and At selects the newest complete point up to a time. The
+	// timestamps of records play no part. At most one of the two may be set.
+	Point uint64
+	At    time.Time
+
+	// Topics has the names and patterns of the topics to restore, with the groups' commits in them. Their
+	// handlers' waiting records come too, and so do the dead letters unless the cluster has that topic.
+	//
+	// Empty means all topics.
+	Topics []string
+
+	// Rename maps archived names to the names of the restored topics.
+	Rename map[string]string
+
+	// Gap is the number of offsets that each partition leaves unused, after the highest one that the
+	// archive knows. An application's database may be ahead of the archive. Without a gap, it would take
+	// new records for lost ones that it has processed, and skip them.
+	//
+	// Zero means [DefaultGap]. Use [NoGap] only if nothing was written after the point, as in a planned
+	// move or an import.
+	Gap samsa.Offset
+
+	// NewIDs gives a new ID to each topic whose ID this cluster has used, as after the deletion of that
+	// topic. Package sqloffsets stores offsets by topic ID, so change its rows from
+	// [RestoredTopic.ArchivedID] to [RestoredTopic.ID] before the consumers start. Otherwise every record
+	// takes effect again.
+	//
+	// By default, such a restore fails with [ErrTopicIDUsed].
+	NewIDs bool
+
+	// Adopt makes this cluster the owner of the archive. [Run] then continues the archive without copying
+	// the records again, and the former cluster's Run stops with [ErrForeign].
+	Adopt bool
+
+	// Partial accepts the loss of records, which [Report.Lost] lists. The restore skips damaged data, and
+	// uses a partial point if Point names one or if there is no complete one.
+	Partial bool
+
+	// Progress, if set, is called as records are checked and loaded.
+	Progress func(Progress)
+}
+
+func (cfg RestoreConfig) validate() error {
+	if cfg.Point != 0 && !cfg.At.IsZero() {
+		return errors.New("RestoreConfig.Point and RestoreConfig.At are both set; choose one")
+	}
+	if err := validateGap("RestoreConfig.Gap", cfg.Gap, NoGap); err != nil {
+		return err
+	}
+	return validateTopics("RestoreConfig.Topics", cfg.Topics)
+}
+
+func validateGap(name string, gap, least samsa.Offset) error {
+	if gap < least || gap > maxGap {
+		return fmt.Errorf("%s is %d; it may be %d to %d", name, gap, least, maxGap)
+	}
+	return nil
+}
+
+// A Report describes a restore.
+type Report struct {
+	Point  Point           // its Number is 0 if nothing was restored
+	Topics []RestoredTopic // sorted by ArchivedName
+	Groups []string        // the groups whose positions were restored, sorted
+	Lost   []LostRange     // only with RestoreConfig.Partial
+}
+
+// A RestoredTopic is a topic in a [Report]. The IDs have the form of [samsa.StoredPartition].TopicID.
+type RestoredTopic struct {
+	Name, ArchivedName string
+	ID, ArchivedID     string
+	Records, Bytes     int64
+}
+
+// A LostRange is the offsets from From up to, but not including, To, whose records were not restored.
+type LostRange struct {
+	samsa.TopicPartition
+	From, To samsa.Offset
+}
+
+// Restore creates the topics of a point in a running cluster, with their records and the groups'
+// positions. Clients wait for these topics until all of them are whole. A topic that had the default
+// number of replicas gets the default of this cluster.
+//
+// Restore reads all records before it changes anything. If any are damaged, the error is an
+// [*ArchiveError] with the newest point that can be restored. If one of the topics exists, the error
+// matches [samsa.ErrTopicExists]. An interrupted restore continues when it is called again with the same
+// configuration, and concurrent calls do no harm.
+//
+// If the brokers authorize the client, it needs [samsa.OpOperate] and [samsa.OpDescribe].
+func Restore(ctx context.Context, client *samsa.Client, store Store, cfg RestoreConfig) (Report, error) {
+	r, err := routerOf(client, store)
+	if err != nil {
+		return Report{}, err
+	}
+	if err := cfg.validate(); err != nil {
+		return Report{}, fmt.Errorf("backup: %w", err)
+	}
+	s, err := survey(ctx, r, store)
+	if err != nil {
+		return Report{}, wrap("restore from", store, err)
+	}
+	report, err := s.restore(ctx, cfg)
+	return report, wrap("restore from", store, err)
+}

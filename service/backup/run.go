@@ -1,0 +1,159 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/protocol"
+)
+
+const (
+	defaultInterval  = 10 * time.Second
+	defaultKeep      = 7 * 24 * time.Hour
+	lastPointTimeout = 10 * time.Second
+)
+
+// Config configures [Run] and [Once]. The zero value backs up all topics and groups.
+type Config struct {
+	// Interval is the time between two points. The loss of the cluster loses the records of one interval
+	// and one upload.
+	//
+	// Zero means 10 s.
+	Interval time.Duration
+
+	// Keep is how far back a restore can go. The newest complete point is kept however old it is. A record
+	// that the cluster has deleted leaves the archive within about twice this time.
+	//
+	// Zero means 7 days. -1 means forever.
+	Keep time.Duration
+
+	// Topics has names and patterns, as in [samsa.ConsumerConfig]. The backup includes the groups' commits
+	// in these topics, and the topics in which their handlers keep waiting records and dead letters.
+	//
+	// Empty means all topics.
+	Topics []string
+
+	// Logger receives failures. Nil means the client's logger.
+	Logger *slog.Logger
+
+	// Progress, if set, is called as the records for a point are copied.
+	Progress func(Progress)
+}
+
+func routerOf(client *samsa.Client, store Store) (*cluster.Router, error) {
+	if client == nil || store == nil {
+		return nil, errors.New("backup: the client and the store must not be nil")
+	}
+	return cluster.Of(client).Router, nil
+}
+
+// openWriter validates cfg and applies its defaults.
+func openWriter(client *samsa.Client, store Store, cfg Config) (*writer, error) {
+	r, err := routerOf(client, store)
+	switch {
+	case err != nil:
+		return nil, err
+	case cfg.Interval != 0 && cfg.Interval < time.Millisecond:
+		return nil, fmt.Errorf("backup: Config.Interval is %v; it may be 1ms or more", cfg.Interval)
+	case cfg.Keep == -1:
+		cfg.Keep = math.MaxInt64
+	case cfg.Keep != 0 && cfg.Keep < time.Second:
+		return nil, fmt.Errorf("backup: Config.Keep is %v; it may be 1s or more, or -1 for ever", cfg.Keep)
+	}
+	if err := validateTopics("backup: Config.Topics", cfg.Topics); err != nil {
+		return nil, err
+	}
+	cfg.Interval, cfg.Keep, cfg.Logger = cmp.Or(cfg.Interval, defaultInterval), cmp.Or(cfg.Keep, defaultKeep), cmp.Or(cfg.Logger, r.Logger)
+	return newWriter(r, store, cfg), nil
+}
+
+// Once brings an archive up to date, prunes it, and returns its newest point. If nothing has changed, it
+// creates no point. If a partition is unavailable, it stores the rest as a partial point, and fails.
+func Once(ctx context.Context, client *samsa.Client, store Store, cfg Config) (Point, error) {
+	w, err := openWriter(client, store, cfg)
+	if err != nil {
+		return Point{}, err
+	}
+	if err = w.refresh(ctx); err != nil {
+		return Point{}, wrap("write to", store, err)
+	}
+	u := w.newUpkeep(w.head.header.Time)
+	u.err = u.run(ctx)
+	w.takeFindings(u)
+	completeAt, err := w.update(ctx, math.MaxInt64)
+	if err != nil {
+		return Point{}, wrap("write to", store, err)
+	}
+	_ = w.router.ReportBackup(ctx, protocol.BackupReport{Archive: store.String(), Age: time.Since(completeAt), Complete: true, Point: w.head.number})
+	return pointOf(w.head.header), nil
+}
+
+// update makes a point whatever other writers do.
+func (w *writer) update(ctx context.Context, rewriteBudget int64) (completeAt time.Time, err error) {
+	for err = errOvertaken; errors.Is(err, errOvertaken); {
+		if err = w.refresh(ctx); err == nil {
+			completeAt, err = w.makePoint(ctx, rewriteBudget)
+		}
+	}
+	return completeAt, err
+}
+
+func (w *writer) newUpkeep(since time.Time) *upkeep {
+	return &upkeep{repository: w.repository, router: w.router, keep: w.cfg.Keep, since: since, now: time.Now()}
+}
+
+func (w *writer) takeFindings(u *upkeep) {
+	if u.err != nil {
+		w.cfg.Logger.Warn("backup not pruned or checked", "archive", w.store.String(), "error", u.err)
+	}
+	if w.upkeep = u.findings; u.damage != nil {
+		w.warnAboutDamage(u.damage)
+	}
+}
+
+// Run keeps an archive up to date until ctx ends. It then makes a last point, for at most 10 s, and
+// returns nil if that succeeds. So stop it before the client.
+//
+// Run retries when the store or the cluster fails. It logs that, and reports the age of the backup to the
+// brokers, from which package health and the metrics take it. It returns early only if the client is
+// closed, or with [ErrForeign], [ErrUnsuitableStore] or [samsa.ErrUnsupported].
+//
+// Every process of a service may call Run with the same store. One of them writes, and another takes over
+// after three intervals. If the brokers authorize the client, it needs [samsa.OpRead] and
+// [samsa.OpDescribe], and [samsa.OpOperate] for the report.
+func Run(ctx context.Context, client *samsa.Client, store Store, cfg Config) error {
+	w, err := openWriter(client, store, cfg)
+	if err != nil {
+		return err
+	}
+	s := &schedule{writer: w, completeAt: time.Now(), maxAge: max(minMaxAge, (standbyIntervals+2)*w.cfg.Interval)}
+	if err = s.loop(ctx); err == nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPointTimeout)
+		defer cancel()
+		err = s.record(w.update(ctx, 0))
+		s.report(ctx, err)
+	}
+	if err != nil && !errors.Is(err, samsa.ErrClosed) {
+		w.cfg.Logger.Error("backup stopped", "archive", store.String(), "error", err)
+	}
+	return wrap("write to", store, err)
+}
+
+// Forget makes the brokers forget an archive that is no longer written, so that it does not count as a
+// stale backup. name is the result of its [Store.String], as package health shows it.
+func Forget(ctx context.Context, client *samsa.Client, name string) error {
+	if client == nil {
+		return errors.New("backup: the client must not be nil")
+	}
+	if err := cluster.Of(client).Router.ReportBackup(ctx, protocol.BackupReport{Archive: name, Forget: true}); err != nil {
+		return fmt.Errorf("backup: forget %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+const (
+	standbyIntervals = 3 // how long a writer pauses after another one's point
+	minMaxAge        = 5 * time.Minute
+	warningInterval  = 10 * time.Minute
+)
+
+// A schedule decides when a writer works, and tracks the age of the backup.
+type schedule struct {
+	*writer
+	maxAge       time.Duration
+	completeAt   time.Time // as of when the archive is complete; the start of Run if it never was
+	complete     bool
+	standbyUntil time.Time
+	failedAt     time.Time // when the ongoing failure was last logged
+	reportDenied bool
+}
+
+// loop returns nil when ctx ends.
+func (s *schedule) loop(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	background := &backgroundUpkeep{writer: s.writer}
+	defer background.wait()
+	defer cancel()
+	defer context.AfterFunc(s.router.Context(), cancel)()
+	for ctx.Err() == nil {
+		next := time.Now().Add(s.cfg.Interval)
+		err := s.step(ctx, background)
+		if ctx.Err() != nil {
+			break
+		}
+		s.report(ctx, err)
+		if errors.Is(err, ErrForeign) || errors.Is(err, ErrUnsuitableStore) || errors.Is(err, archive.ErrNewerVersion) {
+			return err
+		}
+		s.logOutcome(err)
+		s.waitUntil(ctx, next, err == nil)
+	}
+	if s.router.Context().Err() != nil {
+		return samsa.ErrClosed
+	}
+	return nil
+}
+
+func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error {
+	before := s.head.number
+	if err := s.refresh(ctx); err != nil {
+		return err
+	}
+	if h := s.head.header; h.Number != before {
+		if before != 0 && h.Writer != s.id {
+			s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
+		}
+		s.recordCompletePoint(ctx, h)
+	}
+	if time.Now().Before(s.standbyUntil) {
+		return nil
+	}
+	background.poll(ctx)
+	err := s.record(s.makePoint(ctx, rewriteBytes))
+	if errors.Is(err, errOvertaken) {
+		s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
+		return nil
+	}
+	return err
+}
+
+// recordCompletePoint takes the age from the newest complete point up to h.
+func (s *schedule) recordCompletePoint(ctx context.Context, h archive.Header) {
+	var err error
+	if h.Partial && h.LastComplete != 0 {
+		h, err = s.header(ctx, h.LastComplete)
+	}
+	at := time.Now().Add(-max(time.Since(h.Time), 0))
+	if err == nil && h.Number != 0 && !h.Partial && (!s.complete || at.After(s.completeAt)) {
+		s.completeAt, s.complete = at, true
+	}
+}
+
+func (s *schedule) record(completeAt time.Time, err error) error {
+	if err == nil {
+		s.completeAt, s.complete = completeAt, true
+	}
+	return err
+}
+
+func (s *schedule) report(ctx context.Context, failure error) {
+	report := protocol.BackupReport{Archive: s.store.String(), Age: time.Since(s.completeAt), Complete: s.complete, MaxAge: s.maxAge, Point: s.head.number}
+	if failure != nil {
+		report.Error = failure.Error()
+	}
+	if err := s.router.ReportBackup(ctx, report); errors.Is(err, samsa.ErrDenied) && !s.reportDenied {
+		s.reportDenied = true
+		s.cfg.Logger.Warn("backup age not reported; allow OpOperate", "archive", s.store.String())
+	}
+}
+
+func (s *schedule) logOutcome(err error) {
+	age := time.Since(s.completeAt)
+	switch {
+	case err == nil && !s.failedAt.IsZero():
+		s.failedAt = time.Time{}
+		s.cfg.Logger.Info("backup resumed", "archive", s.store.String())
+	case err == nil || time.Since(s.failedAt) < warningInterval:
+	case age < s.maxAge:
+		s.failedAt = time.Now()
+		s.cfg.Logger.Warn("backup failed; retrying", "archive", s.store.String(), "error", err)
+	default:
+		s.failedAt = time.Now()
+		s.cfg.Logger.Error("backup is stale", "archive", s.store.String(), "age", age.Round(time.Second), "error", err)
+	}
+}
+
+// waitUntil sleeps until the next point is due. With watch, it returns early when an archived topic gets
+// more partitions: a restore can protect their offsets from reuse only if it knows of them.
+func (s *schedule) waitUntil(ctx context.Context, next time.Time, watch bool) {
+	ctx, cancel := context.WithDeadline(ctx, next)
+	defer cancel()
+	watch = watch && s.head.point != nil && !time.Now().Before(s.standbyUntil)
+	_ = s.router.WaitUntil(ctx, func() bool { return watch && s.partitionsWereAdded() })
+}
+
+func (s *schedule) partitionsWereAdded() bool {
+	for _, t := range s.head.point.Topics {
+		if now, _ := s.router.View.TopicByID(t.ID); len(now.Partitions) > len(t.Partitions) {
+			return true
+		}
+	}
+	return false
+}
+
+// A backgroundUpkeep runs one round of upkeep per period, so that none delays a point.
+type backgroundUpkeep struct {
+	*writer
+	round *upkeep       // the latest one
+	done  chan struct{} // nil unless it is running
+}
+
+// poll hands the findings of a finished round to the writer, and starts the next round if it is due.
+func (b *backgroundUpkeep) poll(ctx context.Context) {
+	select {
+	case <-b.done:
+		b.done = nil
+		b.takeFindings(b.round)
+		return // the next round must see the effect
+	default:
+	}
+	since := b.head.header.Time
+	if b.round != nil {
+		since = b.round.now
+	}
+	if b.done == nil && b.head.number > 0 && (b.round == nil || time.Since(since) >= archive.Period(b.cfg.Keep)) {
+		round, done := b.newUpkeep(since), make(chan struct{})
+		b.round, b.done = round, done
+		go func() {
+			defer close(done)
+			round.err = round.run(ctx)
+		}()
+	}
+}
+
+func (b *backgroundUpkeep) wait() {
+	if b.done != nil {
+		<-b.done
+	}
+}

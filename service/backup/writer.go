@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+// maxFormerClusters bounds the history of an archive whose cluster is restored at each start.
+const maxFormerClusters = 64
+
+// errOvertaken means that another writer has created the point.
+var errOvertaken = errors.New("another writer has created the next point")
+
+// A writer appends the points of one cluster to an archive. It is not safe for concurrent use.
+type writer struct {
+	repository
+	router *cluster.Router
+	cfg    Config
+	id     uint64
+
+	head     head
+	listedAt time.Time // when head was last compared with a listing; zero forces one
+	probed   bool
+
+	checkedEpochs     map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
+	upkeep            findings
+	warnedAboutMissed time.Time
+}
+
+func newWriter(r *cluster.Router, store Store, cfg Config) *writer {
+	return &writer{repository: repository{store}, router: r, cfg: cfg, id: rand.Uint64()}
+}
+
+// refresh brings w.head up to date, and verifies that the archive belongs to the cluster.
+func (w *writer) refresh(ctx context.Context) error {
+	before := w.head.header
+	if err := w.followArchive(ctx); err != nil {
+		return err
+	}
+	h := w.head.header
+	if h.Checksum != before.Checksum {
+		w.checkedEpochs = nil
+	}
+	switch {
+	case w.head.number > 0 && h.Number == 0:
+		return fmt.Errorf("%w; no point shows whose archive this is, so use an empty location", w.head.damage)
+	case h.Number == 0 || h.Cluster == w.router.Image().Cluster:
+		return nil
+	}
+	own, err := clusterIDs(ctx, w.router)
+	if err == nil && !slices.Contains(own, h.Cluster) {
+		err = foreignError(h, own[0])
+	}
+	return err
+}
+
+func clusterIDs(ctx context.Context, r *cluster.Router) ([]partition.UUID, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return r.ClusterIDs(ctx)
+}
+
+func foreignError(h archive.Header, own partition.UUID) error {
+	return fmt.Errorf("%w: object %s, point %v, is of cluster %v, and this is %v; restore it into an empty cluster, or use another location",
+		ErrForeign, archive.PointName(h.Number), pointOf(h), h.Cluster, own)
+}
+
+// followArchive reads the points that other writers have added. Listing is costly, so it usually probes
+// for the next point instead. Pruning deletes in ascending order: if that point is missing and the known
+// one still exists afterwards, it has not been created yet.
+func (w *writer) followArchive(ctx context.Context) error {
+	if w.head.point != nil && w.head.damage == nil && time.Since(w.listedAt.Round(0)).Abs() < archive.Period(w.cfg.Keep) {
+		err := w.readNextPoints(ctx)
+		if isMissing(err) {
+			var h archive.Header
+			if h, err = w.header(ctx, w.head.number); err == nil && h.Checksum == w.head.header.Checksum {
+				return nil
+			}
+		}
+		if err != nil && asDamage(err) == nil {
+			return err
+		}
+		w.listedAt = time.Time{}
+	}
+	numbers, err := w.pointNumbers(ctx, 0)
+	if err != nil {
+		return err
+	}
+	hd, err := w.loadHead(ctx, numbers)
+	if err != nil {
+		return err
+	}
+	if hd.damage != nil && (w.head.damage == nil || w.head.damage.Object != hd.damage.Object) {
+		w.warnAboutDamage(hd.damage)
+	}
+	w.head, w.listedAt = hd, time.Now()
+	return nil
+}
+
+// readNextPoints advances w.head until it fails, which it normally does at a missing point.
+func (w *writer) readNextPoints(ctx context.Context) error {
+	for {
+		stored, err := w.readPoint(ctx, w.head.number+1)
+		if err != nil {
+			return err
+		}
+		p, _, err := stored.decode(w.head.point)
+		if err != nil {
+			return err
+		}
+		w.head = head{number: p.Number, header: p.Header, point: p}
+	}
+}
+
+func (w *writer) warnAboutDamage(damage *ArchiveError) {
+	w.cfg.Logger.Error("backup damaged; the next point will be whole again", "archive", w.store.String(), "error", damage)
+}
+
+// append stores p as the successor of w.head, which it becomes.
+func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error {
+	if !w.probed {
+		if err := w.probe(ctx); err != nil {
+			return err
+		}
+		w.probed = true
+	}
+	last := w.head.header
+	last.Number = w.head.number
+	p.Archive, p.Writer = cmp.Or(last.Archive, cluster.NewUUID()), w.id
+	p.FormerClusters = cmp.Or(w.head.point, &archive.Point{}).FormerClusters
+	if last.Cluster != p.Cluster && last.Number > 0 {
+		all := append(slices.Clone(p.FormerClusters), last.Cluster)
+		p.FormerClusters = all[max(len(all)-maxFormerClusters, 0):]
+	}
+	p.Follow(last, full)
+	data, err := p.Encode(w.head.point)
+	if err != nil {
+		return fmt.Errorf("point %d: %w", p.Number, err)
+	}
+	if err = w.create(ctx, archive.PointName(p.Number), data); errors.Is(err, fs.ErrExist) {
+		var h archive.Header
+		if h, err = w.header(ctx, p.Number); err == nil && h.Checksum != p.Checksum {
+			err = errOvertaken
+		}
+	}
+	if err == nil {
+		w.head = head{number: p.Number, header: p.Header, point: p}
+	}
+	return err
+}
