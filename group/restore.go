@@ -11,7 +11,7 @@ import (
 //
 // This holds with stale metadata too, because a topic is marked from its creation and unmarked only
 // once, and all checks run in tasks. As long as a coordinator sees the mark, it has accepted no
-// progress that a restored commit could rewind. Its successor has seen at least the same metadata.
+// progress that a restored commit could rewind.
 
 // restoreMetadata is implemented by a [Metadata] that knows restore marks.
 type restoreMetadata interface {

@@ -211,6 +211,10 @@ func (r *Router) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (gro
 
 // Commit implements [consume.Cluster].
 func (r *Router) Commit(ctx context.Context, req offsets.CommitRequest) (offsets.CommitResponse, error) {
+	// The coordinator checks this too, but its metadata may not have the topic yet.
+	if req.MemberEpoch <= offsets.NoMember && slices.ContainsFunc(req.Partitions, func(p offsets.PartitionCommit) bool { return r.RestoreMark(p.ID.Topic) != "" }) {
+		return offsets.CommitResponse{Code: partition.CoordinatorLoading}, nil
+	}
 	return invokeCoordinator(ctx, r, protocol.Commit, req.Group, req)
 }
 

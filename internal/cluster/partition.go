@@ -95,7 +95,7 @@ func (r *Router) PollPartition(ctx context.Context, topic string, p partition.Pa
 			return nil
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return WrapError(op, r.annotateControllerTimeout(err))
+			return WrapError(op, r.annotateRestoreTimeout(id.Topic, r.annotateControllerTimeout(err)))
 		}
 	}
 }

@@ -66,8 +66,9 @@ func checkRestoreMark(mark string) error {
 }
 
 // Load appends batches at their own offsets, as [partition.LoadRequest] describes, and returns the log
-// end once it is committed. If that is below req.Follows, nothing was appended. The caller must never
-// modify batches afterwards. The error matches NotRestoring if the topic no longer has the mark.
+// end once it is committed. If that is below req.Follows, nothing was appended. Load does not modify
+// batches, but after an error a broker may still be reading them. The error matches NotRestoring if
+// the topic no longer has the mark.
 func (r *Router) Load(ctx context.Context, req partition.LoadRequest, batches []byte) (end log.Offset, err error) {
 	t, _ := r.View.TopicByID(req.ID.Topic)
 	end, err = r.load(ctx, req, batches)
@@ -82,7 +83,7 @@ func (r *Router) load(ctx context.Context, req partition.LoadRequest, batches []
 		return 0, fmt.Errorf("%w: %d bytes in one request; the limit is %d", partition.BatchTooLarge, len(batches), maxLoadBytes)
 	}
 	var diskFullSince time.Time
-	for {
+	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, metadataMaxWait) { // a retry sends all batches again
 		_, changed := r.View.Changed()
 		if err := r.checkPartitionExists(ctx, req.ID); err != nil {
 			return 0, err
@@ -103,7 +104,7 @@ func (r *Router) load(ctx context.Context, req partition.LoadRequest, batches []
 				return 0, err
 			}
 		}
-		if cause := r.Pause(ctx, changed); errors.Is(err, cause) {
+		if cause := r.pauseFor(ctx, backoff, changed); errors.Is(err, cause) {
 			return 0, r.annotateControllerTimeout(err)
 		} else if cause != nil {
 			return 0, fmt.Errorf("%w: %w", err, cause)
@@ -254,9 +255,18 @@ func (r *Router) awaitRestored(ctx context.Context, name string) error {
 	}
 	r.Logger.Info("topic is being restored; waiting until the restore has finished", "topic", name)
 	if err := r.WaitUntil(ctx, func() bool { return r.RestoreMark(t.ID) == "" }); err != nil {
-		return fmt.Errorf("the topic is being restored; if the restore was interrupted, run it again or delete the topic: %w", err)
+		return r.annotateRestoreTimeout(t.ID, err)
 	}
 	return r.AwaitLeaders(ctx, t.ID, 0)
+}
+
+// annotateRestoreTimeout explains the error of a call that has timed out, if its topic is being
+// restored.
+func (r *Router) annotateRestoreTimeout(topic partition.UUID, err error) error {
+	if r.RestoreMark(topic) == "" {
+		return err
+	}
+	return fmt.Errorf("the topic is being restored; if the restore was interrupted, run it again or delete the topic: %w", err)
 }
 
 // ClusterIDs returns the cluster's ID, followed by those that it had before recoveries from a lost

@@ -254,7 +254,11 @@ func (r *Router) WaitUntil(ctx context.Context, cond func() bool) error {
 // Pause is the backoff between retries. It waits for 10 ms or until changed is closed, and returns
 // an error if ctx is done or the router is closed first.
 func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
-	timer := time.NewTimer(10 * time.Millisecond)
+	return r.pauseFor(ctx, 10*time.Millisecond, changed)
+}
+
+func (r *Router) pauseFor(ctx context.Context, backoff time.Duration, changed <-chan struct{}) error {
+	timer := time.NewTimer(backoff)
 	defer timer.Stop()
 	select {
 	case <-changed:
