@@ -240,8 +240,13 @@ func FuzzDecodeMessages(f *testing.F) {
 		c.encode(c.sample, &w)
 		f.Add(uint8(i), w.Bytes())
 	}
+	for i, c := range codecsWithRestoreFields() {
+		var w wire.Writer
+		c.encode(c.sample, &w)
+		f.Add(uint8(len(allMessageCodecs())+i), w.Bytes())
+	}
 	f.Fuzz(func(t *testing.T, kind uint8, b []byte) {
-		all := allMessageCodecs()
+		all := append(allMessageCodecs(), codecsWithRestoreFields()...)
 		c := all[int(kind)%len(all)]
 		m, err := c.decode(b)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -31,13 +32,14 @@ import (
 // Version 7 is version-5-stopped plus the topic "audit", which has all timestamp settings and a Kafka
 // config, and was once compacted. The directory version-8-killed is version-7-stopped plus the topic
 // "busy", after a power failure that left half of its records only in the journal. A stopped broker of
-// version 8 leaves version 7.
+// version 8 leaves version 7. Version 10 is version-7-stopped plus the restored topic "restored" and
+// the topic "restoring", whose restore has not finished.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 14)
+	require.Len(t, files, 16)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,6 +61,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					}
 					if strings.Contains(file, "version-8") {
 						requireEveryPartitionEndsAt(ctx, t, broker.Client(), "busy", 10)
+					}
+					if strings.Contains(file, "version-10") {
+						requireRestoredTopics(ctx, t, broker.Client())
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -135,6 +140,13 @@ func requireTopicWithKafkaConfigs(ctx context.Context, t *testing.T, client *sam
 	require.Equal(t, want.WithDefaults(1, false), topic.Config)
 	require.Equal(t, "compression.type=lz4\n", topic.KafkaConfigs)
 	require.True(t, topic.FormerlyCompacted)
+}
+
+func requireRestoredTopics(ctx context.Context, t *testing.T, client *samsa.Client) {
+	t.Helper()
+	requireOffsets(ctx, t, client, "restored", 10, 11, 3_000_000_000, 3_000_000_001)
+	require.Equal(t, map[partition.UUID]string{{1}: "", {2}: testMark}, cluster.Of(client).Router.Image().Restored)
+	require.EqualValues(t, 12, beginRestore(ctx, t, client, samsa.TopicConfig{Name: "restoring"}).load(partition.LoadRequest{}))
 }
 
 // unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
