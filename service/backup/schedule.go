@@ -58,8 +58,8 @@ func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error
 	if err := s.refresh(ctx); err != nil {
 		return err
 	}
-	if h := s.head.header; h.Number != before {
-		if before != 0 && h.Writer != s.id {
+	if h := s.head.header; s.head.number != before {
+		if before != 0 && s.head.number > before && h.Writer != s.id {
 			s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
 		}
 		s.recordCompletePoint(ctx, h)
