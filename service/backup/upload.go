@@ -14,7 +14,7 @@ import (
 const (
 	fetchBytes  = 1 << 20
 	extentBytes = 3 << 20 // an extent ends with the fetch that reaches this size
-	objectBytes = 7 << 20 // and so does an object
+	objectBytes = 5 << 20 // and so does an object
 )
 
 // An uploader packs the extents for one point into objects, and stores these in the background.
