@@ -95,22 +95,27 @@ func TestRestoreKeepsChosenReplicasThatFit(t *testing.T) {
 func TestRestoreOfEarlierPointAvoidsAllLaterOffsets(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.create(samsa.TopicConfig{Name: "orders"})
+		once := func() backup.Point { // with a full point each minute
+			p, err := backup.Once(f.ctx, f.client, f.store, backup.Config{Keep: 8 * time.Minute})
+			require.NoError(f, err)
+			return p
+		}
 		var times []time.Time
 		for i := range 5 {
 			f.send("orders", 0, fmt.Sprint("v", i))
-			times = append(times, f.once().Time)
-			time.Sleep(25 * time.Minute)
+			times = append(times, once().Time)
+			time.Sleep(25 * time.Second)
 		}
 		require.NoError(f, f.client.AddPartitions(f.ctx, "orders", 2))
 		f.send("orders", 1, "late")
-		time.Sleep(time.Hour)
-		f.once()
+		time.Sleep(time.Minute)
+		once()
 		require.NoError(f, f.client.DeleteTopic(f.ctx, "orders"))
-		f.once()
+		once()
 
 		for i, at := range times {
 			g := f.newCluster(1)
-			require.EqualValues(f, i+1, g.restore(backup.RestoreConfig{At: at.Add(time.Minute)}).Point.Number)
+			require.EqualValues(f, i+1, g.restore(backup.RestoreConfig{At: at.Add(time.Second)}).Point.Number)
 			require.Len(f, g.contents("orders", 0), i+1)
 			require.Equal(f, []samsa.Offset{5 + gap, 1 + gap}, []samsa.Offset{g.end("orders", 0).Offset, g.end("orders", 1).Offset})
 		}

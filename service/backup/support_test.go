@@ -42,10 +42,12 @@ func run(t *testing.T, test func(f *fixture)) {
 // newCluster returns a fixture with the same store and an empty cluster.
 func (f *fixture) newCluster(brokers int) *fixture {
 	other := *f
-	other.cluster = samsatest.SetupConfig(f.T, samsatest.Config{Brokers: brokers, Logger: slog.New(slog.NewTextHandler(f.logs, nil))})
+	other.cluster = samsatest.SetupConfig(f.T, samsatest.Config{Brokers: brokers, Logger: f.logger()})
 	other.client = other.cluster.Client()
 	return &other
 }
+
+func (f *fixture) logger() *slog.Logger { return slog.New(slog.NewTextHandler(f.logs, nil)) }
 
 func (f *fixture) create(cfgs ...samsa.TopicConfig) {
 	f.Helper()
