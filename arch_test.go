@@ -86,7 +86,7 @@ var allowedImports = map[string][]string{
 	"cmd":       {".", "internal/gaps", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
 
 	// The code that cmd/samsa shares with the commands of nested modules.
-	"internal/cli": {".", "log", "replica/datadir", "service/backup", "transport"},
+	"internal/cli": {".", "internal/topics", "log", "replica/datadir", "service/backup", "service/health", "transport"},
 
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/gaps", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},

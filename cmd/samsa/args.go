@@ -2,7 +2,6 @@ package main
 
 import (
 	"flag" //nolint:depguard // a program has flags
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,9 +11,9 @@ import (
 // findCommand returns the command that args name, or nil. It also returns the words that it read as
 // the command's name, and the remaining arguments. Flags may come before and between the words.
 func findCommand(args []string) (cmd *command, words, rest []string) {
-	args = joinSplitDateTimeArgs(args)
+	args = cli.JoinSplitTimes(args)
 	for i := 0; i < len(args) && len(words) < 2; i++ {
-		if name, ok := flagName(args[i]); ok {
+		if name, ok := cli.FlagName(args[i]); ok {
 			rest = append(rest, args[i])
 			if f := lookupAnyFlag(name); f != nil && !isBoolFlag(f) && !strings.Contains(args[i], "=") && i+1 < len(args) {
 				i++
@@ -44,21 +43,6 @@ func expandHelpAndVersion(args []string) []string {
 	return args
 }
 
-var flagSyntax = regexp.MustCompile(`^--?([a-zA-Z][^=]*)`)
-
-// flagName returns the name in -name, --name or -name=value.
-func flagName(arg string) (string, bool) {
-	if m := flagSyntax.FindStringSubmatch(arg); m != nil {
-		return m[1], true
-	}
-	return "", false
-}
-
-func isHelp(arg string) bool {
-	name, _ := flagName(arg)
-	return name == "h" || name == "help"
-}
-
 // lookupAnyFlag returns a flag of the given name from any command, or nil. All commands agree on
 // whether a flag takes a value.
 func lookupAnyFlag(name string) *flag.Flag {
@@ -68,21 +52,6 @@ func lookupAnyFlag(name string) *flag.Flag {
 		}
 	}
 	return nil
-}
-
-var splitTimePattern = regexp.MustCompile(`(^| )--?(from|until|to|before)[ =]\d{4}[-/]\d\d?[-/]\d\d? \d\d?:\d\d\S*$`)
-
-// joinSplitDateTimeArgs rejoins a date and time that the shell split because they were not quoted,
-// as in -from 2026-01-31 08:00.
-func joinSplitDateTimeArgs(args []string) (joined []string) {
-	for i, arg := range args {
-		if i > 0 && !strings.Contains(arg, " ") && splitTimePattern.MatchString(strings.Join(args[max(i-2, 0):i+1], " ")) {
-			joined[len(joined)-1] += " " + arg
-		} else {
-			joined = append(joined, arg)
-		}
-	}
-	return joined
 }
 
 // isFlagSet reports whether the command line has set the named flag.

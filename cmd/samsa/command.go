@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag" //nolint:depguard // a program has flags
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -67,6 +66,13 @@ var commands = []command{
 	{"dead drop", "GROUP [LETTER...]", "delete dead letters", needsCluster | needsConfirmation, dropDeadLetters},
 	{"produce", "TOPIC", "send each line of the input as a record", needsCluster, produceRecords},
 	{"consume", "TOPIC", "print the records of a topic", needsCluster, consumeRecords},
+	backupCommand("run"),
+	backupCommand("once"),
+	backupCommand("list"),
+	backupCommand("verify"),
+	backupCommand("restore"),
+	backupCommand("forget"),
+	{"skip", "", "leave out offsets in every partition, after a broker was restored from an old copy of its directory", needsConfirmation, skipOffsets},
 	{"dump", "DIR", "print the records in the directory of a partition, or in one segment or *.truncated file", 0, dumpRecords},
 	{"verify", "DIR", "check every byte of a partition, or of a stopped broker", 0, verifyLogs},
 	{"repair", "DIR", "give up the damaged part of a partition of a stopped broker", needsConfirmation, repairPartition},
@@ -117,15 +123,15 @@ func run(ctx context.Context, args []string, con cli.Console) int {
 	switch {
 	case cmd != nil:
 		return con.ReportError(cmd.run(ctx, rest, con))
-	case slices.ContainsFunc(args, isHelp) && len(words) > 0 && len(nextCommandWords(words[:1])) > 0:
+	case slices.ContainsFunc(args, cli.IsHelpFlag) && len(words) > 0 && len(nextCommandWords(words[:1])) > 0:
 		printGroupHelp(con.Out, words[0])
 		return 0
-	case len(args) == 0 || slices.ContainsFunc(args, isHelp):
+	case len(args) == 0 || slices.ContainsFunc(args, cli.IsHelpFlag):
 		printUsage(con.Out)
 		return 0
 	}
 	for _, arg := range rest {
-		if name, ok := flagName(arg); ok && lookupAnyFlag(name) == nil {
+		if name, ok := cli.FlagName(arg); ok && lookupAnyFlag(name) == nil {
 			return con.ReportError(cli.UsageError(fmt.Sprintf("no command has the flag -%s; samsa COMMAND -help lists the flags", name)))
 		}
 	}
@@ -170,10 +176,10 @@ func (cmd command) run(ctx context.Context, args []string, con cli.Console) erro
 // the command. The shared flags are stored in c and dialer.
 func (cmd command) newFlagSet(c *invocation, dialer *cli.Dialer) (*flagSet, func(*invocation) error) {
 	f := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
-	f.BoolVar(&c.JSON, "json", false, "print one JSON object a line")
+	f.BoolVar(&c.JSON, "json", false, cli.JSONFlagUsage)
 	action := cmd.defineFlags(f)
 	if cmd.traits&needsCluster != 0 {
-		f.DurationVar(&c.timeout, "timeout", 15*time.Second, "`time` to wait for the cluster")
+		f.DurationVar(&c.timeout, "timeout", cli.DefaultTimeout, "`time` to wait for the cluster")
 		dialer.DefineFlags(f)
 	}
 	if cmd.traits&needsConfirmation != 0 {
@@ -189,17 +195,10 @@ func (cmd command) newFlagSet(c *invocation, dialer *cli.Dialer) (*flagSet, func
 // parseArgs sets the flags and returns the positional arguments. Flags may also follow those
 // arguments.
 func (cmd command) parseArgs(f *flagSet, args []string) (positional []string, err error) {
-	f.SetOutput(io.Discard) // the caller prints the error
-	for {
-		if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
-			return nil, err
-		} else if err != nil {
-			return nil, cli.UsageError(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
-		}
-		if f.NArg() == 0 {
-			break
-		}
-		positional, args = append(positional, f.Arg(0)), f.Args()[1:]
+	if positional, err = cli.ParseFlags(f, args); errors.Is(err, flag.ErrHelp) {
+		return nil, err
+	} else if err != nil {
+		return nil, cli.UsageError(fmt.Sprintf("%s; samsa %s -help lists the flags", err, cmd.name))
 	}
 	if minArgs, maxArgs := cmd.argCount(); len(positional) < minArgs || len(positional) > maxArgs {
 		return nil, cli.UsageError(fmt.Sprintf("usage: samsa %s [flags]; samsa %s -help lists the flags", cmd.usage(), cmd.name))

@@ -108,6 +108,12 @@ func flagValueCompletions(f *flag.Flag) []string {
 	if enum, ok := f.Value.(interface{ names() []string }); ok {
 		return enum.names()
 	}
+	if f.Name == "gap" {
+		return []string{"none", "1000000000"}
+	}
+	if f.Name == "at" {
+		return []string{"10m", "1h", "24h"}
+	}
 	if slices.Contains([]string{"from", "until", "to", "before"}, f.Name) {
 		return []string{"start", "end", "now", "1h", "24h"}
 	}

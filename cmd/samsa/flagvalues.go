@@ -67,7 +67,7 @@ func (v sizeFlagValue) Set(text string) error {
 // warnOctalFlags calls warnOctal for each numeric flag in args, which f has parsed.
 func (c *invocation) warnOctalFlags(f *flagSet, args []string) {
 	for i := 0; i < len(args); i++ {
-		name, _ := flagName(args[i])
+		name, _ := cli.FlagName(args[i])
 		given := f.Lookup(name)
 		if given == nil || isBoolFlag(given) {
 			continue

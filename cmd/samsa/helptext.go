@@ -12,7 +12,7 @@ var helpTexts = map[string]helpText{
 		details: `Without flags, this is a local Kafka for development: in memory, at 127.0.0.1:9092, and the other commands reach it
 without -addr. Port 0 takes a free port. Addresses that other machines can reach need -certs, and -users for the
 Kafka port and the page.`,
-		examples: []string{"samsa serve", "samsa serve -dir data", "samsa serve -id 2 -dir data -voters 1=a:7070,2=b:7070,3=c:7070 -certs certs"},
+		examples: []string{"samsa serve", "samsa serve -dir data -backup /mnt/nfs/backups", "samsa serve -id 2 -dir data -voters 1=a:7070,2=b:7070,3=c:7070 -certs certs"},
 	},
 	"status": {
 		details: `Each problem comes with its remedy. The exit code is 3 if the cluster is unhealthy: it has a problem that is degraded
@@ -112,6 +112,18 @@ group's members first.`,
 	"consume": {
 		details:  `TOPIC may also be one partition, such as orders/3.`,
 		examples: []string{"samsa consume orders -last 10", "samsa consume orders -from 1h -until now -key ann", "samsa consume orders/3 -from 743"},
+	},
+	"backup run":     backupHelp("run"),
+	"backup once":    backupHelp("once"),
+	"backup list":    backupHelp("list"),
+	"backup verify":  backupHelp("verify"),
+	"backup restore": backupHelp("restore"),
+	"backup forget":  backupHelp("forget"),
+	"skip": {
+		details: `An old copy lacks the newest records, and would give their offsets to new ones. A consumer that keeps its offsets
+elsewhere, as with sqloffsets, would then miss those. Run this before the application starts. No record is deleted. If
+you have an archive, use samsa backup restore instead.`,
+		examples: []string{"samsa skip -dir data", "samsa skip -addr a:7070"},
 	},
 	"dump":   {examples: []string{"samsa dump data/orders-0"}},
 	"verify": {examples: []string{"samsa verify data"}},

@@ -22,6 +22,9 @@ import (
 // DefaultAddr is the address at which samsa serve listens if it is given none.
 const DefaultAddr = "127.0.0.1:7070"
 
+// DefaultTimeout is the default of -timeout.
+const DefaultTimeout = 15 * time.Second
+
 // A Dialer holds the connection flags and connects to the cluster.
 type Dialer struct {
 	addrs         string
@@ -35,6 +38,9 @@ func (n *Dialer) DefineFlags(f Flags) {
 	f.StringVar(&n.tlsDir, "tls", os.Getenv("SAMSA_TLS"), "`directory` with tls.crt, tls.key and ca.crt; or SAMSA_TLS. Without it, only this machine is reached")
 	f.StringVar(&n.tlsServerName, "broker-name", os.Getenv("SAMSA_BROKER_NAME"), "`name` in the certificate of each broker, if it is not the host; or SAMSA_BROKER_NAME")
 }
+
+// HasAddrFlag reports whether -addr has overridden SAMSA_ADDR.
+func (n *Dialer) HasAddrFlag() bool { return n.addrs != os.Getenv("SAMSA_ADDR") }
 
 const errNoAddr = UsageError("which cluster? Give the address of a broker with -addr, or in SAMSA_ADDR")
 

@@ -1,0 +1,152 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+// listedPoints is the number of points that list shows without -all, and maxListedDamage the number of
+// damaged objects that verify shows without -json.
+const (
+	listedPoints    = 20
+	maxListedDamage = 20
+)
+
+func (p Program) listCommand() Command {
+	return Command{
+		Name: "list", Summary: "list the newest points of an archive",
+		Details: `Each complete point can be restored. A partial one was made during a long copy, or while a partition was offline. The
+exit code is 3 if a listed point is damaged.`,
+		Examples: []string{"backups", "backups -all"},
+		DefineFlags: func(f cli.Flags) Action {
+			openStore := p.defineStoreFlags(f)
+			var all bool
+			f.BoolVar(&all, "all", false, fmt.Sprintf("list all points instead of the newest %d", listedPoints))
+			return func(ctx context.Context, con *cli.Console, archive string) error {
+				store, err := openStore(archive)
+				if err != nil {
+					return err
+				}
+				return p.list(ctx, con, store, all)
+			}
+		},
+	}
+}
+
+func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store, all bool) error {
+	var points []backup.Point
+	var damage []string
+	more := false
+	for point, err := range backup.Points(ctx, store) {
+		if more = !all && len(points) == listedPoints; more {
+			break
+		}
+		switch {
+		case errors.Is(err, backup.ErrDamaged):
+			damage = append(damage, Explain(err).Error())
+		case err != nil:
+			return Explain(err)
+		default:
+			points = append(points, point)
+		}
+		con.ShowProgress("read %s", cli.Plural(len(points), "point"))
+	}
+	if len(points)+len(damage) == 0 {
+		return emptyArchiveError(store)
+	}
+	err := cli.PrintList(con, points, []any{"POINT", "TIME", "AGE", "STATE", "TOPICS", "GROUPS", "RECORDS", "SIZE", "CLUSTER"}, func(p backup.Point) []any {
+		state := "complete"
+		if p.Partial {
+			state = "partial"
+		}
+		return []any{p.Number, formatTime(p.Time), formatAge(p.Time), state, p.Topics, p.Groups, p.Records, cli.FormatSize(p.Bytes), p.Cluster}
+	})
+	if more && con.CanClearScreen {
+		con.PrintInfo("-all also lists the older points")
+	}
+	if err == nil && len(damage) > 0 {
+		damage = append(damage[:min(len(damage), maxListedDamage)], p.commandLine("verify")+" names the newest point that can be restored")
+		return cli.ProblemFoundError(strings.Join(damage, "\n"))
+	}
+	return err
+}
+
+func emptyArchiveError(store backup.Store) error {
+	return fmt.Errorf("the archive %s has no points; check its name, and that its volume is mounted", store)
+}
+
+func (p Program) verifyCommand() Command {
+	return Command{
+		Name: "verify", Summary: "check an archive, and name the newest point that can be restored",
+		Details: `It checks the points, and that all their data exists. -deep also reads that data. The exit code is 3 if the archive is
+damaged, or has no complete point.`,
+		Examples: []string{"backups", "backups -deep"},
+		DefineFlags: func(f cli.Flags) Action {
+			openStore := p.defineStoreFlags(f)
+			var cfg backup.VerifyConfig
+			f.BoolVar(&cfg.Deep, "deep", false, "read every byte, and check its checksum")
+			return func(ctx context.Context, con *cli.Console, archive string) error {
+				store, err := openStore(archive)
+				if err != nil {
+					return err
+				}
+				cfg.Progress = (&monitor{con: con}).progress
+				result, err := backup.Verify(ctx, store, cfg)
+				switch {
+				case errors.Is(err, backup.ErrEmpty), err == nil && result.Points == 0:
+					return emptyArchiveError(store)
+				case ctx.Err() != nil:
+					return errors.New("interrupted before the archive was checked")
+				case err != nil && len(result.Damage) == 0 && !errors.Is(err, backup.ErrIncomplete):
+					return Explain(err)
+				}
+				return p.printVerification(con, result, cfg.Deep)
+			}
+		},
+	}
+}
+
+// verificationJSON is backup.Verification with the errors as text.
+type verificationJSON struct {
+	backup.Verification
+	Damage []damageJSON
+}
+
+type damageJSON struct{ Object, Error string }
+
+func (p Program) printVerification(con *cli.Console, v backup.Verification, deep bool) error {
+	out := verificationJSON{v, []damageJSON{}}
+	for _, d := range v.Damage {
+		out.Damage = append(out.Damage, damageJSON{d.Object, Explain(d.Err).Error()})
+	}
+	err := con.PrintJSONOrTable(out, func(row func(...any)) {
+		for _, d := range out.Damage[:min(len(out.Damage), maxListedDamage)] {
+			row(d.Object + ": " + d.Error)
+		}
+		if n := len(out.Damage) - maxListedDamage; n > 0 {
+			row(fmt.Sprintf("and %d more; -json lists all", n))
+		}
+		checked := fmt.Sprintf("checked %s with %s of data", cli.Plural(v.Points, "point"), cli.FormatSize(v.Bytes))
+		if !deep {
+			checked += "; -deep also reads the data"
+		}
+		row(checked)
+		if v.Usable.Number != 0 {
+			row("the newest usable one is " + describePoint(v.Usable))
+		}
+	})
+	switch restore := p.commandLine("restore"); {
+	case err != nil:
+		return err
+	case v.Usable.Number == 0:
+		return cli.ProblemFoundError(fmt.Sprintf("no point is complete and intact; %s -partial restores what is left", restore))
+	case len(v.Damage) > 0:
+		return cli.ProblemFoundError(fmt.Sprintf("the archive is damaged; %s -point %d restores the newest usable point", restore, v.Usable.Number))
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package backupcmd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+// defineStoreFlags returns the function that opens the argument ARCHIVE.
+func (p Program) defineStoreFlags(f cli.Flags) func(archive string) (backup.Store, error) {
+	if p.Store == nil {
+		return OpenDir
+	}
+	return p.Store(f)
+}
+
+// urlScheme also matches a URL that has lost a slash, but not a drive letter.
+var urlScheme = regexp.MustCompile(`^\s*([a-zA-Z][a-zA-Z0-9+.-]+):/`)
+
+// OpenDir returns the store in a directory. It refuses a URL, which would otherwise name a local directory
+// such as "s3:". Its errors do not repeat a URL, because one may contain credentials.
+func OpenDir(path string) (backup.Store, error) {
+	switch m := urlScheme.FindStringSubmatch(path); {
+	case m != nil && strings.EqualFold(m[1], "s3"):
+		return nil, cli.UsageError("this program keeps archives only in directories; for s3:// use samsa-s3, which has the same backup commands:\n" +
+			"go install github.com/samsalog/samsa/service/backup/s3/cmd/samsa-s3@latest")
+	case m != nil:
+		return nil, cli.UsageError(fmt.Sprintf("%s:// is no kind of archive; give the path of a directory", m[1]))
+	case strings.TrimSpace(path) == "":
+		return nil, cli.UsageError("the archive's name is empty; give the path of a directory")
+	}
+	return backup.Dir(path), nil
+}
+
+// CheckSeparate returns an error if an archive's directory is inside a broker's data directory, or is the
+// same. Neither needs to exist.
+func CheckSeparate(archive, dataDir string) error {
+	if rel, err := filepath.Rel(resolvePath(dataDir), resolvePath(archive)); err == nil && filepath.IsLocal(rel) {
+		return cli.UsageError(fmt.Sprintf("the archive %s is inside the data directory %s, and would be lost with it; keep it on another disk", archive, dataDir))
+	}
+	return nil
+}
+
+// resolvePath returns an absolute path in which the part that exists has no symbolic links.
+func resolvePath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	parent := filepath.Dir(path)
+	if _, err := os.Stat(path); parent == path || !os.IsNotExist(err) {
+		return path
+	}
+	return filepath.Join(resolvePath(parent), filepath.Base(path))
+}

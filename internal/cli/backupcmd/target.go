@@ -1,0 +1,161 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/replica/datadir"
+)
+
+// A target is the cluster on which a command works: a running one, or a broker that the command itself
+// opens in a stopped broker's directory.
+type target struct {
+	timeout time.Duration
+	dialer  cli.Dialer
+	source  func(context.Context) (*samsa.Client, error) // replaces dialer, if it is not nil
+
+	dir       string
+	mayCreate bool           // dir need not be a broker's directory yet
+	id        samsa.BrokerID // 0 for the ID in dir, or the default
+}
+
+// defineClusterFlags registers the flags that name a running cluster.
+func (p Program) defineClusterFlags(f cli.Flags) *target {
+	t := new(target)
+	f.DurationVar(&t.timeout, "timeout", cli.DefaultTimeout, "`time` to wait for the cluster")
+	if p.Source != nil {
+		t.source = p.Source(f)
+	} else {
+		t.dialer.DefineFlags(f)
+	}
+	return t
+}
+
+// defineClusterOrDirFlags also registers -dir, if the cluster is Samsa's.
+func (p Program) defineClusterOrDirFlags(f cli.Flags) *target {
+	t := p.defineClusterFlags(f)
+	if p.Source == nil {
+		f.Func("dir", "data `directory` of a single broker that is stopped, instead of a running cluster", func(text string) error {
+			if t.dir = text; text == "" { // an unset variable in a script must not select the cluster in SAMSA_ADDR
+				return errors.New("give the path of a directory")
+			}
+			return nil
+		})
+	}
+	return t
+}
+
+// defineCreateFlags lets -dir name a directory that is empty or missing.
+func (t *target) defineCreateFlags(f cli.Flags) {
+	t.mayCreate = true
+	f.Func("id", "the `number` of the broker that will use an empty -dir (default 1)", func(text string) error {
+		id, err := strconv.ParseInt(text, 10, 32)
+		if t.id = samsa.BrokerID(id); err != nil || id < 1 {
+			return errors.New("give a broker ID, such as 1")
+		}
+		return nil
+	})
+}
+
+// validate checks the flags. archive is empty if the command has none.
+func (t *target) validate(archive string) error {
+	switch {
+	case t.dir == "" && t.id != 0:
+		return cli.UsageError("-id is the ID of the broker in -dir; give both or neither")
+	case t.dir == "":
+		return nil
+	case t.dialer.HasAddrFlag():
+		return cli.UsageError("-dir names a stopped broker, and -addr a running one; give one of them")
+	case archive != "" && !urlScheme.MatchString(archive):
+		return CheckSeparate(archive, t.dir)
+	}
+	return nil
+}
+
+// withClient calls do with a client of the cluster.
+func (t *target) withClient(ctx context.Context, con *cli.Console, do func(*samsa.Client) error) error {
+	if t.dir != "" {
+		broker, err := t.openBroker(ctx)
+		if err != nil {
+			return err
+		}
+		err = do(broker.Client())
+		return errors.Join(cmp.Or(broker.Err(), err), broker.Close())
+	}
+	client, err := t.dial(ctx, con)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(client), client.Close())
+}
+
+func (t *target) dial(ctx context.Context, con *cli.Console) (*samsa.Client, error) {
+	if t.source == nil {
+		return t.dialer.Dial(ctx, con, t.timeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	return t.source(ctx)
+}
+
+// openBroker opens a broker without a network in t.dir, and waits until it is ready.
+func (t *target) openBroker(ctx context.Context) (*samsa.Broker, error) {
+	id, err := t.inspectDir(ctx)
+	if errors.Is(err, samsa.ErrLocked) {
+		return nil, fmt.Errorf("a broker is running in %s; stop it, or give its address with -addr instead of -dir", t.dir)
+	} else if err != nil {
+		return nil, err
+	}
+	broker, err := samsa.Open(ctx, samsa.Config{ID: cmp.Or(t.id, id), Dir: t.dir})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	if err = broker.Ready(ctx); err == nil && len(broker.Client().Cluster().Brokers) > 1 {
+		err = t.notSingleError()
+	}
+	if err != nil {
+		return nil, errors.Join(err, broker.Close())
+	}
+	return broker, nil
+}
+
+// inspectDir returns the ID of the directory's broker, or 0 if it has none yet. It refuses the directory
+// of a cluster's member, which must not be opened without the others.
+func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
+	stopped, err := datadir.ReadStoppedBrokerDir(log.OS(), t.dir)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return 0, err
+	case stopped == nil && t.mayCreate:
+		return 0, nil
+	case stopped == nil:
+		return 0, fmt.Errorf("%s is not a broker's data directory; give -dir the directory that has the file \"broker\"", t.dir)
+	}
+	plan, err := samsa.PlanRecovery(ctx, samsa.RecoveryConfig{Dirs: []string{t.dir}}) // only reads
+	switch {
+	case err == nil && (plan.Founder == 0 || len(plan.FormerVoters) > 0):
+		return 0, t.notSingleError()
+	case err == nil, errors.Is(err, samsa.ErrLocked), errors.Is(err, samsa.ErrCorrupt), ctx.Err() != nil:
+		return plan.Founder, errors.Unwrap(err)
+	}
+	// The directory has no metadata: its broker had no vote, or was killed during its first start.
+	inventory, err := stopped.Inventory()
+	if err == nil && len(inventory.Replicas) > 0 {
+		err = t.notSingleError()
+	}
+	return inventory.Broker, err
+}
+
+func (t *target) notSingleError() error {
+	return fmt.Errorf("%s belongs to a cluster of several brokers; start them, and give -addr instead of -dir", t.dir)
+}
