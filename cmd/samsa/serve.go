@@ -46,12 +46,18 @@ type server struct {
 	tlsConfig *tls.Config // for the Kafka port and the page; nil without -certs
 	probes    probes
 	broker    *samsa.Broker
+
+	gate         *recoveryGate               // nil without -backup
+	finishBackup func(context.Context) error // nil until the backup runs
 }
 
 // run starts the server, and stops it when c is interrupted or a part fails. The options must be
 // complete.
 func (s *server) run(c *invocation) error {
 	s.logger = s.newLogger(c)
+	if s.backup.store != nil {
+		s.gate = newRecoveryGate()
+	}
 	if err := s.loadCredentials(); err != nil {
 		return err
 	}
@@ -77,39 +83,50 @@ func (s *server) run(c *invocation) error {
 		<-s.broker.Done()
 		stop(s.broker.Err())
 	}()
-	s.probes.attach(s.broker)
+	s.probes.attach(s.broker, s.gate)
 	if s.page.listener != nil {
-		defer serveHTTP(s.page, pageHandler(s.broker, &s.probes, s.users, s.logger), s.tlsConfig, s.logger, stop)()
+		defer serveHTTP(s.page, pageHandler(s.broker, s.gate, &s.probes, s.users, s.logger), s.tlsConfig, s.logger, stop)()
 	}
 
 	err := s.serve(ctx, c)
 	if c.interruptCtx.Err() == nil {
 		err = cmp.Or(err, context.Cause(ctx))
 	}
+	s.gate.decide(errRecovering) // releases the requests that still wait
 	shutdownErr := s.shutDownBroker()
 	return errors.Join(cmp.Or(s.broker.Err(), err), shutdownErr)
 }
 
-// serve announces the broker, and serves Kafka clients from the time that it is ready until ctx
-// ends. Clients that connect earlier wait in the listen queue, so none sees a cluster without an ID.
+// serve announces the broker, and serves Kafka clients from the time that it is ready and has recovered
+// until ctx ends. Clients that connect earlier wait in the listen queue, so none sees a cluster without
+// an ID, or without its topics.
 func (s *server) serve(ctx context.Context, c *invocation) error {
 	if err := s.printAddresses(c); err != nil {
 		return err
 	}
-	if s.awaitReady(ctx) {
-		if s.kafka.listener != nil {
-			listener, err := kafka.Listen(s.kafkaConfig())
-			if err != nil {
-				return err
-			}
-			defer func() { _ = listener.Close() }()
-		}
-		if err := c.PrintJSONOrTable(struct{ Ready bool }{true}, func(row func(...any)) { row("ready") }); err != nil {
+	defer s.probes.stopping.Store(true)
+	if !s.awaitReady(ctx) {
+		return nil
+	}
+	if s.backup.store != nil {
+		if err := s.recoverFromBackup(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
-		<-ctx.Done()
+		s.gate.decide(nil)
+		s.finishBackup = s.startBackup()
 	}
-	s.probes.stopping.Store(true)
+	if s.kafka.listener != nil {
+		listener, err := kafka.Listen(s.kafkaConfig())
+		if err != nil {
+			return err
+		}
+		defer func() { _ = listener.Close() }()
+	}
+	if err := c.PrintJSONOrTable(struct{ Ready bool }{true}, func(row func(...any)) { row("ready") }); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	s.probes.stopping.Store(true) // before the Kafka port closes
 	return nil
 }
 
@@ -164,7 +181,7 @@ func (s *server) openBroker() error {
 		return err
 	}
 	cfg := s.brokerConfig()
-	cfg.Transport, cfg.Logger = transport, s.logger
+	cfg.Transport, cfg.Logger, cfg.Authorize = transport, s.logger, s.gate.guard(cfg.Authorize)
 	// An interrupt takes effect once the broker is open, so that it leaves a clean directory.
 	if s.broker, err = samsa.Open(context.Background(), cfg); err != nil {
 		return errors.New(strings.ReplaceAll(err.Error(), "Config.BrokerName", "-broker-name"))
@@ -204,13 +221,23 @@ func (s *server) awaitReady(ctx context.Context) bool {
 
 func (s *server) shutDownBroker() error {
 	s.logger.Info("broker shutting down", "broker", s.id)
-	ctx := context.Background()
-	if s.shutdownTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, s.shutdownTimeout)
+	ctx, cancel := withOptionalTimeout(s.shutdownTimeout)
+	defer cancel()
+	var backupErr error
+	if s.finishBackup != nil {
+		firstHalf, cancel := withOptionalTimeout(s.shutdownTimeout / 2)
 		defer cancel()
+		backupErr = s.finishBackup(firstHalf)
 	}
-	return s.broker.Shutdown(ctx)
+	return errors.Join(backupErr, s.broker.Shutdown(ctx))
+}
+
+// withOptionalTimeout returns a context that ends after d, unless d is not positive.
+func withOptionalTimeout(d time.Duration) (context.Context, context.CancelFunc) {
+	if d <= 0 {
+		return context.WithCancel(context.Background())
+	}
+	return context.WithTimeout(context.Background(), d)
 }
 
 // serverAddresses is the JSON form of the start-up message. A port that is off has no address.
@@ -221,11 +248,12 @@ type serverAddresses struct {
 	Kafka  string
 	Page   string // a URL
 	Health string // the URL below which /live, /ready and /metrics are served
+	Backup string `json:",omitempty"` // the archive's directory
 }
 
 func (s *server) printAddresses(c *invocation) error {
 	a := serverAddresses{ID: s.id, Dir: s.dir, Addr: s.native.advertise, Kafka: s.kafka.advertise, Page: baseURL(s.page, s.tlsConfig != nil)}
-	a.Health = cmp.Or(baseURL(s.health, false), a.Page)
+	a.Health, a.Backup = cmp.Or(baseURL(s.health, false), a.Page), s.backup.archive
 	return c.PrintJSONOrTable(a, func(row func(...any)) {
 		if a.Dir == "" {
 			row(fmt.Sprintf("broker %d, in memory; -dir keeps the data", a.ID))
@@ -237,6 +265,9 @@ func (s *server) printAddresses(c *invocation) error {
 		row("  page", cmp.Or(a.Page, off))
 		if a.Health != "" {
 			row("  metrics", a.Health+"/metrics")
+		}
+		if a.Backup != "" {
+			row("  backup", a.Backup)
 		}
 	})
 }

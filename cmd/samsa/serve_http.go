@@ -23,11 +23,18 @@ type probes struct {
 	stopping atomic.Bool
 }
 
-// attach makes the probes report on a broker.
-func (p *probes) attach(broker *samsa.Broker) {
+// attach makes the probes report on a broker, which is not ready until the gate is open.
+func (p *probes) attach(broker *samsa.Broker, gate *recoveryGate) {
 	mux := http.NewServeMux()
 	mux.Handle("GET /live", ops.Live(broker))
-	mux.Handle("GET /ready", ops.Ready(broker))
+	ready := ops.Ready(broker)
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+		if err := gate.check(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		ready.ServeHTTP(w, r)
+	})
 	mux.Handle("GET /metrics", ops.Metrics(ops.MetricsConfig{Broker: broker, AllGroups: true}))
 	p.running.Store(mux)
 }
@@ -48,10 +55,10 @@ func (p *probes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // pageHandler serves the page and the probes. Each visitor may change the cluster, as each client
 // of the Kafka port may. users is nil if there is no login.
-func pageHandler(broker *samsa.Broker, probes http.Handler, users *usersFile, logger *slog.Logger) http.Handler {
+func pageHandler(broker *samsa.Broker, gate *recoveryGate, probes http.Handler, users *usersFile, logger *slog.Logger) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/{$}", page.New(page.Config{
-		Client: broker.Client(), Broker: broker, EnableSend: true, Allow: func(*http.Request, page.Action) error { return nil },
+		Client: broker.Client(), Broker: broker, EnableSend: true, Allow: func(*http.Request, page.Action) error { return gate.check() },
 	}))
 	mux.Handle("/", probes)
 	if users == nil {

@@ -35,6 +35,7 @@ type serveOptions struct {
 	voters             brokerAddrs
 	voterOnly          bool
 	disableSelfHealing bool
+	backup             backupOptions
 
 	native, kafka, page, health endpoint
 	kafkaPeers                  brokerAddrs
@@ -64,6 +65,7 @@ func (o *serveOptions) defineFlags(f *flagSet) {
 	f.Var(&o.voters, "voters", "the cluster's voters, as a `list` such as 1=a:7070,2=b:7070,3=c:7070 (default this broker alone)")
 	f.BoolVar(&o.voterOnly, "voter-only", false, "vote, but hold no partitions")
 	f.BoolVar(&o.disableSelfHealing, "disable-self-healing", false, "leave lost votes and the balance of leaders to an operator")
+	o.backup.defineFlags(f)
 
 	f.StringVar(&o.native.listen, o.native.flag, "", "`address` for brokers, Go clients and the other commands (default the advertised address, or "+defaultNativeAddr+")")
 	f.StringVar(&o.native.advertise, o.native.advertiseFlag, "", "`address` at which others reach -listen (default this broker's entry in -voters, or -listen)")
@@ -125,10 +127,13 @@ func setFlagsFromEnvironment(f *flagSet, environ []string) (unknown []string, er
 	return unknown, nil
 }
 
-// complete fills in the defaults that depend on other flags, and validates the result. It does no
-// I/O, so a refused configuration never opens a port.
+// complete fills in the defaults that depend on other flags, and validates the result. It opens no
+// port and writes no file, so a refused configuration has no effect.
 func (o *serveOptions) complete() error {
 	err := o.validateBroker()
+	if err == nil {
+		err = o.backup.complete(o.dir)
+	}
 	if err == nil {
 		err = o.completeEndpoints()
 	}

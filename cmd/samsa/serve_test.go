@@ -54,6 +54,14 @@ func clearServeVariables(t testing.TB) {
 // startServe runs samsa serve, and returns once it has printed its addresses.
 func startServe(t testing.TB, args ...string) *servedBroker {
 	t.Helper()
+	return startServeFunc(t, func(ctx context.Context, con cli.Console) int {
+		return run(ctx, slices.Concat(onFreePorts, []string{"-json"}, args), con)
+	})
+}
+
+// startServeFunc is startServe for a function that runs a server with -json.
+func startServeFunc(t testing.TB, serve func(context.Context, cli.Console) (exitCode int)) *servedBroker {
+	t.Helper()
 	clearServeVariables(t)
 	ctx, interrupt := context.WithTimeout(context.Background(), 2*time.Minute)
 	r, w, err := os.Pipe()
@@ -61,7 +69,7 @@ func startServe(t testing.TB, args ...string) *servedBroker {
 	b := &servedBroker{t: t, interrupt: interrupt, output: json.NewDecoder(r)}
 	b.exitCode = sync.OnceValue(func() int {
 		defer w.Close()
-		return run(ctx, slices.Concat(onFreePorts, []string{"-json"}, args), cli.Console{Out: w, Err: b})
+		return serve(ctx, cli.Console{Out: w, Err: b})
 	})
 	go b.exitCode()
 	t.Cleanup(func() { b.stop(); r.Close() })
