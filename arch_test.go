@@ -82,7 +82,7 @@ var allowedImports = map[string][]string{
 
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":   {".", "internal/gaps", "internal/topics", "service/handle", "service/health"},
-	"examples":  {".", "service", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
+	"examples":  {".", "service", "service/backup", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
 	"cmd":       {".", "internal/gaps", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
 
 	// The code that cmd/samsa shares with the commands of nested modules.

@@ -2,20 +2,28 @@
 // once, even though the worker repeatedly fails in the middle of a transaction.
 //
 //	cd examples/money && go run .
+//
+// With -dir, it is a service that reads transfers from standard input, and backs its broker up. Kill it,
+// delete the broker's directory, and start it again:
+//
+//	echo '{"From":"ann","To":"bob","Cents":5}' | go run . -dir data -db books.db -backup backups
 package main
 
 import (
 	"context"
 	"database/sql"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"math/rand/v2"
+	"time"
 
 	_ "modernc.org/sqlite"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/offsets/sqloffsets"
+	"github.com/samsalog/samsa/service/backup"
 )
 
 // A Transfer moves money between two accounts. It is stored as a record's JSON value.
@@ -29,13 +37,20 @@ var (
 	errSimulatedCrash = errors.New("the power has failed")
 )
 
+var (
+	dir      = flag.String("dir", "", "run as a service, with the broker's data in this directory")
+	dbFile   = flag.String("db", "books.db", "the service's database file")
+	archive  = flag.String("backup", "backups", "the directory for the service's backup")
+	interval = flag.Duration("interval", 10*time.Second, "the time between the points of the backup")
+)
+
 func main() {
+	if flag.Parse(); *dir != "" {
+		serve(*dir, *dbFile, backup.Dir(*archive), *interval)
+		return
+	}
 	ctx := context.Background()
-	db, err := sql.Open("sqlite", "file:books?mode=memory&cache=shared")
-	check(err)
-	_, err = db.ExecContext(ctx, "CREATE TABLE entries (account text, cents bigint)")
-	check(err)
-	check(sqloffsets.New(db, "books").CreateTable(ctx))
+	db := openBooks(ctx, "file:books?mode=memory&cache=shared")
 	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
 	check(err)
 	client := broker.Client()
@@ -64,7 +79,7 @@ func main() {
 }
 
 // runWorker applies transfers to the database until it holds total of them. To simulate a crash,
-// one transaction in ten fails with errSimulatedCrash. A real service would run until ctx is done.
+// one transaction in ten fails with errSimulatedCrash.
 func runWorker(ctx context.Context, client *samsa.Client, db *sql.DB, total int) error {
 	offsets := sqloffsets.New(db, "books")
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: "books", Topics: []string{transfers.Name}, ExternalOffsets: offsets})
@@ -74,7 +89,7 @@ func runWorker(ctx context.Context, client *samsa.Client, db *sql.DB, total int)
 		check(err)
 		applied := 0
 		err := offsets.Do(ctx, t.Record, func(tx *sql.Tx) error { // Do commits the entries and the offset atomically.
-			_, err := tx.ExecContext(ctx, "INSERT INTO entries VALUES ($1, $2), ($3, $4)", t.Value.From, -t.Value.Cents, t.Value.To, t.Value.Cents)
+			err := book(ctx, tx, t.Value)
 			if rand.N(10) == 0 {
 				return errSimulatedCrash
 			}
@@ -85,6 +100,22 @@ func runWorker(ctx context.Context, client *samsa.Client, db *sql.DB, total int)
 		}
 	}
 	return nil
+}
+
+// openBooks opens the database, and creates its tables.
+func openBooks(ctx context.Context, name string) *sql.DB {
+	db, err := sql.Open("sqlite", name)
+	check(err)
+	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS entries (account text, cents bigint)")
+	check(err)
+	check(sqloffsets.New(db, "books").CreateTable(ctx))
+	return db
+}
+
+// book writes the two entries of a transfer.
+func book(ctx context.Context, tx *sql.Tx, t Transfer) error {
+	_, err := tx.ExecContext(ctx, "INSERT INTO entries VALUES ($1, $2), ($3, $4)", t.From, -t.Cents, t.To, t.Cents)
+	return err
 }
 
 func check(err error) {

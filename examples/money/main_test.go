@@ -1,10 +1,12 @@
 package main
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"testing"
 
+	"github.com/samsalog/samsa/service/backup"
 	"github.com/stretchr/testify/require"
 )
 
@@ -13,6 +15,11 @@ import (
 func TestMain(m *testing.M) {
 	if os.Getenv("MONEY") == "run" {
 		main()
+		return
+	}
+	if step := os.Getenv("MONEY_HANG"); step != "" {
+		flag.Parse()
+		serve(*dir, *dbFile, hangingStore{backup.Dir(*archive), step}, *interval)
 		return
 	}
 	os.Exit(m.Run())
