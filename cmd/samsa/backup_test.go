@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/transport"
 	"github.com/samsalog/samsa/transport/tcp"
@@ -134,6 +135,7 @@ func TestBackupCommandsRejectBadInputWithoutCreatingFiles(t *testing.T) {
 }
 
 func TestBackupListShowsTheNewestPointsAndDamage(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
 		points := archiveOrders(t, strings.Split("abcdefghijklmnopqrstu", "")...)
 		newest := points[20]
