@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 )
 
 // Package storetest runs the conformance suite on Dir.
@@ -229,15 +230,19 @@ func TestDirExplainsMissingHardLinks(t *testing.T) {
 	}
 }
 
-// BenchmarkDirCreate compares the store with one file that is synced at the end.
+// BenchmarkDirCreate compares four uploads at once, as a backup makes them, with one file
+// that is synced at the end.
 func BenchmarkDirCreate(b *testing.B) {
 	data := make([]byte, 8<<20)
 	b.Run("store", func(b *testing.B) {
 		d := Dir(b.TempDir())
 		b.SetBytes(int64(len(data)))
-		for i := 0; b.Loop(); i++ {
-			require.NoError(b, d.Create(b.Context(), fmt.Sprint("data/", i), data))
+		var uploads errgroup.Group
+		uploads.SetLimit(4)
+		for i := range b.N {
+			uploads.Go(func() error { return d.Create(b.Context(), fmt.Sprint("data/", i), data) })
 		}
+		require.NoError(b, uploads.Wait())
 	})
 	b.Run("file", func(b *testing.B) {
 		f, err := os.Create(filepath.Join(b.TempDir(), "file"))
