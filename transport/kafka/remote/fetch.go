@@ -14,8 +14,11 @@ import (
 // groups.
 var errMismatchedResponse = errors.New("the answer of Kafka does not fit the request")
 
-// readCommitted is Kafka's READ_COMMITTED isolation level.
-const readCommitted = 1
+// Kafka's isolation levels.
+const (
+	readUncommitted = 0
+	readCommitted   = 1
+)
 
 // fetchRecords fetches records up to the last stable offset, that is, up to the first open
 // transaction.

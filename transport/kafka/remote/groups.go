@@ -243,6 +243,9 @@ func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) 
 			if c := toSamsaErrorCode(p.ErrorCode); c != partition.OK {
 				result.Code = c
 			}
+			if len(stringOrEmpty(p.Metadata)) > offsets.MaxMetadata { // the client could not decode the response, and would retry for ever
+				result.Code = partition.BatchTooLarge
+			}
 			if p.Offset >= 0 {
 				id := partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}
 				found[id] = offsets.Commit{Offset: log.Offset(p.Offset), Epoch: log.Epoch(p.LeaderEpoch), Metadata: stringOrEmpty(p.Metadata)}

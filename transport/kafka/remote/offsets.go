@@ -30,7 +30,7 @@ func (l *clusterConn) leaderOf(id partition.ID) (*kgo.Broker, partition.State, e
 
 // listOffset returns the offset of the first record whose timestamp is at least the given one, or
 // -1 if there is none. It also accepts latestTimestamp and earliestTimestamp.
-func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp int64) (log.Offset, partition.Code, error) {
+func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp int64, isolation int8) (log.Offset, partition.Code, error) {
 	b, _, err := l.leaderOf(id)
 	if err != nil {
 		return -1, partition.Internal, err
@@ -40,7 +40,7 @@ func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp
 	t.Topic, p.Partition, p.Timestamp = l.metadata.topicName(id.Topic), int32(id.Partition), timestamp
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	req.IsolationLevel = readCommitted
+	req.IsolationLevel = isolation
 	resp, err := sendRequest[*kmsg.ListOffsetsResponse](ctx, b, req)
 	if err != nil {
 		return -1, partition.Internal, err
@@ -56,21 +56,29 @@ func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp
 
 // offsetRange returns the start offset and the last stable offset of a partition.
 func (l *clusterConn) offsetRange(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
-	start, c, err = l.listOffset(ctx, id, earliestTimestamp)
+	start, c, err = l.listOffset(ctx, id, earliestTimestamp, readCommitted)
 	if err == nil && c == partition.OK {
-		end, c, err = l.listOffset(ctx, id, latestTimestamp)
+		end, c, err = l.listOffset(ctx, id, latestTimestamp, readCommitted)
 	}
 	return start, end, c, err
 }
 
 // partitionInfo describes a partition. It does not know the followers' positions, so it reports
 // in-sync followers at the high watermark and all others at -1.
+//
+// End equals HighWatermark, the last stable offset, unless r.Size asks for the slower response. Then
+// it includes the records that an open transaction hides.
 func (l *clusterConn) partitionInfo(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
 	s := l.metadata.partitionState(r.ID)
 	result := partition.InfoResponse{Epoch: s.Epoch, Leader: s.Leader}
 	var err error
-	result.Start, result.HighWatermark, result.Code, err = l.offsetRange(ctx, r.ID)
-	result.End = result.HighWatermark
+	if r.Size { // first, so that new records do not look like hidden ones
+		result.End, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp, readUncommitted)
+	}
+	if err == nil && result.Code == partition.OK {
+		result.Start, result.HighWatermark, result.Code, err = l.offsetRange(ctx, r.ID)
+	}
+	result.End = max(result.End, result.HighWatermark)
 	for _, id := range slices.Sorted(slices.Values(s.Replicas)) {
 		if f := (partition.FollowerAnswer{ID: id, Held: -1}); id != s.Leader {
 			if slices.Contains(s.ISR, id) {
@@ -88,11 +96,11 @@ func (l *clusterConn) findOffsetByTimestamp(ctx context.Context, r partition.Fin
 	result := partition.FindTimeResponse{Epoch: l.metadata.partitionState(r.ID).Epoch}
 	var err error
 	// Negative timestamps have special meanings in Kafka, so times before 1970 are clamped.
-	if result.Offset, result.Code, err = l.listOffset(ctx, r.ID, max(r.Time, 0)); err != nil || result.Code != partition.OK {
+	if result.Offset, result.Code, err = l.listOffset(ctx, r.ID, max(r.Time, 0), readCommitted); err != nil || result.Code != partition.OK {
 		return result, err
 	}
 	if result.Found = result.Offset >= 0; !result.Found {
-		result.Offset, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp)
+		result.Offset, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp, readCommitted)
 	}
 	return result, err
 }

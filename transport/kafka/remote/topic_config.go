@@ -84,6 +84,9 @@ func toSamsaTopicConfig(kafka map[string]string) partition.TopicConfig {
 	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
 		c.Retention = time.Duration(ms) * time.Millisecond
 	}
+	if policy, known := kafka[configCleanupPolicy]; known && policy == "" { // Kafka then ignores both limits
+		c.Retention, c.RetentionBytes = -1, -1
+	}
 	readCleanupConfigs(&c, kafka)
 	readDurations(timestampDurationFields(&c), kafka)
 	// The defaults are zero, as in a Samsa topic. A copy of the configuration then needs no newer

@@ -263,6 +263,10 @@ func (l *clusterConn) changeConfigs(
 		res.Configs = append(res.Configs, c)
 	}
 	current := toKafkaTopicConfigs(topic.Config)
+	if keepsAllRecords(topic.Config) && !keepsAllRecords(next) {
+		// The reason may be an empty policy, behind which Kafka has other limits than the reported ones.
+		current[configCleanupPolicy], current[configRetentionMs], current[configRetentionBytes] = "", "", ""
+	}
 	for name, value := range toKafkaTopicConfigs(next) {
 		if current[name] != value {
 			add(name, kmsg.IncrementalAlterConfigOpSet, &value)
@@ -288,4 +292,8 @@ func (l *clusterConn) changeConfigs(
 		t, exists := l.metadata.topicByID(topic.ID)
 		return !exists || !configsAreKnown(t.Config) || applied(t.Config)
 	})
+}
+
+func keepsAllRecords(c partition.TopicConfig) bool {
+	return c.Retention == -1 && c.RetentionBytes == -1 && !c.Compact
 }
