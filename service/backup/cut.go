@@ -40,7 +40,8 @@ type logEnd struct {
 	leader     partition.BrokerID
 	epoch      log.Epoch
 	start, end log.Offset
-	size       int64 // 0 if unknown
+	written    log.Offset // also counts uncommitted records; Kafka reports it only with the size
+	size       int64      // 0 if unknown
 }
 
 // takeCut reads the state of the selected topics by the rules B1 and B2. If the commits are unavailable,
@@ -57,7 +58,7 @@ func takeCut(ctx context.Context, r *cluster.Router, selection []string, older [
 	}
 	for attempt := 1; ; attempt++ {
 		c.Point = describeCluster(r, c.Time, selection, commits)
-		c.ends, c.err = readEnds(ctx, r, cutOrder(c.Point), false)
+		c.ends, c.err = readEnds(ctx, r, cutOrder(c.Point), isKafka(r))
 		if err := syncMetadata(ctx, r); err != nil {
 			return nil, err
 		}
@@ -88,7 +89,7 @@ func describeCluster(r *cluster.Router, now time.Time, selection []string, commi
 			continue
 		}
 		if t.Config.Partitions = len(t.Partitions); isKafka(r) {
-			t.Config.Durability = partition.Synced // Kafka has no such setting, so an import gets the default
+			t.Config = importedConfig(t.Config)
 		}
 		p.Topics = append(p.Topics, archive.Topic{
 			ID: t.ID, Config: t.Config, KafkaConfigs: t.KafkaConfigs, FormerlyCompacted: t.FormerlyCompacted,
@@ -203,7 +204,7 @@ func (e *endReader) ask(ctx context.Context, id partition.ID, leader partition.B
 		defer cancel()
 		info, err := e.router.Info(ctx, leader, partition.InfoRequest{ID: id, Size: e.withSize})
 		if err == nil || ctx.Err() == nil {
-			return logEnd{leader: leader, epoch: info.Epoch, start: info.Start, end: info.HighWatermark, size: info.Size}, cmp.Or(err, info.Code.Err())
+			return logEnd{leader: leader, epoch: info.Epoch, start: info.Start, end: info.HighWatermark, written: info.End, size: info.Size}, cmp.Or(err, info.Code.Err())
 		}
 		e.silent.Store(leader, true)
 	}

@@ -92,6 +92,7 @@ func (d *draft) alignWith(c *cut) error {
 		}
 	}
 	d.point = c.Point
+	d.warnAboutOpenTransactions(c)
 	return nil
 }
 

@@ -33,9 +33,10 @@ type writer struct {
 	listedAt time.Time // when head was last compared with a listing; zero forces one
 	probed   bool
 
-	checkedEpochs     map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
-	upkeep            findings
-	warnedAboutMissed time.Time
+	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
+	upkeep                  findings
+	warnedAboutMissed       time.Time
+	warnedAboutTransactions time.Time
 }
 
 func newWriter(r *cluster.Router, store Store, cfg Config) *writer {
