@@ -196,8 +196,39 @@ func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T)
 			require.NoError(t, err)
 			require.Greater(t, sendOrders(t, client, "c"), backup.DefaultGap)
 		})
-		s.mustRun("backup once backups -dir data")
+		s.requireExit(2, "inside the data directory", "backup run data/backups")
+		s.requireExit(2, "backups is an archive", "backup once other -dir backups")
+		s.requireExit(0, "-topics has odrers, which matches no topic", "backup once backups -dir data -topics odrers,ord*")
 		require.Equal(t, []string{"a", "c"}, archivedOrders(t, "backups"))
+	})
+}
+
+// An interruptingStore interrupts a recovery before it adopts the archive.
+type interruptingStore struct {
+	backup.Store
+	interrupt func()
+}
+
+func (s interruptingStore) Create(ctx context.Context, name string, data []byte) error {
+	if strings.HasPrefix(name, "points/") {
+		s.interrupt()
+		return ctx.Err()
+	}
+	return s.Store.Create(ctx, name, data)
+}
+
+func TestBackupRestoreFinishesAnInterruptedRecovery(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
+		points := archiveOrders(t, "a", "b")
+		withBroker(t, samsa.Config{Dir: "data"}, func(client *samsa.Client) {
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			_, err := backup.Recover(ctx, client, interruptingStore{backup.Dir("backups"), interrupt})
+			require.ErrorIs(t, err, context.Canceled)
+		})
+		s.requireExit(1, "move data aside", fmt.Sprint("backup restore backups -dir data -point ", points[0].Number))
+		s.mustRun("backup restore backups -dir data")
+		withBroker(t, samsa.Config{Dir: "data"}, func(client *samsa.Client) { require.Equal(t, []string{"a", "b"}, readValues(t, client, "orders")) })
 	})
 }
 

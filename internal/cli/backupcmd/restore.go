@@ -138,7 +138,9 @@ func (r *restore) printReport(con *cli.Console, report backup.Report) error {
 		}
 		row()
 		row(fmt.Sprintf("Restored %s and %s from %s.", cli.Plural(len(report.Topics), "topic"), cli.Plural(len(report.Groups), "group"), describePoint(report.Point)))
-		if !r.cfg.Adopt && len(out.SQL) == 0 {
+		if r.cfg.Adopt {
+			row("This cluster now owns the archive, and its backup continues there.")
+		} else if len(out.SQL) == 0 {
 			row("The archive is unchanged. Unless this cluster owns it, back up to another one.")
 		}
 		if len(out.SQL) > 0 {

@@ -46,6 +46,24 @@ func CheckSeparate(archive, dataDir string) error {
 	return nil
 }
 
+// checkOutsideBrokers is CheckSeparate for any broker's directory that exists. archive may be a URL.
+func checkOutsideBrokers(archive string) error {
+	if urlScheme.MatchString(archive) {
+		return nil
+	}
+	for dir := resolvePath(archive); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if exists(dir, "broker") && exists(dir, "__cluster") {
+			return CheckSeparate(archive, dir)
+		}
+	}
+	return nil
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
 // resolvePath returns an absolute path in which the part that exists has no symbolic links.
 func resolvePath(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {

@@ -136,6 +136,8 @@ func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return 0, err
+	case stopped == nil && exists(t.dir, "points") && exists(t.dir, "data"):
+		return 0, cli.UsageError(fmt.Sprintf("%s is an archive; -dir is the broker's data directory", t.dir))
 	case stopped == nil && t.mayCreate:
 		return 0, nil
 	case stopped == nil:

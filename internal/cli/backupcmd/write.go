@@ -1,13 +1,16 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -22,7 +25,7 @@ up one cluster to the same archive.`,
 			DefineIntervalFlag(f, "interval", &cfg.Interval)
 			return func(ctx context.Context, con *cli.Console, archive string) error {
 				store, err := openStore(archive)
-				if err != nil {
+				if err = cmp.Or(err, checkOutsideBrokers(archive)); err != nil {
 					return err
 				}
 				m := &monitor{con: con}
@@ -32,7 +35,10 @@ up one cluster to the same archive.`,
 						m.progress(p)
 					}
 				}
-				return cluster.withClient(ctx, con, func(client *samsa.Client) error { return Explain(backup.Run(ctx, client, store, *cfg)) })
+				return cluster.withClient(ctx, con, func(client *samsa.Client) error {
+					warnOfUnknownTopics(con, client, cfg.Topics)
+					return Explain(backup.Run(ctx, client, store, *cfg))
+				})
 			}
 		},
 	}
@@ -47,16 +53,14 @@ func (p Program) onceCommand() Command {
 			openStore, cluster, cfg := p.defineStoreFlags(f), p.defineClusterOrDirFlags(f), defineWriterFlags(f)
 			return func(ctx context.Context, con *cli.Console, archive string) error {
 				store, err := openStore(archive)
-				if err == nil {
-					err = cluster.validate(archive)
-				}
-				if err != nil {
+				if err = cmp.Or(err, cluster.validate(archive), checkOutsideBrokers(archive)); err != nil {
 					return err
 				}
 				m := &monitor{con: con}
 				cfg.Logger, cfg.Progress = m.logger(slog.LevelWarn), m.progress
 				var point backup.Point
 				err = cluster.withClient(ctx, con, func(client *samsa.Client) error {
+					warnOfUnknownTopics(con, client, cfg.Topics)
 					return m.watch(ctx, cluster.timeout, "repeat the command to continue the backup", func(ctx context.Context) (err error) {
 						point, err = backup.Once(ctx, client, store, *cfg)
 						return err
@@ -68,6 +72,15 @@ func (p Program) onceCommand() Command {
 				return printNewestPoint(con, store, point)
 			}
 		},
+	}
+}
+
+// warnOfUnknownTopics only warns, because the topics may be created later.
+func warnOfUnknownTopics(con *cli.Console, client *samsa.Client, entries []string) {
+	for _, entry := range entries {
+		if !slices.ContainsFunc(client.Topics(), func(name string) bool { return topics.Match(entry, name) }) {
+			con.Warn("-topics has %s, which matches no topic; samsa topic list shows the names", entry)
+		}
 	}
 }
 
