@@ -88,6 +88,9 @@ var allowedImports = map[string][]string{
 	// The code that cmd/samsa shares with the commands of nested modules.
 	"internal/cli": {".", "internal/topics", "log", "replica/datadir", "service/backup", "service/health", "transport"},
 
+	"service/backup/s3/cmd":      {"internal/cli", "service/backup"},
+	"transport/kafka/remote/cmd": {".", "internal/cli", "transport/kafka/remote"},
+
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/gaps", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
 
@@ -105,7 +108,7 @@ var allowedImports = map[string][]string{
 var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go",
-	"service/backup", "service/backup/s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
+	"service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
 // ioAndConcurrencyImports lists the standard packages, with their subpackages, that pure code may

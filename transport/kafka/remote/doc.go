@@ -7,7 +7,8 @@
 //
 // Topics, producers, consumers, groups, commits and errors work as they do with Samsa brokers.
 // Kafka 4.0 or later is required, because consumer groups use the KIP-848 protocol.
-// [Copy] moves topics and their groups to Kafka.
+// [Copy] moves topics and their groups to Kafka. To move them to Samsa with their offsets unchanged,
+// pass such a client to backup.Once, or use the command samsa-kafka, and restore with backup.NoGap.
 //
 // # Weaker guarantees
 //
