@@ -132,30 +132,26 @@ func (t *target) openBroker(ctx context.Context) (*samsa.Broker, error) {
 // inspectDir returns the ID of the directory's broker, or 0 if it has none yet. It refuses the directory
 // of a cluster's member, which must not be opened without the others.
 func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
-	stopped, err := datadir.ReadStoppedBrokerDir(log.OS(), t.dir)
+	isBrokerDir, err := datadir.IsBrokerDir(log.OS(), t.dir)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return 0, err
-	case stopped == nil && exists(t.dir, "points") && exists(t.dir, "data"):
+	case !isBrokerDir && exists(t.dir, "points") && exists(t.dir, "data"):
 		return 0, cli.UsageError(fmt.Sprintf("%s is an archive; -dir is the broker's data directory", t.dir))
-	case stopped == nil && t.mayCreate:
+	case !isBrokerDir && t.mayCreate:
 		return 0, nil
-	case stopped == nil:
+	case !isBrokerDir:
 		return 0, fmt.Errorf("%s is not a broker's data directory; give -dir the directory that has the file \"broker\"", t.dir)
 	}
 	plan, err := samsa.PlanRecovery(ctx, samsa.RecoveryConfig{Dirs: []string{t.dir}}) // only reads
 	switch {
 	case err == nil && (plan.Founder == 0 || len(plan.FormerVoters) > 0):
 		return 0, t.notSingleError()
-	case err == nil, errors.Is(err, samsa.ErrLocked), errors.Is(err, samsa.ErrCorrupt), ctx.Err() != nil:
+	case err == nil, errors.Is(err, samsa.ErrLocked), errors.Is(err, samsa.ErrCorrupt), errors.As(err, new(*fs.PathError)), ctx.Err() != nil:
 		return plan.Founder, errors.Unwrap(err)
 	}
-	// The directory has no metadata: its broker had no vote, or was killed during its first start.
-	inventory, err := stopped.Inventory()
-	if err == nil && len(inventory.Replicas) > 0 {
-		err = t.notSingleError()
-	}
-	return inventory.Broker, err
+	// The directory has no metadata.
+	return 0, fmt.Errorf("%w. If its broker is alone, and was killed during its first start, use an empty directory", t.notSingleError())
 }
 
 func (t *target) notSingleError() error {

@@ -110,7 +110,7 @@ func parsePastTime(text string, now time.Time) (time.Time, error) {
 	}
 	switch {
 	case !ok:
-		return time.Time{}, errors.New("give how long ago, such as 2h, or a time such as 08:00, \"yesterday 17:30\" or \"2026-01-31 08:00\"")
+		return time.Time{}, errors.New("give how long ago, such as 2h, or a time such as 08:00, \"yesterday 17:30\" or \"2026-01-31 08:00\", with the year first")
 	case at.After(now):
 		return time.Time{}, fmt.Errorf("%s is in the future; it is now %s, and a time without a zone is local", formatTime(at), formatTime(now))
 	case at.IsZero():
