@@ -204,8 +204,14 @@ func (p *compactionPass) listSegments() ([]*segment, []compactionCandidate, erro
 // buildKeyOffsetMap reads the keys of the uncompacted part of the chosen segments, until the map is
 // full.
 func (p *compactionPass) buildKeyOffsetMap(segments []*segment, chosen []compactionCandidate) (*keyOffsetMap, error) {
-	last := chosen[len(chosen)-1].endOffset
-	keys := newKeyOffsetMap(p.cfg.Memory, max(p.bounds.compactedBelow, segments[0].baseOffset), last)
+	// After a restore, most offsets have no record, so the size is a second limit. If compression beats
+	// this ratio, the map fills up and another pass follows.
+	const maxRecordsPerByte = 4
+	first, size := max(p.bounds.compactedBelow, segments[0].baseOffset), int64(0)
+	for _, c := range chosen {
+		size += c.size
+	}
+	keys := newKeyOffsetMap(p.cfg.Memory, first, min(chosen[len(chosen)-1].endOffset, first+Offset(maxRecordsPerByte*size)))
 	keys.decompressionBudget = p.log.cfg.Memory.decompressionBudget
 	for i, s := range segments {
 		if chosen[i].endOffset <= keys.endOffset {

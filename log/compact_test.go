@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -469,4 +470,22 @@ func TestRecordsAfterTruncationDoNotCountAsCompacted(t *testing.T) {
 			require.NotContains(t, readValues(t, l, 0), "secret", "the deleted record has reappeared")
 		})
 	}
+}
+
+func TestCompactAllocatesLittleForAGap(t *testing.T) {
+	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 1)
+	k.appendRandomBatches(10)
+	for done := false; !done; {
+		var err error
+		done, err = k.Load(k.LastEpoch(), nil, 1_000_000_000)
+		require.NoError(t, err)
+	}
+	k.appendRandomBatches(30)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	c, err := k.compact(k.lastTimestamp, log.CompactConfig{Memory: 256 << 20})
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.Greater(t, c.CleanTo, log.Offset(1_000_000_000))
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(128<<20))
 }
