@@ -31,7 +31,8 @@
 //     reports an old end.
 //   - B4. The ends are read again if compaction may have removed a record in favor of one behind them.
 //   - B5. A partition is copied anew if tombstones were removed before the archive had them.
-//   - B6. If records were deleted before the archive had them, the copy continues at the log start.
+//   - B6. If records were deleted before the archive had them, the copy continues at the log start. If
+//     that has passed a commit, the commits and the ends are read again.
 //   - B7. A partition is copied anew if its log no longer has the last archived batch. Earlier points
 //     keep the earlier history.
 package backup

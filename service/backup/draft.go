@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -99,6 +100,7 @@ func (d *draft) alignWith(c *cut) error {
 // copyUpTo copies all available partitions. The error means that the cut should be taken again.
 func (d *draft) copyUpTo(ctx context.Context, c *cut) (firstErr error) {
 	d.compactedPastCut = false
+	before := d.point.Clone()
 	ends, silent := maps.Clone(c.ends), make(map[partition.BrokerID]bool)
 	// apply runs a step on the partitions of a topic that have not failed.
 	apply := func(t *archive.Topic, step func(*partitionCopy, context.Context) error) {
@@ -123,7 +125,30 @@ func (d *draft) copyUpTo(ctx context.Context, c *cut) (firstErr error) {
 	if d.compactedPastCut {
 		firstErr = cmp.Or(firstErr, errors.New("compaction keeps overtaking the backup"))
 	}
+	if deletedPastCommit(before, d.point) {
+		firstErr = cmp.Or(firstErr, errors.New("deletions keep overtaking the commits"))
+	}
 	return firstErr
+}
+
+// deletedPastCommit reports whether a copy has moved a log start past a commit of its cut (B6). The group
+// may have finished those records since, as handlers have when they delete requeued dead letters. The point
+// would then have neither the records nor their effects.
+func deletedPastCommit(before, after *archive.Point) bool {
+	old, current := before.TopicsByID(), after.TopicsByID()
+	for _, c := range after.Commits {
+		from, to := old[c.ID.Topic].Partitions[c.ID.Partition].Start, current[c.ID.Topic].Partitions[c.ID.Partition].Start
+		if c.Offset == archive.FromStart && from < to || from <= c.Offset && c.Offset < to {
+			return true
+		}
+	}
+	for id, t := range current {
+		if belongsToHandlers(after, t) && old[id].Partitions[0].Start < t.Partitions[0].Start &&
+			!slices.ContainsFunc(after.Commits, func(c archive.Commit) bool { return c.ID.Topic == id }) {
+			return true // the first commit is behind the cut
+		}
+	}
+	return false
 }
 
 // tombstonesMayHaveExpired is rule B5 for a leader that does not say which tombstones it has removed.

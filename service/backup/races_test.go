@@ -1,0 +1,34 @@
+package backup_test
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+func TestRecordDeletedAfterItsCommitLeavesItsEffect(t *testing.T) {
+	for _, committed := range []bool{false, true} {
+		run(t, func(f *fixture) {
+			f.create(samsa.TopicConfig{Name: "effects"}, samsa.TopicConfig{Name: "mail.again"}, samsa.TopicConfig{Name: "mail.dead", Compact: true})
+			f.send("effects", 0, "earlier")
+			f.send("mail.again", 0, "job")
+			if committed {
+				require.NoError(f, f.client.Group("mail").Commit(f.ctx, position("mail.again", 0, 0, "")))
+			}
+			finishJob := sync.OnceFunc(func() {
+				f.send("effects", 0, "sent")
+				require.NoError(f, f.client.Group("mail").Commit(f.ctx, position("mail.again", 0, 1, "")))
+				_, err := f.client.Topic("mail.again").Partition(0).DeleteBefore(f.ctx, 1)
+				require.NoError(f, err)
+			})
+			_, err := backup.Once(f.ctx, f.client, f.store, backup.Config{Progress: func(backup.Progress) { finishJob() }})
+			require.NoError(f, err)
+			require.Empty(f, f.archived(0, "mail.again", 0))
+			require.Equal(f, []string{"0:earlier", "1:sent"}, f.archived(0, "effects", 0))
+		})
+	}
+}
