@@ -18,8 +18,8 @@ type findings struct {
 	damage       *ArchiveError // one example
 	chainDamaged bool
 	damaged      map[archive.ObjectID]bool
-	// wasteful objects had unneeded bytes already in the oldest kept point. Rewriting them removes
-	// deleted records from the archive within twice Config.Keep.
+	// wasteful objects had unneeded bytes already in the oldest kept point, or belong to an outdated
+	// partition. Rewriting them removes deleted records from the archive within twice Config.Keep.
 	wasteful map[archive.ObjectID]bool
 	// outdated partitions have values that compaction has since removed.
 	outdated map[partition.ID]bool
@@ -59,7 +59,7 @@ func (u *upkeep) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.damage, u.chainDamaged = hd.damage, hd.damage != nil
+	u.damage, u.chainDamaged, u.wasteful = hd.damage, hd.damage != nil, make(map[archive.ObjectID]bool)
 	return cmp.Or(u.prune(ctx, numbers, hd.header, sizes), u.findDamage(ctx, hd.point, sizes), u.findOutdated(ctx, hd.point))
 }
 
@@ -178,6 +178,12 @@ func (u *upkeep) findOutdated(ctx context.Context, p *archive.Point) error {
 			} else if n < records {
 				u.outdated[id] = true
 			}
+		}
+	}
+	// Other partitions would keep the old values alive in the objects that they share.
+	for id := range u.outdated {
+		for _, e := range byID[id.Topic].Partitions[id.Partition].Extents {
+			u.wasteful[e.Object] = true
 		}
 	}
 	return firstErr
