@@ -47,7 +47,6 @@ func (l logLines) await(ctx context.Context, t *testing.T, text string) {
 	}
 }
 
-// This package has its own server, so that its slow restart overlaps the other package's tests.
 func TestCommandsRestoreBackupThatOutlivedServerRestart(t *testing.T) {
 	server := weedtest.Shared(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

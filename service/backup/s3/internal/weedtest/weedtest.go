@@ -2,7 +2,6 @@
 package weedtest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,20 +33,24 @@ const identities = `{"identities": [
 	{"name": "reader", "credentials": [{"accessKey": "` + ReaderKey + `", "secretKey": "` + SecretKey + `"}], "actions": ["Read", "List"]}
 ]}`
 
-// A Server is a SeaweedFS process with its directory.
+// A Server is SeaweedFS in two processes. The S3 gateway is separate, because it restarts much faster
+// than the storage.
 type Server struct {
 	Addr string // of the S3 API, without TLS
 
-	dir     string
-	args    []string
-	sockets []string // files that the process creates outside dir, and that no flag moves
-	process *exec.Cmd
-	exited  chan struct{}
+	dir              string
+	storage, gateway process
 }
 
 var (
 	shared      Server
-	startShared = sync.OnceValue(shared.create)
+	startShared = sync.OnceValue(func() error {
+		if shared.create() == nil {
+			return nil
+		}
+		os.RemoveAll(shared.dir)
+		return shared.create() // another process may have taken one of the ports
+	})
 )
 
 // Main runs the tests without the user's AWS settings, and then removes the server.
@@ -60,7 +63,8 @@ func Main(m *testing.M) {
 	os.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	m.Run()
-	shared.Kill()
+	shared.gateway.kill()
+	shared.storage.kill()
 	os.RemoveAll(shared.dir)
 }
 
@@ -84,60 +88,66 @@ func (s *Server) create() (err error) {
 	if err := os.WriteFile(filepath.Join(s.dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		return err
 	}
-	s.args = []string{
-		"server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=1024",
-		"-master.peers=none", "-volume.max=32", "-volume.minFreeSpace=0", "-filer", "-filer.localSocket=filer.sock",
-		"-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
+	ports, err := freePorts(8)
+	if err != nil {
+		return err
 	}
-	var listeners []net.Listener // open until all ports are chosen, so that they differ
-	for _, flag := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
-		}
-		listeners = append(listeners, l)
-		port := l.Addr().(*net.TCPAddr).Port
-		s.args = append(s.args, fmt.Sprintf("-%s=%d", flag, port))
-		if part, ok := strings.CutSuffix(flag, ".port.grpc"); ok {
-			s.sockets = append(s.sockets, fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, port))
-		}
-		s.Addr = l.Addr().String()
+	master, masterRPC, volume, volumeRPC, filer, filerRPC, s3, s3RPC := ports[0], ports[1], ports[2], ports[3], ports[4], ports[5], ports[6], ports[7]
+	s.Addr = "127.0.0.1:" + s3
+	s.storage = process{
+		args: []string{
+			"server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+			"-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-master.port=" + master, "-master.port.grpc=" + masterRPC,
+			"-volume.max=32", "-volume.minFreeSpace=0", "-volume.port=" + volume, "-volume.port.grpc=" + volumeRPC,
+			"-filer", "-filer.localSocket=filer.sock", "-filer.port=" + filer, "-filer.port.grpc=" + filerRPC,
+		},
+		sockets: []string{"master-grpc-" + masterRPC, "volume-grpc-" + volumeRPC, "filer-grpc-" + filerRPC},
 	}
-	for _, l := range listeners {
-		l.Close()
+	s.gateway = process{
+		args: []string{
+			"s3", "-config=s3.json", "-filer=127.0.0.1:" + filer + "." + filerRPC,
+			"-ip.bind=127.0.0.1", "-port=" + s3, "-port.grpc=" + s3RPC, "-port.iceberg=0", "-localSocket=s3.sock",
+		},
+		sockets: []string{"s3-grpc-" + s3RPC},
+	}
+	if err := s.storage.start(s.dir); err != nil {
+		return err
 	}
 	return s.Start()
 }
 
-// Start starts the process, and waits until it stores objects. That takes 15 s, the fixed warm-up time
-// of SeaweedFS's master, which lets only the very first write through.
+func freePorts(n int) (ports []string, err error) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close() // only at the end, so that the ports differ
+		ports = append(ports, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+	}
+	return ports, nil
+}
+
+// Kill kills the gateway.
+func (s *Server) Kill() { s.gateway.kill() }
+
+// Start starts the gateway, and waits until it stores objects. The first time, that takes the 15 s for
+// which SeaweedFS's master warms up, and lets only the very first write through.
 func (s *Server) Start() error {
-	var output bytes.Buffer
-	process := exec.Command("weed", s.args...)
-	process.Dir, process.Stdout, process.Stderr = s.dir, &output, &output
-	if err := process.Start(); err != nil {
+	if err := s.gateway.start(s.dir); err != nil {
 		return err
 	}
-	s.process, s.exited = process, make(chan struct{})
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	defer cancel()
-	go func() {
-		process.Wait()
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // the server's own retries back off further
+		err := errors.Join(s.Put(ctx, "first"), s.Put(ctx, "second"))
 		cancel()
-		close(s.exited)
-	}()
-	for {
-		attempt, stop := context.WithTimeout(ctx, time.Second) // the server's own retries back off further
-		err := errors.Join(s.Put(attempt, "first"), s.Put(attempt, "second"))
-		stop()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			s.Kill()
-			return fmt.Errorf("SeaweedFS did not start: %w\n%s", err, &output)
+		if s.storage.running.Err() != nil || s.gateway.running.Err() != nil || time.Now().After(deadline) {
+			s.gateway.kill()
+			s.storage.kill()
+			return fmt.Errorf("SeaweedFS did not start: %w\n%s%s", err, &s.storage.output, &s.gateway.output)
 		}
 	}
 }
@@ -156,15 +166,4 @@ func (s *Server) Put(ctx context.Context, key string) error {
 		_, err = client.PutObject(ctx, Bucket, key, strings.NewReader(key), int64(len(key)), minio.PutObjectOptions{})
 	}
 	return err
-}
-
-// Kill kills the process, and keeps its directory.
-func (s *Server) Kill() {
-	if s.process != nil {
-		s.process.Process.Kill()
-		<-s.exited
-	}
-	for _, socket := range s.sockets {
-		os.Remove(socket)
-	}
 }
