@@ -30,7 +30,7 @@ import (
 func Dir(path string) Store {
 	d := &dirStore{link: os.Link, syncFile: (*os.File).Sync, syncDir: syncDirectory}
 	if path == "" {
-		d.pathErr = errors.New("backup: the archive's directory is an empty string")
+		d.pathErr = errors.New("the archive's directory is an empty string")
 	} else {
 		d.root, d.pathErr = filepath.Abs(path)
 	}
@@ -145,11 +145,11 @@ func (d *dirStore) checkReachable(name string) error {
 		}
 		switch info, err := os.Stat(dir); {
 		case errors.Is(err, fs.ErrNotExist):
-			return fmt.Errorf("backup: cannot reach the archive %s, because %s is missing: mount its volume, or create it", d.root, dir)
+			return fmt.Errorf("cannot reach the archive %s, because %s is missing: mount its volume, or create it", d.root, dir)
 		case err != nil:
 			return err
 		case !info.IsDir():
-			return fmt.Errorf("backup: cannot reach the archive %s, because %s is not a directory", d.root, dir)
+			return fmt.Errorf("cannot reach the archive %s, because %s is not a directory", d.root, dir)
 		}
 	}
 	return nil

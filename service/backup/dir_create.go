@@ -110,7 +110,7 @@ func (d *dirStore) linkTemp(temp, target string, tempInfo fs.FileInfo) error {
 	// Without hard links, Linux returns EPERM and Windows ERROR_INVALID_FUNCTION, which are both 1.
 	// Other systems and FUSE return ENOTSUP or ENOSYS.
 	if errors.Is(err, syscall.Errno(1)) || errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("backup: the file system of %s has no hard links: use another file system, or S3 (%w: %w)", d.root, errors.ErrUnsupported, err)
+		return fmt.Errorf("the file system of %s has no hard links: use another file system, or S3 (%w: %w)", d.root, errors.ErrUnsupported, err)
 	}
 	return err
 }

@@ -1,6 +1,6 @@
 // Package backup continuously copies a cluster to a directory or an object store, and restores it.
 //
-//	store := backup.Dir("/mnt/backups/orders")
+//	store := backup.Dir("/mnt/nas/samsa/orders")
 //	_, err := backup.Recover(ctx, client, store) // at each start, before topics are created
 //	go backup.Run(ctx, client, store, backup.Config{})
 //

@@ -23,8 +23,9 @@ const (
 	startupCheckTimeout = 10 * time.Second
 	// maxPartialTime is how much newer than the last complete point a partial one may be before Recover
 	// leaves the choice between them to an operator.
-	maxPartialTime  = time.Hour
-	recoverAttempts = 3
+	maxPartialTime      = time.Hour
+	recoverAttempts     = 3
+	progressLogInterval = 10 * time.Second
 )
 
 // Recover restores the cluster if it has lost its data. Call it at each start, before the application
@@ -64,7 +65,7 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 	}
 	if all := s.unfinished(); len(all) == 1 && all[0].selection == 0 {
 		m := all[0]
-		return s.restore(ctx, RestoreConfig{Point: m.point, Gap: m.gap, Adopt: m.adopt, Partial: m.partial})
+		return s.restore(ctx, RestoreConfig{Point: m.point, Gap: m.gap, Adopt: m.adopt, Partial: m.partial, Progress: s.progressLogger()})
 	}
 	for _, text := range s.marks {
 		return Report{}, fmt.Errorf("%w: the cluster has an unfinished restore (%s); run it again, or start with empty directories", ErrIncomplete, text)
@@ -81,7 +82,18 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 	if err := s.checkCompletePointIsRecent(ctx); err != nil {
 		return Report{}, err
 	}
-	return s.restore(ctx, RestoreConfig{Adopt: true})
+	return s.restore(ctx, RestoreConfig{Adopt: true, Progress: s.progressLogger()})
+}
+
+// progressLogger returns a progress function that explains a long start in the log.
+func (s *site) progressLogger() func(Progress) {
+	loggedAt := time.Now()
+	return func(p Progress) {
+		if time.Since(loggedAt) >= progressLogInterval {
+			loggedAt = time.Now()
+			s.router.Logger.Info("restoring the backup", "archive", s.store.String(), "phase", p.Phase, "bytes", p.Bytes, "total_bytes", p.TotalBytes)
+		}
+	}
 }
 
 // isRecovery reports whether a mark is that of a restore of everything that adopts the archive.
@@ -106,10 +118,11 @@ func (s *site) checkCompletePointIsRecent(ctx context.Context) error {
 func (s *site) checkRunningCluster(ctx context.Context) error {
 	storeCtx, cancel := context.WithTimeout(ctx, startupCheckTimeout)
 	defer cancel()
-	switch err := s.surveyArchive(storeCtx); {
-	case err != nil:
+	if err := abandonAfter(storeCtx, 0, func() error { return s.surveyArchive(storeCtx) }); err != nil {
 		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", err)
 		return ctx.Err()
+	}
+	switch {
 	case s.head.header.Number == 0:
 		return nil
 	case !s.ownsArchive():

@@ -158,6 +158,25 @@ func (r repository) probe(ctx context.Context) error {
 	return fmt.Errorf("%w: it has overwritten %s, so two writers could destroy the archive; use a store that honors If-None-Match", ErrUnsuitableStore, archive.ProbeName)
 }
 
+// abandonAfter returns the result of work, unless that is still running at the time grace after ctx has
+// ended. System calls on a hung mount cannot be canceled.
+func abandonAfter(ctx context.Context, grace time.Duration, work func() error) error {
+	const margin = time.Second // for work that only has to notice ctx
+	result := make(chan error, 1)
+	go func() { result <- work() }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(grace + margin):
+		return errors.New("the store does not respond")
+	}
+}
+
 // sleep waits for d, and returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)

@@ -308,3 +308,19 @@ func TestPruningBoundsArchiveAndErasesDeletedRecords(t *testing.T) {
 		require.Equal(f, before, f.store.written(), "upkeep must come to rest")
 	})
 }
+
+func TestHungStoreBlocksNeitherStartNorShutdown(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "orders"})
+		released := make(chan struct{})
+		f.store.intercept(func(string, string) error { <-released; return errors.New("stale file handle") })
+		began := time.Now()
+		f.recover()
+		stop := f.start(backup.Config{})
+		time.Sleep(time.Second)
+		require.ErrorContains(f, stop(), "the store does not respond")
+		require.Less(f, time.Since(began), 25*time.Second)
+		close(released)
+		time.Sleep(time.Minute) // for the abandoned calls to end
+	})
+}
