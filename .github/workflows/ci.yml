@@ -21,7 +21,7 @@ jobs:
           - fuzz storage models simulator life
           - mistakes processes benchmarks
           - race
-          - sql kafka adapters interop
+          - sql s3 kafka adapters interop
     steps:
       - uses: actions/checkout@v5
         with:
