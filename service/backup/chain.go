@@ -122,6 +122,14 @@ type head struct {
 	damage *ArchiveError  // why that is not the newest one
 }
 
+// ownerIsUnknown reports whether the newest header is damaged. Its point may be an adoption.
+func (hd head) ownerIsUnknown() bool { return hd.number > hd.header.Number }
+
+// mayHideAdoption reports whether there may be an adoption after hd.point.
+func (hd head) mayHideAdoption() bool {
+	return hd.ownerIsUnknown() || hd.point != nil && hd.header.LastAdoption() > hd.point.Number
+}
+
 // loadHead reads the end of an archive that has the given points.
 func (r repository) loadHead(ctx context.Context, numbers []uint64) (hd head, err error) {
 	for h, err := range r.chains(ctx, numbers) {

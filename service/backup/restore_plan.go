@@ -210,9 +210,13 @@ func (p *plan) chooseEnds(ctx context.Context) error {
 			}
 		}
 	}
+	gap := cmp.Or(p.cfg.Gap, DefaultGap)
+	if p.head.mayHideAdoption() { // that cluster has continued after a gap of its own
+		gap += max(gap, DefaultGap)
+	}
 	for _, t := range p.topics {
 		for i := range t.ends {
-			t.ends[i] += cmp.Or(p.cfg.Gap, DefaultGap)
+			t.ends[i] += gap
 		}
 		t.request.Config.Partitions = len(t.ends)
 		t.Partitions = append(t.Partitions, make([]archive.Partition, len(t.ends)-len(t.Partitions))...)

@@ -1,0 +1,37 @@
+package backup_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+var adoptionDamage = map[string]func([]byte) []byte{"body": flipLastByte, "header": func(b []byte) []byte { return b[:0] }}
+
+// adopter returns a cluster that has adopted the archive with point 2.
+func (f *fixture) adopter() *fixture {
+	f.create(samsa.TopicConfig{Name: "orders"})
+	f.send("orders", 0, "a")
+	f.once()
+	g := f.newCluster(1)
+	g.recover()
+	return g
+}
+
+func TestRestoreAvoidsOffsetsOfDamagedAdoption(t *testing.T) {
+	for name, edit := range adoptionDamage {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				g := f.adopter()
+				g.send("orders", 0, "lost")
+				f.alter(f.objects("points")[1], edit)
+				h := f.newCluster(1)
+				h.restore(backup.RestoreConfig{Point: 1})
+				require.Greater(f, h.end("orders", 0).Offset, g.end("orders", 0).Offset)
+			})
+		})
+	}
+}
