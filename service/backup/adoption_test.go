@@ -35,3 +35,16 @@ func TestRestoreAvoidsOffsetsOfDamagedAdoption(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedAdoptionDoesNotPreventStart(t *testing.T) {
+	run(t, func(f *fixture) {
+		g := f.adopter()
+		adoption := f.objects("points")[1]
+		f.alter(adoption, adoptionDamage["header"])
+		require.Zero(f, g.recover())
+		require.Equal(f, 1, f.logs.count("cluster not compared with its backup"))
+		_, err := backup.Once(f.ctx, g.client, f.store, backup.Config{})
+		require.ErrorIs(f, err, backup.ErrForeign)
+		require.ErrorContains(f, err, adoption+": damaged")
+	})
+}

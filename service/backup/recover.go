@@ -125,8 +125,11 @@ func (s *site) checkRunningCluster(ctx context.Context) error {
 	switch {
 	case s.head.header.Number == 0:
 		return nil
+	case !s.ownsArchive() && s.head.ownerIsUnknown():
+		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", s.head.damage)
+		return nil
 	case !s.ownsArchive():
-		return foreignError(s.head.header, s.clusterIDs[0])
+		return foreignError(s.head, s.clusterIDs)
 	}
 	return s.checkForLostRecords(ctx)
 }

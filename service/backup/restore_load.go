@@ -291,7 +291,7 @@ func (p *plan) adopt(ctx context.Context, commits []archive.Commit) error {
 		case slices.Contains(p.clusterIDs, h.Cluster):
 			return nil
 		case h.LastAdoption() != p.head.header.LastAdoption() && h.Cluster != p.head.header.Cluster:
-			return fmt.Errorf("another cluster has restored it meanwhile: %w", foreignError(h, point.Cluster))
+			return fmt.Errorf("another cluster has restored it meanwhile: %w", foreignError(w.head, p.clusterIDs))
 		}
 		point.Time = time.Now()
 		if err := w.append(ctx, point, true); !errors.Is(err, errOvertaken) {

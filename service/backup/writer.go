@@ -61,7 +61,7 @@ func (w *writer) refresh(ctx context.Context) error {
 	}
 	own, err := clusterIDs(ctx, w.router)
 	if err == nil && !slices.Contains(own, h.Cluster) {
-		err = foreignError(h, own[0])
+		err = foreignError(w.head, own)
 	}
 	return err
 }
@@ -72,9 +72,14 @@ func clusterIDs(ctx context.Context, r *cluster.Router) ([]partition.UUID, error
 	return r.ClusterIDs(ctx)
 }
 
-func foreignError(h archive.Header, own partition.UUID) error {
+// foreignError is the error for an archive whose owner has none of the cluster's own IDs.
+func foreignError(hd head, own []partition.UUID) error {
+	h := hd.header
+	if hd.ownerIsUnknown() {
+		return fmt.Errorf("%w, unless this one has adopted it after point %v: %w; use another location", ErrForeign, pointOf(h), hd.damage)
+	}
 	return fmt.Errorf("%w: object %s, point %v, is of cluster %v, and this is %v; restore it into an empty cluster, or use another location",
-		ErrForeign, archive.PointName(h.Number), pointOf(h), h.Cluster, own)
+		ErrForeign, archive.PointName(h.Number), pointOf(h), h.Cluster, own[0])
 }
 
 // followArchive reads the points that other writers have added. Listing is costly, so it usually probes
