@@ -48,3 +48,12 @@ func TestDamagedAdoptionDoesNotPreventStart(t *testing.T) {
 		require.ErrorContains(f, err, adoption+": damaged")
 	})
 }
+
+func TestFormerOwnerLearnsOfAdoption(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.adopter()
+		_, err := backup.Recover(f.ctx, f.client, f.store)
+		require.ErrorIs(f, err, backup.ErrForeign)
+		require.ErrorContains(f, err, "if that was a mistake, keep this cluster's data")
+	})
+}

@@ -78,6 +78,11 @@ func foreignError(hd head, own []partition.UUID) error {
 	if hd.ownerIsUnknown() {
 		return fmt.Errorf("%w, unless this one has adopted it after point %v: %w; use another location", ErrForeign, pointOf(h), hd.damage)
 	}
+	if hd.point != nil && slices.ContainsFunc(own, func(id partition.UUID) bool { return slices.Contains(hd.point.FormerClusters, id) }) {
+		return fmt.Errorf("%w: it was this cluster's, but object %s, point %v, is of cluster %v, which was restored from it; "+
+			"if that was a mistake, keep this cluster's data and use another location, and otherwise shut this cluster down",
+			ErrForeign, archive.PointName(h.Number), pointOf(h), h.Cluster)
+	}
 	return fmt.Errorf("%w: object %s, point %v, is of cluster %v, and this is %v; restore it into an empty cluster, or use another location",
 		ErrForeign, archive.PointName(h.Number), pointOf(h), h.Cluster, own[0])
 }
