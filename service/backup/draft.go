@@ -67,6 +67,9 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 		return time.Time{}, err
 	}
 	w.checkedEpochs = d.checked
+	if incomplete == nil {
+		w.upToDate = d.point.Time
+	}
 	return d.point.Time, incomplete
 }
 

@@ -21,7 +21,7 @@ import (
 const (
 	// startupCheckTimeout limits how long the store can delay the start of a cluster that has its data.
 	startupCheckTimeout = 10 * time.Second
-	// maxPartialTime is how much newer than the last complete point a partial one may be before Recover
+	// maxPartialTime is how far the last complete point may be behind a partial one before Recover
 	// leaves the choice between them to an operator.
 	maxPartialTime      = time.Hour
 	recoverAttempts     = 3
@@ -104,11 +104,11 @@ func isRecovery(text string) bool {
 
 func (s *site) checkCompletePointIsRecent(ctx context.Context) error {
 	newest := s.head.header
-	if !newest.Partial || newest.LastComplete == 0 {
+	if newest.Behind <= maxPartialTime {
 		return nil
 	}
 	// Restore reports any error of this read.
-	if complete, err := s.header(ctx, newest.LastComplete); err == nil && newest.Time.Sub(complete.Time) > maxPartialTime {
+	if complete, err := s.header(ctx, newest.LastComplete); err == nil {
 		return fmt.Errorf("%w: object %s, point %v, is partial, and the newest usable point is %v; restore one of them with RestoreConfig.Point",
 			ErrIncomplete, archive.PointName(newest.Number), pointOf(newest), pointOf(complete))
 	}

@@ -32,6 +32,7 @@ type writer struct {
 	head     head
 	listedAt time.Time // when head was last compared with a listing; zero forces one
 	probed   bool
+	upToDate time.Time // when this writer last found the archive complete
 
 	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
 	upkeep                  findings
@@ -155,6 +156,9 @@ func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error 
 		p.FormerClusters = all[max(len(all)-maxFormerClusters, 0):]
 	}
 	p.Follow(last, full)
+	if p.Partial && p.LastComplete != 0 {
+		p.Behind = min(p.Time.Sub(last.Time)+last.Behind, p.Time.Sub(w.upToDate))
+	}
 	data, err := p.Encode(w.head.point)
 	if err != nil {
 		return fmt.Errorf("point %d: %w", p.Number, err)

@@ -74,7 +74,7 @@ func (h *Header) encode(buf []byte) {
 	for _, n := range []uint64{h.Writer, h.Number, h.Base, h.LastComplete, h.PriorAdoption, h.parentChecksum, h.bodyChecksum} {
 		w.Int64(int64(n))
 	}
-	for _, n := range []int64{h.Time.UnixMilli(), h.BaseTime.UnixMilli(), h.Records, h.Bytes, h.bodySize} {
+	for _, n := range []int64{h.Time.UnixMilli(), h.BaseTime.UnixMilli(), h.Records, h.Bytes, h.bodySize, h.Behind.Milliseconds()} {
 		w.Int64(n)
 	}
 	copy(buf, w.Bytes())
@@ -106,6 +106,7 @@ func DecodeHeader(number uint64, data []byte) (h Header, err error) {
 	}
 	h.Time, h.BaseTime = time.UnixMilli(r.Int64()), time.UnixMilli(r.Int64())
 	h.Records, h.Bytes, h.bodySize = r.Int64(), r.Int64(), r.Int64()
+	h.Behind = time.Duration(r.Int64()) * time.Millisecond
 	switch {
 	case h.Number != number:
 		return Header{}, fmt.Errorf("it contains point %d", h.Number)

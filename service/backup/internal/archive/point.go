@@ -21,6 +21,9 @@ type Header struct {
 	Time   time.Time // when the commits were read, by the writer's clock
 	// Partial means that some partition lacks records that it had at Time.
 	Partial bool
+	// Behind is, for a partial point, how long before Time the point LastComplete was last known to be up
+	// to date. That point may be much older, because an idle cluster makes no points.
+	Behind time.Duration
 	// Adoption means that Cluster has taken the archive over with this point, which is full.
 	Adoption bool
 
