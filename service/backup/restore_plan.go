@@ -221,7 +221,21 @@ func (p *plan) chooseEnds(ctx context.Context) error {
 		t.request.Config.Partitions = len(t.ends)
 		t.Partitions = append(t.Partitions, make([]archive.Partition, len(t.ends)-len(t.Partitions))...)
 	}
+	p.addCommitsForLaterPartitions()
 	return nil
+}
+
+// addCommitsForLaterPartitions makes the groups of a topic read all of the partitions that were added after
+// the point. In the new cluster these are older than the groups, which might otherwise start at their ends.
+func (p *plan) addCommitsForLaterPartitions() {
+	byID := p.point.TopicsByID()
+	for _, r := range readerships(p.point.Commits) {
+		t := byID[r.topic]
+		for i := t.Config.Partitions; i < len(t.Partitions); i++ {
+			p.point.Commits = append(p.point.Commits, archive.Commit{Group: r.group, ID: partitionID(t, i), Offset: archive.FromStart, Epoch: log.NoEpoch})
+		}
+	}
+	slices.SortFunc(p.point.Commits, archive.Commit.Compare)
 }
 
 // checkTopics verifies that the cluster would create all topics, and chooses their IDs. It reports
