@@ -245,7 +245,7 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 		return id == p.point.Cluster || slices.Contains(p.point.FormerClusters, id)
 	})
 	var existing, used []string
-	names := make(map[string]bool)
+	names, newIDs := make(map[string]bool), p.cfg.NewIDs
 	for _, t := range p.topics {
 		name := t.request.Config.Name
 		if names[strings.ToLower(name)] {
@@ -256,6 +256,7 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 			switch other := p.marks[present.ID]; other {
 			case p.mark:
 				begun, t.id = true, present.ID
+				newIDs = newIDs || t.id != t.ID // the earlier call has accepted them
 			case "":
 				existing = append(existing, name)
 			default:
@@ -278,7 +279,7 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 	case len(existing) > 0:
 		return false, &refusal{samsa.ErrTopicExists, fmt.Sprintf("the cluster already has %s, and a restore never overwrites a topic; "+
 			"delete them, or use RestoreConfig.Topics or RestoreConfig.Rename", formatTopics(existing))}
-	case len(used) > 0 && !p.cfg.NewIDs && !begun:
+	case len(used) > 0 && !newIDs:
 		return false, &refusal{ErrTopicIDUsed, fmt.Sprintf("this cluster has used the ID of %s, and an absent broker may still have records under it; "+
 			"restore into a new cluster, or accept new IDs with RestoreConfig.NewIDs. If you use sqloffsets, then move its rows before the consumers start: "+
 			"UPDATE samsa_offsets SET topic_id = 'NEW' WHERE topic_id = 'OLD', with the IDs that the restore reports", formatTopics(used))}

@@ -1,0 +1,43 @@
+package backup_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+// interruptRestore leaves a restore unfinished after its commits.
+func (f *fixture) interruptRestore(cfg backup.RestoreConfig) {
+	f.Helper()
+	refused := errors.New("read-only")
+	f.store.intercept(func(op, _ string) error {
+		if op == "create" {
+			return refused
+		}
+		return nil
+	})
+	defer f.store.intercept(nil)
+	cfg.Adopt = true
+	_, err := backup.Restore(f.ctx, f.client, f.store, cfg)
+	require.ErrorIs(f, err, refused)
+}
+
+func TestContinuedRestoreGivesNoNewIDUnasked(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "invoices"}, samsa.TopicConfig{Name: "orders"})
+		f.once()
+		g := f.newCluster(1)
+		g.interruptRestore(backup.RestoreConfig{})
+		require.NoError(f, g.client.DeleteTopic(f.ctx, "orders"))
+		_, err := backup.Recover(f.ctx, g.client, f.store)
+		require.ErrorIs(f, err, backup.ErrTopicIDUsed)
+
+		g.interruptRestore(backup.RestoreConfig{NewIDs: true})
+		require.NoError(f, g.client.DeleteTopic(f.ctx, "invoices"))
+		require.Len(f, g.recover().Topics, 2, "this restore has accepted new IDs")
+	})
+}
