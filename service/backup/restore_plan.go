@@ -106,7 +106,9 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 		}
 	}
 	h, err := s.findPoint(ctx, s.numbers, number, cfg.At, cfg.Partial)
-	if err != nil {
+	if errors.Is(err, ErrEmpty) && slices.ContainsFunc(s.unfinished(), func(m mark) bool { return m.point == number }) {
+		return nil, fmt.Errorf("%w, so the unfinished restore of that point cannot continue; start with empty directories, or delete its topics", err)
+	} else if err != nil {
 		return nil, err
 	}
 	p := &plan{site: s, cfg: cfg, mark: newMark(h, cfg).String(), point: s.head.point}
@@ -260,7 +262,9 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 			case "":
 				existing = append(existing, name)
 			default:
-				return false, fmt.Errorf("%w: topic %q is part of an unfinished restore (%s); run that restore again, or delete its topics", samsa.ErrTopicExists, name, other)
+				m, _ := parseMark(other)
+				return false, &refusal{samsa.ErrTopicExists, fmt.Sprintf("topic %q is part of an unfinished restore (%s); "+
+					"run that restore again with RestoreConfig.Point %d, or delete its topics", name, other, m.point)}
 			}
 			continue
 		}

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,5 +40,23 @@ func TestContinuedRestoreGivesNoNewIDUnasked(t *testing.T) {
 		g.interruptRestore(backup.RestoreConfig{NewIDs: true})
 		require.NoError(f, g.client.DeleteTopic(f.ctx, "invoices"))
 		require.Len(f, g.recover().Topics, 2, "this restore has accepted new IDs")
+	})
+}
+
+func TestRestoreThatCannotContinueNamesRemedy(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.fourPoints()
+		g := f.newCluster(1)
+		g.interruptRestore(backup.RestoreConfig{At: time.Now().Add(-150 * time.Second)})
+		time.Sleep(time.Minute)
+		_, err := backup.Restore(f.ctx, g.client, f.store, backup.RestoreConfig{At: time.Now().Add(-150 * time.Second), Adopt: true})
+		require.ErrorIs(f, err, samsa.ErrTopicExists)
+		require.ErrorContains(f, err, "run that restore again with RestoreConfig.Point 1,")
+
+		_, err = backup.Once(f.ctx, f.client, f.store, backup.Config{Keep: time.Second})
+		require.NoError(f, err)
+		_, err = backup.Recover(f.ctx, g.client, f.store)
+		require.ErrorIs(f, err, backup.ErrEmpty)
+		require.ErrorContains(f, err, "start with empty directories")
 	})
 }
