@@ -67,7 +67,8 @@ func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]a
 	return commits, nil
 }
 
-// uncommittedPartitions returns the other partitions of the topics that have commits.
+// uncommittedPartitions returns the other partitions of the topics that have commits. It omits topics
+// that are being restored, because a fetch of their offsets would wait.
 func uncommittedPartitions(r *cluster.Router, commits []offsets.FetchAnswer) []partition.ID {
 	committed, seen := make(map[partition.ID]bool), make(map[partition.UUID]bool)
 	for _, c := range commits {
@@ -75,7 +76,7 @@ func uncommittedPartitions(r *cluster.Router, commits []offsets.FetchAnswer) []p
 	}
 	var others []partition.ID
 	for _, c := range commits {
-		if seen[c.ID.Topic] {
+		if seen[c.ID.Topic] || r.RestoreMark(c.ID.Topic) != "" {
 			continue
 		}
 		seen[c.ID.Topic] = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
 )
 
 // interruptRestore leaves a restore unfinished after its commits.
@@ -58,5 +59,19 @@ func TestRestoreThatCannotContinueNamesRemedy(t *testing.T) {
 		_, err = backup.Recover(f.ctx, g.client, f.store)
 		require.ErrorIs(f, err, backup.ErrEmpty)
 		require.ErrorContains(f, err, "start with empty directories")
+	})
+}
+
+func TestUnfinishedRestoreDoesNotHoldUpBackup(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "orders", Partitions: 2})
+		require.NoError(f, f.client.Group("mail").Commit(f.ctx, position("orders", 0, 0, "")))
+		f.once()
+		g := f.newCluster(1)
+		g.create(samsa.TopicConfig{Name: "invoices"})
+		g.interruptRestore(backup.RestoreConfig{})
+		point, err := backup.Once(f.ctx, g.client, storetest.Memory(), backup.Config{})
+		require.NoError(f, err)
+		require.Equal(f, 1, point.Topics)
 	})
 }
