@@ -131,7 +131,7 @@ func (v *verifier) report(damage *ArchiveError, base uint64) {
 }
 
 func (v *verifier) verifyChain(ctx context.Context, last archive.Header) error {
-	var points []*archive.Point // only until a usable one is found
+	var complete archive.Header // the newest one
 	var unchecked []archive.Extent
 	inFull := make(map[archive.Extent]bool)
 	chainErr := v.replay(ctx, last.Base, last.Number, func(p *archive.Point, added []archive.Extent) {
@@ -139,8 +139,8 @@ func (v *verifier) verifyChain(ctx context.Context, last archive.Header) error {
 		if p.Number > v.Newest.Number {
 			v.Newest = pointOf(p.Header)
 		}
-		if v.Usable.Number == 0 && !p.Partial {
-			points = append(points, p)
+		if !p.Partial {
+			complete = p.Header
 		}
 		for _, e := range added {
 			if p.Full() {
@@ -166,13 +166,24 @@ func (v *verifier) verifyChain(ctx context.Context, last archive.Header) error {
 		v.bad[e] = bad[e]
 		v.report(bad[e], last.Base)
 	}
-	for _, p := range slices.Backward(points) {
-		if !v.namesDamage(p) {
-			v.Usable = pointOf(p.Header)
-			break
-		}
+	if v.Usable.Number == 0 && complete.Number != 0 {
+		return cmp.Or(v.findUsable(ctx, complete), chainErr)
 	}
 	return chainErr
+}
+
+// findUsable searches a chain up to a complete point. After damage it reads the points again, because they
+// may be too large to keep.
+func (v *verifier) findUsable(ctx context.Context, last archive.Header) error {
+	if len(v.bad) == 0 {
+		v.Usable = pointOf(last)
+		return nil
+	}
+	return v.replay(ctx, last.Base, last.Number, func(p *archive.Point, _ []archive.Extent) {
+		if !p.Partial && !v.namesDamage(p) {
+			v.Usable = pointOf(p.Header)
+		}
+	})
 }
 
 func (v *verifier) namesDamage(p *archive.Point) bool {
