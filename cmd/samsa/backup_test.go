@@ -169,6 +169,16 @@ func TestBackupRestoreChoosesThePointAtAListedTime(t *testing.T) {
 	})
 }
 
+func TestBackupRestoreOfSomeTopicsLeavesTheArchiveAlone(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
+		archiveOrders(t, "a")
+		before := s.mustRun("backup list backups -json")
+		s.mustRun("backup restore backups -dir scratch -topics orders")
+		s.mustRun("backup restore backups -dir other -rename orders=old")
+		require.Equal(t, before, s.mustRun("backup list backups -json"))
+	})
+}
+
 func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
 		points := archiveOrders(t, "a", "b")

@@ -18,7 +18,7 @@ func (p Program) restoreCommand() Command {
 		Name: "restore", Summary: "restore topics and groups into a cluster, or into an empty data directory",
 		Details: `The default is the newest complete point. No topic is overwritten, and all data is checked before anything changes. Stop
 the application first. After an interrupt, repeat the command to continue. With -dir, the restored broker takes the
-archive over; to only try a restore, add -adopt=false.`,
+archive over, unless -topics or -rename is given; to only try a restore, add -adopt=false.`,
 		Examples: []string{
 			"backups -dir data", "backups -dir data -at 2h", "backups -addr a:7070 -point 12 -adopt",
 			"backups -topics orders -rename orders=orders-old -new-ids",
@@ -58,7 +58,7 @@ func (r *restore) defineFlags(f cli.Flags) {
 	})
 	f.BoolVar(&r.cfg.NewIDs, "new-ids", false, "give a topic a new ID if this cluster has used its ID before")
 	f.BoolVar(&r.cfg.Partial, "partial", false, "accept the loss of records: use a partial point, and skip damaged objects")
-	f.BoolFunc("adopt", "let this cluster take the archive over, which stops any other cluster's backup to it (default true with -dir)", func(text string) (err error) {
+	f.BoolFunc("adopt", "let this cluster take the archive over, which stops any other cluster's backup to it (default true with -dir, unless -topics or -rename is given)", func(text string) (err error) {
 		r.adoptGiven = true
 		if r.cfg.Adopt, err = strconv.ParseBool(text); err != nil {
 			return errors.New("give true or false")
@@ -81,7 +81,7 @@ func (r *restore) run(ctx context.Context, con *cli.Console, archive string) err
 	if err := requirePoints(ctx, store); err != nil { // before a mistyped name costs a question and a directory
 		return err
 	}
-	if r.cluster.dir != "" && !r.adoptGiven {
+	if r.cluster.dir != "" && !r.adoptGiven && len(r.cfg.Topics)+len(r.cfg.Rename) == 0 {
 		r.cfg.Adopt = true
 		if con.Interactive {
 			question := fmt.Sprintf("%s takes over %s, and any other broker's backup to it stops. To only try a restore, give -adopt=false. Go on", r.cluster.dir, store)
