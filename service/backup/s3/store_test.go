@@ -140,6 +140,7 @@ func TestStoreReloadsRotatedCredentials(t *testing.T) {
 
 func TestListSpansPagesAndIgnoresForeignKeys(t *testing.T) {
 	cfg := newArchive(t)
+	t.Parallel()
 	cfg.Prefix += "/a b+ü"
 	store := open(t, cfg)
 	for _, key := range []string{"/data/0001.bak", "/data/nested/points/1", "-other/data/1"} {
