@@ -138,6 +138,9 @@ func (s *site) checkRunningCluster(ctx context.Context) error {
 // those records and knows of no loss.
 func (s *site) checkForLostRecords(ctx context.Context) error {
 	p := cmp.Or(s.head.point, &archive.Point{}).Clone()
+	if p.Cluster != s.clusterIDs[0] {
+		return nil // an operator has since accepted the losses of a recovery from a lost quorum
+	}
 	keepTopics(p, func(t *archive.Topic) bool { return t.Config.Durability == samsa.Synced })
 	ends, _ := readEnds(ctx, s.router, cutOrder(p), false) // an unavailable partition must not prevent the start
 	if err := s.router.Sync(ctx); err != nil {
