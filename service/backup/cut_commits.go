@@ -23,7 +23,13 @@ func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, erro
 	if err != nil {
 		return nil, err
 	}
-	names = slices.Compact(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		err := cluster.ValidateGroupName(name) // Kafka allows longer names
+		if err != nil {
+			r.Logger.Warn("group not backed up", "group", name, "error", err)
+		}
+		return err != nil
+	})
 	byGroup := make([][]archive.Commit, len(names))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(metadataParallelism)

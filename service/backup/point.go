@@ -29,7 +29,7 @@ func (p Point) String() string { return fmt.Sprintf("%d of %s", p.Number, format
 
 func pointOf(h archive.Header) Point {
 	return Point{
-		Number: h.Number, Time: h.Time, Cluster: h.Cluster.String(), Partial: h.Partial,
+		Number: h.Number, Time: time.UnixMilli(h.Time.UnixMilli()), Cluster: h.Cluster.String(), Partial: h.Partial,
 		Topics: h.TopicCount, Groups: h.GroupCount, Records: h.Records, Bytes: h.Bytes,
 	}
 }
