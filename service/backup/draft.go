@@ -63,6 +63,7 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 			break
 		}
 	}
+	d.point.Blocked = incomplete != nil
 	if err := d.save(ctx, incomplete != nil); err != nil {
 		return time.Time{}, err
 	}

@@ -236,6 +236,7 @@ func TestBackupOfSomeTopicsOmitsOthers(t *testing.T) {
 		p, err := backup.Once(f.ctx, f.client, f.store, backup.Config{Topics: []string{"orders.*"}})
 		require.NoError(f, err)
 		require.Equal(f, []int{1, 0}, []int{p.Topics, p.Groups})
+		require.Equal(f, []backup.Point{p}, f.points())
 	})
 }
 
@@ -322,5 +323,28 @@ func TestHungStoreBlocksNeitherStartNorShutdown(t *testing.T) {
 		require.Less(f, time.Since(began), 25*time.Second)
 		close(released)
 		time.Sleep(time.Minute) // for the abandoned calls to end
+	})
+}
+
+func TestWriterThatCannotReachAPartitionYieldsToOneThatCan(t *testing.T) {
+	run(t, func(f *fixture) {
+		c := f.newCluster(3)
+		c.create(samsa.TopicConfig{Name: "orders", Partitions: 3})
+		dialed, embedded := *c, *c
+		embedded.client = c.cluster.Broker(1).Client()
+		embedded.start(backup.Config{})
+		time.Sleep(3 * time.Second)
+		embedded.send("orders", 0, "the dialed writer gets this one")
+		dialed.start(backup.Config{})
+		time.Sleep(time.Second)
+		c.cluster.Cut(0, 3)
+		for range 12 {
+			for p := range samsa.PartitionID(3) {
+				embedded.send("orders", p, "x")
+			}
+			time.Sleep(10 * time.Second)
+		}
+		require.Less(f, time.Since(f.verify().Usable.Time), 30*time.Second)
+		c.cluster.Heal()
 	})
 }

@@ -54,26 +54,29 @@ func (s *schedule) loop(ctx context.Context) error {
 }
 
 func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error {
-	before := s.head.number
-	if err := s.refresh(ctx); err != nil {
+	if err := s.follow(ctx); err != nil || time.Now().Before(s.standbyUntil) {
 		return err
-	}
-	if h := s.head.header; s.head.number != before {
-		if before != 0 && s.head.number > before && h.Writer != s.id {
-			s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
-		}
-		s.recordCompletePoint(ctx, h)
-	}
-	if time.Now().Before(s.standbyUntil) {
-		return nil
 	}
 	background.poll(ctx)
 	err := s.record(s.makePoint(ctx, rewriteBytes))
 	if errors.Is(err, errOvertaken) {
-		s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
-		return nil
+		return s.follow(ctx)
 	}
 	return err
+}
+
+// follow reads the points of other writers, and leaves the archive to one that is doing well.
+func (s *schedule) follow(ctx context.Context) error {
+	before := s.head.number
+	if err := s.refresh(ctx); err != nil || s.head.number == before {
+		return err
+	}
+	h := s.head.header
+	if before != 0 && s.head.number > before && h.Writer != s.id && !h.Blocked {
+		s.standbyUntil = time.Now().Add(standbyIntervals * s.cfg.Interval)
+	}
+	s.recordCompletePoint(ctx, h)
+	return nil
 }
 
 // recordCompletePoint takes the age from the newest complete point up to h.

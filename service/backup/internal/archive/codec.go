@@ -47,6 +47,7 @@ const (
 	flagPartial = 1 << iota
 	flagAdoption
 	flagGarbage
+	flagBlocked
 )
 
 // ErrNewerVersion means that a point is intact, but was written by a later release.
@@ -57,7 +58,7 @@ func (h Header) ObjectSize() int64 { return HeaderSize + h.bodySize }
 
 func (h *Header) encode(buf []byte) {
 	var flags uint8
-	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage} {
+	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage, h.Blocked} {
 		if set {
 			flags |= 1 << i
 		}
@@ -96,7 +97,7 @@ func DecodeHeader(number uint64, data []byte) (h Header, err error) {
 		return Header{}, ErrNewerVersion
 	}
 	flags := r.Uint8()
-	h.Partial, h.Adoption, h.Garbage = flags&flagPartial != 0, flags&flagAdoption != 0, flags&flagGarbage != 0
+	h.Partial, h.Adoption, h.Garbage, h.Blocked = flags&flagPartial != 0, flags&flagAdoption != 0, flags&flagGarbage != 0, flags&flagBlocked != 0
 	h.Archive, h.Cluster = r.ID(), r.ID()
 	for _, n := range []*int{&h.Brokers, &h.TopicCount, &h.GroupCount} {
 		*n = int(r.Int32())

@@ -46,6 +46,7 @@ func examplePoints() (full, next *Point) {
 	full.Follow(Header{Number: 40, PriorAdoption: 2}, true)
 	next = full.Clone()
 	next.Time, next.Partial, next.Adoption, next.Topics = full.Time.Add(10*time.Second), true, false, next.Topics[:1]
+	next.Blocked = true
 	p := &next.Topics[0].Partitions[1]
 	p.DeleteBefore(20)
 	p.Extents, p.End, p.Highest = append(p.Extents, Extent{First: 30, Next: 35, Object: ObjectID{42, 1}, Size: 99, Records: 5, Checksum: 2}), 35, 50

@@ -24,6 +24,9 @@ type Header struct {
 	// Behind is, for a partial point, how long before Time the point LastComplete was last known to be up
 	// to date. That point may be much older, because an idle cluster makes no points.
 	Behind time.Duration
+	// Blocked means that the point is partial because its writer could not read something. Another
+	// writer may be able to.
+	Blocked bool
 	// Adoption means that Cluster has taken the archive over with this point, which is full.
 	Adoption bool
 
