@@ -80,13 +80,17 @@ func (c *partitionCopy) isCompacted() bool {
 
 // copyNewRecords copies the log from the archived end to the cut.
 func (c *partitionCopy) copyNewRecords(ctx context.Context) error {
-	p := c.part
+	p, restarts, restartedAt := c.part, 0, time.Time{}
 	for p.End < c.log.end {
 		r := rangeReader{partitionCopy: c, from: p.End, to: c.log.end, removed: p.Removed, hasEarlierRecords: len(p.Extents) > 0}
 		r.mayMissTombstones = !c.fresh[c.id] && c.tombstonesMayHaveExpired(c.topic.Config)
+		// A copy that is slower than the removals would restart for ever. It then relies, as a consumer
+		// does, on a tombstone outliving the values that it deletes.
+		r.ignoreRemovals = restarts > 1 && time.Since(restartedAt) < tombstoneRetention(c.topic.Config)/2
 		e, err := r.readExtent(ctx)
 		if errors.Is(err, errCopyAnew) {
 			c.reset(max(p.Start, c.log.start))
+			restarts, restartedAt = restarts+1, time.Now()
 			continue
 		} else if err != nil {
 			return err
@@ -159,6 +163,7 @@ type rangeReader struct {
 	hasEarlierRecords bool       // the archive has records below from
 	removed           log.Offset // see [archive.Bounds.Removed]
 	mayMissTombstones bool       // the assumption for a leader that does not report Removed
+	ignoreRemovals    bool       // suspends rule B5
 
 	start log.Offset   // set if the log has turned out to start after from
 	tail  archive.Tail // of the last extent
@@ -219,7 +224,7 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 	if f.RemovedKnown {
 		missed, r.removed = from < f.Removed && r.removed < f.Removed, f.Removed
 	}
-	if missed && hasEarlierRecords {
+	if missed && hasEarlierRecords && !r.ignoreRemovals {
 		return errCopyAnew // B5
 	}
 	return nil

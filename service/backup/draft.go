@@ -157,8 +157,12 @@ func deletedPastCommit(before, after *archive.Point) bool {
 
 // tombstonesMayHaveExpired is rule B5 for a leader that does not say which tombstones it has removed.
 func (d *draft) tombstonesMayHaveExpired(cfg partition.TopicConfig) bool {
-	retention := cmp.Or(cfg.TombstoneRetention, 24*time.Hour)
+	retention := tombstoneRetention(cfg)
 	return retention > 0 && (d.lastSaved.Partial || time.Since(d.lastSaved.Time) > retention/2)
+}
+
+func tombstoneRetention(cfg partition.TopicConfig) time.Duration {
+	return cmp.Or(cfg.TombstoneRetention, 24*time.Hour)
 }
 
 // saveProgress stores a partial point once per interval during a long copy. That also shows other
