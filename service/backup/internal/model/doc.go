@@ -21,7 +21,7 @@
 //
 // The seed fixes the steps, but not the order of goroutines, so a replay may need several runs:
 //
-//	go test ./service/backup/internal/model -run TestModel -first=7 -seeds=1 -count=10 -story
+//	go test ./service/backup/internal/model -run Model -first=7 -seeds=1 -count=10 -story
 //
 // With -mistakes, TestMistakesAreDetected plants the opposite of each rule of the design, and requires a violation.
 package model
