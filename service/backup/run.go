@@ -134,16 +134,7 @@ func Run(ctx context.Context, client *samsa.Client, store Store, cfg Config) err
 		return err
 	}
 	s := &schedule{writer: w, completeAt: time.Now(), maxAge: max(minMaxAge, (standbyIntervals+2)*w.cfg.Interval)}
-	err = abandonAfter(ctx, lastPointTimeout, func() error {
-		if err := s.loop(ctx); err != nil {
-			return err
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPointTimeout)
-		defer cancel()
-		err := s.record(w.update(ctx, 0))
-		s.report(ctx, err)
-		return err
-	})
+	err = abandonAfter(ctx, lastPointTimeout, func() error { return s.run(ctx) })
 	if err != nil && !errors.Is(err, samsa.ErrClosed) {
 		w.cfg.Logger.Error("backup stopped", "archive", store.String(), "error", err)
 	}

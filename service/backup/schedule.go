@@ -27,11 +27,30 @@ type schedule struct {
 	reportDenied bool
 }
 
-// loop returns nil when ctx ends.
-func (s *schedule) loop(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+// run implements Run.
+func (s *schedule) run(ctx context.Context) error {
 	background := &backgroundUpkeep{writer: s.writer}
-	defer background.wait()
+	background.ctx, background.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	defer background.stop()
+	if err := s.loop(ctx, background); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPointTimeout)
+	defer cancel()
+	err := s.record(s.update(ctx, 0))
+	s.report(ctx, err)
+	// A program that never runs for a whole interval must still repair its archive, and erase deleted records.
+	if err == nil && background.await(ctx) {
+		if _, err := s.update(ctx, rewriteBytes); err != nil {
+			s.cfg.Logger.Warn("backup not pruned or checked", "archive", s.store.String(), "error", err)
+		}
+	}
+	return err
+}
+
+// loop returns nil when ctx ends.
+func (s *schedule) loop(ctx context.Context, background *backgroundUpkeep) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.router.Context(), cancel)()
 	for ctx.Err() == nil {
@@ -57,7 +76,7 @@ func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error
 	if err := s.follow(ctx); err != nil || time.Now().Before(s.standbyUntil) {
 		return err
 	}
-	background.poll(ctx)
+	background.poll()
 	err := s.record(s.makePoint(ctx, rewriteBytes))
 	if errors.Is(err, errOvertaken) {
 		return s.follow(ctx)
@@ -146,12 +165,14 @@ func (s *schedule) partitionsWereAdded() bool {
 // A backgroundUpkeep runs one round of upkeep per period, so that none delays a point.
 type backgroundUpkeep struct {
 	*writer
-	round *upkeep       // the latest one
-	done  chan struct{} // nil unless it is running
+	ctx    context.Context
+	cancel context.CancelFunc
+	round  *upkeep       // the latest one
+	done   chan struct{} // nil unless it is running
 }
 
 // poll hands the findings of a finished round to the writer, and starts the next round if it is due.
-func (b *backgroundUpkeep) poll(ctx context.Context) {
+func (b *backgroundUpkeep) poll() {
 	select {
 	case <-b.done:
 		b.done = nil
@@ -168,12 +189,27 @@ func (b *backgroundUpkeep) poll(ctx context.Context) {
 		b.round, b.done = round, done
 		go func() {
 			defer close(done)
-			round.err = round.run(ctx)
+			round.err = round.run(b.ctx)
 		}()
 	}
 }
 
-func (b *backgroundUpkeep) wait() {
+// await hands the findings of the pending round to the writer, and reports whether there was one in time.
+func (b *backgroundUpkeep) await(ctx context.Context) bool {
+	if b.done == nil {
+		return false
+	}
+	select {
+	case <-b.done:
+		b.poll()
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (b *backgroundUpkeep) stop() {
+	b.cancel()
 	if b.done != nil {
 		<-b.done
 	}
