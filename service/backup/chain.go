@@ -95,6 +95,31 @@ func (r repository) load(ctx context.Context, h archive.Header) (point *archive.
 	return point, err
 }
 
+// salvage rebuilds the point with the given header from the points that are intact.
+func (r repository) salvage(ctx context.Context, numbers []uint64, h archive.Header) (*archive.Salvage, error) {
+	numbers = numbers[:sort.Search(len(numbers), func(i int) bool { return numbers[i] > h.Number })]
+	intact, err := r.loadHead(ctx, numbers)
+	if err != nil {
+		return nil, err
+	}
+	s := &archive.Salvage{Point: intact.point}
+	for _, n := range numbers {
+		if intact.point != nil && n <= intact.point.Number {
+			continue
+		}
+		if stored, err := r.readPoint(ctx, n); err == nil {
+			_ = s.Apply(stored.Header, stored.data) // a damaged point changes nothing
+		} else if asDamage(err) == nil {
+			return nil, err
+		}
+	}
+	if s.Point == nil {
+		return nil, fmt.Errorf("%w: no object in %s/ is intact", ErrDamaged, archive.PointDir)
+	}
+	keepTopics(s.Point, func(*archive.Topic) bool { return true })
+	return s, nil
+}
+
 // chains returns, newest first, the header of the last point of each chain. numbers lists the points.
 // The iteration continues after damage.
 func (r repository) chains(ctx context.Context, numbers []uint64) iter.Seq2[archive.Header, error] {

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
 	"time"
 
@@ -114,6 +115,7 @@ func TestRunRebuildsDeletedArchive(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		require.EqualValues(f, 4, f.verify().Usable.Records)
+		require.Equal(f, 1, f.logs.count("backup damaged"))
 	})
 }
 
@@ -130,5 +132,78 @@ func TestVerifyReportsMissingEndOfChainButNotPruning(t *testing.T) {
 		require.NoError(f, f.store.Create(f.ctx, points[1], second))
 		f.alter(points[0], remove)
 		require.Equal(f, 2, f.verify().Points)
+	})
+}
+
+func TestPartialRestoreSkipsDamagedPoints(t *testing.T) {
+	lost := func(offset samsa.Offset) []backup.LostRange {
+		return []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: offset, To: offset + 1}}
+	}
+	for name, c := range map[string]struct {
+		damaged []int
+		edit    func([]byte) []byte
+		want    []string
+		lost    []backup.LostRange
+	}{
+		"full point":       {[]int{2}, flipLastByte, []string{"0:v0", "1:v1", "3:v3"}, lost(2)},
+		"both full points": {[]int{0, 2}, remove, []string{"1:v1", "3:v3"}, append(lost(0), lost(2)...)},
+		"newest body":      {[]int{3}, flipLastByte, []string{"0:v0", "1:v1", "2:v2"}, nil},
+		"newest header":    {[]int{3}, func(b []byte) []byte { return b[:9] }, []string{"0:v0", "1:v1", "2:v2"}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.fourPoints()
+				points := f.objects("points")
+				for _, i := range c.damaged {
+					f.alter(points[i], c.edit)
+				}
+				g := f.newCluster(1)
+				require.Equal(f, c.lost, g.restore(backup.RestoreConfig{Partial: true, Adopt: true}).Lost)
+				require.Equal(f, c.want, g.contents("orders", 0))
+				g.once()
+				require.Equal(f, c.want, f.archived(0, "orders", 0))
+			})
+		})
+	}
+}
+
+func TestDamageOffersPartialRestoreBesideAnOlderPoint(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.fourPoints()
+		f.alter(f.objects("data")[1], remove)
+		_, err := backup.Recover(f.ctx, f.newCluster(1).client, f.store)
+		require.ErrorContains(f, err, "with 1 records; RestoreConfig.Partial restores instead those that are intact of the 4 in point 4")
+	})
+}
+
+func TestRecoverRefusesArchiveWithoutPointsOrWriteAccess(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.fourPoints()
+		g := f.newCluster(1)
+		f.store.intercept(func(op, _ string) error {
+			if op == "create" {
+				return fs.ErrPermission
+			}
+			return nil
+		})
+		_, err := backup.Recover(f.ctx, g.client, f.store)
+		require.ErrorContains(f, err, "needs to write to the archive")
+		require.Empty(f, g.client.Topics())
+		for _, name := range f.objects("points") {
+			f.alter(name, remove)
+		}
+		_, err = backup.Recover(f.ctx, g.client, f.store)
+		require.ErrorIs(f, err, backup.ErrDamaged)
+	})
+}
+
+func TestBriefRunRepairsDamage(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.fourPoints()
+		f.alter(f.objects("data")[1], remove)
+		stop := f.start(backup.Config{})
+		time.Sleep(time.Second)
+		require.NoError(f, stop())
+		require.Equal(f, f.contents("orders", 0), f.archived(0, "orders", 0))
 	})
 }

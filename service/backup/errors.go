@@ -41,13 +41,17 @@ type ArchiveError struct {
 	Usable Point
 
 	searched bool
+	newest   Point // the newest one with an intact header
 }
 
 func (e *ArchiveError) Error() string {
 	text := fmt.Sprintf("object %s: %v", e.Object, e.Err)
 	switch {
 	case e.Usable.Number != 0:
-		return text + "; the newest usable point is " + e.Usable.String()
+		text += fmt.Sprintf("; the newest usable point is %v, with %d records", e.Usable, e.Usable.Records)
+		if e.newest.Number > e.Usable.Number {
+			text += fmt.Sprintf("; RestoreConfig.Partial restores instead those that are intact of the %d in point %d", e.newest.Records, e.newest.Number)
+		}
 	case e.searched:
 		return text + "; no point is usable, but RestoreConfig.Partial restores the records that are intact"
 	}

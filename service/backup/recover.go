@@ -71,7 +71,7 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 		return Report{}, fmt.Errorf("%w: the cluster has an unfinished restore (%s); run it again, or start with empty directories", ErrIncomplete, text)
 	}
 	if s.head.number == 0 {
-		return Report{}, nil
+		return Report{}, s.checkArchiveIsEmpty(ctx)
 	}
 	if s.ownsArchive() {
 		if err := s.checkForLostRecords(ctx); err != nil || len(r.RestoreMarks()) == 0 {
@@ -83,6 +83,25 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 		return Report{}, err
 	}
 	return s.restore(ctx, RestoreConfig{Adopt: true, Progress: s.progressLogger()})
+}
+
+// checkArchiveIsEmpty fails if an archive without points has the records of earlier ones, as a copy that
+// was cut short does.
+func (s *site) checkArchiveIsEmpty(ctx context.Context) error {
+	sizes, err := s.objectSizes(ctx)
+	if err != nil {
+		return err
+	}
+	for id := range sizes {
+		if id.Point == 1 { // its writer may have died before the first point
+			continue
+		}
+		if numbers, err := s.pointNumbers(ctx, 0); err != nil || len(numbers) > 0 { // another process has just begun
+			return err
+		}
+		return damaged(archive.PointDir+"/", fmt.Errorf("it is empty, although %s exists; complete the copy of the archive, or use another location", id.Name()))
+	}
+	return nil
 }
 
 // progressLogger returns a progress function that explains a long start in the log.

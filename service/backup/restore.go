@@ -54,7 +54,7 @@ type RestoreConfig struct {
 	// the records again, and the former cluster's Run stops with [ErrForeign].
 	Adopt bool
 
-	// Partial accepts the loss of records, which [Report.Lost] lists. The restore skips damaged data, and
+	// Partial accepts the loss of records, which [Report.Lost] lists. The restore skips damaged objects, and
 	// uses a partial point if Point names one or if there is no complete one.
 	Partial bool
 

@@ -42,6 +42,11 @@ func (p *plan) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if p.cfg.Adopt && !p.ownsArchive() {
+		if err := p.probe(ctx); err != nil {
+			return fmt.Errorf("RestoreConfig.Adopt needs to write to the archive; allow that, or use a copy of the archive: %w", err)
+		}
+	}
 	if !begun || p.cfg.Partial {
 		if err := p.checkRecords(ctx); err != nil {
 			return err
@@ -306,6 +311,11 @@ func (p *plan) report() Report {
 		restored := RestoredTopic{Name: t.request.Config.Name, ArchivedName: t.Config.Name, ID: t.id.String(), ArchivedID: t.ID.String()}
 		for i, part := range t.Partitions {
 			tp := samsa.TopicPartition{Topic: restored.Name, Partition: samsa.PartitionID(i)}
+			if p.salvage != nil {
+				for _, lost := range p.salvage.Lost(partitionID(t.Topic, i), part) {
+					r.Lost = append(r.Lost, LostRange{tp, lost.First, lost.Next})
+				}
+			}
 			for _, e := range part.Extents {
 				if p.bad[e] != nil {
 					r.Lost = append(r.Lost, LostRange{tp, max(e.First, part.Start), e.Next})

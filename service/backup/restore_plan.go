@@ -81,11 +81,12 @@ func (s *site) unfinished() []mark {
 // A plan is a restore whose point and topics have been chosen.
 type plan struct {
 	*site
-	cfg    RestoreConfig
-	mark   string
-	point  *archive.Point // has only the chosen topics
-	topics []*topicPlan   // in the same order
-	bad    map[archive.Extent]*ArchiveError
+	cfg     RestoreConfig
+	mark    string
+	point   *archive.Point // has only the chosen topics
+	topics  []*topicPlan   // in the same order
+	bad     map[archive.Extent]*ArchiveError
+	salvage *archive.Salvage // set if point was rebuilt from a damaged chain
 }
 
 type topicPlan struct {
@@ -106,6 +107,9 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 		}
 	}
 	h, err := s.findPoint(ctx, s.numbers, number, cfg.At, cfg.Partial)
+	if cfg.Partial && asDamage(err) != nil && number == 0 && cfg.At.IsZero() && s.head.header.Number != 0 {
+		h, err = s.head.header, nil
+	}
 	if errors.Is(err, ErrEmpty) && slices.ContainsFunc(s.unfinished(), func(m mark) bool { return m.point == number }) {
 		return nil, fmt.Errorf("%w, so the unfinished restore of that point cannot continue; start with empty directories, or delete its topics", err)
 	} else if err != nil {
@@ -113,7 +117,13 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 	}
 	p := &plan{site: s, cfg: cfg, mark: newMark(h, cfg).String(), point: s.head.point}
 	if p.point == nil || p.point.Number != h.Number {
-		if p.point, err = s.load(ctx, h); err != nil {
+		if p.point, err = s.load(ctx, h); cfg.Partial && asDamage(err) != nil {
+			s.router.Logger.Warn("damaged point skipped; topics and commits that only it had are lost", "archive", s.store.String(), "error", err)
+			if p.salvage, err = s.salvage(ctx, s.numbers, h); err == nil {
+				p.point = p.salvage.Point
+			}
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -127,7 +137,7 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 func (p *plan) chooseTopics() error {
 	for _, entry := range slices.Concat(p.cfg.Topics, slices.Sorted(maps.Keys(p.cfg.Rename))) {
 		if !slices.ContainsFunc(p.point.Topics, func(t archive.Topic) bool { return topics.Match(entry, t.Config.Name) }) {
-			return fmt.Errorf("%w: point %v has no topic %q; if it was deleted, choose an earlier point with RestoreConfig.At", samsa.ErrUnknownTopic, pointOf(p.point.Header), entry)
+			return fmt.Errorf("%w: point %v has no topic %q; check the name or, if it was deleted, choose an earlier point with RestoreConfig.At", samsa.ErrUnknownTopic, pointOf(p.point.Header), entry)
 		}
 	}
 	selected := selectTopics(p.point, p.cfg.Topics, func(name string) bool {
@@ -274,7 +284,7 @@ func (p *plan) checkTopics(ctx context.Context) (begun bool, err error) {
 		}
 		switch _, err := p.router.RestoreTopic(ctx, req); {
 		case errors.Is(err, ErrTopicIDUsed), err == nil && ownPoint:
-			used, t.request.Topic = append(used, name), partition.UUID{}
+			used, t.request.Topic = append(used, t.Config.Name), partition.UUID{}
 		case err != nil:
 			return false, err
 		}

@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,8 +17,8 @@ import (
 func (f *fixture) interruptRestore(cfg backup.RestoreConfig) {
 	f.Helper()
 	refused := errors.New("read-only")
-	f.store.intercept(func(op, _ string) error {
-		if op == "create" {
+	f.store.intercept(func(op, name string) error {
+		if op == "create" && strings.HasPrefix(name, "points/") {
 			return refused
 		}
 		return nil

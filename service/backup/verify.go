@@ -55,7 +55,7 @@ func (r repository) withUsablePoint(ctx context.Context, err error, progress fun
 	if damage := asDamage(err); damage != nil {
 		v := verifier{repository: r, deep: true, meter: newMeter(progress, Checking, 0)}
 		if v.run(ctx, true) == nil {
-			damage.Usable, damage.searched = v.Usable, true
+			damage.Usable, damage.newest, damage.searched = v.Usable, v.newestHeader, true
 		}
 	}
 	return err
@@ -64,8 +64,9 @@ func (r repository) withUsablePoint(ctx context.Context, err error, progress fun
 type verifier struct {
 	repository
 	Verification
-	deep  bool
-	meter *meter
+	deep         bool
+	meter        *meter
+	newestHeader Point
 
 	sizes    map[archive.ObjectID]int64
 	checked  map[archive.Extent]bool // those of the last full point, which the chain before it mostly shares
@@ -88,6 +89,9 @@ func (v *verifier) run(ctx context.Context, untilUsable bool) error {
 	nextBase := uint64(0)
 	for last, err := range v.chains(ctx, numbers) {
 		if err == nil {
+			if v.newestHeader.Number == 0 {
+				v.newestHeader = pointOf(last)
+			}
 			if nextBase > last.Number+1 && v.neededBy[archive.PointName(nextBase-1)] == 0 && slices.Contains(numbers, nextBase) && !slices.Contains(numbers, nextBase-1) {
 				v.report(damaged(archive.PointName(nextBase-1), errMissing), last.Base)
 			}
@@ -119,7 +123,7 @@ func (v *verifier) finish(ctx context.Context, oldestBase uint64) error {
 		v.Damage = slices.DeleteFunc(v.Damage, func(e *ArchiveError) bool { return v.neededBy[e.Object] < numbers[0] })
 	}
 	for _, e := range v.Damage {
-		e.Usable, e.searched = v.Usable, true
+		e.Usable, e.newest, e.searched = v.Usable, v.newestHeader, true
 	}
 	return nil
 }

@@ -116,6 +116,9 @@ func (w *writer) followArchive(ctx context.Context) error {
 	if hd.damage != nil && (w.head.damage == nil || w.head.damage.Object != hd.damage.Object) {
 		w.warnAboutDamage(hd.damage)
 	}
+	if hd.number < w.head.number {
+		w.warnAboutDamage(damaged(archive.PointName(w.head.number), errMissing))
+	}
 	w.head, w.listedAt = hd, time.Now()
 	return nil
 }

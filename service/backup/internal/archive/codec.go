@@ -206,6 +206,11 @@ func (c Commit) encode(w *wire.Writer) {
 // if the point is full. added are the extents that previous lacks. The result shares memory with
 // previous, as a clone does.
 func Decode(h Header, data []byte, previous *Point) (p *Point, added []Extent, err error) {
+	return decodeBody(h, data, previous, false)
+}
+
+// decodeBody implements Decode. With salvage, previous may be any earlier point; see [Salvage].
+func decodeBody(h Header, data []byte, previous *Point, salvage bool) (p *Point, added []Extent, err error) {
 	switch {
 	case int64(len(data)) != h.ObjectSize():
 		return nil, nil, fmt.Errorf("it has %d bytes instead of %d", len(data), h.ObjectSize())
@@ -213,10 +218,10 @@ func Decode(h Header, data []byte, previous *Point) (p *Point, added []Extent, e
 		return nil, nil, errors.New("its checksum is wrong")
 	case h.Full():
 		previous = &Point{}
-	case previous == nil || previous.Checksum != h.parentChecksum:
+	case !salvage && (previous == nil || previous.Checksum != h.parentChecksum):
 		return nil, nil, errors.New("it does not continue the point before it")
 	}
-	d := &decoder{Reader: wire.NewReader(data[HeaderSize:])}
+	d := &decoder{Reader: wire.NewReader(data[HeaderSize:]), salvage: salvage}
 	p = d.readPoint(h, previous)
 	if err := cmp.Or(d.Done(), d.invalid); err != nil {
 		return nil, nil, err
@@ -226,6 +231,7 @@ func Decode(h Header, data []byte, previous *Point) (p *Point, added []Extent, e
 
 type decoder struct {
 	*wire.Reader
+	salvage bool
 	invalid error
 	added   []Extent
 }
@@ -245,18 +251,28 @@ func (d *decoder) readPoint(h Header, previous *Point) *Point {
 	}
 	for range d.Count(math.MaxInt32, 1) {
 		id := d.readID()
-		topics[id] = d.readTopic(id, cmp.Or(topics[id], &Topic{}).Partitions)
+		t := d.readTopic(id, cmp.Or(topics[id], &Topic{}).Partitions)
+		if namesake := previous.Topic(t.Config.Name); namesake != nil && d.salvage && topics[namesake.ID] == namesake {
+			delete(topics, namesake.ID) // a missing point may have removed it
+		}
+		topics[id] = t
 	}
 	for _, t := range topics {
 		p.Topics = append(p.Topics, *t)
 	}
 	slices.SortFunc(p.Topics, func(a, b Topic) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
-	p.Commits = readEdits(d, previous.Commits, func() Commit {
-		return Commit{
-			Group: d.String(math.MaxInt32), ID: partition.DecodeID(d.Reader), Offset: d.readOffset(), Epoch: log.Epoch(d.Int32()), Metadata: d.String(math.MaxInt32),
-		}
-	})
+	if d.salvage {
+		p.Commits = overlayCommits(previous.Commits, readInserted(d, d.readCommit))
+	} else {
+		p.Commits = readEdits(d, previous.Commits, d.readCommit)
+	}
 	return p
+}
+
+func (d *decoder) readCommit() Commit {
+	return Commit{
+		Group: d.String(math.MaxInt32), ID: partition.DecodeID(d.Reader), Offset: d.readOffset(), Epoch: log.Epoch(d.Int32()), Metadata: d.String(math.MaxInt32),
+	}
 }
 
 func (d *decoder) readTopic(id partition.UUID, old []Partition) *Topic {
@@ -277,7 +293,11 @@ func (d *decoder) readTopic(id partition.UUID, old []Partition) *Topic {
 			Tail: Tail{First: d.readOffset(), Next: d.readOffset(), Checksum: uint64(d.Int64()), Epoch: log.Epoch(d.Int32())},
 		}
 		d.require(0 <= p.Start && p.Start <= p.End && p.End <= p.Highest, "partition")
-		p.Extents = readEdits(d, p.Extents, d.readExtent)
+		if d.salvage {
+			overlayExtents(p, readInserted(d, d.readExtent))
+		} else {
+			p.Extents = readEdits(d, p.Extents, d.readExtent)
+		}
 	}
 	return t
 }

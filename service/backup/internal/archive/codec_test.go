@@ -222,7 +222,9 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		h := next.Header
 		h.bodySize, h.bodyChecksum = int64(len(body)), xxhash.Sum64(body)
-		p, _, err := Decode(h, append(make([]byte, HeaderSize), body...), full)
+		object := append(make([]byte, HeaderSize), body...)
+		_ = (&Salvage{Point: full, broken: true}).Apply(h, object) // must not panic
+		p, _, err := Decode(h, object, full)
 		if err != nil {
 			return
 		}
