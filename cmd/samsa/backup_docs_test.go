@@ -105,6 +105,9 @@ func (c documentedCommand) check() {
 
 func (c documentedCommand) checkRestore(archive string) {
 	t, topic := c.t, "orders"
+	if c.flag("-dir") != "" && c.flag("-topics") == "" {
+		require.Regexp(t, " -adopt", strings.Join(c.args, " "), "the command must also work in a script")
+	}
 	intoOwnCluster := slices.Contains(c.args, "-new-ids")
 	var prepare func(*samsa.Client)
 	if rename := c.flag("-rename"); rename != "" {
@@ -115,7 +118,7 @@ func (c documentedCommand) checkRestore(archive string) {
 	c.withCluster(intoOwnCluster, prepare, func(client *samsa.Client) {
 		require.Equal(t, c.orders, readValues(t, client, topic))
 		_, err := backup.Recover(t.Context(), client, backup.Dir(archive))
-		if intoOwnCluster || slices.Contains(c.args, "-adopt") || c.flag("-dir") != "" && !slices.Contains(c.args, "-adopt=false") {
+		if intoOwnCluster || slices.Contains(c.args, "-adopt") {
 			require.NoError(t, err, "the service starts")
 		} else {
 			require.ErrorIs(t, err, backup.ErrForeign, "the archive keeps its owner")

@@ -165,14 +165,16 @@ func TestBackupRestoreChoosesThePointAtAListedTime(t *testing.T) {
 			require.Equal(t, []string{"a", "b"}, readValues(t, client, "orders"))
 			require.EqualValues(t, 2, sendOrders(t, client, "d"))
 		})
-		s.requireExit(1, "move data aside", "backup restore backups -dir data")
+		s.requireExit(1, "move data aside", "backup restore backups -dir data -adopt")
 	})
 }
 
-func TestBackupRestoreOfSomeTopicsLeavesTheArchiveAlone(t *testing.T) {
+func TestBackupRestoreNeverAdoptsTheArchiveUnasked(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
 		archiveOrders(t, "a")
 		before := s.mustRun("backup list backups -json")
+		s.requireExit(2, "give -adopt or -adopt=false", "backup restore backups -dir drill")
+		require.NoDirExists(t, "drill")
 		s.mustRun("backup restore backups -dir scratch -topics orders")
 		s.mustRun("backup restore backups -dir other -rename orders=old")
 		require.Equal(t, before, s.mustRun("backup list backups -json"))
@@ -187,14 +189,14 @@ func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T)
 		withBroker(t, samsa.Config{Dir: "data"}, func(client *samsa.Client) {
 			_, err := backup.Recover(t.Context(), client, backup.Dir("backups"))
 			require.ErrorIs(t, err, backup.ErrDamaged)
-			s.requireExit(1, "a broker is running in data", "backup restore backups -dir data")
+			s.requireExit(1, "a broker is running in data", "backup restore backups -dir data -adopt")
 		})
 		remedy := fmt.Sprint("-point ", points[0].Number)
 		code, out, stderr := s.run("backup verify backups -deep -json")
 		require.Equal(t, 3, code)
 		require.Contains(t, out, `"Damage":[{"Object":"`+object)
 		require.Contains(t, stderr, "samsa backup restore "+remedy)
-		s.requireExit(1, object, "backup restore backups -dir data")
+		s.requireExit(1, object, "backup restore backups -dir data -adopt")
 		s.requireExit(0, "orders/0 has lost the offsets from 1 up to 2", "backup restore backups -dir trial -adopt=false -partial")
 
 		s.interactive, s.stdin = true, "n\n"
@@ -236,8 +238,8 @@ func TestBackupRestoreFinishesAnInterruptedRecovery(t *testing.T) {
 			_, err := backup.Recover(ctx, client, interruptingStore{backup.Dir("backups"), interrupt})
 			require.ErrorIs(t, err, context.Canceled)
 		})
-		s.requireExit(1, "move data aside", fmt.Sprint("backup restore backups -dir data -point ", points[0].Number))
-		s.mustRun("backup restore backups -dir data")
+		s.requireExit(1, "move data aside", fmt.Sprint("backup restore backups -dir data -adopt -point ", points[0].Number))
+		s.mustRun("backup restore backups -dir data -adopt")
 		withBroker(t, samsa.Config{Dir: "data"}, func(client *samsa.Client) { require.Equal(t, []string{"a", "b"}, readValues(t, client, "orders")) })
 	})
 }

@@ -17,10 +17,10 @@ func (p Program) restoreCommand() Command {
 	return Command{
 		Name: "restore", Summary: "restore topics and groups into a cluster, or into an empty data directory",
 		Details: `The default is the newest complete point. No topic is overwritten, and all data is checked before anything changes. Stop
-the application first. After an interrupt, repeat the command to continue. With -dir, the restored broker takes the
-archive over, unless -topics or -rename is given; to only try a restore, add -adopt=false.`,
+the application first. After an interrupt, repeat the command to continue. With -dir, give -adopt so that the restored
+broker takes the archive over, or -adopt=false to only try a restore. With -topics or -rename, the latter is the default.`,
 		Examples: []string{
-			"backups -dir data", "backups -dir data -at 2h", "backups -addr a:7070 -point 12 -adopt",
+			"backups -dir data -adopt", "backups -dir drill -at 2h -adopt=false", "backups -addr a:7070 -point 12 -adopt",
 			"backups -topics orders -rename orders=orders-old -new-ids",
 		},
 		DefineFlags: func(f cli.Flags) Action {
@@ -58,7 +58,7 @@ func (r *restore) defineFlags(f cli.Flags) {
 	})
 	f.BoolVar(&r.cfg.NewIDs, "new-ids", false, "give a topic a new ID if this cluster has used its ID before")
 	f.BoolVar(&r.cfg.Partial, "partial", false, "accept the loss of records: use a partial point, and skip damaged objects")
-	f.BoolFunc("adopt", "let this cluster take the archive over, which stops any other cluster's backup to it (default true with -dir, unless -topics or -rename is given)", func(text string) (err error) {
+	f.BoolFunc("adopt", "let this cluster take the archive over, which stops any other cluster's backup to it (a whole restore with -dir asks, and without a terminal needs -adopt or -adopt=false)", func(text string) (err error) {
 		r.adoptGiven = true
 		if r.cfg.Adopt, err = strconv.ParseBool(text); err != nil {
 			return errors.New("give true or false")
@@ -82,13 +82,10 @@ func (r *restore) run(ctx context.Context, con *cli.Console, archive string) err
 		return err
 	}
 	if r.cluster.dir != "" && !r.adoptGiven && len(r.cfg.Topics)+len(r.cfg.Rename) == 0 {
-		r.cfg.Adopt = true
-		if con.Interactive {
-			question := fmt.Sprintf("%s takes over %s, and any other broker's backup to it stops. To only try a restore, give -adopt=false. Go on", r.cluster.dir, store)
-			if err := con.Ask(ctx, question); err != nil {
-				return err
-			}
+		if err := r.confirmAdoption(ctx, con, store); err != nil {
+			return err
 		}
+		r.cfg.Adopt = true
 	}
 	m := &monitor{con: con}
 	r.cfg.Progress = m.progress
@@ -105,6 +102,17 @@ func (r *restore) run(ctx context.Context, con *cli.Console, archive string) err
 		return err
 	}
 	return r.printReport(con, report)
+}
+
+// confirmAdoption asks whether the restored broker takes the archive over. A script must say so itself,
+// because a drill that adopted the archive would stop the backup of the real broker.
+func (r *restore) confirmAdoption(ctx context.Context, con *cli.Console, store backup.Store) error {
+	effect := fmt.Sprintf("%s takes over %s, and any other broker's backup to it stops", r.cluster.dir, store)
+	if !con.Interactive {
+		return cli.UsageError("without a terminal, give -adopt or -adopt=false\n-adopt replaces a lost broker: " + effect +
+			"\n-adopt=false only tries the restore, and leaves the archive unchanged")
+	}
+	return con.Ask(ctx, effect+". To only try a restore, give -adopt=false. Go on")
 }
 
 // requirePoints returns an error if the archive is empty or cannot be reached.

@@ -1,7 +1,7 @@
 // Samsa-s3 has the backup commands of samsa, for archives in S3 as well as in directories.
 //
 //	samsa-s3 backup run s3://bucket/prefix -addr a:7070
-//	samsa-s3 backup restore 's3://bucket/prefix?endpoint=host:9000' -dir data
+//	samsa-s3 backup restore 's3://bucket/prefix?endpoint=host:9000' -dir data -adopt
 //
 // The URL's parameters are endpoint, region and credentials=role. Without the last one, credentials
 // come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the files of the AWS command.

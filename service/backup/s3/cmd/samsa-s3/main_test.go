@@ -87,7 +87,7 @@ func TestCommandsRestoreBackupThatOutlivedServerRestart(t *testing.T) {
 
 	data := filepath.Join(t.TempDir(), "data")
 	for _, args := range [][]string{
-		{"backup", "list", url}, {"backup", "restore", url, "-dir", data}, {"backup", "once", url, "-dir", data}, {"backup", "verify", url, "-deep"},
+		{"backup", "list", url}, {"backup", "restore", url, "-dir", data, "-adopt"}, {"backup", "once", url, "-dir", data}, {"backup", "verify", url, "-deep"},
 	} {
 		code, output := run(t, args...)
 		require.Zero(t, code, output)

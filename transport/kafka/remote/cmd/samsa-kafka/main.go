@@ -2,7 +2,7 @@
 // offsets unchanged.
 //
 //	samsa-kafka backup once archive -brokers kafka:9092
-//	samsa backup restore archive -gap none -dir data
+//	samsa backup restore archive -gap none -dir data -adopt
 //
 // Run the first command while the application is running, and again after it has stopped. The second
 // run copies only the new records.

@@ -57,7 +57,7 @@ func TestCommandsImportFromKafkaWithTLSAndSASL(t *testing.T) {
 		code, output := run(t, program, "backup once archive -ca cert.pem -cert cert.pem -brokers "+kafka.ListenAddrs()[0]+" "+login)
 		require.Zero(t, code, output)
 	}
-	code, output := run(t, backupcmd.Program{Name: "samsa"}, "backup restore archive -gap none -dir data")
+	code, output := run(t, backupcmd.Program{Name: "samsa"}, "backup restore archive -gap none -dir data -adopt")
 	require.Zero(t, code, output)
 
 	broker, err := samsa.Open(t.Context(), samsa.Config{Dir: "data"})
