@@ -312,3 +312,23 @@ func TestBackupCommandsWorkOnARunningCluster(t *testing.T) {
 	s.mustRun("backup forget backups")
 	require.NotContains(t, s.mustRun("status -json"), "Backups")
 }
+
+func TestBackupCommandsRefuseSwappedDirectories(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
+		archiveOrders(t, "a")
+		withBroker(t, samsa.Config{Dir: "data"}, func(*samsa.Client) {})
+		for line, want := range map[string]string{
+			"serve -dir backups -backup data":                 "data is a broker's data directory",
+			"serve -backup data":                              "data is a broker's data directory",
+			"serve -dir backups -backup lost":                 "backups is an archive",
+			"serve -dir backups/new -backup backups":          "inside the archive",
+			"backup once data -dir backups":                   "data is a broker's data directory",
+			"backup restore backups -dir backups/data -adopt": "inside the archive",
+		} {
+			if strings.HasPrefix(line, "serve") {
+				line += " -listen 0 -kafka 0 -page 0"
+			}
+			s.requireExit(2, want, line)
+		}
+	})
+}

@@ -33,17 +33,42 @@ func OpenDir(path string) (backup.Store, error) {
 		return nil, cli.UsageError(fmt.Sprintf("%s:// is no kind of archive; give the path of a directory", m[1]))
 	case strings.TrimSpace(path) == "":
 		return nil, cli.UsageError("the archive's name is empty; give the path of a directory")
+	case isDataDir(path):
+		return nil, cli.UsageError(fmt.Sprintf("%s is a broker's data directory, not an archive; -dir takes the data directory", path))
 	}
 	return backup.Dir(path), nil
 }
 
-// CheckSeparate returns an error if an archive's directory is inside a broker's data directory, or is the
-// same. Neither needs to exist.
+// CheckSeparate returns an error if an archive's directory and a broker's data directory overlap, or if the
+// latter is an archive. Neither needs to exist.
 func CheckSeparate(archive, dataDir string) error {
-	if rel, err := filepath.Rel(resolvePath(dataDir), resolvePath(archive)); err == nil && filepath.IsLocal(rel) {
+	switch {
+	case isArchive(dataDir):
+		return archiveAsDataDirError(dataDir)
+	case isWithin(archive, dataDir):
 		return cli.UsageError(fmt.Sprintf("the archive %s is inside the data directory %s, and would be lost with it; keep it on another disk", archive, dataDir))
+	case isWithin(dataDir, archive):
+		return cli.UsageError(fmt.Sprintf("the data directory %s is inside the archive %s; keep them on different disks", dataDir, archive))
 	}
 	return nil
+}
+
+func archiveAsDataDirError(dir string) error {
+	return cli.UsageError(fmt.Sprintf("%s is an archive; -dir is the broker's data directory", dir))
+}
+
+// isWithin reports whether path is dir, or lies below it.
+func isWithin(path, dir string) bool {
+	rel, err := filepath.Rel(resolvePath(dir), resolvePath(path))
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// isArchive and isDataDir are both false for a directory that was used as both, so that a broker which was
+// once started in an archive by mistake does not prevent a restore.
+func isArchive(dir string) bool { return exists(dir, "points") && !exists(dir, "broker") }
+
+func isDataDir(dir string) bool {
+	return exists(dir, "broker") && exists(dir, "__cluster") && !exists(dir, "points")
 }
 
 // checkOutsideBrokers is CheckSeparate for any broker's directory that exists. archive may be a URL.
@@ -52,7 +77,7 @@ func checkOutsideBrokers(archive string) error {
 		return nil
 	}
 	for dir := resolvePath(archive); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if exists(dir, "broker") && exists(dir, "__cluster") {
+		if isDataDir(dir) {
 			return CheckSeparate(archive, dir)
 		}
 	}

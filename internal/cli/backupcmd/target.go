@@ -136,8 +136,8 @@ func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return 0, err
-	case !isBrokerDir && exists(t.dir, "points") && exists(t.dir, "data"):
-		return 0, cli.UsageError(fmt.Sprintf("%s is an archive; -dir is the broker's data directory", t.dir))
+	case isArchive(t.dir):
+		return 0, archiveAsDataDirError(t.dir)
 	case !isBrokerDir && t.mayCreate:
 		return 0, nil
 	case !isBrokerDir:

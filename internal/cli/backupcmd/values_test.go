@@ -76,7 +76,8 @@ func TestCheckSeparateFollowsLinksAndNeedsNoDirectories(t *testing.T) {
 		require.ErrorContains(t, CheckSeparate(archive, "data/"), "inside the data directory", archive)
 	}
 	require.Error(t, CheckSeparate("new/backups", "new"))
-	for _, archive := range []string{"data-backups", "data/../backups", "."} {
+	require.ErrorContains(t, CheckSeparate(".", "link"), "inside the archive")
+	for _, archive := range []string{"data-backups", "data/../backups"} {
 		require.NoError(t, CheckSeparate(archive, "data"), archive)
 	}
 }
