@@ -86,7 +86,7 @@ var allowedImports = map[string][]string{
 	"cmd":       {".", "internal/gaps", "internal/cli", "service/backup", "internal/kafka", "internal/journal", "internal/topics", "log", "replica/datadir", "transport", "service", "service/handle", "service/health"},
 
 	// The code that cmd/samsa shares with the commands of nested modules.
-	"internal/cli": {".", "internal/topics", "log", "replica/datadir", "service/backup", "service/health", "transport"},
+	"internal/cli": {".", "internal/topics", "log", "replica/datadir", "replica/quorum", "service/backup", "service/health", "transport"},
 
 	"service/backup/s3/cmd":      {"internal/cli", "service/backup"},
 	"transport/kafka/remote/cmd": {".", "internal/cli", "transport/kafka/remote"},

@@ -332,3 +332,30 @@ func TestBackupCommandsRefuseSwappedDirectories(t *testing.T) {
 		}
 	})
 }
+
+// interruptedOnOpen is a context that ends as soon as a broker has claimed the directory "data".
+type interruptedOnOpen struct {
+	context.Context
+	interrupt func()
+}
+
+func (c interruptedOnOpen) Done() <-chan struct{} {
+	if _, err := os.Stat("data/broker"); err == nil {
+		c.interrupt()
+	}
+	return c.Context.Done()
+}
+
+func TestBackupRestoreContinuesAfterAnInterruptOfTheBrokersFirstStart(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
+		archiveOrders(t, "a")
+		const line = "backup restore backups -adopt=false -dir data"
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		var stderr strings.Builder
+		require.Equal(t, 4, run(interruptedOnOpen{ctx, interrupt}, strings.Fields(line+" -id 7"), cli.Console{Out: t.Output(), Err: &stderr}))
+		require.Regexp(t, "^samsa: interrupted; repeat the command", stderr.String())
+		s.mustRun(line)
+		withBroker(t, samsa.Config{ID: 7, Dir: "data"}, func(client *samsa.Client) { require.Equal(t, []string{"a"}, readValues(t, client, "orders")) })
+	})
+}

@@ -78,7 +78,10 @@ func (r *restore) run(ctx context.Context, con *cli.Console, archive string) err
 	if err != nil {
 		return err
 	}
-	if err := requirePoints(ctx, store); err != nil { // before a mistyped name costs a question and a directory
+	// Before a mistyped name costs a question and a directory.
+	if err := requirePoints(ctx, store); ctx.Err() != nil {
+		return errInterrupted
+	} else if err != nil {
 		return err
 	}
 	if r.cluster.dir != "" && !r.adoptGiven && len(r.cfg.Topics)+len(r.cfg.Rename) == 0 {

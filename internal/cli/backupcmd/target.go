@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"strconv"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica/datadir"
+	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // A target is the cluster on which a command works: a running one, or a broker that the command itself
@@ -80,11 +82,15 @@ func (t *target) validate(archive string) error {
 	return nil
 }
 
+const errInterrupted = cli.UnfinishedError("interrupted; repeat the command to continue")
+
 // withClient calls do with a client of the cluster.
 func (t *target) withClient(ctx context.Context, con *cli.Console, do func(*samsa.Client) error) error {
 	if t.dir != "" {
 		broker, err := t.openBroker(ctx)
-		if err != nil {
+		if err != nil && ctx.Err() != nil {
+			return errInterrupted
+		} else if err != nil {
 			return err
 		}
 		err = do(broker.Client())
@@ -150,8 +156,30 @@ func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
 	case err == nil, errors.Is(err, samsa.ErrLocked), errors.Is(err, samsa.ErrCorrupt), errors.As(err, new(*fs.PathError)), ctx.Err() != nil:
 		return plan.Founder, errors.Unwrap(err)
 	}
-	// The directory has no metadata.
-	return 0, fmt.Errorf("%w. If its broker is alone, and was killed during its first start, use an empty directory", t.notSingleError())
+	return t.inspectDirWithoutMetadata()
+}
+
+// inspectDirWithoutMetadata accepts the directory of a single broker that was stopped during its first
+// start. Any other directory without metadata belongs to a broker that has no vote.
+func (t *target) inspectDirWithoutMetadata() (samsa.BrokerID, error) {
+	files, err := datadir.ReadStoppedBrokerDir(log.OS(), t.dir)
+	if err != nil {
+		return 0, err
+	}
+	inventory, err := files.Inventory()
+	if err != nil {
+		return 0, err
+	}
+	stored, err := quorum.ReadStored(log.OS(), filepath.Join(t.dir, "__cluster"), quorum.Member{ID: inventory.Broker, Directory: inventory.Directory},
+		func([]byte) error { return nil }, func(log.Offset, []byte) error { return nil })
+	if err != nil {
+		return 0, err
+	}
+	neverJoined := !stored.IsMember && stored.Cluster == quorum.Stored{}.Cluster
+	if len(inventory.Replicas) == 0 && (neverJoined || len(stored.Members) == 1) {
+		return inventory.Broker, nil
+	}
+	return 0, t.notSingleError()
 }
 
 func (t *target) notSingleError() error {
