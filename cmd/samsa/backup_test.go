@@ -150,6 +150,8 @@ func TestBackupListShowsTheNewestPointsAndDamage(t *testing.T) {
 		require.Equal(t, 3, code)
 		require.Regexp(t, fmt.Sprintf(`CLUSTER\n%d `, points[19].Number), out)
 		require.Contains(t, stderr, fmt.Sprintf("points/%020d", newest.Number))
+		require.NoError(t, os.Rename("backups", "my backups"))
+		s.requireExit(3, fmt.Sprint("restore 'my backups' -point ", points[19].Number), "backup verify", "my backups")
 	})
 }
 
@@ -195,7 +197,7 @@ func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T)
 		code, out, stderr := s.run("backup verify backups -deep -json")
 		require.Equal(t, 3, code)
 		require.Contains(t, out, `"Damage":[{"Object":"`+object)
-		require.Contains(t, stderr, "samsa backup restore "+remedy)
+		require.Regexp(t, "samsa backup restore backups "+remedy+" .* 1 record\n.* restore backups -partial .* 2 records\n", stderr)
 		s.requireExit(1, object, "backup restore backups -dir data -adopt")
 		s.requireExit(0, "orders/0 has lost the offsets from 1 up to 2", "backup restore backups -dir trial -adopt=false -partial")
 
@@ -212,6 +214,7 @@ func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T)
 		s.requireExit(2, "backups is an archive", "backup once other -dir backups")
 		s.requireExit(0, "-topics has odrers, which matches no topic", "backup once backups -dir data -topics odrers,ord*")
 		require.Equal(t, []string{"a", "c"}, archivedOrders(t, "backups"))
+		s.requireExit(3, "no restore is needed", "backup verify backups -deep")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/samsalog/samsa/internal/cli"
@@ -32,13 +33,13 @@ exit code is 3 if a listed point is damaged.`,
 				if err != nil {
 					return err
 				}
-				return p.list(ctx, con, store, all)
+				return p.list(ctx, con, store, archive, all)
 			}
 		},
 	}
 }
 
-func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store, all bool) error {
+func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store, archive string, all bool) error {
 	var points []backup.Point
 	var damage []string
 	more := false
@@ -70,7 +71,7 @@ func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store,
 		con.PrintInfo("-all also lists the older points")
 	}
 	if err == nil && len(damage) > 0 {
-		damage = append(damage[:min(len(damage), maxListedDamage)], p.commandLine("verify")+" names the newest point that can be restored")
+		damage = append(damage[:min(len(damage), maxListedDamage)], p.commandLine("verify", quoteForShell(archive))+" names the newest point that can be restored")
 		return cli.ProblemFoundError(strings.Join(damage, "\n"))
 	}
 	return err
@@ -105,7 +106,10 @@ damaged, or has no complete point.`,
 				case err != nil && len(result.Damage) == 0 && !errors.Is(err, backup.ErrIncomplete):
 					return Explain(err)
 				}
-				return p.printVerification(con, result, cfg.Deep)
+				if err := printVerification(con, result, cfg.Deep); err != nil {
+					return err
+				}
+				return p.verdict(ctx, store, archive, result)
 			}
 		},
 	}
@@ -119,12 +123,12 @@ type verificationJSON struct {
 
 type damageJSON struct{ Object, Error string }
 
-func (p Program) printVerification(con *cli.Console, v backup.Verification, deep bool) error {
+func printVerification(con *cli.Console, v backup.Verification, deep bool) error {
 	out := verificationJSON{v, []damageJSON{}}
 	for _, d := range v.Damage {
 		out.Damage = append(out.Damage, damageJSON{d.Object, Explain(d.Err).Error()})
 	}
-	err := con.PrintJSONOrTable(out, func(row func(...any)) {
+	return con.PrintJSONOrTable(out, func(row func(...any)) {
 		for _, d := range out.Damage[:min(len(out.Damage), maxListedDamage)] {
 			row(d.Object + ": " + d.Error)
 		}
@@ -140,13 +144,44 @@ func (p Program) printVerification(con *cli.Console, v backup.Verification, deep
 			row("the newest usable one is " + describePoint(v.Usable))
 		}
 	})
-	switch restore := p.commandLine("restore"); {
-	case err != nil:
-		return err
-	case v.Usable.Number == 0:
-		return cli.ProblemFoundError(fmt.Sprintf("no point is complete and intact; %s -partial restores what is left", restore))
-	case len(v.Damage) > 0:
-		return cli.ProblemFoundError(fmt.Sprintf("the archive is damaged; %s -point %d restores the newest usable point", restore, v.Usable.Number))
+}
+
+// verdict returns nil for a sound archive, and otherwise an error with the operator's choices.
+func (p Program) verdict(ctx context.Context, store backup.Store, archive string, v backup.Verification) error {
+	switch {
+	case v.Usable.Number != 0 && len(v.Damage) == 0:
+		return nil
+	case isNewestUsable(v):
+		return cli.ProblemFoundError(fmt.Sprintf("the damage affects only earlier points; the newest one, %d, is usable, so no restore is needed", v.Usable.Number))
 	}
-	return nil
+	if p.Source != nil {
+		p.Name = "samsa" // this program cannot restore
+	}
+	restore := p.commandLine("restore", quoteForShell(archive))
+	lines := []string{"no point is complete and intact"}
+	if v.Usable.Number != 0 {
+		lines = []string{
+			"the newest point cannot be restored in full, which leaves two choices",
+			fmt.Sprintf("%s -point %d  restores the newest usable point, which has %s", restore, v.Usable.Number, cli.Plural(int(v.Usable.Records), "record")),
+		}
+	}
+	partial := restore + " -partial  restores all that is intact"
+	for point, err := range backup.Points(ctx, store) { // v.Newest omits the points that follow a damaged one
+		if err == nil {
+			partial += fmt.Sprintf(" of point %d, which had %s", point.Number, cli.Plural(int(point.Records), "record"))
+		}
+		if !errors.Is(err, backup.ErrDamaged) {
+			break
+		}
+	}
+	lines = append(lines, partial, "to replace a lost cluster, add -adopt, and -dir for a single stopped broker")
+	return cli.ProblemFoundError(strings.Join(lines, "\n"))
+}
+
+// isNewestUsable reports whether no point, readable or not, follows the usable one.
+func isNewestUsable(v backup.Verification) bool {
+	return v.Usable.Number != 0 && v.Usable.Number == v.Newest.Number && !slices.ContainsFunc(v.Damage, func(d *backup.ArchiveError) bool {
+		number, err := parsePointNumber(d.Object)
+		return err == nil && number > v.Usable.Number
+	})
 }
