@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -136,12 +137,7 @@ type reportJSON struct {
 }
 
 func (r *restore) printReport(con *cli.Console, report backup.Report) error {
-	out := reportJSON{Report: report}
-	for _, t := range report.Topics {
-		if t.ID != t.ArchivedID {
-			out.SQL = append(out.SQL, offsetsStatement(t))
-		}
-	}
+	out := reportJSON{report, offsetsStatements(report.Topics)}
 	err := con.PrintJSONOrTable(out, func(row func(...any)) {
 		row("TOPIC", "RECORDS", "SIZE", "NOTE")
 		for _, t := range report.Topics {
@@ -183,6 +179,20 @@ func describeChanges(t backup.RestoredTopic) string {
 		return "-"
 	}
 	return strings.Join(changes, ", ")
+}
+
+// offsetsStatements omits the handlers' own topics, whose offsets are always in the cluster.
+func offsetsStatements(restored []backup.RestoredTopic) (statements []string) {
+	names := make(map[string]bool)
+	for _, t := range restored {
+		names[t.ArchivedName] = true
+	}
+	for _, t := range restored {
+		if t.ID != t.ArchivedID && !topics.BelongsToHandlers(t.ArchivedName, 0, func(name string) bool { return names[name] }) {
+			statements = append(statements, offsetsStatement(t))
+		}
+	}
+	return statements
 }
 
 // offsetsStatement returns the SQL that gives a topic with a new ID the rows of its old one. The rows of a
