@@ -251,7 +251,7 @@ func TestSkipAsksAndThenLeavesAGapInAStoppedBroker(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
 		cfg := samsa.Config{ID: 4, Dir: "data"}
 		withBroker(t, cfg, func(client *samsa.Client) { sendOrders(t, client, "a") })
-		s.requireExit(2, "skip 1000000000 offsets in every partition of 1 topic for good? Add -yes", "skip -dir data")
+		s.requireExit(2, "restore it instead, because it may have newer records. Skip 1000000000 offsets in every partition of 1 topic for good? Add -yes", "skip -dir data")
 		s.mustRun("skip -dir data -gap 1,000 -yes")
 		withBroker(t, cfg, func(client *samsa.Client) {
 			require.EqualValues(t, 1001, sendOrders(t, client, "b"))

@@ -122,7 +122,7 @@ group's members first.`,
 	"skip": {
 		details: `An old copy lacks the newest records, and would give their offsets to new ones. A consumer that keeps its offsets
 elsewhere, as with sqloffsets, would then miss those. Run this before the application starts. No record is deleted. If
-you have an archive, use samsa backup restore instead.`,
+you have an archive, restore it instead: after a skip, the broker starts without the archive's newer records.`,
 		examples: []string{"samsa skip -dir data", "samsa skip -addr a:7070"},
 	},
 	"dump":   {examples: []string{"samsa dump data/orders-0"}},

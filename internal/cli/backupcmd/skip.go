@@ -34,7 +34,7 @@ func DefineSkipFlags(f cli.Flags) func(ctx context.Context, con *cli.Console, co
 				return errors.New("the cluster has no topics, so there is nothing to skip; check -dir or -addr")
 			}
 			change := fmt.Sprintf("%d offsets in every partition of %s", gap, cli.Plural(len(result.Topics), "topic"))
-			if err := confirm("skip %s for good", change); err != nil {
+			if err := confirm("if you have an archive, restore it instead, because it may have newer records. Skip %s for good", change); err != nil {
 				return err
 			}
 			m := &monitor{con: con}
