@@ -362,3 +362,15 @@ func TestBackupRestoreContinuesAfterAnInterruptOfTheBrokersFirstStart(t *testing
 		withBroker(t, samsa.Config{ID: 7, Dir: "data"}, func(client *samsa.Client) { require.Equal(t, []string{"a"}, readValues(t, client, "orders")) })
 	})
 }
+
+func TestDirKeepsRootOutOfAnotherUsersDirectory(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, s *cliRunner) {
+		if os.Geteuid() != 0 || os.Chown(".", 1234, 1234) != nil {
+			t.Skip("only root can change owners")
+		}
+		archiveOrders(t, "a")
+		s.requireExit(0, "chown -R 1234 new/data", "backup restore backups -dir new/data -adopt")
+		require.NoError(t, os.Chown("new/data/broker", 1234, 1234))
+		s.requireExit(1, "runs as user 1234", "skip -yes -dir new/data")
+	})
+}

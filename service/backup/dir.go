@@ -17,7 +17,8 @@ import (
 )
 
 // Dir returns a store that keeps an archive in a directory, accessible only to its owner. Several
-// processes may use the directory at once.
+// processes may use the directory at once. On Unix, a process that runs as root gives new files the
+// directory's owner, and a new directory that of its parent.
 //
 // The first write creates the directory, but never its parent. If the parent is missing, every call
 // fails. A mount point exists even while its volume is not mounted, so choose a parent inside the

@@ -71,7 +71,9 @@ func (d *dirStore) makeDirs(dirs ...string) error {
 		}
 		d.durableDirs = slices.DeleteFunc(d.durableDirs, func(s string) bool { return s == dir })
 		if !existed {
-			if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			if err := os.Mkdir(dir, 0o700); err == nil {
+				inheritDirOwner(dir, filepath.Dir(dir))
+			} else if !errors.Is(err, fs.ErrExist) {
 				return err
 			}
 		}
@@ -91,6 +93,7 @@ func (d *dirStore) writeTemp(path string, data []byte) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+	inheritOwner(f, d.root)
 	if _, err = f.Write(data); err == nil {
 		err = d.syncFile(f)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -87,7 +88,7 @@ const errInterrupted = cli.UnfinishedError("interrupted; repeat the command to c
 // withClient calls do with a client of the cluster.
 func (t *target) withClient(ctx context.Context, con *cli.Console, do func(*samsa.Client) error) error {
 	if t.dir != "" {
-		broker, err := t.openBroker(ctx)
+		broker, err := t.openBroker(ctx, con)
 		if err != nil && ctx.Err() != nil {
 			return errInterrupted
 		} else if err != nil {
@@ -113,7 +114,10 @@ func (t *target) dial(ctx context.Context, con *cli.Console) (*samsa.Client, err
 }
 
 // openBroker opens a broker without a network in t.dir, and waits until it is ready.
-func (t *target) openBroker(ctx context.Context) (*samsa.Broker, error) {
+func (t *target) openBroker(ctx context.Context, con *cli.Console) (*samsa.Broker, error) {
+	if err := t.checkOwner(con); err != nil {
+		return nil, err
+	}
 	id, err := t.inspectDir(ctx)
 	if errors.Is(err, samsa.ErrLocked) {
 		return nil, fmt.Errorf("a broker is running in %s; stop it, or give its address with -addr instead of -dir", t.dir)
@@ -133,6 +137,29 @@ func (t *target) openBroker(ctx context.Context) (*samsa.Broker, error) {
 		return nil, errors.Join(err, broker.Close())
 	}
 	return broker, nil
+}
+
+// checkOwner keeps root from leaving files that the broker's user cannot open. For a new broker it only
+// warns, because that user is not known yet.
+func (t *target) checkOwner(con *cli.Console) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	if info, err := os.Stat(filepath.Join(t.dir, "broker")); err == nil {
+		if user := ownerOf(info); user != 0 {
+			return fmt.Errorf("the broker in %s runs as user %d, who could not open files that root writes; run the command as that user", t.dir, user)
+		}
+		return nil
+	}
+	for dir := resolvePath(t.dir); t.mayCreate && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if info, err := os.Stat(dir); err == nil {
+			if user := ownerOf(info); user != 0 {
+				con.Warn("%s belongs to user %d, but the restored files will belong to root; if the broker runs as that user, run chown -R %[2]d %s afterwards", dir, user, quoteForShell(t.dir))
+			}
+			break
+		}
+	}
+	return nil
 }
 
 // inspectDir returns the ID of the directory's broker, or 0 if it has none yet. It refuses the directory

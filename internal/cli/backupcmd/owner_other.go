@@ -1,0 +1,7 @@
+//go:build !unix
+
+package backupcmd
+
+import "io/fs"
+
+func ownerOf(fs.FileInfo) uint32 { return 0 }

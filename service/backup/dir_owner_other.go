@@ -1,0 +1,9 @@
+//go:build !unix
+
+package backup
+
+import "os"
+
+func inheritOwner(*os.File, string) {}
+
+func inheritDirOwner(_, _ string) {}
