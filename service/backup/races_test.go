@@ -3,11 +3,13 @@ package backup_test
 import (
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
 )
 
 func TestRecordDeletedAfterItsCommitLeavesItsEffect(t *testing.T) {
@@ -31,4 +33,27 @@ func TestRecordDeletedAfterItsCommitLeavesItsEffect(t *testing.T) {
 			require.Equal(f, []string{"0:earlier", "1:sent"}, f.archived(0, "effects", 0))
 		})
 	}
+}
+
+// A writer that has slept for Keep can create a pruned point again, with objects of its own.
+func TestPruningKeepsObjectsThatARecreatedPointLacks(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "orders"})
+		f.send("orders", 0, "a")
+		sleeper := *f
+		sleeper.store = &spyStore{Store: storetest.Memory()}
+		sleeper.once()
+		f.once()
+		time.Sleep(time.Minute)
+		f.send("orders", 0, "b")
+		cfg := backup.Config{Keep: 2 * time.Minute}
+		_, err := backup.Once(f.ctx, f.client, f.store, cfg)
+		require.NoError(f, err)
+		first := f.objects("points")[0]
+		f.alter(first, func([]byte) []byte { return sleeper.readObject(first) })
+		time.Sleep(90 * time.Second)
+		_, err = backup.Once(f.ctx, f.client, f.store, cfg)
+		require.NoError(f, err)
+		require.Equal(f, []string{"0:a", "1:b"}, f.archived(2, "orders", 0))
+	})
 }

@@ -109,6 +109,21 @@ func (u *upkeep) prune(ctx context.Context, numbers []uint64, newest archive.Hea
 			return err
 		}
 	}
+	// A slow writer may have created the oldest point again after it was pruned. Later points do not
+	// descend from that one, so the next full point must agree.
+	next := newest.Base
+	if i := slices.IndexFunc(fulls, func(h archive.Header) bool { return h.Number > oldest.Number }); i >= 0 {
+		next = fulls[i].Number
+	}
+	if next != oldest.Number {
+		p, err := u.load(ctx, archive.Header{Base: next, Number: next})
+		if err != nil {
+			return err
+		}
+		for e := range p.Extents() {
+			needed[e.Object] = true
+		}
+	}
 	for id := range sizes {
 		if id.Point <= oldest.Number && !needed[id] {
 			if err := u.delete(ctx, id.Name()); err != nil {
