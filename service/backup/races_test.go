@@ -57,3 +57,27 @@ func TestPruningKeepsObjectsThatARecreatedPointLacks(t *testing.T) {
 		require.Equal(f, []string{"0:a", "1:b"}, f.archived(2, "orders", 0))
 	})
 }
+
+func TestSlowWriterDoesNotTakePruningForDamage(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "orders"})
+		f.once()
+		cfg := backup.Config{Keep: time.Second}
+		slow := &spyStore{Store: f.store}
+		slow.intercept(func(op, _ string) error {
+			if op != "read" {
+				return nil
+			}
+			slow.intercept(nil)
+			for range 3 {
+				time.Sleep(2 * cfg.Keep)
+				f.send("orders", 0, "a")
+				_, err := backup.Once(f.ctx, f.client, f.store, cfg)
+				require.NoError(f, err)
+			}
+			return nil
+		})
+		_, err := backup.Once(f.ctx, f.client, slow, cfg)
+		require.NoError(f, err)
+	})
+}

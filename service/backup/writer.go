@@ -105,11 +105,7 @@ func (w *writer) followArchive(ctx context.Context) error {
 		}
 		w.listedAt = time.Time{}
 	}
-	numbers, err := w.pointNumbers(ctx, 0)
-	if err != nil {
-		return err
-	}
-	hd, err := w.loadHead(ctx, numbers)
+	hd, err := w.listHead(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,6 +117,23 @@ func (w *writer) followArchive(ctx context.Context) error {
 	}
 	w.head, w.listedAt = hd, time.Now()
 	return nil
+}
+
+// listHead reads the end of the archive. It starts over if pruning has deleted the points that it listed.
+func (r repository) listHead(ctx context.Context) (hd head, err error) {
+	for oldest := uint64(0); ; {
+		numbers, err := r.pointNumbers(ctx, 0)
+		if err != nil || len(numbers) == 0 {
+			return head{}, err
+		}
+		if numbers[0] == oldest && numbers[len(numbers)-1] == hd.number {
+			return hd, nil
+		}
+		oldest = numbers[0]
+		if hd, err = r.loadHead(ctx, numbers); err != nil || hd.damage == nil || !isMissing(hd.damage) {
+			return hd, err
+		}
+	}
 }
 
 // readNextPoints advances w.head until it fails, which it normally does at a missing point.
