@@ -133,7 +133,7 @@ func measure(work func()) (time.Duration, float64) {
 // BenchmarkSendDuringBackup sends 10,000 records of 1 KiB per second, in alternating phases of b.N records
 // without and with a backup to the same disk. Latencies count from the time at which a send was due.
 //
-//	go test ./service/backup -run '^$' -bench SendDuringBackup -benchtime 205000x
+//	go test ./service/backup -run '^$' -bench SendDuringBackup -benchtime 215000x
 func BenchmarkSendDuringBackup(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	const partitions = 6

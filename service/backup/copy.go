@@ -184,6 +184,9 @@ func (r *rangeReader) readExtent(ctx context.Context) (e archive.Extent, err err
 	r.meter.add(int64(e.Size))
 	if u.objectIsFull() {
 		u.closeObject()
+		if time.Now().Before(r.paceUntil) {
+			sleep(ctx, objectPause)
+		}
 	}
 	return e, nil
 }

@@ -77,7 +77,9 @@ func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error
 		return err
 	}
 	background.poll()
+	s.paceUntil = time.Now().Add(s.cfg.Interval / 5)
 	err := s.record(s.makePoint(ctx, rewriteBytes))
+	s.paceUntil = time.Time{}
 	if errors.Is(err, errOvertaken) {
 		return s.follow(ctx)
 	}

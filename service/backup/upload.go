@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,6 +17,10 @@ const (
 	extentBytes = 3 << 20 // an extent ends with the fetch that reaches this size
 	objectBytes = 5 << 20 // and so does an object
 )
+
+// objectPause spaces out the first uploads for a point of Run. In one burst, they would delay the fsyncs
+// of a broker on the same disk.
+const objectPause = 50 * time.Millisecond
 
 // An uploader packs the extents for one point into objects, and stores these in the background.
 type uploader struct {

@@ -34,6 +34,8 @@ type writer struct {
 	probed   bool
 	upToDate time.Time // when this writer last found the archive complete
 
+	paceUntil time.Time // see objectPause
+
 	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
 	upkeep                  findings
 	warnedAboutMissed       time.Time
