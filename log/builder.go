@@ -16,6 +16,8 @@ type Builder struct {
 	producerID    int64
 	producerEpoch int16
 	baseSequence  int32
+
+	attributes uint16 // without the codec
 }
 
 // Identify sets the idempotent producer's ID and epoch, and the sequence number of the first
@@ -23,6 +25,10 @@ type Builder struct {
 func (b *Builder) Identify(producer int64, epoch int16, sequence int32) {
 	b.hasProducer, b.producerID, b.producerEpoch, b.baseSequence = true, producer, epoch, sequence
 }
+
+// SetTransactional marks the batch as part of its producer's open transaction. [Builder.Reset]
+// clears the mark.
+func (b *Builder) SetTransactional() { b.attributes |= attrTransactional }
 
 // Reset discards all records and builds the next batch in buf, overwriting its contents and growing
 // it as needed. If buf is nil, the builder reuses its current buffer.
@@ -124,7 +130,7 @@ func (b *Builder) fillHeader(h []byte, codec Compression) Batch {
 	batch.Place(0, NoEpoch)
 	binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
 	h[batchMagicPos] = batchMagic
-	binary.BigEndian.PutUint16(h[batchAttributesPos:], uint16(codec))
+	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.attributes|uint16(codec))
 	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(b.recordCount-1))
 	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], uint64(b.baseTimestamp))
 	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], uint64(b.maxTimestamp))

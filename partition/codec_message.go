@@ -24,6 +24,17 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 	w.Int32(int32(m.Epoch))
 	w.Uint8(uint8(m.Acks))
 	w.Int32(m.TimeoutMs)
+	if m.Transaction != "" {
+		w.Field(1, m.encodeTransaction)
+	}
+}
+
+// MaxTransactionalID is the maximum length of a transactional ID, in bytes.
+const MaxTransactionalID = 1024
+
+func (m ProduceRequest) encodeTransaction(w *wire.Writer) {
+	w.String(m.Transaction)
+	w.Bool(m.Join)
 }
 
 // DecodeProduceRequest is the inverse of Encode. As with all message decoders in this package, its
@@ -31,7 +42,12 @@ func (m *ProduceRequest) Encode(w *wire.Writer) {
 func DecodeProduceRequest(b []byte) (ProduceRequest, error) {
 	d := newDecoder(b)
 	m := d.readProduceRequest()
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Transaction, m.Join = r.String(MaxTransactionalID), r.Bool()
+		}
+	})
+	return m, err
 }
 
 func (d *decoder) readProduceRequest() ProduceRequest {

@@ -68,6 +68,13 @@ const (
 	OutOfSequence        Code = 60 // the producer's previous batch is missing; nothing was written
 	UnknownProducer      Code = 61 // the log may have expired the producer's state; nothing was written
 	StaleProducer        Code = 62 // the log has a newer epoch of the producer; nothing was written
+
+	FencedProducer            Code = 63 // permanent: another producer has taken over the transactional ID
+	TransactionAborted        Code = 64 // the coordinator has aborted the transaction; the producer may begin another
+	InvalidTransactionState   Code = 65 // the producer has no open transaction that fits the request; nothing was written
+	TransactionCompleting     Code = 66 // the markers of the previous transaction are being written; nothing was written; retry
+	UnknownTransaction        Code = 67 // the transactional ID has expired, or has another producer ID; initialize it again
+	InvalidTransactionTimeout Code = 68 // permanent: the transaction timeout is out of range
 )
 
 var codeText = map[Code]string{
@@ -89,6 +96,13 @@ var codeText = map[Code]string{
 	OutOfSequence: "the producer's last batch is missing", UnknownProducer: "the log has forgotten the producer",
 	StaleProducer:  "the producer has a newer epoch",
 	ReplicaDamaged: "the only replica is corrupt: Partition.Info names the damage; stop its broker and run \"samsa repair\"",
+
+	FencedProducer:            "another producer has taken over the transactional ID",
+	TransactionAborted:        "the coordinator has aborted the transaction",
+	InvalidTransactionState:   "the producer has no such open transaction",
+	TransactionCompleting:     "the previous transaction is still being completed",
+	UnknownTransaction:        "unknown transactional ID or producer ID",
+	InvalidTransactionTimeout: "invalid transaction timeout",
 }
 
 // Error describes the problem without naming the topic, partition or group that it concerns. The
@@ -123,7 +137,7 @@ func (c Code) Retriable() bool {
 	case Internal, UnknownTopic, UnknownPartition, NotLeader, FencedEpoch, UnknownEpoch, NotAvailable,
 		NotEnoughReplicas, NotEnoughAfterAppend, TimedOut, Resigned, StorageFailed, DiskFull, OutOfResources,
 		NotController, StalePartitionEpoch, IneligibleReplica, NotAttempted, DuplicateBroker, InvalidReplicas,
-		NotCoordinator, CoordinatorLoading, UnreleasedInstance:
+		NotCoordinator, CoordinatorLoading, UnreleasedInstance, TransactionCompleting:
 		return true
 	default:
 		return false

@@ -23,6 +23,12 @@ type (
 		// records of such a batch. The field is never encoded, so a batch received over the network
 		// has Built 0 and is validated.
 		Built int
+
+		// Transaction is the transactional ID of a transactional batch, and otherwise empty. With
+		// Join, the leader adds the partition to the producer's transaction (KIP-890). Without it, the
+		// producer must have done so.
+		Transaction string
+		Join        bool
 	}
 
 	// ProduceResponse is the response to a [ProduceRequest]. With OK, First and Epoch are the
