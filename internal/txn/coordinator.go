@@ -1,0 +1,335 @@
+package txn
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+const (
+	// MaxTimeout is the longest timeout of a transaction.
+	MaxTimeout = 15 * time.Minute
+
+	// MaxWait is the longest time for which a request waits for markers.
+	MaxWait = time.Second
+
+	// NameExpiry is the time after which an unused transactional ID is deleted, and RandomNameExpiry
+	// the same for a generated one.
+	NameExpiry       = 7 * 24 * time.Hour
+	RandomNameExpiry = time.Hour
+
+	// OrphanCheckInterval is how long a transaction stays open at a participant before that asks
+	// the coordinator about it, and how often it asks again (rule T9).
+	OrphanCheckInterval = time.Minute
+
+	// MarkerMemory is how long a participant must remember the serial of a marker. No Join response
+	// may be used later than that.
+	MarkerMemory = 15 * time.Minute
+
+	// idleRecordDelay is how long the end of the phase Decided goes unrecorded. That record only
+	// spares a successor from repeating the markers, and its fsync would delay the next transaction.
+	idleRecordDelay = time.Second
+
+	// lastEpoch is the highest epoch that Kafka's clients accept.
+	lastEpoch = math.MaxInt16 - 1
+)
+
+// A Config configures a [Coordinator].
+type Config struct {
+	// NewProducerID returns a producer ID that has never been used. See [ProducerID].
+	NewProducerID func() int64
+
+	// LastEpoch is the epoch after which the producer ID changes. Only tests set it.
+	//
+	// Zero means 32,766.
+	LastEpoch int16
+}
+
+// An Input is an event for a [Coordinator].
+type Input interface{ input() }
+
+type (
+	// Loaded reports that all records have been passed to [Coordinator.Load]. It is the first input
+	// of a coordinator that has records.
+	Loaded struct{}
+
+	// Tick reports that time has passed.
+	Tick struct{}
+
+	// Request carries an InitRequest, JoinRequest, EndRequest or AbortRequest. Its reply has Token, and
+	// comes within [MaxWait].
+	Request struct {
+		Token   uint64
+		Message any
+	}
+
+	// Marked reports that all participants have committed the marker with Serial.
+	Marked struct{ Serial int64 }
+
+	// BrokersChanged lists the registered brokers.
+	BrokersChanged struct{ Brokers []partition.Broker }
+)
+
+func (Loaded) input()         {}
+func (Tick) input()           {}
+func (Request) input()        {}
+func (Marked) input()         {}
+func (BrokersChanged) input() {}
+
+// An Output lists the actions that the caller of [Coordinator.Step] must perform.
+type Output struct {
+	// Records must be appended as one batch. The coordinator's state already includes them. If they
+	// cannot be appended, discard the coordinator, and load a new one.
+	Records []log.Record
+	// Barrier requests that any record be appended, in a step that has none of its own (rule T10).
+	Barrier bool
+
+	// Replies and Markers may be sent once these records and all earlier ones are committed.
+	Replies []Reply
+	Markers *Markers
+
+	// AbortReason says why the coordinator has aborted a transaction against its owner's will. It is
+	// meant for logging.
+	AbortReason string
+
+	// Wake is the latest time for the next Tick, or zero if none is needed.
+	Wake time.Time
+}
+
+// A Reply carries the response to a [Request].
+type Reply struct {
+	Token    uint64
+	Response any
+}
+
+// Markers asks the caller to deliver a marker to each participant, and then to step [Marked].
+type Markers struct {
+	Marker       log.Marker
+	Participants []Participant
+}
+
+// A Coordinator is the state machine of one transactional ID. It is not safe for concurrent use.
+type Coordinator struct {
+	cfg  Config
+	name string
+
+	state
+	participants  []Participant // of the latest transaction, unless the phase is Idle
+	isParticipant map[Participant]bool
+	slotsUsed     int32 // by the latest transaction
+	slotsStored   int32 // including the obsolete ones
+	loadedSlots   map[int32]slot
+
+	deadline     time.Time // of the open transaction
+	recordIdleAt time.Time // zero unless the stored phase is still Decided, although the markers are written
+	waiting      []waiter  // for the markers, oldest first
+
+	// State of the current step.
+	now          time.Time
+	out          Output
+	stateChanged bool
+}
+
+// A waiter is a request that waits until the latest transaction has all its markers. If it has a
+// response already, it only waits to send that. Otherwise it is handled again.
+type waiter struct {
+	Request
+	response any
+	deadline time.Time
+}
+
+// NewCoordinator returns the coordinator of a transactional ID that has no records yet.
+func NewCoordinator(name string, cfg Config) *Coordinator {
+	if cfg.LastEpoch == 0 {
+		cfg.LastEpoch = lastEpoch
+	}
+	return &Coordinator{cfg: cfg, name: name}
+}
+
+// Step processes one input and returns the resulting actions.
+func (c *Coordinator) Step(now time.Time, in Input) Output {
+	c.now, c.out, c.stateChanged = now, Output{}, false
+	switch in := in.(type) {
+	case Loaded:
+		c.finishLoading()
+	case Tick:
+		c.handleTick()
+	case Request:
+		c.handleRequest(waiter{Request: in, deadline: now.Add(MaxWait)})
+	case Marked:
+		c.handleMarked(in.Serial)
+	case BrokersChanged:
+		if c.phase == Open && c.home.ProcessExited(in.Brokers) {
+			c.forceAbort("the process of its owner has ended")
+		}
+	default:
+		panic(fmt.Sprintf("txn: input of unknown type %T", in))
+	}
+	if c.stateChanged {
+		c.usedMs, c.recordIdleAt = now.UnixMilli(), time.Time{}
+		c.write(recordKindState, 0, c.encode())
+	}
+	c.out.Barrier = c.out.Barrier && len(c.out.Records) == 0
+	c.out.Wake = c.nextTick()
+	return c.out
+}
+
+// Gone reports whether the transactional ID has no state.
+func (c *Coordinator) Gone() bool { return c.producer == Identity{} }
+
+// Unfinished reports whether the latest transaction is open, or lacks markers.
+func (c *Coordinator) Unfinished() bool { return c.phase != Idle }
+
+// Owes reports whether a participant is still to get a marker. A negative answer counts only after
+// a barrier (rules T9 and T10).
+func (c *Coordinator) Owes(r ResolveRequest) bool {
+	return c.writer.ID == r.ProducerID && c.isParticipant[r.Participant]
+}
+
+// Info describes the transactional ID.
+func (c *Coordinator) Info(now time.Time) Info {
+	info := Info{
+		Name: c.name, Producer: c.producer, Client: c.client, Broker: c.home.Broker, TimeoutMs: c.timeoutMs,
+		Phase: c.phase, Serial: c.serial, Writer: c.writer, Verdict: c.verdict, StartedMs: c.startedMs, Participants: slices.Clone(c.participants),
+	}
+	if c.serial > 0 {
+		info.AgeMs = max(now.UnixMilli()-c.startedMs, 0)
+	}
+	return info
+}
+
+// finishLoading collects the participants of the latest transaction, and resumes it.
+func (c *Coordinator) finishLoading() {
+	for _, index := range slices.Sorted(maps.Keys(c.loadedSlots)) {
+		c.slotsStored = index + 1
+		if s := c.loadedSlots[index]; s.serial == c.serial && c.phase != Idle {
+			c.slotsUsed = index + 1
+			c.addNewParticipants(s.participants)
+		}
+	}
+	c.loadedSlots = nil
+	switch c.phase {
+	case Open: // the previous coordinator's clock may have been ahead
+		c.deadline = time.UnixMilli(min(c.startedMs, c.now.UnixMilli()) + int64(c.timeoutMs))
+	case Decided:
+		c.sendMarkers()
+	case Idle:
+	}
+}
+
+// addNewParticipants adds those of the participants that the transaction lacks, and returns them.
+func (c *Coordinator) addNewParticipants(all []Participant) []Participant {
+	if c.isParticipant == nil {
+		c.isParticipant = make(map[Participant]bool, len(all))
+	}
+	before := len(c.participants)
+	for _, p := range all {
+		if !c.isParticipant[p] {
+			c.isParticipant[p], c.participants = true, append(c.participants, p)
+		}
+	}
+	return c.participants[before:]
+}
+
+// decide gives the open transaction its verdict.
+func (c *Coordinator) decide(commit bool) {
+	c.phase, c.verdict, c.stateChanged = Decided, verdictOf(commit), true
+	c.sendMarkers()
+}
+
+func (c *Coordinator) sendMarkers() {
+	marker := log.Marker{ProducerID: c.writer.ID, ProducerEpoch: c.writer.Epoch, Serial: c.serial, Commit: c.verdict == Committed}
+	c.out.Markers = &Markers{Marker: marker, Participants: c.participants}
+}
+
+// bump replaces the producer's identity. v is the verdict that a later End with the old one gets.
+func (c *Coordinator) bump(v Verdict) {
+	c.previous, c.previousVerdict, c.stateChanged = c.producer, v, true
+	if c.Gone() || c.producer.Epoch >= c.cfg.LastEpoch {
+		c.producer = Identity{ID: c.cfg.NewProducerID()}
+	} else {
+		c.producer.Epoch++
+	}
+}
+
+// forceAbort aborts the open transaction without its owner (rule T8).
+func (c *Coordinator) forceAbort(reason string) {
+	c.decide(false)
+	c.bump(Aborted)
+	c.out.AbortReason = reason
+}
+
+func (c *Coordinator) handleMarked(serial int64) {
+	if c.phase != Decided || serial != c.serial {
+		return
+	}
+	c.phase, c.participants, c.isParticipant, c.recordIdleAt = Idle, nil, nil, c.now.Add(idleRecordDelay)
+	waiting := c.waiting
+	c.waiting = nil
+	for _, w := range waiting {
+		if w.response != nil {
+			c.reply(w.Token, w.response)
+		} else {
+			c.handleRequest(w)
+		}
+	}
+}
+
+func (c *Coordinator) handleTick() {
+	for len(c.waiting) > 0 && !c.now.Before(c.waiting[0].deadline) {
+		w := c.waiting[0]
+		if c.waiting = c.waiting[1:]; w.response == nil {
+			w.response = ErrorResponse(w.Message, partition.TransactionCompleting)
+		}
+		c.reply(w.Token, w.response)
+	}
+	switch {
+	case c.phase == Open && !c.now.Before(c.deadline):
+		c.forceAbort("it has timed out")
+	case c.phase != Idle || c.Gone() || c.now.Before(c.nextTick()):
+	case !c.recordIdleAt.IsZero():
+		c.stateChanged = true
+	default:
+		c.expire()
+	}
+}
+
+// expire deletes the transactional ID.
+func (c *Coordinator) expire() {
+	for index := range c.slotsStored {
+		c.write(recordKindParticipants, index, nil)
+	}
+	c.write(recordKindState, 0, nil)
+	c.state, c.slotsStored = state{}, 0
+}
+
+// nextTick returns the earliest deadline, or zero if there is none. Requests wait only in the phase
+// Decided.
+func (c *Coordinator) nextTick() time.Time {
+	switch {
+	case len(c.waiting) > 0:
+		return c.waiting[0].deadline
+	case c.phase == Open:
+		return c.deadline
+	case c.phase == Decided || c.Gone():
+		return time.Time{}
+	case !c.recordIdleAt.IsZero():
+		return c.recordIdleAt
+	case IsRandomName(c.name):
+		return time.UnixMilli(c.usedMs).Add(RandomNameExpiry)
+	}
+	return time.UnixMilli(c.usedMs).Add(NameExpiry)
+}
+
+func (c *Coordinator) write(kind uint16, slot int32, value []byte) {
+	c.out.Records = append(c.out.Records, log.Record{Timestamp: c.now.UnixMilli(), Key: encodeKey(kind, slot, c.name), Value: value})
+}
+
+func (c *Coordinator) reply(token uint64, response any) {
+	c.out.Replies = append(c.out.Replies, Reply{Token: token, Response: response})
+}

@@ -1,0 +1,40 @@
+// Package txn implements the transaction coordinator and declares its messages.
+//
+// A [Coordinator] is the state machine of one transactional ID. It does no I/O and reads no clock.
+// Its records are stored in __consumer_offsets, where group.Service runs it beside the groups. The
+// participants of a transaction are partitions (package replica/local) and groups (package group).
+//
+// # Rules
+//
+//	T1 A producer has one identity, an ID and an epoch, for all participants. The coordinator
+//	   draws the ID so that it also names the coordinator's partition.
+//	T2 Init raises the epoch once, aborts an open transaction, and responds when the last
+//	   transaction has all its markers. A repeated Init changes nothing. An Init that names an
+//	   identity is refused if another owner has come since. After the last epoch comes a new ID.
+//	T3 Each transaction has a serial. A participant that has no open transaction for an identity
+//	   asks the coordinator for the serial, and accepts a write only if that is above the serial
+//	   of the producer's last marker. So a marker follows every write, even if the response was
+//	   late or came from a deposed coordinator.
+//	T4 End stores the verdict, which is final once that record is committed. With Bump it also
+//	   raises the epoch, so that no late request can reach the next transaction (KIP-890). A
+//	   repeated End gets the stored verdict. The next transaction opens only after all markers
+//	   are committed.
+//	T5 The coordinator sends the marker to all participants until each has committed it, and so
+//	   does its successor. A marker carries the identity of its transaction's batches. A
+//	   participant ignores one whose serial it has seen, or whose epoch is older than the
+//	   producer's, and never refuses one.
+//	T6 Sequence numbers restart only when the epoch rises.
+//	T7 A group stores a transaction's offsets as pending, and commits them with the marker.
+//	   Meanwhile, members that fetch those offsets wait, and so do other transactions that commit
+//	   them. An ordinary commit replaces a pending one.
+//	T8 The coordinator aborts a transaction, and raises the epoch, at its timeout, when the
+//	   owner's broker process has ended, or at an operator's request. The owner may continue.
+//	T9 A participant can lose a marker only together with acknowledged data. It aborts such an
+//	   orphan when a newer epoch joins, or when the coordinator confirms that it owes no marker.
+//	T10 A deposed coordinator must not report an outdated verdict or refusal. So a response
+//	   waits for a record that was appended after the request arrived, if need be a barrier.
+//	   Only a successful Join is exempt, because T3 makes it safe.
+//
+// Kafka clients that predate KIP-890 keep their epoch from one transaction to the next. A late End
+// or batch of such a client can reach its next transaction, and no broker can tell (KAFKA-17754).
+package txn
