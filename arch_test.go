@@ -34,44 +34,46 @@ var allowedImports = map[string][]string{
 
 	// rules, and the runtime around them
 	"partition": {"log", "transport/wire", "internal/metrics", "internal/notbefore", "internal/stack", "internal/testhook"},
-	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal"},
+	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal", "internal/txn"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook", "internal/topics"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook", "internal/topics", "internal/txn"},
 
+	"internal/txn":     {"log", "partition", "offsets", "transport/wire"},
 	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
 
 	// assembly
-	"internal/protocol": {"internal/classic", "log", "partition", "offsets", "group", "transport", "transport/wire"},
+	"internal/protocol": {"internal/classic", "internal/txn", "log", "partition", "offsets", "group", "transport", "transport/wire"},
 	"internal/cluster": {
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
-		"internal/testhook",
+		"internal/testhook", "internal/txn",
 	},
-	"internal/table":    {"internal/cluster", "internal/testhook", "log", "partition", "group"},
-	"internal/resize":   {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
-	"internal/recovery": {"internal/topics", "log", "partition", "replica"},
+	"internal/transactor": {"internal/cluster", "internal/txn", "internal/testhook", "log", "partition", "offsets", "group"},
+	"internal/table":      {"internal/cluster", "internal/testhook", "log", "partition", "group"},
+	"internal/resize":     {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
+	"internal/recovery":   {"internal/topics", "log", "partition", "replica"},
 
 	"internal/backupstatus": {"internal/protocol", "log", "transport/wire"},
 	"internal/broker": {
-		"internal/backupstatus", "internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics",
+		"internal/backupstatus", "internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics", "internal/txn",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
 	// API
 	".": {
 		"internal/broker", "internal/cluster", "internal/protocol", "internal/recovery", "internal/resize", "internal/table", "internal/metrics",
-		"internal/backupstatus", "internal/notbefore", "internal/topics",
+		"internal/backupstatus", "internal/notbefore", "internal/topics", "internal/txn", "internal/transactor",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
 	// adapters
 	"internal/kafka": {
-		".", "internal/classic", "internal/cluster", "internal/cork", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport",
+		".", "internal/classic", "internal/cluster", "internal/cork", "internal/topics", "internal/txn", "log", "partition", "replica/control", "offsets", "group", "transport",
 	},
 	"transport/kafka":           {".", "internal/kafka", "transport"},
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},
 	"transport/kafka/remote": {
 		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
-		"internal/notbefore", "internal/topics", "service/handle/window",
+		"internal/notbefore", "internal/topics", "internal/txn", "service/handle/window",
 	},
 	"offsets/sqloffsets":         {"."},
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
@@ -107,7 +109,7 @@ var allowedImports = map[string][]string{
 // the clock or use concurrency. All others must be pure, except for test support packages.
 var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
-	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go",
+	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "group/service.go", "group/service_transactions.go",
 	"service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 

@@ -14,13 +14,18 @@ type Request struct {
 	Operation Operation
 	Topic     string // empty unless the operation concerns one topic
 	Group     string // empty unless the operation concerns one group
+
+	// Transaction is the transactional ID for OpTransact. It is empty if the client has generated
+	// the ID, as a [Transactor] without TransactorConfig.ID does.
+	Transaction string
 }
 
 // An Operation is the kind of access that a [Request] needs.
 type Operation string
 
 // A producer needs OpWrite. A consumer needs OpRead, and also OpJoin if it is in a group. A client
-// that may read a topic or join a group may also describe it.
+// that may read a topic or join a group may also describe it. A transaction needs OpTransact in
+// addition.
 const (
 	OpRead     Operation = "read"     // read the records of a topic
 	OpWrite    Operation = "write"    // write records to a topic
@@ -28,8 +33,9 @@ const (
 	OpAlter    Operation = "alter"    // change the configuration of a topic, or add partitions
 	OpDelete   Operation = "delete"   // delete a topic, or its oldest records
 	OpJoin     Operation = "join"     // be a member of a group, and commit offsets for it
-	OpDescribe Operation = "describe" // see the offsets of a topic, the members and offsets of a group, or the names of all groups
-	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, remove brokers, and report backups
+	OpDescribe Operation = "describe" // see the offsets of a topic, the members and offsets of a group, or the names of all groups and transactions
+	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, remove brokers, report backups, and abort transactions
+	OpTransact Operation = "transact" // use a transactional ID
 )
 
 // adaptAuthorize converts Config.Authorize to the form that internal packages use. It returns nil
@@ -39,6 +45,9 @@ func adaptAuthorize(authorize func(Request) error) cluster.AuthorizeFunc {
 		return nil
 	}
 	return func(peer transport.Peer, op, topic, group string) error {
+		if Operation(op) == OpTransact {
+			return authorize(Request{Peer: peer, Operation: OpTransact, Transaction: group})
+		}
 		return authorize(Request{Peer: peer, Operation: Operation(op), Topic: topic, Group: group})
 	}
 }

@@ -36,6 +36,7 @@ type Broker struct {
 	network           *broker.Network
 	server            *broker.Server
 	client            *Client
+	transactionRouter *cluster.Router // carries the requests between the parties of transactions
 	groupCoordinators *broker.Coordinators
 	backups           *backupstatus.Tracker
 
@@ -87,7 +88,6 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err)
 	}
-	b.groupCoordinators.SetMetadataSource(b.replicaNode)
 	b.network = broker.NewNetwork(b.onTransportClosed)
 	b.metadataQuorum, err = quorum.Open(quorum.Config{
 		Self: cfg.ID, Addr: cfg.Addr, Directory: b.replicaNode.Directory(), Dir: filepath.Join(dir, quorumDir), FS: b.replicaNode.FS(), Voters: cfg.Voters,
@@ -107,6 +107,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 			return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.metadataQuorum.Close(), b.replicaNode.Close())
 		}
 	}
+	b.transactionRouter = b.newRouter() // the application may close the broker's own client
+	b.groupCoordinators.Attach(b.replicaNode, b.transactionRouter)
+	b.replicaNode.AttachTransactions(b.transactionRouter)
 	b.client = newClient(b.newRouter())
 	b.client.router.LocalBroker, b.client.router.AppendLocally = cfg.ID, b.replicaNode.Produce
 	b.client.router.StartAppendLocally = b.replicaNode.StartProduce
@@ -135,6 +138,7 @@ func (b *Broker) onTransportClosed(err error) {
 func (b *Broker) startGoroutines() {
 	b.server.Start(b.client.router)
 	context.AfterFunc(b.ctx, b.client.router.Close) // otherwise calls that wait for this broker would hang
+	context.AfterFunc(b.ctx, b.transactionRouter.Close)
 	var running sync.WaitGroup
 	resizer := &resize.Executor{Node: b.replicaNode, Quorum: b.metadataQuorum, Router: b.client.router, Logger: b.cfg.Logger}
 	parts := []func(context.Context) error{b.metadataQuorum.Run, b.replicaNode.Run, b.groupCoordinators.WatchMetadata, resizer.Run, b.backups.Run}
@@ -151,6 +155,7 @@ func (b *Broker) startGoroutines() {
 	}
 	go func() {
 		running.Wait()
+		b.transactionRouter.Close()
 		b.groupCoordinators.Close()
 		b.network.Close() // a failed broker must not respond to requests
 		close(b.goroutinesExited)

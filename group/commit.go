@@ -28,7 +28,7 @@ func (c *Coordinator) handleCommit(token uint64, r *offsets.CommitRequest) {
 // a code for each.
 func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partition.Code {
 	heldOnly := m != nil && (r.Mode != offsets.CommitAny || r.MemberEpoch > m.currentAssignment.Epoch)
-	subscribed := make(map[partition.UUID]bool)
+	subscribed, replaced := make(map[partition.UUID]bool), make(map[partition.ID]bool)
 	if m == nil {
 		for _, t := range c.topics { // lists exactly the topics to which members subscribe
 			subscribed[t.ID] = true
@@ -46,19 +46,30 @@ func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partit
 			code = partition.StaleMember
 		case subscribed[p.ID.Topic]:
 			code = partition.GroupNotEmpty
-		case p.Offset == deleteCommitOffset:
-			c.writeRecord(CommitRecord{Partition: p.ID})
 		default:
-			c.writeRecord(CommitRecord{Partition: p.ID, Commit: &offsets.Commit{
-				Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata, Timestamp: c.now.UnixMilli(),
-			}})
+			c.writeCommit(p)
+			if _, pending := c.pendingCommitProducers[p.ID]; pending {
+				replaced[p.ID] = true
+			}
 		}
 		codes = append(codes, code)
+	}
+	if len(replaced) > 0 {
+		c.dropPendingCommits(replaced)
 	}
 	if m == nil {
 		c.deleteGroupIfUnused()
 	}
 	return codes
+}
+
+// writeCommit stores or deletes one commit.
+func (c *Coordinator) writeCommit(p offsets.PartitionCommit) {
+	rec := CommitRecord{Partition: p.ID}
+	if p.Offset != deleteCommitOffset {
+		rec.Commit = &offsets.Commit{Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata, Timestamp: c.now.UnixMilli()}
+	}
+	c.writeRecord(rec)
 }
 
 // validateCommitter checks the sender and sequence number of a commit. It returns the sending

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -81,6 +83,10 @@ type Output struct {
 
 	// Expired is the number of commits that expired in this step.
 	Expired int
+
+	// Overdue has an abort marker for each transaction that has been open for long. The caller applies
+	// it if the transaction's coordinator owes no marker.
+	Overdue []log.Marker
 
 	// Wake is the latest time for the next Tick, or zero if none is needed.
 	Wake time.Time
@@ -164,6 +170,10 @@ type Coordinator struct {
 	commits        offsets.Table
 	classicHeader  *classic.Header // nil unless the group is in classic mode; see classic.go
 
+	transactions           map[int64]*groupTransaction // by producer ID; see transaction.go
+	pendingCommitProducers map[partition.ID]int64
+	nextTransactionDue     time.Time // at or before the earliest groupTransaction.due
+
 	members             map[string]*member
 	memberIDs           []string // keys of members, sorted
 	memberIDByPartition map[partition.ID]string
@@ -205,6 +215,11 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.handleCommit(in.Token, &in.Request)
 	case restoredCommit:
 		c.reply(in.token, offsets.CommitResponse{Partitions: c.writeCommits(nil, &in.request)})
+	case transactionalCommit:
+		c.reply(in.token, txn.Response{Code: c.handleTransactionalCommit(in.serial, &in.request)})
+	case transactionMarker:
+		c.handleTransactionMarker(in.marker)
+		c.reply(in.token, txn.Response{})
 	case classicInput:
 		c.latestTopics = in.topics
 		c.handleClassic(in.token, &in.request)
@@ -240,14 +255,15 @@ func (c *Coordinator) Names(added []string) []string {
 	return slices.Compact(names)
 }
 
-// Gone reports whether the group has no state left.
+// Gone reports whether the group has no state left, except for the serials of recent transactions.
 func (c *Coordinator) Gone() bool {
-	return len(c.members) == 0 && c.commits.Len() == 0 && c.groupEpoch == 0 && c.classic.Unused()
+	return !c.Used() && c.groupEpoch == 0 && c.classic.Unused()
 }
 
 // Fetch returns the group's commits. Like a reply from Step, the response may be sent only once all
 // records written so far are committed.
 func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
+	pending := c.pendingPartitions(r.Partitions)
 	if r.MemberEpoch > offsets.NoMember {
 		m := c.members[r.Member]
 		switch {
@@ -255,9 +271,11 @@ func (c *Coordinator) Fetch(r offsets.FetchRequest) offsets.FetchResponse {
 			return offsets.FetchResponse{Code: partition.UnknownMember}
 		case r.MemberEpoch > m.currentAssignment.Epoch:
 			return offsets.FetchResponse{Code: partition.StaleMember}
+		case len(pending) > 0:
+			return offsets.FetchResponse{Code: partition.CoordinatorLoading}
 		}
 	}
-	return offsets.FetchResponse{Partitions: c.commits.Lookup(c.group, r.Partitions)}
+	return offsets.FetchResponse{Partitions: c.commits.Lookup(c.group, r.Partitions), Pending: pending}
 }
 
 // writeRecord applies a record to the state and adds it to the step's output.
@@ -378,6 +396,7 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 		}
 	}
 	c.expireCommits()
+	c.tickTransactions()
 }
 
 // timedMemberIDs returns the members whose timeouts the coordinator tracks. In classic mode, the
@@ -400,7 +419,7 @@ func (c *Coordinator) nextTickDeadline() time.Time {
 			at = earlierDeadline(at, m.delayedHeartbeat.deadline)
 		}
 	}
-	return earlierDeadline(at, c.nextCommitExpiry())
+	return earlierDeadline(earlierDeadline(at, c.nextTransactionDue), c.nextCommitExpiry())
 }
 
 // cancelDelayedHeartbeat drops the delayed heartbeat with the given token without replying to it.

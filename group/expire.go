@@ -9,8 +9,10 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// Used reports whether the group has members or commits.
-func (c *Coordinator) Used() bool { return len(c.members) > 0 || c.commits.Len() > 0 }
+// Used reports whether the group has members or commits, even pending ones.
+func (c *Coordinator) Used() bool {
+	return len(c.members) > 0 || c.commits.Len() > 0 || len(c.pendingCommitProducers) > 0
+}
 
 // Committed returns the topics in which the group has commits, in no particular order.
 func (c *Coordinator) Committed() []partition.UUID { return slices.Collect(c.commits.Topics()) }
@@ -59,7 +61,7 @@ func (c *Coordinator) expiredCommits() (due []offsets.Key, next time.Time) {
 
 func (c *Coordinator) nextCommitExpiry() time.Time {
 	_, next := c.expiredCommits()
-	if c.groupEpoch > 0 && c.commits.Len() == 0 {
+	if c.groupEpoch > 0 && !c.Used() {
 		next = earlierDeadline(next, c.retentionDeadline())
 	}
 	return next

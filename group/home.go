@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
 )
@@ -16,26 +17,14 @@ type Home struct {
 	Incarnation partition.UUID
 }
 
-// processExited reports whether the process has certainly ended. That is the case once a later
-// incarnation has registered with the same directory, because only one process at a time can have a
-// directory open.
-//
-// Nothing weaker is proof. A fenced broker may be alive but unreachable, and its consumer may still
-// hold a lease. A broker with another directory may be running at the same time.
+// processExited reports whether the process has certainly ended.
 func (h Home) processExited(brokers []partition.Broker) bool {
-	i := slices.IndexFunc(brokers, func(b partition.Broker) bool { return b.ID == h.Broker })
-	return i >= 0 && h.Directory == brokers[i].Directory && h.Incarnation.Before(brokers[i].Incarnation)
+	return txn.Home(h).ProcessExited(brokers)
 }
 
-func (h Home) encode(w *wire.Writer) {
-	w.Int32(int32(h.Broker))
-	w.ID(h.Directory)
-	w.ID(h.Incarnation)
-}
+func (h Home) encode(w *wire.Writer) { txn.Home(h).Encode(w) }
 
-func decodeHome(r *wire.Reader) Home {
-	return Home{Broker: partition.BrokerID(r.Int32()), Directory: r.ID(), Incarnation: r.ID()}
-}
+func decodeHome(r *wire.Reader) Home { return Home(txn.ReadHome(r)) }
 
 // removeMembersOfExitedProcesses removes the members whose process has ended, so that the group
 // need not wait for their sessions to time out. A static member is marked as away instead, and

@@ -46,6 +46,7 @@ func (c *Coordinator) finishLoading() {
 		c.needsRebalance = true
 	}
 	c.restoreClassicGroup()
+	c.restartTransactionTimers()
 	c.expireCommits() // before a joining member can keep expired commits alive
 }
 
@@ -91,6 +92,8 @@ func (c *Coordinator) applyRecord(rec Record) {
 		if c.members[rec.id] != nil || rec.member != nil {
 			c.getOrCreateMember(rec.id).classic = rec.member
 		}
+	case transactionRecord:
+		c.applyTransactionRecord(rec)
 	case CommitRecord:
 		c.commits.Apply(c.commitKey(rec.Partition), rec.Commit)
 	}

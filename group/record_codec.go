@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -20,9 +21,11 @@ import (
 //
 //	key    int16   kind: 3 group epoch, 4 topics, 5 member, 6 assignment epoch,
 //	               7 member's target assignment, 8 member's current assignment,
-//	               9 group, 10 member's options, 11 classic group, 12 classic member
+//	               9 group, 10 member's options, 11 classic group, 12 classic member,
+//	               15 a producer's transaction; 13 and 14 belong to package txn
 //	       string  group: int16 length and that many bytes
 //	       string  member, in the same format; kinds 5, 7, 8, 10 and 12 only
+//	       int64   producer ID; kind 15 only
 //
 //	value  int16   version: 2 for kind 5, otherwise 1
 //	       the fields as EncodeRecord writes them, see package wire
@@ -43,6 +46,7 @@ const (
 	recordKindMemberOptions     = 10
 	recordKindClassicGroup      = 11
 	recordKindClassicMember     = 12
+	recordKindTransaction       = 15
 	recordKindBarrier           = 0x7ffe // no content; once it is committed, so are all earlier records
 
 	recordValueVersion  = 1
@@ -62,6 +66,8 @@ func EncodeRecord(group string, rec Record) (key, value []byte) {
 			value = offsets.EncodeCommit(*rec.Commit)
 		}
 		return key, value
+	case transactionRecord:
+		return rec.encode(group)
 	case EpochRecord:
 		key = encodeKey(recordKindGroupEpoch, group, "")
 		if rec.Gone {
@@ -176,6 +182,8 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 	switch {
 	case kind == offsets.KeyVersion:
 		return decodeCommit(key, value)
+	case kind == recordKindTransaction:
+		return decodeTransactionRecord(key[2:], value)
 	case kind < recordKindGroupEpoch || kind > recordKindClassicMember:
 		return "", nil, nil
 	}
@@ -215,6 +223,39 @@ func decodeCommit(key, value []byte) (string, Record, error) {
 		rec.Commit = &c
 	}
 	return k.Group, rec, nil
+}
+
+func (rec transactionRecord) encode(group string) (key, value []byte) {
+	key = binary.BigEndian.AppendUint64(encodeKey(recordKindTransaction, group, ""), uint64(rec.producer))
+	if rec.gone {
+		return key, nil
+	}
+	w := wire.NewWriter(nil)
+	w.Int16(recordValueVersion)
+	w.Int64(rec.serial)
+	w.Bool(rec.open)
+	txn.EncodeCommits(w, rec.commits)
+	return key, w.Bytes()
+}
+
+func decodeTransactionRecord(key, value []byte) (string, Record, error) {
+	group, producer, ok := cutLengthPrefixedString(key)
+	if !ok || len(producer) != 8 {
+		return "", nil, fmt.Errorf("%w: key of kind %d", ErrRecord, recordKindTransaction)
+	}
+	rec := transactionRecord{producer: int64(binary.BigEndian.Uint64(producer)), gone: value == nil}
+	if rec.gone {
+		return group, rec, nil
+	}
+	r := wire.NewReader(value)
+	if v := r.Int16(); r.Err() == nil && v != recordValueVersion {
+		return "", nil, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, recordKindTransaction, v, recordValueVersion)
+	}
+	rec.serial, rec.open, rec.commits = r.Int64(), r.Bool(), txn.ReadCommits(r)
+	if err := r.Done(); err != nil {
+		return "", nil, fmt.Errorf("%w: kind %d: %w", ErrRecord, recordKindTransaction, err)
+	}
+	return group, rec, nil
 }
 
 func decodeValue(r *wire.Reader, kind, version int16, member string) Record {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -23,10 +24,13 @@ type ServiceConfig struct {
 	//
 	// Nil disables logging.
 	Logger *slog.Logger
+
+	// Transactions is required if the Service is to coordinate transactions, or take part in them.
+	Transactions TransactionPeers
 }
 
-// A Service runs the coordinators of all groups stored in one partition of __consumer_offsets. It
-// serves requests while Run is running.
+// A Service runs the coordinators of all groups and transactional IDs stored in one partition of
+// __consumer_offsets. It serves requests while Run is running.
 //
 // All work on the coordinators is done in tasks, which run one at a time from a queue. A caller
 // that finds the queue idle drains it: it runs the queued tasks and appends their records until
@@ -61,7 +65,10 @@ type coordinatorTerm struct {
 	cancel            context.CancelFunc
 	groups            map[string]*Coordinator
 	tickTimers        timerHeap
-	appendedEndOffset log.Offset // offset after the last appended record
+	transactions      map[string]*txn.Coordinator
+	transactionTimers timerHeap
+	goroutines        sync.WaitGroup // deliver markers and check for orphans
+	appendedEndOffset log.Offset     // offset after the last appended record
 	backlog           appendBacklog
 
 	mu                 sync.Mutex
@@ -101,10 +108,11 @@ func (s *Service) Run(ctx context.Context) error {
 			backoff, lastLogged = minRetryBackoff, ""
 			s.runTask(func() { s.beginTerm(t) })
 			s.runTickLoop(t)
+			t.goroutines.Wait()
 		} else if ctx.Err() == nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
 			level := slog.LevelWarn
-			if errors.Is(err, ErrRecord) || errors.Is(err, offsets.ErrRecord) {
+			if errors.Is(err, ErrRecord) || errors.Is(err, offsets.ErrRecord) || errors.Is(err, txn.ErrRecord) {
 				level = slog.LevelError // retrying cannot fix this; an operator must act
 			}
 			s.cfg.Logger.Log(ctx, level, "group coordinators not loaded; trying again", "error", err)
@@ -136,9 +144,12 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 			return nil, err
 		}
 	}
-	t := &coordinatorTerm{groups: map[string]*Coordinator{}}
+	t := &coordinatorTerm{groups: map[string]*Coordinator{}, transactions: map[string]*txn.Coordinator{}}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	err = s.store.Scan(ctx, func(r log.Record) error {
+		if name, ok := txn.NameOfRecord(r.Key); ok && s.cfg.Transactions != nil {
+			return s.transaction(t, name).Load(r)
+		}
 		group, rec, err := DecodeRecord(r.Key, r.Value)
 		if err == nil && rec != nil {
 			t.coordinator(s.cfg.Config, group, true).Load(rec)
@@ -264,7 +275,7 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 	errorResponse := func(code partition.Code) any { return DescribeResponse{Code: code} }
 	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
-		if c := t.coordinator(s.cfg.Config, group, false); c != nil {
+		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {
 			s.queueReply(t, token, DescribeResponse{Info: c.Info()})
 			return
 		}
@@ -407,7 +418,10 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	if out.Expired > 0 {
 		s.cfg.Logger.Info("group offsets expired", "group", name, "partitions", out.Expired)
 	}
-	if c.Gone() {
+	for _, abort := range out.Overdue {
+		t.goroutines.Go(func() { s.abortIfOrphaned(t, name, abort) })
+	}
+	if c.Gone() && len(c.transactions) == 0 {
 		delete(t.groups, name)
 	}
 	if t.tickTimers.setDeadline(name, out.Wake) {
@@ -415,17 +429,12 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	}
 }
 
-// tickDueGroups ticks each due group once, and returns when it must be called next. All heartbeats
+// tickDueGroups ticks each due group and transactional ID once, and returns when it must be called next. All heartbeats
 // that arrived before receivedUntil have been handled.
 func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (next time.Time) {
-	var due []string
-	for now := time.Now(); ; {
-		var name string
-		if name, next = t.tickTimers.popDue(now); name == "" {
-			break
-		}
-		due = append(due, name)
-	}
+	due, next := t.tickTimers.popAllDue(time.Now())
+	dueTransactions, nextTransaction := t.transactionTimers.popAllDue(time.Now())
+	next = earlierDeadline(next, nextTransaction)
 	if t.backlog.awaitingRetry {
 		s.flushBacklog(t)
 		next = earlierDeadline(next, time.Now().Add(backlogRetryInterval))
@@ -434,6 +443,9 @@ func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (ne
 		if c := t.groups[name]; c != nil {
 			s.stepCoordinator(t, name, c, Tick{Heard: receivedUntil}) // wakes Run if the group needs a tick before next
 		}
+	}
+	for _, name := range dueTransactions {
+		s.stepTransaction(t, name, txn.Tick{})
 	}
 	return next
 }

@@ -17,6 +17,14 @@ type appendBacklog struct {
 	awaitingRetry bool // the store rejected the first batch, which awaits a retry
 }
 
+// addBarrier makes the following replies wait until the store has proved that this broker is still
+// its leader.
+func (b *appendBacklog) addBarrier(now time.Time) {
+	if len(b.batches) == 0 { // a queued batch serves as well
+		b.batches = append(b.batches, []log.Record{barrierRecord(now.UnixMilli())})
+	}
+}
+
 const (
 	maxBacklogBatches    = 1 << 12 // maximum number of queued batches; exceeding it ends the term
 	backlogRetryInterval = 100 * time.Millisecond

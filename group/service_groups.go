@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
 
-// PartitionOf returns the partition of __consumer_offsets that stores a group. For a given
-// partition count it depends only on the group's name, and must never change.
+// PartitionOf returns the partition of __consumer_offsets that stores a group or a transactional
+// ID. For a given partition count it depends only on the name, and must never change.
 func PartitionOf(group string, partitions int) partition.PartitionID {
 	return partition.PartitionID(xxhash.Sum64String(group) % uint64(max(partitions, 1)))
 }
@@ -21,12 +22,14 @@ func PartitionOf(group string, partitions int) partition.PartitionID {
 func (s *Service) beginTerm(t *coordinatorTerm) {
 	s.currentTerm = t
 	s.stepAllCoordinators(t, func(*Coordinator) Input { return Loaded{} })
+	s.stepTransactions(t, txn.Loaded{}, false)
 	s.refreshMetadata(t)
 }
 
 // refreshMetadata passes the current metadata to all groups.
 func (s *Service) refreshMetadata(t *coordinatorTerm) {
 	brokers := s.meta.Brokers()
+	s.stepTransactions(t, txn.BrokersChanged{Brokers: brokers}, true)
 	s.stepAllCoordinators(t, func(c *Coordinator) Input {
 		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
 			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})

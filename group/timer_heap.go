@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A timerHeap tracks when each group needs its next Tick. The zero value is empty.
+// A timerHeap tracks when each group, or each transactional ID, needs its next Tick. The zero value
+// is empty.
 type timerHeap struct {
 	deadlines map[string]time.Time // next tick of each group that needs one
 	heap      timerEntries         // one entry per deadline, plus stale entries
@@ -53,6 +54,17 @@ func (a *timerHeap) popDue(now time.Time) (group string, next time.Time) {
 		return w.group, time.Time{}
 	}
 	return "", time.Time{}
+}
+
+// popAllDue removes and returns all groups that are due at now, and the next deadline.
+func (a *timerHeap) popAllDue(now time.Time) (due []string, next time.Time) {
+	for {
+		name, next := a.popDue(now)
+		if name == "" {
+			return due, next
+		}
+		due = append(due, name)
+	}
 }
 
 // timerEntries implements heap.Interface, with the earliest deadline first.

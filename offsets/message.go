@@ -62,6 +62,9 @@ type (
 	FetchResponse struct {
 		Code       partition.Code
 		Partitions []FetchAnswer
+		// Pending lists the requested partitions for which an unfinished transaction has stored an
+		// offset. A member gets CoordinatorLoading instead.
+		Pending []partition.ID
 	}
 	// FetchAnswer is the result of a fetch for one partition. Commit is the zero value unless Found
 	// is set. Younger means that there is no commit and that the partition was created after the
@@ -213,6 +216,9 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 	for i := range m.Partitions {
 		m.Partitions[i].Encode(w)
 	}
+	if len(m.Pending) > 0 {
+		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.Pending) })
+	}
 }
 
 // DecodeFetchResponse decodes a whole message.
@@ -220,7 +226,12 @@ func DecodeFetchResponse(b []byte) (FetchResponse, error) {
 	r := wire.NewReader(b)
 	m := FetchResponse{Code: partition.Code(r.Int16())}
 	m.Partitions = wire.List(r, maxPartitions, 43, func() FetchAnswer { return ReadFetchAnswer(r) })
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Pending = partition.DecodeIDs(r, maxPartitions)
+		}
+	})
+	return m, err
 }
 
 // Encode appends the result to w.

@@ -17,10 +17,11 @@ import "fmt"
 //	level 5  records 14 and 15, and snapshot records 8 to 10
 //	level 6  records 16 and 17, snapshot record 11, and any change of a topic that [TopicConfig.With] rejects
 //	level 7  records 18 and 19, and snapshot record 12
+//	level 8  transactional batches, and the files and records of transactions
 //
 // To add a record type, add a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has reached that level.
-const NewestLevel = 7
+const NewestLevel = 8
 
 // LevelOfKeyHash is the lowest level at which a topic may have a KeyHash other than XXHash64.
 const LevelOfKeyHash = 2
@@ -42,6 +43,9 @@ const LevelOfKafkaConfigs = 6
 
 // LevelOfRestore is the lowest level at which a topic may be restored.
 const LevelOfRestore = 7
+
+// LevelOfTransactions is the lowest level at which a transactional ID may be initialized.
+const LevelOfTransactions = 8
 
 // PredatesCleanupSettings reports whether a partition was created below [LevelOfCleanupSettings], so that it
 // may hold records whose arrival time was never stored.

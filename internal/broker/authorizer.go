@@ -20,6 +20,7 @@ const (
 	opJoin          operation = "join"
 	opDescribe      operation = "describe"
 	opManageCluster operation = "operate"
+	opTransact      operation = "transact"
 )
 
 // topicResolver is the part of [LocalMetadataView] that an authorizer uses. Most requests identify

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -30,6 +31,7 @@ type MetadataSource interface {
 // of the offsets topic that the broker leads.
 type Coordinators struct {
 	metadata              MetadataSource
+	peers                 *cluster.Router // reaches the other parties of transactions
 	config                group.ServiceConfig
 	notCoordinatorService *group.Service // never started, so it rejects every request as sent to the wrong broker
 
@@ -46,7 +48,7 @@ type coordinator struct {
 }
 
 // NewCoordinators returns an empty set of coordinators. assignors are the application's custom
-// assignors. [Coordinators.SetMetadataSource] must be called before the broker leads any partition.
+// assignors. [Coordinators.Attach] must be called before the broker leads any partition.
 func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc) *Coordinators {
 	c := &Coordinators{services: make(map[partition.PartitionID]*coordinator)}
 	c.notCoordinatorService = group.NewService(group.ServiceConfig{}, nil, nil)
@@ -58,8 +60,10 @@ func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc)
 	return c
 }
 
-// SetMetadataSource sets the source of metadata.
-func (c *Coordinators) SetMetadataSource(m MetadataSource) { c.metadata = m }
+// Attach sets the source of metadata, and the router for requests to other coordinators and leaders.
+func (c *Coordinators) Attach(m MetadataSource, peers *cluster.Router) {
+	c.metadata, c.peers = m, peers
+}
 
 // RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets
 // topic, and stops it when leaderLog is nil. It ignores other topics, and does not block.
@@ -79,6 +83,7 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	ctx, cancel := context.WithCancel(context.Background())
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
+	config.Transactions = transactionPeers{c.peers, c, id.Partition}
 	k := &coordinator{cancel: cancel, service: group.NewService(config, leaderLog, groupMetadata{c.metadata})}
 	c.services[id.Partition] = k
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
@@ -117,7 +122,8 @@ func (c *Coordinators) IsCoordinatorFor(name string) bool {
 	return c.serviceForGroup(name) != c.notCoordinatorService
 }
 
-// serviceForGroup returns the service that coordinates a group, or c.notCoordinatorService.
+// serviceForGroup returns the service that coordinates a group or a transactional ID, or
+// c.notCoordinatorService.
 func (c *Coordinators) serviceForGroup(name string) *group.Service {
 	t, ok := c.metadata.Topic(control.OffsetsTopic)
 	if !ok {

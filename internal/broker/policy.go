@@ -41,6 +41,9 @@ func allowAnyone[Req, Resp any](context.Context, *authorizer, Req) authorization
 
 func authorizeProduce(_ context.Context, a *authorizer, req partition.ProduceRequest) authorizationDecision[partition.ProduceResponse] {
 	code, _ := a.checkPermissionByTopicID(opWrite, req.ID.Topic)
+	if code == partition.OK && req.Transaction != "" {
+		code = a.checkTransact(req.Transaction)
+	}
 	return allowOrReject(code, partition.ProduceResponse{Code: code})
 }
 

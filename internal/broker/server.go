@@ -74,10 +74,10 @@ func (s *Server) Start(router *cluster.Router) {
 func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 	<-s.started // Start follows right after the broker has joined the transport.
 	fromClient := from == ""
+	if fromClient && protocol.ForBrokersOnly(f.Kind) {
+		return transport.Frame{}, fmt.Errorf("samsa: messages of kind %d are for brokers, and the caller is a client", f.Kind)
+	}
 	if f.Kind < protocol.FirstClientKind {
-		if fromClient {
-			return transport.Frame{}, fmt.Errorf("samsa: messages of kind %d are for brokers, and the caller is a client", f.Kind)
-		}
 		return s.serveBrokerMessage(ctx, f)
 	}
 	if fromClient && s.cfg.Authorize != nil {

@@ -58,6 +58,18 @@ func (s *Server) allRoutes() []requestRoute {
 		newRouteWithData(protocol.Load, authorizeLoad, s.handleLoad),
 		newRoute(protocol.CommitRestored, authorizeCommitRestored, groups.CommitRestored),
 		newControllerRoute(s, protocol.FinishRestore, authorizeClusterChange),
+
+		newRoute(protocol.InitTransactions, authorizeInitTransactions, s.handleInitTransactions),
+		newRoute(protocol.JoinTransaction, authorizeJoinTransaction, s.handleJoinTransaction),
+		newRoute(protocol.CommitInTransaction, authorizeCommitInTransaction, groups.CommitInTransaction),
+		newRoute(protocol.EndTransaction, authorizeEndTransaction, groups.EndTransaction),
+		newRoute(protocol.ListTransactions, authorizeListTransactions, groups.ListTransactions),
+		newRoute(protocol.AbortTransaction, authorizeAbortTransaction, groups.AbortTransaction),
+
+		// Server.Handle refuses these from clients.
+		newControllerRoute(s, protocol.EnableTransactions, allowAnyone),
+		newRoute(protocol.MarkTransaction, allowAnyone, s.handleMarkTransaction),
+		newRoute(protocol.ResolveTransaction, allowAnyone, groups.ResolveTransaction),
 	}
 }
 

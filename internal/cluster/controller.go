@@ -106,6 +106,8 @@ func (r *Router) unknownRequestError(m protocol.Descriptor) error {
 		return responseError(partition.Unsupported, fmt.Sprintf(oldController, "LogAppendTime, timestamp limits and most of Kafka's topic configs"))
 	case protocol.RestoreTopic.Kind, protocol.FinishRestore.Kind:
 		return errRestoreUnsupported
+	case protocol.EnableTransactions.Kind:
+		return errTransactionsUnsupported
 	}
 	return responseError(partition.Unsupported, fmt.Sprintf(
 		"broker %d, the controller, does not know the request %s; upgrade all brokers, or use Kafka's own tools if this is Apache Kafka", r.View.Controller(), m.Name))

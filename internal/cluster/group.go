@@ -189,11 +189,16 @@ func formatMembers(info group.Info) string {
 // invokeCoordinator sends one request to the coordinator of a group, which is the leader of the
 // group's partition of the offsets topic. It waits until that partition has a leader.
 func invokeCoordinator[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], groupName string, req Req) (resp Resp, err error) {
+	return invokeCoordinatorOf(ctx, r, m, req, func(partitions int) partition.PartitionID { return group.PartitionOf(groupName, partitions) })
+}
+
+// invokeCoordinatorOf is like [invokeCoordinator] for the partition that choose returns.
+func invokeCoordinatorOf[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], req Req, choose func(partitions int) partition.PartitionID) (resp Resp, err error) {
 	t, err := r.OffsetsTopic(ctx)
 	if err != nil {
 		return resp, err
 	}
-	id := partition.ID{Topic: t.ID, Partition: group.PartitionOf(groupName, len(t.Partitions))}
+	id := partition.ID{Topic: t.ID, Partition: choose(len(t.Partitions))}
 	st, err := r.awaitLeader(ctx, id)
 	if err == nil {
 		err = r.checkPartitionDamaged(ctx, t, id.Partition)

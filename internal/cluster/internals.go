@@ -45,5 +45,6 @@ type ClientInternals struct {
 	InMemory  bool // that broker keeps its records in memory
 }
 
-// AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters.
+// AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters. For the
+// operation "transact", group is the transactional ID.
 type AuthorizeFunc = func(peer transport.Peer, operation, topic, group string) error

@@ -3,8 +3,10 @@ package protocol
 import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
 )
 
 // The first argument of declareMethod is the kind. Kinds are part of the wire format: never change
@@ -114,3 +116,31 @@ var (
 	// FinishRestore asks the controller to remove a restore mark from all its topics.
 	FinishRestore = declareMethod(69, "FinishRestore", partition.DecodeFinishRestoreRequest, partition.DecodeChangeResponse)
 )
+
+// Requests of transactions. They go to the coordinator of the transactional ID, unless noted.
+var (
+	// InitTransactions makes the sender the owner of a transactional ID.
+	InitTransactions = declareMethod(71, "InitTransactions", txn.DecodeInitRequest, txn.DecodeInitResponse)
+	// JoinTransaction adds participants to a transaction, or checks that they have been added.
+	JoinTransaction = declareMethod(72, "JoinTransaction", txn.DecodeJoinRequest, txn.DecodeJoinResponse)
+	// CommitInTransaction asks a group's coordinator to store offsets as part of a transaction.
+	CommitInTransaction = declareMethod(73, "CommitInTransaction", txn.DecodeCommitRequest, txn.DecodeResponse)
+	// EndTransaction commits or aborts a transaction.
+	EndTransaction = declareMethod(74, "EndTransaction", txn.DecodeEndRequest, txn.DecodeEndResponse)
+	// ListTransactions describes the transactional IDs in one partition of the offsets topic.
+	ListTransactions = declareMethod(75, "ListTransactions", txn.DecodeListRequest, txn.DecodeListResponse)
+	// AbortTransaction aborts a transaction on behalf of an operator.
+	AbortTransaction = declareMethod(76, "AbortTransaction", txn.DecodeAbortRequest, txn.DecodeResponse)
+
+	// EnableTransactions asks the controller to raise the metadata level.
+	EnableTransactions = declareMethod(77, "EnableTransactions", partition.DecodeEnableTransactionsRequest, partition.DecodeChangeResponse)
+	// MarkTransaction delivers a verdict to the leader of a partition or the coordinator of a group.
+	MarkTransaction = declareMethod(78, "MarkTransaction", txn.DecodeMarkRequest, txn.DecodeResponse)
+	// ResolveTransaction asks whether a participant is still to get a marker.
+	ResolveTransaction = declareMethod(79, "ResolveTransaction", txn.DecodeResolveRequest, txn.DecodeResolveResponse)
+)
+
+// ForBrokersOnly reports whether clients may not send frames of a kind.
+func ForBrokersOnly(k transport.Kind) bool {
+	return k < FirstClientKind || k == EnableTransactions.Kind || k == MarkTransaction.Kind || k == ResolveTransaction.Kind
+}

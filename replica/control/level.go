@@ -121,3 +121,23 @@ func (p *metadataPlan) raiseMetadataLevelIfDue(now time.Time) {
 		p.addEvent(Event{Kind: LevelRaised, Level: p.controller.commonMetadataLevel})
 	}
 }
+
+// enableTransactionsHandler handles a request to raise the metadata level for transactions.
+type enableTransactionsHandler struct{ adminRequest }
+
+func (r *enableTransactionsHandler) respondOrPlanRecords(p *metadataPlan) any {
+	switch old, silent := p.controller.brokersBelowLevel(partition.LevelOfTransactions); {
+	case p.controller.table.Level() >= partition.LevelOfTransactions:
+		return r.successResponse(p.controller.table, "")
+	case len(old) > 0:
+		return r.reject(partition.Unsupported, "broker %d runs an earlier release, which has no transactions; upgrade all brokers", old[0])
+	case len(silent) > 0:
+		return r.reject(partition.NotAttempted, "transactions need every broker to support them, and broker %d has not reported its release; start or remove it", silent[0])
+	case r.attempts >= maxProposalAttempts:
+		return r.errorResponse(partition.NotAttempted)
+	case p.isEntryFull() || len(p.changedBrokers) > 0:
+	case !p.ensureMetadataLevel(partition.LevelOfTransactions):
+		return r.errorResponse(partition.NotAttempted)
+	}
+	return nil
+}

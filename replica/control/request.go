@@ -49,6 +49,8 @@ func newRequestHandler(in any) requestHandler {
 		return &restoreTopicHandler{req: in}
 	case partition.FinishRestoreRequest:
 		return &finishRestoreHandler{adminRequest{senderMetadataOffset: in.Seen}, in.Mark}
+	case partition.EnableTransactionsRequest:
+		return &enableTransactionsHandler{adminRequest{senderMetadataOffset: in.Seen}}
 	case partition.DeleteTopicRequest:
 		return &deleteTopicHandler{adminRequest{senderMetadataOffset: in.Seen}, in}
 	case partition.AddPartitionsRequest:

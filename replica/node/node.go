@@ -69,6 +69,8 @@ type Node struct {
 	*roleChangeTracker // pending role changes
 	replicaEnv         replicaEnv
 
+	transactionCoordinators TransactionCoordinators // nil unless AttachTransactions was called
+
 	dir        *datadir.Dir
 	tailCache  *log.Memory // cache shared by all partitions
 	flushLimit *log.FlushLimit

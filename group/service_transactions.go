@@ -1,0 +1,233 @@
+package group
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+)
+
+// TransactionPeers connects a [Service] to the other parties of a transaction. It must be safe for
+// concurrent use.
+type TransactionPeers interface {
+	// NewProducerID returns an unused producer ID that names the Service's partition.
+	NewProducerID() int64
+	// JoinTransaction and ResolveTransaction make one attempt to reach a transaction's coordinator.
+	JoinTransaction(ctx context.Context, r txn.JoinRequest) (txn.JoinResponse, error)
+	ResolveTransaction(ctx context.Context, r txn.ResolveRequest) (txn.ResolveResponse, error)
+	// DeliverMarker retries until a participant has committed a marker or no longer exists. It fails
+	// only if ctx ends or the broker stops.
+	DeliverMarker(ctx context.Context, to txn.Participant, m log.Marker) error
+}
+
+// InitTransactions makes the sender the owner of a transactional ID.
+func (s *Service) InitTransactions(ctx context.Context, r txn.InitRequest) txn.InitResponse {
+	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.InitResponse)
+}
+
+// JoinTransaction returns the serial of an open transaction, and may add participants to it.
+func (s *Service) JoinTransaction(ctx context.Context, r txn.JoinRequest) txn.JoinResponse {
+	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.JoinResponse)
+}
+
+// EndTransaction commits or aborts a transaction.
+func (s *Service) EndTransaction(ctx context.Context, r txn.EndRequest) txn.EndResponse {
+	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.EndResponse)
+}
+
+// AbortTransaction aborts a transaction on behalf of an operator.
+func (s *Service) AbortTransaction(ctx context.Context, r txn.AbortRequest) txn.Response {
+	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.Response)
+}
+
+func (s *Service) callTransactionCoordinator(ctx context.Context, name string, message any) any {
+	errorResponse := func(code partition.Code) any { return txn.ErrorResponse(message, code) }
+	if !txn.ValidName(name) {
+		return errorResponse(partition.Malformed)
+	}
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		s.stepTransaction(t, name, txn.Request{Token: token, Message: message})
+	})
+}
+
+// ResolveTransaction reports whether a participant is still to get a marker.
+func (s *Service) ResolveTransaction(ctx context.Context, r txn.ResolveRequest) txn.ResolveResponse {
+	errorResponse := func(code partition.Code) any { return txn.ResolveResponse{Code: code} }
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		owed := false
+		for _, c := range t.transactions {
+			owed = owed || c.Owes(r)
+		}
+		if !owed {
+			t.backlog.addBarrier(time.Now())
+		}
+		s.queueReply(t, token, txn.ResolveResponse{Owed: owed})
+	}).(txn.ResolveResponse)
+}
+
+// ListTransactions describes transactional IDs.
+func (s *Service) ListTransactions(ctx context.Context, r txn.ListRequest) txn.ListResponse {
+	errorResponse := func(code partition.Code) any { return txn.ListResponse{Code: code} }
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		names := []string{r.Name}
+		if r.Name == "" {
+			names = slices.Sorted(maps.Keys(t.transactions))
+		}
+		var resp txn.ListResponse
+		for _, name := range names {
+			if c := t.transactions[name]; c != nil && (c.Unfinished() || !r.Unfinished) {
+				resp.Transactions = append(resp.Transactions, c.Info(time.Now()))
+			}
+		}
+		s.queueReply(t, token, resp)
+	}).(txn.ListResponse)
+}
+
+// CommitInTransaction adds a group to a transaction, and stores its offsets as pending.
+func (s *Service) CommitInTransaction(ctx context.Context, r txn.CommitRequest) txn.Response {
+	switch {
+	case r.Group == "" || len(r.Group) > maxDecodedNameBytes || !txn.ValidName(r.Name):
+		return txn.Response{Code: partition.Malformed}
+	case s.cfg.Transactions == nil:
+		return txn.Response{Code: partition.NotCoordinator}
+	}
+	ctx, cancel := context.WithTimeout(ctx, txn.OrphanCheckInterval) // far less than txn.MarkerMemory
+	defer cancel()
+	joined, err := s.cfg.Transactions.JoinTransaction(ctx, txn.JoinRequest{
+		Name: r.Name, Producer: r.Producer, Add: r.Add, Participants: []txn.Participant{{Group: r.Group}},
+	})
+	switch {
+	case err != nil || joined.Code == partition.NotCoordinator: // that code would be taken for this Service's
+		return txn.Response{Code: partition.CoordinatorLoading}
+	case joined.Code != partition.OK:
+		return txn.Response{Code: joined.Code}
+	}
+	errorResponse := func(code partition.Code) any { return txn.Response{Code: code} }
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		if slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return s.isRestoring(p.ID) }) {
+			s.queueReply(t, token, errorResponse(partition.CoordinatorLoading))
+			return
+		}
+		s.stepCoordinator(t, r.Group, t.coordinator(s.cfg.Config, r.Group, true), transactionalCommit{token, joined.Serial, r})
+	}).(txn.Response)
+}
+
+// MarkTransaction applies a transaction's verdict to a group.
+func (s *Service) MarkTransaction(ctx context.Context, r txn.MarkRequest) txn.Response {
+	errorResponse := func(code partition.Code) any { return txn.Response{Code: code} }
+	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+		name := r.Participant.Group
+		s.stepCoordinator(t, name, t.coordinator(s.cfg.Config, name, true), transactionMarker{token, r.Marker})
+	}).(txn.Response)
+}
+
+// deliverMarkers waits until a verdict is committed, sends it to all participants, and reports that
+// to the transaction's coordinator. It gives up when the term ends.
+func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers) {
+	committed := s.callCoordinator(t.ctx, func(partition.Code) any { return false }, func(current *coordinatorTerm, token uint64) {
+		s.queueReply(current, token, current == t)
+	})
+	if committed != true {
+		return
+	}
+	errs := make([]error, len(m.Participants))
+	var sending sync.WaitGroup
+	for i, to := range m.Participants {
+		send := func() { errs[i] = s.cfg.Transactions.DeliverMarker(t.ctx, to, m.Marker) }
+		if i < len(errs)-1 {
+			sending.Go(send)
+		} else {
+			send()
+		}
+	}
+	sending.Wait()
+	if !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) {
+		s.submitTask(func() { s.stepTransaction(t, name, txn.Marked{Serial: m.Marker.Serial}) })
+	}
+}
+
+// abortIfOrphaned drops a group's pending commits if their transaction's coordinator owes no marker.
+func (s *Service) abortIfOrphaned(t *coordinatorTerm, group string, abort log.Marker) {
+	ctx, cancel := context.WithTimeout(t.ctx, txn.OrphanCheckInterval)
+	defer cancel()
+	resp, err := s.cfg.Transactions.ResolveTransaction(ctx, txn.ResolveRequest{ProducerID: abort.ProducerID, Participant: txn.Participant{Group: group}})
+	if err != nil || resp.Code != partition.OK || resp.Owed {
+		return
+	}
+	s.submitTask(func() {
+		if c := t.groups[group]; s.currentTerm == t && c != nil && c.awaitsMarker(abort.ProducerID, abort.Serial) {
+			s.cfg.Logger.Error("pending offsets dropped; the marker of their transaction was lost", "group", group, "producer", abort.ProducerID)
+			s.stepCoordinator(t, group, c, transactionMarker{marker: abort})
+		}
+	})
+}
+
+// The methods below may be called only from tasks, or while a term is being loaded.
+
+// transaction returns the coordinator of a transactional ID, and creates it if necessary.
+func (s *Service) transaction(t *coordinatorTerm, name string) *txn.Coordinator {
+	c := t.transactions[name]
+	if c == nil {
+		c = txn.NewCoordinator(name, txn.Config{NewProducerID: s.cfg.Transactions.NewProducerID})
+		t.transactions[name] = c
+	}
+	return c
+}
+
+// stepTransaction passes one input to the coordinator of a transactional ID, and performs the
+// resulting actions.
+func (s *Service) stepTransaction(t *coordinatorTerm, name string, in txn.Input) {
+	if s.currentTerm != t {
+		return
+	}
+	c := s.transaction(t, name)
+	out := c.Step(time.Now(), in)
+	if len(out.Records) > 0 {
+		t.backlog.batches = append(t.backlog.batches, out.Records)
+	}
+	if out.Barrier {
+		t.backlog.addBarrier(time.Now())
+	}
+	for _, r := range out.Replies {
+		t.backlog.replies = append(t.backlog.replies, Reply{Token: r.Token, Response: r.Response})
+	}
+	if !t.backlog.awaitingRetry {
+		s.flushBacklog(t)
+	}
+	if s.currentTerm != t {
+		return
+	}
+	if m := out.Markers; m != nil {
+		t.goroutines.Go(func() { s.deliverMarkers(t, name, *m) })
+	}
+	if out.AbortReason != "" {
+		s.cfg.Logger.Warn("transaction aborted", "transaction", name, "client", c.Info(time.Now()).Client, "reason", out.AbortReason)
+	}
+	if c.Gone() {
+		delete(t.transactions, name)
+	}
+	if t.transactionTimers.setDeadline(name, out.Wake) {
+		s.wakeTickLoop()
+	}
+}
+
+// stepTransactions passes an input to the transactional IDs, in name order. With unfinishedOnly, it
+// skips the idle ones.
+func (s *Service) stepTransactions(t *coordinatorTerm, in txn.Input, unfinishedOnly bool) {
+	var names []string
+	for name, c := range t.transactions {
+		if !unfinishedOnly || c.Unfinished() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		s.stepTransaction(t, name, in)
+	}
+}

@@ -1,0 +1,137 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/control"
+)
+
+// checkTransact checks the permission to use a transactional ID. All generated IDs count as "".
+func (a *authorizer) checkTransact(name string) partition.Code {
+	if txn.IsRandomName(name) {
+		name = ""
+	}
+	code, _ := a.checkPermission(opTransact, "", name)
+	return code
+}
+
+func authorizeInitTransactions(_ context.Context, a *authorizer, req txn.InitRequest) authorizationDecision[txn.InitResponse] {
+	code := a.checkTransact(req.Name)
+	return allowOrReject(code, txn.InitResponse{Code: code})
+}
+
+func authorizeJoinTransaction(_ context.Context, a *authorizer, req txn.JoinRequest) authorizationDecision[txn.JoinResponse] {
+	code := a.checkTransact(req.Name)
+	for _, p := range req.Participants {
+		switch {
+		case code != partition.OK:
+		case p.Group != "":
+			code, _ = a.checkPermission(opJoin, "", p.Group)
+		default:
+			code, _ = a.checkPermissionByTopicID(opWrite, p.Partition.Topic)
+		}
+	}
+	return allowOrReject(code, txn.JoinResponse{Code: code})
+}
+
+func authorizeEndTransaction(_ context.Context, a *authorizer, req txn.EndRequest) authorizationDecision[txn.EndResponse] {
+	code := a.checkTransact(req.Name)
+	return allowOrReject(code, txn.EndResponse{Code: code})
+}
+
+func authorizeCommitInTransaction(_ context.Context, a *authorizer, req txn.CommitRequest) authorizationDecision[txn.Response] {
+	code, _ := a.checkPermission(opJoin, "", req.Group)
+	code = cmp.Or(code, a.checkTransact(req.Name))
+	return allowOrReject(code, txn.Response{Code: code})
+}
+
+func authorizeAbortTransaction(_ context.Context, a *authorizer, _ txn.AbortRequest) authorizationDecision[txn.Response] {
+	code, _ := a.checkPermission(opManageCluster, "", "")
+	return allowOrReject(code, txn.Response{Code: code})
+}
+
+// authorizeListTransactions lets a client describe its own transactional ID. A list needs the same
+// permission as one of groups.
+func authorizeListTransactions(_ context.Context, a *authorizer, req txn.ListRequest) authorizationDecision[txn.ListResponse] {
+	code, _ := a.checkPermission(opDescribe, "", "")
+	if code != partition.OK && req.Name != "" {
+		code = a.checkTransact(req.Name)
+	}
+	return allowOrReject(code, txn.ListResponse{Code: code})
+}
+
+// handleInitTransactions first makes sure that no broker of an earlier release can join the cluster,
+// because it would deliver aborted records.
+func (s *Server) handleInitTransactions(ctx context.Context, req txn.InitRequest) txn.InitResponse {
+	err := s.cfg.Groups.peers.EnableTransactions(ctx)
+	if e, ok := errors.AsType[*partition.Error](err); ok && e.Code == partition.Unsupported {
+		return txn.InitResponse{Code: e.Code, Text: e.Text}
+	}
+	if err != nil {
+		return txn.InitResponse{Code: partition.CoordinatorLoading}
+	}
+	return s.cfg.Groups.serviceForGroup(req.Name).InitTransactions(ctx, req)
+}
+
+// handleJoinTransaction refuses a group that could never take a marker.
+func (s *Server) handleJoinTransaction(ctx context.Context, req txn.JoinRequest) txn.JoinResponse {
+	if slices.Contains(req.Participants, txn.Participant{}) {
+		return txn.JoinResponse{Code: partition.Malformed}
+	}
+	return s.cfg.Groups.serviceForGroup(req.Name).JoinTransaction(ctx, req)
+}
+
+func (s *Server) handleMarkTransaction(ctx context.Context, req txn.MarkRequest) txn.Response {
+	if name := req.Participant.Group; name != "" {
+		return s.cfg.Groups.serviceForGroup(name).MarkTransaction(ctx, req)
+	}
+	return txn.Response{Code: s.cfg.Node.WriteMarker(ctx, req.Participant.Partition, req.Epoch, req.Marker)}
+}
+
+// EndTransaction commits or aborts a transaction.
+func (c *Coordinators) EndTransaction(ctx context.Context, req txn.EndRequest) txn.EndResponse {
+	return c.serviceForGroup(req.Name).EndTransaction(ctx, req)
+}
+
+// AbortTransaction aborts a transaction on behalf of an operator.
+func (c *Coordinators) AbortTransaction(ctx context.Context, req txn.AbortRequest) txn.Response {
+	return c.serviceForGroup(req.Name).AbortTransaction(ctx, req)
+}
+
+// CommitInTransaction stores a group's offsets as part of a transaction.
+func (c *Coordinators) CommitInTransaction(ctx context.Context, req txn.CommitRequest) txn.Response {
+	return c.serviceForGroup(req.Group).CommitInTransaction(ctx, req)
+}
+
+// ResolveTransaction reports whether a participant is still to get a marker.
+func (c *Coordinators) ResolveTransaction(ctx context.Context, req txn.ResolveRequest) txn.ResolveResponse {
+	return c.serviceForPartition(txn.PartitionOfProducer(req.ProducerID, c.partitionCount())).ResolveTransaction(ctx, req)
+}
+
+// ListTransactions describes the transactional IDs in one partition of the offsets topic.
+func (c *Coordinators) ListTransactions(ctx context.Context, req txn.ListRequest) txn.ListResponse {
+	return c.serviceForPartition(req.Partition).ListTransactions(ctx, req)
+}
+
+func (c *Coordinators) partitionCount() int {
+	t, _ := c.metadata.Topic(control.OffsetsTopic)
+	return len(t.Partitions)
+}
+
+// transactionPeers implements group.TransactionPeers for one partition of the offsets topic.
+type transactionPeers struct {
+	*cluster.Router
+	coordinators *Coordinators
+	partition    partition.PartitionID
+}
+
+func (p transactionPeers) NewProducerID() int64 {
+	return txn.ProducerID(rand.Uint64(), p.partition, p.coordinators.partitionCount())
+}

@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/transport"
+)
+
+// errTransactionsUnsupported is returned if a broker does not know the requests of transactions.
+var errTransactionsUnsupported = responseError(partition.Unsupported, "a broker runs an earlier release, which has no transactions; upgrade all brokers")
+
+// InitTransactions makes one attempt to become the owner of a transactional ID.
+func (r *Router) InitTransactions(ctx context.Context, req txn.InitRequest) (txn.InitResponse, error) {
+	resp, err := invokeCoordinator(ctx, r, protocol.InitTransactions, req.Name, req)
+	if errors.Is(err, transport.ErrUnknownKind) {
+		err = errTransactionsUnsupported
+	}
+	if e, ok := errors.AsType[*partition.Error](err); ok && e.Code == partition.Unsupported {
+		return txn.InitResponse{Code: e.Code, Text: e.Text}, nil
+	}
+	return resp, err
+}
+
+// JoinTransaction makes one attempt to send req to its coordinator.
+func (r *Router) JoinTransaction(ctx context.Context, req txn.JoinRequest) (txn.JoinResponse, error) {
+	return invokeCoordinator(ctx, r, protocol.JoinTransaction, req.Name, req)
+}
+
+// EndTransaction makes one attempt to send req to its coordinator.
+func (r *Router) EndTransaction(ctx context.Context, req txn.EndRequest) (txn.EndResponse, error) {
+	return invokeCoordinator(ctx, r, protocol.EndTransaction, req.Name, req)
+}
+
+// CommitInTransaction makes one attempt to send req to the coordinator of its group.
+func (r *Router) CommitInTransaction(ctx context.Context, req txn.CommitRequest) (txn.Response, error) {
+	return invokeCoordinator(ctx, r, protocol.CommitInTransaction, req.Group, req)
+}
+
+// ResolveTransaction makes one attempt to send req to the coordinator that has issued its producer ID.
+func (r *Router) ResolveTransaction(ctx context.Context, req txn.ResolveRequest) (txn.ResolveResponse, error) {
+	return invokeCoordinatorOf(ctx, r, protocol.ResolveTransaction, req, func(partitions int) partition.PartitionID {
+		return txn.PartitionOfProducer(req.ProducerID, partitions)
+	})
+}
+
+// AbortTransaction aborts a transaction on behalf of an operator. It retries transient errors.
+func (r *Router) AbortTransaction(ctx context.Context, req txn.AbortRequest) error {
+	return r.retryCoordinator(ctx, func() (partition.Code, error) {
+		resp, err := invokeCoordinator(ctx, r, protocol.AbortTransaction, req.Name, req)
+		if errors.Is(err, transport.ErrUnknownKind) {
+			return partition.Unsupported, nil
+		}
+		return resp.Code, err
+	})
+}
+
+// Transactions describes the transactional IDs that req selects, in all partitions of the offsets
+// topic, sorted by name. It ignores req.Partition.
+func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.Info, error) {
+	t, err := r.Find(ctx, control.OffsetsTopic)
+	if errors.Is(err, partition.UnknownTopic) {
+		return nil, nil // no transactional ID has been used yet
+	} else if err != nil {
+		return nil, err
+	}
+	var all []txn.Info
+	for p := range partition.PartitionID(len(t.Partitions)) {
+		if req.Name != "" && p != group.PartitionOf(req.Name, len(t.Partitions)) {
+			continue
+		}
+		req.Partition = p
+		some, err := r.TransactionsIn(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, func(a, b txn.Info) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
+}
+
+// TransactionsIn is like [Router.Transactions] for req.Partition alone.
+func (r *Router) TransactionsIn(ctx context.Context, req txn.ListRequest) ([]txn.Info, error) {
+	var resp txn.ListResponse
+	err := r.retryCoordinator(ctx, func() (_ partition.Code, err error) {
+		resp, err = invokeCoordinatorOf(ctx, r, protocol.ListTransactions, req, func(int) partition.PartitionID { return req.Partition })
+		if errors.Is(err, transport.ErrUnknownKind) {
+			return partition.OK, nil // no cluster with such a broker has transactions
+		}
+		return resp.Code, err
+	})
+	return resp.Transactions, err
+}
+
+// EnableTransactions raises the metadata level to that of transactions. The error matches
+// Unsupported if a broker runs an earlier release.
+func (r *Router) EnableTransactions(ctx context.Context) error {
+	if r.MetadataLevel() >= partition.LevelOfTransactions {
+		return nil
+	}
+	_, err := retryAdminRequest(ctx, r, protocol.EnableTransactions, func(seen log.Offset) partition.EnableTransactionsRequest {
+		return partition.EnableTransactionsRequest{Seen: seen}
+	}, nil)
+	return err
+}
+
+// Timing of the attempts to deliver a marker.
+const (
+	markerAttemptTimeout = 5 * time.Second
+	minMarkerBackoff     = 5 * time.Millisecond
+	maxMarkerBackoff     = 500 * time.Millisecond
+)
+
+// DeliverMarker implements [group.TransactionPeers].
+func (r *Router) DeliverMarker(ctx context.Context, to txn.Participant, m log.Marker) error {
+	for backoff := minMarkerBackoff; ; backoff = min(2*backoff, maxMarkerBackoff) {
+		_, changed := r.View.Changed()
+		if r.tryDeliverMarker(ctx, txn.MarkRequest{Participant: to, Marker: m}) {
+			return nil
+		}
+		if err := r.pauseFor(ctx, backoff, changed); err != nil {
+			return fmt.Errorf("deliver a marker: %w", err)
+		}
+	}
+}
+
+// tryDeliverMarker reports whether the participant has committed the marker, or needs none.
+func (r *Router) tryDeliverMarker(ctx context.Context, req txn.MarkRequest) bool {
+	ctx, cancel := context.WithTimeout(ctx, markerAttemptTimeout)
+	defer cancel()
+	if name := req.Participant.Group; name != "" {
+		resp, err := invokeCoordinator(ctx, r, protocol.MarkTransaction, name, req)
+		return err == nil && resp.Code == partition.OK
+	}
+	id := req.Participant.Partition
+	if _, exists := r.View.State(id); !exists { // it was deleted, or this broker's metadata is behind
+		if r.Sync(ctx) != nil {
+			return false
+		}
+		if _, exists = r.View.State(id); !exists {
+			return true
+		}
+	}
+	st, err := r.awaitLeader(ctx, id)
+	if err != nil {
+		return false
+	}
+	req.Epoch = st.Epoch
+	resp, err := invoke(ctx, r, protocol.MarkTransaction, st.Leader, req, r.sameLeaderEpoch(id, st))
+	return err == nil && (resp.Code == partition.OK || resp.Code == partition.InvalidTopic) // an internal topic takes no transactional batches
+}

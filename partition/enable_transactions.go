@@ -1,0 +1,22 @@
+package partition
+
+import (
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// EnableTransactionsRequest asks the controller to raise the metadata level to
+// [LevelOfTransactions]. The response is a [ChangeResponse].
+type EnableTransactionsRequest struct {
+	Seen log.Offset // as in the other admin requests
+}
+
+// Encode appends m to a message.
+func (m *EnableTransactionsRequest) Encode(w *wire.Writer) { w.Int64(int64(m.Seen)) }
+
+// DecodeEnableTransactionsRequest is the inverse of Encode.
+func DecodeEnableTransactionsRequest(b []byte) (EnableTransactionsRequest, error) {
+	d := newDecoder(b)
+	m := EnableTransactionsRequest{Seen: d.readOffset()}
+	return m, d.skipOptionalFields()
+}
