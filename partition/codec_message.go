@@ -15,6 +15,7 @@ const (
 	minEncodedReadPartitionSize = minEncodedIDSize + 4 + 8 + 4
 	minEncodedReadResultSize    = 2 + 8 + 8 + 4 + 4
 	minEncodedFollowerSize      = 4 + 8
+	encodedOpenTransactionSize  = 8 + 2 + 8 + 8
 )
 
 // Encode appends m to a message.
@@ -79,6 +80,21 @@ func encodeInt64Field(w *wire.Writer, number int, v int64) {
 	}
 }
 
+// encodeFlagField appends an optional field if set is true. It does not allocate either.
+func encodeFlagField(w *wire.Writer, number int, set bool) {
+	if set {
+		w.Count(number)
+		w.Count(1)
+		w.Bool(true)
+	}
+}
+
+// readFlagField reads the optional fields of a message whose only one is a flag.
+func (d *decoder) readFlagField(number int) (set bool, err error) {
+	err = d.readOptionalFields(func(field int, r *wire.Reader) { set = set || field == number && r.Bool() })
+	return set, err
+}
+
 // DecodeProduceResponse is the inverse of Encode.
 func DecodeProduceResponse(b []byte) (ProduceResponse, error) {
 	d := newDecoder(b)
@@ -105,6 +121,7 @@ func (m *ReadRequest) Encode(w *wire.Writer) {
 	w.Int32(m.MinBytes)
 	w.Int32(m.MaxBytes)
 	encodeList(w, m.Partitions, ReadPartition.encode)
+	encodeFlagField(w, 1, m.Uncommitted)
 }
 
 // DecodeReadRequest is the inverse of Encode.
@@ -112,12 +129,19 @@ func DecodeReadRequest(b []byte) (ReadRequest, error) {
 	d := newDecoder(b)
 	m := ReadRequest{MaxWaitMs: d.Int32(), MinBytes: d.Int32(), MaxBytes: d.Int32()}
 	m.Partitions = decodeList(d, maxListLength, minEncodedReadPartitionSize, func(*wire.Reader) ReadPartition { return d.readPartitionRequest() })
-	return m, d.skipOptionalFields()
+	var err error
+	m.Uncommitted, err = d.readFlagField(1)
+	return m, err
 }
 
 // Encode appends m to a message.
 func (m *ReadResponse) Encode(w *wire.Writer) {
 	encodeList(w, m.Partitions, ReadAnswer.encode)
+	m.encodeRemovedField(w)
+	encodeUndecidedField(w, 2, m.Partitions)
+}
+
+func (m *ReadResponse) encodeRemovedField(w *wire.Writer) {
 	if !slices.ContainsFunc(m.Partitions, func(p ReadAnswer) bool { return p.RemovedKnown }) {
 		return
 	}
@@ -142,6 +166,9 @@ func DecodeReadResponse(b []byte) (ReadResponse, error) {
 				m.Partitions[i].Removed, m.Partitions[i].RemovedKnown = removed, true
 			}
 		}
+		for i := 0; field == 2 && i < len(m.Partitions); i++ {
+			m.Partitions[i].Undecided = log.Offset(r.Int64())
+		}
 	})
 	return m, err
 }
@@ -149,18 +176,27 @@ func DecodeReadResponse(b []byte) (ReadResponse, error) {
 // Encode appends m to a message.
 func (m *InfoRequest) Encode(w *wire.Writer) {
 	m.ID.Encode(w)
-	w.Field(1, func(w *wire.Writer) {
-		if m.Size {
-			w.Bool(true)
-		}
-	})
+	encodeFlagField(w, 1, m.Size)
+	encodeFlagField(w, 2, m.Transactions)
+	if m.FindNext {
+		w.Field(3, func(w *wire.Writer) { w.Int64(int64(m.From)) })
+	}
 }
 
 // DecodeInfoRequest is the inverse of Encode.
 func DecodeInfoRequest(b []byte) (InfoRequest, error) {
 	d := newDecoder(b)
 	m := InfoRequest{ID: DecodeID(&d.Reader)}
-	err := d.readOptionalFields(func(field int, r *wire.Reader) { m.Size = m.Size || field == 1 && r.Bool() })
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		switch field {
+		case 1:
+			m.Size = r.Bool()
+		case 2:
+			m.Transactions = r.Bool()
+		case 3:
+			m.FindNext, m.From = true, log.Offset(r.Int64())
+		}
+	})
 	return m, err
 }
 
@@ -188,6 +224,20 @@ func (m *InfoResponse) Encode(w *wire.Writer) {
 			w.Int32(int32(m.EpochsSinceStart))
 		}
 	})
+	encodeInt64Field(w, 3, int64(m.Undecided))
+	if m.NextKnown {
+		w.Field(4, func(w *wire.Writer) { w.Int64(int64(m.Next)) })
+	}
+	if len(m.Open) > 0 {
+		w.Field(5, func(w *wire.Writer) { encodeList(w, m.Open, OpenTransaction.encode) })
+	}
+}
+
+func (t OpenTransaction) encode(w *wire.Writer) {
+	w.Int64(t.ProducerID)
+	w.Int16(t.ProducerEpoch)
+	w.Int64(int64(t.First))
+	w.Int64(t.AgeMs)
 }
 
 // DecodeInfoResponse is the inverse of Encode.
@@ -207,6 +257,14 @@ func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 			m.Size = r.Int64()
 		case 2:
 			m.EpochsSinceStart = Epoch(r.Int32())
+		case 3:
+			m.Undecided = log.Offset(r.Int64())
+		case 4:
+			m.Next, m.NextKnown = log.Offset(r.Int64()), true
+		case 5:
+			m.Open = wire.List(r, maxListLength, encodedOpenTransactionSize, func() OpenTransaction {
+				return OpenTransaction{ProducerID: r.Int64(), ProducerEpoch: r.Int16(), First: log.Offset(r.Int64()), AgeMs: r.Int64()}
+			})
 		}
 	})
 	return m, err
@@ -216,23 +274,31 @@ func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 func (m *FindTimeRequest) Encode(w *wire.Writer) {
 	m.ID.Encode(w)
 	w.Int64(m.Time)
+	encodeFlagField(w, 1, m.Uncommitted)
 }
 
 // DecodeFindTimeRequest is the inverse of Encode.
 func DecodeFindTimeRequest(b []byte) (FindTimeRequest, error) {
 	d := newDecoder(b)
 	m := FindTimeRequest{ID: DecodeID(&d.Reader), Time: d.Int64()}
-	return m, d.skipOptionalFields()
+	var err error
+	m.Uncommitted, err = d.readFlagField(1)
+	return m, err
 }
 
 // Encode appends m to a message.
-func (m *FindMaxTimeRequest) Encode(w *wire.Writer) { m.ID.Encode(w) }
+func (m *FindMaxTimeRequest) Encode(w *wire.Writer) {
+	m.ID.Encode(w)
+	encodeFlagField(w, 1, m.Uncommitted)
+}
 
 // DecodeFindMaxTimeRequest is the inverse of Encode.
 func DecodeFindMaxTimeRequest(b []byte) (FindMaxTimeRequest, error) {
 	d := newDecoder(b)
 	m := FindMaxTimeRequest{ID: DecodeID(&d.Reader)}
-	return m, d.skipOptionalFields()
+	var err error
+	m.Uncommitted, err = d.readFlagField(1)
+	return m, err
 }
 
 // Encode appends m to a message.

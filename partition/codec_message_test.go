@@ -42,6 +42,30 @@ func TestLeaderResponsesCarryOptionalOffsetsAndTimes(t *testing.T) {
 	}
 }
 
+func TestMessagesCarryOptionalTransactionFields(t *testing.T) {
+	results := []ReadAnswer{{HighWatermark: 9}, {HighWatermark: 9, Undecided: 4}}
+	for _, c := range []messageCodec{
+		codecOf(ReadRequest{Uncommitted: true}, DecodeReadRequest),
+		codecOf(SessionRequest{Uncommitted: true}, DecodeSessionRequest),
+		codecOf(FindTimeRequest{Uncommitted: true}, DecodeFindTimeRequest),
+		codecOf(FindMaxTimeRequest{Uncommitted: true}, DecodeFindMaxTimeRequest),
+		codecOf(ReadResponse{Partitions: results}, DecodeReadResponse),
+		codecOf(ReadResponse{Partitions: []ReadAnswer{{Removed: 2, RemovedKnown: true, Undecided: 3}}}, DecodeReadResponse),
+		codecOf(SessionResponse{Partitions: []SessionAnswer{{ReadAnswer: results[0]}, {ReadAnswer: results[1]}}}, DecodeSessionResponse),
+		codecOf(InfoRequest{Transactions: true}, DecodeInfoRequest),
+		codecOf(InfoRequest{FindNext: true}, DecodeInfoRequest),
+		codecOf(InfoRequest{Size: true, FindNext: true, From: 7}, DecodeInfoRequest),
+		codecOf(InfoResponse{NextKnown: true}, DecodeInfoResponse),
+		codecOf(InfoResponse{Undecided: 1, Next: 2, NextKnown: true, Open: []OpenTransaction{{3, 4, 5, 6}}}, DecodeInfoResponse),
+	} {
+		var w wire.Writer
+		c.encode(c.sample, &w)
+		got, err := c.decode(w.Bytes())
+		require.NoError(t, err)
+		require.Equal(t, c.sample, got)
+	}
+}
+
 func TestMessagesStayCompatibleAcrossReleases(t *testing.T) {
 	var messages []wiretest.Message
 	for _, c := range allMessageCodecs() {

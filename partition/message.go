@@ -50,11 +50,17 @@ type (
 	// ReadRequest fetches committed records from partitions that have the same leader. The broker
 	// delays the response until MinBytes are available, a partition has an error, or MaxWaitMs has
 	// passed.
+	//
+	// The response ends at the stable offset, the first offset of the oldest undecided transaction.
+	// Markers and aborted batches are replaced by batches without records.
 	ReadRequest struct {
 		MaxWaitMs  int32
 		MinBytes   int32
 		MaxBytes   int32
 		Partitions []ReadPartition
+
+		// Uncommitted returns the batches as they are stored, up to the high watermark.
+		Uncommitted bool
 	}
 	// ReadPartition requests whole batches of one partition, starting with the batch that contains
 	// offset From.
@@ -84,6 +90,9 @@ type (
 		// its high watermark.
 		Removed      log.Offset
 		RemovedKnown bool
+
+		// Undecided is HighWatermark minus the stable offset; see [ReadAnswer.Stable].
+		Undecided log.Offset
 	}
 
 	// InfoRequest queries a partition's leader for its offsets, or any replica for damage to its
@@ -91,6 +100,12 @@ type (
 	InfoRequest struct {
 		ID   ID
 		Size bool // also return the replica's size, which takes longer
+
+		Transactions bool // also return Open
+
+		// FindNext also returns Next, for a reader whose position is From.
+		FindNext bool
+		From     log.Offset
 	}
 	// InfoResponse is the response to an [InfoRequest]. Code is NotAvailable until the leader knows
 	// its high watermark.
@@ -108,6 +123,26 @@ type (
 		// EpochsSinceStart is Epoch minus the leader epoch of the record at Start. It is 0 if there
 		// is no such record, and from a broker of an earlier release.
 		EpochsSinceStart Epoch
+
+		// Undecided is HighWatermark minus the stable offset; see [InfoResponse.Stable].
+		Undecided log.Offset
+
+		// Next is the first offset at or after the request's From that has a visible or undecided
+		// record, or HighWatermark if there is none. The search is bounded, so Next may be too low, but
+		// never too high. NextKnown is false without FindNext, from Kafka, and from a broker of an
+		// earlier release.
+		Next      log.Offset
+		NextKnown bool
+
+		// Open has the oldest [MaxOpenTransactions] transactions that have no marker, oldest first.
+		Open []OpenTransaction
+	}
+	// OpenTransaction is a transaction that has batches in a partition, but no marker.
+	OpenTransaction struct {
+		ProducerID    int64
+		ProducerEpoch int16
+		First         log.Offset // offset of its first batch
+		AgeMs         int64      // time since the leader's replica stored or loaded that batch
 	}
 	// FollowerAnswer is the replication progress of one follower, as seen by the leader.
 	FollowerAnswer struct {
@@ -120,13 +155,20 @@ type (
 	FindTimeRequest struct {
 		ID   ID
 		Time int64
+
+		// Uncommitted searches all records below the high watermark, including markers. Otherwise only
+		// the records that a [ReadRequest] would return are found.
+		Uncommitted bool
 	}
 	// FindMaxTimeRequest looks up the first committed record with the greatest timestamp. It is sent
 	// to the partition's leader.
-	FindMaxTimeRequest struct{ ID ID }
+	FindMaxTimeRequest struct {
+		ID          ID
+		Uncommitted bool // as in FindTimeRequest
+	}
 	// FindTimeResponse is the response to a [FindTimeRequest] or a [FindMaxTimeRequest]. If there is
-	// no such record, Found is false and Offset is the high watermark. Code is NotAvailable until
-	// the leader knows its high watermark.
+	// no such record, Found is false and Offset is the stable offset, or with Uncommitted the high
+	// watermark. Code is NotAvailable until the leader knows its high watermark.
 	FindTimeResponse struct {
 		Code   Code
 		Epoch  Epoch // Epoch and Leader are set as in ProduceResponse
@@ -205,6 +247,16 @@ type (
 		Existed    bool     // with OK: another request created this user topic. Earlier releases never set it
 	}
 )
+
+// MaxOpenTransactions limits the length of [InfoResponse].Open.
+const MaxOpenTransactions = 1000
+
+// Stable returns the stable offset, Kafka's LSO: all transactions below it are decided. It equals
+// HighWatermark unless a transaction is open.
+func (p ReadAnswer) Stable() log.Offset { return p.HighWatermark - p.Undecided }
+
+// Stable returns the stable offset, like [ReadAnswer.Stable].
+func (m InfoResponse) Stable() log.Offset { return m.HighWatermark - m.Undecided }
 
 // Held returns the offset below which follower id has all records. It returns -1 if that is
 // unknown, for example because the leader has not learned of the follower yet.

@@ -1,6 +1,11 @@
 package partition
 
-import "github.com/samsalog/samsa/transport/wire"
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/transport/wire"
+)
 
 // Fetch session messages (KIP-227). The broker remembers the partitions that a consumer has
 // requested, and returns each of them once, as soon as it has records. An incremental request
@@ -23,6 +28,9 @@ type (
 		MaxBytes   int32
 		Partitions []ReadPartition // added to the session, replacing entries with the same ID
 		Forgotten  []ID            // removed from the session before Partitions are added
+
+		// Uncommitted is as in [ReadRequest]. It must be the same in all requests of a session.
+		Uncommitted bool
 	}
 
 	// SessionResponse lists the partitions that have records or an error, and which thereby leave
@@ -53,6 +61,7 @@ func (m *SessionRequest) Encode(w *wire.Writer) {
 	w.Int32(m.MaxBytes)
 	encodeList(w, m.Partitions, ReadPartition.encode)
 	EncodeIDs(w, m.Forgotten)
+	encodeFlagField(w, 1, m.Uncommitted)
 }
 
 // DecodeSessionRequest is the inverse of Encode.
@@ -64,7 +73,9 @@ func DecodeSessionRequest(b []byte) (SessionRequest, error) {
 	if m.Epoch < NoSession {
 		d.failMalformedf("session epoch %d", m.Epoch)
 	}
-	return m, d.skipOptionalFields()
+	var err error
+	m.Uncommitted, err = d.readFlagField(1)
+	return m, err
 }
 
 // Encode appends m to a message.
@@ -76,6 +87,7 @@ func (m *SessionResponse) Encode(w *wire.Writer) {
 		p.ID.Encode(w)
 		p.encode(w)
 	})
+	encodeUndecidedField(w, 1, m.Partitions)
 }
 
 // DecodeSessionResponse is the inverse of Encode.
@@ -85,8 +97,27 @@ func DecodeSessionResponse(b []byte) (SessionResponse, error) {
 	m.Partitions = decodeList(d, maxListLength, minEncodedSessionResultSize, func(r *wire.Reader) SessionAnswer {
 		return SessionAnswer{ID: DecodeID(r), ReadAnswer: d.readPartitionResult()}
 	})
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		for i := 0; field == 1 && i < len(m.Partitions); i++ {
+			m.Partitions[i].Undecided = log.Offset(r.Int64())
+		}
+	})
+	return m, err
 }
+
+// encodeUndecidedField appends an optional field with Undecided of each result, unless all are 0.
+func encodeUndecidedField[T interface{ undecided() log.Offset }](w *wire.Writer, number int, results []T) {
+	if !slices.ContainsFunc(results, func(p T) bool { return p.undecided() != 0 }) {
+		return
+	}
+	w.Count(number)
+	w.Count(8 * len(results))
+	for _, p := range results {
+		w.Int64(int64(p.undecided()))
+	}
+}
+
+func (p ReadAnswer) undecided() log.Offset { return p.Undecided }
 
 func (p ReadPartition) encode(w *wire.Writer) {
 	p.ID.Encode(w)

@@ -68,7 +68,9 @@ func (r *Router) readSession(ctx context.Context, from partition.BrokerID, req p
 // readWithoutSession sends req, which must name all its partitions, as a plain fetch. The call is
 // cancelled if the leader of any of them changes.
 func (r *Router) readWithoutSession(ctx context.Context, from partition.BrokerID, req partition.SessionRequest) (partition.SessionResponse, [][]byte, error) {
-	resp, data, err := r.Fetch(ctx, from, partition.ReadRequest{MaxWaitMs: req.MaxWaitMs, MinBytes: 1, MaxBytes: req.MaxBytes, Partitions: req.Partitions})
+	resp, data, err := r.Fetch(ctx, from, partition.ReadRequest{
+		MaxWaitMs: req.MaxWaitMs, MinBytes: 1, MaxBytes: req.MaxBytes, Partitions: req.Partitions, Uncommitted: req.Uncommitted,
+	})
 	if err != nil {
 		return partition.SessionResponse{}, nil, err
 	}
