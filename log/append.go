@@ -309,7 +309,11 @@ func (l *Log) updateProducerState(data []byte, first Offset, epoch Epoch) {
 			continue
 		}
 		if epoch != keepAssignedEpochs {
-			b = append(Batch(l.headerBuf[:0]), b[:BatchOverhead]...)
+			n := BatchOverhead
+			if b.Control() {
+				n = len(b) // the verdict is in the record
+			}
+			b = append(Batch(l.headerBuf[:0]), b[:n]...)
 			b.Place(first, epoch)
 		}
 		l.producers.applyBatch(b[:min(int64(len(b)), b.size())], l.cfg.Now().UnixMilli())

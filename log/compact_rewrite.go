@@ -454,9 +454,15 @@ func (r *batchCompactor) appendHeaderOnly(dst []byte, b Batch) []byte {
 }
 
 func (f *gapFillerBatch) setOffsetRange(first, last Offset, epoch Epoch) {
-	h := Batch(f.header[:])
+	Batch(f.header[:]).makeFiller(first, last, epoch)
+	f.awaitingOutput = true
+}
+
+// makeFiller overwrites b, which has the size of a header, with a filler.
+func (b Batch) makeFiller(first, last Offset, epoch Epoch) {
+	h := []byte(b)
 	clear(h)
-	h.Place(first, epoch)
+	b.Place(first, epoch)
 	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
 	h[batchMagicPos] = batchMagic
 	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(last-first))
@@ -466,5 +472,4 @@ func (f *gapFillerBatch) setOffsetRange(first, last Offset, epoch Epoch) {
 	binary.BigEndian.PutUint16(h[batchProducerEpochPos:], ^uint16(0))
 	binary.BigEndian.PutUint32(h[batchBaseSequencePos:], ^uint32(0))
 	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
-	f.awaitingOutput = true
 }

@@ -113,6 +113,7 @@ func decodeProducerSnapshot(b []byte, at Offset) (*producerTable, error) {
 		if _, twice := t.indexByID[p.id]; !ok || twice {
 			return nil, bad("producer")
 		}
+		t.evictBeyondLimit(p.lastAppendTime)
 		t.insert(p)
 		b = rest
 	}

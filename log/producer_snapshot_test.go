@@ -23,6 +23,7 @@ func goldenProducers() *producerTable {
 	t.applyBatch(marker, 2_000)
 	t.applyBatch(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
 	t.markMayMissProducers()
+	t.entries[1].coordinatorEpoch, t.transactions = 4, nil // as the releases without transactions left it
 	return t
 }
 

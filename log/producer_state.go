@@ -1,13 +1,13 @@
 package log
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/log/internal/fsutil"
@@ -36,8 +36,11 @@ const (
 	recentBatchesPerProducer = 5
 
 	// maxProducers limits the producer table to about 2 MB. Beyond it, the least recently active
-	// producer is evicted.
+	// producer is evicted, unless a transaction needs it.
 	maxProducers = 10_000
+
+	// maxEvictionSteps limits the producers that one insertion examines for eviction.
+	maxEvictionSteps = 16
 )
 
 // A producerBatch describes a recent batch of a producer. Sequences and offsets advance together,
@@ -61,7 +64,7 @@ type producerEntry struct {
 	batches        [recentBatchesPerProducer]producerBatch // most recent batches of this epoch, oldest first
 	lastAppendTime int64                                   // time of the last append, in Unix milliseconds
 
-	coordinatorEpoch int32  // from the last transaction marker, or -1
+	coordinatorEpoch int32  // part of the snapshot format; Samsa leaves it at -1
 	txnFirstOffset   Offset // first offset of the open transaction, or -1
 
 	lruOlder, lruNewer int32 // neighbors in the LRU list, as indexes into the table, or -1
@@ -89,6 +92,12 @@ type producerTable struct {
 	lruOldest        int32 // least recently active producer, or -1
 	lruNewest        int32
 	mayMissProducers bool // some producers in the log may be missing from the table
+
+	transactions *transactionState // nil until the first transactional batch
+
+	// These fields outlive a rebuild of the table, because a reader may still hold older batches.
+	sawTransaction atomic.Bool // transactions is or has been non-nil; may be read without mu
+	resolvedBelow  Offset      // compaction has left no transactional records below this offset
 }
 
 func newProducerTable() *producerTable {
@@ -96,7 +105,8 @@ func newProducerTable() *producerTable {
 }
 
 // checkSequence implements [Log.CheckProducer]. The error matches [ErrStaleProducer],
-// [ErrOutOfSequence] or [ErrUnknownProducer], or [ErrCorrupt] if the producer fields are invalid.
+// [ErrOutOfSequence], [ErrUnknownProducer] or [ErrOpenTransaction], or [ErrCorrupt] if the producer
+// fields are invalid.
 func (t *producerTable) checkSequence(b Batch) (first Offset, duplicate bool, err error) {
 	if len(b) < BatchOverhead {
 		return 0, false, corruptBatchError("length")
@@ -113,7 +123,11 @@ func (t *producerTable) checkSequence(b Batch) (first Offset, duplicate bool, er
 	if !known {
 		return 0, false, t.checkUnknownProducer(b)
 	}
-	return t.entries[i].checkSequence(b)
+	p := &t.entries[i]
+	if p.batchCount == 0 && p.txnFirstOffset < 0 && b.ProducerEpoch() >= p.epoch {
+		return 0, false, t.checkUnknownProducer(b) // a marker says nothing about the producer's batches
+	}
+	return p.checkSequence(b)
 }
 
 // indexOf returns the index of a producer in t.entries. Consecutive batches usually come from the
@@ -151,6 +165,9 @@ func (p *producerEntry) checkSequence(b Batch) (first Offset, duplicate bool, er
 			next = addSequence(newest.lastSequence, 1)
 		}
 	}
+	if p.txnFirstOffset >= 0 && (!b.Transactional() || b.ProducerEpoch() != p.epoch) {
+		return 0, false, fmt.Errorf("%w: producer %d epoch %d, since offset %d", ErrOpenTransaction, p.id, p.epoch, p.txnFirstOffset)
+	}
 	if b.BaseSequence() != next {
 		return 0, false, fmt.Errorf("%w: producer %d epoch %d at sequence %d where %d follows",
 			ErrOutOfSequence, p.id, b.ProducerEpoch(), b.BaseSequence(), next)
@@ -174,7 +191,7 @@ func addSequence(s, n int32) int32 { return int32((int64(s) + int64(n)) & math.M
 
 // applyBatch applies an appended batch without validating it. now is the append time in Unix
 // milliseconds. Recovery does not know that time and passes the current one, so producers expire
-// too late rather than too early.
+// too late rather than too early. Unless b is a control batch, its header is enough.
 func (t *producerTable) applyBatch(b Batch, now int64) {
 	if b.ProducerID() < 0 {
 		return
@@ -183,20 +200,21 @@ func (t *producerTable) applyBatch(b Batch, now int64) {
 	defer t.mu.Unlock()
 	i, known := t.indexOf(b.ProducerID())
 	if !known {
+		t.evictBeyondLimit(now)
 		i = t.insert(producerEntry{id: b.ProducerID(), epoch: b.ProducerEpoch(), coordinatorEpoch: -1, txnFirstOffset: -1})
 	}
 	t.markRecentlyActive(i)
 	p := &t.entries[i]
 	p.lastAppendTime = now
-	if p.epoch != b.ProducerEpoch() {
+	if epoch := b.ProducerEpoch(); epoch > p.epoch || epoch < p.epoch && !b.Control() {
 		p.epoch, p.batchCount = b.ProducerEpoch(), 0
 	}
 	switch attrs := b.Attributes(); {
 	case attrs&attrControl != 0:
-		p.endTransaction(b)
+		t.transactionsForUpdate().applyControlBatch(p, b, now)
 		return
 	case attrs&attrTransactional != 0 && p.txnFirstOffset < 0:
-		p.txnFirstOffset = b.First()
+		t.transactionsForUpdate().begin(p, b.First(), now)
 	}
 	p.addBatch(b)
 }
@@ -218,21 +236,8 @@ func (p *producerEntry) addBatch(b Batch) {
 	p.batchCount++
 }
 
-// endTransaction applies a transaction marker. The producer's next batch starts at sequence 0.
-func (p *producerEntry) endTransaction(b Batch) {
-	p.batchCount, p.txnFirstOffset = 0, -1
-	if b.Compression() != NoCompression {
-		return // markers are never compressed, and decompressing under the lock would block readers
-	}
-	for r, err := range b.Records() {
-		if err == nil && len(r.Value) >= 6 { // the value is a version followed by the coordinator epoch
-			p.coordinatorEpoch = int32(binary.BigEndian.Uint32(r.Value[2:]))
-		}
-	}
-}
-
-// isLastBatchOfProducer reports whether b is the last batch of a producer in the table. Compaction
-// must keep the header of such a batch.
+// isLastBatchOfProducer reports whether b is the last batch or the last marker of a producer in the
+// table. Compaction must keep such a marker, and the header of such a batch.
 func (t *producerTable) isLastBatchOfProducer(b Batch) bool {
 	if b.ProducerID() < 0 {
 		return false
@@ -243,26 +248,35 @@ func (t *producerTable) isLastBatchOfProducer(b Batch) bool {
 	if !known {
 		return false
 	}
+	if m, ok := b.Marker(); ok {
+		last, marked := t.lastMarkerOf(m.ProducerID)
+		return marked && last.serial == m.Serial
+	}
 	newest := t.entries[i].newestBatch()
 	return newest != nil && newest.lastOffset == b.Last()
 }
 
 // truncateEnd removes the batches at or after end. exact is false if that leaves a producer without
-// batches, because the log may hold earlier ones that the table no longer has. The table must then
-// be rebuilt from a snapshot at or below end and the batches after it.
+// batches, because the log may hold earlier ones that the table no longer has, or if it removes
+// a marker or the beginning of a transaction. The table must then be rebuilt from a snapshot at or
+// below end and the batches after it.
 func (t *producerTable) truncateEnd(end Offset) (exact bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.resolvedBelow = min(t.resolvedBelow, end)
+	if t.transactions != nil && end < t.transactions.changedBelow {
+		return false
+	}
 	exact = true
 	for i := int32(0); i < int32(len(t.entries)); {
 		p := &t.entries[i]
-		if p.txnFirstOffset >= end {
-			p.txnFirstOffset = -1
-		}
+		had := p.batchCount
 		for p.batchCount > 0 && p.batches[p.batchCount-1].lastOffset >= end {
 			p.batchCount--
 		}
-		if p.batchCount == 0 {
+		if t.transactions != nil && p.batchCount == 0 {
+			exact = exact && had == 0 // the transaction state still refers to p
+		} else if p.batchCount == 0 {
 			t.removeAt(i) // moves another producer to index i
 			t.mayMissProducers, exact = true, false
 			continue
@@ -273,14 +287,14 @@ func (t *producerTable) truncateEnd(end Offset) (exact bool) {
 }
 
 // expireIdleProducers removes the producers that have not appended for at least age milliseconds
-// and have no open transaction. It returns how many it removed.
+// and that no transaction needs. It returns how many it removed.
 func (t *producerTable) expireIdleProducers(now, age int64) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0
 	for i := int32(0); i < int32(len(t.entries)); {
 		p := &t.entries[i]
-		if p.txnFirstOffset >= 0 || p.lastAppendTime > now-age {
+		if p.lastAppendTime > now-age || t.mustRemember(p, now) {
 			i++
 			continue
 		}
@@ -311,6 +325,9 @@ func (t *producerTable) replaceWith(o *producerTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.indexByID, t.entries, t.lruOldest, t.lruNewest, t.mayMissProducers = o.indexByID, o.entries, o.lruOldest, o.lruNewest, o.mayMissProducers
+	if t.transactions = o.transactions; t.transactions != nil {
+		t.sawTransaction.Store(true)
+	}
 }
 
 // count returns the number of producers in the table.
@@ -326,9 +343,6 @@ func (t *producerTable) count() int {
 
 // insert adds p as the most recently active producer and returns its index.
 func (t *producerTable) insert(p producerEntry) int32 {
-	if len(t.entries) >= maxProducers {
-		t.evictLeastRecentlyActive()
-	}
 	i := int32(len(t.entries))
 	t.entries = append(t.entries, p)
 	t.indexByID[p.id] = i
@@ -336,14 +350,16 @@ func (t *producerTable) insert(p producerEntry) int32 {
 	return i
 }
 
-// evictLeastRecentlyActive removes the least recently active producer. It skips producers with an
-// open transaction, whose number the transaction coordinator limits.
-func (t *producerTable) evictLeastRecentlyActive() {
-	for i := t.lruOldest; i >= 0; i = t.entries[i].lruNewer {
-		if t.entries[i].txnFirstOffset < 0 {
+// evictBeyondLimit removes the least recently active producers to make space for a new one. A
+// producer that a transaction needs moves to the other end of the list instead, so that later calls
+// do not examine it again. The table exceeds its limit while most producers are of that kind.
+func (t *producerTable) evictBeyondLimit(now int64) {
+	for step := 0; step < maxEvictionSteps && len(t.entries) >= maxProducers; step++ {
+		if i := t.lruOldest; t.mustRemember(&t.entries[i], now) {
+			t.markRecentlyActive(i)
+		} else {
 			t.removeAt(i)
 			t.mayMissProducers = true
-			return
 		}
 	}
 }
@@ -360,6 +376,9 @@ func (t *producerTable) markRecentlyActive(i int32) {
 func (t *producerTable) removeAt(i int32) {
 	t.removeFromLRU(i)
 	delete(t.indexByID, t.entries[i].id)
+	if t.transactions != nil {
+		delete(t.transactions.lastMarkers, t.entries[i].id)
+	}
 	last := int32(len(t.entries) - 1)
 	if i != last {
 		p := t.entries[last]
@@ -409,14 +428,16 @@ func (t *producerTable) setLRUPredecessor(newer, i int32) {
 // of the original. Do not append it again, and acknowledge it once the high watermark has passed
 // the original.
 //
-// If b must be rejected, the error matches [ErrStaleProducer], [ErrOutOfSequence] or
-// [ErrUnknownProducer]. A batch without a producer ID is always accepted.
+// If b must be rejected, the error matches [ErrStaleProducer], [ErrOutOfSequence],
+// [ErrUnknownProducer] or [ErrOpenTransaction]. A batch without a producer ID is always accepted.
+// Sequences continue across markers, and restart only with a new producer epoch.
 func (l *Log) CheckProducer(b Batch) (first Offset, duplicate bool, err error) {
 	return l.producers.checkSequence(b)
 }
 
 // ExpireProducers discards the state of the idempotent producers that have not appended for at
-// least the duration idle, and returns their number. It is safe for concurrent use.
+// least the duration idle, and returns their number. It spares a producer with an open transaction,
+// or with a marker from the last 15 minutes. It is safe for concurrent use.
 func (l *Log) ExpireProducers(now time.Time, idle time.Duration) int {
 	return l.producers.expireIdleProducers(now.UnixMilli(), idle.Milliseconds())
 }

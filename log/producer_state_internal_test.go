@@ -23,6 +23,12 @@ func clientBatchAt(first Offset, id int64, epoch int16, sequence int32, n int) B
 	return b
 }
 
+func markerAt(at Offset, m Marker, timestamp int64) Batch {
+	b := m.Batch(timestamp)
+	b.Place(at, 1)
+	return b
+}
+
 func tableWithBatches(batches ...Batch) *producerTable {
 	t := newProducerTable()
 	for _, b := range batches {
@@ -126,7 +132,7 @@ func TestProducerTableExpiresIdleProducers(t *testing.T) {
 	_, _, err = table.checkSequence(clientBatch(4, 0, 2, 1))
 	require.NoError(t, err)
 	require.Equal(t, 2, table.expireIdleProducers(9000, 1000))
-	_, _, err = table.checkSequence(clientBatch(3, 0, 1, 1))
+	_, _, err = table.checkSequence(withAttrs(clientBatch(3, 0, 1, 1), attrTransactional))
 	require.NoError(t, err, "a producer with an open transaction does not expire")
 }
 
@@ -142,7 +148,7 @@ func TestProducerTableEvictsLeastRecentlyActive(t *testing.T) {
 	table.applyBatch(clientBatchAt(20_001, maxProducers, 0, 0, 1), 1000)
 	require.Equal(t, maxProducers, table.count())
 	require.True(t, table.mayMissProducers)
-	for id, want := range map[int64]error{0: nil, 1: nil, 2: ErrUnknownProducer, 3: nil, maxProducers: nil} {
+	for id, want := range map[int64]error{0: ErrOpenTransaction, 1: nil, 2: ErrUnknownProducer, 3: nil, maxProducers: nil} {
 		sequence := int32(1)
 		if id < 2 {
 			sequence = 2
@@ -150,9 +156,9 @@ func TestProducerTableEvictsLeastRecentlyActive(t *testing.T) {
 		_, _, err := table.checkSequence(clientBatch(id, 0, sequence, 1))
 		require.ErrorIs(t, err, want, "producer %d", id)
 	}
-	table.applyBatch(withAttrs(clientBatchAt(20_002, 0, 1, -1, 1), attrControl), 1000)
+	table.applyBatch(markerAt(20_002, Marker{}, 1000), 1000)
 	for id := range int64(maxProducers) {
-		table.applyBatch(clientBatchAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000)
+		table.applyBatch(clientBatchAt(30_000+Offset(id), maxProducers+1+id, 0, 0, 1), 1000+markerMemory.Milliseconds())
 	}
 	require.Equal(t, maxProducers, table.count())
 	_, known := table.indexByID[0]
@@ -196,29 +202,44 @@ func TestProducerStateNeedsRebuildIfTruncationRemovesAllKnownBatches(t *testing.
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
 	table = tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), withAttrs(clientBatchAt(1, 7, 0, 1, 1), attrTransactional))
 	require.EqualValues(t, 1, table.entries[0].txnFirstOffset)
-	require.True(t, table.truncateEnd(1))
-	require.EqualValues(t, -1, table.entries[0].txnFirstOffset)
+	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
+	require.True(t, table.truncateEnd(2))
+	require.False(t, table.truncateEnd(1), "the transaction's first batch is removed")
 }
 
 func TestProducerTableAppliesTransactionMarker(t *testing.T) {
-	var b Builder
-	b.Append(1, []byte{0, 0, 0, 1}, []byte{0, 0, 0, 0, 0, 9}, nil) // commit, coordinator epoch 9
-	end := withAttrs(withProducer(b.Build(), 7, 2, -1), attrControl|attrTransactional)
-	end.Place(11, 1)
-	table := tableWithBatches(withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional), end)
-	p := table.entries[0]
-	require.Equal(t, []int64{2, 0, 9, -1}, []int64{int64(p.epoch), int64(p.batchCount), int64(p.coordinatorEpoch), int64(p.txnFirstOffset)})
-	_, _, err := table.checkSequence(clientBatch(7, 2, 0, 1))
-	require.NoError(t, err)
-	_, _, err = table.checkSequence(clientBatch(7, 2, 1, 1))
-	require.ErrorIs(t, err, ErrOutOfSequence)
-	_, _, err = table.checkSequence(clientBatch(7, 1, 1, 1))
-	require.ErrorIs(t, err, ErrStaleProducer)
-	require.False(t, table.isLastBatchOfProducer(end))
-	same := tableWithBatches(clientBatchAt(10, 7, 2, 0, 1), end)
-	_, _, err = same.checkSequence(clientBatch(7, 2, 1, 1))
-	require.ErrorIs(t, err, ErrOutOfSequence, "sequences restart after a marker")
-	require.False(t, table.truncateEnd(11), "the batches before the marker are no longer in the table")
+	check := func(table *producerTable, b Batch) error {
+		_, _, err := table.checkSequence(b)
+		return err
+	}
+	first := withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional)
+	end := markerAt(11, Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 3, Commit: true}, 1000)
+
+	table := tableWithBatches(first)
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrOpenTransaction)
+	require.ErrorIs(t, check(table, withAttrs(clientBatch(7, 2, 0, 1), attrTransactional)), ErrOpenTransaction)
+	require.NoError(t, check(table, withAttrs(clientBatch(7, 1, 1, 1), attrTransactional)))
+
+	table.applyBatch(end, 1000)
+	require.Equal(t, ProducerTransaction{ProducerID: 7, ProducerEpoch: 1, First: -1, LastSerial: 3}, table.describe(&table.entries[0]))
+	require.NoError(t, check(table, clientBatch(7, 1, 1, 1)), "sequences continue after a marker")
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 0, 2)), ErrOutOfSequence)
+	require.NoError(t, check(table, clientBatch(7, 2, 0, 1)))
+	require.True(t, table.isLastBatchOfProducer(end))
+	require.False(t, table.isLastBatchOfProducer(markerAt(5, Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 2}, 1000)))
+	require.True(t, table.truncateEnd(12))
+	require.False(t, table.truncateEnd(11), "a marker cannot be undone")
+
+	table = tableWithBatches(first, markerAt(11, Marker{ProducerID: 7, ProducerEpoch: 2}, 1000))
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrStaleProducer)
+	table.applyBatch(markerAt(12, Marker{ProducerID: 7}, 1000), 1000)
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrStaleProducer, "a marker does not lower the epoch")
+
+	table = tableWithBatches(end)
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrOutOfSequence)
+	table.markMayMissProducers()
+	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrUnknownProducer, "the log may have forgotten the batches before the marker")
+	require.NoError(t, check(table, clientBatch(7, 1, 0, 1)))
 }
 
 func TestProducerTableIgnoresBatchAppliedTwice(t *testing.T) {

@@ -304,6 +304,7 @@ func (l *Log) finishReset(old []*segment) error {
 		fresh.markMayMissProducers()
 	}
 	l.producers.replaceWith(fresh)
+	l.producers.truncateEnd(b.startOffset) // for the fields that outlive a rebuild
 	if l.checkpoint == nil {
 		w, err := createCheckpoint(l.fsys, l.dir, begin, l.cfg.Now())
 		if err != nil {

@@ -40,8 +40,8 @@ func (b Batch) validate(ctx context.Context, budget *decompressionBudget, inflat
 		return s, err
 	}
 	switch attrs := b.Attributes(); {
-	case attrs&attrTransactional != 0:
-		return s, fmt.Errorf("%w: transactions", ErrUnsupported)
+	case attrs&attrTransactional != 0 && b.ProducerID() < 0:
+		return s, fmt.Errorf("%w: a transactional batch without a producer ID", ErrUnsupported)
 	case attrs&(attrControl|attrDeleteHorizon) != 0:
 		return s, corruptBatchError("attributes of a client's batch")
 	case b.Count() < 1 || int64(b.Count()) != int64(b.lastOffsetDelta())+1:
