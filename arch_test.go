@@ -47,7 +47,7 @@ var allowedImports = map[string][]string{
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 		"internal/testhook", "internal/txn",
 	},
-	"internal/transactor": {"internal/cluster", "internal/txn", "internal/testhook", "log", "partition", "offsets", "group"},
+	"internal/transactor": {"internal/cluster", "internal/txn", "internal/testhook", "partition", "group", "transport"},
 	"internal/table":      {"internal/cluster", "internal/testhook", "log", "partition", "group"},
 	"internal/resize":     {"internal/protocol", "internal/cluster", "internal/topics", "log", "partition", "replica"},
 	"internal/recovery":   {"internal/topics", "log", "partition", "replica"},

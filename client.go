@@ -39,6 +39,7 @@ type Client struct {
 	leavingGroups bool // the consumers are leaving their groups, and new ones are rejected
 	producers     map[*Producer]struct{}
 	consumers     map[*Consumer]struct{}
+	transactors   map[*Transactor]struct{}
 }
 
 // The Kafka listener works through a Client, and reaches its internals with cluster.Of.
@@ -51,7 +52,10 @@ var _ = cluster.RegisterClientInternals(func(client any) cluster.ClientInternals
 })
 
 func newClient(r *cluster.Router) *Client {
-	return &Client{router: r, closeLock: make(chan struct{}, 1), producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{})}
+	return &Client{
+		router: r, closeLock: make(chan struct{}, 1),
+		producers: make(map[*Producer]struct{}), consumers: make(map[*Consumer]struct{}), transactors: make(map[*Transactor]struct{}),
+	}
 }
 
 // Dial connects to a cluster and returns a client that is not tied to any broker. The client
@@ -77,8 +81,8 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 	return c, nil
 }
 
-// Close closes the client's consumers and producers, and the connections of a client from [Dial].
-// The consumers commit their processed records and leave their groups as in [Consumer.Close],
+// Close closes the client's consumers, transactors and producers, and the connections of a client
+// from [Dial]. The consumers commit their processed records and leave their groups as in [Consumer.Close],
 // concurrently and within 5 s. Records that the producers have not delivered yet are abandoned, so
 // call [Producer.Flush] first. The error counts the failed records that had no callback and that no
 // Flush has reported. A second call waits for the first to finish.
@@ -99,6 +103,7 @@ func (c *Client) close() {
 	<-c.closeProducers(ended)
 	c.mu.Lock()
 	clear(c.consumers)
+	clear(c.transactors)
 	c.mu.Unlock()
 	c.router.Close()
 	if c.closeTransport != nil {
@@ -126,8 +131,8 @@ func (c *Client) closeProducers(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// leaveGroups closes all consumers concurrently. It also makes the client reject new consumers,
-// each of which would need additional time to leave its group.
+// leaveGroups closes all consumers and transactors concurrently. It also makes the client reject
+// new ones, each of which would need additional time.
 func (c *Client) leaveGroups(ctx context.Context) {
 	var leaving sync.WaitGroup
 	c.mu.Lock()
@@ -135,24 +140,27 @@ func (c *Client) leaveGroups(ctx context.Context) {
 	for consumer := range c.consumers {
 		leaving.Go(func() { consumer.closeAndLog(ctx) })
 	}
+	for t := range c.transactors {
+		leaving.Go(func() { t.inner.Close(ctx) })
+	}
 	c.mu.Unlock()
 	leaving.Wait()
 }
 
-// registerForClose adds a producer or consumer to the set that is closed with the client. It fails
+// registerForClose adds a producer, consumer or transactor to the set that is closed with the client. It fails
 // if the client is closing.
 func registerForClose[T comparable](c *Client, set map[T]struct{}, item T) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, isConsumer := any(item).(*Consumer)
-	if c.closed || c.leavingGroups && isConsumer {
+	_, isProducer := any(item).(*Producer)
+	if c.closed || c.leavingGroups && !isProducer {
 		return cluster.WrapError("client", ErrClosed)
 	}
 	set[item] = struct{}{}
 	return nil
 }
 
-// unregisterForClose removes a closed producer or consumer from its set.
+// unregisterForClose removes a closed producer, consumer or transactor from its set.
 func unregisterForClose[T comparable](c *Client, set map[T]struct{}, item T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

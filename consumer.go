@@ -399,9 +399,5 @@ func (c *Consumer) Processed() []Position {
 // partition starts there. CommitAt requires ConsumerConfig.Manual. The errors are the same as for
 // [Consumer.Commit].
 func (c *Consumer) CommitAt(ctx context.Context, ps ...Position) error {
-	in := make([]consume.Position, len(ps))
-	for i, p := range ps {
-		in[i] = consume.Position{Place: consume.TopicPartition(p.TopicPartition), Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
-	}
-	return c.wrapError(c.inner.CommitAt(ctx, in...))
+	return c.wrapError(c.inner.CommitAt(ctx, toConsumePositions(ps)...))
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/transactor"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
@@ -17,7 +18,7 @@ var (
 	// ErrOutcomeUnknown means that a record was sent but no final response arrived. The record may
 	// be in the log, or may still get there. Send it again only if a duplicate is acceptable. After
 	// any other error from a send, the record is not in the log. If the context ended, the error
-	// also matches ctx.Err().
+	// also matches ctx.Err(). For a transaction, see [Transactor.Do].
 	ErrOutcomeUnknown error = produce.ErrOutcomeUnknown
 
 	// ErrTimeout means that the delivery timeout has expired. If the error also matches
@@ -34,6 +35,14 @@ var (
 	// the expected offset. A [*ConflictError] in the chain has the actual end. Read the new records,
 	// and decide again.
 	ErrConflict error = produce.ErrConflict
+
+	// ErrAborted means that a transaction has failed for a transient reason, such as a rebalance or a
+	// timeout. Nothing of it ever becomes visible, and another attempt can succeed.
+	ErrAborted = transactor.ErrAborted
+
+	// ErrFenced means that another transactor has taken over TransactorConfig.ID. This one is of no
+	// further use.
+	ErrFenced = transactor.ErrFenced
 
 	// ErrTopicExists means that the topic exists with a different configuration. The message names
 	// each field that differs, and the call that changes it.
@@ -134,9 +143,11 @@ var (
 	// corrupt the directory.
 	ErrLocked = log.ErrLocked
 
-	// ErrClosed means that the broker, client, producer or consumer has been closed.
+	// ErrClosed means that the broker, client, producer, consumer or transactor has been closed, or
+	// that a transaction has ended.
 	ErrClosed = cluster.ErrClosed
 
-	// ErrInUse means that another Records loop or Poll call is already reading from the consumer.
+	// ErrInUse means that another Records loop or Poll call is already reading from the consumer, or
+	// that a transactor is already running a transaction.
 	ErrInUse = errors.New("samsa: consumer is in use by another loop")
 )

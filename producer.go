@@ -80,6 +80,18 @@ type Producer struct {
 
 // NewProducer returns a new producer. Close it when you no longer need it.
 func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
+	p, err := c.newInnerProducer(cfg)
+	if err != nil {
+		return nil, err
+	}
+	out := &Producer{client: c, inner: p}
+	if err := registerForClose(c, c.producers, out); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *Client) newInnerProducer(cfg ProducerConfig) (*produce.Producer, error) {
 	var problems []error
 	if err := cfg.Compression.Check(); err != nil {
 		problems = append(problems, fmt.Errorf("Compression: %w: %w", ErrUnsupported, err))
@@ -98,11 +110,7 @@ func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
-	out := &Producer{client: c, inner: p}
-	if err := registerForClose(c, c.producers, out); err != nil {
-		return nil, err
-	}
-	return out, nil
+	return p, nil
 }
 
 // Send sends one record and waits until it is acknowledged, as selected by ProducerConfig.Acks. It

@@ -216,7 +216,7 @@ func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendin
 	defer c.mu.Unlock()
 	for i, pc := range commits {
 		if codes[i] == partition.OK {
-			pc.partition.progress.committed = pc.position
+			pc.partition.progress.markCommitted(pc.position)
 		} else if commitErr.Err == nil || len(commits) == 1 {
 			commitErr.Err = &Error{pc.partition.name, codes[i]}
 		}

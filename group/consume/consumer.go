@@ -58,6 +58,7 @@ type Consumer struct {
 	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
 	membership             membership
 	subscription           subscription
+	lostMidway             map[TopicPartition]bool // nil unless the consumer has a transactor; see noteRemoval
 
 	externalStoreOutage externalStoreOutage // errors of Config.External; not guarded by mu
 

@@ -186,6 +186,7 @@ func (c *Consumer) loseAllPartitions() {
 		if !p.onAssignedNotCalled {
 			partitions = append(partitions, p.name)
 		}
+		c.noteRemoval(p)
 		p.removed, p.reader = true, nil
 		p.generation++
 	}
@@ -263,6 +264,7 @@ func (c *Consumer) quiescePartitions(generation int, ids []partition.ID) (parts 
 // removePartitions stops reading the partitions and forgets them. The caller must hold mu.
 func (c *Consumer) removePartitions(parts []*partitionState) {
 	for _, p := range parts {
+		c.noteRemoval(p)
 		p.removed = true
 		p.generation++
 	}

@@ -23,6 +23,17 @@ type Position struct {
 	Metadata string     // application-defined; at most offsets.MaxMetadata bytes
 }
 
+// validate returns an error if the position cannot be committed.
+func (p Position) validate() error {
+	if p.Offset < 0 {
+		return &Error{p.Place, fmt.Errorf("%w: offset %d", partition.OutOfRange, p.Offset)}
+	}
+	if len(p.Metadata) > offsets.MaxMetadata {
+		return &Error{p.Place, fmt.Errorf("its metadata have %d bytes, and may have %d", len(p.Metadata), offsets.MaxMetadata)}
+	}
+	return nil
+}
+
 // Committed returns the group's committed positions for the given partitions, in the same order, or
 // for all assigned partitions if none are given. It retries until the coordinator responds or ctx
 // is done. It may be called from a callback.
@@ -107,11 +118,8 @@ func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}
 	for _, p := range positions {
-		if p.Offset < 0 {
-			return &Error{p.Place, fmt.Errorf("%w: offset %d", partition.OutOfRange, p.Offset)}
-		}
-		if len(p.Metadata) > offsets.MaxMetadata {
-			return &Error{p.Place, fmt.Errorf("its metadata have %d bytes, and may have %d", len(p.Metadata), offsets.MaxMetadata)}
+		if err := p.validate(); err != nil {
+			return err
 		}
 	}
 	return c.interceptCommit(func() error { return c.commitPositions(ctx, positions) })

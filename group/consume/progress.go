@@ -25,13 +25,31 @@ type offsetProgress struct {
 	startOffset         log.Offset  // offset of the last reset
 	maxDeliveredOffset  log.Offset  // highest delivered position since the last reset
 	explicitlyProcessed offsetEpoch // highest position that the application has passed to Commit
+	rewindTarget        offsetEpoch // the last reset or a later commit, where a failed transaction starts again
 }
 
 // reset restarts at the given position and forgets unprocessed records. It keeps the committed
 // position.
 func (p *offsetProgress) reset(at offsetEpoch) {
 	p.delivered, p.processed, p.explicitlyProcessed = at, at, offsetEpoch{offset: -1, epoch: log.NoEpoch}
-	p.startOffset, p.maxDeliveredOffset = at.offset, at.offset
+	p.startOffset, p.maxDeliveredOffset, p.rewindTarget = at.offset, at.offset, at
+}
+
+// markCommitted records that the coordinator has confirmed m.
+func (p *offsetProgress) markCommitted(m offsetEpoch) {
+	if p.committed = m; m.offset > p.rewindTarget.offset && m.offset <= p.delivered.offset {
+		p.rewindTarget = m
+	}
+}
+
+// hasUncommittedRecords reports whether a record has been delivered since the last reset or commit.
+func (p *offsetProgress) hasUncommittedRecords() bool {
+	return min(p.maxDeliveredOffset, p.delivered.offset) > p.rewindTarget.offset
+}
+
+// rewindTo undoes the delivery and the processing of the records from m on.
+func (p *offsetProgress) rewindTo(m offsetEpoch) {
+	p.delivered, p.processed, p.explicitlyProcessed, p.maxDeliveredOffset = m, m, unknownOffset, min(p.maxDeliveredOffset, m.offset)
 }
 
 // markDelivered records that the record at offset has been passed to the application.

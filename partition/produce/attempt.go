@@ -60,6 +60,9 @@ func (q *partitionQueue) sendAndClassify(ctx context.Context, b *batch, req part
 	if b.condition != nil {
 		return q.sendIfAndClassify(ctx, b, req, data)
 	}
+	if b.transaction != nil {
+		req.Transaction, req.Join = b.transaction.name, true
+	}
 	resp, err := q.produce(ctx, req, data)
 	b.retry.recordAttempt(resp, err)
 	return resp, q.classifyAttemptResult(b, resp.Code, err), err

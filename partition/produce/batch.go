@@ -35,6 +35,7 @@ type batch struct {
 
 	inFlightState    window.Flight // valid once the batch is dispatched, unless it has a condition
 	condition        *condition    // nil unless the batch is from SendIf
+	transaction      *transaction  // nil unless the batch is part of one
 	retry            retryState
 	pipelinedAttempt *pipelinedAttempt // nil unless the batch was dispatched while others were in flight
 }
@@ -128,6 +129,9 @@ func (b *batch) encodeEarly(id window.BatchID, c log.Compression) {
 func (b *batch) build(id window.BatchID, c log.Compression) {
 	if id.ID != 0 {
 		b.builder.Identify(id.ID, id.Epoch, id.First)
+	}
+	if b.transaction != nil {
+		b.builder.SetTransactional()
 	}
 	b.encoded, b.encodedWithID = b.builder.Compress(c), id
 }

@@ -24,10 +24,11 @@ type Producer struct {
 	syncReceiverPool  sync.Pool // idle *syncSendReceiver values
 	clock             timestampClock
 	closed            atomic.Bool
-	syncCalls         atomic.Int32               // number of SendSync calls that are waiting for a result
-	closeContextsOnce sync.Once                  // closes the cached contexts of all queues
-	lastWarning       atomic.Int64               // time of the last timeout warning, in Unix nanoseconds
-	topics            atomic.Pointer[topicIndex] // replaced under mu
+	syncCalls         atomic.Int32                // number of SendSync calls that are waiting for a result
+	closeContextsOnce sync.Once                   // closes the cached contexts of all queues
+	lastWarning       atomic.Int64                // time of the last timeout warning, in Unix nanoseconds
+	topics            atomic.Pointer[topicIndex]  // replaced under mu
+	transaction       atomic.Pointer[transaction] // nil unless the producer is transactional
 
 	usesManualPartitioner, usesKeyPartitioner bool // cached because comparing cfg.Partitioner for each record is slow
 
@@ -56,6 +57,9 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	p.registerTestHooks()
 	return p, nil
 }
+
+// DeliveryTimeout returns the value of Config.DeliveryTimeout that is in effect.
+func (p *Producer) DeliveryTimeout() time.Duration { return p.cfg.DeliveryTimeout }
 
 // Send queues a record and notifies done of the result exactly once, possibly before Send returns.
 // Results are reported in order within a partition. If done is nil, failures are logged.
@@ -270,7 +274,7 @@ func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
 	b := p.batchPool.get()
 	b.initEmpty(number, p.clock.now().Add(p.cfg.DeliveryTimeout), hint)
 	p.clock.timestamp(Now)
-	b.openedAt = p.clock.coarseElapsed()
+	b.openedAt, b.transaction = p.clock.coarseElapsed(), p.transaction.Load()
 	return b
 }
 

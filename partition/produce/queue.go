@@ -202,6 +202,9 @@ func (q *partitionQueue) dispatchOldestBatch() *batch {
 	}
 	b.needsRebuild = b.rejectCanceledRecords(q.wrapError)
 	if b.isInWindow() {
+		if tx := b.transaction; tx != nil {
+			q.inFlightWindow.UseIdentity(tx.id, tx.epoch)
+		}
 		q.inFlightWindow.Add(q.producer.clock.now(), &b.inFlightState, b.sendableRecordCount())
 		q.updateExpectedBatchIDs(q.inFlightWindow.Next())
 	}

@@ -19,6 +19,7 @@
 //     an unknown outcome.
 //   - After a gap in the sequence numbers, the producer starts a new epoch. Once the log has a
 //     batch of the new epoch, it rejects delayed batches of older epochs.
+//   - A transaction has one producer ID and epoch for all partitions, so a gap aborts it.
 //
 // The package does no I/O and does not read the clock, so the producer and the simulator run the
 // same code.

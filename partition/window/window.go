@@ -23,6 +23,7 @@ type Window struct {
 	lastBatchAddedAt time.Time // when the most recent batch was added
 	inFlightBatches  []*Flight // oldest first
 	lastBatchToDrain *Flight   // newest batch at the last failure; if set, no batch may be added
+	transactional    bool      // the producer ID and epoch are given; see UseIdentity
 }
 
 // New returns an empty window. newProducerID must return a random ID greater than 0.
@@ -30,6 +31,15 @@ type Window struct {
 // If newProducerID is nil, idempotence is disabled: only one batch is in flight at a time, and a
 // retried batch may be written twice.
 func New(newProducerID func() int64) Window { return Window{newProducerID: newProducerID} }
+
+// UseIdentity gives the following batches the producer ID and epoch of a transaction. If those
+// change, no batch may be in flight. The window never changes them itself: where it would, it
+// refuses the batch.
+func (w *Window) UseIdentity(id int64, epoch int16) {
+	if w.transactional = true; w.nextBatchID.ID != id || w.nextBatchID.Epoch != epoch {
+		w.nextBatchID = BatchID{ID: id, Epoch: epoch}
+	}
+}
 
 // A Flight is the state of one batch in flight. The zero Flight is ready to be passed to
 // [Window.Add].
@@ -64,7 +74,7 @@ func (w *Window) CanSend() bool {
 
 // Add registers f as a new in-flight batch of count records, and assigns its ID.
 func (w *Window) Add(now time.Time, f *Flight, count int) {
-	if len(w.inFlightBatches) == 0 && now.Sub(w.lastBatchAddedAt) > producerIDIdleTimeout {
+	if !w.transactional && len(w.inFlightBatches) == 0 && now.Sub(w.lastBatchAddedAt) > producerIDIdleTimeout {
 		w.nextBatchID = BatchID{}
 	}
 	w.lastBatchAddedAt = now
@@ -116,7 +126,7 @@ func (w *Window) Answered(f *Flight, code partition.Code) Verdict {
 	case partition.OutOfSequence, partition.UnknownProducer, partition.StaleProducer:
 		switch {
 		case !f.wasOldestWhenSent: // the attempt may have overtaken an earlier batch
-		case f.mayHaveBeenWritten:
+		case f.mayHaveBeenWritten, w.transactional:
 			return Refused
 		case code == partition.StaleProducer:
 			w.renumberBatches(BatchID{})
@@ -154,7 +164,7 @@ func (w *Window) RemoveOldest(written bool) {
 	}
 	// If the batch is in doubt, the later batches keep their IDs: their responses will show whether
 	// it was written.
-	if !written && w.newProducerID != nil && (len(w.inFlightBatches) == 0 || !f.mayHaveBeenWritten) {
+	if !written && !w.transactional && w.newProducerID != nil && (len(w.inFlightBatches) == 0 || !f.mayHaveBeenWritten) {
 		w.renumberBatches(w.nextBatchID.nextEpoch())
 	}
 }

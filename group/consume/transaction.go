@@ -1,0 +1,187 @@
+package consume
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/offsets"
+)
+
+// TransactionalOffsets lets a transactor commit a consumer's offsets, and rewind the consumer after
+// an abort. Its methods must not be called concurrently.
+type TransactionalOffsets struct {
+	c       *Consumer
+	pending []pendingCommit // in the transaction whose verdict is not known yet
+}
+
+// TransactionalOffsets hands the consumer's commits to a transactor, until Release is called.
+func (c *Consumer) TransactionalOffsets() (*TransactionalOffsets, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.membership.session == nil:
+		return nil, errors.New("the Consumer has no Group, and so no offsets to commit")
+	case !c.cfg.Manual:
+		return nil, errors.New("the Consumer would commit outside the transactions; set ConsumerConfig.Manual")
+	case c.cfg.External != nil:
+		return nil, errors.New("the Consumer has ExternalOffsets, which a transaction cannot commit")
+	case c.lostMidway != nil:
+		return nil, errors.New("the Consumer belongs to another Transactor; close that first")
+	}
+	c.lostMidway = make(map[TopicPartition]bool)
+	return &TransactionalOffsets{c: c}, nil
+}
+
+// Release lets another transactor use the consumer. It may be called concurrently with the other
+// methods.
+func (o *TransactionalOffsets) Release() {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	o.c.lostMidway = nil
+}
+
+// noteRemoval remembers a partition that is removed while some of its delivered records are not
+// committed. The next owner gets those again, so their output must not be committed here, even if
+// the partition has come back by then. The caller must hold mu.
+func (c *Consumer) noteRemoval(p *partitionState) {
+	if c.lostMidway != nil && p.progress.hasUncommittedRecords() {
+		c.lostMidway[p.name] = true
+	}
+}
+
+func errLostMidway(tp TopicPartition) error {
+	return &Error{tp, fmt.Errorf("%w: it was reassigned after some of its records were delivered", ErrNotAssigned)}
+}
+
+// PrepareDelivered returns the request that commits all delivered records, which then count as
+// processed. The request has no partitions if there is nothing to commit.
+func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
+	c := o.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for tp := range c.lostMidway {
+		return txn.CommitRequest{}, errLostMidway(tp)
+	}
+	var commits []pendingCommit
+	for _, p := range c.partitions {
+		at := p.progress.delivered
+		if p.hasPosition && (at.offset > p.progress.rewindTarget.offset || p.seekCalled && at.offset != p.progress.committed.offset) {
+			p.progress.markProcessedUpTo(at) // or leaving the loop would deliver its current record again
+			commits = append(commits, pendingCommit{p, at})
+		}
+	}
+	return o.prepare(commits)
+}
+
+// Pinned is a position together with the assignment under which it was taken.
+type Pinned struct {
+	commit   pendingCommit
+	metadata string
+}
+
+// Pin validates a position, and ties it to the consumer's current assignment of its partition.
+func (o *TransactionalOffsets) Pin(pos Position) (Pinned, error) {
+	if err := pos.validate(); err != nil {
+		return Pinned{}, err
+	}
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	p := o.c.findPartition(pos.Place)
+	switch {
+	case p == nil:
+		return Pinned{}, &Error{pos.Place, ErrNotAssigned}
+	case o.c.lostMidway[pos.Place]:
+		return Pinned{}, errLostMidway(pos.Place)
+	}
+	return Pinned{pendingCommit{p, offsetEpoch{pos.Offset, pos.Epoch}}, pos.Metadata}, nil
+}
+
+// PreparePinned returns the request that commits the given positions.
+func (o *TransactionalOffsets) PreparePinned(positions []Pinned) (txn.CommitRequest, error) {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	commits := make([]pendingCommit, len(positions))
+	for i, pos := range positions {
+		if commits[i] = pos.commit; pos.commit.partition.removed {
+			return txn.CommitRequest{}, &Error{pos.commit.partition.name, ErrNotAssigned}
+		}
+	}
+	clear(o.c.lostMidway)
+	req, err := o.prepare(commits)
+	for i := range req.Partitions {
+		req.Partitions[i].Metadata = positions[i].metadata
+	}
+	return req, err
+}
+
+// prepare builds a request. The caller must hold mu, so that the member epoch fits the partitions.
+func (o *TransactionalOffsets) prepare(commits []pendingCommit) (txn.CommitRequest, error) {
+	c := o.c
+	if c.ctx.Err() != nil {
+		return txn.CommitRequest{}, ErrClosed
+	}
+	o.pending = commits
+	req := txn.CommitRequest{Group: c.cfg.Group, Member: c.cfg.Member, MemberEpoch: c.membership.session.Epoch()}
+	for _, pc := range commits {
+		c.flushPartitionStats(pc.partition, 0)
+		req.Partitions = append(req.Partitions, offsets.PartitionCommit{ID: pc.partition.id, Offset: pc.position.offset, Epoch: pc.position.epoch})
+	}
+	return req, nil
+}
+
+// Committed reports that the prepared offsets are committed.
+func (o *TransactionalOffsets) Committed() {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	for _, pc := range o.pending {
+		pc.partition.progress.markCommitted(pc.position)
+	}
+	o.pending = nil
+}
+
+// Aborted reports that the prepared offsets, if there are any, will never be committed.
+func (o *TransactionalOffsets) Aborted() {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	o.pending = nil
+	clear(o.c.lostMidway)
+}
+
+// Rewind makes the consumer deliver again all records that are neither committed nor prepared.
+func (o *TransactionalOffsets) Rewind() {
+	c := o.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	prepared := make(map[*partitionState]offsetEpoch, len(o.pending))
+	for _, pc := range o.pending {
+		prepared[pc.partition] = pc.position
+	}
+	for _, p := range c.partitions {
+		to, ok := prepared[p]
+		if !ok {
+			to = p.progress.rewindTarget
+		}
+		if p.hasPosition && to.offset < p.progress.delivered.offset {
+			p.progress.rewindTo(to)
+			c.refetchFrom(p, to.offset)
+		}
+	}
+}
+
+// Reload makes the partitions with prepared offsets continue at the group's committed offsets. It is
+// for a transaction whose verdict can no longer be learned.
+func (o *TransactionalOffsets) Reload() {
+	c := o.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, pc := range o.pending {
+		if p := pc.partition; !p.removed {
+			c.addBufferedBytes(p, -p.bufferedBytes)
+			p.resetPosition(unknownOffset)
+			p.hasPosition = false
+		}
+	}
+	o.pending = nil
+	signalNonBlocking(c.checkAllPartitions)
+}

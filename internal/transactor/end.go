@@ -1,0 +1,132 @@
+package transactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+	"github.com/samsalog/samsa/transport"
+)
+
+// Timing of the attempts to reach a coordinator. The timeout doubles whenever it has expired.
+const (
+	firstAttemptTimeout = 3 * time.Second
+	minBackoff          = 5 * time.Millisecond
+	maxBackoff          = 250 * time.Millisecond
+)
+
+// retry calls attempt until it returns a code that is not retriable, ctx ends, or RetryTimeout has
+// passed.
+func (t *Transactor) retry(ctx context.Context, attempt func(context.Context) (partition.Code, error)) error {
+	deadline, timeout := time.Now().Add(t.cfg.RetryTimeout), firstAttemptTimeout
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		attemptCtx, cancel := context.WithTimeoutCause(ctx, min(timeout, time.Until(deadline)), errNoResponse)
+		code, err := attempt(attemptCtx)
+		expired := attemptCtx.Err() != nil
+		cancel()
+		switch {
+		case err == nil && !code.Retriable():
+			return code.Err()
+		case err == nil:
+			err = code
+		case t.cfg.Router.Context().Err() != nil:
+			return cluster.ErrClosed
+		case errors.Is(err, partition.ReplicaDamaged):
+			return err
+		case expired:
+			err, timeout = errNoResponse, 2*timeout
+		}
+		timer := time.NewTimer(min(backoff, time.Until(deadline)))
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+		if ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("%w: %w", produce.ErrTimeout, err)
+		}
+	}
+}
+
+// commit asks for the transaction to be committed, or repeats that request, and returns the outcome.
+func (t *Transactor) commit(ctx context.Context) error {
+	req := txn.EndRequest{Name: t.cfg.Init.Name, Producer: t.identity, Commit: true, Bump: true, AwaitMarkers: true}
+	var resp txn.EndResponse
+	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		if ctx.Err() != nil {
+			return 0, context.Cause(ctx)
+		}
+		resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		if err != nil && !errors.Is(err, transport.ErrRefused) || resp.Code == partition.NotCoordinator || resp.Code.OutcomeUnknown() {
+			t.inDoubt = true
+		}
+		return resp.Code, err
+	})
+	if !t.applyEndResponse(resp, err) {
+		if t.inDoubt {
+			return fmt.Errorf("commit: %w: %w", produce.ErrOutcomeUnknown, err)
+		}
+		return classify(fmt.Errorf("commit: %w", err))
+	}
+	forgotten := t.inDoubt && resp.Verdict == txn.Unknown && resp.Code != partition.TransactionAborted
+	t.inDoubt = false
+	switch offsets := t.cfg.Offsets; {
+	case err == nil || resp.Verdict == txn.Committed:
+		if offsets != nil {
+			offsets.Committed()
+		}
+		return nil
+	case forgotten:
+		if offsets != nil && !t.cfg.ManualOffsets {
+			offsets.Reload()
+		}
+		return fmt.Errorf("commit: %w, and the coordinator no longer knows it: %w", produce.ErrOutcomeUnknown, err)
+	case resp.Code == partition.TransactionAborted:
+		return t.errAbortedByCoordinator()
+	}
+	return classify(fmt.Errorf("commit: %w", err))
+}
+
+// applyEndResponse updates the identity, and reports whether the response has ended the transaction.
+func (t *Transactor) applyEndResponse(resp txn.EndResponse, err error) bool {
+	switch {
+	case err == nil, errors.Is(err, partition.TransactionAborted) && resp.Producer != txn.Identity{}:
+		t.adopt(resp.Producer)
+	case errors.Is(err, partition.FencedProducer):
+		t.fenced = true
+	case errors.Is(err, partition.TransactionAborted), errors.Is(err, partition.UnknownTransaction), errors.Is(err, partition.InvalidTransactionState):
+		t.needsInit = true
+	default:
+		return false
+	}
+	return true
+}
+
+// abort ends a transaction whose commit has never been requested. It goes on after ctx has ended,
+// because readers are waiting.
+func (t *Transactor) abort(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	req := txn.EndRequest{Name: t.cfg.Init.Name, Producer: t.identity, Bump: true, AwaitMarkers: true}
+	var resp txn.EndResponse
+	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		return resp.Code, err
+	})
+	if !t.applyEndResponse(resp, err) {
+		t.needsInit = true
+	}
+}
+
+func (t *Transactor) errAbortedByCoordinator() error {
+	timeout := time.Duration(t.cfg.Init.TimeoutMs) * time.Millisecond
+	return abortedError{fmt.Errorf("%w, because it took longer than TransactorConfig.Timeout (%v) or an operator asked for that", partition.TransactionAborted, timeout)}
+}

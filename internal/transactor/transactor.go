@@ -1,0 +1,275 @@
+// Package transactor is the client side of a transaction. A [Transactor] ties a producer, and
+// optionally a consumer's offsets, to the coordinator of a transactional ID. It speaks the protocol
+// of package txn with a new epoch for each transaction.
+package transactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+const (
+	// abortTimeout limits the attempt to abort a failed transaction. If that fails, the next
+	// transaction or the coordinator's timeout aborts it.
+	abortTimeout = 5 * time.Second
+
+	// closeTimeout is how long Close waits for a running transaction, and closeAbortTimeout how long
+	// it then tries to abort it.
+	closeTimeout      = 4 * time.Second
+	closeAbortTimeout = time.Second
+
+	// idleLimit is the idle time after which the identity is renewed, because it may soon expire.
+	idleLimit = txn.RandomNameExpiry / 2
+)
+
+// Config configures a [Transactor]. Only Offsets is optional.
+type Config struct {
+	// Init has all fields of the request except for Previous.
+	Init     txn.InitRequest
+	Router   *cluster.Router
+	Producer *produce.Producer
+	// RetryTimeout limits the retries of each request to a coordinator.
+	RetryTimeout time.Duration
+
+	Offsets *consume.TransactionalOffsets
+	// ManualOffsets commits only the positions of [Tx.CommitAt], and never rewinds the consumer.
+	ManualOffsets bool
+}
+
+// A Transactor runs one transaction at a time.
+type Transactor struct {
+	cfg    Config
+	ctx    context.Context // canceled when Close stops waiting
+	cancel context.CancelFunc
+	busy   chan struct{} // capacity 1; held by the running call
+
+	mu      sync.Mutex // guards the fields below
+	closed  bool
+	running txn.Identity // that of the running transaction, for Close
+
+	// The holder of busy owns the remaining fields.
+	identity  txn.Identity
+	needsInit bool      // the identity is missing, or may have an unfinished transaction
+	lastUsed  time.Time // when the coordinator last issued an identity
+	fenced    bool
+	inDoubt   bool  // a commit may have reached the coordinator, and no verdict has come back
+	outcome   error // of the latest transaction
+}
+
+// New returns a transactor. It makes no request.
+func New(cfg Config) *Transactor {
+	t := &Transactor{cfg: cfg, busy: make(chan struct{}, 1), needsInit: true}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	return t
+}
+
+// exclusively runs do as the only call, with a context that Close can cancel.
+func (t *Transactor) exclusively(ctx context.Context, do func(context.Context) error) error {
+	t.mu.Lock()
+	closed := t.closed
+	t.mu.Unlock()
+	if closed {
+		return errClosed
+	}
+	select {
+	case t.busy <- struct{}{}:
+		defer func() { <-t.busy }()
+	default:
+		return ErrInUse
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(t.ctx, func() { cancel(errClosed) })()
+	return do(ctx)
+}
+
+// Init makes the transactor the owner of its transactional ID, unless it already is.
+func (t *Transactor) Init(ctx context.Context) error {
+	return t.exclusively(ctx, func(ctx context.Context) error {
+		if t.inDoubt {
+			return nil
+		}
+		return t.ensureIdentity(ctx)
+	})
+}
+
+// Resolve returns the outcome of the latest transaction, and first asks the coordinator if that is
+// in doubt.
+func (t *Transactor) Resolve(ctx context.Context) error {
+	return t.exclusively(ctx, func(ctx context.Context) error {
+		if t.inDoubt {
+			if t.outcome = t.commit(ctx); t.outcome != nil && !t.inDoubt {
+				t.rewind()
+			}
+		}
+		return t.outcome
+	})
+}
+
+// Do runs a transaction. See samsa.Transactor.Do.
+func (t *Transactor) Do(ctx context.Context, fn func(*Tx) error) error {
+	return t.exclusively(ctx, func(ctx context.Context) error {
+		committed := false
+		defer func() { // also after a panic
+			if !committed {
+				t.rewind()
+			}
+		}()
+		if err := t.resolvePrevious(ctx); err != nil {
+			return err
+		}
+		t.outcome = errPanicked
+		t.outcome = t.run(ctx, fn)
+		committed = t.outcome == nil
+		return t.outcome
+	})
+}
+
+// resolvePrevious learns the outcome of a transaction that is in doubt. It returns an error if the
+// next one must not run: the outcome is still unknown, or the consumer has moved past records that
+// have turned out to be uncommitted.
+func (t *Transactor) resolvePrevious(ctx context.Context) error {
+	if !t.inDoubt {
+		return nil
+	}
+	t.outcome = t.commit(ctx)
+	switch {
+	case t.fenced:
+		return ErrFenced
+	case t.inDoubt && ctx.Err() != nil:
+		return fmt.Errorf("the outcome of the previous transaction is still unknown: %w", context.Cause(ctx))
+	case t.inDoubt:
+		return fmt.Errorf("%w before it began, because the outcome of the previous one is still unknown: %w", ErrAborted, produce.ErrTimeout)
+	case t.outcome != nil && t.cfg.Offsets != nil:
+		return fmt.Errorf("%w before it began, because the previous one may not have committed", ErrAborted)
+	}
+	return nil
+}
+
+// rewind makes the consumer deliver the records of a failed transaction again.
+func (t *Transactor) rewind() {
+	if t.cfg.Offsets == nil {
+		return
+	}
+	if !t.inDoubt {
+		t.cfg.Offsets.Aborted()
+	}
+	if !t.cfg.ManualOffsets {
+		t.cfg.Offsets.Rewind()
+	}
+}
+
+// run begins a transaction, calls fn, and commits or aborts.
+func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
+	if err := t.ensureIdentity(ctx); err != nil {
+		return err
+	}
+	tx := t.begin(ctx)
+	mustAbort := true
+	defer func() { // also after a panic
+		tx.discard()
+		if mustAbort && tx.touched {
+			if t.abort(ctx); t.fenced && !errors.Is(err, ErrFenced) {
+				err = fmt.Errorf("%w: %w", ErrFenced, withoutAborted(err))
+			}
+		}
+		t.setRunning(txn.Identity{})
+	}()
+	if err := fn(tx); err != nil {
+		return err
+	}
+	if err := tx.finish(); err != nil || !tx.touched {
+		return err
+	}
+	err = t.commit(ctx)
+	mustAbort = err != nil && !t.inDoubt && !t.fenced && t.identity == tx.identity
+	return err
+}
+
+func (t *Transactor) setRunning(id txn.Identity) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.running = id
+}
+
+// Close rejects further calls, and gives a running transaction some time to finish, until ctx ends
+// at the latest. It then aborts that, so that readers need not wait for its timeout.
+func (t *Transactor) Close(ctx context.Context) {
+	t.mu.Lock()
+	again := t.closed
+	t.closed = true
+	t.mu.Unlock()
+	if again {
+		<-t.ctx.Done()
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	select {
+	case t.busy <- struct{}{}: // never released
+	case <-ctx.Done():
+		t.abortRunning(ctx)
+	}
+	t.cancel()
+	_ = t.cfg.Producer.Close(t.ctx) // the records of a running transaction fail
+	if t.cfg.Offsets != nil {
+		t.cfg.Offsets.Release()
+	}
+}
+
+// abortRunning races with the running transaction. The coordinator decides, and tells both the same.
+func (t *Transactor) abortRunning(ctx context.Context) {
+	t.mu.Lock()
+	running := t.running
+	t.mu.Unlock()
+	if running == (txn.Identity{}) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeAbortTimeout)
+	defer cancel()
+	_, _ = t.cfg.Router.EndTransaction(ctx, txn.EndRequest{Name: t.cfg.Init.Name, Producer: running, Bump: true})
+}
+
+// adopt continues with an identity that the coordinator has just issued.
+func (t *Transactor) adopt(id txn.Identity) {
+	t.identity, t.needsInit, t.lastUsed = id, false, time.Now()
+}
+
+// ensureIdentity obtains an identity that has no open transaction.
+func (t *Transactor) ensureIdentity(ctx context.Context) error {
+	switch {
+	case t.fenced:
+		return ErrFenced
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case !t.needsInit && time.Since(t.lastUsed) < idleLimit:
+		return nil
+	}
+	req := t.cfg.Init
+	req.Previous, t.needsInit = t.identity, true
+	var resp txn.InitResponse
+	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		resp, err = t.cfg.Router.InitTransactions(ctx, req)
+		return resp.Code, err
+	})
+	switch {
+	case err == nil:
+		t.adopt(resp.Producer)
+		return nil
+	case resp.Code == partition.FencedProducer:
+		t.fenced = true
+		return ErrFenced
+	case resp.Text != "":
+		err = &partition.Error{Code: resp.Code, Text: resp.Text}
+	}
+	return classify(fmt.Errorf("initialize the transactional ID: %w", err))
+}

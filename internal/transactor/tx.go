@@ -1,0 +1,153 @@
+package transactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+// A Tx is one transaction. Its exported methods are safe for concurrent use. The first failure of
+// any of them dooms the transaction.
+type Tx struct {
+	t        *Transactor
+	identity txn.Identity
+	ctx      context.Context // canceled with the first failure, which drops the unsent records
+	cancel   context.CancelCauseFunc
+	calls    sync.WaitGroup // the running calls of exported methods
+
+	mu        sync.Mutex // guards the fields below until the calls have ended
+	ended     bool
+	touched   bool // a participant may have joined
+	positions []consume.Pinned
+}
+
+func (t *Transactor) begin(ctx context.Context) *Tx {
+	tx := &Tx{t: t, identity: t.identity}
+	tx.ctx, tx.cancel = context.WithCancelCause(ctx)
+	t.cfg.Producer.BeginTransaction(t.cfg.Init.Name, t.identity.ID, t.identity.Epoch)
+	t.setRunning(t.identity)
+	return tx
+}
+
+// call runs do unless the transaction has ended or failed, and returns its first failure.
+func (tx *Tx) call(do func()) error {
+	tx.mu.Lock()
+	if tx.ended {
+		tx.mu.Unlock()
+		return errEnded
+	}
+	tx.calls.Add(1)
+	tx.mu.Unlock()
+	defer tx.calls.Done()
+	if tx.ctx.Err() == nil {
+		do()
+	}
+	return context.Cause(tx.ctx)
+}
+
+// fail dooms the transaction, unless err is nil.
+func (tx *Tx) fail(err error) {
+	switch {
+	case err == nil || tx.ctx.Err() != nil:
+	case errors.Is(err, partition.TransactionAborted):
+		tx.cancel(tx.t.errAbortedByCoordinator())
+	default:
+		tx.cancel(classify(err))
+	}
+}
+
+// Send queues records. It blocks while the producer's buffer is full.
+func (tx *Tx) Send(recs []produce.Record) error {
+	return tx.call(func() {
+		tx.mu.Lock()
+		tx.touched = tx.touched || len(recs) > 0
+		tx.mu.Unlock()
+		tx.t.cfg.Producer.SendMany(tx.ctx, recs, func(_, _ int, _ produce.RecordMetadata, err error) { tx.fail(err) })
+	})
+}
+
+// Flush waits until all queued records are stored.
+func (tx *Tx) Flush() error { return tx.call(tx.flush) }
+
+func (tx *Tx) flush() {
+	_ = tx.t.cfg.Producer.Flush(tx.ctx) // it fails only with the transaction
+}
+
+// CommitAt adds positions to the transaction. A later one replaces an earlier one of its partition.
+func (tx *Tx) CommitAt(positions []consume.Position) error {
+	return tx.call(func() {
+		if !tx.t.cfg.ManualOffsets {
+			tx.fail(errNotManual)
+			return
+		}
+		tx.mu.Lock()
+		defer tx.mu.Unlock()
+		for _, pos := range positions {
+			pinned, err := tx.t.cfg.Offsets.Pin(pos)
+			if tx.fail(err); err != nil {
+				return
+			}
+			tx.positions = append(tx.positions, pinned)
+		}
+	})
+}
+
+// end rejects further calls, and waits for the running ones.
+func (tx *Tx) end() {
+	tx.mu.Lock()
+	tx.ended = true
+	tx.mu.Unlock()
+	tx.calls.Wait()
+}
+
+// finish stores the records and the offsets, concurrently. If it returns nil, the transaction may
+// be committed.
+func (tx *Tx) finish() error {
+	tx.end()
+	var committing sync.WaitGroup
+	if req := tx.prepareOffsets(); len(req.Partitions) > 0 && tx.ctx.Err() == nil {
+		tx.touched = true
+		committing.Go(func() { tx.commitOffsets(req) })
+	}
+	tx.flush()
+	committing.Wait()
+	return context.Cause(tx.ctx)
+}
+
+func (tx *Tx) prepareOffsets() (req txn.CommitRequest) {
+	var err error
+	switch cfg := &tx.t.cfg; {
+	case cfg.Offsets == nil:
+	case cfg.ManualOffsets:
+		req, err = cfg.Offsets.PreparePinned(tx.positions)
+	default:
+		req, err = cfg.Offsets.PrepareDelivered()
+	}
+	tx.fail(err)
+	return req
+}
+
+func (tx *Tx) commitOffsets(req txn.CommitRequest) {
+	req.Name, req.Producer, req.Add = tx.t.cfg.Init.Name, tx.identity, true
+	err := tx.t.retry(tx.ctx, func(ctx context.Context) (partition.Code, error) {
+		resp, err := tx.t.cfg.Router.CommitInTransaction(ctx, req)
+		return resp.Code, err
+	})
+	if err != nil {
+		tx.fail(fmt.Errorf("commit the offsets of group %q: %w", req.Group, err))
+	}
+}
+
+// discard drops the unsent records, and waits until the producer holds none. Otherwise one could be
+// sent as part of the next transaction.
+func (tx *Tx) discard() {
+	tx.cancel(errEnded)
+	tx.end()
+	_ = tx.t.cfg.Producer.Flush(context.Background()) // it cannot fail, and the records are canceled
+}

@@ -1,0 +1,234 @@
+package samsa
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/transactor"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+// TransactorConfig configures a [Transactor]. The zero value is valid.
+type TransactorConfig struct {
+	// Consumer makes each transaction commit the offsets of all records that the consumer has
+	// delivered, and each failed one rewind it. It must come from the same client, and have a Group
+	// and Manual set. The group then fences a process that has lost its partitions, so you need no
+	// ID.
+	Consumer *Consumer
+
+	// ManualOffsets makes a transaction commit only the positions passed to [Tx.CommitAt]. A failed
+	// one then does not rewind the Consumer.
+	ManualOffsets bool
+
+	// ID is the transactional ID, of at most 1,024 bytes. Set it if only one process at a time may do
+	// a job: a transactor that begins to use an ID aborts the open transaction of the previous
+	// owner, whose further calls fail with [ErrFenced].
+	//
+	// The default is a random ID.
+	ID string
+
+	// Timeout is how long a transaction may stay open, counted from its first record or offset. The
+	// coordinator then aborts it. Readers of its partitions wait that long if this process dies. The
+	// maximum is 15 minutes.
+	//
+	// The default is 10 s.
+	Timeout time.Duration
+
+	// Producer configures how records are sent. It must leave Acks and AllowDuplicates unset. Its
+	// DeliveryTimeout also limits each request to a coordinator.
+	Producer ProducerConfig
+
+	// Client is a human-readable name of at most 249 bytes, by which operators can identify the owner
+	// of an open transaction.
+	//
+	// The default names the group of the Consumer, if there is one.
+	Client string
+}
+
+const (
+	defaultTransactionTimeout = 10 * time.Second
+	maxTransactorClientBytes  = 249
+)
+
+func (cfg *TransactorConfig) validate(c *Client) error {
+	var problems []error
+	bad := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	if len(cfg.ID) > partition.MaxTransactionalID {
+		bad("ID has %d bytes, and may have %d", len(cfg.ID), partition.MaxTransactionalID)
+	}
+	if txn.IsRandomName(cfg.ID) {
+		bad("ID begins with %q, which is reserved", txn.RandomNamePrefix)
+	}
+	if len(cfg.Client) > maxTransactorClientBytes {
+		bad("Client has %d bytes, and may have %d", len(cfg.Client), maxTransactorClientBytes)
+	}
+	if cfg.Timeout != 0 && (cfg.Timeout < time.Millisecond || cfg.Timeout > txn.MaxTimeout) {
+		bad("Timeout is %v; it must be from 1ms to %v, because readers wait for an open transaction", cfg.Timeout, txn.MaxTimeout)
+	}
+	if cfg.Producer.Acks != AcksAll || cfg.Producer.AllowDuplicates {
+		bad("Producer must have AcksAll, and no AllowDuplicates")
+	}
+	if cfg.Consumer == nil && cfg.ManualOffsets {
+		bad("ManualOffsets needs a Consumer")
+	}
+	if cfg.Consumer != nil && cfg.Consumer.client != c {
+		bad("the Consumer belongs to another Client")
+	}
+	return errors.Join(problems...)
+}
+
+// A Transactor runs transactions, one at a time. A transaction writes records to any partitions and
+// commits a consumer group's offsets, all or nothing. Readers see its records once it has committed.
+//
+// Transactions are atomic, but not isolated: conflicts between them are not detected, and a reader
+// may see one partition change before another.
+type Transactor struct {
+	client *Client
+	inner  *transactor.Transactor
+}
+
+// NewTransactor returns a new transactor. It does not contact the cluster. Close the transactor when
+// you no longer need it.
+func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
+	if err := cfg.validate(c); err != nil {
+		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
+	}
+	producer, err := c.newInnerProducer(cfg.Producer)
+	if err != nil {
+		return nil, err
+	}
+	in := transactor.Config{
+		Init: txn.InitRequest{
+			Name: cmp.Or(cfg.ID, txn.RandomNamePrefix+cluster.NewUUID().String()), Owner: cluster.NewUUID(),
+			TimeoutMs: int32(cmp.Or(cfg.Timeout, defaultTransactionTimeout).Milliseconds()), Client: cfg.Client, Home: txn.Home(c.owningBroker),
+		},
+		Router: c.router, Producer: producer, RetryTimeout: producer.DeliveryTimeout(), ManualOffsets: cfg.ManualOffsets,
+	}
+	if cfg.Consumer != nil {
+		in.Init.Client = cmp.Or(cfg.Client, "group "+cfg.Consumer.group)
+		if in.Offsets, err = cfg.Consumer.inner.TransactionalOffsets(); err != nil {
+			return nil, errors.Join(fmt.Errorf("samsa: bad TransactorConfig: %w", err), producer.Close(context.Background()))
+		}
+	}
+	t := &Transactor{client: c, inner: transactor.New(in)}
+	if err := registerForClose(c, c.transactors, t); err != nil {
+		t.inner.Close(context.Background())
+		return nil, err
+	}
+	return t, nil
+}
+
+// Do runs fn in a transaction. It commits if fn returns nil, and aborts if fn returns an error or
+// panics. Before it commits, it waits for all records, and aborts if one has failed. Do calls fn at
+// most once. A nested or concurrent call fails with [ErrInUse].
+//
+// If Do returns nil, the transaction has committed. Otherwise the error is that of fn, or matches:
+//
+//	ErrAborted         a transient failure, such as a rebalance or a timeout; try again
+//	ErrFenced          another transactor has taken over the ID; stop
+//	ErrOutcomeUnknown  the commit was requested, but no verdict arrived
+//	anything else      a permanent failure, such as ErrTooLarge, or the end of ctx
+//
+// Except after [ErrOutcomeUnknown], nothing of a failed transaction ever becomes visible, and the
+// Consumer delivers its records again. So discard them, and poll again.
+//
+// After ErrOutcomeUnknown, the next Do first learns the verdict. If the transaction has not committed,
+// a transactor with a Consumer rewinds that and returns ErrAborted without calling fn. So a
+// consuming loop may treat both errors alike. Other programs can call [Transactor.Resolve].
+func (t *Transactor) Do(ctx context.Context, fn func(tx *Tx) error) error {
+	var own error
+	err := t.inner.Do(ctx, func(tx *transactor.Tx) error {
+		own = fn(&Tx{tx})
+		return own
+	})
+	if own != nil && errors.Is(err, own) && errors.Is(err, ErrFenced) == errors.Is(own, ErrFenced) {
+		return own
+	}
+	return wrapTransactionError(err)
+}
+
+// Resolve returns the outcome of the latest transaction: nil if it has committed, or if there has
+// been none. If that outcome was unknown, Resolve asks the coordinator. It returns
+// [ErrOutcomeUnknown] again if the coordinator does not respond, or has forgotten the transaction
+// because the ID has expired or has been used by another transactor.
+func (t *Transactor) Resolve(ctx context.Context) error {
+	return wrapTransactionError(t.inner.Resolve(ctx))
+}
+
+// Init takes over the transactional ID now, instead of in the first Do. When it returns nil, the
+// previous owner is fenced, and its last transaction is committed or aborted in all partitions. Call
+// it before you read state that the previous owner has written.
+func (t *Transactor) Init(ctx context.Context) error { return wrapTransactionError(t.inner.Init(ctx)) }
+
+// Close closes the transactor, but not its Consumer. If a transaction is running and does not finish
+// within 4 s, Close aborts it. [Client.Close], [Broker.Close] and [Broker.Shutdown] do the same for
+// their transactors. The error is always nil.
+func (t *Transactor) Close() error {
+	defer unregisterForClose(t.client, t.client.transactors, t)
+	t.inner.Close(context.Background())
+	return nil
+}
+
+// A Tx is a running transaction. It is safe for concurrent use until the function passed to
+// [Transactor.Do] returns, and fails with [ErrClosed] afterwards. Once a method has returned any other
+// error, the transaction is aborted, whatever that function returns.
+type Tx struct{ inner *transactor.Tx }
+
+// Send adds records to the transaction. It does not wait until they are stored, but blocks while the
+// buffer is full or a topic does not exist, like [Producer.SendAsync]. The caller may reuse their
+// memory afterwards. The error may be that of an earlier record.
+func (tx *Tx) Send(recs ...Record) error {
+	var chunk [32]produce.Record
+	for {
+		n := min(len(chunk), len(recs))
+		for i := range n {
+			chunk[i] = recs[i].toProducerRecord()
+		}
+		err := tx.inner.Send(chunk[:n])
+		if recs = recs[n:]; err != nil || len(recs) == 0 {
+			return wrapTransactionError(err)
+		}
+	}
+}
+
+// Flush waits until the records sent so far are stored. They stay invisible until the commit. Call
+// it before a step that should happen only if the transaction is likely to commit.
+func (tx *Tx) Flush() error { return wrapTransactionError(tx.inner.Flush()) }
+
+// CommitAt adds offsets of the Consumer's group to the transaction. It requires
+// TransactorConfig.ManualOffsets. If a partition is not assigned to the consumer, or was reassigned
+// while it had uncommitted records, the error matches [ErrAborted] and [ErrNotAssigned].
+func (tx *Tx) CommitAt(ps ...Position) error {
+	return wrapTransactionError(tx.inner.CommitAt(toConsumePositions(ps)))
+}
+
+func toConsumePositions(ps []Position) []consume.Position {
+	in := make([]consume.Position, len(ps))
+	for i, p := range ps {
+		in[i] = consume.Position{Place: consume.TopicPartition(p.TopicPartition), Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata}
+	}
+	return in
+}
+
+// errTransactorInUse matches ErrInUse, whose own text is about consumers.
+type errTransactorInUse struct{}
+
+func (errTransactorInUse) Error() string        { return "samsa: " + transactor.ErrInUse.Error() }
+func (errTransactorInUse) Is(target error) bool { return target == ErrInUse }
+
+func wrapTransactionError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, transactor.ErrInUse):
+		return errTransactorInUse{}
+	}
+	return fmt.Errorf("samsa: %w", err)
+}
