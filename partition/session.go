@@ -29,7 +29,7 @@ type (
 		Partitions []ReadPartition // added to the session, replacing entries with the same ID
 		Forgotten  []ID            // removed from the session before Partitions are added
 
-		// Uncommitted is as in [ReadRequest]. It must be the same in all requests of a session.
+		// Uncommitted is as in [ReadRequest]. It applies to the Partitions of this request.
 		Uncommitted bool
 	}
 

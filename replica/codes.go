@@ -23,6 +23,8 @@ func WriteCode(err error) partition.Code {
 		return partition.UnknownProducer
 	case errors.Is(err, log.ErrStaleProducer):
 		return partition.StaleProducer
+	case errors.Is(err, log.ErrOpenTransaction):
+		return partition.InvalidTransactionState
 	case errors.Is(err, log.ErrTooLarge):
 		return partition.BatchTooLarge
 	case errors.Is(err, log.ErrUnsupported):

@@ -28,10 +28,12 @@ type Delayed struct {
 	Follower partition.BrokerID // NoBroker for a consumer
 	Number   FetchNumber        // set only for a follower
 
-	High  log.Offset // the high watermark
+	High  log.Offset // the high watermark, or the stable offset for a consumer without Uncommitted
 	End   log.Offset // ignored for a consumer
 	Start log.Offset // the log start that the follower has, or was last sent; ignored for a consumer
 	Cold  bool       // the fetch is incremental, so the next one may be a long time away
+
+	Uncommitted bool // see Served.Uncommitted
 }
 
 // HighWatermarkDelay is how long a leader may wait before it sends a new high watermark to a
@@ -56,6 +58,9 @@ const (
 // are likely to follow.
 func (p *Delayed) Readiness(now View) DelayedFetchReadiness {
 	isConsumer := p.Follower == partition.NoBroker
+	if isConsumer {
+		now.High = readableEnd(now.High, now.Undecided, p.Uncommitted)
+	}
 	switch {
 	case !now.Leads, now.High > p.High && (isConsumer || p.Cold), !isConsumer && (now.End > p.End || now.reportedLogStart() > p.Start):
 		return Ready

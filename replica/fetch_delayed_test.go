@@ -18,14 +18,14 @@ func TestDelayedFetchCompletesOnOffsetOrLeadershipChange(t *testing.T) {
 		reader, full DelayedFetchReadiness
 		incremental  DelayedFetchReadiness
 	}{
-		{"no change", View{true, 1, 5, 9}, NotReady, NotReady, NotReady},
-		{"offsets are below those already seen", View{true, 0, 4, 8}, NotReady, NotReady, NotReady},
-		{"high watermark advanced", View{true, 1, 6, 9}, Ready, ReadySoon, Ready},
-		{"log end advanced", View{true, 1, 5, 10}, NotReady, Ready, Ready},
-		{"log end and high watermark advanced", View{true, 1, 6, 10}, Ready, Ready, Ready},
-		{"role ended", View{false, 1, 5, 9}, Ready, Ready, Ready},
-		{"log start is capped at the high watermark", View{true, 9, 1, 9}, NotReady, NotReady, NotReady},
-		{"log start advanced", View{true, 2, 5, 9}, NotReady, Ready, Ready},
+		{"no change", View{true, 1, 5, 9, 0}, NotReady, NotReady, NotReady},
+		{"offsets are below those already seen", View{true, 0, 4, 8, 0}, NotReady, NotReady, NotReady},
+		{"high watermark advanced", View{true, 1, 6, 9, 0}, Ready, ReadySoon, Ready},
+		{"log end advanced", View{true, 1, 5, 10, 0}, NotReady, Ready, Ready},
+		{"log end and high watermark advanced", View{true, 1, 6, 10, 0}, Ready, Ready, Ready},
+		{"role ended", View{false, 1, 5, 9, 0}, Ready, Ready, Ready},
+		{"log start is capped at the high watermark", View{true, 9, 1, 9, 0}, NotReady, NotReady, NotReady},
+		{"log start advanced", View{true, 2, 5, 9, 0}, NotReady, Ready, Ready},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			require.Equal(t, tt.reader, reader.Readiness(tt.now), "consumer")

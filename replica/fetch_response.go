@@ -38,6 +38,9 @@ type Served struct {
 	Read    bool       // the request may get records from this partition, now or later
 	Stale   bool       // see FetchVerdict.Stale
 	News    bool       // see FetchVerdict.News
+
+	Uncommitted bool       // a consumer reads raw batches, also beyond the stable offset
+	Undecided   log.Offset // Answer.HighWatermark minus the stable offset
 }
 
 // A View is a snapshot of a replica's role and offsets, taken before its log is read.
@@ -46,6 +49,16 @@ type View struct {
 	Start log.Offset
 	High  log.Offset // the high watermark
 	End   log.Offset
+
+	Undecided log.Offset // High minus the stable offset
+}
+
+// readableEnd returns the offset below which a consumer gets records.
+func readableEnd(high, undecided log.Offset, uncommitted bool) log.Offset {
+	if uncommitted {
+		return high
+	}
+	return high - undecided
 }
 
 // reportedLogStart returns the log start that a leader reports, which never exceeds the high
@@ -71,7 +84,7 @@ func (s *Served) SetValidationResult(v *FetchVerdict) {
 // fetch session as p.
 func ResumeIncrementalFetch(req *FetchPartition, p *Delayed) Served {
 	s := ServeFetch(req, partition.OK)
-	s.Read = true
+	s.Read, s.Uncommitted = true, p.Uncommitted
 	s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = p.High, p.Start, p.End
 	return s
 }
@@ -79,7 +92,7 @@ func ResumeIncrementalFetch(req *FetchPartition, p *Delayed) Served {
 // ServeRead returns the initial state for one partition of a consumer's request. begin is the log
 // end at the start of the leader epoch.
 func ServeRead(req *partition.ReadPartition, now View, begin log.Offset) Served {
-	s := Served{From: req.From, Max: int(req.MaxBytes), Answer: FetchAnswer{
+	s := Served{From: req.From, Max: int(req.MaxBytes), Undecided: now.Undecided, Answer: FetchAnswer{
 		ID: req.ID, Code: Readable(req.From, now.reportedLogStart(), now.High, now.End, begin),
 		HighWatermark: now.High, Start: now.reportedLogStart(), End: now.End,
 	}}
@@ -113,6 +126,7 @@ func (q *Serving) Refresh(s *Served, now View) {
 			q.hasErrorOrOffsetChange = true
 		}
 		s.Answer.HighWatermark, s.Answer.Start, s.Answer.End = now.High, now.reportedLogStart(), now.End
+		s.Undecided = now.Undecided
 		if !q.isFollowerFetch() && s.From < s.Answer.Start {
 			s.Answer.Code = partition.OutOfRange
 		}
@@ -128,7 +142,7 @@ func (q *Serving) Next(s *Served) (upTo log.Offset, limit int, ok bool) {
 	}
 	upTo = s.Answer.End
 	if !q.isFollowerFetch() {
-		upTo = s.Answer.HighWatermark
+		upTo = readableEnd(s.Answer.HighWatermark, s.Undecided, s.Uncommitted)
 	}
 	if !s.Read || s.From >= upTo || q.recordBytesRead >= q.Budget && q.recordBytesRead > 0 {
 		return 0, 0, false
@@ -176,9 +190,12 @@ func (q *Serving) Delayed(s *Served) (Delayed, bool) {
 	if q.isFollowerFetch() {
 		p.End = max(p.End, s.From)
 	} else {
-		p.High = max(p.High, s.From)
+		p.High, p.Uncommitted = max(readableEnd(p.High, s.Undecided, s.Uncommitted), s.From), s.Uncommitted
 	}
 	return p, true
 }
+
+// HidesAborted reports whether markers and aborted batches must be removed from what is read.
+func (q *Serving) HidesAborted(s *Served) bool { return !q.isFollowerFetch() && !s.Uncommitted }
 
 func (q *Serving) isFollowerFetch() bool { return q.Follower != partition.NoBroker }

@@ -101,7 +101,7 @@ func TestDelayedFetchPicksUpOffsetAndLeadershipChanges(t *testing.T) {
 			require.Equal(t, tt.hasUpdate, q.Enough())
 			if tt.now.Leads {
 				tt.now.Start = min(tt.now.Start, tt.now.High)
-				require.Equal(t, tt.now, View{true, s.Answer.Start, s.Answer.HighWatermark, s.Answer.End})
+				require.Equal(t, tt.now, View{true, s.Answer.Start, s.Answer.HighWatermark, s.Answer.End, 0})
 			}
 		})
 	}

@@ -26,7 +26,7 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 		l.unlock()
 		return log.CompactConfig{}
 	}
-	cfg := log.CompactConfig{UpTo: c.HighWatermark(), MinLag: p.MinCompactionLag, TombstoneAge: p.TombstoneRetention}
+	cfg := log.CompactConfig{UpTo: c.StableOffset(), MinLag: p.MinCompactionLag, TombstoneAge: p.TombstoneRetention}
 	if p.MinCompactionLag > 0 {
 		cfg.UpTo = min(cfg.UpTo, l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MinCompactionLag))
 	}

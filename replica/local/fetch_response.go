@@ -1,6 +1,7 @@
 package local
 
 import (
+	"errors"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -70,10 +71,10 @@ func (q *Request) Gather(refresh bool) bool {
 		if !ok {
 			continue
 		}
-		b, err := p.Copy.Log.Read(p.From, upTo, limit)
+		b, stored, err := q.read(p, upTo, limit)
 		if err != nil {
 			q.Fail(&p.Served, p.readErrorCode(err))
-		} else if q.Take(&p.Served, len(b), p.stillLeader(), p.Copy.Log.RemovedBelow()) {
+		} else if q.Take(&p.Served, stored, p.stillLeader(), p.Copy.Log.RemovedBelow()) {
 			q.Data[i] = b
 		}
 		switch {
@@ -85,6 +86,16 @@ func (q *Request) Gather(refresh bool) bool {
 		}
 	}
 	return q.Enough()
+}
+
+// read returns the batches of one partition, and their size in the log. Hidden records count towards
+// the request's size limits, so that a reader passes them without a delay and at a bounded cost.
+func (q *Request) read(p *Part, upTo log.Offset, limit int) (batches []byte, stored int, err error) {
+	if q.HidesAborted(&p.Served) {
+		return p.Copy.readVisible(p.From, upTo, limit)
+	}
+	batches, err = p.Copy.Log.Read(p.From, upTo, limit)
+	return batches, len(batches), err
 }
 
 // stillLeader reports whether the replica still has the role in which it accepted the request.
@@ -101,6 +112,9 @@ func (p *Part) readErrorCode(err error) partition.Code {
 // damaged and another replica can take over, the code is NotLeader, so that the requester retries
 // there.
 func (c *Replica) ReadFault(from log.Offset, err error) partition.Code {
+	if errors.Is(err, errBatchChanged) {
+		return partition.NotAvailable
+	}
 	c.host.Unread(from, err)
 	if !log.Unreadable(err) {
 		return replica.ReadCode(err)

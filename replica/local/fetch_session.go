@@ -91,6 +91,7 @@ func (s *SessionState) Watch(n replica.FetchNumber, part *Part, req replica.Fetc
 		Bell: s, Role: part.Role, fetchSessionPartition: &m.sessionPartition,
 		Parked: replica.Delayed{
 			Follower: s.follower, Number: n, High: req.HighWatermark, End: req.Fetch, Cold: true, Start: req.Start,
+			Uncommitted: part.Uncommitted,
 		},
 	}
 	if !s.addEntry(e) {

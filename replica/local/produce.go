@@ -23,6 +23,10 @@ type Producer struct {
 	// ends elsewhere, Produce appends nothing, sets First and End to the actual end, and the request
 	// waits until that is committed.
 	ExpectedEnd *log.Offset
+	// Join is the coordinator's response for a transactional batch, or zero if it has not been asked.
+	// If Produce refuses the batch for lack of one, it sets NeedsJoin.
+	Join      Join
+	NeedsJoin bool
 	// AppendTime is the timestamp that the leader has given to the records, or 0 if it kept theirs.
 	AppendTime int64
 	// Done is called with the result. If Early is set, OK means that the batch can be retried. Done
@@ -37,8 +41,8 @@ type waitingProducers struct {
 	outOfOrder     replica.ReorderBuffer[*Producer]
 }
 
-// Produce appends a producer's batch. The owner calls it, and completes waiting requests
-// afterwards. Every error code except StorageFailed guarantees that nothing was written.
+// Produce appends a producer's batch or a coordinator's marker. The owner calls it, and completes
+// waiting requests afterwards. Every error code except StorageFailed guarantees that nothing was written.
 func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 	if c.Leader == nil {
 		return partition.NotLeader // also after a disk failure
@@ -47,22 +51,27 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		return code
 	}
 	p.Epoch = c.Leader.Epoch()
-	if p.ExpectedEnd != nil && *p.ExpectedEnd != c.Log.End() {
-		p.First, p.End, p.AppendTime, p.Batch = c.Log.End(), c.Log.End(), 0, nil
-		c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
+	switch {
+	case p.ExpectedEnd != nil && *p.ExpectedEnd != c.Log.End():
+		c.awaitCommitOfLogEnd(p)
 		return partition.OK
+	case p.ExpectedEnd != nil && len(c.Log.OpenTransactions()) > 0:
+		// The sender cannot have read the undecided records. Their marker will move the end, and a
+		// retry then gets the conflict.
+		return partition.NotAvailable
+	case len(p.Batch) >= log.BatchOverhead && p.Batch.Transactional():
+		if m, ok := p.Batch.Marker(); ok {
+			return c.writeMarker(now, p, m)
+		}
+		if code := c.admitTransactionalBatch(now, p); code != partition.OK {
+			return code
+		}
 	}
 	at, appendTime, err := c.appendWithTimestamps(now, p.Batch)
 	if err != nil {
-		code := replica.WriteCode(err)
-		switch code {
-		case partition.StorageFailed:
-			c.Fail(err)
-		case partition.DiskFull:
-			c.host.NoRoom(false)
-		case partition.OutOfSequence, partition.UnknownProducer:
+		code := c.handleAppendError(err)
+		if code == partition.OutOfSequence || code == partition.UnknownProducer {
 			p.Early = c.waitingProducers.outOfOrder.Wait(p.Batch, p)
-		default:
 		}
 		return code
 	}
@@ -85,6 +94,25 @@ func (c *Replica) Produce(now time.Time, p *Producer) partition.Code {
 		c.FlushInline(now)
 	}
 	return partition.OK
+}
+
+// handleAppendError reacts to a failed or full disk, and returns the code for the producer.
+func (c *Replica) handleAppendError(err error) partition.Code {
+	code := replica.WriteCode(err)
+	switch code {
+	case partition.StorageFailed:
+		c.Fail(err)
+	case partition.DiskFull:
+		c.host.NoRoom(false)
+	default:
+	}
+	return code
+}
+
+// awaitCommitOfLogEnd makes p wait until the log is committed up to its present end.
+func (c *Replica) awaitCommitOfLogEnd(p *Producer) {
+	p.First, p.End, p.AppendTime, p.Batch = c.Log.End(), c.Log.End(), 0, nil
+	c.waitingProducers.awaitingCommit = p.insertInto(c.waitingProducers.awaitingCommit)
 }
 
 // WaitsAfterAppend reports whether a producer with these acks has to wait for a commit or a flush

@@ -46,15 +46,7 @@ func (c *Replica) Load(now time.Time, in *Role, req partition.LoadRequest, batch
 	}
 	done, err = c.Log.Load(in.Epoch, batches, req.End)
 	if err != nil {
-		code := replica.WriteCode(err)
-		switch code {
-		case partition.StorageFailed:
-			c.Fail(err)
-		case partition.DiskFull:
-			c.host.NoRoom(false)
-		default:
-		}
-		err = &partition.Error{Code: code, Text: err.Error()}
+		err = &partition.Error{Code: c.handleAppendError(err), Text: err.Error()}
 	}
 	if end := c.Log.End(); end > before && c.Leader != nil {
 		c.Step(now, replica.Appended{End: end})

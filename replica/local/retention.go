@@ -18,12 +18,13 @@ func RetentionTime(t partition.TopicConfig) time.Duration {
 	return max(t.Retention, 0)
 }
 
-// Retain deletes the segments that exceed the topic's retention limits. The replica must be the
-// leader, because followers adopt their leader's log start. Retain runs off the owner goroutine.
+// Retain deletes the segments below the stable offset that exceed the topic's retention limits. The
+// replica must be the leader, because followers adopt their leader's log start. Retain runs off the
+// owner goroutine.
 func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
-	p, high := retention.PolicyOf(t), c.HighWatermark()
+	p, stable := retention.PolicyOf(t), c.StableOffset()
 	l := c.lockRetentionState()
-	old := min(l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MaxAge), high)
+	old := min(l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MaxAge), stable)
 	if p.MaxBytes > 0 && l.inUpgradeGracePeriod(c.Log.Start(), now) {
 		// Earlier releases rolled by size only, so they kept up to one full segment more.
 		p.MaxBytes += min(t.SegmentBytes, math.MaxInt64-p.MaxBytes)
@@ -33,7 +34,7 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 		c.deleteExpiredSegments(now, log.Retention{Age: p.MaxAge}, old)
 	}
 	if p.MaxBytes > 0 {
-		c.deleteExpiredSegments(now, log.Retention{Bytes: p.MaxBytes}, high)
+		c.deleteExpiredSegments(now, log.Retention{Bytes: p.MaxBytes}, stable)
 	}
 	_ = c.Trim(c.Log.Start()) // removes a segment that was still active when its records were deleted
 }
@@ -44,7 +45,7 @@ func (c *Replica) Retain(now time.Time, t partition.TopicConfig) {
 func (c *Replica) DeleteExpiredPreUpgradeSegments(now time.Time, t partition.TopicConfig) bool {
 	start := c.Log.Start()
 	l := c.lockRetentionState()
-	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.HighWatermark()) // excludes the segment that was active
+	upTo := min(l.recordStorageTimes.PreUpgradeRecords.EndOffset-1, c.StableOffset()) // excludes the segment that was active
 	l.unlock()
 	if upTo > start {
 		c.deleteExpiredSegments(now, log.Retention{Age: RetentionTime(t)}, upTo)

@@ -195,7 +195,7 @@ func (j *logMaintainer) forEachReplica(visit func(*Replica, partition.TopicConfi
 }
 
 // compactLog removes all but the newest record of each key. Every replica compacts its own log,
-// below the high watermark that it knows. If force is set, all new records are included, however
+// below the stable offset that it knows. If force is set, all new records are included, however
 // few they are.
 func (j *logMaintainer) compactLog(r *Replica, force bool) {
 	select {

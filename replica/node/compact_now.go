@@ -13,7 +13,8 @@ import (
 )
 
 // CompactNow compacts a replica for a test, including its active segment, as if the time after had
-// passed. It fails until the replica knows that the records below upTo are committed.
+// passed. It fails until the replica knows that the records below upTo are committed. It stops
+// at an open transaction.
 func (n *Node) CompactNow(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error {
 	topic, known := n.TopicByID(id.Topic)
 	for _, r := range n.allReplicas() {
@@ -38,7 +39,10 @@ func (r *Replica) compactNow(ctx context.Context, p retention.Policy, upTo log.O
 	if high := r.HighWatermark(); high < upTo {
 		return fmt.Errorf("the replica's high watermark is %d, below %d", high, upTo)
 	}
-	cfg := log.CompactConfig{UpTo: upTo, MinLag: max(p.MinCompactionLag-after, 0), TombstoneAge: p.TombstoneRetention, MinDirty: math.SmallestNonzeroFloat64}
+	cfg := log.CompactConfig{
+		UpTo: min(upTo, r.StableOffset()), MinLag: max(p.MinCompactionLag-after, 0), TombstoneAge: p.TombstoneRetention,
+		MinDirty: math.SmallestNonzeroFloat64,
+	}
 	// The first pass starts the retention period of tombstones, and the second removes the expired ones.
 	for _, ahead := range []time.Duration{0, max(after-p.MinCompactionLag, 0)} {
 		for more := true; more; {

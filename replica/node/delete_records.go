@@ -7,12 +7,13 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/local"
 )
 
 // HandleDeleteBefore deletes the records below an offset from a partition that this broker leads.
 // It succeeds only once no replica that could become leader has them, because such a leader would
 // bring them back. If that takes longer than CallTimeout, it returns NotAvailable, and the caller
-// should retry.
+// should retry. It waits in the same way for the transactions that began below the offset.
 func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBeforeRequest) partition.DeleteBeforeResponse {
 	r, role, code := n.writableReplica(ctx, req.ID, log.NoEpoch)
 	epoch, leader := n.leaderOf(req.ID)
@@ -31,10 +32,22 @@ func (n *Node) HandleDeleteBefore(ctx context.Context, req partition.DeleteBefor
 		resp.Code = partition.NotAvailable
 	case before > high || before < 0:
 		resp.Code, resp.Start = partition.OutOfRange, r.Log.FirstUndeletedOffset()
+	case !r.awaitStableOffset(ctx, role, before):
+		resp.Code, resp.Start = partition.NotAvailable, before
 	default:
 		resp.Start, resp.Code = r.deleteRecordsBefore(ctx, before)
 	}
 	return resp
+}
+
+// awaitStableOffset reports whether the stable offset reaches end within CallTimeout.
+func (r *Replica) awaitStableOffset(ctx context.Context, role *local.Role, end log.Offset) bool {
+	if r.StableOffset() >= end {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.env.cfg.CallTimeout)
+	defer cancel()
+	return (&LeaderLog{replica: r, epoch: role.Epoch}).wait(ctx, end, false) == nil
 }
 
 // deleteRecordsBefore deletes the committed records below an offset from all replicas. It returns the

@@ -68,17 +68,20 @@ func (a *leaderAppendOp) perform(r *Replica, now time.Time) {
 
 // Wait returns nil once all records below end are committed. After an error it is unknown whether
 // they will be.
-func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error {
+func (l *LeaderLog) Wait(ctx context.Context, end log.Offset) error { return l.wait(ctx, end, true) }
+
+// wait returns nil once the stable offset, or with uncommitted the high watermark, has reached end.
+func (l *LeaderLog) wait(ctx context.Context, end log.Offset, uncommitted bool) error {
 	b := &requestWaker{wake: make(chan struct{}, 1)}
 	for {
 		s := l.replica.Role()
 		if !s.Leads || s.Epoch != l.epoch {
 			return fmt.Errorf("wait on %s: %w", l.replica.name(), partition.NotLeader)
 		}
-		if l.replica.HighWatermark() >= end {
+		if l.replica.HighWatermark() >= end && (uncommitted || l.replica.StableOffset() >= end) {
 			return nil
 		}
-		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: end - 1}}
+		p := &local.Delayed{Bell: b, Role: s, Parked: replica.Delayed{High: end - 1, Uncommitted: uncommitted}}
 		l.replica.AddDelayedFetch(p)
 		select {
 		case <-b.wake:

@@ -64,7 +64,7 @@ func (n *Node) evictRecordsIfMemoryFull() {
 	for _, r := range n.allReplicas() {
 		topic, ok := n.TopicByID(r.ID.Topic)
 		if ok && topic.Config.HasDefaultSize() && r.Role().Leads && !r.Restoring() && !r.Lost.Load() {
-			replicas, logs, upTo = append(replicas, r), append(logs, r.Log), append(upTo, r.HighWatermark())
+			replicas, logs, upTo = append(replicas, r), append(logs, r.Log), append(upTo, r.StableOffset())
 		}
 	}
 	deleted := false

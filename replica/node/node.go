@@ -167,6 +167,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(j.runRetentionLoop)
 	loops.Go(j.runCompactionLoop)
 	loops.Go(j.runScrubLoop)
+	loops.Go(n.runOrphanCheckLoop)
 	loops.Go(n.runJournalLoop)
 	loops.Go(n.monitorDiskStalls)
 	loops.Go(n.warnWhileUpgradeIncomplete)

@@ -16,7 +16,8 @@ import (
 // Produce appends one batch to a partition that this broker leads, and waits as req.Acks requires.
 // The caller may reuse the batch once Produce returns. The records are validated, unless req.Built
 // indicates that this process built them. Produce is safe for concurrent use, and each partition
-// appends batches in order of arrival.
+// appends batches in order of arrival. A batch that opens a transaction in the partition first waits
+// for the transaction's coordinator.
 func (n *Node) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) partition.ProduceResponse {
 	resp, p := n.appendClientBatch(ctx, req, batch, nil)
 	if p.op != nil {
@@ -61,17 +62,31 @@ func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceReque
 	if code == partition.OK {
 		batch, code = n.validateBatch(ctx, r, batch, req.Built, now)
 	}
+	if code == partition.OK && batch.Transactional() {
+		code = n.validateTransactionalBatch(&req, batch)
+	}
 	if code != partition.OK {
 		return n.produceError(req.ID, code), p
 	}
+	return n.appendValidBatch(ctx, now, r, &req, batch, expectedEnd)
+}
+
+// appendValidBatch is the part of [Node.appendClientBatch] that also serves markers.
+func (n *Node) appendValidBatch(ctx context.Context, now time.Time, r *Replica, req *partition.ProduceRequest, batch log.Batch, expectedEnd *log.Offset) (resp partition.ProduceResponse, p pendingProduce) {
 	n.evictRecordsIfMemoryFull()
 	o := n.replicaEnv.newProduceOp(req.Epoch, req.Acks, batch)
 	o.ExpectedEnd = expectedEnd
 	if !r.appendBatch(ctx.Done(), now, o, o) {
 		return n.produceError(req.ID, partition.TimedOut), p
 	}
-	for o.Early {
-		if code := r.awaitEarlierBatch(ctx, o); code != partition.OK {
+	for o.Early || o.NeedsJoin {
+		var code partition.Code
+		if o.Early {
+			code = r.awaitEarlierBatch(ctx, o)
+		} else {
+			o.Join, code = n.joinTransaction(ctx, req, batch)
+		}
+		if code != partition.OK {
 			return n.produceError(req.ID, code), p
 		}
 		o.reset(req.Epoch, batch)
@@ -80,7 +95,7 @@ func (n *Node) appendClientBatch(ctx context.Context, req partition.ProduceReque
 		}
 	}
 	if o.appendResult != partition.OK {
-		code = o.appendResult
+		code := o.appendResult
 		n.replicaEnv.releaseProduceOp(o)
 		return n.produceError(req.ID, code), p
 	}
@@ -250,7 +265,7 @@ func (o *produceOp) mayBlockOnSync(r *Replica) bool {
 
 // reset prepares o for an append.
 func (o *produceOp) reset(epoch log.Epoch, b log.Batch) {
-	o.Epoch, o.Batch, o.Early = epoch, b, false
+	o.Epoch, o.Batch, o.Early, o.NeedsJoin = epoch, b, false, false
 	o.batchState.Store(batchStateQueued)
 }
 
@@ -290,7 +305,7 @@ func (s *replicaEnv) newProduceOp(epoch log.Epoch, acks partition.Acks, b log.Ba
 		o = &produceOp{appended: make(chan struct{}, 1), done: make(chan partition.Code, 1)}
 		o.Done = func(code partition.Code) { o.done <- code }
 	}
-	o.Acks = acks
+	o.Acks, o.Join = acks, local.Join{}
 	o.reset(epoch, b)
 	return o
 }

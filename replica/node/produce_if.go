@@ -13,7 +13,7 @@ import (
 // Otherwise it waits until the log is committed up to its end, and reports whether the batch at
 // that offset is the same one. Until then, a failover could truncate the records that are in the way.
 func (n *Node) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, batch log.Batch) partition.ProduceIfResponse {
-	if req.Acks != partition.AcksAll || req.ExpectedEnd < 0 || len(batch) < log.BatchOverhead || batch.ProducerID() < 0 {
+	if req.Acks != partition.AcksAll || req.ExpectedEnd < 0 || len(batch) < log.BatchOverhead || batch.ProducerID() < 0 || batch.Transactional() {
 		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.Malformed}}
 	}
 	resp, p := n.appendClientBatch(ctx, req.ProduceRequest, batch, &req.ExpectedEnd)

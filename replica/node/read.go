@@ -16,7 +16,7 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	s := n.newActiveFetch(replica.Serving{Budget: int(req.MaxBytes), Least: int(req.MinBytes)}, len(req.Partitions))
 	defer n.releaseActiveFetch(s)
 	for i := range req.Partitions {
-		s.Parts[i] = n.validateRead(ctx, &req.Partitions[i])
+		s.Parts[i] = n.validateRead(ctx, &req.Partitions[i], req.Uncommitted)
 	}
 	data := s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, nil)
 	resp := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(s.Parts))}
@@ -27,7 +27,7 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 		a := s.Parts[i].Answer
 		epoch, leader := n.leaderOf(req.Partitions[i].ID)
 		resp.Partitions[i] = partition.ReadAnswer{
-			Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: epoch, Leader: leader,
+			Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: epoch, Leader: leader, Undecided: s.Parts[i].Undecided,
 		}
 		if a.Code == partition.OK {
 			addCompactionBounds(&resp.Partitions[i], &s.Parts[i], len(data[i]) > 0)
@@ -36,28 +36,30 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	return resp, data
 }
 
-// addCompactionBounds sets a.Removed, and raises a.HighWatermark above the keys that compaction may
-// have seen during the read of p. Compaction stays below the high watermark, but before this leader
-// epoch that may have been as high as the epoch's start.
+// addCompactionBounds sets a.Removed, and raises the high watermark and the stable offset of a above
+// the keys that compaction may have seen during the read of p. Compaction stays below both, but
+// before this leader epoch the high watermark may have been as high as the epoch's start.
 func addCompactionBounds(a *partition.ReadAnswer, p *local.Part, hasBatches bool) {
-	removed, high := p.Copy.Log.RemovedBelow(), p.Copy.HighWatermark()
-	if p.Copy.Role() != p.Role || high < p.Role.Begin {
+	removed, now := p.Copy.Log.RemovedBelow(), p.Copy.View(p.Role)
+	if p.Copy.Role() != p.Role || now.High < p.Role.Begin {
 		return
 	}
 	a.Removed, a.RemovedKnown = removed, true
 	if hasBatches {
-		a.HighWatermark = high
+		a.HighWatermark, a.Undecided = now.High, now.Undecided
 	}
 }
 
 // validateRead checks whether this broker can serve a read of the partition at the requested
 // offset.
-func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition) local.Part {
+func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, uncommitted bool) local.Part {
 	r, role, code := n.servingReplica(ctx, p.ID, p.Epoch)
 	if code != partition.OK {
 		return local.Part{Served: replica.RefuseRead(p, code)}
 	}
-	return local.Part{Served: replica.ServeRead(p, r.View(role), role.Begin), Copy: &r.Copy, Role: role}
+	part := local.Part{Served: replica.ServeRead(p, r.View(role), role.Begin), Copy: &r.Copy, Role: role}
+	part.Uncommitted = uncommitted
+	return part
 }
 
 // HandleInfo returns the offsets of a partition that this broker leads. It reports any damage to
@@ -74,12 +76,22 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 	}
 	resp.Leader = n.self
 	restoring := r.Restoring() // before the offsets, which are final only afterwards
-	resp.Epoch, resp.Start, resp.HighWatermark, resp.End = role.Epoch, r.Log.FirstUndeletedOffset(), r.HighWatermark(), r.Log.End()
+	view := r.View(role)
+	resp.Epoch, resp.Start, resp.HighWatermark, resp.End, resp.Undecided = role.Epoch, view.Start, view.High, view.End, view.Undecided
 	if restoring || resp.HighWatermark < role.Begin {
 		resp.Code = partition.NotAvailable
 	}
 	if first, ok := r.Log.EpochAt(resp.Start); ok {
 		resp.EpochsSinceStart = role.Epoch - first
+	}
+	if req.FindNext && resp.Code == partition.OK {
+		// After a failed read, the caller falls back to From. Readers report the damage.
+		if next, err := r.NextVisible(ctx, req.From, resp.Stable()); err == nil && r.Role() == role {
+			resp.Next, resp.NextKnown = min(next, resp.HighWatermark), true
+		}
+	}
+	if req.Transactions {
+		resp.Open = r.describeOpenTransactions(time.Now())
 	}
 	followers := make(chan []partition.FollowerAnswer, 1)
 	r.submitOp(nonBlockingOp(func() { followers <- r.followerProgress() }))
@@ -92,17 +104,27 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 
 // HandleFindTime returns the offset of the first committed record at or after a time.
 func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest) partition.FindTimeResponse {
-	return n.findCommittedRecord(ctx, req.ID, func(l *log.Log, upTo log.Offset) (log.Offset, bool, error) { return l.OffsetAt(req.Time, upTo) })
+	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(r *Replica, upTo log.Offset) (log.Offset, bool, error) {
+		if req.Uncommitted {
+			return r.Log.OffsetAt(req.Time, upTo)
+		}
+		return r.FindVisibleAt(ctx, req.Time, upTo)
+	})
 }
 
 // HandleFindMaxTime returns the offset of the first committed record with the greatest timestamp.
 func (n *Node) HandleFindMaxTime(ctx context.Context, req partition.FindMaxTimeRequest) partition.FindTimeResponse {
-	return n.findCommittedRecord(ctx, req.ID, (*log.Log).OffsetOfMaxTimestamp)
+	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(r *Replica, upTo log.Offset) (log.Offset, bool, error) {
+		if req.Uncommitted {
+			return r.Log.OffsetOfMaxTimestamp(upTo)
+		}
+		return r.FindVisibleMax(ctx, upTo)
+	})
 }
 
-// findCommittedRecord searches the log of a partition that this broker leads, up to its high
-// watermark.
-func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, search func(l *log.Log, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
+// findCommittedRecord searches the log of a partition that this broker leads, up to its stable
+// offset, or with uncommitted its high watermark.
+func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, uncommitted bool, search func(r *Replica, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
 	r, role, code := n.servingReplica(ctx, id, log.NoEpoch)
 	epoch, leader := n.leaderOf(id)
 	resp := partition.FindTimeResponse{Code: code, Epoch: epoch, Leader: leader}
@@ -114,8 +136,15 @@ func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, search 
 		resp.Code = partition.NotAvailable
 		return resp
 	}
-	off, found, err := search(r.Log, resp.Offset)
+	if !uncommitted {
+		resp.Offset = r.StableOffset()
+	}
+	off, found, err := search(r, resp.Offset)
 	switch {
+	case r.Role() != role: // as a follower, the replica may have truncated its log
+		resp.Code = partition.NotLeader
+	case err != nil && ctx.Err() != nil:
+		resp.Code = partition.NotAvailable
 	case err != nil:
 		resp.Code = r.ReadFault(r.Log.Start(), err)
 	case found:

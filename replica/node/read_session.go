@@ -43,7 +43,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
-		part := n.validateRead(ctx, p)
+		part := n.validateRead(ctx, p, req.Uncommitted)
 		if part.MustRespondNow() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue
@@ -106,6 +106,7 @@ func (n *Node) sessionPartitionResponse(id partition.ID, part *local.Part) parti
 	}
 	return partition.SessionAnswer{ID: id, ReadAnswer: partition.ReadAnswer{
 		Code: part.Answer.Code, HighWatermark: part.Answer.HighWatermark, Start: part.Answer.Start, Epoch: epoch, Leader: leader,
+		Undecided: part.Undecided,
 	}}
 }
 

@@ -157,7 +157,14 @@ func (h replicaCallbacks) Leads() {}
 // Appended counts a batch that the leader has appended.
 func (h replicaCallbacks) Appended(b log.Batch, _ local.Appended) {
 	h.replica.appendedBytes += int64(len(b))
-	h.replica.env.workers.counters.addAppendedBatch(h.replica.Topic.Name, b)
+	if !b.Control() {
+		h.replica.env.workers.counters.addAppendedBatch(h.replica.Topic.Name, b)
+	}
+}
+
+// OrphanAborted implements [local.OrphanReporter].
+func (h replicaCallbacks) OrphanAborted(t log.ProducerTransaction) {
+	h.replica.env.logger.Error("transaction aborted in one partition; its marker was lost", "partition", h.replica.name(), "producer", t.ProducerID, "first", t.First)
 }
 
 // NoRoom handles a full disk. If the replica is being rebuilt, it also deletes the quarantined

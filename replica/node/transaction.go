@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/local"
 )
 
 // TransactionCoordinators sends requests to the coordinators of transactions. Each call makes one
@@ -19,8 +22,90 @@ type TransactionCoordinators interface {
 // is run or serves requests.
 func (n *Node) AttachTransactions(c TransactionCoordinators) { n.transactionCoordinators = c }
 
-// WriteMarker ends a transaction in a partition that this broker leads. It returns OK once the
-// marker is committed.
-func (n *Node) WriteMarker(context.Context, partition.ID, log.Epoch, log.Marker) partition.Code {
-	return partition.Unsupported
+// coordinatorTimeout bounds a request to a coordinator, which may itself hold it for [txn.MaxWait].
+const coordinatorTimeout = 5 * txn.MaxWait
+
+// validateTransactionalBatch checks the request of a batch that has the transactional bit.
+func (n *Node) validateTransactionalBatch(req *partition.ProduceRequest, b log.Batch) partition.Code {
+	switch {
+	case b.Control() || b.ProducerID() < 0:
+		return partition.CorruptBatch
+	case req.Acks != partition.AcksAll || !txn.ValidName(req.Transaction):
+		return partition.Malformed
+	case n.transactionCoordinators == nil:
+		return partition.Unsupported
+	}
+	return partition.OK
+}
+
+// joinTransaction asks the coordinator for the serial of a batch's transaction (rule T3). The caller
+// must not own the replica.
+func (n *Node) joinTransaction(ctx context.Context, req *partition.ProduceRequest, b log.Batch) (local.Join, partition.Code) {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	defer cancel()
+	asked := time.Now()
+	resp, err := n.transactionCoordinators.JoinTransaction(ctx, txn.JoinRequest{
+		Name: req.Transaction, Producer: txn.Identity{ID: b.ProducerID(), Epoch: b.ProducerEpoch()},
+		Add: req.Join, Participants: []txn.Participant{{Partition: req.ID}},
+	})
+	if err != nil || resp.Code.Retriable() { // the sender would take other codes for the partition's own
+		return local.Join{}, partition.TransactionCompleting
+	}
+	return local.Join{Serial: resp.Serial, Asked: asked}, resp.Code
+}
+
+// WriteMarker ends a transaction in a partition that this broker leads (rule T5). It returns OK once
+// the marker, or one that has made it obsolete, is committed. InvalidTopic means that the partition
+// cannot have transactions. After any other code the caller must retry.
+func (n *Node) WriteMarker(ctx context.Context, id partition.ID, epoch log.Epoch, m log.Marker) partition.Code {
+	r, _, code := n.writableReplica(ctx, id, epoch)
+	if code != partition.OK {
+		return code
+	}
+	now := time.Now()
+	resp, p := n.appendValidBatch(ctx, now, r, &partition.ProduceRequest{ID: id, Epoch: epoch, Acks: partition.AcksAll}, m.Batch(now.UnixMilli()), nil)
+	if p.op != nil {
+		return p.awaitAcks(ctx, 0)
+	}
+	return resp.Code
+}
+
+// runOrphanCheckLoop periodically looks for transactions that have lost their marker (rule T9).
+func (n *Node) runOrphanCheckLoop() {
+	for n.transactionCoordinators != nil && sleep(n.ctx, txn.OrphanCheckInterval) {
+		var checks sync.WaitGroup
+		for _, r := range n.allReplicas() {
+			if role := r.Role(); role.Leads {
+				if overdue := r.OverdueTransactions(time.Now()); len(overdue) > 0 {
+					checks.Go(func() { n.abortOrphans(r, role, overdue) })
+				}
+			}
+		}
+		checks.Wait()
+	}
+}
+
+// abortOrphans aborts those of a leader's open transactions for which no marker is owed.
+func (n *Node) abortOrphans(r *Replica, role *local.Role, open []log.ProducerTransaction) {
+	for _, t := range open {
+		ctx, cancel := context.WithTimeout(n.ctx, coordinatorTimeout)
+		resp, err := n.transactionCoordinators.ResolveTransaction(ctx, txn.ResolveRequest{
+			ProducerID: t.ProducerID, Participant: txn.Participant{Partition: r.ID},
+		})
+		cancel()
+		if err == nil && resp.Code == partition.OK && !resp.Owed {
+			r.submitOp(blockingOp(func(now time.Time) { r.AbortOrphan(now, role, t) }))
+		}
+	}
+}
+
+// describeOpenTransactions returns the value for partition.InfoResponse.Open.
+func (r *Replica) describeOpenTransactions(now time.Time) (list []partition.OpenTransaction) {
+	open := r.Log.OpenTransactions()
+	for _, t := range open[:min(len(open), partition.MaxOpenTransactions)] {
+		list = append(list, partition.OpenTransaction{
+			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, First: t.First, AgeMs: max(now.Sub(t.Opened).Milliseconds(), 0),
+		})
+	}
+	return list
 }
