@@ -34,7 +34,7 @@ func (l *Log) Append(epoch Epoch, b Batch) (first Offset, err error) {
 		return 0, fmt.Errorf("%w: no offset is left for %d records from %d on", ErrOutOfOrder, count, first)
 	}
 	before := l.state.epochs
-	if err = l.prepareAppend(epochCache{{epoch, first}}, len(b), first+count-1); err == nil {
+	if err = l.prepareAppend(epochCache{{epoch, first}}, b, first+count-1); err == nil {
 		err = l.writeBatches(b, first, first+count, epoch, true)
 	}
 	if err != nil {
@@ -64,20 +64,20 @@ func (l *Log) fitsActiveSegment(n int, last Offset) bool {
 	return a != nil && (a.size == 0 || !a.closedToAppends.Load()) && l.fitsSegment(a.baseOffset, a.size, n, last)
 }
 
-// prepareAppend prepares a write of n bytes ending at offset last. It makes the epochs in starts
+// prepareAppend prepares a write of batches that end at offset last. It makes the epochs in starts
 // durable, and creates or rolls the active segment if necessary.
-func (l *Log) prepareAppend(starts epochCache, n int, last Offset) error {
+func (l *Log) prepareAppend(starts epochCache, batches []byte, last Offset) error {
 	e, active := l.state.epochs, l.activeSegment // only the writer changes these, so it needs no lock
 	newEpoch := len(starts) > 1 || len(starts) == 1 && e.lastEpoch() != starts[0].epoch
-	fits := l.fitsActiveSegment(n, last)
+	fits := l.fitsActiveSegment(len(batches), last)
 	if !newEpoch && fits && !l.epochsDirty && !l.dirDirty {
-		return l.cfg.Space.accountForWrite(n) // common case; writeBatches checks that the log is writable
+		return l.accountForAppend(batches) // common case; writeBatches checks that the log is writable
 	}
 	l.mu.Lock()
 	err := l.state.checkWritable()
 	l.mu.Unlock()
 	if err == nil {
-		err = l.cfg.Space.accountForWrite(n)
+		err = l.accountForAppend(batches)
 	}
 	if err != nil {
 		return err

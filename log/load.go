@@ -163,7 +163,7 @@ func (w *loadWriter) flush() error {
 func (w *loadWriter) write(data []byte, end Offset, assign Epoch) error {
 	l := w.log
 	first, before := l.End(), l.state.epochs
-	err := l.prepareAppend(epochCache{{w.epoch, first}}, len(data), end-1)
+	err := l.prepareAppend(epochCache{{w.epoch, first}}, data, end-1)
 	if err == nil {
 		err = l.writeBatches(data, first, end, assign, false)
 	}

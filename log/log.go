@@ -56,6 +56,10 @@ type Config struct {
 	// Nil means that the log writes until the disk is full.
 	Space *Space
 
+	// UseReservedDiskSpace lets all appends use part of the reserve of Space, as markers do. It is for
+	// a small log that must accept records before other logs can delete theirs.
+	UseReservedDiskSpace bool
+
 	// Files limits the open files of all logs that share it.
 	//
 	// Nil means no limit. Each log then keeps up to three files open between calls.

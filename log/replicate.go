@@ -33,7 +33,7 @@ func (l *Log) replicate(batches []byte, check func(Batch) error) (end Offset, er
 		for rest := run; len(rest) > 0; {
 			last, rest, _ = SplitBatch(rest)
 		}
-		if err = l.prepareAppend(starts, len(run), last.Last()); err == nil {
+		if err = l.prepareAppend(starts, run, last.Last()); err == nil {
 			err = l.writeBatches(run, l.End(), last.Next(), keepAssignedEpochs, true)
 		}
 		if err != nil {

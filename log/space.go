@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 //
 // Logs share a Space through their [Config]. An append that would cut into the reserve is rejected
 // with [ErrFull] before anything is written. Appends succeed again once space has been freed.
+// Transaction markers may use half of the reserve, because retention stops at an open transaction.
 //
 // A Space queries the file system again once half of the available space may have been used, and on
 // every append while space is short. If the FS is not a [Roomer], logs write until the disk is
@@ -51,6 +53,33 @@ func (s *Space) accountForWrite(n int) error {
 	}
 	s.bytesUntilNextCheck.Store(min(surplus/2, maxBytesBetweenSpaceChecks))
 	return nil
+}
+
+// accountForAppend is [Space.accountForWrite] for batches, with the exceptions for markers and for
+// Config.UseReservedDiskSpace. The latter gets less, so that it leaves space for markers.
+func (l *Log) accountForAppend(batches []byte) error {
+	err := l.cfg.Space.accountForWrite(len(batches))
+	if err == nil {
+		return nil
+	}
+	if full, ok := errors.AsType[*FullError](err); ok {
+		left := full.Room - int64(len(batches))
+		if left >= full.Reserve/2 && onlyControlBatches(batches) || left >= full.Reserve-full.Reserve/4 && l.cfg.UseReservedDiskSpace {
+			return nil
+		}
+	}
+	return err
+}
+
+func onlyControlBatches(batches []byte) bool {
+	for len(batches) > 0 {
+		b, rest, err := SplitBatch(batches)
+		if err != nil || !b.Control() {
+			return false
+		}
+		batches = rest
+	}
+	return true
 }
 
 // Ample reports whether the free space is at least one and a half times the reserve. It queries the

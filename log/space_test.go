@@ -116,3 +116,35 @@ func TestLowDiskSpaceReportsBytesToDelete(t *testing.T) {
 		require.Equal(t, want, space.Shortage(), "%d bytes are free", free)
 	}
 }
+
+func TestMarkersAndPrivilegedLogsUsePartOfReservedDiskSpace(t *testing.T) {
+	marker, data := log.Marker{ProducerID: 7, Serial: 1}.Batch(1), batchOf("a value")
+	for _, tt := range []struct {
+		name       string
+		batch      log.Batch
+		privileged bool
+		mustLeave  int64
+	}{
+		{"records", data, false, 4000},
+		{"records of a privileged log", data, true, 3000},
+		{"marker", marker, false, 2000},
+	} {
+		d := &freeSpaceFS{FS: log.NewMemFS(), freeBytes: tt.mustLeave + int64(len(tt.batch))}
+		cfg := log.Config{Space: log.NewSpace(d, "d", 4000), UseReservedDiskSpace: tt.privileged}
+		leader, follower := openLog(t, d, "d", cfg), openLog(t, d, "e", cfg)
+		_, err := leader.Append(0, tt.batch)
+		require.NoError(t, err, tt.name)
+		stored, err := leader.Read(0, 1, 1)
+		require.NoError(t, err)
+
+		d.freeBytes--
+		_, err = leader.Append(0, tt.batch)
+		require.ErrorIs(t, err, log.ErrFull, tt.name)
+		_, err = follower.Replicate(stored)
+		require.ErrorIs(t, err, log.ErrFull, tt.name)
+
+		d.freeBytes++
+		_, err = follower.Replicate(stored)
+		require.NoError(t, err, tt.name)
+	}
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/datadir"
 )
 
@@ -53,6 +54,8 @@ func (n *Node) logConfig(t partition.TopicConfig) log.Config {
 	c := log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch,
 		Memory: n.tailCache, Flushes: n.flushLimit, Files: n.fileLimit, Space: n.diskSpace,
+		// Retention stops at an open transaction, so its coordinator must be able to store the verdict.
+		UseReservedDiskSpace: t.Name == control.OffsetsTopic,
 	}
 	if n.cfg.InMemory {
 		c.ZerosAhead = -1
