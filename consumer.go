@@ -27,7 +27,8 @@ var (
 	StartEarliest = Start{}
 	// StartLatest begins after the last record that exists when the group (or a consumer without a
 	// group) first reads the partition. Partitions that were created after the group or that
-	// consumer are read from their first record.
+	// consumer are read from their first record. While a transaction is open in the partition, it
+	// begins at that transaction's first record.
 	//
 	// If retention deletes records that a group has not read yet, the group continues at the oldest
 	// retained record.
@@ -35,7 +36,7 @@ var (
 )
 
 // StartAt returns a Start that begins at the first record whose time is t or later. If there is
-// none, it begins after the last record.
+// none, it begins where [StartLatest] does.
 func StartAt(t time.Time) Start { return Start{timestamp: t} }
 
 type (
@@ -96,6 +97,13 @@ type ConsumerConfig struct {
 	//
 	// The default is StartEarliest.
 	Start Start
+
+	// ReadUncommitted delivers the records of a transaction as soon as they are replicated, even if
+	// the transaction is open or was aborted.
+	//
+	// By default, the consumer skips aborted records, and an open transaction holds back all later
+	// records of its partitions until it ends.
+	ReadUncommitted bool
 
 	// Manual disables automatic commits, so that the application must call [Consumer.Commit]. Only
 	// the initial offset that StartLatest or StartAt resolves to is still committed automatically.
@@ -184,7 +192,7 @@ type Consumer struct {
 func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	in := consume.Config{
 		Group: cfg.Group, Topics: cfg.Topics, AllPartitions: cfg.AllPartitions, Partitions: consume.ToTopicPartitions(cfg.Partitions), Manual: cfg.Manual,
-		CommitInterval: cfg.CommitInterval, CommitRetention: cfg.CommitRetention,
+		CommitInterval: cfg.CommitInterval, CommitRetention: cfg.CommitRetention, Uncommitted: cfg.ReadUncommitted,
 		Client: cfg.Client, Home: c.owningBroker, Instance: cfg.InstanceID, Assignor: cfg.Assignor,
 		SessionTimeout: cfg.SessionTimeout, RebalanceTimeout: cfg.RebalanceTimeout,
 		OnAssigned: adaptAssignmentCallback(cfg.OnAssigned), OnRevoked: adaptAssignmentCallback(cfg.OnRevoked), OnLost: adaptAssignmentCallback(cfg.OnLost),

@@ -45,7 +45,9 @@ type TopicPartition struct {
 	Partition PartitionID
 }
 
-// GroupPartition describes the progress of a group in one partition.
+// GroupPartition describes the progress of a group in one partition. A record of an open transaction
+// counts as unread. Markers and aborted records count only if they follow an unread record, so a group
+// that has read everything has no lag.
 type GroupPartition struct {
 	TopicPartition
 	Committed Offset // the next offset to read; -1 if none is committed
@@ -111,7 +113,8 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		seen[id] = true
 		t, _ := g.router.View.TopicByID(id.Topic)
 		tp := TopicPartition{Topic: t.Config.Name, Partition: id.Partition}
-		p, err := (&Topic{router: g.router, name: tp.Topic}).Partition(tp.Partition).Info(ctx)
+		from := max(commits[id].Offset, 0)
+		p, visible, err := (&Topic{router: g.router, name: tp.Topic}).Partition(tp.Partition).requestInfo(ctx, partition.InfoRequest{FindNext: true, From: from})
 		if errors.Is(err, ErrUnknownTopic) {
 			continue
 		}
@@ -119,19 +122,22 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 			return out, err
 		}
 		gp := GroupPartition{TopicPartition: tp, Committed: -1, End: p.HighWatermark}
-		next := max(p.Start, 0)
 		if c, ok := commits[id]; ok {
-			gp.Committed, gp.Metadata, next = c.Offset, c.Metadata, max(c.Offset, next)
+			gp.Committed, gp.Metadata = c.Offset, c.Metadata
 		}
-		gp.Lag, gp.Gap = g.router.Lag(probeCtx, t, id.Partition, next, gp.End, t.EverCompacted() || gp.End-next <= maxTransactionMarkerLag)
+		from = max(from, p.Start)
+		gp.Lag, gp.Gap = g.router.Lag(probeCtx, t, id.Partition, cluster.Backlog{
+			From: from, Stable: p.Stable, End: gp.End, Visible: visible, ExpectEmpty: t.EverCompacted() || gp.End-from <= maxTransactionMarkerLag,
+		})
 		out.Partitions = append(out.Partitions, gp)
 	}
 	return out, nil
 }
 
 const (
-	// maxTransactionMarkerLag is the largest lag that may consist only of transaction markers. In a
-	// topic without compaction, Info checks a larger lag only for the gaps that a restore leaves.
+	// maxTransactionMarkerLag is the largest lag that is checked for the markers of Apache Kafka, whose
+	// leaders do not skip them. In a topic without compaction, Info checks a larger lag only for the
+	// gaps that a restore leaves.
 	maxTransactionMarkerLag = 8
 	// offsetGapScanTimeout limits the time that one call of Info spends skipping offsets that have
 	// no record.

@@ -120,6 +120,9 @@ func (t *Table[T]) Wait(ctx context.Context, rec Record) error {
 // Sync waits until the table has read all records that were committed before the call, by any
 // producer. It sends a request to the controller, and one for each partition. While the topic does
 // not exist, the error matches [ErrUnknownTopic].
+//
+// Committed records may lie behind an open transaction, so Sync and OpenTable wait for the transactions
+// that are open in the topic. Do not call them inside one that has written to it.
 func (t *Table[T]) Sync(ctx context.Context) error { return t.wrapError(t.inner.Sync(ctx)) }
 
 // Close stops the table. Its methods and watchers then return an error that matches [ErrClosed]. Close

@@ -65,8 +65,9 @@ func (t *Topic) Partitions() []*Partition {
 
 // A Partition is a handle for inspecting and reading one partition. See [Topic.Partition].
 type Partition struct {
-	topic *Topic
-	id    PartitionID
+	topic       *Topic
+	id          PartitionID
+	uncommitted bool
 }
 
 // PartitionInfo describes the replicas and the offsets of a partition. The leader and the replica
@@ -92,6 +93,10 @@ type PartitionInfo struct {
 	// brokers. It is empty if no damage is known.
 	Damage map[BrokerID]string
 
+	// Stable is the offset up to which consumers can read, Kafka's last stable offset. It is the first
+	// offset of the oldest open transaction or, if there is none, HighWatermark.
+	Stable Offset
+
 	// PinnedLeader is the broker that [Client.TransferLeader] has chosen, and to which the leadership
 	// returns. It is 0 if that is the first replica.
 	PinnedLeader BrokerID `json:",omitempty"`
@@ -107,28 +112,45 @@ type Lag struct {
 // ID returns the partition's number.
 func (p *Partition) ID() PartitionID { return p.id }
 
+// ReadUncommitted returns a handle whose Records, Range and OffsetAt also find the records of open
+// and aborted transactions, like a consumer with ConsumerConfig.ReadUncommitted.
+func (p *Partition) ReadUncommitted() *Partition {
+	return &Partition{topic: p.topic, id: p.id, uncommitted: true}
+}
+
+func (p *Partition) scanner() cluster.Scanner {
+	return cluster.Scanner{Router: p.topic.router, Uncommitted: p.uncommitted}
+}
+
 // Info returns the state of the partition. If the partition has no leader, all offsets are -1. A
 // new leader may have to wait for its followers before it knows the high watermark. Info waits up
 // to 2 s for that, and then reports a HighWatermark of -1.
 func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
-	var info PartitionInfo
+	info, _, err := p.requestInfo(ctx, partition.InfoRequest{})
+	return info, err
+}
+
+// requestInfo implements Info. It sets req.ID itself, and also returns the leader's InfoResponse.Next,
+// or 0.
+func (p *Partition) requestInfo(ctx context.Context, req partition.InfoRequest) (info PartitionInfo, next Offset, err error) {
 	var denied error
 	begun := time.Now()
-	err := p.topic.router.PollPartition(ctx, p.topic.name, p.id, func(id partition.ID, st partition.State) (done bool) {
+	err = p.topic.router.PollPartition(ctx, p.topic.name, p.id, func(id partition.ID, st partition.State) (done bool) {
 		info = PartitionInfo{
 			ID: p.id, Leader: st.Leader, Epoch: st.Epoch, PartitionEpoch: int(st.PartitionEpoch),
 			Replicas: slices.Clone(st.Replicas), ISR: slices.Clone(st.ISR), ELR: slices.Clone(st.ELR),
 			Adding: st.Adding(), Removing: st.Removing(), LastKnownELR: slices.Clone(st.LastKnownELR),
 			Recovering: st.Recovering, PinnedLeader: p.topic.router.PinnedLeader(id), Damage: make(map[BrokerID]string),
-			Start: -1, HighWatermark: -1, End: -1,
+			Start: -1, Stable: -1, HighWatermark: -1, End: -1,
 		}
 		if st.Leader == partition.NoBroker {
 			info.Damage = p.topic.router.ReplicaDamageReports(ctx, id, st.Replicas)
 			return true
 		}
-		resp, err := p.topic.router.Info(ctx, st.Leader, partition.InfoRequest{ID: id})
+		req.ID = id
+		resp, err := p.topic.router.Info(ctx, st.Leader, req)
 		if resp.Code == partition.NotAvailable && time.Since(begun) >= 2*time.Second {
-			resp.Code, resp.HighWatermark = partition.OK, -1
+			resp.Code, resp.HighWatermark, resp.Undecided = partition.OK, -1, 0
 		}
 		if err == nil && resp.Code == partition.Denied {
 			denied = fmt.Errorf("samsa: partition %s/%d: %w", p.topic.name, p.id, resp.Code)
@@ -138,6 +160,7 @@ func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 			return false
 		}
 		info.Epoch, info.Start, info.HighWatermark, info.End = resp.Epoch, resp.Start, resp.HighWatermark, resp.End
+		info.Stable, next = resp.Stable(), resp.Next
 		if resp.Damage != "" {
 			info.Damage[st.Leader] = resp.Damage
 		}
@@ -148,15 +171,15 @@ func (p *Partition) Info(ctx context.Context) (PartitionInfo, error) {
 		}
 		return true
 	})
-	return info, errors.Join(err, denied)
+	return info, next, errors.Join(err, denied)
 }
 
 // OffsetAt returns the offset of the first committed record whose time is t or later. If there is
-// none, it returns the high watermark, which is the offset of the next record. Timestamps need not
-// be in order, so records after that offset may have earlier times. OffsetAt waits for a leader.
+// none that can be read yet, it returns PartitionInfo.Stable, where readers continue. Timestamps need
+// not be in order, so records after that offset may have earlier times. OffsetAt waits for a leader.
 func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err error) {
 	err = p.callLeaderWithRetry(ctx, func(id partition.ID, leader BrokerID) (partition.Code, error) {
-		resp, err := p.topic.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: unixMillis(t)})
+		resp, err := p.topic.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: unixMillis(t), Uncommitted: p.uncommitted})
 		off = resp.Offset
 		return resp.Code, err
 	})
@@ -169,7 +192,8 @@ func (p *Partition) OffsetAt(ctx context.Context, t time.Time) (off Offset, err 
 // rounded down to the start of its batch.
 //
 // If the offset is above the high watermark, the error matches [ErrOutOfRange]. DeleteBefore waits
-// for a leader and for MinISR in-sync replicas. It is safe to call again after a failure.
+// for a leader, for MinISR in-sync replicas, and for the transactions that are open below the offset.
+// It is safe to call again after a failure.
 func (p *Partition) DeleteBefore(ctx context.Context, before Offset) (start Offset, err error) {
 	if err := cluster.CheckNotInternal(p.topic.name); err != nil {
 		return -1, cluster.WrapError(fmt.Sprintf("partition %s/%d", p.topic.name, p.id), err)
@@ -213,7 +237,7 @@ func (p *Partition) AwaitReassigned(ctx context.Context) error {
 // [ErrOutOfRange]. If the topic does not exist, Records waits until it is created. If the topic has
 // no such partition, the error matches [ErrUnknownPartition].
 func (p *Partition) Records(ctx context.Context, from Offset) iter.Seq2[Record, error] {
-	return convertRecords(p.topic.router.Records(ctx, p.topic.name, p.id, from))
+	return convertRecords(p.scanner().Records(ctx, p.topic.name, p.id, from))
 }
 
 // convertRecords converts an iterator over internal records to one over [Record] values.
@@ -235,11 +259,14 @@ func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, erro
 // never waits for new records. If to is -1, it stops at the high watermark as of the start of the
 // iteration.
 //
+// Range does wait for the transactions that are open in the range, so it misses no record that was
+// committed before the call. To avoid that, let it end at PartitionInfo.Stable.
+//
 // If part of the range has been deleted or not been written yet, the error matches [ErrOutOfRange].
 // If ctx ends first, the iterator yields an error that matches the context's. Range waits for a
 // leader.
 func (p *Partition) Range(ctx context.Context, from, to Offset) iter.Seq2[Record, error] {
-	return convertRecords(p.topic.router.Range(ctx, p.topic.name, p.id, from, to))
+	return convertRecords(p.scanner().Range(ctx, p.topic.name, p.id, from, to))
 }
 
 // resolveStartOffset returns the offset that start currently refers to in the partition. It waits
@@ -248,9 +275,9 @@ func (p *Partition) resolveStartOffset(ctx context.Context, start Start) (Offset
 	if !start.timestamp.IsZero() {
 		return p.OffsetAt(ctx, start.timestamp)
 	}
-	_, oldest, end, err := p.topic.router.Bounds(ctx, p.topic.name, p.id)
+	_, info, err := p.topic.router.LeaderInfo(ctx, p.topic.name, p.id)
 	if start.latest {
-		return end, err
+		return info.Stable(), err
 	}
-	return oldest, err
+	return info.Start, err
 }

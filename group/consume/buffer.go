@@ -47,7 +47,7 @@ func (c *Consumer) openBatchReader(p *partitionState) {
 		held += other.decompressedBytes
 		return false
 	})
-	reader := p.buffer[0].Reader()
+	reader := dataReader(p.buffer[0])
 	p.reader, p.decompressedBytes = &reader, reader.AllocatedBytes()
 	if p.decompressedBytes > 0 {
 		c.decompressedPartitions = append(c.decompressedPartitions, p)

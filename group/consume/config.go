@@ -22,9 +22,9 @@ type Start uint8
 const (
 	// Earliest starts at the oldest retained record.
 	Earliest Start = iota
-	// Latest starts after the newest record, and a group commits that offset. A partition created
-	// after the group is read from its first record. If a group's next records have been deleted,
-	// it continues at the oldest remaining record.
+	// Latest starts after the newest record that can be read, and a group commits that offset. A
+	// partition created after the group is read from its first record. If a group's next records
+	// have been deleted, it continues at the oldest remaining record.
 	Latest
 	// At starts at Config.From, and cannot be used with a group. Missing records cause an error
 	// that matches partition.OutOfRange.
@@ -61,6 +61,11 @@ type Config struct {
 
 	// Since is the start time, in Unix milliseconds, if Start is AtTime.
 	Since int64
+
+	// Uncommitted also delivers the records of open and aborted transactions.
+	//
+	// By default, delivery skips aborted records, and waits at the first open transaction.
+	Uncommitted bool
 
 	// Manual disables automatic commits, so that the caller must call Commit.
 	//

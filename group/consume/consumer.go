@@ -138,7 +138,7 @@ func (c *Consumer) deliverLoop(ctx context.Context, yield func(*Record, error) b
 		if err != nil {
 			return err
 		}
-		rec, reader := rb.partition.newRecord(rb.batch.Epoch()), rb.batch.Reader()
+		rec, reader := rb.partition.newRecord(rb.batch.Epoch()), dataReader(rb.batch)
 		stopped := false
 		for !stopped && reader.Next(&rec.Record) {
 			if rec.Offset < rb.startOffset {

@@ -299,7 +299,7 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	}
 	f.request = s.nextRequest(len(parts) < c.fetch.minFetchSessionPartitions)
 	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.limits.Bytes())
-	f.request.Partitions = listed
+	f.request.Partitions, f.request.Uncommitted = listed, c.cfg.Uncommitted
 	f.ctx, f.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.limits.Limit())
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
 	return f

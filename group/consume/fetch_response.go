@@ -50,7 +50,7 @@ func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 	}
 	to := a.Start
 	if c.cfg.Start == Latest && (c.membership.session == nil || p.fetchOffset > a.HighWatermark) {
-		to = a.HighWatermark
+		to = c.readableEnd(a.Stable(), a.HighWatermark)
 	}
 	attrs := []any{"topic", p.name.Topic, "partition", p.name.Partition, "offset", p.fetchOffset, "start", a.Start, "end", a.HighWatermark, "next_offset", to}
 	switch {
@@ -60,6 +60,24 @@ func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 		c.cfg.Logger.Warn("records deleted before the group's first read", attrs...)
 	}
 	p.resetPosition(offsetEpoch{to, log.NoEpoch})
+}
+
+// readableEnd returns the offset up to which the consumer can read a partition now. Latest must not
+// start above it, or the consumer would get only a part of an open transaction.
+func (c *Consumer) readableEnd(stable, highWatermark log.Offset) log.Offset {
+	if c.cfg.Uncommitted {
+		return highWatermark
+	}
+	return stable
+}
+
+// dataReader returns a reader for the records to deliver from a batch. A transaction's marker, which
+// is fetched only with Config.Uncommitted, has none.
+func dataReader(b log.Batch) log.RecordReader {
+	if b.Control() {
+		return log.RecordReader{}
+	}
+	return b.Reader()
 }
 
 // splitBatches splits fetched data into batches and verifies them. On error, it also returns the

@@ -203,7 +203,7 @@ func (c *Consumer) defaultStartOffset(p *partitionState, younger bool) (offsetEp
 		c.reportUnreadablePartition(p.id, info.Code)
 		return unknownOffset, false
 	}
-	return offsetEpoch{info.HighWatermark, log.NoEpoch}, true
+	return offsetEpoch{c.readableEnd(info.Stable(), info.HighWatermark), log.NoEpoch}, true
 }
 
 // offsetForTime makes one attempt to find the first record at or after time t.
@@ -214,7 +214,7 @@ func (c *Consumer) offsetForTime(ctx context.Context, id partition.ID, t int64) 
 	}
 	var resp partition.FindTimeResponse
 	err := c.callWithTimeout(ctx, &c.timeouts.leaderLookup, "search for a record by time", func(ctx context.Context) (err error) {
-		resp, err = c.cluster.FindTime(ctx, leaders[0].Broker, partition.FindTimeRequest{ID: id, Time: t})
+		resp, err = c.cluster.FindTime(ctx, leaders[0].Broker, partition.FindTimeRequest{ID: id, Time: t, Uncommitted: c.cfg.Uncommitted})
 		return err
 	})
 	if err != nil {

@@ -25,7 +25,7 @@ type offsetRange struct{ from, to log.Offset }
 
 func (o offsetRange) size() log.Offset { return max(o.to-o.from, 0) }
 
-// findGaps returns the sorted gaps within a range of committed offsets. It may miss those that are
+// findGaps returns the sorted gaps within a range of stable offsets. It may miss those that are
 // small in comparison to the records around them, and returns what it has found if a read fails.
 func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, within offsetRange) (gaps []offsetRange) {
 	unknown := []offsetRange{within} // sorted by size
@@ -51,7 +51,7 @@ func (r *Router) findGaps(ctx context.Context, topic string, id partition.ID, wi
 	return gaps
 }
 
-// OffsetsInGaps returns how many of the committed offsets in [from, to) are known to lie in gaps.
+// OffsetsInGaps returns how many of the stable offsets in [from, to) are known to lie in gaps.
 func (r *Router) OffsetsInGaps(ctx context.Context, t partition.Topic, p partition.PartitionID, from, to log.Offset) log.Offset {
 	return offsetsFrom(from, r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, to}))
 }
@@ -64,21 +64,36 @@ func offsetsFrom(from log.Offset, ranges []offsetRange) (n log.Offset) {
 	return n
 }
 
-// Lag estimates the number of records at the committed offsets [from, end). It leaves out the offsets
-// before the first record if it finds a gap, or if the caller expects offsets without records. inGaps
-// counts those that it leaves out after that record. If reads fail, the lag is too high at worst.
-func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.PartitionID, from, end log.Offset, expectEmpty bool) (lag, inGaps log.Offset) {
-	gaps := r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, end})
+// A Backlog is the part of a partition that a group has not read.
+type Backlog struct {
+	From   log.Offset // the group's position
+	Stable log.Offset
+	End    log.Offset // the high watermark
+
+	// Visible is the leader's InfoResponse.Next for From, or 0 if that is unknown.
+	Visible log.Offset
+	// ExpectEmpty is set if the backlog may begin with offsets without records that the leader does not skip.
+	ExpectEmpty bool
+}
+
+// Lag estimates the number of records in a backlog. It leaves out the offsets before the first record
+// if there is a sign of them: a gap, a marker, an aborted batch, or b.ExpectEmpty. inGaps counts those
+// that it leaves out after that record. All offsets from the stable one on count, because they cannot
+// be read yet. If reads fail, the lag is too high at worst.
+func (r *Router) Lag(ctx context.Context, t partition.Topic, p partition.PartitionID, b Backlog) (lag, inGaps log.Offset) {
+	from := max(b.From, b.Visible)
+	gaps := r.findGaps(ctx, t.Config.Name, partition.ID{Topic: t.ID, Partition: p}, offsetRange{from, b.Stable})
 	for _, gap := range gaps {
 		if gap.from == from {
 			from = gap.to
 		}
 	}
-	if from < end && (expectEmpty || len(gaps) > 0) {
-		from = r.nextRecordOffset(ctx, t.Config.Name, p, from, end)
+	// The leader's search is bounded, so it may have stopped early if it has skipped more than a marker.
+	if from < b.Stable && (b.ExpectEmpty || len(gaps) > 0 || b.Visible > b.From+1) {
+		from = r.nextRecordOffset(ctx, t.Config.Name, p, from, b.Stable)
 	}
 	inGaps = offsetsFrom(from, gaps)
-	return max(end-from-inGaps, 0), inGaps
+	return max(b.End-from-inGaps, 0), inGaps
 }
 
 // nextRecordOffset returns the first offset in [from, end) that has a record, or end. If the

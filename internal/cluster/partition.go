@@ -153,12 +153,18 @@ func (r *Router) DeleteBefore(ctx context.Context, from partition.BrokerID, req 
 // Bounds returns the ID, the log start offset and the high watermark of a partition. It waits for a
 // leader.
 func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
-	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
-		resp, err := r.Info(ctx, leader, partition.InfoRequest{ID: found})
-		id, start, end = found, resp.Start, resp.HighWatermark
-		return resp.Code, err
+	id, info, err := r.LeaderInfo(ctx, topic, p)
+	return id, info.Start, info.HighWatermark, err
+}
+
+// LeaderInfo returns the ID and all offsets of a partition. It waits for a leader.
+func (r *Router) LeaderInfo(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, info partition.InfoResponse, err error) {
+	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		id = found
+		info, err = r.Info(ctx, leader, partition.InfoRequest{ID: id})
+		return info.Code, err
 	})
-	return id, start, end, err
+	return id, info, err
 }
 
 // ResolvePartition returns the ID of a topic's partition. Like [Router.Find], it syncs with the

@@ -72,13 +72,13 @@ func (k *kafkaPatternRouter) commitStartOfNewGroup(ctx context.Context) error {
 			if k.CreatedLater(partition.ID{Topic: t.ID, Partition: n}) {
 				break
 			}
-			id, _, end, err := k.Bounds(ctx, t.Config.Name, n)
+			id, info, err := k.LeaderInfo(ctx, t.Config.Name, n)
 			if errors.Is(err, partition.Denied) || err == nil && id.Topic != t.ID {
 				break
 			} else if err != nil {
 				return err
 			}
-			ends = append(ends, offsets.PartitionCommit{ID: id, Offset: end, Epoch: log.NoEpoch})
+			ends = append(ends, offsets.PartitionCommit{ID: id, Offset: info.Stable(), Epoch: log.NoEpoch})
 		}
 	}
 	if len(ends) == 0 {

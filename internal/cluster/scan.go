@@ -18,12 +18,26 @@ const (
 	rangeFetchMaxWaitMs = 500     // wait time of that fetch, for a new leader that does not know its high watermark yet
 )
 
-// Range returns an iterator over the records of a partition with offsets in [from, to). If to is
-// -1, it stops at the high watermark as of the start of the iteration.
+// A Scanner reads single partitions without a group. Its Router must be set.
+type Scanner struct {
+	Router *Router
+	// Uncommitted includes the records of open and aborted transactions.
+	Uncommitted bool
+}
+
+// Range is [Scanner.Range] for committed records.
 func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionID, from, to log.Offset) iter.Seq2[consume.Record, error] {
+	return Scanner{Router: r}.Range(ctx, topic, p, from, to)
+}
+
+// Range returns an iterator over the records of a partition with offsets in [from, to). If to is
+// -1, it stops at the high watermark as of the start of the iteration. Unless s.Uncommitted is set,
+// it waits for the transactions that are open in the range.
+func (s Scanner) Range(ctx context.Context, topic string, p partition.PartitionID, from, to log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
 		from, to := from, to // copies, because the iterator may be used more than once
-		id, start, end, err := r.Bounds(ctx, topic, p)
+		id, info, err := s.Router.LeaderInfo(ctx, topic, p)
+		start, end := info.Start, info.HighWatermark
 		if to == -1 {
 			to = end
 		}
@@ -32,10 +46,13 @@ func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionI
 		}
 		var batches []log.Batch
 		for err == nil && from < to {
-			batches, err = r.FetchBatches(ctx, topic, id, from, rangeFetchMaxBytes)
+			batches, err = s.fetchBatches(ctx, topic, id, from, rangeFetchMaxBytes)
+			if err != nil && ctx.Err() != nil && from >= info.Stable() && !s.Uncommitted {
+				err = fmt.Errorf("%w; a transaction was open at offset %d", err, info.Stable())
+			}
 			for _, b := range batches {
 				rec := consume.Record{Topic: topic, TopicID: id.Topic, Partition: p, Epoch: b.Epoch()}
-				if !yieldInRange(b, from, to, rec, yield) {
+				if !b.Control() && !yieldInRange(b, from, to, rec, yield) {
 					return
 				}
 				from = max(from, b.Next())
@@ -70,10 +87,16 @@ func yieldInRange(b log.Batch, from, to log.Offset, rec consume.Record, yield fu
 }
 
 // FetchBatches fetches whole batches of up to maxBytes, but at least one, starting with the one that
-// contains offset from. That offset must be committed.
+// contains offset from. That offset must be committed. If it is not below the stable offset, there may
+// be no batch.
 func (r *Router) FetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) ([]log.Batch, error) {
+	return Scanner{Router: r}.fetchBatches(ctx, topic, id, from, maxBytes)
+}
+
+func (s Scanner) fetchBatches(ctx context.Context, topic string, id partition.ID, from log.Offset, maxBytes int32) ([]log.Batch, error) {
+	r := s.Router
 	var data []byte
-	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: maxBytes, Partitions: []partition.ReadPartition{
+	req := partition.ReadRequest{MaxWaitMs: rangeFetchMaxWaitMs, MinBytes: 1, MaxBytes: maxBytes, Uncommitted: s.Uncommitted, Partitions: []partition.ReadPartition{
 		{ID: id, Epoch: log.NoEpoch, From: from, MaxBytes: maxBytes},
 	}}
 	err := r.AskLeader(ctx, topic, id.Partition, func(found partition.ID, leader partition.BrokerID) (partition.Code, error) {
@@ -106,12 +129,13 @@ func (r *Router) FetchBatches(ctx context.Context, topic string, id partition.ID
 
 // Records returns an iterator over the records of a partition, starting at offset from. At the end
 // of the partition it waits for new records. It stops without an error when ctx is done.
-func (r *Router) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
+func (s Scanner) Records(ctx context.Context, topic string, p partition.PartitionID, from log.Offset) iter.Seq2[consume.Record, error] {
+	r := s.Router
 	return func(yield func(consume.Record, error) bool) {
 		fail := func(err error) { yield(consume.Record{}, WrapError(fmt.Sprintf("read %.300s/%d", topic, p), err)) }
 		c, err := consume.New(consume.Config{
 			Partitions: []consume.TopicPartition{{Topic: topic, Partition: p}},
-			Start:      consume.At, From: from, Logger: r.Logger,
+			Start:      consume.At, From: from, Uncommitted: s.Uncommitted, Logger: r.Logger,
 		}, r)
 		if err != nil {
 			fail(err)

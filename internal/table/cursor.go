@@ -27,7 +27,7 @@ type cursor struct {
 	// Every tombstone that matters and is still unread survives for the tombstone retention, counted
 	// from currentAt. Zero means that nothing is known.
 	currentAt time.Time
-	// The cursor has caught up once it reaches target, the high watermark at about targetAt. Only a
+	// The cursor has caught up once it reaches target, the stable offset at about targetAt. Only a
 	// request that was sent in the current round may set a target.
 	target   log.Offset
 	targetAt time.Time // zero if there is no target

@@ -90,11 +90,11 @@ func (s *state[V]) handleResponse(now time.Time, r request, a partition.ReadAnsw
 		c.start, s.prune = a.Start, true
 		c.beginRebuild()
 	}
-	if err := s.applyBatches(now, r, batches); err != nil {
+	if err := s.applyBatches(now, r, a, batches); err != nil {
 		return err
 	}
 	if c.targetAt.IsZero() && maySetTarget {
-		c.target, c.targetAt = a.HighWatermark, r.sentAt
+		c.target, c.targetAt = a.Stable(), r.sentAt
 	}
 	if !c.targetAt.IsZero() && c.position >= c.target {
 		s.caughtUp(c)
@@ -104,12 +104,14 @@ func (s *state[V]) handleResponse(now time.Time, r request, a partition.ReadAnsw
 }
 
 // applyBatches applies the records from the cursor's position on, and checks for gaps between them.
-func (s *state[V]) applyBatches(now time.Time, r request, batches []log.Batch) error {
+func (s *state[V]) applyBatches(now time.Time, r request, a partition.ReadAnswer, batches []log.Batch) error {
 	c := r.cursor
 	if c.empty { // a tombstone matters only if its value is read, which is from now on
 		c.currentAt = r.sentAt
 	}
-	gapIsSuspect := !c.empty && c.mayHaveLostTombstones(now, cmp.Or(s.config.TombstoneRetention, partition.DefaultTombstoneRetention))
+	// Each transaction leaves a gap. Without this check, a sweep would follow every interruption.
+	tombstonesIntact := a.RemovedKnown && a.Removed <= c.position
+	gapIsSuspect := !c.empty && !tombstonesIntact && c.mayHaveLostTombstones(now, cmp.Or(s.config.TombstoneRetention, partition.DefaultTombstoneRetention))
 	if gapIsSuspect {
 		c.beginRebuild() // also withhold the records before a possible gap
 	}

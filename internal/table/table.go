@@ -55,10 +55,16 @@ func (t *Table[V]) Close() {
 	<-t.stopped
 }
 
-// Sync waits until the table reflects everything that was committed before the call.
+// Sync waits until the table reflects everything that was committed before the call. That may lie
+// behind an open transaction, so Sync waits for those too.
 func (t *Table[V]) Sync(ctx context.Context) error {
+	return t.syncTo(ctx, func(info partition.InfoResponse) log.Offset { return info.HighWatermark })
+}
+
+// syncTo waits until the table has read each partition up to the offset that end selects.
+func (t *Table[V]) syncTo(ctx context.Context, end func(partition.InfoResponse) log.Offset) error {
 	for {
-		topic, goals, err := t.currentBounds(ctx)
+		topic, goals, err := t.currentBounds(ctx, end)
 		if errors.Is(err, partition.TopicDeleted) {
 			continue
 		} else if err != nil {
@@ -88,7 +94,7 @@ func (p progress) covers(goal progress) bool {
 }
 
 // currentBounds returns the topic's ID, and the progress of a table that is up to date.
-func (t *Table[V]) currentBounds(ctx context.Context) (partition.UUID, []progress, error) {
+func (t *Table[V]) currentBounds(ctx context.Context, end func(partition.InfoResponse) log.Offset) (partition.UUID, []progress, error) {
 	var topic partition.Topic
 	err := t.router.Sync(ctx)
 	if err == nil {
@@ -98,7 +104,7 @@ func (t *Table[V]) currentBounds(ctx context.Context) (partition.UUID, []progres
 	for i := 0; i < len(goals) && err == nil; i++ {
 		var info partition.InfoResponse
 		info, err = t.leaderInfo(ctx, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(i)})
-		goals[i] = progress{info.Start, info.HighWatermark, info.Epoch}
+		goals[i] = progress{info.Start, end(info), info.Epoch}
 	}
 	return topic.ID, goals, err
 }

@@ -1,10 +1,12 @@
 package table
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/partition"
 )
 
 // registerTestHooks lets package samsatest wait for the table and its watchers, if the client belongs
@@ -15,7 +17,8 @@ func (t *Table[V]) registerTestHooks() (unregister func()) {
 		return func() {}
 	}
 	t.observed = true
-	return hooks.Tables.Add(testhook.Table{Topic: t.name, Sync: t.Sync, BusyWatchers: t.busyWatchers, AdvanceClock: t.clock.advance})
+	syncStable := func(ctx context.Context) error { return t.syncTo(ctx, partition.InfoResponse.Stable) }
+	return hooks.Tables.Add(testhook.Table{Topic: t.name, Sync: syncStable, BusyWatchers: t.busyWatchers, AdvanceClock: t.clock.advance})
 }
 
 // A tombstoneClock measures the time in which tombstones expire. Package samsatest advances it when

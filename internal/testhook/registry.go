@@ -126,7 +126,8 @@ type Position struct {
 // A Table is an open table.
 type Table struct {
 	Topic string
-	Sync  func(context.Context) error
+	// Sync waits until the table has read up to the stable offsets.
+	Sync func(context.Context) error
 	// BusyWatchers returns the IDs of the goroutines whose Watch loops have changes to process.
 	BusyWatchers func() []int64
 	// AdvanceClock tells the table that its topic is about to be compacted as if d had passed.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
@@ -145,7 +146,7 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 	topic, _ := c.router.View.Topic(gp.Topic)
 	expectEmpty := topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag
 	gp.End = p.HighWatermark
-	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, next, gp.End, expectEmpty)
+	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, cluster.Backlog{From: next, Stable: gp.End, End: gp.End, ExpectEmpty: expectEmpty})
 	return gp
 }
 
