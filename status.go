@@ -70,6 +70,11 @@ type ReplicaStatus struct {
 	HighWatermark Offset // a follower's may trail the leader's
 	End           Offset // the log end offset
 	Damage        string // the corruption that was found on opening, reading or scrubbing the replica; empty if none
+
+	// Transactional is set if the replica may have the markers or aborted records of transactions.
+	// Undecided is HighWatermark minus PartitionInfo.Stable. Only a leader reports it.
+	Transactional bool   `json:",omitempty"`
+	Undecided     Offset `json:",omitempty"`
 }
 
 // BrokerStatus asks one broker for its vote, its disk, its certificate, the status of backups,
@@ -105,6 +110,7 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 			s.Replicas = append(s.Replicas, ReplicaStatus{
 				TopicPartition: TopicPartition{Topic: t.Config.Name, Partition: r.ID.Partition},
 				Leader:         r.Leads, Bytes: r.Bytes, Start: r.Start, HighWatermark: r.HighWatermark, End: r.End, Damage: r.Damage,
+				Transactional: r.Transactional, Undecided: r.Undecided,
 			})
 		}
 	}

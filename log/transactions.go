@@ -170,8 +170,10 @@ func (t *producerTable) describe(p *producerEntry) ProducerTransaction {
 	return d
 }
 
-// hasTransactions reports whether the log has had a transactional batch since it was opened, or
-// recovery has found transaction state.
+// HasTransactions reports whether the log has had a transactional batch since it was opened, or
+// recovery has found transaction state. It is safe for concurrent use.
+func (l *Log) HasTransactions() bool { return l.hasTransactions() }
+
 func (l *Log) hasTransactions() bool {
 	return l.producers.sawTransaction.Load()
 }

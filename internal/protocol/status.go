@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"math"
+	"slices"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -44,8 +45,9 @@ type BrokerStatusResponse struct {
 
 // These are the tags of the optional fields of a BrokerStatusResponse.
 const (
-	statusUptimeFieldTag  = 1
-	statusBackupsFieldTag = 2
+	statusUptimeFieldTag       = 1
+	statusBackupsFieldTag      = 2
+	statusTransactionsFieldTag = 3
 )
 
 // ReplicaStatus describes one replica in a [BrokerStatusResponse].
@@ -55,6 +57,10 @@ type ReplicaStatus struct {
 	Bytes                     int64
 	Start, HighWatermark, End log.Offset
 	Damage                    string // empty if none is known
+
+	// Older releases omit these fields.
+	Transactional bool       // the log may have markers or aborted batches
+	Undecided     log.Offset // HighWatermark minus the stable offset; 0 unless Leads is set
 }
 
 // minReplicaStatusSize is the encoded size of a ReplicaStatus without damage.
@@ -90,6 +96,14 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 	}
 	w.Field(statusUptimeFieldTag, func(w *wire.Writer) { w.Int64(m.UptimeMs) })
 	w.Field(statusBackupsFieldTag, func(w *wire.Writer) { writeBackupStatuses(w, m.Backups) })
+	if slices.ContainsFunc(m.Replicas, func(r ReplicaStatus) bool { return r.Transactional }) {
+		w.Field(statusTransactionsFieldTag, func(w *wire.Writer) {
+			for _, r := range m.Replicas {
+				w.Bool(r.Transactional)
+				w.Int64(int64(r.Undecided))
+			}
+		})
+	}
 }
 
 func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
@@ -114,6 +128,10 @@ func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
 			m.UptimeMs = content.Int64()
 		case statusBackupsFieldTag:
 			m.Backups = readBackupStatuses(content)
+		case statusTransactionsFieldTag:
+			for i := range m.Replicas {
+				m.Replicas[i].Transactional, m.Replicas[i].Undecided = content.Bool(), log.Offset(content.Int64())
+			}
 		}
 	})
 	return m, err

@@ -24,6 +24,9 @@ type ReplicaStatus struct {
 	Bytes                     int64
 	Start, HighWatermark, End log.Offset
 	Damage                    string // empty if none is known
+
+	Transactional bool       // the log may have markers or aborted batches
+	Undecided     log.Offset // HighWatermark minus the stable offset; 0 unless Leads is set
 }
 
 // storageStatusTimeout is how long StorageStatus waits for the disk.
@@ -72,6 +75,9 @@ func (r *Replica) status() ReplicaStatus {
 	}
 	if s.Leads && s.HighWatermark < role.Begin { // a new leader has yet to hear from its followers
 		s.HighWatermark = -1
+	}
+	if s.Transactional = r.Log.HasTransactions(); s.Transactional && s.Leads && s.HighWatermark >= 0 {
+		s.Undecided = max(s.HighWatermark-r.Log.Stable(s.HighWatermark), 0)
 	}
 	if err := r.Health.Damage(); err != nil {
 		s.Damage = err.Error()
