@@ -11,7 +11,7 @@ import (
 type CompactConfig struct {
 	// UpTo is the offset below which records may be compacted. A segment that extends beyond it is
 	// skipped. For a replica, pass the high watermark, because records above it may still be
-	// truncated.
+	// truncated. Compact lowers it to the stable offset; see [Log.Stable].
 	//
 	// Zero means that nothing is compacted.
 	UpTo Offset
@@ -22,7 +22,7 @@ type CompactConfig struct {
 	MinLag time.Duration
 
 	// TombstoneAge is how long a tombstone is kept after the first pass over it. A reader that lags
-	// by more than this may miss the deletion.
+	// by more than this may miss the deletion. Transaction markers are kept equally long.
 	//
 	// Zero means 24 hours.
 	TombstoneAge time.Duration
@@ -97,6 +97,9 @@ var errSegmentChanged = errors.New("log: cut or compacted while it was read")
 // expired tombstones. Records keep their offsets, and batches without records cover the removed
 // ranges. After a crash, each segment is either unchanged or completely compacted.
 //
+// Compact removes aborted records, turns committed ones into ordinary records, and removes
+// markers as it does tombstones.
+//
 // Calls to Compact must not run concurrently with each other, but may with all other methods. If
 // ctx is done or the log is truncated, the pass stops safely and the next pass starts over.
 //
@@ -106,7 +109,8 @@ func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Co
 	if err := l.acquireMaintenanceLock(); err != nil {
 		return Compaction{}, err
 	}
-	p.bounds = l.bounds
+	p.bounds, p.truncationCount = l.bounds, l.truncationCount()
+	p.cfg.UpTo = min(cfg.UpTo, l.Stable(cfg.UpTo))
 	l.releaseMaintenanceLock()
 	err := p.run()
 	if errors.Is(err, errSegmentChanged) {
@@ -131,7 +135,6 @@ func (p *compactionPass) run() error {
 		segmentBytes: p.log.segmentBytes.Load(), minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
 		mayMerge: p.cfg.MayMergeSegments,
 	}
-	p.truncationCount = p.log.truncationCount()
 	segments, described, err := p.listSegments()
 	if err != nil {
 		return err
@@ -148,7 +151,7 @@ func (p *compactionPass) run() error {
 	}
 	c := compactionParams{
 		keyOffsets: keys, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
-		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer,
+		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer, isAborted: p.isAborted,
 	}
 	total := compactionStats{nextDeleteHorizon: noDeleteHorizon}
 	for _, g := range policy.groupSegmentsForMerge(chosen, keys.endOffset) {
@@ -162,6 +165,16 @@ func (p *compactionPass) run() error {
 	}
 	p.setResult(total, keys.endOffset)
 	return p.saveProgress(keys.endOffset, total.nextDeleteHorizon)
+}
+
+// isAborted reports whether the records of b, which lies below the stable offset, must be removed
+// without superseding others. That includes deleted records, whose verdict the log may not know.
+func (p *compactionPass) isAborted(b Batch) (bool, error) {
+	v := p.log.verdictOf(b)
+	if v == verdictUnknown && b.First() >= p.log.Start() {
+		return false, errSegmentChanged
+	}
+	return v != verdictVisible, nil
 }
 
 func (p *compactionPass) setResult(s compactionStats, end Offset) {
@@ -181,7 +194,10 @@ func (p *compactionPass) saveProgress(end Offset, horizon int64) error {
 	}
 	b := p.log.bounds
 	b.compactedBelow, b.nextDeleteHorizon = end, horizon
-	return p.log.saveLogBounds(b)
+	if err := p.log.saveLogBounds(b); err != nil {
+		return err
+	}
+	return p.log.forgetAborted(end)
 }
 
 // listSegments returns the log's segments, and a description of each for the compactionPolicy.
@@ -218,8 +234,14 @@ func (p *compactionPass) buildKeyOffsetMap(segments []*segment, chosen []compact
 			continue
 		}
 		full := false
-		err := p.forEachBatch(s, func(b Batch) (err error) {
-			if b.Next() > keys.endOffset && !full {
+		err := p.forEachBatch(s, func(b Batch) error {
+			if b.Next() <= keys.endOffset || full {
+				return nil
+			}
+			aborted, err := p.isAborted(b)
+			if aborted {
+				keys.endOffset = b.Next()
+			} else if err == nil {
 				full, err = keys.addBatch(b, MaxInflatedBytes)
 			}
 			return err

@@ -52,8 +52,7 @@ func newKeyOffsetMap(limit int, start, upTo Offset) *keyOffsetMap {
 // the map fills up, full is true and m.endOffset stops at the first record that did not fit. The
 // pass then compacts up to there, and the next pass continues.
 //
-// Transactional batches supersede nothing, because the log does not know which transactions were
-// aborted, and control records have no user keys. limit is the maximum decompressed size of b.
+// b must not be aborted. limit is its maximum decompressed size.
 func (m *keyOffsetMap) addBatch(b Batch, limit int) (full bool, err error) {
 	if err := b.Check(); err != nil {
 		return false, err
@@ -61,7 +60,7 @@ func (m *keyOffsetMap) addBatch(b Batch, limit int) (full bool, err error) {
 	if b.First() > m.endOffset || b.Next() <= m.endOffset {
 		return false, corruptBatchError("offset")
 	}
-	if b.Count() == 0 || b.Attributes()&(attrControl|attrTransactional) != 0 {
+	if !b.hasData() {
 		m.endOffset = b.Next()
 		return false, nil
 	}

@@ -122,7 +122,7 @@ func TestCompactionOffsetMapAdvancesEndOffsetWithEachBatch(t *testing.T) {
 	require.False(t, cover(keyedBatch(0, 1, 0, "before=1", "a=1", "=none", "b=1")))
 	require.EqualValues(t, 4, m.endOffset)
 	require.False(t, cover(keyedBatch(4, 1, 0, "a=2", "b")))
-	for _, attrs := range []byte{attrControl, attrTransactional} {
+	for _, attrs := range []byte{attrControl, attrControl | attrTransactional} {
 		b := keyedBatch(m.endOffset, 1, 0, "a=3", "c=3")
 		b[batchAttributesPos+1] = attrs
 		require.False(t, cover(recomputeChecksum(b)))

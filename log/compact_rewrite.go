@@ -24,6 +24,10 @@ import (
 // its tombstone before the horizon misses no deletion. For slower replicas, see
 // compactionStats.tombstonesRemovedBelow.
 //
+// A pass resolves the transactional batches below the end of its map: it removes the records of an
+// aborted one, and clears the transactional bit of a committed one. No batch then depends on the
+// marker, which expires like a tombstone, because a slower replica may still need it.
+//
 // The offset ranges of batches stay contiguous: if all records of a batch are removed, a
 // [gapFillerBatch] covers its offsets.
 type compactionParams struct {
@@ -39,6 +43,9 @@ type compactionParams struct {
 	// producer's next sequence from it. Nil means that no producer is active.
 	isLastBatchOfProducer func(Batch) bool
 
+	// isAborted reports whether a transactional batch was aborted. Nil means that none was.
+	isAborted func(Batch) (bool, error)
+
 	// maxDecompressedBytes is the maximum decompressed size of a batch's records. Rewriting never
 	// grows a batch beyond it.
 	maxDecompressedBytes int
@@ -52,7 +59,7 @@ type compactionStats struct {
 	outputDiffers     bool  // the output differs from the input
 	tombstonesRemoved int64 // removed because their horizon has passed
 
-	// tombstonesRemovedBelow is the offset after the last removed tombstone, or 0 if there is none.
+	// tombstonesRemovedBelow is the offset after the last removed tombstone or marker, or 0.
 	// A replica whose log ends below it may hold records that those tombstones deleted. It will
 	// never see the tombstones, so it must rebuild its log. tombstonesRemovedBelow must therefore
 	// be durable before the rewritten segments replace their originals.
@@ -108,18 +115,25 @@ func (r *batchCompactor) compactBatch(dst []byte, b Batch) ([]byte, error) {
 	if err := r.validateAndCountInput(b); err != nil {
 		return dst, err
 	}
-	control := b.Attributes()&attrControl != 0
 	switch {
-	case b.Count() == 0 && !control:
+	case b.Count() == 0 && !b.Control():
 		if len(b) != BatchOverhead {
 			return dst, corruptBatchError("bytes behind the last record")
 		}
-		if r.mustKeepProducerHeader(b) {
+		if r.mustKeepProducerHeader(b) && !b.Transactional() {
 			return r.appendUnchanged(dst, b), nil
 		}
-		return r.replaceWithGapFiller(dst, b), nil
-	case control, b.First() >= r.keyOffsets.endOffset:
+		return r.removeRecords(dst, b), nil
+	case b.First() >= r.keyOffsets.endOffset:
 		return r.appendUnchanged(dst, b), nil
+	case b.Control():
+		return r.compactControlBatch(dst, b)
+	case b.Transactional() && r.isAborted != nil:
+		if aborted, err := r.isAborted(b); err != nil {
+			return dst, err
+		} else if aborted {
+			return r.removeRecords(dst, b), nil
+		}
 	}
 	err := r.keyOffsets.decompressionBudget.withDecompressedRecords(context.Background(), b, r.maxDecompressedBytes, func(records []byte) (err error) {
 		dst, err = r.compactRecords(dst, b, records)
@@ -136,10 +150,34 @@ func (r *batchCompactor) compactRecords(dst []byte, b Batch, records []byte) ([]
 		return dst, err
 	case s.keptCount > 0:
 		return r.appendFiltered(dst, b, s)
-	case r.mustKeepProducerHeader(b):
-		return r.appendHeaderOnly(dst, b), nil
 	}
-	return r.replaceWithGapFiller(dst, b), nil
+	return r.removeRecords(dst, b), nil
+}
+
+// compactControlBatch treats a marker like a tombstone, and keeps any other control batch.
+func (r *batchCompactor) compactControlBatch(dst []byte, b Batch) ([]byte, error) {
+	if _, ok := b.Marker(); !ok || b.Count() != 1 {
+		return r.appendUnchanged(dst, b), nil
+	}
+	if r.deleteHorizonPassed(b) && !r.mustKeepProducerHeader(b) {
+		r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, b.Next())
+		return r.replaceWithGapFiller(dst, b), nil
+	}
+	records := b[BatchOverhead:]
+	for _, err := range scanRecordMetadata(b, records) {
+		if err != nil {
+			return dst, err
+		}
+	}
+	return r.appendFiltered(dst, b, filteredRecords{records: records, keptCount: 1, keptTombstones: 1, maxTimestamp: b.MaxTimestamp()})
+}
+
+// removeRecords replaces b with a filler, or with its header if its producer needs that.
+func (r *batchCompactor) removeRecords(dst []byte, b Batch) []byte {
+	if r.mustKeepProducerHeader(b) {
+		return r.appendHeaderOnly(dst, b)
+	}
+	return r.replaceWithGapFiller(dst, b)
 }
 
 // finish appends the pending filler, if any. It must be the last call.
@@ -293,21 +331,23 @@ func (r *batchCompactor) isOnlyRecordOfKey(h recordMetadata) bool {
 	return ok && last == h.offset || !ok && h.offset < r.keyOffsets.startOffset
 }
 
-// deleteHorizonPassed reports whether the tombstones of b have expired. Transactional tombstones
-// never do: they are not in the key map, so the records that they delete are still there.
+// deleteHorizonPassed reports whether the tombstones of b have expired.
 func (r *batchCompactor) deleteHorizonPassed(b Batch) bool {
-	return b.Attributes()&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && b.BaseTimestamp() <= r.now
+	return b.Attributes()&attrDeleteHorizon != 0 && b.BaseTimestamp() <= r.now
 }
 
 // appendFiltered appends b with only its surviving records, and sets a delete horizon if needed.
 func (r *batchCompactor) appendFiltered(dst []byte, b Batch, s filteredRecords) ([]byte, error) {
 	attrs, base, latest := b.Attributes(), b.BaseTimestamp(), s.maxTimestamp
-	if s.keptTombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == 0 {
+	if !b.Control() {
+		attrs &^= attrTransactional
+	}
+	if s.keptTombstones > 0 && attrs&attrDeleteHorizon == 0 {
 		if horizon, ok := r.setDeleteHorizon(b, &s); ok {
 			attrs, base = attrs|attrDeleteHorizon, horizon
 		}
 	}
-	if s.keptTombstones > 0 && attrs&(attrDeleteHorizon|attrTransactional) == attrDeleteHorizon && !r.deleteHorizonPassed(b) {
+	if s.keptTombstones > 0 && attrs&attrDeleteHorizon != 0 && !r.deleteHorizonPassed(b) {
 		r.stats.nextDeleteHorizon = min(r.stats.nextDeleteHorizon, base)
 	}
 	if s.droppedCount == 0 && attrs == b.Attributes() {
@@ -319,7 +359,9 @@ func (r *batchCompactor) appendFiltered(dst []byte, b Batch, s filteredRecords) 
 	dst = r.flushGapFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
-	if packed, smaller := compressIfSmaller(b.Compression(), dst, s.records); smaller {
+	if s.droppedCount == 0 && attrs == b.Attributes()&^attrTransactional {
+		dst = append(dst, b[BatchOverhead:]...) // only the header changes, so do not compress again
+	} else if packed, smaller := compressIfSmaller(b.Compression(), dst, s.records); smaller {
 		dst = packed
 	} else {
 		attrs &^= attrCodecMask
@@ -438,14 +480,14 @@ func (r *batchCompactor) flushGapFiller(dst []byte) []byte {
 }
 
 // appendHeaderOnly appends the header of b without its records. The maximum timestamp is kept, and
-// the codec and the delete horizon are cleared.
+// the codec, the delete horizon and the transactional bit are cleared.
 func (r *batchCompactor) appendHeaderOnly(dst []byte, b Batch) []byte {
 	dst = r.flushGapFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
 	h := Batch(dst[at:])
 	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
-	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.Attributes()&^(attrCodecMask|attrDeleteHorizon))
+	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.Attributes()&^(attrCodecMask|attrDeleteHorizon|attrTransactional))
 	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], ^uint64(0))
 	binary.BigEndian.PutUint32(h[batchRecordCountPos:], 0)
 	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))

@@ -227,7 +227,7 @@ func TestCompactionCopiesUnchangedBatchesVerbatim(t *testing.T) {
 		withAttrs(keyedBatch(2, 1, 5, "b=1", "c=1"), attrLogAppendTime),
 		withProducer(keyedBatch(4, 1, 5, "d=1"), 8, 1, math.MaxInt32),
 		withAttrs(keyedBatch(5, 1, 5, "f=0"), attrControl),
-		withAttrs(keyedBatch(6, 2, 5, "a=2", "e"), attrTransactional),
+		keyedBatch(6, 2, 5, "j=2", "e=1"),
 		patchBatch(keyedBatch(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], 9_000) }),
 		patchBatch(keyedBatch(10, 2, 5, "h=1", "i=1"), func(h Batch) { h[BatchOverhead+1] = 0xff }), // the first record's attributes
 	}
@@ -246,6 +246,7 @@ func TestCompactionPreservesBatchHeaderAndSurvivingRecords(t *testing.T) {
 		require.Len(t, out, 2)
 		b := out[0]
 		want := patchBatch(in, func(h Batch) {
+			h[batchAttributesPos+1] &^= attrTransactional
 			if attrs&attrLogAppendTime == 0 {
 				binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], 502)
 			}
@@ -358,6 +359,8 @@ func TestCompactionRejectsInvalidBatches(t *testing.T) {
 // pass must change nothing.
 func FuzzCompact(f *testing.F) {
 	f.Add([]byte(goldenBatch()), int64(0))
+	f.Add([]byte(withAttrs(goldenBatch(), attrTransactional)), int64(0))
+	f.Add([]byte(markerAt(5, Marker{ProducerID: 7, Serial: 1}, 1000)), int64(2000))
 	f.Fuzz(func(t *testing.T, data []byte, now int64) {
 		b, _, err := SplitBatch(data)
 		if err != nil {
@@ -481,13 +484,12 @@ func TestTombstoneIsRemovedOnlyAfterEarlierRecords(t *testing.T) {
 		_, stats := compactOnce(t, in, 0, compactionParams{now: 5000})
 		require.Equal(t, []int64{1, 2}, []int64{stats.tombstonesRemoved, int64(stats.tombstonesRemovedBelow)})
 	})
-	t.Run("a transactional tombstone deletes nothing", func(t *testing.T) {
+	t.Run("a committed tombstone deletes and expires", func(t *testing.T) {
 		in := []Batch{keyedBatch(0, 1, 10, "a=1"), withAttrs(keyedBatch(1, 1, 10, "a"), attrTransactional)}
 		out, _ := compactOnce(t, in, 0, compactionParams{now: 5000})
-		require.Equal(t, in, out)
-		in[1] = withAttrs(in[1], attrTransactional|attrDeleteHorizon)
-		out, _ = compactOnce(t, in, 2, compactionParams{now: 5000})
-		require.Equal(t, in, out)
+		require.Equal(t, []string{"0-0 e1:", "1-1 e1: 1/a"}, formatBatches(t, out))
+		out, _ = compactOnce(t, out, 2, compactionParams{now: 5000 + testTombstoneAge})
+		require.Equal(t, []string{"0-1 e1:"}, formatBatches(t, out))
 	})
 	t.Run("a null value without a key is not a tombstone", func(t *testing.T) {
 		var b Builder

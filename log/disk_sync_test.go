@@ -271,6 +271,9 @@ func TestLossIsDetectedWhenDiskLiesAboutSyncs(t *testing.T) {
 					return
 				}
 				missing, err := m.countMissingFlushedBatches()
+				if err == nil && appendOnly {
+					m.checkTransactions(m.readFrom(0))
+				}
 				switch {
 				case err != nil:
 					seen["damage seen by Read"]++

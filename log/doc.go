@@ -37,6 +37,10 @@
 //     them. [Log.Compact] keeps the newest record of each key, and leaves no gaps between the
 //     offset ranges of batches. Each step of either operation is atomic with respect to crashes,
 //     and neither blocks readers.
+//   - A transaction consists of a producer's transactional batches, and ends with a [Marker].
+//     [Log.Stable] is the offset below which every transaction is decided, and
+//     [Log.HideAbortedAndMarkers] filters what was read below it. If the files that hold this state
+//     are lost, Open rebuilds it from the batches.
 //   - [Log.OffsetAt] and [Log.OffsetOfMaxTimestamp] find a record by timestamp.
 //     [Log.CheckProducer] detects a resent batch, even after a restart.
 //   - Indexes are only an optimization. An index is used if its checksum in the seal or the flush

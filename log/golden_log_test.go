@@ -296,6 +296,8 @@ func withNewerVersion(name string, b []byte) []byte {
 		newest := binary.BigEndian.Uint16(b[4:])
 		if name == boundsFileName {
 			newest = boundsFileVersion // the stored version is the oldest that fits, not the newest known
+		} else if filepath.Ext(name) == snapshotSuffix {
+			newest = transactionSnapshotVersion
 		}
 		binary.BigEndian.PutUint16(b[4:], newest+1)
 		binary.BigEndian.PutUint32(b[smallFileCRCPos:], smallFileChecksum(b))

@@ -153,6 +153,7 @@ type Log struct {
 	producers               *producerTable
 	producerSnapshotOffsets []Offset // offsets of the producer snapshots on disk
 	syncedSnapshotOffset    Offset   // newest snapshot known to be durable, or -1
+	loadViewProducers       func()   // fills producers on first use in a View; otherwise nil
 }
 
 // sharedLogState is the state that the writer and the readers of a log share. Log.mu guards it.

@@ -46,6 +46,9 @@ func (b Batch) Transactional() bool { return b.Attributes()&attrTransactional !=
 // Control reports whether the batch is a control batch, such as a marker. Its record is not data.
 func (b Batch) Control() bool { return b.Attributes()&attrControl != 0 }
 
+// hasData reports whether the batch has records other than a control record.
+func (b Batch) hasData() bool { return b.Count() > 0 && !b.Control() }
+
 // Marker decodes a transaction marker. It returns false for any other batch.
 func (b Batch) Marker() (Marker, bool) {
 	if !b.Control() || b.Compression() != NoCompression {

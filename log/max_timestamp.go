@@ -14,24 +14,36 @@ import (
 // whose greatest timestamp has been deleted from the middle of a segment: the rest of that one
 // segment is scanned.
 func (l *Log) OffsetOfMaxTimestamp(upTo Offset) (off Offset, ok bool, err error) {
+	return timeSearch{log: l, upTo: upTo}.offsetOfMaxTimestamp()
+}
+
+// CommittedOffsetOfMaxTimestamp is like [Log.OffsetOfMaxTimestamp], but ignores aborted records and
+// those at or above l.Stable(high). If a segment's greatest timestamp was aborted, the batches after
+// that record are scanned, and possibly those before it.
+func (l *Log) CommittedOffsetOfMaxTimestamp(high Offset) (off Offset, ok bool, err error) {
+	return timeSearch{log: l, upTo: high, committed: l.hasTransactions()}.offsetOfMaxTimestamp()
+}
+
+func (q timeSearch) offsetOfMaxTimestamp() (off Offset, ok bool, err error) {
 	for missing := int64(noTimestamp); ; {
-		t, err := l.maxTimestamp(upTo)
+		t, err := q.maxTimestamp()
 		if errors.Is(err, ErrOutOfRange) || errors.Is(err, errSegmentChanged) {
 			continue // segments were removed or replaced during the search
 		}
 		if err != nil || t == noTimestamp || t == missing {
 			return 0, false, err
 		}
-		if off, ok, err = l.OffsetAt(t, upTo); ok || err != nil {
+		if off, ok, err = q.offsetAt(t); ok || err != nil {
 			return off, ok, err
 		}
 		missing = t // the record has just been removed, unless its batch header is wrong
 	}
 }
 
-// maxTimestamp returns the greatest timestamp of the undeleted records below upTo, or noTimestamp.
-func (l *Log) maxTimestamp(upTo Offset) (int64, error) {
-	start, end := l.FirstUndeletedOffset(), min(upTo, l.End())
+// maxTimestamp returns the greatest timestamp of the records that count, or noTimestamp.
+func (q timeSearch) maxTimestamp() (int64, error) {
+	l := q.log
+	start, end := q.bounds()
 	l.mu.Lock()
 	segments, closed := l.state.segments, l.state.closed
 	l.mu.Unlock()
@@ -44,8 +56,8 @@ func (l *Log) maxTimestamp(upTo Offset) (int64, error) {
 	for i := findSegment(segments, end-1); i >= 0 && start < end; i-- {
 		s := segments[i]
 		t, at, err := l.maxTimestampBelow(s, end)
-		if err == nil && t > best && s.baseOffset < start {
-			t, err = l.maxUndeletedTimestamp(t, at, start, end)
+		if err == nil && t > best && (s.baseOffset < start || q.committed) {
+			t, err = q.maxCountedTimestamp(s, t, at, max(start, s.baseOffset), end)
 		}
 		if err != nil {
 			return 0, err
@@ -81,7 +93,7 @@ func (l *Log) maxTimestampBelow(s *segment, end Offset) (t int64, at Offset, err
 	if e, found := findOffsetIndexEntry(entries, s.baseOffset, end-1); found {
 		from += Offset(e.relativeOffset) + 1
 	}
-	if t, at, err = l.scanForMaxTimestamp(max(from, l.FirstUndeletedOffset()), end); err != nil {
+	if t, at, err = (timeSearch{log: l}).scanForMaxTimestamp(max(from, l.FirstUndeletedOffset()), end); err != nil {
 		return 0, 0, err
 	}
 	n := sort.Search(len(times), func(i int) bool { return s.baseOffset+Offset(times[i].relativeOffset) >= from })
@@ -91,30 +103,39 @@ func (l *Log) maxTimestampBelow(s *segment, end Offset) (t int64, at Offset, err
 	return t, at, nil
 }
 
-// maxUndeletedTimestamp returns the greatest timestamp in [start, end), given the result of
-// maxTimestampBelow for the segment that contains those offsets.
-func (l *Log) maxUndeletedTimestamp(t int64, at, start, end Offset) (int64, error) {
+// maxCountedTimestamp returns the greatest timestamp of the records in [start, end) that count,
+// given the result of maxTimestampBelow for s, which contains those offsets.
+func (q timeSearch) maxCountedTimestamp(s *segment, t int64, at, start, end Offset) (int64, error) {
 	if at >= start {
-		data, err := l.Read(at, at+1, 1)
+		data, err := q.read(at, at+1, 1)
 		if err != nil {
 			return 0, err
 		}
 		if b, _, err := SplitBatch(data); err == nil {
-			if left, err := b.maxTimestampFrom(l.cfg.Memory, start); err != nil || left == t {
+			if left, err := b.maxTimestampFrom(q.log.cfg.Memory, start); err != nil || left == t {
 				return left, err
 			}
 		}
 	}
-	t, _, err := l.scanForMaxTimestamp(start, end)
-	return t, err
+	// Timestamps mostly increase, so scan ever longer tails, until no earlier batch can do better.
+	for n := Offset(64); ; n *= 4 {
+		from := max(start, end-n)
+		best, _, err := q.scanForMaxTimestamp(from, end)
+		if err != nil || from == start {
+			return best, err
+		}
+		if earlier, _, err := q.log.maxTimestampBelow(s, from); err != nil || earlier <= best {
+			return best, err
+		}
+	}
 }
 
-// scanForMaxTimestamp returns the greatest timestamp of the records from offset from on, in the
-// batches that end below to, and the last offset of its batch.
-func (l *Log) scanForMaxTimestamp(from, to Offset) (t int64, at Offset, err error) {
+// scanForMaxTimestamp returns the greatest timestamp of the undeleted records in the batches from
+// the one that contains from to the last that ends below to, and the last offset of its batch.
+func (q timeSearch) scanForMaxTimestamp(from, to Offset) (t int64, at Offset, err error) {
 	t = noTimestamp
 	for size := seekReadSize; from < to; size = min(2*size, scanBufferSize) {
-		data, err := l.Read(from, to, size)
+		data, err := q.read(from, to, size)
 		if err != nil || len(data) == 0 {
 			return t, at, err
 		}
@@ -123,7 +144,7 @@ func (l *Log) scanForMaxTimestamp(from, to Offset) (t int64, at Offset, err erro
 			if b, data, err = SplitBatch(data); err != nil {
 				return 0, 0, err
 			}
-			latest, err := b.maxTimestampFrom(l.cfg.Memory, from)
+			latest, err := b.maxTimestampFrom(q.log.cfg.Memory, q.log.FirstUndeletedOffset())
 			if err != nil {
 				return 0, 0, err
 			}
@@ -139,7 +160,10 @@ func (l *Log) scanForMaxTimestamp(from, to Offset) (t int64, at Offset, err erro
 // maxTimestampFrom returns the greatest timestamp of the records of b from offset from on, or
 // noTimestamp.
 func (b Batch) maxTimestampFrom(m *Memory, from Offset) (int64, error) {
-	if from <= b.First() && b.Count() > 0 {
+	if !b.hasData() {
+		return noTimestamp, nil
+	}
+	if from <= b.First() {
 		return b.MaxTimestamp(), nil
 	}
 	t := int64(noTimestamp)

@@ -21,6 +21,7 @@ type modelBatch struct {
 	epoch                   log.Epoch
 	timestamp               int64 // timestamp of all records in the batch
 	value                   string
+	transactionPart
 }
 
 // A logModel pairs a log on a fault-injecting disk with a model of its expected contents. A script
@@ -43,6 +44,9 @@ type logModel struct {
 	shareFileLimit       bool     // share a limit of one open file with logCompetingForFiles
 	logCompetingForFiles *log.Log // see addLogCompetingForFiles
 
+	transactional bool                 // most batches belong to transactions
+	openAtStart   [modelProducers]bool // the producer's last deleted batch is transactional data
+
 	checkpointInsteadOfFlush bool                  // replace the flush action with Checkpoint
 	allWrittenBatches        map[string]modelBatch // every batch ever written, by value; nil if not tracked
 	// These fields describe the effects that the call in progress may have had if it fails or
@@ -60,6 +64,7 @@ const (
 func newLogModel(t require.TestingT, seed int64) *logModel {
 	m := &logModel{t: t, disk: logtest.NewDisk(log.NewMemFS()), pendingTruncateOffset: -1, pendingStartOffset: -1}
 	m.seedRNGs(rand.NewSource(seed), seed)
+	m.transactional = seed%3 != 0
 	m.cfg = log.Config{SegmentBytes: 1200, IndexInterval: 200, MaxBatchBytes: 4000, Memory: log.NewMemory(2000), Now: tickingClock(300 * time.Millisecond)}
 	return m
 }
@@ -172,8 +177,11 @@ func (m *logModel) newBatch(first log.Offset) (log.Batch, modelBatch) {
 	for range 1 + m.rng.Intn(4) {
 		b.Append(at, nil, []byte(value), nil)
 	}
-	built := b.Build()
-	return built, modelBatch{first, first + log.Offset(built.Count()), m.epoch, at, value}
+	built := m.withTransaction(&b, at)
+	for r := range built.Records() {
+		value = string(r.Value)
+	}
+	return built, modelBatch{first, first + log.Offset(built.Count()), m.epoch, at, value, transactionPartOf(built)}
 }
 
 // addPendingBatch records that the call in progress writes a batch.
@@ -285,6 +293,11 @@ func (m *logModel) batchIndex(off log.Offset) int {
 }
 
 func (m *logModel) advanceStart(start log.Offset) {
+	for _, e := range m.batches[:m.batchIndex(start)] {
+		if e.role != rolePlain {
+			m.openAtStart[e.producer] = e.role == roleData
+		}
+	}
 	m.batches = m.batches[m.batchIndex(start):]
 	m.startOffset, m.flushedEnd = start, max(m.flushedEnd, start)
 }
@@ -296,7 +309,7 @@ func (m *logModel) lookUpTimestamp() error {
 	if err != nil {
 		return err
 	}
-	n := slices.IndexFunc(m.batches, func(e modelBatch) bool { return e.timestamp >= t })
+	n := slices.IndexFunc(m.batches, func(e modelBatch) bool { return e.timestamp >= t && e.role <= roleData })
 	require.Equal(m.t, n >= 0, ok)
 	if ok {
 		require.Equal(m.t, m.batches[n].firstOffset, got)
@@ -360,7 +373,7 @@ func (m *logModel) decodeBatches(data []byte) (got []modelBatch) {
 			require.NoError(m.t, err)
 			value = string(r.Value)
 		}
-		got = append(got, modelBatch{b.First(), b.Next(), b.Epoch(), b.MaxTimestamp(), value})
+		got = append(got, modelBatch{b.First(), b.Next(), b.Epoch(), b.MaxTimestamp(), value, transactionPartOf(b)})
 		data = rest
 	}
 	return got
@@ -426,6 +439,9 @@ func (m *logModel) checkLogMatches(s lastCallOutcome) {
 	}
 	require.Equal(t, append([]modelBatch{}, want...), append([]modelBatch{}, got...))
 	m.checkEpochs(got)
+	if m.transactional && s != lastCallFailed {
+		m.checkTransactions(got)
+	}
 	if s != lastCallSucceeded {
 		m.batches, m.flushedEnd = got, min(l.Flushed(), l.End())
 	}
@@ -479,6 +495,7 @@ func TestLogMatchesSliceOfBatchesUnderRandomOperationsAndCrashes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newLogModel(t, 0)
 		m.seedRNGs(rapidSource{t}, rapid.Int64().Draw(t, "verification seed"))
+		m.transactional = rapid.Bool().Draw(t, "transactional")
 		m.cfg.SegmentBytes = int64(rapid.IntRange(1, 3000).Draw(t, "segment"))
 		m.cfg.IndexInterval = rapid.IntRange(1, 600).Draw(t, "interval")
 		m.cfg.Memory = log.NewMemory(rapid.IntRange(1, 3000).Draw(t, "tail"))

@@ -67,6 +67,9 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 // View includes the batches in the journal of the log's broker. If that is missing or damaged,
 // Recovery.Lost is true.
 //
+// The state of transactions is read on first use. If that fails, they all count as undecided, and
+// [Log.Stable] returns the start of the log.
+//
 // If the other process truncates, compacts or removes segments, View or a later Read may fail with
 // a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {

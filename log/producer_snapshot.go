@@ -27,7 +27,7 @@ import (
 //	timestamp    int64   maximum timestamp, in milliseconds
 //
 // Version 1 is Kafka's format, which has only the last batch of each producer. Samsa has never
-// written it.
+// written it. Version 3 is described in transaction_snapshot.go.
 //
 // Changing any of this requires a new version and a new file in testdata/golden.
 const (
@@ -56,10 +56,16 @@ func (t *producerTable) encode(at Offset) []byte {
 	if t.mayMissProducers {
 		flags = snapshotFlagIncomplete
 	}
+	if t.transactions != nil {
+		flags |= snapshotFlagTransactions
+	}
 	b = binary.BigEndian.AppendUint16(b, flags)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(t.entries)))
 	for i := t.lruOldest; i >= 0; i = t.entries[i].lruNewer {
 		b = t.entries[i].encode(b)
+	}
+	if t.transactions != nil {
+		b = t.encodeTransactions(b)
 	}
 	return b
 }
@@ -82,7 +88,7 @@ func (p *producerEntry) encode(b []byte) []byte {
 
 // readProducerSnapshot reads the snapshot that was taken at an offset.
 func readProducerSnapshot(fsys FS, dir string, at Offset) (*producerTable, error) {
-	b, err := ReadFile(fsys, snapshotPath(dir, at), snapshotMagic, snapshotVersion)
+	b, err := ReadFile(fsys, snapshotPath(dir, at), snapshotMagic, transactionSnapshotVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -102,22 +108,28 @@ func decodeProducerSnapshot(b []byte, at Offset) (*producerTable, error) {
 	switch {
 	case Offset(binary.BigEndian.Uint64(b)) != at:
 		return nil, bad("offset")
-	case flags&^snapshotFlagIncomplete != 0:
+	case flags&^(snapshotFlagIncomplete|snapshotFlagTransactions) != 0:
 		return nil, bad("flags")
 	}
 	t := newProducerTable()
-	t.mayMissProducers = flags != 0
+	t.mayMissProducers = flags&snapshotFlagIncomplete != 0
+	transactional := flags&snapshotFlagTransactions != 0
 	b = b[snapshotHeaderSize:]
 	for range count {
 		p, rest, ok := decodeProducerEntry(b, at)
 		if _, twice := t.indexByID[p.id]; !ok || twice {
 			return nil, bad("producer")
 		}
-		t.evictBeyondLimit(p.lastAppendTime)
+		if !transactional { // otherwise the table may exceed the limit
+			t.evictBeyondLimit(p.lastAppendTime)
+		}
 		t.insert(p)
 		b = rest
 	}
-	if len(b) > 0 {
+	switch {
+	case transactional && !t.decodeTransactions(b, at):
+		return nil, bad("transactions")
+	case !transactional && len(b) > 0:
 		return nil, bad("bytes behind the last producer")
 	}
 	return t, nil

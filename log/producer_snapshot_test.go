@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -90,7 +91,8 @@ func TestInvalidProducerSnapshotIsRejected(t *testing.T) {
 	}
 	for name, change := range map[string]func(b []byte) []byte{
 		"with another offset":                           put8(0, goldenSnapshotOffset+1),
-		"with an unknown flag":                          put1(9, 2),
+		"with an unknown flag":                          put1(9, 4),
+		"with the flag of version 3 alone":              put1(9, 2),
 		"with an unknown flag in the high byte":         put1(8, 1),
 		"with more producers than there are":            put1(13, 4),
 		"with a count beyond its length":                put1(10, 0xff),
@@ -144,6 +146,7 @@ func TestOversizedSnapshotKeepsMostRecentProducers(t *testing.T) {
 func FuzzProducers(f *testing.F) {
 	f.Add(goldenProducers().encode(goldenSnapshotOffset))
 	f.Add(newProducerTable().encode(0))
+	f.Add(goldenTransactions().encode(goldenSnapshotOffset))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) < 8 {
 			return
@@ -159,6 +162,12 @@ func FuzzProducers(f *testing.F) {
 		}
 		for id := range table.indexByID {
 			_, _, _ = table.checkSequence(clientBatch(id, 0, 0, 1))
+		}
+		if s := table.transactions; s != nil && at >= 0 {
+			for _, o := range slices.Clone(s.open) {
+				table.applyBatch(markerAt(at, Marker{ProducerID: o.producerID}, 0), 0)
+			}
+			require.Empty(t, s.open)
 		}
 		table.truncateEnd(at / 2)
 		table.expireIdleProducers(0, 0)

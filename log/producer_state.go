@@ -477,8 +477,13 @@ func (l *Log) saveProducerSnapshots(sync bool) error {
 	if sync && current.payload != nil {
 		pending = append(pending, current)
 	}
+	if len(pending) > 0 || current.payload != nil {
+		if err := l.saveAborted(len(pending) > 0); err != nil && (sync || errors.Is(err, ErrFailed)) {
+			return err
+		}
+	}
 	for _, d := range pending {
-		err := WriteFile(l.fsys, snapshotPath(l.dir, d.offset), snapshotMagic, snapshotVersion, d.payload)
+		err := WriteFile(l.fsys, snapshotPath(l.dir, d.offset), snapshotMagic, snapshotVersionOf(d.payload), d.payload)
 		switch {
 		case fsutil.IsSyncError(err):
 			return l.failPermanently(err)
@@ -489,7 +494,7 @@ func (l *Log) saveProducerSnapshots(sync bool) error {
 		}
 	}
 	if !sync && current.payload != nil {
-		if err := writeSmallFileUnsynced(l.fsys, snapshotPath(l.dir, current.offset), snapshotMagic, snapshotVersion, current.payload); err == nil {
+		if err := writeSmallFileUnsynced(l.fsys, snapshotPath(l.dir, current.offset), snapshotMagic, snapshotVersionOf(current.payload), current.payload); err == nil {
 			l.producerSnapshotOffsets = append(l.producerSnapshotOffsets, current.offset)
 		}
 	}
@@ -550,12 +555,12 @@ func (l *Log) rebuildProducerState(emptyAt Offset) error {
 	if emptyAt < 0 && (from > 0 || l.bounds.compactedBelow > 0) {
 		found.markMayMissProducers()
 	}
-	for i := len(l.producerSnapshotOffsets) - 1; i >= 0; i-- {
-		at := l.producerSnapshotOffsets[i]
+	readAborted := sync.OnceValues(func() (abortedFile, error) { return readAbortedFile(l.fsys, l.dir) })
+	for _, at := range slices.Backward(slices.Clone(l.producerSnapshotOffsets)) {
 		if at > l.End() || at < emptyAt {
 			continue
 		}
-		t, err := l.readSnapshotOrRemoveCorrupt(at)
+		t, err := l.readSnapshotOrRemoveUnusable(at, readAborted)
 		if err != nil {
 			return err
 		}
@@ -567,18 +572,37 @@ func (l *Log) rebuildProducerState(emptyAt Offset) error {
 	if err := l.replayProducerBatches(found, from); err != nil {
 		return err
 	}
+	if s := found.transactions; s != nil {
+		s.aborted.completeFrom = l.Start()
+	}
 	l.producers.replaceWith(found)
 	return nil
 }
 
-// readSnapshotOrRemoveCorrupt reads the producer snapshot at an offset. If it is corrupt or
-// missing, readSnapshotOrRemoveCorrupt removes it and returns nil.
-func (l *Log) readSnapshotOrRemoveCorrupt(at Offset) (*producerTable, error) {
+// readSnapshotOrRemoveUnusable reads the producer snapshot at an offset. If it is corrupt, missing
+// or not enough to restore the transactions, the result is nil, and a writable log removes it.
+func (l *Log) readSnapshotOrRemoveUnusable(at Offset, readAborted func() (abortedFile, error)) (*producerTable, error) {
 	t, err := readProducerSnapshot(l.fsys, l.dir, at)
-	if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
-		return nil, ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at)))
+	usable := false
+	if err == nil {
+		usable, err = l.restoreTransactions(t, at, readAborted)
 	}
-	return t, err
+	switch {
+	case usable:
+		return t, nil
+	case err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case l.readOnly:
+		return nil, nil
+	}
+	if err := ignoreNotExist(l.fsys.Remove(snapshotPath(l.dir, at))); err != nil {
+		return nil, err
+	}
+	l.producerSnapshotOffsets = slices.DeleteFunc(l.producerSnapshotOffsets, func(o Offset) bool { return o == at })
+	if l.syncedSnapshotOffset == at {
+		l.syncedSnapshotOffset = -1
+	}
+	return nil, nil
 }
 
 // replayProducerBatches applies the batches from the given offset to the end of the log to t.

@@ -65,7 +65,7 @@ func isMetadataFile(name string) bool {
 		}
 	}
 	switch strings.TrimSuffix(name, tempSuffix) {
-	case checkpointFileName, epochCheckpointFileName, boundsFileName, dataLossMarkerFileName:
+	case checkpointFileName, epochCheckpointFileName, boundsFileName, abortedFileName, dataLossMarkerFileName:
 		return true
 	}
 	return false

@@ -301,10 +301,47 @@ func seekStartFromIndex(r *diskRead, sc *segmentScanner, entries []offsetIndexEn
 
 // OffsetAt returns the offset of the first record below upTo whose timestamp is at least t, in
 // milliseconds since the Unix epoch. ok is false if there is none. Timestamps need not increase
-// with offsets, so later records may have earlier timestamps. It is safe for concurrent use.
+// with offsets, so later records may have earlier timestamps. Transaction markers do not count as
+// records. OffsetAt is safe for concurrent use.
 func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
+	return timeSearch{log: l, upTo: upTo}.offsetAt(t)
+}
+
+// CommittedOffsetAt is like [Log.OffsetAt], but ignores aborted records and those at or above
+// l.Stable(high).
+func (l *Log) CommittedOffsetAt(t int64, high Offset) (off Offset, ok bool, err error) {
+	return timeSearch{log: l, upTo: high, committed: l.hasTransactions()}.offsetAt(t)
+}
+
+// A timeSearch finds records below an offset by their timestamps.
+type timeSearch struct {
+	log       *Log
+	upTo      Offset
+	committed bool // upTo is a high watermark, and only committed records count
+}
+
+// bounds returns the range of offsets to search.
+func (q timeSearch) bounds() (start, end Offset) {
+	if q.committed {
+		q.upTo = q.log.Stable(q.upTo)
+	}
+	return q.log.FirstUndeletedOffset(), min(q.upTo, q.log.End())
+}
+
+// read is like [Log.Read], but hides aborted records if they do not count.
+func (q timeSearch) read(from, to Offset, maxBytes int) ([]byte, error) {
+	data, err := q.log.Read(from, to, maxBytes)
+	if q.committed && len(data) > 0 {
+		if data = q.log.HideAbortedAndMarkers(data); len(data) == 0 {
+			return nil, errSegmentChanged
+		}
+	}
+	return data, err
+}
+
+func (q timeSearch) offsetAt(t int64) (off Offset, ok bool, err error) {
 	for {
-		off, ok, err = l.findOffsetByTimestamp(t, upTo)
+		off, ok, err = q.findOffsetByTimestamp(t)
 		// Retry if segments were removed or replaced during the search.
 		if !errors.Is(err, ErrOutOfRange) && !errors.Is(err, errSegmentChanged) {
 			return off, ok, err
@@ -312,8 +349,9 @@ func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 	}
 }
 
-func (l *Log) findOffsetByTimestamp(t int64, upTo Offset) (Offset, bool, error) {
-	start, end := l.FirstUndeletedOffset(), min(upTo, l.End())
+func (q timeSearch) findOffsetByTimestamp(t int64) (Offset, bool, error) {
+	l := q.log
+	start, end := q.bounds()
 	l.mu.Lock()
 	segments, closed := l.state.segments, l.state.closed
 	l.mu.Unlock()
@@ -335,7 +373,7 @@ func (l *Log) findOffsetByTimestamp(t int64, upTo Offset) (Offset, bool, error) 
 		if !found || to <= start {
 			continue
 		}
-		off, ok, err := l.scanForTimestamp(t, max(from, start), to)
+		off, ok, err := q.scanForTimestamp(t, max(from, start), to)
 		if err != nil || ok {
 			return off, ok, err
 		}
@@ -372,9 +410,9 @@ func (l *Log) segmentIndexes(s *segment) ([]offsetIndexEntry, []timeIndexEntry, 
 
 // scanForTimestamp returns the first record from offset from on whose timestamp is at least t,
 // searching the batches that end below to.
-func (l *Log) scanForTimestamp(t int64, from, to Offset) (Offset, bool, error) {
+func (q timeSearch) scanForTimestamp(t int64, from, to Offset) (Offset, bool, error) {
 	for from < to {
-		data, err := l.Read(from, to, seekReadSize)
+		data, err := q.read(from, to, seekReadSize)
 		if err != nil {
 			return 0, false, err
 		}
@@ -386,7 +424,7 @@ func (l *Log) scanForTimestamp(t int64, from, to Offset) (Offset, bool, error) {
 			if b, data, err = SplitBatch(data); err != nil {
 				return 0, false, err
 			}
-			if off, ok, err := b.findOffsetByTimestamp(l.cfg.Memory.decompressionBudget, t, from); err != nil || ok {
+			if off, ok, err := b.findOffsetByTimestamp(q.log.cfg.Memory.decompressionBudget, t, from); err != nil || ok {
 				return off, ok, err
 			}
 			from = b.Next()
@@ -398,7 +436,7 @@ func (l *Log) scanForTimestamp(t int64, from, to Offset) (Offset, bool, error) {
 // findOffsetByTimestamp returns the first record of b whose offset is at least from and whose
 // timestamp is at least t.
 func (b Batch) findOffsetByTimestamp(budget *decompressionBudget, t int64, from Offset) (off Offset, found bool, err error) {
-	if b.Count() == 0 || b.MaxTimestamp() < t {
+	if !b.hasData() || b.MaxTimestamp() < t {
 		return 0, false, nil
 	}
 	useAppendTime := b.Attributes()&attrLogAppendTime != 0 // every record has the batch's maximum timestamp

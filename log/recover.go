@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 )
 
 // A recoveryScanPosition is the position that the recovery scan has reached. When the scan ends, it
@@ -213,6 +214,12 @@ func (o *logOpener) finishReadOnlyOpen(t recoveryScanPosition) error {
 	if o.epochsErr == nil {
 		l.state.epochs = o.epochs
 	}
+	checkpoint := l.checkpoint.lastSlot
+	l.loadViewProducers = sync.OnceFunc(func() {
+		if o.rebuildProducers(checkpoint) != nil {
+			l.producers.markAllUndecided()
+		}
+	})
 	err := closeAll(l.checkpoint.detachFile())
 	l.checkpoint = nil
 	return err
@@ -362,6 +369,12 @@ func (o *logOpener) recoverProducers(checkpoint checkpointSlot) error {
 	if err := l.removeSnapshotsAfter(l.End()); err != nil {
 		return err
 	}
+	return o.rebuildProducers(checkpoint)
+}
+
+// rebuildProducers rebuilds the producer state, unless the log is known to have none.
+func (o *logOpener) rebuildProducers(checkpoint checkpointSlot) error {
+	l := o.log
 	switch {
 	case checkpoint.hasProducerState:
 		return l.rebuildProducerState(-1)

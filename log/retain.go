@@ -24,7 +24,7 @@ type Retention struct {
 
 // Expired returns the offset below which the retention policy allows records to be removed, for use
 // with [Log.DeleteBefore]. If nothing has expired, that is the start of the log. Records at or
-// above upTo never expire; for a replica, pass the high watermark.
+// above upTo never expire; for a replica, pass the stable offset.
 //
 // The result never covers the active segment. If that segment has expired too, roll is true: call
 // [Log.Roll] and then Expired again to remove it. Expired is safe for concurrent use.
@@ -224,7 +224,10 @@ func (l *Log) deleteBefore(off, first Offset) error {
 	if err := l.saveLogBounds(b); err != nil {
 		return err
 	}
-	return l.advanceStartOffset(off)
+	if err := l.advanceStartOffset(off); err != nil {
+		return err
+	}
+	return l.forgetAborted(0)
 }
 
 // hasSegmentBelowStart reports whether a full segment lies entirely below the start of the log.
@@ -323,7 +326,7 @@ type Excess struct {
 
 // Oldest selects the oldest segments across several logs, by maximum timestamp, until their total
 // size is at least bytes. It selects no records of logs[i] at or above upTo[i]; for a replica, pass
-// the high watermark. A log that cannot be read is skipped. Oldest is safe for concurrent use.
+// the stable offset. A log that cannot be read is skipped. Oldest is safe for concurrent use.
 //
 // Use it to free disk space when a [Space] that the logs share reports a [Space.Shortage].
 func Oldest(logs []*Log, upTo []Offset, bytes int64) []Excess {

@@ -54,10 +54,11 @@ const digestedBytesPerBatch = batchAttributesPos // bytes of each batch that bat
 // newSegmentDigest returns the digest of an empty segment.
 func newSegmentDigest() segmentDigest { return segmentDigest{maxTimestamp: noTimestamp} }
 
-// addBatch updates d with the next batch of the segment that starts at base.
+// addBatch updates d with the next batch of the segment that starts at base. It ignores the
+// timestamp of a marker, which would keep old records from expiring and defeat the time index.
 func (d *segmentDigest) addBatch(b Batch, base Offset) {
 	d.batchHeadersCRC = updateChecksum(d.batchHeadersCRC, b[:digestedBytesPerBatch])
-	if t := b.MaxTimestamp(); b.Count() > 0 && t > d.maxTimestamp {
+	if t := b.MaxTimestamp(); t > d.maxTimestamp && b.hasData() {
 		d.maxTimestamp, d.maxTimestampOffset = t, int32(min(b.Last()-base, math.MaxInt32))
 	}
 }

@@ -53,7 +53,11 @@ func WriteFile(fsys FS, name string, magic uint32, version uint16, payload []byt
 	if len(payload) > maxSmallFileSize {
 		return fmt.Errorf("log: %s: %d bytes are too many for one file", filepath.Base(name), len(payload))
 	}
-	b := encodeSmallFile(magic, version, payload)
+	return replaceFile(fsys, name, encodeSmallFile(magic, version, payload))
+}
+
+// replaceFile atomically and durably replaces the contents of a file with b.
+func replaceFile(fsys FS, name string, b []byte) error {
 	if m, ok := fsys.(*MemFS); ok && len(b) <= maxMemFSReplaceSize {
 		return m.Replace(name, b) // fast path with the same effect
 	}
@@ -112,6 +116,11 @@ func ReadFile(fsys FS, name string, magic uint32, version uint16) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	return decodeSmallFile(b, name, magic, version)
+}
+
+// decodeSmallFile returns the payload of b, the contents of the named small file.
+func decodeSmallFile(b []byte, name string, magic uint32, version uint16) ([]byte, error) {
 	bad := func(reason string) error {
 		return &CorruptError{File: filepath.Base(name), Offset: -1, Reason: reason}
 	}

@@ -3,6 +3,7 @@ package log
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"time"
 )
@@ -175,7 +176,18 @@ func (t *producerTable) describe(p *producerEntry) ProducerTransaction {
 func (l *Log) HasTransactions() bool { return l.hasTransactions() }
 
 func (l *Log) hasTransactions() bool {
+	if l.loadViewProducers != nil {
+		l.loadViewProducers()
+	}
 	return l.producers.sawTransaction.Load()
+}
+
+// markAllUndecided makes the empty table t report every transaction as undecided.
+func (t *producerTable) markAllUndecided() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.transactionsForUpdate().addUnconfirmed(transactionSpan{first: 0, marker: math.MaxInt64})
+	t.resolvedBelow = math.MaxInt64
 }
 
 // Stable returns the stable offset, below which every transaction is decided. That is the least of
@@ -201,6 +213,9 @@ func (l *Log) Stable(high Offset) Offset {
 // TransactionOf returns the state of a producer ID, or false if the log has none. It reflects all
 // appended batches, whether or not they are committed. It is safe for concurrent use.
 func (l *Log) TransactionOf(producerID int64) (ProducerTransaction, bool) {
+	if l.loadViewProducers != nil {
+		l.loadViewProducers()
+	}
 	t := l.producers
 	t.mu.Lock()
 	defer t.mu.Unlock()

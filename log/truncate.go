@@ -44,13 +44,26 @@ func (l *Log) Truncate(end Offset) error {
 		}
 	}
 	l.setEpochs(l.epochs().truncateEnd(end))
-	if l.epochsDirty {
-		if err := l.saveEpochs(); err != nil {
-			return err
-		}
+	if err := l.truncateProducers(end); err != nil {
+		return err
 	}
-	if !l.producers.truncateEnd(end) {
+	if l.epochsDirty {
+		return l.saveEpochs()
+	}
+	return nil
+}
+
+// truncateProducers makes the producer state reflect the log, which now ends at end.
+func (l *Log) truncateProducers(end Offset) error {
+	if l.producers.truncateEnd(end) {
+		return nil
+	}
+	if !l.hasTransactions() {
 		return l.rebuildProducerState(-1)
+	}
+	// The state must not outlive the markers that it reflects, or readers would see the wrong records.
+	if err := Patiently(func() error { return l.rebuildProducerState(-1) }); err != nil {
+		return l.failPermanently(err)
 	}
 	return nil
 }
@@ -296,15 +309,18 @@ func (l *Log) finishReset(old []*segment) error {
 	b := l.bounds
 	begin := emptyLogCheckpoint(b.startOffset)
 	begin.hasProducerState = b.startOffset > 0 // the producers of the records below start are unknown
-	if err := errors.Join(l.removeSegments(old), l.removeSnapshotsAfter(-1)); err != nil {
-		return err
-	}
 	fresh := newProducerTable()
 	if b.startOffset > 0 {
 		fresh.markMayMissProducers()
 	}
 	l.producers.replaceWith(fresh)
 	l.producers.truncateEnd(b.startOffset) // for the fields that outlive a rebuild
+	if err := errors.Join(l.removeSegments(old), l.removeSnapshotsAfter(-1)); err != nil {
+		return err
+	}
+	if err := ignoreNotExist(l.fsys.Remove(filepath.Join(l.dir, abortedFileName))); err != nil {
+		return err
+	}
 	if l.checkpoint == nil {
 		w, err := createCheckpoint(l.fsys, l.dir, begin, l.cfg.Now())
 		if err != nil {

@@ -15,8 +15,8 @@ type Report struct {
 	// Damage lists corrupt or missing records and corrupt metadata files, which would also make
 	// Open or a read fail.
 	Damage []*CorruptError
-	// Hints lists corrupt indexes, seals and producer snapshots. The log rebuilds these, so they
-	// cost time but lose no data.
+	// Hints lists corrupt indexes, seals, producer snapshots and lists of aborted transactions. The
+	// log rebuilds these, so they cost time but lose no data.
 	Hints []*CorruptError
 }
 
@@ -137,13 +137,33 @@ func (x *logInspection) listSidecarCorruption() ([]*CorruptError, error) {
 		seal := segment{path: s.sealFilePath()}
 		all = append(all, &CorruptError{File: seal.name(), At: 0, Offset: min(s.baseOffset, math.MaxInt64), Reason: reason})
 	}
+	snapshots, err := x.listSnapshotCorruption()
+	return append(all, snapshots...), err
+}
+
+// listSnapshotCorruption lists the corrupt producer snapshots, and the file of aborted transactions
+// if it does not match the newest intact one.
+func (x *logInspection) listSnapshotCorruption() (all []*CorruptError, err error) {
+	var newest *transactionState
 	for _, at := range x.producerSnapshotOffsets {
-		_, err := readProducerSnapshot(x.fsys, x.dir, at)
+		t, err := readProducerSnapshot(x.fsys, x.dir, at)
 		if bad, ok := errors.AsType[*CorruptError](err); ok {
 			all = append(all, bad)
 		} else if err != nil {
 			return nil, err
+		} else {
+			newest = t.transactions
 		}
+	}
+	if newest == nil || newest.aborted.end.count == 0 {
+		return all, nil
+	}
+	f, err := readAbortedFile(x.fsys, x.dir)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := f.entriesUpTo(newest.aborted.end); !ok {
+		all = append(all, &CorruptError{File: abortedFileName, Offset: -1, Reason: "missing, or does not match the producer snapshot"})
 	}
 	return all, nil
 }
