@@ -33,7 +33,8 @@
 //	   orphan when a newer epoch joins, or when the coordinator confirms that it owes no marker.
 //	T10 A deposed coordinator must not report an outdated verdict or refusal. So a response
 //	   waits for a record that was appended after the request arrived, if need be a barrier.
-//	   Only a successful Join is exempt, because T3 makes it safe.
+//	   Only a successful Join without Add is exempt, because T3 makes it safe. With Add, an outdated
+//	   success would let a producer write before the markers of its previous transaction.
 //
 // Kafka clients that predate KIP-890 keep their epoch from one transaction to the next. A late End
 // or batch of such a client can reach its next transaction, and no broker can tell (KAFKA-17754).

@@ -33,7 +33,7 @@ func (c *Coordinator) handleRequest(w waiter) {
 		response = c.handleInit(&r)
 	case JoinRequest:
 		response = c.handleJoin(&r)
-		needsBarrier = response != JoinResponse{Serial: c.serial}
+		needsBarrier = r.Add || response != JoinResponse{Serial: c.serial}
 	case EndRequest:
 		response, awaitMarkers = c.handleEnd(&r), r.AwaitMarkers
 	case AbortRequest:

@@ -1,0 +1,109 @@
+package txn
+
+import (
+	"encoding/hex"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+// A codecCase is a sample message, and a check that any message of its type survives encoding.
+type codecCase struct {
+	sample    []byte
+	roundTrip func(t *testing.T, b []byte)
+}
+
+func newCodecCase[M any, P interface {
+	*M
+	Encode(*wire.Writer)
+}](f *testing.F, sample M, decode func([]byte) (M, error)) codecCase {
+	encode := func(m M) []byte {
+		w := wire.NewWriter(nil)
+		P(&m).Encode(w)
+		return w.Bytes()
+	}
+	got, err := decode(encode(sample))
+	require.NoError(f, err)
+	require.Equal(f, sample, got)
+	return codecCase{encode(sample), func(t *testing.T, b []byte) {
+		if m, err := decode(b); err == nil {
+			again, err := decode(encode(m))
+			require.NoError(t, err)
+			require.Equal(t, m, again)
+		}
+	}}
+}
+
+func FuzzMessages(f *testing.F) {
+	id, both := Identity{1, 2}, []Participant{left, right}
+	cases := []codecCase{
+		newCodecCase(f, InitRequest{"n", alice, id, 3, "c", Home{4, alice, bob}}, DecodeInitRequest),
+		newCodecCase(f, InitResponse{3, "t", id}, DecodeInitResponse),
+		newCodecCase(f, JoinRequest{"n", id, true, both}, DecodeJoinRequest),
+		newCodecCase(f, JoinResponse{3, 4}, DecodeJoinResponse),
+		newCodecCase(f, EndRequest{"n", id, true, false, true}, DecodeEndRequest),
+		newCodecCase(f, EndResponse{3, id, Aborted}, DecodeEndResponse),
+		newCodecCase(f, AbortRequest{"n", 3}, DecodeAbortRequest),
+		newCodecCase(f, Response{3}, DecodeResponse),
+		newCodecCase(f, ResolveRequest{3, left}, DecodeResolveRequest),
+		newCodecCase(f, ResolveResponse{3, true}, DecodeResolveResponse),
+		newCodecCase(f, ListRequest{3, "n", true}, DecodeListRequest),
+		newCodecCase(f, ListResponse{3, []Info{{"n", id, "c", 4, 5, Decided, 6, Identity{7, 8}, Committed, 9, 10, both}}}, DecodeListResponse),
+		newCodecCase(f, ListResponse{0, make([]Info, 100)}, DecodeListResponse),
+		newCodecCase(f, MarkRequest{right, 3, log.Marker{ProducerID: 4, ProducerEpoch: 5, Serial: 6, Commit: true}}, DecodeMarkRequest),
+		newCodecCase(f, CommitRequest{"n", id, true, "g", "m", "i", 3, true, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
+	}
+	for i, c := range cases {
+		f.Add(uint8(i), c.sample)
+	}
+	f.Fuzz(func(t *testing.T, i uint8, b []byte) { cases[int(i)%len(cases)].roundTrip(t, b) })
+}
+
+var goldenRecords = [][2]string{
+	{"000e0000000074", "00010000000000000001020009000000000000000000000000000000000000000167"},
+	{"000d0000000074", "0001000000000000006400010100000000000000000000000000000000000004050000000000000000000000000000000600000000000000000000" +
+		"00000000000163000000070000018bcfe56800000000000000006400000100000000000000010200000000000000640000010000018bcfe56800"},
+}
+
+func TestRecordsMatchGoldenBytes(t *testing.T) {
+	d := newDriver(t, "t")
+	d.send(InitRequest{Owner: alice, TimeoutMs: 7, Client: "c", Home: Home{4, partition.UUID{5}, partition.UUID{6}}})
+	d.add(epoch(0), left, right)
+	d.send(EndRequest{Producer: epoch(0), Commit: true, Bump: true})
+	var got [][2]string
+	for _, rec := range []log.Record{d.stored[1], d.stored[3]} {
+		got = append(got, [2]string{hex.EncodeToString(rec.Key), hex.EncodeToString(rec.Value)})
+	}
+	require.Equal(t, goldenRecords, got)
+
+	newer := d.stored[3]
+	newer.Value[1]++
+	require.ErrorIs(t, NewCoordinator("t", Config{}).Load(newer), ErrRecord)
+}
+
+func FuzzRecords(f *testing.F) {
+	for _, rec := range goldenRecords {
+		key, _ := hex.DecodeString(rec[0])
+		value, _ := hex.DecodeString(rec[1])
+		f.Add(key, value)
+	}
+	f.Fuzz(func(t *testing.T, key, value []byte) {
+		name, ok := NameOfRecord(key)
+		if !ok {
+			return
+		}
+		c := NewCoordinator(name, Config{NewProducerID: func() int64 { return 1 }})
+		if err := c.Load(log.Record{Key: key, Value: value}); err != nil {
+			require.ErrorIs(t, err, ErrRecord)
+			return
+		}
+		c.Step(time.Unix(0, 0), Loaded{})
+		c.Step(time.Unix(1<<40, 0), Tick{})
+	})
+}
