@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -59,6 +60,8 @@ func formatResponse(response any) string {
 			return "empty"
 		}
 		return strings.TrimSpace(fmt.Sprintf("ok e%d v%d %s", r.Epoch, r.Assignment.Version, formatPartitionIDs(r.Assignment.Partitions)))
+	case txn.Response:
+		return formatCode(r.Code)
 	case offsets.CommitResponse:
 		if r.Code != partition.OK {
 			return formatCode(r.Code)

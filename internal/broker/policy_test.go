@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -115,6 +117,9 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		}
 		return checks
 	}
+	transact := func(id string) []samsa.Request {
+		return []samsa.Request{{Peer: testPeer, Operation: samsa.OpTransact, Transaction: id}}
+	}
 	const denied = partition.Denied
 	var (
 		unknown      = partition.ID{Topic: partition.UUID{7}}
@@ -178,6 +183,14 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"Load", 67, &partition.LoadRequest{ID: rides}, on("", "", samsa.OpOperate), &partition.LoadResponse{Code: denied, Text: "no rights"}, 0},
 		{"CommitRestored", 68, &offsets.RestoreRequest{Mark: "m"}, on("", "", samsa.OpOperate), &offsets.CommitResponse{Code: denied}, 0},
 		{"FinishRestore", 69, &partition.FinishRestoreRequest{Mark: "m"}, on("", "", samsa.OpOperate), changeDenied, 0},
+		{"InitTransactions", 71, &txn.InitRequest{Name: "t"}, transact("t"), &txn.InitResponse{Code: denied}, 0},
+		{"InitTransactions with a random ID", 71, &txn.InitRequest{Name: txn.RandomNamePrefix + "t"}, transact(""), &txn.InitResponse{Code: denied}, 0},
+		{"JoinTransaction", 72, &txn.JoinRequest{Name: "t"}, transact("t"), &txn.JoinResponse{Code: denied}, 0},
+		{"CommitInTransaction", 73, &txn.CommitRequest{Name: "t", Group: "g"}, append(on("", "g", samsa.OpJoin), transact("t")...), &txn.Response{Code: denied}, 0},
+		{"EndTransaction", 74, &txn.EndRequest{Name: "t"}, transact("t"), &txn.EndResponse{Code: denied}, 0},
+		{"ListTransactions", 75, &txn.ListRequest{}, on("", "", samsa.OpDescribe), &txn.ListResponse{Code: denied}, 0},
+		{"ListTransactions of one ID", 75, &txn.ListRequest{Name: "t"}, append(on("", "", samsa.OpDescribe), transact("t")...), &txn.ListResponse{Code: denied}, 0},
+		{"AbortTransaction", 76, &txn.AbortRequest{Name: "t"}, on("", "", samsa.OpOperate), &txn.Response{Code: denied}, 0},
 		{"Resize, only the plan", 59, &partition.ResizeRequest{Drain: 2, ValidateOnly: true}, on("", "", samsa.OpDescribe), changeDenied, 0},
 	}
 }
@@ -195,8 +208,38 @@ func forEachCase(t *testing.T, test func(*testing.T, *testBroker, authorizationC
 	}
 }
 
+var brokerOnlyKinds = map[string]transport.Kind{"EnableTransactions": 77, "MarkTransaction": 78, "ResolveTransaction": 79}
+
+func TestClientWithAllRightsCannotSendRequestsOfBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openBroker(t)
+		b.allow = func(samsa.Request) bool { return true }
+		for _, kind := range brokerOnlyKinds {
+			_, _, err := b.call(t, "", transport.Frame{Kind: kind})
+			require.ErrorContains(t, err, "are for brokers")
+		}
+	})
+}
+
+func TestTransactionNeedsTheRightsOfItsParticipantsToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openBroker(t)
+		rides := b.createTopic(t, "rides")
+		b.allow = func(req samsa.Request) bool { return req.Operation == samsa.OpTransact }
+		for _, p := range []txn.Participant{{Partition: rides}, {Group: "g"}} {
+			resp, _, err := b.call(t, "", protocol.JoinTransaction.RequestFrame(txn.JoinRequest{Name: "t", Participants: []txn.Participant{p}}))
+			require.NoError(t, err)
+			require.Equal(t, encode(&txn.JoinResponse{Code: partition.Denied}), resp.Head)
+		}
+		b.allow = func(req samsa.Request) bool { return req.Operation == samsa.OpWrite }
+		resp, _, err := b.call(t, "", protocol.Produce.RequestFrame(partition.ProduceRequest{ID: rides, Transaction: "t"}))
+		require.NoError(t, err)
+		require.Equal(t, encode(&partition.ProduceResponse{Code: partition.Denied}), resp.Head)
+	})
+}
+
 func TestAuthorizationTestsCoverEveryRequestKind(t *testing.T) {
-	kinds := make(map[string]transport.Kind)
+	kinds := maps.Clone(brokerOnlyKinds)
 	for _, c := range authorizationCases(partition.ID{}, partition.ID{}) {
 		method, _, _ := strings.Cut(c.name, " ")
 		kinds[method] = c.kind
