@@ -58,7 +58,8 @@ type Consumer struct {
 	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
 	membership             membership
 	subscription           subscription
-	lostMidway             map[TopicPartition]bool // nil unless the consumer has a transactor; see noteRemoval
+	transactor             *TransactionalOffsets   // nil unless a transactor commits the offsets
+	lostMidway             map[TopicPartition]bool // see noteRemoval
 
 	externalStoreOutage externalStoreOutage // errors of Config.External; not guarded by mu
 

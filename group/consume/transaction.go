@@ -9,7 +9,7 @@ import (
 )
 
 // TransactionalOffsets lets a transactor commit a consumer's offsets, and rewind the consumer after
-// an abort. Its methods must not be called concurrently.
+// an abort. Its state is guarded by the consumer's mu.
 type TransactionalOffsets struct {
 	c       *Consumer
 	pending []pendingCommit // in the transaction whose verdict is not known yet
@@ -26,28 +26,31 @@ func (c *Consumer) TransactionalOffsets() (*TransactionalOffsets, error) {
 		return nil, errors.New("the Consumer would commit outside the transactions; set ConsumerConfig.Manual")
 	case c.cfg.External != nil:
 		return nil, errors.New("the Consumer has ExternalOffsets, which a transaction cannot commit")
-	case c.lostMidway != nil:
+	case c.transactor != nil:
 		return nil, errors.New("the Consumer belongs to another Transactor; close that first")
 	}
-	c.lostMidway = make(map[TopicPartition]bool)
-	return &TransactionalOffsets{c: c}, nil
+	c.transactor = &TransactionalOffsets{c: c}
+	return c.transactor, nil
 }
 
-// Release lets another transactor use the consumer. It may be called concurrently with the other
-// methods.
+// Release lets another transactor use the consumer.
 func (o *TransactionalOffsets) Release() {
 	o.c.mu.Lock()
 	defer o.c.mu.Unlock()
-	o.c.lostMidway = nil
+	o.c.transactor = nil
 }
 
 // noteRemoval remembers a partition that is removed while some of its delivered records are not
 // committed. The next owner gets those again, so their output must not be committed here, even if
 // the partition has come back by then. The caller must hold mu.
 func (c *Consumer) noteRemoval(p *partitionState) {
-	if c.lostMidway != nil && p.progress.hasUncommittedRecords() {
-		c.lostMidway[p.name] = true
+	if !c.cfg.Manual || !p.progress.hasUncommittedRecords() {
+		return
 	}
+	if c.lostMidway == nil {
+		c.lostMidway = make(map[TopicPartition]bool)
+	}
+	c.lostMidway[p.name] = true
 }
 
 func errLostMidway(tp TopicPartition) error {
@@ -148,11 +151,15 @@ func (o *TransactionalOffsets) Aborted() {
 	clear(o.c.lostMidway)
 }
 
-// Rewind makes the consumer deliver again all records that are neither committed nor prepared.
+// Rewind makes the consumer deliver again all records that are neither committed nor prepared. It
+// does nothing once another transactor uses the consumer.
 func (o *TransactionalOffsets) Rewind() {
 	c := o.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.transactor != nil && c.transactor != o {
+		return
+	}
 	prepared := make(map[*partitionState]offsetEpoch, len(o.pending))
 	for _, pc := range o.pending {
 		prepared[pc.partition] = pc.position

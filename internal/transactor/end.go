@@ -85,7 +85,7 @@ func (t *Transactor) commit(ctx context.Context) error {
 		}
 		return nil
 	case forgotten:
-		if offsets != nil && !t.cfg.ManualOffsets {
+		if t.rewindsConsumer() {
 			offsets.Reload()
 		}
 		return fmt.Errorf("commit: %w, and the coordinator no longer knows it: %w", produce.ErrOutcomeUnknown, err)

@@ -117,7 +117,9 @@ func (t *Transactor) Resolve(ctx context.Context) error {
 
 // Do runs a transaction. See samsa.Transactor.Do.
 func (t *Transactor) Do(ctx context.Context, fn func(*Tx) error) error {
-	return t.exclusively(ctx, func(ctx context.Context) error {
+	started := false
+	err := t.exclusively(ctx, func(ctx context.Context) error {
+		started = true
 		committed := false
 		defer func() { // also after a panic
 			if !committed {
@@ -132,6 +134,10 @@ func (t *Transactor) Do(ctx context.Context, fn func(*Tx) error) error {
 		committed = t.outcome == nil
 		return t.outcome
 	})
+	if !started && errors.Is(err, errClosed) && t.rewindsConsumer() {
+		t.cfg.Offsets.Rewind() // another transactor may take over the consumer
+	}
+	return err
 }
 
 // resolvePrevious learns the outcome of a transaction that is in doubt. It returns an error if the
@@ -155,6 +161,8 @@ func (t *Transactor) resolvePrevious(ctx context.Context) error {
 	return nil
 }
 
+func (t *Transactor) rewindsConsumer() bool { return t.cfg.Offsets != nil && !t.cfg.ManualOffsets }
+
 // rewind makes the consumer deliver the records of a failed transaction again.
 func (t *Transactor) rewind() {
 	if t.cfg.Offsets == nil {
@@ -163,7 +171,7 @@ func (t *Transactor) rewind() {
 	if !t.inDoubt {
 		t.cfg.Offsets.Aborted()
 	}
-	if !t.cfg.ManualOffsets {
+	if t.rewindsConsumer() {
 		t.cfg.Offsets.Rewind()
 	}
 }
@@ -221,6 +229,9 @@ func (t *Transactor) Close(ctx context.Context) {
 	}
 	t.cancel()
 	_ = t.cfg.Producer.Close(t.ctx) // the records of a running transaction fail
+	if t.rewindsConsumer() {
+		t.cfg.Offsets.Reload() // if a transaction is in doubt, nobody will learn its verdict
+	}
 	if t.cfg.Offsets != nil {
 		t.cfg.Offsets.Release()
 	}
