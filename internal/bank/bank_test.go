@@ -1,0 +1,230 @@
+package bank
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
+)
+
+var (
+	kills     = flag.Int("kills", 0, "number of kills and pauses for each kind of worker")
+	firstSeed = flag.Uint64("first", 1, "first seed")
+)
+
+const (
+	coins        = 24
+	workers      = 3
+	killsPerSeed = 50
+)
+
+func TestMain(m *testing.M) { sample.RunOnOneThread(m) }
+
+func TestBankWithTransactor(t *testing.T) { runSeeds(t, useTransactor) }
+
+func runSeeds(t *testing.T, p program) {
+	left := *kills
+	if left == 0 {
+		left = sample.Of(100)
+	}
+	for seed := *firstSeed; left > 0 && !t.Failed(); seed, left = seed+1, left-killsPerSeed {
+		synctest.Test(t, func(t *testing.T) { run(t, seed, min(left, killsPerSeed), p) })
+	}
+}
+
+// errorsFail fails a test if a broker logs an error about a transaction. No data is lost here, so rule
+// T9 must never apply.
+type errorsFail struct {
+	slog.Handler
+	t *testing.T
+}
+
+func newLogger(t *testing.T) *slog.Logger { return slog.New(errorsFail{slog.DiscardHandler, t}) }
+
+func (h errorsFail) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelError
+}
+func (h errorsFail) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+func (h errorsFail) Handle(_ context.Context, r slog.Record) error {
+	if strings.Contains(r.Message, "transaction") {
+		h.t.Errorf("a broker has logged: %s", r.Message)
+	}
+	return nil
+}
+
+type bank struct {
+	*cluster
+	seed        uint64
+	program     program
+	client      *samsa.Client // its process never fails
+	processes   [workers]process
+	running     sync.WaitGroup
+	lastAttempt atomic.Int64
+
+	mu        sync.Mutex
+	committed map[int64]bool // the reported outcomes, by attempt
+	audited   []move         // the ledger entries that a live reader has seen
+	latestHop [coins]int     // according to that reader
+}
+
+type process struct {
+	link *link
+	stop context.CancelFunc
+}
+
+func (b *bank) violates(rule, format string, args ...any) {
+	b.t.Errorf("seed %d violates %s: %s", b.seed, rule, fmt.Sprintf(format, args...))
+}
+
+func (b *bank) report(attempt int64, committed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.committed[attempt] = committed
+}
+
+func run(t *testing.T, seed uint64, faults int, p program) {
+	b := &bank{cluster: startCluster(t, &dice{rand: rand.New(rand.NewPCG(seed, 0))}), seed: seed, program: p, committed: map[int64]bool{}}
+	defer b.close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+	defer cancel()
+	var err error
+	b.client, err = b.dial(ctx, &link{cluster: b.cluster})
+	require.NoError(t, err)
+	defer b.client.Close()
+	b.mint(ctx)
+	stopAudit := b.audit(ctx)
+	for i := range b.processes {
+		b.startWorker(ctx, i)
+	}
+
+	b.flaky.Store(true)
+	plan := &dice{rand: rand.New(rand.NewPCG(seed, 1))}
+	for range faults {
+		time.Sleep(plan.upTo(2 * time.Second))
+		b.injectFault(ctx, plan)
+	}
+	b.flaky.Store(false)
+	b.awaitProgress()
+	for _, p := range b.processes {
+		p.stop()
+	}
+	b.running.Wait()
+	time.Sleep(15 * time.Second) // longer than any transaction's timeout
+	stopAudit()
+	b.check(ctx)
+}
+
+func (b *bank) mint(ctx context.Context) {
+	for _, name := range append(accounts[:len(accounts):len(accounts)], ledgerTopic) {
+		require.NoError(b.t, b.client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 2, Replicas: 3}))
+	}
+	producer, err := b.client.NewProducer(samsa.ProducerConfig{})
+	require.NoError(b.t, err)
+	for coin := range coins {
+		producer.SendAsync(ctx, move{coin: coin}.record(accounts[0], fmt.Sprint(coin)), nil)
+	}
+	require.NoError(b.t, producer.Close())
+}
+
+// audit reads the ledger while it is being written.
+func (b *bank) audit(ctx context.Context) (stop func()) {
+	consumer, err := b.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{ledgerTopic}, AllPartitions: true})
+	require.NoError(b.t, err)
+	ctx, cancel := context.WithCancel(ctx)
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		for rec, err := range consumer.Records(ctx) {
+			if err != nil {
+				b.violates("stalled", "the auditor has failed: %v", err)
+				return
+			}
+			m := parseMove(rec)
+			b.mu.Lock()
+			b.audited, b.latestHop[m.coin] = append(b.audited, m), max(b.latestHop[m.coin], m.hop)
+			b.mu.Unlock()
+		}
+	})
+	return func() { cancel(); reading.Wait() }
+}
+
+func (b *bank) startWorker(ctx context.Context, i int) {
+	ctx, stop := context.WithCancel(ctx)
+	l := &link{cluster: b.cluster}
+	b.processes[i] = process{l, stop}
+	b.running.Go(func() {
+		client, err := b.dial(ctx, l)
+		if err == nil {
+			defer client.Close()
+			err = b.program(ctx, &worker{b, l, client})
+		}
+		if ctx.Err() == nil {
+			b.violates("stalled", "a worker has stopped: %v", err)
+		}
+	})
+}
+
+func (b *bank) injectFault(ctx context.Context, plan *dice) {
+	broker, p := plan.intN(len(b.brokers)), plan.intN(workers)
+	switch duration := plan.upTo(7 * time.Second); plan.intN(16) {
+	case 0, 1, 2:
+		b.kill(plan.intN(2) == 0, broker)
+		time.Sleep(duration / 2)
+		b.start(broker)
+	case 3:
+		b.kill(true, 0, 1, 2)
+		for i := range b.brokers {
+			b.start(i)
+		}
+	case 4, 5:
+		b.network.Pause(b.addr(broker))
+		time.Sleep(duration)
+		b.network.Resume(b.addr(broker))
+	case 6:
+		b.isolate(broker)
+		time.Sleep(duration)
+		b.network.Heal()
+	case 7, 8, 9, 10:
+		b.processes[p].stop()
+		b.processes[p].link.dead.Store(true)
+		b.startWorker(ctx, p)
+	case 11: // a deployment
+		b.processes[p].stop()
+		b.startWorker(ctx, p)
+	default:
+		b.processes[p].link.pausedUntil.Store(time.Now().Add(duration).UnixNano())
+	}
+}
+
+// awaitProgress waits until every coin has moved twice more.
+func (b *bank) awaitProgress() {
+	hops := func() [coins]int {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return b.latestHop
+	}
+	before, deadline := hops(), time.Now().Add(2*time.Minute)
+	for coin := 0; coin < coins; {
+		switch {
+		case hops()[coin] >= before[coin]+2:
+			coin++
+		case time.Now().After(deadline):
+			b.violates("stalled", "coin %d has not moved since hop %d", coin, hops()[coin])
+			return
+		default:
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
