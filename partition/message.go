@@ -156,7 +156,7 @@ type (
 		ID   ID
 		Time int64
 
-		// Uncommitted searches all records below the high watermark, including markers. Otherwise only
+		// Uncommitted searches all records below the high watermark, even aborted ones. Otherwise only
 		// the records that a [ReadRequest] would return are found.
 		Uncommitted bool
 	}

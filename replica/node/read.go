@@ -86,7 +86,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 	}
 	if req.FindNext && resp.Code == partition.OK {
 		// After a failed read, the caller falls back to From. Readers report the damage.
-		if next, err := r.NextVisible(ctx, req.From, resp.Stable()); err == nil && r.Role() == role {
+		if next, err := r.NextVisible(req.From, resp.Stable()); err == nil && r.Role() == role {
 			resp.Next, resp.NextKnown = min(next, resp.HighWatermark), true
 		}
 	}
@@ -104,27 +104,27 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 
 // HandleFindTime returns the offset of the first committed record at or after a time.
 func (n *Node) HandleFindTime(ctx context.Context, req partition.FindTimeRequest) partition.FindTimeResponse {
-	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(r *Replica, upTo log.Offset) (log.Offset, bool, error) {
+	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(l *log.Log, upTo log.Offset) (log.Offset, bool, error) {
 		if req.Uncommitted {
-			return r.Log.OffsetAt(req.Time, upTo)
+			return l.OffsetAt(req.Time, upTo)
 		}
-		return r.FindVisibleAt(ctx, req.Time, upTo)
+		return l.CommittedOffsetAt(req.Time, upTo)
 	})
 }
 
 // HandleFindMaxTime returns the offset of the first committed record with the greatest timestamp.
 func (n *Node) HandleFindMaxTime(ctx context.Context, req partition.FindMaxTimeRequest) partition.FindTimeResponse {
-	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(r *Replica, upTo log.Offset) (log.Offset, bool, error) {
+	return n.findCommittedRecord(ctx, req.ID, req.Uncommitted, func(l *log.Log, upTo log.Offset) (log.Offset, bool, error) {
 		if req.Uncommitted {
-			return r.Log.OffsetOfMaxTimestamp(upTo)
+			return l.OffsetOfMaxTimestamp(upTo)
 		}
-		return r.FindVisibleMax(ctx, upTo)
+		return l.CommittedOffsetOfMaxTimestamp(upTo)
 	})
 }
 
 // findCommittedRecord searches the log of a partition that this broker leads, up to its stable
 // offset, or with uncommitted its high watermark.
-func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, uncommitted bool, search func(r *Replica, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
+func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, uncommitted bool, search func(l *log.Log, upTo log.Offset) (log.Offset, bool, error)) partition.FindTimeResponse {
 	r, role, code := n.servingReplica(ctx, id, log.NoEpoch)
 	epoch, leader := n.leaderOf(id)
 	resp := partition.FindTimeResponse{Code: code, Epoch: epoch, Leader: leader}
@@ -139,12 +139,10 @@ func (n *Node) findCommittedRecord(ctx context.Context, id partition.ID, uncommi
 	if !uncommitted {
 		resp.Offset = r.StableOffset()
 	}
-	off, found, err := search(r, resp.Offset)
+	off, found, err := search(r.Log, resp.Offset)
 	switch {
 	case r.Role() != role: // as a follower, the replica may have truncated its log
 		resp.Code = partition.NotLeader
-	case err != nil && ctx.Err() != nil:
-		resp.Code = partition.NotAvailable
 	case err != nil:
 		resp.Code = r.ReadFault(r.Log.Start(), err)
 	case found:
