@@ -158,6 +158,7 @@ type testCluster struct {
 	brokers          map[partition.BrokerID]*testBroker
 	brokerStartCount byte
 	configOverrides  []func(*Config)
+	coordinator      fakeCoordinator
 }
 
 type testBroker struct {
@@ -227,6 +228,7 @@ func (c *testCluster) runNode(id partition.BrokerID, n *Node) {
 	})
 	require.NoError(c.t, err)
 	n.Attach(testPeers{m.endpoint, &m.responseLink}, fakeVoter{c.quorum, id})
+	n.AttachTransactions(&c.coordinator)
 	c.quorum.addNode(id, n)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
