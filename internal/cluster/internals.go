@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -33,6 +35,21 @@ var setRecordTopicID func(record any, id partition.UUID)
 // [RegisterClientInternals].
 func RegisterRecordInternals(f func(record any, id partition.UUID)) struct{} {
 	setRecordTopicID = f
+	return struct{}{}
+}
+
+// ValidateRecord returns the error with which a *samsa.Producer would reject a *samsa.Record for its topic
+// or content. Package handle uses it for records that it sends later.
+func ValidateRecord(ctx context.Context, producer, record any) error {
+	return validateRecord(ctx, producer, record)
+}
+
+var validateRecord func(ctx context.Context, producer, record any) error
+
+// RegisterRecordValidator installs the implementation of [ValidateRecord], in the same way as
+// [RegisterClientInternals].
+func RegisterRecordValidator(f func(ctx context.Context, producer, record any) error) struct{} {
+	validateRecord = f
 	return struct{}{}
 }
 

@@ -210,6 +210,20 @@ func (p *Producer) Close(ctx context.Context) error {
 	return err
 }
 
+// Validate returns the error with which Send would reject a record for its topic or content. Like Send,
+// it waits for a missing topic.
+func (p *Producer) Validate(ctx context.Context, rec Record) error {
+	rec.Timestamp = p.clock.timestamp(rec.Timestamp)
+	q, err := p.queueForRecord(ctx, &rec, waitRemainingDeliveryTimeout)
+	if err != nil {
+		return err
+	}
+	if err := p.validateRecord(q, &rec, recordSize(&rec)); err != nil {
+		return q.wrapError(err)
+	}
+	return nil
+}
+
 // validateAndReserveMemory validates a record and reserves buffer space for it. It returns the
 // record's size.
 func (p *Producer) validateAndReserveMemory(ctx context.Context, q *partitionQueue, rec *Record) (int, error) {
