@@ -23,12 +23,13 @@ type attemptResult struct {
 	deadLetterReason Reason        // why the failure is permanent; empty if a retry may succeed
 	postponed        bool          // the attempt does not count toward Config.Attempts
 	retryDelay       time.Duration // delay before the next attempt
+	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch
 
 	forwardedToOtherMember bool // the dead letter was moved to a forward topic; no handler was called
 }
 
 // resultNotStarted is the result of an attempt that was canceled while waiting for the isolation
-// lock.
+// lock, or whose output had to be discarded through no fault of its own.
 var resultNotStarted = attemptResult{failed: true, postponed: true}
 
 const (
@@ -88,6 +89,9 @@ func (r *runner) runCrashSuspectAlone(s *partitionState, it *window.Item) (next 
 		return r.finishAttempt(s, it, resultNotStarted)
 	}
 	commit := func() {
+		r.mu.Lock()
+		r.awaitOutput(baseCommitTimeout, s)
+		r.mu.Unlock()
 		if err := r.commitPositions(s.ctx, s); err != nil {
 			r.cfg.Logger.Debug("commit of an isolated attempt failed", "topic", s.tp.Topic, "partition", s.tp.Partition, "error", err)
 		}
@@ -134,15 +138,18 @@ func (r *runner) resultWithoutHandler(s *partitionState, it *window.Item) (res a
 
 // callHandler calls the handler and converts a panic into a failed result.
 func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptResult) {
+	ctx := &attemptContext{Context: s.ctx, rec: &it.Record, attempt: it.Attempt, runner: r}
 	defer func() {
+		output := ctx.output.end()
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
 			res = r.attemptResultFromError(it, err)
 			r.logPanic(it, err)
+		} else if !res.failed {
+			res.output = output
 		}
 	}()
 	defer s.counters.startTimer()()
-	ctx := &attemptContext{s.ctx, &it.Record, it.Attempt}
 	return r.attemptResultFromError(it, r.handlers.single(ctx, it.Record))
 }
 
@@ -161,7 +168,16 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
+	if res.output != nil && !r.acceptOutput(res.output, attempt{partition: s, item: it}) {
+		res = resultNotStarted
+	}
 	r.applyResult(s, it, res, letter, written, now)
+	return r.releaseWorker(now)
+}
+
+// releaseWorker ends a handler call, and starts further attempts. The caller must hold r.mu, and run the
+// first of those, which it returns.
+func (r *runner) releaseWorker(now time.Time) (next attempt) {
 	r.busyWorkers--
 	next = r.nextAttempt(now)
 	r.dispatchToWorkers(now)

@@ -16,7 +16,7 @@ import (
 //
 // The records may come from different topics and partitions, but no two of them have the same key in
 // the same partition. The context is canceled when one of the results can no longer be committed, and
-// [Current] returns the first record.
+// [Current] returns the first record. Output from [Send] belongs to the whole batch.
 type BatchFunc func(ctx context.Context, recs []samsa.Record) error
 
 // Results holds the result of each record of a batch, in the same order. A nil entry means that the
@@ -77,7 +77,7 @@ func (c *Config) batchLimit(attempt int) int {
 // fillBatch starts the attempts that can share a call with first. The caller must hold r.mu.
 func (r *runner) fillBatch(first attempt, now time.Time) (batch []attempt) {
 	batch = append(batch, first)
-	for limit := r.cfg.batchLimit(first.item.Attempt); len(batch) < limit && r.runQueue.head != nil; {
+	for limit := min(r.cfg.batchLimit(first.item.Attempt), r.maxBatchSize); len(batch) < limit && r.runQueue.head != nil; {
 		s := r.runQueue.head
 		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(number) <= len(batch)) {
 			break
@@ -126,15 +126,52 @@ func (r *runner) runBatch(batch []attempt) (next attempt) {
 			go r.work(finish())
 		}
 	}()
-	for k, res := range r.callBatchHandler(handled) {
+	handlerResults, output := r.callBatchHandler(handled)
+	returned = true
+	if output != nil {
+		for i, a := range batch {
+			if !slices.Contains(indexes, i) {
+				r.finishAttemptInBatch(a.partition, a.item, results[i])
+			}
+		}
+		return r.finishBatchWithOutput(handled, handlerResults, output)
+	}
+	for k, res := range handlerResults {
 		results[indexes[k]] = res
 	}
-	returned = true
 	return finish()
 }
 
+// finishBatchWithOutput applies the results of a handler call that has used Send, and returns the worker's
+// next attempt. Its records are completed together, or not at all.
+func (r *runner) finishBatchWithOutput(batch []attempt, results []attemptResult, output *outputChunk) (next attempt) {
+	var succeeded []attempt
+	for i, a := range batch {
+		if results[i].failed {
+			r.finishAttemptInBatch(a.partition, a.item, results[i])
+		} else {
+			succeeded = append(succeeded, a)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	res, now := resultNotStarted, time.Now()
+	switch {
+	case len(succeeded) == len(batch):
+		if r.maxBatchSize = min(r.maxBatchSize+1, r.cfg.BatchSize); r.acceptOutput(output, batch...) {
+			res = attemptResult{}
+		}
+	case len(succeeded) > 0: // if failures are frequent, only a smaller batch can succeed
+		r.maxBatchSize = min(r.maxBatchSize, len(batch)/2)
+	}
+	for _, a := range succeeded {
+		r.applyResult(a.partition, a.item, res, nil, false, now)
+	}
+	return r.releaseWorker(now)
+}
+
 // callBatchHandler calls the handler, and converts a panic into failed results.
-func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult) {
+func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult, output *outputChunk) {
 	ctx, cancel := context.WithCancel(r.handlerCtx)
 	defer cancel()
 	recs, partitions := make([]samsa.Record, len(batch)), make(map[*partitionState]bool)
@@ -154,7 +191,9 @@ func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult) {
 		}
 	}
 	first := batch[0]
+	call := &attemptContext{Context: ctx, rec: &first.item.Record, attempt: first.item.Attempt, runner: r}
 	defer func() {
+		output = call.output.end()
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
 			convert(err)
@@ -162,6 +201,6 @@ func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult) {
 		}
 	}()
 	defer first.partition.counters.startTimer()()
-	convert(r.handlers.batch(&attemptContext{ctx, &first.item.Record, first.item.Attempt}, recs))
-	return results
+	convert(r.handlers.batch(call, recs))
+	return results, nil // the deferred function sets output
 }

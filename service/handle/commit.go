@@ -47,8 +47,8 @@ type pendingCommit struct {
 }
 
 // commitPositions commits the changed positions of the given partitions, or of all partitions if
-// none are given. It reads the positions only after acquiring commitLock, so an older position
-// never overwrites a newer one.
+// none are given. It leaves those with uncommitted output to the outputCommitter. It reads the
+// positions only after acquiring commitLock, so an older position never overwrites a newer one.
 func (r *runner) commitPositions(ctx context.Context, states ...*partitionState) error {
 	r.commitLock <- struct{}{}
 	defer func() { <-r.commitLock }()
@@ -101,7 +101,7 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 	r.skipOffsetsWithoutRecords()
 	now := time.Now()
 	for _, s := range states {
-		if s.noLongerAssigned || s.wait.restoring || s.committedPositionVersion == s.window.Version() {
+		if s.noLongerAssigned || s.wait.restoring || s.hasUncommittedOutput() || s.committedPositionVersion == s.window.Version() {
 			continue
 		}
 		r.moveWaitingRecords(s, now, false)
@@ -193,21 +193,37 @@ func (r *runner) skipOffsetsWithoutRecords() {
 
 // sendCommit sends one commit request. If the request is for a single partition that this member no
 // longer owns, it drops the partition, because OnLost does not report partitions that are lost
-// while OnAssigned is running.
+// while OnAssigned is running. The caller must hold commitLock.
 func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	positions := make([]samsa.Position, len(pending))
+	r.mu.Lock()
 	for i, d := range pending {
-		positions[i] = d.position
+		// The consumer's retries must end with the partition. If it comes back, they would overwrite the
+		// commits of its owners in between.
+		if positions[i], d.partition.cancelCommit = d.position, cancel; d.partition.noLongerAssigned {
+			cancel(samsa.ErrNotAssigned)
+		}
 	}
+	r.mu.Unlock()
 	err := r.consumer.CommitAt(ctx, positions...)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, samsa.ErrNotAssigned) {
+		err = cause
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, d := range pending {
+		if d.partition.cancelCommit, d.partition.unconfirmedCommit = nil, nil; err != nil {
+			d.partition.unconfirmedCommit = new(d)
+		}
+	}
 	switch {
 	case err == nil:
 		for _, d := range pending {
 			d.partition.committedPositionVersion, d.partition.committedOffset = d.positionVersion, d.position.Offset
 		}
-	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned):
+	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned) && !pending[0].partition.noLongerAssigned:
 		r.dropPartition(pending[0].partition)
 	}
 	return err

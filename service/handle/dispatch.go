@@ -49,7 +49,7 @@ func (r *runner) dispatchToWorkers(now time.Time) {
 // nextAttempt starts an attempt, or a batch of them, if a worker is free. The caller must hold r.mu,
 // and must pass the result to a worker.
 func (r *runner) nextAttempt(now time.Time) attempt {
-	for r.busyWorkers < r.cfg.Workers && r.runQueue.head != nil && !r.stopping && r.rateAllows(now) {
+	for r.busyWorkers < r.cfg.Workers && r.runQueue.head != nil && !r.stopping && !r.outbox.pausesDispatch() && r.rateAllows(now) {
 		a := r.startFirstInQueue(now)
 		if a.item == nil {
 			continue

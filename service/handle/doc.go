@@ -14,7 +14,8 @@
 //	Permanent(err)        it becomes a dead letter immediately
 //	Later(d, err)         it is retried after d, and the attempt does not count
 //
-// [RunBatch] passes several records to each call, and a [Mux] dispatches them by topic and header.
+// [RunBatch] passes several records to each call, and a [Mux] dispatches them by topic and header. A
+// handler that writes records calls [Send], which commits them together with the group's progress.
 //
 // A record is called open from the time Run reads it until it is handled or becomes a dead letter.
 //
@@ -32,7 +33,8 @@
 //   - An outage of a downstream service produces few dead letters: in the time that the attempts of
 //     one record take, about 150 records of a partition make their last attempt and fail.
 //   - Open records take about 64 MiB of memory at most. Those in the wait topic take about 100 bytes
-//     each, for up to 1.2 million, and scheduled ones 32 MiB in all.
+//     each, for up to 1.2 million, and scheduled ones 32 MiB in all. No handler starts while 8 MiB of
+//     output wait for the next transaction.
 //   - Attempt counts and retry delays survive restarts and rebalances.
 //
 // # Duplicates
@@ -47,7 +49,8 @@
 //     the new owner's.
 //
 // Handlers should therefore be idempotent. For example, store the record's topic, partition and
-// offset together with its result.
+// offset together with its result. Output from [Send] needs no such care: however often a handler runs,
+// only the output of one successful attempt becomes visible.
 //
 // # Dead letters
 //

@@ -115,3 +115,40 @@ func ExampleRunBatch() {
 	}
 	// Output: 1 of 3 records failed: empty order
 }
+
+// The first attempt fails after it has sent its invoice. Readers see only the invoice of the second.
+func ExampleSend() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	client, producer, closeBroker := openShop(ctx)
+	defer closeBroker()
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "invoices"}); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := producer.Send(ctx, samsa.Record{Topic: "orders", Key: []byte("ann"), Value: []byte("a lamp")}); err != nil {
+		log.Fatal(err)
+	}
+
+	err := handle.Run(ctx, client, handle.Config{Group: "billing", Topics: []string{"orders"}}, func(ctx context.Context, order samsa.Record) error {
+		_, attempt := handle.Current(ctx)
+		invoice := samsa.Record{Topic: "invoices", Key: order.Key, Value: fmt.Appendf(nil, "%s, attempt %d", order.Value, attempt)}
+		if err := handle.Send(ctx, invoice); err != nil {
+			return err
+		}
+		if attempt == 1 {
+			return errors.New("the tax service is busy")
+		}
+		stop() // Run commits the output before it returns
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for invoice, err := range client.Topic("invoices").Partition(0).Range(context.Background(), 0, -1) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s: %s\n", invoice.Key, invoice.Value)
+	}
+	// Output: ann: a lamp, attempt 2
+}

@@ -96,6 +96,8 @@ type attemptContext struct {
 	context.Context
 	rec     *samsa.Record
 	attempt int
+	runner  *runner
+	output  callOutput
 }
 
 func (c *attemptContext) Value(key any) any {

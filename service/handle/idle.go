@@ -44,6 +44,10 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 		state.Busy = "is stopping"
 	case r.runningAttempts > 0:
 		state.Busy = fmt.Sprintf("has %d calls in progress", r.runningAttempts)
+	case r.outbox.lastErr != nil:
+		state.Busy = fmt.Sprintf("has output that it failed to commit (%v)", r.outbox.lastErr)
+	case !r.outbox.isEmpty():
+		state.Busy = "has output to commit"
 	}
 	now := time.Now()
 	for _, s := range r.partitions {

@@ -33,6 +33,9 @@ type partitionState struct {
 	wakeupTimer              *time.Timer
 	wakeupAt                 time.Time // when wakeupTimer fires; zero if it does not
 	wait                     waitLogState
+	output                   outputState
+	cancelCommit             context.CancelCauseFunc // ends the running ordinary commit of the partition; nil if there is none
+	unconfirmedCommit        *pendingCommit          // the latest ordinary commit if it has failed, and so may yet take effect
 
 	lastError               string          // of the latest failed attempt, for the messages of package samsatest
 	unfinishedBytes         int             // total size of the unfinished records
@@ -66,31 +69,39 @@ func (r *runner) onAssigned(tps []samsa.TopicPartition) {
 	defer r.mu.Unlock()
 	r.jobBudget.Partitions = len(r.partitions) + len(positions)
 	for _, pos := range positions {
-		start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
-		switch {
-		case r.isRequeueTopic(pos.Topic) && r.wouldSkipRequeuedDeadLetters(pos):
-			// Finished dead letters are deleted, so the log starts at the first unfinished one. The
-			// position is committed for the sake of members from earlier releases, which would
-			// otherwise apply Start.
-			if r.consumer.Seek(pos.TopicPartition, 0) == nil { // Seek fails only if the partition is being lost
-				r.addPartition(start).committedPositionVersion = -1
-			}
-		case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
-			// Force a commit. Without one, the partition would show no lag while the group has no
-			// members.
-			r.addPartition(start).committedPositionVersion = -1
-		default:
-			r.addPartition(pos)
-		}
-		_, hasWaitTopic := slices.BinarySearch(existing, topics.WaitTopic(r.cfg.Group, pos.Topic))
-		if s := r.partitions[pos.TopicPartition]; s != nil && (hasWaitTopic || s.wait.takeover.Checkpoint != nil) {
-			r.beginRestore(s)
-		}
+		r.takeOver(pos, existing)
 	}
 	select {
 	case r.maintenanceTrigger <- struct{}{}:
 	default:
 	}
+}
+
+// takeOver starts on a partition at the group's committed position, given the sorted names of all topics. It
+// may return nil if the partition is being lost. The caller must hold r.mu.
+func (r *runner) takeOver(pos samsa.Position, existing []string) *partitionState {
+	start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
+	switch {
+	case r.isRequeueTopic(pos.Topic) && r.wouldSkipRequeuedDeadLetters(pos):
+		// Finished dead letters are deleted, so the log starts at the first unfinished one. The
+		// position is committed for the sake of members from earlier releases, which would
+		// otherwise apply Start.
+		if r.consumer.Seek(pos.TopicPartition, 0) == nil { // Seek fails only if the partition is being lost
+			r.addPartition(start).committedPositionVersion = -1
+		}
+	case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
+		// Force a commit. Without one, the partition would show no lag while the group has no
+		// members.
+		r.addPartition(start).committedPositionVersion = -1
+	default:
+		r.addPartition(pos)
+	}
+	_, hasWaitTopic := slices.BinarySearch(existing, topics.WaitTopic(r.cfg.Group, pos.Topic))
+	s := r.partitions[pos.TopicPartition]
+	if s != nil && (hasWaitTopic || s.wait.takeover.Checkpoint != nil) {
+		r.beginRestore(s)
+	}
+	return s
 }
 
 // addPartition creates the state for a partition at pos, replacing any previous state. If handlers
@@ -159,6 +170,7 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 		return running
 	})
 	r.awaitWrites(handoverFlushTimeout, revoking)
+	r.commitOrDiscardOutput(baseCommitTimeout, revoking)
 	for _, s := range revoking {
 		s.window.Release()
 	}
@@ -188,6 +200,12 @@ func (r *runner) onLost(tps []samsa.TopicPartition) {
 
 // dropPartition discards a partition's state and cancels its handlers. The caller must hold r.mu.
 func (r *runner) dropPartition(s *partitionState) {
+	if s.hasUncommittedOutput() {
+		r.discardOutput(s)
+	}
+	if s.cancelCommit != nil {
+		s.cancelCommit(samsa.ErrNotAssigned)
+	}
 	r.addMemoryUsage(s, -s.unfinishedBytes)
 	if running := s.window.Running(); running > 0 && !s.noLongerAssigned {
 		r.staleAttempts[s.tp] += running

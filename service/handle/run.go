@@ -52,17 +52,26 @@ type runner struct {
 	handlerCtx             context.Context         // parent of all handler contexts
 	commitLock             chan struct{}           // capacity 1; serializes commits
 	commitTimeout          time.Duration           // timeout of the next commit; guarded by commitLock
+	outputTrigger          chan struct{}           // wakes the outputCommitter; capacity 1
+	transactorRequests     chan chan error         // asks the outputCommitter for its first transactor
+	transactorReady        chan struct{}           // closed once it has one
 
 	mu               sync.Mutex // guards the fields below; never held across a blocking call
-	progress         *sync.Cond // broadcast when an attempt or a write to a wait log ends
+	progress         *sync.Cond // broadcast when an attempt, a transaction or a write to a wait log ends
 	partitions       map[samsa.TopicPartition]*partitionState
 	runQueue         runQueue
 	runningAttempts  int // attempts in progress
 	busyWorkers      int // handler calls in progress; a batch has several attempts
+	maxBatchSize     int // at most Config.BatchSize; see finishBatchWithOutput
+	outbox           outbox
 	rateLimiter      rateLimiter
 	staleAttempts    map[samsa.TopicPartition]int // attempts in progress whose partition was dropped
 	stopping         bool                         // no new attempts may start
 	shutdownWaitDone bool                         // shutdown has finished waiting for handlers
+
+	reloadsToFetch []*partitionState
+	reloadsToApply []reload
+	interruptPoll  context.CancelFunc // makes the poll loop apply them
 
 	memoryBudget          memoryBudget
 	jobBudget             *backlog.Budget
@@ -127,7 +136,8 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 		client: client, requeueTopics: requeueTopics(client, cfg), deadLetterIDs: newDeadLetterIDIndex(client, cfg.Group), isolationLock: isolationLock,
 		maintenanceTrigger: make(chan struct{}, 1), forwardTopicCheckedAt: make(map[string]time.Time),
 		rateLimiter: newRateLimiter(cfg.Rate), jobBudget: newJobBudget(), waitLogWarnedAt: make(map[[2]string]time.Time),
-		cfg: cfg, handlers: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout,
+		cfg: cfg, handlers: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, maxBatchSize: cfg.BatchSize,
+		outputTrigger: make(chan struct{}, 1), transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
 		partitions: make(map[samsa.TopicPartition]*partitionState), staleAttempts: make(map[samsa.TopicPartition]int),
 	}
 	r.progress = sync.NewCond(&r.mu)
@@ -165,6 +175,7 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 	defer auditor.Wait()
 	auditor.Go(func() { r.maintenanceLoop(loopCtx) })
 	committer.Go(func() { r.commitLoop(loopCtx) })
+	committer.Go(func() { (&outputCommitter{r: r}).run(loopCtx) })
 	err := r.pollLoop()
 
 	r.mu.Lock()
@@ -175,6 +186,8 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 	stuck := r.awaitHandlers(cancelHandlers, func() int { return r.runningAttempts })
 	r.shutdownWaitDone = true
 	r.awaitWrites(shutdownFlushTimeout, slices.Collect(maps.Values(r.partitions)))
+	r.commitOrDiscardOutput(shutdownFlushTimeout, slices.Collect(maps.Values(r.partitions)))
+	r.outbox.closed = true
 	r.mu.Unlock()
 	stop()
 	committer.Wait()
@@ -205,18 +218,23 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 
 // pollLoop polls the consumer and dispatches its records until readCtx is done or polling fails.
 func (r *runner) pollLoop() error {
+	var ctx context.Context // of Poll
 	for {
 		maxRecords := window.Limit / 2
 		r.mu.Lock()
+		if ctx == nil || ctx.Err() != nil {
+			ctx, r.interruptPoll = context.WithCancel(r.readCtx) //nolint:fatcontext // it always derives from readCtx
+			r.applyReloads()
+		}
 		if r.memoryBudget.exceeded { // a partition may exceed its share of the budget by at most one record
 			maxRecords = 1
 		}
 		r.mu.Unlock()
-		recs, err := r.consumer.Poll(r.readCtx, maxRecords)
+		recs, err := r.consumer.Poll(ctx, maxRecords)
 		if r.readCtx.Err() != nil {
 			return context.Cause(r.readCtx)
 		}
-		if err != nil {
+		if err != nil && (ctx.Err() == nil || !errors.Is(err, context.Canceled)) {
 			return err
 		}
 		if takenOver := r.addRecords(recs); len(takenOver) > 0 {
@@ -257,6 +275,12 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 			extended = append(extended, s)
 		}
 		if !s.wait.restoring && !s.window.AcceptsOffset(rec.Offset) {
+			if s.hasUncommittedOutput() { // a rewind would commit the finished records without it
+				r.abort(fmt.Errorf("%w: a partition has lost records", errRejoin))
+				r.dropPartition(s)
+				s = nil
+				continue
+			}
 			s = r.rewindPartition(s, rec.Offset)
 			extended = append(extended, s)
 		}

@@ -95,11 +95,16 @@ func (l *waitLog) exists() bool {
 	return ok
 }
 
-// append writes entries, and returns the offset of each one, or -1 if it was not acknowledged.
-func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
+// address sets the topic and partition of entries.
+func (l *waitLog) address(entries []samsa.Record) {
 	for i := range entries {
 		entries[i].Topic, entries[i].Partition = l.topic, l.id.Partition
 	}
+}
+
+// append writes entries, and returns the offset of each one, or -1 if it was not acknowledged.
+func (l *waitLog) append(ctx context.Context, entries []samsa.Record) ([]samsa.Offset, error) {
+	l.address(entries)
 	sent, err := l.producer.SendAll(ctx, entries)
 	offsets := make([]samsa.Offset, len(sent))
 	for i, rec := range sent {

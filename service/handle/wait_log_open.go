@@ -48,7 +48,7 @@ type openedWaitLog struct {
 	policy     backlog.Policy
 }
 
-// isRefusal reports whether err keeps this client from using a wait log until an operator acts.
+// isRefusal reports whether err keeps this client from using a wait log or transactions until an operator acts.
 func isRefusal(err error) bool {
 	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, errBadWaitTopic) || errors.Is(err, samsa.ErrUnsupported) || errors.Is(err, samsa.ErrInvalidTopic)
 }

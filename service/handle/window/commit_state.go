@@ -71,10 +71,9 @@ type unfinishedRecord struct {
 }
 
 // encode returns the metadata for a commit at offset from. It returns "" if the offset alone
-// describes the state, or if the encoding is too long. In the latter case the next owner handles
-// some records again.
+// describes the state, or if the encoding is too long.
 func (s commitState) encode(from samsa.Offset) string {
-	if len(s.unfinishedRecords) == 0 && s.uncleanTakeovers == 0 && s.checkpoint == nil {
+	if s.needsNoMetadata() {
 		return ""
 	}
 	b := binary.AppendUvarint(nil, uint64(s.nextOffset-from))
@@ -105,6 +104,26 @@ func (s commitState) encode(from samsa.Offset) string {
 		return ""
 	}
 	return string(text)
+}
+
+func (s commitState) needsNoMetadata() bool {
+	return len(s.unfinishedRecords) == 0 && s.uncleanTakeovers == 0 && s.checkpoint == nil
+}
+
+// encodeShortened is like encode, but omits the attempts and delays if the encoding is too long with them.
+// The next owner must learn which records are finished, or it would repeat their output. ok is false if
+// not even the offsets fit, which takes hundreds of gaps of billions of offsets each.
+func (s commitState) encodeShortened(from samsa.Offset) (metadata string, ok bool) {
+	if metadata = s.encode(from); metadata != "" || s.needsNoMetadata() {
+		return metadata, true
+	}
+	offsetsOnly := make([]unfinishedRecord, len(s.unfinishedRecords))
+	for i, e := range s.unfinishedRecords {
+		offsetsOnly[i].offset = e.offset
+	}
+	s.unfinishedRecords = offsetsOnly
+	metadata = s.encode(from)
+	return metadata, metadata != ""
 }
 
 // appendAsLineBreaks appends a carriage return for each 0 bit of data, and a line feed for each 1.

@@ -47,7 +47,7 @@ func (it *Item) init(now time.Time, offset samsa.Offset) {
 	if it.sentAt.After(now) || it.sentAt.UnixMilli() <= 0 {
 		it.sentAt = now
 	}
-	copyRecordData(&it.Record)
+	CopyRecordData(&it.Record)
 }
 
 // BlocksKey reports whether a later record with the same key is waiting for this one.
@@ -56,9 +56,9 @@ func (it *Item) BlocksKey() bool { return it.nextWithKey != nil }
 // isFirstAttempt reports whether the running attempt follows no failed or postponed one.
 func (it *Item) isFirstAttempt() bool { return it.Attempt == 1 && !it.attemptEndedWithoutCrash }
 
-// copyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
+// CopyRecordData copies the key, value and headers of rec out of its batch. Otherwise one small
 // record per partition could pin a decompressed batch of 64 MiB in memory.
-func copyRecordData(rec *samsa.Record) {
+func CopyRecordData(rec *samsa.Record) {
 	size := len(rec.Key) + len(rec.Value)
 	for _, h := range rec.Headers {
 		size += len(h.Value)

@@ -7,7 +7,8 @@ import (
 )
 
 // Position returns the position to commit. Its offset is -1, and there is nothing to commit, if the
-// partition had no committed offset and no record has been read.
+// partition had no committed offset and no record has been read, or if the commit metadata cannot list
+// the unfinished records.
 //
 // If the window has a wait log, the position must not be committed before the writes that are
 // pending now have succeeded; see [Window.PendingWrites].
@@ -28,10 +29,14 @@ func (w *Window) Position(now time.Time) samsa.Position {
 	}
 	s.uncleanTakeovers = w.poisonDetector.uncleanTakeovers
 	pos := samsa.Position{TopicPartition: w.partition, Offset: offset, Epoch: w.leaderEpoch}
+	var ok bool
 	if w.waitLog.index == nil {
-		pos.Metadata = s.encode(offset)
+		pos.Metadata, ok = s.encodeShortened(offset)
 	} else {
-		pos.Offset, pos.Metadata = w.encodeWithJobs(s)
+		pos.Offset, pos.Metadata, ok = w.encodeWithJobs(s)
+	}
+	if !ok {
+		pos.Offset = -1
 	}
 	return pos
 }
@@ -42,7 +47,7 @@ const maxListedJobs = maxMetadataBytes
 // encodeWithJobs adds the wait log's checkpoint to s, and returns the offset and metadata to commit.
 // For the sake of members that do not know the wait log, the offset does not pass the ordered jobs,
 // and the metadata lists them if they fit.
-func (w *Window) encodeWithJobs(s commitState) (offset samsa.Offset, metadata string) {
+func (w *Window) encodeWithJobs(s commitState) (offset samsa.Offset, metadata string, ok bool) {
 	checkpoint := w.waitLog.index.Checkpoint()
 	s.checkpoint = &checkpoint
 	n, jobs := w.waitLog.index.Ordered()
@@ -62,9 +67,9 @@ func (w *Window) encodeWithJobs(s commitState) (offset samsa.Offset, metadata st
 	if n <= maxListedJobs {
 		metadata = listing.encode(offset)
 	}
-	if metadata == "" {
+	if ok = metadata != ""; !ok {
 		s.omitsJobs = true
-		metadata = s.encode(offset)
+		metadata, ok = s.encodeShortened(offset)
 	}
-	return offset, metadata
+	return offset, metadata, ok
 }

@@ -107,7 +107,7 @@ func (t *Transfer) Position(d Destination) samsa.Position {
 	if pos.Metadata = s.encode(pos.Offset); pos.Metadata == "" {
 		s = s.withoutJobs()
 		s.omitsJobs = true
-		pos.Metadata = s.encode(pos.Offset)
+		pos.Metadata, _ = s.encodeShortened(pos.Offset)
 	}
 	return pos
 }

@@ -22,6 +22,6 @@ func Translate(pos samsa.Position, inCopy func(samsa.Offset) samsa.Offset) samsa
 	s = s.translated(inCopy)
 	s.checkpoint = nil
 	pos.Offset = s.firstUnfinishedOffset()
-	pos.Metadata = s.encode(pos.Offset)
+	pos.Metadata, _ = s.encodeShortened(pos.Offset)
 	return pos
 }

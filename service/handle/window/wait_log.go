@@ -19,6 +19,9 @@ type waitLogState struct {
 	entries []samsa.Record // state entries and tombstones that are yet to be written
 	queued  int            // calls that have added to entries so far
 	written int            // value of queued that the durable entries reflect
+
+	holdsTombstones bool           // see [Window.HoldTombstones]
+	heldTombstones  []samsa.Record // of the jobs that have finished meanwhile
 }
 
 // A Commit is the position that a new owner has found.
@@ -116,8 +119,35 @@ func (w *Window) saveState(it *Item) {
 
 func (w *Window) finishJob(it *Item, succeeded bool) {
 	l := &w.waitLog
+	if l.holdsTombstones {
+		l.heldTombstones = l.index.Finish(l.heldTombstones, it.job, it.jobID(), succeeded)
+		return
+	}
 	l.entries = l.index.Finish(l.entries, it.job, it.jobID(), succeeded)
 	l.queued++
+}
+
+// HoldTombstones keeps the tombstones of the jobs that finish from now on out of all writes. Call it
+// before completing a record whose output is not committed. That record may be a job, and no later job
+// of its key may be deleted before it.
+func (w *Window) HoldTombstones() { w.waitLog.holdsTombstones = true }
+
+// TakeTombstones removes the held tombstones. The caller must write them in the transaction that commits
+// the present position.
+func (w *Window) TakeTombstones() []samsa.Record {
+	tombstones := w.waitLog.heldTombstones
+	w.waitLog.heldTombstones = nil
+	return tombstones
+}
+
+// ReleaseTombstones undoes [Window.HoldTombstones] once all output is committed. The tombstones that are
+// still held become part of the next write.
+func (w *Window) ReleaseTombstones() {
+	l := &w.waitLog
+	if l.holdsTombstones = false; len(l.heldTombstones) > 0 {
+		l.entries = append(l.entries, w.TakeTombstones()...)
+		l.queued++
+	}
 }
 
 // PendingWrites returns a function that reports whether the state entries and tombstones that are

@@ -28,6 +28,9 @@
 // A former owner's tombstone still takes effect, because compaction obeys it. The job has then
 // succeeded, so nothing is lost, but the new owner may have repeated an earlier record of its key.
 //
+// If a job has output, its tombstones are written in the transaction that commits the output and the
+// position. A former owner's transaction is aborted, so those never take effect alone.
+//
 // # Commits without a checkpoint
 //
 // An offset reset, or a member that does not know the wait log, commits no checkpoint. The offset of

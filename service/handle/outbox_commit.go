@@ -1,0 +1,343 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition"
+)
+
+const (
+	baseTransactionTimeout = 10 * time.Second // doubles while transactions take longer
+	maxTransactionTimeout  = 80 * time.Second
+
+	minOutputBackoff        = 10 * time.Millisecond
+	maxOutputBackoff        = time.Second
+	maxRefusedOutputBackoff = 30 * time.Second // each attempt may write aborted records to other topics
+)
+
+var (
+	errOutputDiscarded = errors.New("the output was discarded")
+	errPositionTooLong = errors.New("the open records of a partition do not fit in the commit metadata")
+)
+
+// An outputCommitter commits the outbox of a runner. It belongs to the goroutine that calls run.
+type outputCommitter struct {
+	r          *runner
+	transactor *samsa.Transactor // nil until a handler calls Send
+	timeout    time.Duration     // of transactor
+	inDoubt    bool              // the outcome of the latest transaction is unknown
+}
+
+// run commits output as soon as there is some, until ctx is done. Output that arrives during one
+// transaction shares the next.
+func (c *outputCommitter) run(ctx context.Context) {
+	r := c.r
+	defer c.closeTransactor()
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case result := <-r.transactorRequests:
+			result <- c.initTransactor(ctx)
+		case <-r.outputTrigger:
+			for t := c.begin(ctx); t != nil; t = c.begin(ctx) {
+				c.commit(ctx, t)
+				r.fetchReloads(ctx)
+			}
+			r.fetchReloads(ctx)
+		}
+	}
+}
+
+// awaitTransactor returns an error if this client cannot run transactions.
+func (r *runner) awaitTransactor(ctx context.Context) error {
+	select {
+	case <-r.transactorReady:
+		return nil
+	default:
+	}
+	result := make(chan error, 1)
+	select {
+	case r.transactorRequests <- result:
+	case <-r.transactorReady:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// initTransactor creates the first transactor. It leaves transient errors to the first transaction, so
+// that they do not use up the attempts of a record.
+func (c *outputCommitter) initTransactor(ctx context.Context) error {
+	if c.transactor != nil {
+		return nil
+	}
+	if err := c.replaceTransactor(baseTransactionTimeout); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	if err := c.transactor.Init(ctx); isRefusal(err) {
+		c.closeTransactor()
+		c.transactor = nil
+		return err
+	}
+	close(c.r.transactorReady)
+	return nil
+}
+
+// replaceTransactor leaves the previous transactor in place, but closed, if it fails.
+func (c *outputCommitter) replaceTransactor(timeout time.Duration) error {
+	c.closeTransactor()
+	next, err := c.r.client.NewTransactor(samsa.TransactorConfig{
+		Consumer: c.r.consumer, ManualOffsets: true, Timeout: timeout,
+		Producer: samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: timeout},
+	})
+	if err == nil {
+		c.transactor, c.timeout = next, timeout
+	}
+	return err
+}
+
+func (c *outputCommitter) closeTransactor() {
+	if c.transactor != nil {
+		_ = c.transactor.Close() // it cannot fail
+	}
+}
+
+// begin returns the next transaction, or nil. It waits for a running ordinary commit, which may have an
+// older position.
+func (c *outputCommitter) begin(ctx context.Context) *transaction {
+	r := c.r
+	r.commitLock <- struct{}{}
+	defer func() { <-r.commitLock }()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return r.beginTransaction(time.Now())
+}
+
+// commit repeats t until it has committed or is discarded, or ctx is done.
+func (c *outputCommitter) commit(ctx context.Context, t *transaction) {
+	r, began, stalled := c.r, time.Now(), false
+	for backoff := minOutputBackoff; ctx.Err() == nil; backoff *= 2 {
+		err := c.attempt(ctx, t)
+		if err == nil {
+			if stalled {
+				r.cfg.Logger.Info("output committed; handlers continue", "group", r.cfg.Group)
+			}
+			r.mu.Lock()
+			r.completeTransaction(t, time.Now())
+			r.mu.Unlock()
+			return
+		}
+		refused, fatal := isRefusal(err), c.reasonToDiscard(ctx, t, err)
+		stalls := !stalled && (refused || time.Since(began) >= maxCommitHoldTime)
+		stalled = stalled || stalls
+		if ctx.Err() != nil || !c.recordFailure(t, err, fatal, stalled) {
+			return
+		}
+		switch {
+		case fatal != nil:
+			r.cfg.Logger.Warn("output discarded; its records are handled again", "group", r.cfg.Group, "error", fatal)
+			return
+		case stalls:
+			level := slog.LevelWarn
+			if refused {
+				level = slog.LevelError
+			}
+			r.cfg.Logger.Log(ctx, level, "output not committed; handlers are paused", "group", r.cfg.Group, "records", len(t.records), "error", err)
+		}
+		if backoff = min(backoff, maxRefusedOutputBackoff); !refused {
+			backoff = min(backoff, maxOutputBackoff)
+		}
+		sleep(ctx, backoff)
+	}
+}
+
+// recordFailure applies the failure of an attempt to the outbox. It returns false if t had already been
+// discarded.
+func (c *outputCommitter) recordFailure(t *transaction, err, fatal error, stalled bool) bool {
+	r := c.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.outbox.current != t {
+		c.inDoubt = false // the outcome no longer matters, and the transactor resolves it by itself
+		return false
+	}
+	if r.outbox.lastErr, r.outbox.stalled = err, stalled; fatal != nil {
+		c.inDoubt = false
+		r.discardOutput(nil)
+	}
+	r.progress.Broadcast()
+	return true
+}
+
+// reasonToDiscard returns an error if t must not be repeated after it has failed with err.
+func (c *outputCommitter) reasonToDiscard(ctx context.Context, t *transaction, err error) error {
+	switch {
+	case c.inDoubt, errors.Is(err, errOutputDiscarded):
+		return nil
+	case errors.Is(err, samsa.ErrOutcomeUnknown), errors.Is(err, samsa.ErrFenced), errors.Is(err, samsa.ErrClosed),
+		errors.Is(err, errPositionTooLong), slices.ContainsFunc(t.waitLogs, func(l *waitLog) bool { return !l.exists() }):
+		return err
+	}
+	// A topic may have been deleted or altered since Send. The handlers then run again and get the error
+	// from Send, so that only their own records are retried or become dead letters.
+	return c.r.validateOutput(ctx, t.records)
+}
+
+// attempt makes one attempt to commit t, or to learn whether the previous attempt has done so.
+func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err error) {
+	if !c.inDoubt {
+		if err := c.awaitEarlierWrites(ctx, t); err != nil {
+			return err
+		}
+	}
+	began := time.Now()
+	attemptCtx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	if c.inDoubt {
+		err = c.transactor.Resolve(attemptCtx)
+	} else {
+		err = c.transactor.Do(attemptCtx, func(tx *samsa.Tx) error { return c.write(tx, t) })
+	}
+	// Without a timeout, an unknown outcome means that the coordinator has forgotten the transaction.
+	if c.inDoubt = errors.Is(err, samsa.ErrOutcomeUnknown) && (attemptCtx.Err() != nil || errors.Is(err, samsa.ErrTimeout)); c.inDoubt {
+		return err
+	}
+	timeout := nextTransactionTimeout(c.timeout, time.Since(began), err)
+	if errors.Is(err, samsa.ErrFenced) || errors.Is(err, samsa.ErrClosed) || timeout != c.timeout && c.hasNoOpenTransaction(ctx) {
+		if err := c.replaceTransactor(timeout); err != nil {
+			c.r.abort(err)
+		}
+	}
+	return err
+}
+
+// hasNoOpenTransaction is false during an outage. The transactor must then stay, because no other one
+// can abort its transaction before that times out.
+func (c *outputCommitter) hasNoOpenTransaction(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return c.transactor.Init(ctx) == nil
+}
+
+// nextTransactionTimeout adapts the timeout, so that large output gets through a slow connection. It is
+// otherwise short, because readers wait that long after this process has died.
+func nextTransactionTimeout(timeout, took time.Duration, err error) time.Duration {
+	switch {
+	case err != nil && took >= timeout:
+		return min(2*timeout, maxTransactionTimeout)
+	case err == nil && took < baseTransactionTimeout/2:
+		return baseTransactionTimeout
+	}
+	return timeout
+}
+
+// awaitEarlierWrites makes sure that no write which precedes t can take effect after it.
+func (c *outputCommitter) awaitEarlierWrites(ctx context.Context, t *transaction) error {
+	r := c.r
+	r.mu.Lock()
+	written := func() bool {
+		return !slices.ContainsFunc(t.commits, func(d pendingCommit) bool { return d.isBlocked() })
+	}
+	r.awaitProgress(commitFlushTimeout, func() bool { return written() || r.outbox.current != t })
+	discarded, blocked := r.outbox.current != t, !written()
+	var unconfirmed []pendingCommit
+	for _, d := range t.commits {
+		if last := d.partition.unconfirmedCommit; last != nil {
+			unconfirmed = append(unconfirmed, *last)
+		}
+	}
+	r.mu.Unlock()
+	switch {
+	case discarded:
+		return errOutputDiscarded
+	case blocked:
+		return errWaitLogBehind
+	case slices.ContainsFunc(t.commits, func(d pendingCommit) bool { return d.position.Offset < 0 }):
+		return errPositionTooLong
+	case len(unconfirmed) == 0:
+		return nil
+	}
+	// An ordinary commit that has timed out could still arrive, and move the position back. The
+	// coordinator rejects it once it has accepted a later ordinary one.
+	r.commitLock <- struct{}{}
+	defer func() { <-r.commitLock }()
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	if err := r.sendCommit(ctx, unconfirmed...); err != nil {
+		return fmt.Errorf("repeat an unconfirmed commit: %v", err) //nolint:errorlint // its outcome is not that of t
+	}
+	return nil
+}
+
+// write adds the content of t to a transaction.
+func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
+	r := c.r
+	positions := make([]samsa.Position, len(t.commits))
+	for i, d := range t.commits {
+		positions[i] = d.position
+	}
+	if err := tx.CommitAt(positions...); err != nil {
+		return err
+	}
+	// CommitAt has tied the positions to the present assignment. If that is a new one, OnLost has run.
+	r.mu.Lock()
+	discarded := r.outbox.current != t
+	r.mu.Unlock()
+	if discarded {
+		return errOutputDiscarded
+	}
+	if err := assignPartitions(t.records, cluster.Of(r.client).Router.View.Topic, rand.Int()); err != nil {
+		return err
+	}
+	if err := tx.Send(t.records...); err != nil || len(t.tombstones) == 0 {
+		return err
+	}
+	if err := tx.Send(t.tombstones...); err != nil {
+		return err
+	}
+	if err := tx.Flush(); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(t.waitLogs, func(l *waitLog) bool { return !l.exists() }) { // they may have gone to a new topic of the same name
+		return errWaitLogChanged
+	}
+	return nil
+}
+
+// assignPartitions does the work of samsa.ByKey, which the transactor cannot use because tombstones name
+// their partitions. The records of a topic that have no key go to one partition, which turn selects.
+func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), turn int) error {
+	var topic partition.Topic
+	for i := range recs {
+		rec := &recs[i]
+		if i == 0 || rec.Topic != recs[i-1].Topic {
+			if topic, _ = findTopic(rec.Topic); len(topic.Partitions) == 0 {
+				return fmt.Errorf("topic %q: %w", rec.Topic, samsa.ErrUnknownTopic)
+			}
+		}
+		var keyed bool
+		if rec.Partition, keyed = topic.Config.KeyHash.Partition(rec.Key, len(topic.Partitions)); !keyed {
+			rec.Partition = samsa.PartitionID(turn % len(topic.Partitions))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/service/handle/window"
+)
+
+const (
+	maxOutputBytesPerCall = 32 << 20 // also the default buffer of a producer, which must hold each record
+	recordOverheadBytes   = 160      // size of a samsa.Record, excluding the data that it points to
+)
+
+var (
+	errSendOutsideHandler = errors.New("handle: Send needs the context of a handler; use a samsa.Producer outside handlers")
+	errSendAfterReturn    = fmt.Errorf("handle: Send: %w: the handler has returned; wait for its goroutines before returning", samsa.ErrClosed)
+)
+
+// Send adds records to the output of the running handler. ctx must be the handler's context or derive
+// from it. If the handler succeeds, its output is committed in one transaction with the group's
+// progress, so readers see it exactly once, whatever crashes. If the handler fails, its output is
+// discarded. The handler itself may still run more than once.
+//
+// Send copies the records and does not wait for them to be stored. Their partitions are chosen as by
+// [samsa.ByKey]. Each partition receives them in the order in which their handlers returned, and those
+// of one handler in the order of its calls. Send is safe for concurrent use until the handler returns,
+// and fails with [samsa.ErrClosed] afterwards.
+//
+// If Send returns an error, it has added none of the records, and the handler should return that
+// error. Send rejects what a [samsa.Producer] would: a missing topic, for which it first waits up to
+// 10 s, a missing key in a compacted topic, a bad time, or a record that is too large. It also fails if
+// the handler's output exceeds 32 MiB, if the client lacks [samsa.OpTransact], or if a broker has no
+// transactions.
+//
+// The output of a [BatchFunc] belongs to the whole batch. If any record of the batch fails, the output
+// is discarded, and the other records are passed to the handler again without using up an attempt.
+func Send(ctx context.Context, recs ...samsa.Record) error {
+	call, ok := ctx.Value(attemptContextKey{}).(*attemptContext)
+	switch {
+	case !ok:
+		return errSendOutsideHandler
+	case call.output.hasEnded():
+		return errSendAfterReturn
+	case len(recs) == 0:
+		return nil
+	}
+	chunk := &outputChunk{records: slices.Clone(recs)}
+	err := call.runner.validateOutput(ctx, chunk.records)
+	if err == nil {
+		err = call.runner.awaitTransactor(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("handle: Send: %w", err)
+	}
+	for i := range chunk.records {
+		window.CopyRecordData(&chunk.records[i])
+		chunk.bytes += recordOverheadBytes + recordSize(&chunk.records[i])
+	}
+	return call.output.add(chunk)
+}
+
+// validateOutput returns an error if the cluster would reject one of the records for its content. It
+// resets their partitions, which are chosen later.
+func (r *runner) validateOutput(ctx context.Context, recs []samsa.Record) error {
+	for i := range recs {
+		recs[i].Partition = 0
+		// Any producer with a large buffer will do, because nothing is sent.
+		if err := cluster.ValidateRecord(ctx, r.deadLetterProducer, &recs[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// An outputChunk holds the records of one call of Send. It is the head of a list with all the output of
+// a handler call so far.
+type outputChunk struct {
+	records  []samsa.Record
+	bytes    int // memory of the whole list
+	previous *outputChunk
+}
+
+// appendTo appends the records of the list in the order in which they were sent.
+func (c *outputChunk) appendTo(recs []samsa.Record) []samsa.Record {
+	start := len(recs)
+	for ; c != nil; c = c.previous {
+		for i := range slices.Backward(c.records) {
+			recs = append(recs, c.records[i])
+		}
+	}
+	slices.Reverse(recs[start:])
+	return recs
+}
+
+// A callOutput collects the output of one handler call. It is a single word, because most handlers
+// send nothing.
+type callOutput struct{ last atomic.Pointer[outputChunk] }
+
+// endOfOutput replaces the output of a handler that has returned.
+var endOfOutput = new(outputChunk)
+
+func (o *callOutput) add(c *outputChunk) error {
+	for own := c.bytes; ; {
+		c.previous, c.bytes = o.last.Load(), own
+		if c.previous != nil {
+			c.bytes += c.previous.bytes
+		}
+		switch {
+		case c.previous == endOfOutput:
+			return errSendAfterReturn
+		case c.bytes > maxOutputBytesPerCall:
+			return fmt.Errorf("handle: Send: %w: the handler's output takes %d bytes; the limit is %d", samsa.ErrTooLarge, c.bytes, maxOutputBytesPerCall)
+		case o.last.CompareAndSwap(c.previous, c):
+			return nil
+		}
+	}
+}
+
+// end rejects further output, and returns the output so far, or nil if there is none.
+func (o *callOutput) end() *outputChunk { return o.last.Swap(endOfOutput) }
+
+func (o *callOutput) hasEnded() bool { return o.last.Load() == endOfOutput }
