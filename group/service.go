@@ -67,6 +67,7 @@ type coordinatorTerm struct {
 	tickTimers        timerHeap
 	transactions      map[string]*txn.Coordinator
 	transactionTimers timerHeap
+	commits           commitGate
 	goroutines        sync.WaitGroup // deliver markers and check for orphans
 	appendedEndOffset log.Offset     // offset after the last appended record
 	backlog           appendBacklog
@@ -144,7 +145,7 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 			return nil, err
 		}
 	}
-	t := &coordinatorTerm{groups: map[string]*Coordinator{}, transactions: map[string]*txn.Coordinator{}}
+	t := &coordinatorTerm{groups: map[string]*Coordinator{}, transactions: map[string]*txn.Coordinator{}, commits: newCommitGate()}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	err = s.store.Scan(ctx, func(r log.Record) error {
 		if name, ok := txn.NameOfRecord(r.Key); ok && s.cfg.Transactions != nil {

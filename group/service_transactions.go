@@ -38,6 +38,9 @@ func (s *Service) JoinTransaction(ctx context.Context, r txn.JoinRequest) txn.Jo
 
 // EndTransaction commits or aborts a transaction.
 func (s *Service) EndTransaction(ctx context.Context, r txn.EndRequest) txn.EndResponse {
+	if r.Commit && txn.ValidName(r.Name) {
+		return s.commitTransaction(ctx, r)
+	}
 	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.EndResponse)
 }
 
@@ -148,7 +151,10 @@ func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers)
 	}
 	sending.Wait()
 	if !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) {
-		s.submitTask(func() { s.stepTransaction(t, name, txn.Marked{Serial: m.Marker.Serial}) })
+		s.submitTask(func() {
+			s.stepTransaction(t, name, txn.Marked{Serial: m.Marker.Serial})
+			s.noteMarkersWritten(t, name)
+		})
 	}
 }
 

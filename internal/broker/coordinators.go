@@ -43,6 +43,7 @@ type Coordinators struct {
 
 // A coordinator is the service of one partition during one leader epoch.
 type coordinator struct {
+	epoch   log.Epoch
 	cancel  context.CancelFunc
 	service *group.Service
 }
@@ -84,7 +85,7 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
 	config.Transactions = transactionPeers{c.peers, c, id.Partition}
-	k := &coordinator{cancel: cancel, service: group.NewService(config, leaderLog, groupMetadata{c.metadata})}
+	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel, service: group.NewService(config, leaderLog, groupMetadata{c.metadata})}
 	c.services[id.Partition] = k
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
 }

@@ -190,6 +190,8 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"EndTransaction", 74, &txn.EndRequest{Name: "t"}, transact("t"), &txn.EndResponse{Code: denied}, 0},
 		{"ListTransactions", 75, &txn.ListRequest{}, on("", "", samsa.OpDescribe), &txn.ListResponse{Code: denied}, 0},
 		{"ListTransactions of one ID", 75, &txn.ListRequest{Name: "t"}, append(on("", "", samsa.OpDescribe), transact("t")...), &txn.ListResponse{Code: denied}, 0},
+		{"HoldCommits", 80, &txn.HoldRequest{Hold: true}, on("", "", samsa.OpOperate), &txn.HoldResponse{Code: denied}, 0},
+		{"HoldCommits that only observes", 80, &txn.HoldRequest{}, on("", "", samsa.OpDescribe), &txn.HoldResponse{Code: denied}, 0},
 		{"AbortTransaction", 76, &txn.AbortRequest{Name: "t"}, on("", "", samsa.OpOperate), &txn.Response{Code: denied}, 0},
 		{"Resize, only the plan", 59, &partition.ResizeRequest{Drain: 2, ValidateOnly: true}, on("", "", samsa.OpDescribe), changeDenied, 0},
 	}

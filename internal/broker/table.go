@@ -65,6 +65,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.EndTransaction, authorizeEndTransaction, groups.EndTransaction),
 		newRoute(protocol.ListTransactions, authorizeListTransactions, groups.ListTransactions),
 		newRoute(protocol.AbortTransaction, authorizeAbortTransaction, groups.AbortTransaction),
+		newRoute(protocol.HoldCommits, authorizeHoldCommits, groups.HoldCommits),
 
 		// Server.Handle refuses these from clients.
 		newControllerRoute(s, protocol.EnableTransactions, allowAnyone),

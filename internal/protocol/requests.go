@@ -131,6 +131,8 @@ var (
 	ListTransactions = declareMethod(75, "ListTransactions", txn.DecodeListRequest, txn.DecodeListResponse)
 	// AbortTransaction aborts a transaction on behalf of an operator.
 	AbortTransaction = declareMethod(76, "AbortTransaction", txn.DecodeAbortRequest, txn.DecodeResponse)
+	// HoldCommits delays the commit verdicts in one partition of the offsets topic for a backup.
+	HoldCommits = declareMethod(80, "HoldCommits", txn.DecodeHoldRequest, txn.DecodeHoldResponse)
 
 	// EnableTransactions asks the controller to raise the metadata level.
 	EnableTransactions = declareMethod(77, "EnableTransactions", partition.DecodeEnableTransactionsRequest, partition.DecodeChangeResponse)

@@ -58,6 +58,8 @@ func FuzzMessages(f *testing.F) {
 		newCodecCase(f, ListResponse{0, make([]Info, 100)}, DecodeListResponse),
 		newCodecCase(f, MarkRequest{right, 3, log.Marker{ProducerID: 4, ProducerEpoch: 5, Serial: 6, Commit: true}}, DecodeMarkRequest),
 		newCodecCase(f, CommitRequest{"n", id, true, "g", "m", "i", 3, true, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
+		newCodecCase(f, HoldRequest{3, 4, 5, true}, DecodeHoldRequest),
+		newCodecCase(f, HoldResponse{3, 4, true, false}, DecodeHoldResponse),
 	}
 	for i, c := range cases {
 		f.Add(uint8(i), c.sample)

@@ -1,0 +1,29 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+)
+
+// authorizeHoldCommits lets a client that may list groups observe commits. Only an operator may delay them.
+func authorizeHoldCommits(_ context.Context, a *authorizer, req txn.HoldRequest) authorizationDecision[txn.HoldResponse] {
+	op := opDescribe
+	if req.Hold {
+		op = opManageCluster
+	}
+	code, _ := a.checkPermission(op, "", "")
+	return allowOrReject(code, txn.HoldResponse{Code: code})
+}
+
+// HoldCommits begins or ends a backup's hold on the commit verdicts in one partition of the offsets topic.
+func (c *Coordinators) HoldCommits(ctx context.Context, req txn.HoldRequest) txn.HoldResponse {
+	c.mu.Lock()
+	k := c.services[req.Partition]
+	c.mu.Unlock()
+	if k == nil || k.epoch != req.Epoch {
+		return txn.HoldResponse{Code: partition.NotCoordinator}
+	}
+	return k.service.HoldCommits(ctx, req)
+}
