@@ -98,7 +98,7 @@ var allowedImports = map[string][]string{
 
 	// It reads and loads whole batches at their offsets.
 	"service/backup": {
-		".", "service/handle/window", "internal/cluster", "internal/protocol", "internal/topics", "log", "partition", "offsets", "transport/wire",
+		".", "service/handle/window", "internal/cluster", "internal/protocol", "internal/topics", "internal/txn", "log", "partition", "offsets", "transport/wire",
 	},
 
 	// It reads the client's metadata directly, because the public API takes a request per partition.

@@ -28,19 +28,21 @@ func (c *partitionCopy) checkHistory(ctx context.Context) error {
 	p := c.part
 	epoch, checked := c.checkedEpochs[c.id]
 	switch {
-	case c.log.end < p.End:
+	case c.log.high < p.End:
 		c.startOver("it ends earlier")
+	case c.log.end < p.End:
+		return errors.New("its stable offset is below the archived end")
 	case c.upkeep.outdated[c.id] && !c.fresh[c.id], p.Tail == archive.Tail{} && c.log.start < p.Start:
 		c.reset(c.log.start)
 	case p.Tail.Next > c.log.start && (c.log.end > p.End || !checked || epoch != c.log.epoch):
-		f, err := fetch(ctx, c.router, c.id, c.log, max(p.Tail.First, c.log.start), 1)
+		f, err := fetch(ctx, c.router, c.id, c.log, max(p.Tail.First, c.log.start), 1, committedBatches)
 		switch {
 		case err != nil:
 			return err
 		case f.batches == nil:
 			c.log.start = f.Start
 			return c.checkHistory(ctx)
-		case p.Tail.Matches(f.batches[0]):
+		case p.Tail.Matches(withoutTransaction(f.batches[0])):
 		case c.isCompacted(): // compaction is the likely cause
 			c.reset(c.log.start)
 		default:
@@ -78,7 +80,7 @@ func (c *partitionCopy) isCompacted() bool {
 	return c.topic.EverCompacted() || now.EverCompacted()
 }
 
-// copyNewRecords copies the log from the archived end to the cut.
+// copyNewRecords copies the log from the archived end to the stable offset of the cut.
 func (c *partitionCopy) copyNewRecords(ctx context.Context) error {
 	p, restarts, restartedAt := c.part, 0, time.Time{}
 	for p.End < c.log.end {
@@ -158,7 +160,8 @@ func (c *partitionCopy) rewrite(ctx context.Context, rg archive.Range) error {
 // A rangeReader copies a range of a log to the uploader.
 type rangeReader struct {
 	*partitionCopy
-	from, to log.Offset // from advances
+	from, to log.Offset     // from advances
+	filter   *unstableRange // nil below the stable offset
 
 	hasEarlierRecords bool       // the archive has records below from
 	removed           log.Offset // see [archive.Bounds.Removed]
@@ -192,7 +195,7 @@ func (r *rangeReader) readExtent(ctx context.Context) (e archive.Extent, err err
 }
 
 func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
-	f, err := fetch(ctx, r.router, r.id, r.log, r.from, fetchBytes)
+	f, err := fetch(ctx, r.router, r.id, r.log, r.from, fetchBytes, isolation(r.filter != nil))
 	if err != nil {
 		return err
 	}
@@ -202,14 +205,15 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 	}
 	from, hasEarlierRecords, holes := r.from, r.hasEarlierRecords || e.Size > 0, false
 	for _, b := range f.batches {
-		holes = holes || b.First() > r.from || b.Count() < int(b.Next()-b.First())
-		if b.First() < r.to && b.Count() > 0 {
+		holes = holes || b.First() > r.from || lacksRecords(b)
+		if b.First() < r.to && b.Count() > 0 && (r.filter == nil || r.filter.shows(b)) {
 			if b.First() < r.from && r.from > r.part.Start {
 				return errCopyAnew // the batch overlaps archived ones
 			}
 			if e.Size == 0 {
 				e.First = max(b.First(), r.from)
 			}
+			b = withoutTransaction(b)
 			r.uploader.add(b)
 			e.Next, e.Size, e.Records, r.tail = b.Next(), e.Size+int32(len(b)), e.Records+int32(b.Count()), archive.TailOf(b)
 		}
@@ -217,10 +221,17 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 			break
 		}
 	}
-	if !r.isCompacted() {
+	if !r.isCompacted() || r.filter != nil {
 		return nil
 	}
-	if holes && f.HighWatermark > r.log.end {
+	overtaken := holes && f.Stable() > r.log.end
+	if overtaken && r.transactional && !r.compactedPastCut { // the holes may only be markers and aborted records
+		overtaken = false
+		if err := scanBatches(ctx, r.router, r.id, r.log, from, r.from, rawBatches, func(b log.Batch) { overtaken = overtaken || lacksRecords(b) }); err != nil {
+			return err
+		}
+	}
+	if overtaken {
 		r.compactedPastCut = true // B4
 	}
 	missed := holes && r.mayMissTombstones
@@ -232,3 +243,6 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 	}
 	return nil
 }
+
+// lacksRecords reports whether some offset of b has no record.
+func lacksRecords(b log.Batch) bool { return b.Count() < int(b.Next()-b.First()) }

@@ -39,7 +39,8 @@ type cut struct {
 type logEnd struct {
 	leader     partition.BrokerID
 	epoch      log.Epoch
-	start, end log.Offset
+	start, end log.Offset // end is the stable offset
+	high       log.Offset // the high watermark; for Kafka the same as end, because it cannot hold commits
 	written    log.Offset // also counts uncommitted records; Kafka reports it only with the size
 	size       int64      // 0 if unknown
 }
@@ -204,7 +205,14 @@ func (e *endReader) ask(ctx context.Context, id partition.ID, leader partition.B
 		defer cancel()
 		info, err := e.router.Info(ctx, leader, partition.InfoRequest{ID: id, Size: e.withSize})
 		if err == nil || ctx.Err() == nil {
-			return logEnd{leader: leader, epoch: info.Epoch, start: info.Start, end: info.HighWatermark, written: info.End, size: info.Size}, cmp.Or(err, info.Code.Err())
+			end := logEnd{
+				leader: leader, epoch: info.Epoch, start: info.Start, end: info.Stable(), high: info.HighWatermark,
+				written: max(info.End, info.HighWatermark), size: info.Size,
+			}
+			if isKafka(e.router) {
+				end.high = end.end
+			}
+			return end, cmp.Or(err, info.Code.Err())
 		}
 		e.silent.Store(leader, true)
 	}

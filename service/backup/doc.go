@@ -16,6 +16,9 @@
 // acknowledged before that commit. So after a restore, work may repeat, but none is skipped. Otherwise
 // partitions are not cut at the same instant: a point may have a record without the one that caused it.
 //
+// A complete point has each transaction entirely, with its offsets, or not at all. No point has an aborted
+// or undecided record, so a restore leaves no transaction open.
+//
 // The records after the point are lost, and their offsets are not used again, because an application's
 // database may remember them. See [RestoreConfig.Gap].
 //
@@ -29,6 +32,9 @@
 //     then those of the dead-letter topics, then all others. Each partition is copied exactly to its end.
 //   - B2. The ends are read again if a leader epoch has changed meanwhile, because a deposed leader
 //     reports an old end.
+//   - B3. No transaction commits while the commits and the ends are read. The coordinators delay verdicts
+//     for that time, and report afterwards whether one has passed. Between the stable offset and the high
+//     watermark, the point has all records except those of open and aborted transactions.
 //   - B4. The ends are read again if compaction may have removed a record in favor of one behind them.
 //   - B5. A partition is copied anew if tombstones were removed before the archive had them.
 //   - B6. If records were deleted before the archive had them, the copy continues at the log start. If

@@ -48,7 +48,7 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 	defer func() { d.uploader.discard(ctx) }()
 	var incomplete error
 	for attempt := 1; ; attempt++ {
-		c, err := takeCut(ctx, w.router, w.cfg.Topics, d.point.Commits)
+		c, err := w.cutBetweenCommits(ctx, d.point.Commits)
 		if err == nil {
 			err = d.alignWith(c)
 		}
@@ -93,7 +93,7 @@ func (d *draft) alignWith(c *cut) error {
 		for j := range t.Partitions {
 			id := partitionID(t, j)
 			d.fresh[id] = d.fresh[id] || j >= known
-			t.Partitions[j].Highest = max(t.Partitions[j].Highest, c.ends[id].end)
+			t.Partitions[j].Highest = max(t.Partitions[j].Highest, c.ends[id].high)
 		}
 	}
 	d.point = c.Point
@@ -119,6 +119,7 @@ func (d *draft) copyUpTo(ctx context.Context, c *cut) (firstErr error) {
 		}
 	}
 	for i := range d.point.Topics {
+		apply(&d.point.Topics[i], (*partitionCopy).detachUnstable)
 		apply(&d.point.Topics[i], (*partitionCopy).checkHistory)
 		apply(&d.point.Topics[i], (*partitionCopy).rewriteAll)
 		d.uploader.closeObject() // rewritten records share an object only with records that expire alike
@@ -126,6 +127,11 @@ func (d *draft) copyUpTo(ctx context.Context, c *cut) (firstErr error) {
 	for i := range d.point.Topics {
 		apply(&d.point.Topics[i], (*partitionCopy).copyNewRecords)
 	}
+	d.uploader.closeObject() // the next point replaces the following extents, which leaves no object partly used
+	for i := range d.point.Topics {
+		apply(&d.point.Topics[i], (*partitionCopy).copyUnstable)
+	}
+	maps.DeleteFunc(d.unstable, func(id partition.ID, _ *unstableRange) bool { return ends[id].high == ends[id].end })
 	if d.compactedPastCut {
 		firstErr = cmp.Or(firstErr, errors.New("compaction keeps overtaking the backup"))
 	}

@@ -20,13 +20,21 @@ type fetched struct {
 	batches []log.Batch // nil if the offset is below the log start
 }
 
+// An isolation selects the batches that a fetch returns.
+type isolation bool
+
+const (
+	committedBatches isolation = false // up to the stable offset, and without markers and aborted records
+	rawBatches       isolation = true  // all up to the high watermark
+)
+
 // fetch reads batches from the leader of a cut, in its epoch. from must be below that leader's end.
-func fetch(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32) (fetched, error) {
+func fetch(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32, which isolation) (fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for {
 		// Kafka returns nothing to a client that is over its quota.
-		if f, err := fetchOnce(ctx, r, id, at, from, maxBytes); err != nil || f.Code != partition.OK || len(f.batches) > 0 {
+		if f, err := fetchOnce(ctx, r, id, at, from, maxBytes, which); err != nil || f.Code != partition.OK || len(f.batches) > 0 {
 			return f, err
 		}
 		if !sleep(ctx, 50*time.Millisecond) {
@@ -35,9 +43,10 @@ func fetch(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, f
 	}
 }
 
-func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32) (f fetched, err error) {
+func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from log.Offset, maxBytes int32, which isolation) (f fetched, err error) {
 	resp, data, err := r.Fetch(ctx, at.leader, partition.ReadRequest{
 		MinBytes: 1, MaxBytes: maxBytes, Partitions: []partition.ReadPartition{{ID: id, Epoch: at.epoch, From: from, MaxBytes: maxBytes}},
+		Uncommitted: which == rawBatches,
 	})
 	if err != nil {
 		return f, err
@@ -57,13 +66,13 @@ func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEn
 			return f, fmt.Errorf("after offset %d: %w", from, err)
 		}
 		if b.Next() > from {
-			f.batches = append(f.batches, withoutTransaction(b))
+			f.batches = append(f.batches, b)
 		}
 	}
 	return f, nil
 }
 
-// withoutTransaction returns b as an ordinary batch. A fetch returns only committed records, and no
+// withoutTransaction returns b as an ordinary batch. The archive has only committed records, and no
 // markers, so in a restored log the transaction would never end.
 func withoutTransaction(b log.Batch) log.Batch {
 	const crcPos, attributesPos, transactional = 17, 21, 0x10
@@ -76,18 +85,24 @@ func withoutTransaction(b log.Batch) log.Batch {
 	return b
 }
 
-// countRecords returns the number of records in the batches that begin between from and to.
-func countRecords(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from, to log.Offset) (n int64, err error) {
+// scanBatches visits the batches that begin between from and to.
+func scanBatches(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from, to log.Offset, which isolation, visit func(log.Batch)) error {
 	for from < to {
-		f, err := fetch(ctx, r, id, at, from, fetchBytes)
+		f, err := fetch(ctx, r, id, at, from, fetchBytes, which)
 		if err != nil || f.batches == nil {
-			return 0, cmp.Or(err, error(partition.OutOfRange))
+			return cmp.Or(err, error(partition.OutOfRange))
 		}
 		for _, b := range f.batches {
 			if from = b.Next(); b.First() < to {
-				n += int64(b.Count())
+				visit(b)
 			}
 		}
 	}
-	return n, nil
+	return nil
+}
+
+// countRecords returns the number of records in the batches that begin between from and to.
+func countRecords(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, from, to log.Offset) (n int64, err error) {
+	err = scanBatches(ctx, r, id, at, from, to, committedBatches, func(b log.Batch) { n += int64(b.Count()) })
+	return n, err
 }

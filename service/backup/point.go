@@ -17,7 +17,7 @@ type Point struct {
 	Time    time.Time
 	Cluster string // the ID of the cluster
 	// Partial means that the point lacks records, because it only saves the progress of a long copy, or
-	// because a partition was unavailable.
+	// because a partition or a coordinator was unavailable. It may have a part of a transaction.
 	Partial bool
 
 	Topics, Groups int

@@ -170,9 +170,9 @@ func (s *site) checkForLostRecords(ctx context.Context) error {
 		for i, part := range t.Partitions {
 			id := partitionID(&t, i)
 			st, _ := s.router.View.State(id)
-			if end, ok := ends[id]; ok && end.end < part.End && st.LossyEpoch <= part.Tail.Epoch {
+			if end, ok := ends[id]; ok && end.high < part.End && st.LossyEpoch <= part.Tail.Epoch {
 				return partitionError(&t, i, fmt.Errorf("%w: its log ends at offset %d, and point %v has %d; "+
-					"move the data directories aside and start again, which restores the archive", samsa.ErrOldDirectory, end.end, pointOf(p.Header), part.End))
+					"move the data directories aside and start again, which restores the archive", samsa.ErrOldDirectory, end.high, pointOf(p.Header), part.End))
 			}
 		}
 	}

@@ -179,7 +179,9 @@ func (u *upkeep) findOutdated(ctx context.Context, p *archive.Point) error {
 	u.outdated = make(map[partition.ID]bool)
 	for id, end := range ends {
 		t := byID[id.Topic]
-		extents := t.Partitions[id.Partition].ExtentsFrom(end.start)
+		part := t.Partitions[id.Partition]
+		part.DropUnstable()
+		extents := part.ExtentsFrom(end.start)
 		if len(extents) > 0 && extents[0].First < end.start {
 			extents = extents[1:]
 		}

@@ -37,13 +37,15 @@ type writer struct {
 	paceUntil time.Time // see objectPause
 
 	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
+	transactional           bool                       // the cluster had transactional IDs at the last cut
+	unstable                map[partition.ID]*unstableRange
 	upkeep                  findings
 	warnedAboutMissed       time.Time
 	warnedAboutTransactions time.Time
 }
 
 func newWriter(r *cluster.Router, store Store, cfg Config) *writer {
-	return &writer{repository: repository{store}, router: r, cfg: cfg, id: rand.Uint64()}
+	return &writer{repository: repository{store}, router: r, cfg: cfg, id: rand.Uint64(), unstable: make(map[partition.ID]*unstableRange)}
 }
 
 // refresh brings w.head up to date, and verifies that the archive belongs to the cluster.

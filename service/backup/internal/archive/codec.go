@@ -16,7 +16,7 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// Point format, version 1
+// Point format, versions 1 and 2
 //
 // A point is a header of HeaderSize bytes and a body, both in the encoding of package wire. In every
 // version, the header begins with the magic number and the version, and ends with the XXH64 of its
@@ -32,13 +32,17 @@ import (
 //
 // Edits turn one sorted list into another. They are a list of: the number of old elements to keep, the
 // number to skip, and a list of elements to insert. The remaining old elements are kept.
+//
+// Version 2 has the same layout. It is written only for a point with unstable extents (see [Partition]),
+// which a writer of version 1 would not replace.
 const (
 	HeaderSize = 192
 
-	magic         = 0x53424B50 // "SBKP"
-	version       = 1
-	maxBodySize   = 1 << 30
-	maxPartitions = 10_000
+	magic           = 0x53424B50 // "SBKP"
+	version         = 1
+	unstableVersion = 2
+	maxBodySize     = 1 << 30
+	maxPartitions   = 10_000
 	// MaxExtentSize bounds the memory that a reader allocates for one extent.
 	MaxExtentSize = partition.LargestBatch + 16<<20
 )
@@ -65,7 +69,11 @@ func (h *Header) encode(buf []byte) {
 	}
 	w := wire.NewWriter(nil)
 	w.Int32(magic)
-	w.Int16(version)
+	if h.unstable {
+		w.Int16(unstableVersion)
+	} else {
+		w.Int16(version)
+	}
 	w.Uint8(flags)
 	w.ID(h.Archive)
 	w.ID(h.Cluster)
@@ -93,7 +101,8 @@ func DecodeHeader(number uint64, data []byte) (h Header, err error) {
 	if r.Int32() != magic || h.Checksum != xxhash.Sum64(data[:HeaderSize-8]) {
 		return Header{}, errors.New("the checksum of its header is wrong")
 	}
-	if r.Int16() != version {
+	v := r.Int16()
+	if h.unstable = v == unstableVersion; v != version && !h.unstable {
 		return Header{}, ErrNewerVersion
 	}
 	flags := r.Uint8()
@@ -141,6 +150,9 @@ func (p *Point) Encode(previous *Point) ([]byte, error) {
 	})
 	writeEdits(w, previous.Commits, p.Commits, Commit.Compare, Commit.encode)
 
+	p.unstable = slices.ContainsFunc(p.Topics, func(t Topic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.stableExtents() < len(p.Extents) })
+	})
 	data := w.Bytes()
 	p.bodySize, p.bodyChecksum = int64(len(data)-HeaderSize), xxhash.Sum64(data[HeaderSize:])
 	if p.bodySize > maxBodySize {

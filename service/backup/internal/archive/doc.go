@@ -10,7 +10,8 @@
 //	probe/create        shows that the store rejects a second create
 //
 // A data object is a concatenation of extents, and an extent is a concatenation of the log's batches.
-// Batches without records are omitted. codec.go has the layout of a point.
+// Batches without records, markers and aborted batches are omitted, and committed ones lose their
+// transactional bit. codec.go has the layout of a point.
 //
 // A full point stands alone. Any other point stores the changes to its predecessor. A full point and
 // the points that depend on it are a chain.

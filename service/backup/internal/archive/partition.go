@@ -23,7 +23,10 @@ type Extent struct {
 // Checksum returns the Extent.Checksum of data.
 func Checksum(data []byte) uint64 { return xxhash.Sum64(data) }
 
-// A Partition is the archived part of a log.
+// A Partition is the archived part of a log. It has no markers, and no aborted or undecided records.
+//
+// If a transaction was open at the cut, End is its first offset, and further extents may follow. These
+// unstable extents lack the open transactions, so the next point replaces them if one has committed.
 type Partition struct {
 	Bounds
 	Extents []Extent // in offset order. Offsets between them have no records
@@ -67,6 +70,25 @@ func (p Partition) equal(other Partition) bool {
 // sameElements is slices.Equal, but takes constant time for the slices that clones share.
 func sameElements[T comparable](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+}
+
+// stableExtents returns the number of extents that begin below p.End.
+func (p *Partition) stableExtents() int {
+	n := len(p.Extents)
+	for n > 0 && p.Extents[n-1].First >= p.End {
+		n--
+	}
+	return n
+}
+
+// DropUnstable removes and returns the extents from p.End on.
+func (p *Partition) DropUnstable() []Extent {
+	n := p.stableExtents()
+	unstable := p.Extents[n:]
+	if len(unstable) > 0 {
+		p.Extents = p.Extents[:n:n] // clones share the array
+	}
+	return unstable
 }
 
 // Reset drops all records, so that the log is copied again from start.

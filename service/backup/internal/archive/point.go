@@ -42,6 +42,7 @@ type Header struct {
 
 	Checksum       uint64 // of the whole object
 	parentChecksum uint64 // the Checksum of the predecessor, unless the point is full
+	unstable       bool   // some partition has unstable extents
 	bodySize       int64
 	bodyChecksum   uint64
 }

@@ -77,6 +77,9 @@ func (w *world) checkDrill(p point, s *site, changed []backup.RestoredTopic) {
 			w.compare(c, got, p.lastKept.at)
 		}
 	}
+	if err := w.checkTellers(client); err != nil {
+		w.check("sum", fmt.Errorf("point %d, as of %v: %w", p.Number, w.clock(p.Time), err))
+	}
 	if err := w.finishJobs(client, got.topics[jobsTopic].log(0).entries); err != nil {
 		w.check("jobs", fmt.Errorf("point %d, as of %v: %w", p.Number, w.clock(p.Time), err))
 	}

@@ -60,6 +60,7 @@ var steps = []step{
 	{"late", (*world).createPointLate},
 	{"tombstones", (*world).expireTombstonesUnseen},
 	{"bank", (*world).bookDuringCut},
+	{"transactions", (*world).transact},
 	{"dead-letter", (*world).failJobDuringCut},
 	{"send-back", (*world).sendBackDuringCut},
 	{"deposed", (*world).deposeLeaderDuringCut},

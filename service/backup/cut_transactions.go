@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
+)
+
+// holdAttempts limits the holds for one cut, because each may delay commits by [txn.MaxHold].
+const holdAttempts = 2
+
+var (
+	errHoldLapsed = fmt.Errorf("transactions have committed while the cluster was read, which took over %v or overlapped a change of coordinator", txn.MaxHold)
+	errHoldDenied = fmt.Errorf("transactions have committed while the cluster was read; allow OpOperate, so that the backup can delay them: %w", partition.Denied)
+	errUnsettled  = errors.New("a committed transaction has not reached all its partitions")
+)
+
+// cutBetweenCommits is takeCut with rule B3. Until the writer has seen a transactional ID, it holds nothing,
+// and only checks afterwards that there still is none.
+func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) (*cut, error) {
+	for holds := 0; ; {
+		var before, after coordinatorStates
+		var holdErr, releaseErr error
+		held := w.transactional
+		if held {
+			holds++
+			before, holdErr = w.askCoordinators(ctx, true)
+		}
+		c, err := takeCut(ctx, w.router, w.cfg.Topics, older)
+		if held || err == nil && c.err == nil {
+			// takeCut has synced the metadata after its last read, so no deposed coordinator can respond.
+			after, releaseErr = w.askCoordinators(ctx, false)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if c.err = cmp.Or(c.err, releaseErr); c.err != nil {
+			return c, nil
+		}
+		w.transactional = slices.ContainsFunc(after.responses, func(r txn.HoldResponse) bool { return r.InUse })
+		settled := !slices.ContainsFunc(before.responses, func(r txn.HoldResponse) bool { return !r.Settled })
+		switch {
+		case !w.transactional || holdErr == nil && settled && slices.Equal(before.responses, after.responses):
+		case holds < holdAttempts && holdErr == nil:
+			continue
+		case holdErr != nil:
+			c.err = holdErr
+		case before.denied:
+			c.err = errHoldDenied
+		case !settled:
+			c.err = errUnsettled
+		default:
+			c.err = errHoldLapsed
+		}
+		return c, nil
+	}
+}
+
+// coordinatorStates has a response for each partition of the offsets topic.
+type coordinatorStates struct {
+	responses []txn.HoldResponse
+	denied    bool // the commits were only observed, and not held
+}
+
+// askCoordinators begins or ends a hold at all coordinators. It returns no responses for a cluster that
+// cannot have had transactions.
+func (w *writer) askCoordinators(ctx context.Context, hold bool) (coordinatorStates, error) {
+	t, exists := w.router.View.Topic(topics.Offsets)
+	if !exists || isKafka(w.router) || w.router.MetadataLevel() < partition.LevelOfTransactions {
+		return coordinatorStates{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	responses, denied := make([]txn.HoldResponse, len(t.Partitions)), make([]bool, len(t.Partitions))
+	var g errgroup.Group
+	for i := range t.Partitions {
+		g.Go(func() (err error) {
+			id := partition.ID{Topic: t.ID, Partition: partition.PartitionID(i)}
+			responses[i], err = w.router.HoldCommits(ctx, id, w.id, hold)
+			if denied[i] = hold && errors.Is(err, partition.Denied); denied[i] {
+				responses[i], err = w.router.HoldCommits(ctx, id, w.id, false)
+			}
+			if err != nil {
+				return fmt.Errorf("ask the transaction coordinator of %s/%d: %w", topics.Offsets, i, err)
+			}
+			return nil
+		})
+	}
+	err := g.Wait()
+	return coordinatorStates{responses, slices.Contains(denied, true)}, err
+}
