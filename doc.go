@@ -25,6 +25,8 @@
 //     previous one as processed. See [Consumer.Records].
 //   - By default, producers are idempotent: a record is stored once, however often the producer has
 //     to retry the request.
+//   - A [Transactor] writes to several partitions and commits a group's offsets, all or nothing.
+//     Readers see only committed records.
 //   - If a send fails with an error that matches [ErrOutcomeUnknown], the record may be in the log.
 //     After any other error it is not in the log, and never will be.
 //

@@ -20,7 +20,7 @@ type TransactorConfig struct {
 	// Consumer makes each transaction commit the offsets of all records that the consumer has
 	// delivered, and each failed one rewind it. It must come from the same client, and have a Group
 	// and Manual set. The group then fences a process that has lost its partitions, so you need no
-	// ID.
+	// ID. Read from the consumer and call Do on the same goroutine.
 	Consumer *Consumer
 
 	// ManualOffsets makes a transaction commit only the positions passed to [Tx.CommitAt]. A failed

@@ -53,6 +53,9 @@ func (c *Consumer) noteRemoval(p *partitionState) {
 	c.lostMidway[p.name] = true
 }
 
+var errReadConcurrently = errors.New("another goroutine is reading from the Consumer, so the transaction could commit records that it has not seen; " +
+	"read and call Do on one goroutine, or set ManualOffsets")
+
 func errLostMidway(tp TopicPartition) error {
 	return &Error{tp, fmt.Errorf("%w: it was reassigned after some of its records were delivered", ErrNotAssigned)}
 }
@@ -63,6 +66,9 @@ func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
 	c := o.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.loopOrPollActive && !c.appProcessingRecords {
+		return txn.CommitRequest{}, errReadConcurrently
+	}
 	for tp := range c.lostMidway {
 		return txn.CommitRequest{}, errLostMidway(tp)
 	}

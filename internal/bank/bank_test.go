@@ -44,30 +44,26 @@ func runSeeds(t *testing.T, p program) {
 	}
 }
 
-// errorsFail fails a test if a broker logs an error about a transaction. No data is lost here, so rule
-// T9 must never apply.
-type errorsFail struct {
+// An orphanDetector reports the errors that brokers log about transactions.
+type orphanDetector struct {
 	slog.Handler
-	t *testing.T
+	cluster *cluster
 }
 
-func newLogger(t *testing.T) *slog.Logger { return slog.New(errorsFail{slog.DiscardHandler, t}) }
-
-func (h errorsFail) Enabled(_ context.Context, level slog.Level) bool {
+func (h orphanDetector) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= slog.LevelError
 }
-func (h errorsFail) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h orphanDetector) WithAttrs([]slog.Attr) slog.Handler { return h }
 
-func (h errorsFail) Handle(_ context.Context, r slog.Record) error {
+func (h orphanDetector) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "transaction") {
-		h.t.Errorf("a broker has logged: %s", r.Message)
+		h.cluster.violates("orphan", "a broker has logged: %s", r.Message)
 	}
 	return nil
 }
 
 type bank struct {
 	*cluster
-	seed        uint64
 	program     program
 	client      *samsa.Client // its process never fails
 	processes   [workers]process
@@ -85,8 +81,8 @@ type process struct {
 	stop context.CancelFunc
 }
 
-func (b *bank) violates(rule, format string, args ...any) {
-	b.t.Errorf("seed %d violates %s: %s", b.seed, rule, fmt.Sprintf(format, args...))
+func (c *cluster) violates(rule, format string, args ...any) {
+	c.t.Errorf("seed %d violates %s: %s", c.seed, rule, fmt.Sprintf(format, args...))
 }
 
 func (b *bank) report(attempt int64, committed bool) {
@@ -96,7 +92,7 @@ func (b *bank) report(attempt int64, committed bool) {
 }
 
 func run(t *testing.T, seed uint64, faults int, p program) {
-	b := &bank{cluster: startCluster(t, &dice{rand: rand.New(rand.NewPCG(seed, 0))}), seed: seed, program: p, committed: map[int64]bool{}}
+	b := &bank{cluster: startCluster(t, seed), program: p, committed: map[int64]bool{}}
 	defer b.close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 	defer cancel()
@@ -203,8 +199,10 @@ func (b *bank) injectFault(ctx context.Context, plan *dice) {
 	case 11: // a deployment
 		b.processes[p].stop()
 		b.startWorker(ctx, p)
-	default:
-		b.processes[p].link.pausedUntil.Store(time.Now().Add(duration).UnixNano())
+	case 12, 13:
+		b.processes[p].link.pause(duration)
+	default: // long enough to lose its partitions, but not to lose its transaction
+		b.processes[p].link.pauseAtCommit.Store(int64(3*time.Second + duration/4))
 	}
 }
 

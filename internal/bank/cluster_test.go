@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -50,6 +51,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // A cluster is three brokers whose disks and network a test can break.
 type cluster struct {
 	t       *testing.T
+	seed    uint64
 	dice    *dice
 	network *transport.Network
 	voters  []samsa.Voter
@@ -61,8 +63,8 @@ type cluster struct {
 
 var errKilled = errors.New("killed")
 
-func startCluster(t *testing.T, d *dice) *cluster {
-	c := &cluster{t: t, dice: d, network: transport.NewNetwork(), brokers: make([]*samsa.Broker, 3)}
+func startCluster(t *testing.T, seed uint64) *cluster {
+	c := &cluster{t: t, seed: seed, dice: &dice{rand: rand.New(rand.NewPCG(seed, 0))}, network: transport.NewNetwork(), brokers: make([]*samsa.Broker, 3)}
 	for i := range c.brokers {
 		c.voters = append(c.voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprint("broker", i+1)})
 		c.disks = append(c.disks, logtest.NewDisk(log.NewMemFS()))
@@ -80,7 +82,7 @@ func (c *cluster) start(i int) {
 	c.disks[i].Delay(time.Millisecond)
 	var err error
 	c.brokers[i], err = samsa.Open(c.t.Context(), samsa.Config{
-		ID: c.voters[i].ID, Addr: c.voters[i].Addr, Voters: c.voters, Transport: &link{cluster: c}, FS: c.disks[i], Logger: newLogger(c.t),
+		ID: c.voters[i].ID, Addr: c.voters[i].Addr, Voters: c.voters, Transport: &link{cluster: c}, FS: c.disks[i], Logger: slog.New(orphanDetector{slog.DiscardHandler, c}),
 	})
 	require.NoError(c.t, err)
 }
@@ -124,15 +126,18 @@ func (c *cluster) dial(ctx context.Context, l *link) (*samsa.Client, error) {
 
 // A link is the network as one process sees it.
 type link struct {
-	cluster     *cluster
-	dead        atomic.Bool
-	pausedUntil atomic.Int64 // Unix nanoseconds
+	cluster       *cluster
+	dead          atomic.Bool
+	pausedUntil   atomic.Int64 // Unix nanoseconds
+	pauseAtCommit atomic.Int64 // the duration of a pause that begins when the process next sends offsets
 }
 
 func (l *link) Join(addr transport.Addr, h transport.Handler) (transport.Node, error) {
 	n, err := l.cluster.network.Join(addr, h)
 	return linkedNode{n, l}, err
 }
+
+func (l *link) pause(d time.Duration) { l.pausedUntil.Store(time.Now().Add(d).UnixNano()) }
 
 // awaitResume blocks while the process is paused.
 func (l *link) awaitResume(ctx context.Context) {
@@ -157,6 +162,9 @@ func (n linkedNode) Call(ctx context.Context, to transport.Addr, f transport.Fra
 	c, fault := n.cluster, -1
 	if c.flaky.Load() && slices.Contains(flakyKinds, f.Kind) {
 		fault = c.dice.intN(150)
+	}
+	if f.Kind == protocol.CommitInTransaction.Kind && n.pauseAtCommit.Load() > 0 {
+		n.pause(time.Duration(n.pauseAtCommit.Swap(0)))
 	}
 	n.awaitResume(ctx)
 	switch {

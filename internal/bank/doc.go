@@ -11,6 +11,7 @@
 //	lost      a move that was reported as committed is visible (I21, I22)
 //	aborted   a move that was reported as failed is not visible, and no reader has ever seen it (I22)
 //	stalled   after the faults, all coins move again and no transaction stays open (I23)
+//	orphan    no broker has to abort a transaction whose marker it never got (I23)
 //
 // The seed fixes the faults, but not the order of goroutines.
 //

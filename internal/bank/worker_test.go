@@ -57,7 +57,7 @@ type program func(ctx context.Context, w *worker) error
 var errDeclined = errors.New("declined")
 
 // Short timeouts let a pause of a few seconds cost a worker its partitions.
-var consumerTimeouts = samsa.ConsumerConfig{SessionTimeout: 3 * time.Second, RebalanceTimeout: 3 * time.Second}
+var consumerTimeouts = samsa.ConsumerConfig{SessionTimeout: 2 * time.Second, RebalanceTimeout: 2 * time.Second}
 
 // think takes the time that a worker needs between two steps, and sometimes fails.
 func (w *worker) think(ctx context.Context) error {
@@ -78,7 +78,7 @@ func useTransactor(ctx context.Context, w *worker) error {
 		return err
 	}
 	t, err := w.client.NewTransactor(samsa.TransactorConfig{
-		Consumer: consumer, Timeout: 6 * time.Second, Producer: samsa.ProducerConfig{DeliveryTimeout: 3 * time.Second},
+		Consumer: consumer, Timeout: 6 * time.Second, Producer: samsa.ProducerConfig{DeliveryTimeout: 5 * time.Second},
 	})
 	if err != nil {
 		return err
