@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/transactor"
 	"github.com/samsalog/samsa/partition/produce"
 )
 
@@ -32,6 +33,8 @@ type Client struct {
 	inMemory       bool                  // that broker is an in-memory broker
 	produceCounts  produce.Counts
 	consumeCounts  consume.Counts
+
+	transactionalIDs transactor.Pool
 
 	closeLock     chan struct{} // serializes close; not a mutex, because blocking on one stops the clock of a synctest bubble
 	mu            sync.Mutex    // guards the fields below

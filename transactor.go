@@ -95,7 +95,7 @@ type Transactor struct {
 }
 
 // NewTransactor returns a new transactor. It does not contact the cluster. Close the transactor when
-// you no longer need it.
+// you no longer need it. The client reuses its random ID, so a transactor for each request is cheap.
 func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 	if err := cfg.validate(c); err != nil {
 		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
@@ -109,7 +109,7 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 			Name: cmp.Or(cfg.ID, txn.RandomNamePrefix+cluster.NewUUID().String()), Owner: cluster.NewUUID(),
 			TimeoutMs: int32(cmp.Or(cfg.Timeout, defaultTransactionTimeout).Milliseconds()), Client: cfg.Client, Home: txn.Home(c.owningBroker),
 		},
-		Router: c.router, Producer: producer, RetryTimeout: producer.DeliveryTimeout(), ManualOffsets: cfg.ManualOffsets,
+		Pool: &c.transactionalIDs, Router: c.router, Producer: producer, RetryTimeout: producer.DeliveryTimeout(), ManualOffsets: cfg.ManualOffsets,
 	}
 	if cfg.Consumer != nil {
 		in.Init.Client = cmp.Or(cfg.Client, "group "+cfg.Consumer.group)

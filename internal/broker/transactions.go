@@ -70,17 +70,19 @@ func authorizeListTransactions(_ context.Context, a *authorizer, req txn.ListReq
 // handleInitTransactions first makes sure that no broker of an earlier release can join the cluster,
 // because it would deliver aborted records.
 func (s *Server) handleInitTransactions(ctx context.Context, req txn.InitRequest) txn.InitResponse {
-	err := s.cfg.Groups.peers.EnableTransactions(ctx)
+	enabling, cancel := context.WithTimeout(ctx, txn.MaxWait)
+	defer cancel()
+	err := s.cfg.Groups.peers.EnableTransactions(enabling)
 	if e, ok := errors.AsType[*partition.Error](err); ok && e.Code == partition.Unsupported {
 		return txn.InitResponse{Code: e.Code, Text: e.Text}
 	}
 	if err != nil {
-		return txn.InitResponse{Code: partition.CoordinatorLoading}
+		return txn.InitResponse{Code: partition.CoordinatorLoading, Text: err.Error()}
 	}
 	return s.cfg.Groups.serviceForGroup(req.Name).InitTransactions(ctx, req)
 }
 
-// handleJoinTransaction refuses a group that could never take a marker.
+// handleJoinTransaction refuses a participant that names neither a group nor a partition.
 func (s *Server) handleJoinTransaction(ctx context.Context, req txn.JoinRequest) txn.JoinResponse {
 	if slices.Contains(req.Participants, txn.Participant{}) {
 		return txn.JoinResponse{Code: partition.Malformed}

@@ -19,8 +19,7 @@ func TestExportedErrorsAreDocumented(t *testing.T) {
 		"ErrInUse": samsa.ErrInUse, "ErrIneligible": samsa.ErrIneligible, "ErrInstanceInUse": samsa.ErrInstanceInUse,
 		"ErrInvalidReplicas": samsa.ErrInvalidReplicas, "ErrInvalidTimestamp": samsa.ErrInvalidTimestamp, "ErrInvalidTopic": samsa.ErrInvalidTopic,
 		"ErrInvalidVoters": samsa.ErrInvalidVoters, "ErrLocked": samsa.ErrLocked, "ErrMissingKey": samsa.ErrMissingKey,
-		"ErrNoOpenTransaction": samsa.ErrNoOpenTransaction,
-
+		"ErrNoOpenTransaction": samsa.ErrNoOpenTransaction, "ErrAborted": samsa.ErrAborted, "ErrFenced": samsa.ErrFenced,
 		"ErrNotAssigned": samsa.ErrNotAssigned, "ErrNotEnoughReplicas": samsa.ErrNotEnoughReplicas, "ErrOutOfRange": samsa.ErrOutOfRange,
 		"ErrOldDirectory": samsa.ErrOldDirectory, "ErrOutcomeUnknown": samsa.ErrOutcomeUnknown, "ErrTimeout": samsa.ErrTimeout, "ErrTooLarge": samsa.ErrTooLarge,
 		"ErrTopicExists": samsa.ErrTopicExists, "ErrUnknownGroup": samsa.ErrUnknownGroup, "ErrUnknownMember": samsa.ErrUnknownMember,

@@ -263,6 +263,29 @@ func TestTransactorOutlivesItsExpiredID(t *testing.T) {
 	})
 }
 
+func TestShortLivedTransactorsShareAnID(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		run := func(timeout time.Duration, value string) error {
+			tr := f.transactor(samsa.TransactorConfig{Timeout: timeout})
+			return errors.Join(tr.Do(f.ctx, sendBoth(value)), tr.Close())
+		}
+		countIDs := func() int {
+			all, err := cluster.Of(f.Client).Router.Transactions(f.ctx, txn.ListRequest{})
+			require.NoError(f.t, err)
+			return len(all)
+		}
+		require.NoError(f.t, errors.Join(run(0, "1"), run(time.Minute, "2"), run(0, "3"), run(time.Minute, "4")))
+		require.Equal(f.t, 2, countIDs(), "one for each timeout")
+
+		heal := f.lose(protocol.EndTransaction.Kind, true)
+		require.ErrorIs(f.t, run(0, "5"), samsa.ErrOutcomeUnknown)
+		heal()
+		require.NoError(f.t, run(0, "6"))
+		require.Equal(f.t, 3, countIDs(), "an ID with a transaction in doubt is not reused")
+		require.Equal(f.t, "1 2 3 4 5 6", f.values("a"))
+	})
+}
+
 func TestTransactorRejectsMisuse(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		automatic, err := f.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"in"}})

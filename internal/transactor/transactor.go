@@ -1,6 +1,7 @@
 package transactor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ const (
 type Config struct {
 	// Init has all fields of the request except for Previous.
 	Init     txn.InitRequest
+	Pool     *Pool // shared by the transactors of a client
 	Router   *cluster.Router
 	Producer *produce.Producer
 	// RetryTimeout limits the retries of each request to a coordinator.
@@ -66,6 +68,11 @@ type Transactor struct {
 func New(cfg Config) *Transactor {
 	t := &Transactor{cfg: cfg, busy: make(chan struct{}, 1), needsInit: true}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
+	if txn.IsRandomName(cfg.Init.Name) {
+		if id, ok := cfg.Pool.take(&cfg.Init); ok {
+			t.cfg.Init, t.identity, t.lastUsed, t.needsInit = id.init, id.identity, id.lastUsed, false
+		}
+	}
 	return t
 }
 
@@ -221,6 +228,9 @@ func (t *Transactor) Close(ctx context.Context) {
 	defer cancel()
 	select {
 	case t.busy <- struct{}{}: // never released
+		if txn.IsRandomName(t.cfg.Init.Name) && !t.needsInit && !t.inDoubt && !t.fenced {
+			t.cfg.Pool.put(pooledID{t.cfg.Init, t.identity, t.lastUsed})
+		}
 	case <-ctx.Done():
 		t.abortRunning(ctx)
 	}
@@ -265,8 +275,10 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 	req := t.cfg.Init
 	req.Previous, t.needsInit = t.identity, true
 	var resp txn.InitResponse
+	var reason string
 	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		resp, err = t.cfg.Router.InitTransactions(ctx, req)
+		reason = cmp.Or(resp.Text, reason)
 		return resp.Code, err
 	})
 	switch {
@@ -276,8 +288,10 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 	case resp.Code == partition.FencedProducer:
 		t.fenced = true
 		return ErrFenced
-	case resp.Text != "":
+	case resp.Code == partition.Unsupported:
 		err = &partition.Error{Code: resp.Code, Text: resp.Text}
+	case reason != "":
+		err = fmt.Errorf("%w: %s", err, reason)
 	}
 	return classify(fmt.Errorf("initialize the transactional ID: %w", err))
 }

@@ -22,7 +22,7 @@ type (
 		Client    string // describes the owner to operators
 		Home      Home
 	}
-	// InitResponse has the owner's identity. Text explains the code Unsupported.
+	// InitResponse has the owner's identity. Text may explain another code than OK.
 	InitResponse struct {
 		Code     partition.Code
 		Text     string

@@ -1,0 +1,49 @@
+package transactor
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa/internal/txn"
+)
+
+// maxPooledIDs limits the size of a [Pool].
+const maxPooledIDs = 1024
+
+// A Pool keeps the random transactional IDs of closed transactors for new ones. Without it, a program
+// that creates a transactor for each request would pay for an Init each time, and the brokers would
+// have to remember an hour's worth of IDs. The zero value is empty. It is safe for concurrent use.
+type Pool struct {
+	mu   sync.Mutex
+	idle []pooledID // most recently closed last
+}
+
+// A pooledID is a transactional ID whose identity has no open transaction.
+type pooledID struct {
+	init     txn.InitRequest
+	identity txn.Identity
+	lastUsed time.Time
+}
+
+func (p *Pool) put(id pooledID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == maxPooledIDs {
+		p.idle = slices.Delete(p.idle, 0, 1)
+	}
+	p.idle = append(p.idle, id)
+}
+
+// take removes and returns an ID that was initialized with the same settings as in want.
+func (p *Pool) take(want *txn.InitRequest) (pooledID, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, id := range slices.Backward(p.idle) {
+		if id.init.TimeoutMs == want.TimeoutMs && id.init.Client == want.Client {
+			p.idle = slices.Delete(p.idle, i, i+1)
+			return id, true
+		}
+	}
+	return pooledID{}, false
+}
