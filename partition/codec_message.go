@@ -181,6 +181,9 @@ func (m *InfoRequest) Encode(w *wire.Writer) {
 	if m.FindNext {
 		w.Field(3, func(w *wire.Writer) { w.Int64(int64(m.From)) })
 	}
+	if m.Producers != 0 {
+		w.Field(4, func(w *wire.Writer) { w.Int32(m.Producers) })
+	}
 }
 
 // DecodeInfoRequest is the inverse of Encode.
@@ -195,6 +198,8 @@ func DecodeInfoRequest(b []byte) (InfoRequest, error) {
 			m.Transactions = r.Bool()
 		case 3:
 			m.FindNext, m.From = true, log.Offset(r.Int64())
+		case 4:
+			m.Producers = r.Int32()
 		}
 	})
 	return m, err
@@ -231,6 +236,9 @@ func (m *InfoResponse) Encode(w *wire.Writer) {
 	if len(m.Open) > 0 {
 		w.Field(5, func(w *wire.Writer) { encodeList(w, m.Open, OpenTransaction.encode) })
 	}
+	if len(m.Producers) > 0 {
+		w.Field(6, func(w *wire.Writer) { encodeList(w, m.Producers, encodeProducerState) })
+	}
 }
 
 func (t OpenTransaction) encode(w *wire.Writer) {
@@ -265,6 +273,8 @@ func DecodeInfoResponse(b []byte) (InfoResponse, error) {
 			m.Open = wire.List(r, maxListLength, encodedOpenTransactionSize, func() OpenTransaction {
 				return OpenTransaction{ProducerID: r.Int64(), ProducerEpoch: r.Int16(), First: log.Offset(r.Int64()), AgeMs: r.Int64()}
 			})
+		case 6:
+			m.Producers = readProducerStates(r)
 		}
 	})
 	return m, err

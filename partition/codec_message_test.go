@@ -3,6 +3,7 @@ package partition
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport/wire"
 	"github.com/samsalog/samsa/transport/wire/wiretest"
 	"github.com/stretchr/testify/require"
@@ -55,6 +56,8 @@ func TestMessagesCarryOptionalTransactionFields(t *testing.T) {
 		codecOf(InfoRequest{Transactions: true}, DecodeInfoRequest),
 		codecOf(InfoRequest{FindNext: true}, DecodeInfoRequest),
 		codecOf(InfoRequest{Size: true, FindNext: true, From: 7}, DecodeInfoRequest),
+		codecOf(InfoRequest{Producers: 3}, DecodeInfoRequest),
+		codecOf(InfoResponse{Producers: []log.ProducerState{{ID: 1, Epoch: 2, LastSequence: 3, LastTimestamp: 4, TransactionFirst: -1}}}, DecodeInfoResponse),
 		codecOf(InfoResponse{NextKnown: true}, DecodeInfoResponse),
 		codecOf(InfoResponse{Undecided: 1, Next: 2, NextKnown: true, Open: []OpenTransaction{{3, 4, 5, 6}}}, DecodeInfoResponse),
 	} {

@@ -101,7 +101,8 @@ type (
 		ID   ID
 		Size bool // also return the replica's size, which takes longer
 
-		Transactions bool // also return Open
+		Transactions bool  // also return Open
+		Producers    int32 // also return up to this many Producers
 
 		// FindNext also returns Next, for a reader whose position is From.
 		FindNext bool
@@ -136,6 +137,9 @@ type (
 
 		// Open has the oldest [MaxOpenTransactions] transactions that have no marker, oldest first.
 		Open []OpenTransaction
+
+		// Producers is the result of [log.Log.Producers]. It is empty from a broker of an earlier release.
+		Producers []log.ProducerState
 	}
 	// OpenTransaction is a transaction that has batches in a partition, but no marker.
 	OpenTransaction struct {

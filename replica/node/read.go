@@ -93,6 +93,9 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 	if req.Transactions {
 		resp.Open = r.describeOpenTransactions(time.Now())
 	}
+	if req.Producers > 0 {
+		resp.Producers = r.Log.Producers(min(int(req.Producers), partition.MaxListedProducers))
+	}
 	followers := make(chan []partition.FollowerAnswer, 1)
 	r.submitOp(nonBlockingOp(func() { followers <- r.followerProgress() }))
 	select {
