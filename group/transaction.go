@@ -97,6 +97,10 @@ func (c *Coordinator) validateTransactionalCommitter(r *txn.CommitRequest) parti
 	}
 	m, err := c.knownMember(classic.Identity{ID: r.Member, Instance: r.Instance})
 	switch {
+	case r.Kafka && r.MemberEpoch <= offsets.NoMember && len(c.members) == 0:
+		return partition.OK // a consumer that chooses its partitions itself may still have an instance ID
+	case r.Kafka && c.Gone():
+		return partition.StaleMember
 	case err == classic.FencedInstanceID:
 		return partition.FencedInstance
 	case err != 0:
