@@ -7,7 +7,7 @@ import (
 )
 
 // supportedAPIs lists every request that the listener serves, in the order of the ApiVersions
-// response. Clients do not send requests that are missing here, such as those for transactions.
+// response. Clients do not send requests that are missing here.
 // Each version range includes the lowest version that Kafka 4 supports, and those that older
 // clients need.
 //
@@ -16,7 +16,7 @@ import (
 // permissions itself.
 var supportedAPIs = []apiHandler{
 	// Producers, consumers and connection setup.
-	newAPIHandler(0, 11, (*conn).handleProduce), // see minProduceVersion
+	newAPIHandler(0, 12, (*conn).handleProduce), // see minProduceVersion
 	newAPIHandler(4, 17, (*conn).handleFetch),
 	newAPIHandler(1, 11, (*conn).handleListOffsets),
 	newAPIHandler(0, 12, (*conn).handleMetadata),
@@ -30,9 +30,19 @@ var supportedAPIs = []apiHandler{
 	newAPIHandler(0, 1, (*conn).handleConsumerGroupHeartbeat),
 	newAPIHandler(0, maxAPIVersionsVersion, (*conn).handleAPIVersions),
 	newAPIHandler(2, 7, (*conn).handleCreateTopics),
-	newAPIHandler(0, 4, (*conn).handleInitProducerID),
+	newAPIHandler(0, 5, (*conn).handleInitProducerID),
 	newAPIHandler(0, 1, (*conn).handleSASLHandshake),
 	newAPIHandler(0, 2, (*conn).handleSASLAuthenticate),
+
+	// Transactions.
+	newAPIHandler(0, 3, (*conn).handleAddPartitionsToTxn),
+	newAPIHandler(0, 4, (*conn).handleAddOffsetsToTxn),
+	newAPIHandler(0, 5, (*conn).handleTxnOffsetCommit),
+	newAPIHandler(0, 5, (*conn).handleEndTxn),
+	newAPIHandler(0, 2, (*conn).handleListTransactions),
+	newAPIHandler(0, 0, (*conn).handleDescribeTransactions),
+	newAPIHandler(0, 0, (*conn).handleDescribeProducers),
+	newAPIHandler(1, 2, (*conn).handleWriteTxnMarkers),
 
 	// Admin clients and tools.
 	newAPIHandler(1, 6, (*conn).handleDeleteTopics),

@@ -14,12 +14,26 @@ import (
 
 // Fetch, versions 4 to 17.
 //
-// Reads committed records from the partitions' leaders, and requires OpRead on each topic. Version
-// 7 adds fetch sessions (see fetch_session.go), and version 13 identifies topics by ID. A fetch
-// waits for records for at most maxFetchWait, whatever the client asks for. There are no
-// transactions, so the last stable offset is the high watermark. Empty batches are never returned
+// Reads records from the partitions' leaders, and requires OpRead on each topic. Version 7 adds
+// fetch sessions (see fetch_session.go), and version 13 identifies topics by ID. A fetch waits for
+// records for at most maxFetchWait, whatever the client asks for. Empty batches are never returned
 // (see fetch_empty_batches.go). A client whose leader epoch is outdated gets an error (see
 // leaderEpochError), which names the new leader from version 16 on.
+//
+// With read_committed, the leaders stop at the last stable offset, and remove markers and aborted
+// batches, so the list of aborted transactions is always empty. With read_uncommitted, they return
+// the batches as stored.
+
+// readCommitted is the isolation level read_committed, in Fetch and ListOffsets.
+const readCommitted = 1
+
+// readableEnd returns the offset at which a leader's result would end if the client had caught up.
+func readableEnd(result partition.ReadAnswer, uncommitted bool) log.Offset {
+	if uncommitted {
+		return result.HighWatermark
+	}
+	return result.Stable()
+}
 
 const (
 	// maxFetchWait caps how long a fetch waits for records. It is the default of the Java client.
@@ -37,7 +51,7 @@ type fetchPartition struct {
 	resp                *kmsg.FetchResponseTopicPartition
 	responseFilled      bool // resp is filled in
 	skippedEmptyBatches bool // the leader returned only empty batches, and more data follows at readRequest.From
-	allowCommitMarker   bool // the client may be sent a commit marker; see dropEmptyBatches
+	allowMarkers        bool // the client may be sent markers; see dropEmptyBatches
 }
 
 func (c *conn) handleFetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response {
@@ -94,13 +108,14 @@ func (c *conn) fullFetch(ctx context.Context, req *kmsg.FetchRequest, wait time.
 				wait = 0 // report the error without delay
 				continue
 			}
-			parts = append(parts, &fetchPartition{resp: respPart, allowCommitMarker: clientSkipsTransactionMarkers(req), readRequest: partition.ReadPartition{
+			parts = append(parts, &fetchPartition{resp: respPart, allowMarkers: clientSkipsTransactionMarkers(req), readRequest: partition.ReadPartition{
 				ID:    partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
 				Epoch: max(log.Epoch(reqPart.CurrentLeaderEpoch), log.NoEpoch), From: log.Offset(reqPart.FetchOffset), MaxBytes: reqPart.PartitionMaxBytes,
 			}})
 		}
 	}
-	c.readPartitions(ctx, parts, partition.ReadRequest{MinBytes: max(req.MinBytes, 0), MaxBytes: min(max(req.MaxBytes, 0), maxFetchBytes)}, wait)
+	read := partition.ReadRequest{MinBytes: max(req.MinBytes, 0), MaxBytes: min(max(req.MaxBytes, 0), maxFetchBytes), Uncommitted: req.IsolationLevel != readCommitted}
+	c.readPartitions(ctx, parts, read, wait)
 	limit := fetchLimit{remaining: int(req.MaxBytes)}
 	for _, p := range parts {
 		p.resp.RecordBatches = limit.take(p.resp.RecordBatches)
@@ -151,7 +166,7 @@ func setFetchResult(resp *kmsg.FetchResponseTopicPartition, result partition.Rea
 		return
 	}
 	resp.HighWatermark = int64(result.HighWatermark)
-	resp.LastStableOffset = int64(result.HighWatermark)
+	resp.LastStableOffset = int64(result.Stable())
 	resp.LogStartOffset = int64(result.Start)
 	if len(records) > 0 {
 		resp.RecordBatches = records
@@ -180,7 +195,7 @@ func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req 
 		}
 		req.MaxWaitMs = int32(remaining / time.Millisecond)
 		found = c.readFromLeaders(ctx, leaders, req) || found
-		found = c.readPastEmptyBatches(ctx, parts, req.MaxBytes) || found
+		found = c.readPastEmptyBatches(ctx, parts, req) || found
 		if pending, _ = c.pendingPartitionsByLeader(parts); pending == 0 || found && remaining > 0 {
 			continue
 		}
@@ -196,8 +211,8 @@ func (c *conn) readPartitions(ctx context.Context, parts []*fetchPartition, req 
 }
 
 // readPastEmptyBatches continues to read the partitions that returned only empty batches, until
-// none is left or the response holds maxBytes. It reports whether it found records or errors.
-func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition, maxBytes int32) (found bool) {
+// none is left or the response holds req.MaxBytes. It reports whether it found records or errors.
+func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition, req partition.ReadRequest) (found bool) {
 	for {
 		var skipped []*fetchPartition
 		size := 0
@@ -206,14 +221,14 @@ func (c *conn) readPastEmptyBatches(ctx context.Context, parts []*fetchPartition
 				skipped = append(skipped, p)
 			}
 		}
-		if len(skipped) == 0 || size > 0 && size >= int(maxBytes) {
+		if len(skipped) == 0 || size > 0 && size >= int(req.MaxBytes) {
 			return found
 		}
 		for _, p := range skipped {
 			p.skippedEmptyBatches, p.responseFilled = false, false
 		}
 		_, leaders := c.pendingPartitionsByLeader(skipped)
-		found = c.readFromLeaders(ctx, leaders, partition.ReadRequest{MaxBytes: maxBytes - int32(size)}) || found
+		found = c.readFromLeaders(ctx, leaders, partition.ReadRequest{MaxBytes: req.MaxBytes - int32(size), Uncommitted: req.Uncommitted}) || found
 	}
 }
 
@@ -264,7 +279,7 @@ func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.Broker
 			mu.Lock()
 			defer mu.Unlock()
 			for i, p := range parts {
-				found = p.applyReadResult(resp.Partitions[i], c.listener.batchesForClient(p.readRequest, data[i])) || found
+				found = p.applyReadResult(resp.Partitions[i], c.listener.batchesForClient(p.readRequest, data[i]), req.Uncommitted) || found
 			}
 			if found && req.MaxWaitMs > 0 {
 				cancel()
@@ -282,13 +297,14 @@ func (c *conn) readFromLeaders(ctx context.Context, leaders map[partition.Broker
 
 // applyReadResult records a leader's result, and reports whether it has records or an error for the
 // client. The partition stays pending if its leader is changing.
-func (p *fetchPartition) applyReadResult(result partition.ReadAnswer, data []byte) bool {
+func (p *fetchPartition) applyReadResult(result partition.ReadAnswer, data []byte, uncommitted bool) bool {
 	if isLeaderChange(result.Code) {
 		return false
 	}
-	records, next := dropEmptyBatches(data, result.HighWatermark, p.allowCommitMarker)
+	end := readableEnd(result, uncommitted)
+	records, next := dropEmptyBatches(data, end, p.allowMarkers)
 	if len(data) > 0 && len(records) == 0 && next > p.readRequest.From {
-		p.readRequest.From, p.skippedEmptyBatches = next, next < result.HighWatermark
+		p.readRequest.From, p.skippedEmptyBatches = next, next < end
 	}
 	p.responseFilled = true
 	setFetchResult(p.resp, result, records)

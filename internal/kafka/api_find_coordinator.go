@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
@@ -12,19 +11,14 @@ import (
 
 // FindCoordinator, versions 0 to 4.
 //
-// Names the listener that coordinates a group (see group_coordinator.go), and requires OpDescribe on
-// the group. Version 4 asks for several groups at once. A request for a transaction coordinator gets
-// UNSUPPORTED_VERSION. Up to version 2 it gets TRANSACTIONAL_ID_AUTHORIZATION_FAILED instead, because
-// librdkafka, which uses that version, retries every other error until its timeout.
+// Names the listener that coordinates a group or a transactional ID (see group_coordinator.go), and
+// requires the permission to describe that. Version 4 asks for several at once.
 
 // The key types of FindCoordinator.
 const (
 	coordinatorTypeGroup       = 0
 	coordinatorTypeTransaction = 1
 )
-
-// msgNoTransactions is a variable because responses point to it.
-var msgNoTransactions = "transactions are not offered: remove the transactional id"
 
 func (c *conn) handleFindCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
@@ -35,9 +29,6 @@ func (c *conn) handleFindCoordinator(ctx context.Context, req *kmsg.FindCoordina
 		found := c.findCoordinator(ctx, nodes, req.CoordinatorType, req.CoordinatorKey)
 		resp.NodeID, resp.Host, resp.Port = found.NodeID, found.Host, found.Port
 		resp.ErrorCode, resp.ErrorMessage = found.ErrorCode, found.ErrorMessage
-		if req.CoordinatorType == coordinatorTypeTransaction && req.Version <= 2 {
-			resp.ErrorCode = errcode.TransactionalIDAuthFailed
-		}
 	}
 	for _, key := range distinctBy(req.CoordinatorKeys, stringAsKey) {
 		resp.Coordinators = append(resp.Coordinators, c.findCoordinator(ctx, nodes, req.CoordinatorType, key))
@@ -49,14 +40,11 @@ func (c *conn) findCoordinator(ctx context.Context, nodes []advertisedBroker, ke
 	out := kmsg.NewFindCoordinatorResponseCoordinator()
 	out.Key, out.NodeID, out.Port = key, -1, -1
 	switch {
-	case keyType == coordinatorTypeTransaction:
-		if c.listener.shouldWarn("transaction", c.clientID) {
-			c.log(slog.LevelWarn, "transaction refused; remove the client's transactional id")
-		}
-		out.ErrorCode, out.ErrorMessage = errcode.UnsupportedVersion, &msgNoTransactions
-	case keyType != coordinatorTypeGroup:
-		out.ErrorCode, out.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "only consumer groups have coordinators; share groups are not supported")
-	case !c.isAuthorized(samsa.OpDescribe, "", key):
+	case keyType != coordinatorTypeGroup && keyType != coordinatorTypeTransaction:
+		out.ErrorCode, out.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "only consumer groups and transactions have coordinators; share groups are not supported")
+	case keyType == coordinatorTypeTransaction && !c.mayDescribeTransaction(key):
+		out.ErrorCode = errcode.TransactionalIDAuthFailed
+	case keyType == coordinatorTypeGroup && !c.isAuthorized(samsa.OpDescribe, "", key):
 		out.ErrorCode = errcode.GroupAuthorizationFailed
 	default:
 		t, err := c.listener.router.OffsetsTopic(ctx)

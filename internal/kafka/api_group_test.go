@@ -51,7 +51,7 @@ func TestGroupRequestsRejectOrTruncateLongNames(t *testing.T) {
 	ctx, c, long := t.Context(), newTestConn(t, Config{}), strings.Repeat("x", 300)
 	require.Equal(t, errcode.InvalidGroupID, commitErrorCode(t, c, long, ""))
 	require.Equal(t, errcode.UnknownMemberID, commitErrorCode(t, c, "g", long))
-	require.Equal(t, errcode.InvalidGroupID, c.fetchGroupOffsets(ctx, 9, kmsg.OffsetFetchRequestGroup{Group: long}).ErrorCode)
+	require.Equal(t, errcode.InvalidGroupID, c.fetchGroupOffsets(ctx, &kmsg.OffsetFetchRequest{Version: 9}, kmsg.OffsetFetchRequestGroup{Group: long}).ErrorCode)
 	join := func(r *kmsg.JoinGroupRequest) int16 {
 		return c.handleJoinGroup(ctx, r).(*kmsg.JoinGroupResponse).ErrorCode
 	}

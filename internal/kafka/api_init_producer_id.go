@@ -2,27 +2,68 @@ package kafka
 
 import (
 	"context"
+	cryptorand "crypto/rand"
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
 
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// InitProducerId, versions 0 to 4.
+// InitProducerId, versions 0 to 5.
 //
-// Gives an idempotent producer a new random producer ID with epoch 0, and needs no permission. The
-// epoch of an existing ID is never bumped. A request with a transactional ID gets
-// UNSUPPORTED_VERSION.
+// Without a transactional ID, it gives an idempotent producer a new random producer ID with epoch 0,
+// and needs no permission. The epoch of such an ID is never bumped.
+//
+// With one, it makes the client the owner of that ID, aborts the previous owner's transaction, and
+// requires OpTransact. From version 3 on, an owner that recovers from an error names its identity,
+// and is fenced if another has come since (KIP-360).
 
-func (*conn) handleInitProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
+// noProducer stands for a missing producer ID or epoch.
+const noProducer = -1
+
+func (c *conn) handleInitProducerID(ctx context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := kmsg.NewPtrInitProducerIDResponse()
-	switch {
-	case req.TransactionalID != nil && *req.TransactionalID == "":
-		resp.ErrorCode, resp.ProducerEpoch = errcode.InvalidRequest, -1
-	case req.TransactionalID != nil:
-		resp.ErrorCode, resp.ProducerEpoch = errcode.UnsupportedVersion, -1
-	default:
+	if req.TransactionalID == nil {
 		resp.ProducerID = rand.Int64()
+		return resp
+	}
+	producer, code := c.initTransactions(ctx, req)
+	resp.ProducerID, resp.ProducerEpoch = producer.ID, producer.Epoch
+	if resp.ErrorCode = code; code != 0 {
+		resp.ProducerID, resp.ProducerEpoch = noProducer, noProducer
 	}
 	return resp
+}
+
+// initTransactions returns the client's identity as the owner of its transactional ID, or an error code.
+func (c *conn) initTransactions(ctx context.Context, req *kmsg.InitProducerIDRequest) (txn.Identity, int16) {
+	if code := c.checkTransactionalID(*req.TransactionalID); code != 0 {
+		return txn.Identity{}, code
+	}
+	// Home stays zero, because the client outlives this listener's broker.
+	init := txn.InitRequest{
+		Name: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis,
+		Client: fmt.Sprintf("Kafka client %.80q at %.50s", c.clientID, c.peer.Remote),
+	}
+	_, _ = cryptorand.Read(init.Owner[:]) // all attempts share it, so that they raise the epoch only once
+	switch {
+	case req.Version < 3 || req.ProducerID == noProducer && req.ProducerEpoch == noProducer:
+	case req.ProducerID == noProducer || req.ProducerEpoch == noProducer:
+		return txn.Identity{}, errcode.InvalidRequest
+	default:
+		init.Previous = txn.Identity{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+	}
+	var result txn.InitResponse
+	code := c.listener.retryCoordinatorCall(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		result, err = c.listener.router.InitTransactions(ctx, init)
+		return result.Code, err
+	})
+	if code == partition.Unsupported && c.listener.shouldWarn("transaction", c.clientID) {
+		c.log(slog.LevelWarn, "transaction refused; upgrade all brokers", "error", result.Text)
+	}
+	return result.Producer, transactionError(req, code)
 }

@@ -15,6 +15,9 @@ import (
 //
 // Returns each partition's start offset, its high watermark, the first record with at least a given
 // timestamp, or the first record with the greatest timestamp. It requires OpDescribe on the topic.
+// With read_committed (version 2), a partition ends at its last stable offset, and a search finds only
+// the records that a fetch would return.
+//
 // There is no tiered storage, so the whole log is local, and no offset is tiered or waits for an
 // upload. The client's leader epoch is not checked, because the response always comes from the current
 // leader.
@@ -60,7 +63,7 @@ func (c *conn) handleListOffsets(ctx context.Context, req *kmsg.ListOffsetsReque
 			if respPart.ErrorCode != 0 {
 				return
 			}
-			found, err := c.listener.lookUpOffset(ctx, reqTopic.Topic, partition.PartitionID(reqPart.Partition), reqPart.Timestamp)
+			found, err := c.listener.lookUpOffset(ctx, reqTopic.Topic, partition.PartitionID(reqPart.Partition), reqPart.Timestamp, req.IsolationLevel != readCommitted)
 			if err != nil {
 				respPart.ErrorCode = errcode.FromSamsaCode(codeOfError(err))
 				return
@@ -82,11 +85,15 @@ type listedOffset struct {
 var noListedOffset = listedOffset{offset: -1, timestamp: -1, epoch: log.NoEpoch}
 
 // lookUpOffset returns the offset for a timestamp, which may be a special one.
-func (l *Listener) lookUpOffset(ctx context.Context, topic string, n partition.PartitionID, timestamp int64) (listedOffset, error) {
+func (l *Listener) lookUpOffset(ctx context.Context, topic string, n partition.PartitionID, timestamp int64, uncommitted bool) (listedOffset, error) {
 	switch timestamp {
 	case latestTimestamp:
 		info, err := l.leaderInfo(ctx, topic, n)
-		return listedOffset{offset: info.HighWatermark, timestamp: -1, epoch: info.Epoch}, err
+		end := info.Stable()
+		if uncommitted {
+			end = info.HighWatermark
+		}
+		return listedOffset{offset: end, timestamp: -1, epoch: info.Epoch}, err
 	case earliestTimestamp, earliestLocalTimestamp:
 		info, err := l.leaderInfo(ctx, topic, n)
 		return listedOffset{offset: info.Start, timestamp: -1, epoch: info.Epoch - info.EpochsSinceStart}, err
@@ -97,9 +104,9 @@ func (l *Listener) lookUpOffset(ctx context.Context, topic string, n partition.P
 		var result partition.FindTimeResponse
 		err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 			if timestamp == maxTimestamp {
-				result, err = l.router.FindMaxTime(ctx, leader, partition.FindMaxTimeRequest{ID: id})
+				result, err = l.router.FindMaxTime(ctx, leader, partition.FindMaxTimeRequest{ID: id, Uncommitted: uncommitted})
 			} else {
-				result, err = l.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: timestamp})
+				result, err = l.router.FindTime(ctx, leader, partition.FindTimeRequest{ID: id, Time: timestamp, Uncommitted: uncommitted})
 			}
 			return result.Code, err
 		})
@@ -122,13 +129,13 @@ func (l *Listener) leaderInfo(ctx context.Context, topic string, n partition.Par
 	return info, err
 }
 
-// recordAt returns the timestamp and leader epoch of the committed record at an offset. The error
-// matches OutOfRange if there is no such record.
+// recordAt returns the timestamp and leader epoch of the record at an offset below the high watermark.
+// The error matches OutOfRange if there is no such record.
 func (l *Listener) recordAt(ctx context.Context, topic string, n partition.PartitionID, offset log.Offset) (listedOffset, error) {
 	var records []byte
 	err := l.router.AskLeader(ctx, topic, n, func(id partition.ID, leader partition.BrokerID) (partition.Code, error) {
 		oneBatch := []partition.ReadPartition{{ID: id, Epoch: log.NoEpoch, From: offset, MaxBytes: 1}}
-		resp, data, err := l.router.Fetch(ctx, leader, partition.ReadRequest{MaxBytes: 1, Partitions: oneBatch})
+		resp, data, err := l.router.Fetch(ctx, leader, partition.ReadRequest{MaxBytes: 1, Partitions: oneBatch, Uncommitted: true})
 		if err != nil {
 			return partition.OK, err
 		}

@@ -44,22 +44,10 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 			topic, code = c.listener.topicOfOffsets(ctx, reqTopic.Topic)
 		}
 		for k, reqPart := range reqTopic.Partitions {
-			commit := offsets.PartitionCommit{
-				ID:     partition.ID{Topic: topic.ID, Partition: partition.PartitionID(reqPart.Partition)},
-				Offset: log.Offset(max(reqPart.Offset, noOffset)),
-				Epoch:  log.Epoch(reqPart.LeaderEpoch),
-			}
-			if reqPart.Metadata != nil {
-				commit.Metadata = *reqPart.Metadata
-			}
 			respPart := &respTopic.Partitions[k]
 			respPart.Default()
-			respPart.Partition, respPart.ErrorCode = reqPart.Partition, partitionError(topic, reqPart.Partition, code)
-			switch {
-			case respPart.ErrorCode != 0:
-			case len(commit.Metadata) > offsets.MaxMetadata:
-				respPart.ErrorCode = errcode.OffsetMetadataTooLarge
-			default:
+			commit, invalid := newPartitionCommit(topic, code, reqPart.Partition, reqPart.Offset, reqPart.LeaderEpoch, reqPart.Metadata)
+			if respPart.Partition, respPart.ErrorCode = reqPart.Partition, invalid; invalid == 0 {
 				commits, results = append(commits, commit), append(results, &respPart.ErrorCode)
 			}
 		}
@@ -70,6 +58,24 @@ func (c *conn) handleOffsetCommit(ctx context.Context, req *kmsg.OffsetCommitReq
 		}
 	}
 	return resp
+}
+
+// newPartitionCommit converts the commit for partition n of a topic whose lookup has returned
+// topicCode. It returns an error code if the commit is invalid.
+func newPartitionCommit(t partition.Topic, topicCode int16, n int32, offset int64, leaderEpoch int32, metadata *string) (offsets.PartitionCommit, int16) {
+	commit := offsets.PartitionCommit{
+		ID:     partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)},
+		Offset: log.Offset(max(offset, noOffset)),
+		Epoch:  log.Epoch(leaderEpoch),
+	}
+	if metadata != nil {
+		commit.Metadata = *metadata
+	}
+	code := partitionError(t, n, topicCode)
+	if code == 0 && len(commit.Metadata) > offsets.MaxMetadata {
+		code = errcode.OffsetMetadataTooLarge
+	}
+	return commit, code
 }
 
 // noOffset stands for a missing commit, both to Kafka clients and to the coordinator.

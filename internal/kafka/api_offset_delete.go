@@ -48,7 +48,7 @@ func (c *conn) handleOffsetDelete(ctx context.Context, req *kmsg.OffsetDeleteReq
 		return resp
 	}
 	var result offsets.CommitResponse
-	code := c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
+	code := c.listener.retryCoordinatorCall(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		result, err = c.listener.router.Commit(ctx, deletion)
 		return result.Code, err
 	})

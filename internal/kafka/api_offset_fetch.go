@@ -20,13 +20,14 @@ import (
 //
 // Returns a group's committed offsets, or -1 for a partition without one, and requires OpDescribe
 // on the group. Version 8 asks for several groups at once; earlier versions are converted to its
-// form. Version 9 identifies the sender if it is a member of the consumer protocol.
+// form. Version 9 identifies the sender if it is a member of the consumer protocol. With RequireStable
+// (version 7), a partition whose offset is pending in a transaction gets UNSTABLE_OFFSET_COMMIT.
 
 func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	if req.Version >= 8 {
 		for _, g := range distinctBy(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			resp.Groups = append(resp.Groups, c.fetchGroupOffsets(ctx, req.Version, g))
+			resp.Groups = append(resp.Groups, c.fetchGroupOffsets(ctx, req, g))
 		}
 		return resp
 	}
@@ -40,7 +41,7 @@ func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchReque
 		topic.Topic, topic.Partitions = t.Topic, t.Partitions
 		reqGroup.Topics = append(reqGroup.Topics, topic)
 	}
-	g := c.fetchGroupOffsets(ctx, req.Version, reqGroup)
+	g := c.fetchGroupOffsets(ctx, req, reqGroup)
 	resp.ErrorCode = g.ErrorCode
 	for _, t := range g.Topics {
 		topic := kmsg.NewOffsetFetchResponseTopic()
@@ -62,15 +63,16 @@ func (c *conn) handleOffsetFetch(ctx context.Context, req *kmsg.OffsetFetchReque
 // fetchGroupOffsets returns a group's committed offsets for the requested partitions, or for all
 // partitions if Topics is nil. Version 1 has no error code for the group, so there the partitions
 // carry it.
-func (c *conn) fetchGroupOffsets(ctx context.Context, version int16, req kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+func (c *conn) fetchGroupOffsets(ctx context.Context, whole *kmsg.OffsetFetchRequest, req kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.NewOffsetFetchResponseGroup()
-	var found []offsets.FetchAnswer
+	var result offsets.FetchResponse
 	resp.Group = req.Group
-	if found, resp.ErrorCode = c.committedOffsets(ctx, req); resp.ErrorCode != 0 && version >= 2 {
+	if result, resp.ErrorCode = c.committedOffsets(ctx, req); resp.ErrorCode != 0 && whole.Version >= 2 {
 		return resp
 	}
-	view := c.listener.router.View
-	if slices.ContainsFunc(found, func(p offsets.FetchAnswer) bool { _, known := view.TopicByID(p.ID.Topic); return !known }) {
+	view, found := c.listener.router.View, result.Partitions
+	isUnknown := func(id partition.ID) bool { _, known := view.TopicByID(id.Topic); return !known }
+	if slices.ContainsFunc(found, func(p offsets.FetchAnswer) bool { return isUnknown(p.ID) }) || slices.ContainsFunc(result.Pending, isUnknown) {
 		c.listener.refreshMetadata(ctx) // the topic is deleted, or too new for the cache
 	}
 	if req.Topics == nil {
@@ -80,19 +82,27 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, version int16, req kmsg.Of
 	for _, p := range found {
 		commits[p.ID] = p.Commit
 	}
+	unstable := make(map[partition.ID]bool, len(result.Pending))
+	for _, id := range result.Pending {
+		unstable[id] = whole.RequireStable
+	}
 	for _, t := range req.Topics {
 		entry := kmsg.NewOffsetFetchResponseGroupTopic()
 		entry.Topic = t.Topic
 		entry.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(t.Partitions))
 		topic, _ := view.Topic(t.Topic)
 		for i, p := range t.Partitions {
-			commit, ok := commits[partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)}]
-			if !ok {
+			id := partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)}
+			commit, ok := commits[id]
+			if !ok || unstable[id] {
 				commit = offsets.Commit{Offset: noOffset, Epoch: log.NoEpoch}
 			}
 			respPart := &entry.Partitions[i]
 			respPart.Default()
 			respPart.Partition, respPart.ErrorCode = p, resp.ErrorCode
+			if unstable[id] {
+				respPart.ErrorCode = errcode.UnstableOffsetCommit
+			}
 			respPart.Offset, respPart.LeaderEpoch, respPart.Metadata = int64(commit.Offset), int32(commit.Epoch), new(commit.Metadata)
 		}
 		resp.Topics = append(resp.Topics, entry)
@@ -101,47 +111,48 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, version int16, req kmsg.Of
 }
 
 // committedOffsets returns all commits of a group, sorted by partition, or an error code.
-func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) ([]offsets.FetchAnswer, int16) {
+func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) (result offsets.FetchResponse, code int16) {
 	switch {
 	case !c.isAuthorized(samsa.OpDescribe, "", req.Group):
-		return nil, errcode.GroupAuthorizationFailed
+		return result, errcode.GroupAuthorizationFailed
 	case cluster.ValidateGroupName(req.Group) != nil:
-		return nil, errcode.InvalidGroupID
+		return result, errcode.InvalidGroupID
 	case slices.ContainsFunc(req.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool {
 		topic, _ := c.listener.router.View.Topic(t.Topic)
 		return c.listener.isRestoring(topic) // before the fetch, because the commits are complete only afterwards
 	}):
-		return nil, errcode.CoordinatorLoadInProgress
+		return result, errcode.CoordinatorLoadInProgress
 	case req.MemberID != nil && *req.MemberID != "" && req.MemberEpoch >= 0:
-		return c.listener.committedOffsetsForMember(ctx, req.Group, *req.MemberID, req.MemberEpoch)
+		if code := c.listener.validateFetchingMember(ctx, req.Group, *req.MemberID, req.MemberEpoch); code != 0 {
+			return result, code
+		}
 	}
-	var result offsets.FetchResponse
-	code := c.listener.retryCoordinatorCall(ctx, func() (_ partition.Code, err error) {
+	last := c.listener.retryCoordinatorCall(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		result, err = c.listener.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember})
 		return result.Code, err
 	})
-	return result.Partitions, errcode.FromSamsaGroupCode(code)
+	return result, errcode.FromSamsaGroupCode(last)
 }
 
-// committedOffsetsForMember is like committedOffsets, but validates the sender if the group uses the
-// consumer protocol. It accepts an older epoch, because a member's proxy may be ahead of its client.
-func (l *Listener) committedOffsetsForMember(ctx context.Context, name, member string, epoch int32) ([]offsets.FetchAnswer, int16) {
+// validateFetchingMember returns an error code if a group of the consumer protocol lacks the member.
+// It accepts an older epoch, because a member's proxy may be ahead of its client.
+func (l *Listener) validateFetchingMember(ctx context.Context, name, member string, epoch int32) int16 {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	info, err := l.router.DescribeGroup(ctx, name)
 	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == member })
 	switch {
 	case errors.Is(err, partition.UnknownGroup):
-		return nil, 0
+		return 0
 	case err != nil:
-		return nil, groupError(err)
+		return groupError(err)
 	case groups.Summarize(info).Type != "consumer":
 	case i < 0:
-		return nil, errcode.UnknownMemberID
+		return errcode.UnknownMemberID
 	case group.MemberEpoch(epoch) > info.Members[i].Epoch:
-		return nil, errcode.StaleMemberEpoch
+		return errcode.StaleMemberEpoch
 	}
-	return info.Commits, 0
+	return 0
 }
 
 // topicsOfCommits lists the partitions of commits, which are sorted by partition. It omits deleted topics.

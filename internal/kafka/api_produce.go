@@ -17,10 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Produce, versions 3 to 11.
+// Produce, versions 3 to 12.
 //
 // Appends one record batch to each partition, concurrently, and requires OpWrite on the topic. Only
-// record format 2 is accepted. Transactional batches and writes to the offsets topic are rejected.
+// record format 2 is accepted, and writes to the offsets topic are rejected. A transactional batch
+// also requires OpTransact, and always waits for all replicas. In version 12 it adds its partition to
+// the transaction.
+//
 // If a partition changes its leader, the listener retries until the request times out, so the
 // client usually sees no error. With acks=0 there is no response, so an error is only logged.
 // Kafka closes the connection, which also loses the valid requests that follow on it.
@@ -55,6 +58,7 @@ func (p *pendingProduce) needsAttempt() bool {
 
 // A partitionWrite is the work of a Produce request for one partition.
 type partitionWrite struct {
+	whole *kmsg.ProduceRequest
 	topic *partition.Topic
 	req   *kmsg.ProduceRequestTopicPartition
 	resp  *kmsg.ProduceResponseTopicPartition
@@ -101,6 +105,7 @@ func (c *conn) planProduce(ctx context.Context, req *kmsg.ProduceRequest) (*kmsg
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	var writes []partitionWrite
+	denied := req.TransactionID != nil && !c.mayTransact(*req.TransactionID)
 	for i := range req.Topics {
 		reqTopic, respTopic := &req.Topics[i], &resp.Topics[i]
 		respTopic.Default()
@@ -110,6 +115,9 @@ func (c *conn) planProduce(ctx context.Context, req *kmsg.ProduceRequest) (*kmsg
 		topic, code := unknownIfInvalid(c.authorizedTopic(ctx, samsa.OpWrite, reqTopic.Topic))
 		if code == 0 && cluster.CheckNotInternal(reqTopic.Topic) != nil {
 			code = errcode.InvalidTopic
+		}
+		if denied {
+			code = errcode.TransactionalIDAuthFailed
 		}
 		for k := range reqTopic.Partitions {
 			reqPart, respPart := &reqTopic.Partitions[k], &respTopic.Partitions[k]
@@ -121,7 +129,7 @@ func (c *conn) planProduce(ctx context.Context, req *kmsg.ProduceRequest) (*kmsg
 			if respPart.ErrorCode != 0 {
 				continue
 			}
-			writes = append(writes, partitionWrite{topic: &topic, req: reqPart, resp: respPart})
+			writes = append(writes, partitionWrite{whole: req, topic: &topic, req: reqPart, resp: respPart})
 		}
 	}
 	for i := range writes {
@@ -203,17 +211,22 @@ var acksByValue = map[int16]partition.Acks{-1: partition.AcksAll, 0: partition.A
 
 // appendRequest returns the request for the partition's leader.
 func (w *partitionWrite) appendRequest(req *kmsg.ProduceRequest) partition.ProduceRequest {
-	return partition.ProduceRequest{
+	out := partition.ProduceRequest{
 		ID:    partition.ID{Topic: w.topic.ID, Partition: partition.PartitionID(w.req.Partition)},
 		Epoch: log.NoEpoch, Acks: acksByValue[req.Acks], TimeoutMs: req.TimeoutMillis,
 	}
+	if w.batch.Transactional() {
+		out.Transaction, out.Join, out.Acks = *req.TransactionID, usesSecondProtocol(req), partition.AcksAll
+	}
+	return out
 }
 
 // shouldRetry reports whether the latest attempt calls for another. That is so if the leader has
-// changed and the batch has certainly not been appended. If the outcome is unknown, it is so only for
-// an idempotent producer, whose duplicates the leader detects.
+// changed or the transaction is not ready, and the batch has certainly not been appended. If the outcome
+// is unknown, it is so only for an idempotent producer, whose duplicates the leader detects.
 func (w *partitionWrite) shouldRetry() bool {
-	return isLeaderChange(w.result.Code) || w.result.Code.OutcomeUnknown() && w.batch.ProducerID() >= 0
+	code := w.result.Code
+	return isLeaderChange(code) || code == partition.TransactionCompleting || code.OutcomeUnknown() && w.batch.ProducerID() >= 0
 }
 
 // awaitWrite waits for the acknowledgement of a batch that the first step has appended, if that is
@@ -239,6 +252,8 @@ func (c *conn) finishWrite(ctx context.Context, req *kmsg.ProduceRequest, w *par
 	for attempt := 0; w.shouldRetry(); attempt++ {
 		if w.result.Code.OutcomeUnknown() {
 			expired = partition.TimedOut
+		} else if w.result.Code == partition.TransactionCompleting && expired != partition.TimedOut {
+			expired = w.result.Code
 		}
 		if attempt > 0 && router.Pause(ctx, changed) != nil {
 			w.result = partition.ProduceResponse{Code: expired}

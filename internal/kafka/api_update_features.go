@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -11,20 +13,27 @@ import (
 
 // UpdateFeatures, versions 0 to 2.
 //
-// The listener has one of Kafka's feature flags (KIP-584), at a fixed level. A request for that level
+// The listener has two of Kafka's feature flags (KIP-584), at fixed levels. A request for such a level
 // succeeds, and any other update fails the whole request, as in Kafka. It requires OpOperate.
 
-// Level 1 of group.version enables the consumer protocol of KIP-848.
-const (
-	groupFeature      = "group.version"
-	groupFeatureLevel = 1
-)
+// featureLevels has the level of each feature flag.
+var featureLevels = map[string]int16{
+	"group.version":       1, // the consumer protocol of KIP-848
+	"transaction.version": 2, // the second protocol of transactions (KIP-890)
+}
+
+// featuresEpoch must rise when featureLevels changes. A client that is connected to listeners of two
+// releases believes the higher epoch.
+const featuresEpoch = 2
 
 // describeFeatures adds the feature flags to an ApiVersions response.
 func describeFeatures(resp *kmsg.ApiVersionsResponse) {
-	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: groupFeature, MinVersion: groupFeatureLevel, MaxVersion: groupFeatureLevel}}
-	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: groupFeature, MinVersionLevel: groupFeatureLevel, MaxVersionLevel: groupFeatureLevel}}
-	resp.FinalizedFeaturesEpoch = 1
+	for _, name := range slices.Sorted(maps.Keys(featureLevels)) {
+		level := featureLevels[name]
+		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: level, MaxVersion: level})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+	}
+	resp.FinalizedFeaturesEpoch = featuresEpoch
 }
 
 func (c *conn) handleUpdateFeatures(_ context.Context, req *kmsg.UpdateFeaturesRequest) kmsg.Response {
@@ -34,8 +43,8 @@ func (c *conn) handleUpdateFeatures(_ context.Context, req *kmsg.UpdateFeaturesR
 		return resp
 	}
 	for _, update := range req.FeatureUpdates {
-		if update.Feature != groupFeature || update.MaxVersionLevel != groupFeatureLevel {
-			text := fmt.Sprintf("feature %q cannot be set to %d: Samsa has only %s, which is always %d", update.Feature, update.MaxVersionLevel, groupFeature, groupFeatureLevel)
+		if level, known := featureLevels[update.Feature]; !known || update.MaxVersionLevel != level {
+			text := fmt.Sprintf("feature %q cannot be set to %d: Samsa has only the features that it describes, at fixed levels", update.Feature, update.MaxVersionLevel)
 			resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidUpdateVersion, text)
 			resp.Results = nil
 			return resp

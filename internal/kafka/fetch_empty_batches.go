@@ -7,10 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Compaction leaves batches without records, on which kafkajs and kafka-go stall. The listener
-// therefore drops such batches and continues reading. If a partition ends with them, it sends a
-// transaction marker at the last offset instead: clients skip the marker, their position reaches
-// the high watermark, and their lag becomes 0.
+// Compaction leaves batches without records, and leaders put such batches in the place of markers and
+// aborted batches. kafkajs and kafka-go stall on them. The listener therefore drops them and continues
+// reading. If a partition ends with them, it sends a transaction marker at the last offset instead:
+// clients skip the marker, their position reaches the end, and their lag becomes 0.
 
 // clientSkipsTransactionMarkers reports whether the client hides transaction markers from its
 // application. kafka-go's Reader would deliver one as a record. It is the only tested client that
@@ -20,18 +20,18 @@ func clientSkipsTransactionMarkers(req *kmsg.FetchRequest) bool {
 }
 
 // dropEmptyBatches returns data without its empty batches, and the offset after the last batch in
-// data. If addMarker is true, a marker replaces an empty batch that ends at the high watermark.
-// data is not modified, and is copied only if it contains an empty batch.
-func dropEmptyBatches(data []byte, highWatermark log.Offset, addMarker bool) (out []byte, next log.Offset) {
+// data. With allowMarkers, a marker replaces an empty batch that reaches end. Without it, the markers
+// in data are dropped too. data is not modified, and is copied only if a batch is dropped.
+func dropEmptyBatches(data []byte, end log.Offset, allowMarkers bool) (out []byte, next log.Offset) {
 	done := 0 // length of the prefix of data that is dropped or copied
 	for pos := 0; pos < len(data); {
 		b, _, err := log.SplitBatch(data[pos:])
 		if err != nil {
 			break // leave it to the client to report the corrupt batch
 		}
-		if next = b.Next(); b.Count() == 0 {
+		if next = b.Next(); b.Count() == 0 || !allowMarkers && b.Control() {
 			out, done = append(out, data[done:pos]...), pos+len(b)
-			if addMarker && next >= highWatermark {
+			if allowMarkers && next >= end {
 				out = append(out, newCommitMarkerBatch(b)...)
 			}
 		}

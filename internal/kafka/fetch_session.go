@@ -38,6 +38,7 @@ type fetchSession struct {
 	id             int32
 	epoch          int32 // epoch expected in the next request
 	usesTopicIDs   bool  // the client identifies topics by ID (version 13 and later)
+	uncommitted    bool  // the isolation level is read_uncommitted
 	cacheEntry     *sessionCacheEntry
 	topics         map[string]*sessionTopic         // by topicKey; nil once the session is released
 	topicsByID     map[partition.UUID]*sessionTopic // the readable topics
@@ -103,7 +104,7 @@ func (c *conn) fetchSessionFor(req *kmsg.FetchRequest) (*fetchSession, int16) {
 	case req.SessionEpoch <= initialSessionEpoch:
 		c.closeFetchSession()
 		return nil, 0
-	case s == nil || s.id != req.SessionID:
+	case s == nil || s.id != req.SessionID || s.uncommitted != (req.IsolationLevel != readCommitted): // a leader's session has one level
 		return nil, errcode.FetchSessionIDNotFound
 	case s.epoch != req.SessionEpoch:
 		return nil, errcode.InvalidFetchSessionEpoch
@@ -120,6 +121,7 @@ func (c *conn) openFetchSession(req *kmsg.FetchRequest) int32 {
 		id:             rand.Int32N(math.MaxInt32) + 1,
 		epoch:          initialSessionEpoch + 1,
 		usesTopicIDs:   req.Version >= 13,
+		uncommitted:    req.IsolationLevel != readCommitted,
 		topics:         make(map[string]*sessionTopic),
 		topicsByID:     make(map[partition.UUID]*sessionTopic),
 		leaderSessions: make(map[partition.BrokerID]*leaderFetchSession),

@@ -18,6 +18,7 @@ const (
 // lists only the partitions that are new or that it has already responded for.
 type leaderFetchSession struct {
 	broker                partition.BrokerID
+	uncommitted           bool                      // as in fetchSession
 	id                    int64                     // 0 until the leader has opened the session
 	epoch                 int32                     // epoch of the next request
 	pendingPartitionCount int                       // number of partitions that await a response
@@ -108,7 +109,7 @@ func (s *fetchSession) addQueuedToLeaderSessions(l *Listener) (hasErrors bool) {
 		}
 		ls := s.leaderSessions[leader]
 		if ls == nil {
-			ls = &leaderFetchSession{broker: leader}
+			ls = &leaderFetchSession{broker: leader, uncommitted: s.uncommitted}
 			s.leaderSessions[leader] = ls
 		}
 		p.leaderSession, ls.partitionsToAdd = ls, append(ls.partitionsToAdd, p.readRequest)
@@ -174,12 +175,13 @@ func (s *fetchSession) readFromLeaders(ctx context.Context, c *conn, wait time.D
 // nextRequest returns a request with the pending changes, and advances the epoch.
 func (ls *leaderFetchSession) nextRequest(wait time.Duration, maxBytes int32) partition.SessionRequest {
 	req := partition.SessionRequest{
-		Session:    ls.id,
-		Epoch:      ls.epoch,
-		MaxWaitMs:  int32(wait / time.Millisecond),
-		MaxBytes:   min(max(maxBytes, 0), maxFetchBytes),
-		Partitions: ls.partitionsToAdd,
-		Forgotten:  ls.partitionsToForget,
+		Session:     ls.id,
+		Epoch:       ls.epoch,
+		MaxWaitMs:   int32(wait / time.Millisecond),
+		MaxBytes:    min(max(maxBytes, 0), maxFetchBytes),
+		Partitions:  ls.partitionsToAdd,
+		Forgotten:   ls.partitionsToForget,
+		Uncommitted: ls.uncommitted,
 	}
 	ls.partitionsToAdd, ls.partitionsToForget = nil, nil
 	ls.epoch++
@@ -208,7 +210,7 @@ func (s *fetchSession) applyLeaderResult(l *Listener, result leaderFetchResult) 
 			s.queueForLeader(p)
 			continue
 		}
-		records, next := dropEmptyBatches(l.batchesForClient(p.readRequest, result.recordBatches[i]), got.HighWatermark, true)
+		records, next := dropEmptyBatches(l.batchesForClient(p.readRequest, result.recordBatches[i]), readableEnd(got.ReadAnswer, s.uncommitted), true)
 		if len(result.recordBatches[i]) > 0 && len(records) == 0 && next > p.readRequest.From {
 			p.readRequest.From, s.skippedEmptyBatches = next, true
 			s.queueForLeader(p)

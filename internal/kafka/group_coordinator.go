@@ -14,7 +14,7 @@ import (
 
 // To Kafka clients, the coordinator of a group is a listener. FindCoordinator names it, and only it
 // reports the group in ListGroups, although any listener serves the group's other requests. All
-// listeners must therefore choose the same one.
+// listeners must therefore choose the same one. The same holds for a transactional ID.
 
 // coordinatorListener returns the listener that coordinates the groups in partition n of the offsets
 // topic. It prefers the one at the leader, which saves a network hop, and then one at another
@@ -50,9 +50,18 @@ func (l *Listener) isGroupCoordinator(name string) bool {
 
 // coordinatedGroups returns the names of the groups that this listener coordinates.
 func (l *Listener) coordinatedGroups(ctx context.Context) ([]string, error) {
+	partitions, err := l.coordinatedPartitions(ctx)
+	if len(partitions) == 0 {
+		return nil, err
+	}
+	return l.router.GroupNamesIn(ctx, partitions)
+}
+
+// coordinatedPartitions returns the partitions of the offsets topic that this listener coordinates.
+func (l *Listener) coordinatedPartitions(ctx context.Context) ([]partition.PartitionID, error) {
 	t, err := l.router.Find(ctx, control.OffsetsTopic)
 	if errors.Is(err, partition.UnknownTopic) {
-		return nil, nil // no group has been used yet
+		return nil, nil // no group or transactional ID has been used yet
 	} else if err != nil {
 		return nil, err
 	}
@@ -63,7 +72,7 @@ func (l *Listener) coordinatedGroups(ctx context.Context) ([]string, error) {
 			partitions = append(partitions, n)
 		}
 	}
-	return l.router.GroupNamesIn(ctx, partitions)
+	return partitions, nil
 }
 
 // authorizedGroup returns a group that the client may describe, or an error code.

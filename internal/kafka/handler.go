@@ -52,14 +52,14 @@ func codeOfError(err error) partition.Code {
 	return partition.TimedOut
 }
 
-// retryCoordinatorCall calls attempt, a call to a group coordinator, until it returns a code that is
+// retryCoordinatorCall calls attempt, a call to a coordinator, until it returns a code that is
 // not retriable or brokerRequestTimeout has passed. It returns the last code.
-func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt func() (partition.Code, error)) partition.Code {
+func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt func(context.Context) (partition.Code, error)) partition.Code {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	for {
 		_, changed := l.router.View.Changed()
-		code, err := attempt()
+		code, err := attempt(ctx)
 		if err == nil && !code.Retriable() {
 			return code
 		}

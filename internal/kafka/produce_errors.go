@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,8 +55,10 @@ func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, 
 		return reject(errcode.CorruptMessage, err.Error())
 	case len(rest) > 0:
 		return reject(errcode.InvalidRecord, "a request may have only one batch for each partition")
-	case req.TransactionID != nil || batch.Attributes()&batchAttrTransactional != 0:
-		return reject(errcode.InvalidRequest, msgNoTransactions)
+	case batch.Transactional() && req.TransactionID == nil:
+		return reject(errcode.TransactionalIDAuthFailed, "a transactional batch needs a transactional ID in its request")
+	case batch.Transactional() && !txn.ValidName(*req.TransactionID):
+		return reject(errcode.InvalidRequest, fmt.Sprintf("a transactional ID has 1 to %d bytes", partition.MaxTransactionalID))
 	}
 	if _, known := acksByValue[req.Acks]; !known {
 		return reject(errcode.InvalidRequiredAcks, "acks may be -1, 0 or 1")
@@ -70,6 +73,11 @@ func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch
 	switch code {
 	case partition.Unsupported:
 		resp.ErrorCode = errcode.UnsupportedCompressionType
+	case partition.FencedProducer, partition.TransactionAborted, partition.InvalidTransactionState, partition.UnknownTransaction:
+		if batch.Transactional() { // the coordinator has refused it
+			resp.ErrorCode = transactionError(w.whole, code)
+			return
+		}
 	case partition.CorruptBatch:
 		if binary.BigEndian.Uint32(batch[batchCRCPos:]) == batchChecksum(batch) {
 			resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidRecord, "the batch has a valid checksum, but its header or a record is malformed")

@@ -91,7 +91,7 @@ func (f *wireFixture) send(requests ...kmsg.Request) {
 	synctest.Wait()
 }
 
-// receive reads the next response. Its version must not be flexible.
+// receive reads the next response.
 func (f *wireFixture) receive() kmsg.Response {
 	f.t.Helper()
 	var size uint32
@@ -106,7 +106,10 @@ func (f *wireFixture) receive() kmsg.Response {
 	}
 	resp := f.sent[id].ResponseKind()
 	f.sent[id] = nil
-	require.NoError(f.t, resp.ReadFrom(b[4:]))
+	if b = b[4:]; resp.IsFlexible() {
+		b = b[1:] // the header has no tagged fields
+	}
+	require.NoError(f.t, resp.ReadFrom(b))
 	synctest.Wait()
 	return resp
 }

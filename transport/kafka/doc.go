@@ -12,7 +12,8 @@
 // calls and routes them to partition leaders and group coordinators. A client therefore reaches
 // every partition through any one listener, and sees a leader failover only as a delay.
 //
-// Kafka consumers and Samsa consumers can share a group. Transactions are not supported.
+// Kafka consumers and Samsa consumers can share a group. Transactions work in both versions of
+// Kafka's protocol, and so does Kafka Streams with exactly_once_v2.
 //
 // See docs/kafka.md for the tested clients, their settings, and the differences from Kafka.
 package kafka

@@ -96,13 +96,6 @@ func TestLeaderFailoverCreatesNoDuplicateRecords(t *testing.T) {
 	require.Equal(t, sent, next)
 }
 
-func TestTransactionsAreRefused(t *testing.T) {
-	cluster := kafkatest.Start(t, 1)
-	cl := newKafkaClient(t, cluster.Addr(), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("a"), kgo.RecordRetries(1))
-	require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a"}))
-	require.ErrorIs(t, cl.BeginTransaction(), kerr.UnsupportedVersion)
-}
-
 func TestDescribeClusterSucceedsAndACLsAreDisabled(t *testing.T) {
 	cluster := kafkatest.Start(t, 3)
 	cl := newKafkaClient(t, cluster.Addr())
@@ -150,7 +143,7 @@ func TestMalformedRequestsCloseConnection(t *testing.T) {
 	for _, sent := range []string{
 		"GET / HTTP/1.1\r\n\r\n",
 		"\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x7f\xff\xff\xff", // invalid sizes
-		"\x00\x00\x00\x0a\x00\x18\x00\x00\x00\x00\x00\x01\xff\xff", // AddPartitionsToTxn
+		"\x00\x00\x00\x0a\x00\x34\x00\x00\x00\x00\x00\x01\xff\xff", // Vote
 		"\x00\x00\x00\x0a\x00\x03\x00\x63\x00\x00\x00\x01\xff\xff", // Metadata version 99
 		"\x00\x00\x00\x0a\x00\x03\x00\x01\x00\x00\x00\x01\x00\x09", // a client ID that is longer than the request
 	} {
@@ -167,7 +160,7 @@ func TestMalformedRequestsCloseConnection(t *testing.T) {
 	}
 	require.NoError(t, l.Close())
 	require.Contains(t, text.String(), "request of 1195725856 bytes; 10 to 104857600 are served: is this a client of Kafka")
-	require.Contains(t, text.String(), "request AddPartitionsToTxn of version 0 is not offered")
+	require.Contains(t, text.String(), "request Vote of version 0 is not offered")
 	require.Contains(t, text.String(), "request Metadata of version 99 is not offered")
 	require.Contains(t, text.String(), "request has a damaged header")
 }

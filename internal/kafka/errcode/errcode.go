@@ -45,8 +45,13 @@ const (
 	PolicyViolation              int16 = 44
 	OutOfOrderSequenceNumber     int16 = 45
 	InvalidProducerEpoch         int16 = 47
+	InvalidTxnState              int16 = 48
+	InvalidProducerIDMapping     int16 = 49
+	InvalidTransactionTimeout    int16 = 50
+	ConcurrentTransactions       int16 = 51
 	TransactionalIDAuthFailed    int16 = 53
 	SecurityDisabled             int16 = 54
+	OperationNotAttempted        int16 = 55
 	KafkaStorageError            int16 = 56
 	LogDirNotFound               int16 = 57
 	SASLAuthenticationFailed     int16 = 58
@@ -68,9 +73,12 @@ const (
 	NoReassignmentInProgress     int16 = 85
 	GroupSubscribedToTopic       int16 = 86
 	InvalidRecord                int16 = 87
+	UnstableOffsetCommit         int16 = 88
+	ProducerFenced               int16 = 90
 	ResourceNotFound             int16 = 91
 	InvalidUpdateVersion         int16 = 95
 	UnknownTopicID               int16 = 100
+	TransactionalIDNotFound      int16 = 105
 	FetchSessionTopicIDError     int16 = 106
 	FencedMemberEpoch            int16 = 110
 	UnreleasedInstanceID         int16 = 111
@@ -78,6 +86,7 @@ const (
 	StaleMemberEpoch             int16 = 113
 	MismatchedEndpointType       int16 = 114
 	UnsupportedEndpointType      int16 = 115
+	TransactionAbortable         int16 = 120
 	InvalidRegularExpression     int16 = 128
 )
 
@@ -119,6 +128,14 @@ var kafkaCodeBySamsaCode = map[partition.Code]int16{
 	partition.OutOfSequence:        OutOfOrderSequenceNumber,
 	partition.UnknownProducer:      UnknownProducerID,
 	partition.StaleProducer:        InvalidProducerEpoch,
+
+	// Some versions of the requests of transactions have more specific codes.
+	partition.FencedProducer:            InvalidProducerEpoch,
+	partition.TransactionAborted:        InvalidProducerEpoch,
+	partition.InvalidTransactionState:   InvalidTxnState,
+	partition.TransactionCompleting:     NotEnoughReplicas, // all clients retry a batch after this code
+	partition.UnknownTransaction:        InvalidProducerIDMapping,
+	partition.InvalidTransactionTimeout: InvalidTransactionTimeout,
 
 	partition.NotController:   NotController,
 	partition.InvalidReplicas: InvalidReplicationFactor,

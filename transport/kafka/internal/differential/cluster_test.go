@@ -29,6 +29,7 @@ var kafkaProperties = []string{
 	"group.consumer.assignment.interval.ms=0",
 	"group.consumer.assignor.offload.enable=false",
 	"offsets.retention.check.interval.ms=86400000",
+	"transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
 }
 
 // startedKafkas holds the clusters that the tests share, by number of brokers.

@@ -5,7 +5,7 @@ package differential
 var differences = []difference{
 	// The cluster and its topics.
 	{
-		behavior: "There are no transactions, ACLs, quotas, SCRAM user management, share groups, streams groups or KRaft administration",
+		behavior: "There are no ACLs, quotas, SCRAM user management, share groups, streams groups or KRaft administration",
 		reason:   "They are out of scope. Permissions and passwords belong to the program that runs the listener",
 		mismatches: []string{
 			`ApiVersions * "all requests" .ApiKeys[*]: Kafka present, Samsa absent`,
@@ -118,6 +118,43 @@ var differences = []difference{
 		behavior:   "OffsetForLeaderEpoch treats an epoch above the leader's as the leader's",
 		reason:     "A consumer whose offset was committed with another cluster's epoch keeps its position",
 		mismatches: []string{`OffsetForLeaderEpoch * "a future epoch" *: Kafka default, Samsa *`},
+	},
+
+	// Transactions.
+	{
+		behavior: "With `read_committed`, Fetch omits aborted records and markers, and ListOffsets searches only the records that Fetch returns",
+		reason:   "The leader filters, so the list of aborted transactions is always empty. Applications get the same records as from Kafka",
+		mismatches: []string{
+			`Fetch v17 "filtered: *" *.RecordBatches[*`,
+			`Fetch v17 "filtered: *" *.AbortedTransactions[0]: Kafka present, Samsa absent`,
+			`ListOffsets v11 "the greatest timestamp, level 1" *: Kafka default, Samsa *`,
+			`ListOffsets v11 "the time of an aborted record, level 1" *.Offset: Kafka 1, Samsa 2`,
+		},
+	},
+	{
+		behavior: "A marker has the epoch of its transaction's batches, and a serial number in place of a coordinator epoch. " +
+			"InitProducerId raises the epoch only once if it aborts a transaction, and keeps the state of the last one",
+		reason: "Samsa's coordinator numbers the transactions. Clients do not depend on these values",
+		mismatches: []string{
+			`Fetch v17 "with markers" *.RecordBatches[4].ProducerEpoch: Kafka 1, Samsa 0`,
+			`Fetch v17 "with markers" *.Records[0].Value: Kafka "\x00\x00\x00\x00\x00\x00", Samsa *`,
+			`InitProducerID * "a takeover that aborts" .ProducerEpoch: *`,
+			`DescribeTransactions v0 "a new owner" *.Sta*: Kafka *`,
+			`DescribeProducers v0 "after a marker" *.ActiveProducers[0].*`,
+		},
+	},
+	{
+		behavior: "After a transaction has timed out, an abort always succeeds, and a commit always gets `PRODUCER_FENCED`",
+		reason:   "Kafka's codes depend on the version. It responds to a commit in version 5 with `INVALID_TXN_STATE`, which stops Kafka Streams",
+		mismatches: []string{
+			`EndTxn * "an abort after the timeout" .ErrorCode: Kafka *, Samsa default`,
+			`EndTxn v5 "a commit after the *" .ErrorCode: Kafka INVALID_TXN_STATE, Samsa PRODUCER_FENCED`,
+		},
+	},
+	{
+		behavior:   "`kafka-transactions.sh abort` aborts the whole transaction, and fails if that has committed",
+		reason:     "Kafka writes a marker to one partition, and the transaction can still commit in the others",
+		mismatches: []string{`DescribeTransactions v0 "aborted by an operator" *`},
 	},
 
 	// Groups.

@@ -16,6 +16,7 @@ func TestUpdateFeatures(t *testing.T) {
 				send(c, label, version, &kmsg.UpdateFeaturesRequest{FeatureUpdates: updates, TimeoutMillis: adminTimeoutMillis})
 			}
 			try("the current level", current)
+			try("the current level of transactions", update{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1})
 			try("an unsupported level", update{Feature: "group.version", MaxVersionLevel: 99, UpgradeType: 1})
 			try("a lower level", update{Feature: "group.version", UpgradeType: 1})
 			try("an unknown feature", unknown)

@@ -9,7 +9,7 @@ import (
 
 func TestFindCoordinator(t *testing.T) {
 	run(t, func(c *client) {
-		c.coordinator(c.name("g")) // waits until Kafka has created its offsets topic
+		c.coordinator(groupCoordinator, c.name("g")) // waits until Kafka has created its offsets topic
 		send(c, "a group", 0, &kmsg.FindCoordinatorRequest{CoordinatorKey: c.name("g")})
 		send(c, "a group", 3, &kmsg.FindCoordinatorRequest{CoordinatorKey: c.name("g")})
 		send(c, "several groups", 4, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{c.name("g"), c.name("h"), "", strings.Repeat("x", 300)}})

@@ -34,7 +34,7 @@ var (
 
 	// keyFields identify the elements of an array. The first one that an element has, and that is set, is
 	// its key. Other elements are identified by their index.
-	keyFields = []string{"Topic", "TopicID", "Group", "Partition", "MemberID", "InstanceID", "ResourceName", "Name", "Key", "NodeID", "ApiKey", "User"}
+	keyFields = []string{"Topic", "TopicID", "Group", "Partition", "MemberID", "InstanceID", "ResourceName", "Name", "Key", "NodeID", "ApiKey", "User", "TransactionalID"}
 )
 
 // aliases maps the IDs that brokers generate to names that are the same in every run.
@@ -177,9 +177,9 @@ func padNumber(key string) string {
 	return key
 }
 
-// isForeign reports whether v is a topic or group that is not the scenario's, in a list of all of them.
+// isForeign reports whether v is a topic, group or transactional ID that is not the scenario's, in a list of all of them.
 func (n normalizer) isForeign(v reflect.Value) bool {
-	for _, name := range []string{"Topic", "Group"} {
+	for _, name := range []string{"Topic", "Group", "TransactionalID"} {
 		if f := reflect.Indirect(v.FieldByName(name)); f.IsValid() && (name == "Group" || !f.IsZero()) {
 			return !strings.Contains(f.String(), n.prefix) && !slices.Contains(n.requested, f.String())
 		}

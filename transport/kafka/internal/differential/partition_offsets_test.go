@@ -75,7 +75,7 @@ func TestDeleteRecords(t *testing.T) {
 	run(t, func(c *client) {
 		t0 := c.timestamp(0)
 		ten := batchWithTimestamps(t0, t0+1, t0+2, t0+3, t0+4, t0+5, t0+6, t0+7, t0+8, t0+9)
-		c.coordinator(c.name("group")) // creates the offsets topic
+		c.coordinator(groupCoordinator, c.name("group")) // creates the offsets topic
 		for _, v := range []int16{0, 2} {
 			orders := c.createTopic(fmt.Sprint("orders", v), 2)
 			c.appendBatches(orders, 0, ten)

@@ -99,7 +99,7 @@ func TestProduceValidBatches(t *testing.T) {
 func TestProduceInvalidRequests(t *testing.T) {
 	run(t, func(c *client) {
 		orders, records := c.createTopic("orders", 1), encodeBatch(newBatch(c.timestamp(0), "a"))
-		c.coordinator(c.name("group")) // creates the offsets topic
+		c.coordinator(groupCoordinator, c.name("group")) // creates the offsets topic
 		for _, v := range produceVersions {
 			send(c, "an unknown topic", v, produceBytes(c.name("missing"), 0, records))
 			send(c, "an invalid topic name", v, produceBytes(c.name("no spaces"), 0, records))

@@ -13,7 +13,7 @@ import (
 )
 
 // route sends req where a Kafka client would, and returns the response. Like a client, it retries while
-// a coordinator is moving or loading, and merges the responses of several brokers.
+// a coordinator is moving, loading or completing a transaction, and merges the responses of several brokers.
 func (c *client) route(req kmsg.Request) kmsg.Response {
 	c.t.Helper()
 	var merged kmsg.Response
@@ -22,7 +22,7 @@ func (c *client) route(req kmsg.Request) kmsg.Response {
 		for _, addr := range c.destinations(req) {
 			merged = merge(merged, c.exchange(addr, req))
 		}
-		return c.broker != 0 || merged == nil || !hasErrorCode(merged, kerr.NotCoordinator, kerr.CoordinatorLoadInProgress)
+		return c.broker != 0 || merged == nil || !hasErrorCode(merged, kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.ConcurrentTransactions)
 	})
 	return merged
 }
@@ -35,7 +35,7 @@ func (c *client) destinations(req kmsg.Request) []string {
 		return []string{c.addrOf(c.broker)}
 	}
 	switch req := req.(type) {
-	case *kmsg.ListGroupsRequest, *kmsg.DescribeLogDirsRequest:
+	case *kmsg.ListGroupsRequest, *kmsg.ListTransactionsRequest, *kmsg.DescribeLogDirsRequest:
 		return slices.Sorted(maps.Values(c.brokers))
 	case *kmsg.FetchRequest:
 		if req.SessionID == 0 || c.state.fetchAddr == "" {
@@ -49,7 +49,11 @@ func (c *client) destinations(req kmsg.Request) []string {
 		if groups := firstField[[]string](req, "Groups"); len(groups) > 0 {
 			group = groups[0]
 		}
-		return []string{c.addrOf(c.coordinator(group))}
+		return []string{c.addrOf(c.coordinator(groupCoordinator, group))}
+	case kmsg.TxnCoordinatorRequest:
+		if name := firstField[string](req, "TransactionalID"); name != "" {
+			return []string{c.addrOf(c.coordinator(transactionCoordinator, name))}
+		}
 	case kmsg.AdminRequest:
 		return []string{c.addrOf(c.metadata().ControllerID)}
 	case *kmsg.DescribeConfigsRequest:
@@ -90,11 +94,17 @@ func (s *session) leaderFor(req kmsg.Request) int32 {
 	return 0
 }
 
-// coordinator returns the node ID of a group's coordinator, or -1 if the group's name is rejected.
-func (s *session) coordinator(group string) int32 {
+// The key types of FindCoordinator.
+const (
+	groupCoordinator       = 0
+	transactionCoordinator = 1
+)
+
+// coordinator returns the node ID of a coordinator, or -1 if the key is rejected.
+func (s *session) coordinator(keyType int8, key string) int32 {
 	var resp *kmsg.FindCoordinatorResponse
 	poll(func() bool {
-		resp = s.control.exchange(s.cluster.bootstrap, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group}).(*kmsg.FindCoordinatorResponse)
+		resp = s.control.exchange(s.cluster.bootstrap, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: keyType, CoordinatorKey: key}).(*kmsg.FindCoordinatorResponse)
 		return !hasErrorCode(resp, kerr.CoordinatorNotAvailable)
 	})
 	return resp.NodeID
@@ -109,6 +119,9 @@ func merge(into, resp kmsg.Response) kmsg.Response {
 	case *kmsg.ListGroupsResponse:
 		resp := resp.(*kmsg.ListGroupsResponse)
 		into.ErrorCode, into.Groups = cmp.Or(into.ErrorCode, resp.ErrorCode), append(into.Groups, resp.Groups...)
+	case *kmsg.ListTransactionsResponse:
+		resp := resp.(*kmsg.ListTransactionsResponse)
+		into.ErrorCode, into.TransactionStates = cmp.Or(into.ErrorCode, resp.ErrorCode), append(into.TransactionStates, resp.TransactionStates...)
 	case *kmsg.DescribeLogDirsResponse:
 		resp := resp.(*kmsg.DescribeLogDirsResponse)
 		into.ErrorCode = cmp.Or(into.ErrorCode, resp.ErrorCode)
