@@ -17,6 +17,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
@@ -33,20 +34,22 @@ import (
 // config, and was once compacted. The directory version-8-killed is version-7-stopped plus the topic
 // "busy", after a power failure that left half of its records only in the journal. A stopped broker of
 // version 8 leaves version 7. Version 10 is version-7-stopped plus the restored topic "restored" and
-// the topic "restoring", whose restore has not finished.
+// the topic "restoring", whose restore has not finished. Version 11 is version-7-stopped plus the topic
+// "ledger", which has an aborted, a committed, another aborted and an open transaction, and then an
+// ordinary record. The transactions commit the offsets 1 to 4 for the group "booking".
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 16)
+	require.Len(t, files, 18)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
 				disk := unzipToMemFS(t, file)
-				for range 2 { // the second Open sees the directory as this release left it
+				for round := range 2 { // the second Open sees the directory as this release left it
 					broker, err := samsa.Open(ctx, samsa.Config{FS: disk})
 					require.NoError(t, err)
 					requireDataFromEarlierRelease(ctx, t, broker.Client())
@@ -64,6 +67,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 					}
 					if strings.Contains(file, "version-10") {
 						requireRestoredTopics(ctx, t, broker.Client())
+					}
+					if strings.Contains(file, "version-11") {
+						requireStoredTransactions(ctx, t, broker.Client(), round == 1)
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -147,6 +153,30 @@ func requireRestoredTopics(ctx context.Context, t *testing.T, client *samsa.Clie
 	requireOffsets(ctx, t, client, "restored", 10, 11, 3_000_000_000, 3_000_000_001)
 	require.Equal(t, map[partition.UUID]string{{1}: "", {2}: testMark}, cluster.Of(client).Router.Image().Restored)
 	require.EqualValues(t, 12, beginRestore(ctx, t, client, samsa.TopicConfig{Name: "restoring"}).load(partition.LoadRequest{}))
+}
+
+func requireStoredTransactions(ctx context.Context, t *testing.T, client *samsa.Client, abort bool) {
+	t.Helper()
+	r := cluster.Of(client).Router
+	rides, err := r.Find(ctx, "rides")
+	require.NoError(t, err)
+	check := func(pending bool, offsetsOfLedger ...samsa.Offset) {
+		part := client.Topic("ledger").Partition(0)
+		info, err := part.Info(ctx)
+		require.NoError(t, err)
+		got, err := rangeOffsets(ctx, part, 0, info.Stable)
+		require.NoError(t, err)
+		require.Equal(t, offsetsOfLedger, got)
+		resp, err := r.FetchOffsets(ctx, offsets.FetchRequest{Group: "booking", MemberEpoch: offsets.NoMember, Partitions: []partition.ID{{Topic: rides.ID}}})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, resp.Partitions[0].Commit.Offset)
+		require.Equal(t, pending, len(resp.Pending) > 0)
+	}
+	check(true, 2)
+	if abort {
+		require.NoError(t, client.AbortTransaction(ctx, "teller"))
+		check(false, 2, 7)
+	}
 }
 
 // unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
