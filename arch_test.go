@@ -82,6 +82,8 @@ var allowedImports = map[string][]string{
 	"internal/gaps":         {"."},
 	"internal/gaps/gaptest": {".", "internal/cluster", "partition"},
 
+	"internal/transactor/txtest": {"."},
+
 	"samsatest": {".", "internal/cluster", "internal/testhook", "internal/topics", "log", "partition", "replica", "offsets", "group", "transport"},
 	"service":   {".", "internal/gaps", "internal/topics", "service/handle", "service/health"},
 	"examples":  {".", "service", "service/backup", "service/handle", "service/health", "samsatest", "transport", "transport/kafka", "offsets/sqloffsets", "log"},
