@@ -157,8 +157,8 @@ func (o *TransactionalOffsets) Aborted() {
 	clear(o.c.lostMidway)
 }
 
-// Rewind makes the consumer deliver again all records that are neither committed nor prepared. It
-// does nothing once another transactor uses the consumer.
+// Rewind makes the consumer deliver again all records that are not committed. It does nothing
+// once another transactor uses the consumer.
 func (o *TransactionalOffsets) Rewind() {
 	c := o.c
 	c.mu.Lock()
@@ -166,16 +166,8 @@ func (o *TransactionalOffsets) Rewind() {
 	if c.transactor != nil && c.transactor != o {
 		return
 	}
-	prepared := make(map[*partitionState]offsetEpoch, len(o.pending))
-	for _, pc := range o.pending {
-		prepared[pc.partition] = pc.position
-	}
 	for _, p := range c.partitions {
-		to, ok := prepared[p]
-		if !ok {
-			to = p.progress.rewindTarget
-		}
-		if p.hasPosition && to.offset < p.progress.delivered.offset {
+		if to := p.progress.rewindTarget; p.hasPosition && to.offset < p.progress.delivered.offset {
 			p.progress.rewindTo(to)
 			c.refetchFrom(p, to.offset)
 		}
@@ -183,7 +175,7 @@ func (o *TransactionalOffsets) Rewind() {
 }
 
 // Reload makes the partitions with prepared offsets continue at the group's committed offsets. It is
-// for a transaction whose verdict can no longer be learned.
+// for a transaction whose verdict is not known.
 func (o *TransactionalOffsets) Reload() {
 	c := o.c
 	c.mu.Lock()

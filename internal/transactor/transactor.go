@@ -167,7 +167,9 @@ func (t *Transactor) resolvePrevious(ctx context.Context) error {
 
 func (t *Transactor) rewindsConsumer() bool { return t.cfg.Offsets != nil && !t.cfg.ManualOffsets }
 
-// rewind makes the consumer deliver the records of a failed transaction again.
+// rewind makes the consumer deliver the records of a failed transaction again. If that is in doubt,
+// the consumer asks its group, which waits for the verdict. It cannot wait for the next Do, because
+// on an idle topic none would come.
 func (t *Transactor) rewind() {
 	if t.cfg.Offsets == nil {
 		return
@@ -176,6 +178,7 @@ func (t *Transactor) rewind() {
 		t.cfg.Offsets.Aborted()
 	}
 	if t.rewindsConsumer() {
+		t.cfg.Offsets.Reload()
 		t.cfg.Offsets.Rewind()
 	}
 }
