@@ -50,6 +50,10 @@ func (k *call) describeCluster() string {
 			describeRecords(&b, recs)
 		}
 	}
+	unfinished, _ := k.client.Transactions(ctx) // without coordinators, the other lines must do
+	for _, t := range unfinished {
+		fmt.Fprintf(&b, "\n%s", describeTransaction(t))
+	}
 	for _, h := range k.cluster.hooks.Handlers.All() {
 		state := h.State()
 		if state.Busy != "" {
@@ -72,6 +76,22 @@ func (k *call) describeCluster() string {
 		}
 	}
 	return b.String()
+}
+
+func describeTransaction(t samsa.TransactionInfo) string {
+	text := fmt.Sprintf("transaction %q", t.ID)
+	if t.Client != "" {
+		text += fmt.Sprintf(" of client %q", t.Client)
+	}
+	text += fmt.Sprintf(" is %s after %v", t.Status, t.Age)
+	var names []string
+	for _, p := range t.Partitions {
+		names = append(names, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
+	}
+	if len(names) > 0 {
+		text += ", and holds back " + strings.Join(names, ", ")
+	}
+	return text
 }
 
 func describeRecords(b *strings.Builder, recs []samsa.Record) {

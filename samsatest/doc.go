@@ -15,9 +15,9 @@
 //	cluster.WaitIdle(t)
 //	require.Equal(t, []samsatest.Record{{Value: "1 tea"}}, cluster.Collect(t, "invoices", 1))
 //
-// [SeedValues] and [CollectValues] do the same for typed topics. [Cluster.FailNextSend] and
-// [Cluster.FailNextCommit] exercise error handling, [Cluster.Redeliver] checks idempotence, and
-// [Cluster.RunCleanup] applies retention and compaction.
+// [SeedValues] and [CollectValues] do the same for typed topics. [Cluster.FailNextSend],
+// [Cluster.FailNextCommit] and [Cluster.FailNextTransaction] exercise error handling,
+// [Cluster.Redeliver] checks idempotence, and [Cluster.RunCleanup] applies retention and compaction.
 //
 // # Testing with several brokers
 //

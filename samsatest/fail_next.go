@@ -23,7 +23,8 @@ const (
 
 // FailNextSend makes the next send to a topic fail, whichever producer of the cluster's clients
 // makes it. The producer does not retry. The failure applies to one batch, so records that were
-// sent concurrently to the same partition may share it.
+// sent concurrently to the same partition may share it. In a transaction, the failure aborts
+// that, whatever the outcome, and Do returns [samsa.ErrAborted].
 //
 // Each call fails one more send. The test fails if it ends before that send is made.
 func (c *Cluster) FailNextSend(t testing.TB, topic string, outcome Outcome) {
@@ -38,6 +39,7 @@ func (c *Cluster) FailNextSend(t testing.TB, topic string, outcome Outcome) {
 // FailNextCommit makes the next call of [samsa.Consumer.Commit] or [samsa.Consumer.CommitAt] in a
 // group fail. Automatic commits and those of package handle are not affected, because the
 // application never sees their errors. To test the effect of losing one, use [Cluster.Redeliver].
+// For the commit of a transaction, use [Cluster.FailNextTransaction].
 //
 // Each call fails one more commit. The test fails if it ends before that commit is made.
 func (c *Cluster) FailNextCommit(t testing.TB, group string, outcome Outcome) {
@@ -46,7 +48,23 @@ func (c *Cluster) FailNextCommit(t testing.TB, group string, outcome Outcome) {
 	defer end()
 	k.must(cluster.ValidateGroupName(group))
 	k.arm(testhook.Target{Group: group}, outcome,
-		"no consumer of the group called Commit or CommitAt afterwards; for automatic commits and handlers, use Redeliver")
+		"no consumer of the group called Commit or CommitAt afterwards; for automatic commits and handlers, use Redeliver, and for transactions, FailNextTransaction")
+}
+
+// FailNextTransaction makes the next commit of a [samsa.Transactor] fail, after the transaction's
+// records and offsets have been stored. That includes the transactions of package handle.
+//
+//	Rejected      the transaction is aborted, and Do returns samsa.ErrAborted
+//	RequestLost   it is aborted, but Do returns samsa.ErrOutcomeUnknown
+//	ResponseLost  it commits, and Do returns samsa.ErrOutcomeUnknown
+//
+// The transactor learns the verdict in its next Do or Resolve. Each call fails one more transaction.
+// The test fails if it ends before that commit is made.
+func (c *Cluster) FailNextTransaction(t testing.TB, outcome Outcome) {
+	t.Helper()
+	k, end := c.begin(t, "FailNextTransaction")
+	defer end()
+	k.arm(testhook.Target{Transaction: true}, outcome, "no Transactor committed records or offsets afterwards")
 }
 
 // arm injects a fault. If it is still armed when the test ends, the test fails with the explanation.

@@ -3,6 +3,7 @@ package samsatest
 import (
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ const (
 	awaitRecordFunc = modulePrefix + "/group/consume.(*Consumer).nextBatch"
 	goFunc          = modulePrefix + "/samsatest.(*Cluster).Go"
 	pollFunc        = modulePrefix + "/samsatest.(*call).poll"
+	transactFunc    = modulePrefix + ".(*Transactor).Do"
 	pollUntilFunc   = modulePrefix + "/samsatest.pollUntil"
 )
 
@@ -136,6 +138,11 @@ func dumpGoroutines() *goroutineDump {
 		}
 	}
 	return d
+}
+
+// isInTransaction reports whether the calling goroutine is running the function of a transaction.
+func isInTransaction() bool {
+	return hasFrame(parseGoroutine(string(debug.Stack())).frames, transactFunc)
 }
 
 // An origin describes the goroutines at the time when a cluster was created.

@@ -22,6 +22,8 @@ import (
 //     one in each of its partitions.
 //   - No handler is running, and no record is waiting for a retry. If a retry is due after the
 //     timeout, WaitIdle fails at once.
+//   - Every transaction has ended, unless WaitIdle is called inside one. Consumers and tables then
+//     need to read only as far as they can.
 //   - Every table is current, and its watchers have processed all changes.
 //   - No goroutine that the test has started is running or waiting for a broker's response. A
 //     service started with a go statement has therefore reached its consumer or handler.
@@ -100,10 +102,13 @@ type survey struct {
 	ctx    context.Context
 	client *samsa.Client
 
-	ends      map[testhook.Partition]int64 // the high watermarks of the partitions that are being read
+	ends      map[testhook.Partition]partitionEnds // of the partitions that are being read
 	positions []testhook.Position
 	retries   []waitingRecord
 }
+
+// partitionEnds holds the offsets at which the readers of a partition stop.
+type partitionEnds struct{ stable, highWatermark int64 }
 
 // A waitingRecord is a record that a group's handler will start at a known time.
 type waitingRecord struct {
@@ -130,7 +135,7 @@ func (w waitingRecord) String() string {
 // survey returns an error that names the first activity that it finds. The checks without requests
 // come first.
 func (c *Cluster) survey(ctx context.Context, client *samsa.Client) (*survey, error) {
-	s := &survey{ctx: ctx, client: client, ends: make(map[testhook.Partition]int64)}
+	s := &survey{ctx: ctx, client: client, ends: make(map[testhook.Partition]partitionEnds)}
 	for _, h := range c.hooks.Handlers.All() {
 		if err := s.checkHandler(h); err != nil {
 			return nil, err
@@ -146,6 +151,9 @@ func (c *Cluster) survey(ctx context.Context, client *samsa.Client) (*survey, er
 		}
 	}
 	if err := routerOf(client).Sync(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.checkTransactions(); err != nil {
 		return nil, err
 	}
 	for _, con := range consumers {
@@ -176,6 +184,18 @@ func (s *survey) checkHandler(h testhook.Handler) error {
 		}
 	}
 	return nil
+}
+
+// checkTransactions returns an error if a transaction is unfinished. Inside a transaction, it accepts
+// open ones, because the caller's own cannot end.
+func (s *survey) checkTransactions() error {
+	unfinished, err := s.client.Transactions(s.ctx)
+	for _, t := range unfinished {
+		if t.Status != "open" || !isInTransaction() {
+			return errors.New(describeTransaction(t))
+		}
+	}
+	return err
 }
 
 // A consumerState is the state of a consumer at the time of a survey.
@@ -234,9 +254,13 @@ func (s *survey) checkConsumer(con consumerState) error {
 		if topic.ID != pos.TopicID {
 			return fmt.Errorf("%v has not noticed that topic %q was recreated", con, pos.Topic)
 		}
-		end, err := s.endOf(pos.Partition)
+		ends, err := s.endsOf(pos.Partition)
 		if err != nil {
 			return err
+		}
+		end := max(ends.stable, min(pos.Next, ends.highWatermark)) // it may have begun behind an open transaction
+		if con.Uncommitted {
+			end = ends.highWatermark
 		}
 		if pos.Next != end {
 			return fmt.Errorf("%v is at offset %d of %s/%d, which ends at %d", con, pos.Next, pos.Topic, pos.Number, end)
@@ -287,7 +311,7 @@ func (s *survey) partitionsOf(name string) (all []testhook.Partition) {
 // checkTable waits until a table is current, and checks that its watchers are.
 func (s *survey) checkTable(table testhook.Table) error {
 	for _, p := range s.partitionsOf(table.Topic) {
-		if _, err := s.endOf(p); err != nil {
+		if _, err := s.endsOf(p); err != nil {
 			return err
 		}
 	}
@@ -301,21 +325,21 @@ func (s *survey) checkTable(table testhook.Table) error {
 	return nil
 }
 
-// endOf returns the high watermark of a partition, or an error if it is about to advance.
-func (s *survey) endOf(p testhook.Partition) (int64, error) {
-	if end, ok := s.ends[p]; ok {
-		return end, nil
+// endsOf returns the ends of a partition, or an error if its high watermark is about to advance.
+func (s *survey) endsOf(p testhook.Partition) (none partitionEnds, _ error) {
+	if ends, ok := s.ends[p]; ok {
+		return ends, nil
 	}
 	info, err := s.client.Topic(p.Topic).Partition(samsa.PartitionID(p.Number)).Info(s.ctx)
 	switch {
 	case err != nil:
-		return 0, err
+		return none, err
 	case info.Leader == 0:
-		return 0, fmt.Errorf("%s/%d has no leader", p.Topic, p.Number)
+		return none, fmt.Errorf("%s/%d has no leader", p.Topic, p.Number)
 	case info.HighWatermark != info.End:
-		return 0, fmt.Errorf("%s/%d has records that are not replicated yet", p.Topic, p.Number)
+		return none, fmt.Errorf("%s/%d has records that are not replicated yet", p.Topic, p.Number)
 	}
-	s.ends[p] = int64(info.End)
+	s.ends[p] = partitionEnds{int64(info.Stable), int64(info.HighWatermark)}
 	return s.ends[p], nil
 }
 
@@ -381,10 +405,11 @@ func (s *survey) checkGroup(info samsa.GroupInfo, local []consumerState) error {
 	for _, gp := range info.Partitions {
 		p := testhook.Partition{Topic: gp.Topic, Number: int(gp.Partition)}
 		if m, owned := owners[p]; owned && !m.Away && !isLocal[m.ID] {
-			if _, err := s.endOf(p); err != nil {
+			ends, err := s.endsOf(p)
+			if err != nil {
 				return err
 			}
-			if gp.Lag > 0 || int64(gp.End) != s.ends[p] {
+			if int64(gp.End-gp.Lag) < ends.stable || int64(gp.End) != ends.highWatermark {
 				return fmt.Errorf("member %s of group %q has not committed all records of %s/%d", m.ID, info.Name, p.Topic, p.Number)
 			}
 		}

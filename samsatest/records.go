@@ -96,7 +96,8 @@ func (k *call) seed(topic string, send func(*samsa.Producer) error) {
 
 // Collect waits until a topic has at least n records, and returns all of them, ordered by partition
 // and then by offset. If n is 0, it returns the current ones, or nil. To be sure that no more will
-// follow, call [Cluster.WaitIdle] first.
+// follow, call [Cluster.WaitIdle] first. Like a consumer, it skips aborted records, and does not read
+// past an open transaction.
 func (c *Cluster) Collect(t testing.TB, topic string, n int) []Record {
 	t.Helper()
 	k, end := c.begin(t, "Collect(%q, %d)", topic, n)
@@ -146,7 +147,7 @@ func (k *call) collect(topic string, n int) (recs []samsa.Record) {
 	return recs
 }
 
-// readTopic returns the committed records of a topic, ordered by partition and then by offset.
+// readTopic returns the records that a consumer can read now, ordered by partition and then by offset.
 func readTopic(ctx context.Context, client *samsa.Client, name string) (all []samsa.Record, _ error) {
 	topic, err := routerOf(client).Find(ctx, name)
 	if err != nil {
@@ -163,11 +164,11 @@ func readTopic(ctx context.Context, client *samsa.Client, name string) (all []sa
 }
 
 func readPartition(ctx context.Context, client *samsa.Client, topic string, n samsa.PartitionID) (recs []samsa.Record, _ error) {
-	_, start, end, err := routerOf(client).Bounds(ctx, topic, n)
+	_, info, err := routerOf(client).LeaderInfo(ctx, topic, n)
 	if err != nil {
 		return nil, err
 	}
-	for rec, err := range client.Topic(topic).Partition(n).Range(ctx, start, end) {
+	for rec, err := range client.Topic(topic).Partition(n).Range(ctx, info.Start, info.Stable()) {
 		if err != nil {
 			return nil, err
 		}

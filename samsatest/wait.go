@@ -84,7 +84,8 @@ func (c *Cluster) WaitAssigned(ctx context.Context, group string, n int) error {
 	})
 }
 
-// WaitLagZero waits until a group has committed all records in each of its partitions.
+// WaitLagZero waits until a group has committed all records in each of its partitions. That
+// includes the records of open transactions, unless those are aborted.
 func (c *Cluster) WaitLagZero(ctx context.Context, group string) error {
 	return c.pollGroupUntil(ctx, group, fmt.Sprintf("group %s to have read everything", group), func(info samsa.GroupInfo) (string, error) {
 		for _, p := range info.Partitions {

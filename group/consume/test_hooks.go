@@ -98,7 +98,7 @@ func (c *Consumer) stateForTest() testhook.ConsumerState {
 	defer c.mu.Unlock()
 	m := &c.membership
 	s := testhook.ConsumerState{
-		Group: c.cfg.Group, Member: c.cfg.Member, Topics: c.subscription.names,
+		Group: c.cfg.Group, Member: c.cfg.Member, Topics: c.subscription.names, Uncommitted: c.cfg.Uncommitted,
 		Reader: c.testHooks.reader, Reading: c.loopOrPollActive, Processing: c.appProcessingRecords,
 		Rebalancing: c.closing || m.rebalanceWorkerRunning || m.session != nil && !m.sessionEnded && m.session.Epoch() == group.Join,
 	}

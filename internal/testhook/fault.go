@@ -12,6 +12,8 @@ var ErrInjected = errors.New("failure injected by samsatest")
 type Target struct {
 	Topic string // sends to this topic
 	Group string // commits of this group
+
+	Transaction bool // commits of any transaction
 }
 
 // A Fault makes one write fail.
@@ -37,18 +39,23 @@ func (r *Registry) Disarm(target Target) int {
 	return before - len(r.faults)
 }
 
+// Take removes and returns the oldest fault for a target. The caller must apply it.
+func (r *Registry) Take(target Target) (f Fault, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.faults, func(f Fault) bool { return f.Target == target }); i >= 0 {
+		f, ok = r.faults[i], true
+		r.faults = slices.Delete(r.faults, i, i+1)
+	}
+	return f, ok
+}
+
 // Intercept performs a write, unless a fault prevents it. write reports whether it took effect. If
 // triggered is true, the caller must report the fault in place of the result, and must not retry.
 //
 // A fault with Stored stays armed until a write takes effect.
 func (r *Registry) Intercept(target Target, write func() (stored bool)) (f Fault, triggered bool) {
-	r.mu.Lock()
-	if i := slices.IndexFunc(r.faults, func(f Fault) bool { return f.Target == target }); i >= 0 {
-		f, triggered = r.faults[i], true
-		r.faults = slices.Delete(r.faults, i, i+1)
-	}
-	r.mu.Unlock()
-	if triggered && !f.Stored {
+	if f, triggered = r.Take(target); triggered && !f.Stored {
 		return f, true
 	}
 	if stored := write(); triggered && !stored {

@@ -107,6 +107,7 @@ type ConsumerState struct {
 	Group, Member string      // empty without a group
 	Topics        []string    // the topics of which it, or its group, reads every partition
 	Partitions    []Partition // the partitions that its configuration lists
+	Uncommitted   bool        // it reads past open transactions
 
 	Reader      int64 // ID of the goroutine that began the latest loop or Poll; 0 before the first
 	Reading     bool  // a loop or Poll is running

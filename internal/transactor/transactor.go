@@ -205,7 +205,7 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 	if err := tx.finish(); err != nil || !tx.touched {
 		return err
 	}
-	err = t.commit(ctx)
+	err = t.interceptCommit(ctx)
 	mustAbort = err != nil && !t.inDoubt && !t.fenced && t.identity == tx.identity
 	return err
 }

@@ -1,0 +1,34 @@
+package transactor
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+// interceptCommit makes a transaction's first attempt to commit, subject to the faults that a test has
+// armed.
+func (t *Transactor) interceptCommit(ctx context.Context) error {
+	hooks := t.cfg.Router.TestHooks()
+	if hooks == nil {
+		return t.commit(ctx)
+	}
+	fault, triggered := hooks.Take(testhook.Target{Transaction: true})
+	switch {
+	case !triggered:
+		return t.commit(ctx)
+	case !fault.Unknown:
+		return classify(fmt.Errorf("commit: %w", testhook.ErrInjected))
+	}
+	req := txn.EndRequest{Name: t.cfg.Init.Name, Producer: t.identity, Commit: fault.Stored, Bump: true, AwaitMarkers: true}
+	_ = t.retry(ctx, func(ctx context.Context) (partition.Code, error) { // the outcome is unknown either way
+		resp, err := t.cfg.Router.EndTransaction(ctx, req)
+		return resp.Code, err
+	})
+	t.inDoubt = true
+	return fmt.Errorf("commit: %w: %w", produce.ErrOutcomeUnknown, testhook.ErrInjected)
+}
