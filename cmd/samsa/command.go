@@ -60,6 +60,8 @@ var commands = []command{
 	{"group evict", "GROUP MEMBER", "give the partitions of a member that hangs to the others", needsCluster | needsConfirmation, evictMember},
 	{"group delete", "GROUP", "delete a group with its offsets", needsCluster | needsConfirmation, deleteGroup},
 	{"group delete-offsets", "GROUP TOPIC...", "delete a group's offsets in topics that it no longer reads", needsCluster | needsConfirmation, deleteOffsets},
+	{"transaction list", "", "list the unfinished transactions, oldest first", needsCluster, listTransactions},
+	{"transaction abort", "TRANSACTION", "abort a transaction that blocks readers", needsCluster | needsConfirmation, abortTransaction},
 	{"dead list", "GROUP", "list the newest dead letters of a group", needsCluster, listDeadLetters},
 	{"dead show", "GROUP LETTER", "show a dead letter with its value", needsCluster, showDeadLetter},
 	{"dead send-back", "GROUP [LETTER...]", "let the group handle dead letters again", needsCluster | needsConfirmation, requeueDeadLetters},

@@ -177,7 +177,7 @@ func completeArg(ctx context.Context, dialer *cli.Dialer, kind string, args []st
 	if kind == "SHELL" {
 		return []string{"bash", "zsh", "fish"}
 	}
-	if !slices.Contains([]string{"TOPIC", "PARTITION", "BROKER", "GROUP", "MEMBER", "LETTER"}, kind) {
+	if !slices.Contains([]string{"TOPIC", "PARTITION", "BROKER", "GROUP", "MEMBER", "TRANSACTION", "LETTER"}, kind) {
 		return nil
 	}
 	const timeout = 2 * time.Second // the user is waiting at the prompt
@@ -204,6 +204,11 @@ func completeArg(ctx context.Context, dialer *cli.Dialer, kind string, args []st
 		info, _ := client.Group(args[0]).Info(ctx)
 		for _, m := range info.Members {
 			all = append(all, cmp.Or(m.InstanceID, m.ID))
+		}
+	case "TRANSACTION":
+		open, _ := client.Transactions(ctx)
+		for _, t := range open {
+			all = append(all, t.ID)
 		}
 	case "LETTER":
 		for l, err := range handle.NewestLetters(ctx, client, args[0]) {

@@ -17,6 +17,7 @@ type consumeOptions struct {
 	from, until string
 	last        int // 0 unless only the last records are read
 	follow      bool
+	uncommitted bool
 }
 
 func consumeRecords(f *flagSet) func(*invocation) error {
@@ -28,6 +29,7 @@ func consumeRecords(f *flagSet) func(*invocation) error {
 	f.StringVar(&r.until, "until", "", "stop at this `place`, such as now (default: wait for new records)")
 	f.IntVar(&r.last, "last", 0, "print the last `number` of records, ordered by time, and stop; -key, -from and -until narrow the choice")
 	f.BoolVar(&r.follow, "follow", false, "with -last, go on to wait for new records")
+	f.BoolVar(&r.uncommitted, "uncommitted", false, "also print the records of open and aborted transactions")
 	return func(c *invocation) (err error) {
 		switch {
 		case isFlagSet(f, "last") && r.last < 1:
@@ -78,13 +80,13 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 		if r.partition < 0 {
 			return nil, errNeedsPartition
 		}
-		return r.topic.Partition(samsa.PartitionID(r.partition)).Records(c.interruptCtx, off), nil
+		return r.reader(samsa.PartitionID(r.partition)).Records(c.interruptCtx, off), nil
 	}
 	start, err := parseStartPosition(r.from)
 	if err != nil {
 		return nil, cli.UsageError("-from: " + err.Error())
 	}
-	cfg := samsa.ConsumerConfig{Start: start}
+	cfg := samsa.ConsumerConfig{Start: start, ReadUncommitted: r.uncommitted}
 	for _, p := range r.named() {
 		cfg.Partitions = append(cfg.Partitions, p.topicPartition())
 	}
@@ -93,6 +95,34 @@ func (r *consumeOptions) records(c *invocation) (iter.Seq2[samsa.Record, error],
 		return nil, err
 	}
 	return consumer.Records(c.interruptCtx), nil
+}
+
+// reader returns the handle with which a partition of the topic is read.
+func (r *consumeOptions) reader(id samsa.PartitionID) *samsa.Partition {
+	if r.uncommitted {
+		return r.topic.Partition(id).ReadUncommitted()
+	}
+	return r.topic.Partition(id)
+}
+
+// resolve is like [position.resolve], but with -uncommitted all offsets count as stable.
+func (r *consumeOptions) resolve(c *invocation, pos position, id samsa.PartitionID) (resolvedPosition, error) {
+	c.resetTimeout()
+	at, err := pos.resolve(c.ctx, namedPartition{r.reader(id), r.topic.Name()})
+	if r.uncommitted {
+		if at.stable = at.end; pos.isEnd {
+			at.offset = at.end
+		}
+	}
+	return at, err
+}
+
+// warnIfHeldBack tells the user if an open transaction makes the output end early. at is
+// the resolved value of until.
+func (r *consumeOptions) warnIfHeldBack(c *invocation, until position, at resolvedPosition, id samsa.PartitionID) {
+	if !until.isOffset && at.offset == at.stable && at.stable < at.end {
+		c.Warn("%s/%d is read up to offset %d, where a transaction is open; see samsa transaction list, or add -uncommitted", r.topic.Name(), id, at.stable)
+	}
 }
 
 var errNeedsPartition = cli.UsageError("an offset needs -partition, because each partition has its own offsets")
@@ -117,20 +147,20 @@ func (r *consumeOptions) parseBound(name, text string) (position, error) {
 // boundedRecords returns an iterator over the records from r.from to r.until, one partition after
 // another.
 func (r *consumeOptions) boundedRecords(c *invocation) (iter.Seq2[samsa.Record, error], error) {
-	from, err := r.resolvePositions(c, "-from", r.from)
+	from, err := r.resolveInAll(c, "-from", r.from)
 	if err != nil {
 		return nil, err
 	}
-	until, err := r.resolvePositions(c, "-until", r.until)
+	until, err := r.resolveInAll(c, "-until", r.until)
 	if err != nil {
 		return nil, err
 	}
 	return func(yield func(samsa.Record, error) bool) {
-		for i, begin := range from {
-			if i >= len(until) || begin.Offset >= until[i].Offset {
+		for i, p := range r.partitions {
+			if from[i] >= until[i] {
 				continue
 			}
-			for rec, err := range r.topic.Partition(begin.Partition).Range(c.interruptCtx, begin.Offset, until[i].Offset) {
+			for rec, err := range r.reader(p.ID()).Range(c.interruptCtx, from[i], until[i]) {
 				if !yield(rec, err) {
 					return
 				}
@@ -139,23 +169,27 @@ func (r *consumeOptions) boundedRecords(c *invocation) (iter.Seq2[samsa.Record, 
 	}, nil
 }
 
-// resolvePositions converts text, the value of the named flag, to an offset in each selected
-// partition.
-func (r *consumeOptions) resolvePositions(c *invocation, name, text string) ([]samsa.Position, error) {
-	one := samsa.TopicPartition{Topic: r.topic.Name(), Partition: samsa.PartitionID(r.partition)}
+// resolveInAll converts text, the value of the named flag, to an offset in each selected partition.
+func (r *consumeOptions) resolveInAll(c *invocation, name, text string) ([]samsa.Offset, error) {
 	if off, ok := r.parseOffset(text); ok {
 		if r.partition < 0 {
 			return nil, errNeedsPartition
 		}
-		return []samsa.Position{{TopicPartition: one, Offset: off}}, nil
+		return []samsa.Offset{off}, nil
 	}
-	start, err := parseStartPosition(text)
+	pos, err := r.parseBound(name, text)
 	if err != nil {
-		return nil, cli.UsageError(name + ": " + err.Error())
+		return nil, err
 	}
-	all, err := c.client.Group("samsa").Positions(c.ctx, start, r.topic.Name()) // the group need not exist
-	if err == nil && r.partition >= 0 {
-		all = all[r.partition : r.partition+1]
+	all := make([]samsa.Offset, len(r.partitions))
+	for i, p := range r.partitions {
+		at, err := r.resolve(c, pos, p.ID())
+		if err != nil {
+			return nil, err
+		}
+		if all[i] = at.offset; name == "-until" {
+			r.warnIfHeldBack(c, pos, at, p.ID())
+		}
 	}
-	return all, err
+	return all, nil
 }

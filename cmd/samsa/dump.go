@@ -30,7 +30,7 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 			if err != nil {
 				return err
 			}
-			return p.printLogRecords(c, filepath.Dir(path), "", segmentRecords(c.args[0], log.Offset(from)))
+			return p.printLogRecords(c, filepath.Dir(path), "", log.Offset(from), segmentBatches(c.args[0], log.Offset(from)))
 		}
 		if err := checkPartitionDir(c.args[0]); err != nil {
 			return err
@@ -41,7 +41,8 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 			return err
 		}
 		defer l.Close() //nolint:errcheck // the log is read-only
-		err = p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), logRecords(l, log.Offset(from)))
+		first := max(log.Offset(from), l.FirstUndeletedOffset())
+		err = p.printLogRecords(c, c.args[0], fmt.Sprintf(" of %d", l.End()), first, logBatches(l, first))
 		if err == nil && damage != nil {
 			err = cli.ProblemFoundError(fmt.Sprintf("records from offset %d on may be missing, because the broker's journal is lost or damaged: %v", l.End(), damage))
 		}
@@ -49,28 +50,41 @@ func dumpRecords(f *flagSet) func(*invocation) error {
 	}
 }
 
-// printLogRecords prints records from the partition directory dir. The progress line ends with total.
-func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, records iter.Seq2[log.Record, error]) error {
+// printLogRecords prints the records of batches from the partition directory dir, starting at offset
+// from. The progress line ends with total.
+func (p *recordPrinter) printLogRecords(c *invocation, dir, total string, from log.Offset, batches iter.Seq2[log.Batch, error]) error {
 	topic, partition := partitionFromDirName(dir)
-	for r, err := range records {
+	markers := markerIndex{batches: batches}
+	for b, err := range batches {
 		if err != nil {
 			return err
 		}
-		c.ShowProgress("offset %d%s", r.Offset, total)
-		rec := samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
-		if more, err := p.print(c, toJSONRecord(rec)); !more || err != nil || c.interruptCtx.Err() != nil {
-			return err
+		transaction := markers.transactionOf(b)
+		for r, err := range b.Records() {
+			if err != nil {
+				return err
+			}
+			if r.Offset < from {
+				continue
+			}
+			c.ShowProgress("offset %d%s", r.Offset, total)
+			rec := toJSONRecord(samsa.Record{Topic: topic, Partition: partition, Offset: r.Offset, Time: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers})
+			if rec.Transaction = transaction; b.Control() {
+				rec.Key, rec.Value = nil, nil
+			}
+			if more, err := p.print(c, rec); !more || err != nil || c.interruptCtx.Err() != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// logRecords returns an iterator over the records of a log, starting at offset from.
-func logRecords(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
-	return func(yield func(log.Record, error) bool) {
+// logBatches returns an iterator over the batches of a log, starting at offset from.
+func logBatches(l *log.Log, from log.Offset) iter.Seq2[log.Batch, error] {
+	return func(yield func(log.Batch, error) bool) {
 		var data []byte
 		var err error
-		from := max(from, l.FirstUndeletedOffset())
 		for at := from; at < l.End(); {
 			if len(data) == 0 {
 				data, err = l.Read(at, l.End(), 1<<20)
@@ -79,14 +93,8 @@ func logRecords(l *log.Log, from log.Offset) iter.Seq2[log.Record, error] {
 			if err == nil {
 				b, data, err = log.SplitBatch(data)
 			}
-			if err != nil {
-				yield(log.Record{}, err)
+			if !yield(b, err) || err != nil {
 				return
-			}
-			for r, err := range b.Records() {
-				if (err != nil || r.Offset >= from) && !yield(r, err) {
-					return
-				}
 			}
 			at = b.Next()
 		}

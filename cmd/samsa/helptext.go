@@ -97,6 +97,15 @@ group's members first.`,
 		details:  `A TOPIC may also be one partition, such as orders/3. Stop the group's members first.`,
 		examples: []string{"samsa group delete-offsets mail orders"},
 	},
+	"transaction list": {
+		details: `An open transaction holds back the readers of its partitions until it commits, aborts or times out. One that stays
+committing or aborting waits for a partition that is unavailable.`,
+		examples: []string{"samsa transaction list"},
+	},
+	"transaction abort": {
+		details:  `TRANSACTION is an ID from samsa transaction list. None of its records or offsets take effect. Its owner may try again.`,
+		examples: []string{"samsa transaction abort billing-0"},
+	},
 	"dead list":      {examples: []string{"samsa dead list mail -since 24h"}},
 	"dead show":      {examples: []string{"samsa dead show mail orders/3@743"}},
 	"dead send-back": {examples: []string{"samsa dead send-back mail orders/3@743"}},
@@ -110,7 +119,8 @@ group's members first.`,
 		},
 	},
 	"consume": {
-		details:  `TOPIC may also be one partition, such as orders/3.`,
+		details: `TOPIC may also be one partition, such as orders/3. While a transaction is open, the end of a partition is its first
+record, unless you give -uncommitted.`,
 		examples: []string{"samsa consume orders -last 10", "samsa consume orders -from 1h -until now -key ann", "samsa consume orders/3 -from 743"},
 	},
 	"backup run":     backupHelp("run"),

@@ -57,6 +57,9 @@ func (in *jsonLineDecoder) decode(line []byte, rec *jsonRecord) error {
 	for name, value := range jsonObjectFields(object) {
 		var err error
 		field := strings.ToLower(name)
+		if field == "transaction" && in.decodeTransaction(value, rec) {
+			continue
+		}
 		switch field {
 		case "key":
 			err = rec.Key.UnmarshalJSON(value)
@@ -80,10 +83,30 @@ func (in *jsonLineDecoder) decode(line []byte, rec *jsonRecord) error {
 		seen[field] = true
 	}
 	if !seen["value"] {
-		rec.Value = line
+		rec.Value, rec.Transaction = line, nil
 		in.warn("there is no field Value, so the whole line is the value")
 	}
 	return nil
+}
+
+// decodeTransaction decodes the field Transaction of the output of dump. It returns false for an
+// application's own field of that name.
+func (in *jsonLineDecoder) decodeTransaction(value []byte, rec *jsonRecord) bool {
+	var t jsonTransaction
+	if json.Unmarshal(value, &t) != nil || t.ProducerID == 0 {
+		return false
+	}
+	switch t.Outcome {
+	case outcomeCommitted:
+	case outcomeAborted:
+		in.warn("the records of aborted transactions are not sent")
+	case outcomeUndecided:
+		in.warn("the transaction of producer %d has no marker in the dump, so it may have been aborted; its records are sent", t.ProducerID)
+	default:
+		return false
+	}
+	rec.Transaction = &t
+	return true
 }
 
 func decodeTime(value []byte, rec *jsonRecord) error {

@@ -12,6 +12,19 @@ import (
 	"github.com/samsalog/samsa/internal/cli"
 )
 
+// partitionJSON is the JSON form of a partition.
+type partitionJSON struct {
+	samsa.PartitionInfo
+	Stable *samsa.Offset `json:",omitempty"` // nil unless a transaction is open
+}
+
+func newPartitionJSON(info samsa.PartitionInfo) partitionJSON {
+	if info.Stable == info.HighWatermark {
+		return partitionJSON{PartitionInfo: info}
+	}
+	return partitionJSON{info, &info.Stable}
+}
+
 func showPartition(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		p, err := c.findPartition(c.args[0])
@@ -25,7 +38,10 @@ func showPartition(*flagSet) func(*invocation) error {
 		if info.Leader != 0 {
 			c.PrintInfo("%s: offsets %s to %s, leader epoch %d", p, formatOffset(info.Start), formatOffset(info.HighWatermark), info.Epoch)
 		}
-		if err := c.PrintJSONOrTable(info, func(row func(...any)) { writeReplicaTable(info, c.replicaStates(p, info), row) }); err != nil {
+		if info.Stable < info.HighWatermark {
+			c.PrintInfo("readers wait at offset %d for an open transaction; see samsa transaction list", info.Stable)
+		}
+		if err := c.PrintJSONOrTable(newPartitionJSON(info), func(row func(...any)) { writeReplicaTable(info, c.replicaStates(p, info), row) }); err != nil {
 			return err
 		}
 		if info.Leader == 0 {

@@ -68,11 +68,12 @@ func offsetNeedsPartitionError(flag string, offset samsa.Offset) error {
 	return cli.UsageError(fmt.Sprintf("%s: %d may be an offset, and each partition has its own; name one partition, such as orders/3, or use start, end or a time", flag, offset))
 }
 
-// A resolvedPosition is an offset, with the log start offset and the high watermark of its partition.
-type resolvedPosition struct{ offset, start, end samsa.Offset }
+// A resolvedPosition is an offset, with the log start offset, the stable offset and the high watermark
+// of its partition.
+type resolvedPosition struct{ offset, start, stable, end samsa.Offset }
 
-// resolve converts the position to an offset in p, which may be out of range if it was given as one. It
-// waits for a leader.
+// resolve converts the position to an offset in p, which may be out of range if it was given as one. The
+// end is the stable offset. It waits for a leader.
 func (pos position) resolve(ctx context.Context, p namedPartition) (resolvedPosition, error) {
 	offset := pos.offset
 	if !pos.time.IsZero() {
@@ -92,9 +93,9 @@ func (pos position) resolve(ctx context.Context, p namedPartition) (resolvedPosi
 	}
 	switch {
 	case pos.isEnd:
-		offset = info.HighWatermark
+		offset = info.Stable
 	case pos == position{}:
 		offset = info.Start
 	}
-	return resolvedPosition{offset, info.Start, info.HighWatermark}, err
+	return resolvedPosition{offset, info.Start, info.Stable, info.HighWatermark}, err
 }

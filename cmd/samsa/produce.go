@@ -83,7 +83,9 @@ func produceRecords(f *flagSet) func(*invocation) error {
 			if results.failed() {
 				break
 			}
-			c.ShowProgress("lines read: %d", line)
+			if c.ShowProgress("lines read: %d", line); !rec.isData() {
+				continue
+			}
 			rec.Headers = slices.Concat(headers, rec.Headers)
 			out := rec.toSamsaRecord(topic.Name())
 			out.Partition = target.partitions[0].ID() // only samsa.Manual uses it

@@ -21,6 +21,8 @@ type jsonRecord struct {
 	Key       jsonBytes
 	Value     jsonBytes
 	Headers   []jsonHeader `json:",omitempty"`
+
+	Transaction *jsonTransaction `json:",omitempty"` // only from "dump"
 }
 
 type jsonHeader struct {
@@ -129,16 +131,35 @@ func (p *recordPrinter) print(c *invocation, r jsonRecord) (more bool, err error
 		return true, nil
 	}
 	switch {
+	case p.rawOutput && !r.isData():
+		return true, nil
 	case p.rawOutput:
 		_, err = c.Out.Write(append(bytes.Clone(r.Value), '\n'))
 	case c.JSON:
 		err = c.PrintJSONOrTable(r, nil)
 	default:
-		_, err = fmt.Fprintf(c.Out, "%s/%d@%d  %s  %s  %s\n", cli.EscapeText(r.Topic), r.Partition, r.Offset,
-			r.Time.Local().Format(time.DateTime), formatBytes(r.Key, "-"), formatBytes(r.Value, "(deleted)"))
+		_, err = fmt.Fprintf(c.Out, "%s/%d@%d  %s  %s\n", cli.EscapeText(r.Topic), r.Partition, r.Offset, r.Time.Local().Format(time.DateTime), r.formatContent())
 	}
 	p.printedCount++
 	return p.maxRecords <= 0 || p.printedCount < p.maxRecords, err
+}
+
+// isData reports whether r is neither a marker nor an aborted record.
+func (r *jsonRecord) isData() bool {
+	return r.Transaction == nil || !r.Transaction.Marker && r.Transaction.Outcome != outcomeAborted
+}
+
+// formatContent returns the columns after a record's time.
+func (r *jsonRecord) formatContent() string {
+	text := formatBytes(r.Key, "-") + "  " + formatBytes(r.Value, "(deleted)")
+	switch t := r.Transaction; {
+	case t == nil:
+		return text
+	case t.Marker:
+		return t.String()
+	default:
+		return text + "  " + t.String()
+	}
 }
 
 // formatBytes returns c as text that is safe for a terminal, or ifNil if c is nil.

@@ -24,14 +24,13 @@ const (
 
 const readBufferSize = 256 << 10
 
-// segmentRecords returns an iterator over the records of a file in segment format, starting at
-// offset from. It holds one batch in memory at a time, and ends with an error at the first invalid
-// batch.
-func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
-	return func(yield func(log.Record, error) bool) {
+// segmentBatches returns an iterator over the batches of a file in segment format, starting at
+// offset from. Each is valid until the next one. It ends with an error at the first invalid batch.
+func segmentBatches(path string, from log.Offset) iter.Seq2[log.Batch, error] {
+	return func(yield func(log.Batch, error) bool) {
 		file, err := os.Open(path)
 		if err != nil {
-			yield(log.Record{}, err)
+			yield(nil, err)
 			return
 		}
 		defer file.Close()
@@ -42,16 +41,11 @@ func segmentRecords(path string, from log.Offset) iter.Seq2[log.Record, error] {
 				return
 			}
 			if err != nil {
-				yield(log.Record{}, fmt.Errorf("%s is damaged at byte %d, or is not a segment: %w", path, s.filePos, err))
+				yield(nil, fmt.Errorf("%s is damaged at byte %d, or is not a segment: %w", path, s.filePos, err))
 				return
 			}
-			if b.Next() <= from {
-				continue
-			}
-			for r, err := range b.Records() {
-				if (err != nil || r.Offset >= from) && !yield(r, err) {
-					return
-				}
+			if b.Next() > from && !yield(b, nil) {
+				return
 			}
 		}
 	}

@@ -25,17 +25,19 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 	var ends []samsa.Position
 	for i, p := range r.named() {
 		c.ShowProgress("partitions read: %d of %d", i, len(r.partitions))
-		c.resetTimeout()
-		low, err := from.resolve(c.ctx, p)
+		low, err := r.resolve(c, from, p.ID())
 		if err != nil {
 			return nil, err
 		}
-		high, err := until.resolve(c.ctx, p)
+		high, err := r.resolve(c, until, p.ID())
 		if err != nil {
 			return nil, err
 		}
-		end := min(high.offset, high.end)
-		found, err := readTail(c.interruptCtx, p.Partition, max(low.offset, high.start), end, r.last, matches)
+		if !r.follow {
+			r.warnIfHeldBack(c, until, high, p.ID())
+		}
+		end := min(high.offset, high.stable)
+		found, err := readTail(c.interruptCtx, r.reader(p.ID()), max(low.offset, high.start), end, r.last, matches)
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +50,7 @@ func (r *consumeOptions) lastRecords(c *invocation, matches func(key []byte) boo
 			}
 		}
 		if r.follow {
-			c.recordsFrom(ends)(yield)
+			r.recordsFrom(c, ends)(yield)
 		}
 	}, nil
 }
@@ -106,7 +108,7 @@ func mergeTails(a, b []samsa.Record, n int) []samsa.Record {
 }
 
 // recordsFrom returns an iterator that reads partitions from the given offsets, until an interrupt.
-func (c *invocation) recordsFrom(positions []samsa.Position) iter.Seq2[samsa.Record, error] {
+func (r *consumeOptions) recordsFrom(c *invocation, positions []samsa.Position) iter.Seq2[samsa.Record, error] {
 	return func(yield func(samsa.Record, error) bool) {
 		type result struct {
 			rec samsa.Record
@@ -119,7 +121,7 @@ func (c *invocation) recordsFrom(positions []samsa.Position) iter.Seq2[samsa.Rec
 		results := make(chan result)
 		for _, p := range positions {
 			readers.Go(func() {
-				for rec, err := range c.client.Topic(p.Topic).Partition(p.Partition).Records(ctx, p.Offset) {
+				for rec, err := range r.reader(p.Partition).Records(ctx, p.Offset) {
 					select {
 					case results <- result{rec, err}:
 					case <-ctx.Done():
@@ -130,8 +132,8 @@ func (c *invocation) recordsFrom(positions []samsa.Position) iter.Seq2[samsa.Rec
 		}
 		for {
 			select {
-			case r := <-results:
-				if !yield(r.rec, r.err) {
+			case next := <-results:
+				if !yield(next.rec, next.err) {
 					return
 				}
 			case <-ctx.Done():

@@ -29,6 +29,12 @@ func unknownTopicError(name string) error {
 	return fmt.Errorf("topic %q does not exist; samsa topic list shows the names", name)
 }
 
+// topicJSON is the JSON output of "topic show".
+type topicJSON struct {
+	Config     samsa.TopicConfig
+	Partitions []partitionJSON
+}
+
 func showTopic(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		t := c.client.Topic(c.args[0])
@@ -40,7 +46,11 @@ func showTopic(*flagSet) func(*invocation) error {
 		}
 		c.PrintInfo("samsa topic create %s %s", t.Name(), formatTopicFlags(info.Config))
 		unresponsive := 0
-		err = c.PrintJSONOrTable(info, func(row func(...any)) {
+		out := topicJSON{Config: info.Config}
+		for _, p := range info.Partitions {
+			out.Partitions = append(out.Partitions, newPartitionJSON(p))
+		}
+		err = c.PrintJSONOrTable(out, func(row func(...any)) {
 			if c.printsForPerson() {
 				row()
 				writeSettingsTable(info.Config, row)
@@ -89,7 +99,7 @@ func (c *invocation) topicInfo(t *samsa.Topic) (samsa.TopicInfo, error) {
 			id := samsa.PartitionID(i)
 			one, err := t.Partition(id).Info(retryCtx)
 			if err != nil {
-				one.ID, one.Start, one.HighWatermark, one.End = id, -1, -1, -1
+				one.ID, one.Start, one.Stable, one.HighWatermark, one.End = id, -1, -1, -1, -1
 			}
 			info.Partitions[i] = one
 		})

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli"
+)
+
+// maxListedPartitions limits the partitions that a line of text names for one transaction.
+const maxListedPartitions = 5
+
+func listTransactions(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		all, err := c.client.Transactions(c.ctx)
+		if err != nil {
+			return err
+		}
+		if len(all) == 0 {
+			c.PrintInfo("no transaction is open")
+			return nil
+		}
+		return cli.PrintList(&c.Console, all, []any{"ID", "STATE", "AGE", "TIMEOUT", "OWNER", "PARTITIONS", "GROUPS"}, func(t samsa.TransactionInfo) []any {
+			return []any{t.ID, t.Status, formatTransactionAge(t), t.Timeout, formatOwner(t), formatTransactionPartitions(t), cmp.Or(strings.Join(t.Groups, ","), "-")}
+		})
+	}
+}
+
+func formatTransactionAge(t samsa.TransactionInfo) time.Duration {
+	if t.Age < time.Second {
+		return t.Age
+	}
+	return t.Age.Round(time.Second)
+}
+
+func formatOwner(t samsa.TransactionInfo) string {
+	owner := cmp.Or(t.Client, "unnamed")
+	if t.Broker != 0 {
+		owner += fmt.Sprintf(" (broker %d)", t.Broker)
+	}
+	return owner
+}
+
+func formatTransactionPartitions(t samsa.TransactionInfo) string {
+	var names []string
+	for _, p := range t.Partitions[:min(len(t.Partitions), maxListedPartitions)] {
+		names = append(names, formatPartition(p))
+	}
+	if rest := len(t.Partitions) - len(names); rest > 0 {
+		names = append(names, fmt.Sprintf("+%d", rest))
+	}
+	return cmp.Or(strings.Join(names, ","), "-")
+}
+
+func abortTransaction(*flagSet) func(*invocation) error {
+	return func(c *invocation) error {
+		id := c.args[0]
+		all, err := c.client.Transactions(c.ctx)
+		if err != nil {
+			return err
+		}
+		at := slices.IndexFunc(all, func(t samsa.TransactionInfo) bool { return t.ID == id })
+		if at < 0 {
+			return fmt.Errorf("transactional ID %q has no open transaction; samsa transaction list shows those that have", id)
+		}
+		t := all[at]
+		if t.Status != "open" {
+			return fmt.Errorf("transaction %q is already %s, and ends once its partitions are available; samsa status shows which are not", id, t.Status)
+		}
+		if err := c.confirm("abort transaction %s of %s, which has been open for %v", id, formatOwner(t), formatTransactionAge(t)); err != nil {
+			return err
+		}
+		if err := c.client.AbortTransaction(c.ctx, id); errors.Is(err, samsa.ErrNoOpenTransaction) {
+			return fmt.Errorf("transaction %q has ended in the meantime, and was not aborted", id)
+		} else if err != nil {
+			return c.wrapChangeError(err)
+		}
+		c.PrintInfo("transaction %s is aborted", id)
+		return nil
+	}
+}
