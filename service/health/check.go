@@ -32,22 +32,33 @@ type Config struct {
 	// Zero means 5 minutes.
 	StallAfter time.Duration
 
-	// SkipGroups restricts the check to the brokers and the topics.
+	// BlockedAfter is how long a transaction may hold back readers before it counts as a problem.
+	//
+	// Zero means 1 minute.
+	BlockedAfter time.Duration
+
+	// SkipGroups restricts the check to the brokers and the topics. Transactions are then listed only
+	// if one holds back the readers of a partition.
 	SkipGroups bool
 }
 
 const (
-	defaultTimeout    = 5 * time.Second
-	defaultStallAfter = 5 * time.Minute
+	defaultTimeout      = 5 * time.Second
+	defaultStallAfter   = 5 * time.Minute
+	defaultBlockedAfter = time.Minute
 
 	maxConcurrentRequests = 16
 )
 
 // Check examines a cluster. It returns within cfg.Timeout, or when ctx ends if that is earlier. It
-// sends one request to each broker and one for each group, and reads a few records for each group
-// that lags or has dead letters, and for each partition that may have a gap. It changes nothing.
+// sends a few requests to each broker, and one for each group and for each partition in which a
+// transaction is open or a group lags behind one. It reads a few records for each group that lags or
+// has dead letters, and for each partition that may have a gap. It changes nothing.
 func Check(ctx context.Context, cfg Config) Report {
-	s := snapshot{Report: Report{Time: time.Now()}, stallAfter: cmp.Or(max(cfg.StallAfter, 0), defaultStallAfter)}
+	s := snapshot{
+		Report:     Report{Time: time.Now()},
+		stallAfter: cmp.Or(max(cfg.StallAfter, 0), defaultStallAfter), blockedAfter: cmp.Or(max(cfg.BlockedAfter, 0), defaultBlockedAfter),
+	}
 	if cfg.Client == nil {
 		s.Problems = []Problem{{Kind: Unchecked, Severity: Unchecked.Severity(), Message: "Nothing was checked.", Remedy: "Set Client in health.Config."}}
 		return s.Report
@@ -62,6 +73,7 @@ func Check(ctx context.Context, cfg Config) Report {
 	c.syncMetadata(ctx)
 	c.collectBrokers(ctx)
 	c.collectTopics(ctx)
+	c.collectTransactions(ctx, cfg.SkipGroups)
 	if !cfg.SkipGroups {
 		c.collectGroups(ctx)
 	}
@@ -143,6 +155,7 @@ func (c *collector) collectTopics(ctx context.Context) {
 		for _, r := range b.Status.Replicas {
 			if p := c.partition(r.TopicPartition); p != nil && p.Leader == b.ID && r.Leader {
 				p.Bytes, p.Start, p.HighWatermark = r.Bytes, r.Start, r.HighWatermark
+				p.Transactional, p.Undecided = r.Transactional, r.Undecided
 			}
 		}
 	}
@@ -169,7 +182,7 @@ func (c *collector) collectMissingOffsets(ctx context.Context) {
 	forEachConcurrently(len(missing), func(i int) {
 		if info, err := c.client.Topic(missing[i].Topic).Partition(missing[i].Partition).Info(ctx); err == nil {
 			p := c.partition(missing[i])
-			p.Start, p.HighWatermark = info.Start, info.HighWatermark
+			p.Start, p.HighWatermark, p.Undecided = info.Start, info.HighWatermark, info.HighWatermark-info.Stable
 		}
 	})
 }
@@ -193,7 +206,7 @@ func (c *collector) collectGaps(ctx context.Context) {
 	forEachConcurrently(len(suspects), func(i int) {
 		if t, ok := c.router.View.Topic(suspects[i].Topic); ok {
 			p := c.partition(suspects[i])
-			p.Gap = c.router.OffsetsInGaps(ctx, t, p.ID, p.Start, p.HighWatermark)
+			p.Gap = c.router.OffsetsInGaps(ctx, t, p.ID, p.Start, p.HighWatermark-p.Undecided)
 		}
 	})
 }

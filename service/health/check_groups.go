@@ -60,19 +60,27 @@ func (c *collector) collectGroups(ctx context.Context) {
 	}
 }
 
-// listGroups returns the names of all groups. It fails at once if the coordinators are known to be
-// unavailable.
+// listGroups returns the names of all groups.
 func (c *collector) listGroups(ctx context.Context) ([]string, error) {
-	offsets := c.topic(topics.Offsets)
-	switch {
-	case offsets == nil: // no group has been used yet
-		return nil, nil
-	case c.Cluster.Controller == 0:
-		return nil, errors.New("group coordinators do not work without a controller")
-	case slices.ContainsFunc(offsets.Partitions, func(p Partition) bool { return !c.isLive(p.Leader) }):
-		return nil, fmt.Errorf("a partition of %s has no leader", topics.Offsets)
+	if usable, err := c.coordinatorsUsable(); !usable {
+		return nil, err
 	}
 	return c.client.Groups(ctx)
+}
+
+// coordinatorsUsable returns an error if a coordinator is known to be unavailable, so that the check
+// does not wait for it. It returns false alone if no group or transaction has been used yet.
+func (c *collector) coordinatorsUsable() (bool, error) {
+	offsets := c.topic(topics.Offsets)
+	switch {
+	case offsets == nil:
+		return false, nil
+	case c.Cluster.Controller == 0:
+		return false, errors.New("group coordinators do not work without a controller")
+	case slices.ContainsFunc(offsets.Partitions, func(p Partition) bool { return !c.isLive(p.Leader) }):
+		return false, fmt.Errorf("a partition of %s has no leader", topics.Offsets)
+	}
+	return true, nil
 }
 
 // describeGroup returns what [samsa.Group.Info] does, but takes the partitions' offsets from the
@@ -133,7 +141,7 @@ func (c *collector) resolve(id partition.ID) (tp samsa.TopicPartition, ok bool) 
 	return tp, ok && c.partition(tp) != nil
 }
 
-// withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and Kafka's
+// withLag returns gp with its End, Lag and Gap. Offsets without records, which compaction and
 // transactions leave behind, do not count at the start of the lag.
 func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.GroupPartition {
 	if c.topic(gp.Topic).Restoring {
@@ -144,9 +152,15 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 	next := max(gp.Committed, p.Start, 0)
 	mayBeKafka := errors.Is(c.statusErrs[p.Leader], samsa.ErrUnsupported)
 	topic, _ := c.router.View.Topic(gp.Topic)
-	expectEmpty := topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag
-	gp.End = p.HighWatermark
-	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, cluster.Backlog{From: next, Stable: gp.End, End: gp.End, ExpectEmpty: expectEmpty})
+	b := cluster.Backlog{
+		From: next, Stable: p.HighWatermark - p.Undecided, End: p.HighWatermark,
+		ExpectEmpty: topic.EverCompacted() || mayBeKafka && p.HighWatermark-next <= maxTransactionMarkerLag,
+	}
+	if p.Transactional && b.From < b.Stable {
+		b.Visible = c.askLeader(ctx, gp.TopicPartition, partition.InfoRequest{FindNext: true, From: next}).Next
+	}
+	gp.End = b.End
+	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, b)
 	return gp
 }
 

@@ -20,13 +20,13 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// stallAfter is short, because idle virtual time is not free.
-const stallAfter = 10 * time.Second
+// These limits are short, because idle virtual time is not free.
+const stallAfter, blockedAfter = 10 * time.Second, 30 * time.Second
 
 // check runs a check, and requires exactly the given kinds of problems.
 func check(t *testing.T, client *samsa.Client, want ...health.Kind) health.Report {
 	t.Helper()
-	r := health.Check(t.Context(), health.Config{Client: client, StallAfter: stallAfter})
+	r := health.Check(t.Context(), health.Config{Client: client, StallAfter: stallAfter, BlockedAfter: blockedAfter})
 	var got []health.Kind
 	for _, p := range r.Problems {
 		got = append(got, p.Kind)

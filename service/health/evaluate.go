@@ -19,6 +19,7 @@ func evaluate(s snapshot) Report {
 	s.evaluatePartitions()
 	s.evaluateRestores()
 	s.evaluateBackups()
+	s.evaluateTransactions()
 	s.evaluateGroups()
 	s.evaluateCoverage()
 	order := Kinds()
@@ -119,6 +120,11 @@ func (s *snapshot) evaluateCoverage() {
 	const groupRemedy = "Fix the other problems first, and check that this client may describe the groups and read their topics."
 	if s.GroupsError != "" {
 		s.add(Problem{Kind: Unchecked, Message: fmt.Sprintf("The consumer groups could not be listed: %s.", s.GroupsError), Remedy: groupRemedy})
+	} else if s.TransactionsError != "" { // they have the same coordinators, so one problem is enough
+		s.add(Problem{
+			Kind: Unchecked, Message: fmt.Sprintf("The transactions could not be listed: %s.", strings.TrimPrefix(s.TransactionsError, "samsa: ")),
+			Remedy: "Fix the other problems first, and check that this client may describe the cluster.",
+		})
 	}
 	failed := slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return g.Error == "" })
 	if len(failed) > 0 {

@@ -13,11 +13,12 @@ type Problem struct {
 	Severity Severity // determined by Kind
 
 	// The subject. All of these are zero if the problem concerns the whole cluster.
-	Broker     samsa.BrokerID         `json:",omitempty"`
-	Topic      string                 `json:",omitempty"` // set if all Partitions belong to one topic
-	Group      string                 `json:",omitempty"`
-	Archive    string                 `json:",omitempty"`
-	Partitions []samsa.TopicPartition `json:",omitempty"` // sorted; Message names only the first few
+	Broker      samsa.BrokerID         `json:",omitempty"`
+	Topic       string                 `json:",omitempty"` // set if all Partitions belong to one topic
+	Group       string                 `json:",omitempty"`
+	Archive     string                 `json:",omitempty"`
+	Transaction string                 `json:",omitempty"` // a transactional ID
+	Partitions  []samsa.TopicPartition `json:",omitempty"` // sorted; Message names only the first few
 
 	// Message says what is wrong, and Remedy what to do. Both are whole sentences for people, and
 	// their wording may change. Commands are enclosed in backquotes.
@@ -81,6 +82,7 @@ const (
 	DiskLow             Kind = "disk_low"             // a broker's disk is nearly full
 	CertificateExpiring Kind = "certificate_expiring" // a broker's TLS certificate expires soon, or has expired
 	StaleBackup         Kind = "stale_backup"         // a continuous backup is failing, is behind, or has stopped
+	BlockingTransaction Kind = "blocking_transaction" // an unfinished transaction has held back readers for long
 	StalledGroup        Kind = "stalled_group"        // a group has old records to consume, and makes no progress
 	DeadLetters         Kind = "dead_letters"         // a group's handlers have given up on records
 	Unchecked           Kind = "unchecked"            // part of the check failed, so there may be further problems
@@ -96,7 +98,7 @@ var kindsBySeverity = []struct {
 }{
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, UnfinishedRestore}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
-	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, StalledGroup, DeadLetters, Unchecked}},
+	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, BlockingTransaction, StalledGroup, DeadLetters, Unchecked}},
 	{Advice, []Kind{RetryingGroup, SingleReplica, FewVoters}},
 }
 

@@ -23,6 +23,11 @@ type Report struct {
 	// GroupsError says why the groups could not be listed. If it is empty, Groups is complete, or
 	// Config.SkipGroups was set.
 	GroupsError string `json:",omitempty"`
+
+	// Transactions lists the unfinished transactions, oldest first. If that has failed,
+	// TransactionsError says why.
+	Transactions      []samsa.TransactionInfo `json:",omitempty"`
+	TransactionsError string                  `json:",omitempty"`
 }
 
 // Healthy reports whether no problem is [Degraded] or worse. If it is false, samsa status exits
@@ -78,7 +83,7 @@ type Topic struct {
 	Internal   bool  // one of Samsa's own topics
 	Restoring  bool  `json:",omitempty"` // its restore from a backup has not finished; sizes and offsets show the progress
 	Bytes      int64 // size of the leaders' replicas; -1 if that of any is unknown
-	Records    int64 // retained offsets outside gaps, which exceed the records of a compacted topic; -1 if unknown
+	Records    int64 // retained offsets outside gaps, which exceed the records after compaction or transactions; -1 if unknown
 	Partitions []Partition
 	Groups     []string // sorted names of the groups that consume the topic or have offsets in it
 }
@@ -96,6 +101,9 @@ type Partition struct {
 	Start         samsa.Offset
 	HighWatermark samsa.Offset
 	Gap           samsa.Offset `json:",omitempty"` // offsets between those two that a restore is known to have left unused
+
+	Transactional bool         `json:",omitempty"` // some offsets may be those of markers or aborted records
+	Undecided     samsa.Offset `json:",omitempty"` // offsets below HighWatermark that an open transaction holds back
 }
 
 // A Group is a consumer group with its backlog.

@@ -83,6 +83,7 @@ func (m metricsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var out promWriter
 	out.writeHealthMetrics(report)
 	out.writeBackupMetrics(report.Backups)
+	out.writeTransactionMetrics(report)
 	out.writeClusterMetrics(info)
 	if m.Broker != nil {
 		out.writeBrokerMetrics(m.Broker.Stats())
@@ -130,6 +131,19 @@ func (w *promWriter) writeBackupMetrics(backups []health.Backup) {
 	}
 	w.writeMetric("samsa_backup_age_seconds", metricTypeGauge, "Time since an archive last held everything.", ages)
 	w.writeMetric("samsa_backup_stale", metricTypeGauge, "1 if a continuous backup is failing, is behind or has stopped, 0 if not.", stale)
+}
+
+func (w *promWriter) writeTransactionMetrics(r health.Report) {
+	if r.TransactionsError != "" {
+		w.writeComment("No transaction metrics: " + r.TransactionsError)
+		return
+	}
+	var oldest time.Duration
+	if len(r.Transactions) > 0 {
+		oldest = r.Transactions[0].Age
+	}
+	w.writeMetric("samsa_transactions_open", metricTypeGauge, "Transactions that are open, or whose markers are being written.", unlabeledSample(float64(len(r.Transactions))))
+	w.writeMetric("samsa_transactions_oldest_seconds", metricTypeGauge, "Age of the oldest such transaction, or 0.", unlabeledSample(oldest.Seconds()))
 }
 
 func (w *promWriter) writeClusterMetrics(info samsa.ClusterInfo) {

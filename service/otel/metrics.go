@@ -35,6 +35,8 @@ import (
 //	samsa.health.tolerated_disk_losses        disks that may be lost without losing a committed record
 //	samsa.backup.age                          seconds since an archive last held everything; omitted until it has
 //	samsa.backup.stale                        1 if a continuous backup is failing, is behind or has stopped, otherwise 0
+//	samsa.transactions.open                   transactions that are open, or whose markers are being written
+//	samsa.transactions.oldest.age             age of the oldest such transaction in seconds, or 0
 //	samsa.cluster.has_controller              1 if the cluster has a controller, otherwise 0
 //	samsa.cluster.offline_partitions          partitions without a leader
 //	samsa.cluster.below_min_isr_partitions    partitions that reject writes with AcksAll
@@ -78,6 +80,9 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	m.backupAge, err = meter.Float64ObservableGauge("samsa.backup.age", metric.WithUnit("s"), metric.WithDescription("Time since an archive last held everything."))
 	errs = append(errs, err)
 	m.backupStale = gauge("samsa.backup.stale", "", "1 if a continuous backup is failing, is behind or has stopped, 0 if not.")
+	m.openTransactions = gauge("samsa.transactions.open", "{transaction}", "Transactions that are open, or whose markers are being written.")
+	m.oldestTransactionAge, err = meter.Float64ObservableGauge("samsa.transactions.oldest.age", metric.WithUnit("s"), metric.WithDescription("Age of the oldest open transaction, or 0."))
+	errs = append(errs, err)
 	m.hasController = gauge("samsa.cluster.has_controller", "", "1 if the cluster has a controller, 0 if not.")
 	m.offlinePartitions = gauge("samsa.cluster.offline_partitions", "{partition}", "Partitions without a leader.")
 	m.partitionsBelowMinISR = gauge("samsa.cluster.below_min_isr_partitions", "{partition}", "Partitions that refuse writes with AcksAll.")
@@ -87,7 +92,7 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	}
 	return meter.RegisterCallback(m.observe, m.sentRecords, m.consumedRecords, m.sentBytes, m.bufferedBytes, m.rebalances, m.commitErrors,
 		m.lag, m.lagAge, m.hasController, m.offlinePartitions, m.partitionsBelowMinISR, m.underReplicatedPartitions,
-		m.lagKnown, m.problems, m.toleratedBrokerFailures, m.toleratedDiskLosses, m.backupAge, m.backupStale)
+		m.lagKnown, m.problems, m.toleratedBrokerFailures, m.toleratedDiskLosses, m.backupAge, m.backupStale, m.openTransactions, m.oldestTransactionAge)
 }
 
 type clientMetrics struct {
@@ -97,8 +102,8 @@ type clientMetrics struct {
 
 	sentRecords, consumedRecords, sentBytes, rebalances, commitErrors                                      metric.Int64ObservableCounter
 	bufferedBytes, lag, hasController, offlinePartitions, partitionsBelowMinISR, underReplicatedPartitions metric.Int64ObservableGauge
-	lagKnown, problems, toleratedBrokerFailures, toleratedDiskLosses, backupStale                          metric.Int64ObservableGauge
-	lagAge, backupAge                                                                                      metric.Float64ObservableGauge
+	lagKnown, problems, toleratedBrokerFailures, toleratedDiskLosses, backupStale, openTransactions        metric.Int64ObservableGauge
+	lagAge, backupAge, oldestTransactionAge                                                                metric.Float64ObservableGauge
 }
 
 // observe reports all metrics. It neither returns an error nor outlasts ctx, because either makes
@@ -123,6 +128,7 @@ func (m *clientMetrics) observe(ctx context.Context, o metric.Observer) error {
 	m.observeConsumers(o, stats)
 	m.observeCluster(o, info)
 	m.observeHealth(o, report)
+	m.observeTransactions(o, report)
 	return nil
 }
 
@@ -146,6 +152,18 @@ func (m *clientMetrics) observeHealth(o metric.Observer, r health.Report) {
 			o.ObserveFloat64(m.backupAge, b.Age.Seconds(), attrs)
 		}
 	}
+}
+
+func (m *clientMetrics) observeTransactions(o metric.Observer, r health.Report) {
+	if r.TransactionsError != "" {
+		return
+	}
+	var oldest time.Duration
+	if len(r.Transactions) > 0 {
+		oldest = r.Transactions[0].Age
+	}
+	o.ObserveInt64(m.openTransactions, int64(len(r.Transactions)))
+	o.ObserveFloat64(m.oldestTransactionAge, oldest.Seconds())
 }
 
 func boolToInt(b bool) int64 {

@@ -18,6 +18,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/transactor/txtest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/otel"
 )
@@ -201,4 +202,15 @@ func TestMetricsReportClientStatsLagAndClusterHealth(t *testing.T) {
 	require.Equal(t, int64(1), got["samsa.cluster.has_controller "])
 	require.Zero(t, got["samsa.cluster.offline_partitions "])
 	require.Positive(t, got["samsa.producer.bytes messaging.destination.name=orders"])
+}
+
+func TestMetricsReportOpenTransactions(t *testing.T) {
+	client, _ := startBrokerWithOrdersTopic(t)
+	registration, err := otel.Metrics(meterProvider.Meter("test"), client)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, registration.Unregister()) }()
+	txtest.Begin(t, client, samsa.TransactorConfig{}, txtest.Records("orders", "tea")...)
+	got := collectMetrics(t)
+	require.EqualValues(t, 1, got["samsa.transactions.open "])
+	require.Contains(t, got, "samsa.transactions.oldest.age ")
 }

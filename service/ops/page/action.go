@@ -13,9 +13,11 @@ import (
 // [Config.Allow].
 type Action struct {
 	Kind   Kind
-	Group  string // the affected group; not used by MoveLeader and SendRecord
+	Group  string // the affected group; not used by MoveLeader, SendRecord and AbortTransaction
 	Topic  string // the affected topic; used only by MoveLeader and SendRecord
 	Member string // ID of the member to evict; used only by EvictMember
+
+	Transaction string // the transactional ID; used only by AbortTransaction
 }
 
 // A Kind identifies the operation that an [Action] performs.
@@ -30,6 +32,8 @@ const (
 	EvictMember Kind = "evict-member" // remove a member and reassign its partitions; see [samsa.Group.Evict]
 	MoveLeader  Kind = "move-leader"  // make another replica the leader of a partition; see [samsa.Client.TransferLeader]
 	SendRecord  Kind = "send-record"  // send a record to a topic; requires [Config.EnableSend]
+
+	AbortTransaction Kind = "abort-transaction" // abort an open transaction; see [samsa.Client.AbortTransaction]
 )
 
 // A forbiddenError wraps the reason why an action was not authorized: [Config.Allow] is nil or
@@ -47,7 +51,7 @@ func (p *server) serveAction(ctx context.Context, w http.ResponseWriter, r *http
 		return
 	}
 	form := r.PostForm
-	a := Action{Kind: Kind(form.Get("action")), Group: form.Get("group"), Topic: form.Get("topic"), Member: form.Get("member")}
+	a := Action{Kind: Kind(form.Get("action")), Group: form.Get("group"), Topic: form.Get("topic"), Member: form.Get("member"), Transaction: form.Get("transaction")}
 	next, err := p.performAction(ctx, r, a)
 	switch {
 	case err == nil:
@@ -75,6 +79,8 @@ func (p *server) performAction(ctx context.Context, r *http.Request, a Action) (
 		EvictMember: func() (query, error) { return group, p.Client.Group(a.Group).Evict(ctx, a.Member) },
 		MoveLeader:  func() (query, error) { return query{"topic": {a.Topic}}, p.moveLeader(ctx, form) },
 		SendRecord:  func() (query, error) { return p.sendRecord(ctx, form) },
+
+		AbortTransaction: func() (query, error) { return nil, p.Client.AbortTransaction(ctx, a.Transaction) },
 	}[a.Kind]
 	switch {
 	case !ok:

@@ -31,6 +31,9 @@ type overviewPageData struct {
 	Groups     table[groupRow]
 	Brokers    table[brokerRow]
 	GroupsErr  string
+
+	Transactions     []transactionRow // the oldest ones
+	TransactionCount int
 }
 
 var topicColumns = []column[topicRow]{
@@ -59,6 +62,7 @@ func (p *server) overviewView(s *snapshot, q query) view {
 		Problems: newProblemList(s.Problems, func(health.Problem) bool { return true }),
 		Filter:   strings.TrimSpace(q.Get("find")), TableState: make(map[string]string),
 	}
+	o.Transactions, o.TransactionCount = newTransactionRows(s.Report), len(s.Transactions)
 	for _, b := range s.Backups {
 		o.Backups = append(o.Backups, backupRow{b})
 	}

@@ -143,7 +143,7 @@ func httpStatus(err error) int {
 		return http.StatusOK
 	case errors.As(err, &forbidden), errors.Is(err, samsa.ErrDenied):
 		return http.StatusForbidden
-	case errors.Is(err, samsa.ErrGroupNotEmpty), errors.Is(err, samsa.ErrIneligible):
+	case errors.Is(err, samsa.ErrGroupNotEmpty), errors.Is(err, samsa.ErrIneligible), errors.Is(err, samsa.ErrNoOpenTransaction):
 		return http.StatusConflict
 	case errors.Is(err, samsa.ErrUnknownTopic), errors.Is(err, samsa.ErrUnknownPartition), errors.Is(err, samsa.ErrUnknownGroup), errors.Is(err, samsa.ErrUnknownMember), errors.Is(err, samsa.ErrOutOfRange):
 		return http.StatusNotFound

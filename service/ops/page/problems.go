@@ -101,12 +101,13 @@ type topicProblem struct {
 
 // topicProblemLabels names the kinds of problems that concern a topic itself, and not its consumers.
 var topicProblemLabels = map[health.Kind]struct{ text, hint string }{
-	health.Offline:           {"offline", "No leader. Start the brokers of the affected partitions."},
-	health.BelowMinISR:       {"writes fail", "Fewer than MinISR replicas are in sync."},
-	health.UnfinishedRestore: {"restoring", "Clients wait until the restore from a backup has finished."},
-	health.Damaged:           {"damaged", "A replica is corrupt."},
-	health.UnderReplicated:   {"not in sync", "A replica is missing records, or its broker is down."},
-	health.SingleReplica:     {"one replica", "The loss of one disk would lose records."},
+	health.Offline:             {"offline", "No leader. Start the brokers of the affected partitions."},
+	health.BelowMinISR:         {"writes fail", "Fewer than MinISR replicas are in sync."},
+	health.UnfinishedRestore:   {"restoring", "Clients wait until the restore from a backup has finished."},
+	health.Damaged:             {"damaged", "A replica is corrupt."},
+	health.UnderReplicated:     {"not in sync", "A replica is missing records, or its broker is down."},
+	health.BlockingTransaction: {"readers wait", "An unfinished transaction holds back the newest records."},
+	health.SingleReplica:       {"one replica", "The loss of one disk would lose records."},
 }
 
 // worstTopicProblems returns the worst problem of each topic that has one. problems is sorted worst

@@ -146,7 +146,8 @@ func (r *recordsPageData) initialSearchRanges(ctx context.Context, topic *samsa.
 			r.ResultNote += fmt.Sprintf(" Partition %d has no leader now, so its records are missing.", part.ID)
 			continue
 		}
-		s := offsetRange{part.ID, part.Start, part.HighWatermark}
+		r.noteOpenTransaction(part)
+		s := offsetRange{part.ID, part.Start, part.Stable}
 		stop, ok := stopped[part.ID]
 		switch {
 		case ok && r.StartPosition == "":
@@ -164,6 +165,14 @@ func (r *recordsPageData) initialSearchRanges(ctx context.Context, topic *samsa.
 		return r.rangesFromTime(ctx, topic, ranges, from.time)
 	}
 	return ranges, nil
+}
+
+// noteOpenTransaction says, once, that the newest records of a partition cannot be shown yet.
+func (r *recordsPageData) noteOpenTransaction(part samsa.PartitionInfo) {
+	const note = " An open transaction holds back the newest records."
+	if part.Stable < part.HighWatermark && !strings.Contains(r.ResultNote, note) {
+		r.ResultNote += note
+	}
 }
 
 // rangesFromTime advances each range to its first record at or after t. Partitions that do not

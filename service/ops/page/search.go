@@ -150,7 +150,7 @@ func (s *recordSearch) clampRangeToLog(ctx context.Context, rng *offsetRange) er
 		return err
 	}
 	if info.Start <= rng.low { // the start is intact, so the end of the log was truncated
-		rng.high = min(rng.high, max(info.HighWatermark, rng.low))
+		rng.high = min(rng.high, max(info.Stable, rng.low))
 		return nil
 	}
 	rng.low = min(info.Start, rng.high)

@@ -48,7 +48,8 @@ func (p *server) tailView(ctx context.Context, q query) (view, error) {
 			t.ResultNote += fmt.Sprintf(" Partition %d has no leader now, so its records are missing.", part.ID)
 		} else {
 			s.ranges = append(s.ranges, tailRange(part, next))
-			next = part.HighWatermark
+			next = part.Stable
+			t.noteOpenTransaction(part)
 		}
 		cursor = append(cursor, fmt.Sprintf("%d.%d", part.ID, next))
 	}
@@ -72,5 +73,5 @@ func tailRange(part samsa.PartitionInfo, next samsa.Offset) offsetRange {
 	if next > part.HighWatermark {
 		next = part.Start
 	}
-	return offsetRange{part.ID, max(next, part.Start), part.HighWatermark}
+	return offsetRange{part.ID, max(next, part.Start), part.Stable}
 }

@@ -73,6 +73,7 @@ func topicRowFromInfo(info samsa.TopicInfo) topicRow {
 		row.partitionRates = append(row.partitionRates, unknown)
 		row.Partitions = append(row.Partitions, health.Partition{
 			ID: p.ID, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Bytes: unknown, Start: p.Start, HighWatermark: p.HighWatermark,
+			Undecided: p.HighWatermark - p.Stable,
 		})
 	}
 	return row
@@ -98,7 +99,7 @@ func (p *server) describeTopic(ctx context.Context, name string) (samsa.TopicInf
 		wg.Go(func() {
 			partInfo, err := part.Info(retryCtx)
 			if err != nil {
-				partInfo = samsa.PartitionInfo{ID: part.ID(), Start: -1, HighWatermark: -1, End: -1}
+				partInfo = samsa.PartitionInfo{ID: part.ID(), Start: -1, Stable: -1, HighWatermark: -1, End: -1}
 			}
 			info.Partitions[i] = partInfo
 		})
