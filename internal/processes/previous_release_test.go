@@ -26,6 +26,7 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
 	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
 	t.Run("SharesWaitingRecords", p.testMixedHandlers)
+	t.Run("ReadsOnlyCommittedRecords", p.testReadsOnlyCommittedRecords)
 }
 
 // A user may upgrade the root module while keeping the released versions of the nested modules.
@@ -55,6 +56,7 @@ func (p releaseBinaries) testSharedDirectory(t *testing.T) {
 	c := startMixedReleaseCluster(t, 1, []string{p.old})
 	c.runApplication(p.old, p.new)
 	c.requireNewSettingsRejected("the controller runs an earlier release")
+	c.requireTransactionsUnsupported()
 	trimmed := c.newTrimmedTopic(1)
 	for _, stop := range []func(int){c.shutDownBroker, c.kill} {
 		c.restart(1, p.new, stop)
@@ -121,6 +123,7 @@ func (p releaseBinaries) testBlocksLevelRaise(t *testing.T) {
 	c.restart(1, p.new, c.shutDownBroker)
 	c.runApplication(p.new, p.old)
 	c.requireNewSettingsRejected("broker 2 runs an earlier release")
+	c.requireTransactionsUnsupported()
 	require.Empty(t, c.levelRaisedLogs())
 	c.restart(2, p.new, c.shutDownBroker)
 	c.awaitLevelRaised()
@@ -145,6 +148,7 @@ func (p releaseBinaries) testMixedClusterReplication(t *testing.T) {
 		w.awaitProgress()
 		c.runApplication(p.old, p.new)
 		c.requireNewSettingsRejected("runs an earlier release")
+		c.requireTransactionsUnsupported()
 
 		// The other broker replicates a deletion as a follower, and then becomes the leader.
 		trimmed.appendAndDelete()
