@@ -58,6 +58,9 @@ type GroupPartition struct {
 	// Gap is the number of offsets between that record and End that a restore from a backup has left
 	// unused. Gaps of fewer than 100,000 offsets count as Lag, and so may those that are smaller than Lag.
 	Gap Offset `json:",omitempty"`
+
+	// Undecided is the number of offsets before End that an open transaction holds back.
+	Undecided Offset `json:",omitempty"`
 }
 
 // Groups returns the sorted names of all groups that have members or committed offsets. It waits
@@ -121,7 +124,7 @@ func (g *Group) buildInfo(ctx context.Context, in group.Info) (GroupInfo, error)
 		if err != nil {
 			return out, err
 		}
-		gp := GroupPartition{TopicPartition: tp, Committed: -1, End: p.HighWatermark}
+		gp := GroupPartition{TopicPartition: tp, Committed: -1, End: p.HighWatermark, Undecided: p.HighWatermark - p.Stable}
 		if c, ok := commits[id]; ok {
 			gp.Committed, gp.Metadata = c.Offset, c.Metadata
 		}

@@ -29,7 +29,8 @@ type Lag struct {
 //
 // Ages are based on record timestamps. If the oldest record's timestamp is missing or in the
 // future, the following records are used instead. If a backfilled record is far older than the
-// topic's Retention, the age is reported as the Retention.
+// topic's Retention, the age is reported as the Retention. Records that an open transaction holds back
+// count, but have no age.
 //
 // A scheduled record in a wait topic counts from when it is due. Those of a partition that no handler
 // has found due yet, because none is running or free, count as one record.
@@ -118,8 +119,8 @@ func (a *lagAgeEstimator) maxAge(ctx context.Context, age time.Duration, gp sams
 		return age, nil
 	}
 	// If a sample has no timestamp in the past, take the next one halfway to the end.
-	for at := from; at < gp.End; at += (gp.End - at) / 2 {
-		sent, next, err := a.sampleSendTime(ctx, p, at, gp.End, now)
+	for at, end := from, gp.End-gp.Undecided; at < end; at += (end - at) / 2 {
+		sent, next, err := a.sampleSendTime(ctx, p, at, end, now)
 		switch {
 		case errors.Is(err, samsa.ErrOutOfRange), errors.Is(err, samsa.ErrUnknownTopic): // deleted in the meantime
 			return age, nil

@@ -159,7 +159,7 @@ func (c *collector) withLag(ctx context.Context, gp samsa.GroupPartition) samsa.
 	if p.Transactional && b.From < b.Stable {
 		b.Visible = c.askLeader(ctx, gp.TopicPartition, partition.InfoRequest{FindNext: true, From: next}).Next
 	}
-	gp.End = b.End
+	gp.End, gp.Undecided = b.End, p.Undecided
 	gp.Lag, gp.Gap = c.router.Lag(ctx, topic, gp.Partition, b)
 	return gp
 }
