@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -46,6 +47,7 @@ var franzClient = clientLibrary{name: "franz-go", codecs: allCodecs,
 			})
 		}
 	},
+	transact: transactWithFranz,
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
 		cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 		require.NoError(t, err)
@@ -54,4 +56,41 @@ var franzClient = clientLibrary{name: "franz-go", codecs: allCodecs,
 		require.NoError(t, err)
 		return found[topic][0].Offset
 	},
+}
+
+func transactWithFranz(t *testing.T, addr string) {
+	ctx := t.Context()
+	opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.TransactionalID("writer"), kgo.DefaultProduceTopic("out")}
+	first, err := kgo.NewClient(opts...)
+	require.NoError(t, err)
+	defer first.Close()
+	begin := func(value string) {
+		require.NoError(t, first.BeginTransaction())
+		require.NoError(t, first.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
+	}
+	begin("committed")
+	require.NoError(t, first.EndTransaction(ctx, kgo.TryCommit))
+	begin("aborted")
+	require.NoError(t, first.EndTransaction(ctx, kgo.TryAbort))
+	begin("fenced")
+	second, err := kgo.NewGroupTransactSession(append(opts, kgo.ConsumerGroup("copier"), kgo.ConsumeTopics("in"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	require.NoError(t, err)
+	defer second.Close()
+	_, _, err = second.Client().ProducerID(ctx)
+	require.NoError(t, err)
+	require.ErrorIs(t, first.EndTransaction(ctx, kgo.TryCommit), kerr.ProducerFenced)
+
+	for left := transactionInputs; left > 0; {
+		fetches := second.PollRecords(ctx, 5)
+		require.NoError(t, fetches.Err())
+		require.NoError(t, second.Begin())
+		for r := range fetches.RecordsAll() {
+			require.NoError(t, second.ProduceSync(ctx, kgo.KeySliceRecord(r.Key, r.Value)).FirstErr())
+		}
+		committed, err := second.End(ctx, kgo.TryCommit)
+		require.NoError(t, err)
+		if committed {
+			left -= fetches.NumRecords()
+		}
+	}
 }

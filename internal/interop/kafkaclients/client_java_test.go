@@ -70,6 +70,12 @@ func kafkaToolCommand(ctx context.Context, class, addr string, args ...string) *
 	return exec.CommandContext(ctx, "java", args...)
 }
 
+// javaProgramCommand returns a command that runs a source file in testdata.
+func javaProgramCommand(ctx context.Context, file string, args ...string) *exec.Cmd {
+	dir, _ := downloadJars()
+	return exec.CommandContext(ctx, "java", slices.Concat(jvmFastStartFlags, []string{"-cp", filepath.Join(dir, "*"), filepath.Join("testdata", file)}, args)...)
+}
+
 // javaClient drives the Java client through Kafka's console tools, which are configured to write
 // null as NULL.
 var javaClient = clientLibrary{name: "java", codecs: []string{"lz4", "zstd"}, optional: true,
@@ -110,6 +116,10 @@ var javaClient = clientLibrary{name: "java", codecs: []string{"lz4", "zstd"}, op
 			}
 		}
 		_ = c.Wait() // the exit status only reflects the signal
+	},
+	transact: func(t *testing.T, addr string) {
+		out, err := javaProgramCommand(t.Context(), "Transactions.java", addr, strconv.Itoa(transactionInputs)).CombinedOutput()
+		require.NoError(t, err, "%s", out)
 	},
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
 		out, err := kafkaToolCommand(t.Context(), "GetOffsetShell", addr, "--topic", topic, "--time", strconv.FormatInt(at.UnixMilli(), 10)).Output()

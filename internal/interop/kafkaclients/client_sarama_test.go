@@ -62,6 +62,7 @@ var saramaClient = clientLibrary{name: "sarama", codecs: allCodecs,
 			}
 		}
 	},
+	transact: transactWithSarama,
 	offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
 		cl, err := sarama.NewClient([]string{addr}, saramaConfig())
 		require.NoError(t, err)
@@ -70,6 +71,51 @@ var saramaClient = clientLibrary{name: "sarama", codecs: allCodecs,
 		require.NoError(t, err)
 		return offset
 	},
+}
+
+func transactWithSarama(t *testing.T, addr string) {
+	cfg := saramaConfig()
+	cfg.Version, cfg.Net.MaxOpenRequests, cfg.Producer.Idempotent, cfg.Producer.Transaction.ID = sarama.MaxVersion, 1, true, "writer"
+	cfg.Consumer.IsolationLevel, cfg.Consumer.Offsets.AutoCommit.Enable = sarama.ReadCommitted, false
+	start := func() sarama.SyncProducer {
+		p, err := sarama.NewSyncProducer([]string{addr}, cfg)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = p.Close() })
+		return p
+	}
+	begin := func(p sarama.SyncProducer, value string) {
+		require.NoError(t, p.BeginTxn())
+		_, _, err := p.SendMessage(&sarama.ProducerMessage{Topic: "out", Value: sarama.StringEncoder(value)})
+		require.NoError(t, err)
+	}
+	first := start()
+	begin(first, "committed")
+	require.NoError(t, first.CommitTxn())
+	begin(first, "aborted")
+	require.NoError(t, first.AbortTxn())
+	begin(first, "fenced")
+	second := start()
+	require.ErrorIs(t, first.CommitTxn(), sarama.ErrProducerFenced)
+
+	consumer, err := sarama.NewConsumer([]string{addr}, cfg)
+	require.NoError(t, err)
+	defer consumer.Close()
+	var inputs [2]sarama.PartitionConsumer
+	for p := range inputs {
+		inputs[p], err = consumer.ConsumePartition("in", int32(p), sarama.OffsetOldest)
+		require.NoError(t, err)
+		defer inputs[p].Close()
+	}
+	for range transactionInputs {
+		var m *sarama.ConsumerMessage
+		select {
+		case m = <-inputs[0].Messages():
+		case m = <-inputs[1].Messages():
+		}
+		begin(second, string(m.Value))
+		require.NoError(t, second.AddMessageToTxn(m, "copier", nil))
+		require.NoError(t, second.CommitTxn())
+	}
 }
 
 type saramaHandler func(record)

@@ -121,6 +121,7 @@ func scriptClient(name string, codecs []string, interpreter, file, pathVar strin
 				t.Errorf("%v: %s", err, &stderr)
 			}
 		},
+		transact: func(t *testing.T, addr string) { run(t, "transact", addr, "in", strconv.Itoa(transactionInputs)) },
 		offsetAt: func(t *testing.T, addr, topic string, at time.Time) int64 {
 			n, err := strconv.ParseInt(run(t, "offset", addr, topic, strconv.FormatInt(at.UnixMilli(), 10)), 10, 64)
 			require.NoError(t, err)

@@ -30,6 +30,9 @@ type clientLibrary struct {
 	// offsetAt returns the offset of the first record in partition 0 with a timestamp at or after
 	// at.
 	offsetAt func(t *testing.T, addr, topic string, at time.Time) int64
+	// transact runs the transactions that transactions_test.go describes. It is nil if the library
+	// cannot write transactions.
+	transact func(t *testing.T, addr string)
 }
 
 var allCodecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}

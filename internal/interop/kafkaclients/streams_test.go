@@ -8,8 +8,6 @@ import (
 	"io"
 	"maps"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,12 +21,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// startStreams runs an application from testdata with an empty state directory, and waits until it
-// is running. stop waits for it to exit.
+// streamsCommand returns a command that runs an application from testdata with an empty state directory.
+func streamsCommand(t *testing.T, file string, addrs []string) *exec.Cmd {
+	return javaProgramCommand(t.Context(), file, strings.Join(addrs, ","), t.TempDir())
+}
+
+// startStreams starts an application, and waits until it is running. stop waits for it to exit.
 func startStreams(t *testing.T, file string, addrs []string) (stop func()) {
-	dir, _ := downloadJars()
-	args := []string{"-cp", filepath.Join(dir, "*"), filepath.Join("testdata", file), strings.Join(addrs, ","), t.TempDir()}
-	c := exec.CommandContext(t.Context(), "java", slices.Concat(jvmFastStartFlags, args)...)
+	c := streamsCommand(t, file, addrs)
 	var stderr bytes.Buffer
 	c.Stderr = &stderr
 	in, err := c.StdinPipe()

@@ -3,6 +3,7 @@
 produce ADDR TOPIC CODEC FROM TO ...   for each CODEC FROM TO triple, sends the records numbered FROM to TO-1
 consume ADDR TOPIC GROUP               prints records as JSON until standard input is closed
 offset  ADDR TOPIC MS                  prints the first offset in partition 0 with a timestamp at or after MS
+transact ADDR TOPIC INPUTS             runs the transactions that transactions_test.go describes
 """
 
 import json
@@ -34,12 +35,14 @@ def until_stdin_ends():
     return ended
 
 
-def main(produce, consume, offset):
+def main(produce, consume, offset, transact):
     command, addr, topic, *rest = sys.argv[1:]
     if command == "produce":
         for codec, first, end in zip(rest[::3], rest[1::3], rest[2::3]):
             produce(addr, topic, codec, range(int(first), int(end)))
     elif command == "consume":
         consume(addr, topic, rest[0], until_stdin_ends())
+    elif command == "transact":
+        transact(addr, topic, int(rest[0]))
     else:
         print(offset(addr, topic, int(rest[0])))

@@ -1,5 +1,6 @@
 // Test client that uses kafkajs. It takes the commands described in common.py.
 
+const assert = require("node:assert")
 const { Kafka, CompressionTypes, logLevel } = require("kafkajs")
 
 function numbered(n) {
@@ -45,6 +46,40 @@ async function offset(kafka, topic, ms) {
   await admin.disconnect()
 }
 
+async function transact(kafka, topic, inputs) {
+  const start = async () => {
+    const producer = kafka.producer({ transactionalId: "writer", idempotent: true, maxInFlightRequests: 1 })
+    await producer.connect()
+    return producer
+  }
+  const begin = async (producer, value) => {
+    const transaction = await producer.transaction()
+    await transaction.send({ topic: "out", messages: [{ value }] })
+    return transaction
+  }
+  const first = await start()
+  await (await begin(first, "committed")).commit()
+  await (await begin(first, "aborted")).abort()
+  const fenced = await begin(first, "fenced")
+  const second = await start()
+  await (await begin(second, "aborted")).abort() // only a transaction initializes a producer
+  await assert.rejects(fenced.commit(), { type: "INVALID_PRODUCER_EPOCH" })
+
+  const consumer = kafka.consumer({ groupId: "copier", maxWaitTimeInMs: 200 })
+  await consumer.connect()
+  await consumer.subscribe({ topics: [topic], fromBeginning: true })
+  await new Promise((done) => consumer.run({
+    autoCommit: false,
+    eachMessage: async ({ partition, message }) => {
+      const transaction = await begin(second, message.value)
+      await transaction.sendOffsets({ consumerGroupId: "copier", topics: [{ topic, partitions: [{ partition, offset: String(Number(message.offset) + 1) }] }] })
+      await transaction.commit()
+      if (--inputs === 0) done()
+    },
+  }))
+  await Promise.all([consumer, first, second].map((client) => client.disconnect()))
+}
+
 const [command, addr, topic, ...rest] = process.argv.slice(2)
 const kafka = new Kafka({ brokers: [addr], logLevel: logLevel.NOTHING })
 const run = {
@@ -52,6 +87,7 @@ const run = {
     for (let i = 0; i < rest.length; i += 3) await produce(kafka, topic, rest[i], Number(rest[i + 1]), Number(rest[i + 2]))
   },
   consume: () => consume(kafka, topic, rest[0]),
+  transact: () => transact(kafka, topic, Number(rest[0])),
   offset: () => offset(kafka, topic, Number(rest[0])),
 }
 run[command]().catch((problem) => {

@@ -3,7 +3,8 @@
 import sys
 
 import common
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
+from kafka.errors import ProducerFencedError
 
 
 def produce(addr, topic, codec, numbers):
@@ -37,4 +38,42 @@ def offset(addr, topic, ms):
     return consumer.offsets_for_times({at: ms})[at].offset
 
 
-common.main(produce, consume, offset)
+def transact(addr, topic, inputs):
+    def start():
+        producer = KafkaProducer(bootstrap_servers=addr, transactional_id="writer")
+        producer.init_transactions()
+        return producer
+
+    def begin(value):
+        first.begin_transaction()
+        first.send("out", value).get(timeout=30)
+
+    first = start()
+    begin(b"committed")
+    first.commit_transaction()
+    begin(b"aborted")
+    first.abort_transaction()
+    begin(b"fenced")
+    second = start()
+    try:
+        first.commit_transaction()
+        sys.exit("the first producer is not fenced")
+    except ProducerFencedError:
+        first.close()
+
+    consumer = KafkaConsumer(
+        topic, bootstrap_servers=addr, group_id="copier", auto_offset_reset="earliest", enable_auto_commit=False, isolation_level="read_committed",
+    )
+    while inputs > 0:
+        for at, records in consumer.poll(timeout_ms=100, max_records=5).items():
+            second.begin_transaction()
+            for r in records:
+                second.send("out", r.value)
+            second.send_offsets_to_transaction({at: OffsetAndMetadata(records[-1].offset + 1, "", -1)}, consumer.group_metadata())
+            second.commit_transaction()
+            inputs -= len(records)
+    consumer.close()
+    second.close()
+
+
+common.main(produce, consume, offset, transact)

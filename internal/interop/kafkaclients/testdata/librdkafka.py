@@ -3,7 +3,7 @@
 import sys
 
 import common
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 
 def produce(addr, topic, codec, numbers):
@@ -41,4 +41,41 @@ def offset(addr, topic, ms):
     return consumer.offsets_for_times([TopicPartition(topic, 0, ms)], timeout=10)[0].offset
 
 
-common.main(produce, consume, offset)
+def transact(addr, topic, inputs):
+    def start():
+        producer = Producer({"bootstrap.servers": addr, "transactional.id": "writer"})
+        producer.init_transactions()
+        return producer
+
+    def begin(value):
+        first.begin_transaction()
+        first.produce("out", value)
+        first.flush()
+
+    first = start()
+    begin("committed")
+    first.commit_transaction()
+    begin("aborted")
+    first.abort_transaction()
+    begin("fenced")
+    second = start()
+    try:
+        first.commit_transaction()
+        sys.exit("the first producer is not fenced")
+    except KafkaException as e:
+        assert e.args[0].code() == KafkaError._FENCED, e
+
+    consumer = Consumer({"bootstrap.servers": addr, "group.id": "copier", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+    consumer.subscribe([topic])
+    while inputs > 0:
+        if messages := consumer.consume(5, 0.1):
+            second.begin_transaction()
+            for m in messages:
+                second.produce("out", m.value())
+            second.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
+            second.commit_transaction()
+            inputs -= len(messages)
+    consumer.close()
+
+
+common.main(produce, consume, offset, transact)
