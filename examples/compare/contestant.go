@@ -61,6 +61,8 @@ type workload struct {
 	Senders int           // if positive, this many goroutines send keyed records for -duration (senders.go)
 	Workers int           // if positive, this many goroutines handle keyed records (handlers.go)
 	Wait    time.Duration // how long a worker waits for each record
+
+	Transactors int // if positive, this many producers commit transactions of Records records for -duration (transactions.go)
 }
 
 // A workloadRun is one run of a workload on one system.
@@ -73,7 +75,7 @@ type workloadRun struct {
 	nextToRead            []int           // index of the next expected record, per partition
 	unreadRecords         atomic.Int64    // number of records still to be read
 	ackLatencies          []time.Duration // latency of each send, if the workload is synchronous
-	keyed                 *keyedRecords   // nil unless the workload has Senders or Workers
+	keyed                 *keyedRecords   // nil unless the workload has Senders, Workers or Transactors
 }
 
 // distinctValues is the number of different record values in a run.

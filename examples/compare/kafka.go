@@ -25,7 +25,21 @@ type apacheKafka struct {
 
 // newKafka writes each broker's configuration and formats its storage directory, as an
 // administrator does before the first start.
-func newKafka(ctx context.Context, s setup) (cluster, error) {
+func newKafka(ctx context.Context, s setup) (cluster, error) { return newKafkaWith(ctx, s, "") }
+
+// newKafkaWithSyncedLogs also fsyncs the internal topics, which hold the state of transactions.
+func newKafkaWithSyncedLogs(ctx context.Context, s setup) (cluster, error) {
+	return newKafkaWith(ctx, s, "log.flush.interval.messages=1\n")
+}
+
+// newDefaultKafka fsyncs nothing, whatever the scenario.
+func newDefaultKafka(ctx context.Context, s setup) (cluster, error) {
+	s.fsync = false
+	return newKafka(ctx, s)
+}
+
+// newKafkaWith is like newKafka, with further lines of configuration.
+func newKafkaWith(ctx context.Context, s setup, properties string) (cluster, error) {
 	dir, replicas := s.dir, s.replicas
 	k := &apacheKafka{classPath: *classPath}
 	if k.classPath == "" {
@@ -61,7 +75,7 @@ offsets.topic.replication.factor=%[5]d
 log.dirs=%[6]s
 `, i+1, strings.Join(voters, ","), addr, k.ports[replicas+i], replicas, filepath.ToSlash(filepath.Join(dir, fmt.Sprint("data", i+1))))
 		file := filepath.Join(dir, fmt.Sprintf("server%d.properties", i+1))
-		if err := os.WriteFile(file, []byte(config+kafkaSecurityConfig(s)), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(config+kafkaSecurityConfig(s)+properties), 0o600); err != nil {
 			return nil, err
 		}
 		k.configFiles = append(k.configFiles, file)

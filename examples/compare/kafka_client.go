@@ -106,8 +106,13 @@ func (f *kafkaClient) consume(ctx context.Context, j *workloadRun) error {
 	for p := range int32(j.Partitions) {
 		offsets[p] = kgo.NewOffset().AtStart()
 	}
+	isolation := kgo.ReadUncommitted()
+	if j.Transactors > 0 {
+		isolation = kgo.ReadCommitted()
+	}
 	client, err := f.newClient(
 		kgo.FetchMaxWait(500*time.Millisecond), // the Java client's default; franz-go's is 5 s
+		kgo.FetchIsolationLevel(isolation),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{j.topic: offsets}),
 	)
 	if err != nil {

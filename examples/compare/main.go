@@ -2,11 +2,12 @@
 //
 //	cd examples/compare && go run .
 //
-// It has four scenarios (scenarios.go). Samsa keeps its default settings in the first three:
+// It has five scenarios (scenarios.go). Samsa keeps its default settings in the first four:
 //
 //   - senders: 128 goroutines that each wait for one record, with an fsync in every system
 //   - tls: three broker processes with mutual TLS, and each system's own client
 //   - handlers: a pool of workers that handles a backlog of records
+//   - transactions: producers that commit transactions over three partitions, with franz-go
 //   - unsynced: one producer and one consumer, and no system waits for an fsync
 //
 // The systems under test are:
@@ -17,6 +18,7 @@
 //   - NATS: NATS JetStream (nats.go)
 //   - kfake: franz-go's fake Kafka broker (go_brokers.go)
 //   - Kafka: Apache Kafka (kafka.go)
+//   - default Kafka: Apache Kafka without fsyncs, in the transactions scenario
 //
 // In each round, the systems take turns running a scenario, each in a new process. A consumer
 // verifies every record. The tables show the medians over all rounds. The exit code is 1 if a
@@ -61,7 +63,7 @@ import (
 var (
 	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, tls, handlers, unsynced (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, tls, handlers, transactions, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
 	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}
@@ -162,7 +164,10 @@ func shellWords(args []string) string {
 // something to measure.
 func selectScenarios() (selected []scenario, err error) {
 	for name := range strings.SplitSeq(*systemFilter, ",") {
-		if name != "" && !slices.ContainsFunc(comparedSystems, func(c systemSpec) bool { return c.name == name }) {
+		hasSystem := func(s scenario) bool {
+			return slices.ContainsFunc(s.systems, func(c systemSpec) bool { return c.name == name })
+		}
+		if name != "" && !slices.ContainsFunc(scenarios, hasSystem) {
 			return nil, fmt.Errorf("-only: there is no contestant %q", name)
 		}
 	}
@@ -183,7 +188,7 @@ func selectScenarios() (selected []scenario, err error) {
 }
 
 func isSelected(c systemSpec) bool { return selects(*systemFilter, c.name) }
-func isKafka(c systemSpec) bool    { return c.name == "Kafka" }
+func isKafka(c systemSpec) bool    { return strings.HasSuffix(c.name, "Kafka") }
 
 // measuresScaling reports whether the unsynced scenario includes the scaling table.
 func measuresScaling() bool { return *systemFilter == "" && *rowFilter == "" }
@@ -191,7 +196,9 @@ func measuresScaling() bool { return *systemFilter == "" && *rowFilter == "" }
 // kafkaClassPath returns Kafka's class path if a selected scenario needs it. The error explains why
 // Kafka is left out.
 func kafkaClassPath(ctx context.Context, selected []scenario) (string, error) {
-	needed := selects(*systemFilter, "Kafka") && slices.ContainsFunc(selected, func(s scenario) bool { return slices.ContainsFunc(s.systems, isKafka) })
+	needed := slices.ContainsFunc(selected, func(s scenario) bool {
+		return slices.ContainsFunc(s.systems, func(c systemSpec) bool { return isKafka(c) && isSelected(c) })
+	})
 	switch {
 	case !needed || *classPath != "":
 		return *classPath, nil

@@ -34,6 +34,8 @@ func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 		"| streaming, 12 partitions |":                             0,
 		"| 16 workers, no work |":                                  2, // there is no ideal rate
 		"| 200 workers, 20 ms of waiting |":                        0,
+		"| transactions per second | listener |":                   0,
+		"| 16 producers, 3 records |":                              0,
 		"| 1 KiB, 12 partitions |":                                 2, // Kafka and the listener/Kafka ratio
 		"| 1 KiB, 12 partitions, one after the other: only read |": 2,
 		"| 1 KiB, 3 partitions, 3 copies |":                        3, // also kfake, which does not replicate

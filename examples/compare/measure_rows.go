@@ -71,6 +71,8 @@ func measureRow(ctx context.Context, c cluster, j *workloadRun) (r rowResult, er
 	switch {
 	case j.Senders > 0:
 		return measureSenders(ctx, c.(keyedSystem), j, brokerPIDs(c))
+	case j.Transactors > 0:
+		return measureTransactions(ctx, c.(transactionalSystem), j, brokerPIDs(c))
 	case j.Workers > 0:
 		return measureHandlers(ctx, c.(handlerSystem), j)
 	}

@@ -14,6 +14,7 @@ import (
 type scenario struct {
 	name       string // for -scenario
 	caption    string
+	unit       string // what the rows count; empty means "record"
 	fsync, tls bool
 	systems    []systemSpec
 	workloads  func() []workload
@@ -88,6 +89,19 @@ var scenarios = []scenario{
 			}
 		},
 		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
+		name:    "transactions",
+		caption: "Transactions of records of 1 KiB over 3 partitions, with franz-go and three broker processes",
+		unit:    "transaction",
+		fsync:   true,
+		systems: []systemSpec{
+			{"listener", 3, kafkaProcesses, "every replica has fsynced its records and its verdict", 0, newGoBrokerProcesses},
+			{"Kafka", 3, kafkaProcesses, "every replica has fsynced its records and its verdict (`log.flush.interval.messages=1`)", 0, newKafkaWithSyncedLogs},
+			{"default Kafka", 3, kafkaProcesses, "every replica has its records and its verdict, without an fsync", 0, newDefaultKafka},
+		},
+		workloads: transactionWorkloads,
+		measure:   measureRows, format: resultSet.formatScenario,
 	},
 	{
 		name:      unsyncedScenario,

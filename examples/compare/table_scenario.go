@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ func (rs resultSet) formatScenario(s scenario) string {
 	if len(systems) == 0 {
 		return ""
 	}
+	unit := cmp.Or(s.unit, "record")
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s. Every record is read back and checked. All figures are medians, rounds: %d.\n", s.caption, *rounds)
 
@@ -33,7 +35,7 @@ func (rs resultSet) formatScenario(s scenario) string {
 		return func(w workload) float64 { return rs.median(w.Name, name) }
 	}
 	bestPeer := func(w workload) float64 { return max(rate("NATS")(w), rate("kfake")(w), rate("Kafka")(w)) }
-	writeTable(&b, "records per second", rows, slices.Concat(
+	writeTable(&b, unit+"s per second", rows, slices.Concat(
 		[]column{{"ideal", workload.idealRate}},
 		figures(func(w workload) string { return w.Name }),
 		[]column{
@@ -41,15 +43,16 @@ func (rs resultSet) formatScenario(s scenario) string {
 			ratioColumn("Samsa / limit", rate("Samsa"), rate("limit")),
 			ratioColumn("Samsa / best other", rate("Samsa"), bestPeer),
 			ratioColumn("listener / Kafka", rate("listener"), rate("Kafka")),
+			ratioColumn("listener / default Kafka", rate("listener"), rate("default Kafka")),
 		}))
 	writeTable(&b, "p99 of the acknowledgement, ms", rows, figures(p99Label))
-	writeTable(&b, "CPU time per record of brokers and client, µs", rows, figures(cpuPerRecordLabel))
+	writeTable(&b, "CPU time per "+unit+" of brokers and client, µs", rows, figures(cpuPerRecordLabel))
 
 	b.WriteString("\n")
 	for _, c := range systems {
 		fmt.Fprintf(&b, "- %s: %s.", c.name, c.deployment)
 		if c.ackCondition != "" {
-			fmt.Fprintf(&b, " A record counts when %s.", c.ackCondition)
+			fmt.Fprintf(&b, " A %s counts when %s.", unit, c.ackCondition)
 		}
 		b.WriteString("\n")
 	}
