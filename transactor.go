@@ -139,9 +139,10 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 // Except after [ErrOutcomeUnknown], nothing of a failed transaction ever becomes visible, and the
 // Consumer delivers its records again. So discard them, and poll again.
 //
-// After ErrOutcomeUnknown, the next Do first learns the verdict. If the transaction has not committed,
-// a transactor with a Consumer rewinds that and returns ErrAborted without calling fn. So a
-// consuming loop may treat both errors alike. Other programs can call [Transactor.Resolve].
+// After ErrOutcomeUnknown, the Consumer continues wherever the verdict leaves the group's offsets, so a
+// consuming loop may treat it like ErrAborted. Other programs can call [Transactor.Resolve]. The next
+// Do also learns the verdict first. If the transactor has a Consumer and the verdict is not a commit,
+// that call returns ErrAborted without calling fn.
 func (t *Transactor) Do(ctx context.Context, fn func(tx *Tx) error) error {
 	var own error
 	err := t.inner.Do(ctx, func(tx *transactor.Tx) error {
@@ -203,8 +204,9 @@ func (tx *Tx) Send(recs ...Record) error {
 func (tx *Tx) Flush() error { return wrapTransactionError(tx.inner.Flush()) }
 
 // CommitAt adds offsets of the Consumer's group to the transaction. It requires
-// TransactorConfig.ManualOffsets. If a partition is not assigned to the consumer, or was reassigned
-// while it had uncommitted records, the error matches [ErrAborted] and [ErrNotAssigned].
+// TransactorConfig.ManualOffsets. If a partition is not assigned to the consumer, or has been
+// reassigned with uncommitted records since the previous transaction, the error matches [ErrAborted]
+// and [ErrNotAssigned]. Discard your unfinished work for a partition in OnRevoked and OnLost.
 func (tx *Tx) CommitAt(ps ...Position) error {
 	return wrapTransactionError(tx.inner.CommitAt(toConsumePositions(ps)))
 }

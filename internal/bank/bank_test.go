@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,8 @@ const (
 func TestMain(m *testing.M) { sample.RunOnOneThread(m) }
 
 func TestBankWithTransactor(t *testing.T) { runSeeds(t, useTransactor) }
+
+func TestBankWithHandlers(t *testing.T) { runSeeds(t, useHandlers) }
 
 func runSeeds(t *testing.T, p program) {
 	left := *kills
@@ -69,11 +72,12 @@ type bank struct {
 	processes   [workers]process
 	running     sync.WaitGroup
 	lastAttempt atomic.Int64
+	closing     atomic.Bool
 
 	mu        sync.Mutex
 	committed map[int64]bool // the reported outcomes, by attempt
 	audited   []move         // the ledger entries that a live reader has seen
-	latestHop [coins]int     // according to that reader
+	inVault   [coins]bool    // according to that reader
 }
 
 type process struct {
@@ -113,7 +117,8 @@ func run(t *testing.T, seed uint64, faults int, p program) {
 		b.injectFault(ctx, plan)
 	}
 	b.flaky.Store(false)
-	b.awaitProgress()
+	b.closing.Store(true)
+	b.awaitVault()
 	for _, p := range b.processes {
 		p.stop()
 	}
@@ -124,7 +129,7 @@ func run(t *testing.T, seed uint64, faults int, p program) {
 }
 
 func (b *bank) mint(ctx context.Context) {
-	for _, name := range append(accounts[:len(accounts):len(accounts)], ledgerTopic) {
+	for _, name := range append([]string{ledgerTopic, vaultTopic}, accounts...) {
 		require.NoError(b.t, b.client.CreateTopic(ctx, samsa.TopicConfig{Name: name, Partitions: 2, Replicas: 3}))
 	}
 	producer, err := b.client.NewProducer(samsa.ProducerConfig{})
@@ -149,7 +154,7 @@ func (b *bank) audit(ctx context.Context) (stop func()) {
 			}
 			m := parseMove(rec)
 			b.mu.Lock()
-			b.audited, b.latestHop[m.coin] = append(b.audited, m), max(b.latestHop[m.coin], m.hop)
+			b.audited, b.inVault[m.coin] = append(b.audited, m), b.inVault[m.coin] || string(rec.Key) == "credit "+vaultTopic
 			b.mu.Unlock()
 		}
 	})
@@ -206,23 +211,18 @@ func (b *bank) injectFault(ctx context.Context, plan *dice) {
 	}
 }
 
-// awaitProgress waits until every coin has moved twice more.
-func (b *bank) awaitProgress() {
-	hops := func() [coins]int {
+// awaitVault waits until all coins are in the vault.
+func (b *bank) awaitVault() {
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		b.mu.Lock()
-		defer b.mu.Unlock()
-		return b.latestHop
-	}
-	before, deadline := hops(), time.Now().Add(2*time.Minute)
-	for coin := 0; coin < coins; {
-		switch {
-		case hops()[coin] >= before[coin]+2:
-			coin++
-		case time.Now().After(deadline):
-			b.violates("stalled", "coin %d has not moved since hop %d", coin, hops()[coin])
+		missing := slices.Index(b.inVault[:], false)
+		b.mu.Unlock()
+		if missing < 0 {
 			return
-		default:
-			time.Sleep(100 * time.Millisecond)
+		}
+		if time.Now().After(deadline) {
+			b.violates("stalled", "coin %d has not reached the vault", missing)
+			return
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (b *bank) check(ctx context.Context) {
 	}
 	var held [coins]int
 	moves, hops, visible := make(map[move]int), make(map[[2]int]bool), make(map[int64]bool)
-	for _, topic := range accounts {
+	for _, topic := range append([]string{vaultTopic}, accounts...) {
 		for _, rec := range b.readAll(ctx, topic) {
 			m := parseMove(rec)
 			if hops[[2]int{m.coin, m.hop}] {

@@ -10,7 +10,7 @@
 //	torn      a move has its coin, its debit and its credit, or none of them (I21)
 //	lost      a move that was reported as committed is visible (I21, I22)
 //	aborted   a move that was reported as failed is not visible, and no reader has ever seen it (I22)
-//	stalled   after the faults, all coins move again and no transaction stays open (I23)
+//	stalled   after the faults, all coins reach a vault, and no transaction stays open (I23)
 //	orphan    no broker has to abort a transaction whose marker it never got (I23)
 //
 // The seed fixes the faults, but not the order of goroutines.

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle"
 )
 
 const (
 	group       = "tellers"
 	ledgerTopic = "ledger"
+	vaultTopic  = "vault" // nobody consumes it
 )
 
 var accounts = []string{"alice", "bob", "carol"}
@@ -33,14 +35,19 @@ func parseMove(rec samsa.Record) (m move) {
 	return m
 }
 
-// moveOn returns the records that move the coin in rec to the next account.
-func moveOn(rec samsa.Record, attempt int64) []samsa.Record {
+// moveOn returns the records that move the coin in rec to the next account or, at the end of the
+// test, to the vault.
+func (b *bank) moveOn(rec samsa.Record, attempt int64) []samsa.Record {
 	m := parseMove(rec)
 	m.hop, m.attempt = m.hop+1, attempt
+	to := accounts[m.hop%len(accounts)]
+	if b.closing.Load() {
+		to = vaultTopic
+	}
 	return []samsa.Record{
 		m.record(ledgerTopic, "debit "+rec.Topic),
-		m.record(accounts[m.hop%len(accounts)], fmt.Sprint(m.coin)),
-		m.record(ledgerTopic, "credit "+accounts[m.hop%len(accounts)]),
+		m.record(to, fmt.Sprint(m.coin)),
+		m.record(ledgerTopic, "credit "+to),
 	}
 }
 
@@ -92,7 +99,7 @@ func useTransactor(ctx context.Context, w *worker) error {
 		err = t.Do(ctx, func(tx *samsa.Tx) error {
 			for {
 				for _, rec := range recs {
-					if err := tx.Send(moveOn(rec, attempt)...); err != nil {
+					if err := tx.Send(w.moveOn(rec, attempt)...); err != nil {
 						return err
 					}
 				}
@@ -111,4 +118,17 @@ func useTransactor(ctx context.Context, w *worker) error {
 			return err
 		}
 	}
+}
+
+// useHandlers moves several coins at once, and retries the moves that fail.
+func useHandlers(ctx context.Context, w *worker) error {
+	cfg := handle.Config{Group: group, Topics: accounts, Attempts: 1000, Grace: time.Second, Consumer: consumerTimeouts}
+	return handle.Run(ctx, w.client, cfg, func(ctx context.Context, rec samsa.Record) error {
+		attempt := w.lastAttempt.Add(1)
+		err := errors.Join(handle.Send(ctx, w.moveOn(rec, attempt)...), w.think(ctx))
+		if err != nil {
+			w.report(attempt, false)
+		}
+		return err
+	})
 }

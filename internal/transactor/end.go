@@ -78,16 +78,13 @@ func (t *Transactor) commit(ctx context.Context) error {
 	}
 	forgotten := t.inDoubt && resp.Verdict == txn.Unknown && resp.Code != partition.TransactionAborted
 	t.inDoubt = false
-	switch offsets := t.cfg.Offsets; {
+	switch {
 	case err == nil || resp.Verdict == txn.Committed:
-		if offsets != nil {
-			offsets.Committed()
+		if t.cfg.Offsets != nil {
+			t.cfg.Offsets.Committed()
 		}
 		return nil
 	case forgotten:
-		if t.rewindsConsumer() {
-			offsets.Reload()
-		}
 		return fmt.Errorf("commit: %w, and the coordinator no longer knows it: %w", produce.ErrOutcomeUnknown, err)
 	case resp.Code == partition.TransactionAborted:
 		return t.errAbortedByCoordinator()
