@@ -18,7 +18,7 @@ import (
 )
 
 // errTransactionsUnsupported is returned if a broker does not know the requests of transactions.
-var errTransactionsUnsupported = responseError(partition.Unsupported, "a broker runs an earlier release, which has no transactions; upgrade all brokers")
+var errTransactionsUnsupported = &partition.Error{Code: partition.Unsupported, Text: "a broker runs an earlier release, which has no transactions; upgrade all brokers"}
 
 // InitTransactions makes one attempt to become the owner of a transactional ID.
 func (r *Router) InitTransactions(ctx context.Context, req txn.InitRequest) (txn.InitResponse, error) {
@@ -103,15 +103,18 @@ func (r *Router) TransactionsIn(ctx context.Context, req txn.ListRequest) ([]txn
 	return resp.Transactions, err
 }
 
-// EnableTransactions raises the metadata level to that of transactions. The error matches
-// Unsupported if a broker runs an earlier release.
+// EnableTransactions raises the metadata level to that of transactions. If a broker runs an earlier
+// release, the error is a [*partition.Error] with the code Unsupported.
 func (r *Router) EnableTransactions(ctx context.Context) error {
 	if r.MetadataLevel() >= partition.LevelOfTransactions {
 		return nil
 	}
-	_, err := retryAdminRequest(ctx, r, protocol.EnableTransactions, func(seen log.Offset) partition.EnableTransactionsRequest {
+	resp, err := retryAdminRequest(ctx, r, protocol.EnableTransactions, func(seen log.Offset) partition.EnableTransactionsRequest {
 		return partition.EnableTransactionsRequest{Seen: seen}
 	}, nil)
+	if resp.Code == partition.Unsupported {
+		return &partition.Error{Code: resp.Code, Text: resp.Text}
+	}
 	return err
 }
 

@@ -55,6 +55,7 @@ func (c *mixedReleaseCluster) requireTransactionsUnsupported() {
 		require.NoError(c, err)
 		err = transactor.Do(c.ctx, func(*samsa.Tx) error { return errors.New("the transaction has begun") })
 		require.ErrorIs(c, err, samsa.ErrUnsupported)
+		require.NotErrorIs(c, err, samsa.ErrAborted, "trying again cannot help")
 		require.ErrorContains(c, err, "earlier release")
 		require.NoError(c, transactor.Close())
 	}
