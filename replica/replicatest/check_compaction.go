@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -49,7 +50,7 @@ func (p *partitionModel) updateLatestKeyOffsets(k batchInfo) {
 		p.latestOffsetByKey = make(map[string]log.Offset)
 	}
 	for _, r := range p.recordsOf(k) {
-		p.latestOffsetByKey[r.key] = r.at
+		p.latestOffsetByKey[r.key] = max(p.latestOffsetByKey[r.key], r.at) // transactions commit out of order
 		if k.epoch >= p.lastDataLossEpoch {
 			delete(p.keysUncertainAfterDataLoss, r.key)
 		}
@@ -113,11 +114,11 @@ func (p *partitionModel) recordsOf(k batchInfo) (list []recordInfo) {
 	return list
 }
 
-// rebuildLatestKeyOffsets recomputes the latest record of each key after the records at offset from
-// and above were abandoned. A key whose latest record was abandoned becomes uncertain: compaction
-// may have removed its previous record, either on the elected replica or on the leader from which
-// it copied its log. The elected replica's contents decide; see resolveUncertainKeysFromLeader.
-func (p *partitionModel) rebuildLatestKeyOffsets(from log.Offset) {
+// replayCommittedBatches recomputes the verdicts and the latest record of each key after the records
+// at offset from and above were abandoned. A key whose latest record was abandoned becomes uncertain:
+// compaction may have removed its previous record, either on the elected replica or on the leader from
+// which it copied its log. The elected replica's contents decide; see resolveUncertainKeysFromLeader.
+func (p *partitionModel) replayCommittedBatches(from log.Offset) {
 	uncertain := p.keysUncertainAfterDataLoss
 	if uncertain == nil {
 		uncertain = make(map[string]bool)
@@ -128,8 +129,9 @@ func (p *partitionModel) rebuildLatestKeyOffsets(from log.Offset) {
 		}
 	}
 	p.latestOffsetByKey, p.keysUncertainAfterDataLoss, p.leaderRecordsAfterDataLoss = nil, nil, nil
+	p.transactions = transactionHistory{}
 	for _, k := range p.committedBatches {
-		p.updateLatestKeyOffsets(k)
+		p.applyCommittedBatch(k)
 	}
 	p.keysUncertainAfterDataLoss = uncertain
 }
@@ -165,6 +167,8 @@ func (p *partitionModel) batchesBeforeCompaction(b log.Batch) ([]batchInfo, erro
 			case exists && actual != r:
 				return nil, fmt.Errorf("offset %d is another record than is committed", r.at)
 			case exists || p.latestOffsetByKey[r.key] > r.at || p.keysUncertainAfterDataLoss[r.key]:
+			case p.verdictOn(k) == txn.Aborted || p.recordsUnverifiable():
+			case r.at < p.logStart && p.sentBatches[k.checksum].transaction != nil: // a log forgets the verdict on a deleted batch
 			case !r.removes:
 				return nil, fmt.Errorf("offset %d, the newest of key %s, is missing", r.at, r.key)
 			case p.w.now < p.sentBatches[k.checksum].committedAt+tombstoneRetention-time.Millisecond: // timestamps have millisecond resolution
@@ -188,6 +192,9 @@ func (k *batchInfo) matches(b log.Batch) bool {
 // several original batches.
 func (m *replicaModel) addBatch(b log.Batch) {
 	p := m.partition
+	if marker, ok := b.Marker(); ok {
+		p.sentBatches[batchChecksum(b)] = &sentBatch{marker: &marker}
+	}
 	if !p.compacted || p.sentBatches[batchChecksum(b)] != nil {
 		m.addUncompactedBatch(b)
 		return
@@ -237,10 +244,10 @@ func (p *partitionModel) compactedBatchInfo(b log.Batch) batchInfo {
 	return k
 }
 
-// compact compacts the replica's log up to its high watermark and checks the result.
+// compact compacts the replica's log up to its stable offset and checks the result.
 func (c *simReplica) compact() {
 	cfg := log.CompactConfig{
-		UpTo: c.HighWatermark(), TombstoneAge: tombstoneRetention, MinDirty: 0.1,
+		UpTo: c.StableOffset(), TombstoneAge: tombstoneRetention, MinDirty: 0.1,
 		Throttle: func(context.Context, int) error { return nil },
 	}
 	done, err := c.Log.Compact(context.Background(), c.now(), cfg)
@@ -257,22 +264,23 @@ func (c *simReplica) compact() {
 }
 
 // checkCompactedLog reads a replica's entire log and checks that it holds the latest committed
-// record of each key below its high watermark. If that record is a tombstone, the key may be absent
+// record of each key below its stable offset. If that record is a tombstone, the key may be absent
 // (I33).
 func (o *invariantChecker) checkCompactedLog(c *simReplica) {
 	o.checkReplica(c) // first record anything that the replica has committed during this event
 	m := c.model
 	p := m.partition
-	if o.w.err != nil || m.segmentCorrupt || p.deleted || m.historyVersion != p.historyVersion || !p.compacted {
+	if o.w.err != nil || m.segmentCorrupt || p.deleted || m.historyVersion != p.historyVersion || !p.compacted || p.recordsUnverifiable() {
 		return
 	}
-	state, ok := o.readLatestRecords(c, c.HighWatermark())
+	stable := c.StableOffset()
+	state, ok := o.readLatestRecords(c, stable)
 	if !ok {
 		return
 	}
 	want := make(map[string]recordInfo)
 	for _, k := range p.committedBatches {
-		if k.nextOffset <= c.HighWatermark() && k.firstOffset >= c.Log.Start() {
+		if k.nextOffset <= stable && k.firstOffset >= c.Log.Start() && p.verdictOn(k) == txn.Committed {
 			for _, r := range p.recordsOf(k) {
 				want[r.key] = r
 			}
@@ -286,16 +294,16 @@ func (o *invariantChecker) checkCompactedLog(c *simReplica) {
 			if p.leaderRecordsAfterDataLoss == nil || c.Leader == nil && c.Label().Since < p.lastDataLossEpoch {
 				continue // no leader has resolved the key yet, or this replica predates the election and awaits its rebuild
 			}
-			if expected = p.leaderRecordsAfterDataLoss[key]; expected.at >= c.HighWatermark() || expected.key != "" && expected.at < c.Log.Start() {
+			if expected = p.leaderRecordsAfterDataLoss[key]; expected.at >= stable || expected.key != "" && expected.at < c.Log.Start() {
 				continue // the expected record is outside this replica's committed range
 			}
 			o.counts.Settled++
 		}
-		if p.latestOffsetByKey[key] >= c.HighWatermark() {
-			continue // the key's latest record is not below this replica's high watermark yet
+		if p.latestOffsetByKey[key] >= stable {
+			continue // the key's latest record is not below this replica's stable offset yet
 		}
 		if actual := state[key]; actual != expected && !(expected.removes && actual == recordInfo{}) {
-			o.w.reportViolation("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, c.HighWatermark(), key, actual, expected)
+			o.w.reportViolation("I33", "broker %d: %s up to %d has key %s as %+v; committed is %+v", c.p.id, p.name, stable, key, actual, expected)
 			return
 		}
 	}
@@ -314,6 +322,9 @@ func (o *invariantChecker) readLatestRecords(c *simReplica, below log.Offset) (m
 			return nil, false
 		}
 		if b.Next() > below {
+			continue
+		}
+		if b = c.Log.HideAbortedAndMarkers(b); len(b) == 0 {
 			continue
 		}
 		records, _ := recordsIn(b)

@@ -139,9 +139,7 @@ func (p *partitionModel) dropCommittedRecordsFrom(to log.Offset) {
 		delete(p.committedOffsetByChecksum, p.committedBatches[n].checksum)
 		p.committedBatches = p.committedBatches[:n]
 	}
-	if p.compacted {
-		p.rebuildLatestKeyOffsets(to)
-	}
+	p.replayCommittedBatches(to)
 	clear(p.lastCommittedIndexByStream)
 	p.deletedBelow = 0 // the new leader may still have the deleted records
 	p.highWatermark, p.ackedEndOffset = to, min(p.ackedEndOffset, to)

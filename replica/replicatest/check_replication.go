@@ -66,6 +66,7 @@ func (o *invariantChecker) checkReplica(c *simReplica) {
 	}
 	if c.Leader != nil {
 		o.checkLeader(c, p)
+		p.checkStableOffset("the log start", p.logStart)
 	}
 	if c.HighWatermark() > p.highWatermark {
 		o.w.reportViolation("I8", "broker %d takes %s for committed up to %d; it is up to %d", c.p.id, p.name, c.HighWatermark(), p.highWatermark)
@@ -127,8 +128,8 @@ func (o *invariantChecker) recordCommittedBatches(p *partitionModel, m *replicaM
 		p.committedOffsetByChecksum[k.checksum] = k.firstOffset
 		p.committedBatches = append(p.committedBatches, k)
 		p.highWatermark = k.nextOffset
-		if p.compacted {
-			p.updateLatestKeyOffsets(k)
+		for _, decided := range p.applyCommittedBatch(k) {
+			o.onBatchDecided(p, decided)
 		}
 		o.counts.Committed++
 	}
@@ -145,6 +146,12 @@ func (o *invariantChecker) checkCommittedBatch(p *partitionModel, m *replicaMode
 		o.w.reportViolation("I16", "nobody has sent the batch that is committed at %d of %s", k.firstOffset, p.name)
 		return
 	}
+	if sent.committedAt == 0 {
+		sent.committedAt = o.w.now
+	}
+	if sent.stream == nil {
+		return
+	}
 	if sent.outcome == outcomeRejected {
 		o.w.reportViolation("I16", "the batch committed at %d of %s was refused: %v", k.firstOffset, p.name, sent.code)
 	}
@@ -157,9 +164,6 @@ func (o *invariantChecker) checkCommittedBatch(p *partitionModel, m *replicaMode
 		o.w.reportViolation("I17", "batch %d of a client is committed at %d of %s, behind its batch %d", sent.indexInStream, k.firstOffset, p.name, last)
 	}
 	p.lastCommittedIndexByStream[sent.stream] = sent.indexInStream
-	if sent.committedAt == 0 {
-		sent.committedAt = o.w.now
-	}
 }
 
 // onFollowerFetch is called after a leader has processed a fetch, which may be a delayed one. It

@@ -21,11 +21,11 @@ const (
 	outcomeAcked
 )
 
-// A sentBatch is the record of one batch that a client has produced.
+// A sentBatch is the record of one batch that a client or a coordinator has produced.
 type sentBatch struct {
-	stream         *producerStream
-	indexInStream  int      // position in the stream, starting at 1
-	checksums      []uint64 // checksums of all attempts; they differ if the producer ID, epoch or sequence changed
+	stream         *producerStream // nil for a marker and for a coordinator's records
+	indexInStream  int             // position in the stream, starting at 1
+	checksums      []uint64        // checksums of all attempts; they differ if the producer ID, epoch or sequence changed
 	outcome        produceOutcome
 	code           partition.Code
 	acks           partition.Acks
@@ -36,6 +36,10 @@ type sentBatch struct {
 
 	committedAt time.Duration // time of the first commit; 0 if never committed
 	records     []recordInfo  // for a compacted topic, the records, with offsets relative to the batch
+
+	marker          *log.Marker
+	transaction     *transaction
+	firstOfIdentity bool // the stream's first batch with the transaction's identity
 }
 
 // A client produces to all partitions and consumes from them.
@@ -78,11 +82,19 @@ func (w *World) startWorkload() {
 		}
 		c.idempotent = w.rng.IntN(4) > 0
 		c.produceInterval = []time.Duration{5, 20, 20, 80}[w.rng.IntN(4)] * time.Millisecond
+		if w.transactions != nil { // most events should go to transactions
+			if c.produceInterval *= 5; n > 0 {
+				break
+			}
+		}
 		w.clients = append(w.clients, c)
 		for i, id := range w.checker.livePartitionIDs {
 			c.startConsumer(id, w.checker.livePartitions[i])
 		}
 		c.produceLoop()
+	}
+	if w.transactions != nil {
+		w.transactions.start()
 	}
 	w.faults.scheduleNextFault()
 }
@@ -185,13 +197,16 @@ func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
 	w, p := c.w, s.partition
 	var b log.Builder
 	b.Reset(make([]byte, 0, 256))
+	if s.transaction != nil {
+		b.SetTransactional()
+	}
 	count := 1 + c.rng.IntN(3)
 	for i := range count {
 		name := fmt.Appendf(nil, "%d of client %d, %d", c.batchesSent, c.id, i)
 		value, headers := name, []log.Header(nil)
 		if p.compacted { // pad the values, and give each tombstone a header that makes it unique
 			value = append(name, recordValuePadding[:]...)
-			if c.rng.IntN(3) == 0 {
+			if c.rng.IntN(3) == 0 && (w.transactions == nil || w.transactions.tombstones) {
 				value, headers = nil, []log.Header{{Key: "name", Value: value}}
 			}
 		}
@@ -213,6 +228,9 @@ func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
 func (o *invariantChecker) onProduceAcked(p *partitionModel, sent *sentBatch, sum uint64) {
 	if sent.acks != partition.AcksAll || p.deleted {
 		return
+	}
+	if sent.transaction != nil && o.coordinatorLostData() {
+		return // with a repeated identity, the batch may be taken for a duplicate of another one
 	}
 	o.counts.Acked++
 	at, exists := p.committedOffsetByChecksum[sum]
@@ -263,12 +281,16 @@ func (r *consumer) read() {
 	}
 	historyVersion := r.historyVersion
 	req := partition.ReadPartition{ID: r.id, Epoch: epoch, From: r.nextOffset, MaxBytes: maxPartitionFetchBytes}
+	if w.transactions != nil {
+		req.MaxBytes = w.transactions.readBytes
+	}
 	w.sendRequest(nil, to, "read", needsRunningProcess, fetchMaxWait+requestTimeout, func(q *brokerProcess, respond func(any)) {
 		q.read(req, func(a partition.ReadAnswer, data []byte) { respond(got{a, data}) })
 	}, func(v any, err error) {
 		g, ok := v.(got)
 		pause := randomDuration(r.client.rng, 20*time.Millisecond, 100*time.Millisecond)
 		if err == nil && ok && historyVersion == r.partition.historyVersion && !r.partition.deleted && g.answer.Epoch >= r.partition.lastDataLossEpoch {
+			r.partition.checkStableOffset("the reported stable offset", g.answer.Stable())
 			switch {
 			case g.answer.Code == partition.OK && len(g.data) > 0:
 				r.checkRecords(g.data)
@@ -316,13 +338,16 @@ func (r *consumer) checkRecords(data []byte) {
 			w.reportViolation("I19", "a reader of %s at %d gets [%d, %d)", p.name, r.nextOffset, b.First(), b.Next())
 		case i < 0 || i >= len(p.committedBatches):
 			w.reportViolation("I18", "a reader of %s gets offset %d, which is not committed", p.name, b.First())
-		case p.committedBatches[i].matches(b):
+		case p.committedBatches[i].matches(b), w.transactions != nil && !p.compacted: // checkVisibleBatch follows
 		case p.compacted:
 			if _, err := p.batchesBeforeCompaction(b); err != nil {
 				w.reportViolation("I33", "a reader of %s: %v", p.name, err)
 			}
 		default:
 			w.reportViolation("I18", "a reader of %s gets another batch at %d than is committed", p.name, b.First())
+		}
+		if w.transactions != nil {
+			p.checkVisibleBatch("a reader", b)
 		}
 		if w.err != nil {
 			return

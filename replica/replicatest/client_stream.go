@@ -19,6 +19,9 @@ type producerStream struct {
 	window           window.Window
 	inFlight         []*inFlightBatch // batches without a final outcome, oldest first
 	batchesSubmitted int              // number of batches submitted so far
+
+	transaction     *transaction // of the following batches, or nil
+	firstOfIdentity int          // indexInStream of the first batch with that transaction's identity
 }
 
 // An inFlightBatch is a batch that has no final outcome yet.
@@ -54,6 +57,7 @@ func (s *producerStream) submitBatch(sent *sentBatch, b *log.Builder) {
 	w := s.client.w
 	s.batchesSubmitted++
 	sent.stream, sent.indexInStream = s, s.batchesSubmitted
+	sent.transaction, sent.firstOfIdentity = s.transaction, s.batchesSubmitted == s.firstOfIdentity
 	f := &inFlightBatch{batch: sent, builder: b, retryDeadline: w.now}
 	if s.client.idempotent {
 		f.retryDeadline += randomDuration(s.client.rng, time.Second, 8*time.Second)
@@ -83,9 +87,16 @@ func (s *producerStream) sendAttempt(f *inFlightBatch) {
 		return
 	}
 	req := partition.ProduceRequest{ID: s.id, Epoch: epoch, Acks: f.batch.acks, TimeoutMs: 500}
+	x := f.batch.transaction
+	if x != nil {
+		req.Transaction, req.Join = x.transactor.name, x.transactor.protocol != kafkaV1
+	}
 	w.sendRequest(nil, to, "produce", needsRunningProcess, 700*time.Millisecond, func(q *brokerProcess, respond func(any)) {
 		q.produce(req, batch, func(r partition.ProduceResponse) { respond(r) })
 	}, func(v any, err error) {
+		if x != nil && err != nil {
+			x.session.unsettled = true
+		}
 		f.attemptPending = false
 		if r, ok := v.(partition.ProduceResponse); err == nil && ok {
 			f.resp, f.attemptResult = r, s.window.Answered(&f.Flight, r.Code)
@@ -110,6 +121,13 @@ func (s *producerStream) completeOrRetryBatches() {
 		f.recordOutcome(s.partition)
 		s.inFlight = s.inFlight[1:]
 		s.window.RemoveOldest(f.attemptResult == window.Written)
+		if x := f.batch.transaction; x != nil {
+			w.checker.checkSequenceRefusal(f.batch, f.resp.Code)
+			if x.transactor.current == x {
+				w.checker.checkFencing(x.transactor, f.resp.Code)
+			}
+			x.onBatchFinished(f.attemptResult == window.Written)
+		}
 	}
 }
 

@@ -187,6 +187,10 @@ func (p *brokerProcess) runCleanup() {
 		if p.dead {
 			return
 		}
+		if p.w.transactions != nil {
+			c.checkForOrphans()
+			p.w.checker.checkVisibleRecords(c)
+		}
 	}
 	p.w.schedule(cleanupInterval, p.broker, needsResponsiveDisk, "clean", p.runCleanup)
 }

@@ -37,7 +37,8 @@ func (w *World) endFaultsAndVerifyRecovery() {
 		return
 	}
 	w.electLeaderlessPartitions()
-	if w.runUntil("I38", w.describeMissingVote) && w.runUntil("I40", w.describeMisplacedLeader) && w.runUntil("I15", w.driveFinalWrites) {
+	if w.runUntil("I38", w.describeMissingVote) && w.runUntil("I40", w.describeMisplacedLeader) && w.runUntil("I15", w.driveFinalWrites) &&
+		w.finishTransactions() {
 		w.verifyFinalState()
 		w.stopAllBrokers()
 	}
@@ -144,6 +145,24 @@ func (w *World) describeUnconvergedState() string {
 			}
 		}
 	}
+	if w.transactions != nil {
+		return "" // readers wait for open transactions; see finishTransactions
+	}
+	return w.describeLaggingReader()
+}
+
+// finishTransactions requires that all transactions end (I23), and that readers then get all
+// committed records (I22). An unavailable partition may block any of them.
+func (w *World) finishTransactions() bool {
+	if w.transactions == nil || len(w.transactions.transactors) == 0 || slices.ContainsFunc(w.checker.livePartitionIDs, w.needsManualRecovery) {
+		return true
+	}
+	return w.runUntil("I23", w.transactions.describeUnfinishedWork) && w.runUntil("I22", w.describeLaggingReader) && w.runUntil("I15", w.describeUnconvergedState)
+}
+
+// describeLaggingReader describes a consumer that has not reached the high watermark, or returns ""
+// if there is none.
+func (w *World) describeLaggingReader() string {
 	for _, c := range w.clients {
 		for _, r := range c.consumers {
 			if !r.partition.deleted && r.nextOffset < r.partition.highWatermark && !w.needsManualRecovery(r.id) {
@@ -266,6 +285,9 @@ func (w *World) verifyFinalState() {
 	for _, b := range w.brokers {
 		for _, c := range b.p.replicas {
 			w.checker.checkEpochHistory(b, c.model, c.Log)
+			if w.transactions != nil {
+				w.checker.checkVisibleRecords(c)
+			}
 			switch {
 			case c.model.segmentCorrupt:
 			case c.model.partition.compacted:

@@ -98,6 +98,18 @@
 //	I19 Consumers skip no records, except those that have been deleted.
 //	I20 A record that was acknowledged before another write began has the lower offset.
 //
+// Transactions, with [Options.Transactions]:
+//
+//	I21 A transaction has one verdict in all its partitions, and it is the one reported to
+//	    its client. It commits only at the client's request.
+//	I22 Readers get all committed records, and no marker and no aborted or undecided record.
+//	    That holds for every replica that could serve them. No undecided record is deleted.
+//	I23 After the faults end, every transactional ID can commit, and each stable offset
+//	    reaches the end of its log. A leader aborts an orphan only if data was lost.
+//	I24 Once an Init has returned, no older identity commits. An epoch rises by one at a
+//	    time and never overflows, and a new one restarts the sequence in each partition.
+//	    An owner is fenced only by another Init.
+//
 // The quorum, storage and resources:
 //
 //	I30 A term of the metadata quorum has at most one leader, and all brokers apply the same
@@ -107,7 +119,8 @@
 //	I32 Recovering a log yields everything that was flushed, or reports damage. Recovering
 //	    it a second time gives the same result.
 //	I33 For each key of a compacted topic, every replica and every consumer has the latest
-//	    committed record. If that is a tombstone, the key may be absent instead.
+//	    committed record that was not aborted. If that is a tombstone, the key may be absent
+//	    instead.
 //	I34 No request is answered twice or left waiting forever, and no file stays open after
 //	    shutdown.
 //
@@ -128,7 +141,8 @@
 //	I40 After the faults end, each partition is led by its desired leader, if the seed
 //	    enables leader balancing.
 //
-// I21 to I29 are not checked here. The simulation in package group uses I26 to I29.
+// I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
+// with whole brokers check it. The simulation in package group uses I26 to I29.
 //
 // A [Violation] may also have one of these rules:
 //
@@ -153,6 +167,19 @@
 // the topic is not Synced, it may abandon records that a power failure removed from all replicas.
 // The controller must have queried every replica that was last known to be complete, and none of
 // them may hold more committed records than the winner.
+//
+// # Transactions
+//
+// With [Options.Transactions], the leader of the offsets topic runs the coordinators of package txn
+// (transaction_coordinator.go), and leaders ask them before a batch opens a transaction
+// (transaction_leader.go). Clients of both versions of Kafka's protocol commit, abort, time out, die
+// and compete for their IDs (transaction_client.go). Some of their messages arrive late, and more
+// faults depose a leader or stop a follower in the middle of a transaction (faults_transactions.go).
+//
+// A lossy election excuses I21 and the rule on orphans for its partition, and in a compacted topic
+// also I22 and I33. In the offsets topic it excuses I21 and I24 everywhere, because verdicts are lost
+// and identities repeat. A version 1 client that keeps its epoch while a request of an earlier
+// transaction may still arrive is exempt from I21 (KAFKA-17754).
 //
 // # Faults
 //
@@ -209,5 +236,6 @@
 //	go test ./replica/replicatest -run Mistakes -mistakes
 //
 // The seed and the invariant for each bug are recorded in testdata/mistakes.txt. The bugs are
-// applied as build overlays, so the production source contains no hooks for them.
+// applied as build overlays, so the production source contains no hooks for them. The same command runs
+// TestMistakesInTransactionsAreDetected, whose bugs share one build.
 package replicatest

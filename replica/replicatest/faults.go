@@ -155,6 +155,9 @@ type faultInjector struct {
 
 func newFaultInjector(w *World, rng *rand.Rand) *faultInjector {
 	f := &faultInjector{w: w, rng: rng, kinds: faultKinds}
+	if w.transactions != nil {
+		f.kinds = slices.Concat(faultKinds, transactionFaultKinds)
+	}
 	some := false
 	for _, k := range f.kinds {
 		weight := 0
@@ -168,6 +171,9 @@ func newFaultInjector(w *World, rng *rand.Rand) *faultInjector {
 	}
 	f.preferredTrigger = allFaultTriggers[pickWeighted(rng, 6, 3, 2, 1, 1, 2)]
 	f.meanInterval = []time.Duration{60, 150, 400, 1000}[rng.IntN(4)] * time.Millisecond
+	if w.transactions != nil { // a transaction needs several partitions at once
+		f.meanInterval = max(f.meanInterval, 250*time.Millisecond)
+	}
 	return f
 }
 

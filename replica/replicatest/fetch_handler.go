@@ -63,7 +63,7 @@ func (p *brokerProcess) serveFullFetch(req replica.FetchRequest, respond func(*f
 func (p *brokerProcess) handleFetchPartition(req replica.FetchRequest, part replica.FetchPartition) local.Part {
 	s := local.Part{Served: replica.ServeFetch(&part, partition.UnknownPartition)}
 	c := p.findReplica(part.ID)
-	if c == nil {
+	if c == nil || p.w.refusesFetch(fetchRoute{part.ID, p.id, req.From}) {
 		return s
 	}
 	p.w.checker.markReplicaChanged(c)

@@ -88,7 +88,7 @@ type bugDetection struct {
 // it has one, and searches for a seed that exposes the bug.
 func (m injectedBug) findFailingSeed(t *testing.T) bugDetection {
 	started := time.Now()
-	bin := m.buildTestBinary(t)
+	bin := buildTestBinary(t, m.overlayEdits())
 	built := time.Now()
 	defer func() {
 		t.Logf("built in %v, played for %v", built.Sub(started).Round(time.Millisecond), time.Since(built).Round(time.Millisecond))
@@ -163,15 +163,15 @@ func (m injectedBug) overlayEdits() []overlay.Edit {
 	return all
 }
 
-// buildTestBinary compiles this package's test binary with the bug injected, and returns its path.
-func (m injectedBug) buildTestBinary(t *testing.T) string {
+// buildTestBinary compiles this package's test binary with the edits applied, and returns its path.
+func buildTestBinary(t *testing.T, edits []overlay.Edit) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	list, err := overlay.Write(dir, root, m.overlayEdits())
+	list, err := overlay.Write(dir, root, edits)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 		t.Skip("-until.broken is not set")
 	}
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
-		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag}); r.Err != nil {
+		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}); r.Err != nil {
 			t.Fatalf("seed %d breaks %s: %v", seed, violatedRule(r.Err), r.Err)
 		}
 	}

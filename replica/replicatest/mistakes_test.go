@@ -182,7 +182,7 @@ var injectedBugs = []injectedBug{
 	// A producer resends a batch under a new identity although an earlier attempt may have been
 	// written.
 	{name: "librdkafka#4953", edits: []sourceEdit{{"partition/window/window.go",
-		"\t\tcase f.mayHaveBeenWritten:\n\t\t\treturn Refused\n", "		case false:\n"}}},
+		"case f.mayHaveBeenWritten, w.transactional:", "case w.transactional:"}}},
 	// A voter with a replaced disk keeps its raft identity.
 	{name: "wiped voter keeps its name", edits: []sourceEdit{
 		{"replica/quorum/membership.go", "return m.ID == other.ID && m.Directory == other.Directory", "return m.ID == other.ID"},

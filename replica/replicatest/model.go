@@ -19,8 +19,13 @@ type batchInfo struct {
 }
 
 // batchChecksum hashes a batch without its first 17 bytes, which include the offset and epoch that
-// the leader assigns.
-func batchChecksum(b log.Batch) uint64 { return xxhash.Sum64(b[17:]) }
+// the leader assigns. For a marker it also ignores the timestamps, which compaction changes.
+func batchChecksum(b log.Batch) uint64 {
+	if m, ok := b.Marker(); ok {
+		b = m.Batch(0)
+	}
+	return xxhash.Sum64(b[17:])
+}
 
 // A replicaModel is the checker's model of one replica on disk, built from the operations applied
 // to its log. It outlives the broker's processes.
@@ -196,6 +201,8 @@ type partitionModel struct {
 	needsInvariantCheck            bool                    // the electable replicas must be checked after this event
 	deleted                        bool                    // the topic has been deleted
 	assignments                    []replicaAssignment
+	transactions                   transactionHistory
+	lostMarker                     bool // see noteJoin
 }
 
 type batchPosition struct {

@@ -205,11 +205,14 @@ func electRequest(id partition.ID, to partition.BrokerID) adminRequestBuilder {
 
 // deleteRecords asks a leader to delete the given fraction of a partition's committed records.
 func (w *World) deleteRecords(id partition.ID, leader partition.BrokerID, fraction float64) {
+	if w.transactions != nil && id == w.transactions.coordinatorID {
+		return // a broker refuses this for an internal topic
+	}
 	p := w.checker.partitions[id]
 	before := p.logStart + log.Offset(fraction*float64(p.highWatermark-p.logStart))
 	w.sendRequest(nil, leader, "wish", needsResponsiveDisk, requestTimeout, func(q *brokerProcess, respond func(any)) {
 		q.withLeaderReplica(id, log.NoEpoch, func(c *simReplica, r *local.Role, code partition.Code) {
-			if code != partition.OK || r.Begin > c.HighWatermark() || before > c.HighWatermark() {
+			if code != partition.OK || r.Begin > c.HighWatermark() || before > c.StableOffset() {
 				respond(code)
 				return
 			}

@@ -120,6 +120,7 @@ func (p *brokerProcess) logConfig(t partition.TopicConfig) log.Config {
 	return log.Config{
 		SegmentBytes: t.SegmentBytes, MaxBatchBytes: partition.LargestBatch, Memory: p.tailCache, IndexInterval: 256,
 		ZerosAhead: preallocBytes, Space: p.diskSpace, Now: p.w.clock,
+		UseReservedDiskSpace: p.w.transactions != nil && t.Name == control.OffsetsTopic,
 	}
 }
 

@@ -9,24 +9,24 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// produce appends one batch to a partition that this process leads, and responds when the requested
+// produce appends a batch or a marker to a partition that this process leads, and responds when the requested
 // acks level has been reached or the request has failed.
 func (p *brokerProcess) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
 	p.withLeaderReplica(req.ID, req.Epoch, func(c *simReplica, _ *local.Role, code partition.Code) {
-		if code == partition.OK {
+		if code == partition.OK && !batch.Control() {
 			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.broker.clockSkew))
 		}
 		if code != partition.OK {
 			respond(partition.ProduceResponse{Code: code})
 			return
 		}
-		p.w.schedule(0, p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, respond) })
+		p.w.schedule(0, p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, local.Join{}, respond) })
 	})
 }
 
-func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
+func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, join local.Join, respond func(partition.ProduceResponse)) {
 	responded := false
-	w := &local.Producer{Epoch: req.Epoch, Acks: req.Acks, Batch: batch}
+	w := &local.Producer{Epoch: req.Epoch, Acks: req.Acks, Batch: batch, Join: join}
 	w.Done = func(code partition.Code) {
 		if responded {
 			c.p.w.reportViolation("I34", "broker %d answers a producer twice", c.p.id)
@@ -34,7 +34,7 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, resp
 		responded = true
 		switch {
 		case w.Early && code == partition.OK:
-			c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, respond) })
+			c.p.w.schedule(0, c.p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, join, respond) })
 			return
 		case code == partition.OK && req.Acks == partition.AcksAll:
 			c.p.w.checker.checkAck(c, w.First, w.End)
@@ -45,6 +45,9 @@ func (c *simReplica) produce(req partition.ProduceRequest, batch log.Batch, resp
 	code := c.Produce(c.now(), w)
 	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
 	switch {
+	case w.NeedsJoin:
+		c.joinAndProduce(req, batch, respond)
+		return
 	case w.Early:
 		timeout = replica.ReorderTimeout
 	case code != partition.OK:
@@ -75,7 +78,7 @@ func (p *brokerProcess) read(req partition.ReadPartition, respond func(partition
 		s.Parts = []local.Part{{Served: replica.ServeRead(&req, c.View(r), r.Begin), Copy: &c.Replica, Role: r}}
 		s.respond = func() {
 			a := s.Parts[0].Answer
-			respond(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch}, s.Data[0])
+			respond(partition.ReadAnswer{Code: a.Code, HighWatermark: a.HighWatermark, Start: a.Start, Epoch: r.Epoch, Undecided: s.Parts[0].Undecided}, s.Data[0])
 		}
 		s.completeOrDelay()
 	})

@@ -20,6 +20,8 @@ type simReplica struct {
 	fetcher     *fetcher
 	fetchHandle *replica.ScheduledReplica[*simReplica]
 
+	term *coordinatorTerm // nil unless the replica leads the offsets topic in a run with transactions
+
 	trimInProgress bool
 	resetting      bool // a reset of the log is in progress
 
@@ -66,4 +68,7 @@ func (c *simReplica) completeRequests() {
 	}
 	c.AnswerProducers()
 	c.WakeDelayedFetches()
+	if c.p.w.transactions != nil {
+		c.updateCoordinatorTerm()
+	}
 }

@@ -14,13 +14,14 @@ import (
 )
 
 var (
-	seedFlag        = flag.Uint64("seed", 0, "play this seed alone")
-	printEventsFlag = flag.Bool("story", false, "with -seed, print every event")
-	journalFlag     = flag.Bool("journal", false, "with -seed or -until.broken, let the brokers use their journals")
-	firstSeedFlag   = flag.Uint64("first", 1, "the first of many seeds")
-	numSeedsFlag    = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
-	eventsFlag      = flag.Int("events", 5000, "events of a seed before its faults end")
-	timeLimitFlag   = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
+	seedFlag         = flag.Uint64("seed", 0, "play this seed alone")
+	printEventsFlag  = flag.Bool("story", false, "with -seed, print every event")
+	journalFlag      = flag.Bool("journal", false, "with -seed or -until.broken, let the brokers use their journals")
+	transactionsFlag = flag.Bool("transactions", false, "play every seed with transactions, and none without")
+	firstSeedFlag    = flag.Uint64("first", 1, "the first of many seeds")
+	numSeedsFlag     = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
+	eventsFlag       = flag.Int("events", 5000, "events of a seed before its faults end")
+	timeLimitFlag    = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
 )
 
 // regressionSeeds once exposed a bug in the product or in the checker's checks, and run before the
@@ -118,10 +119,11 @@ func runSeed(t *testing.T, opt Options) Result {
 
 // TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
 // seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
-// must produce the same trace. Three in four use the journal.
+// must produce the same trace. Three in four use the journal, and one in five also runs with
+// transactions.
 func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if *seedFlag != 0 {
-		opt := Options{Seed: *seedFlag, Events: *eventsFlag, Journal: *journalFlag}
+		opt := Options{Seed: *seedFlag, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}
 		if *printEventsFlag {
 			opt.Story = func(line string) { fmt.Println(line) }
 		}
@@ -135,6 +137,9 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	regressions := regressionSeeds
 	if *numSeedsFlag == defaultSeeds { // a plain run plays only the newest ones
 		regressions = regressions[len(regressions)-sample.Of(len(regressions)):]
+	}
+	if *transactionsFlag {
+		regressions = nil
 	}
 	for _, s := range regressions {
 		opt := Options{Seed: s.seed, Events: s.events}
@@ -152,24 +157,36 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 func runSeedRange(t *testing.T, n uint64) {
 	started := time.Now()
 	var total Counts
-	played, sum := 0, 0
-	for seed := *firstSeedFlag; seed < *firstSeedFlag+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
-		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
+	played, withTransactions, sum := 0, 0, 0
+	play := func(opt Options) {
 		r := runSeed(t, opt)
 		if r.Err != nil {
 			reportFailure(t, opt, r)
-			continue
+			return
 		}
-		if seed%20 == 0 {
+		if opt.Seed%20 == 0 {
 			if rerun := runSeed(t, opt); rerun.Hash != r.Hash {
-				t.Errorf("seed %d: a second run produced a different trace", seed)
+				t.Errorf("seed %d: a second run produced a different trace", opt.Seed)
 			}
 		}
 		played++
+		withTransactions += boolToInt(opt.Transactions)
 		sum += r.Events
 		total.add(r.Counts)
 	}
-	t.Logf("%d seeds, %d events, %.0f a second: %+v", played, sum, float64(sum)/time.Since(started).Seconds(), total)
+	for seed := *firstSeedFlag; seed < *firstSeedFlag+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
+		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
+		if !*transactionsFlag {
+			play(opt)
+		}
+		if opt.Transactions = true; *transactionsFlag || seed%5 == 0 {
+			play(opt)
+		}
+	}
+	if withTransactions > 20 && (total.TransactionsCommitted < 3*withTransactions || total.TransactionsAborted < withTransactions || total.CoordinatorTerms < 2*withTransactions) {
+		t.Errorf("the %d runs with transactions exercised too little: %+v", withTransactions, total)
+	}
+	t.Logf("%d runs, %d with transactions, %d events, %.0f a second: %+v", played, withTransactions, sum, float64(sum)/time.Since(started).Seconds(), total)
 	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.RunsEndedEarly > played ||
 		10*total.Promotions < played || total.VoterRequests == 0 || total.Takeovers == 0) {
 		t.Errorf("the seeds exercised too little: %+v", total)
@@ -199,6 +216,10 @@ func (c *Counts) add(o Counts) {
 	c.Promotions += o.Promotions
 	c.VoterRequests += o.VoterRequests
 	c.Takeovers += o.Takeovers
+	c.TransactionsCommitted += o.TransactionsCommitted
+	c.TransactionsAborted += o.TransactionsAborted
+	c.CoordinatorTerms += o.CoordinatorTerms
+	c.Orphans += o.Orphans
 }
 
 // reportFailure shrinks a failed seed, and reports the remaining faults and the end of the trace.
@@ -212,8 +233,8 @@ func reportFailure(t *testing.T, opt Options, r Result) {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -journal=%t -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -journal=%t -transactions=%t -story",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions)
 }
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
@@ -230,7 +251,7 @@ func TestTraceHashesAreWrittenForEachSeed(t *testing.T) {
 	}
 	out := bufio.NewWriter(file)
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
-		r := runSeed(t, Options{Seed: seed, Events: *eventsFlag})
+		r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Transactions: *transactionsFlag})
 		fmt.Fprintf(out, "%d %d %x %v\n", r.Seed, r.Events, r.Hash, r.Err)
 	}
 	if err := out.Flush(); err != nil {

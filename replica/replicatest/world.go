@@ -19,6 +19,9 @@ type Options struct {
 	// Journal lets the brokers use their journals, as they do from metadata level 4 on.
 	Journal bool
 
+	// Transactions adds coordinators and transactional clients. It changes the whole run of a seed.
+	Transactions bool
+
 	// Spare holds the numbers ([Fault.N]) of the faults to skip. [Shrink] uses it to find out which
 	// faults a failure depends on.
 	Spare map[int]bool
@@ -67,6 +70,11 @@ type Counts struct {
 	Promotions    int // learners promoted to voters
 	VoterRequests int // completed requests to add or remove a voter
 	Takeovers     int // registrations of a second live process with a broker's ID
+
+	TransactionsCommitted int // commits reported to a client
+	TransactionsAborted   int // aborts that a client has requested successfully
+	CoordinatorTerms      int // loads of the transaction coordinators
+	Orphans               int // transactions that a leader has aborted by itself
 }
 
 // A World is one simulated cluster, with its clients, its fault injector and its checker.
@@ -93,6 +101,8 @@ type World struct {
 	faults  *faultInjector
 	clients []*client
 	checker *invariantChecker
+
+	transactions *transactionWorkload // nil without Options.Transactions
 
 	traceHash          uint64
 	recentTraceEntries [512]traceEntry
@@ -157,6 +167,9 @@ func newWorld(opt Options) *World {
 	w := &World{opt: opt, rng: stream(1), netRand: stream(2), diskRand: stream(3), traceHash: 14695981039346656037}
 	n := 3 + pickWeighted(w.rng, 5, 3, 2) // number of brokers
 	w.config = randomClusterConfig(w.rng, n)
+	if opt.Transactions {
+		w.transactions = newTransactionWorkload(w, stream(5))
+	}
 	w.checker = newInvariantChecker(w)
 	for id := 1; id <= n; id++ {
 		w.brokers = append(w.brokers, newSimBroker(w, partition.BrokerID(id)))

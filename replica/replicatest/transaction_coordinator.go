@@ -1,0 +1,288 @@
+package replicatest
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/local"
+)
+
+// A coordinatorTerm runs the transaction coordinators at the leader of the offsets topic, as
+// group.Service does in production. It ends with the leader's role, or when an append fails. A
+// deposed leader that has not heard of its successor keeps its term.
+type coordinatorTerm struct {
+	c    *simReplica
+	role *local.Role
+
+	coordinators map[string]*txn.Coordinator // nil until the records are loaded
+	ticks        map[string]time.Time        // the earliest scheduled Tick of each coordinator
+	requests     []*coordinatorRequest       // without a response; the index is the token, and nil means answered
+	appendedEnd  log.Offset
+	waiters      []commitWaiter // sorted by end
+}
+
+// A coordinatorRequest is a request that a term has accepted.
+type coordinatorRequest struct {
+	message any
+	respond func(any)
+}
+
+// A commitWaiter is an action that waits until the log is committed up to end.
+type commitWaiter struct {
+	end log.Offset
+	do  func()
+}
+
+// coordinatorTimeout is the timeout of a request that a coordinator may hold.
+const coordinatorTimeout = txn.MaxWait + requestTimeout
+
+// updateCoordinatorTerm starts or ends the replica's term to match its role, and performs the
+// actions whose records are committed.
+func (c *simReplica) updateCoordinatorTerm() {
+	if c.Topic.Name != control.OffsetsTopic {
+		return
+	}
+	if c.term != nil && !c.term.active() {
+		c.term.end()
+	}
+	if c.term == nil && c.Leader != nil && c.Role().Leads {
+		t := &coordinatorTerm{c: c, role: c.Role(), ticks: make(map[string]time.Time), appendedEnd: c.Log.End()}
+		c.term = t
+		t.afterCommit(func() { t.schedule(10*time.Millisecond, "load", t.load) })
+	}
+	if t := c.term; t != nil {
+		for len(t.waiters) > 0 && t.waiters[0].end <= c.HighWatermark() {
+			do := t.waiters[0].do
+			t.waiters = t.waiters[1:]
+			do()
+		}
+	}
+}
+
+func (t *coordinatorTerm) active() bool {
+	return t.c.term == t && t.c.Leader != nil && t.c.Role() == t.role && !t.c.p.dead
+}
+
+// end discards the coordinators, and leaves the outcome of their requests unknown.
+func (t *coordinatorTerm) end() {
+	t.c.term = nil
+	for _, r := range t.requests {
+		if r != nil {
+			r.respond(coordinatorError(r.message, partition.NotCoordinator))
+		}
+	}
+	t.requests = nil
+}
+
+func coordinatorError(message any, code partition.Code) any {
+	if _, ok := message.(txn.ResolveRequest); ok {
+		return txn.ResolveResponse{Code: code}
+	}
+	return txn.ErrorResponse(message, code)
+}
+
+// afterCommit calls do once all records of the term so far are committed. do may only send messages
+// and schedule events.
+func (t *coordinatorTerm) afterCommit(do func()) {
+	t.waiters = append(t.waiters, commitWaiter{t.appendedEnd, do})
+}
+
+// schedule runs do after a delay, unless the term has ended by then.
+func (t *coordinatorTerm) schedule(after time.Duration, label string, do func()) {
+	t.c.p.w.schedule(after, t.c.p.broker, needsResponsiveDisk, label, func() {
+		if t.active() {
+			do()
+			t.c.completeRequests()
+		}
+	})
+}
+
+// load creates the coordinators from the committed records.
+func (t *coordinatorTerm) load() {
+	w := t.c.p.w
+	loaded := make(map[string]*txn.Coordinator)
+	for _, name := range w.transactions.names {
+		loaded[name] = txn.NewCoordinator(name, txn.Config{NewProducerID: w.transactions.newProducerID, LastEpoch: w.transactions.lastEpoch})
+	}
+	at := t.c.Log.Start()
+	for b, err := range readBatches(t.c.Log, at) {
+		if err != nil {
+			t.c.ReadFault(at, err)
+			t.schedule(100*time.Millisecond, "load", t.load)
+			return
+		}
+		for r, err := range b.Records() {
+			if name, ok := txn.NameOfRecord(r.Key); ok && err == nil {
+				err = loaded[name].Load(r)
+			}
+			if err != nil {
+				w.reportViolation("I21", "broker %d cannot load the coordinators at offset %d: %v", t.c.p.id, r.Offset, err)
+			}
+		}
+		at = b.Next()
+	}
+	t.coordinators = loaded
+	w.checker.counts.CoordinatorTerms++
+	for _, name := range slices.Sorted(maps.Keys(loaded)) {
+		t.step(name, txn.Loaded{})
+	}
+}
+
+// callCoordinator sends a request from a broker, or from a client if from is nil. leader is the
+// coordinators' broker as far as the sender knows. The response is nil if none has arrived.
+func (w *World) callCoordinator(from *simBroker, leader partition.BrokerID, name string, message any, done func(response any)) {
+	if leader == partition.NoBroker {
+		w.schedule(0, from, noPrecondition, "no coordinator", func() { done(coordinatorError(message, partition.NotCoordinator)) })
+		return
+	}
+	w.sendRequest(from, leader, "coordinate", needsResponsiveDisk, coordinatorTimeout, func(q *brokerProcess, respond func(any)) {
+		switch c := q.findReplica(w.transactions.coordinatorID); {
+		case c == nil || c.term == nil || !c.term.active():
+			respond(coordinatorError(message, partition.NotCoordinator))
+		case c.term.coordinators == nil:
+			respond(coordinatorError(message, partition.CoordinatorLoading))
+		default:
+			c.term.handleRequest(name, message, respond)
+			c.completeRequests()
+		}
+	}, func(response any, _ error) { done(response) })
+}
+
+func (t *coordinatorTerm) handleRequest(name string, message any, respond func(any)) {
+	token := uint64(len(t.requests))
+	t.requests = append(t.requests, &coordinatorRequest{message, respond})
+	r, ok := message.(txn.ResolveRequest)
+	if !ok {
+		t.step(name, txn.Request{Token: token, Message: message})
+		return
+	}
+	owed := false
+	for _, c := range t.coordinators {
+		owed = owed || c.Owes(r)
+	}
+	t.apply(txn.Output{Barrier: !owed, Replies: []txn.Reply{{Token: token, Response: txn.ResolveResponse{Owed: owed}}}})
+}
+
+// step passes one input to the coordinator of a transactional ID, and performs its output.
+func (t *coordinatorTerm) step(name string, in txn.Input) {
+	if !t.active() {
+		return
+	}
+	now := t.c.now()
+	out := t.coordinators[name].Step(now, in)
+	if !t.apply(out) {
+		return
+	}
+	if m := out.Markers; m != nil {
+		t.afterCommit(func() { t.deliverMarkers(name, *m) })
+	}
+	if next, scheduled := t.ticks[name]; !out.Wake.IsZero() && (!scheduled || out.Wake.Before(next)) {
+		t.ticks[name] = out.Wake
+		t.schedule(out.Wake.Sub(now), "deadline", func() {
+			if t.ticks[name].Equal(out.Wake) {
+				delete(t.ticks, name)
+				t.step(name, txn.Tick{})
+			}
+		})
+	}
+}
+
+// apply appends an output's records, and queues its replies. It returns false if that ends the term.
+func (t *coordinatorTerm) apply(out txn.Output) bool {
+	if out.Barrier {
+		out.Records = []log.Record{{Key: []byte("-"), Value: binary.AppendUvarint(nil, t.c.p.w.lastEventSeq)}}
+	}
+	if len(out.Records) > 0 && !t.append(out.Records) {
+		if t.c.term == t {
+			t.end()
+		}
+		return false
+	}
+	for _, reply := range out.Replies {
+		t.afterCommit(func() {
+			t.requests[reply.Token].respond(reply.Response)
+			t.requests[reply.Token] = nil
+		})
+	}
+	return true
+}
+
+// append writes records as one batch, as node.LeaderLog does.
+func (t *coordinatorTerm) append(records []log.Record) bool {
+	c := t.c
+	var b log.Builder
+	for _, r := range records {
+		b.Append(c.now().UnixMilli(), r.Key, r.Value, nil)
+	}
+	p := &local.Producer{Epoch: t.role.Epoch, Acks: partition.AcksNone, Batch: b.Build()}
+	sent := &sentBatch{}
+	sent.records, _ = recordsIn(p.Batch)
+	c.model.partition.sentBatches[batchChecksum(p.Batch)] = sent
+	if c.Leader.CanAppend(partition.AcksAll) != partition.OK || c.Produce(c.now(), p) != partition.OK || !t.active() {
+		return false
+	}
+	t.appendedEnd = p.End
+	c.ScheduleFlush()
+	return true
+}
+
+// deliverMarkers sends a marker to all participants, and then notifies the coordinator. Now and then
+// it first repeats the notification for the previous transaction, which the coordinator must ignore.
+func (t *coordinatorTerm) deliverMarkers(name string, m txn.Markers) {
+	notify := func(serial int64) { t.schedule(0, "marked", func() { t.step(name, txn.Marked{Serial: serial}) }) }
+	if _, late := t.c.p.w.transactions.lateness(); late {
+		notify(m.Marker.Serial - 1)
+	}
+	left := len(m.Participants) + 1
+	delivered := func() {
+		if left--; left == 0 {
+			notify(m.Marker.Serial)
+		}
+	}
+	for _, to := range m.Participants {
+		t.deliverMarker(to.Partition, m.Marker, delivered)
+	}
+	delivered()
+}
+
+// deliverMarker retries until a partition has committed a marker, or is deleted. Now and then it
+// gives up on an attempt at once, and that attempt arrives late.
+func (t *coordinatorTerm) deliverMarker(id partition.ID, m log.Marker, delivered func()) {
+	p, w := t.c.p, t.c.p.w
+	retry := func() {
+		t.schedule(randomDuration(w.transactions.rng, 10*time.Millisecond, 200*time.Millisecond), "mark again", func() { t.deliverMarker(id, m, delivered) })
+	}
+	st, exists := p.metadata.Partition(id)
+	switch {
+	case !exists && w.checker.partitions[id].deleted:
+		delivered()
+		return
+	case !exists || st.Leader == partition.NoBroker:
+		retry()
+		return
+	}
+	req, leader := partition.ProduceRequest{ID: id, Epoch: st.Epoch, Acks: partition.AcksAll, TimeoutMs: 500}, st.Leader
+	send := func(done func(any, error)) {
+		w.sendRequest(p.broker, leader, "mark", needsRunningProcess, 700*time.Millisecond, func(q *brokerProcess, respond func(any)) {
+			q.produce(req, m.Batch(w.clock().UnixMilli()), func(r partition.ProduceResponse) { respond(r.Code) })
+		}, done)
+	}
+	if delay, late := w.transactions.lateness(); late {
+		w.schedule(delay, p.broker, noPrecondition, "late marker", func() { send(func(any, error) {}) })
+		retry()
+		return
+	}
+	send(func(code any, _ error) {
+		if code == partition.OK {
+			delivered()
+		} else {
+			retry()
+		}
+	})
+}
