@@ -52,6 +52,7 @@ func TestErrorCodeReportsWhetherItIsRetriable(t *testing.T) {
 		OK, Malformed, Unsupported, Denied, TopicExists, InvalidTopic, TopicDeleted, StaleBroker, OutOfRange, CorruptBatch, BatchTooLarge, InvalidTimestamp, TimestampTooOld, MissingKey, SnapshotRequired,
 		NewLeaderElected, UnknownBroker, InvalidVoters, BrokerInUse, UnknownMember, FencedMember, StaleMember, UnknownGroup, GroupNotEmpty, FencedInstance,
 		OutOfSequence, UnknownProducer, StaleProducer, ReplicaDamaged, TopicIDUsed, NotRestoring,
+		FencedProducer, TransactionAborted, InvalidTransactionState, UnknownTransaction, InvalidTransactionTimeout,
 	}
 	retriable := make(map[Code]bool)
 	for c := range codeText {
