@@ -184,7 +184,7 @@ func TestOpenReadsNoOldSegmentToRestoreAborts(t *testing.T) {
 	require.NoError(t, d.PowerFail(nil))
 	_ = l.Close()
 
-	d.Before(func(_ logtest.Op, name string) { require.NotContains(t, name, "07.log") })
+	d.Before(func(_ logtest.Op, name string) { require.NotRegexp(t, `(07|11)\.log`, name) })
 	l = openLog(t, d, "d", log.Config{})
 	d.Before(nil)
 	require.Equal(t, []string{"plain", "plain", "plain", "plain"}, committedValues(t, l))
@@ -272,10 +272,11 @@ func TestMarkerTimestampAffectsNeitherRetentionNorLookups(t *testing.T) {
 }
 
 func TestCommittedMaxTimestampSearchesBehindAbortedRecords(t *testing.T) {
-	for _, plain := range []int{1, 70} {
+	for _, plain := range []int{2, 70} {
 		l := openLog(t, log.NewMemFS(), "d", log.Config{IndexInterval: 200})
 		var b log.Builder
-		for i := range plain {
+		b.Append(499, nil, nil, nil)
+		for i := range plain - 1 {
 			b.Append(int64(500-i), nil, nil, nil)
 		}
 		appendAll(t, l, b.Build())
@@ -286,7 +287,7 @@ func TestCommittedMaxTimestampSearchesBehindAbortedRecords(t *testing.T) {
 		off, ok, err := l.CommittedOffsetOfMaxTimestamp(l.End())
 		require.NoError(t, err)
 		require.True(t, ok)
-		require.Zero(t, off)
+		require.EqualValues(t, 1, off)
 	}
 }
 
@@ -310,6 +311,23 @@ func TestCompactionKeepsLastMarkerAndRaisesRemovedBound(t *testing.T) {
 	require.Zero(t, l.RemovedBelow())
 	require.Equal(t, []log.Offset{0, 3}, offsetsAfterPass(time.Hour))
 	require.EqualValues(t, 2, l.RemovedBelow())
+}
+
+func TestOldSnapshotDoesNotReopenTransactionWhoseMarkerExpired(t *testing.T) {
+	fsys, now := log.NewMemFS(), time.Now()
+	l := openLog(t, fsys, "d", log.Config{SegmentBytes: 1})
+	appendAll(t, l, transactionalBatch(1, 1, "kept"), commitMarker(1), batchOf("plain"))
+	for range 2 {
+		now = now.Add(25 * time.Hour)
+		l.ExpireProducers(now, time.Hour)
+		_, err := l.Compact(context.Background(), now, log.CompactConfig{UpTo: l.End()})
+		require.NoError(t, err)
+	}
+	require.NoError(t, l.Close())
+	for _, at := range []string{"2", "3"} {
+		require.NoError(t, fsys.Remove("d/0000000000000000000"+at+".snapshot"))
+	}
+	require.Equal(t, []string{"kept", "plain"}, committedValues(t, openLog(t, fsys, "d", log.Config{})))
 }
 
 // BenchmarkHideAbortedAndMarkers filters one fetch of 100 transactions of 8 KiB, of which every
