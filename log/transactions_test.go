@@ -335,11 +335,14 @@ func TestOldSnapshotDoesNotReopenTransactionWhoseMarkerExpired(t *testing.T) {
 func BenchmarkHideAbortedAndMarkers(b *testing.B) {
 	l := openLog(b, log.NewMemFS(), "d", log.Config{})
 	value := strings.Repeat("v", 8<<10)
+	var data []byte
 	for i := range int64(100) {
-		appendAll(b, l, transactionalBatch(i%8, 1, value), log.Marker{ProducerID: i % 8, Commit: i%10 > 0}.Batch(1000))
+		for _, batch := range []log.Batch{transactionalBatch(i%8, 1, value), log.Marker{ProducerID: i % 8, Commit: i%10 > 0}.Batch(1000)} {
+			batch.Place(l.End(), 0)
+			appendAll(b, l, batch)
+			data = append(data, batch...)
+		}
 	}
-	data, err := l.Read(0, l.End(), 1<<20)
-	require.NoError(b, err)
 	for i := range int64(20_000) {
 		appendAll(b, l, transactionalBatch(i%8, 1, ""), abortMarker(i%8))
 	}
