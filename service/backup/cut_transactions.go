@@ -44,7 +44,7 @@ func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) 
 			return nil, err
 		}
 		if c.err = cmp.Or(c.err, releaseErr); c.err != nil {
-			return c, nil
+			return c, nil //nolint:nilerr // the cut carries the error, and yields a partial point
 		}
 		w.transactional = slices.ContainsFunc(after.responses, func(r txn.HoldResponse) bool { return r.InUse })
 		settled := !slices.ContainsFunc(before.responses, func(r txn.HoldResponse) bool { return !r.Settled })
