@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 const (
@@ -68,11 +69,11 @@ func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
 		return
 	}
 	if inherited { // advance to the first record that still exists
-		rec, found, err := firstRecord(ctx, r.partitionHandle(s), max(unread, info.Start), info.HighWatermark)
+		rec, found, err := firstRecord(ctx, r.partitionHandle(s), max(unread, info.Start), info.Stable)
 		if found {
 			unread = rec.Offset
 		} else if err == nil {
-			unread = info.HighWatermark
+			unread = info.Stable
 		}
 	}
 	r.mu.Lock()
@@ -103,7 +104,7 @@ func (r *runner) cleanUpRevokedPartitions(states []*partitionState) {
 		open, topicID := s.window.UnfinishedOffsets(), s.topicID
 		r.mu.Unlock()
 		r.reportJobsOfDeletedTopic(ctx, s)
-		if len(open) > 0 && topicWasDeleted(ctx, r.partitionHandle(s), topicID, open[0]) {
+		if len(open) > 0 && r.topicWasDeleted(ctx, s.tp, topicID, open[0]) {
 			r.reportExpiredRecords(s, open)
 		}
 	}
@@ -130,17 +131,10 @@ func (r *runner) reportJobsOfDeletedTopic(ctx context.Context, s *partitionState
 
 // topicWasDeleted reports whether the topic with the given ID, from which the offset read was
 // consumed, is known to have been deleted. Another topic may have the same name by now.
-func topicWasDeleted(ctx context.Context, p *samsa.Partition, topicID string, read samsa.Offset) bool {
-	info, err := awaitHighWatermark(ctx, p)
-	if err == nil && info.HighWatermark <= read {
-		return true
-	}
+func (r *runner) topicWasDeleted(ctx context.Context, tp samsa.TopicPartition, topicID string, read samsa.Offset) bool {
+	id, _, end, err := cluster.Of(r.client).Router.Bounds(ctx, tp.Topic, tp.Partition)
 	if err == nil {
-		var rec samsa.Record
-		var found bool
-		if rec, found, err = firstRecord(ctx, p, info.HighWatermark-1, info.HighWatermark); found {
-			return rec.StoredPartition().TopicID != topicID
-		}
+		return end <= read || id.Topic.String() != topicID
 	}
 	return errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition)
 }
