@@ -76,6 +76,19 @@ func (t TypedTopic[T]) SendAt(ctx context.Context, p *Producer, key []byte, valu
 }
 
 func (t TypedTopic[T]) send(ctx context.Context, p *Producer, key []byte, value T, headers []Header) (Record, error) {
+	rec, err := t.Record(key, value)
+	if err != nil {
+		return Record{}, err
+	}
+	if headers != nil {
+		rec.Headers = append(headers, rec.Headers...)
+	}
+	return p.Send(ctx, rec)
+}
+
+// Record encodes one value, and returns the record that [TypedTopic.Send] would send. Pass it to
+// [Tx.Send], or to Send of package handle.
+func (t TypedTopic[T]) Record(key []byte, value T) (Record, error) {
 	b, err := t.Encode(value)
 	if err != nil {
 		return Record{}, fmt.Errorf("samsa: encode a value for topic %q: %w", t.Name, err)
@@ -83,11 +96,11 @@ func (t TypedTopic[T]) send(ctx context.Context, p *Producer, key []byte, value 
 	if b == nil {
 		b = []byte{} // nil would be a tombstone
 	}
-	rec := Record{Topic: t.Name, Key: key, Value: b, Headers: headers}
+	rec := Record{Topic: t.Name, Key: key, Value: b}
 	if t.ContentType != "" {
 		rec.Headers = append(rec.Headers, Header{Key: contentTypeHeader, Value: []byte(t.ContentType)})
 	}
-	return p.Send(ctx, rec)
+	return rec, nil
 }
 
 // Read decodes the records of an iterator, such as [Consumer.Records] or [Partition.Records].

@@ -101,6 +101,23 @@ func TestSendCommitsOutputWithoutWaitingForCommitInterval(t *testing.T) {
 	})
 }
 
+func TestTypedHandlerSendsTypedRecords(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		amounts := samsa.JSON[int]("refunds")
+		f.send("orders", "21")
+		f.startHandlers(mailGroupConfig("orders"), handle.Typed(samsa.JSON[int]("orders"), func(ctx context.Context, n int) error {
+			rec, err := amounts.Record([]byte("ann"), 2*n)
+			return errors.Join(err, handle.Send(ctx, rec))
+		}))
+		for m, err := range amounts.Read(f.client.Topic("refunds").Partition(0).Records(f.Context(), 0)) {
+			require.NoError(f, err)
+			require.Equal(f, 42, m.Value)
+			require.Equal(f, []samsa.Header{{Key: "content-type", Value: []byte("application/json")}}, m.Record.Headers)
+			break
+		}
+	})
+}
+
 func TestSendRejectsBadRecordsAndMisuse(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.createTopics(samsa.TopicConfig{Name: "table", Compact: true})
