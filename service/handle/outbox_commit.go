@@ -68,6 +68,8 @@ func (r *runner) awaitTransactor(ctx context.Context) error {
 	case r.transactorRequests <- result:
 	case <-r.transactorReady:
 		return nil
+	case <-r.handlerCtx.Done(): // the outputCommitter may have stopped
+		return r.handlerCtx.Err()
 	case <-ctx.Done():
 		return ctx.Err()
 	}

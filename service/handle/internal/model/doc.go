@@ -1,0 +1,18 @@
+// Package model tests that the output of handlers becomes visible exactly once (I25). It has only tests.
+//
+// A group of single and batch handlers works on records that succeed, fail for a while, wait long, are
+// scheduled, or never succeed. Meanwhile members are killed, stopped and cut off, the broker crashes or
+// denies writes, and requests are lost and arrive late. The rules are:
+//
+//	once     each record that has output has that of exactly one handler call
+//	failed   no output of a failed call is visible
+//	torn     the output of a call is visible completely or not at all
+//	order    the output for a key has the order of its records, except for scheduled ones
+//	stalled  after the faults, the group handles all records
+//
+// The seed fixes the records and the faults, but not the order of goroutines. Some races are too rare for
+// random faults, and have scripted tests.
+//
+//	go test ./service/handle/internal/model -run Model -seeds=300
+//	go test ./service/handle/internal/model -run Mistakes -mistakes
+package model

@@ -1,0 +1,43 @@
+package window
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+)
+
+// A position that forgot finished records would repeat their output.
+func TestLongPositionNeverForgetsFinishedRecords(t *testing.T) {
+	for name, tt := range map[string]struct {
+		gap      samsa.Offset
+		attempts int // that the next owner learns, or -1 if there is no position
+	}{
+		"everything fits":      {2, 1},
+		"only the offsets fit": {1 << 20, 0},
+		"nothing fits":         {1 << 50, -1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := New(samsa.Position{Offset: 0}, -1)
+			for i := range samsa.Offset(busyLimit) {
+				w.Take(now, i*tt.gap, 0, &Item{})
+				w.Failed(now, w.Start(now), 100*time.Hour)
+				w.Take(now, i*tt.gap+1, 0, &Item{})
+				w.Handled(now, w.Start(now))
+			}
+			pos := w.Position(now)
+			if tt.attempts < 0 {
+				require.EqualValues(t, -1, pos.Offset)
+				return
+			}
+			c := ParseCommit(pos)
+			for i := range samsa.Offset(busyLimit) {
+				require.True(t, c.Unfinished(i*tt.gap))
+				require.False(t, c.Unfinished(i*tt.gap+1))
+			}
+			require.Equal(t, tt.attempts, c.state.unfinishedRecords[0].failedAttempts)
+		})
+	}
+}
