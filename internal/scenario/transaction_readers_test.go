@@ -260,6 +260,25 @@ func TestTableFinishesRebuildWhileTransactionIsOpen(t *testing.T) {
 	})
 }
 
+func TestTableDoesNotRereadItsTopicForAMarker(t *testing.T) {
+	withLedger(t, true, func(l ledger) {
+		const size = 50 << 10
+		l.send(strings.Repeat("x", size))
+		l.send("small")
+		table := l.openTable()
+		require.NoError(l, l.cluster.Kill(1))
+		require.NoError(l, l.cluster.Restart(l.ctx, 1))
+		require.NoError(l, l.cluster.Broker(1).Ready(l.ctx))
+		l.cluster.Cut(0, 1) // the table's first response after the restart must include the marker
+		require.NoError(l, txtest.Begin(l, l.cluster.Broker(1).Client(), samsa.TransactorConfig{}, txtest.Records("ledger", "a")...).Commit())
+		l.cluster.Heal()
+		require.NoError(l, table.Sync(l.ctx))
+		for _, topic := range l.cluster.Broker(1).Stats().Work.Topics {
+			require.Less(l, topic.Read, int64(size), topic.Topic)
+		}
+	})
+}
+
 func TestOperatorListsAndAbortsTransactions(t *testing.T) {
 	withLedger(t, false, func(l ledger) {
 		require.ErrorIs(l, l.client.AbortTransaction(l.ctx, "billing"), samsa.ErrNoOpenTransaction)
