@@ -30,7 +30,7 @@ func Begin(t testing.TB, client *samsa.Client, cfg samsa.TransactorConfig, recs 
 	}
 	stored, verdicts, result := make(chan struct{}), make(chan error), make(chan error, 1)
 	go func() {
-		defer transactor.Close() //nolint:errcheck // it never fails
+		defer transactor.Close()
 		result <- transactor.Do(t.Context(), func(tx *samsa.Tx) error {
 			if err := errors.Join(tx.Send(recs...), tx.Flush()); err != nil {
 				return err
