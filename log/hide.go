@@ -50,7 +50,7 @@ func (l *Log) verdictOf(b Batch) verdict {
 // no longer know its verdict. The result then ends before that batch, and may be empty. Read again
 // to continue.
 func (l *Log) HideAbortedAndMarkers(batches []byte) []byte {
-	if !l.hasTransactions() {
+	if !l.HasTransactions() {
 		return batches
 	}
 	var out []byte

@@ -21,7 +21,7 @@ func (l *Log) OffsetOfMaxTimestamp(upTo Offset) (off Offset, ok bool, err error)
 // those at or above l.Stable(high). If a segment's greatest timestamp was aborted, the batches after
 // that record are scanned, and possibly those before it.
 func (l *Log) CommittedOffsetOfMaxTimestamp(high Offset) (off Offset, ok bool, err error) {
-	return timeSearch{log: l, upTo: high, committed: l.hasTransactions()}.offsetOfMaxTimestamp()
+	return timeSearch{log: l, upTo: high, committed: l.HasTransactions()}.offsetOfMaxTimestamp()
 }
 
 func (q timeSearch) offsetOfMaxTimestamp() (off Offset, ok bool, err error) {

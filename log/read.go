@@ -310,7 +310,7 @@ func (l *Log) OffsetAt(t int64, upTo Offset) (off Offset, ok bool, err error) {
 // CommittedOffsetAt is like [Log.OffsetAt], but ignores aborted records and those at or above
 // l.Stable(high).
 func (l *Log) CommittedOffsetAt(t int64, high Offset) (off Offset, ok bool, err error) {
-	return timeSearch{log: l, upTo: high, committed: l.hasTransactions()}.offsetAt(t)
+	return timeSearch{log: l, upTo: high, committed: l.HasTransactions()}.offsetAt(t)
 }
 
 // A timeSearch finds records below an offset by their timestamps.

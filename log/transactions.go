@@ -173,9 +173,7 @@ func (t *producerTable) describe(p *producerEntry) ProducerTransaction {
 
 // HasTransactions reports whether the log has had a transactional batch since it was opened, or
 // recovery has found transaction state. It is safe for concurrent use.
-func (l *Log) HasTransactions() bool { return l.hasTransactions() }
-
-func (l *Log) hasTransactions() bool {
+func (l *Log) HasTransactions() bool {
 	if l.loadViewProducers != nil {
 		l.loadViewProducers()
 	}
@@ -200,7 +198,7 @@ func (t *producerTable) markAllUndecided() {
 //
 // Stable is safe for concurrent use, and takes no lock in a log without transactions.
 func (l *Log) Stable(high Offset) Offset {
-	if t := l.producers; l.hasTransactions() {
+	if t := l.producers; l.HasTransactions() {
 		t.mu.Lock()
 		if t.transactions != nil {
 			high = t.transactions.stable(high)
@@ -229,7 +227,7 @@ func (l *Log) TransactionOf(producerID int64) (ProducerTransaction, bool) {
 // OpenTransactions lists the transactions that have no marker in the log, ordered by their first
 // offset. It is safe for concurrent use.
 func (l *Log) OpenTransactions() []ProducerTransaction {
-	if !l.hasTransactions() {
+	if !l.HasTransactions() {
 		return nil
 	}
 	t := l.producers

@@ -58,7 +58,7 @@ func (l *Log) truncateProducers(end Offset) error {
 	if l.producers.truncateEnd(end) {
 		return nil
 	}
-	if !l.hasTransactions() {
+	if !l.HasTransactions() {
 		return l.rebuildProducerState(-1)
 	}
 	// The state must not outlive the markers that it reflects, or readers would see the wrong records.
