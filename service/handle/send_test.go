@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -177,6 +178,7 @@ func TestOnlyHandlersThatSendNeedPermissionToTransact(t *testing.T) {
 }
 
 func TestDeniedOutputPausesHandlersUntilPermissionReturns(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	withFixture(t, func(f *fixture) {
 		f.createTopics(samsa.TopicConfig{Name: "events", Partitions: 4})
 		var want []string
@@ -274,6 +276,7 @@ func TestShutdownAndRevocationCommitOutput(t *testing.T) {
 }
 
 func TestFullOutboxPausesHandlers(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	withFixture(t, func(f *fixture) {
 		f.produce(slices.Repeat([]samsa.Record{keyed("k", "v")}, 30)...)
 		var calls atomic.Int32
@@ -297,6 +300,7 @@ func TestFullOutboxPausesHandlers(t *testing.T) {
 }
 
 func TestLargeOutputGetsThroughSlowConnection(t *testing.T) {
+	sample.SkipInPlainRun(t)
 	withFixture(t, func(f *fixture) {
 		f.send("orders", "x")
 		f.cluster.Bandwidth(0, 1, 800_000) // 15 s for the output
