@@ -27,12 +27,13 @@ var importPaths = map[string]string{
 	"backup":     "github.com/samsalog/samsa/service/backup",
 	"handle":     "github.com/samsalog/samsa/service/handle",
 	"health":     "github.com/samsalog/samsa/service/health",
-	"sqloffsets": sqlOffsets, "ops": "github.com/samsalog/samsa/service/ops", "page": "github.com/samsalog/samsa/service/ops/page",
+	"sqloffsets": sqlOffsets, "outbox": sqlOffsets + "/outbox",
+	"ops": "github.com/samsalog/samsa/service/ops", "page": "github.com/samsalog/samsa/service/ops/page",
 	"tcp":       "github.com/samsalog/samsa/transport/tcp",
 	"transport": "github.com/samsalog/samsa/transport", "require": "github.com/stretchr/testify/require",
 }
 
-// sqlOffsets is in a separate module, so it is type-checked from source.
+// sqlOffsets is a separate module, so its packages are type-checked from source.
 const sqlOffsets = "github.com/samsalog/samsa/offsets/sqloffsets"
 
 // predeclared holds the declarations that a snippet may use without declaring them itself.
@@ -107,9 +108,9 @@ func completeFile(block string) string {
 // the go command has compiled, except for sqlOffsets.
 func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 	t.Helper()
-	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "log"}
+	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "log", "hash/fnv"}
 	for _, path := range importPaths {
-		if path != sqlOffsets {
+		if !strings.HasPrefix(path, sqlOffsets) {
 			args = append(args, path)
 		}
 	}
@@ -121,7 +122,13 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 		files[path] = file
 	}
 	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	found, err := filepath.Glob(filepath.Join(root, "offsets/sqloffsets/*.go"))
+	return withSource(t, fset, withSource(t, fset, compiled, "offsets/sqloffsets"), "offsets/sqloffsets/outbox")
+}
+
+// withSource adds the package in a directory of the repository to an importer.
+func withSource(t *testing.T, fset *token.FileSet, compiled types.Importer, dir string) types.Importer {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
 	require.NoError(t, err)
 	var source []*ast.File
 	for _, file := range found {
@@ -131,7 +138,7 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 			source = append(source, f)
 		}
 	}
-	checked, err := (&types.Config{Importer: compiled}).Check(sqlOffsets, fset, source, nil)
+	checked, err := (&types.Config{Importer: compiled}).Check(importPaths["samsa"]+"/"+dir, fset, source, nil)
 	require.NoError(t, err)
 	return sourceImporter{compiled, checked}
 }

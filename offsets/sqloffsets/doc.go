@@ -17,6 +17,8 @@
 //		}
 //	}
 //
+// To publish records from a SQL transaction, see the package outbox in this module.
+//
 // # Errors
 //
 // If [Offsets.Do] fails, leave the loop or call Do for the same record again. Leaving the loop does

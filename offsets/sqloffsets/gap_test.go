@@ -8,11 +8,12 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps/gaptest"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 )
 
 // After a restore, the database is ahead of the backup, so its offset lies inside the gap.
 func TestStoredOffsetInsideAGapSkipsNoNewRecord(t *testing.T) {
-	client, db := startBrokerWithRecords(t, 2), openSQLite(t)
+	client, db := startBrokerWithRecords(t, 2), sqltest.SQLite(t).DB
 	require.NoError(t, New(db, "billing").CreateTable(t.Context()))
 	consumeRecords(t, client, New(db, "billing"), 1)
 	_, err := db.ExecContext(t.Context(), "UPDATE samsa_offsets SET next = 12")

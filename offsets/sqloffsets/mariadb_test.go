@@ -3,58 +3,21 @@
 package sqloffsets
 
 import (
-	"cmp"
-	"context"
-	"database/sql"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	_ "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 )
 
-// startMariaDB starts a server that listens only on a Unix socket in a temporary directory.
-func startMariaDB(t *testing.T) *sql.DB {
-	t.Helper()
-	daemon := cmp.Or(findProgram("mariadbd"), findProgram("/usr/sbin/mariadbd"))
-	if daemon == "" {
-		t.Skip("MariaDB is not installed")
-	}
-	dir, err := os.MkdirTemp("", "maria") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	runCommand(t, dir, "mkdir", "samsa") // in MariaDB, creating a directory creates a database
-	socket := filepath.Join(dir, "socket")
-	server := serverCommand(t, dir, daemon, "--no-defaults", "--datadir="+dir, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
-		"--skip-grant-tables", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=0", "--innodb-log-file-size=8M")
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
-	db, err := sql.Open("mysql", "root@unix("+socket+")/samsa")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for db.PingContext(ctx) != nil {
-		require.NoError(t, ctx.Err(), "the server does not respond")
-		time.Sleep(20 * time.Millisecond)
-	}
-	return db
-}
-
 func TestCompetingConsumersProcessExactlyOnceOnMariaDB(t *testing.T) {
-	testCompetingConsumers(t, startMariaDB(t), "bigint PRIMARY KEY AUTO_INCREMENT")
+	testCompetingConsumers(t, sqltest.MariaDB(t).DB, "bigint PRIMARY KEY AUTO_INCREMENT")
 }
 
 func TestGroupNamesAreComparedExactlyOnMariaDB(t *testing.T) {
-	ctx, db := t.Context(), startMariaDB(t)
+	ctx, db := t.Context(), sqltest.MariaDB(t).DB
 	execute := func(statement string) {
 		_, err := db.ExecContext(ctx, statement)
 		require.NoError(t, err)

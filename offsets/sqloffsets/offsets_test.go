@@ -6,25 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 )
-
-func openSQLite(t *testing.T) *sql.DB {
-	t.Helper()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	return db
-}
 
 // startBrokerWithRecords starts a broker whose single-partition topic "rides" holds the given
 // number of records, and returns its client.
@@ -75,7 +66,7 @@ func consumeRecords(t *testing.T, client *samsa.Client, offsets *Offsets, n int)
 }
 
 func TestCompetingConsumersProcessExactlyOnceOnSQLite(t *testing.T) {
-	testCompetingConsumers(t, openSQLite(t), "integer PRIMARY KEY AUTOINCREMENT")
+	testCompetingConsumers(t, sqltest.SQLite(t).DB, "integer PRIMARY KEY AUTOINCREMENT")
 }
 
 // testCompetingConsumers runs three consumers that each believe they own the same partition and are
@@ -160,7 +151,7 @@ func processFromStoredOffset(ctx context.Context, offsets *Offsets, recs []samsa
 }
 
 func TestConsumerResumesAtStoredOffset(t *testing.T) {
-	db, client := openSQLite(t), startBrokerWithRecords(t, 10)
+	db, client := sqltest.SQLite(t).DB, startBrokerWithRecords(t, 10)
 	require.NoError(t, New(db, "billing").CreateTable(t.Context()))
 	var got []samsa.Offset
 	failed := errors.New("no such driver")
@@ -190,7 +181,7 @@ func TestConsumerResumesAtStoredOffset(t *testing.T) {
 }
 
 func TestOffsetsRejectMisuseAndRewoundOffset(t *testing.T) {
-	ctx, db, client := t.Context(), openSQLite(t), startBrokerWithRecords(t, 5)
+	ctx, db, client := t.Context(), sqltest.SQLite(t).DB, startBrokerWithRecords(t, 5)
 	offsets := New(db, "billing")
 	process := func(*sql.Tx) error { return errors.New("must not be called") }
 
@@ -216,7 +207,7 @@ func TestOffsetsRejectMisuseAndRewoundOffset(t *testing.T) {
 }
 
 func TestRecreatedTopicGetsNewOffsets(t *testing.T) {
-	ctx, db, client := t.Context(), openSQLite(t), startBrokerWithRecords(t, 5)
+	ctx, db, client := t.Context(), sqltest.SQLite(t).DB, startBrokerWithRecords(t, 5)
 	offsets := New(db, "billing")
 	require.NoError(t, offsets.CreateTable(ctx))
 	old := consumeRecords(t, client, offsets, 5)

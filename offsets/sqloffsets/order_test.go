@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 )
 
 var errCardDeclined = errors.New("card declined")
@@ -20,7 +21,7 @@ func failingTx(*sql.Tx) error    { return errCardDeclined }
 // setUpFourUnprocessedRecords returns an Offsets and four records that have been received but not
 // processed.
 func setUpFourUnprocessedRecords(t *testing.T) (*Offsets, *samsa.Client, []samsa.Record) {
-	offsets, client := New(openSQLite(t), "billing"), startBrokerWithRecords(t, 4)
+	offsets, client := New(sqltest.SQLite(t).DB, "billing"), startBrokerWithRecords(t, 4)
 	require.NoError(t, offsets.CreateTable(t.Context()))
 	return offsets, client, consumeRecords(t, client, offsets, 4)
 }

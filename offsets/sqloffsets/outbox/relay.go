@@ -1,0 +1,239 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+const (
+	// Limits of one transaction, and so of the relay's memory. Its last row may exceed the bytes.
+	maxBatchRows  = 1000
+	maxBatchBytes = 4 << 20
+
+	minPollInterval = time.Millisecond
+
+	// takeoverTimeout limits the wait for the cluster before a relay gives up its lease.
+	takeoverTimeout = 30 * time.Second
+)
+
+// Relay publishes the outbox's records until ctx is done, and then returns nil. Run it in any number of
+// processes: one is active, and the others stand by. Relay logs and retries all failures of the
+// database and the cluster. It returns an error only if Config.Client is nil or has been closed.
+//
+// A row that cannot be published stays in the table, and holds back the later rows of its key, or of its
+// topic if that is missing or not writable. Relay logs an ERROR with the row's ID, goes on with the
+// other rows, and tries again every 30 s. Remove the cause, or delete the row.
+//
+// Relay creates the topic "<Name>.outbox-receipts". If the client may not, create it in advance, compacted
+// and with one partition. The transactional ID begins with "<Name>.outbox-".
+func (o *Outbox) Relay(ctx context.Context) error {
+	if o.cfg.Client == nil {
+		return errors.New("outbox: Relay needs Config.Client")
+	}
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(cluster.Of(o.cfg.Client).Router.Context(), cancel)()
+	r := &relay{Outbox: o, lease: newLease(o), limit: maxBatchRows}
+	for {
+		err := r.runTerm(running)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case running.Err() != nil || errors.Is(err, samsa.ErrClosed):
+			return fmt.Errorf("outbox: relay: %w", samsa.ErrClosed)
+		case errors.Is(err, errLeaseLost):
+			o.cfg.Logger.Info("outbox relay stands by")
+		default:
+			o.cfg.Logger.Warn("outbox relay failed; retrying", "err", err)
+		}
+		// The pause is long enough for a standby to take over, which may have better connections.
+		r.backoff = min(max(2*r.backoff, 3*o.cfg.Lease/renewalsPerLease/2), 2*o.cfg.Lease)
+		sleep(running, r.backoff)
+	}
+}
+
+// A relay is one call of [Outbox.Relay].
+type relay struct {
+	*Outbox
+	lease   *lease
+	held    holds
+	limit   int           // rows in the next transaction; shrinks after a failure
+	backoff time.Duration // zero after a success
+
+	// Set for each term.
+	instance   string
+	transactor *samsa.Transactor
+}
+
+// runTerm waits for the lease, and publishes until something fails. It leaves every doubt, such as the
+// outcome of a commit, to the next term's takeover.
+func (r *relay) runTerm(ctx context.Context) (err error) {
+	if r.instance, err = r.lease.acquire(ctx); err != nil {
+		return fmt.Errorf("table samsa_outbox_relay, which CreateTables creates: %w", err)
+	}
+	defer r.lease.release(ctx)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	renewing.Go(func() { cancel(r.lease.keep(ctx)) })
+
+	if r.transactor, err = r.newTransactor(); err != nil {
+		return err
+	}
+	defer func() { _ = r.transactor.Close() }()
+	if err = r.takeOver(ctx); err == nil {
+		err = r.poll(ctx)
+	}
+	cancel(err)
+	return context.Cause(ctx)
+}
+
+func (r *relay) newTransactor() (*samsa.Transactor, error) {
+	return r.cfg.Client.NewTransactor(samsa.TransactorConfig{
+		ID: r.cfg.Name + ".outbox-" + r.instance, Client: fmt.Sprintf("outbox relay on %.200s", r.lease.holder), Producer: r.cfg.Producer,
+	})
+}
+
+// takeOver fences the previous relay, and deletes the rows that it has published but not deleted. Only
+// its last transaction can have such rows, because a relay deletes them before it begins another.
+func (r *relay) takeOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
+	defer cancel()
+	if err := r.ensureReceiptTopic(ctx); err != nil {
+		return err
+	}
+	if err := r.transactor.Init(ctx); err != nil {
+		return err
+	}
+	published, err := r.latestReceipt(ctx, r.instance)
+	if err != nil {
+		return fmt.Errorf("read topic %q: %w", r.receiptTopic(), err)
+	}
+	n, err := r.deleteRows(ctx, published)
+	if err != nil {
+		return fmt.Errorf("delete published rows: %w", err)
+	}
+	r.cfg.Logger.Info("outbox relay is active", "recovered_rows", n)
+	return nil
+}
+
+// poll publishes rows until that fails. The pause between queries doubles while they find nothing. So a
+// transaction that has called Add waits for at most about as long as it took to commit.
+func (r *relay) poll(ctx context.Context) error {
+	for pause := minPollInterval; ; {
+		if r.held.expired() {
+			r.held, r.limit = holds{}, 1 // the oldest row is likely to fail again
+		}
+		began := time.Now()
+		rows, err := r.selectRows(ctx, r.limit, &r.held)
+		if err != nil {
+			return fmt.Errorf("read table samsa_outbox: %w", err)
+		}
+		if len(rows) > 0 {
+			if err := r.publish(ctx, rows); err != nil {
+				return err
+			}
+			pause = minPollInterval
+			continue
+		}
+		r.backoff = 0
+		// A query that skips many held rows is slow, and must not keep the database busy.
+		if !sleep(ctx, max(minPollInterval, time.Since(began))) {
+			return ctx.Err()
+		}
+		select {
+		case <-r.added:
+			pause = minPollInterval
+		case <-time.After(pause - minPollInterval):
+			pause = min(2*pause, r.cfg.PollInterval)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// publish publishes rows with their receipt, and deletes them. If the cluster refuses one, publish
+// holds it, or narrows the next batch to find it.
+func (r *relay) publish(ctx context.Context, rows []row) error {
+	r.limit = min(2*r.limit, maxBatchRows)
+	if n := len(rows); n < r.limit/2 && sizeOf(rows) >= maxBatchBytes { // the database has sent more rows in vain
+		r.limit = 2 * n
+	}
+	rows, recs := r.prepare(ctx, rows)
+	if len(rows) == 0 {
+		return nil
+	}
+	ids := make([]rowID, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].rowID
+	}
+	recs = append(recs, samsa.Record{Topic: r.receiptTopic(), Key: []byte(r.instance), Value: encodeReceipt(ids)})
+	if err := r.transactor.Do(ctx, func(tx *samsa.Tx) error { return tx.Send(recs...) }); err != nil {
+		return r.handleFailure(rows, err)
+	}
+	if _, err := r.deleteRows(ctx, ids); err != nil {
+		return fmt.Errorf("delete published rows: %w", err)
+	}
+	r.backoff = 0
+	return nil
+}
+
+func sizeOf(rows []row) (bytes int) {
+	for i := range rows {
+		bytes += len(rows[i].data)
+	}
+	return bytes
+}
+
+// prepare returns the rows that may be published, and their records. It holds the others.
+func (r *relay) prepare(ctx context.Context, rows []row) (ready []row, recs []samsa.Record) {
+	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
+	defer cancel()
+	for i := range rows {
+		if r.held.covers(&rows[i]) {
+			continue
+		}
+		rec, err := rows[i].record()
+		if err == nil {
+			err = r.validate(ctx, &rec)
+		}
+		if err != nil {
+			r.hold(&rows[i], err)
+			continue
+		}
+		ready, recs = append(ready, rows[i]), append(recs, rec)
+	}
+	return ready, recs
+}
+
+// handleFailure returns nil if a row is to blame for a failed transaction.
+func (r *relay) handleFailure(rows []row, err error) error {
+	r.limit = max(len(rows)/2, 1) // also helps if a slow link makes transactions time out
+	refusal, ok := errors.AsType[*produce.Error](err)
+	if !ok || errors.Is(err, samsa.ErrFenced) {
+		return err
+	}
+	first := slices.IndexFunc(rows, func(row row) bool { return row.topic == refusal.Topic })
+	switch {
+	case first < 0: // the receipt has failed
+		return err
+	case matchesAny(err, topicErrors), matchesAny(err, recordErrors) && len(rows) == 1:
+		r.hold(&rows[first], err)
+	case !matchesAny(err, recordErrors):
+		return err
+	}
+	return nil
+}
+
+func (r *relay) hold(row *row, cause error) {
+	scope := r.held.add(row, !matchesAny(cause, recordErrors))
+	r.cfg.Logger.Error("outbox row cannot be published", "id", row.id, "topic", row.topic, "holds_back", scope, "err", cause)
+}

@@ -1,0 +1,151 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"hash/fnv"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/log"
+)
+
+// Limits of one INSERT statement. A larger row gets its own.
+const (
+	maxInsertRows  = 100
+	maxInsertBytes = 1 << 20
+)
+
+// noTime is the stored timestamp of a record whose Time is zero.
+const noTime = math.MinInt64
+
+// A rowID identifies a row for all time.
+type rowID struct{ id, nonce int64 }
+
+// A row is a row of the table samsa_outbox. The record is one value, because not every driver keeps nil
+// and empty values apart.
+type row struct {
+	rowID
+	topic     string
+	partition int64
+	keyHash   int64 // of the topic and the key; random without a key, which implies no order
+	data      []byte
+}
+
+// checkEncodable returns an error if a record would not be read back from its row as it is.
+func checkEncodable(rec *samsa.Record) error {
+	switch {
+	case len(rec.Headers) > log.MaxHeaders:
+		return fmt.Errorf("%w: %d headers; the limit is %d", samsa.ErrTooLarge, len(rec.Headers), log.MaxHeaders)
+	case rec.Time.Year() < 0 || rec.Time.Year() > 9999:
+		return fmt.Errorf("%w: it is in the year %d", samsa.ErrInvalidTimestamp, rec.Time.Year())
+	}
+	return nil
+}
+
+func newRow(rec *samsa.Record) row {
+	r := row{rowID: rowID{nonce: rand.Int64()}, topic: rec.Topic, partition: int64(rec.Partition)}
+	if r.keyHash = r.nonce; rec.Key != nil {
+		h := fnv.New64a()
+		_, _ = h.Write(append([]byte(rec.Topic+"/"), rec.Key...))
+		r.keyHash = int64(h.Sum64() >> 1)
+	}
+	timestamp := int64(noTime)
+	if !rec.Time.IsZero() {
+		timestamp = rec.Time.UnixMilli()
+	}
+	var b log.Builder
+	b.Append(timestamp, rec.Key, rec.Value, rec.Headers)
+	r.data = b.Build()
+	return r
+}
+
+// record decodes the row. The error matches [samsa.ErrCorrupt].
+func (r *row) record() (samsa.Record, error) {
+	var stored log.Record
+	batch, _, err := log.SplitBatch(r.data)
+	if err == nil {
+		err = batch.Check()
+	}
+	if err != nil {
+		return samsa.Record{}, fmt.Errorf("%w: column record: %w", samsa.ErrCorrupt, err)
+	}
+	if reader := batch.Reader(); batch.Count() != 1 || !reader.Next(&stored) {
+		return samsa.Record{}, fmt.Errorf("%w: column record does not hold one record", samsa.ErrCorrupt)
+	}
+	rec := samsa.Record{Topic: r.topic, Partition: samsa.PartitionID(r.partition), Key: stored.Key, Value: stored.Value, Headers: stored.Headers}
+	if stored.Timestamp != noTime {
+		rec.Time = time.UnixMilli(stored.Timestamp)
+	}
+	return rec, nil
+}
+
+// insertRows inserts rows, which get ascending IDs.
+func (o *Outbox) insertRows(ctx context.Context, tx *sql.Tx, rows []row) error {
+	d, err := o.detectDialect(ctx, tx)
+	for now := time.Now().UnixMilli(); err == nil && len(rows) > 0; {
+		var args []any
+		n, bytes := 0, 0
+		for _, r := range rows[:min(len(rows), maxInsertRows)] {
+			if bytes += len(r.data); bytes > maxInsertBytes && n > 0 {
+				break
+			}
+			args = append(args, o.cfg.Name, r.nonce, now, r.topic, r.partition, r.keyHash, r.data)
+			n++
+		}
+		values := strings.Repeat(", (?, ?, ?, ?, ?, ?, ?)", n)[1:]
+		_, err = tx.ExecContext(ctx, d.rewrite("INSERT INTO samsa_outbox (outbox, nonce, added_ms, topic, part, key_hash, record) VALUES"+values), args...)
+		rows = rows[n:]
+	}
+	return err
+}
+
+// selectRows returns the oldest rows that are not held: at most limit, and no more after maxBatchBytes.
+// They must come from one query. Its snapshot then has every row that had committed when one of them
+// was added, and that row has a lower ID.
+func (o *Outbox) selectRows(ctx context.Context, limit int, held *holds) ([]row, error) {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil {
+		return nil, err
+	}
+	condition, args := held.condition()
+	query := fmt.Sprintf("SELECT id, nonce, topic, part, key_hash, record FROM samsa_outbox WHERE outbox = ?%s ORDER BY id LIMIT %d", condition, limit)
+	result, err := o.db.QueryContext(ctx, d.rewrite(query), append([]any{o.cfg.Name}, args...)...)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = result.Close() }()
+	var rows []row
+	for bytes := 0; bytes < maxBatchBytes && result.Next(); {
+		var r row
+		if err := result.Scan(&r.id, &r.nonce, &r.topic, &r.partition, &r.keyHash, &r.data); err != nil {
+			return nil, err
+		}
+		rows, bytes = append(rows, r), bytes+len(r.data)
+	}
+	return rows, result.Err()
+}
+
+// deleteRows deletes published rows, and returns how many there still were. Any relay may do so at any
+// time, even a fenced one.
+func (o *Outbox) deleteRows(ctx context.Context, published []rowID) (int64, error) {
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil || len(published) == 0 {
+		return 0, err
+	}
+	var ids, nonces []byte
+	for _, r := range published {
+		ids, nonces = strconv.AppendInt(append(ids, ','), r.id, 10), strconv.AppendInt(append(nonces, ','), r.nonce, 10)
+	}
+	if d.numbered {
+		return o.exec(ctx, d.deleteRows, fmt.Sprintf("{%s}", ids[1:]), fmt.Sprintf("{%s}", nonces[1:]))
+	}
+	return o.exec(ctx, fmt.Sprintf(d.deleteRows, ids[1:], nonces[1:]))
+}

@@ -1,0 +1,155 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// statementTimeout limits each statement of a relay, which would otherwise hang on a dead connection.
+const statementTimeout = 30 * time.Second
+
+// A dialect holds the SQL that differs between databases.
+type dialect struct {
+	id, name, bytes string // column types
+	numbered        bool   // placeholders are $1, $2 instead of ?
+
+	// deleteRows deletes by a list of IDs and a list of nonces. If the dialect is numbered, these are
+	// arguments, so that the statement does not evict the application's from the driver's cache.
+	deleteRows string
+}
+
+var (
+	postgres = dialect{
+		id: "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", name: "varchar(249)", bytes: "bytea",
+		numbered: true, deleteRows: "DELETE FROM samsa_outbox WHERE id = ANY (?::text::bigint[]) AND nonce = ANY (?::text::bigint[])",
+	}
+	mysql = dialect{
+		id: "bigint AUTO_INCREMENT PRIMARY KEY", name: "varbinary(249)", bytes: "longblob",
+		// A scan of a small table would wait for the rows of open transactions.
+		deleteRows: "DELETE samsa_outbox FROM samsa_outbox FORCE INDEX (PRIMARY) WHERE id IN (%s) AND nonce IN (%s)",
+	}
+	sqlite = dialect{
+		id: "integer PRIMARY KEY", name: "varchar(249)", bytes: "blob",
+		deleteRows: "DELETE FROM samsa_outbox WHERE id IN (%s) AND nonce IN (%s)",
+	}
+)
+
+func (d *dialect) schema() []string {
+	types := strings.NewReplacer("{id}", d.id, "{name}", d.name, "{bytes}", d.bytes)
+	return []string{types.Replace(`CREATE TABLE IF NOT EXISTS samsa_outbox (
+	id       {id},
+	outbox   {name} NOT NULL,
+	nonce    bigint NOT NULL, -- tells the row from another that has had its id
+	added_ms bigint NOT NULL,
+	topic    {name} NOT NULL,
+	part     integer NOT NULL, -- for the Manual partitioner
+	key_hash bigint NOT NULL,
+	record   {bytes} NOT NULL, -- a record batch with one record
+	UNIQUE (outbox, id)
+)`), types.Replace(`CREATE TABLE IF NOT EXISTS samsa_outbox_relay (
+	outbox   {name} PRIMARY KEY,
+	instance varchar(32) NOT NULL, -- tells the outbox from those of other databases
+	holder   varchar(300) NOT NULL, -- the active relay; empty if there is none
+	renewals bigint NOT NULL
+)`)}
+}
+
+// rewrite converts the placeholders of a statement, which are question marks.
+func (d *dialect) rewrite(statement string) string {
+	if !d.numbered {
+		return statement
+	}
+	var b strings.Builder
+	for i, part := range strings.Split(statement, "?") {
+		if i > 0 {
+			b.WriteString("$" + strconv.Itoa(i))
+		}
+		b.WriteString(part)
+	}
+	return b.String()
+}
+
+// A querier is a *sql.DB or a *sql.Tx.
+type querier interface {
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+// detectDialect may run in the application's transaction. The first query fails only on SQLite,
+// where an error does not end a transaction.
+func (o *Outbox) detectDialect(ctx context.Context, q querier) (*dialect, error) {
+	if d := o.dialect.Load(); d != nil {
+		return d, nil
+	}
+	var version string
+	d := &mysql
+	switch err := q.QueryRowContext(ctx, "SELECT version()").Scan(&version); {
+	case strings.HasPrefix(version, "PostgreSQL"):
+		d = &postgres
+	case err == nil && (version == "" || version[0] < '0' || version[0] > '9'):
+		return nil, fmt.Errorf("the database is %q, and not PostgreSQL, MySQL, MariaDB or SQLite", version)
+	case err == nil:
+	case q.QueryRowContext(ctx, "SELECT sqlite_version()").Scan(&version) == nil:
+		d = &sqlite
+	default:
+		return nil, fmt.Errorf("identify the database: %w", err)
+	}
+	o.dialect.Store(d)
+	return d, nil
+}
+
+// Schema returns the statements of [Outbox.CreateTables] for the outbox's database, so that you can add
+// them to your migrations.
+func (o *Outbox) Schema(ctx context.Context) (string, error) {
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil {
+		return "", fmt.Errorf("outbox: %w", err)
+	}
+	return strings.Join(d.schema(), ";\n") + ";\n", nil
+}
+
+// CreateTables creates the tables samsa_outbox and samsa_outbox_relay if they do not exist. Several
+// processes may call it concurrently.
+func (o *Outbox) CreateTables(ctx context.Context) error {
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil {
+		return fmt.Errorf("outbox: %w", err)
+	}
+	for _, statement := range d.schema() {
+		if _, err = o.db.ExecContext(ctx, statement); err != nil { // PostgreSQL fails if another process wins the race
+			_, err = o.db.ExecContext(ctx, statement)
+		}
+		if err != nil {
+			return fmt.Errorf("outbox: create tables: %w", err)
+		}
+	}
+	return nil
+}
+
+// exec runs a statement, and returns the number of rows that it has changed.
+func (o *Outbox) exec(ctx context.Context, statement string, args ...any) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil {
+		return 0, err
+	}
+	result, err := o.db.ExecContext(ctx, d.rewrite(statement), args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+func (o *Outbox) queryRow(ctx context.Context, query string, args []any, into ...any) error {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	d, err := o.detectDialect(ctx, o.db)
+	if err != nil {
+		return err
+	}
+	return o.db.QueryRowContext(ctx, d.rewrite(query), args...).Scan(into...)
+}
