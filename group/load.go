@@ -46,7 +46,7 @@ func (c *Coordinator) finishLoading() {
 		c.needsRebalance = true
 	}
 	c.restoreClassicGroup()
-	c.restartTransactionTimers()
+	c.resumeTransactions()
 	c.expireCommits() // before a joining member can keep expired commits alive
 }
 

@@ -235,6 +235,10 @@ func (rec transactionRecord) encode(group string) (key, value []byte) {
 	w.Int64(rec.serial)
 	w.Bool(rec.open)
 	txn.EncodeCommits(w, rec.commits)
+	if rec.sequence != 0 {
+		w.String(rec.member)
+		w.Int64(rec.sequence)
+	}
 	return key, w.Bytes()
 }
 
@@ -252,6 +256,9 @@ func decodeTransactionRecord(key, value []byte) (string, Record, error) {
 		return "", nil, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, recordKindTransaction, v, recordValueVersion)
 	}
 	rec.serial, rec.open, rec.commits = r.Int64(), r.Bool(), txn.ReadCommits(r)
+	if r.Left() > 0 {
+		rec.member, rec.sequence = r.String(maxDecodedNameBytes), r.Int64()
+	}
 	if err := r.Done(); err != nil {
 		return "", nil, fmt.Errorf("%w: kind %d: %w", ErrRecord, recordKindTransaction, err)
 	}

@@ -22,6 +22,11 @@ type transactionRecord struct {
 	serial   int64
 	open     bool
 	commits  []offsets.PartitionCommit // pending; nil unless open
+
+	// The sender of the producer's latest commit, and its sequence number, if that is not 0. They let
+	// the next coordinator refuse the member's earlier ordinary commits too.
+	member   string
+	sequence int64
 }
 
 func (transactionRecord) record() {}
@@ -81,8 +86,20 @@ func (c *Coordinator) handleTransactionalCommit(serial int64, r *txn.CommitReque
 		merged[p.ID] = p
 	}
 	commits := slices.SortedFunc(maps.Values(merged), func(a, b offsets.PartitionCommit) int { return offsets.CompareID(a.ID, b.ID) })
-	c.writeRecord(transactionRecord{producer: r.Producer.ID, serial: serial, open: true, commits: commits})
+	rec := transactionRecord{producer: r.Producer.ID, serial: serial, open: true, commits: commits}
+	if r.Sequence != 0 {
+		rec.member, rec.sequence = r.Member, r.Sequence
+	}
+	c.writeRecord(rec)
+	c.fenceEarlierCommits(&rec)
 	return partition.OK
+}
+
+// fenceEarlierCommits refuses the ordinary commits that a member has sent before a transactional one.
+func (c *Coordinator) fenceEarlierCommits(rec *transactionRecord) {
+	if m := c.members[rec.member]; m != nil {
+		m.commitSequence = max(m.commitSequence, rec.sequence)
+	}
 }
 
 // validateTransactionalCommitter fences a member that has lost its partitions (KIP-447). Unlike an
@@ -119,10 +136,13 @@ func (c *Coordinator) handleTransactionMarker(m log.Marker) {
 		return
 	}
 	var commits []offsets.PartitionCommit
-	if t := c.transactions[m.ProducerID]; t != nil && t.serial == m.Serial && m.Commit {
-		commits = t.commits
+	rec := transactionRecord{producer: m.ProducerID, serial: m.Serial}
+	if t := c.transactions[m.ProducerID]; t != nil {
+		if rec.member, rec.sequence = t.member, t.sequence; t.serial == m.Serial && m.Commit {
+			commits = t.commits
+		}
 	}
-	c.writeRecord(transactionRecord{producer: m.ProducerID, serial: m.Serial})
+	c.writeRecord(rec)
 	for _, p := range commits {
 		c.writeCommit(p)
 	}
@@ -184,11 +204,12 @@ func (c *Coordinator) scheduleTransaction(t *groupTransaction) {
 	c.nextTransactionDue = earlierDeadline(c.nextTransactionDue, t.due)
 }
 
-// restartTransactionTimers is called after loading, when the time is known.
-func (c *Coordinator) restartTransactionTimers() {
+// resumeTransactions is called after loading, when the time and the members are known.
+func (c *Coordinator) resumeTransactions() {
 	c.nextTransactionDue = time.Time{}
 	for _, t := range c.transactions {
 		c.scheduleTransaction(t)
+		c.fenceEarlierCommits(&t.transactionRecord)
 	}
 }
 

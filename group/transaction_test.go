@@ -85,6 +85,25 @@ func TestLateCommitsAndMarkersChangeNothing(t *testing.T) {
 	require.Empty(t, s.coordinator.transactions)
 }
 
+func TestLateOrdinaryCommitCannotUndoATransaction(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.join("x", "a")
+	ordinary := func(sequence int64) string {
+		s.lastToken++
+		s.step(Commit{Token: s.lastToken, Request: offsets.CommitRequest{
+			Member: "x", MemberEpoch: 1, Sequence: sequence, Partitions: []offsets.PartitionCommit{{ID: parsePartitionIDs("a0")[0]}},
+		}})
+		return s.response(s.lastToken)
+	}
+	s.commitPending(1, 1, txn.CommitRequest{Member: "x", MemberEpoch: 1, Sequence: 2}, "a0")
+	require.Equal(t, formatCode(partition.TimedOut), ordinary(1))
+	s.mark(1, 1, true)
+	s.reloadCoordinator()
+	require.Equal(t, formatCode(partition.TimedOut), ordinary(1))
+	require.Equal(t, []log.Offset{101}, s.committedOffsets())
+	require.Equal(t, "ok", ordinary(3))
+}
+
 func TestOnePendingCommitPerPartition(t *testing.T) {
 	s := newCoordinatorDriver(t)
 	s.commitPending(1, 1, fromNonMember, "a0 a1")
@@ -163,7 +182,7 @@ func TestTransactionRecordMatchesGoldenBytes(t *testing.T) {
 	gotKey, value := EncodeRecord("g", open)
 	require.Equal(t, unhex(t, key), gotKey)
 	require.Equal(t, unhex(t, "0001 0000000000000002 01 01 01000000000000000000000000000000 00000003 0000000000000004 00000005 01 6d"), value)
-	for _, rec := range []transactionRecord{open, {producer: 9, serial: 2}, {producer: 9, gone: true}} {
+	for _, rec := range []transactionRecord{open, {producer: 9, serial: 2, member: "m", sequence: 3}, {producer: 9, gone: true}} {
 		group, got, err := DecodeRecord(EncodeRecord("g", rec))
 		require.NoError(t, err)
 		require.Equal(t, "g", group)

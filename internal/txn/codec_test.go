@@ -57,7 +57,7 @@ func FuzzMessages(f *testing.F) {
 		newCodecCase(f, ListResponse{3, []Info{{"n", id, "c", 4, 5, Decided, 6, Identity{7, 8}, Committed, 9, 10, both}}}, DecodeListResponse),
 		newCodecCase(f, ListResponse{0, make([]Info, 100)}, DecodeListResponse),
 		newCodecCase(f, MarkRequest{right, 3, log.Marker{ProducerID: 4, ProducerEpoch: 5, Serial: 6, Commit: true}}, DecodeMarkRequest),
-		newCodecCase(f, CommitRequest{"n", id, true, "g", "m", "i", 3, true, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
+		newCodecCase(f, CommitRequest{"n", id, true, "g", "m", "i", 3, 6, true, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
 		newCodecCase(f, HoldRequest{3, 4, 5, true}, DecodeHoldRequest),
 		newCodecCase(f, HoldResponse{3, 4, true, false}, DecodeHoldResponse),
 	}

@@ -170,6 +170,9 @@ type (
 		Member      string
 		Instance    string
 		MemberEpoch offsets.MemberEpoch // or the generation of a classic client
+		// Sequence continues the member's offsets.CommitRequest.Sequence, so that a late ordinary commit
+		// cannot undo this one. It is 0 for a sender without one.
+		Sequence int64
 		// Kafka applies Kafka's rules: a member with the current epoch may commit any partition, and
 		// so may a sender without a member ID and epoch.
 		Kafka      bool

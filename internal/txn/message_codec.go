@@ -301,6 +301,7 @@ func (m *CommitRequest) Encode(w *wire.Writer) {
 	w.String(m.Member)
 	w.String(m.Instance)
 	w.Int32(int32(m.MemberEpoch))
+	w.Int64(m.Sequence)
 	w.Bool(m.Kafka)
 	EncodeCommits(w, m.Partitions)
 }
@@ -311,7 +312,7 @@ func DecodeCommitRequest(b []byte) (CommitRequest, error) {
 	m := CommitRequest{
 		Name: r.String(maxNameBytes), Producer: readIdentity(r), Add: r.Bool(),
 		Group: r.String(maxNameBytes), Member: r.String(maxNameBytes), Instance: r.String(maxNameBytes),
-		MemberEpoch: offsets.MemberEpoch(r.Int32()), Kafka: r.Bool(), Partitions: ReadCommits(r),
+		MemberEpoch: offsets.MemberEpoch(r.Int32()), Sequence: r.Int64(), Kafka: r.Bool(), Partitions: ReadCommits(r),
 	}
 	return m, r.Rest(nil)
 }
