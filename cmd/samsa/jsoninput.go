@@ -92,20 +92,25 @@ func (in *jsonLineDecoder) decode(line []byte, rec *jsonRecord) error {
 // decodeTransaction decodes the field Transaction of the output of dump. It returns false for an
 // application's own field of that name.
 func (in *jsonLineDecoder) decodeTransaction(value []byte, rec *jsonRecord) bool {
-	var t jsonTransaction
-	if json.Unmarshal(value, &t) != nil || t.ProducerID == 0 {
+	var t struct {
+		ProducerID json.Number // other tools rewrite such a large number as a float or a string
+		Outcome    string
+		Marker     bool
+	}
+	if json.Unmarshal(value, &t) != nil || t.ProducerID == "" {
 		return false
 	}
-	switch t.Outcome {
+	outcome := strings.ToLower(strings.TrimSpace(t.Outcome))
+	switch outcome {
 	case outcomeCommitted:
 	case outcomeAborted:
 		in.warn("the records of aborted transactions are not sent")
 	case outcomeUndecided:
-		in.warn("the transaction of producer %d has no marker in the dump, so it may have been aborted; its records are sent", t.ProducerID)
+		in.warn("the transaction of producer %s has no marker in the dump, so it may have been aborted; its records are sent", t.ProducerID)
 	default:
 		return false
 	}
-	rec.Transaction = &t
+	rec.Transaction = &jsonTransaction{Outcome: outcome, Marker: t.Marker}
 	return true
 }
 

@@ -90,6 +90,9 @@ $`, s.mustRun("dump", input))
 		_, v := startVirtualCluster(t, 1)
 		v.mustRun("topic create orders")
 		v.withInput(dumped).requireExit(0, "line 5: the transaction of producer 7 has no marker in the dump", "produce orders -json")
+		for _, id := range []string{`7.2e18`, `"7"`} {
+			v.withInput(`{"Value":"x","Transaction":{"ProducerID":`+id+`,"Outcome":"Aborted"}}`).requireExit(0, "are not sent", "produce orders -json")
+		}
 		v.withInput(`{"Value":"d","Transaction":{"Outcome":"aborted"}}`).requireExit(0, `unknown field "Transaction"`, "produce orders -json")
 		require.Equal(t, "b\nc\nd\n", v.mustRun("consume orders -raw -last 9"))
 	})
