@@ -16,7 +16,7 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 	s := n.newActiveFetch(replica.Serving{Budget: int(req.MaxBytes), Least: int(req.MinBytes)}, len(req.Partitions))
 	defer n.releaseActiveFetch(s)
 	for i := range req.Partitions {
-		s.Parts[i] = n.validateRead(ctx, &req.Partitions[i], req.Uncommitted)
+		n.validateRead(ctx, &req.Partitions[i], req.Uncommitted, &s.Parts[i])
 	}
 	data := s.readOrWait(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond, nil)
 	resp := partition.ReadResponse{Partitions: make([]partition.ReadAnswer, len(s.Parts))}
@@ -40,26 +40,26 @@ func (n *Node) HandleRead(ctx context.Context, req partition.ReadRequest) (parti
 // the keys that compaction may have seen during the read of p. Compaction stays below both, but
 // before this leader epoch the high watermark may have been as high as the epoch's start.
 func addCompactionBounds(a *partition.ReadAnswer, p *local.Part, hasBatches bool) {
-	removed, now := p.Copy.Log.RemovedBelow(), p.Copy.View(p.Role)
-	if p.Copy.Role() != p.Role || now.High < p.Role.Begin {
+	removed, high, stable := p.Copy.Log.RemovedBelow(), p.Copy.HighWatermark(), p.Copy.StableOffset()
+	if p.Copy.Role() != p.Role || high < p.Role.Begin {
 		return
 	}
 	a.Removed, a.RemovedKnown = removed, true
 	if hasBatches {
-		a.HighWatermark, a.Undecided = now.High, now.Undecided
+		a.HighWatermark, a.Undecided = high, max(high-stable, 0)
 	}
 }
 
 // validateRead checks whether this broker can serve a read of the partition at the requested
-// offset.
-func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, uncommitted bool) local.Part {
+// offset. It stores the result in part, which must be zero.
+func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, uncommitted bool, part *local.Part) {
 	r, role, code := n.servingReplica(ctx, p.ID, p.Epoch)
 	if code != partition.OK {
-		return local.Part{Served: replica.RefuseRead(p, code)}
+		part.Served = replica.RefuseRead(p, code)
+		return
 	}
-	part := local.Part{Served: replica.ServeRead(p, r.View(role), role.Begin), Copy: &r.Copy, Role: role}
-	part.Uncommitted = uncommitted
-	return part
+	part.Served = replica.ServeRead(p, r.View(role), role.Begin)
+	part.Copy, part.Role, part.Uncommitted = &r.Copy, role, uncommitted
 }
 
 // HandleInfo returns the offsets of a partition that this broker leads. It reports any damage to

@@ -43,7 +43,8 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
 		k.Forget(p.ID)
-		part := n.validateRead(ctx, p, req.Uncommitted)
+		var part local.Part
+		n.validateRead(ctx, p, req.Uncommitted, &part)
 		if part.MustRespondNow() {
 			resp.Partitions = append(resp.Partitions, n.sessionPartitionResponse(p.ID, &part))
 			continue

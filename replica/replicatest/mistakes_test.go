@@ -126,7 +126,7 @@ var injectedBugs = []injectedBug{
 		"Reply{r.respond, resp}", "Reply{p.controller.pendingRequests[0].respond, resp}"}}},
 	// A delayed request does not notice that the leader's role has ended.
 	{name: "request outlives its role", edits: []sourceEdit{
-		{"replica/local/role.go", "Leads: c.Role() == in,", "Leads: true,"},
+		{"replica/local/role.go", ":= c.Role() == in,", ":= true,"},
 		{"replica/local/fetch_response.go", "return p.Copy.Role() == p.Role", "return true"},
 	}},
 	// A broker uses a broker epoch below the one that its registration returned.
