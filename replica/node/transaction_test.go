@@ -236,17 +236,19 @@ func TestMarkerIsAcknowledgedOnlyOnceCommitted(t *testing.T) {
 	runTransactionTest(t, 2, partition.TopicConfig{MinISR: 2}, func(t *testing.T, x transactionTest) {
 		x.mustSend(transactionalBatch(7, 1, 0))
 		n, commit := x.leader(), log.Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 1, Commit: true}
-		follower := 3 - n.self
-		require.NoError(t, x.stopBroker(follower))
+		ctx, resumeFollower := context.WithCancel(t.Context())
+		defer resumeFollower()
+		go x.node(3 - n.self).replica(x.id).runExclusively(func(time.Time) { <-ctx.Done() })
+		synctest.Wait()
 		for range 2 { // the repetition appends nothing, but must wait too
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			require.NotEqual(t, partition.OK, n.WriteMarker(ctx, x.id, log.NoEpoch, commit))
+			require.Equal(t, partition.TimedOut, n.WriteMarker(ctx, x.id, log.NoEpoch, commit))
 			cancel()
 		}
 		require.Empty(t, x.readAll(false))
 
-		x.startBroker(follower)
-		x.waitFor("the marker", func() bool { return n.WriteMarker(t.Context(), x.id, log.NoEpoch, commit) == partition.OK })
+		resumeFollower()
+		x.mark(commit)
 		x.mustSend(transactionalBatch(8, 0, 0))
 		x.mark(log.Marker{ProducerID: 7, ProducerEpoch: 0, Serial: 2})
 		require.EqualValues(t, 3, x.info(partition.InfoRequest{}).End, "one marker, and none for the old epoch")
