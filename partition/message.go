@@ -130,8 +130,7 @@ type (
 
 		// Next is the first offset at or after the request's From that has a visible or undecided
 		// record, or HighWatermark if there is none. The search is bounded, so Next may be too low, but
-		// never too high. NextKnown is false without FindNext, from Kafka, and from a broker of an
-		// earlier release.
+		// never too high. NextKnown is false without FindNext, and from a broker of an earlier release.
 		Next      log.Offset
 		NextKnown bool
 

@@ -67,8 +67,17 @@ func testEveryMethod(ctx context.Context, t *testing.T, c *samsa.Client) {
 	producer, err := c.NewProducer(samsa.ProducerConfig{})
 	require.NoError(t, err)
 	unsupported("Producer.SendIf", errorOf(producer.SendIf(ctx, end, []samsa.Record{{}})))
+	transactor, err := c.NewTransactor(samsa.TransactorConfig{ID: name})
+	works("Client.NewTransactor", err)
+	require.ErrorIs(t, transactor.Do(ctx, func(tx *samsa.Tx) error {
+		require.NoError(t, errors.Join(tx.Send(samsa.Record{Topic: name}), tx.Flush()))
+		works("Client.Transactions", errorOf(c.Transactions(ctx)))
+		works("Client.AbortTransaction", c.AbortTransaction(ctx, name))
+		return nil
+	}), samsa.ErrAborted)
 	works("Partition.OffsetAt", errorOf(part.OffsetAt(ctx, time.Now())))
 	works("Partition.Range", firstError(part.Range(ctx, 0, -1)))
+	works("Partition.ReadUncommitted", firstError(part.ReadUncommitted().Range(ctx, 0, -1)))
 	works("Partition.Records", firstError(part.Records(ctx, 0)))
 	works("Partition.DeleteBefore", errorOf(part.DeleteBefore(ctx, 1)))
 	works("Partition.AwaitReassigned", part.AwaitReassigned(ctx))

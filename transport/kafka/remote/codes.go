@@ -38,6 +38,14 @@ var samsaCodeByKafkaError = map[*kerr.Error]partition.Code{
 	kerr.InvalidProducerEpoch:       partition.StaleProducer,
 	kerr.ProducerFenced:             partition.StaleProducer,
 
+	kerr.ConcurrentTransactions:             partition.TransactionCompleting,
+	kerr.InvalidTxnState:                    partition.InvalidTransactionState,
+	kerr.TransactionAbortable:               partition.InvalidTransactionState,
+	kerr.InvalidProducerIDMapping:           partition.UnknownTransaction,
+	kerr.TransactionalIDNotFound:            partition.UnknownTransaction,
+	kerr.InvalidTransactionTimeout:          partition.InvalidTransactionTimeout,
+	kerr.TransactionalIDAuthorizationFailed: partition.Denied,
+
 	kerr.CoordinatorLoadInProgress: partition.CoordinatorLoading,
 	kerr.CoordinatorNotAvailable:   partition.NotCoordinator,
 	kerr.NotCoordinator:            partition.NotCoordinator,

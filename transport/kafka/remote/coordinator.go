@@ -16,20 +16,30 @@ import (
 // far longer than the interval between heartbeats.
 const groupIdleTimeout = 10 * time.Minute
 
-// groupState caches what Kafka has reported about one group. It is guarded by clusterConn.mu.
-type groupState struct {
+// A coordinatorKey names a group or a transactional ID.
+type coordinatorKey struct {
+	name string
+	kind int8 // the key type of FindCoordinator
+}
+
+func groupKey(name string) coordinatorKey       { return coordinatorKey{name, 0} }
+func transactionKey(name string) coordinatorKey { return coordinatorKey{name, 1} }
+
+// coordinatorState caches what Kafka has reported about one group or transactional ID. It is guarded
+// by clusterConn.mu.
+type coordinatorState struct {
 	coordinator             int32 // node ID; -1 if unknown
 	sessionTimeout          time.Duration
 	sessionTimeoutFetchedAt time.Time
 	lastUsed                time.Time
 }
 
-// groupStateFor returns the state of a group, creating it if necessary. The caller must hold l.mu.
-func (l *clusterConn) groupStateFor(name string) *groupState {
-	g := l.groups[name]
+// coordinatorStateFor returns the state of key, creating it if necessary. The caller must hold l.mu.
+func (l *clusterConn) coordinatorStateFor(key coordinatorKey) *coordinatorState {
+	g := l.coordinators[key]
 	if g == nil {
-		g = &groupState{coordinator: -1}
-		l.groups[name] = g
+		g = &coordinatorState{coordinator: -1}
+		l.coordinators[key] = g
 	}
 	g.lastUsed = time.Now()
 	return g
@@ -40,23 +50,23 @@ func (l *clusterConn) groupStateFor(name string) *groupState {
 func (l *clusterConn) evictIdleGroups(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.groups, func(_ string, g *groupState) bool { return now.Sub(g.lastUsed) >= groupIdleTimeout })
+	maps.DeleteFunc(l.coordinators, func(_ coordinatorKey, g *coordinatorState) bool { return now.Sub(g.lastUsed) >= groupIdleTimeout })
 	maps.DeleteFunc(l.members, func(_ string, m *memberState) bool { return now.Sub(m.lastUsed) >= groupIdleTimeout })
 }
 
-// sendToCoordinator sends a request to a group's coordinator, once. errorCode extracts the
-// response's group-level error.
+// sendToCoordinator sends a request to the coordinator of key, once. errorCode extracts the error
+// that applies to the whole response.
 //
 // Heartbeats and commits cannot use franz-go's routing. It keeps sending heartbeats to a coordinator
 // that has moved or died. It also retries commits, so that the rejection of a retry would hide an
 // earlier attempt that took effect.
-func sendToCoordinator[R kmsg.Response](ctx context.Context, l *clusterConn, groupName string, req kmsg.Request, errorCode func(R) int16) (resp R, err error) {
+func sendToCoordinator[R kmsg.Response](ctx context.Context, l *clusterConn, key coordinatorKey, req kmsg.Request, errorCode func(R) int16) (resp R, err error) {
 	l.mu.Lock()
-	g := l.groupStateFor(groupName)
+	g := l.coordinatorStateFor(key)
 	coordinator := g.coordinator
 	l.mu.Unlock()
 	if coordinator < 0 {
-		if coordinator, err = l.findCoordinator(ctx, groupName); err != nil {
+		if coordinator, err = l.findCoordinator(ctx, key); err != nil {
 			return resp, err
 		}
 	}
@@ -70,11 +80,11 @@ func sendToCoordinator[R kmsg.Response](ctx context.Context, l *clusterConn, gro
 	return resp, err
 }
 
-// findCoordinator returns the node ID of a group's coordinator. If Kafka responds with an error, the
+// findCoordinator returns the node ID of the coordinator of key. If Kafka responds with an error, the
 // result wraps that *kerr.Error.
-func (l *clusterConn) findCoordinator(ctx context.Context, groupName string) (int32, error) {
+func (l *clusterConn) findCoordinator(ctx context.Context, key coordinatorKey) (int32, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.CoordinatorKeys = []string{groupName}
+	req.CoordinatorType, req.CoordinatorKeys = key.kind, []string{key.name}
 	resp, err := req.RequestWith(ctx, l.client)
 	if err == nil && len(resp.Coordinators) != 1 {
 		err = errMismatchedResponse
@@ -83,7 +93,7 @@ func (l *clusterConn) findCoordinator(ctx context.Context, groupName string) (in
 		err = kerr.ErrorForCode(resp.Coordinators[0].ErrorCode)
 	}
 	if err != nil {
-		return -1, fmt.Errorf("%w: find the coordinator of group %q: %w", transport.ErrRefused, groupName, err)
+		return -1, fmt.Errorf("%w: find the coordinator of %q: %w", transport.ErrRefused, key.name, err)
 	}
 	return resp.Coordinators[0].NodeID, nil
 }

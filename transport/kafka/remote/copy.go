@@ -160,6 +160,11 @@ func (m *migration) checkSourceUnchanged(ctx context.Context, copies []*topicCop
 		if err != nil {
 			return m.inTopic(t.name, err)
 		}
+		for _, g := range t.groups {
+			if err := g.checkNoPendingOffsets(ctx, m.from, t.source); err != nil {
+				return m.inTopic(t.name, fmt.Errorf("group %q: %w", g.name, err))
+			}
+		}
 		if !slices.EqualFunc(now, t.groups, (*groupCopy).equal) {
 			return m.inTopic(t.name, errors.New("the offsets of a group changed during the copy; stop all groups, and call Copy again"))
 		}

@@ -121,6 +121,29 @@ func (g *groupCopy) readPositions(ctx context.Context, t partition.Topic, info g
 	return found, nil
 }
 
+// checkNoPendingOffsets returns an error if a transaction may still commit the group's offsets in a
+// topic. It can do so after its member has left.
+func (g *groupCopy) checkNoPendingOffsets(ctx context.Context, r *cluster.Router, t partition.Topic) error {
+	req := offsets.FetchRequest{Group: g.name, MemberEpoch: offsets.NoMember}
+	for i := range t.Partitions {
+		req.Partitions = append(req.Partitions, partition.ID{Topic: t.ID, Partition: partition.PartitionID(i)})
+	}
+	for {
+		_, changed := r.View.Changed()
+		switch resp, err := r.FetchOffsets(ctx, req); {
+		case len(resp.Pending) > 0:
+			return errors.New("an unfinished transaction may commit its offsets; wait until that has ended, and call Copy again")
+		case err == nil && (resp.Code == partition.OK || resp.Code == partition.UnknownGroup):
+			return nil
+		case err == nil && !resp.Code.Retriable():
+			return resp.Code
+		}
+		if err := r.Pause(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
 // storedOffsets returns the group's external offsets in a topic by partition, with -1 for none.
 func (g *groupCopy) storedOffsets(ctx context.Context, t partition.Topic) ([]log.Offset, error) {
 	keys := make([]samsa.StoredPartition, len(t.Partitions))

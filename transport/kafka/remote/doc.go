@@ -5,7 +5,7 @@
 //		Transport: &remote.Kafka{AcceptWeaker: true},
 //	})
 //
-// Topics, producers, consumers, groups, commits and errors work as they do with Samsa brokers.
+// Topics, producers, consumers, groups, commits, transactions and errors work as with Samsa brokers.
 // Kafka 4.0 or later is required, because consumer groups use the KIP-848 protocol.
 // [Copy] moves topics and their groups to Kafka. To move them to Samsa with their offsets unchanged,
 // pass such a client to backup.Once, or use the command samsa-kafka, and restore with backup.NoGap.
@@ -36,8 +36,6 @@
 //     [samsa.ErrInvalidTimestamp].
 //   - If SegmentAge or a later field of TopicConfig is zero, Kafka's default applies.
 //     Set MaxCompactionLag if overwritten values must be removed within a certain time.
-//   - Consumers use read-committed isolation. Records of aborted transactions are never delivered,
-//     and records of open transactions are delivered only after the commit.
 //   - A producer sends the batches of a partition one at a time, because Kafka does not always detect
 //     reordered ones. Over a slow link, raise ProducerConfig.BatchBytes or use more partitions.
 //   - Kafka forgets a producer whose records are timestamped more than producer.id.expiration.ms
@@ -49,4 +47,26 @@
 //   - If topic names differ only in case, the client sees only the one that sorts first.
 //   - Reassignments, elections, resizes, changes of voters or brokers, and BrokerStatus are not
 //     translated. They fail at once with an error that matches [samsa.ErrUnsupported].
+//
+// # Transactions
+//
+// A [samsa.Transactor] needs Kafka's feature transaction.version at level 2, as in clusters that were
+// created with Kafka 4.0 or later. Otherwise it fails with [samsa.ErrUnsupported].
+//
+//   - As with Samsa brokers, Do waits for up to a second until a committed transaction is visible in
+//     all partitions. If that takes longer, the commit is final all the same, and
+//     [samsa.Partition.Range] waits for it.
+//   - Kafka looks for expired transactions every 10 s by default, so one may outlive its Timeout by
+//     that long, and still commit. Timeout may not exceed transaction.max.timeout.ms.
+//   - Kafka remembers only the latest verdict of an ID. If the response to a commit is lost and another
+//     process takes over the ID, the error matches both [samsa.ErrOutcomeUnknown] and [samsa.ErrFenced].
+//   - With TransactorConfig.ID, Kafka 4.0.0 fences the owner of a transaction that has timed out
+//     (KAFKA-19367). So does any release if the first request of a new owner arrives after its retry.
+//   - Any rebalance may abort a transaction that commits offsets, even if its member keeps them all.
+//   - Without TransactorConfig.ID, the client needs the Write permission for the transactional IDs with
+//     the prefix "__random-". Kafka keeps each for transactional.id.expiration.ms, 7 days by default.
+//   - [samsa.TransactionInfo] lacks Client and Groups. [samsa.Client.AbortTransaction] needs the Write
+//     permission for the transactional ID.
+//   - A group's lag counts trailing markers and aborted records if the client may not read the topic,
+//     or if there are more than 10,000 of them.
 package remote

@@ -57,7 +57,7 @@ func TestApplicationSurvivesBrokerKillsOnKafka(t *testing.T) {
 	h.awaitProgress(ctx)
 	coordinatorOf := func(group string) func() int32 {
 		return func() int32 {
-			node, err := k.sharedConn.findCoordinator(ctx, group)
+			node, err := k.sharedConn.findCoordinator(ctx, groupKey(group))
 			require.NoError(t, err)
 			return node
 		}

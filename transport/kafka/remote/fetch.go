@@ -20,8 +20,15 @@ const (
 	readCommitted   = 1
 )
 
+func isolationLevel(uncommitted bool) int8 {
+	if uncommitted {
+		return readUncommitted
+	}
+	return readCommitted
+}
+
 // fetchRecords fetches records up to the last stable offset, that is, up to the first open
-// transaction.
+// transaction. With r.Uncommitted it fetches all batches up to the high watermark.
 func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r partition.ReadRequest) (partition.ReadResponse, [][]byte, error) {
 	none := partition.ReadResponse{}
 	if err := l.checkBroker(to); err != nil {
@@ -29,7 +36,7 @@ func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r par
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = r.MaxWaitMs, max(r.MinBytes, 1), r.MaxBytes
-	req.SessionEpoch, req.IsolationLevel = -1, readCommitted // no fetch session
+	req.SessionEpoch, req.IsolationLevel = -1, isolationLevel(r.Uncommitted) // no fetch session
 	topics := make(map[partition.UUID]int)
 	indexes := make(map[partition.ID]int)
 	for i, p := range r.Partitions {
@@ -74,26 +81,34 @@ func (l *clusterConn) fetchRecords(ctx context.Context, to transport.Addr, r par
 			if result.Partitions[i], err = l.convertFetchPartition(ctx, r.Partitions[i], p); err != nil {
 				return none, nil, err
 			}
-			data[i] = filterFetchedBatches(p.RecordBatches, p.AbortedTransactions)
+			if r.Uncommitted {
+				data[i] = wholeBatches(p.RecordBatches)
+			} else {
+				data[i] = filterFetchedBatches(p.RecordBatches, p.AbortedTransactions)
+			}
 		}
 	}
 	return result, data, nil
 }
 
-// convertFetchPartition converts the status of one partition in a fetch response. The last stable
-// offset serves as the high watermark.
+// convertFetchPartition converts the status of one partition in a fetch response.
 func (l *clusterConn) convertFetchPartition(ctx context.Context, r partition.ReadPartition, p *kmsg.FetchResponseTopicPartition) (partition.ReadAnswer, error) {
 	result := partition.ReadAnswer{
 		Code: toSamsaErrorCode(p.ErrorCode), Epoch: r.Epoch,
-		HighWatermark: log.Offset(p.LastStableOffset), Start: log.Offset(p.LogStartOffset),
+		HighWatermark: log.Offset(p.HighWatermark), Start: log.Offset(p.LogStartOffset),
+	}
+	if p.LastStableOffset >= 0 {
+		result.HighWatermark = max(result.HighWatermark, log.Offset(p.LastStableOffset))
+		result.Undecided = result.HighWatermark - log.Offset(p.LastStableOffset)
 	}
 	l.refreshMetadataIfStale(result.Code)
 	var err error
 	if result.Code == partition.OutOfRange { // this error does not include the valid range
-		var c partition.Code
-		result.Start, result.HighWatermark, c, err = l.offsetRange(ctx, r.ID)
-		if isErrorExcept(c) {
-			result.Code = c
+		var valid partition.InfoResponse
+		valid, err = l.offsetRange(ctx, r.ID)
+		result.Start, result.HighWatermark, result.Undecided = valid.Start, valid.HighWatermark, valid.Undecided
+		if isErrorExcept(valid.Code) {
+			result.Code = valid.Code
 		}
 	}
 	return result, err

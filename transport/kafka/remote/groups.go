@@ -36,10 +36,10 @@ func (l *clusterConn) serveGroupRequest(ctx context.Context, f transport.Frame) 
 }
 
 // serveAtCoordinator is like decodeAndServeRequest, but responds with denied if the client may not
-// even look up the group's coordinator. As a transport error, that would be retried forever.
+// even look up the coordinator. As a transport error, that would be retried forever.
 func serveAtCoordinator[Q, A any](ctx context.Context, f transport.Frame, m *protocol.Method[Q, A], handle func(context.Context, Q) (A, error), denied A) (transport.Frame, error) {
 	resp, err := decodeAndServeRequest(ctx, f, m, handle)
-	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+	if errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		return m.ResponseFrame(denied, nil), nil
 	}
 	return resp, err
@@ -122,7 +122,7 @@ func (l *clusterConn) commitOffsets(ctx context.Context, r offsets.CommitRequest
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, q)
 		indexes[p.ID] = i
 	}
-	resp, err := sendToCoordinator(ctx, l, r.Group, req, firstCommitError)
+	resp, err := sendToCoordinator(ctx, l, groupKey(r.Group), req, firstCommitError)
 	if err != nil {
 		return offsets.CommitResponse{}, err
 	}
@@ -215,7 +215,23 @@ func (l *clusterConn) deleteOffsets(ctx context.Context, r offsets.CommitRequest
 }
 
 // fetchOffsets returns a group's committed offsets for r.Partitions, or all of them if that is nil.
+// A member must wait while a transaction may replace one of them. Anyone else gets the present
+// offsets, because a busy group nearly always has such a transaction.
 func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) (offsets.FetchResponse, error) {
+	stable, err := l.sendOffsetFetch(ctx, r, true)
+	if err != nil || len(stable.Pending) == 0 {
+		return stable, err
+	}
+	if r.Member != "" {
+		return offsets.FetchResponse{Code: partition.CoordinatorLoading}, nil
+	}
+	present, err := l.sendOffsetFetch(ctx, r, false)
+	present.Pending = stable.Pending
+	return present, err
+}
+
+// sendOffsetFetch sends one OffsetFetch request. With requireStable, pending partitions have no offset.
+func (l *clusterConn) sendOffsetFetch(ctx context.Context, r offsets.FetchRequest, requireStable bool) (offsets.FetchResponse, error) {
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = r.Group
 	if r.Partitions != nil {
@@ -227,7 +243,7 @@ func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) 
 		g.Topics = append(g.Topics, t)
 	}
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable = true // never return offsets that an open transaction may replace
+	req.RequireStable = requireStable
 	req.Groups = append(req.Groups, g)
 	resp, err := req.RequestWith(ctx, l.client)
 	if err != nil {
@@ -240,14 +256,16 @@ func (l *clusterConn) fetchOffsets(ctx context.Context, r offsets.FetchRequest) 
 	found := make(map[partition.ID]offsets.Commit)
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {
-			if c := toSamsaErrorCode(p.ErrorCode); c != partition.OK {
+			id := partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}
+			if p.ErrorCode == kerr.UnstableOffsetCommit.Code {
+				result.Pending = append(result.Pending, id)
+			} else if c := toSamsaErrorCode(p.ErrorCode); c != partition.OK {
 				result.Code = c
 			}
 			if len(stringOrEmpty(p.Metadata)) > offsets.MaxMetadata { // the client could not decode the response, and would retry for ever
 				result.Code = partition.BatchTooLarge
 			}
 			if p.Offset >= 0 {
-				id := partition.ID{Topic: l.resolveTopicID(t.TopicID, t.Topic), Partition: partition.PartitionID(p.Partition)}
 				found[id] = offsets.Commit{Offset: log.Offset(p.Offset), Epoch: log.Epoch(p.LeaderEpoch), Metadata: stringOrEmpty(p.Metadata)}
 			}
 		}

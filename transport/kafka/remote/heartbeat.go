@@ -80,7 +80,7 @@ func (l *clusterConn) forwardHeartbeat(ctx context.Context, r group.HeartbeatReq
 			m.rebalanceTimeoutMs = defaultRebalanceTimeoutMs
 		}
 	}
-	resp, err := sendToCoordinator(ctx, l, r.Group, m.buildHeartbeatRequest(r), func(resp *kmsg.ConsumerGroupHeartbeatResponse) int16 { return resp.ErrorCode })
+	resp, err := sendToCoordinator(ctx, l, groupKey(r.Group), m.buildHeartbeatRequest(r), func(resp *kmsg.ConsumerGroupHeartbeatResponse) int16 { return resp.ErrorCode })
 	if r.Epoch < group.Join {
 		l.mu.Lock()
 		delete(l.members, r.Group+"\x00"+r.Member)
@@ -215,7 +215,7 @@ func partitionsByTopic(ids []partition.ID) map[partition.UUID][]int32 {
 // partitions that Kafka had already reassigned.
 func (l *clusterConn) sessionTimeout(ctx context.Context, groupName string) (time.Duration, error) {
 	l.mu.Lock()
-	g := l.groupStateFor(groupName)
+	g := l.coordinatorStateFor(groupKey(groupName))
 	cached := *g
 	l.mu.Unlock()
 	if time.Since(cached.sessionTimeoutFetchedAt) < sessionTimeoutCacheTTL {

@@ -103,9 +103,9 @@ func (it *importTest) restore() *samsa.Client {
 
 func (it *importTest) bounds(client *samsa.Client, topic string) (all [][2]samsa.Offset) {
 	for _, p := range client.Topic(topic).Partitions() {
-		start, end, err := p.Bounds(it.ctx)
+		info, err := p.Info(it.ctx)
 		require.NoError(it, err)
-		all = append(all, [2]samsa.Offset{start, end.Offset})
+		all = append(all, [2]samsa.Offset{info.Start, info.Stable})
 	}
 	return all
 }

@@ -170,8 +170,8 @@ func (it *importTest) testTransactions() {
 	}
 	awaitEnd := func(want samsa.Offset) { // markers are written after the transaction has ended
 		it.await(func() bool {
-			_, end, err := it.source.Topic("transactions").Partition(0).Bounds(it.ctx)
-			return err == nil && end.Offset == want
+			info, err := it.source.Topic("transactions").Partition(0).Info(it.ctx)
+			return err == nil && info.Stable == want
 		})
 	}
 	begin(first, "aborted")

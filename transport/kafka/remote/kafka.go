@@ -166,6 +166,9 @@ func (l *clusterConn) dispatchRequest(ctx context.Context, to transport.Addr, f 
 	if slices.Contains(groupRequestKinds, f.Kind) {
 		return l.serveGroupRequest(ctx, f)
 	}
+	if slices.Contains(transactionRequestKinds, f.Kind) {
+		return l.serveTransactionRequest(ctx, f)
+	}
 	return l.serveAdminRequest(ctx, f)
 }
 

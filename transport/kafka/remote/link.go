@@ -25,16 +25,16 @@ type clusterConn struct {
 	stopEviction  context.CancelFunc
 	eviction      sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	members map[string]*memberState
-	groups  map[string]*groupState // by name
+	mu           sync.Mutex // guards the fields below
+	members      map[string]*memberState
+	coordinators map[coordinatorKey]*coordinatorState
 }
 
 // evictionInterval is the time between two scans for unused connections and state.
 const evictionInterval = time.Minute
 
 func newClusterConn(options []kgo.Opt, xxhash64 []string) (*clusterConn, error) {
-	l := &clusterConn{members: make(map[string]*memberState), groups: make(map[string]*groupState)}
+	l := &clusterConn{members: make(map[string]*memberState), coordinators: make(map[coordinatorKey]*coordinatorState)}
 	var err error
 	l.client, err = kgo.NewClient(append(slices.Clone(options), kgo.WithHooks(&l.connectErrors))...) // connects on the first request
 	if err != nil {

@@ -266,6 +266,17 @@ func (mc *metadataCache) partitionState(id partition.ID) partition.State {
 	return partition.State{}
 }
 
+// brokerAddr returns the address of a broker in the latest image, or "".
+func (mc *metadataCache) brokerAddr(id partition.BrokerID) transport.Addr {
+	image, _ := mc.currentImage()
+	for _, b := range image.Brokers {
+		if b.ID == id {
+			return transport.Addr(b.Addr)
+		}
+	}
+	return ""
+}
+
 // topicByID looks up a topic in the latest image.
 func (mc *metadataCache) topicByID(id partition.UUID) (partition.Topic, bool) {
 	image, _ := mc.currentImage()

@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -54,53 +53,34 @@ func (l *clusterConn) listOffset(ctx context.Context, id partition.ID, timestamp
 	return log.Offset(got.Offset), c, nil
 }
 
-// offsetRange returns the start offset and the last stable offset of a partition.
-func (l *clusterConn) offsetRange(ctx context.Context, id partition.ID) (start, end log.Offset, c partition.Code, err error) {
-	start, c, err = l.listOffset(ctx, id, earliestTimestamp, readCommitted)
-	if err == nil && c == partition.OK {
-		end, c, err = l.listOffset(ctx, id, latestTimestamp, readCommitted)
+// offsetRange returns the fields Code, Start, HighWatermark and Undecided of a partition.
+func (l *clusterConn) offsetRange(ctx context.Context, id partition.ID) (r partition.InfoResponse, err error) {
+	var stable log.Offset
+	r.Start, r.Code, err = l.listOffset(ctx, id, earliestTimestamp, readCommitted)
+	if err == nil && r.Code == partition.OK {
+		r.HighWatermark, r.Code, err = l.listOffset(ctx, id, latestTimestamp, readUncommitted)
 	}
-	return start, end, c, err
-}
-
-// partitionInfo describes a partition. It does not know the followers' positions, so it reports
-// in-sync followers at the high watermark and all others at -1.
-//
-// End equals HighWatermark, the last stable offset, unless r.Size asks for the slower response. Then
-// it includes the records that an open transaction hides.
-func (l *clusterConn) partitionInfo(ctx context.Context, r partition.InfoRequest) (partition.InfoResponse, error) {
-	s := l.metadata.partitionState(r.ID)
-	result := partition.InfoResponse{Epoch: s.Epoch, Leader: s.Leader}
-	var err error
-	if r.Size { // first, so that new records do not look like hidden ones
-		result.End, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp, readUncommitted)
+	if err == nil && r.Code == partition.OK { // last, so that new records do not look like undecided ones
+		stable, r.Code, err = l.listOffset(ctx, id, latestTimestamp, readCommitted)
 	}
-	if err == nil && result.Code == partition.OK {
-		result.Start, result.HighWatermark, result.Code, err = l.offsetRange(ctx, r.ID)
+	if err == nil && r.Code == partition.OK {
+		r.HighWatermark = max(r.HighWatermark, stable)
+		r.Undecided = r.HighWatermark - stable
 	}
-	result.End = max(result.End, result.HighWatermark)
-	for _, id := range slices.Sorted(slices.Values(s.Replicas)) {
-		if f := (partition.FollowerAnswer{ID: id, Held: -1}); id != s.Leader {
-			if slices.Contains(s.ISR, id) {
-				f.Held = result.HighWatermark
-			}
-			result.Followers = append(result.Followers, f)
-		}
-	}
-	return result, err
+	return r, err
 }
 
 // findOffsetByTimestamp returns the offset of the first record at or after r.Time, or the end
-// offset if there is none.
+// offset if there is none. Kafka also finds markers and aborted records, which a reader then skips.
 func (l *clusterConn) findOffsetByTimestamp(ctx context.Context, r partition.FindTimeRequest) (partition.FindTimeResponse, error) {
-	result := partition.FindTimeResponse{Epoch: l.metadata.partitionState(r.ID).Epoch}
+	result, isolation := partition.FindTimeResponse{Epoch: l.metadata.partitionState(r.ID).Epoch}, isolationLevel(r.Uncommitted)
 	var err error
 	// Negative timestamps have special meanings in Kafka, so times before 1970 are clamped.
-	if result.Offset, result.Code, err = l.listOffset(ctx, r.ID, max(r.Time, 0), readCommitted); err != nil || result.Code != partition.OK {
+	if result.Offset, result.Code, err = l.listOffset(ctx, r.ID, max(r.Time, 0), isolation); err != nil || result.Code != partition.OK {
 		return result, err
 	}
 	if result.Found = result.Offset >= 0; !result.Found {
-		result.Offset, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp, readCommitted)
+		result.Offset, result.Code, err = l.listOffset(ctx, r.ID, latestTimestamp, isolation)
 	}
 	return result, err
 }

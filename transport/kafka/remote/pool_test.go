@@ -99,7 +99,7 @@ func TestUnusedConnectionsAndStateAreEvicted(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 			}
-			return []int{len(l.pool.groups), len(l.sequencer.producers), len(l.groups), len(l.members)}
+			return []int{len(l.pool.groups), len(l.sequencer.producers), len(l.coordinators), len(l.members)}
 		}
 		sendValues(ctx, t, client, "busy", "a")
 		for _, cfg := range []samsa.ConsumerConfig{{Group: "accepted"}, {Group: "rejected", Assignor: "unknown"}} {

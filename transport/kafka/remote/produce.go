@@ -2,8 +2,11 @@ package remote
 
 import (
 	"context"
+	"encoding/binary"
+	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -17,7 +20,7 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	if err := l.checkBroker(to); err != nil {
 		return partition.ProduceResponse{}, err
 	}
-	if !isFromAppender(ctx) && !l.sequencer.admit(time.Now(), batch) {
+	if !isFromAppender(ctx) && !l.sequencer.admit(time.Now(), r.ID, batch) {
 		return partition.ProduceResponse{Code: partition.OutOfSequence, Epoch: r.Epoch}, nil // resent once it is the oldest
 	}
 	acks := kgo.AllISRAcks()
@@ -33,6 +36,9 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 		return partition.ProduceResponse{Code: partition.TimestampTooOld, Epoch: r.Epoch}, nil
 	}
 	p.Partition, p.Records = int32(r.ID.Partition), batch
+	if r.Transaction != "" {
+		req.TransactionID, p.Records = &r.Transaction, withKafkaProducerID(batch)
+	}
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	resp, err := l.pool.produce(ctx, to, acks, req)
@@ -47,7 +53,7 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 	l.refreshMetadataIfStale(result.Code)
 	switch result.Code {
 	case partition.OK:
-		l.sequencer.acknowledge(time.Now(), batch)
+		l.sequencer.acknowledge(time.Now(), r.ID, batch)
 		result.Start = log.Offset(max(got.LogStartOffset, 0))
 		// For a duplicate, Kafka reports the batch's own maximum timestamp even without LogAppendTime.
 		if topic, _ := l.metadata.topicByName(t.Topic); topic.Config.LogAppendTime || got.LogAppendTime != batch.MaxTimestamp() {
@@ -57,9 +63,23 @@ func (l *clusterConn) produce(ctx context.Context, to transport.Addr, r partitio
 		// Kafka also responds so if it loses the leadership while the appended batch waits for the
 		// followers. The next leader may have the batch.
 		result.Code = partition.Resigned
+	case partition.StaleProducer:
+		if r.Transaction != "" {
+			result.Code = l.explainStaleEpoch(ctx, r.Transaction, txn.Identity{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()})
+		}
 	default:
 	}
 	return result, nil
+}
+
+// withKafkaProducerID returns b, or a copy with producer ID 0 if b has the alias of that.
+func withKafkaProducerID(b log.Batch) log.Batch {
+	if b.ProducerID() != aliasOfProducerZero {
+		return b
+	}
+	b = slices.Clone(b)
+	binary.BigEndian.PutUint64(b[batchProducerAt:], 0)
+	return updateChecksum(b)
 }
 
 // refreshMetadataIfStale requests a refresh if c indicates stale metadata.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 )
 
 // producerIdleTimeout is the time after which the sequencer forgets a producer ID. A producer draws
@@ -19,10 +20,16 @@ const producerIdleTimeout = 15 * time.Minute
 // a producer ID that it does not know: a new one, or one that it has expired. It expires IDs by the
 // timestamps of their records, so that can happen to a busy producer of old records too.
 //
-// The zero value is ready to use. A producer ID belongs to one partition.
+// The zero value is ready to use.
 type sequencer struct {
 	mu        sync.Mutex
-	producers map[int64]producerState // by producer ID
+	producers map[producerKey]producerState
+}
+
+// A producerKey identifies a series of sequence numbers. A transaction has one for each partition.
+type producerKey struct {
+	partition partition.ID
+	id        int64
 }
 
 // producerState is the position after a producer's last acknowledged batch.
@@ -40,34 +47,36 @@ func isAhead(a, b int32) bool {
 
 // admit reports whether b may be sent: it is not idempotent, it starts an epoch, it is the next
 // batch, or it is a retry of an acknowledged one.
-func (s *sequencer) admit(now time.Time, b log.Batch) bool {
+func (s *sequencer) admit(now time.Time, id partition.ID, b log.Batch) bool {
 	if b.ProducerID() < 0 {
 		return true
 	}
+	key := producerKey{id, b.ProducerID()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p, known := s.producers[b.ProducerID()]
+	p, known := s.producers[key]
 	if !known || p.epoch != b.ProducerEpoch() {
 		return b.BaseSequence() == 0
 	}
 	p.lastUsed = now
-	s.producers[b.ProducerID()] = p
+	s.producers[key] = p
 	return !isAhead(b.BaseSequence(), p.nextSequence)
 }
 
 // acknowledge records that Kafka has stored b.
-func (s *sequencer) acknowledge(now time.Time, b log.Batch) {
+func (s *sequencer) acknowledge(now time.Time, id partition.ID, b log.Batch) {
 	if b.ProducerID() < 0 {
 		return
 	}
+	key := producerKey{id, b.ProducerID()}
 	next := producerState{b.ProducerEpoch(), (b.BaseSequence() + int32(b.Count())) & math.MaxInt32, now}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.producers == nil {
-		s.producers = make(map[int64]producerState)
+		s.producers = make(map[producerKey]producerState)
 	}
-	if p, known := s.producers[b.ProducerID()]; !known || next.epoch > p.epoch || next.epoch == p.epoch && isAhead(next.nextSequence, p.nextSequence) {
-		s.producers[b.ProducerID()] = next
+	if p, known := s.producers[key]; !known || next.epoch > p.epoch || next.epoch == p.epoch && isAhead(next.nextSequence, p.nextSequence) {
+		s.producers[key] = next
 	}
 }
 
@@ -76,5 +85,5 @@ func (s *sequencer) acknowledge(now time.Time, b log.Batch) {
 func (s *sequencer) evictIdle(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.producers, func(_ int64, p producerState) bool { return now.Sub(p.lastUsed) >= producerIdleTimeout })
+	maps.DeleteFunc(s.producers, func(_ producerKey, p producerState) bool { return now.Sub(p.lastUsed) >= producerIdleTimeout })
 }

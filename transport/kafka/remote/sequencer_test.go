@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,8 +41,8 @@ func TestSequencerAdmitsBatchOnlyAfterItsPredecessor(t *testing.T) {
 	} {
 		var s sequencer
 		for _, b := range tt.acknowledged {
-			s.acknowledge(time.Time{}, b)
+			s.acknowledge(time.Time{}, partition.ID{}, b)
 		}
-		require.Equal(t, tt.want, s.admit(time.Time{}, tt.next), tt.name)
+		require.Equal(t, tt.want, s.admit(time.Time{}, partition.ID{}, tt.next), tt.name)
 	}
 }

@@ -17,12 +17,26 @@ const (
 	batchAttrControl       = 0x20
 )
 
-// filterFetchedBatches prepares fetched batches for Samsa's consumers, which know nothing of
-// transactions. It replaces control batches and the batches of aborted transactions with empty
-// batches that cover the same offsets, so that a consumer advances past them. It also drops an
-// incomplete last batch, which occurs because Kafka truncates responses at a byte limit.
+// wholeBatches drops an incomplete last batch, which occurs because Kafka truncates responses at a
+// byte limit.
+func wholeBatches(data []byte) []byte {
+	for rest := data; len(rest) > 0; {
+		_, after, err := log.SplitBatch(rest)
+		if errors.Is(err, log.ErrShort) {
+			return slices.Clip(data[:len(data)-len(rest)])
+		} else if err != nil {
+			break // the consumer reports the corruption
+		}
+		rest = after
+	}
+	return data
+}
+
+// filterFetchedBatches does what a Samsa leader does before it responds. It replaces control batches
+// and the batches of aborted transactions with empty batches that cover the same offsets, so that a
+// consumer advances past them. It also drops an incomplete last batch.
 func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction) []byte {
-	aborted = slices.Clone(aborted)
+	data, aborted = wholeBatches(data), slices.Clone(aborted)
 	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
@@ -32,11 +46,8 @@ func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitio
 	rest := data
 	for len(rest) > 0 {
 		b, after, err := log.SplitBatch(rest)
-		if errors.Is(err, log.ErrShort) {
-			data = data[: len(data)-len(rest) : len(data)-len(rest)]
+		if err != nil {
 			break
-		} else if err != nil {
-			break // the consumer reports the corruption
 		}
 		for len(aborted) > 0 && log.Offset(aborted[0].FirstOffset) <= b.Last() {
 			aborting[aborted[0].ProducerID] = true
@@ -60,20 +71,23 @@ func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitio
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// Byte positions of fields in the batch header.
+const batchLengthAt, batchCRCAt, batchAttributesAt, batchTimesAt, batchProducerAt, batchCountAt = 8, 17, 21, 27, 43, 57
+
+func updateChecksum(b log.Batch) log.Batch {
+	binary.BigEndian.PutUint32(b[batchCRCAt:], crc32.Checksum(b[batchAttributesAt:], castagnoli))
+	return b
+}
+
 // emptyBatch returns a batch that covers the offsets of b but has no records, in the same form that
 // compaction produces.
 func emptyBatch(b log.Batch) log.Batch {
-	const (
-		// Byte positions of fields in the batch header.
-		length, crc, attributes, times, count = 8, 17, 21, 27, 57
-	)
 	e := slices.Clone(b[:log.BatchOverhead])
-	binary.BigEndian.PutUint32(e[length:], log.BatchOverhead-12)
-	binary.BigEndian.PutUint16(e[attributes:], 0)
-	for i := times; i < count; i++ {
+	binary.BigEndian.PutUint32(e[batchLengthAt:], log.BatchOverhead-12)
+	binary.BigEndian.PutUint16(e[batchAttributesAt:], 0)
+	for i := batchTimesAt; i < batchCountAt; i++ {
 		e[i] = 0xff // sets the timestamps, producer ID, epoch and sequence to -1
 	}
-	binary.BigEndian.PutUint32(e[count:], 0)
-	binary.BigEndian.PutUint32(e[crc:], crc32.Checksum(e[attributes:], castagnoli))
-	return e
+	binary.BigEndian.PutUint32(e[batchCountAt:], 0)
+	return updateChecksum(e)
 }
