@@ -27,6 +27,11 @@ type CompactConfig struct {
 	// Zero means 24 hours.
 	TombstoneAge time.Duration
 
+	// DropRedundantMarkers removes a commit marker at once if its producer's next marker is a commit
+	// too. A lagging replica then learns the verdict later, so an unclean election can lose more
+	// transactions.
+	DropRedundantMarkers bool
+
 	// MinDirty is the fraction of the compactable bytes that must be uncompacted for a pass to run.
 	// It is greater than 0 and at most 1.
 	//
@@ -127,6 +132,7 @@ type compactionPass struct {
 	now             int64
 	bounds          logBounds // as of the start of the pass
 	truncationCount int
+	redundant       redundantMarkers
 	result          Compaction
 }
 
@@ -151,7 +157,7 @@ func (p *compactionPass) run() error {
 	}
 	c := compactionParams{
 		keyOffsets: keys, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
-		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer, isAborted: p.isAborted,
+		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer, isAborted: p.isAborted, redundantMarkers: p.redundant,
 	}
 	total := compactionStats{nextDeleteHorizon: noDeleteHorizon}
 	for _, g := range policy.groupSegmentsForMerge(chosen, keys.endOffset) {
@@ -237,6 +243,9 @@ func (p *compactionPass) buildKeyOffsetMap(segments []*segment, chosen []compact
 		err := p.forEachBatch(s, func(b Batch) error {
 			if b.Next() <= keys.endOffset || full {
 				return nil
+			}
+			if p.cfg.DropRedundantMarkers {
+				p.redundant.add(b)
 			}
 			aborted, err := p.isAborted(b)
 			if aborted {

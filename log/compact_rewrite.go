@@ -46,6 +46,9 @@ type compactionParams struct {
 	// isAborted reports whether a transactional batch was aborted. Nil means that none was.
 	isAborted func(Batch) (bool, error)
 
+	// redundantMarkers are removed without a delete horizon.
+	redundantMarkers redundantMarkers
+
 	// maxDecompressedBytes is the maximum decompressed size of a batch's records. Rewriting never
 	// grows a batch beyond it.
 	maxDecompressedBytes int
@@ -156,8 +159,12 @@ func (r *batchCompactor) compactRecords(dst []byte, b Batch, records []byte) ([]
 
 // compactControlBatch treats a marker like a tombstone, and keeps any other control batch.
 func (r *batchCompactor) compactControlBatch(dst []byte, b Batch) ([]byte, error) {
-	if _, ok := b.Marker(); !ok || b.Count() != 1 {
+	m, ok := b.Marker()
+	if !ok || b.Count() != 1 {
 		return r.appendUnchanged(dst, b), nil
+	}
+	if r.redundantMarkers.contains(m, b.First()) {
+		return r.replaceWithGapFiller(dst, b), nil
 	}
 	if r.deleteHorizonPassed(b) && !r.mustKeepProducerHeader(b) {
 		r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, b.Next())

@@ -313,6 +313,21 @@ func TestCompactionKeepsLastMarkerAndRaisesRemovedBound(t *testing.T) {
 	require.EqualValues(t, 2, l.RemovedBelow())
 }
 
+func TestCompactionDropsOnlyRedundantMarkersAtOnce(t *testing.T) {
+	l := openLog(t, log.NewMemFS(), "d", log.Config{})
+	appendAll(t, l, commitMarker(1), commitMarker(2), commitMarker(1), abortMarker(1), abortMarker(1), commitMarker(1), commitMarker(1))
+	require.NoError(t, l.Roll())
+	appendAll(t, l, commitMarker(1))
+	_, err := l.Compact(context.Background(), time.Now(), log.CompactConfig{UpTo: l.End(), DropRedundantMarkers: true})
+	require.NoError(t, err)
+	var offsets []log.Offset
+	for _, r := range readRecords(t, l) {
+		offsets = append(offsets, r.Offset)
+	}
+	require.Equal(t, []log.Offset{1, 2, 3, 4, 6, 7}, offsets)
+	require.Zero(t, l.RemovedBelow())
+}
+
 func TestOldSnapshotDoesNotReopenTransactionWhoseMarkerExpired(t *testing.T) {
 	fsys, now := log.NewMemFS(), time.Now()
 	l := openLog(t, fsys, "d", log.Config{SegmentBytes: 1})

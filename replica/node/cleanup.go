@@ -205,6 +205,7 @@ func (j *logMaintainer) compactLog(r *Replica, force bool) {
 		return
 	}
 	cfg := r.PrepareCompaction(time.Now(), force)
+	cfg.DropRedundantMarkers = j.cfg.InMemory // a day's markers may not fit
 	cfg.UseReservedDiskSpace = j.cfg.InMemory
 	if !j.cfg.InMemory { // an in-memory broker has no disk to share, and producers may be waiting
 		cfg.Throttle = func(ctx context.Context, bytes int) error {

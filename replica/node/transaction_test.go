@@ -441,6 +441,16 @@ func TestFullMemoryKeepsUndecidedRecordsAndAcceptsMarker(t *testing.T) {
 	}, small)
 }
 
+func TestMarkersOfCompactedTopicDoNotFillMemory(t *testing.T) {
+	small := func(cfg *Config) { cfg.FS.(interface{ Limit(int64) }).Limit(256 << 10) }
+	runTransactionTest(t, 1, partition.TopicConfig{Compact: true}, func(_ *testing.T, x transactionTest) {
+		for i := range int32(2000) {
+			x.mustSend(transactionalBatch(7, 0, i))
+			x.mark(log.Marker{ProducerID: 7, Serial: int64(i) + 1, Commit: true})
+		}
+	}, small)
+}
+
 func TestConditionalAppendWaitsForOpenTransactions(t *testing.T) {
 	runTransactionTest(t, 1, partition.TopicConfig{}, func(t *testing.T, x transactionTest) {
 		sendIf := func(end log.Offset) partition.ProduceIfResponse {
