@@ -101,7 +101,7 @@ func (c *Replica) appendMarker(now time.Time, p *Producer) partition.Code {
 // coordinators (rule T9). It may be called from any goroutine.
 func (c *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
 	return slices.DeleteFunc(c.Log.OpenTransactions(), func(t log.ProducerTransaction) bool {
-		return now.Sub(t.Opened) < txn.OrphanCheckInterval
+		return now.Sub(t.Opened).Abs() < txn.OrphanCheckInterval // the clock may have been set back
 	})
 }
 

@@ -510,3 +510,12 @@ func TestLeaderAbortsOrphanedTransaction(t *testing.T) {
 		})
 	}
 }
+
+func TestTransactionIsOverdueAfterClockWasSetBack(t *testing.T) {
+	runTransactionTest(t, 1, partition.TopicConfig{}, func(t *testing.T, x transactionTest) {
+		x.mustSend(transactionalBatch(7, 0, 0))
+		r := x.leader().replica(x.id)
+		require.Empty(t, r.OverdueTransactions(time.Now()))
+		require.Len(t, r.OverdueTransactions(time.Now().Add(-24*time.Hour)), 1)
+	})
+}
