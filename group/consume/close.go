@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/group"
@@ -116,6 +117,9 @@ func (c *Consumer) awaitRecordLoopExit(ctx context.Context) {
 	}
 	c.mu.Lock()
 	c.closeAbandonedLoop = c.loopOrPollActive && c.appProcessingRecords
+	c.closeRewoundRecords = slices.ContainsFunc(c.partitionsInProcessing, func(p *partitionState) bool {
+		return p.progress.processed.offset < p.progress.delivered.offset
+	})
 	c.rewindUnprocessedRecords()
 	c.mu.Unlock()
 }

@@ -47,6 +47,7 @@ type Consumer struct {
 	loopOrPollDone         chan struct{}     // if not nil, closed when the running loop or Poll ends
 	appProcessingRecords   bool              // the application may be processing delivered records
 	closeAbandonedLoop     bool              // Close gave up waiting for the loop body
+	closeRewoundRecords    bool              // Close has undone the delivery of records that the application may still hold
 	partitionsInProcessing []*partitionState // partitions with delivered but unprocessed records
 	deliveryBlocked        bool              // a rebalance job has stopped delivery
 	pendingErr             error             // returned by the next request for records

@@ -66,6 +66,9 @@ func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
 	c := o.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.closeRewoundRecords { // their output would be committed without their offsets
+		return txn.CommitRequest{}, ErrClosed
+	}
 	if c.loopOrPollActive && !c.appProcessingRecords {
 		return txn.CommitRequest{}, errReadConcurrently
 	}
