@@ -198,7 +198,11 @@ func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 	if offset < 0 {
 		return &Error{tp, fmt.Errorf("%w: offset %d", partition.OutOfRange, offset)}
 	}
+	before := p.progress
 	p.resetPosition(offsetEpoch{offset, log.NoEpoch})
+	if before.hasUncommittedRecords() && before.rewindTarget.offset < offset { // a transaction may yet fail to commit their output
+		p.progress.rewindTarget = before.rewindTarget
+	}
 	p.hasUnprocessedRecords, p.seekCalled = false, true
 	signalNonBlocking(c.checkAllPartitions)
 	signalNonBlocking(c.wakeDelivery)

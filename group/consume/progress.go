@@ -25,7 +25,7 @@ type offsetProgress struct {
 	startOffset         log.Offset  // offset of the last reset
 	maxDeliveredOffset  log.Offset  // highest delivered position since the last reset
 	explicitlyProcessed offsetEpoch // highest position that the application has passed to Commit
-	rewindTarget        offsetEpoch // the last reset or a later commit, where a failed transaction starts again
+	rewindTarget        offsetEpoch // where a failed transaction starts again: the last commit or reset, but see Seek
 }
 
 // reset restarts at the given position and forgets unprocessed records. It keeps the committed
@@ -50,6 +50,7 @@ func (p *offsetProgress) hasUncommittedRecords() bool {
 // rewindTo undoes the delivery and the processing of the records from m on.
 func (p *offsetProgress) rewindTo(m offsetEpoch) {
 	p.delivered, p.processed, p.explicitlyProcessed, p.maxDeliveredOffset = m, m, unknownOffset, min(p.maxDeliveredOffset, m.offset)
+	p.startOffset = min(p.startOffset, m.offset)
 }
 
 // markDelivered records that the record at offset has been passed to the application.

@@ -3,6 +3,7 @@ package scenario
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -23,4 +24,33 @@ func TestClosingConsumerLetsNoOutputCommitWithoutItsOffsets(t *testing.T) {
 		require.ErrorIs(f.t, err, samsa.ErrClosed)
 		require.Empty(f.t, f.values("a"))
 	})
+}
+
+func TestSeekDoesNotHideUncommittedRecordsFromATransaction(t *testing.T) {
+	in := samsa.TopicPartition{Topic: "in"}
+	for _, to := range []samsa.Offset{1, 3} {
+		withTransactions(t, func(f *transactionFixture) {
+			c := f.consumer("1", "2", "3", "4")
+			tr := f.transactor(samsa.TransactorConfig{Consumer: c})
+			first, _ := f.poll(c), f.poll(c)
+			require.NoError(f.t, c.Seek(in, to))
+			require.Error(f.t, tr.Do(f.ctx, sendBoth(first, changeMind)))
+			require.Equal(f.t, first, f.poll(c), "its output was aborted")
+
+			require.NoError(f.t, c.Seek(in, to))
+			heal := f.lose(protocol.GroupHeartbeat.Kind, false)
+			time.Sleep(time.Minute)
+			heal()
+			require.ErrorIs(f.t, tr.Do(f.ctx, sendBoth(first)), samsa.ErrAborted, "the next owner reads it again")
+
+			require.Equal(f.t, first, f.poll(c))
+			require.NoError(f.t, c.Seek(in, to))
+			require.NoError(f.t, tr.Do(f.ctx, sendBoth(first)))
+			require.Equal(f.t, to, f.committed())
+
+			require.NoError(f.t, c.Seek(in, 2))
+			require.Error(f.t, tr.Do(f.ctx, sendBoth(f.poll(c), changeMind)))
+			require.Equal(f.t, "3", f.poll(c), "a seek between transactions stays in effect")
+		})
+	}
 }
