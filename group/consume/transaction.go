@@ -69,7 +69,7 @@ func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
 	if c.closeRewoundRecords { // their output would be committed without their offsets
 		return txn.CommitRequest{}, ErrClosed
 	}
-	if c.loopOrPollActive && !c.appProcessingRecords {
+	if c.loopOrPollActive && !c.appProcessingRecords && !c.deliveryBlocked { // a callback may commit while Poll waits for it
 		return txn.CommitRequest{}, errReadConcurrently
 	}
 	for tp := range c.lostMidway {

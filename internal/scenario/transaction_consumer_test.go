@@ -1,6 +1,8 @@
 package scenario
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,4 +55,27 @@ func TestSeekDoesNotHideUncommittedRecordsFromATransaction(t *testing.T) {
 			require.Equal(f.t, "3", f.poll(c), "a seek between transactions stays in effect")
 		})
 	}
+}
+
+func TestOnRevokedCanCommitTheRecordsOfEarlierPolls(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		sendToPartition(f.ctx, f.t, f.broker.Client(), "in", 0, "1")
+		var tr *samsa.Transactor
+		result := errors.New("OnRevoked was not called")
+		ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+		defer cancel()
+		c, err := f.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"in"}, Manual: true, OnRevoked: func([]samsa.TopicPartition) {
+			result = tr.Do(f.ctx, sendBoth("1"))
+			cancel()
+		}})
+		require.NoError(f.t, err)
+		tr = f.transactor(samsa.TransactorConfig{Consumer: c})
+		f.poll(c)
+		require.NoError(f.t, f.DeleteTopic(f.ctx, "in"))
+		for ctx.Err() == nil {
+			_, _ = c.Poll(ctx, 1)
+		}
+		require.NoError(f.t, result)
+		require.Equal(f.t, "1", f.values("a"))
+	})
 }
