@@ -428,6 +428,22 @@ func TestUnknownOutcomeIsResolvedWithoutLossOrDuplicate(t *testing.T) {
 	}
 }
 
+func TestRefusalToTellTheOutcomeIsNotTransient(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		tr := f.transactor(samsa.TransactorConfig{})
+		heal := f.lose(protocol.EndTransaction.Kind, true)
+		require.ErrorIs(f.t, tr.Do(f.ctx, sendBoth("1")), samsa.ErrOutcomeUnknown)
+		heal()
+		require.NoError(f.t, f.broker.Close())
+		f.brokerCfg.Authorize = func(samsa.Request) error { return errors.New("no longer allowed") }
+		f.openBroker()
+		err := tr.Do(f.ctx, sendBoth("2"))
+		require.ErrorIs(f.t, err, samsa.ErrDenied)
+		require.NotErrorIs(f.t, err, samsa.ErrAborted, "a retry loop would spin")
+		require.NotErrorIs(f.t, err, samsa.ErrOutcomeUnknown, "this transaction has not begun")
+	})
+}
+
 func TestClosingAbortsARunningTransaction(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		tr := f.transactor(samsa.TransactorConfig{Timeout: time.Minute})

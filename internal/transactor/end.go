@@ -71,7 +71,7 @@ func (t *Transactor) commit(ctx context.Context) error {
 		return resp.Code, err
 	})
 	if !t.applyEndResponse(resp, err) {
-		if t.inDoubt {
+		if t.commitErr = err; t.inDoubt {
 			return fmt.Errorf("commit: %w: %w", produce.ErrOutcomeUnknown, err)
 		}
 		return classify(fmt.Errorf("commit: %w", err))

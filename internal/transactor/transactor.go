@@ -61,6 +61,7 @@ type Transactor struct {
 	lastUsed  time.Time // when the coordinator last issued an identity
 	fenced    bool
 	inDoubt   bool  // a commit may have reached the coordinator, and no verdict has come back
+	commitErr error // why the latest request to commit has got no verdict
 	outcome   error // of the latest transaction
 }
 
@@ -157,6 +158,8 @@ func (t *Transactor) resolvePrevious(ctx context.Context) error {
 		return ErrFenced
 	case t.inDoubt && ctx.Err() != nil:
 		return fmt.Errorf("the outcome of the previous transaction is still unknown: %w", context.Cause(ctx))
+	case t.inDoubt && !errors.Is(t.commitErr, produce.ErrTimeout): // it is permanent, and comes at once
+		return fmt.Errorf("the outcome of the previous transaction is still unknown: %w", t.commitErr)
 	case t.inDoubt:
 		return fmt.Errorf("%w before it began, because the outcome of the previous one is still unknown: %w", ErrAborted, produce.ErrTimeout)
 	case t.outcome != nil && t.cfg.Offsets != nil:
