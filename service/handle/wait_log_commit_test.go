@@ -11,24 +11,26 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/transport"
 )
 
-// A produceDropper is a transport, and its node, that loses produce requests while drop is set.
-type produceDropper struct {
+// A requestDropper is a transport, and its node, that loses one kind of request while drop is set.
+type requestDropper struct {
 	transport.Transport
 	transport.Node
+	kind transport.Kind
 	drop *atomic.Bool
 }
 
-func (d produceDropper) Join(addr transport.Addr, h transport.Handler) (_ transport.Node, err error) {
+func (d requestDropper) Join(addr transport.Addr, h transport.Handler) (_ transport.Node, err error) {
 	d.Node, err = d.Transport.Join(addr, h)
 	return d, err
 }
 
-func (d produceDropper) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
-	if req.Kind == protocol.Produce.Kind && d.drop.Load() {
+func (d requestDropper) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
+	if req.Kind == d.kind && d.drop.Load() {
 		<-ctx.Done()
 		return transport.Frame{}, ctx.Err()
 	}
@@ -44,7 +46,7 @@ func TestCommitWaitsForTombstones(t *testing.T) {
 		require.NoError(t, err)
 		defer broker.Close()
 		var drop atomic.Bool
-		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"broker"}, Transport: produceDropper{network, nil, &drop}})
+		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"broker"}, Transport: requestDropper{network, nil, protocol.Produce.Kind, &drop}})
 		require.NoError(t, err)
 		defer client.Close()
 		direct, lossy := &fixture{T: t, client: broker.Client()}, &fixture{T: t, client: client}
@@ -70,5 +72,38 @@ func TestCommitWaitsForTombstones(t *testing.T) {
 		var repeated successLog
 		direct.runHandlersBriefly(mailGroupConfig("orders"), repeated.handle)
 		repeated.requireEachOnceInOrder(t, recs)
+	})
+}
+
+// A successor that has started before the wait topic existed commits no checkpoint. If its predecessor
+// could still store a scheduled record there, a later owner would run that a second time.
+func TestFormerOwnerStoresNothingInNewWaitTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transport.NewNetwork()
+		broker, err := samsa.Open(t.Context(), samsa.Config{Addr: "broker", Transport: network})
+		require.NoError(t, err)
+		defer broker.Close()
+		var drop atomic.Bool
+		client, err := samsa.Dial(t.Context(), samsa.DialConfig{Addrs: []string{"broker"}, Transport: requestDropper{network, nil, protocol.GroupHeartbeat.Kind, &drop}})
+		require.NoError(t, err)
+		defer client.Close()
+		direct, zombie := &fixture{T: t, client: broker.Client()}, &fixture{T: t, client: client}
+		direct.createTopics(samsa.TopicConfig{Name: "orders"})
+		stop := zombie.startHandlers(mailGroupConfig("orders"), noopHandler)
+		defer func() { _ = stop() }()
+		time.Sleep(time.Second)
+
+		drop.Store(true)
+		time.Sleep(5 * time.Second) // until the delayed heartbeat has returned; the lease lasts longer
+		group := direct.client.Group("mail")
+		info, err := group.Info(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, group.Evict(t.Context(), info.Members[0].ID))
+		direct.produce(scheduled("k", "the job", time.Hour))
+		time.Sleep(10 * time.Second)
+		for rec, err := range direct.client.Topic(topics.WaitTopic("mail", "orders")).Partition(0).Range(t.Context(), 0, -1) {
+			require.NoError(t, err)
+			require.NotContains(t, string(rec.Value), "the job")
+		}
 	})
 }

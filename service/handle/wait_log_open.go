@@ -144,6 +144,11 @@ func (r *runner) openWhileRunning(s *partitionState) {
 	if err == nil {
 		opened, err = r.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog())
 	}
+	if err == nil {
+		// Only an owner can fetch this. So every successor starts after the log was created, and
+		// commits a checkpoint that rejects this owner's late jobs.
+		_, err = r.consumer.Committed(ctx, s.tp)
+	}
 	delay := waitLogRetryDelay
 	if isRefusal(err) {
 		r.warnAboutRefusal(s, err)
