@@ -25,7 +25,9 @@ type dialect struct {
 var (
 	postgres = dialect{
 		id: "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", name: "varchar(249)", bytes: "bytea",
-		numbered: true, deleteRows: "DELETE FROM samsa_outbox WHERE id = ANY (?::text::bigint[]) AND nonce = ANY (?::text::bigint[])",
+		numbered: true,
+		// Without the subqueries, the lists would be parsed again for each row.
+		deleteRows: "DELETE FROM samsa_outbox WHERE id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND nonce = ANY (ARRAY(SELECT unnest(?::text::bigint[])))",
 	}
 	mysql = dialect{
 		id: "bigint AUTO_INCREMENT PRIMARY KEY", name: "varbinary(249)", bytes: "longblob",
