@@ -286,6 +286,23 @@ func TestShortLivedTransactorsShareAnID(t *testing.T) {
 	})
 }
 
+func TestTransactorRecoversIfAPartitionIsAheadOfTheCoordinator(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		tr, router := f.transactor(samsa.TransactorConfig{ID: "job"}), cluster.Of(f.broker.Client()).Router
+		require.NoError(f.t, tr.Do(f.ctx, sendBoth("1")))
+		ids, err := router.Transactions(f.ctx, txn.ListRequest{})
+		require.NoError(f.t, err)
+		a, err := router.ResolvePartition(f.ctx, "a", 0)
+		require.NoError(f.t, err)
+		// As if an unclean election had made the coordinator forget a thousand transactions.
+		require.NoError(f.t, router.DeliverMarker(f.ctx, txn.Participant{Partition: a}, log.Marker{ProducerID: ids[0].Producer.ID, ProducerEpoch: 1000, Serial: 1000}))
+
+		require.ErrorIs(f.t, tr.Do(f.ctx, sendBoth("2")), samsa.ErrAborted)
+		require.NoError(f.t, tr.Do(f.ctx, sendBoth("3")))
+		require.Equal(f.t, "1 3", f.values("a"))
+	})
+}
+
 func TestTransactorRejectsMisuse(t *testing.T) {
 	withTransactions(t, func(f *transactionFixture) {
 		automatic, err := f.NewConsumer(samsa.ConsumerConfig{Group: "g", Topics: []string{"in"}})

@@ -56,13 +56,14 @@ type Transactor struct {
 	running txn.Identity // that of the running transaction, for Close
 
 	// The holder of busy owns the remaining fields.
-	identity  txn.Identity
-	needsInit bool      // the identity is missing, or may have an unfinished transaction
-	lastUsed  time.Time // when the coordinator last issued an identity
-	fenced    bool
-	inDoubt   bool  // a commit may have reached the coordinator, and no verdict has come back
-	commitErr error // why the latest request to commit has got no verdict
-	outcome   error // of the latest transaction
+	identity   txn.Identity
+	needsInit  bool      // the identity is missing, or may have an unfinished transaction
+	lastUsed   time.Time // when the coordinator last issued an identity
+	needsNewID bool      // see txn.InitRequest.NewID
+	fenced     bool
+	inDoubt    bool  // a commit may have reached the coordinator, and no verdict has come back
+	commitErr  error // why the latest request to commit has got no verdict
+	outcome    error // of the latest transaction
 }
 
 // New returns a transactor. It makes no request.
@@ -199,6 +200,9 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 			if t.abort(ctx); t.fenced && !errors.Is(err, ErrFenced) {
 				err = fmt.Errorf("%w: %w", ErrFenced, withoutAborted(err))
 			}
+			if errors.Is(context.Cause(tx.ctx), partition.StaleProducer) {
+				t.needsInit, t.needsNewID = true, true
+			}
 		}
 		t.setRunning(txn.Identity{})
 	}()
@@ -279,7 +283,7 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 		return nil
 	}
 	req := t.cfg.Init
-	req.Previous, t.needsInit = t.identity, true
+	req.Previous, req.NewID, t.needsInit = t.identity, t.needsNewID, true
 	var resp txn.InitResponse
 	var reason string
 	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
@@ -290,6 +294,7 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 	switch {
 	case err == nil:
 		t.adopt(resp.Producer)
+		t.needsNewID = false
 		return nil
 	case resp.Code == partition.FencedProducer:
 		t.fenced = true

@@ -43,7 +43,7 @@ func newCodecCase[M any, P interface {
 func FuzzMessages(f *testing.F) {
 	id, both := Identity{1, 2}, []Participant{left, right}
 	cases := []codecCase{
-		newCodecCase(f, InitRequest{"n", alice, id, 3, "c", Home{4, alice, bob}}, DecodeInitRequest),
+		newCodecCase(f, InitRequest{"n", alice, id, true, 3, "c", Home{4, alice, bob}}, DecodeInitRequest),
 		newCodecCase(f, InitResponse{3, "t", id}, DecodeInitResponse),
 		newCodecCase(f, JoinRequest{"n", id, true, both}, DecodeJoinRequest),
 		newCodecCase(f, JoinResponse{3, 4}, DecodeJoinResponse),

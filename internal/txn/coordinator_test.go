@@ -340,6 +340,17 @@ func TestIdleNameExpiresWithAllItsRecords(t *testing.T) {
 	}
 }
 
+func TestCoordinatorThatHasLostRecordsIssuesANewProducerID(t *testing.T) {
+	d := newDriver(t, RandomNamePrefix+"t")
+	d.init(alice, Identity{})
+	d.add(epoch(0), left)
+	require.Equal(t, JoinResponse{Code: partition.UnknownTransaction}, d.add(epoch(2), left))
+	require.Equal(t, InitResponse{Code: partition.FencedProducer}, d.init(bob, epoch(2)))
+	require.Nil(t, d.init(alice, epoch(2)))
+	require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.mark())
+	require.Equal(t, Unknown, d.send(EndRequest{Producer: epoch(2), Commit: true}).(EndResponse).Verdict)
+}
+
 func TestProducerIDNamesItsPartition(t *testing.T) {
 	for _, partitions := range []int{1, 8, 50} {
 		for _, random := range []uint64{0, 1, 1<<63 - 1, 1<<63 - 2, 1<<64 - 1} {

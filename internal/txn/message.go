@@ -17,7 +17,10 @@ type (
 		// Owner is a random token, by which a repeated request is recognized. It is required.
 		Owner partition.UUID
 		// Previous is set by an owner that recovers from an error (KIP-360).
-		Previous  Identity
+		Previous Identity
+		// NewID asks for a new producer ID instead of a new epoch, because a partition has seen a later
+		// epoch than the coordinator. That happens only if the coordinator has lost records.
+		NewID     bool
 		TimeoutMs int32
 		Client    string // describes the owner to operators
 		Home      Home

@@ -88,6 +88,7 @@ func (m *InitRequest) Encode(w *wire.Writer) {
 	w.String(m.Name)
 	w.ID(m.Owner)
 	m.Previous.encode(w)
+	w.Bool(m.NewID)
 	w.Int32(m.TimeoutMs)
 	w.String(m.Client[:min(len(m.Client), maxNameBytes)])
 	m.Home.Encode(w)
@@ -97,7 +98,8 @@ func (m *InitRequest) Encode(w *wire.Writer) {
 func DecodeInitRequest(b []byte) (InitRequest, error) {
 	r := wire.NewReader(b)
 	m := InitRequest{
-		Name: r.String(maxNameBytes), Owner: r.ID(), Previous: readIdentity(r), TimeoutMs: r.Int32(), Client: r.String(maxNameBytes), Home: ReadHome(r),
+		Name: r.String(maxNameBytes), Owner: r.ID(), Previous: readIdentity(r), NewID: r.Bool(),
+		TimeoutMs: r.Int32(), Client: r.String(maxNameBytes), Home: ReadHome(r),
 	}
 	return m, r.Rest(nil)
 }

@@ -52,14 +52,14 @@ func (c *Coordinator) handleRequest(w waiter) {
 
 // handleInit implements rule T2.
 func (c *Coordinator) handleInit(r *InitRequest) any {
-	recovers := r.Previous != Identity{} && !c.Gone()
-	repeated := recovers && r.Previous == c.previous || r.Owner == c.owner && r.Previous != c.producer
+	recovers, outrun := r.Previous != Identity{} && !c.Gone(), r.Owner == c.owner && c.isFromTheFuture(r.Previous)
+	repeated := recovers && r.Previous == c.previous || r.Owner == c.owner && r.Previous != c.producer && !outrun
 	switch {
 	case r.Owner == partition.UUID{}:
 		return InitResponse{Code: partition.Malformed}
 	case r.TimeoutMs <= 0 || time.Duration(r.TimeoutMs)*time.Millisecond > MaxTimeout:
 		return InitResponse{Code: partition.InvalidTransactionTimeout}
-	case recovers && !repeated && r.Previous != c.producer:
+	case recovers && !repeated && !outrun && r.Previous != c.producer:
 		return InitResponse{Code: partition.FencedProducer}
 	case c.phase == Decided:
 		return nil
@@ -74,7 +74,10 @@ func (c *Coordinator) handleInit(r *InitRequest) any {
 	} else {
 		c.bump(Aborted)
 	}
-	if !recovers {
+	if r.NewID || outrun {
+		c.producer = Identity{ID: c.cfg.NewProducerID()}
+	}
+	if !recovers || outrun {
 		c.previous, c.previousVerdict = r.Previous, Unknown
 	}
 	c.owner, c.home, c.client, c.timeoutMs = r.Owner, r.Home, r.Client, r.TimeoutMs
@@ -82,6 +85,11 @@ func (c *Coordinator) handleInit(r *InitRequest) any {
 		return nil // it will be recognized as a repetition
 	}
 	return InitResponse{Producer: c.producer}
+}
+
+// isFromTheFuture reports whether the coordinator must have lost the record that issued an identity.
+func (c *Coordinator) isFromTheFuture(id Identity) bool {
+	return id.ID == c.producer.ID && id.Epoch > c.producer.Epoch
 }
 
 // checkIdentity returns the code for a request that needs the present identity.
@@ -95,7 +103,7 @@ func (c *Coordinator) checkIdentity(id Identity) partition.Code {
 		return partition.TransactionAborted
 	case id == c.previous:
 		return partition.InvalidTransactionState
-	case id.ID != c.producer.ID:
+	case id.ID != c.producer.ID, IsRandomName(c.name) && c.isFromTheFuture(id): // nobody takes over a random name
 		return partition.UnknownTransaction
 	}
 	return partition.FencedProducer
