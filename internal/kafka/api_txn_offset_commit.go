@@ -64,10 +64,14 @@ func (c *conn) handleTxnOffsetCommit(ctx context.Context, req *kmsg.TxnOffsetCom
 
 // commitInTransaction sends commit to the group's coordinator, and returns the error code for req.
 func (l *Listener) commitInTransaction(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commit txn.CommitRequest) int16 {
-	code := l.retryCoordinatorCall(ctx, func(ctx context.Context) (partition.Code, error) {
+	return txnOffsetCommitError(req, l.retryCoordinatorCall(ctx, func(ctx context.Context) (partition.Code, error) {
 		resp, err := l.router.CommitInTransaction(ctx, commit)
 		return resp.Code, err
-	})
+	}))
+}
+
+// txnOffsetCommitError is like transactionError, but avoids the codes that clients do not retry in this request.
+func txnOffsetCommitError(req *kmsg.TxnOffsetCommitRequest, code partition.Code) int16 {
 	switch {
 	case !code.Retriable():
 		return transactionError(req, code)

@@ -127,7 +127,7 @@ func (f *wireFixture) delayMarkers(p testProducer) (release func()) {
 	add.Topics[0].Topic = "b"
 	f.expect(add)
 	require.NoError(f.t, f.Kill(victim))
-	time.Sleep(30 * time.Second) // for the failover of the other partitions
+	time.Sleep(10 * time.Second) // for the failover of the other partitions
 	return func() { require.NoError(f.t, f.Restart(ctx, victim)) }
 }
 
@@ -150,6 +150,8 @@ func TestTransactionErrorIsRetriableUnlessTheRefusalIsDefinite(t *testing.T) {
 	for code := range partition.Code(500) {
 		if code.Retriable() || code.OutcomeUnknown() {
 			require.Contains(t, retriable, transactionError(&kmsg.EndTxnRequest{}, code), "%v", code)
+			require.Contains(t, retriable[:2], txnOffsetCommitError(&kmsg.TxnOffsetCommitRequest{Version: 2}, code), "%v", code)
+			require.Equal(t, errcode.CoordinatorNotAvailable, txnOffsetCommitError(&kmsg.TxnOffsetCommitRequest{Version: 1}, code), "%v", code)
 		}
 	}
 }
@@ -181,7 +183,7 @@ func TestEndTxnIsRepeatedOnlyIfItRaisesTheEpoch(t *testing.T) {
 			f.send(p.commit(version))
 			require.NoError(t, f.Kill(coordinator))
 			require.Equal(t, want, errorCodes(reflect.ValueOf(f.receive())))
-			time.Sleep(time.Minute)
+			time.Sleep(10 * time.Second)
 			require.Equal(t, version == 4, f.stateOf(p) == "Ongoing")
 			f.expect(p.commit(version))
 		})
