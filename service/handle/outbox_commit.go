@@ -33,6 +33,7 @@ type outputCommitter struct {
 	r          *runner
 	transactor *samsa.Transactor // nil until a handler calls Send
 	timeout    time.Duration     // of transactor
+	expiries   int               // consecutive attempts that have timed out
 	inDoubt    bool              // the outcome of the latest transaction is unknown
 }
 
@@ -106,7 +107,7 @@ func (c *outputCommitter) replaceTransactor(timeout time.Duration) error {
 	c.closeTransactor()
 	next, err := c.r.client.NewTransactor(samsa.TransactorConfig{
 		Consumer: c.r.consumer, ManualOffsets: true, Timeout: timeout,
-		Producer: samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: timeout},
+		Producer: samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 2 * maxTransactionTimeout}, // the context of each call ends first
 	})
 	if err == nil {
 		c.transactor, c.timeout = next, timeout
@@ -211,13 +212,19 @@ func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err erro
 			return err
 		}
 	}
-	began := time.Now()
-	attemptCtx, cancel := context.WithTimeout(ctx, c.timeout)
+	began, limit := time.Now(), c.timeout
+	if c.inDoubt {
+		limit = max(limit, c.settleTimeout())
+	}
+	attemptCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if c.inDoubt {
 		err = c.transactor.Resolve(attemptCtx)
 	} else {
 		err = c.transactor.Do(attemptCtx, func(tx *samsa.Tx) error { return c.write(tx, t) })
+	}
+	if c.expiries++; attemptCtx.Err() == nil {
+		c.expiries = 0
 	}
 	// Without a timeout, an unknown outcome means that the coordinator has forgotten the transaction.
 	if c.inDoubt = errors.Is(err, samsa.ErrOutcomeUnknown) && (attemptCtx.Err() != nil || errors.Is(err, samsa.ErrTimeout)); c.inDoubt {
@@ -235,9 +242,15 @@ func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err erro
 // hasNoOpenTransaction is false during an outage. The transactor must then stay, because no other one
 // can abort its transaction before that times out.
 func (c *outputCommitter) hasNoOpenTransaction(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, c.settleTimeout())
 	defer cancel()
 	return c.transactor.Init(ctx) == nil
+}
+
+// settleTimeout limits an attempt to learn the outcome of a transaction, or to abort it. It doubles with
+// each expiry, because on slow disks that alone may outlast the transaction's timeout.
+func (c *outputCommitter) settleTimeout() time.Duration {
+	return min(time.Second<<min(c.expiries, 10), maxTransactionTimeout)
 }
 
 // nextTransactionTimeout adapts the timeout, so that large output gets through a slow connection. It is
