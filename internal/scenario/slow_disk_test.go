@@ -58,6 +58,21 @@ func TestFailoverWorksWhileDisksAreSlow(t *testing.T) {
 	}
 }
 
+// Each step of a transaction takes longer than the first attempt of its request may.
+func TestTransactionCommitsOnSlowDisks(t *testing.T) {
+	sample.SkipInPlainRun(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := samsatest.Start(t, 3)
+		require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "out"}))
+		transactor, err := cluster.Client().NewTransactor(samsa.TransactorConfig{Timeout: 5 * time.Minute, Producer: samsa.ProducerConfig{DeliveryTimeout: 5 * time.Minute}})
+		require.NoError(t, err)
+		require.NoError(t, transactor.Init(t.Context()))
+		setSyncDelay(cluster, 5*time.Second)
+		defer setSyncDelay(cluster, 0)
+		require.NoError(t, transactor.Do(t.Context(), func(tx *samsa.Tx) error { return tx.Send(samsa.Record{Topic: "out"}) }))
+	})
+}
+
 func setSyncDelay(cluster *samsatest.Cluster, sync time.Duration) {
 	for _, id := range cluster.Brokers() {
 		cluster.Disk(id).Delay(sync)

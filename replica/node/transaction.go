@@ -22,7 +22,7 @@ type TransactionCoordinators interface {
 // is run or serves requests.
 func (n *Node) AttachTransactions(c TransactionCoordinators) { n.transactionCoordinators = c }
 
-// coordinatorTimeout bounds a request to a coordinator, which may itself hold it for [txn.MaxWait].
+// coordinatorTimeout bounds the question about an orphan.
 const coordinatorTimeout = 5 * txn.MaxWait
 
 // validateTransactionalBatch checks the request of a batch that has the transactional bit.
@@ -41,7 +41,9 @@ func (n *Node) validateTransactionalBatch(req *partition.ProduceRequest, b log.B
 // joinTransaction asks the coordinator for the serial of a batch's transaction (rule T3). The caller
 // must not own the replica.
 func (n *Node) joinTransaction(ctx context.Context, req *partition.ProduceRequest, b log.Batch) (local.Join, partition.Code) {
-	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	// The response waits for a commit, so on slow disks no short limit would ever be met. The sender's
+	// own limit adapts to them.
+	ctx, cancel := context.WithTimeout(ctx, txn.OrphanCheckInterval) // far less than txn.MarkerMemory
 	defer cancel()
 	asked := time.Now()
 	resp, err := n.transactionCoordinators.JoinTransaction(ctx, txn.JoinRequest{
