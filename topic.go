@@ -84,9 +84,9 @@ type PartitionInfo struct {
 	ELR            []BrokerID // eligible leader replicas: out of sync, but known to have all committed records; sorted by ID
 	LastKnownELR   []BrokerID // the last replicas that were in the ISR or ELR; electing a leader needs all of them
 	Recovering     bool       // the leader came from an unclean election, and has not reported to the controller yet
-	Start          Offset     // the log start offset: that of the oldest retained record
+	Start          Offset     // the log start offset: that of the oldest retained record; -1 if unknown
 	HighWatermark  Offset     // the offset after the last committed record; -1 if unknown
-	End            Offset     // the log end offset: the offset after the last written record
+	End            Offset     // the log end offset: the offset after the last written record; -1 if unknown
 	Lag            []Lag      // one per follower, sorted by broker ID; empty if there is no leader
 	// Damage describes corrupted replicas by broker, with the file, the position and the check that
 	// failed. It covers the leader's replica or, if there is no leader, those of all reachable

@@ -20,7 +20,8 @@ type TransactorConfig struct {
 	// Consumer makes each transaction commit the offsets of all records that the consumer has
 	// delivered, and each failed one rewind it. It must come from the same client, and have a Group
 	// and Manual set. The group then fences a process that has lost its partitions, so you need no
-	// ID. Read from the consumer and call Do on the same goroutine.
+	// ID. Read from the consumer and call Do on the same goroutine. Its own Commit methods fail.
+	// After a transaction has timed out, its Poll returns fewer records for a while.
 	Consumer *Consumer
 
 	// ManualOffsets makes a transaction commit only the positions passed to [Tx.CommitAt]. A failed
@@ -113,7 +114,7 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 	}
 	if cfg.Consumer != nil {
 		in.Init.Client = cmp.Or(cfg.Client, "group "+cfg.Consumer.group)
-		if in.Offsets, err = cfg.Consumer.inner.TransactionalOffsets(); err != nil {
+		if in.Offsets, err = cfg.Consumer.inner.TransactionalOffsets(cfg.ManualOffsets); err != nil {
 			return nil, errors.Join(fmt.Errorf("samsa: bad TransactorConfig: %w", err), producer.Close(context.Background()))
 		}
 	}
@@ -131,7 +132,7 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 //
 // If Do returns nil, the transaction has committed. Otherwise the error is that of fn, or matches:
 //
-//	ErrAborted         a transient failure, such as a rebalance or a timeout; try again
+//	ErrAborted         a transient failure, such as a rebalance or a timeout; start over
 //	ErrFenced          another transactor has taken over the ID; stop
 //	ErrOutcomeUnknown  the commit was requested, but no verdict arrived
 //	anything else      a permanent failure, such as ErrTooLarge, or the end of ctx
@@ -170,7 +171,8 @@ func (t *Transactor) Init(ctx context.Context) error { return wrapTransactionErr
 
 // Close closes the transactor, but not its Consumer. If a transaction is running and does not finish
 // within 4 s, Close aborts it. [Client.Close], [Broker.Close] and [Broker.Shutdown] do the same for
-// their transactors. The error is always nil.
+// their transactors, but also close the Consumer, which fails a transaction that follows a Poll. The
+// error is always nil.
 func (t *Transactor) Close() error {
 	defer unregisterForClose(t.client, t.client.transactors, t)
 	t.inner.Close(context.Background())

@@ -30,6 +30,9 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	if c.ctx.Err() != nil {
 		return &CommitError{Group: c.cfg.Group, Err: ErrClosed}
 	}
+	if err := c.checkOrdinaryCommit(); err != nil {
+		return err
+	}
 	return c.interceptCommit(func() error { return c.commitRecords(ctx, recs) })
 }
 

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -21,6 +22,9 @@ func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 	for {
 		c.mu.Lock()
 		c.markDeliveredAsProcessed()
+		if c.transactor != nil {
+			c.transactor.awaitsRead = false
+		}
 		if err := c.deliveryError(ctx); err != nil {
 			c.mu.Unlock()
 			return readyBatch{}, err
@@ -152,6 +156,9 @@ func (c *Consumer) rewindUnprocessedRecords() {
 		c.flushPartitionStats(p, 0)
 		if at, moved := p.progress.rewindUnprocessed(); moved && p.hasPosition && !p.removed {
 			c.refetchFrom(p, at)
+			if c.transactor != nil {
+				c.transactor.awaitsRead = true
+			}
 		}
 	}
 	c.partitionsInProcessing = nil
@@ -226,6 +233,10 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 		return nil, nil
 	}
 	limit = max(limit, 1)
+	if o := c.transactor; o != nil {
+		limit = min(limit, cmp.Or(o.pollLimit, limit))
+		defer func() { o.lastPollSize = len(recs) }()
+	}
 	decompressed, headers := 0, 0
 	for p := rb.partition; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReadyPartition(now) {
 		if p.reader == nil {

@@ -122,6 +122,9 @@ func (c *Consumer) CommitAt(ctx context.Context, positions ...Position) error {
 			return err
 		}
 	}
+	if err := c.checkOrdinaryCommit(); err != nil {
+		return err
+	}
 	return c.interceptCommit(func() error { return c.commitPositions(ctx, positions) })
 }
 

@@ -13,10 +13,16 @@ import (
 type TransactionalOffsets struct {
 	c       *Consumer
 	pending []pendingCommit // in the transaction whose verdict is not known yet
+
+	commitsDelivered bool // the transactions commit all delivered records, so nothing else may
+	awaitsRead       bool // delivered records were taken back, and the application has not read since
+	lastPollSize     int
+	pollLimit        int // 0 means none; see ShrinkPolls
 }
 
-// TransactionalOffsets hands the consumer's commits to a transactor, until Release is called.
-func (c *Consumer) TransactionalOffsets() (*TransactionalOffsets, error) {
+// TransactionalOffsets hands the consumer's commits to a transactor, until Release is called. With
+// manual, the application chooses the positions, and may also commit outside transactions.
+func (c *Consumer) TransactionalOffsets(manual bool) (*TransactionalOffsets, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -29,7 +35,7 @@ func (c *Consumer) TransactionalOffsets() (*TransactionalOffsets, error) {
 	case c.transactor != nil:
 		return nil, errors.New("the Consumer belongs to another Transactor; close that first")
 	}
-	c.transactor = &TransactionalOffsets{c: c}
+	c.transactor = &TransactionalOffsets{c: c, commitsDelivered: !manual}
 	return c.transactor, nil
 }
 
@@ -56,13 +62,49 @@ func (c *Consumer) noteRemoval(p *partitionState) {
 var errReadConcurrently = errors.New("another goroutine is reading from the Consumer, so the transaction could commit records that it has not seen; " +
 	"read and call Do on one goroutine, or set ManualOffsets")
 
+var (
+	errStaleRecords = errors.New("the Consumer will deliver records again, because a transaction has failed or a Records loop was left; " +
+		"discard them and read from the Consumer before the next Do, or their output would be written twice")
+	errCommitOutsideTransaction = errors.New("the Consumer belongs to a Transactor, whose transactions commit its records; " +
+		"a commit outside them would lose the records of one that aborts")
+)
+
+// checkOrdinaryCommit returns an error if the application must leave commits to its transactor.
+func (c *Consumer) checkOrdinaryCommit() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.transactor != nil && c.transactor.commitsDelivered {
+		return errCommitOutsideTransaction
+	}
+	return nil
+}
+
+// ShrinkPolls halves the number of records that a Poll may return, after a transaction has timed
+// out. Otherwise the same records would make every further transaction time out too.
+func (o *TransactionalOffsets) ShrinkPolls() {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	if o.lastPollSize > 0 {
+		o.pollLimit = max(o.lastPollSize/2, 1)
+	}
+}
+
+// GrowPolls doubles that number, after a quick transaction that the limit has kept small.
+func (o *TransactionalOffsets) GrowPolls() {
+	o.c.mu.Lock()
+	defer o.c.mu.Unlock()
+	if o.lastPollSize == o.pollLimit {
+		o.pollLimit *= 2
+	}
+}
+
 func errLostMidway(tp TopicPartition) error {
 	return &Error{tp, fmt.Errorf("%w: it was reassigned after some of its records were delivered", ErrNotAssigned)}
 }
 
 // PrepareDelivered returns the request that commits all delivered records, which then count as
 // processed. The request has no partitions if there is nothing to commit.
-func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
+func (o *TransactionalOffsets) PrepareDelivered(hasOutput bool) (txn.CommitRequest, error) {
 	c := o.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,6 +113,9 @@ func (o *TransactionalOffsets) PrepareDelivered() (txn.CommitRequest, error) {
 	}
 	if c.loopOrPollActive && !c.appProcessingRecords && !c.deliveryBlocked { // a callback may commit while Poll waits for it
 		return txn.CommitRequest{}, errReadConcurrently
+	}
+	if o.awaitsRead && hasOutput {
+		return txn.CommitRequest{}, errStaleRecords
 	}
 	for tp := range c.lostMidway {
 		return txn.CommitRequest{}, errLostMidway(tp)
@@ -157,7 +202,7 @@ func (o *TransactionalOffsets) Committed() {
 func (o *TransactionalOffsets) Aborted() {
 	o.c.mu.Lock()
 	defer o.c.mu.Unlock()
-	o.pending = nil
+	o.pending, o.awaitsRead = nil, o.awaitsRead || len(o.c.lostMidway) > 0
 	clear(o.c.lostMidway)
 }
 
@@ -172,6 +217,7 @@ func (o *TransactionalOffsets) Rewind() {
 	}
 	for _, p := range c.partitions {
 		if to := p.progress.rewindTarget; p.hasPosition && to.offset < p.progress.delivered.offset {
+			o.awaitsRead = o.awaitsRead || p.progress.hasUncommittedRecords()
 			p.progress.rewindTo(to)
 			c.refetchFrom(p, to.offset)
 		}
@@ -186,6 +232,7 @@ func (o *TransactionalOffsets) Reload() {
 	defer c.mu.Unlock()
 	for _, pc := range o.pending {
 		if p := pc.partition; !p.removed {
+			o.awaitsRead = true
 			c.addBufferedBytes(p, -p.bufferedBytes)
 			p.resetPosition(unknownOffset)
 			p.hasPosition = false

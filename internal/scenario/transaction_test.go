@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -369,6 +371,80 @@ func TestTransactionCommitsOrRewindsItsConsumer(t *testing.T) {
 		require.NoError(f.t, tr.Do(f.ctx, func(*samsa.Tx) error { return nil }), "a record without output")
 		require.Equal(f.t, "1 2 3", f.values("a"))
 		require.EqualValues(f.t, 4, f.committed())
+	})
+}
+
+func TestConsumerOfATransactorRejectsWhatWouldLoseOrRepeatRecords(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		c := f.consumer("1")
+		tr := f.transactor(samsa.TransactorConfig{Consumer: c})
+		polled := f.poll(c)
+		require.ErrorContains(f.t, tr.Do(f.ctx, sendBoth(polled, func() error { return c.Commit(f.ctx) })), "belongs to a Transactor")
+		require.ErrorContains(f.t, c.CommitAt(f.ctx), "belongs to a Transactor")
+		for range 2 {
+			err := tr.Do(f.ctx, sendBoth(polled))
+			require.ErrorContains(f.t, err, "read from the Consumer before the next Do")
+			require.NotErrorIs(f.t, err, samsa.ErrAborted)
+		}
+		for rec := range c.Records(f.ctx) {
+			polled = string(rec.Value)
+			break
+		}
+		require.ErrorContains(f.t, tr.Do(f.ctx, sendBoth(polled)), "a Records loop was left")
+		require.NoError(f.t, tr.Do(f.ctx, sendBoth(f.poll(c))))
+		require.Error(f.t, tr.Do(f.ctx, sendBoth("timer", changeMind)))
+		require.NoError(f.t, tr.Do(f.ctx, sendBoth("timer")), "no record was taken back")
+		require.Equal(f.t, "1 timer", f.values("a"))
+	})
+}
+
+func TestPollsShrinkUntilTransactionsFinishInTime(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		c := f.consumer()
+		require.NoError(f.t, f.transactor(samsa.TransactorConfig{}).Do(f.ctx, func(tx *samsa.Tx) error {
+			return tx.Send(slices.Repeat([]samsa.Record{{Topic: "in"}}, 30)...)
+		}))
+		tr := f.transactor(samsa.TransactorConfig{Consumer: c})
+		var sizes []int
+		for _, work := range []time.Duration{3 * time.Second, 3 * time.Second, 3 * time.Second, 0, 0, 0, 0} {
+			recs, err := c.Poll(f.ctx, 8)
+			require.NoError(f.t, err)
+			sizes = append(sizes, len(recs))
+			_ = tr.Do(f.ctx, sendBoth("x", func() error { time.Sleep(work * time.Duration(len(recs))); return nil }))
+		}
+		require.Equal(f.t, []int{8, 4, 2, 2, 4, 8, 8}, sizes)
+		require.EqualValues(f.t, 24, f.committed())
+	})
+}
+
+func TestFailedTransactionKeepsItsDeadlineAndNamesItsCause(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		tr := f.transactor(samsa.TransactorConfig{})
+		heal := f.lose(protocol.EndTransaction.Kind, false)
+		ctx, cancel := context.WithTimeout(f.ctx, time.Second)
+		defer cancel()
+		began := time.Now()
+		require.Error(f.t, tr.Do(ctx, sendBoth("1", changeMind)))
+		require.Less(f.t, time.Since(began), 1200*time.Millisecond)
+		heal()
+
+		began = time.Now()
+		var diskFull interceptor = func(_ context.Context, frame transport.Frame, call func() (transport.Frame, error)) (transport.Frame, error) {
+			resp, err := call()
+			if frame.Kind == protocol.Produce.Kind && time.Since(began) < 10*time.Second {
+				resp = protocol.Produce.ResponseFrame(partition.ProduceResponse{Code: partition.DiskFull}, nil)
+			} else if frame.Kind == protocol.Produce.Kind {
+				resp = protocol.Produce.ResponseFrame(partition.ProduceResponse{Code: partition.TransactionAborted}, nil)
+			}
+			return resp, err
+		}
+		f.intercept.Store(&diskFull)
+		err := tr.Do(f.ctx, sendBoth("2"))
+		require.ErrorIs(f.t, err, samsa.ErrAborted)
+		require.ErrorContains(f.t, err, "disk full")
+		heal()
+		require.NoError(f.t, tr.Do(f.ctx, sendBoth("3")))
+		require.Equal(f.t, "3", f.values("a"))
 	})
 }
 

@@ -87,7 +87,7 @@ func (t *Transactor) commit(ctx context.Context) error {
 	case forgotten:
 		return fmt.Errorf("commit: %w, and the coordinator no longer knows it: %w", produce.ErrOutcomeUnknown, err)
 	case resp.Code == partition.TransactionAborted:
-		return t.errAbortedByCoordinator()
+		return t.errAbortedByCoordinator(abortedError{err})
 	}
 	return classify(fmt.Errorf("commit: %w", err))
 }
@@ -107,23 +107,37 @@ func (t *Transactor) applyEndResponse(resp txn.EndResponse, err error) bool {
 	return true
 }
 
-// abort ends a transaction whose commit has never been requested. It goes on after ctx has ended,
-// because readers are waiting.
+// abort ends a transaction whose commit has never been requested. Because readers are waiting, the
+// request goes on in the background after ctx has ended, until the client is closed.
 func (t *Transactor) abort(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-	defer cancel()
 	req := txn.EndRequest{Name: t.cfg.Init.Name, Producer: t.identity, Bump: true, AwaitMarkers: true}
 	var resp txn.EndResponse
-	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-		resp, err = t.cfg.Router.EndTransaction(ctx, req)
-		return resp.Code, err
-	})
-	if !t.applyEndResponse(resp, err) {
-		t.needsInit = true
+	result := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(t.cfg.Router.Context(), abortTimeout)
+		defer cancel()
+		result <- t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+			resp, err = t.cfg.Router.EndTransaction(ctx, req)
+			return resp.Code, err
+		})
+	}()
+	t.needsInit = true // unless the response has an identity
+	ended := ctx.Done()
+	var graceOver <-chan time.Time
+	for {
+		select {
+		case err := <-result:
+			t.applyEndResponse(resp, err)
+			return
+		case <-ended:
+			ended, graceOver = nil, time.After(abortGrace)
+		case <-graceOver:
+			return
+		}
 	}
 }
 
-func (t *Transactor) errAbortedByCoordinator() error {
-	timeout := time.Duration(t.cfg.Init.TimeoutMs) * time.Millisecond
-	return abortedError{fmt.Errorf("%w, because it took longer than TransactorConfig.Timeout (%v) or an operator asked for that", partition.TransactionAborted, timeout)}
+// errAbortedByCoordinator explains an error that matches partition.TransactionAborted.
+func (t *Transactor) errAbortedByCoordinator(err error) error {
+	return abortedError{fmt.Errorf("it took longer than TransactorConfig.Timeout (%v), or an operator has aborted it: %w", t.timeout(), withoutAborted(err))}
 }

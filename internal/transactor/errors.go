@@ -49,6 +49,8 @@ func classify(err error) error {
 	switch {
 	case errors.Is(err, produce.ErrClosed), errors.Is(err, consume.ErrClosed):
 		return fmt.Errorf("%w: %w", cluster.ErrClosed, err)
+	case errors.Is(err, partition.TopicDeleted): // it may exist again
+		return abortedError{err}
 	case errors.Is(err, partition.UnknownTopic), errors.Is(err, partition.UnknownPartition):
 	case slices.ContainsFunc(transientCauses, func(cause error) bool { return errors.Is(err, cause) }):
 		return abortedError{err}

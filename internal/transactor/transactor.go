@@ -20,6 +20,9 @@ const (
 	// transaction or the coordinator's timeout aborts it.
 	abortTimeout = 5 * time.Second
 
+	// abortGrace is how long Do waits for that attempt after its context has ended.
+	abortGrace = 100 * time.Millisecond
+
 	// closeTimeout is how long Close waits for a running transaction, and closeAbortTimeout how long
 	// it then tries to abort it.
 	closeTimeout      = 4 * time.Second
@@ -205,6 +208,7 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 			}
 		}
 		t.setRunning(txn.Identity{})
+		t.adaptPolls(tx, err)
 	}()
 	if err := fn(tx); err != nil {
 		return err
@@ -215,6 +219,21 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 	err = t.interceptCommit(ctx)
 	mustAbort = err != nil && !t.inDoubt && !t.fenced && t.identity == tx.identity
 	return err
+}
+
+// adaptPolls keeps the consumer's polls small enough for a transaction to finish in time.
+func (t *Transactor) adaptPolls(tx *Tx, err error) {
+	switch took := time.Since(tx.touchedAt); {
+	case !t.rewindsConsumer() || !tx.touched:
+	case err == nil && took < t.timeout()/4:
+		t.cfg.Offsets.GrowPolls()
+	case errors.Is(err, ErrAborted) && took >= t.timeout():
+		t.cfg.Offsets.ShrinkPolls()
+	}
+}
+
+func (t *Transactor) timeout() time.Duration {
+	return time.Duration(t.cfg.Init.TimeoutMs) * time.Millisecond
 }
 
 func (t *Transactor) setRunning(id txn.Identity) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/txn"
@@ -24,6 +25,7 @@ type Tx struct {
 	mu        sync.Mutex // guards the fields below until the calls have ended
 	ended     bool
 	touched   bool // a participant may have joined
+	touchedAt time.Time
 	positions []consume.Pinned
 }
 
@@ -56,7 +58,7 @@ func (tx *Tx) fail(err error) {
 	switch {
 	case err == nil || tx.ctx.Err() != nil:
 	case errors.Is(err, partition.TransactionAborted):
-		tx.cancel(tx.t.errAbortedByCoordinator())
+		tx.cancel(tx.t.errAbortedByCoordinator(classify(err)))
 	default:
 		tx.cancel(classify(err))
 	}
@@ -66,10 +68,18 @@ func (tx *Tx) fail(err error) {
 func (tx *Tx) Send(recs []produce.Record) error {
 	return tx.call(func() {
 		tx.mu.Lock()
-		tx.touched = tx.touched || len(recs) > 0
+		if len(recs) > 0 {
+			tx.touch()
+		}
 		tx.mu.Unlock()
 		tx.t.cfg.Producer.SendMany(tx.ctx, recs, func(_, _ int, _ produce.RecordMetadata, err error) { tx.fail(err) })
 	})
+}
+
+func (tx *Tx) touch() {
+	if !tx.touched {
+		tx.touched, tx.touchedAt = true, time.Now()
+	}
 }
 
 // Flush waits until all queued records are stored.
@@ -112,7 +122,7 @@ func (tx *Tx) finish() error {
 	tx.end()
 	var committing sync.WaitGroup
 	if req := tx.prepareOffsets(); len(req.Partitions) > 0 && tx.ctx.Err() == nil {
-		tx.touched = true
+		tx.touch()
 		committing.Go(func() { tx.commitOffsets(req) })
 	}
 	tx.flush()
@@ -127,7 +137,7 @@ func (tx *Tx) prepareOffsets() (req txn.CommitRequest) {
 	case cfg.ManualOffsets:
 		req, err = cfg.Offsets.PreparePinned(tx.positions)
 	default:
-		req, err = cfg.Offsets.PrepareDelivered()
+		req, err = cfg.Offsets.PrepareDelivered(tx.touched)
 	}
 	tx.fail(err)
 	return req

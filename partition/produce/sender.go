@@ -183,10 +183,14 @@ type retryState struct {
 	attempted             bool  // at least one attempt was made
 	transportMayHoldBytes bool  // an attempt got no response, so a transport may still use the bytes
 	lastErr               error // error of the last attempt
+	earlierErr            error // error of an attempt before that, which may explain why a transaction has timed out
 }
 
 // recordAttempt updates the state with the result of one attempt.
 func (t *retryState) recordAttempt(resp partition.ProduceResponse, err error) {
+	if t.lastErr != nil && !errors.Is(t.lastErr, partition.TransactionCompleting) {
+		t.earlierErr = t.lastErr
+	}
 	switch {
 	case errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
 		t.lastErr = errNoResponse
@@ -203,6 +207,8 @@ func (t *retryState) recordAttempt(resp partition.ProduceResponse, err error) {
 func (q *partitionQueue) failedOutcome(b *batch, reason error) batchOutcome {
 	err, last := reason, b.retry.lastErr
 	switch {
+	case reason == nil && errors.Is(last, partition.TransactionAborted) && b.retry.earlierErr != nil:
+		err = fmt.Errorf("%w, after: %w", last, b.retry.earlierErr)
 	case reason == nil:
 		err = last
 	case last != nil:
