@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,4 +60,21 @@ func Write(dir, module string, edits []Edit) (overlayFile string, err error) {
 	}
 	overlayFile = filepath.Join(dir, "overlay.json")
 	return overlayFile, os.WriteFile(overlayFile, b, 0o600)
+}
+
+// BuildTest builds the tests of the package in the current directory with the edits, and returns the
+// path of the binary, which is in dir.
+func BuildTest(dir, module string, edits []Edit) (binary string, err error) {
+	if module, err = filepath.Abs(module); err != nil {
+		return "", err
+	}
+	overlayFile, err := Write(dir, module, edits)
+	if err != nil {
+		return "", err
+	}
+	binary = filepath.Join(dir, "edited.test")
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w\n%s", err, out)
+	}
+	return binary, nil
 }

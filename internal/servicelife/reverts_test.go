@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -100,19 +99,13 @@ func TestRevertsAreDetected(t *testing.T) {
 	if !*tryReverts {
 		t.Skip("-reverts is not set")
 	}
-	root, err := filepath.Abs("../..")
-	require.NoError(t, err)
 	for _, r := range reverts {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			dir := t.TempDir()
-			overlayFile, err := overlay.Write(dir, root, r.edits)
+			binary, err := overlay.BuildTest(t.TempDir(), "../..", r.edits)
 			require.NoError(t, err)
-			binary := filepath.Join(dir, "life.test")
-			out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput()
-			require.NoError(t, err, "%s", out)
 
-			out, err = exec.Command(binary, "-test.run=^TestLife$", "-test.failfast", "-test.cpu=1", "-test.timeout=10m",
+			out, err := exec.Command(binary, "-test.run=^TestLife$", "-test.failfast", "-test.cpu=1", "-test.timeout=10m",
 				fmt.Sprint("-first=", r.firstSeed), "-seeds=30").CombinedOutput()
 			require.Error(t, err, "no seed detects the fault")
 			found := violationPattern.FindStringSubmatch(string(out))

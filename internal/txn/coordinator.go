@@ -18,9 +18,10 @@ const (
 	// MaxWait is the longest time for which a request waits for markers.
 	MaxWait = time.Second
 
-	// NameExpiry is the time after which an unused transactional ID is deleted, and RandomNameExpiry
-	// the same for a generated one.
-	NameExpiry       = 7 * 24 * time.Hour
+	// NameExpiry is the time after which an unused transactional ID is deleted.
+	NameExpiry = 7 * 24 * time.Hour
+
+	// RandomNameExpiry is the same for a generated ID.
 	RandomNameExpiry = time.Hour
 
 	// OrphanCheckInterval is how long a transaction stays open at a participant before that asks

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -112,14 +111,8 @@ func TestMistakesAreDetected(t *testing.T) {
 	if !*tryMistakes {
 		t.Skip("-mistakes is not set")
 	}
-	root, err := filepath.Abs(moduleRoot)
+	binary, err := overlay.BuildTest(t.TempDir(), moduleRoot, plantedEdits())
 	require.NoError(t, err)
-	dir := t.TempDir()
-	overlayFile, err := overlay.Write(dir, root, plantedEdits())
-	require.NoError(t, err)
-	binary := filepath.Join(dir, "model.test")
-	out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput()
-	require.NoError(t, err, "%s", out)
 
 	for _, m := range mistakes {
 		t.Run(m.name, func(t *testing.T) {

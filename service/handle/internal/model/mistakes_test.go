@@ -3,7 +3,6 @@ package model
 import (
 	"flag"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -77,18 +76,12 @@ func TestMistakesAreDetected(t *testing.T) {
 	if !*tryMistakes {
 		t.Skip("-mistakes is not set")
 	}
-	root, err := filepath.Abs(moduleRoot)
-	require.NoError(t, err)
 	for _, m := range mistakes {
 		t.Run(m.name, func(t *testing.T) {
-			dir := t.TempDir()
-			overlayFile, err := overlay.Write(dir, root, []overlay.Edit{m.edit})
+			binary, err := overlay.BuildTest(t.TempDir(), moduleRoot, []overlay.Edit{m.edit})
 			require.NoError(t, err)
-			binary := filepath.Join(dir, "model.test")
-			out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput()
-			require.NoError(t, err, "%s", out)
 
-			out, err = exec.Command(binary, "-test.run="+m.tests, "-test.failfast", "-test.timeout=5m", "-seeds=100").CombinedOutput()
+			out, err := exec.Command(binary, "-test.run="+m.tests, "-test.failfast", "-test.timeout=5m", "-seeds=100").CombinedOutput()
 			require.Error(t, err, "no test detects the mistake")
 			found := violationPattern.FindStringSubmatch(string(out))
 			require.NotNil(t, found, "%s", out)
