@@ -84,6 +84,11 @@ func (pos position) resolve(ctx context.Context, p namedPartition) (resolvedPosi
 	}
 	info, err := p.Info(ctx)
 	for err == nil && info.HighWatermark < 0 {
+		if len(info.Damage) > 0 { // Bounds fails at once if no other replica can lead
+			if _, _, err := p.Bounds(ctx); err != nil {
+				return resolvedPosition{}, err
+			}
+		}
 		select {
 		case <-time.After(100 * time.Millisecond):
 			info, err = p.Info(ctx)
