@@ -41,7 +41,7 @@ func (t *Transactor) retry(ctx context.Context, attempt func(context.Context) (p
 		case expired:
 			err, timeout = errNoResponse, 2*timeout
 		}
-		timer := time.NewTimer(min(backoff, time.Until(deadline)))
+		timer := time.NewTimer(max(min(backoff, time.Until(deadline)), 1)) // positive, so that the timer always blocks
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
