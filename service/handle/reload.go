@@ -55,9 +55,15 @@ func (r *runner) fetchReloads(ctx context.Context) {
 }
 
 // applyReloads resumes the partitions whose commits have been fetched. Only the poll loop may call it, so
-// that no record from before the seek arrives afterwards. The caller must hold r.mu.
+// that no record from before the seek arrives afterwards. The caller must hold r.mu, which is released
+// meanwhile.
 func (r *runner) applyReloads() {
-	existing := r.client.Topics()
+	if len(r.reloadsToApply) == 0 {
+		return
+	}
+	r.mu.Unlock()
+	existing := r.client.Topics() // may wait for the controller
+	r.mu.Lock()
 	for _, l := range slices.DeleteFunc(r.reloadsToApply, func(l reload) bool { return l.placeholder.noLongerAssigned || l.placeholder.revoking }) {
 		_ = r.consumer.Seek(l.placeholder.tp, l.position.Offset) // fails only if the partition is being lost
 		if s := r.takeOver(l.position, existing); s != nil {
