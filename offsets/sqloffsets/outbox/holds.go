@@ -19,7 +19,7 @@ const (
 type holds struct {
 	topics []string
 	keys   []int64
-	since  time.Time // when the first was added
+	since  time.Time // when the first was added, plus the extensions
 }
 
 // add holds the key of r, or its topic, and reports which.
@@ -33,6 +33,14 @@ func (h *holds) add(r *row, wholeTopic bool) (scope string) {
 	}
 	h.keys = append(h.keys, r.keyHash)
 	return "key"
+}
+
+// extend postpones the expiry by the duration of a failed transaction. Otherwise the holds could expire
+// each time before the relay has found them all, and it would never reach the other rows.
+func (h *holds) extend(d time.Duration) {
+	if !h.since.IsZero() {
+		h.since = h.since.Add(d)
+	}
 }
 
 func (h *holds) covers(r *row) bool {

@@ -29,8 +29,9 @@ const (
 // database and the cluster. It returns an error only if Config.Client is nil or has been closed.
 //
 // A row that cannot be published stays in the table, and holds back the later rows of its key, or of its
-// topic if that is missing or not writable. Relay logs an ERROR with the row's ID, goes on with the
-// other rows, and tries again every 30 s. Remove the cause, or delete the row.
+// topic if that is missing or not writable, or if 100 keys are held already. Relay logs an ERROR with the
+// row's ID, goes on with the other rows, and tries again about every 30 s. Remove the cause, or delete
+// the row.
 //
 // Relay creates the topic "<Name>.outbox-receipts". If the client may not, create it in advance, compacted
 // and with one partition. The transactional ID begins with "<Name>.outbox-".
@@ -176,7 +177,9 @@ func (r *relay) publish(ctx context.Context, rows []row) error {
 		ids[i] = rows[i].rowID
 	}
 	recs = append(recs, samsa.Record{Topic: r.receiptTopic(), Key: []byte(r.instance), Value: encodeReceipt(ids)})
+	began := time.Now()
 	if err := r.transactor.Do(ctx, func(tx *samsa.Tx) error { return tx.Send(recs...) }); err != nil {
+		r.held.extend(time.Since(began))
 		return r.handleFailure(rows, err)
 	}
 	if _, err := r.deleteRows(ctx, ids); err != nil {

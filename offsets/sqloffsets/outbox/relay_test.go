@@ -263,6 +263,28 @@ func TestUnwritableTopicHoldsBackOnlyItsRows(t *testing.T) {
 	})
 }
 
+// Finding all the rows to hold takes longer than holdDuration.
+func TestSlowRefusalsDoNotStarveOtherRows(t *testing.T) {
+	cfg := samsatest.Config{Broker: samsa.Config{Authorize: func(r samsa.Request) error {
+		if r.Operation == samsa.OpWrite && strings.HasPrefix(r.Topic, "denied") {
+			time.Sleep(holdDuration / 10)
+			return context.Canceled
+		}
+		return nil
+	}}}
+	var specs []string
+	for i := range 24 {
+		cfg.Topics = append(cfg.Topics, samsa.TopicConfig{Name: fmt.Sprint("denied", i)})
+		specs = append(specs, fmt.Sprint("denied", i, " k x"))
+	}
+	inVirtualTime(t, cfg, func(f *fixture) {
+		f.add(append(specs, "orders k a")...)
+		f.relay(f.outbox)
+		time.Sleep(5 * holdDuration)
+		require.Equal(f, "a", f.values("orders"))
+	})
+}
+
 func TestHoldsAreBounded(t *testing.T) {
 	var h holds
 	for i := range int64(maxHeldKeys) {
