@@ -154,7 +154,7 @@ func (r *relay) poll(ctx context.Context) error {
 		select {
 		case <-r.added:
 			pause = minPollInterval
-		case <-time.After(pause - minPollInterval):
+		case <-time.After(max(pause-minPollInterval, 1)): // positive, so that the timer always blocks
 			pause = min(2*pause, r.cfg.PollInterval)
 		case <-ctx.Done():
 		}
