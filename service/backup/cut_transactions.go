@@ -26,11 +26,14 @@ var (
 
 // cutBetweenCommits is takeCut with rule B3. Until the writer has seen a transactional ID, it holds nothing,
 // and only checks afterwards that there still is none.
+//
+// After a failed cut, it holds nothing until one succeeds. A cut waits for an offline partition for longer than
+// a hold lasts, so every writer would delay all commits by [txn.MaxHold] per interval, only for a partial point.
 func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) (*cut, error) {
 	for holds := 0; ; {
 		var before, after coordinatorStates
 		var holdErr, releaseErr error
-		held := w.transactional
+		held := w.transactional && !w.cutFailed
 		if held {
 			holds++
 			before, holdErr = w.askCoordinators(ctx, true)
@@ -40,6 +43,7 @@ func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) 
 			// takeCut has synced the metadata after its last read, so no deposed coordinator can respond.
 			after, releaseErr = w.askCoordinators(ctx, false)
 		}
+		w.cutFailed = err != nil || c.err != nil || releaseErr != nil
 		if err != nil {
 			return nil, err
 		}

@@ -188,6 +188,31 @@ func TestHoldDelaysCommitsUntilItsLastReleaseOrOneSecond(t *testing.T) {
 	})
 }
 
+func TestOfflinePartitionDoesNotKeepDelayingCommits(t *testing.T) {
+	run(t, func(f *fixture) {
+		f = f.newCluster(3)
+		f.create(samsa.TopicConfig{Name: "a"}, samsa.TopicConfig{Name: "offline", Replicas: 1})
+		f.begin("first", "a")(true)
+		stop := f.start(backup.Config{Interval: time.Second})
+		time.Sleep(time.Second)
+		leader, err := f.cluster.Leader(f.ctx, "offline", 0)
+		require.NoError(f, err)
+		require.NoError(f, f.cluster.Kill(leader))
+		time.Sleep(15 * time.Second)
+		for range 8 { // for longer than a cut waits for a leader
+			commit := f.begin("during", "a")
+			began := time.Now()
+			commit(true)
+			require.Less(f, time.Since(began), txn.MaxHold/4)
+			time.Sleep(txn.MaxHold / 2)
+		}
+		require.NoError(f, f.cluster.Restart(f.ctx, leader))
+		time.Sleep(5 * time.Second)
+		require.NoError(f, stop())
+		require.Len(f, f.archived(0, "a", 0), 9)
+	})
+}
+
 // A dialedWriter is the transport of a backup's client, whose requests a test can intercept.
 type dialedWriter struct {
 	*transport.Network

@@ -38,6 +38,7 @@ type writer struct {
 
 	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
 	transactional           bool                       // the cluster had transactional IDs at the last cut
+	cutFailed               bool                       // a part of the cluster was unavailable at the last cut
 	unstable                map[partition.ID]*unstableRange
 	upkeep                  findings
 	warnedAboutMissed       time.Time
