@@ -112,7 +112,7 @@ func (l *Log) flushForAllWaiters(target Offset) (Offset, error) {
 	if err == nil {
 		err = l.writeCheckpoint(false)
 	}
-	if err == nil && l.checkpoint.syncDue(l.cfg.Now()) {
+	if err == nil && l.checkpoint.syncDue(l.lastFlushEndedAt) {
 		err = l.syncCheckpoint()
 	}
 	if Transient(err) {
@@ -154,7 +154,7 @@ func (l *Log) flushSegments(collect func() logPosition) error {
 	l.cfg.Flushes.release()
 
 	var idle []File
-	now := l.cfg.Now()
+	l.lastFlushEndedAt = l.cfg.Now()
 	l.mu.Lock()
 	for _, s := range l.segmentsToFlush.segments {
 		s.pinCount--
@@ -167,7 +167,7 @@ func (l *Log) flushSegments(collect func() logPosition) error {
 		if pos.segment == l.flushedPos.segment {
 			bytes -= l.flushedPos.filePos
 		}
-		l.state.preallocHeuristic.recordFlush(bytes, now)
+		l.state.preallocHeuristic.recordFlush(bytes, l.lastFlushEndedAt)
 		l.flushedPos = pos
 		l.flushedOffset.Store(int64(pos.offset))
 	}

@@ -142,6 +142,7 @@ type Log struct {
 	// These fields are owned by the holder of the maintenance lock, as are bounds,
 	// segmentsPendingRemoval and the snapshot offsets below.
 	flushedPos              logPosition         // end of the batches that are synced in the segments
+	lastFlushEndedAt        time.Time           // when flushSegments last finished its syncs
 	segmentsToFlush         segmentsToFlush     // segments of the flush in progress
 	lastInactiveSegmentSync inactiveSegmentSync // used by Checkpoint
 	checkpoint              *checkpointFile     // nil until the first batch
