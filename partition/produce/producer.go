@@ -286,8 +286,7 @@ func (p *Producer) queues() []*partitionQueue {
 
 func (p *Producer) newBatch(number uint64, hint batchSizeHint) *batch {
 	b := p.batchPool.get()
-	b.initEmpty(number, p.clock.now().Add(p.cfg.DeliveryTimeout), hint)
-	p.clock.timestamp(Now)
+	b.initEmpty(number, p.clock.tick().Add(p.cfg.DeliveryTimeout), hint)
 	b.openedAt, b.transaction = p.clock.coarseElapsed(), p.transaction.Load()
 	return b
 }

@@ -37,7 +37,19 @@ func (s *timestampClock) timestamp(at int64) int64 {
 	if at != Now {
 		return at
 	}
-	before := int64(time.Since(s.start))
+	return s.resolve(time.Since(s.start))
+}
+
+// tick is like now, but also refreshes the cached wall clock time.
+func (s *timestampClock) tick() time.Time {
+	elapsed := time.Since(s.start)
+	s.resolve(elapsed)
+	return s.start.Add(elapsed)
+}
+
+// resolve returns the wall clock time in Unix milliseconds, given the current monotonic time.
+func (s *timestampClock) resolve(elapsed time.Duration) int64 {
+	before := int64(elapsed)
 	until := s.validUntil.Load()
 	if milli := s.unixMilli.Load(); before < until && s.validUntil.Load() == until {
 		return milli
