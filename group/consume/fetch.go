@@ -56,11 +56,20 @@ type fetchRequest struct {
 	sessionGeneration  int // session.generation when the request was sent
 	request            partition.SessionRequest
 	started            time.Time
-	ctx                context.Context
-	cancel             context.CancelFunc
+	ctx                FetchContext
 	canceledByConsumer bool // the consumer canceled the request
 	timedOut           bool
 }
+
+// A FetchContext is the context of one fetch request.
+type FetchContext struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+// End cancels c, without recording the cause. It lets [Cluster.Read] abort its call without
+// deriving a context of its own.
+func (c *FetchContext) End(error) { c.cancel() }
 
 // scanPartitionsAndFetch examines all partitions and sends the fetch requests that they need. It is
 // safe for concurrent use.
@@ -98,12 +107,12 @@ func (c *Consumer) sendQueuedFetches() {
 // runFetch sends a request and handles its response, then continues with any follow-up requests.
 func (c *Consumer) runFetch(f *fetchRequest) {
 	for f != nil {
-		resp, data, err := c.cluster.Read(f.ctx, f.broker, f.request)
+		resp, data, err := c.cluster.Read(&f.ctx, f.broker, f.request)
 		if err == nil && len(data) != len(resp.Partitions) {
 			err = errResponseMismatch
 		}
 		f.timedOut = errors.Is(f.ctx.Err(), context.DeadlineExceeded)
-		f.cancel()
+		f.ctx.cancel()
 		c.handleFetchResponse(f, resp, data, err)
 		f = nil
 		for i, g := range c.planFetches() {
@@ -268,7 +277,7 @@ func (c *Consumer) cancelFetches(b partition.BrokerID) {
 
 func (f *fetchRequest) cancelByConsumer() {
 	f.canceledByConsumer = true
-	f.cancel()
+	f.ctx.cancel()
 }
 
 // fetchLimitsFor returns the brokerFetchLimits for a broker, and creates it if necessary. The
@@ -300,7 +309,7 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	f.request = s.nextRequest(len(parts) < c.fetch.minFetchSessionPartitions)
 	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.limits.Bytes())
 	f.request.Partitions, f.request.Uncommitted = listed, c.cfg.Uncommitted
-	f.ctx, f.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.limits.Limit())
+	f.ctx.Context, f.ctx.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.limits.Limit())
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
 	return f
 }

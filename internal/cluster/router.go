@@ -211,17 +211,23 @@ func (r *Router) trackCall(ctx context.Context, to partition.BrokerID, stillTarg
 }
 
 // beginCall registers a call in flight and returns its context. A producer has a context for each
-// partition, which are too many for callContexts, but lets the router cancel them.
+// partition and a consumer one for each fetch. These are too many for callContexts, so the router
+// cancels them directly.
 func (r *Router) beginCall(ctx context.Context, stillTarget func() bool) (context.Context, callEnder) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if attempt, ok := ctx.(*produce.AttemptContext); ok {
-		r.callsInFlight[attempt] = stillTarget
-		return attempt, attempt
+	var call callEnder
+	switch own := ctx.(type) {
+	case *produce.AttemptContext:
+		call = own
+	case *consume.FetchContext:
+		call = own
+	default:
+		s := r.callContexts.Take(ctx)
+		ctx, call = s.Ctx, s
 	}
-	s := r.callContexts.Take(ctx)
-	r.callsInFlight[s] = stillTarget
-	return s.Ctx, s
+	r.callsInFlight[call] = stillTarget
+	return ctx, call
 }
 
 func (r *Router) endCall(call callEnder) {
