@@ -53,6 +53,7 @@ func (o *invariantChecker) checkElection(id partition.ID, p *partitionModel, old
 	}
 	to := m.committedPrefixEnd()
 	if p.syncsBeforeAck {
+		p.rememberUnflushedVerdicts(m.flushedOffset, to)
 		to = min(to, m.flushedOffset)
 	}
 	p.dropCommittedRecordsFrom(min(to, p.highWatermark))

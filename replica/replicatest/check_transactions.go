@@ -38,6 +38,25 @@ func (p *partitionModel) verdictOn(k batchInfo) txn.Verdict {
 	return txn.Committed
 }
 
+// rememberUnflushedVerdicts is called before a lossy election, whose winner has the committed
+// batches from flushed to end, but has not flushed them. They no longer count as committed. Yet the
+// winner may have seen their markers committed as a follower, and may act on those verdicts.
+func (p *partitionModel) rememberUnflushedVerdicts(flushed, end log.Offset) {
+	unflushed := make(map[int64]bool) // by producer ID: whether its next marker is in that range
+	for _, k := range slices.Backward(p.committedBatches) {
+		switch sent := p.sentBatches[k.checksum]; {
+		case sent == nil:
+		case sent.marker != nil:
+			unflushed[sent.marker.ProducerID] = flushed < k.nextOffset && k.nextOffset <= end
+		case sent.transaction != nil && unflushed[sent.transaction.session.ID]:
+			if p.unflushedVerdicts == nil {
+				p.unflushedVerdicts = make(map[*sentBatch]txn.Verdict)
+			}
+			p.unflushedVerdicts[sent] = p.verdictOn(k)
+		}
+	}
+}
+
 // stableOffset returns the true stable offset.
 func (p *partitionModel) stableOffset() log.Offset {
 	stable := p.highWatermark
@@ -216,7 +235,7 @@ func (p *partitionModel) checkVisibleBatch(reader string, b log.Batch) {
 			return
 		}
 		present := slices.ContainsFunc(records, func(r recordInfo) bool { return k.firstOffset <= r.at && r.at < k.nextOffset })
-		switch v := p.verdictOn(k); {
+		switch v := cmp.Or(p.verdictOn(k), p.unflushedVerdicts[p.sentBatches[k.checksum]]); {
 		case v == txn.Unknown:
 			p.w.reportViolation("I22", "%s passes offset %d of %s, which is undecided", reader, k.firstOffset, p.name)
 		case v == txn.Aborted && present:

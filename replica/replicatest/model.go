@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -202,7 +203,8 @@ type partitionModel struct {
 	deleted                        bool                    // the topic has been deleted
 	assignments                    []replicaAssignment
 	transactions                   transactionHistory
-	lostMarker                     bool // see noteJoin
+	unflushedVerdicts              map[*sentBatch]txn.Verdict // see rememberUnflushedVerdicts
+	lostMarker                     bool                       // see noteJoin
 }
 
 type batchPosition struct {

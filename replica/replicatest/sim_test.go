@@ -154,6 +154,15 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	runSeedRange(t, n)
 }
 
+// In this run, an unclean election picks a follower that knows a marker to be committed, but has
+// not flushed it.
+func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
+	opt := Options{Seed: 2828671190, Events: 20000, Transactions: true}
+	if r := runSeed(t, opt); r.Err != nil {
+		reportFailure(t, opt, r)
+	}
+}
+
 func runSeedRange(t *testing.T, n uint64) {
 	started := time.Now()
 	var total Counts
