@@ -214,9 +214,7 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, d := range pending {
-		if d.partition.cancelCommit, d.partition.unconfirmedCommit = nil, nil; err != nil {
-			d.partition.unconfirmedCommit = new(d)
-		}
+		d.partition.cancelCommit = nil
 	}
 	switch {
 	case err == nil:

@@ -208,7 +208,7 @@ func (c *outputCommitter) reasonToDiscard(ctx context.Context, t *transaction, e
 // attempt makes one attempt to commit t, or to learn whether the previous attempt has done so.
 func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err error) {
 	if !c.inDoubt {
-		if err := c.awaitEarlierWrites(ctx, t); err != nil {
+		if err := c.awaitEarlierWrites(t); err != nil {
 			return err
 		}
 	}
@@ -265,8 +265,9 @@ func nextTransactionTimeout(timeout, took time.Duration, err error) time.Duratio
 	return timeout
 }
 
-// awaitEarlierWrites makes sure that no write which precedes t can take effect after it.
-func (c *outputCommitter) awaitEarlierWrites(ctx context.Context, t *transaction) error {
+// awaitEarlierWrites waits for the writes to the wait topic that t's positions rely on. An ordinary
+// commit that has timed out needs no such care: the coordinator rejects it once it has t's positions.
+func (c *outputCommitter) awaitEarlierWrites(t *transaction) error {
 	r := c.r
 	r.mu.Lock()
 	written := func() bool {
@@ -274,12 +275,6 @@ func (c *outputCommitter) awaitEarlierWrites(ctx context.Context, t *transaction
 	}
 	r.awaitProgress(commitFlushTimeout, func() bool { return written() || r.outbox.current != t })
 	discarded, blocked := r.outbox.current != t, !written()
-	var unconfirmed []pendingCommit
-	for _, d := range t.commits {
-		if last := d.partition.unconfirmedCommit; last != nil {
-			unconfirmed = append(unconfirmed, *last)
-		}
-	}
 	r.mu.Unlock()
 	switch {
 	case discarded:
@@ -288,17 +283,6 @@ func (c *outputCommitter) awaitEarlierWrites(ctx context.Context, t *transaction
 		return errWaitLogBehind
 	case slices.ContainsFunc(t.commits, func(d pendingCommit) bool { return d.position.Offset < 0 }):
 		return errPositionTooLong
-	case len(unconfirmed) == 0:
-		return nil
-	}
-	// An ordinary commit that has timed out could still arrive, and move the position back. The
-	// coordinator rejects it once it has accepted a later ordinary one.
-	r.commitLock <- struct{}{}
-	defer func() { <-r.commitLock }()
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	if err := r.sendCommit(ctx, unconfirmed...); err != nil {
-		return fmt.Errorf("repeat an unconfirmed commit: %v", err) //nolint:errorlint // its outcome is not that of t
 	}
 	return nil
 }

@@ -35,7 +35,6 @@ type partitionState struct {
 	wait                     waitLogState
 	output                   outputState
 	cancelCommit             context.CancelCauseFunc // ends the running ordinary commit of the partition; nil if there is none
-	unconfirmedCommit        *pendingCommit          // the latest ordinary commit if it has failed, and so may yet take effect
 
 	lastError               string          // of the latest failed attempt, for the messages of package samsatest
 	unfinishedBytes         int             // total size of the unfinished records

@@ -63,6 +63,8 @@
 //   - With TransactorConfig.ID, Kafka 4.0.0 fences the owner of a transaction that has timed out
 //     (KAFKA-19367). So does any release if the first request of a new owner arrives after its retry.
 //   - Any rebalance may abort a transaction that commits offsets, even if its member keeps them all.
+//   - Kafka does not order a member's commits. An ordinary commit that has timed out may still take
+//     effect after a transaction's, and move the offsets back until the next commit.
 //   - Without TransactorConfig.ID, the client needs the Write permission for the transactional IDs with
 //     the prefix "__random-". Kafka keeps each for transactional.id.expiration.ms, 7 days by default.
 //   - [samsa.TransactionInfo] lacks Client and Groups. [samsa.Client.AbortTransaction] needs the Write

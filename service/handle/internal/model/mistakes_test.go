@@ -16,7 +16,7 @@ var tryMistakes = flag.Bool("mistakes", false, "build the tests with each mistak
 
 const moduleRoot = "../../../.."
 
-// A mistake is a bug in package handle, which `go build -overlay` plants.
+// A mistake is a bug in package handle or in what it relies on, which `go build -overlay` plants.
 type mistake struct {
 	name       string
 	tests      string // pattern of the tests that must find it
@@ -55,8 +55,8 @@ var mistakes = []mistake{
 		edit("partition.go", "if s.hasUncommittedOutput() {", "if false {")},
 	{"a transaction does not check its assignment", "LostPartition", "once",
 		edit("outbox_commit.go", "if discarded {", "if discarded && false {")},
-	{"a transaction does not wait for an unconfirmed commit", "LateOrdinary", "once",
-		edit("outbox_commit.go", "case len(unconfirmed) == 0:", "default:")},
+	{"a transaction does not fence a late ordinary commit", "LateOrdinary", "once",
+		overlay.Edit{File: "group/transaction.go", Old: "if r.Sequence != 0 {", New: "if false {"}},
 	{"an ordinary commit outlives its partition", "NotRetried", "once",
 		edit("partition.go", "s.cancelCommit(samsa.ErrNotAssigned)", "")},
 	{"a held commit follows a transaction", "HeldCommit", "once",
