@@ -80,7 +80,8 @@
 //     for the lifetime of the process.
 //   - It fetches in the rounds that [FetchScheduler] sets. Only one fetch loop at a time polls the
 //     replicas and builds a request.
-//   - A proposal reaches the controller within Lag of being sent, or never.
+//   - A proposal reaches the controller within Lag of being sent, or never. The caller steps one
+//     result for each [Output.Propose], from [AlterISR.Input], and drops late or repeated responses.
 //   - It discards a replica only when [Assignment.NextRepairStep] says so, based on metadata that
 //     it has applied. Before that, it durably records that the replica must be rebuilt.
 package replica

@@ -41,6 +41,9 @@ type (
 
 	// AlterLost reports that the last ISR proposal got no response. The controller may still apply
 	// it, now or later. The next [Tick] resends it unchanged.
+	//
+	// Deprecated: Use [AlterISR.Input]. AlterLost does not name its proposal, so the timeout of an
+	// earlier one would resend the pending one while that is still in flight.
 	AlterLost struct{}
 
 	// Tick makes the leader check its timeouts. It may be stepped at any time, but is required only

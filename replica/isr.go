@@ -7,7 +7,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A isrProposal is an ISR change that has been sent to the controller and is not resolved yet.
+// An isrProposal is an ISR change that has been sent to the controller and is not resolved yet.
 type isrProposal struct {
 	req                *AlterISR
 	responseLost       bool      // there was no response, so the next Tick resends the request
@@ -137,7 +137,7 @@ func (l *Leader) handleProposalResult(now time.Time, in ProposalResult) {
 		partition.UnknownTopic, partition.UnknownPartition, partition.NewLeaderElected:
 		// An earlier attempt may have been applied, so wait for the metadata to resolve the
 		// proposal.
-	default:
+	default: // no response, or one that leaves the outcome open
 		p.markResponseLost(now, l.maxLag)
 	}
 }

@@ -122,6 +122,19 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 		in:   append(joining[:2:2], AlterLost{}, appendAndFlush(10), 11*s, Tick{}),
 		want: join,
 	}, {
+		name: "a proposal whose call timed out is resent",
+		isr:  two,
+		in:   append(joining[:2:2], join.Input(AlterISRAnswer{}, false), Tick{}),
+		want: join,
+	}, {
+		name: "the timeout of an earlier proposal does not resend the pending one",
+		isr:  two,
+		in:   append(joining[:2:2], alterISRRequest(11).Input(AlterISRAnswer{}, false), Tick{}),
+	}, {
+		name: "NotController for an earlier proposal does not resend the pending one",
+		isr:  two,
+		in:   append(joining[:2:2], alterISRRequest(11).Input(AlterISRAnswer{Code: partition.NotController}, true), Tick{}),
+	}, {
 		name: "a lost proposal is resent only once per loss",
 		isr:  two,
 		in:   append(joining[:2:2], AlterLost{}, Tick{}, Tick{}),

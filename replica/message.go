@@ -124,10 +124,11 @@ type (
 )
 
 // Input converts the controller's response to this proposal into an input for the leader. The
-// caller passes false for ok if there was no response.
+// caller passes false for ok if there was no response. That counts as NotController, after which the
+// leader resends the proposal if it is still pending.
 func (m *AlterISR) Input(a AlterISRAnswer, ok bool) Input {
-	if !ok || a.Code == partition.NotController {
-		return AlterLost{}
+	if !ok {
+		a = AlterISRAnswer{Code: partition.NotController}
 	}
 	return ProposalResult{PartitionEpoch: m.PartitionEpoch, Code: a.Code, State: a.State}
 }

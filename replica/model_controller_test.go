@@ -71,7 +71,7 @@ func (m *clusterModel) transferLeadership(b *modelBroker) {
 
 func (m *clusterModel) crash(b *modelBroker) {
 	if b.up {
-		b.up, b.leader, b.follower, b.uncommittedWriteEnds, b.proposalInFlight = false, nil, nil, nil, false
+		b.up, b.leader, b.follower, b.uncommittedWriteEnds, b.proposalCalls = false, nil, nil, nil, nil
 		b.log.simulatePowerFailure(m.rng)
 		b.highWatermark = min(b.highWatermark, b.log.endOffset()) * log.Offset(m.rng.IntN(2)) // the checkpointed high watermark may be stale
 		m.logf("broker %d crashes: end %d", b.id, b.log.endOffset())
@@ -100,9 +100,9 @@ func (m *clusterModel) restart(b *modelBroker, wipe bool) {
 }
 
 // handleAlterISR returns the controller's response to a proposal.
-func (m *clusterModel) handleAlterISR(req *AlterISR) *ProposalResult {
+func (m *clusterModel) handleAlterISR(req *AlterISR) *AlterISRAnswer {
 	v := m.latestMetadata()
-	result := &ProposalResult{PartitionEpoch: req.PartitionEpoch}
+	result := &AlterISRAnswer{}
 	isr := brokerIDs{}
 	for _, member := range req.ISR {
 		p := v.peers[member.ID-1]
@@ -167,6 +167,16 @@ func (o *invariantChecker) checkLeaderStep(m *clusterModel, b *modelBroker) {
 		}
 		o.highWatermark = b.highWatermark
 		m.logf("broker %d commits up to %d in epoch %d", b.id, b.highWatermark, epoch)
+	}
+}
+
+// checkProposal checks that no other call could still get a response for the same partition epoch.
+// The leader could not tell their rejections apart.
+func (o *invariantChecker) checkProposal(b *modelBroker, req *AlterISR) {
+	for _, call := range b.proposalCalls {
+		if call.request.PartitionEpoch == req.PartitionEpoch {
+			o.recordViolation("R5: leader %d has two proposals in flight for partition epoch %d", b.id, req.PartitionEpoch)
+		}
 	}
 }
 

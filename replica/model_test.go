@@ -59,24 +59,26 @@ type modelBroker struct {
 	follower               *Follower
 	uncommittedWriteEnds   []log.Offset // end offsets of the writes that are waiting for a commit
 	fetchSequence          int64
-	proposalID             int  // number of the latest request to the controller
-	proposalInFlight       bool // that request is in flight
+	proposalCalls          []*proposalCall // the calls that await a result, oldest first
 }
+
+// A proposalCall is one attempt to send a proposal to the controller. Like a call of a transport, it
+// ends once, with a response or a timeout, and may outlive the Leader that made it.
+type proposalCall struct{ request *AlterISR }
 
 // modelMessage is a message in flight. It may be delivered once, delivered several times, or
 // dropped.
 type modelMessage struct {
-	to, from        partition.BrokerID // 0 is the controller
-	epoch           partition.BrokerEpoch
-	sequence        int64
-	request         FetchPartition
-	response        *FetchAnswer
-	data            []byte
-	alterISRRequest *AlterISR
-	alterISRResult  *ProposalResult
-	proposalID      int
-	sentAt          time.Time
-	maxBatches      int
+	to, from       partition.BrokerID // 0 is the controller
+	epoch          partition.BrokerEpoch
+	sequence       int64
+	request        FetchPartition
+	response       *FetchAnswer
+	data           []byte
+	call           *proposalCall
+	alterISRAnswer *AlterISRAnswer // nil in the request of a call
+	sentAt         time.Time
+	maxBatches     int
 }
 
 func newModel(seed uint64) *clusterModel {
@@ -181,7 +183,7 @@ func (m *clusterModel) deliverRandomMessage() {
 	}
 	msg := m.messagesInFlight[i]
 	outcome := m.rng.IntN(20)
-	if outcome > 1 || msg.alterISRRequest != nil {
+	if outcome > 1 || msg.call != nil && msg.alterISRAnswer == nil {
 		m.messagesInFlight = slices.Delete(m.messagesInFlight, i, i+1)
 	}
 	if outcome != 2 {
@@ -191,14 +193,11 @@ func (m *clusterModel) deliverRandomMessage() {
 
 func (m *clusterModel) receive(msg modelMessage) {
 	switch {
-	case msg.alterISRRequest != nil:
+	case msg.alterISRAnswer != nil:
+		m.endCall(m.broker(msg.to), msg.call, *msg.alterISRAnswer, true)
+	case msg.call != nil:
 		if m.now.Sub(msg.sentAt) < modelMaxFollowerLag { // the caller must guarantee that a proposal arrives within Lag or never
-			m.send(modelMessage{to: msg.from, epoch: msg.epoch, alterISRResult: m.handleAlterISR(msg.alterISRRequest), proposalID: msg.proposalID})
-		}
-	case msg.alterISRResult != nil:
-		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.leader != nil {
-			b.proposalInFlight = b.proposalInFlight && b.proposalID != msg.proposalID
-			m.stepLeader(b, *msg.alterISRResult)
+			m.send(modelMessage{to: msg.from, call: msg.call, alterISRAnswer: m.handleAlterISR(msg.call.request)})
 		}
 	case msg.response != nil:
 		if b := m.broker(msg.to); b.up && b.epoch == msg.epoch && b.follower != nil {
@@ -239,8 +238,10 @@ func (m *clusterModel) stepLeader(b *modelBroker, in Input) Output {
 	out := b.leader.Step(m.now, in)
 	b.highWatermark = b.leader.HighWatermark()
 	if out.Propose != nil {
-		b.proposalID, b.proposalInFlight = b.proposalID+1, true
-		m.send(modelMessage{from: b.id, epoch: b.epoch, alterISRRequest: out.Propose, proposalID: b.proposalID})
+		m.checker.checkProposal(b, out.Propose)
+		call := &proposalCall{out.Propose}
+		b.proposalCalls = append(b.proposalCalls, call)
+		m.send(modelMessage{from: b.id, call: call})
 	}
 	m.checker.checkLeaderStep(m, b)
 	b.uncommittedWriteEnds = slices.DeleteFunc(b.uncommittedWriteEnds, func(end log.Offset) bool {
@@ -321,11 +322,22 @@ func (m *clusterModel) tick(b *modelBroker, d time.Duration) {
 	}
 }
 
-// timeOutISRProposal stops waiting for the controller's response, which may still arrive.
+// timeOutISRProposal ends the broker's oldest call. Its request may still reach the controller.
 func (m *clusterModel) timeOutISRProposal(b *modelBroker) {
-	if b.up && b.proposalInFlight && b.leader != nil {
-		b.proposalInFlight = false
-		m.stepLeader(b, AlterLost{})
+	if len(b.proposalCalls) > 0 {
+		m.endCall(b, b.proposalCalls[0], AlterISRAnswer{}, false)
+	}
+}
+
+// endCall passes the result of a call to the broker's current leader, unless the call has ended.
+func (m *clusterModel) endCall(b *modelBroker, call *proposalCall, answer AlterISRAnswer, answered bool) {
+	i := slices.Index(b.proposalCalls, call)
+	if i < 0 {
+		return
+	}
+	b.proposalCalls = slices.Delete(b.proposalCalls, i, i+1)
+	if b.leader != nil {
+		m.stepLeader(b, call.request.Input(answer, answered))
 	}
 }
 
@@ -349,7 +361,7 @@ func (m *clusterModel) applyMetadata(b *modelBroker, version int) {
 		m.stepReplica(b, MetadataChanged{State: v.state, MinISR: modelMinISR, Peers: peers})
 		return
 	}
-	b.leader, b.follower, b.uncommittedWriteEnds, b.proposalInFlight = nil, nil, nil, false
+	b.leader, b.follower, b.uncommittedWriteEnds = nil, nil, nil
 	switch {
 	case leads:
 		m.logf("broker %d leads in epoch %d from %d, high watermark %d", b.id, v.state.Epoch, b.log.endOffset(), b.highWatermark)
