@@ -115,6 +115,14 @@ var differences = []difference{
 		mismatches: []string{`Fetch * "PartitionMaxBytes 0" *.Partitions[1].RecordBatches[0]: Kafka absent, Samsa present`},
 	},
 	{
+		behavior: "ListOffsets for the greatest timestamp ignores deleted records",
+		reason:   "Kafka can return an offset below the start of the log, which no consumer can read",
+		mismatches: []string{
+			`ListOffsets v11 "the greatest timestamp was deleted" *.Offset: Kafka 1, Samsa 3`,
+			`ListOffsets v11 "the greatest timestamp was deleted" *.Timestamp: Kafka t0+40, Samsa t0+30`,
+		},
+	},
+	{
 		behavior:   "OffsetForLeaderEpoch treats an epoch above the leader's as the leader's",
 		reason:     "A consumer whose offset was committed with another cluster's epoch keeps its position",
 		mismatches: []string{`OffsetForLeaderEpoch * "a future epoch" *: Kafka default, Samsa *`},

@@ -101,6 +101,15 @@ func TestDeleteRecords(t *testing.T) {
 	})
 }
 
+func TestGreatestTimestampOfDeletedRecord(t *testing.T) {
+	run(t, func(c *client) {
+		orders, t0 := c.createTopic("orders", 1), c.timestamp(0)
+		c.appendBatches(orders, 0, batchWithTimestamps(t0+10, t0+40), batchWithTimestamps(t0+20, t0+30))
+		send(c, "the first batch", 2, deleteRecordsBefore(orders, 2))
+		send(c, "the greatest timestamp was deleted", 11, listOffsetsAt(orders, -3))
+	})
+}
+
 func TestOffsetForLeaderEpoch(t *testing.T) {
 	run(t, func(c *client) {
 		orders := c.createTopic("orders", 2)

@@ -62,7 +62,7 @@ func TestFreshSeeds(t *testing.T) {
 // randomRequests returns a scenario of n random requests for a few topics and groups.
 func randomRequests(seed uint64, n int) func(*client) {
 	return func(c *client) {
-		g := &requestGenerator{c: c, rng: rand.New(rand.NewPCG(seed, 0))}
+		g := &requestGenerator{c: c, rng: rand.New(rand.NewPCG(seed, 0)), trimmed: map[string]bool{}}
 		c.createTopic("a", 2)
 		c.createTopic("b", 1)
 		for _, group := range []string{"g", "h"} { // a group without offsets ends at once, but only later in Kafka
@@ -88,6 +88,8 @@ type requestGenerator struct {
 	c    *client
 	rng  *rand.Rand
 	step int
+
+	trimmed map[string]bool // the topics that may have deleted records
 }
 
 func oneOf[T any](g *requestGenerator, choices ...T) T { return choices[g.rng.IntN(len(choices))] }
@@ -151,6 +153,7 @@ func (g *requestGenerator) createTopic() {
 // deleteTopic usually creates the topic again, so that most requests find theirs.
 func (g *requestGenerator) deleteTopic() {
 	topic := g.topic()
+	delete(g.trimmed, topic)
 	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}, TimeoutMillis: adminTimeoutMillis}
 	send(g.c, g.label(), g.version(1, 6), req)
 	if mostly(g, true, false) {
@@ -196,6 +199,7 @@ func (g *requestGenerator) describeConfigs() {
 }
 
 func (g *requestGenerator) produce() {
+	time.Sleep(time.Millisecond) // so that no two batches get the same append time
 	first := g.timestamp()
 	records := make([]kmsg.Record, 1+g.rng.IntN(3))
 	for i := range records {
@@ -239,12 +243,17 @@ func (g *requestGenerator) fetch() {
 
 func (g *requestGenerator) listOffsets() {
 	req := listOffsetsAt(g.topic(), oneOf(g, -1, -2, -3, g.timestamp(), g.timestamp()))
-	req.Topics[0].Partitions[0].Partition = g.partition()
+	p := &req.Topics[0].Partitions[0]
+	p.Partition = g.partition()
+	if p.Timestamp == -3 && g.trimmed[req.Topics[0].Topic] {
+		p.Timestamp = -2 // see TestGreatestTimestampOfDeletedRecord
+	}
 	send(g.c, g.label(), g.version(1, 11), req)
 }
 
 func (g *requestGenerator) deleteRecords() {
 	req := deleteRecordsBefore(g.topic(), g.offset())
+	g.trimmed[req.Topics[0].Topic] = true
 	req.Topics[0].Partitions[0].Partition = g.partition()
 	send(g.c, g.label(), g.version(0, 2), req)
 }
