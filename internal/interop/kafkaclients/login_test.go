@@ -90,7 +90,7 @@ func TestClientsLogInWithTLSAndSASL(t *testing.T) {
 					require.NoError(t, client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 1}))
 					port, err := net.Listen("tcp", "127.0.0.1:0")
 					require.NoError(t, err)
-					var warnings bytes.Buffer
+					warnings := loginLog{refused: make(chan struct{}, 1)}
 					listener, err := kafka.Listen(kafka.Config{
 						Client: client, Listener: port, TLS: &tls.Config{Certificates: []tls.Certificate{cert}},
 						Secrets: func(string) (kafka.Secret, error) { return secret, nil },
@@ -105,10 +105,13 @@ func TestClientsLogInWithTLSAndSASL(t *testing.T) {
 					require.NoError(t, err)
 
 					out, stderr, runErr := program.run(t, listener.Addr(), "a", caFile, l.mechanism, user, l.password)
+					if l.password != password && runErr != nil {
+						warnings.awaitRefusal()
+					}
 					require.NoError(t, listener.Close())
 					if l.password != password {
 						require.Error(t, runErr)
-						require.Contains(t, warnings.String(), "unknown user or wrong password", stderr)
+						require.Contains(t, warnings.String(), badCredentials, stderr)
 						return
 					}
 					require.NoError(t, runErr, "%s\n%s", stderr, &warnings)
@@ -120,6 +123,33 @@ func TestClientsLogInWithTLSAndSASL(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+const badCredentials = "unknown user or wrong password"
+
+// A loginLog collects the log of a listener.
+type loginLog struct {
+	bytes.Buffer
+	refused chan struct{} // receives a value once a refused login has been logged
+}
+
+func (l *loginLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(badCredentials)) {
+		select {
+		case l.refused <- struct{}{}:
+		default:
+		}
+	}
+	return l.Buffer.Write(line)
+}
+
+// awaitRefusal waits for the warning about a refused login. The listener logs it after it has
+// responded, and not at all once it is closing.
+func (l *loginLog) awaitRefusal() {
+	select {
+	case <-l.refused:
+	case <-time.After(2 * time.Minute):
 	}
 }
 
