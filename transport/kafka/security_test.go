@@ -1,18 +1,19 @@
 package kafka_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport/kafka"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,6 +22,24 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
+
+// A sharedLog is a log that a test can read while a listener writes to it.
+type sharedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *sharedLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *sharedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
 
 func TestSASLAcceptsOnlyCorrectPasswords(t *testing.T) {
 	cluster := samsatest.Start(t, 1)
@@ -33,9 +52,8 @@ func TestSASLAcceptsOnlyCorrectPasswords(t *testing.T) {
 		return secret, nil
 	}
 	cert, pool := selfSignedCertificate(t, "server")
-	var text bytes.Buffer
-	first := startListener(t, cluster, kafka.Config{Secrets: secrets, Logger: slog.New(slog.NewTextHandler(&text, nil))})
-	unencrypted := first.Addr()
+	var text sharedLog
+	unencrypted := startListener(t, cluster, kafka.Config{Secrets: secrets, Logger: slog.New(slog.NewTextHandler(&text, nil))}).Addr()
 	encrypted := startListener(t, cluster, kafka.Config{Secrets: secrets, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}}).Addr()
 	own := startListener(t, cluster, kafka.Config{TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Authenticate: func(_ context.Context, user, password string) error {
 		if user != "shop" || password != "s3cret, or not" {
@@ -84,9 +102,11 @@ func TestSASLAcceptsOnlyCorrectPasswords(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
-	require.NoError(t, first.Close())
-	require.Contains(t, strings.ReplaceAll(text.String(), `\`, ""), `login of user "shop" failed: unknown user or wrong password`)
-	require.Contains(t, text.String(), `the client must log in first`)
+	// The listener logs a refusal after it has responded.
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		require.Contains(t, strings.ReplaceAll(text.String(), `\`, ""), `login of user "shop" failed: unknown user or wrong password`)
+		require.Contains(t, text.String(), `the client must log in first`)
+	}, 2*time.Minute, time.Millisecond)
 }
 
 // The broker's Config.Authorize decides, based on the name in the client's certificate.
