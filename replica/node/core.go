@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,38 +76,4 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// workerGroup tracks the goroutines that the node waits for when it stops. It also holds the node's
-// counters.
-type workerGroup struct {
-	counters brokerCounters
-	mu       sync.Mutex // guards closed
-	closed   bool
-	wg       sync.WaitGroup
-}
-
-// Go runs f in a new goroutine, or on the calling goroutine once the group is closed. The node's
-// context is canceled by then, so f must check it before waiting for a replica that its caller may
-// own.
-func (w *workerGroup) Go(f func()) {
-	w.mu.Lock()
-	if w.closed {
-		w.mu.Unlock()
-		f()
-		return
-	}
-	w.wg.Add(1)
-	w.mu.Unlock()
-	go func() {
-		defer w.wg.Done()
-		f()
-	}()
-}
-
-func (w *workerGroup) close() {
-	w.mu.Lock()
-	w.closed = true
-	w.mu.Unlock()
-	w.wg.Wait()
 }

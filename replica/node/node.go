@@ -174,7 +174,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(n.runHighWatermarkCheckpointLoop)
 	loops.Wait()
 	n.resignAllReplicas()
-	n.workers.close()
+	n.workers.wait()
 	if err := context.Cause(n.ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -191,6 +191,7 @@ func (n *Node) newLogMaintainer() *logMaintainer {
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.stop(nil)
+		n.workers.wait() // requests may have started workers since Run returned
 		n.closeErr = n.closeLogs()
 		if n.closeErr == nil && !n.failed.Load() {
 			if n.closeErr = n.saveHighWatermarks(); n.closeErr == nil {
