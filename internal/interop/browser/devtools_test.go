@@ -34,6 +34,7 @@ type browserTab struct {
 	*testing.T
 	pipe      *os.File
 	sessionID string
+	clicks    int // number of calls of click
 
 	mu            sync.Mutex // guards the fields below
 	lastRequestID int        // ID of the latest call
@@ -193,12 +194,13 @@ func (b *browserTab) evaluate(expression string) (any, error) {
 	return got.Result.Value, err
 }
 
-// waitFor waits until a JavaScript expression is true, even across page navigations.
+// waitFor waits until a JavaScript expression is true on a fully loaded page, even across page
+// navigations. A page that is still loading has its text, but may lack its style sheet and scripts.
 func (b *browserTab) waitFor(condition string) {
 	b.Helper()
 	wait := fmt.Sprintf(`new Promise(done => {
 		const begun = Date.now();
-		const poll = () => (%s) ? done(true) : Date.now() - begun > %d ? done(false) : setTimeout(poll, 20);
+		const poll = () => document.readyState == "complete" && (%s) ? done(true) : Date.now() - begun > %d ? done(false) : setTimeout(poll, 20);
 		poll();
 	})`, condition, waitTimeout.Milliseconds())
 	for begun := time.Now(); ; {
@@ -222,19 +224,25 @@ func (b *browserTab) waitForText(want string) {
 // click waits for the first element that matches selector and has the given text, and clicks it. A
 // text that ends in "…" matches as a prefix. The element must not be covered by another one. A
 // single script finds and clicks the element, because the page may be replaced at any time.
+//
+// The navigation that a click starts can interrupt the script's response, and waitFor then repeats
+// the script on the new page. The tab's session storage tells it that the click has been made.
 func (b *browserTab) click(selector, text string) {
 	b.Helper()
 	label, isPrefix := strings.CutSuffix(text, "…")
+	b.clicks++
 	b.waitFor(fmt.Sprintf(`(() => {
-		const e = [...document.querySelectorAll(%q)].find(e => e.innerText.trim() == %[2]q || %t && e.innerText.trim().startsWith(%[2]q));
+		if (sessionStorage.lastClick == %[4]d) return true;
+		const e = [...document.querySelectorAll(%[1]q)].find(e => e.innerText.trim() == %[2]q || %[3]t && e.innerText.trim().startsWith(%[2]q));
 		if (!e) return false;
 		e.scrollIntoView({block: "center"});
 		const r = e.getClientRects()[0];
 		const hit = r && document.elementFromPoint(r.x + r.width / 2, r.y + r.height / 2);
 		if (!hit || !e.contains(hit)) return false;
+		sessionStorage.lastClick = %[4]d;
 		hit.click();
 		return true;
-	})()`, selector, label, isPrefix))
+	})()`, selector, label, isPrefix, b.clicks))
 }
 
 // fillField types text into the form field with the given name.
