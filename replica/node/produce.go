@@ -295,6 +295,9 @@ func (o *produceOp) perform(r *Replica, now time.Time) {
 		now = time.Now() // the caller's time may precede that of the previous append
 	}
 	o.appendResult = r.Copy.Produce(now, &o.Producer)
+	if state == batchStateCopied && o.appendResult == partition.OK {
+		r.ScheduleFlush() // the caller, who usually does this, may have given up
+	}
 }
 
 // newProduceOp returns an op from the broker's own pool. A global pool would leak channels from one

@@ -239,6 +239,38 @@ func TestTimedOutProduceRequestIsRemovedFromWaitList(t *testing.T) {
 	})
 }
 
+// An uncommitted batch at the end of an idle log would keep its whole segment from being compacted.
+func TestBatchIsCommittedIfCallerGivesUpDuringAppend(t *testing.T) {
+	for name, giveUp := range map[string]func(*testing.T, *Node, partition.ID){
+		"producer": func(t *testing.T, n *Node, id partition.ID) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			require.Equal(t, partition.TimedOut, n.Produce(ctx, acksAllRequest(id), newBatch(1, 10)).Code)
+		},
+		"coordinator": func(t *testing.T, n *Node, id partition.ID) {
+			r := n.replica(id)
+			time.AfterFunc(time.Millisecond, func() { n.diskStalled.set(true) })
+			_, err := (&LeaderLog{replica: r, epoch: r.Role().Epoch}).Append([]log.Record{newRecord("a")})
+			require.ErrorIs(t, err, partition.TimedOut)
+			n.diskStalled.set(false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 1)
+				id := c.createTopic(partition.TopicConfig{Name: "rides"})
+				n := c.leaderNode(id)
+				release := c.brokers[1].disk.Hold(syncOps, "") // the first append of an epoch waits for a sync
+				giveUp(t, n, id)
+				release()
+				synctest.Wait()
+				require.Equal(t, log.Offset(1), n.replica(id).Log.End())
+				require.Equal(t, log.Offset(1), n.replica(id).HighWatermark())
+			})
+		})
+	}
+}
+
 func TestWaitingProducersFailWhenLeadershipEnds(t *testing.T) {
 	for _, tt := range []struct {
 		name string
