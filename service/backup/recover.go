@@ -21,9 +21,6 @@ import (
 const (
 	// startupCheckTimeout limits how long the store can delay the start of a cluster that has its data.
 	startupCheckTimeout = 10 * time.Second
-	// maxPartialTime is how far the last complete point may be behind a partial one before Recover
-	// leaves the choice between them to an operator.
-	maxPartialTime      = time.Hour
 	recoverAttempts     = 3
 	progressLogInterval = 10 * time.Second
 )
@@ -79,10 +76,7 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 		}
 		return Report{}, fmt.Errorf("%w: another process has begun a restore", samsa.ErrTopicExists)
 	}
-	if err := s.checkCompletePointIsRecent(ctx); err != nil {
-		return Report{}, err
-	}
-	return s.restore(ctx, RestoreConfig{Adopt: true, Progress: s.progressLogger()})
+	return s.restoreNewest(ctx)
 }
 
 // checkArchiveIsEmpty fails if an archive without points has the records of earlier ones, as a copy that
@@ -119,19 +113,6 @@ func (s *site) progressLogger() func(Progress) {
 func isRecovery(text string) bool {
 	m, ok := parseMark(text)
 	return ok && m.selection == 0 && m.adopt
-}
-
-func (s *site) checkCompletePointIsRecent(ctx context.Context) error {
-	newest := s.head.header
-	if newest.Behind <= maxPartialTime {
-		return nil
-	}
-	// Restore reports any error of this read.
-	if complete, err := s.header(ctx, newest.LastComplete); err == nil {
-		return fmt.Errorf("%w: object %s, point %v, is partial, and the newest usable point is %v; restore one of them with RestoreConfig.Point",
-			ErrIncomplete, archive.PointName(newest.Number), pointOf(newest), pointOf(complete))
-	}
-	return nil
 }
 
 func (s *site) checkRunningCluster(ctx context.Context) error {
