@@ -28,7 +28,7 @@ var allowedImports = map[string][]string{
 	"internal":           {},
 	"internal/metrics":   {},
 	"internal/notbefore": {"log"},
-	"internal/topics":    {},
+	"internal/topics":    {"partition"},
 
 	"internal/testhook": {},
 

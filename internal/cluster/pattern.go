@@ -73,7 +73,7 @@ const (
 	undecided candidateStatus = iota
 	readable
 	forbidden
-	ownedByHandlers
+	createdBySamsa
 )
 
 // matches reports whether the consumer would read a topic only because of a pattern.
@@ -143,11 +143,16 @@ func (p *patternRouter) updateCandidates() (due []readProbe) {
 			c = new(candidate)
 		}
 		p.candidates[name] = c
-		switch handlers := topics.BelongsToHandlers(name, t.Config.MaxBatchBytes, exists); {
-		case handlers && c.status != ownedByHandlers:
-			c.status = ownedByHandlers
-			p.logger.Info("pattern skips a topic of a handler group; list it by name to read it", "topic", name)
-		case !handlers && c.status == ownedByHandlers:
+		_, role := topics.Classify(t.Config, exists)
+		switch {
+		case role != topics.Application && c.status != createdBySamsa:
+			c.status = createdBySamsa
+			if role.OfHandlers() {
+				p.logger.Info("pattern skips a topic of a handler group; list it by name to read it", "topic", name)
+			} else {
+				p.logger.Info("pattern skips the receipts of an outbox; list the topic by name to read it", "topic", name)
+			}
+		case role == topics.Application && c.status == createdBySamsa:
 			*c = candidate{}
 		}
 		if (c.status == undecided || c.status == forbidden) && !now.Before(c.probeAt) {
@@ -172,7 +177,7 @@ func (p *patternRouter) subscription() (names []string, settled bool, probeAt ti
 		settled = settled && c.status != undecided
 		if c.status == readable {
 			names = append(names, name)
-		} else if c.status != ownedByHandlers && (probeAt.IsZero() || c.probeAt.Before(probeAt)) {
+		} else if c.status != createdBySamsa && (probeAt.IsZero() || c.probeAt.Before(probeAt)) {
 			probeAt = c.probeAt
 		}
 	}

@@ -70,7 +70,7 @@ func (p *patternRouter) recordPermission(topic string, code partition.Code) {
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
 	c := p.candidates[topic]
-	if c == nil || c.status == ownedByHandlers {
+	if c == nil || c.status == createdBySamsa {
 		return
 	}
 	select {

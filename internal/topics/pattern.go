@@ -48,8 +48,8 @@ func isIllegal(c rune) bool {
 // "*" matches any characters except a dot, and "**" matches any characters. Both also match none.
 // Every other character matches itself, and case matters.
 //
-// Match compares names only. A consumer also excludes the topics for which [IsInternal] or
-// [BelongsToHandlers] is true.
+// Match compares names only. A consumer also excludes the topics for which [IsInternal] is true, or
+// [Classify] finds an owner.
 func Match(entry, name string) bool {
 	prefix, _, found := strings.Cut(entry, "*")
 	if !found {
