@@ -123,6 +123,9 @@ func (t *Table[T]) Wait(ctx context.Context, rec Record) error {
 //
 // Committed records may lie behind an open transaction, so Sync and OpenTable wait for the transactions
 // that are open in the topic. Do not call them inside one that has written to it.
+//
+// With the context of a handler of package service/handle, Sync also waits for the records that earlier
+// handlers have passed to handle.Send. A handler thus sees the output of its key's earlier records.
 func (t *Table[T]) Sync(ctx context.Context) error { return t.wrapError(t.inner.Sync(ctx)) }
 
 // Close stops the table. Its methods and watchers then return an error that matches [ErrClosed]. Close

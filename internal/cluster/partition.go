@@ -157,8 +157,12 @@ func (r *Router) Bounds(ctx context.Context, topic string, p partition.Partition
 	return id, info.Start, info.HighWatermark, err
 }
 
-// LeaderInfo returns the ID and all offsets of a partition. It waits for a leader.
+// LeaderInfo returns the ID and all offsets of a partition. It waits for a leader, and for any
+// [BufferedOutput] of ctx.
 func (r *Router) LeaderInfo(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, info partition.InfoResponse, err error) {
+	if err := AwaitBufferedOutput(ctx, topic); err != nil {
+		return id, info, err
+	}
 	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
 		id = found
 		info, err = r.Info(ctx, leader, partition.InfoRequest{ID: id})

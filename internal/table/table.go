@@ -58,6 +58,9 @@ func (t *Table[V]) Close() {
 // Sync waits until the table reflects everything that was committed before the call. That may lie
 // behind an open transaction, so Sync waits for those too.
 func (t *Table[V]) Sync(ctx context.Context) error {
+	if err := cluster.AwaitBufferedOutput(ctx, t.name); err != nil {
+		return err
+	}
 	return t.syncTo(ctx, func(info partition.InfoResponse) log.Offset { return info.HighWatermark })
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 // A Func handles one record. Returning nil marks the record as handled. After an error or a panic
@@ -101,8 +102,11 @@ type attemptContext struct {
 }
 
 func (c *attemptContext) Value(key any) any {
-	if key == (attemptContextKey{}) {
+	switch key.(type) {
+	case attemptContextKey:
 		return c
+	case cluster.BufferedOutputKey:
+		return cluster.BufferedOutput(c.runner)
 	}
 	return c.Context.Value(key)
 }

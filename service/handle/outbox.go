@@ -25,6 +25,7 @@ type outbox struct {
 	records    []samsa.Record    // the output for the next transaction
 	bytes      int               // their memory
 	partitions []*partitionState // the partitions that it came from
+	barrier    outputBarrier     // for the handlers that read it
 	current    *transaction      // the transaction that is being committed, or nil
 
 	lastErr error // the latest failure of current
@@ -38,6 +39,7 @@ type transaction struct {
 	commits    []pendingCommit
 	tombstones []samsa.Record
 	waitLogs   []*waitLog // those of tombstones
+	barrier    outputBarrier
 }
 
 // An outputState says where the uncommitted output of a partition is.
@@ -62,7 +64,9 @@ func (r *runner) acceptOutput(output *outputChunk, attempts ...attempt) (accepte
 	if o.isEmpty() {
 		r.wakeOutputCommitter()
 	}
+	before := len(o.records)
 	o.records, o.bytes = output.appendTo(o.records), o.bytes+output.bytes
+	o.barrier.add(o.records[before:])
 	for _, a := range attempts {
 		if s := a.partition; !s.output.inOutbox {
 			s.output.inOutbox, o.partitions = true, append(o.partitions, s)
@@ -86,7 +90,8 @@ func (r *runner) beginTransaction(now time.Time) *transaction {
 	if len(o.partitions) == 0 {
 		return nil
 	}
-	t := &transaction{records: o.records}
+	t := &transaction{records: o.records, barrier: o.barrier}
+	o.barrier = outputBarrier{}
 	for _, s := range o.partitions {
 		s.output = outputState{inTransaction: true}
 		s.wait.heldCommit = nil // it is older, and must not follow
@@ -109,6 +114,7 @@ func (r *runner) completeTransaction(t *transaction, now time.Time) {
 		return
 	}
 	o.current, o.lastErr, o.stalled = nil, nil, false
+	t.barrier.release()
 	for _, d := range t.commits {
 		s := d.partition
 		s.committedPositionVersion, s.committedOffset = d.positionVersion, d.position.Offset
@@ -124,8 +130,10 @@ func (r *runner) completeTransaction(t *transaction, now time.Time) {
 // discardOutput empties the outbox, and drops the partitions with uncommitted output. It reloads those that
 // the member keeps, except for leaving, which may be nil. The caller must hold r.mu.
 func (r *runner) discardOutput(leaving *partitionState) {
-	dropped := r.outbox.partitions
+	dropped, barrier := r.outbox.partitions, r.outbox.barrier
+	defer barrier.release() // after the contexts of the waiting handlers are canceled
 	if t := r.outbox.current; t != nil {
+		defer t.barrier.release()
 		for _, d := range t.commits {
 			if !d.partition.output.inOutbox {
 				dropped = append(dropped, d.partition)

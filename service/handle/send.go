@@ -32,6 +32,10 @@ var (
 // of one handler in the order of its calls. Send is safe for concurrent use until the handler returns,
 // and fails with [samsa.ErrClosed] afterwards.
 //
+// To read the output of earlier records, as for a total per key, call [samsa.Table.Sync] with the
+// handler's context. It waits until that output is committed, and so do [samsa.Partition.Bounds] and
+// [samsa.Partition.Range].
+//
 // If Send returns an error, it has added none of the records, and the handler should return that
 // error. Send rejects what a [samsa.Producer] would: a missing topic, for which it first waits up to
 // 10 s, a missing key in a compacted topic, a bad time, or a record that is too large. It also fails if
