@@ -21,7 +21,8 @@ type TransactorConfig struct {
 	// delivered, and each failed one rewind it. It must come from the same client, and have a Group
 	// and Manual set. The group then fences a process that has lost its partitions, so you need no
 	// ID. Read from the consumer and call Do on the same goroutine. Its own Commit methods fail.
-	// After a transaction has timed out, its Poll returns fewer records for a while.
+	// After a transaction has timed out, its Poll returns fewer records for a while. Once a single
+	// record has been too slow five times, Do returns a permanent error.
 	Consumer *Consumer
 
 	// ManualOffsets makes a transaction commit only the positions passed to [Tx.CommitAt]. A failed
@@ -140,13 +141,17 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 // Except after [ErrOutcomeUnknown], nothing of a failed transaction ever becomes visible, and the
 // Consumer delivers its records again. So discard them, and poll again.
 //
+// One Do commits all polled records. For a transaction per record, call it in the body of a
+// [Consumer.Records] loop. In a loop over the records of a Poll, the second Do fails permanently, and
+// moves the group back to the second record.
+//
 // After ErrOutcomeUnknown, the Consumer continues wherever the verdict leaves the group's offsets, so a
 // consuming loop may treat it like ErrAborted. Other programs can call [Transactor.Resolve]. The next
 // Do also learns the verdict first. If the transactor has a Consumer and the verdict is not a commit,
 // that call returns ErrAborted without calling fn.
 func (t *Transactor) Do(ctx context.Context, fn func(tx *Tx) error) error {
 	var own error
-	err := t.inner.Do(ctx, func(tx *transactor.Tx) error {
+	err := t.inner.Do(ctx, transactor.CallSiteOf(fn), func(tx *transactor.Tx) error {
 		own = fn(&Tx{tx})
 		return own
 	})

@@ -204,6 +204,9 @@ func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 		p.progress.rewindTarget = before.rewindTarget
 	}
 	p.hasUnprocessedRecords, p.seekCalled = false, true
+	if c.transactor != nil {
+		c.transactor.batch = 0
+	}
 	signalNonBlocking(c.checkAllPartitions)
 	signalNonBlocking(c.wakeDelivery)
 	return nil

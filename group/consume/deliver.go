@@ -23,7 +23,7 @@ func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 		c.mu.Lock()
 		c.markDeliveredAsProcessed()
 		if c.transactor != nil {
-			c.transactor.awaitsRead = false
+			c.transactor.awaitsRead, c.transactor.batch = false, 0
 		}
 		if err := c.deliveryError(ctx); err != nil {
 			c.mu.Unlock()
@@ -121,14 +121,17 @@ func (c *Consumer) tryDeliverRecord(ctx context.Context, rb readyBatch, offset l
 // markDelivered records that a record of p has been passed to the application. The caller must hold
 // mu.
 func (c *Consumer) markDelivered(p *partitionState, offset log.Offset, epoch log.Epoch) {
+	if !p.hasUnprocessedRecords {
+		p.hasUnprocessedRecords = true
+		c.partitionsInProcessing = append(c.partitionsInProcessing, p)
+		if c.transactor != nil {
+			c.transactor.noteDelivery(p, offset)
+		}
+	}
 	p.progress.markDelivered(offset, epoch)
 	p.nextOffset = offset + 1
 	p.recordsNotYetInStats++
 	c.appProcessingRecords = true
-	if !p.hasUnprocessedRecords {
-		p.hasUnprocessedRecords = true
-		c.partitionsInProcessing = append(c.partitionsInProcessing, p)
-	}
 }
 
 // markDeliveredAsProcessed marks all delivered records as processed, because the application has
@@ -235,7 +238,8 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 	limit = max(limit, 1)
 	if o := c.transactor; o != nil {
 		limit = min(limit, cmp.Or(o.pollLimit, limit))
-		defer func() { o.lastPollSize = len(recs) }()
+		afterCommit := len(o.firstRecords) == 0
+		defer func() { o.notePoll(len(recs), afterCommit) }()
 	}
 	decompressed, headers := 0, 0
 	for p := rb.partition; p != nil && len(recs) < limit && decompressed+headers < c.cfg.BufferBytes; p = c.nextReadyPartition(now) {

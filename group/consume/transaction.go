@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
 )
 
 // TransactionalOffsets lets a transactor commit a consumer's offsets, and rewind the consumer after
@@ -16,8 +17,8 @@ type TransactionalOffsets struct {
 
 	commitsDelivered bool // the transactions commit all delivered records, so nothing else may
 	awaitsRead       bool // delivered records were taken back, and the application has not read since
-	lastPollSize     int
-	pollLimit        int // 0 means none; see ShrinkPolls
+
+	transactionPolls
 }
 
 // TransactionalOffsets hands the consumer's commits to a transactor, until Release is called. With
@@ -36,6 +37,7 @@ func (c *Consumer) TransactionalOffsets(manual bool) (*TransactionalOffsets, err
 		return nil, errors.New("the Consumer belongs to another Transactor; close that first")
 	}
 	c.transactor = &TransactionalOffsets{c: c, commitsDelivered: !manual}
+	c.transactor.timedOut = make(map[partition.ID]timedOutRecord)
 	return c.transactor, nil
 }
 
@@ -77,25 +79,6 @@ func (c *Consumer) checkOrdinaryCommit() error {
 		return errCommitOutsideTransaction
 	}
 	return nil
-}
-
-// ShrinkPolls halves the number of records that a Poll may return, after a transaction has timed
-// out. Otherwise the same records would make every further transaction time out too.
-func (o *TransactionalOffsets) ShrinkPolls() {
-	o.c.mu.Lock()
-	defer o.c.mu.Unlock()
-	if o.lastPollSize > 0 {
-		o.pollLimit = max(o.lastPollSize/2, 1)
-	}
-}
-
-// GrowPolls doubles that number, after a quick transaction that the limit has kept small.
-func (o *TransactionalOffsets) GrowPolls() {
-	o.c.mu.Lock()
-	defer o.c.mu.Unlock()
-	if o.lastPollSize == o.pollLimit {
-		o.pollLimit *= 2
-	}
 }
 
 func errLostMidway(tp TopicPartition) error {
@@ -194,6 +177,10 @@ func (o *TransactionalOffsets) Committed() {
 	defer o.c.mu.Unlock()
 	for _, pc := range o.pending {
 		pc.partition.progress.markCommitted(pc.position)
+		o.firstRecords = nil
+		if id := pc.partition.id; pc.position.offset > o.timedOut[id].offset {
+			delete(o.timedOut, id)
+		}
 	}
 	o.pending = nil
 }
@@ -214,6 +201,9 @@ func (o *TransactionalOffsets) Rewind() {
 	defer c.mu.Unlock()
 	if c.transactor != nil && c.transactor != o {
 		return
+	}
+	if len(o.firstRecords) > 0 {
+		o.firstRecords, o.batch = nil, 0
 	}
 	for _, p := range c.partitions {
 		if to := p.progress.rewindTarget; p.hasPosition && to.offset < p.progress.delivered.offset {

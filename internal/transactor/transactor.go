@@ -67,6 +67,7 @@ type Transactor struct {
 	inDoubt    bool  // a commit may have reached the coordinator, and no verdict has come back
 	commitErr  error // why the latest request to commit has got no verdict
 	outcome    error // of the latest transaction
+	loop       loopCheck
 }
 
 // New returns a transactor. It makes no request.
@@ -125,7 +126,7 @@ func (t *Transactor) Resolve(ctx context.Context) error {
 }
 
 // Do runs a transaction. See samsa.Transactor.Do.
-func (t *Transactor) Do(ctx context.Context, fn func(*Tx) error) error {
+func (t *Transactor) Do(ctx context.Context, site CallSite, fn func(*Tx) error) error {
 	started := false
 	err := t.exclusively(ctx, func(ctx context.Context) error {
 		started = true
@@ -139,7 +140,7 @@ func (t *Transactor) Do(ctx context.Context, fn func(*Tx) error) error {
 			return err
 		}
 		t.outcome = errPanicked
-		t.outcome = t.run(ctx, fn)
+		t.outcome = t.runChecked(ctx, site, fn)
 		committed = t.outcome == nil
 		return t.outcome
 	})
@@ -208,9 +209,11 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 			}
 		}
 		t.setRunning(txn.Identity{})
-		t.adaptPolls(tx, err)
+		err = t.adaptPolls(tx, err)
 	}()
-	if err := fn(tx); err != nil {
+	err = fn(tx)
+	tx.overrun.noteProgress()
+	if err != nil {
 		return err
 	}
 	if err := tx.finish(); err != nil || !tx.touched {
@@ -219,17 +222,6 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 	err = t.interceptCommit(ctx)
 	mustAbort = err != nil && !t.inDoubt && !t.fenced && t.identity == tx.identity
 	return err
-}
-
-// adaptPolls keeps the consumer's polls small enough for a transaction to finish in time.
-func (t *Transactor) adaptPolls(tx *Tx, err error) {
-	switch took := time.Since(tx.touchedAt); {
-	case !t.rewindsConsumer() || !tx.touched:
-	case err == nil && took < t.timeout()/4:
-		t.cfg.Offsets.GrowPolls()
-	case errors.Is(err, ErrAborted) && took >= t.timeout():
-		t.cfg.Offsets.ShrinkPolls()
-	}
 }
 
 func (t *Transactor) timeout() time.Duration {

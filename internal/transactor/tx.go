@@ -21,6 +21,7 @@ type Tx struct {
 	ctx      context.Context // canceled with the first failure, which drops the unsent records
 	cancel   context.CancelCauseFunc
 	calls    sync.WaitGroup // the running calls of exported methods
+	overrun  overrunWatch
 
 	mu        sync.Mutex // guards the fields below until the calls have ended
 	ended     bool
@@ -47,10 +48,15 @@ func (tx *Tx) call(do func()) error {
 	tx.calls.Add(1)
 	tx.mu.Unlock()
 	defer tx.calls.Done()
+	tx.overrun.noteProgress()
 	if tx.ctx.Err() == nil {
 		do()
 	}
-	return context.Cause(tx.ctx)
+	err := context.Cause(tx.ctx)
+	if err != nil {
+		tx.overrun.sawFailure.Store(true)
+	}
+	return err
 }
 
 // fail dooms the transaction, unless err is nil.
@@ -79,6 +85,9 @@ func (tx *Tx) Send(recs []produce.Record) error {
 func (tx *Tx) touch() {
 	if !tx.touched {
 		tx.touched, tx.touchedAt = true, time.Now()
+		if tx.t.rewindsConsumer() {
+			tx.overrun.start(tx.t.timeout())
+		}
 	}
 }
 
@@ -159,5 +168,6 @@ func (tx *Tx) commitOffsets(req txn.CommitRequest) {
 func (tx *Tx) discard() {
 	tx.cancel(errEnded)
 	tx.end()
+	tx.overrun.stop()
 	_ = tx.t.cfg.Producer.Flush(context.Background()) // it cannot fail, and the records are canceled
 }
