@@ -35,6 +35,7 @@ type writer struct {
 	upToDate time.Time // when this writer last found the archive complete
 
 	paceUntil time.Time // see objectPause
+	cutState
 
 	checkedEpochs           map[partition.ID]log.Epoch // the leader epochs in which rule B7 has been checked
 	transactional           bool                       // the cluster had transactional IDs at the last cut
