@@ -139,8 +139,7 @@ var (
 
 	// ErrLocked means that another broker, in this process or another, has the directory open. A
 	// *log.LockedError in the chain names the process. Close that broker, even if it has failed, or
-	// give this one its own directory. Do not delete the file "lock": two brokers would then
-	// corrupt the directory.
+	// give this one its own directory. Deleting the file "lock" does not release the lock.
 	ErrLocked = log.ErrLocked
 
 	// ErrClosed means that the broker, client, producer, consumer or transactor has been closed, or

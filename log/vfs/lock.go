@@ -15,7 +15,8 @@ import (
 // A directory is locked with an operating system lock on the file "lock" in it, which is released
 // when the process exits. The file holds a human-readable line that names the holder. It is empty
 // while unlocked, unless the last holder was killed. It is never removed, because two processes
-// could then lock different files of the same name.
+// could then lock different files of the same name. In case someone else removes it, the directory
+// itself is locked too. The file remains necessary for earlier releases and network file systems.
 const (
 	lockFileName    = "lock"
 	maxLockFileSize = 512 // maximum number of bytes read from the file
@@ -23,7 +24,7 @@ const (
 
 // heldLockFiles keeps the files of all held locks reachable. Otherwise, if a caller dropped its
 // unlock function, the garbage collector would close the file and so release the lock.
-var heldLockFiles sync.Map // set of *os.File
+var heldLockFiles sync.Map // from the lock file to the function that releases its directory
 
 // Lock implements [Locker].
 func (osFS) Lock(dir string) (unlock func() error, err error) {
@@ -38,10 +39,15 @@ func (osFS) Lock(dir string) (unlock func() error, err error) {
 	case !ok:
 		return nil, errors.Join(&LockedError{Dir: dir, Holder: readLockHolder(f)}, f.Close())
 	}
+	releaseDir, ok := tryLockDirectory(dir)
+	if !ok {
+		return nil, errors.Join(&LockedError{Dir: dir, Holder: "a running process whose lock file was deleted"}, releaseLock(f), f.Close())
+	}
 	writeLockHolder(f)
-	heldLockFiles.Store(f, struct{}{})
+	heldLockFiles.Store(f, releaseDir)
 	return sync.OnceValue(func() error {
 		heldLockFiles.Delete(f)
+		releaseDir()
 		_ = f.Truncate(0) // best effort, as in writeLockHolder
 		// Closing alone is not enough: a child process that is being started shares the descriptor
 		// until it calls exec.

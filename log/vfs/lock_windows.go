@@ -46,3 +46,7 @@ func releaseLock(f *os.File) error {
 	}
 	return err
 }
+
+// tryLockDirectory does nothing. The lock file is open without FILE_SHARE_DELETE, so nobody can
+// remove it.
+func tryLockDirectory(string) (release func(), ok bool) { return func() {}, true }
