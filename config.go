@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/workdir"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -33,12 +34,16 @@ type Config struct {
 	// The default is 1.
 	ID BrokerID
 
-	// Dir is the directory for all of the broker's data. It is locked while the broker is open.
+	// Dir is the directory for all of the broker's data. It is locked while the broker is open. A
+	// relative path refers to the working directory at the time of [Open]. If the directory is removed,
+	// moved or replaced, the broker stops, and [Broker.Err] and [Broker.Close] report that.
 	//
 	// If Dir is empty and FS is nil, the broker keeps its data in memory.
 	Dir string
 
-	// FS is the file system that holds Dir. Dir is locked only if FS implements [log.Locker].
+	// FS is the file system that holds Dir. Dir is locked only if FS implements [log.Locker]. A
+	// custom FS receives Dir as it is. If it wraps [log.OS], make Dir absolute, or a change of the
+	// working directory stops the broker.
 	//
 	// The default is the operating system's file system if Dir is set, and memory otherwise.
 	FS log.FS
@@ -148,6 +153,9 @@ func (c Config) withDefaults() Config {
 	c.Voters, c.Assignors = slices.Clone(c.Voters), maps.Clone(c.Assignors)
 	if c.ID == 0 {
 		c.ID = 1
+	}
+	if c.FS == nil || c.FS == log.OS() {
+		c.Dir = workdir.Resolve(c.Dir)
 	}
 	if c.SessionTimeout == 0 {
 		c.SessionTimeout = 3 * time.Second

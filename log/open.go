@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/internal/workdir"
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
@@ -24,7 +25,8 @@ type Recovery struct {
 }
 
 // Open opens the log in dir, creating the directory if necessary. The files of a new log are
-// created with its first batch.
+// created with its first batch. On [OS], a relative dir refers to the working directory at the time
+// of the call.
 //
 // Open validates the batches above the recovery point. An invalid batch at or above the flushed end
 // is a torn write, and Open truncates the log there. For an invalid batch below the flushed end,
@@ -40,6 +42,7 @@ type Recovery struct {
 // Open does not lock the directory. If others may use it, call [LockDir] first, and unlock it after
 // [Log.Close].
 func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
+	dir = resolveDir(fsys, dir)
 	journals := journal.Unwrap(fsys)
 	fsys = journals.FS
 	l := newLog(fsys, dir, cfg)
@@ -73,6 +76,7 @@ func Open(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 // If the other process truncates, compacts or removes segments, View or a later Read may fail with
 // a [*CorruptError] or [fs.ErrNotExist]. In that case, call View again.
 func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
+	dir = resolveDir(fsys, dir)
 	fsys, replay, err := previewJournal(fsys, dir)
 	if err != nil {
 		return nil, Recovery{}, err
@@ -88,6 +92,15 @@ func View(fsys FS, dir string, cfg Config) (*Log, Recovery, error) {
 		return nil, Recovery{}, err
 	}
 	return l.recover(&logOpener{log: l, readOnly: true, recovery: Recovery{CutAt: -1, Lost: replay.torn || replay.damage != nil}}, names)
+}
+
+// resolveDir makes dir independent of the working directory if fsys is [OS]. Any other FS defines
+// the meaning of its names itself.
+func resolveDir(fsys FS, dir string) string {
+	if journal.Unwrap(fsys).FS == OS() {
+		return workdir.Resolve(dir)
+	}
+	return dir
 }
 
 func newLog(fsys FS, dir string, cfg Config) *Log {

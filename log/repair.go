@@ -44,6 +44,7 @@ const damagedSuffix = ".damaged"
 // could mistake lost data for durable data. Nothing else may use the directory during Repair; see
 // [LockDir].
 func Repair(fsys FS, dir string, cfg Config) (Repairs, error) {
+	dir = resolveDir(fsys, dir)
 	x, err := inspectLogWithJournal(fsys, dir)
 	if err != nil {
 		return Repairs{}, err

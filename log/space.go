@@ -27,7 +27,7 @@ type Space struct {
 
 // NewSpace returns a Space that keeps reserve bytes free on the disk that holds dir.
 func NewSpace(fsys FS, dir string, reserve int64) *Space {
-	s := &Space{dir: dir, reserveBytes: reserve}
+	s := &Space{dir: resolveDir(fsys, dir), reserveBytes: reserve}
 	s.fsys, _ = fsys.(Roomer)
 	return s
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/internal/workdir"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -134,7 +135,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 		h := &simulatedMachine{id: id, dir: "samsa"}
 		fsys := log.FS(log.NewMemFS())
 		if cfg.Dir != "" {
-			h.dir, fsys = filepath.Join(cfg.Dir, fmt.Sprint(id)), log.OS()
+			h.dir, fsys = filepath.Join(workdir.Resolve(cfg.Dir), fmt.Sprint(id)), log.OS()
 		}
 		h.disk = logtest.NewDisk(fsys)
 		c.machines = append(c.machines, h)

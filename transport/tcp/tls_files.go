@@ -10,19 +10,21 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/samsalog/samsa/internal/workdir"
 )
 
 // Files returns a function for [Config.TLS] that loads three PEM files. The cert file contains this
 // process's certificate followed by any intermediates, key contains its private key, and ca
 // contains the certificate authorities that sign the certificates of all brokers and clients in the
-// cluster.
+// cluster. Relative paths refer to the working directory at the time of the call to Files.
 //
 // The function reloads the files when it is called, at most once per second, so certificates can be
 // rotated while a broker is running. Existing connections are not affected. If the new files are
 // corrupt, expired or mismatched, the function keeps returning the last valid configuration,
 // together with an error the first time that it sees each problem.
 func Files(cert, key, ca string) func() (*tls.Config, error) {
-	f := &tlsFileLoader{certFile: cert, keyFile: key, caFile: ca}
+	f := &tlsFileLoader{certFile: workdir.Resolve(cert), keyFile: workdir.Resolve(key), caFile: workdir.Resolve(ca)}
 	return f.config
 }
 

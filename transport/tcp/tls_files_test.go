@@ -17,7 +17,9 @@ func TestRotatedCertificateFilesAreReloaded(t *testing.T) {
 		ca, next := newTestCA(t), newTestCA(t)
 		dir := t.TempDir()
 		path := func(name string) string { return filepath.Join(dir, name) }
-		load := Files(path("data/tls.crt"), path("data/tls.key"), path("data/ca.crt"))
+		t.Chdir(dir)
+		load := Files("data/tls.crt", "data/tls.key", path("data/ca.crt"))
+		t.Chdir(t.TempDir()) // must not affect the relative paths
 		// Kubernetes updates a mounted secret by writing a new directory and swapping a symlink.
 		publish := func(version string) {
 			require.NoError(t, os.Symlink(version, path("new")))
