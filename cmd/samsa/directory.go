@@ -55,12 +55,14 @@ func lockBrokerDir(dir string) (unlock func() error, err error) {
 		return nil, err
 	}
 	for range 3 { // the deepest log is data/__cluster/quorum-log
-		if _, err := os.Stat(filepath.Join(at, "lock")); err == nil {
+		_, lockErr := os.Stat(filepath.Join(at, "lock"))
+		_, startedErr := os.Stat(datadir.StartCountPath(at)) // the lock file of a running broker may have been deleted
+		if lockErr == nil || startedErr == nil {
 			return log.LockDir(log.OS(), at)
 		}
 		at = filepath.Dir(at)
 	}
-	return func() error { return nil }, nil // no lock file, so no broker uses this directory
+	return func() error { return nil }, nil // no broker uses this directory
 }
 
 // verifyResult is the JSON output of "verify" for one log.

@@ -70,6 +70,10 @@ func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fres
 	return directory, err
 }
 
+// StartCountPath returns the path of the file that each [Open] of dir replaces. After that, only
+// [Dir.HandleStaleRegistration] writes it.
+func StartCountPath(dir string) string { return filepath.Join(dir, startCountFile) }
+
 // incrementStartCount durably increments the start count, and returns the new value.
 func incrementStartCount(fsys log.FS, dir string) (uint64, error) {
 	count, err := readStartCount(fsys, dir)

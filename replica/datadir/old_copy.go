@@ -67,16 +67,22 @@ func (d *Dir) replaceLostStartCount() error {
 	return writeStartCount(d.cfg.FS, d.cfg.Path, fallbackBrokerStartCount)
 }
 
+// IsSupersededBy reports whether registered has this directory, with the start count of this process
+// or a higher one. It may be called concurrently with any method.
+func (d *Dir) IsSupersededBy(registered partition.Broker) bool {
+	return registered.Directory == d.id && registered.Incarnation.StartCount() >= d.brokerStartCount
+}
+
 // HandleStaleRegistration handles a registration that the controller rejected with StaleBroker.
 // registered is this broker's entry in the local metadata, and soleVoter indicates that the
 // metadata is stored in this same directory. It returns the error with which the broker should
 // stop, or nil if the metadata does not yet show the cause. It may be called concurrently with any
 // method.
 func (d *Dir) HandleStaleRegistration(registered partition.Broker, soleVoter bool) error {
-	registeredCount := registered.Incarnation.StartCount()
-	if registered.Directory != d.id || registeredCount < d.brokerStartCount {
+	if !d.IsSupersededBy(registered) {
 		return nil
 	}
+	registeredCount := registered.Incarnation.StartCount()
 	fsys, dir := d.cfg.FS, d.cfg.Path
 	stored, err := readStartCount(fsys, dir)
 	switch {

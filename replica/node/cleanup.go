@@ -83,6 +83,7 @@ func (j *logMaintainer) runCheckpointLoop() {
 	}
 	j.runPeriodically(logCheckpointInterval, func() {
 		j.forEachReplica(func(r *Replica, _ partition.TopicConfig) {
+			r.env.membership.disk.guard.checkReplica(r)
 			if err := r.Log.Checkpoint(); err != nil {
 				r.handleCleanupError("checkpoint", err)
 			}

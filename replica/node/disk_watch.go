@@ -15,8 +15,11 @@ import (
 // latencyTrackingFS wraps a file system and tracks how long its calls have been pending. A cloud
 // volume or a network file system can hang, so that a call never returns. Reads and writes are not
 // tracked, because they are frequent, and if they hang, a sync soon does too.
+//
+// Once its guard finds the directory lost, it opens and modifies nothing.
 type latencyTrackingFS struct {
 	log.FS
+	guard directoryGuard
 
 	mu                  sync.Mutex          // guards the fields below; held only briefly
 	pendingCallStarts   map[*time.Time]bool // start times of the pending calls
@@ -90,31 +93,51 @@ func (w *latencyTrackingFS) oldestPendingCallAgeLocked(now time.Time) time.Durat
 // Create, Rename, Remove, MkdirAll and SyncDir implement [log.FS].
 func (w *latencyTrackingFS) Create(name string) (log.File, error) {
 	defer w.trackCall()()
+	if err := w.guard.check(); err != nil {
+		return nil, err
+	}
 	return w.wrapFile(w.FS.Create(name))
 }
 
 func (w *latencyTrackingFS) Rename(from, to string) error {
 	defer w.trackCall()()
+	if err := w.guard.check(); err != nil {
+		return err
+	}
 	return w.FS.Rename(from, to)
 }
 
 func (w *latencyTrackingFS) Remove(name string) error {
 	defer w.trackCall()()
+	if err := w.guard.check(); err != nil {
+		return err
+	}
 	return w.FS.Remove(name)
 }
 
 func (w *latencyTrackingFS) MkdirAll(dir string) error {
 	defer w.trackCall()()
+	if err := w.guard.check(); err != nil {
+		return err
+	}
 	return w.FS.MkdirAll(dir)
 }
 
 func (w *latencyTrackingFS) SyncDir(dir string) error {
 	defer w.trackCall()()
+	if err := w.guard.check(); err != nil {
+		return err
+	}
 	return w.FS.SyncDir(dir)
 }
 
 // Open implements [log.FS].
-func (w *latencyTrackingFS) Open(name string) (log.File, error) { return w.wrapFile(w.FS.Open(name)) }
+func (w *latencyTrackingFS) Open(name string) (log.File, error) {
+	if err := w.guard.check(); err != nil {
+		return nil, err
+	}
+	return w.wrapFile(w.FS.Open(name))
+}
 
 func (w *latencyTrackingFS) wrapFile(f log.File, err error) (log.File, error) {
 	if err != nil {
@@ -134,6 +157,9 @@ func (w *latencyTrackingFS) Lock(dir string) (unlock func() error, err error) {
 // Room implements [log.Roomer]. If the underlying file system cannot report its free space, Room
 // reports it as unlimited.
 func (w *latencyTrackingFS) Room(dir string) (int64, error) {
+	if err := w.guard.check(); err != nil {
+		return 0, err
+	}
 	if r, ok := w.FS.(log.Roomer); ok {
 		return r.Room(dir)
 	}
@@ -155,7 +181,14 @@ type latencyTrackingFile struct {
 	fs *latencyTrackingFS
 }
 
-// Sync and Truncate implement [log.File].
+// WriteAt, Sync and Truncate implement [log.File].
+func (f *latencyTrackingFile) WriteAt(p []byte, off int64) (int, error) {
+	if err := f.fs.guard.checkIfDue(); err != nil {
+		return 0, err
+	}
+	return f.File.WriteAt(p, off)
+}
+
 func (f *latencyTrackingFile) Sync() error {
 	defer f.fs.trackCall()()
 	return f.File.Sync()
@@ -163,6 +196,9 @@ func (f *latencyTrackingFile) Sync() error {
 
 func (f *latencyTrackingFile) Truncate(size int64) error {
 	defer f.fs.trackCall()()
+	if err := f.fs.guard.check(); err != nil {
+		return err
+	}
 	return f.File.Truncate(size)
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -119,9 +120,9 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.eviction.maxSegmentBytes = max(budget/64, 64<<10)
 	var err error
-	n.dir, err = datadir.Open(datadir.Config{
+	n.dir, err = watch.guard.open(datadir.Config{
 		FS: cfg.FS, Path: cfg.Dir, Self: cfg.Self, Fresh: cfg.Fresh, Log: n.logConfig, Tell: n.logDataDirEvent, Each: concurrentForEachOrNil(eagerFlush),
-	})
+	}, n.stopOnDiskFailure)
 	if err != nil {
 		return nil, err
 	}
@@ -192,12 +193,17 @@ func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.stop(nil)
 		n.workers.wait() // requests may have started workers since Run returned
-		n.closeErr = n.closeLogs()
+		for _, r := range n.allReplicas() {
+			n.disk.guard.checkReplica(r)
+		}
+		lost := n.disk.guard.check()
+		n.closeErr = cmp.Or(lost, n.closeLogs())
 		if n.closeErr == nil && !n.failed.Load() {
 			if n.closeErr = n.saveHighWatermarks(); n.closeErr == nil {
 				n.closeErr = n.dir.MarkClean(n.Epoch())
 			}
 		}
+		n.disk.guard.close()
 		n.closeErr = errors.Join(n.closeErr, n.dir.Unlock()) // last, when all writes are done
 	})
 	return n.closeErr

@@ -12,9 +12,13 @@ import (
 // watermarkCheckpointInterval is the time between two checkpoints of the high watermarks.
 const watermarkCheckpointInterval = 5 * time.Second
 
-// runHighWatermarkCheckpointLoop saves the high watermarks until the node stops.
+// runHighWatermarkCheckpointLoop saves the high watermarks until the node stops. It also checks the
+// directory, so that an idle broker notices its loss without another timer.
 func (n *Node) runHighWatermarkCheckpointLoop() {
 	for !n.cfg.InMemory && sleep(n.ctx, watermarkCheckpointInterval) {
+		if n.disk.guard.check() != nil {
+			return // the guard has stopped the node
+		}
 		if err := n.saveHighWatermarks(); err != nil {
 			n.stopOnDiskFailure(err)
 		}
@@ -40,6 +44,9 @@ func (n *Node) saveHighWatermarks() error {
 // later start of its directory.
 func (m *brokerMembership) handleStaleRegistration() {
 	registered, _ := m.Broker(m.self)
+	if m.dir.IsSupersededBy(registered) {
+		m.disk.guard.close() // the broker is about to replace the watched file, and to stop
+	}
 	voters := m.quorum.Status().Voters
 	if err := m.dir.HandleStaleRegistration(registered, len(voters) == 1 && voters[0].ID == m.self); err != nil {
 		m.Fail(err)
