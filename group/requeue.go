@@ -2,8 +2,8 @@ package group
 
 import (
 	"slices"
-	"strings"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -13,15 +13,15 @@ import (
 // that were requeued for the group. Such a topic is named "GROUP.again", or "GROUP.again-" followed
 // by 16 hexadecimal digits.
 func IsRequeueTopic(group, topic string) bool {
-	rest, ok := strings.CutPrefix(topic, group+".again")
-	return ok && (rest == "" || len(rest) == 17 && strings.TrimRight(rest, "0123456789abcdef") == "-")
+	owner, role := topics.ParseName(topic)
+	return owner == group && (role == topics.Requeue || role == topics.Forward)
 }
 
 // assignGroupPartitions is like runAssignor, but balances the group's requeue topics separately.
 // They are nearly always empty, so they must not count towards a member's load.
-func assignGroupPartitions(group string, a Assignor, members []Subscriber, topics []Topic) ([][]partition.ID, error) {
+func assignGroupPartitions(group string, a Assignor, members []Subscriber, all []Topic) ([][]partition.ID, error) {
 	var regular, requeue []Topic
-	for _, t := range topics {
+	for _, t := range all {
 		if t.Partitions == 1 && IsRequeueTopic(group, t.Name) {
 			requeue = append(requeue, t)
 		} else {
@@ -29,7 +29,7 @@ func assignGroupPartitions(group string, a Assignor, members []Subscriber, topic
 		}
 	}
 	if len(requeue) == 0 || len(regular) == 0 {
-		return runAssignor(a, members, topics)
+		return runAssignor(a, members, all)
 	}
 	visible := slices.Clone(members)
 	for i, target := range previousTargetAssignments(members, regular) {
@@ -53,7 +53,7 @@ func clearRequeueEpochOnOffsetReset(r offsets.CommitRequest, meta Metadata) offs
 	if r.MemberEpoch > offsets.NoMember {
 		return r
 	}
-	requeueTopic, _, ok := meta.Topic(r.Group + ".again")
+	requeueTopic, _, ok := meta.Topic(topics.RequeueTopic(r.Group))
 	if !ok {
 		return r
 	}

@@ -3,7 +3,6 @@ package samsatest
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,9 +16,6 @@ const (
 	maxDescribedRecords = 10           // per topic
 	deadLetterErrorKey  = "dead.error" // the header in which package handle stores the error of the last attempt
 )
-
-// waitTopicName matches the topics in which package handle stores waiting records in a binary format.
-var waitTopicName = regexp.MustCompile(`\.wait-[0-9a-f]{16}$`)
 
 // userTopics returns the sorted names of the topics in the client's metadata, except internal ones.
 func userTopics(client *samsa.Client) (names []string) {
@@ -39,7 +35,7 @@ func (k *call) describeCluster() string {
 	defer cancel()
 	var b strings.Builder
 	for _, name := range userTopics(k.client) {
-		if waitTopicName.MatchString(name) {
+		if _, role := topics.ParseName(name); role == topics.Wait { // its records have a binary format
 			continue
 		}
 		switch recs, err := readTopic(ctx, k.client, name); {

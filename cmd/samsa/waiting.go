@@ -46,8 +46,8 @@ func describeScheduled(partitions []samsa.GroupPartition) (lines []string) {
 // wait topic belonged to the deleted object, given the group in its name.
 func (c *invocation) warnAboutWaitTopics(owns func(waitTopic, group string) bool) {
 	left := slices.DeleteFunc(c.client.Topics(), func(name string) bool {
-		group, ok := topics.WaitTopicGroup(name)
-		return !ok || !owns(name, group)
+		group, role := topics.ParseName(name)
+		return role != topics.Wait || !owns(name, group)
 	})
 	if len(left) > 0 {
 		c.Warn("handlers keep waiting and scheduled records in %s, where they never expire; use samsa topic delete unless you need them", strings.Join(left, ", "))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -266,10 +267,10 @@ func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptRe
 func (r *runner) writeDeadLetter(s *partitionState, l *Letter) error {
 	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
-	topic := r.cfg.Group + deadLetterTopicSuffix
+	topic := topics.DeadLetterTopic(r.cfg.Group)
 	err := r.deadLetterIDs.reserveUniqueID(ctx, l)
 	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator deleted the topic
-		if err = createTopic(ctx, r.client, r.cfg.Group, topic); err == nil {
+		if err = createTopic(ctx, r.client, r.cfg.Group, topic, r.cfg.Topics...); err == nil {
 			err = r.deadLetterIDs.reserveUniqueID(ctx, l)
 		}
 	}

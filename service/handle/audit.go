@@ -22,10 +22,12 @@ const (
 func (r *runner) maintenanceLoop(ctx context.Context) {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
+	mismatches := r.warnOfMinISRMismatches(ctx, nil)
 	for {
 		select {
 		case <-ticker.C:
 			r.resubscribeIfNeeded()
+			mismatches = r.warnOfMinISRMismatches(ctx, mismatches)
 		case <-r.maintenanceTrigger:
 		case <-ctx.Done():
 			return

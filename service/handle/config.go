@@ -89,14 +89,14 @@ func (c Config) withDefaults() (Config, error) {
 	check(c.Group == "", "Group is missing")
 	check(len(c.Topics) == 0, "Topics are missing")
 	if c.Group != "" {
-		errs = append(errs, checkTopicName("Group", c.Group, requeueTopicSuffix))
+		errs = append(errs, checkTopicName("Group", c.Group, topics.RequeueTopic("")))
 	}
 	c.Topics = slices.Clone(c.Topics)
 	for _, topic := range c.Topics {
 		if err := topics.Validate(topic); err != nil {
 			errs = append(errs, fmt.Errorf("%w: topic %w", samsa.ErrInvalidTopic, err))
 		}
-		check(topic == c.Group+deadLetterTopicSuffix || topic == c.Group+requeueTopicSuffix,
+		check(topic == topics.DeadLetterTopic(c.Group) || topic == topics.RequeueTopic(c.Group),
 			"Topics has %q, which belongs to this group's dead letters; read them with another group", topic)
 	}
 	check(c.Workers < 0, "Workers is %d; give 1 or more, or 0 for 16", c.Workers)

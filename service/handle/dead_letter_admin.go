@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Letters returns an iterator over the dead letters of a group, oldest first. It covers the dead
@@ -112,7 +113,7 @@ func deadLetterPartition(ctx context.Context, client *samsa.Client, group string
 	if err := checkGroupName(group); err != nil {
 		return nil, samsa.PartitionInfo{}, err
 	}
-	part := client.Topic(group + deadLetterTopicSuffix).Partition(0)
+	part := client.Topic(topics.DeadLetterTopic(group)).Partition(0)
 	info, err := awaitHighWatermark(ctx, part)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
 		err = errHandlersNeverRan
@@ -122,7 +123,7 @@ func deadLetterPartition(ctx context.Context, client *samsa.Client, group string
 
 // checkGroupName returns an error if group is not a valid name for a handler group.
 func checkGroupName(group string) error {
-	if err := checkTopicName("name", group, deadLetterTopicSuffix); err != nil {
+	if err := checkTopicName("name", group, topics.DeadLetterTopic("")); err != nil {
 		return fmt.Errorf("%w; %w", err, errHandlersNeverRan)
 	}
 	return nil
@@ -158,21 +159,22 @@ func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 // those that [Letters] still returns.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
 	return modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
-		if err := createDeadLetterTopics(ctx, client, group); err != nil { // an operator may have deleted one of them
+		// An operator may have deleted one of the two. The other one has the MinISR of the group's sources.
+		if err := createDeadLetterTopics(ctx, client, group, topics.DeadLetterTopic(group), topics.RequeueTopic(group)); err != nil {
 			return err
 		}
 		// A client without permission to alter the topic can still requeue. Run warns if the
 		// retention limit remains.
-		if err := disableRetention(ctx, client, group+requeueTopicSuffix); err != nil && !errors.Is(err, samsa.ErrDenied) {
+		if err := disableRetention(ctx, client, topics.RequeueTopic(group)); err != nil && !errors.Is(err, samsa.ErrDenied) {
 			return err
 		}
 		requeued := make([]samsa.Record, len(letters))
 		for i, l := range letters {
 			l.Returns++
 			requeued[i] = l.encode(group)
-			requeued[i].Topic = group + requeueTopicSuffix
+			requeued[i].Topic = topics.RequeueTopic(group)
 		}
-		err := sendRaisingBatchLimit(ctx, client, group+requeueTopicSuffix, func() (err error) {
+		err := sendRaisingBatchLimit(ctx, client, topics.RequeueTopic(group), func() (err error) {
 			requeued, err = sendAll(ctx, p, requeued)
 			return err
 		})
@@ -209,7 +211,7 @@ func modifyDeadLetters(ctx context.Context, client *samsa.Client, group string, 
 	if err := checkGroupName(group); err != nil {
 		return fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)
 	}
-	_, err := client.Topic(group + deadLetterTopicSuffix).Info(ctx)
+	_, err := client.Topic(topics.DeadLetterTopic(group)).Info(ctx)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownTopic):
 		err = errHandlersNeverRan
@@ -235,10 +237,10 @@ func writeTombstones(ctx context.Context, client *samsa.Client, p *samsa.Produce
 	for ; len(letters) > 0; letters = letters[min(batchSize, len(letters)):] {
 		var batch []samsa.Record
 		for _, l := range letters[:min(batchSize, len(letters))] {
-			batch = append(batch, samsa.Record{Topic: group + deadLetterTopicSuffix, Key: []byte(l.ID())})
+			batch = append(batch, samsa.Record{Topic: topics.DeadLetterTopic(group), Key: []byte(l.ID())})
 		}
-		batch = append(batch, samsa.Record{Topic: group + deadLetterTopicSuffix, Key: []byte("end"), Value: []byte{}})
-		err := sendRaisingBatchLimit(ctx, client, group+deadLetterTopicSuffix, func() error {
+		batch = append(batch, samsa.Record{Topic: topics.DeadLetterTopic(group), Key: []byte("end"), Value: []byte{}})
+		err := sendRaisingBatchLimit(ctx, client, topics.DeadLetterTopic(group), func() error {
 			_, err := p.SendTogether(ctx, batch)
 			return err
 		})

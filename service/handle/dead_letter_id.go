@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // idIndexRebuildInterval is how long a deadLetterIDIndex is used before it is rebuilt. Rebuilding
@@ -30,7 +31,7 @@ type deadLetterIDIndex struct {
 }
 
 func newDeadLetterIDIndex(client *samsa.Client, group string) *deadLetterIDIndex {
-	return &deadLetterIDIndex{partition: client.Topic(group + deadLetterTopicSuffix).Partition(0), lock: make(chan struct{}, 1)}
+	return &deadLetterIDIndex{partition: client.Topic(topics.DeadLetterTopic(group)).Partition(0), lock: make(chan struct{}, 1)}
 }
 
 // reserveUniqueID sets l.Variant so that no other record's dead letter has the same ID. The variant

@@ -28,12 +28,12 @@ const forwardTopicCheckInterval = time.Minute
 // included only once they exist, so a group whose members all handle the same topics needs no
 // permission for them.
 func requeueTopics(client *samsa.Client, cfg Config) []string {
-	names := []string{cfg.Group + requeueTopicSuffix}
+	names := []string{topics.RequeueTopic(cfg.Group)}
 	existing := client.Topics()
 	sources := slices.DeleteFunc(slices.Clone(existing), func(name string) bool { return !topics.MatchAny(cfg.Topics, name) })
 	sources = slices.Compact(slices.Sorted(slices.Values(append(sources, cfg.Topics...)))) // a named topic may have been deleted
 	for _, topic := range sources {
-		name := forwardTopicName(cfg.Group, topic)
+		name := topics.ForwardTopic(cfg.Group, topic)
 		if _, ok := slices.BinarySearch(existing, name); ok {
 			names = append(names, name)
 		}
@@ -86,7 +86,7 @@ func (r *runner) forwardDeadLetter(s *partitionState, it *window.Item) attemptRe
 	l := Letter{Record: it.Record, Returns: it.Returns}
 	err := r.ensureForwardTopic(ctx, source)
 	if err == nil {
-		err = r.appendDeadLetter(ctx, forwardTopicName(r.cfg.Group, source), &l)
+		err = r.appendDeadLetter(ctx, topics.ForwardTopic(r.cfg.Group, source), &l)
 	}
 	if err == nil {
 		return attemptResult{forwardedToOtherMember: true}
@@ -107,8 +107,8 @@ func (r *runner) ensureForwardTopic(ctx context.Context, source string) error {
 	if time.Since(checked) < forwardTopicCheckInterval {
 		return nil
 	}
-	name := forwardTopicName(r.cfg.Group, source)
-	if err := createTopic(ctx, r.client, r.cfg.Group, name); err != nil {
+	name := topics.ForwardTopic(r.cfg.Group, source)
+	if err := createTopic(ctx, r.client, r.cfg.Group, name, source); err != nil {
 		return err
 	}
 	r.mu.Lock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -85,7 +86,8 @@ type runner struct {
 // Run creates the group's two dead-letter topics. If the client may not create topics, create them
 // in advance with one partition each: "<group>.dead", which must be compacted, and "<group>.again",
 // with Retention -1. Run raises their MaxBatchBytes if a dead letter does not fit. It creates a wait
-// topic when records first have to wait long, and keeps them in memory if it may not.
+// topic when records first have to wait long, and keeps them in memory if it may not. Each of these
+// topics gets the highest MinISR of its sources. Run logs a later difference, and does not change it.
 //
 // When ctx is done, Run starts no more handlers and gives the running ones Config.Grace to finish.
 // It then commits their results, leaves the group and returns nil. Wait for Run to return before
@@ -111,13 +113,13 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 	}
 	activity := newActivityReporter(client, cfg.Group)
 	defer activity.unregister()
-	if err := createDeadLetterTopics(ctx, client, cfg.Group); err != nil {
+	if err := createDeadLetterTopics(ctx, client, cfg.Group, cfg.Topics...); err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return err
 	}
-	disableRetentionOrWarn(ctx, client, cfg, cfg.Group+requeueTopicSuffix)
+	disableRetentionOrWarn(ctx, client, cfg, topics.RequeueTopic(cfg.Group))
 	isolationLock, release := isolationLockFor(client)
 	defer release()
 	for {

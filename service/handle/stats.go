@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 )
 
 // Stats collects statistics about handlers. The zero value is ready to use: set Config.Stats to its
@@ -25,7 +26,7 @@ type statsKey struct{ group, topic string }
 // "<group>.again".
 func (r *runner) statsKey(s *partitionState) statsKey {
 	if s.isRequeueTopic {
-		return statsKey{r.cfg.Group, r.cfg.Group + requeueTopicSuffix}
+		return statsKey{r.cfg.Group, topics.RequeueTopic(r.cfg.Group)}
 	}
 	return statsKey{r.cfg.Group, s.tp.Topic}
 }

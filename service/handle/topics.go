@@ -2,18 +2,12 @@ package handle
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
-)
-
-// Suffixes that turn a group's name into the names of its topics.
-const (
-	deadLetterTopicSuffix = ".dead"  // dead letters, keyed by ID
-	requeueTopicSuffix    = ".again" // dead letters requeued by SendBack
 )
 
 const (
@@ -21,15 +15,6 @@ const (
 	maxBatchBytes        = 64 << 20                 // the highest MaxBatchBytes that a broker accepts
 	maxNameBytes         = 249
 )
-
-// forwardTopicName returns the name of the topic that receives the requeued dead letters of a
-// source topic when the owner of ".again" does not handle that topic. The hash bounds the length
-// and avoids collisions with the application's topics. Keep the format in sync with
-// group.IsRequeueTopic.
-func forwardTopicName(group, source string) string {
-	sum := sha256.Sum256([]byte(source))
-	return fmt.Sprintf("%s%s-%x", group, requeueTopicSuffix, sum[:8])
-}
 
 // checkTopicName returns an error if name+suffix is not a valid topic name.
 func checkTopicName(what, name, suffix string) error {
@@ -46,23 +31,28 @@ func checkTopicName(what, name, suffix string) error {
 }
 
 // createDeadLetterTopics creates the group's ".dead" and ".again" topics if they do not exist.
-func createDeadLetterTopics(ctx context.Context, client *samsa.Client, group string) error {
-	if err := createTopic(ctx, client, group, group+deadLetterTopicSuffix); err != nil {
+func createDeadLetterTopics(ctx context.Context, client *samsa.Client, group string, sources ...string) error {
+	if err := createTopic(ctx, client, group, topics.DeadLetterTopic(group), sources...); err != nil {
 		return err
 	}
-	return createTopic(ctx, client, group, group+requeueTopicSuffix)
+	return createTopic(ctx, client, group, topics.RequeueTopic(group), sources...)
 }
 
-// createTopic creates one of a group's topics if it does not exist.
-func createTopic(ctx context.Context, client *samsa.Client, group, name string) error {
-	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == group+deadLetterTopicSuffix}
-	cfg := required
+// createTopic creates one of a group's topics if it does not exist, with the highest MinISR of the
+// topics that sources names or matches.
+func createTopic(ctx context.Context, client *samsa.Client, group, name string, sources ...string) error {
+	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == topics.DeadLetterTopic(group)}
+	router := cluster.Of(client).Router
+	err := router.Sync(ctx) // another client may just have created a source
+	cfg := topics.WithReplicationOf(required, router.ReplicationSources(sources...))
 	cfg.MaxBatchBytes = initialMaxBatchBytes
 	if !cfg.Compact {
 		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeueTopic deletes the finished records
 	}
-	err := client.CreateTopic(ctx, cfg)
-	if errors.Is(err, samsa.ErrTopicExists) { // accept an existing topic with different limits
+	if err == nil {
+		err = client.CreateTopic(ctx, cfg)
+	}
+	if errors.Is(err, samsa.ErrTopicExists) { // accept an existing topic with other limits or replication
 		err = client.CreateTopic(ctx, required)
 	}
 	if errors.Is(err, samsa.ErrDenied) { // an operator may have created the topic in advance

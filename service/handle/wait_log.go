@@ -78,10 +78,7 @@ func (r *runner) createWaitLog(ctx context.Context, source samsa.TopicPartition)
 		cfg := samsa.TopicConfig{
 			Name: name, Partitions: len(t.Partitions), Compact: true, MaxBatchBytes: initialMaxBatchBytes, TombstoneRetention: waitLogTombstoneRetention,
 		}
-		if t.Config.Replicas > 3 || t.Config.MinISR > 2 { // more than the defaults
-			cfg.Replicas, cfg.MinISR = t.Config.Replicas, t.Config.MinISR
-		}
-		err = r.client.CreateTopic(ctx, cfg)
+		err = r.client.CreateTopic(ctx, topics.WithReplicationOf(cfg, router.ReplicationSources(source.Topic)))
 	}
 	l, findErr := r.findWaitLog(ctx, source) // another member may have been faster
 	if findErr != nil && err != nil {

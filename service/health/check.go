@@ -137,6 +137,7 @@ func (c *collector) collectBrokers(ctx context.Context) {
 
 // collectTopics combines the metadata with the sizes and offsets that the leaders have reported.
 func (c *collector) collectTopics(ctx context.Context) {
+	c.resizing = c.router.Resize().InProgress()
 	for _, t := range c.router.View.Topics() {
 		topic := Topic{Config: t.Config, Internal: topics.IsInternal(t.Config.Name), Partitions: make([]Partition, len(t.Partitions))}
 		topic.Restoring = c.router.RestoreMark(t.ID) != ""

@@ -215,11 +215,11 @@ func (c *collector) sumLags(g *Group, backlogs []backlog) (err error) {
 }
 
 func (c *collector) countDeadLetters(ctx context.Context, g *Group) error {
-	t := c.topic(g.Name + ".dead")
+	t := c.topic(topics.DeadLetterTopic(g.Name))
 	switch {
 	case t != nil && t.Restoring:
 		return nil
-	case t == nil || !t.Config.Compact || t.Records == 0: // package handle always compacts the topic
+	case t == nil || !topics.HoldsDeadLetters(g.Name, t.Config) || t.Records == 0:
 		g.DeadLetters = 0
 		return nil
 	case t.Records < 0:

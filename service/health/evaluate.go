@@ -21,6 +21,7 @@ func evaluate(s snapshot) Report {
 	s.evaluateBackups()
 	s.evaluateTransactions()
 	s.evaluateGroups()
+	s.evaluateMinISR()
 	s.evaluateCoverage()
 	order := Kinds()
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int {

@@ -87,6 +87,7 @@ const (
 	DeadLetters         Kind = "dead_letters"         // a group's handlers have given up on records
 	Unchecked           Kind = "unchecked"            // part of the check failed, so there may be further problems
 	RetryingGroup       Kind = "retrying_group"       // a group's handlers keep retrying old records
+	MinISRMismatch      Kind = "min_isr_mismatch"     // a topic of handlers or of an outbox has another MinISR than its sources
 	SingleReplica       Kind = "single_replica"       // topics have one replica, although there are several brokers
 	FewVoters           Kind = "few_voters"           // three or more brokers depend on fewer than three voters
 )
@@ -99,7 +100,7 @@ var kindsBySeverity = []struct {
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, UnfinishedRestore}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
 	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, BlockingTransaction, StalledGroup, DeadLetters, Unchecked}},
-	{Advice, []Kind{RetryingGroup, SingleReplica, FewVoters}},
+	{Advice, []Kind{RetryingGroup, MinISRMismatch, SingleReplica, FewVoters}},
 }
 
 // Kinds returns all kinds of problems, worst first.

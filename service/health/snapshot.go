@@ -17,6 +17,7 @@ type snapshot struct {
 	syncErr    error                    // why the known controller did not confirm the metadata
 	statusErrs map[samsa.BrokerID]error // why a broker has no status
 	backlogs   map[string][]backlog     // by group
+	resizing   bool
 
 	blockedAfter  time.Duration
 	openAtLeaders []openAtLeader // sorted by partition

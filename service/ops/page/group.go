@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/health"
@@ -49,7 +50,9 @@ func (p *server) groupView(ctx context.Context, s *snapshot, name string) (view,
 	}
 	g := groupPageData{groupRow: row, Chart: newChart("Lag in records", row.lag)}
 	g.Problems = newProblemList(s.Problems, func(p health.Problem) bool { return p.Group == name })
-	_, g.HasDeadLetterTopic = s.topic(name + ".dead")
+	if t, ok := s.topic(topics.DeadLetterTopic(name)); ok {
+		g.HasDeadLetterTopic = topics.HoldsDeadLetters(name, t.Config)
+	}
 	members := make(map[samsa.TopicPartition]memberDisplayName)
 	for _, m := range g.Members {
 		for _, part := range m.Assigned {

@@ -119,21 +119,15 @@ func sortByRank[R any](rows []R, rank func(R) int) {
 	slices.SortStableFunc(rows, func(a, b R) int { return rank(a) - rank(b) })
 }
 
-// topicRank puts topics with a problem first, and the groups' dead-letter, requeue and wait topics last.
+// topicRank puts topics with a problem first, and those of handlers and outboxes last.
 func (s *snapshot) topicRank(t topicRow) int {
 	rank := 0
 	if t.Problem.Badge.Tone != toneBad {
 		rank += 2
 	}
-	if _, ok := topics.WaitTopicGroup(t.Config.Name); ok {
+	exists := func(name string) bool { _, ok := s.topic(name); return ok }
+	if _, role := topics.Classify(t.Config, exists); role != topics.Application {
 		rank++
-	}
-	for _, suffix := range []string{".dead", ".again"} {
-		if group, ok := strings.CutSuffix(t.Config.Name, suffix); ok {
-			if _, exists := s.group(group); exists {
-				rank++
-			}
-		}
 	}
 	return rank
 }

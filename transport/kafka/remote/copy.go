@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 )
@@ -116,7 +117,7 @@ func (m *migration) run(ctx context.Context) error {
 // plan reads and checks everything that is to be copied: the topic, followed by the topics with the
 // dead letters of its groups. It writes nothing.
 func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
-	if _, ok := topics.WaitTopicGroup(m.topic); ok {
+	if _, role := topics.ParseName(m.topic); role == topics.Wait {
 		return nil, errors.New("it is a wait topic of handlers; skip it, because its records move with the topic that they came from")
 	}
 	if err := m.to.Sync(ctx); err != nil { // the caller may just have altered the topic, with another client
@@ -133,6 +134,9 @@ func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
 		if err != nil {
 			return nil, m.inTopic(name, err)
 		}
+		if t.mustCreate {
+			t.target.Config = topics.WithReplicationOf(t.target.Config, m.to.ReplicationSources(m.sourcesOf(name, groups)...))
+		}
 		copies = append(copies, t)
 		for _, g := range t.groups {
 			more, err := deadLetterTopics(ctx, m.from, g.name)
@@ -143,6 +147,24 @@ func (m *migration) plan(ctx context.Context) ([]*topicCopy, error) {
 		}
 	}
 	return copies, nil
+}
+
+// sourcesOf returns the topics whose records a dead-letter, requeue or forward topic holds.
+func (m *migration) sourcesOf(name string, groups []group.Info) (sources []string) {
+	owner, role := topics.ParseName(name)
+	for _, g := range groups {
+		if g.Group != owner {
+			continue
+		}
+		for _, c := range g.Commits {
+			t, ok := m.from.View.TopicByID(c.ID.Topic)
+			source := t.Config.Name
+			if ok && !group.IsRequeueTopic(owner, source) && (role != topics.Forward || name == topics.ForwardTopic(owner, source)) {
+				sources = append(sources, source)
+			}
+		}
+	}
+	return sources
 }
 
 // checkSourceUnchanged returns an error if a producer or a group has been active in the source

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"golang.org/x/sync/errgroup"
 )
@@ -158,7 +159,7 @@ func deadLetterTopics(ctx context.Context, r *cluster.Router, groupName string) 
 	var names []string
 	for _, t := range r.View.Topics() {
 		name := t.Config.Name
-		isDead := name == groupName+".dead" && t.Config.Compact
+		isDead := topics.HoldsDeadLetters(groupName, t.Config)
 		if len(t.Partitions) != 1 || !isDead && !group.IsRequeueTopic(groupName, name) {
 			continue
 		}

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
+
+// TopicConfig returns the configuration of a topic in the cached metadata.
+func (r *Router) TopicConfig(name string) (partition.TopicConfig, bool) {
+	t, ok := r.View.Topic(name)
+	return t.Config, ok
+}
+
+// ReplicationSources returns the topics that a subscription to the given names and patterns reads, for
+// [topics.WithReplicationOf] and [topics.FindMismatch]. It uses the cached metadata.
+//
+// It returns none during a resize, which changes one topic after another. A new topic would otherwise
+// keep an outdated MinISR, or wait for brokers that are leaving.
+func (r *Router) ReplicationSources(entries ...string) (sources []partition.TopicConfig) {
+	if r.Resize().InProgress() {
+		return nil
+	}
+	exists := func(name string) bool { _, ok := r.View.Topic(name); return ok }
+	for _, t := range r.View.Topics() {
+		name := t.Config.Name
+		if topics.IsInternal(name) || !topics.MatchAny(entries, name) {
+			continue
+		}
+		if _, role := topics.Classify(t.Config, exists); role == topics.Application || slices.Contains(entries, name) {
+			sources = append(sources, t.Config)
+		}
+	}
+	return sources
+}

@@ -1,0 +1,60 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
+
+// warnOfMinISRMismatches logs the group's topics whose MinISR differs from that of their sources. Pass
+// its result to the next call, which then sends no request and logs nothing unless there is a new one.
+func (r *runner) warnOfMinISRMismatches(ctx context.Context, checked []topics.Mismatch) []topics.Mismatch {
+	router := cluster.Of(r.client).Router
+	find := func(sources []string) []topics.Mismatch {
+		return topics.GroupMismatches(r.cfg.Group, router.ReplicationSources(sources...), router.TopicConfig)
+	}
+	suspected := find(r.cfg.Topics)
+	if !slices.ContainsFunc(suspected, func(m topics.Mismatch) bool { return !slices.Contains(checked, m) }) {
+		return suspected
+	}
+	others, err := consumedTopics(ctx, router, r.cfg.Group) // another member may have a stricter source
+	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) && !errors.Is(err, samsa.ErrDenied) {
+		return checked
+	}
+	for _, m := range find(slices.Concat(r.cfg.Topics, others)) {
+		if !slices.Contains(checked, m) {
+			r.cfg.Logger.Warn("MinISR of a handler topic differs from that of its sources",
+				"group", r.cfg.Group, "topic", m.Topic, "min_isr", m.Have.MinISR, "sources_min_isr", m.Want.MinISR, "remedy", m.Remedy())
+		}
+	}
+	return suspected
+}
+
+// consumedTopics returns the topics in which a group has commits or assigned partitions.
+func consumedTopics(ctx context.Context, router *cluster.Router, group string) (names []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
+	defer cancel()
+	info, err := router.DescribeGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	var ids []partition.ID
+	for _, m := range info.Members {
+		ids = append(ids, m.Target...)
+	}
+	for _, c := range info.Commits {
+		ids = append(ids, c.ID)
+	}
+	for _, id := range ids {
+		if t, ok := router.View.TopicByID(id.Topic); ok {
+			names = append(names, t.Config.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
