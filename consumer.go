@@ -185,6 +185,11 @@ type Consumer struct {
 	inner  *consume.Consumer
 }
 
+var _ = cluster.RegisterConsumerInternals(func(consumer any, source func() string) {
+	c, _ := consumer.(*Consumer)
+	c.inner.SetDiagnostics(source)
+})
+
 // NewConsumer returns a new consumer. It joins its group when the first Records loop or Poll call
 // starts. Close the consumer when you no longer need it.
 //

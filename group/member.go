@@ -28,6 +28,7 @@ type member struct {
 	delayedHeartbeat        *delayedHeartbeat
 	instanceIDClaimants     map[string]int // by member ID; see claimInstanceID
 	awaitingSync            bool           // the classic client has joined, but not yet fetched its assignment
+	diagnostics             string         // from the latest heartbeat
 }
 
 // instanceID returns the member's static instance ID, if it has one.
@@ -219,6 +220,7 @@ func (c *Coordinator) mergeMemberRecord(rec MemberRecord, r *HeartbeatRequest) M
 // handleRegularHeartbeat handles a heartbeat with a valid epoch that is neither a join nor a leave.
 func (c *Coordinator) handleRegularHeartbeat(token uint64, m *member, r *HeartbeatRequest) {
 	c.completeDelayedHeartbeat(m, HeartbeatResponse{Epoch: m.currentAssignment.Epoch})
+	m.diagnostics = r.Diagnostics
 	rec := c.mergeMemberRecord(m.record, r)
 	if !slices.Equal(rec.Topics, m.record.Topics) {
 		c.needsRebalance = true

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -59,6 +61,9 @@ type (
 		// RetentionMs is how long commits are kept after the group becomes empty. Zero keeps them
 		// as long as their topics exist. The value in the latest join applies.
 		RetentionMs int64
+		// Diagnostics describes the member's current trouble, in at most MaxDiagnostics bytes. The
+		// coordinator keeps the latest value in memory for MemberInfo, and does not interpret it.
+		Diagnostics string
 	}
 
 	// HeartbeatResponse is the response to a HeartbeatRequest. If Code is OK, Epoch is the member's
@@ -116,6 +121,8 @@ type (
 		Assigned []partition.ID // partitions that it may hold now
 		Revoking []partition.ID // partitions that it has yet to revoke
 		Target   []partition.ID // partitions that it should eventually hold
+
+		Diagnostics string // from its latest heartbeat
 	}
 
 	// ListRequest requests the groups stored in one partition of __consumer_offsets.
@@ -129,6 +136,9 @@ type (
 
 // MaxName is the maximum length in bytes of a group name or client name.
 const MaxName = 249
+
+// MaxDiagnostics is the maximum length in bytes of HeartbeatRequest.Diagnostics.
+const MaxDiagnostics = 4096
 
 // Limits that the decoders and the coordinator enforce.
 const (
@@ -158,6 +168,9 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 	m.Home.encode(w)
 	w.Int64(int64(m.Seen))
 	w.Int64(m.RetentionMs)
+	if m.Diagnostics != "" {
+		w.Field(1, func(w *wire.Writer) { w.String(m.Diagnostics) })
+	}
 }
 
 // DecodeHeartbeatRequest decodes a whole message.
@@ -181,7 +194,12 @@ func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 	m.Home = decodeHome(r)
 	m.Seen = log.Offset(r.Int64())
 	m.RetentionMs = r.Int64()
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Diagnostics = r.String(MaxDiagnostics)
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.
@@ -262,6 +280,13 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 	if m.Info.Classic != nil {
 		w.Field(2, m.Info.Classic.Encode)
 	}
+	if slices.ContainsFunc(m.Info.Members, func(m MemberInfo) bool { return m.Diagnostics != "" }) {
+		w.Field(3, func(w *wire.Writer) {
+			for i := range m.Info.Members {
+				w.String(m.Info.Members[i].Diagnostics)
+			}
+		})
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -283,6 +308,10 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			}
 		case 2:
 			m.Info.Classic = classic.ReadDescription(r)
+		case 3:
+			for i := range m.Info.Members {
+				m.Info.Members[i].Diagnostics = r.String(MaxDiagnostics)
+			}
 		}
 	})
 	return m, err

@@ -69,7 +69,7 @@ func (c *Coordinator) Info() Info {
 		m := c.members[id]
 		info.Members = append(info.Members, MemberInfo{
 			ID: id, Instance: m.instanceID(), Away: m.options.Away, Client: m.record.Client, Rack: m.record.Rack, Topics: m.record.Topics,
-			Epoch: m.currentAssignment.Epoch, State: m.currentAssignment.State,
+			Epoch: m.currentAssignment.Epoch, State: m.currentAssignment.State, Diagnostics: m.diagnostics,
 			Assigned: partitionIDs(m.currentAssignment.Assigned), Revoking: partitionIDs(m.currentAssignment.Pending), Target: m.targetAssignment,
 		})
 	}

@@ -13,9 +13,10 @@ import (
 )
 
 // membership is the consumer's group state. It is guarded by the consumer's mu, except for the
-// session pointer and done, which are set only once.
+// session pointer, diagnostics and done, which are set only once.
 type membership struct {
 	session                *group.Session // nil without a group
+	diagnostics            func() string  // see SetDiagnostics; may be nil
 	started                bool
 	nextTickAt             time.Time
 	cancelHeartbeat        context.CancelFunc      // cancels the latest heartbeat
@@ -113,7 +114,7 @@ func (c *Consumer) sendHeartbeat(req group.HeartbeatRequest) {
 	c.membership.cancelHeartbeat = cancel
 	c.goroutines.Go(func() {
 		defer cancel()
-		resp, err := c.cluster.Heartbeat(ctx, req)
+		resp, err := c.cluster.Heartbeat(ctx, c.withDiagnostics(req))
 		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group is damaged
 			c.mu.Lock()
 			c.pendingErr = fmt.Errorf("group %s: %w", req.Group, err)

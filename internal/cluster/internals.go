@@ -53,6 +53,18 @@ func RegisterRecordValidator(f func(ctx context.Context, producer, record any) e
 	return struct{}{}
 }
 
+// SetDiagnostics sets the source of the diagnostics that a *samsa.Consumer sends with its heartbeats.
+func SetDiagnostics(consumer any, source func() string) { setDiagnostics(consumer, source) }
+
+var setDiagnostics func(consumer any, source func() string)
+
+// RegisterConsumerInternals installs the implementation of [SetDiagnostics], in the same way as
+// [RegisterClientInternals].
+func RegisterConsumerInternals(f func(consumer any, source func() string)) struct{} {
+	setDiagnostics = f
+	return struct{}{}
+}
+
 // ClientInternals holds the parts of a client that a listener for another protocol needs.
 type ClientInternals struct {
 	Router *Router

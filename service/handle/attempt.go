@@ -16,46 +16,10 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// An attemptResult is the outcome of one attempt. It must be computed without holding runner.mu,
-// because doing so calls application code.
-type attemptResult struct {
-	failed           bool
-	errText          string        // error message, truncated to fit in a dead letter
-	deadLetterReason Reason        // why the failure is permanent; empty if a retry may succeed
-	postponed        bool          // the attempt does not count toward Config.Attempts
-	retryDelay       time.Duration // delay before the next attempt
-	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch
-
-	forwardedToOtherMember bool // the dead letter was moved to a forward topic; no handler was called
-}
-
-// resultNotStarted is the result of an attempt that was canceled while waiting for the isolation
-// lock, or whose output had to be discarded through no fault of its own.
-var resultNotStarted = attemptResult{failed: true, postponed: true}
-
 const (
 	maxIsolationJitter            = 10 * time.Second // maximum random delay in runCrashSuspectAlone
 	deadLetterWritesBeforeBackoff = 5                // failed dead-letter writes before exponential backoff starts
 )
-
-// attemptResultFromError converts the error of an attempt into its result.
-func (r *runner) attemptResultFromError(it *window.Item, err error) attemptResult {
-	if err == nil {
-		return attemptResult{}
-	}
-	res := attemptResult{failed: true, errText: truncatedErrorText(err)}
-	var permanent *permanentError
-	var postponed *postponedError
-	switch {
-	case errors.As(err, &permanent):
-		res.deadLetterReason = permanent.reason
-	case errors.As(err, &postponed):
-		res.postponed, res.retryDelay = true, postponed.wait
-		return res
-	}
-	res.retryDelay = r.cfg.Backoff(it.Attempt)
-	return res
-}
 
 // admitAndRunAttempt acquires the isolation lock and runs an attempt. It returns the
 // worker's next attempt.
@@ -114,7 +78,7 @@ func (r *runner) runAttempt(s *partitionState, it *window.Item) (next attempt) {
 	returned := false
 	defer func() {
 		if !returned { // this goroutine is exiting, so another one takes its place
-			go r.work(r.finishAttempt(s, it, r.attemptResultFromError(it, errGoexit)))
+			go r.work(r.finishAttempt(s, it, resultOf(errGoexit)))
 		}
 	}()
 	res := r.callHandler(s, it)
@@ -129,29 +93,47 @@ func (r *runner) resultWithoutHandler(s *partitionState, it *window.Item) (res a
 		return r.forwardDeadLetter(s, it), true
 	}
 	if s.window.Crashed(it) {
-		return r.attemptResultFromError(it, errCrashed), true
+		return resultOf(errCrashed), true
 	}
 	if _, err := notbefore.Parse(it.Record.Headers); err != nil && !s.isRequeueTopic {
-		return r.attemptResultFromError(it, &permanentError{ReasonDecode, err}), true
+		return resultOf(&permanentError{ReasonDecode, err}), true
 	}
 	return attemptResult{}, false
 }
 
 // callHandler calls the handler and converts a panic into a failed result.
 func (r *runner) callHandler(s *partitionState, it *window.Item) (res attemptResult) {
-	ctx := &attemptContext{Context: s.ctx, rec: &it.Record, attempt: it.Attempt, runner: r}
+	limited, cancel := r.withTimeout(s.ctx)
+	defer cancel()
+	ctx := &attemptContext{Context: limited, rec: &it.Record, attempt: it.Attempt, runner: r}
 	defer func() {
 		output := ctx.output.end()
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
-			res = r.attemptResultFromError(it, err)
+			res = resultOf(err)
 			r.logPanic(it, err)
 		} else if !res.failed {
 			res.output = output
 		}
 	}()
 	defer s.counters.startTimer()()
-	return r.attemptResultFromError(it, r.handlers.single(ctx, it.Record))
+	return resultOf(r.explainTimeout(limited, r.handlers.single(ctx, it.Record)))
+}
+
+// withTimeout applies Config.Timeout to the context of a handler call.
+func (r *runner) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.cfg.Timeout == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, r.cfg.Timeout)
+}
+
+// explainTimeout names Config.Timeout in the error of a call whose context has expired.
+func (r *runner) explainTimeout(ctx context.Context, err error) error {
+	if err == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return err
+	}
+	return fmt.Errorf("the handler exceeded its Timeout of %v: %w", r.cfg.Timeout, err)
 }
 
 func (r *runner) logPanic(it *window.Item, err error) {
@@ -163,8 +145,9 @@ func (r *runner) logPanic(it *window.Item, err error) {
 // the window and the statistics, and starts further attempts. The caller must run the first of
 // those, which it returns.
 func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptResult) (next attempt) {
-	letter := r.deadLetterFor(s, it, res)
-	written := letter != nil && r.writeDeadLetter(s, letter) == nil
+	if res.failed {
+		res = r.resolveFailure(s, it, res)
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -172,7 +155,7 @@ func (r *runner) finishAttempt(s *partitionState, it *window.Item, res attemptRe
 	if res.output != nil && !r.acceptOutput(res.output, attempt{partition: s, item: it}) {
 		res = resultNotStarted
 	}
-	r.applyResult(s, it, res, letter, written, now)
+	r.applyResult(s, it, res, now)
 	return r.releaseWorker(now)
 }
 
@@ -189,18 +172,20 @@ func (r *runner) releaseWorker(now time.Time) (next attempt) {
 // finishAttemptInBatch is like finishAttempt, but keeps the worker and starts nothing, so that the
 // records which the batch unblocks can form the next one.
 func (r *runner) finishAttemptInBatch(s *partitionState, it *window.Item, res attemptResult) {
-	letter := r.deadLetterFor(s, it, res)
-	written := letter != nil && r.writeDeadLetter(s, letter) == nil
+	if res.failed {
+		res = r.resolveFailure(s, it, res)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.applyResult(s, it, res, letter, written, time.Now())
+	r.applyResult(s, it, res, time.Now())
 }
 
-// applyResult updates the window and the statistics after an attempt. written reports whether the
-// dead letter, if there is one, has been written. The caller must hold r.mu and dispatch afterwards.
-func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResult, letter *Letter, written bool, now time.Time) {
+// applyResult updates the window and the statistics after an attempt. The caller must hold r.mu and
+// dispatch afterwards.
+func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResult, now time.Time) {
 	counted := outcomePostponed
 	s.lastError = cmp.Or(res.errText, s.lastError)
+	s.failures.update(it, &res)
 	writeFailures := s.deadLetterWriteFailures[it]
 	delete(s.deadLetterWriteFailures, it)
 	switch {
@@ -212,24 +197,21 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 			}
 		}
 		counted = outcomeHandled
-	case written:
-		s.window.MarkDeadLettered(now, it, letter.Reason == ReasonAttempts || letter.Reason == ReasonCrash)
+	case res.letterWritten:
+		s.window.MarkDeadLettered(now, it, res.letter.Reason == ReasonAttempts || res.letter.Reason == ReasonCrash)
 		counted = outcomeDeadLettered
-	case letter == nil && s.ctx.Err() != nil: // the handler was canceled
+	case res.letter == nil && s.ctx.Err() != nil: // the handler was canceled
 		s.window.Postponed(now, it, 0)
-	case letter != nil:
+	case res.letter != nil:
 		s.deadLetterWriteFailures[it] = writeFailures + 1
-		if writeFailures >= deadLetterWritesBeforeBackoff {
-			res.retryDelay = max(res.retryDelay, defaultBackoff(writeFailures-deadLetterWritesBeforeBackoff+2))
-		}
-		s.window.Postponed(now, it, res.retryDelay)
+		s.window.Postponed(now, it, defaultBackoff(writeFailures-deadLetterWritesBeforeBackoff+2))
 	case res.postponed:
 		s.window.Postponed(now, it, res.retryDelay)
 	default:
 		s.window.Failed(now, it, res.retryDelay)
 		counted = outcomeRetried
 	}
-	if !res.failed || written {
+	if !res.failed || res.letterWritten {
 		r.addMemoryUsage(s, -it.Bytes)
 	}
 	if s.noLongerAssigned && counted != outcomeDeadLettered { // the partition's new owner will get the record
@@ -243,24 +225,6 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 		r.endStaleAttempt(s.tp)
 	}
 	r.updatePartition(s, now)
-}
-
-// deadLetterFor returns the dead letter to write after an attempt, or nil if the record succeeded
-// or will be retried.
-func (r *runner) deadLetterFor(s *partitionState, it *window.Item, res attemptResult) *Letter {
-	if !res.failed || res.postponed {
-		return nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s.noLongerAssigned || s.ctx.Err() != nil || res.deadLetterReason == "" && !s.window.AttemptsExhausted(it) {
-		return nil
-	}
-	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.deadLetterReason, ReasonAttempts), Error: res.errText, Returns: it.Returns}
-	if l.Reason == ReasonCrash {
-		l.Attempts-- // the current attempt never called the handler
-	}
-	return l
 }
 
 // writeDeadLetter gives l a unique ID, appends it to the dead-letter topic and logs the outcome.

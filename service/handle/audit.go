@@ -17,8 +17,8 @@ const (
 )
 
 // maintenanceLoop does the background work that no record triggers: it checks for new forward
-// topics, trims requeue topics and detects expired records. It runs periodically and after each
-// assignment until ctx is done, and makes no requests for idle partitions.
+// topics, trims requeue topics, and detects expired records and slow calls. It runs periodically and
+// after each assignment until ctx is done, and makes no requests for idle partitions.
 func (r *runner) maintenanceLoop(ctx context.Context) {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
@@ -26,6 +26,7 @@ func (r *runner) maintenanceLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
+			r.logSlowCall()
 			r.resubscribeIfNeeded()
 			mismatches = r.warnOfMinISRMismatches(ctx, mismatches)
 		case <-r.maintenanceTrigger:

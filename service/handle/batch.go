@@ -2,12 +2,12 @@ package handle
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // A BatchFunc handles several records in one call. It returns nil if all of them are handled, or
@@ -19,56 +19,26 @@ import (
 // [Current] returns the first record. Output from [Send] belongs to the whole batch.
 type BatchFunc func(ctx context.Context, recs []samsa.Record) error
 
-// Results holds the result of each record of a batch, in the same order. A nil entry means that the
-// record is handled.
-type Results []error
-
-func (r Results) Error() string {
-	failed := r.Unwrap()
-	if len(failed) == 0 {
-		return fmt.Sprintf("none of %d records failed", len(r))
-	}
-	return fmt.Sprintf("%d of %d records failed: %v", len(failed), len(r), failed[0])
-}
-
-// Unwrap returns the non-nil results.
-func (r Results) Unwrap() []error {
-	return slices.DeleteFunc(slices.Clone(r), func(err error) bool { return err == nil })
-}
-
 // RunBatch is like [Run], but passes up to Config.BatchSize records to each call of fn, and runs up
 // to Config.Workers calls concurrently.
 //
 // RunBatch does not wait for a batch to fill. Batches grow while all workers are busy, or while
 // Config.Rate holds them back. Retries run in smaller and smaller batches, and the last one alone, so
-// that a record which fails its whole batch does not turn the others into dead letters.
+// that a record which fails its whole batch does not turn the others into dead letters. With Attempts 1,
+// such a failure does not count, and each record of the batch is passed to fn once more, alone.
 func RunBatch(ctx context.Context, client *samsa.Client, cfg Config, fn BatchFunc) error {
 	if fn == nil {
 		return errNilHandler
 	}
 	return run(ctx, client, cfg, handlers{batch: fn, single: func(ctx context.Context, rec samsa.Record) error {
-		return splitResults(fn(ctx, []samsa.Record{rec}), 1)[0]
+		results, _ := splitResults(fn(ctx, []samsa.Record{rec}), 1)
+		return results[0]
 	}})
 }
 
-// splitResults converts the error of a BatchFunc to the results of its n records.
-func splitResults(err error, n int) Results {
-	var results Results
-	switch {
-	case !errors.As(err, &results):
-	case results == nil:
-		err = nil
-	case len(results) == n:
-		return results
-	default:
-		err = fmt.Errorf("the handler returned %d results for %d records", len(results), n)
-	}
-	return slices.Repeat(Results{err}, n)
-}
-
 // batchLimit returns the size of the largest batch in which a record may make the given attempt.
-func (c *Config) batchLimit(attempt int) int {
-	if attempt > 1 && attempt == c.Attempts {
+func (c *Config) batchLimit(it *window.Item, attempt int) int {
+	if it.Unbatched || attempt > 1 && attempt == c.Attempts {
 		return 1
 	}
 	return max(c.BatchSize>>(attempt-1), 1)
@@ -77,13 +47,13 @@ func (c *Config) batchLimit(attempt int) int {
 // fillBatch starts the attempts that can share a call with first. The caller must hold r.mu.
 func (r *runner) fillBatch(first attempt, now time.Time) (batch []attempt) {
 	batch = append(batch, first)
-	for limit := min(r.cfg.batchLimit(first.item.Attempt), r.maxBatchSize); len(batch) < limit && r.runQueue.head != nil; {
+	for limit := min(r.cfg.batchLimit(first.item, first.item.Attempt), r.maxBatchSize); len(batch) < limit && r.runQueue.head != nil; {
 		s := r.runQueue.head
-		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(number) <= len(batch)) {
+		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(s.window.Next(), number) <= len(batch)) {
 			break
 		}
 		if a := r.startFirstInQueue(now); a.item != nil {
-			batch, limit = append(batch, a), min(limit, r.cfg.batchLimit(a.item.Attempt))
+			batch, limit = append(batch, a), min(limit, r.cfg.batchLimit(a.item, a.item.Attempt))
 		}
 	}
 	return batch
@@ -120,8 +90,9 @@ func (r *runner) runBatch(batch []attempt) (next attempt) {
 	returned := false
 	defer func() {
 		if !returned { // this goroutine is exiting, so another one takes its place
-			for k, i := range indexes {
-				results[i] = r.attemptResultFromError(handled[k].item, errGoexit)
+			for _, i := range indexes {
+				results[i] = resultOf(errGoexit)
+				results[i].sharedWithBatch = len(handled) > 1
 			}
 			go r.work(finish())
 		}
@@ -165,7 +136,7 @@ func (r *runner) finishBatchWithOutput(batch []attempt, results []attemptResult,
 		r.maxBatchSize = min(r.maxBatchSize, len(batch)/2)
 	}
 	for _, a := range succeeded {
-		r.applyResult(a.partition, a.item, res, nil, false, now)
+		r.applyResult(a.partition, a.item, res, now)
 	}
 	return r.releaseWorker(now)
 }
@@ -181,17 +152,22 @@ func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult, out
 			defer context.AfterFunc(a.partition.ctx, cancel)()
 		}
 	}
+	limited, cancelTimeout := r.withTimeout(ctx)
+	defer cancelTimeout()
 	convert := func(err error) {
+		errs, shared := splitResults(err, len(batch))
+		shared = shared || limited.Err() != nil // one slow record may have used up the time of the others
 		results = make([]attemptResult, len(batch))
-		for i, err := range splitResults(err, len(batch)) {
-			// Another partition may have canceled the call, which is not this record's fault.
-			if results[i] = r.attemptResultFromError(batch[i].item, err); results[i].failed && ctx.Err() != nil {
+		for i, err := range errs {
+			results[i] = resultOf(r.explainTimeout(limited, err))
+			results[i].sharedWithBatch = shared && len(batch) > 1
+			if results[i].failed && ctx.Err() != nil { // another partition may have canceled the call
 				results[i] = resultNotStarted
 			}
 		}
 	}
 	first := batch[0]
-	call := &attemptContext{Context: ctx, rec: &first.item.Record, attempt: first.item.Attempt, runner: r}
+	call := &attemptContext{Context: limited, rec: &first.item.Record, attempt: first.item.Attempt, runner: r}
 	defer func() {
 		output = call.output.end()
 		if p := recover(); p != nil {

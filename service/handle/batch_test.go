@@ -3,6 +3,7 @@ package handle_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
@@ -57,26 +58,28 @@ func TestRecordThatFailsItsBatchIsTheOnlyDeadLetter(t *testing.T) {
 		"Goexit":          func() error { runtime.Goexit(); return nil },
 		"too few results": func() error { return handle.Results{} },
 	} {
-		t.Run(name, func(t *testing.T) {
-			withFixture(t, func(f *fixture) {
-				recs := numbered(100, strconv.Itoa)
-				f.produce(recs...)
-				cfg := mailGroupConfig("orders")
-				cfg.Attempts = 3
-				var got successLog
-				f.runBatchesFor(time.Minute, cfg, func(ctx context.Context, recs []samsa.Record) error {
-					if slices.ContainsFunc(recs, func(rec samsa.Record) bool { return rec.Offset == 99 }) {
-						return fail()
-					}
-					for _, rec := range recs {
-						_ = got.handle(ctx, rec)
-					}
-					return nil
+		for _, attempts := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, "/", attempts), func(t *testing.T) {
+				withFixture(t, func(f *fixture) {
+					recs := numbered(100, strconv.Itoa)
+					f.produce(recs...)
+					cfg := mailGroupConfig("orders")
+					cfg.Attempts = attempts
+					var got successLog
+					f.runBatchesFor(time.Minute, cfg, func(ctx context.Context, recs []samsa.Record) error {
+						if slices.ContainsFunc(recs, func(rec samsa.Record) bool { return rec.Offset == 99 }) {
+							return fail()
+						}
+						for _, rec := range recs {
+							_ = got.handle(ctx, rec)
+						}
+						return nil
+					})
+					got.requireEachOnceInOrder(f, recs[:99])
+					require.Len(f, f.deadLetters(), 1)
 				})
-				got.requireEachOnceInOrder(f, recs[:99])
-				require.Len(f, f.deadLetters(), 1)
 			})
-		})
+		}
 	}
 }
 

@@ -46,11 +46,19 @@ type Config struct {
 	// Zero means 10.
 	Attempts int
 
-	// Backoff returns the delay after a failed attempt. Attempts are numbered from 1.
+	// Backoff returns the delay after a failed attempt. Attempts are numbered from 1. It is called only
+	// if another attempt follows. If it panics, Run logs an ERROR and uses the default delay.
 	//
 	// Nil means 200 ms after the first attempt, tripling each time up to 10 minutes. With 10
 	// attempts, the delays add up to 21 minutes.
 	Backoff func(attempt int) time.Duration
+
+	// Timeout limits each handler call. When it expires, the call's context is done, and the error that
+	// the handler then returns is a failed attempt. A handler that ignores its context keeps its worker
+	// and its key, and is reported in the log and by package service/health.
+	//
+	// Zero means no limit. A call is then reported once it has run for a minute.
+	Timeout time.Duration
 
 	// Grace is how long running handlers may continue after the context of Run is done or their
 	// partition is revoked. Their contexts are then canceled. Grace must be shorter than
@@ -72,9 +80,10 @@ type Config struct {
 	Stats *Stats
 
 	// Logger receives an ERROR for each dead letter and for expired open records, and a WARN with
-	// the stack trace for each panic.
+	// the stack trace for each panic. Failed attempts and calls that do not return get a WARN with a
+	// rate limit.
 	//
-	// Nil disables logging.
+	// Nil means the client's logger.
 	Logger *slog.Logger
 }
 
@@ -103,6 +112,7 @@ func (c Config) withDefaults() (Config, error) {
 	check(c.Rate < 0 || math.IsNaN(c.Rate), "Rate is %v; give a positive number, or 0 for no limit", c.Rate)
 	check(c.BatchSize < 0, "BatchSize is %d; give 1 or more, or 0 for 100", c.BatchSize)
 	check(c.Attempts < -1, "Attempts is %d; give 1 or more, 0 for 10, or -1 for no limit", c.Attempts)
+	check(c.Timeout < 0, "Timeout is %v; give a positive time, or 0 for no limit", c.Timeout)
 	check(c.Grace < 0, "Grace is %v; give a positive time, or 0 for 10 s", c.Grace)
 	consumer := c.Consumer
 	check(consumer.Group != "" || len(consumer.Topics) > 0, "Consumer has Group or Topics; set them in Config itself")
@@ -125,9 +135,6 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Grace == 0 {
 		c.Grace = 10 * time.Second
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Consumer.CommitInterval <= 0 {
 		c.Consumer.CommitInterval = time.Second

@@ -37,6 +37,7 @@ type partitionState struct {
 	cancelCommit             context.CancelCauseFunc // ends the running ordinary commit of the partition; nil if there is none
 
 	lastError               string          // of the latest failed attempt, for the messages of package samsatest
+	failures                openFailures    // for health checks
 	unfinishedBytes         int             // total size of the unfinished records
 	attemptStartCtx         context.Context // canceled when attempts waiting for the isolation lock must not start
 	stopStartingAttempts    context.CancelFunc
@@ -110,7 +111,10 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 	if old := r.partitions[pos.TopicPartition]; old != nil {
 		r.dropPartition(old)
 	}
-	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts), staleHandlers: r.staleAttempts[pos.TopicPartition]}
+	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts)}
+	for _, dropped := range r.stalePartitions[s.tp] {
+		s.staleHandlers += dropped.window.Running()
+	}
 	s.isRequeueTopic, s.committedOffset, s.deadLetterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
 	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
 	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
@@ -206,8 +210,8 @@ func (r *runner) dropPartition(s *partitionState) {
 		s.cancelCommit(samsa.ErrNotAssigned)
 	}
 	r.addMemoryUsage(s, -s.unfinishedBytes)
-	if running := s.window.Running(); running > 0 && !s.noLongerAssigned {
-		r.staleAttempts[s.tp] += running
+	if s.window.Running() > 0 && !s.noLongerAssigned {
+		r.stalePartitions[s.tp] = append(r.stalePartitions[s.tp], s)
 	}
 	if s.wait.index != nil && !s.noLongerAssigned {
 		s.wait.index.Close()
@@ -230,8 +234,9 @@ func (r *runner) dropPartition(s *partitionState) {
 // endStaleAttempt records the end of an attempt whose partition was dropped, which the partition's
 // next assignment may be waiting for. The caller must hold r.mu and dispatch afterwards.
 func (r *runner) endStaleAttempt(tp samsa.TopicPartition) {
-	if r.staleAttempts[tp]--; r.staleAttempts[tp] == 0 {
-		delete(r.staleAttempts, tp)
+	r.stalePartitions[tp] = slices.DeleteFunc(r.stalePartitions[tp], func(s *partitionState) bool { return s.window.Running() == 0 })
+	if len(r.stalePartitions[tp]) == 0 {
+		delete(r.stalePartitions, tp)
 	}
 	if s := r.partitions[tp]; s != nil && s.staleHandlers > 0 {
 		s.staleHandlers--

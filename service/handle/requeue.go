@@ -95,7 +95,7 @@ func (r *runner) forwardDeadLetter(s *partitionState, it *window.Item) attemptRe
 	if errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrInvalidTopic) {
 		err = Permanent(err)
 	}
-	return r.attemptResultFromError(it, err)
+	return resultOf(err)
 }
 
 // ensureForwardTopic creates the forward topic for a source topic, and warns if no member consumes

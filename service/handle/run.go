@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/notbefore"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -56,6 +57,7 @@ type runner struct {
 	outputTrigger          chan struct{}           // wakes the outputCommitter; capacity 1
 	transactorRequests     chan chan error         // asks the outputCommitter for its first transactor
 	transactorReady        chan struct{}           // closed once it has one
+	logLimits              logLimits
 
 	mu               sync.Mutex // guards the fields below; never held across a blocking call
 	progress         *sync.Cond // broadcast when an attempt, a transaction or a write to a wait log ends
@@ -66,9 +68,9 @@ type runner struct {
 	maxBatchSize     int // at most Config.BatchSize; see finishBatchWithOutput
 	outbox           outbox
 	rateLimiter      rateLimiter
-	staleAttempts    map[samsa.TopicPartition]int // attempts in progress whose partition was dropped
-	stopping         bool                         // no new attempts may start
-	shutdownWaitDone bool                         // shutdown has finished waiting for handlers
+	stalePartitions  map[samsa.TopicPartition][]*partitionState // dropped partitions with attempts in progress
+	stopping         bool                                       // no new attempts may start
+	shutdownWaitDone bool                                       // shutdown has finished waiting for handlers
 
 	reloadsToFetch []*partitionState
 	reloadsToApply []reload
@@ -111,6 +113,9 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 	if client == nil {
 		return errors.New("handle: the client is nil")
 	}
+	if cfg.Logger == nil {
+		cfg.Logger = cluster.Of(client).Router.Logger
+	}
 	activity := newActivityReporter(client, cfg.Group)
 	defer activity.unregister()
 	if err := createDeadLetterTopics(ctx, client, cfg.Group, cfg.Topics...); err != nil {
@@ -140,7 +145,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 		rateLimiter: newRateLimiter(cfg.Rate), jobBudget: newJobBudget(), waitLogWarnedAt: make(map[[2]string]time.Time),
 		cfg: cfg, handlers: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, maxBatchSize: cfg.BatchSize,
 		outputTrigger: make(chan struct{}, 1), transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
-		partitions: make(map[samsa.TopicPartition]*partitionState), staleAttempts: make(map[samsa.TopicPartition]int),
+		partitions: make(map[samsa.TopicPartition]*partitionState), stalePartitions: make(map[samsa.TopicPartition][]*partitionState),
 	}
 	r.progress = sync.NewCond(&r.mu)
 	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))
@@ -165,6 +170,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	if r.consumer, err = client.NewConsumer(consumerCfg); err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
+	cluster.SetDiagnostics(r.consumer, func() string { return r.diagnose().Encode() })
 	defer activity.track(r)()
 	return r.run(ctx, cancelHandlers)
 }

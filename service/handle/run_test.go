@@ -86,7 +86,7 @@ func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
 }
 
 // At level INFO, the log reports panics and dead letters and nothing else.
-func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
+func TestRunLogsOnlyFailuresPanicsAndDeadLetters(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann fine", "bob panics", "cyd fails")
 		var out bytes.Buffer
@@ -108,7 +108,7 @@ func TestRunLogsOnlyPanicsAndDeadLetters(t *testing.T) {
 		} {
 			require.Equal(t, times, strings.Count(log, message), "%s\n%s", message, log)
 		}
-		require.Equal(t, 4, strings.Count(log, "level="), log)
+		require.Equal(t, 5, strings.Count(log, "level="), log)
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 // These limits keep a check cheap however far the groups are behind.
@@ -36,15 +37,16 @@ func (c *collector) collectGroups(ctx context.Context) {
 		return
 	}
 	groups, backlogs := make([]Group, len(names)), make([][]backlog, len(names))
-	errs := make([]error, len(names))
+	reports, errs := make([]diagnostics.Report, len(names)), make([]error, len(names))
 	// All groups are described before any record is read, because reading may use up the time.
-	forEachConcurrently(len(names), func(i int) { groups[i], backlogs[i], errs[i] = c.describeGroup(ctx, names[i]) })
+	forEachConcurrently(len(names), func(i int) { groups[i], backlogs[i], reports[i], errs[i] = c.describeGroup(ctx, names[i]) })
 	forEachConcurrently(len(names), func(i int) {
 		if g := &groups[i]; errs[i] == nil {
 			errs[i] = cmp.Or(c.sampleAges(ctx, backlogs[i]), c.countDeadLetters(ctx, g), c.sumLags(g, backlogs[i]))
 		}
 	})
 	c.backlogs = make(map[string][]backlog)
+	c.diagnostics = make(map[string]diagnostics.Report)
 	for i, g := range groups {
 		if errors.Is(errs[i], samsa.ErrUnknownGroup) { // deleted in the meantime
 			continue
@@ -53,6 +55,7 @@ func (c *collector) collectGroups(ctx context.Context) {
 			g.Error = errs[i].Error()
 		}
 		c.Groups, c.backlogs[g.Name] = append(c.Groups, g), backlogs[i]
+		c.diagnostics[g.Name] = reports[i]
 		for _, l := range g.Lags {
 			t := c.topic(l.Topic)
 			t.Groups = append(t.Groups, g.Name)
@@ -85,15 +88,19 @@ func (c *collector) coordinatorsUsable() (bool, error) {
 
 // describeGroup returns what [samsa.Group.Info] does, but takes the partitions' offsets from the
 // snapshot instead of sending a request for each.
-func (c *collector) describeGroup(ctx context.Context, name string) (Group, []backlog, error) {
+func (c *collector) describeGroup(ctx context.Context, name string) (Group, []backlog, diagnostics.Report, error) {
+	var report diagnostics.Report
 	g := Group{GroupInfo: samsa.GroupInfo{Name: name}, Lag: -1, DeadLetters: -1}
 	in, err := c.router.DescribeGroup(ctx, name)
 	if err != nil {
-		return g, nil, err
+		return g, nil, report, err
 	}
 	g.Status, g.Assignor = in.Status.String(), in.Assignor
 	partitions := make(map[samsa.TopicPartition]samsa.GroupPartition)
 	for _, m := range in.Members {
+		if !m.Away {
+			report.Merge(diagnostics.Parse(m.Diagnostics))
+		}
 		member := c.memberInfo(m)
 		g.Members = append(g.Members, member)
 		for _, tp := range slices.Concat(member.Assigned, member.Target) {
@@ -118,7 +125,7 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 		g.Scheduled += scheduled
 	}
 	backlogs := findBacklogs(g.GroupInfo, committedAt, c.Time)
-	return g, slices.DeleteFunc(backlogs, func(b backlog) bool { return c.topic(b.Topic).Restoring }), nil
+	return g, slices.DeleteFunc(backlogs, func(b backlog) bool { return c.topic(b.Topic).Restoring }), report, nil
 }
 
 func (c *collector) memberInfo(m group.MemberInfo) samsa.MemberInfo {

@@ -79,6 +79,7 @@ func (s *snapshot) evaluateGroups() {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		s.evaluateProgress(g)
+		s.evaluateSlowCall(g)
 		if g.DeadLetters > 0 {
 			count := plural(g.DeadLetters, "dead letter")
 			if g.MoreDeadLetters {
@@ -121,11 +122,6 @@ func (s *snapshot) evaluateProgress(g *Group) {
 			Kind: StalledGroup, Group: g.Name, Partitions: stalled, Remedy: remedy,
 			Message: fmt.Sprintf("Group %s is stalled: records of %s have waited for %s, and %s.", name, formatPartitions(stalled), formatDuration(age), cause),
 		})
-	} else if retries > 0 {
-		s.add(Problem{
-			Kind: RetryingGroup, Group: g.Name,
-			Message: fmt.Sprintf("The handlers of group %s are retrying records, and the oldest has waited for %s.", name, formatDuration(g.Age)),
-			Remedy:  "Check the handlers' errors, and the services that they call.",
-		})
 	}
+	s.evaluateRetries(g, retries > 0 && !g.Stalled)
 }

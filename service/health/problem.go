@@ -84,9 +84,12 @@ const (
 	StaleBackup         Kind = "stale_backup"         // a continuous backup is failing, is behind, or has stopped
 	BlockingTransaction Kind = "blocking_transaction" // an unfinished transaction has held back readers for long
 	StalledGroup        Kind = "stalled_group"        // a group has old records to consume, and makes no progress
+	HungHandler         Kind = "hung_handler"         // a slow handler call has run for Config.StallAfter
 	DeadLetters         Kind = "dead_letters"         // a group's handlers have given up on records
 	Unchecked           Kind = "unchecked"            // part of the check failed, so there may be further problems
 	RetryingGroup       Kind = "retrying_group"       // a group's handlers keep retrying old records
+	FailingHandler      Kind = "failing_handler"      // a group's handlers are retrying recent records; the message has an error
+	SlowHandler         Kind = "slow_handler"         // a handler call has outlasted its time limit, or a minute if it has none
 	MinISRMismatch      Kind = "min_isr_mismatch"     // a topic of handlers or of an outbox has another MinISR than its sources
 	SingleReplica       Kind = "single_replica"       // topics have one replica, although there are several brokers
 	FewVoters           Kind = "few_voters"           // three or more brokers depend on fewer than three voters
@@ -99,8 +102,8 @@ var kindsBySeverity = []struct {
 }{
 	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, UnfinishedRestore}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
-	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, BlockingTransaction, StalledGroup, DeadLetters, Unchecked}},
-	{Advice, []Kind{RetryingGroup, MinISRMismatch, SingleReplica, FewVoters}},
+	{Warning, []Kind{BrokerDown, DiskHung, DiskFull, DiskLow, CertificateExpiring, StaleBackup, BlockingTransaction, StalledGroup, HungHandler, DeadLetters, Unchecked}},
+	{Advice, []Kind{RetryingGroup, FailingHandler, SlowHandler, MinISRMismatch, SingleReplica, FewVoters}},
 }
 
 // Kinds returns all kinds of problems, worst first.

@@ -7,17 +7,19 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 // A snapshot is the input of [evaluate]: a report without its conclusions, and the observations
 // that a report does not show.
 type snapshot struct {
 	Report
-	stallAfter time.Duration
-	syncErr    error                    // why the known controller did not confirm the metadata
-	statusErrs map[samsa.BrokerID]error // why a broker has no status
-	backlogs   map[string][]backlog     // by group
-	resizing   bool
+	stallAfter  time.Duration
+	syncErr     error                         // why the known controller did not confirm the metadata
+	statusErrs  map[samsa.BrokerID]error      // why a broker has no status
+	backlogs    map[string][]backlog          // by group
+	diagnostics map[string]diagnostics.Report // by group, merged over its members
+	resizing    bool
 
 	blockedAfter  time.Duration
 	openAtLeaders []openAtLeader // sorted by partition

@@ -9,8 +9,8 @@ import (
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
-// An Item is one unfinished record in memory. The caller sets Record, Returns, Bytes and NotBefore;
-// the window sets the other fields.
+// An Item is one unfinished record in memory. The caller sets Record, Returns, Bytes, NotBefore
+// and Unbatched; the window sets the other fields.
 type Item struct {
 	Record  samsa.Record // the record as it is passed to the handler
 	Returns int          // number of times the record was requeued from the dead-letter topic
@@ -19,6 +19,7 @@ type Item struct {
 	Alone   bool         // the record is a crash suspect; commit the position before calling the handler
 
 	NotBefore time.Time // when a scheduled record is due; cleared when it joins the queue of its key
+	Unbatched bool      // its next attempts must not share a handler call with other records
 
 	offset                   samsa.Offset // offset in this partition; differs from Record.Offset for a requeued dead letter
 	failedAttempts           int          // attempts that count toward the limit

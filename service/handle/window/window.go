@@ -1,6 +1,7 @@
 package window
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -146,6 +147,9 @@ func (w *Window) Peek(now time.Time) (attempt int, alone, ok bool) {
 	return it.failedAttempts + 1, alone, !alone || w.runningAttempts == 0
 }
 
+// Next returns the record that [Window.Peek] has just described.
+func (w *Window) Next() *Item { return w.scheduler.ready.head }
+
 // Start begins an attempt for the next runnable record and returns that record, or nil if none may
 // run now.
 func (w *Window) Start(now time.Time) *Item {
@@ -175,6 +179,28 @@ func (w *Window) Due() time.Time { return w.scheduler.earliestRetryAt }
 
 // Running returns the number of attempts in progress.
 func (w *Window) Running() int { return w.runningAttempts }
+
+// LongestAttempt returns the record whose attempt has been in progress for the longest time, or nil.
+func (w *Window) LongestAttempt(now time.Time) (longest *Item, running time.Duration) {
+	for it := range w.runningItems() {
+		if d := now.Sub(time.UnixMilli(it.startedAt)); longest == nil || d > running {
+			longest, running = it, d
+		}
+	}
+	return longest, running
+}
+
+func (w *Window) runningItems() iter.Seq[*Item] {
+	return func(yield func(*Item) bool) {
+		for _, items := range [][]*Item{w.unfinishedItems, w.waitLog.loadedItems} {
+			for _, it := range items {
+				if it.running && !yield(it) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // Open returns the number of unfinished records in memory that this owner has read from the
 // partition, and the timestamp of the one with the lowest offset. See also [Window.Status].

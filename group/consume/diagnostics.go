@@ -1,0 +1,17 @@
+package consume
+
+import "github.com/samsalog/samsa/group"
+
+// SetDiagnostics sets the source of [group.HeartbeatRequest.Diagnostics]. Call it before the first loop
+// or Poll. The consumer calls source before each heartbeat, without holding a lock.
+func (c *Consumer) SetDiagnostics(source func() string) { c.membership.diagnostics = source }
+
+// withDiagnostics omits diagnostics that would make the coordinator reject the heartbeat.
+func (c *Consumer) withDiagnostics(req group.HeartbeatRequest) group.HeartbeatRequest {
+	if source := c.membership.diagnostics; source != nil {
+		if text := source(); len(text) <= group.MaxDiagnostics {
+			req.Diagnostics = text
+		}
+	}
+	return req
+}

@@ -1,0 +1,97 @@
+package handle
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/service/handle/window"
+)
+
+// An attemptResult is the outcome of one attempt. It must be computed without holding runner.mu,
+// because doing so calls application code.
+type attemptResult struct {
+	failed           bool
+	errText          string        // error message, truncated to fit in a dead letter
+	reportable       bool          // the failure is trouble, unlike Later without an error
+	deadLetterReason Reason        // why the failure is permanent; empty if a retry may succeed
+	postponed        bool          // the attempt does not count toward Config.Attempts
+	sharedWithBatch  bool          // another record of the batch may have caused the failure
+	retryDelay       time.Duration // delay before the next attempt
+	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch
+
+	forwardedToOtherMember bool // the dead letter was moved to a forward topic; no handler was called
+
+	letter        *Letter // the dead letter that resolveFailure has tried to write, if any
+	letterWritten bool
+}
+
+// resultNotStarted is the result of an attempt that was canceled while waiting for the isolation
+// lock, or whose output had to be discarded through no fault of its own.
+var resultNotStarted = attemptResult{failed: true, postponed: true}
+
+// resultOf converts the error of an attempt into its result.
+func resultOf(err error) attemptResult {
+	if err == nil {
+		return attemptResult{}
+	}
+	res := attemptResult{failed: true, reportable: true, errText: truncatedErrorText(err)}
+	if permanent, ok := errors.AsType[*permanentError](err); ok {
+		res.deadLetterReason = permanent.reason
+	} else if postponed, ok := errors.AsType[*postponedError](err); ok {
+		res.postponed = true
+		res.retryDelay = postponed.wait
+		res.reportable = postponed.err != nil
+	}
+	return res
+}
+
+// resolveFailure completes the result of a failed attempt: it writes a dead letter, or determines the
+// delay of the retry. The caller must not hold r.mu.
+func (r *runner) resolveFailure(s *partitionState, it *window.Item, res attemptResult) attemptResult {
+	r.mu.Lock()
+	canceled := s.noLongerAssigned || s.ctx.Err() != nil
+	exhausted := s.window.AttemptsExhausted(it)
+	r.mu.Unlock()
+	permanent := res.deadLetterReason != ""
+	switch {
+	case canceled:
+		return resultNotStarted
+	case res.postponed:
+	case permanent, exhausted && !res.sharedWithBatch:
+		res.letter = newLetter(it, res)
+		res.letterWritten = r.writeDeadLetter(s, res.letter) == nil
+		return res
+	case exhausted:
+		res.postponed = true
+		it.Unbatched = true
+	default:
+		res.retryDelay = r.backoff(it.Attempt)
+	}
+	if res.reportable {
+		r.logFailure(it, res)
+	}
+	return res
+}
+
+func newLetter(it *window.Item, res attemptResult) *Letter {
+	l := &Letter{Record: it.Record, Attempts: it.Attempt, Reason: cmp.Or(res.deadLetterReason, ReasonAttempts), Error: res.errText, Returns: it.Returns}
+	if l.Reason == ReasonCrash {
+		l.Attempts-- // the current attempt never called the handler
+	}
+	return l
+}
+
+// backoff calls Config.Backoff, and falls back to the default if that panics.
+func (r *runner) backoff(attempt int) time.Duration {
+	delay := defaultBackoff(attempt)
+	err := callback.Run("Config.Backoff", func() { delay = r.cfg.Backoff(attempt) })
+	if err == nil {
+		return delay
+	}
+	if suppressed, ok := r.logLimits.backoffPanics.allow(failureLogInterval); ok {
+		r.cfg.Logger.Error("backoff function panicked; using the default delay", "group", r.cfg.Group, "attempt", attempt, "error", err, "suppressed", suppressed)
+	}
+	return delay
+}

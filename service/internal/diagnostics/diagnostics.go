@@ -1,0 +1,71 @@
+// Package diagnostics defines the report in which the handlers of a group member describe their
+// trouble. It travels in the member's heartbeats, so a health check in any process can read it from the
+// group's coordinator. It is never stored.
+package diagnostics
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// maxErrorBytes keeps a report within group.MaxDiagnostics, even if every byte needs an escape.
+const maxErrorBytes = 400
+
+// A Report is the zero value if the member has no trouble.
+type Report struct {
+	Failure Failure  `json:"failure,omitzero"` // of the unfinished record with the most attempts
+	Slow    SlowCall `json:"slow,omitzero"`    // the longest one
+}
+
+// A Record identifies the record that a handler was called for.
+type Record struct {
+	Topic     string            `json:"topic"`
+	Partition samsa.PartitionID `json:"partition"`
+	Offset    samsa.Offset      `json:"offset"`
+}
+
+// A Failure is the latest failed attempt of a record.
+type Failure struct {
+	Record
+	Attempt int    `json:"attempt"`
+	Error   string `json:"error"`
+}
+
+// A SlowCall is a handler call that should have returned by now.
+type SlowCall struct {
+	Record
+	Running time.Duration `json:"running_ns"`
+}
+
+// Merge keeps the worse failure and the longer call of the two reports.
+func (r *Report) Merge(other Report) {
+	if other.Failure.Attempt > r.Failure.Attempt {
+		r.Failure = other.Failure
+	}
+	if other.Slow.Running > r.Slow.Running {
+		r.Slow = other.Slow
+	}
+}
+
+// Encode returns "" for the zero value.
+func (r Report) Encode() string {
+	if r == (Report{}) {
+		return ""
+	}
+	if text := r.Failure.Error; len(text) > maxErrorBytes {
+		r.Failure.Error = strings.ToValidUTF8(text[:maxErrorBytes], "") + "…"
+	}
+	b, _ := json.Marshal(r) // strings and integers cannot fail
+	return string(b)
+}
+
+// Parse is the inverse of [Report.Encode]. It returns the zero value for any other text.
+func Parse(text string) (r Report) {
+	if json.Unmarshal([]byte(text), &r) != nil {
+		return Report{}
+	}
+	return r
+}
