@@ -20,6 +20,7 @@ func (r *runner) moveWaitingRecords(s *partitionState, now time.Time, thorough b
 		return
 	}
 	scarce := r.isMemoryScarce(s)
+	s.window.SetIdleWorkers(r.busyWorkers < r.cfg.Workers)
 	if thorough || s.window.MayHaveStalled(now, scarce) {
 		r.addMemoryUsage(s, -s.window.Evict(now, scarce))
 		if !s.wait.writing && r.needsWrite(s, now) {

@@ -30,17 +30,18 @@ type Item struct {
 	nextWithKey              *Item        // the next unfinished record with the same key
 	nextReady                *Item        // the next record in attemptScheduler.ready
 
-	addedAt    int64         // when the record entered memory, in Unix milliseconds
-	startedAt  int64         // when its last attempt started
-	job        *backlog.Job  // the record's copy in the wait log; nil if it has none
-	owner      backlog.Owner // the owner that stored job
-	loaded     bool          // the record came from the wait log, and is in Window.loadedItems
-	suspect    bool          // a loaded record that may have crashed the previous owner
-	followsKey bool          // an earlier record with the same key is in memory
-	running    bool
-	finished   bool
-	storing    bool // a write with a copy of the record is in progress
-	evicted    bool
+	addedAt      int64         // when the record entered memory, in Unix milliseconds
+	startedAt    int64         // when its last attempt started
+	keyBusySince int64         // when the queue of its key was last empty
+	job          *backlog.Job  // the record's copy in the wait log; nil if it has none
+	owner        backlog.Owner // the owner that stored job
+	loaded       bool          // the record came from the wait log, and is in Window.loadedItems
+	suspect      bool          // a loaded record that may have crashed the previous owner
+	followsKey   bool          // an earlier record with the same key is in memory
+	running      bool
+	finished     bool
+	storing      bool // a write with a copy of the record is in progress
+	evicted      bool
 }
 
 func (it *Item) init(now time.Time, offset samsa.Offset) {

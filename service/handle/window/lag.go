@@ -42,7 +42,9 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 func Retries(p samsa.GroupPartition) (records int, lastDue time.Time, ok bool) {
 	s, ok := decodeCommitState(p.Metadata, p.Committed)
 	if c := s.checkpoint; c != nil {
-		if s, records = s.withoutJobs(), c.Waiting; c.LastRetryAt != 0 {
+		s = s.withoutJobs()
+		if c.LastRetryAt != 0 { // otherwise the jobs wait only for their keys or for a worker
+			records = c.Waiting
 			lastDue = time.Unix(c.LastRetryAt, 0)
 		}
 	}

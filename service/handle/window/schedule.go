@@ -92,8 +92,10 @@ func (s *attemptScheduler) addAheadOfJobs(now time.Time, it *Item) {
 		s.lastByKey[it.key] = it
 		if it.followsKey = last != nil; it.followsKey {
 			last.nextWithKey = it
+			it.keyBusySince = last.keyBusySince
 			return
 		}
+		it.keyBusySince = now.UnixMilli()
 	}
 	s.enqueue(now, it)
 }

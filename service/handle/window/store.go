@@ -18,6 +18,7 @@ import (
 const (
 	longWait          = 30 * time.Second       // a record that spends this long waiting is stalled
 	waitUnderPressure = 100 * time.Millisecond // replaces longWait while waiting records keep others out
+	longBacklog       = 10 * time.Second       // a key whose queue has not emptied for this long has a backlog
 	longDelay         = time.Second            // a scheduled record that is due so much later is stored at once
 	maxBytesPerWrite  = 4 << 20
 )
@@ -42,13 +43,26 @@ func (w *Window) stalledQueues(now time.Time, pressure bool) iter.Seq[*Item] {
 		if !pressure {
 			return
 		}
-		for _, it := range slices.Concat(w.unfinishedItems, w.waitLog.loadedItems) {
-			if it.running && it.nextWithKey != nil && now.UnixMilli()-it.startedAt >= longWait.Milliseconds() && !yield(it) {
+		for it := range w.runningItems() {
+			if w.stallsItsKey(now.UnixMilli(), it) && !yield(it) {
 				return
 			}
 		}
 	}
 }
+
+// stallsItsKey reports whether the records behind a running one are stalled, because it is slow or
+// because they are many. A key whose records pass through the window faster than they could be copied is
+// not stalled, however long its backlog.
+func (w *Window) stallsItsKey(now int64, it *Item) bool {
+	slow := now-it.startedAt >= longWait.Milliseconds()
+	backlogged := now-it.keyBusySince >= longBacklog.Milliseconds() && now-it.addedAt >= waitUnderPressure.Milliseconds()
+	return it.BlocksKey() && (slow || backlogged && w.idleWorkers)
+}
+
+// SetIdleWorkers sets whether the caller could run more records. Only then is it worth moving the backlog
+// of a busy key out of the way.
+func (w *Window) SetIdleWorkers(idle bool) { w.idleWorkers = idle }
 
 // lastOffsetToStore returns the highest offset of a stalled record that has no copy, or -1.
 func (w *Window) lastOffsetToStore(now time.Time, pressure bool) samsa.Offset {

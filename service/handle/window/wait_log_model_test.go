@@ -218,6 +218,7 @@ func (m *queueModel) write() {
 	if o.index == nil {
 		return
 	}
+	o.w.SetIdleWorkers(len(o.running) < 16)
 	if o.w.Evict(m.now, scarce); o.write == nil {
 		if o.w.NeedsWrite(m.now, scarce, false) {
 			o.write = o.w.PlanWrite(m.now, scarce, false)

@@ -29,6 +29,7 @@ type Window struct {
 	runningFirstAttempts   int  // running attempts that are not retries
 	crashSuspectRunning    bool // a crash suspect is running, so no other record may start
 	full                   bool
+	idleWorkers            bool
 	positionVersion        int
 
 	scheduler      attemptScheduler
