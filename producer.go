@@ -49,7 +49,7 @@ type ProducerConfig struct {
 	// The default is 30 s.
 	DeliveryTimeout time.Duration
 
-	// Partitioner chooses the partition of each record.
+	// Partitioner chooses the partition of each record. If it panics, that record fails.
 	//
 	// The default is [ByKey].
 	Partitioner Partitioner
@@ -151,7 +151,7 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 // Close, which would deadlock.
 //
 // If done is nil, a failure is logged, and the next Flush, Close or Shutdown returns an error.
-// [Client.Stats] counts all failures.
+// A panic in done is reported in the same way. [Client.Stats] counts all failed records.
 func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, error)) {
 	in := rec.toProducerRecord()
 	var to produce.Receiver
@@ -286,7 +286,7 @@ func setTimes(recs []Record, timestamp int64) {
 //
 // If records without a callback have failed since the previous Flush, the error counts them and
 // wraps the last failure. The failures of other records are reported only to their callback or
-// caller.
+// caller. The error also reports callbacks that have panicked.
 func (p *Producer) Flush(ctx context.Context) error {
 	dropped := p.inner.WatchFailuresWithoutCallback()
 	err := p.inner.Flush(ctx)

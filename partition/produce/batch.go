@@ -267,10 +267,10 @@ func (b *batch) builderRecords() func(func(log.Record) bool) {
 	}
 }
 
-// notifyReceivers reports the result to each entry's receiver, in order.
-func (b *batch) notifyReceivers(topic string, id partition.ID, out batchOutcome) {
-	var next log.Offset
-	for i := range b.callbackEntries {
+// notifyReceivers reports the result to each entry's receiver, in order, and advances at.
+func (b *batch) notifyReceivers(at *notifyCursor, topic string, id partition.ID, out batchOutcome) {
+	for i := at.entry; i < len(b.callbackEntries); i++ {
+		at.entry = i + 1
 		e := &b.callbackEntries[i]
 		meta, err := RecordMetadata{Topic: topic, TopicID: id.Topic, Partition: id.Partition}, b.rejectedEntryErrors[i]
 		switch {
@@ -278,11 +278,11 @@ func (b *batch) notifyReceivers(topic string, id partition.ID, out batchOutcome)
 		case out.err != nil:
 			err = b.entryError(e, out)
 		default:
-			meta.Offset, meta.Epoch, meta.Timestamp = out.baseOffset+next, out.epoch, e.timestamp
+			meta.Offset, meta.Epoch, meta.Timestamp = out.baseOffset+at.offset, out.epoch, e.timestamp
 			if out.appendTime != 0 {
 				meta.Timestamp, meta.LogAppendTime = out.appendTime, true
 			}
-			next += log.Offset(e.recordCount)
+			at.offset += log.Offset(e.recordCount)
 		}
 		e.receiver.Receive(meta, err)
 	}

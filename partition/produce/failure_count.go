@@ -1,30 +1,47 @@
 package produce
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
 )
 
-// A failureCount counts failed records.
+// A failureCount counts failed records and callbacks.
 type failureCount struct {
 	records               int64
 	unknownOutcomeRecords int64 // how many of those records may be in the log
 	lastErr               error // the latest failure of a record without a Receiver, if any
+
+	panics    int64 // of Receivers
+	lastPanic error
 }
 
 func (l failureCount) plus(other failureCount) failureCount {
-	return failureCount{l.records + other.records, l.unknownOutcomeRecords + other.unknownOutcomeRecords, l.lastErr}
+	return failureCount{
+		l.records + other.records, l.unknownOutcomeRecords + other.unknownOutcomeRecords, cmp.Or(l.lastErr, other.lastErr),
+		l.panics + other.panics, cmp.Or(l.lastPanic, other.lastPanic),
+	}
 }
 
-func (l failureCount) minus(other failureCount) failureCount {
-	if l.records <= other.records {
-		return failureCount{}
+func (l failureCount) minus(other failureCount) (rest failureCount) {
+	if l.records > other.records {
+		rest.records, rest.unknownOutcomeRecords, rest.lastErr = l.records-other.records, l.unknownOutcomeRecords-other.unknownOutcomeRecords, l.lastErr
 	}
-	return failureCount{l.records - other.records, l.unknownOutcomeRecords - other.unknownOutcomeRecords, l.lastErr}
+	if l.panics > other.panics {
+		rest.panics, rest.lastPanic = l.panics-other.panics, l.lastPanic
+	}
+	return rest
 }
 
 func (l failureCount) err() error {
+	if l.panics == 0 {
+		return l.recordsErr()
+	}
+	return errors.Join(l.recordsErr(), fmt.Errorf("%d callbacks panicked; last failure: %w", l.panics, l.lastPanic))
+}
+
+func (l failureCount) recordsErr() error {
 	if l.records == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -34,6 +35,7 @@ type Producer struct {
 
 	metadata      metadataCache
 	failureLogger sendFailureLogger
+	panics        callback.Reporter
 	testHooks     testHooks
 
 	mu            sync.Mutex // guards writes to topics and the fields below; acquired before queue.mu
@@ -49,6 +51,7 @@ func New(cfg Config, cluster Cluster) (*Producer, error) {
 	}
 	p := &Producer{cfg: cfg, cluster: cluster, memoryBudget: newMemoryBudget(cfg.BufferBytes), topicsByID: make(map[partition.UUID]*topic)}
 	p.usesManualPartitioner, p.usesKeyPartitioner = cfg.Partitioner == partition.Manual, cfg.Partitioner == partition.ByKey
+	p.panics.Logger = cfg.Logger
 	p.clock.start = time.Now()
 	p.ctx, p.abort = context.WithCancel(context.Background())
 	p.metadata, p.missingTopics, p.failureLogger.logger = metadataCacheFor(cluster), make(map[string]missingTopic), cfg.Logger
@@ -84,7 +87,7 @@ func (p *Producer) Send(ctx context.Context, rec *Record, done Receiver) {
 	q, err := p.queueForRecord(ctx, rec, waitRemainingDeliveryTimeout)
 	if err != nil {
 		p.countFailuresWithoutPartition(*rec)
-		done.Receive(RecordMetadata{Partition: rec.Partition}, err)
+		p.notifyRejection(done, rec.Partition, err)
 		return
 	}
 	size, err := p.validateAndReserveMemory(ctx, q, rec)

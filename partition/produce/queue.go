@@ -139,7 +139,7 @@ func (q *partitionQueue) failRecordsInSendOrder(err error, n int, done Receiver)
 	q.mu.Unlock()
 	if !active {
 		q.topic.counts.failed.Add(int64(n))
-		done.Receive(RecordMetadata{Partition: q.id.Partition}, err)
+		q.producer.notifyRejection(done, q.id.Partition, err)
 	}
 }
 

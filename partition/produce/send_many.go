@@ -2,6 +2,7 @@ package produce
 
 import (
 	"context"
+	"slices"
 )
 
 // maxBulkReservationBytes limits the buffer space that a run of several records reserves at once.
@@ -15,8 +16,18 @@ func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n i
 	receiverFor := func(i, n int) Receiver {
 		return ReceiverFunc(func(first RecordMetadata, err error) { done(i, n, first, err) })
 	}
+	var routes []route // one for each record, if the partitioner is the application's
+	if !p.usesKeyPartitioner && !p.usesManualPartitioner {
+		routes = slices.Grow(make([]route, 0, 64), len(recs))[:len(recs)]
+	}
 	for i := 0; i < len(recs); {
-		q, n, total := p.leadingRecordsForOnePartition(ctx, recs[i:])
+		q, n, total := p.leadingRecordsForOnePartition(ctx, recs[i:], routes[min(i, len(routes)):])
+		if n == 0 && routes != nil && routes[i].err != nil {
+			p.countFailuresWithoutPartition(recs[i])
+			p.notifyRejection(receiverFor(i, 1), recs[i].Partition, routes[i].err)
+			i++
+			continue
+		}
 		if n == 0 { // Send waits for the topic or reports why the record is invalid
 			p.Send(ctx, &recs[i], receiverFor(i, 1))
 			i++
@@ -39,9 +50,25 @@ func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n i
 	}
 }
 
+// A route remembers a custom partitioner's choice for a record, which may be considered for several
+// runs. A second call would skew a partitioner with state, such as a round robin.
+type route struct {
+	topic *topic
+	queue *partitionQueue // nil after an error
+	err   error
+}
+
+func (r *route) resolve(p *Producer, t *topic, rec *Record) *partitionQueue {
+	if r.topic != t {
+		r.topic = t
+		r.queue, _, r.err = p.pickQueue(t, *t.queues.Load(), rec)
+	}
+	return r.queue
+}
+
 // leadingRecordsForOnePartition returns the queue, length and total size of the run at the start of
 // recs. The length is 0 if the first record must wait for its topic or is rejected.
-func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Record) (q *partitionQueue, n, total int) {
+func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Record, routes []route) (q *partitionQueue, n, total int) {
 	t := p.currentTopics().find(recs[0].Topic)
 	if ctx.Err() != nil || t == nil {
 		return nil, 0, 0
@@ -56,8 +83,10 @@ func (p *Producer) leadingRecordsForOnePartition(ctx context.Context, recs []Rec
 			rec.Timestamp = now
 		}
 		to := q
-		if i == 0 || !p.usesManualPartitioner {
-			to, _ = p.pickQueue(t, *t.queues.Load(), rec)
+		if len(routes) > 0 {
+			to = routes[i].resolve(p, t, rec)
+		} else if i == 0 || !p.usesManualPartitioner {
+			to, _, _ = p.pickQueue(t, *t.queues.Load(), rec)
 		} else if rec.Partition != recs[0].Partition {
 			break
 		}

@@ -84,20 +84,17 @@ func (p *Producer) queueForAllRecords(ctx context.Context, recs []Record) (*part
 			return nil, fmt.Errorf("records for the topics %.300s and %.300s cannot be sent together", recs[0].Topic, recs[i].Topic)
 		}
 	}
-	q, err := p.queueForRecord(ctx, &recs[0], waitFullDeliveryTimeout)
+	t, err := p.topicForRecord(ctx, &recs[0], waitFullDeliveryTimeout)
 	if err != nil {
 		return nil, err
 	}
-	queues := *q.topic.queues.Load() // load once, because partitions may be added concurrently
-	first := -1                      // index of the record that determined the partition
+	var q *partitionQueue
+	queues := *t.queues.Load() // load once, because partitions may be added concurrently
+	first := -1                // index of the record that determined the partition
 	for i := range recs {
-		to, err := p.pickQueue(q.topic, queues, &recs[i])
+		to, decided, err := p.pickQueue(t, queues, &recs[i])
 		if err != nil {
 			return nil, err
-		}
-		decided := p.usesManualPartitioner
-		if !decided {
-			_, decided = p.cfg.Partitioner.Partition(recs[i].Key, len(queues))
 		}
 		switch {
 		case decided && first >= 0 && to != q:
@@ -105,6 +102,8 @@ func (p *Producer) queueForAllRecords(ctx context.Context, recs []Record) (*part
 				"record %d goes to this partition, and record %d to partition %d: give them the same key to send them together", i, first, q.id.Partition)}
 		case decided && first < 0:
 			q, first = to, i
+		case i == 0:
+			q = to
 		}
 	}
 	return q, nil

@@ -99,7 +99,7 @@ func (q *partitionQueue) deliverBatch(b *batch) batchOutcome {
 	now := q.producer.clock.now()
 	prompt := q.deliveredPromptly(q.countResults(now, b, out))
 	q.producer.memoryBudget.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
-	q.producer.memoryBudget.runCallbacks(b.reservedBytes, func() { b.notifyReceivers(q.topic.name, q.id, out) })
+	q.producer.memoryBudget.runCallbacks(b.reservedBytes, func() { q.notifyBatch(b, out) })
 	q.completeBatch(b, out.err == nil)
 	q.producer.recycleBatch(b, b.retry.transportMayHoldBytes)
 	return out

@@ -74,6 +74,15 @@ func (t *topic) maxRecordSize() int {
 
 // queueForRecord returns the queue that a record goes to.
 func (p *Producer) queueForRecord(ctx context.Context, rec *Record, wait missingTopicWaitMode) (*partitionQueue, error) {
+	t, err := p.topicForRecord(ctx, rec, wait)
+	if err != nil {
+		return nil, err
+	}
+	q, _, err := p.pickQueue(t, *t.queues.Load(), rec)
+	return q, err
+}
+
+func (p *Producer) topicForRecord(ctx context.Context, rec *Record, wait missingTopicWaitMode) (*topic, error) {
 	t := p.currentTopics().find(rec.Topic)
 	if t == nil || p.usesManualPartitioner && int(rec.Partition) >= len(*t.queues.Load()) {
 		var err error
@@ -81,33 +90,32 @@ func (p *Producer) queueForRecord(ctx context.Context, rec *Record, wait missing
 			return nil, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
 		}
 	}
-	return p.pickQueue(t, *t.queues.Load(), rec)
+	return t, nil
 }
 
-// pickQueue chooses a record's queue among the given queues of t.
-func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (*partitionQueue, error) {
-	part := rec.Partition
-	if !p.usesManualPartitioner {
-		chosen, ok := p.partitionForKey(t, rec.Key, len(queues))
-		if !ok {
-			chosen = partition.PartitionID(min(int(t.stickyPartition.Load()), len(queues)-1)) // t may have more partitions than queues by now
+// pickQueue chooses a record's queue among the given queues of t. decided is false if the
+// partitioner has left the choice to the producer.
+func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (_ *partitionQueue, decided bool, err error) {
+	var part partition.PartitionID
+	switch {
+	case p.usesKeyPartitioner:
+		part, decided = t.keyHash.Partition(rec.Key, len(queues))
+	case p.usesManualPartitioner:
+		part, decided = rec.Partition, true
+	default:
+		part, decided, err = p.callPartitioner(rec.Key, len(queues))
+		if err != nil {
+			return nil, false, &Error{Topic: rec.Topic, Partition: rec.Partition, Err: err}
 		}
-		part = chosen
+	}
+	if !decided {
+		part = partition.PartitionID(min(int(t.stickyPartition.Load()), len(queues)-1)) // t may have more partitions than queues by now
 	}
 	if part < 0 || int(part) >= len(queues) {
-		return nil, &Error{Topic: rec.Topic, Partition: part,
+		return nil, false, &Error{Topic: rec.Topic, Partition: part,
 			Err: fmt.Errorf("%w: the topic has %d partitions", partition.UnknownPartition, len(queues))}
 	}
-	return queues[part], nil
-}
-
-// partitionForKey returns the partition for a key, or false if the partitioner leaves the choice to
-// the producer.
-func (p *Producer) partitionForKey(t *topic, key []byte, partitions int) (partition.PartitionID, bool) {
-	if p.usesKeyPartitioner {
-		return t.keyHash.Partition(key, partitions)
-	}
-	return p.cfg.Partitioner.Partition(key, partitions)
+	return queues[part], decided, nil
 }
 
 // cacheTopic stores the metadata of a topic. A topic whose ID is already known keeps its queues and
