@@ -174,6 +174,9 @@ type ConsumerConfig struct {
 	// giving up, after it has committed their offsets. OnLost receives partitions that have already
 	// been given to other members. The consumer waits for each callback to return, and never runs
 	// one concurrently with the body of its loop.
+	//
+	// If one of them or a method of ExternalOffsets panics, the consumer closes itself, so that other
+	// members get its partitions. Its loops and Poll then return the panic as an error.
 	OnAssigned, OnRevoked, OnLost func([]TopicPartition)
 }
 

@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -21,7 +22,19 @@ const shutdownTimeout = 5 * time.Second
 // it times out. If a loop body or callback is still running at the timeout, Close commits the
 // processed records and returns an error. The group then reassigns the partitions when the session
 // times out. All other goroutines that the consumer started have exited when Close returns.
+//
+// The error includes the panic of a callback, unless a loop or Poll has returned that.
 func (c *Consumer) Close(ctx context.Context) error {
+	err := c.close(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.panicErr != nil && !c.panicReported {
+		return errors.Join(c.reportPanic(), err)
+	}
+	return err
+}
+
+func (c *Consumer) close(ctx context.Context) error {
 	c.mu.Lock()
 	if done := c.closed; done != nil {
 		c.mu.Unlock()
@@ -136,29 +149,9 @@ func (c *Consumer) revokeAllAndLeaveGroup() {
 		}
 	}
 	c.mu.Unlock()
-	c.runCallback(c.cfg.OnRevoked, partitions)
+	c.runCallback("OnRevoked", c.cfg.OnRevoked, partitions)
 	c.mu.Lock()
 	c.removePartitions(c.partitions)
 	c.mu.Unlock()
 	c.stepGroupSession(group.Quit{})
-}
-
-// runCallback runs an application callback and waits for it to return. If Close times out first,
-// the callback is abandoned, because it may itself be waiting for Close.
-func (c *Consumer) runCallback(callback func([]TopicPartition), partitions []TopicPartition) {
-	if callback == nil || len(partitions) == 0 {
-		return
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		callback(partitions)
-	}()
-	select {
-	case <-done:
-	case <-c.closeTimedOut:
-		c.mu.Lock()
-		c.membership.callbackStuck = true
-		c.mu.Unlock()
-	}
 }

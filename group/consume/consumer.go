@@ -51,6 +51,8 @@ type Consumer struct {
 	partitionsInProcessing []*partitionState // partitions with delivered but unprocessed records
 	deliveryBlocked        bool              // a rebalance job has stopped delivery
 	pendingErr             error             // returned by the next request for records
+	panicErr               error             // of the first callback that has panicked; returned by all later requests
+	panicReported          bool              // the application has received panicErr
 	partitions             []*partitionState // all partitions being read, in the order of their assignment
 	readyQueue             partitionQueue    // partitions with buffered records, in delivery order
 	decompressedPartitions []*partitionState // partitions whose reader may hold a decompressed batch
@@ -255,6 +257,8 @@ func (c *Consumer) acquireForReading() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case c.panicErr != nil:
+		return c.reportPanic()
 	case c.closing:
 		return ErrClosed
 	case c.loopOrPollActive:

@@ -45,6 +45,9 @@ func (c *Consumer) nextBatch(ctx context.Context) (readyBatch, error) {
 // deliveryError returns the error that must end the current loop or Poll, if any. The caller must
 // hold mu.
 func (c *Consumer) deliveryError(ctx context.Context) error {
+	if c.panicErr != nil {
+		return c.reportPanic()
+	}
 	if c.closing {
 		return ErrClosed
 	}
@@ -109,7 +112,7 @@ func (c *Consumer) tryDeliverRecord(ctx context.Context, rb readyBatch, offset l
 	defer c.mu.Unlock()
 	c.markDeliveredAsProcessed()
 	p := rb.partition
-	if c.deliveryBlocked || c.closing || c.pendingErr != nil || p.generation != rb.partitionGeneration || ctx.Err() != nil ||
+	if c.deliveryBlocked || c.closing || c.pendingErr != nil || c.panicErr != nil || p.generation != rb.partitionGeneration || ctx.Err() != nil ||
 		!c.canDeliverFrom(p, c.nowForLeaseCheck()) {
 		return false
 	}
@@ -232,7 +235,7 @@ func collectRecords[R any](c *Consumer, rb readyBatch, limit int, convert func(*
 	defer c.mu.Unlock()
 	var recs []R
 	now := c.nowForLeaseCheck()
-	if rb.partition.generation != rb.partitionGeneration || c.deliveryBlocked || !c.canDeliverFrom(rb.partition, now) {
+	if rb.partition.generation != rb.partitionGeneration || c.deliveryBlocked || c.panicErr != nil || !c.canDeliverFrom(rb.partition, now) {
 		return nil, nil
 	}
 	limit = max(limit, 1)

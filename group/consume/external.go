@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -25,7 +26,7 @@ func (p StoredPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, 
 //
 // The consumer retries after an error. It logs the first error, and then at most one per minute. If
 // the database has not worked since the consumer started, the loop ends with the error after 10 s,
-// because the cause may be permanent, such as a missing table.
+// because the cause may be permanent, such as a missing table. A panic stops the consumer.
 type ExternalOffsets interface {
 	// Next returns the offset at which the group resumes each of the partitions, in the same order.
 	// It returns -1 for a partition without a stored offset.
@@ -63,7 +64,8 @@ const (
 // the database has never worked, it passes the error to the loop after externalStoreStartupTimeout.
 func (c *Consumer) recordExternalStoreError(err error) {
 	o, now := &c.externalStoreOutage, time.Now()
-	if c.ctx.Err() != nil {
+	stopped := c.stopIfPanicked(err)
+	if stopped || c.ctx.Err() != nil {
 		return // the consumer is closing
 	}
 	if now.Sub(o.lastLogged) >= outageLogInterval {
@@ -105,7 +107,8 @@ func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpo
 	}
 	var next []log.Offset
 	err := c.callWithTimeout(c.ctx, &c.timeouts.external, "read of external offsets", func(ctx context.Context) (err error) {
-		next, err = c.cfg.External.Next(ctx, c.cfg.Group, names)
+		defer callback.Recover("ExternalOffsets.Next", &err)
+		next, err = c.cfg.External.Next(callback.WithLogger(ctx, c.cfg.Logger), c.cfg.Group, names)
 		return err
 	})
 	if err == nil && len(next) != len(parts) {
@@ -127,6 +130,7 @@ func (c *Consumer) storeExternalStartOffsets(starts []pendingCommit) bool {
 	for _, pc := range starts {
 		var at log.Offset
 		err := c.callWithTimeout(c.ctx, &c.timeouts.external, "write of an external offset", func(ctx context.Context) (err error) {
+			defer callback.Recover("ExternalOffsets.Begin", &err)
 			at, err = c.cfg.External.Begin(ctx, c.cfg.Group, pc.partition.storedPartition(), pc.position.offset)
 			return err
 		})

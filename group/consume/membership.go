@@ -196,7 +196,7 @@ func (c *Consumer) loseAllPartitions() {
 	if len(partitions) > 0 && c.cfg.OnLost != nil {
 		c.enqueueRebalanceJob(func(int) {
 			if c.blockDelivery(func() bool { return true }) {
-				c.runCallback(c.cfg.OnLost, partitions)
+				c.runCallback("OnLost", c.cfg.OnLost, partitions)
 			}
 			c.unblockDelivery()
 		})
@@ -226,7 +226,7 @@ func (c *Consumer) revokePartitions(generation int, ids []partition.ID) {
 		cancel()
 	}
 	if ok && c.isCurrentGeneration(generation) {
-		c.runCallback(c.cfg.OnRevoked, partitions)
+		c.runCallback("OnRevoked", c.cfg.OnRevoked, partitions)
 	}
 	c.unblockDelivery()
 	c.mu.Lock()
@@ -329,7 +329,7 @@ func (c *Consumer) assignPartitions(generation int, ids []partition.ID) {
 	if !announced {
 		if announced = c.blockDelivery(func() bool { return c.membership.generation == generation }); announced {
 			c.updatePartitions(parts, func(p *partitionState) { p.onAssignedNotCalled = false }) // a loss during the callback must reach OnLost
-			c.runCallback(c.cfg.OnAssigned, partitions)
+			c.runCallback("OnAssigned", c.cfg.OnAssigned, partitions)
 		}
 		c.unblockDelivery()
 	}
