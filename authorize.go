@@ -1,6 +1,9 @@
 package samsa
 
 import (
+	"log/slog"
+
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/transport"
 )
@@ -37,6 +40,18 @@ const (
 	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, remove brokers, report backups, and abort or delay transactions
 	OpTransact Operation = "transact" // use a transactional ID
 )
+
+// guardAuthorize makes a panic in authorize deny the request. It returns nil if authorize is nil.
+func guardAuthorize(authorize func(Request) error, logger *slog.Logger) func(Request) error {
+	if authorize == nil {
+		return nil
+	}
+	panics := &callback.Reporter{Logger: logger}
+	return func(r Request) (err error) {
+		defer panics.Deny("Config.Authorize", &err)
+		return authorize(r)
+	}
+}
 
 // adaptAuthorize converts Config.Authorize to the form that internal packages use. It returns nil
 // if authorize is nil.

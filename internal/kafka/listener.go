@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -78,9 +79,6 @@ func Listen(cfg Config) (*Listener, error) { return listenWithMemoryBudget(cfg, 
 
 // listenWithMemoryBudget is like Listen, but takes the size of the memory budget in bytes.
 func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
 	l := &Listener{
 		cfg:                 cfg,
 		memory:              newMemoryBudget(memory),
@@ -95,7 +93,7 @@ func listenWithMemoryBudget(cfg Config, memory int) (*Listener, error) {
 	l.advertisedAPIs = advertisedAPIs()
 	l.groups = groups.NewManager(l.ctx, groups.Config{
 		Router:         l.router,
-		Logger:         cfg.Logger,
+		Logger:         l.cfg.Logger,
 		IsCoordinator:  l.isGroupCoordinator,
 		StartGoroutine: l.wg.Go,
 	})
@@ -118,6 +116,8 @@ func (l *Listener) applyConfig() error {
 		return errors.New("Config.Client is not from Broker.Client or samsa.Dial")
 	}
 	l.router, l.localBrokerID = l.clientInternals.Router, l.clientInternals.Home.Broker
+	cfg.Logger = cmp.Or(cfg.Logger, l.router.Logger)
+	cfg.guardCallbacks()
 	if cfg.TLS == nil && !cfg.Plain && !isLocalAddr(cfg.Listener.Addr()) {
 		return fmt.Errorf("%v is reached from other machines: set Config.TLS, or Config.Plain if the network is safe", cfg.Listener.Addr())
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 var (
@@ -57,7 +58,7 @@ type SubscriberConfig struct {
 
 	// Logger receives the errors that terminate a subscription.
 	//
-	// Nil disables logging.
+	// Nil means the client's logger.
 	Logger *slog.Logger
 }
 
@@ -82,7 +83,9 @@ func NewSubscriber(client *samsa.Client, cfg SubscriberConfig) (*Subscriber, err
 	}
 	cfg.ResendDelay = cmp.Or(cfg.ResendDelay, 100*time.Millisecond)
 	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
-	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.Logger == nil && client != nil {
+		cfg.Logger = cluster.Of(client).Router.Logger
+	}
 	s := &Subscriber{client: client, cfg: cfg, instanceIDsInUse: make(map[string]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil

@@ -97,7 +97,7 @@ type Config struct {
 	// Zero means 1.
 	DefaultPartitions int
 
-	// Logger receives the listener's warnings and errors. If nil, nothing is logged.
+	// Logger receives the listener's warnings and errors. If nil, the logger of Client is used.
 	Logger *slog.Logger
 }
 

@@ -125,7 +125,7 @@ func New(cfg Config) (*TCP, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	t := &TCP{cfg: cfg, listener: cfg.Listener, identity: tlsIdentity{loadTLSConfig: cfg.TLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
+	t := &TCP{cfg: cfg, listener: cfg.Listener, identity: tlsIdentity{loadTLSConfig: cfg.loadTLS, brokerName: cfg.BrokerName, logger: cfg.Logger}}
 	d := &net.Dialer{}
 	if t.loopbackOnly() {
 		d.ControlContext = func(_ context.Context, _, address string, _ syscall.RawConn) error { return requireLoopback(address) }

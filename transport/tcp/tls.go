@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cork"
 	"github.com/samsalog/samsa/transport"
 )
@@ -30,7 +31,7 @@ func (t *TCP) tlsDial(ctx context.Context, raw net.Conn, to transport.Addr) (net
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
 	conn := tls.Client(&cork.Socket{Conn: raw}, cfg)
-	err = conn.HandshakeContext(ctx)
+	err = tlsHandshake(ctx, conn)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return nil, fmt.Errorf("TLS: the other end closed the connection; a node without Config.TLS does so: %w", err)
 	}
@@ -50,10 +51,22 @@ func (t *TCP) tlsAccept(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
 	conn, _ := cork.TLSServer(raw, cfg)
-	if err := conn.HandshakeContext(ctx); err != nil {
+	if err := tlsHandshake(ctx, conn); err != nil {
 		return nil, handshakeError(err)
 	}
 	return conn, nil
+}
+
+// loadTLS calls Config.TLS, and returns its panic as an error.
+func (c Config) loadTLS() (_ *tls.Config, err error) {
+	defer callback.Recover("tcp.Config.TLS", &err)
+	return c.TLS()
+}
+
+// tlsHandshake performs the handshake, which calls the functions in the application's tls.Config.
+func tlsHandshake(ctx context.Context, conn *tls.Conn) (err error) {
+	defer callback.Recover("a callback of tls.Config", &err)
+	return conn.HandshakeContext(ctx)
 }
 
 // handshakeError annotates a TLS handshake error with the likely misconfiguration.
