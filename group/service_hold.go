@@ -2,8 +2,8 @@ package group
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
+	"time"
 
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
@@ -18,12 +18,14 @@ type commitGate struct {
 
 func newCommitGate() commitGate { return commitGate{version: rand.Uint64()} }
 
-// A commitHold lasts until all its senders have released it, but at most for [txn.MaxHold].
+// A commitHold lasts until all its senders have released it, or none has renewed it for [txn.MaxHold].
 type commitHold struct {
 	senders    map[uint64]bool
 	committing map[string]bool // the transactional IDs whose commit lacks markers
 	waiting    []uint64        // the tokens of the calls that wait until there are none
 	delayed    []delayedCommit // in order of arrival
+	limit      time.Time       // no renewal extends the hold beyond it
+	timer      *time.Timer
 	stopTimer  context.CancelFunc
 }
 
@@ -40,6 +42,8 @@ func (s *Service) HoldCommits(ctx context.Context, r txn.HoldRequest) txn.HoldRe
 		if r.Hold {
 			if h == nil {
 				h = s.beginHold(t)
+			} else if h.senders[r.Sender] {
+				h.timer.Reset(max(min(txn.MaxHold, time.Until(h.limit)), 1))
 			}
 			h.senders[r.Sender], h.waiting = true, append(h.waiting, token)
 			if len(h.committing) == 0 {
@@ -91,11 +95,14 @@ func (t *coordinatorTerm) describeCommits() txn.HoldResponse {
 }
 
 func (s *Service) beginHold(t *coordinatorTerm) *commitHold {
-	ctx, cancel := context.WithTimeout(t.ctx, txn.MaxHold)
+	ctx, cancel := context.WithCancel(t.ctx)
 	h := &commitHold{senders: map[uint64]bool{}, committing: t.committingTransactions(), stopTimer: cancel}
+	h.limit, h.timer = time.Now().Add(txn.MaxRenewedHold), time.NewTimer(txn.MaxHold)
 	t.commits.hold = h
 	t.goroutines.Go(func() {
-		if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		select {
+		case <-ctx.Done():
+		case <-h.timer.C:
 			s.submitTask(func() { s.endHold(t, h) })
 		}
 	})

@@ -8,8 +8,12 @@ import (
 	"github.com/samsalog/samsa/transport/wire"
 )
 
-// MaxHold is the longest time for which a [HoldRequest] delays a commit.
-const MaxHold = time.Second
+const (
+	// MaxHold is the longest time for which one [HoldRequest] delays a commit.
+	MaxHold = time.Second
+	// MaxRenewedHold limits a hold that its senders keep renewing.
+	MaxRenewedHold = 8 * time.Second
+)
 
 // A HoldRequest lets a backup read the cluster between two commits. It goes to all coordinators in one
 // partition of the offsets topic, and writes nothing.
@@ -17,6 +21,8 @@ const MaxHold = time.Second
 // With Hold, they delay new commit verdicts, and respond once the earlier ones have all their markers.
 // A request that arrives during another sender's hold shares that hold's deadline. Without Hold, they
 // respond at once, and end the sender's hold if there is one.
+//
+// A sender that repeats its request renews the hold for [MaxHold]. Release 0.3.0 keeps the first deadline.
 //
 // The hold only provides progress. The evidence is the [HoldResponse]: if two responses are equal and
 // Settled, no transaction has committed between them, and all earlier ones have their markers. The
