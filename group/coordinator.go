@@ -165,7 +165,7 @@ type Coordinator struct {
 	groupEpoch     GroupEpoch
 	targetEpoch    GroupEpoch
 	epochChangedMs int64        // EpochRecord.Changed
-	groupRecord    *GroupRecord // nil until a member joins; earlier releases did not write it
+	groupRecord    *GroupRecord // nil until a join or a restore; earlier releases did not write it
 	topics         []Topic
 	commits        offsets.Table
 	classicHeader  *classic.Header // nil unless the group is in classic mode; see classic.go
@@ -214,6 +214,7 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	case Commit:
 		c.handleCommit(in.Token, &in.Request)
 	case restoredCommit:
+		c.backdateGroup(in.request.Began)
 		c.reply(in.token, offsets.CommitResponse{Partitions: c.writeCommits(nil, &in.request)})
 	case transactionalCommit:
 		c.reply(in.token, txn.Response{Code: c.handleTransactionalCommit(in.serial, &in.request)})

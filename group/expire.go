@@ -92,5 +92,7 @@ func (c *Coordinator) deleteGroupIfUnused() {
 		c.writeRecord(TargetEpochRecord{Gone: true})
 		c.writeRecord(EpochRecord{Gone: true})
 		c.writeRecord(GroupRecord{Gone: true})
+	} else if c.groupRecord != nil && c.Gone() { // restored, and never joined
+		c.writeRecord(GroupRecord{Gone: true})
 	}
 }

@@ -107,6 +107,7 @@ type (
 		Members         []MemberInfo          // sorted by member ID
 		Commits         []offsets.FetchAnswer // sorted by partition ID
 		Classic         *classic.Description  // the state of Kafka's classic protocol; nil if the group has none
+		Began           log.Offset            // the metadata offset at the group's creation; 0 if unknown
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -287,6 +288,9 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 			}
 		})
 	}
+	if m.Info.Began != 0 {
+		w.Field(4, func(w *wire.Writer) { w.Int64(int64(m.Info.Began)) })
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -312,6 +316,8 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			for i := range m.Info.Members {
 				m.Info.Members[i].Diagnostics = r.String(MaxDiagnostics)
 			}
+		case 4:
+			m.Info.Began = log.Offset(r.Int64())
 		}
 	})
 	return m, err

@@ -20,7 +20,7 @@ type (
 		Changed int64 // time of the change, in Unix milliseconds
 	}
 
-	// GroupRecord stores group-wide settings. It is first written when the first member joins.
+	// GroupRecord stores group-wide settings. It is first written by a join or a restore.
 	GroupRecord struct {
 		Gone        bool
 		Began       log.Offset // latest metadata offset when the group was created

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -27,6 +28,29 @@ type restoredCommit struct {
 }
 
 func (restoredCommit) input() {}
+
+// backdateGroup applies [offsets.CommitRequest.Began].
+func (c *Coordinator) backdateGroup(began log.Offset) {
+	switch {
+	case began <= 0:
+	case c.groupRecord == nil:
+		c.writeRecord(GroupRecord{Began: began})
+	case began < c.groupRecord.Began:
+		c.writeRecord(GroupRecord{Began: began, RetentionMs: c.groupRecord.RetentionMs})
+	}
+}
+
+// creationOffsets returns [offsets.FetchResponse.Created].
+func (s *Service) creationOffsets(ids []partition.ID) (created []log.Offset) {
+	for _, id := range ids {
+		at, exists := s.meta.CreatedAt(id)
+		if !exists {
+			at = -1
+		}
+		created = append(created, at)
+	}
+	return created
+}
 
 // checkRestoreMarks returns OK if all topics of r have its mark. Otherwise it returns NotRestoring, or
 // UnknownTopic if this broker's metadata may be behind.

@@ -268,7 +268,9 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 		if c == nil {
 			c = NewCoordinator(r.Group, s.cfg.Config)
 		}
-		s.queueReply(t, token, s.markPartitionsCreatedAfterGroup(c, c.Fetch(r)))
+		resp := s.markPartitionsCreatedAfterGroup(c, c.Fetch(r))
+		resp.Created = s.creationOffsets(r.CreationOf)
+		s.queueReply(t, token, resp)
 	}).(offsets.FetchResponse)
 }
 

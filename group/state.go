@@ -65,6 +65,9 @@ func (c *Coordinator) Info() Info {
 		Assignor: cmp.Or(c.majorityAssignorName(), uniformAssignorName), Commits: c.commits.Lookup(c.group, nil), Classic: c.describeClassic(),
 	}
 	info.Assignor = cmp.Or(c.classic.Protocol, info.Assignor)
+	if c.groupRecord != nil {
+		info.Began = c.groupRecord.Began
+	}
 	for _, id := range c.memberIDs {
 		m := c.members[id]
 		info.Members = append(info.Members, MemberInfo{

@@ -20,6 +20,9 @@ type (
 		Sequence   int64
 		Partitions []PartitionCommit
 		Mode       CommitMode
+		// Began is used only in a RestoreRequest. Unless it is 0, the group counts as created at this
+		// metadata offset at the latest.
+		Began log.Offset
 	}
 	// PartitionCommit is the commit for one partition. Offset is the next record to read, and Epoch
 	// is the leader epoch of the last record read. If a non-member sends an Offset of -1, the
@@ -32,7 +35,7 @@ type (
 	}
 
 	// RestoreRequest commits a group's offsets for topics that have the restore mark Mark, whether or
-	// not the group has members. Only Group and Partitions of the CommitRequest are used. The
+	// not the group has members. Only Group, Partitions and Began of the CommitRequest are used. The
 	// response is a CommitResponse.
 	RestoreRequest struct {
 		Mark string
@@ -56,6 +59,8 @@ type (
 		Member      string
 		MemberEpoch MemberEpoch
 		Partitions  []partition.ID
+		// CreationOf lists the partitions for FetchResponse.Created.
+		CreationOf []partition.ID
 	}
 	// FetchResponse lists the commits in request order. If the request's Partitions was nil, it
 	// lists all existing commits, sorted by partition ID.
@@ -65,6 +70,9 @@ type (
 		// Pending lists the requested partitions for which an unfinished transaction has stored an
 		// offset. A member gets CoordinatorLoading instead.
 		Pending []partition.ID
+		// Created has the metadata offset at which each partition of the request's CreationOf was created,
+		// or -1 if the broker does not know the partition. Releases up to 0.3.0 leave it empty.
+		Created []log.Offset
 	}
 	// FetchAnswer is the result of a fetch for one partition. Commit is the zero value unless Found
 	// is set. Younger means that there is no commit and that the partition was created after the
@@ -120,6 +128,9 @@ func (m *CommitRequest) Encode(w *wire.Writer) {
 			w.Uint8(uint8(m.Mode))
 		}
 	})
+	if m.Began != 0 {
+		w.Field(2, func(w *wire.Writer) { w.Int64(int64(m.Began)) })
+	}
 }
 
 // DecodeCommitRequest decodes a whole message.
@@ -144,8 +155,11 @@ func readCommitRequest(r *wire.Reader) (CommitRequest, error) {
 		}
 	})
 	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Mode = CommitMode(r.Uint8())
+		case 2:
+			m.Began = log.Offset(r.Int64())
 		}
 	})
 	return m, err
@@ -189,6 +203,9 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	w.Int32(int32(m.MemberEpoch))
 	w.Bool(m.Partitions != nil)
 	partition.EncodeIDs(w, m.Partitions)
+	if len(m.CreationOf) > 0 {
+		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.CreationOf) })
+	}
 }
 
 // DecodeFetchRequest decodes a whole message.
@@ -206,7 +223,12 @@ func DecodeFetchRequest(b []byte) (FetchRequest, error) {
 	} else if !hasPartitions {
 		m.Partitions = nil
 	}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.CreationOf = partition.DecodeIDs(r, maxPartitions)
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.
@@ -219,6 +241,14 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 	if len(m.Pending) > 0 {
 		w.Field(1, func(w *wire.Writer) { partition.EncodeIDs(w, m.Pending) })
 	}
+	if len(m.Created) > 0 {
+		w.Field(2, func(w *wire.Writer) {
+			w.Count(len(m.Created))
+			for _, at := range m.Created {
+				w.Int64(int64(at))
+			}
+		})
+	}
 }
 
 // DecodeFetchResponse decodes a whole message.
@@ -227,8 +257,11 @@ func DecodeFetchResponse(b []byte) (FetchResponse, error) {
 	m := FetchResponse{Code: partition.Code(r.Int16())}
 	m.Partitions = wire.List(r, maxPartitions, 43, func() FetchAnswer { return ReadFetchAnswer(r) })
 	err := r.Rest(func(field int, r *wire.Reader) {
-		if field == 1 {
+		switch field {
+		case 1:
 			m.Pending = partition.DecodeIDs(r, maxPartitions)
+		case 2:
+			m.Created = wire.List(r, maxPartitions, 8, func() log.Offset { return log.Offset(r.Int64()) })
 		}
 	})
 	return m, err

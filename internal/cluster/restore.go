@@ -150,11 +150,16 @@ func (r *Router) checkPartitionExists(ctx context.Context, id partition.ID) erro
 // Pass the leader epochs of the original commits. They mean nothing in this cluster and are dropped,
 // but a handler must still know whether the commit of its requeue topic had one.
 func (r *Router) CommitRestored(ctx context.Context, groupName, mark string, ps []offsets.PartitionCommit) error {
+	return r.RestoreGroup(ctx, groupName, mark, 0, ps)
+}
+
+// RestoreGroup is [Router.CommitRestored] with [offsets.CommitRequest.Began].
+func (r *Router) RestoreGroup(ctx context.Context, groupName, mark string, began log.Offset, ps []offsets.PartitionCommit) error {
 	op := fmt.Sprintf("restore the offsets of group %.300q", groupName)
 	if err := errors.Join(ValidateGroupName(groupName), checkRestoreMark(mark)); err != nil {
 		return WrapError(op, err)
 	}
-	req, size := offsets.RestoreRequest{Mark: mark, CommitRequest: offsets.CommitRequest{Group: groupName}}, 0
+	req, size := offsets.RestoreRequest{Mark: mark, CommitRequest: offsets.CommitRequest{Group: groupName, Began: began}}, 0
 	for i, p := range ps {
 		if p.Offset < 0 || len(p.Metadata) > offsets.MaxMetadata {
 			return WrapError(op, fmt.Errorf("%w: offset %d with %d bytes of metadata", partition.Malformed, p.Offset, len(p.Metadata)))
