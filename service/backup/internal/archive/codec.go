@@ -28,7 +28,7 @@ import (
 //	removed topics   list of IDs
 //	changed topics   list of: ID, partition.CreateTopicRequest as a blob, FormerlyCompacted, and a list
 //	                 of changed partitions: number, Bounds, and the edits of its extents
-//	commits          edits
+//	commits          edits; creation.go describes those for partition -1
 //
 // Edits turn one sorted list into another. They are a list of: the number of old elements to keep, the
 // number to skip, and a list of elements to insert. The remaining old elements are kept.
@@ -52,6 +52,7 @@ const (
 	flagAdoption
 	flagGarbage
 	flagBlocked
+	flagExtends
 )
 
 // ErrNewerVersion means that a point is intact, but was written by a later release.
@@ -62,7 +63,7 @@ func (h Header) ObjectSize() int64 { return HeaderSize + h.bodySize }
 
 func (h *Header) encode(buf []byte) {
 	var flags uint8
-	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage, h.Blocked} {
+	for i, set := range []bool{h.Partial, h.Adoption, h.Garbage, h.Blocked, h.Extends} {
 		if set {
 			flags |= 1 << i
 		}
@@ -107,6 +108,7 @@ func DecodeHeader(number uint64, data []byte) (h Header, err error) {
 	}
 	flags := r.Uint8()
 	h.Partial, h.Adoption, h.Garbage, h.Blocked = flags&flagPartial != 0, flags&flagAdoption != 0, flags&flagGarbage != 0, flags&flagBlocked != 0
+	h.Extends = flags&flagExtends != 0
 	h.Archive, h.Cluster = r.ID(), r.ID()
 	for _, n := range []*int{&h.Brokers, &h.TopicCount, &h.GroupCount} {
 		*n = int(r.Int32())
@@ -148,7 +150,7 @@ func (p *Point) Encode(previous *Point) ([]byte, error) {
 			p.Garbage = true
 		}
 	})
-	writeEdits(w, previous.Commits, p.Commits, Commit.Compare, Commit.encode)
+	writeEdits(w, previous.storedCommits(), p.storedCommits(), Commit.Compare, Commit.encode)
 
 	p.unstable = slices.ContainsFunc(p.Topics, func(t Topic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.stableExtents() < len(p.Extents) })
@@ -274,9 +276,9 @@ func (d *decoder) readPoint(h Header, previous *Point) *Point {
 	}
 	slices.SortFunc(p.Topics, func(a, b Topic) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
 	if d.salvage {
-		p.Commits = overlayCommits(previous.Commits, readInserted(d, d.readCommit))
+		p.loadCommits(overlayCommits(previous.storedCommits(), readInserted(d, d.readCommit)))
 	} else {
-		p.Commits = readEdits(d, previous.Commits, d.readCommit)
+		p.loadCommits(readEdits(d, previous.storedCommits(), d.readCommit))
 	}
 	return p
 }

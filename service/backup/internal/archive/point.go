@@ -27,6 +27,9 @@ type Header struct {
 	// Blocked means that the point is partial because its writer could not read something. Another
 	// writer may be able to.
 	Blocked bool
+	// Extends means that the point is partial, and that all records copied since the point LastComplete
+	// continue its logs and belong to no transaction. See [Point.Extend]. Releases up to 0.3.0 ignore it.
+	Extends bool
 	// Adoption means that Cluster has taken the archive over with this point, which is full.
 	Adoption bool
 
@@ -73,6 +76,7 @@ type Topic struct {
 	KafkaConfigs      string
 	FormerlyCompacted bool
 	Partitions        []Partition
+	Created           log.Offset // the metadata offset of its creation; 0 if unknown
 }
 
 // EverCompacted is like [partition.Topic.EverCompacted].
@@ -85,6 +89,8 @@ type Commit struct {
 	Offset   log.Offset // FromStart, or the next offset to read
 	Epoch    log.Epoch
 	Metadata string
+	// GroupCreated is comparable with [Topic.Created], and the same in all commits of a group. 0 means unknown.
+	GroupCreated log.Offset
 }
 
 // FromStart is the Commit.Offset of a partition that is younger than the group and has no commit yet.
@@ -165,7 +171,7 @@ func (p *Point) SameContent(other *Point) bool {
 }
 
 func (t Topic) equal(other Topic) bool {
-	return t.ID == other.ID && t.Config == other.Config && t.KafkaConfigs == other.KafkaConfigs &&
+	return t.ID == other.ID && t.Config == other.Config && t.KafkaConfigs == other.KafkaConfigs && t.Created == other.Created &&
 		t.FormerlyCompacted == other.FormerlyCompacted && slices.EqualFunc(t.Partitions, other.Partitions, Partition.equal)
 }
 
