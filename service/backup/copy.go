@@ -61,6 +61,7 @@ func (c *partitionCopy) startOver(reason string) {
 }
 
 func (c *partitionCopy) reset(start log.Offset) {
+	c.diverged = c.diverged || len(c.part.Extents) > 0
 	c.part.Reset(start)
 	c.fresh[c.id] = true
 }
@@ -213,6 +214,7 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 			if e.Size == 0 {
 				e.First = max(b.First(), r.from)
 			}
+			r.diverged = r.diverged || b.Transactional() && b.Next() > r.part.End
 			b = withoutTransaction(b)
 			r.uploader.add(b)
 			e.Next, e.Size, e.Records, r.tail = b.Next(), e.Size+int32(len(b)), e.Records+int32(b.Count()), archive.TailOf(b)
@@ -224,6 +226,9 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 	if !r.isCompacted() || r.filter != nil {
 		return nil
 	}
+	// Compaction clears the transactional bit, but the marker leaves a hole. A writer without a complete
+	// point does not know whether there are transactions.
+	r.diverged = r.diverged || holes && (r.transactional || r.upToDate.IsZero()) && r.from > r.part.End
 	overtaken := holes && f.Stable() > r.log.end
 	if overtaken && r.transactional && !r.compactedPastCut { // the holes may only be markers and aborted records
 		overtaken = false
@@ -233,6 +238,7 @@ func (r *rangeReader) fetchInto(ctx context.Context, e *archive.Extent) error {
 	}
 	if overtaken {
 		r.compactedPastCut = true // B4
+		r.overtakenUntil[r.id] = f.Stable()
 	}
 	missed := holes && r.mayMissTombstones
 	if f.RemovedKnown {

@@ -23,6 +23,8 @@ const (
 	requestTimeout = 10 * time.Second // for one request to the cluster
 	leaderTimeout  = 3 * time.Second  // how long a cut waits for elections
 	cutAttempts    = 4
+	// cutParallelism is high because transactions wait for these small requests.
+	cutParallelism = 256
 )
 
 var errLeaderChanged = errors.New("its leader keeps changing")
@@ -132,10 +134,10 @@ func cutOrder(p *archive.Point) [][]*archive.Topic {
 	var waiting, dead, others []*archive.Topic
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		switch _, waits := topics.WaitTopicGroup(t.Config.Name); {
-		case waits:
+		switch roleOf(p, t) {
+		case topics.Wait:
 			waiting = append(waiting, t)
-		case strings.HasSuffix(t.Config.Name, ".dead") && belongsToHandlers(p, t):
+		case topics.DeadLetters:
 			dead = append(dead, t)
 		default:
 			others = append(others, t)
@@ -153,7 +155,7 @@ func readEnds(ctx context.Context, r *cluster.Router, order [][]*archive.Topic, 
 	e := endReader{router: r, withSize: withSize, retryUntil: time.Now().Add(leaderTimeout)}
 	for _, group := range order {
 		var g errgroup.Group
-		g.SetLimit(metadataParallelism)
+		g.SetLimit(cutParallelism)
 		for _, t := range group {
 			for i := range t.Partitions {
 				g.Go(func() error {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -17,9 +18,7 @@ import (
 
 // readCommits returns the sorted commits of all groups.
 func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, error) {
-	listCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	names, err := r.GroupNames(listCtx)
+	names, err := listGroups(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +31,7 @@ func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, erro
 	})
 	byGroup := make([][]archive.Commit, len(names))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(metadataParallelism)
+	g.SetLimit(cutParallelism)
 	for i, name := range names {
 		g.Go(func() (err error) {
 			if byGroup[i], err = readGroupCommits(ctx, r, name); err != nil && !errors.Is(err, partition.UnknownGroup) {
@@ -45,6 +44,26 @@ func readCommits(ctx context.Context, r *cluster.Router) ([]archive.Commit, erro
 		return nil, err
 	}
 	return slices.SortedFunc(slices.Values(slices.Concat(byGroup...)), archive.Commit.Compare), nil
+}
+
+// listGroups is [cluster.Router.GroupNames] in one round trip.
+func listGroups(ctx context.Context, r *cluster.Router) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	t, known := r.View.Topic(topics.Offsets)
+	if !known || isKafka(r) {
+		return r.GroupNames(ctx)
+	}
+	names := make([][]string, len(t.Partitions))
+	g, ctx := errgroup.WithContext(ctx)
+	for i := range names {
+		g.Go(func() (err error) {
+			names[i], err = r.GroupNamesIn(ctx, []partition.PartitionID{partition.PartitionID(i)})
+			return err
+		})
+	}
+	err := g.Wait()
+	return slices.Sorted(slices.Values(slices.Concat(names...))), err
 }
 
 func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]archive.Commit, error) {
@@ -60,7 +79,7 @@ func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]a
 		if err != nil {
 			return nil, err
 		}
-		answers = slices.Concat(answers, more)
+		answers = slices.Concat(answers, more.Partitions)
 	}
 	var commits []archive.Commit
 	for _, a := range answers {
@@ -69,6 +88,9 @@ func readGroupCommits(ctx context.Context, r *cluster.Router, group string) ([]a
 		} else if a.Younger {
 			commits = append(commits, archive.Commit{Group: group, ID: a.ID, Offset: archive.FromStart, Epoch: log.NoEpoch})
 		}
+	}
+	for i := range commits {
+		commits[i].GroupCreated = info.Began
 	}
 	return commits, nil
 }
@@ -96,15 +118,15 @@ func uncommittedPartitions(r *cluster.Router, commits []offsets.FetchAnswer) []p
 	return others
 }
 
-func fetchOffsets(ctx context.Context, r *cluster.Router, req offsets.FetchRequest) ([]offsets.FetchAnswer, error) {
+func fetchOffsets(ctx context.Context, r *cluster.Router, req offsets.FetchRequest) (offsets.FetchResponse, error) {
 	for {
 		_, changed := r.View.Changed()
 		resp, err := r.FetchOffsets(ctx, req)
 		if err == nil && !resp.Code.Retriable() {
-			return resp.Partitions, resp.Code.Err()
+			return resp, resp.Code.Err()
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return nil, err
+			return resp, err
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,11 +17,17 @@ import (
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
-// holdAttempts limits the holds for one cut, because each may delay commits by [txn.MaxHold].
-const holdAttempts = 2
+const (
+	holdAttempts    = 2 // for one cut
+	renewalInterval = txn.MaxHold / 3
+	// renewalBackoff follows a hold that has reached its limit. The cause may last, as when a partition
+	// cannot store a marker, and must not delay the other transactions that long at each point.
+	renewalBackoff = time.Minute
+)
 
 var (
-	errHoldLapsed = fmt.Errorf("transactions have committed while the cluster was read, which took over %v or overlapped a change of coordinator", txn.MaxHold)
+	errHoldLapsed = fmt.Errorf("transactions have committed while the cluster was read, "+
+		"which took over %v without a renewal of their delay, took over %v in all, or overlapped a change of coordinator", txn.MaxHold, txn.MaxRenewedHold)
 	errHoldDenied = fmt.Errorf("transactions have committed while the cluster was read; allow OpOperate, so that the backup can delay them: %w", partition.Denied)
 	errUnsettled  = errors.New("a committed transaction has not reached all its partitions")
 )
@@ -27,18 +35,20 @@ var (
 // cutBetweenCommits is takeCut with rule B3. Until the writer has seen a transactional ID, it holds nothing,
 // and only checks afterwards that there still is none.
 //
-// After a failed cut, it holds nothing until one succeeds. A cut waits for an offline partition for longer than
-// a hold lasts, so every writer would delay all commits by [txn.MaxHold] per interval, only for a partial point.
+// After a failed cut, it holds nothing until one succeeds. A cut waits for an offline partition, so every
+// writer would delay all commits in each interval, only for a partial point.
 func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) (*cut, error) {
 	for holds := 0; ; {
 		var before, after coordinatorStates
 		var holdErr, releaseErr error
 		held := w.transactional && !w.cutFailed
+		selection, stopRenewing := w.selection(ctx), func() {}
 		if held {
 			holds++
-			before, holdErr = w.askCoordinators(ctx, true)
+			before, stopRenewing, holdErr = w.holdCommits(ctx)
 		}
-		c, err := takeCut(ctx, w.router, w.cfg.Topics, older)
+		c, err := takeCut(ctx, w.router, selection, older)
+		stopRenewing()
 		if held || err == nil && c.err == nil {
 			// takeCut has synced the metadata after its last read, so no deposed coordinator can respond.
 			after, releaseErr = w.askCoordinators(ctx, false)
@@ -53,6 +63,8 @@ func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) 
 		w.transactional = slices.ContainsFunc(after.responses, func(r txn.HoldResponse) bool { return r.InUse })
 		settled := !slices.ContainsFunc(before.responses, func(r txn.HoldResponse) bool { return !r.Settled })
 		switch {
+		case len(w.selection(ctx)) > len(selection): // an outbox has just started
+			continue
 		case !w.transactional || holdErr == nil && settled && slices.Equal(before.responses, after.responses):
 		case holds < holdAttempts && holdErr == nil:
 			continue
@@ -69,6 +81,39 @@ func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) 
 	}
 }
 
+// holdCommits begins a hold, and renews it until stopRenewing is called. The holds of periodic points take
+// at most half of the time, whatever the interval is.
+func (w *writer) holdCommits(ctx context.Context) (states coordinatorStates, stopRenewing func(), err error) {
+	if wait := time.Until(w.nextHold); wait > 0 && w.periodic() {
+		sleep(ctx, wait)
+	}
+	began := time.Now()
+	// A renewal that arrived after the limit would begin another hold.
+	renewCtx, cancel := context.WithTimeout(ctx, txn.MaxRenewedHold-txn.MaxHold/2)
+	var renewals sync.WaitGroup
+	if !began.Before(w.nextRenewal) {
+		renewals.Go(func() {
+			for sleep(renewCtx, renewalInterval) {
+				// A response waits for the coordinator's disk, so requests overlap. The release detects a lapse.
+				renewals.Go(func() { _, _ = w.askCoordinators(renewCtx, true) })
+			}
+		})
+	}
+	states, err = w.askCoordinators(ctx, true)
+	if err != nil || states.denied {
+		cancel()
+	}
+	return states, func() {
+		cancel()
+		renewals.Wait()
+		took := min(time.Since(began), txn.MaxRenewedHold)
+		w.nextHold = time.Now().Add(took)
+		if took == txn.MaxRenewedHold {
+			w.nextRenewal = time.Now().Add(renewalBackoff)
+		}
+	}, err
+}
+
 // coordinatorStates has a response for each partition of the offsets topic.
 type coordinatorStates struct {
 	responses []txn.HoldResponse
@@ -82,7 +127,7 @@ func (w *writer) askCoordinators(ctx context.Context, hold bool) (coordinatorSta
 	if !exists || isKafka(w.router) || w.router.MetadataLevel() < partition.LevelOfTransactions {
 		return coordinatorStates{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	responses, denied := make([]txn.HoldResponse, len(t.Partitions)), make([]bool, len(t.Partitions))
 	var g errgroup.Group

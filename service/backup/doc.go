@@ -19,6 +19,9 @@
 // A complete point has each transaction entirely, with its offsets, or not at all. No point has an aborted
 // or undecided record, so a restore leaves no transaction open.
 //
+// While a partition is offline, points are partial. [Recover] adds their records to the newest complete
+// point, and keeps the groups' positions of that one, unless those records include transactions.
+//
 // The records after the point are lost, and their offsets are not used again, because an application's
 // database may remember them. See [RestoreConfig.Gap].
 //

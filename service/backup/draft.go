@@ -31,7 +31,9 @@ type draft struct {
 	lastSaved        archive.Header             // the archive's newest point when the draft began
 	rewriteBudget    int64
 	compactedPastCut bool
-	abort            error // why the draft cannot be saved
+	diverged         bool                        // it has copied records of transactions, or has begun to copy a log anew
+	overtakenUntil   map[partition.ID]log.Offset // a compacted log may lack keys until it is copied that far
+	abort            error                       // why the draft cannot be saved
 }
 
 // makePoint copies what has changed, and stores a point unless nothing has. It returns the time as of
@@ -42,7 +44,7 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 	d := &draft{
 		writer: w, point: cmp.Or(w.head.point, &archive.Point{}), buffers: make(chan []byte, storeParallelism+1),
 		meter: newMeter(w.cfg.Progress, Copying, 0), savedAt: time.Now(), lastSaved: w.head.header, rewriteBudget: rewriteBudget,
-		fresh: make(map[partition.ID]bool), checked: make(map[partition.ID]log.Epoch),
+		fresh: make(map[partition.ID]bool), checked: make(map[partition.ID]log.Epoch), overtakenUntil: make(map[partition.ID]log.Offset),
 	}
 	d.uploader = newUploader(ctx, w.repository, w.head.number+1, d.buffers)
 	defer func() { d.uploader.discard(ctx) }()
@@ -50,10 +52,14 @@ func (w *writer) makePoint(ctx context.Context, rewriteBudget int64) (time.Time,
 	for attempt := 1; ; attempt++ {
 		c, err := w.cutBetweenCommits(ctx, d.point.Commits)
 		if err == nil {
+			c.err = cmp.Or(c.err, d.addCreationOffsets(ctx, c))
 			err = d.alignWith(c)
 		}
 		if err != nil {
 			return time.Time{}, err
+		}
+		if attempt == 1 {
+			d.savedAt = time.Now() // a slow cut is no progress to save
 		}
 		copyErr := d.copyUpTo(ctx, c)
 		if err := cmp.Or(d.abort, ctx.Err()); err != nil {
@@ -98,6 +104,7 @@ func (d *draft) alignWith(c *cut) error {
 	}
 	d.point = c.Point
 	d.warnAboutOpenTransactions(c)
+	d.warnAboutUnmatchedEntries(c)
 	return nil
 }
 
@@ -153,7 +160,7 @@ func deletedPastCommit(before, after *archive.Point) bool {
 		}
 	}
 	for id, t := range current {
-		if belongsToHandlers(after, t) && old[id].Partitions[0].Start < t.Partitions[0].Start &&
+		if roleOf(after, t).OfHandlers() && old[id].Partitions[0].Start < t.Partitions[0].Start &&
 			!slices.ContainsFunc(after.Commits, func(c archive.Commit) bool { return c.ID.Topic == id }) {
 			return true // the first commit is behind the cut
 		}
@@ -183,6 +190,17 @@ func (d *draft) saveProgress(ctx context.Context) error {
 	return d.abort
 }
 
+// onlyAppended reports whether the draft's own changes allow [archive.Header.Extends].
+func (d *draft) onlyAppended() bool {
+	byID := d.point.TopicsByID()
+	for id, end := range d.overtakenUntil {
+		if t := byID[id.Topic]; t != nil && t.Partitions[id.Partition].End < end {
+			return false
+		}
+	}
+	return !d.diverged
+}
+
 // save stores the draft as the next point, if that is of any use.
 func (d *draft) save(ctx context.Context, partial bool) error {
 	if err := d.uploader.finish(); err != nil {
@@ -194,7 +212,7 @@ func (d *draft) save(ctx context.Context, partial bool) error {
 	// Pruning frees only what a full point has dropped, so even an idle cluster gets one for that.
 	if full || last.Partial && !partial || last.Garbage && chainIsDue || !d.point.SameContent(d.head.point) {
 		p := d.point.Clone()
-		p.Partial = partial
+		p.Partial, p.Extends = partial, partial && !full && (!last.Partial || last.Extends) && d.onlyAppended()
 		uploads := d.uploader.started
 		d.uploader.started = nil // after an unknown outcome, the point may name them
 		if err := d.append(ctx, p, full || chainIsDue); errors.Is(err, errOvertaken) {

@@ -26,12 +26,14 @@ type RestoreConfig struct {
 	At    time.Time
 
 	// Topics has the names and patterns of the topics to restore, with the groups' commits in them. Their
-	// handlers' waiting records come too, and so do the dead letters unless the cluster has that topic.
+	// handlers' waiting records come too, and so do dead letters and the receipts of outboxes, unless the
+	// cluster has those topics.
 	//
 	// Empty means all topics.
 	Topics []string
 
-	// Rename maps archived names to the names of the restored topics.
+	// Rename maps archived names to the names of the restored topics. If the cluster still has the original,
+	// the copy causes no work: the original's groups start at its end, and get no waiting records.
 	Rename map[string]string
 
 	// Gap is the number of offsets that each partition leaves unused, after the highest one that the
@@ -51,7 +53,11 @@ type RestoreConfig struct {
 	NewIDs bool
 
 	// Adopt makes this cluster the owner of the archive. [Run] then continues the archive without copying
-	// the records again, and the former cluster's Run stops with [ErrForeign].
+	// the records again, and the former cluster's Run stops with [ErrForeign]. Unlike [Recover], it also
+	// takes the archive from a cluster that is still running.
+	//
+	// Without Point, At, Topics, Rename and Partial, such a restore also has the records of later partial
+	// points, as with [Recover].
 	Adopt bool
 
 	// Partial accepts the loss of records, which [Report.Lost] lists. The restore skips damaged objects, and
@@ -84,7 +90,7 @@ type Report struct {
 	Point  Point           // its Number is 0 if nothing was restored
 	Topics []RestoredTopic // sorted by ArchivedName
 	Groups []string        // the groups whose positions were restored, sorted
-	Lost   []LostRange     // only with RestoreConfig.Partial
+	Lost   []LostRange     // with RestoreConfig.Partial, or if later partial points have records that were left out
 }
 
 // A RestoredTopic is a topic in a [Report]. The IDs have the form of [samsa.StoredPartition].TopicID.

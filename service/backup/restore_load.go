@@ -33,6 +33,7 @@ func (s *site) restore(ctx context.Context, cfg RestoreConfig) (Report, error) {
 		return Report{}, s.withUsablePoint(ctx, err, cfg.Progress)
 	}
 	report := p.report()
+	p.warnAboutPartialPoints()
 	s.router.Logger.Info("backup restored", "archive", s.store.String(), "point", report.Point.Number, "time", report.Point.Time, "topics", len(report.Topics))
 	return report, nil
 }
@@ -91,7 +92,7 @@ func (p *plan) finishedElsewhere(ctx context.Context) bool {
 }
 
 func (p *plan) fill(ctx context.Context) (err error) {
-	for _, t := range p.topics {
+	for _, t := range p.topicsByAge() {
 		id, err := p.router.RestoreTopic(ctx, t.request)
 		if err != nil {
 			return err
@@ -111,6 +112,9 @@ func (p *plan) fill(ctx context.Context) (err error) {
 		return err
 	}
 	commits := p.commits()
+	if err := p.translateCreationOffsets(ctx, commits); err != nil {
+		return err
+	}
 	if err := p.commit(ctx, commits); err != nil || !p.cfg.Adopt {
 		return err
 	}
@@ -252,14 +256,14 @@ func (p *plan) commits() []archive.Commit {
 }
 
 func (p *plan) commit(ctx context.Context, commits []archive.Commit) error {
-	byGroup := make(map[string][]offsets.PartitionCommit)
+	byGroup, created := make(map[string][]offsets.PartitionCommit), groupCreationOffsets(commits)
 	for _, c := range commits {
 		byGroup[c.Group] = append(byGroup[c.Group], offsets.PartitionCommit{ID: c.ID, Offset: c.Offset, Epoch: c.Epoch, Metadata: c.Metadata})
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(metadataParallelism)
 	for group, positions := range byGroup {
-		g.Go(func() error { return p.router.CommitRestored(ctx, group, p.mark, positions) })
+		g.Go(func() error { return p.router.RestoreGroup(ctx, group, p.mark, created[group], positions) })
 	}
 	return g.Wait()
 }
@@ -275,6 +279,7 @@ func (p *plan) adopt(ctx context.Context, commits []archive.Commit) error {
 			return fmt.Errorf("topic %q: %w", t.request.Config.Name, partition.TopicDeleted)
 		}
 		adopted := *t.Topic
+		adopted.Created = t.created
 		adopted.ID, adopted.Config, adopted.Partitions = t.id, created.Config, slices.Clone(t.Partitions)
 		for i := range adopted.Partitions {
 			part := &adopted.Partitions[i]
@@ -297,6 +302,11 @@ func (p *plan) adopt(ctx context.Context, commits []archive.Commit) error {
 			return nil
 		case h.LastAdoption() != p.head.header.LastAdoption() && h.Cluster != p.head.header.Cluster:
 			return fmt.Errorf("another cluster has restored it meanwhile: %w", foreignError(w.head, p.clusterIDs))
+		}
+		if p.beforeAdoption != nil {
+			if err := p.beforeAdoption(ctx); err != nil {
+				return err
+			}
 		}
 		point.Time = time.Now()
 		if err := w.append(ctx, point, true); !errors.Is(err, errOvertaken) {
@@ -329,6 +339,7 @@ func (p *plan) report() Report {
 		}
 		r.Topics = append(r.Topics, restored)
 	}
+	r.Lost = append(r.Lost, p.omitted...)
 	for _, c := range p.point.Commits {
 		r.Groups = append(r.Groups, c.Group)
 	}

@@ -26,6 +26,8 @@ type site struct {
 	marks      map[partition.UUID]string
 	numbers    []uint64
 	head       head
+
+	beforeAdoption func(context.Context) error // if set, its error prevents the adoption
 }
 
 // survey reads the cluster before the archive. A restore adopts the archive before it releases its
@@ -87,12 +89,17 @@ type plan struct {
 	topics  []*topicPlan   // in the same order
 	bad     map[archive.Extent]*ArchiveError
 	salvage *archive.Salvage // set if point was rebuilt from a damaged chain
+
+	later    *archive.Point // the newest partial point after point, unless the caller has chosen a point
+	obstacle error          // why point lacks the records of later; nil if it has them
+	omitted  []LostRange    // those records
 }
 
 type topicPlan struct {
 	*archive.Topic
 	request partition.RestoreTopicRequest
 	id      partition.UUID // in the cluster; zero until the topic is created
+	created log.Offset     // Topic.Created in the cluster
 	ends    []log.Offset   // by partition, after the gap
 	source  *topicPlan     // for a wait topic, the topic whose records it holds
 }
@@ -106,7 +113,9 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 			}
 		}
 	}
-	h, err := s.findPoint(ctx, s.numbers, number, cfg.At, cfg.Partial)
+	// The mark of an extended point names the partial point, although the restore is not partial.
+	resumed := slices.ContainsFunc(s.unfinished(), func(m mark) bool { return m.point == number && !m.partial })
+	h, err := s.findPoint(ctx, s.numbers, number, cfg.At, cfg.Partial || resumed)
 	if cfg.Partial && asDamage(err) != nil && number == 0 && cfg.At.IsZero() && s.head.header.Number != 0 {
 		h, err = s.head.header, nil
 	}
@@ -127,23 +136,41 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 			return nil, err
 		}
 	}
+	if h.Partial && !cfg.Partial {
+		if err := p.resumeExtension(ctx); err != nil {
+			return nil, err
+		}
+	} else if number == 0 && cfg.At.IsZero() {
+		p.considerPartialPoints()
+	}
 	p.point = p.point.Clone()
 	if err := p.chooseTopics(); err != nil {
 		return nil, err
 	}
+	if err := p.positionGroupsAfterCopies(ctx); err != nil {
+		return nil, err
+	}
+	p.omitted = p.omittedRanges()
 	return p, p.chooseEnds(ctx)
 }
 
 func (p *plan) chooseTopics() error {
 	for _, entry := range slices.Concat(p.cfg.Topics, slices.Sorted(maps.Keys(p.cfg.Rename))) {
-		if !slices.ContainsFunc(p.point.Topics, func(t archive.Topic) bool { return topics.Match(entry, t.Config.Name) }) {
+		if !matchesSomeTopic(p.point, entry) {
 			return fmt.Errorf("%w: point %v has no topic %q; check the name or, if it was deleted, choose an earlier point with RestoreConfig.At", samsa.ErrUnknownTopic, pointOf(p.point.Header), entry)
 		}
 	}
-	selected := selectTopics(p.point, p.cfg.Topics, func(name string) bool {
+	present := func(name string) bool {
 		t, exists := p.topic(name)
 		return exists && p.marks[t.ID] != p.mark
-	})
+	}
+	p.dropProgressOfCopies()
+	selected := selectTopics(p.point, p.cfg.Topics, present)
+	for _, t := range p.point.Topics { // each archive of a cluster has the receipts
+		if name := t.Config.Name; roleOf(p.point, &t) == topics.Receipts && !slices.Contains(p.cfg.Topics, name) && p.cfg.Rename[name] == "" {
+			selected[name] = !present(name) && (selected[name] || len(p.cfg.Rename) == 0)
+		}
+	}
 	keepTopics(p.point, func(t *archive.Topic) bool { return selected[t.Config.Name] })
 	byName := make(map[string]*topicPlan)
 	for i := range p.point.Topics {

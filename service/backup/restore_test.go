@@ -260,7 +260,7 @@ func TestConcurrentRecoveriesRestoreOnce(t *testing.T) {
 	}
 }
 
-func TestRecoverAdoptsArchiveAndFencesOldCluster(t *testing.T) {
+func TestAdoptionFencesOldCluster(t *testing.T) {
 	run(t, func(f *fixture) {
 		require.Zero(f, f.recover(), "an empty archive")
 		f.create(samsa.TopicConfig{Name: "orders"})
@@ -272,7 +272,7 @@ func TestRecoverAdoptsArchiveAndFencesOldCluster(t *testing.T) {
 		g := f.newCluster(1)
 		_, err := backup.Once(f.ctx, g.client, f.store, backup.Config{})
 		require.ErrorIs(f, err, backup.ErrForeign)
-		require.EqualValues(f, 1, g.recover().Point.Number)
+		require.EqualValues(f, 1, g.restore(backup.RestoreConfig{Adopt: true}).Point.Number)
 		f.send("orders", 0, "from the old cluster")
 		time.Sleep(15 * time.Second)
 		require.Equal(f, 1, f.logs.count("backup stopped"))

@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"strings"
+	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
@@ -54,7 +57,7 @@ func selectTopics(p *archive.Point, entries []string, present func(name string) 
 	}
 	for _, t := range p.Topics {
 		name := t.Config.Name
-		if _, waits := topics.WaitTopicGroup(name); !waits && belongsToHandlers(p, &t) && groups[name[:strings.LastIndexByte(name, '.')]] && !present(name) {
+		if group, role := classify(p, &t); role.OfHandlers() && role != topics.Wait && groups[group] && !present(name) {
 			selected[name] = true
 		}
 	}
@@ -66,8 +69,75 @@ func selectTopics(p *archive.Point, entries []string, present func(name string) 
 	return selected
 }
 
-func belongsToHandlers(p *archive.Point, t *archive.Topic) bool {
-	return topics.BelongsToHandlers(t.Config.Name, t.Config.MaxBatchBytes, func(name string) bool { return p.Topic(name) != nil })
+func classify(p *archive.Point, t *archive.Topic) (owner string, role topics.Role) {
+	return topics.Classify(t.Config, func(name string) bool { return p.Topic(name) != nil })
+}
+
+func roleOf(p *archive.Point, t *archive.Topic) topics.Role {
+	_, role := classify(p, t)
+	return role
+}
+
+// selection returns Config.Topics with the receipts of all outboxes, because an outbox may publish to any
+// topic. It omits the receipts that the client may not read, which belong to another application.
+func (w *writer) selection(ctx context.Context) []string {
+	if len(w.cfg.Topics) == 0 {
+		return nil
+	}
+	entries, readable := slices.Clone(w.cfg.Topics), make(map[partition.UUID]bool)
+	for _, t := range w.router.View.Topics() {
+		if _, role := topics.Classify(t.Config, func(string) bool { return false }); role != topics.Receipts || t.Config.MaxBatchBytes == 0 {
+			continue
+		}
+		allowed, known := w.readable[t.ID]
+		if !known {
+			allowed, known = w.mayRead(ctx, partition.ID{Topic: t.ID})
+		}
+		if known {
+			readable[t.ID] = allowed
+		}
+		if allowed {
+			entries = append(entries, t.Config.Name)
+		}
+	}
+	w.readable = readable
+	return entries
+}
+
+// mayRead tries a fetch. If the leader does not respond, it assumes the permission.
+func (w *writer) mayRead(ctx context.Context, id partition.ID) (allowed, known bool) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	st, _ := w.router.View.State(id)
+	_, err := fetchOnce(ctx, w.router, id, logEnd{leader: st.Leader, epoch: st.Epoch}, 0, 1, committedBatches)
+	denied := errors.Is(err, partition.Denied)
+	return !denied, denied || err == nil
+}
+
+func matchesSomeTopic(p *archive.Point, entry string) bool {
+	return slices.ContainsFunc(p.Topics, func(t archive.Topic) bool { return topics.Match(entry, t.Config.Name) })
+}
+
+// warnAboutUnmatchedEntries logs the entries of Config.Topics that select nothing. Run allows some time,
+// because a service may start it before it creates its topics.
+func (w *writer) warnAboutUnmatchedEntries(c *cut) {
+	const grace, repeat = 30 * time.Second, 24 * time.Hour
+	unmatched, now := make(map[string]time.Time), time.Now()
+	for _, entry := range w.cfg.Topics {
+		if matchesSomeTopic(c.Point, entry) {
+			continue
+		}
+		due, known := w.unmatched[entry]
+		if !known && w.periodic() {
+			due = now.Add(grace)
+		}
+		if !now.Before(due) || !w.periodic() && due.Sub(now) <= grace {
+			w.cfg.Logger.Warn("backup selection matches no topic", "archive", w.store.String(), "entry", entry)
+			due = now.Add(repeat)
+		}
+		unmatched[entry] = due
+	}
+	w.unmatched = unmatched
 }
 
 // keepTopics removes all other topics from p, and their commits.

@@ -181,14 +181,15 @@ func describeChanges(t backup.RestoredTopic) string {
 	return strings.Join(changes, ", ")
 }
 
-// offsetsStatements omits the handlers' own topics, whose offsets are always in the cluster.
+// offsetsStatements omits the topics that Samsa creates, whose offsets are never in a database.
 func offsetsStatements(restored []backup.RestoredTopic) (statements []string) {
 	names := make(map[string]bool)
 	for _, t := range restored {
 		names[t.ArchivedName] = true
 	}
 	for _, t := range restored {
-		if t.ID != t.ArchivedID && !topics.BelongsToHandlers(t.ArchivedName, 0, func(name string) bool { return names[name] }) {
+		_, role := topics.Classify(samsa.TopicConfig{Name: t.ArchivedName}, func(name string) bool { return names[name] })
+		if t.ID != t.ArchivedID && role == topics.Application {
 			statements = append(statements, offsetsStatement(t))
 		}
 	}
