@@ -221,6 +221,7 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 		s.counters.add(counted)
 	}
 	r.runningAttempts--
+	r.releaseKey(it)
 	if s.noLongerAssigned {
 		r.endStaleAttempt(s.tp)
 	}

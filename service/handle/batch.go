@@ -49,6 +49,7 @@ func (r *runner) fillBatch(first attempt, now time.Time) (batch []attempt) {
 	batch = append(batch, first)
 	for limit := min(r.cfg.batchLimit(first.item, first.item.Attempt), r.maxBatchSize); len(batch) < limit && r.runQueue.head != nil; {
 		s := r.runQueue.head
+		r.deferClaimedKeys(s, now)
 		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(s.window.Next(), number) <= len(batch)) {
 			break
 		}

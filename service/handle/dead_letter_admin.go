@@ -151,9 +151,9 @@ func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 // fails again. Other groups do not see the records. If [Run] has never been called for the group,
 // the error matches [samsa.ErrUnknownTopic].
 //
-// A requeued record is no longer ordered with its key: it may run before, after or concurrently
-// with newer records that have the same key. It waits indefinitely for a member that handles its
-// topic, and resetting the group's offsets does not skip it.
+// A requeued record loses its place in the order of its key. It runs between two newer records of the
+// key, or beside them if another member has their partition. It waits indefinitely for a member that
+// handles its topic, and resetting the group's offsets does not skip it.
 //
 // If SendBack returns an error, some of the dead letters may have been requeued. Call it again with
 // those that [Letters] still returns.

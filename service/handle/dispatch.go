@@ -87,6 +87,7 @@ func (r *runner) startAttempt(s *partitionState, now time.Time) *window.Item {
 	if !s.canStartAttempts() {
 		return nil
 	}
+	r.deferClaimedKeys(s, now)
 	it := s.window.Start(now)
 	if it == nil {
 		r.moveWaitingRecords(s, now, false)

@@ -24,9 +24,10 @@
 //   - Every record is handled successfully at least once or becomes a dead letter. If the dead
 //     letter cannot be written, the record is retried.
 //   - Records with the same key are handled one at a time, in partition order: the next one starts
-//     only when the previous one is no longer open. Records without a key and requeued dead letters
-//     are not ordered.
-//   - A record that is waiting for a retry blocks only later records with the same key. Records that
+//     only when the previous one is no longer open. Records without a key are not ordered. A
+//     requeued dead letter runs between two records of its key, or beside them if another member has
+//     their partition.
+//   - A slow or waiting record blocks only later records with the same key. Records that
 //     wait long move to a topic of the group, where they outlive the retention of their own.
 //   - A record with a [samsa.NotBefore] header does not start before that time. It blocks nothing
 //     until then, and joins the end of its key's queue when it is due.

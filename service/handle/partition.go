@@ -228,6 +228,7 @@ func (r *runner) dropPartition(s *partitionState) {
 	if r.partitions[s.tp] == s {
 		delete(r.partitions, s.tp)
 	}
+	r.releaseKeysOf(s)
 	r.dispatchToWorkers(time.Now()) // the memory that it held may let other partitions continue
 }
 

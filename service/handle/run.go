@@ -63,6 +63,7 @@ type runner struct {
 	progress         *sync.Cond // broadcast when an attempt, a transaction or a write to a wait log ends
 	partitions       map[samsa.TopicPartition]*partitionState
 	runQueue         runQueue
+	keyClaims        keyClaims
 	runningAttempts  int // attempts in progress
 	busyWorkers      int // handler calls in progress; a batch has several attempts
 	maxBatchSize     int // at most Config.BatchSize; see finishBatchWithOutput
@@ -145,7 +146,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 		rateLimiter: newRateLimiter(cfg.Rate), jobBudget: newJobBudget(), waitLogWarnedAt: make(map[[2]string]time.Time),
 		cfg: cfg, handlers: fn, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, maxBatchSize: cfg.BatchSize,
 		outputTrigger: make(chan struct{}, 1), transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
-		partitions: make(map[samsa.TopicPartition]*partitionState), stalePartitions: make(map[samsa.TopicPartition][]*partitionState),
+		partitions: make(map[samsa.TopicPartition]*partitionState), stalePartitions: make(map[samsa.TopicPartition][]*partitionState), keyClaims: make(keyClaims),
 	}
 	r.progress = sync.NewCond(&r.mu)
 	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))

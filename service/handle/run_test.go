@@ -85,7 +85,7 @@ func TestRunReportsInvalidConfigAndClosedClient(t *testing.T) {
 	})
 }
 
-// At level INFO, the log reports panics and dead letters and nothing else.
+// At level INFO, the log reports failures, panics and dead letters, and nothing else.
 func TestRunLogsOnlyFailuresPanicsAndDeadLetters(t *testing.T) {
 	withCluster(t, func(ctx context.Context, client *samsa.Client, send func(...string)) {
 		send("ann fine", "bob panics", "cyd fails")

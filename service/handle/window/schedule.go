@@ -45,6 +45,7 @@ func (l *readyList) removeHead() {
 type attemptScheduler struct {
 	lastByKey       map[string]*Item // tail of each key's queue, which Item.nextWithKey links; only the head runs or waits
 	ready           readyList        // records that may run now, in the order in which they start
+	deferred        []*Item          // records that were taken from ready; see Window.DeferNext
 	awaitingRetry   []*Item          // records whose retry is not due yet, and scheduled records
 	earliestRetryAt time.Time        // earliest retry time in awaitingRetry, or zero if that is empty
 

@@ -43,6 +43,12 @@ func (w *Window) stalledQueues(now time.Time, pressure bool) iter.Seq[*Item] {
 		if !pressure {
 			return
 		}
+		for _, it := range w.scheduler.deferred {
+			requeued := it.Record.Topic != w.partition.Topic // the caller keeps a reference to it
+			if !requeued && now.UnixMilli()-it.addedAt >= longWait.Milliseconds() && !yield(it) {
+				return
+			}
+		}
 		for it := range w.runningItems() {
 			if w.stallsItsKey(now.UnixMilli(), it) && !yield(it) {
 				return
@@ -209,6 +215,7 @@ func (w *Window) Evict(now time.Time, memoryScarce bool) (freed int) {
 		}
 	}
 	s.removeWaiting(func(it *Item) bool { return it.evicted })
+	s.deferred = slices.DeleteFunc(s.deferred, func(it *Item) bool { return it.evicted })
 	for _, it := range slices.Clone(w.unfinishedItems) { // in this order, unlike the map
 		if len(s.blocked) == 0 {
 			break

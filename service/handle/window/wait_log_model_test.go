@@ -139,6 +139,11 @@ func (m *queueModel) read() {
 }
 
 func (m *queueModel) start() {
+	if m.draining || m.oneIn(20) {
+		m.owner.w.ResumeDeferred()
+	} else if _, _, ok := m.owner.w.Peek(m.now); ok && m.oneIn(10) {
+		m.owner.w.DeferNext()
+	}
 	for range m.rand.IntN(12) {
 		it := m.owner.w.Start(m.now)
 		if it == nil {
