@@ -131,7 +131,7 @@ type Config struct {
 
 	// Authorize decides whether a client may perform an operation. If it returns an error, the
 	// client's call fails with [ErrDenied]. Authorize is called concurrently, and each call delays
-	// the client's request. Give every broker the same rules.
+	// the client's request. Give every broker the same rules. A panic is logged, and denies the request.
 	//
 	// Authorize is not called for other brokers or their own clients, because a broker has access
 	// to all records anyway. To keep a client from posing as a broker, use TLS certificates and set
