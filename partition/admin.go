@@ -89,6 +89,7 @@ type (
 		Text       string
 		Offset     log.Offset
 		Controller BrokerID // set with NotController; NoBroker if the controller is unknown
+		Cluster    UUID     // the cluster to which Offset belongs; set only for a metadata sync, and not by earlier releases
 	}
 )
 
@@ -233,11 +234,21 @@ func (m *ChangeResponse) Encode(w *wire.Writer) {
 	w.String(m.Text[:min(len(m.Text), maxTextLength)])
 	w.Int64(int64(m.Offset))
 	w.Int32(int32(m.Controller))
+	w.Field(1, func(w *wire.Writer) {
+		if m.Cluster != (UUID{}) {
+			w.ID(m.Cluster)
+		}
+	})
 }
 
 // DecodeChangeResponse is the inverse of Encode.
 func DecodeChangeResponse(b []byte) (ChangeResponse, error) {
 	d := newDecoder(b)
 	m := ChangeResponse{Code: d.readErrorCode(), Text: d.String(maxTextLength), Offset: d.readOffset(), Controller: d.readBrokerID()}
-	return m, d.skipOptionalFields()
+	err := d.readOptionalFields(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Cluster = r.ID()
+		}
+	})
+	return m, err
 }

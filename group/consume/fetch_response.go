@@ -21,7 +21,7 @@ func (c *Consumer) handlePartitionResponse(p *partitionState, a partition.ReadAn
 			c.pendingErr = &Error{p.name, fmt.Errorf("at offset %d: %w", p.fetchOffset, batchErr)}
 			p.delayRetry(now, p.leader)
 		}
-	case a.Code == partition.OutOfRange && a.Epoch < p.progress.delivered.epoch:
+	case a.Code == partition.OutOfRange && a.Epoch < p.progress.delivered.epoch && p.fetchOffset >= a.Start: // a restore resets the epochs
 		p.delayRetry(now, p.leader) // a deposed leader, whose epoch is older than records already read
 	case a.Code == partition.OutOfRange && len(p.buffer) == 0 && !p.hasUnprocessedRecords:
 		c.resetOffset(p, a)

@@ -23,7 +23,7 @@ func (s *Server) handleMetadataSync(ctx context.Context, _ protocol.SyncRequest)
 		return partition.ChangeResponse{Code: partition.NotController}
 	}
 	offset, _ := s.metadataView.Changed()
-	return partition.ChangeResponse{Offset: offset}
+	return partition.ChangeResponse{Offset: offset, Cluster: s.metadataView.Cluster()}
 }
 
 func (s *Server) handlePing(context.Context, protocol.PingRequest) protocol.PingResponse {

@@ -55,10 +55,10 @@ func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[R
 		seen, changed := r.View.Changed()
 		resp, err := invokeController(ctx, r, m, build(seen))
 		if err == nil && resp.Code == partition.OK {
-			return resp, r.WaitUntil(ctx, func() bool {
-				have, _ := r.View.Changed()
-				return have >= resp.Offset
-			})
+			err = r.awaitChange(ctx, resp)
+			if !errors.Is(err, errOtherCluster) {
+				return resp, err
+			}
 		}
 		if errors.Is(err, transport.ErrUnknownKind) {
 			return resp, r.unknownRequestError(m.Descriptor)
@@ -82,6 +82,23 @@ func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[R
 			return resp, err
 		}
 	}
+}
+
+var errOtherCluster = errors.New("the controller and the client's metadata belong to different clusters")
+
+// awaitChange waits until the view has reached the offset of a successful response. Offsets of
+// different clusters are not comparable, so it may return errOtherCluster.
+func (r *Router) awaitChange(ctx context.Context, resp partition.ChangeResponse) error {
+	otherCluster := false
+	err := r.WaitUntil(ctx, func() bool {
+		otherCluster = resp.Cluster != partition.UUID{} && resp.Cluster != r.View.Cluster()
+		have, _ := r.View.Changed()
+		return otherCluster || have >= resp.Offset
+	})
+	if otherCluster {
+		return errOtherCluster
+	}
+	return err
 }
 
 // SendPartitionAdminRequest is [SendAdminRequest] for a request about one partition, whose ID it

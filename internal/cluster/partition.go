@@ -25,8 +25,8 @@ func (r *Router) awaitLeader(ctx context.Context, id partition.ID) (st partition
 	}
 	deleted := false
 	err = r.WaitUntil(ctx, func() bool {
-		_, known := r.View.TopicByID(id.Topic)
-		deleted = !known
+		var known bool
+		deleted = r.isDeleted(id.Topic)
 		st, known = r.routingState(id)
 		return deleted || known && st.Leader != partition.NoBroker
 	})
@@ -87,7 +87,7 @@ func (r *Router) PollPartition(ctx context.Context, topic string, p partition.Pa
 	}
 	for {
 		_, changed := r.View.Changed()
-		if _, known := r.View.TopicByID(id.Topic); !known { // the topic existed when it was resolved
+		if r.isDeleted(id.Topic) { // the topic existed when it was resolved
 			return WrapError(op, partition.TopicDeleted)
 		}
 		st, _ := r.View.State(id)

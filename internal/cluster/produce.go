@@ -124,6 +124,9 @@ func (r *Router) Topic(ctx context.Context, name string) (produce.Topic, error) 
 // to refresh their metadata.
 func (r *Router) CachedTopic(name string) (produce.Topic, error) {
 	t, ok := r.View.Topic(name)
+	if !ok && r.AwaitsRestore(name) {
+		return produce.Topic{}, errAwaitingRestore
+	}
 	if !ok {
 		return produce.Topic{}, partition.UnknownTopic
 	}

@@ -66,13 +66,14 @@ type remoteMetadataView struct {
 type metadataSnapshot struct {
 	*partition.Table
 	image    partition.Image
-	changed  chan struct{} // closed when a newer snapshot replaces this one
-	outdated *atomic.Bool  // set just before that; a pointer, so that an idle producer does not retain the snapshot
+	awaited  []partition.Topic // see replaced_cluster.go
+	changed  chan struct{}     // closed when a newer snapshot replaces this one
+	outdated *atomic.Bool      // set just before that; a pointer, so that an idle producer does not retain the snapshot
 }
 
 func newRemoteMetadataView(seeds []string, l transport.Node, logger *slog.Logger) *remoteMetadataView {
 	v := &remoteMetadataView{bootstrapAddrs: slices.Clone(seeds), link: l, logger: logger, pollTimeout: minPollTimeout}
-	v.snapshot.Store(&metadataSnapshot{partition.NewTable(), partition.Image{Offset: -1}, make(chan struct{}), new(atomic.Bool)})
+	v.snapshot.Store(&metadataSnapshot{partition.NewTable(), partition.Image{Offset: -1}, nil, make(chan struct{}), new(atomic.Bool)})
 	return v
 }
 
@@ -223,8 +224,11 @@ func (v *remoteMetadataView) applyMetadata(image partition.Image) (updated bool,
 		addrs[b.ID] = cmp.Or(b.Addr, v.brokerAddrs[b.ID])
 	}
 	v.brokerAddrs = addrs
+	if old := current.image.Cluster; old != image.Cluster && old != (partition.UUID{}) {
+		v.logger.Warn("cluster replaced; the client continues with the new one", "old_cluster", old, "cluster", image.Cluster)
+	}
 	current.outdated.Store(true)
-	v.snapshot.Store(&metadataSnapshot{table, image, make(chan struct{}), new(atomic.Bool)})
+	v.snapshot.Store(&metadataSnapshot{table, image, current.topicsAwaitedIn(image), make(chan struct{}), new(atomic.Bool)})
 	close(current.changed)
 	return true, nil
 }

@@ -59,6 +59,6 @@ func (r *Router) WarnRepartitioned(before partition.TopicConfig, total int) {
 	if before.Compact && total > before.Partitions {
 		r.Logger.Warn("partitions added to a compacted topic; keys that move keep their old value in the old partition",
 			"topic", before.Name, "from", before.Partitions, "to", total,
-			"remedy", "copy the records to a new topic, or send tombstones to the old partitions with the Manual partitioner")
+			"remedy", "copy the records to a new topic, or send a tombstone to each moved key's old partition with the Manual partitioner")
 	}
 }

@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A dialled client outlives a cluster that loses all its disks. The new cluster has another ID, and
+// counts metadata offsets and leader epochs from zero. It starts empty, and a restore then brings the
+// topics back under their old IDs. So until it has a topic in service, the topics of the old cluster
+// are awaited: they count as unavailable, not as deleted.
+
+var errAwaitingRestore = errors.New("the cluster was replaced by an empty one, and the topic has not been restored")
+
+// topicsAwaitedIn returns the topics that are awaited once next has replaced s.
+func (s *metadataSnapshot) topicsAwaitedIn(next partition.Image) []partition.Topic {
+	awaited := s.awaited
+	if len(awaited) == 0 && next.Cluster != s.image.Cluster {
+		awaited = slices.DeleteFunc(slices.Clone(s.image.Topics), func(t partition.Topic) bool { return topics.IsInternal(t.Config.Name) })
+	}
+	inService := func(t partition.Topic) bool { return !topics.IsInternal(t.Config.Name) && next.Restored[t.ID] == "" }
+	if slices.ContainsFunc(next.Topics, inService) {
+		return nil
+	}
+	return awaited
+}
+
+// AwaitsRestore reports whether the named topic is awaited.
+func (r *Router) AwaitsRestore(name string) bool {
+	v, dialled := r.View.(*remoteMetadataView)
+	return dialled && slices.ContainsFunc(v.snapshot.Load().awaited, func(t partition.Topic) bool { return t.Config.Name == name })
+}
+
+// expectedTopics returns the awaited topics if there are any, and otherwise those in the view.
+func (r *Router) expectedTopics() []partition.Topic {
+	v, dialled := r.View.(*remoteMetadataView)
+	if !dialled {
+		return r.View.Topics()
+	}
+	s := v.snapshot.Load()
+	if len(s.awaited) > 0 {
+		return s.awaited
+	}
+	return s.image.Topics
+}
+
+// isDeleted reports whether a topic that was once in the view is gone for good.
+func (r *Router) isDeleted(topic partition.UUID) bool {
+	_, exists := r.View.TopicByID(topic)
+	return !exists && !slices.ContainsFunc(r.expectedTopics(), func(t partition.Topic) bool { return t.ID == topic })
+}
+
+// Heartbeat implements consume.Cluster.
+func (b baselineRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	return b.Router.Heartbeat(ctx, b.withSeenOfCurrentCluster(ctx, req))
+}
+
+// Heartbeat implements consume.Cluster.
+func (p *patternRouter) Heartbeat(ctx context.Context, req group.HeartbeatRequest) (group.HeartbeatResponse, error) {
+	return p.Router.Heartbeat(ctx, p.withSeenOfCurrentCluster(ctx, req))
+}
+
+// withSeenOfCurrentCluster corrects the metadata offset in a join, which may be that of an earlier
+// cluster. A group that began at too high an offset would take new partitions for old ones, and with
+// StartLatest skip their first records.
+func (r *Router) withSeenOfCurrentCluster(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatRequest {
+	if _, dialled := r.View.(*remoteMetadataView); !dialled || req.Epoch != group.Join || r.isKafka() {
+		return req
+	}
+	wait := 2 * metadataMaxWait
+	if req.SessionMs > 0 { // the view may stay disconnected, and the join must still arrive in time
+		wait = min(wait, time.Duration(req.SessionMs)*time.Millisecond/4)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for !r.View.InTouch() { // after an outage, the join may reach a new cluster before the view does
+		if r.Pause(ctx, nil) != nil {
+			break
+		}
+	}
+	offset, _ := r.View.Changed()
+	req.Seen = min(req.Seen, offset)
+	return req
+}
