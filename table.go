@@ -1,13 +1,13 @@
 package samsa
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/table"
 	"github.com/samsalog/samsa/partition"
@@ -20,10 +20,11 @@ import (
 // A key disappears with a tombstone, and when its record is deleted or lost, or its topic is deleted.
 // If the table has to read the topic again for that, it keeps its old content until the new one is
 // complete. It also keeps its content while no broker is reachable; [Table.Sync] ensures that it is
-// current.
+// current. If the cluster is restored from a backup, the table goes back with it.
 //
-// If the latest value of a key cannot be decoded, a [*DecodeError] takes its place. While the table
-// cannot read its topic for a lasting reason, such as [ErrDenied], all methods return that error.
+// If the latest value of a key cannot be decoded, or Decode panics, a [*DecodeError] takes its place.
+// While the table cannot read its topic for a lasting reason, such as [ErrDenied], all methods return
+// that error.
 type Table[T any] struct {
 	name  string
 	inner *table.Table[decoded[T]]
@@ -53,11 +54,14 @@ func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T]
 	if t.Decode == nil {
 		return nil, out.wrapError(errors.New("TypedTopic.Decode is nil; set it, or use JSON"))
 	}
+	decode := t.Decode
+	t.Decode = func(b []byte) (_ T, err error) {
+		defer callback.Recover("TypedTopic.Decode", &err)
+		return decode(b)
+	}
 	var err error
 	out.inner, err = table.Open(ctx, client.router, t.Name, func(r *consume.Record) decoded[T] {
-		rec := fromConsumedRecord(r)
-		rec.Value = bytes.Clone(rec.Value) // a value that refers to its bytes must not keep the whole batch in memory
-		m, err := t.Message(rec)
+		m, err := t.Message(fromConsumedRecord(r))
 		return decoded[T]{m.Value, err}
 	})
 	if err != nil {

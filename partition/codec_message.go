@@ -411,6 +411,11 @@ func (m *Image) Encode(w *wire.Writer) {
 			encodeList(w, m.Predecessors, func(id UUID, w *wire.Writer) { w.ID(id) })
 		}
 	})
+	w.Field(10, func(w *wire.Writer) {
+		if len(m.PartitionCounts) > 0 {
+			encodePartitionCounts(w, m.PartitionCounts)
+		}
+	})
 }
 
 // DecodeImage is the inverse of Encode.
@@ -439,6 +444,8 @@ func DecodeImage(b []byte) (Image, error) {
 			m.Restored = decodeRestored(r)
 		case 9:
 			m.Predecessors = wire.List(r, maxListLength, 16, func() UUID { return r.ID() })
+		case 10:
+			m.PartitionCounts = decodePartitionCounts(r)
 		}
 	})
 	return m, err

@@ -231,6 +231,9 @@ type (
 		// Predecessors lists the cluster's IDs from before its recoveries from a lost quorum, oldest
 		// first. Like Cluster, it is not stored in records.
 		Predecessors []UUID
+
+		// PartitionCounts is the result of [Table.PartitionCounts] on the responding broker.
+		PartitionCounts map[UUID][]int32
 	}
 
 	// CreateTopicRequest asks the controller to create a topic.

@@ -14,6 +14,8 @@
 //     each interruption, the table fetches its last batch again and compares the leader epochs. If they
 //     differ, it loads the partition again.
 //   - The topic is deleted, and perhaps recreated. The table drops all entries.
+//   - The cluster is replaced, and a restore takes the topic back in time under the same ID. Neither
+//     offsets nor leader epochs show that, so the table loads the topic again if the cluster ID changes.
 //
 // A [state] makes these decisions, without I/O. Readers see a [view], to which the state's changes
 // are published in one step, and only while no partition is being rebuilt.

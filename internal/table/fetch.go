@@ -77,14 +77,13 @@ type fetch struct {
 // run maintains the table until ctx is done.
 func (f *fetcher[V]) run(ctx context.Context) {
 	defer f.fetches.Wait()
+	var changed <-chan struct{}
 	for ctx.Err() == nil {
-		_, changed := f.router.View.Changed()
-		topic, _ := f.router.View.Topic(f.name)
-		if f.state.topic != (partition.UUID{}) && f.state.topic != topic.ID {
-			f.router.Logger.Warn("topic of a table deleted; its entries are dropped", "topic", f.name)
+		if _, current := f.router.View.Changed(); current != changed {
+			changed = current
+			f.applyMetadata()
 		}
-		f.state.setTopic(topic)
-		f.publish()
+		f.publish(ctx)
 		var retry <-chan time.Time
 		if at := f.sendFetches(ctx); !at.IsZero() {
 			retry = time.After(time.Until(at))
@@ -99,11 +98,35 @@ func (f *fetcher[V]) run(ctx context.Context) {
 	}
 }
 
-func (f *fetcher[V]) publish() {
+// applyMetadata passes the topic's metadata to the state, unless the topic may be about to be restored.
+func (f *fetcher[V]) applyMetadata() {
+	wasAwaited := f.router.AwaitsRestore(f.name) // the view may change between these calls
+	image := f.router.Image()
+	var topic partition.Topic
+	if i := slices.IndexFunc(image.Topics, func(t partition.Topic) bool { return t.Config.Name == f.name }); i >= 0 {
+		topic = image.Topics[i]
+	} else if wasAwaited || f.router.AwaitsRestore(f.name) {
+		return
+	}
+	if f.state.topic != (partition.UUID{}) && f.state.topic != topic.ID {
+		f.router.Logger.Warn("topic of a table deleted; its entries are dropped", "topic", f.name)
+	}
+	f.state.setTopic(image.Cluster, topic, image.PartitionCounts[topic.ID])
+}
+
+func (f *fetcher[V]) publish(ctx context.Context) {
 	next := f.view.currentStatus()
+	warned := f.state.misplaced != nil
 	changes, ok := f.state.flush()
+	if ctx.Err() != nil {
+		return // the values may not have been decoded
+	}
+	if at := f.state.misplaced; at != nil && !warned {
+		f.router.Logger.Warn("tombstone is in another partition than its key; the value returns when the tombstone expires",
+			"topic", f.name, "partition", at.partition, "offset", at.offset, "remedy", "give all producers the topic's key hash, or set TombstoneRetention to -1")
+	}
 	if next.err = nil; ok {
-		next.topic, next.partitions = f.state.topic, make([]progress, len(f.state.cursors))
+		next.cluster, next.topic, next.partitions = f.state.cluster, f.state.topic, make([]progress, len(f.state.cursors))
 	}
 	for i, c := range f.state.cursors {
 		if ok {

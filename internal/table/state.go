@@ -3,6 +3,7 @@ package table
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
@@ -19,16 +20,21 @@ var errRetry = errors.New("retry")
 // A state is the working copy of a table, with the cursors that maintain it. It does no I/O, and is
 // not safe for concurrent use.
 type state[V any] struct {
-	decode  func(*consume.Record) V
-	topic   partition.UUID // zero while the topic does not exist
-	config  partition.TopicConfig
-	cursors []*cursor // indexed by partition
+	decode    func(*consume.Record) V
+	cluster   partition.UUID
+	topic     partition.UUID // zero while the topic does not exist
+	config    partition.TopicConfig
+	placement placement
+	cursors   []*cursor // indexed by partition
 
 	versions map[string]*version[V] // for each key, a list with the latest record in each partition
 	dirty    map[string]struct{}    // the keys that have changed since the last flush; nil before the first
 	prune    bool                   // some versions may be obsolete
 	lastMark int
 	sequence int64 // the number of records applied
+
+	// misplaced is the first tombstone outside its key's partition that has deleted a value in that one.
+	misplaced *origin
 }
 
 func newState[V any](decode func(*consume.Record) V) *state[V] {
@@ -36,9 +42,14 @@ func newState[V any](decode func(*consume.Record) V) *state[V] {
 }
 
 // setTopic applies the topic's current metadata, which is zero if the topic does not exist.
-func (s *state[V]) setTopic(t partition.Topic) {
-	if t.ID != s.topic {
-		s.topic, s.cursors, s.prune = t.ID, nil, true
+// counts is its entry in [partition.Image.PartitionCounts].
+func (s *state[V]) setTopic(cluster partition.UUID, t partition.Topic, counts []int32) {
+	if t.ID != s.topic || cluster != s.cluster {
+		s.cluster, s.topic, s.cursors, s.prune = cluster, t.ID, nil, true
+	}
+	if counts != nil || len(t.Partitions) != len(s.cursors) { // a broker of an earlier release sends no counts
+		s.prune = s.prune || !slices.Equal(counts, s.placement.counts)
+		s.placement = placement{t.Config.KeyHash, len(t.Partitions), counts}
 	}
 	s.config = t.Config
 	if s.config.MaxBatchBytes == 0 {
@@ -59,8 +70,10 @@ func (s *state[V]) setTopic(t partition.Topic) {
 	}
 }
 
-// isCurrent reports whether c belongs to the current topic.
-func (s *state[V]) isCurrent(c *cursor) bool { return c.id.Topic == s.topic }
+// isCurrent reports whether c belongs to the current topic and cluster.
+func (s *state[V]) isCurrent(c *cursor) bool {
+	return int(c.id.Partition) < len(s.cursors) && s.cursors[c.id.Partition] == c
+}
 
 // reload makes the partition's versions obsolete, and reads it again from start.
 func (s *state[V]) reload(c *cursor, start log.Offset) {

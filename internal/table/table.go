@@ -15,15 +15,17 @@ import (
 // use.
 type Table[V any] struct {
 	*view[V]
-	router  *cluster.Router
-	name    string
-	clock   tombstoneClock
-	stop    context.CancelFunc
-	stopped chan struct{}
+	router       *cluster.Router
+	name         string
+	firstCluster partition.UUID // the cluster in which the table was opened
+	clock        tombstoneClock
+	stop         context.CancelFunc
+	stopped      chan struct{}
 }
 
-// Open returns a table once it has caught up with its topic. It calls decode for each record that is
-// not a tombstone, on one goroutine. The table runs until it or the router is closed.
+// Open returns a table once it has caught up with its topic. It calls decode, on one goroutine, for
+// each record that becomes an entry. The record has no key, and decode may retain its value. The
+// table runs until it or the router is closed.
 func Open[V any](ctx context.Context, router *cluster.Router, name string, decode func(*consume.Record) V) (*Table[V], error) {
 	topic, err := router.Find(ctx, name)
 	if err != nil {
@@ -33,12 +35,18 @@ func Open[V any](ctx context.Context, router *cluster.Router, name string, decod
 		return nil, fmt.Errorf("%w: the topic is not compacted, so retention would delete the table's entries; set TopicConfig.Compact", partition.InvalidTopic)
 	}
 	runCtx, stop := context.WithCancel(router.Context())
-	t := &Table[V]{view: newView[V](), router: router, name: name, stop: stop, stopped: make(chan struct{})}
+	t := &Table[V]{view: newView[V](), router: router, name: name, firstCluster: router.View.Cluster(), stop: stop, stopped: make(chan struct{})}
+	decodeUnlessClosed := func(rec *consume.Record) (value V) { // Close must not wait for a whole table to be decoded
+		if runCtx.Err() == nil {
+			value = decode(rec)
+		}
+		return value
+	}
 	unregister := t.registerTestHooks()
 	go func() {
 		defer close(t.stopped)
 		defer unregister()
-		f := fetcher[V]{router: router, name: name, clock: &t.clock, state: newState(decode), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
+		f := fetcher[V]{router: router, name: name, clock: &t.clock, state: newState(decodeUnlessClosed), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
 		f.run(runCtx)
 		t.publish(nil, status{err: cluster.ErrClosed})
 	}()
@@ -67,6 +75,7 @@ func (t *Table[V]) Sync(ctx context.Context) error {
 // syncTo waits until the table has read each partition up to the offset that end selects.
 func (t *Table[V]) syncTo(ctx context.Context, end func(partition.InfoResponse) log.Offset) error {
 	for {
+		clusterID := t.router.View.Cluster()
 		topic, goals, err := t.currentBounds(ctx, end)
 		if errors.Is(err, partition.TopicDeleted) {
 			continue
@@ -74,7 +83,7 @@ func (t *Table[V]) syncTo(ctx context.Context, end func(partition.InfoResponse) 
 			return err
 		}
 		reached := false
-		err = t.await(ctx, topic, func(s status) (stop bool) {
+		err = t.await(ctx, clusterID, topic, func(s status) (stop bool) {
 			if s.topic != topic || len(s.partitions) < len(goals) {
 				return false
 			}
@@ -99,7 +108,7 @@ func (p progress) covers(goal progress) bool {
 // currentBounds returns the topic's ID, and the progress of a table that is up to date.
 func (t *Table[V]) currentBounds(ctx context.Context, end func(partition.InfoResponse) log.Offset) (partition.UUID, []progress, error) {
 	var topic partition.Topic
-	err := t.router.Sync(ctx)
+	err := t.syncMetadata(ctx)
 	if err == nil {
 		topic, err = t.router.Find(ctx, t.name)
 	}
@@ -110,6 +119,17 @@ func (t *Table[V]) currentBounds(ctx context.Context, end func(partition.InfoRes
 		goals[i] = progress{info.Start, end(info), info.Epoch}
 	}
 	return topic.ID, goals, err
+}
+
+// syncMetadata waits until the client's metadata is current, and the topic does not await a restore.
+func (t *Table[V]) syncMetadata(ctx context.Context) error {
+	if err := t.router.Sync(ctx); err != nil {
+		return err
+	}
+	if err := t.router.WaitUntil(ctx, func() bool { return !t.router.AwaitsRestore(t.name) }); err != nil {
+		return fmt.Errorf("the cluster was replaced, and the topic has not been restored: %w", err)
+	}
+	return nil
 }
 
 // leaderInfo returns the offsets of a partition. If its topic was replaced, the error is TopicDeleted.
@@ -134,21 +154,24 @@ func (t *Table[V]) Wait(ctx context.Context, id partition.ID, offset log.Offset,
 		}
 		id.Topic = topic.ID
 	}
-	for goal := (progress{position: offset + 1, epoch: epoch}); ; {
+	goal := progress{position: offset + 1, epoch: epoch}
+	for verified := false; ; verified = true {
 		reached := false
-		err := t.await(ctx, id.Topic, func(s status) (stop bool) {
+		err := t.await(ctx, t.router.View.Cluster(), id.Topic, func(s status) (stop bool) {
 			if s.topic != id.Topic || int(id.Partition) >= len(s.partitions) {
 				return false
 			}
 			p := s.partitions[id.Partition]
 			reached = p.covers(goal)
-			return reached || p.epoch > goal.epoch
+			mayPredateRestore := !verified && s.cluster != t.firstCluster && (p.epoch < goal.epoch || p.position > offset+cluster.MinGap)
+			reached = reached && !mayPredateRestore
+			return reached || mayPredateRestore || p.epoch > goal.epoch
 		})
 		if reached || err != nil {
 			return err
 		}
-		// The topic or its leader has changed, so the record may be gone.
-		if err := t.router.Sync(ctx); err != nil {
+		// The cluster, the topic or its leader has changed, so the record may be gone.
+		if err := t.syncMetadata(ctx); err != nil {
 			return err
 		}
 		info, err := t.leaderInfo(ctx, id)
@@ -158,20 +181,31 @@ func (t *Table[V]) Wait(ctx context.Context, id partition.ID, offset log.Offset,
 		if info.End <= offset {
 			return fmt.Errorf("%w: partition %d ends at offset %d, so the record at %d was lost", partition.OutOfRange, id.Partition, info.End, offset)
 		}
+		if t.isInRestoreGap(ctx, id, offset, info.Stable()) {
+			return fmt.Errorf("%w: the record at offset %d of partition %d was lost in a restore", partition.OutOfRange, offset, id.Partition)
+		}
 		goal.epoch = info.Epoch
 	}
 }
 
-// await waits until stop returns true for the table's status, or until the client's metadata lacks
-// the topic.
-func (t *Table[V]) await(ctx context.Context, topic partition.UUID, stop func(status) bool) error {
+// isInRestoreGap reports whether the table has followed a restore that has left offset unused.
+func (t *Table[V]) isInRestoreGap(ctx context.Context, id partition.ID, offset, stable log.Offset) bool {
+	topic, _ := t.router.View.TopicByID(id.Topic)
+	return t.router.View.Cluster() != t.firstCluster &&
+		t.router.OffsetsInGaps(ctx, topic, id.Partition, offset, min(offset+cluster.MinGap, stable)) == cluster.MinGap
+}
+
+// await waits until stop returns true for the table's status in the given cluster, or until the
+// client's metadata lacks the topic or is that of another cluster.
+func (t *Table[V]) await(ctx context.Context, clusterID, topic partition.UUID, stop func(status) bool) error {
 	for {
 		_, metadataChanged := t.router.View.Changed()
 		s := t.currentStatus()
 		if s.err != nil {
 			return s.err
 		}
-		if _, exists := t.router.View.TopicByID(topic); stop(s) || !exists {
+		_, exists := t.router.View.TopicByID(topic)
+		if t.router.View.Cluster() != clusterID || s.cluster == clusterID && stop(s) || !exists {
 			return nil
 		}
 		select {

@@ -290,3 +290,31 @@ func TestTableFollowsNewLeaderAndWaitIdleWaitsForIt(t *testing.T) {
 		require.Equal(t, 2, price)
 	})
 }
+
+func TestDecodeRunsOnlyForEntriesAndItsPanicIsADecodeError(t *testing.T) {
+	withFixture(t, samsa.TopicConfig{Name: prices.Name, Compact: true}, func(f *fixture) {
+		f.put("tea", 1)
+		f.put("tea", 22)
+		f.put("salt", 3)
+		f.send("salt", nil)
+		bad := f.put("milk", 4)
+		var decoded []string
+		secondDigit := samsa.TypedTopic[byte]{Name: prices.Name, Decode: func(b []byte) (byte, error) {
+			decoded = append(decoded, string(b))
+			return b[1], nil
+		}}
+		table, err := secondDigit.OpenTable(f.ctx, f.reader)
+		require.NoError(t, err)
+		require.ElementsMatch(t, []string{"22", "4"}, decoded)
+		_, _, err = table.Get("milk")
+		var decodeErr *samsa.DecodeError
+		require.ErrorAs(t, err, &decodeErr)
+		require.Equal(t, bad.Offset, decodeErr.Offset)
+		require.ErrorContains(t, err, "panic in TypedTopic.Decode")
+
+		require.NoError(t, table.Wait(f.ctx, f.put("milk", 45)))
+		digit, _, err := table.Get("milk")
+		require.NoError(t, err)
+		require.EqualValues(t, '5', digit)
+	})
+}

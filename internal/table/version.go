@@ -1,23 +1,27 @@
 package table
 
 import (
+	"bytes"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-// An origin identifies a record, also across truncations and recreated topics.
+// An origin identifies a record, also across truncations, restores and recreated topics.
 type origin struct {
 	topic     partition.UUID
 	partition partition.PartitionID
-	epoch     log.Epoch
 	offset    log.Offset
+	checksum  uint64 // of the value
 }
 
 // A version is the latest record of a key in one partition. A key has several after partitions were
-// added. Only the state uses mark and next, and the other fields never change.
+// added. Only the state uses undecoded, mark and next. The other fields never change once the version
+// is published.
 type version[V any] struct {
 	origin
 	value     V
@@ -25,8 +29,9 @@ type version[V any] struct {
 	timestamp int64
 	sequence  int64 // the order in which the table has read its records
 
-	mark int
-	next *version[V] // the key's version in another partition
+	undecoded *consume.Record // decoded when the version is published, which a superseded one never is
+	mark      int
+	next      *version[V] // the key's version in another partition
 }
 
 // in returns the element of the list that belongs to partition p, or nil.
@@ -63,13 +68,23 @@ func (s *state[V]) apply(c *cursor, rec *consume.Record) {
 	s.sequence++
 	key := string(rec.Key)
 	v := &version[V]{
-		origin: origin{s.topic, rec.Partition, rec.Epoch, rec.Offset}, tombstone: rec.Value == nil, timestamp: rec.Timestamp, sequence: s.sequence,
+		origin: origin{s.topic, rec.Partition, rec.Offset, xxhash.Sum64(rec.Value)}, tombstone: rec.Value == nil, timestamp: rec.Timestamp, sequence: s.sequence,
 		mark: c.mark, next: s.versions[key].without(func(old *version[V]) bool { return old.partition == rec.Partition }),
 	}
 	if !v.tombstone {
-		v.value = s.decode(rec)
+		v.undecoded = detach(rec)
 	}
 	s.store(key, v)
+}
+
+// detach returns a copy of rec, without its key, that does not keep the whole batch in memory.
+func detach(rec *consume.Record) *consume.Record {
+	own := *rec
+	own.Key, own.Value, own.Headers = nil, bytes.Clone(rec.Value), slices.Clone(rec.Headers)
+	for i := range own.Headers {
+		own.Headers[i].Value = bytes.Clone(own.Headers[i].Value)
+	}
+	return &own
 }
 
 func (s *state[V]) store(key string, versions *version[V]) {
@@ -104,7 +119,7 @@ func (s *state[V]) flush() (changes []change[V], ok bool) {
 func (s *state[V]) pruneVersions() {
 	s.prune = false
 	obsolete := func(v *version[V]) bool {
-		return v.topic != s.topic || v.mark < s.cursors[v.partition].minMark || v.offset < s.cursors[v.partition].start
+		return v.topic != s.topic || int(v.partition) >= len(s.cursors) || v.mark < s.cursors[v.partition].minMark || v.offset < s.cursors[v.partition].start
 	}
 	for key, v := range s.versions {
 		if v.next != nil || obsolete(v) { // which of several versions counts depends on the number of partitions
@@ -130,24 +145,40 @@ func (s *state[V]) resolve(key string, versions *version[V]) change[V] {
 		return change[V]{key: key}
 	case latest.tombstone:
 		return change[V]{key, nil, latest.sequence}
+	case latest.undecoded != nil:
+		latest.value, latest.undecoded = s.decode(latest.undecoded), nil
 	}
 	return change[V]{key, latest, latest.sequence}
 }
 
 // latestOfSeveral chooses among the versions of a key in several partitions. Offsets do not order
-// them, so the latest timestamp wins, and then the partition to which the key hashes now. If that
-// partition has a value, a tombstone elsewhere only cleans up after the move, and does not count.
-func (s *state[V]) latestOfSeveral(key string) (latest *version[V]) {
-	home, _ := s.config.KeyHash.Partition([]byte(key), len(s.cursors))
-	atHome := s.versions[key].in(home)
+// them, so the latest timestamp wins, and then the partition to which the key hashes now. A tombstone
+// that only cleans up after a move does not count.
+func (s *state[V]) latestOfSeveral(key string) *version[V] {
+	keyBytes := []byte(key)
+	home := s.placement.home(keyBytes)
+	var value *version[V]
 	for v := s.versions[key]; v != nil; v = v.next {
-		switch {
-		case v.tombstone && atHome != nil && !atHome.tombstone:
-		case latest == nil || v.timestamp > latest.timestamp:
-			latest = v
-		case v.timestamp == latest.timestamp && latest != atHome && (v == atHome || v.partition > latest.partition):
+		if !v.tombstone && v.isLaterThan(value, home) {
+			value = v
+		}
+	}
+	latest := value
+	for v := s.versions[key]; v != nil; v = v.next {
+		if v.tombstone && v.isLaterThan(latest, home) && (value == nil || !s.placement.isCleanup(keyBytes, v.partition, value.partition)) {
 			latest = v
 		}
 	}
+	if s.misplaced == nil && value != nil && latest != value && value.partition == home {
+		s.misplaced = new(latest.origin)
+	}
 	return latest
+}
+
+// isLaterThan orders two versions of a key that hashes to home. other may be nil.
+func (v *version[V]) isLaterThan(other *version[V], home partition.PartitionID) bool {
+	if other == nil || v.timestamp != other.timestamp {
+		return other == nil || v.timestamp > other.timestamp
+	}
+	return other.partition != home && (v.partition == home || v.partition > other.partition)
 }

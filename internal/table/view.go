@@ -31,6 +31,7 @@ type view[V any] struct {
 
 // A status describes what a view reflects. It is replaced as a whole.
 type status struct {
+	cluster    partition.UUID
 	topic      partition.UUID
 	partitions []progress
 	err        error         // why the table cannot follow its topic
@@ -52,7 +53,7 @@ func (v *view[V]) publish(changes []change[V], next status) {
 	v.mu.RLock()
 	old, watched := v.status, len(v.watchers) > 0
 	v.mu.RUnlock()
-	if len(changes) == 0 && next.topic == old.topic && next.err == old.err && slices.Equal(next.partitions, old.partitions) {
+	if len(changes) == 0 && next.cluster == old.cluster && next.topic == old.topic && next.err == old.err && slices.Equal(next.partitions, old.partitions) {
 		return
 	}
 	if watched {

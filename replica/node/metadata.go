@@ -185,7 +185,7 @@ func (n *Node) metadataImage(req partition.MetadataRequest) partition.Image {
 		return partition.Image{Cluster: st.Cluster, Offset: req.After, Controller: n.controllerToAdvertise(st.Leader), Voters: voters}
 	}
 	image := n.table.Image(st.Cluster, n.controllerToAdvertise(st.Leader), voters)
-	image.Predecessors = st.Predecessors
+	image.Predecessors, image.PartitionCounts = st.Predecessors, n.table.PartitionCounts()
 	return image
 }
 
