@@ -76,7 +76,7 @@ type acceptance struct {
 
 func newDrill(t *testing.T) *drill {
 	d := &drill{t: t, root: t.TempDir(), surviving: set{}, due: set{}}
-	d.db = openBooks(t.Context(), "file:"+d.path("books.db")+"?_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)")
+	d.db = openBooks(t.Context(), "file:"+d.path("books.db")+"?"+sqliteSettings)
 	t.Cleanup(func() { d.db.Close() })
 	return d
 }

@@ -50,7 +50,7 @@ func main() {
 		return
 	}
 	ctx := context.Background()
-	db := openBooks(ctx, "file:books?mode=memory&cache=shared")
+	db := openBooks(ctx, "file:books?mode=memory&cache=shared&"+sqliteSettings)
 	broker, err := samsa.Open(ctx, samsa.Config{}) // in memory; set Dir to store it on disk
 	check(err)
 	client := broker.Client()
@@ -101,6 +101,10 @@ func runWorker(ctx context.Context, client *samsa.Client, db *sql.DB, total int)
 	}
 	return nil
 }
+
+// sqliteSettings make concurrent writers wait for each other. Without _txlock, a transaction that reads
+// and then writes fails if another has written in between.
+const sqliteSettings = "_txlock=immediate&_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)"
 
 // openBooks opens the database, and creates its tables.
 func openBooks(ctx context.Context, name string) *sql.DB {

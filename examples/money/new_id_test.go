@@ -27,7 +27,7 @@ func TestPrintedSQLCarriesOffsetsOverToANewTopicID(t *testing.T) {
 	broker, err := samsa.Open(ctx, samsa.Config{Addr: listener.Addr().String(), Transport: link})
 	require.NoError(t, err)
 	defer broker.Close()
-	client, db := broker.Client(), openBooks(ctx, filepath.Join(root, "books.db"))
+	client, db := broker.Client(), openBooks(ctx, filepath.Join(root, "books.db")+"?"+sqliteSettings)
 	defer db.Close()
 
 	// requireNext sends a value, which must be the first that the group has not processed in the topic.

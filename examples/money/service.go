@@ -19,7 +19,7 @@ import (
 // only the transfers that were neither booked nor backed up are gone, and none is booked twice.
 func serve(dir, dbFile string, store backup.Store, interval time.Duration) {
 	ctx, stop := context.WithCancel(context.Background())
-	db := openBooks(ctx, "file:"+dbFile+"?_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)")
+	db := openBooks(ctx, "file:"+dbFile+"?"+sqliteSettings)
 	broker, err := samsa.Open(ctx, samsa.Config{Dir: dir})
 	check(err)
 	client := broker.Client()

@@ -122,7 +122,10 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 		files[path] = file
 	}
 	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	return withSource(t, fset, withSource(t, fset, compiled, "offsets/sqloffsets"), "offsets/sqloffsets/outbox")
+	for _, dir := range []string{"offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets", "offsets/sqloffsets/outbox"} {
+		compiled = withSource(t, fset, compiled, dir)
+	}
+	return compiled
 }
 
 // withSource adds the package in a directory of the repository to an importer.

@@ -47,4 +47,7 @@
 //
 // The package uses only database/sql, and works with any driver whose placeholders are $1 or ?. It
 // is tested with PostgreSQL, MariaDB and SQLite.
+//
+// Open SQLite with "_txlock=immediate" and a busy timeout. Otherwise your transactions that read and
+// then write fail if this package has written in between. The consumer logs a warning if either is missing.
 package sqloffsets

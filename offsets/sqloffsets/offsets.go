@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 )
 
 // ErrMovedBack means that a stored offset has decreased or disappeared, for example because the
@@ -21,8 +22,9 @@ var ErrMovedBack = errors.New("sqloffsets: stored offset has moved back")
 // [samsa.ExternalOffsets] and is safe for concurrent use. The group's consumers in a process may
 // share one Offsets or have one each.
 type Offsets struct {
-	db    *sql.DB
-	group string
+	db       *sql.DB
+	group    string
+	settings sqlitecheck.Checker
 
 	mu                       sync.Mutex                             // guards the fields below
 	nextOffsets              map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/callback"
 )
 
 // Schema is the statement that creates the table samsa_offsets if it does not exist. Run it with
@@ -53,6 +54,9 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 	}
 	if group != o.group {
 		return nil, fmt.Errorf("sqloffsets: these are the offsets of group %q, and the consumer's group is %q", o.group, group)
+	}
+	if logger := callback.Logger(ctx); logger != nil {
+		o.settings.Check(ctx, o.db, logger)
 	}
 	rows, err := o.readOffsets(ctx)
 	if err != nil {

@@ -45,6 +45,10 @@ func TestOutboxOnDatabase(t *testing.T) {
 			db := d.start(t)
 			t.Run("schema", func(t *testing.T) { testSchema(t, db.DB) })
 			t.Run("fields", func(t *testing.T) { testFields(newFixture(t, db.DB, samsatest.Config{})) })
+			t.Run("restore", func(t *testing.T) { testRestore(newSite(t, db.DB)) })
+			if d.name == "PostgreSQL" { // the other servers have no users
+				t.Run("privileges", func(t *testing.T) { testPrivileges(newFixture(t, db.DB, samsatest.Config{}), db) })
+			}
 			if d.name != "SQLite" { // it has one writer at a time
 				t.Run("late commit", func(t *testing.T) { testLateCommit(newFixture(t, db.DB, samsatest.Config{})) })
 			}
@@ -103,6 +107,25 @@ func testFields(f *fixture) {
 		require.True(f, want[i].Equal(rec), "record %d", i)
 	}
 	require.True(f, f.read("mail")[0].Time.After(at), "a zero time is replaced")
+}
+
+// testPrivileges runs a relay that may not create tables, first with the privileges that release 0.3.0 needed.
+func testPrivileges(f *fixture, db sqltest.Database) {
+	f.exec("CREATE USER app; GRANT SELECT, INSERT, DELETE ON samsa_outbox TO app; GRANT SELECT, INSERT, UPDATE ON samsa_outbox_relay TO app")
+	restricted, err := sql.Open(db.DriverName, db.Source+" user=app")
+	require.NoError(f, err)
+	defer restricted.Close()
+	f.outbox, err = New(restricted, f.outbox.cfg)
+	require.NoError(f, err)
+	for kept := range 2 {
+		stop := f.relay(f.outbox)
+		f.publish("orders k a")
+		stop()
+		require.Equal(f, kept, f.rowsInTable())
+		f.exec("GRANT UPDATE ON samsa_outbox TO app")
+	}
+	require.Contains(f, f.log.String(), "grant UPDATE on samsa_outbox")
+	require.Equal(f, "a a", f.values("orders"))
 }
 
 func testLateCommit(f *fixture) {
@@ -287,7 +310,7 @@ func testKills(t *testing.T, db sqltest.Database) {
 		}
 	}
 	require.NotZero(t, total)
-	t.Logf("%d kills, %d records; %d takeovers found rows that were published but not deleted", *kills, total, recovered.Load())
+	t.Logf("%d kills, %d records; %d takeovers found rows that were published but still queued", *kills, total, recovered.Load())
 }
 
 // BenchmarkOutbox uses records of 100 bytes and a broker on disk. The databases do not sync.
@@ -304,7 +327,7 @@ func BenchmarkOutbox(b *testing.B) {
 					b.StartTimer()
 					stop := f.relay(f.outbox)
 					f.await("the last row", func() bool {
-						return f.db.QueryRowContext(f.ctx, "SELECT id FROM samsa_outbox ORDER BY id DESC LIMIT 1").Scan(new(int64)) != nil
+						return f.db.QueryRowContext(f.ctx, "SELECT id FROM samsa_outbox WHERE outbox >= 'shop' AND outbox <= 'shop' ORDER BY outbox DESC, id DESC LIMIT 1").Scan(new(int64)) != nil
 					})
 					stop()
 				}

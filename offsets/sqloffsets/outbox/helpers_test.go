@@ -31,7 +31,7 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB, db *sql.DB, cfg samsatest.Config) *fixture {
-	cfg.Brokers, cfg.Topics = 1, append(cfg.Topics, samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "mail"})
+	cfg.Brokers, cfg.Topics = max(cfg.Brokers, 1), append(cfg.Topics, samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "mail"})
 	f := &fixture{TB: t, db: db, cluster: samsatest.SetupConfig(t, cfg)}
 	var cancel context.CancelFunc
 	f.ctx, cancel = context.WithTimeout(t.Context(), 2*time.Hour)

@@ -74,8 +74,17 @@ func (l *lease) read(ctx context.Context) (row leaseRow, err error) {
 	return row, nil
 }
 
+// check returns errLeaseLost if the relay does not have the lease.
+func (l *lease) check(ctx context.Context) error {
+	row, err := l.read(ctx)
+	if err == nil && row.holder != l.holder {
+		return errLeaseLost
+	}
+	return err
+}
+
 // keep renews the lease until it is lost or ctx ends. It ignores errors, because the relay notices them
-// too, and is correct without a lease.
+// too.
 func (l *lease) keep(ctx context.Context) error {
 	for sleep(ctx, l.cfg.Lease/renewalsPerLease) {
 		n, err := l.exec(ctx, `UPDATE samsa_outbox_relay SET renewals = renewals + 1 WHERE outbox = ? AND holder = ?`, l.cfg.Name, l.holder)

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -44,8 +46,16 @@ type Config struct {
 
 	// Logger receives the relay's failures, and the rows that it cannot publish.
 	//
-	// The default is [slog.Default].
+	// The default is the logger of Client, or [slog.Default] if that has none.
 	Logger *slog.Logger
+
+	// KeepPublished is how long a row stays in the database after its publication. If the cluster is
+	// restored from a backup, the relay publishes the missing rows again. So it should exceed the age
+	// that the newest backup can have when the cluster is lost. If it is negative, rows are deleted at
+	// once, and never published again.
+	//
+	// The default is 24 hours.
+	KeepPublished time.Duration
 }
 
 const (
@@ -53,6 +63,7 @@ const (
 	defaultDeliveryTimeout = 10 * time.Second
 	defaultPollInterval    = 200 * time.Millisecond
 	defaultLease           = 5 * time.Second
+	defaultKeepPublished   = 24 * time.Hour
 
 	// validationTimeout limits the wait for metadata, so that Add works while the cluster is down.
 	validationTimeout = time.Second
@@ -63,8 +74,9 @@ type Outbox struct {
 	db       *sql.DB
 	cfg      Config
 	dialect  atomic.Pointer[dialect] // nil until it has been detected
-	producer *samsa.Producer         // validates records, and sends barriers; nil without a client
+	producer *samsa.Producer         // only validates records; nil without a client
 	added    chan struct{}           // capacity 1; tells the relay that a commit is near
+	settings sqlitecheck.Checker
 }
 
 // New returns an outbox. It accesses neither the database nor the cluster. Create it once: it holds
@@ -82,7 +94,8 @@ func New(db *sql.DB, cfg Config) (*Outbox, error) {
 	}
 	cfg.Producer.DeliveryTimeout = cmp.Or(cfg.Producer.DeliveryTimeout, defaultDeliveryTimeout)
 	cfg.PollInterval, cfg.Lease = cmp.Or(cfg.PollInterval, defaultPollInterval), cmp.Or(cfg.Lease, defaultLease)
-	cfg.Logger = cmp.Or(cfg.Logger, slog.Default()).With("outbox", cfg.Name)
+	cfg.KeepPublished = cmp.Or(cfg.KeepPublished, defaultKeepPublished)
+	cfg.Logger = cmp.Or(cfg.Logger, defaultLogger(cfg.Client)).With("outbox", cfg.Name)
 	o := &Outbox{db: db, cfg: cfg, added: make(chan struct{}, 1)}
 	if cfg.Client != nil {
 		var err error
@@ -92,6 +105,16 @@ func New(db *sql.DB, cfg Config) (*Outbox, error) {
 	}
 	return o, nil
 }
+
+// defaultLogger never discards, because Relay reports its failures only in the log.
+func defaultLogger(client *samsa.Client) *slog.Logger {
+	if client == nil || cluster.Of(client).Router.Logger.Handler() == slog.DiscardHandler {
+		return slog.Default()
+	}
+	return cluster.Of(client).Router.Logger
+}
+
+func (o *Outbox) router() *cluster.Router { return cluster.Of(o.cfg.Client).Router }
 
 // Add inserts records into the outbox as part of tx, which must belong to the outbox's database. They
 // are published after tx has committed. A record with a zero Time gets the time of its publication.
@@ -132,6 +155,12 @@ func matchesAny(err error, targets []error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
+// isRecordError also counts a panic of the partitioner, whose input is the record's key.
+func isRecordError(err error) bool {
+	_, panicked := errors.AsType[*callback.PanicError](err)
+	return panicked || matchesAny(err, recordErrors)
+}
+
 // validate returns an error if the cluster is known to refuse a record.
 func (o *Outbox) validate(ctx context.Context, rec *samsa.Record) error {
 	if err := cmp.Or(partition.CheckName(rec.Topic), cluster.CheckNotInternal(rec.Topic), checkEncodable(rec)); err != nil {
@@ -143,17 +172,17 @@ func (o *Outbox) validate(ctx context.Context, rec *samsa.Record) error {
 	if o.producer == nil {
 		return nil
 	}
-	_, err := cluster.Of(o.cfg.Client).Router.Find(ctx, rec.Topic) // a producer would wait for the topic
+	_, err := o.router().Find(ctx, rec.Topic) // a producer would wait for the topic
 	if err == nil {
 		err = cluster.ValidateRecord(ctx, o.producer, rec)
 	}
-	if matchesAny(err, recordErrors) || matchesAny(err, topicErrors) {
+	if isRecordError(err) || matchesAny(err, topicErrors) {
 		return err
 	}
 	return nil
 }
 
-// Backlog returns the number of rows in the outbox, and the time since the oldest was added. Raise an
+// Backlog returns the number of unpublished rows, and the time since the oldest was added. Raise an
 // alert if that time grows: no relay is working, or a row cannot be published.
 func (o *Outbox) Backlog(ctx context.Context) (rows int64, age time.Duration, err error) {
 	var oldest sql.NullInt64

@@ -2,7 +2,11 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
+	"log/slog"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -82,6 +86,30 @@ func TestRelayEndsWithItsClient(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = f.client.Close() })
 		require.ErrorIs(f, f.outbox.Relay(context.Background()), samsa.ErrClosed)
 	})
+}
+
+func TestRelayWarnsAboutSQLiteSettingsWithItsClientsLogger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{TB: t, ctx: t.Context()}
+		broker, err := samsa.Open(f.ctx, samsa.Config{Logger: slog.New(slog.NewTextHandler(&f.log, nil))})
+		require.NoError(t, err)
+		defer broker.Close()
+		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "db"))
+		require.NoError(t, err)
+		defer db.Close()
+		o, err := New(db, Config{Name: "shop", Client: broker.Client()})
+		require.NoError(t, err)
+		defer f.relay(o)()
+		synctest.Wait()
+		require.Regexp(t, "level=WARN.*outbox=shop.*_txlock=immediate", f.log.String())
+	})
+}
+
+func TestClientWithoutLoggerLeavesTheDefaultLogger(t *testing.T) {
+	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	require.NoError(t, err)
+	defer broker.Close()
+	require.Same(t, slog.Default(), defaultLogger(broker.Client()))
 }
 
 func TestReceiptRoundTripsAndRejectsDamage(t *testing.T) {

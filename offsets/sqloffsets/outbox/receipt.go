@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -15,8 +16,6 @@ import (
 const receiptVersion = 1
 
 var errBadReceipt = errors.New("the latest receipt is malformed, or from a later release")
-
-func (o *Outbox) receiptTopic() string { return o.cfg.Name + ".outbox-receipts" }
 
 func encodeReceipt(rows []rowID) []byte {
 	b, previous := []byte{receiptVersion}, int64(0)
@@ -42,48 +41,69 @@ func decodeReceipt(b []byte) (rows []rowID, err error) {
 	return rows, nil
 }
 
-// ensureReceiptTopic creates the receipt topic, and refuses one that could lose a receipt.
-func (o *Outbox) ensureReceiptTopic(ctx context.Context) error {
-	if err := o.cfg.Client.EnsureTopic(ctx, samsa.TopicConfig{Name: o.receiptTopic(), Compact: true}); err != nil {
-		return err
-	}
-	info, err := o.cfg.Client.Topic(o.receiptTopic()).Info(ctx)
-	if err != nil {
-		return err
-	}
-	known := info.Config.MaxBatchBytes != 0 // Kafka may hide the settings
-	if len(info.Partitions) != 1 || known && (!info.Config.Compact || info.Config.CompactAndDelete) {
-		return fmt.Errorf("topic %q must have one partition, and Compact without CompactAndDelete", o.receiptTopic())
-	}
-	return nil
+// A receiptPartitioner keeps the keys of receipts and positions from the application's partitioner.
+type receiptPartitioner struct {
+	custom   samsa.Partitioner
+	instance string
 }
 
-// latestReceipt returns the rows of the last committed transaction, if there has been one. The caller
-// must have fenced the previous relay. It waits for the transactions that others have open in the topic.
-func (o *Outbox) latestReceipt(ctx context.Context, instance string) ([]rowID, error) {
-	// A deposed leader could report an end before the receipt, but cannot acknowledge a write.
-	barrier, err := o.producer.Send(ctx, samsa.Record{Topic: o.receiptTopic(), Key: []byte("barrier"), Value: []byte{}})
+func (p receiptPartitioner) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
+	if partitions == 1 && bytes.HasPrefix(key, []byte(p.instance)) {
+		return 0, true
+	}
+	return p.custom.Partition(key, partitions)
+}
+
+// writeBarrier returns an offset after all committed records of the receipt topic. A deposed leader could
+// report an earlier end, but cannot acknowledge a write.
+func (o *Outbox) writeBarrier(ctx context.Context) (samsa.Offset, error) {
+	// The cluster may have been restored since the last barrier, so no producer ID or cached topic is reused.
+	producer, err := o.cfg.Client.NewProducer(samsa.ProducerConfig{AllowDuplicates: true, DeliveryTimeout: o.cfg.Producer.DeliveryTimeout})
 	if err != nil {
+		return 0, err
+	}
+	barrier, err := producer.Send(ctx, samsa.Record{Topic: o.receiptTopic(), Key: []byte("barrier"), Value: []byte{}})
+	if err != nil {
+		go func() { _ = producer.Close() }() // if ctx has ended, this waits for the delivery timeout
+		return 0, err
+	}
+	return barrier.Offset, producer.Close()
+}
+
+// latestReceipt returns the rows of the last receipt before end, if there is one.
+func (o *Outbox) latestReceipt(ctx context.Context, instance string, end samsa.Offset) ([]rowID, error) {
+	rec, err := o.latestRecord(ctx, instance, end)
+	if rec == nil {
 		return nil, err
 	}
+	return decodeReceipt(rec.Value)
+}
+
+func (o *Outbox) latestPosition(ctx context.Context, instance string, end samsa.Offset) (p position, found bool, err error) {
+	rec, err := o.latestRecord(ctx, positionKey(instance), end)
+	if rec != nil {
+		p, err = decodePosition(rec.Value)
+	}
+	return p, rec != nil, err
+}
+
+// latestRecord returns the receipt topic's last record with a key before end, or nil. The caller must
+// have fenced the previous relay. It waits for the transactions that others have open in the topic.
+func (o *Outbox) latestRecord(ctx context.Context, key string, end samsa.Offset) (latest *samsa.Record, err error) {
 	part := o.cfg.Client.Topic(o.receiptTopic()).Partition(0)
 	start, _, err := part.Bounds(ctx)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read topic %q: %w", o.receiptTopic(), err)
 	}
-	for to, span := barrier.Offset, samsa.Offset(16); to > start; to, span = to-span, 4*span {
-		var latest *samsa.Record
+	for to, span := end, samsa.Offset(16); to > start && latest == nil; to, span = to-span, 4*span {
 		for rec, err := range part.Range(ctx, max(to-span, start), to) {
 			if err != nil {
-				return nil, err
+				return nil, fmt.Errorf("read topic %q: %w", o.receiptTopic(), err)
 			}
-			if string(rec.Key) == instance {
+			if string(rec.Key) == key {
 				latest = &rec
 			}
 		}
-		if latest != nil {
-			return decodeReceipt(latest.Value)
-		}
 	}
-	return nil, nil
+	return latest, nil
 }

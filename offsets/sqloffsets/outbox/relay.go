@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition/produce"
 )
 
@@ -19,9 +18,6 @@ const (
 	maxBatchBytes = 4 << 20
 
 	minPollInterval = time.Millisecond
-
-	// takeoverTimeout limits the wait for the cluster before a relay gives up its lease.
-	takeoverTimeout = 30 * time.Second
 )
 
 // Relay publishes the outbox's records until ctx is done, and then returns nil. Run it in any number of
@@ -33,15 +29,16 @@ const (
 // row's ID, goes on with the other rows, and tries again about every 30 s. Remove the cause, or delete
 // the row.
 //
-// Relay creates the topic "<Name>.outbox-receipts". If the client may not, create it in advance, compacted
-// and with one partition. The transactional ID begins with "<Name>.outbox-".
+// Relay creates the topic "<Name>.outbox-receipts" for the first rows that it publishes, with the highest
+// MinISR of their topics. If the client may not, create it in advance, compacted and with one partition.
+// The transactional ID begins with "<Name>.outbox-".
 func (o *Outbox) Relay(ctx context.Context) error {
 	if o.cfg.Client == nil {
 		return errors.New("outbox: Relay needs Config.Client")
 	}
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(cluster.Of(o.cfg.Client).Router.Context(), cancel)()
+	defer context.AfterFunc(o.router().Context(), cancel)()
 	r := &relay{Outbox: o, lease: newLease(o), limit: maxBatchRows}
 	for {
 		err := r.runTerm(running)
@@ -68,15 +65,32 @@ type relay struct {
 	held    holds
 	limit   int           // rows in the next transaction; shrinks after a failure
 	backoff time.Duration // zero after a success
+	minISR  minISRCheck
+	term
+}
 
-	// Set for each term.
+// A term is the state of a relay from its acquisition of the lease to its next failure.
+type term struct {
 	instance   string
 	transactor *samsa.Transactor
+	keeping    bool // published rows are kept
+
+	metadataChanged <-chan struct{} // closed when an unattached relay should try again
+	destination     destination     // zero until the relay is attached
+
+	position   position  // of the cluster
+	confirmed  time.Time // when the cluster last had that position
+	behind     bool      // the cluster lacks kept rows
+	nextExpiry time.Time
 }
 
 // runTerm waits for the lease, and publishes until something fails. It leaves every doubt, such as the
 // outcome of a commit, to the next term's takeover.
 func (r *relay) runTerm(ctx context.Context) (err error) {
+	r.term = term{}
+	checking, stopChecking := context.WithTimeout(ctx, statementTimeout)
+	r.settings.Check(checking, r.db, r.cfg.Logger)
+	stopChecking()
 	if r.instance, err = r.lease.acquire(ctx); err != nil {
 		return fmt.Errorf("table samsa_outbox_relay, which CreateTables creates: %w", err)
 	}
@@ -99,50 +113,25 @@ func (r *relay) runTerm(ctx context.Context) (err error) {
 }
 
 func (r *relay) newTransactor() (*samsa.Transactor, error) {
+	producer := r.cfg.Producer
+	if p := producer.Partitioner; p != nil && p != samsa.ByKey && p != samsa.Manual {
+		producer.Partitioner = receiptPartitioner{p, r.instance}
+	}
 	return r.cfg.Client.NewTransactor(samsa.TransactorConfig{
-		ID: r.cfg.Name + ".outbox-" + r.instance, Client: fmt.Sprintf("outbox relay on %.200s", r.lease.holder), Producer: r.cfg.Producer,
+		ID: r.cfg.Name + ".outbox-" + r.instance, Client: fmt.Sprintf("outbox relay on %.200s", r.lease.holder), Producer: producer,
 	})
-}
-
-// takeOver fences the previous relay, and deletes the rows that it has published but not deleted. Only
-// its last transaction can have such rows, because a relay deletes them before it begins another.
-func (r *relay) takeOver(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
-	defer cancel()
-	if err := r.ensureReceiptTopic(ctx); err != nil {
-		return err
-	}
-	if err := r.transactor.Init(ctx); err != nil {
-		return err
-	}
-	published, err := r.latestReceipt(ctx, r.instance)
-	if err != nil {
-		return fmt.Errorf("read topic %q: %w", r.receiptTopic(), err)
-	}
-	n, err := r.deleteRows(ctx, published)
-	if err != nil {
-		return fmt.Errorf("delete published rows: %w", err)
-	}
-	r.cfg.Logger.Info("outbox relay is active", "recovered_rows", n)
-	return nil
 }
 
 // poll publishes rows until that fails. The pause between queries doubles while they find nothing. So a
 // transaction that has called Add waits for at most about as long as it took to commit.
 func (r *relay) poll(ctx context.Context) error {
 	for pause := minPollInterval; ; {
-		if r.held.expired() {
-			r.held, r.limit = holds{}, 1 // the oldest row is likely to fail again
-		}
 		began := time.Now()
-		rows, err := r.selectRows(ctx, r.limit, &r.held)
+		idle, err := r.step(ctx)
 		if err != nil {
-			return fmt.Errorf("read table samsa_outbox: %w", err)
+			return err
 		}
-		if len(rows) > 0 {
-			if err := r.publish(ctx, rows); err != nil {
-				return err
-			}
+		if !idle {
 			pause = minPollInterval
 			continue
 		}
@@ -161,32 +150,95 @@ func (r *relay) poll(ctx context.Context) error {
 	}
 }
 
-// publish publishes rows with their receipt, and deletes them. If the cluster refuses one, publish
+// step publishes at most one batch. The rows that the cluster has lost come before all others.
+func (r *relay) step(ctx context.Context) (idle bool, err error) {
+	if r.held.expired() {
+		r.held, r.limit = holds{}, 1 // the oldest row is likely to fail again
+	}
+	switch {
+	case !r.attached():
+		return r.stepUnattached(ctx)
+	case r.destination != r.currentDestination():
+		return false, errClusterChanged
+	case r.behind:
+		return false, r.republish(ctx)
+	}
+	if err := r.expire(ctx); err != nil {
+		return false, err
+	}
+	rows, err := r.selectRows(ctx, r.limit, &r.held)
+	if err != nil || len(rows) == 0 {
+		return true, err
+	}
+	return false, r.publish(ctx, rows)
+}
+
+// stepUnattached tries to attach if there are rows, or if the cluster's topics may have changed.
+func (r *relay) stepUnattached(ctx context.Context) (idle bool, err error) {
+	rows, err := r.selectRows(ctx, r.limit, &r.held)
+	if err != nil {
+		return false, err
+	}
+	select {
+	case <-r.metadataChanged:
+	default:
+		if len(rows) == 0 {
+			return true, nil
+		}
+	}
+	if _, err := r.attach(ctx, rows); err != nil || r.attached() {
+		return false, err
+	}
+	r.prepare(ctx, rows) // holds and reports them, because their topics are missing
+	return true, nil
+}
+
+// publish publishes rows with their receipt, and retires them. If the cluster refuses one, publish
 // holds it, or narrows the next batch to find it.
 func (r *relay) publish(ctx context.Context, rows []row) error {
-	r.limit = min(2*r.limit, maxBatchRows)
-	if n := len(rows); n < r.limit/2 && sizeOf(rows) >= maxBatchBytes { // the database has sent more rows in vain
-		r.limit = 2 * n
-	}
+	r.adaptLimit(rows)
 	rows, recs := r.prepare(ctx, rows)
 	if len(rows) == 0 {
 		return nil
 	}
-	ids := make([]rowID, len(rows))
-	for i := range rows {
-		ids[i] = rows[i].rowID
-	}
+	r.checkMinISR(rows)
+	ids := idsOf(rows)
 	recs = append(recs, samsa.Record{Topic: r.receiptTopic(), Key: []byte(r.instance), Value: encodeReceipt(ids)})
-	began := time.Now()
-	if err := r.transactor.Do(ctx, func(tx *samsa.Tx) error { return tx.Send(recs...) }); err != nil {
-		r.held.extend(time.Since(began))
+	next := position{r.position.nextBatch(time.Now()), ids[len(ids)-1].id}
+	if err := r.commit(ctx, recs, next); err != nil {
 		return r.handleFailure(rows, err)
 	}
-	if _, err := r.deleteRows(ctx, ids); err != nil {
-		return fmt.Errorf("delete published rows: %w", err)
+	if _, err := r.retireRows(ctx, ids, next.batch); err != nil {
+		return err
 	}
 	r.backoff = 0
 	return nil
+}
+
+// commit writes records and the cluster's new position in one transaction.
+func (r *relay) commit(ctx context.Context, recs []samsa.Record, next position) error {
+	if err := r.confirmPosition(ctx); err != nil {
+		return err
+	}
+	if r.keeping {
+		recs = append(recs, next.record(r.receiptTopic(), r.instance))
+	}
+	began := time.Now()
+	if err := r.transactor.Do(ctx, func(tx *samsa.Tx) error { return tx.Send(recs...) }); err != nil {
+		r.held.extend(time.Since(began))
+		r.confirmed = time.Time{} // the transactor may renew its identity
+		return err
+	}
+	r.position, r.confirmed = next, began
+	return nil
+}
+
+// adaptLimit sets the size of the batch after rows, assuming that they will be published.
+func (r *relay) adaptLimit(rows []row) {
+	r.limit = min(2*r.limit, maxBatchRows)
+	if n := len(rows); n < r.limit/2 && sizeOf(rows) >= maxBatchBytes { // the database has sent more rows in vain
+		r.limit = 2 * n
+	}
 }
 
 func sizeOf(rows []row) (bytes int) {
@@ -228,15 +280,15 @@ func (r *relay) handleFailure(rows []row, err error) error {
 	switch {
 	case first < 0: // the receipt has failed
 		return err
-	case matchesAny(err, topicErrors), matchesAny(err, recordErrors) && len(rows) == 1:
+	case matchesAny(err, topicErrors), isRecordError(err) && len(rows) == 1:
 		r.hold(&rows[first], err)
-	case !matchesAny(err, recordErrors):
+	case !isRecordError(err):
 		return err
 	}
 	return nil
 }
 
 func (r *relay) hold(row *row, cause error) {
-	scope := r.held.add(row, !matchesAny(cause, recordErrors))
+	scope := r.held.add(row, !isRecordError(cause))
 	r.cfg.Logger.Error("outbox row cannot be published", "id", row.id, "topic", row.topic, "holds_back", scope, "err", cause)
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 )
 
-// publishWithoutDeleting leaves the state of a relay that has died right after its commit.
-func (f *fixture) publishWithoutDeleting(specs ...string) {
-	f.exec("CREATE TRIGGER keep BEFORE DELETE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
+// publishWithoutRetiring leaves the state of a relay that has died right after its commit.
+func (f *fixture) publishWithoutRetiring(specs ...string) {
+	f.exec("CREATE TRIGGER keep BEFORE UPDATE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
 	f.add(specs...)
 	failures := strings.Count(f.log.String(), "kept")
 	stop := f.relay(f.outbox)
@@ -26,7 +26,7 @@ func (f *fixture) publishWithoutDeleting(specs ...string) {
 	f.exec("DROP TRIGGER keep")
 }
 
-func TestRelayDeletesRowsThatItsPredecessorPublished(t *testing.T) {
+func TestRelayRetiresRowsThatItsPredecessorPublished(t *testing.T) {
 	for name, meanwhile := range map[string]func(*fixture){
 		"at once":          func(*fixture) {},
 		"after compaction": func(f *fixture) { f.cluster.RunCleanup(f, f.outbox.receiptTopic(), 30*24*time.Hour) },
@@ -41,7 +41,7 @@ func TestRelayDeletesRowsThatItsPredecessorPublished(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, samsatest.Config{}, func(f *fixture) {
-				f.publishWithoutDeleting("orders k a", "orders k b")
+				f.publishWithoutRetiring("orders k a", "orders k b")
 				meanwhile(f)
 				f.add("orders k c")
 				f.relay(f.outbox)
@@ -62,7 +62,7 @@ func TestTakeoverWaitsForUnrelatedTransaction(t *testing.T) {
 		require.NoError(f, err)
 		require.NoError(f, other.Do(f.ctx, func(tx *samsa.Tx) error {
 			require.NoError(f, errors.Join(tx.Send(samsa.Record{Topic: f.outbox.receiptTopic(), Key: []byte("other")}), tx.Flush()))
-			f.exec("CREATE TRIGGER keep BEFORE DELETE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
+			f.exec("CREATE TRIGGER keep BEFORE UPDATE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
 			f.add("orders k b")
 			f.await("the failure", func() bool { return strings.Contains(f.log.String(), "kept") })
 			stop()
@@ -79,7 +79,7 @@ func TestTakeoverWaitsForUnrelatedTransaction(t *testing.T) {
 // A restored database gives the IDs in the latest receipt to new rows.
 func TestReceiptSparesNewRowsWithReusedIDs(t *testing.T) {
 	inVirtualTime(t, samsatest.Config{}, func(f *fixture) {
-		f.publishWithoutDeleting("orders k a")
+		f.publishWithoutRetiring("orders k a")
 		f.exec("DELETE FROM samsa_outbox")
 		f.add("orders k b")
 		var id int
@@ -112,6 +112,63 @@ func TestRelayRefusesReceiptTopicThatExpires(t *testing.T) {
 	})
 }
 
+func TestReceiptTopicTakesHighestMinISR(t *testing.T) {
+	for name, c := range map[string]struct {
+		existing       int // the MinISR of a receipt topic that was created in advance
+		batches        [][]string
+		want, warnings int
+	}{
+		"one topic":            {0, [][]string{{"loose k a"}}, 1, 0},
+		"two topics":           {0, [][]string{{"loose k a", "orders k a"}}, 2, 0},
+		"stricter topic later": {0, [][]string{{"loose k a"}, {"orders k a"}, {"mail k a"}}, 1, 1},
+		"stricter receipts":    {2, [][]string{{"loose k a"}, {"loose k b"}}, 2, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := samsatest.Config{Brokers: 3, Topics: []samsa.TopicConfig{{Name: "loose", MinISR: 1}}}
+			if c.existing > 0 {
+				cfg.Topics = append(cfg.Topics, samsa.TopicConfig{Name: "shop.outbox-receipts", Compact: true, MinISR: c.existing})
+			}
+			inVirtualTime(t, cfg, func(f *fixture) {
+				f.relay(f.outbox)
+				time.Sleep(time.Second)
+				for _, batch := range c.batches {
+					f.publish(batch...)
+				}
+				info, err := f.client.Topic(f.outbox.receiptTopic()).Info(f.ctx)
+				require.NoError(f, err)
+				require.Equal(f, c.want, info.Config.MinISR)
+				require.Equal(f, c.warnings, strings.Count(f.log.String(), "MinISR of the outbox's receipts"), &f.log)
+			})
+		})
+	}
+}
+
+// byDigit panics unless the key is one digit, which the keys of the receipt topic are not.
+type byDigit struct{}
+
+func (byDigit) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
+	if len(key) != 1 {
+		panic("not a digit")
+	}
+	return samsa.PartitionID(int(key[0]) % partitions), true
+}
+
+func TestPanicOfPartitionerHoldsBackOnlyItsKey(t *testing.T) {
+	inVirtualTime(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "wide", Partitions: 2}}}, func(f *fixture) {
+		o, err := New(f.db, Config{Name: "shop", Client: f.client, Logger: f.outbox.cfg.Logger, Producer: samsa.ProducerConfig{Partitioner: byDigit{}}})
+		require.NoError(f, err)
+		tx := f.begin(o)
+		require.ErrorContains(f, o.Add(f.ctx, tx, records("wide bad x")...), "not a digit")
+		require.NoError(f, tx.Rollback())
+
+		f.add("wide bad x", "wide 1 a")
+		f.relay(o)
+		f.awaitBacklog(o, 1)
+		require.Equal(f, "a", f.values("wide"))
+		require.Regexp(f, "holds_back=key.*not a digit", f.log.String())
+	})
+}
+
 func (f *fixture) takeovers() int { return strings.Count(f.log.String(), "relay is active") }
 
 func TestOneRelayWorksWhileOthersStandBy(t *testing.T) {
@@ -139,11 +196,12 @@ func TestZombieRelayRepeatsNothing(t *testing.T) {
 		var err error
 		zombie.instance, err = zombie.lease.acquire(f.ctx)
 		require.NoError(f, err)
-		wakeUp := func() {
+		wakeUp := func() error {
 			zombie.transactor, err = zombie.newTransactor()
-			require.NoError(f, errors.Join(err, zombie.takeOver(f.ctx)))
+			return errors.Join(err, zombie.takeOver(f.ctx))
 		}
-		wakeUp()
+		require.NoError(f, f.client.CreateTopic(f.ctx, samsa.TopicConfig{Name: f.outbox.receiptTopic(), Compact: true}))
+		require.NoError(f, wakeUp())
 		f.add("orders k a")
 		rows, err := zombie.selectRows(f.ctx, maxBatchRows, &zombie.held)
 		require.NoError(f, err)
@@ -155,7 +213,7 @@ func TestZombieRelayRepeatsNothing(t *testing.T) {
 		require.ErrorIs(f, zombie.publish(f.ctx, rows), samsa.ErrFenced)
 		require.ErrorIs(f, zombie.lease.keep(f.ctx), errLeaseLost)
 
-		wakeUp() // as if it had been paused before its takeover, which now fences the holder
+		require.ErrorIs(f, wakeUp(), errLeaseLost) // as if it had been paused before its takeover, which now fences the holder
 		f.add("orders k b")
 		f.awaitBacklog(f.outbox, 0)
 		require.Equal(f, "a b", f.values("orders"))

@@ -7,7 +7,7 @@ import (
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +35,16 @@ type row struct {
 	partition int64
 	keyHash   int64 // of the topic and the key; random without a key, which implies no order
 	data      []byte
+	addedMs   int64
+	batch     int64 // zero until the row is published
+}
+
+func idsOf(rows []row) []rowID {
+	ids := make([]rowID, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].rowID
+	}
+	return ids
 }
 
 // checkEncodable returns an error if a record would not be read back from its row as it is.
@@ -109,23 +119,60 @@ func (o *Outbox) insertRows(ctx context.Context, tx *sql.Tx, rows []row) error {
 // They must come from one query. Its snapshot then has every row that had committed when one of them
 // was added, and that row has a lower ID.
 func (o *Outbox) selectRows(ctx context.Context, limit int, held *holds) ([]row, error) {
+	condition, args := held.condition()
+	return o.queryRows(ctx, rowQuery{first: o.cfg.Name, last: o.cfg.Name, condition: condition, args: args, limit: limit})
+}
+
+// A rowQuery selects rows in the order of the index on (outbox, id).
+type rowQuery struct {
+	// first and last bound the column outbox. With an equality instead, a planner could scan the primary
+	// key, and pass all kept rows in each poll.
+	first, last string
+
+	condition      string // empty, or begins with AND
+	args           []any
+	limit          int
+	newestFirst    bool
+	withoutRecords bool
+}
+
+func (q *rowQuery) sql(d *dialect) string {
+	record, order := "record", "outbox, id"
+	if q.withoutRecords {
+		record = "NULL"
+	}
+	if q.newestFirst {
+		order = "outbox DESC, id DESC"
+	}
+	return d.rewrite(fmt.Sprintf("SELECT outbox, id, nonce, added_ms, topic, part, key_hash, %s FROM samsa_outbox WHERE outbox >= ? AND outbox <= ?%s ORDER BY %s LIMIT %d",
+		record, q.condition, order, q.limit))
+}
+
+// queryRows returns no more rows after maxBatchBytes.
+func (o *Outbox) queryRows(ctx context.Context, q rowQuery) (rows []row, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("read table samsa_outbox: %w", err)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	d, err := o.detectDialect(ctx, o.db)
 	if err != nil {
 		return nil, err
 	}
-	condition, args := held.condition()
-	query := fmt.Sprintf("SELECT id, nonce, topic, part, key_hash, record FROM samsa_outbox WHERE outbox = ?%s ORDER BY id LIMIT %d", condition, limit)
-	result, err := o.db.QueryContext(ctx, d.rewrite(query), append([]any{o.cfg.Name}, args...)...)
+	result, err := o.db.QueryContext(ctx, q.sql(d), append([]any{q.first, q.last}, q.args...)...)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = result.Close() }()
-	var rows []row
 	for bytes := 0; bytes < maxBatchBytes && result.Next(); {
 		var r row
-		if err := result.Scan(&r.id, &r.nonce, &r.topic, &r.partition, &r.keyHash, &r.data); err != nil {
+		var label string
+		if err := result.Scan(&label, &r.id, &r.nonce, &r.addedMs, &r.topic, &r.partition, &r.keyHash, &r.data); err != nil {
+			return nil, err
+		}
+		if r.batch, err = batchOf(label); err != nil {
 			return nil, err
 		}
 		rows, bytes = append(rows, r), bytes+len(r.data)
@@ -140,12 +187,29 @@ func (o *Outbox) deleteRows(ctx context.Context, published []rowID) (int64, erro
 	if err != nil || len(published) == 0 {
 		return 0, err
 	}
-	var ids, nonces []byte
-	for _, r := range published {
-		ids, nonces = strconv.AppendInt(append(ids, ','), r.id, 10), strconv.AppendInt(append(nonces, ','), r.nonce, 10)
+	match, args := d.matchRows(published)
+	n, err := o.exec(ctx, d.deleteByID+" WHERE "+match, args...)
+	if err != nil {
+		return 0, fmt.Errorf("delete from table samsa_outbox: %w", err)
 	}
-	if d.numbered {
-		return o.exec(ctx, d.deleteRows, fmt.Sprintf("{%s}", ids[1:]), fmt.Sprintf("{%s}", nonces[1:]))
+	return n, nil
+}
+
+// updateRows applies a SET clause to rows, and returns how many it has changed. It needs the lease,
+// because a relay that has been paused may have missed a restore.
+func (r *relay) updateRows(ctx context.Context, ids []rowID, set string, args ...any) (int64, error) {
+	d, err := r.detectDialect(ctx, r.db)
+	if err != nil {
+		return 0, err
 	}
-	return o.exec(ctx, fmt.Sprintf(d.deleteRows, ids[1:], nonces[1:]))
+	const hasLease = "EXISTS (SELECT 1 FROM samsa_outbox_relay r WHERE r.outbox = ? AND r.holder = ?)"
+	match, matchArgs := d.matchRows(ids)
+	n, err := r.exec(ctx, d.updateByID+" SET "+set+" WHERE "+match+" AND "+hasLease, slices.Concat(args, matchArgs, []any{r.cfg.Name, r.lease.holder})...)
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("update table samsa_outbox: %w", err)
+	case n < int64(len(ids)):
+		return n, r.lease.check(ctx)
+	}
+	return n, nil
 }

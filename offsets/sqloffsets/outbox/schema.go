@@ -17,26 +17,23 @@ type dialect struct {
 	id, name, bytes string // column types
 	numbered        bool   // placeholders are $1, $2 instead of ?
 
-	// deleteRows deletes by a list of IDs and a list of nonces. If the dialect is numbered, these are
-	// arguments, so that the statement does not evict the application's from the driver's cache.
-	deleteRows string
+	deleteByID, updateByID string // the beginnings of the statements that use matchRows
 }
 
 var (
 	postgres = dialect{
 		id: "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", name: "varchar(249)", bytes: "bytea",
-		numbered: true,
-		// Without the subqueries, the lists would be parsed again for each row.
-		deleteRows: "DELETE FROM samsa_outbox WHERE id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND nonce = ANY (ARRAY(SELECT unnest(?::text::bigint[])))",
+		numbered:   true,
+		deleteByID: "DELETE FROM samsa_outbox", updateByID: "UPDATE samsa_outbox",
 	}
 	mysql = dialect{
 		id: "bigint AUTO_INCREMENT PRIMARY KEY", name: "varbinary(249)", bytes: "longblob",
 		// A scan of a small table would wait for the rows of open transactions.
-		deleteRows: "DELETE samsa_outbox FROM samsa_outbox FORCE INDEX (PRIMARY) WHERE id IN (%s) AND nonce IN (%s)",
+		deleteByID: "DELETE samsa_outbox FROM samsa_outbox FORCE INDEX (PRIMARY)", updateByID: "UPDATE samsa_outbox FORCE INDEX (PRIMARY)",
 	}
 	sqlite = dialect{
 		id: "integer PRIMARY KEY", name: "varchar(249)", bytes: "blob",
-		deleteRows: "DELETE FROM samsa_outbox WHERE id IN (%s) AND nonce IN (%s)",
+		deleteByID: "DELETE FROM samsa_outbox", updateByID: "UPDATE samsa_outbox",
 	}
 )
 
@@ -58,6 +55,21 @@ func (d *dialect) schema() []string {
 	holder   varchar(300) NOT NULL, -- the active relay; empty if there is none
 	renewals bigint NOT NULL
 )`)}
+}
+
+// matchRows returns the condition for one or more rows. If the dialect is numbered, their lists are
+// arguments, so that the statement does not evict the application's from the driver's cache.
+func (d *dialect) matchRows(rows []rowID) (condition string, args []any) {
+	var ids, nonces []byte
+	for _, r := range rows {
+		ids, nonces = strconv.AppendInt(append(ids, ','), r.id, 10), strconv.AppendInt(append(nonces, ','), r.nonce, 10)
+	}
+	if !d.numbered {
+		return fmt.Sprintf("id IN (%s) AND nonce IN (%s)", ids[1:], nonces[1:]), nil
+	}
+	// Without the subqueries, the lists would be parsed again for each row.
+	return "id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND nonce = ANY (ARRAY(SELECT unnest(?::text::bigint[])))",
+		[]any{fmt.Sprintf("{%s}", ids[1:]), fmt.Sprintf("{%s}", nonces[1:])}
 }
 
 // rewrite converts the placeholders of a statement, which are question marks.

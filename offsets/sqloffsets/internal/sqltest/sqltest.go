@@ -27,5 +27,5 @@ func open(t testing.TB, driver, source string) Database {
 // SQLite creates a database in a temporary directory.
 func SQLite(t testing.TB) Database {
 	t.Helper()
-	return open(t, "sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
+	return open(t, "sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
 }
