@@ -97,7 +97,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, errors.Join(fmt.Errorf("samsa: open broker %d: %w", cfg.ID, err), b.replicaNode.Close())
 	}
 	b.replicaNode.Attach(b.network.NodePeers(), b.metadataQuorum)
-	authorize := adaptAuthorize(cfg.Authorize)
+	authorize := adaptAuthorize(guardAuthorize(cfg.Authorize, cfg.Logger))
 	b.backups = backupstatus.Open(b.replicaNode.FS(), dir, cfg.Logger)
 	b.server = broker.NewServer(broker.Config{
 		ID: cfg.ID, Node: b.replicaNode, Quorum: b.metadataQuorum, Groups: b.groupCoordinators, Network: b.network, Backups: b.backups, Authorize: authorize,
@@ -116,6 +116,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.client.router.CompactLocally = b.replicaNode.CompactNow
 	b.client.owningBroker = group.Home{Broker: cfg.ID, Directory: b.replicaNode.Directory(), Incarnation: b.replicaNode.Incarnation()}
 	b.client.authorize, b.client.inMemory = authorize, inMemory
+	if cfg.FS == nil {
+		b.client.dir = cfg.Dir
+	}
 	b.startGoroutines()
 	return b, nil
 }
@@ -260,16 +263,19 @@ func (b *Broker) notReadyReason() string {
 // Shutdown stops the broker gracefully, without interrupting the rest of the cluster:
 //  1. The consumers of the broker's own client leave their groups, within 5 s.
 //  2. Its producers reject new records, and deliver those that they have already accepted.
-//  3. Other brokers take over the leadership of its partitions.
-//  4. The logs are flushed and closed.
+//  3. Each backup.Run of that client makes a last point, within half of the time until ctx's deadline.
+//     That includes one whose context has ended in the last 5 minutes.
+//  4. Other brokers take over the leadership of its partitions.
+//  5. The logs are flushed and closed.
 //
-// If step 3 would leave a partition below MinISR while another replica is catching up, Shutdown
+// If step 4 would leave a partition below MinISR while another replica is catching up, Shutdown
 // first waits for that replica: for up to three quarters of the time until ctx's deadline, or 30 s
 // if it has none.
 //
 // If ctx ends first, Shutdown stops the broker as [Broker.Close] does, and returns the context's
 // error. If records could not be delivered, the error says how many, including the earlier failures
-// that [Producer.Flush] would report.
+// that [Producer.Flush] would report. A failure of step 3 is an error too, unless other brokers have
+// stopped and the cluster is unavailable for that reason.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	select {
 	case <-b.done:
@@ -279,12 +285,13 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	dropped := b.client.produceCounts.WatchDroppedRecords()
 	b.client.leaveGroups(ctx) // first, while this broker may still be their coordinator
 	b.replicaNode.AwaitDisk(ctx, b.client.closeProducers(ctx), hungDiskCloseTimeout)
+	backupErr := b.client.backups.Finish(ctx)
 	err := b.replicaNode.HandOver(ctx)
 	closeErr := b.stopAndWait(ctx)
 	if lost := dropped(); lost != nil {
 		err = errors.Join(lost, cmp.Or(err, context.Cause(ctx)))
 	}
-	return errors.Join(cluster.WrapError(fmt.Sprintf("shut down broker %d", b.cfg.ID), err), closeErr)
+	return errors.Join(cluster.WrapError(fmt.Sprintf("shut down broker %d", b.cfg.ID), errors.Join(err, backupErr)), closeErr)
 }
 
 // Close stops the broker without handing over its partitions. The broker's own client is closed as

@@ -31,6 +31,8 @@ type Client struct {
 	owningBroker   group.Home            // the broker that owns this client; zero for a dialled client
 	authorize      cluster.AuthorizeFunc // that broker's Config.Authorize, for the Kafka listener
 	inMemory       bool                  // that broker is an in-memory broker
+	dir            string                // that broker's directory, if it is on the file system of the OS
+	backups        cluster.Backups
 	produceCounts  produce.Counts
 	consumeCounts  consume.Counts
 
@@ -51,7 +53,7 @@ var _ = cluster.RegisterClientInternals(func(client any) cluster.ClientInternals
 	if !ok || c == nil {
 		return cluster.ClientInternals{}
 	}
-	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory}
+	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory, Dir: c.dir, Backups: &c.backups}
 })
 
 func newClient(r *cluster.Router) *Client {
@@ -89,6 +91,9 @@ func Dial(ctx context.Context, cfg DialConfig) (*Client, error) {
 // concurrently and within 5 s. Records that the producers have not delivered yet are abandoned, so
 // call [Producer.Flush] first. The error counts the failed records that had no callback and that no
 // Flush has reported. A second call waits for the first to finish.
+//
+// If the context of a backup.Run with this client has ended, Close waits for its last point. Any other
+// backup stops without one.
 func (c *Client) Close() error {
 	dropped := c.produceCounts.WatchFailuresWithoutCallback()
 	c.close()
@@ -108,7 +113,9 @@ func (c *Client) close() {
 	clear(c.consumers)
 	clear(c.transactors)
 	c.mu.Unlock()
+	c.backups.Wait() // for last points
 	c.router.Close()
+	c.backups.Wait() // for the other backups to release their archives
 	if c.closeTransport != nil {
 		c.closeTransport()
 		c.closeTransport = nil

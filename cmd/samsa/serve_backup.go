@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli/backupcmd"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -121,6 +122,7 @@ func (s *server) startBackup() (finish func(context.Context) error) {
 	return func(limit context.Context) error {
 		cancel()
 		err := awaitLastPoint(limit, client, result)
+		cluster.Of(client).Backups.Remove(s.backup.store.String()) // Shutdown need not try again
 		switch {
 		case err == nil:
 			return nil

@@ -71,7 +71,9 @@ type ClientInternals struct {
 	Home   group.Home // the broker that owns the client; zero for a dialled client
 	// Authorize is that broker's Config.Authorize. If it is nil, everything is allowed.
 	Authorize AuthorizeFunc
-	InMemory  bool // that broker keeps its records in memory
+	InMemory  bool   // that broker keeps its records in memory
+	Dir       string // its directory, if that is on the file system of the OS
+	Backups   *Backups
 }
 
 // AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters. For the

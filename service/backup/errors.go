@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
 var (
@@ -19,7 +20,8 @@ var (
 	// ErrIncomplete means that the point lacks records. See [RestoreConfig.Partial].
 	ErrIncomplete = errors.New("incomplete backup")
 
-	// ErrForeign means that the archive belongs to another cluster. Nothing was written to it.
+	// ErrForeign means that the archive belongs to another cluster, which may be one that was started from
+	// a copy of the same directories. No point was written to it.
 	ErrForeign = errors.New("the archive belongs to another cluster")
 
 	// ErrUnsuitableStore means that the store overwrites objects in [Store.Create], or has returned
@@ -70,6 +72,19 @@ func asDamage(err error) *ArchiveError {
 		return e
 	}
 	return nil
+}
+
+// errStoreHangs means that a call of the store has ignored the end of its context, and is still running.
+var errStoreHangs = errors.New("the store does not respond")
+
+func isStoreFailure(err error) bool {
+	_, ok := errors.AsType[*ArchiveError](err)
+	return ok || errors.Is(err, errStoreHangs)
+}
+
+// isPermanent reports whether a writer cannot continue after err.
+func isPermanent(err error) bool {
+	return errors.Is(err, ErrForeign) || errors.Is(err, ErrUnsuitableStore) || errors.Is(err, archive.ErrNewerVersion)
 }
 
 // errMissing does not match fs.ErrNotExist, which a caller might take for an archive that is empty.

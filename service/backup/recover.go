@@ -28,38 +28,93 @@ const (
 // Recover restores the cluster if it has lost its data. Call it at each start, before the application
 // creates topics, in any number of processes.
 //
-//   - If the cluster has no topics, Recover restores the newest complete point and adopts the archive. If
-//     that fails, so does Recover: the application must not start empty. An empty archive is no error.
+//   - If the cluster has no topics, Recover restores the newest complete point, with the records of later
+//     partial points, and adopts the archive. If that fails, so does Recover: the application must not start
+//     empty. It fails with [ErrIncomplete] if only an operator can choose between those points.
+//   - It fails with [ErrForeign] if the archive's cluster is still calling [Run]. Unless that has stopped
+//     cleanly, Recover waits up to 30 s to find out. It waits up to 90 s if that cluster may be restarting.
 //   - If such a restore was interrupted, Recover finishes it.
+//   - If the cluster was recovered from one archive, a call with the same client for another archive of the
+//     lost cluster restores the topics that only this one has. Run then continues both.
 //   - Otherwise Recover changes nothing. It fails with [ErrForeign] if the archive is another cluster's,
 //     and with [samsa.ErrOldDirectory] if the archive has records that the cluster has lost. If the store
 //     is unavailable, it only logs a warning.
+//
+// If there is no archive, as at a first start, Recover logs a warning. It fails with [ErrUnsuitableStore]
+// if the store cannot hold one.
 func Recover(ctx context.Context, client *samsa.Client, store Store) (report Report, err error) {
-	r, err := routerOf(client, store)
-	if err != nil {
+	if _, err := routerOf(client, store); err != nil {
 		return report, err
 	}
 	for range recoverAttempts {
 		// A concurrent call may win with another point, or finish first.
-		if report, err = recoverOnce(ctx, r, store); !errors.Is(err, samsa.ErrTopicExists) && !errors.Is(err, ErrTopicIDUsed) && !errors.Is(err, partition.NotRestoring) {
+		if report, err = recoverOnce(ctx, cluster.Of(client), store); !errors.Is(err, samsa.ErrTopicExists) && !errors.Is(err, ErrTopicIDUsed) && !errors.Is(err, partition.NotRestoring) {
 			break
 		}
 	}
 	return report, wrap("recover from", store, err)
 }
 
-func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, error) {
+func recoverOnce(ctx context.Context, client cluster.ClientInternals, store Store) (Report, error) {
+	r := client.Router
 	s, err := surveyCluster(ctx, r, store)
 	if err != nil {
 		return Report{}, err
 	}
-	inUse := slices.ContainsFunc(s.image.Topics, func(t partition.Topic) bool { return !topics.IsInternal(t.Config.Name) && s.marks[t.ID] == "" })
-	if inUse && !slices.ContainsFunc(slices.Collect(maps.Values(s.marks)), isRecovery) {
-		return Report{}, s.checkRunningCluster(ctx)
+	if s.isInUse() {
+		return s.recoverRunningCluster(ctx, client.Backups)
 	}
 	if err := s.surveyArchive(ctx); err != nil {
 		return Report{}, err
 	}
+	if s.head.number > 0 && !s.ownsArchive() {
+		if s, err = s.awaitOwner(ctx, client); err != nil {
+			return Report{}, err
+		}
+	}
+	report, err := s.recoverEmptyCluster(ctx)
+	if err == nil && s.head.number > 0 && !slices.ContainsFunc(s.unfinished(), func(m mark) bool { return !m.adopt }) {
+		recordSuccession(client.Backups, s.head)
+		if !s.ownsArchive() {
+			client.Backups.AddReplaced(s.head.header.Cluster)
+		}
+	}
+	return report, err
+}
+
+// awaitOwner fails if the archive's owner is running. Otherwise it returns the site as it is by then.
+func (s *site) awaitOwner(ctx context.Context, client cluster.ClientInternals) (*site, error) {
+	lease := newLeaseKeeper(client, s.store, Config{Logger: s.router.Logger})
+	waited, err := lease.acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if waited {
+		before := s
+		if s, err = survey(ctx, s.router, s.store); err != nil {
+			return nil, err
+		}
+		switch {
+		case s.isInUse():
+			return nil, fmt.Errorf("%w: another process has created or restored topics", samsa.ErrTopicExists)
+		case !s.ownsArchive() && s.head.header.Cluster != before.head.header.Cluster:
+			return nil, fmt.Errorf("another cluster has restored it meanwhile: %w", foreignError(s.head, s.clusterIDs))
+		}
+	}
+	s.beforeAdoption = func(ctx context.Context) error { // the owner may return during the restore
+		_, err := lease.acquire(ctx)
+		return err
+	}
+	return s, nil
+}
+
+// isInUse reports whether the cluster has topics, and is not being recovered.
+func (s *site) isInUse() bool {
+	inUse := slices.ContainsFunc(s.image.Topics, func(t partition.Topic) bool { return !topics.IsInternal(t.Config.Name) && s.marks[t.ID] == "" })
+	return inUse && !slices.ContainsFunc(slices.Collect(maps.Values(s.marks)), isRecovery)
+}
+
+func (s *site) recoverEmptyCluster(ctx context.Context) (Report, error) {
 	if all := s.unfinished(); len(all) == 1 && all[0].selection == 0 {
 		m := all[0]
 		return s.restore(ctx, RestoreConfig{Point: m.point, Gap: m.gap, Adopt: m.adopt, Partial: m.partial, Progress: s.progressLogger()})
@@ -68,10 +123,13 @@ func recoverOnce(ctx context.Context, r *cluster.Router, store Store) (Report, e
 		return Report{}, fmt.Errorf("%w: the cluster has an unfinished restore (%s); run it again, or start with empty directories", ErrIncomplete, text)
 	}
 	if s.head.number == 0 {
-		return Report{}, s.checkArchiveIsEmpty(ctx)
+		if err := s.checkArchiveIsEmpty(ctx); err != nil {
+			return Report{}, err
+		}
+		return Report{}, s.checkNewArchive(ctx)
 	}
 	if s.ownsArchive() {
-		if err := s.checkForLostRecords(ctx); err != nil || len(r.RestoreMarks()) == 0 {
+		if err := s.checkForLostRecords(ctx); err != nil || len(s.router.RestoreMarks()) == 0 {
 			return Report{}, err
 		}
 		return Report{}, fmt.Errorf("%w: another process has begun a restore", samsa.ErrTopicExists)
@@ -98,6 +156,22 @@ func (s *site) checkArchiveIsEmpty(ctx context.Context) error {
 	return nil
 }
 
+// checkNewArchive fails if the store can never hold an archive. Nobody may receive that error from Run.
+func (s *site) checkNewArchive(ctx context.Context) error {
+	storeCtx, cancel := context.WithTimeout(ctx, startupCheckTimeout)
+	defer cancel()
+	err := abandonAfter(storeCtx, 0, func() error { return s.probe(storeCtx) })
+	if errors.Is(err, ErrUnsuitableStore) {
+		return err
+	}
+	logger := s.router.Logger
+	if err != nil {
+		logger = logger.With("error", err)
+	}
+	logger.Warn("no archive found; nothing was restored", "archive", s.store.String())
+	return ctx.Err()
+}
+
 // progressLogger returns a progress function that explains a long start in the log.
 func (s *site) progressLogger() func(Progress) {
 	loggedAt := time.Now()
@@ -115,23 +189,28 @@ func isRecovery(text string) bool {
 	return ok && m.selection == 0 && m.adopt
 }
 
-func (s *site) checkRunningCluster(ctx context.Context) error {
+func (s *site) recoverRunningCluster(ctx context.Context, backups *cluster.Backups) (Report, error) {
 	storeCtx, cancel := context.WithTimeout(ctx, startupCheckTimeout)
 	defer cancel()
 	if err := abandonAfter(storeCtx, 0, func() error { return s.surveyArchive(storeCtx) }); err != nil {
 		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", err)
-		return ctx.Err()
+		return Report{}, ctx.Err()
 	}
 	switch {
+	case s.head.number == 0:
+		return Report{}, s.checkNewArchive(ctx)
 	case s.head.header.Number == 0:
-		return nil
+		return Report{}, nil
 	case !s.ownsArchive() && s.head.ownerIsUnknown():
 		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", s.head.damage)
-		return nil
+		return Report{}, nil
+	case !s.ownsArchive() && inherits(backups, s.head):
+		return s.restoreInherited(ctx)
 	case !s.ownsArchive():
-		return foreignError(s.head, s.clusterIDs)
+		return Report{}, foreignError(s.head, s.clusterIDs)
 	}
-	return s.checkForLostRecords(ctx)
+	recordSuccession(backups, s.head)
+	return Report{}, s.checkForLostRecords(ctx)
 }
 
 // checkForLostRecords fails if a log ends before its archive, although the cluster has promised to keep
@@ -153,7 +232,8 @@ func (s *site) checkForLostRecords(ctx context.Context) error {
 			st, _ := s.router.View.State(id)
 			if end, ok := ends[id]; ok && end.high < part.End && st.LossyEpoch <= part.Tail.Epoch {
 				return partitionError(&t, i, fmt.Errorf("%w: its log ends at offset %d, and point %v has %d; "+
-					"move the data directories aside and start again, which restores the archive", samsa.ErrOldDirectory, end.high, pointOf(p.Header), part.End))
+					"move the data directories aside and start again, which restores the archive; "+
+					"but if a copy of this cluster has written those records, keep the data and use another location", samsa.ErrOldDirectory, end.high, pointOf(p.Header), part.End))
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
@@ -25,7 +26,7 @@ type repository struct{ store Store }
 // call repeats op until it succeeds, reports whether the object exists, or has failed too often.
 func (r repository) call(ctx context.Context, name string, op func() error) error {
 	for attempt, backoff := 1, storeBackoff; ; attempt, backoff = attempt+1, 4*backoff {
-		err := op()
+		err := callback.Call("backup.Store", op)
 		switch {
 		case err == nil:
 			return nil
@@ -57,6 +58,17 @@ func (r repository) create(ctx context.Context, name string, data []byte) error 
 
 func (r repository) delete(ctx context.Context, name string) error {
 	return r.transfer(ctx, name, 0, func(ctx context.Context) error { return r.store.Delete(ctx, name) })
+}
+
+// checkDeletion fails if the store knows that it keeps deleted objects, as a versioned bucket of package s3 may.
+func (r repository) checkDeletion(ctx context.Context) error {
+	store, ok := r.store.(interface{ CheckDeletion(context.Context) error })
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return callback.Call("backup.Store", func() error { return store.CheckDeletion(ctx) })
 }
 
 // read returns the part of buf that it could fill. A missing object counts as damage.
@@ -173,7 +185,7 @@ func abandonAfter(ctx context.Context, grace time.Duration, work func() error) e
 	case err := <-result:
 		return err
 	case <-time.After(grace + margin):
-		return errors.New("the store does not respond")
+		return errStoreHangs
 	}
 }
 

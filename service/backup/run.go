@@ -71,17 +71,23 @@ func openWriter(client *samsa.Client, store Store, cfg Config) (*writer, error) 
 		return nil, err
 	}
 	cfg.Interval, cfg.Keep, cfg.Logger = cmp.Or(cfg.Interval, defaultInterval), cmp.Or(cfg.Keep, defaultKeep), cmp.Or(cfg.Logger, r.Logger)
-	return newWriter(r, store, cfg), nil
+	w, internals := newWriter(r, store, cfg), cluster.Of(client)
+	w.backups, w.lease = internals.Backups, newLeaseKeeper(internals, store, cfg)
+	return w, nil
 }
 
 // Once brings an archive up to date, prunes it, and returns its newest point. If nothing has changed, it
 // creates no point. If a partition is unavailable, it stores the rest as a partial point, and fails.
+// Like [Run], it may first have to wait for a writer that has crashed.
 func Once(ctx context.Context, client *samsa.Client, store Store, cfg Config) (Point, error) {
 	w, err := openWriter(client, store, cfg)
 	if err != nil {
 		return Point{}, err
 	}
 	if err = w.refresh(ctx); err != nil {
+		return Point{}, wrap("write to", store, err)
+	}
+	if _, err = w.lease.acquire(ctx); err != nil && !mayNeedPruning(err) {
 		return Point{}, wrap("write to", store, err)
 	}
 	u := w.newUpkeep(w.head.header.Time)
@@ -98,7 +104,7 @@ func Once(ctx context.Context, client *samsa.Client, store Store, cfg Config) (P
 // update makes a point whatever other writers do.
 func (w *writer) update(ctx context.Context, rewriteBudget int64) (completeAt time.Time, err error) {
 	for err = errOvertaken; errors.Is(err, errOvertaken); {
-		if err = w.refresh(ctx); err == nil {
+		if err = w.claimArchive(ctx); err == nil {
 			completeAt, err = w.makePoint(ctx, rewriteBudget)
 		}
 	}
@@ -119,7 +125,12 @@ func (w *writer) takeFindings(u *upkeep) {
 }
 
 // Run keeps an archive up to date until ctx ends. It then makes a last point, for at most 10 s, and
-// returns nil if that succeeds. So stop it before the client.
+// returns nil if that succeeds. Closing the client waits for that point. [samsa.Broker.Shutdown] makes one
+// after the client's consumers and producers have finished, whether or not ctx has ended.
+//
+// While Run is running, neither [Recover] in another cluster nor a cluster that was started from a copy of
+// this one's directories can take the archive. After a crash, Run may wait for three intervals, and at most
+// 30 s, to see that it is not such a copy itself.
 //
 // Run retries when the store or the cluster fails. It logs that, and reports the age of the backup to the
 // brokers, from which package health and the metrics take it. It returns early only if the client is
@@ -134,11 +145,10 @@ func Run(ctx context.Context, client *samsa.Client, store Store, cfg Config) err
 		return err
 	}
 	s := &schedule{writer: w, completeAt: time.Now(), maxAge: max(minMaxAge, (standbyIntervals+2)*w.cfg.Interval)}
-	err = abandonAfter(ctx, lastPointTimeout, func() error { return s.run(ctx) })
-	if err != nil && !errors.Is(err, samsa.ErrClosed) {
-		w.cfg.Logger.Error("backup stopped", "archive", store.String(), "error", err)
-	}
-	return wrap("write to", store, err)
+	w.lease.claim.Writer = w.id
+	r := newRunner(ctx, s)
+	w.backups.Add(r)
+	return wrap("write to", store, r.runWithLease())
 }
 
 // Forget makes the brokers forget an archive that is no longer written, so that it does not count as a
@@ -147,6 +157,7 @@ func Forget(ctx context.Context, client *samsa.Client, name string) error {
 	if client == nil {
 		return errors.New("backup: the client must not be nil")
 	}
+	cluster.Of(client).Backups.Remove(name)
 	if err := cluster.Of(client).Router.ReportBackup(ctx, protocol.BackupReport{Archive: name, Forget: true}); err != nil {
 		return fmt.Errorf("backup: forget %s: %w", name, err)
 	}

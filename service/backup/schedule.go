@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
@@ -27,24 +28,32 @@ type schedule struct {
 	reportDenied bool
 }
 
-// run implements Run.
-func (s *schedule) run(ctx context.Context) error {
-	background := &backgroundUpkeep{writer: s.writer}
-	background.ctx, background.cancel = context.WithCancel(context.WithoutCancel(ctx))
+// run makes points until ctx ends, and then a last one.
+func (s *schedule) run(ctx context.Context, background *backgroundUpkeep) error {
 	defer background.stop()
 	if err := s.loop(ctx, background); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPointTimeout)
 	defer cancel()
-	err := s.record(s.update(ctx, 0))
-	s.report(ctx, err)
+	defer context.AfterFunc(s.router.Context(), cancel)()
+	err := s.makeLastPoint(ctx)
+	defer context.AfterFunc(background.ctx, cancel)()
 	// A program that never runs for a whole interval must still repair its archive, and erase deleted records.
 	if err == nil && background.await(ctx) {
-		if _, err := s.update(ctx, rewriteBytes); err != nil {
+		if _, err := s.update(ctx, rewriteBytes); err != nil && background.ctx.Err() == nil {
 			s.cfg.Logger.Warn("backup not pruned or checked", "archive", s.store.String(), "error", err)
 		}
 	}
+	return err
+}
+
+func (s *schedule) makeLastPoint(ctx context.Context) error {
+	err := s.record(s.update(ctx, 0))
+	if err != nil && s.router.Context().Err() != nil {
+		return samsa.ErrClosed
+	}
+	s.report(ctx, err)
 	return err
 }
 
@@ -60,7 +69,7 @@ func (s *schedule) loop(ctx context.Context, background *backgroundUpkeep) error
 			break
 		}
 		s.report(ctx, err)
-		if errors.Is(err, ErrForeign) || errors.Is(err, ErrUnsuitableStore) || errors.Is(err, archive.ErrNewerVersion) {
+		if isPermanent(err) {
 			return err
 		}
 		s.logOutcome(err)
@@ -73,12 +82,16 @@ func (s *schedule) loop(ctx context.Context, background *backgroundUpkeep) error
 }
 
 func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error {
-	if err := s.follow(ctx); err != nil || time.Now().Before(s.standbyUntil) {
+	err := s.follow(ctx)
+	if mayNeedPruning(err) {
+		background.poll()
+	}
+	if err != nil || time.Now().Before(s.standbyUntil) {
 		return err
 	}
 	background.poll()
 	s.paceUntil = time.Now().Add(s.cfg.Interval / 5)
-	err := s.record(s.makePoint(ctx, rewriteBytes))
+	err = s.record(s.makePoint(ctx, rewriteBytes))
 	s.paceUntil = time.Time{}
 	if errors.Is(err, errOvertaken) {
 		return s.follow(ctx)
@@ -89,7 +102,7 @@ func (s *schedule) step(ctx context.Context, background *backgroundUpkeep) error
 // follow reads the points of other writers, and leaves the archive to one that is doing well.
 func (s *schedule) follow(ctx context.Context) error {
 	before := s.head.number
-	if err := s.refresh(ctx); err != nil || s.head.number == before {
+	if err := s.claimArchive(ctx); err != nil || s.head.number == before {
 		return err
 	}
 	h := s.head.header
@@ -123,6 +136,9 @@ func (s *schedule) report(ctx context.Context, failure error) {
 	report := protocol.BackupReport{Archive: s.store.String(), Age: time.Since(s.completeAt), Complete: s.complete, MaxAge: s.maxAge, Point: s.head.number}
 	if failure != nil {
 		report.Error = failure.Error()
+	}
+	if isPermanent(failure) {
+		report.MaxAge = cluster.StoppedBackupMaxAge
 	}
 	if err := s.router.ReportBackup(ctx, report); errors.Is(err, samsa.ErrDenied) && !s.reportDenied {
 		s.reportDenied = true
@@ -203,6 +219,9 @@ func (b *backgroundUpkeep) await(ctx context.Context) bool {
 	}
 	select {
 	case <-b.done:
+		if b.ctx.Err() != nil {
+			return false
+		}
 		b.poll()
 		return true
 	case <-ctx.Done():

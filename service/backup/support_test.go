@@ -195,7 +195,7 @@ func (f *fixture) archiveContains(text string) bool {
 	return false
 }
 
-// A spyStore counts the writes to a store, and lets a test intercept calls.
+// A spyStore counts the points and data objects that are written to a store, and lets a test intercept calls.
 type spyStore struct {
 	backup.Store
 	mu     sync.Mutex
@@ -219,7 +219,7 @@ func (s *spyStore) written() int {
 func (s *spyStore) before(op, name string) error {
 	s.mu.Lock()
 	hook := s.hook
-	if op == "create" {
+	if op == "create" && !strings.HasPrefix(name, "leases/") && !strings.HasPrefix(name, "probe/") {
 		s.writes++
 	}
 	s.mu.Unlock()

@@ -131,7 +131,10 @@ func (u *upkeep) prune(ctx context.Context, numbers []uint64, newest archive.Hea
 			}
 		}
 	}
-	return nil
+	if oldest.Number == numbers[0] {
+		return nil
+	}
+	return u.checkDeletion(ctx)
 }
 
 // fullPoints returns the headers of the intact full points in ascending order.

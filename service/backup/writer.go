@@ -29,6 +29,10 @@ type writer struct {
 	cfg    Config
 	id     uint64
 
+	// These are nil for an adoption, which only calls followArchive and append.
+	backups *cluster.Backups
+	lease   *leaseKeeper
+
 	head     head
 	listedAt time.Time // when head was last compared with a listing; zero forces one
 	probed   bool
@@ -50,6 +54,18 @@ func newWriter(r *cluster.Router, store Store, cfg Config) *writer {
 	return &writer{repository: repository{store}, router: r, cfg: cfg, id: rand.Uint64(), unstable: make(map[partition.ID]*unstableRange)}
 }
 
+// claimArchive is refresh, and also verifies that no other running instance of the cluster owns the archive.
+func (w *writer) claimArchive(ctx context.Context) error {
+	if err := w.refresh(ctx); err != nil {
+		return err
+	}
+	waited, err := w.lease.acquire(ctx)
+	if err != nil || !waited {
+		return err
+	}
+	return w.refresh(ctx)
+}
+
 // refresh brings w.head up to date, and verifies that the archive belongs to the cluster.
 func (w *writer) refresh(ctx context.Context) error {
 	before := w.head.header
@@ -64,11 +80,12 @@ func (w *writer) refresh(ctx context.Context) error {
 	case w.head.number > 0 && h.Number == 0:
 		return fmt.Errorf("%w; no point shows whose archive this is, so use an empty location", w.head.damage)
 	case h.Number == 0 || h.Cluster == w.router.Image().Cluster:
+		recordSuccession(w.backups, w.head)
 		return nil
 	}
 	own, err := clusterIDs(ctx, w.router)
 	if err == nil && !slices.Contains(own, h.Cluster) {
-		err = foreignError(w.head, own)
+		err = w.checkInheritance(own)
 	}
 	return err
 }
@@ -169,6 +186,11 @@ func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error 
 		}
 		w.probed = true
 	}
+	if w.lease != nil { // the copy may have taken long
+		if _, err := w.lease.acquire(ctx); err != nil {
+			return err
+		}
+	}
 	last := w.head.header
 	last.Number = w.head.number
 	p.Archive, p.Writer = cmp.Or(last.Archive, cluster.NewUUID()), w.id
@@ -176,6 +198,7 @@ func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error 
 	if last.Cluster != p.Cluster && last.Number > 0 {
 		all := append(slices.Clone(p.FormerClusters), last.Cluster)
 		p.FormerClusters = all[max(len(all)-maxFormerClusters, 0):]
+		p.Adoption = p.Adoption || inherits(w.backups, w.head)
 	}
 	p.Follow(last, full)
 	if p.Partial && p.LastComplete != 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 )
 
 const (
@@ -34,7 +35,8 @@ func (s *snapshot) evaluateBackups() {
 		if v.isReplaced(views) {
 			continue
 		}
-		stale := v.MaxAge > 0 && v.Age > v.MaxAge && v.uptime >= min(max(v.MaxAge, minBackupGrace), maxBackupGrace)
+		stale := v.MaxAge == cluster.StoppedBackupMaxAge ||
+			v.MaxAge > 0 && v.Age > v.MaxAge && v.uptime >= min(max(v.MaxAge, minBackupGrace), maxBackupGrace)
 		s.Backups = append(s.Backups, Backup{BackupStatus: v.BackupStatus, Stale: stale})
 		if stale {
 			s.add(staleBackupProblem(v.BackupStatus))
@@ -104,6 +106,9 @@ func staleBackupProblem(b samsa.BackupStatus) Problem {
 		p.Message = fmt.Sprintf("No backup to %s has completed in %s", name, formatDuration(b.Age))
 	}
 	switch {
+	case b.MaxAge == cluster.StoppedBackupMaxAge:
+		p.Message = fmt.Sprintf("The backup to %s has stopped", name)
+		p.Remedy = fmt.Sprintf("Fix the cause of the error, and restart the program that makes the backup. If the archive is no longer used, run `samsa backup forget %s`.", word)
 	case b.SinceReport > b.MaxAge/2:
 		p.Message += ", and no writer has reported for " + formatDuration(b.SinceReport)
 		p.Remedy = fmt.Sprintf("Start the program that makes the backup. If the archive is no longer used, run `samsa backup forget %s`.", word)

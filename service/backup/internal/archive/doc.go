@@ -7,6 +7,7 @@
 //
 //	points/NUMBER       a point; NUMBER has 20 decimal digits
 //	data/NUMBER-NONCE   record batches, uploaded for the point NUMBER; NONCE has 16 hex digits
+//	leases/NUMBER       a [Lease]
 //	probe/create        shows that the store rejects a second create
 //
 // A data object is a concatenation of extents, and an extent is a concatenation of the log's batches.
@@ -26,4 +27,11 @@
 //     the data objects up to its number that neither it nor a later adoption names. A later point
 //     cannot name such an object, so the writer that prunes need not be the newest one.
 //   - A writer stops when the newest point belongs to another cluster.
+//
+// # Ownership
+//
+// Those rules keep the archive intact whoever writes it. The lease only decides who should. A cluster that
+// finds the lease of another [Instance] creates a challenge as the next lease. A running owner responds with
+// a renewal, and otherwise the challenger takes over after a term on its own clock. So an idle owner only
+// reads. [Claim] has the rules.
 package archive

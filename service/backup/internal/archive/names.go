@@ -11,16 +11,27 @@ import (
 const (
 	PointDir  = "points"
 	DataDir   = "data"
+	LeaseDir  = "leases"
 	ProbeName = "probe/create"
 )
 
 // PointName returns the name of a point's object.
-func PointName(number uint64) string { return fmt.Sprintf("%s/%020d", PointDir, number) }
+func PointName(number uint64) string { return numberedName(PointDir, number) }
 
 // ParsePointName is the inverse of [PointName].
-func ParsePointName(name string) (number uint64, ok bool) {
-	number, err := strconv.ParseUint(strings.TrimPrefix(name, PointDir+"/"), 10, 63)
-	return number, err == nil && number > 0 && name == PointName(number)
+func ParsePointName(name string) (number uint64, ok bool) { return parseNumberedName(PointDir, name) }
+
+// LeaseName returns the name of a lease's object.
+func LeaseName(number uint64) string { return numberedName(LeaseDir, number) }
+
+// ParseLeaseName is the inverse of [LeaseName].
+func ParseLeaseName(name string) (number uint64, ok bool) { return parseNumberedName(LeaseDir, name) }
+
+func numberedName(dir string, number uint64) string { return fmt.Sprintf("%s/%020d", dir, number) }
+
+func parseNumberedName(dir, name string) (number uint64, ok bool) {
+	number, err := strconv.ParseUint(strings.TrimPrefix(name, dir+"/"), 10, 63)
+	return number, err == nil && number > 0 && name == numberedName(dir, number)
 }
 
 // An ObjectID identifies a data object.

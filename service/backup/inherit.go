@@ -1,0 +1,56 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A cluster that has adopted one archive inherits the other archives of the cluster that it has replaced.
+// Only the adopted archive records that succession, so the client remembers it for the others.
+
+// recordSuccession remembers the former owners of an archive that is the cluster's.
+func recordSuccession(backups *cluster.Backups, hd head) {
+	if hd.point != nil {
+		backups.AddReplaced(hd.point.FormerClusters...)
+	}
+}
+
+// inherits reports whether the archive is that of a cluster that this one has replaced.
+func inherits(backups *cluster.Backups, hd head) bool {
+	return hd.point != nil && !hd.ownerIsUnknown() && backups.HasReplaced(hd.header.Cluster)
+}
+
+// unrestoredTopics returns the topics of an inherited archive that the cluster has never had in full. The
+// archive has their only copy, which would be pruned if the cluster continued it.
+func unrestoredTopics(image partition.Image, hd head) (names []string) {
+	for _, t := range hd.point.Topics {
+		if mark, restored := image.Restored[t.ID]; !restored || mark != "" {
+			names = append(names, t.Config.Name)
+		}
+	}
+	return names
+}
+
+// checkInheritance returns nil if the writer may continue an archive whose newest point is another cluster's.
+func (w *writer) checkInheritance(own []partition.UUID) error {
+	if !inherits(w.backups, w.head) {
+		return foreignError(w.head, own)
+	}
+	if names := unrestoredTopics(w.router.Image(), w.head); len(names) > 0 {
+		return fmt.Errorf("%w: this cluster has replaced that one, but has not restored %s; recover from this archive too, or use another location",
+			ErrForeign, formatTopics(names))
+	}
+	return nil
+}
+
+// restoreInherited restores the topics that only an inherited archive has.
+func (s *site) restoreInherited(ctx context.Context) (Report, error) {
+	names := unrestoredTopics(s.image, s.head)
+	if len(names) == 0 {
+		return Report{}, nil
+	}
+	return s.restore(ctx, RestoreConfig{Topics: names, Progress: s.progressLogger()})
+}

@@ -1,0 +1,93 @@
+package backup_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
+)
+
+func (f *fixture) withStore(store backup.Store) *fixture {
+	other := *f
+	other.store = &spyStore{Store: store}
+	return &other
+}
+
+func TestSecondArchiveContinuesAfterRecovery(t *testing.T) {
+	for _, state := range []string{"behind", "equal", "ahead"} {
+		t.Run(state, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				second, dir := storetest.Memory(), f.TempDir()
+				f.create(samsa.TopicConfig{Name: "orders"})
+				for _, value := range []string{"behind", "equal", "ahead"} {
+					f.send("orders", 0, value)
+					if value == "equal" {
+						f.once()
+					}
+					if value == state {
+						f.withStore(second).once()
+					}
+				}
+				f.withBroker(dir, func(g *fixture) { g.recover() }) // stops before it gets to the second archive
+				f.withBroker(dir, func(g *fixture) {
+					g.recover()
+					g = g.withStore(second)
+					require.Zero(f, g.recover())
+					g.send("orders", 0, "new")
+					g.once()
+					require.Equal(f, []string{"0:behind", "1:equal", fmt.Sprint(2+gap, ":new")}, g.archived(0, "orders", 0))
+					g.verify()
+				})
+				require.Equal(f, state == "ahead", f.logs.count("log differs from its backup") > 0)
+			})
+		})
+	}
+}
+
+func TestRecoverRestoresTopicsThatAreSplitBetweenArchives(t *testing.T) {
+	run(t, func(f *fixture) {
+		second := storetest.Memory()
+		for topic, store := range map[string]backup.Store{"orders": f.store, "clicks": second} {
+			f.create(samsa.TopicConfig{Name: topic})
+			f.send(topic, 0, "a")
+			_, err := backup.Once(f.ctx, f.client, store, backup.Config{Topics: []string{topic}})
+			require.NoError(f, err)
+		}
+		g := f.newCluster(1)
+		g.recover()
+		_, err := backup.Once(f.ctx, g.client, second, backup.Config{})
+		require.ErrorContains(f, err, `has not restored topic "clicks"`)
+		g = g.withStore(second)
+		require.Len(f, g.recover().Topics, 1)
+		require.Equal(f, []string{"0:a"}, g.contents("clicks", 0))
+		g.once()
+	})
+}
+
+func TestSecondArchiveStaysWithRunningOwner(t *testing.T) {
+	run(t, func(f *fixture) {
+		second := storetest.Memory()
+		stop := f.withStore(second).startService(backup.Config{})
+		f.once()
+		g := f.newCluster(1)
+		g.recover()
+		stopRival := g.withStore(second).start(backup.Config{})
+		time.Sleep(time.Minute)
+		require.ErrorIs(f, stopRival(), backup.ErrForeign)
+		require.NoError(f, stop())
+	})
+}
+
+func TestDrillInheritsNoArchive(t *testing.T) {
+	run(t, func(f *fixture) {
+		require.NoError(f, f.startService(backup.Config{})())
+		g := f.newCluster(1)
+		g.restore(backup.RestoreConfig{})
+		require.ErrorIs(f, g.tryRecover(), backup.ErrForeign)
+	})
+}

@@ -1,0 +1,114 @@
+package backup_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/backup"
+)
+
+func (f *fixture) slowDownStore() {
+	f.store.intercept(func(string, string) error { time.Sleep(100 * time.Millisecond); return nil })
+}
+
+func TestShutdownMakesPointAfterProducers(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sinceCancel time.Duration
+		want        int
+	}{"running": {0, 2}, "stopping": {350 * time.Millisecond, 2}, "stopped": {time.Minute, 2}, "stopped long ago": {6 * time.Minute, 1}} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				g, broker := f.openBroker("")
+				stop := g.startService(backup.Config{})
+				g.slowDownStore()
+				if tc.sinceCancel > 0 {
+					go stop()
+					time.Sleep(tc.sinceCancel)
+				}
+				producer, err := g.client.NewProducer(samsa.ProducerConfig{Linger: 5 * time.Second})
+				require.NoError(f, err)
+				producer.SendAsync(f.ctx, samsa.Record{Topic: "orders", Value: []byte("b")}, nil)
+				require.NoError(f, broker.Shutdown(f.ctx))
+				require.Len(f, f.archived(0, "orders", 0), tc.want)
+				f.requireRecoveryAfter(0)
+			})
+		})
+	}
+}
+
+func TestShutdownReportsFailedLastPoint(t *testing.T) {
+	run(t, func(f *fixture) {
+		g, broker := f.openBroker("")
+		g.startService(backup.Config{})
+		g.send("orders", 0, "b")
+		g.unplugStore()
+		require.ErrorIs(f, broker.Shutdown(f.ctx), errUnplugged)
+	})
+}
+
+func TestShutdownNeedsNoStoreIfStoppedBackupIsCurrent(t *testing.T) {
+	run(t, func(f *fixture) {
+		g, broker := f.openBroker("")
+		require.NoError(f, g.startService(backup.Config{})())
+		g.unplugStore()
+		require.NoError(f, broker.Shutdown(f.ctx))
+	})
+}
+
+func TestHungStoreLeavesShutdownHalfOfItsTime(t *testing.T) {
+	run(t, func(f *fixture) {
+		g, broker := f.openBroker("")
+		g.startService(backup.Config{})
+		g.store.intercept(func(string, string) error { time.Sleep(time.Minute); return errUnplugged })
+		ctx, cancel := context.WithTimeout(f.ctx, 4*time.Second)
+		defer cancel()
+		require.ErrorContains(f, broker.Shutdown(ctx), "may lack the newest records")
+		require.NoError(f, ctx.Err())
+		time.Sleep(2 * time.Minute) // for the abandoned calls to end
+	})
+}
+
+func TestBrokersWithBackupsRestartAndStopInTurn(t *testing.T) {
+	run(t, func(f *fixture) {
+		c := f.newCluster(3)
+		c.create(samsa.TopicConfig{Name: "orders"})
+		start := func(id samsa.BrokerID) {
+			embedded := *c
+			embedded.client = c.cluster.Broker(id).Client()
+			embedded.start(backup.Config{})
+			time.Sleep(3 * time.Second)
+		}
+		for _, id := range c.cluster.Brokers() {
+			start(id)
+		}
+		for _, id := range c.cluster.Brokers() {
+			require.NoError(f, c.cluster.Broker(id).Shutdown(f.ctx))
+			require.NoError(f, c.cluster.Kill(id))
+			require.NoError(f, c.cluster.Restart(f.ctx, id))
+			start(id)
+		}
+		c.send("orders", 0, "a")
+		for _, id := range c.cluster.Brokers() {
+			require.NoError(f, c.cluster.Broker(id).Shutdown(f.ctx))
+		}
+		require.Zero(f, f.logs.count("backup stopped"))
+		f.requireRecoveryAfter(0)
+		require.Equal(f, []string{"0:a"}, f.contents("orders", 0))
+	})
+}
+
+func TestClientCloseWaitsForLastPoint(t *testing.T) {
+	run(t, func(f *fixture) {
+		stop := f.startService(backup.Config{})
+		f.send("orders", 0, "b")
+		f.slowDownStore()
+		go stop()
+		time.Sleep(time.Millisecond)
+		require.NoError(f, f.client.Close())
+		require.Len(f, f.archived(0, "orders", 0), 2)
+	})
+}
