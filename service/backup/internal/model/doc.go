@@ -16,7 +16,7 @@
 //	offsets   no offset that an earlier cluster has handed out is used again
 //	verify    Verify finds no damage
 //	pruning   the state of Keep ago stays restorable
-//	owner     only an adoption gives the archive to another cluster
+//	owner     only an adoption gives the archive to another cluster, and neither Recover nor a copy takes it from a running one
 //	result    Run, Once, Recover and Restore fail only for a reason, and succeed only if they did their work
 //	idle      without faults the archive catches up, forgets deleted records, shrinks, and is left alone
 //

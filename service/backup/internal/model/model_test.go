@@ -69,6 +69,7 @@ var steps = []step{
 	{"overtake", (*world).deleteDuringCopy},
 	{"old-directory", (*world).returnToOldDirectories},
 	{"loss", (*world).loseCluster},
+	{"rivals", (*world).startRivals},
 	{"rollback", (*world).adoptEarlierPoint},
 }
 
