@@ -1,6 +1,7 @@
 package s3_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -76,4 +77,49 @@ func TestListRejectsUnorderedKeys(t *testing.T) {
 	})
 	_, err := list(t, store, "points")
 	require.ErrorIs(t, err, errors.ErrUnsupported)
+}
+
+func TestCheckDeletionRequiresLifecycleRuleInVersionedBucket(t *testing.T) {
+	const days = "<NoncurrentDays>7</NoncurrentDays>"
+	rule := func(status, filter, expiration string) string {
+		return fmt.Sprintf("<LifecycleConfiguration><Rule><Status>%s</Status><Filter>%s</Filter>"+
+			"<NoncurrentVersionExpiration>%s</NoncurrentVersionExpiration></Rule></LifecycleConfiguration>", status, filter, expiration)
+	}
+	for name, tc := range map[string]struct {
+		version    string
+		status     int
+		body, want string
+	}{
+		"unversioned":     {"", http.StatusForbidden, "AccessDenied", ""},
+		"suspended":       {"null", http.StatusForbidden, "AccessDenied", ""},
+		"no permission":   {"v1", http.StatusForbidden, "AccessDenied", "allow s3:GetLifecycleConfiguration"},
+		"no rules":        {"v1", http.StatusNotFound, "NoSuchLifecycleConfiguration", "add one"},
+		"rule":            {"v1", http.StatusOK, rule("Enabled", "", days), ""},
+		"disabled":        {"v1", http.StatusOK, rule("Disabled", "", days), "add one"},
+		"other prefix":    {"v1", http.StatusOK, rule("Enabled", "<Prefix>logs/</Prefix>", days), "add one"},
+		"keeps a version": {"v1", http.StatusOK, rule("Enabled", "", days+"<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"), "add one"},
+	} {
+		store := scriptedStore(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.Method == http.MethodPut:
+				w.Header().Set("X-Amz-Version-Id", tc.version)
+			case tc.status == http.StatusOK:
+				fmt.Fprint(w, tc.body)
+			default:
+				writeError(w, tc.status, tc.body)
+			}
+		})
+		require.NoError(t, store.Create(t.Context(), "data/a", []byte("data")))
+		err := store.(interface{ CheckDeletion(context.Context) error }).CheckDeletion(t.Context())
+		if tc.want == "" {
+			require.NoError(t, err, name)
+		} else {
+			require.ErrorContains(t, err, tc.want, name)
+		}
+	}
+}
+
+func TestCreateRecognizesNotImplementedByItsCode(t *testing.T) {
+	store := scriptedStore(t, func(w http.ResponseWriter, _ *http.Request) { writeError(w, http.StatusBadRequest, "NotImplemented") })
+	require.ErrorIs(t, store.Create(t.Context(), "data/a", nil), errors.ErrUnsupported)
 }

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -64,6 +65,8 @@ type store struct {
 	bucket string
 	prefix string // empty, or ends with a slash
 	name   string
+
+	versioned atomic.Bool // an object has had a version ID
 }
 
 func (s *store) String() string { return s.name }
@@ -86,14 +89,15 @@ func (s *store) Create(ctx context.Context, name string, data []byte) error {
 	opts.SetMatchETagExcept("*")
 	for attempt := 1; ; attempt++ {
 		body := &uploadBody{data: data}
-		_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, body, int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), "", opts)
+		info, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, body, int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), "", opts)
 		body.release()
 		switch status := minio.ToErrorResponse(err).StatusCode; {
 		case err == nil:
+			s.recordVersion(info.VersionID)
 			return nil
 		case status == http.StatusPreconditionFailed:
 			return s.pathError("create", name, fs.ErrExist)
-		case status == http.StatusNotImplemented:
+		case status == http.StatusNotImplemented, minio.ToErrorResponse(err).Code == "NotImplemented":
 			return s.pathError("create", name, fmt.Errorf("the server does not implement conditional writes (%w: %w)", errors.ErrUnsupported, err))
 		case status != http.StatusConflict || attempt == conflictAttempts:
 			return s.requestError("create", name, err)
@@ -114,7 +118,7 @@ func (s *store) Read(ctx context.Context, name string, offset int64, buf []byte)
 	if offset < 0 || opts.SetRange(offset, offset+int64(max(len(buf), 1))-1) != nil { // a range cannot be empty
 		return 0, s.pathError("read", name, fs.ErrInvalid)
 	}
-	body, _, header, err := s.client.GetObject(ctx, s.bucket, s.prefix+name, opts)
+	body, info, header, err := s.client.GetObject(ctx, s.bucket, s.prefix+name, opts)
 	switch {
 	case isNoSuchKey(err):
 		return 0, s.pathError("read", name, fs.ErrNotExist)
@@ -124,6 +128,7 @@ func (s *store) Read(ctx context.Context, name string, offset int64, buf []byte)
 		return 0, s.requestError("read", name, err)
 	}
 	defer body.Close()
+	s.recordVersion(info.VersionID)
 	if offset > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", offset)) {
 		return 0, s.pathError("read", name, errors.New("the server ignored the requested range"))
 	}
