@@ -209,6 +209,18 @@ func TestPatternSkipsInternalAndHandlerTopicsButNotLookalikes(t *testing.T) {
 	})
 }
 
+func TestPatternSkipsOutboxReceiptsButNotLookalikes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newPatternFixture(t)
+		require.NoError(t, f.admin.CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders.outbox-receipts", Compact: true}))
+		f.send("1", "mail.outbox-receipts")
+		c := f.subscribe(samsa.ConsumerConfig{Group: "g"}, "**")
+		require.Equal(t, []string{"mail.outbox-receipts=1"}, f.drain(c))
+		require.Len(t, c.Assigned(), 1)
+		require.Contains(t, f.logs.String(), "topic=orders.outbox-receipts")
+	})
+}
+
 func TestPatternGroupSharesNewTopicsAmongItsMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newPatternFixture(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -44,7 +45,12 @@ func createTopic(ctx context.Context, client *samsa.Client, group, name string, 
 	required := samsa.TopicConfig{Name: name, Partitions: 1, Compact: name == topics.DeadLetterTopic(group)}
 	router := cluster.Of(client).Router
 	err := router.Sync(ctx) // another client may just have created a source
-	cfg := topics.WithReplicationOf(required, router.ReplicationSources(sources...))
+	// Until the group has both of its dead-letter topics, a pattern may match the other one.
+	matched := slices.DeleteFunc(router.ReplicationSources(sources...), func(c samsa.TopicConfig) bool {
+		owner, _ := topics.ParseName(c.Name)
+		return owner == group && !slices.Contains(sources, c.Name)
+	})
+	cfg := topics.WithReplicationOf(required, matched)
 	cfg.MaxBatchBytes = initialMaxBatchBytes
 	if !cfg.Compact {
 		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeueTopic deletes the finished records
