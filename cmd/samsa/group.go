@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 )
@@ -40,15 +42,33 @@ func showGroup(f *flagSet) func(*invocation) error {
 			if err != nil && *maxAge > 0 {
 				return err
 			}
+			counted := c.countLags(info)
 			for i, p := range info.Partitions {
 				_, info.Partitions[i].Lag = window.Lag(p)
 			}
-			if err := c.PrintJSONOrTable(info, func(row func(...any)) { writeGroupTable(info, lags, row) }); err != nil {
+			if err := c.PrintJSONOrTable(info, func(row func(...any)) { writeGroupTable(info, lags, counted, row) }); err != nil {
 				return err
 			}
 			return checkLagLimits(info, lags, *maxLag, *maxAge)
 		})
 	}
+}
+
+// countLags formats the lags that may include transaction markers. It returns none for a script, which
+// expects plain numbers.
+func (c *invocation) countLags(info samsa.GroupInfo) map[samsa.TopicPartition]string {
+	behind := slices.DeleteFunc(slices.Clone(info.Partitions), func(p samsa.GroupPartition) bool { return p.Lag <= 1 })
+	if len(behind) == 0 || !c.printsForPerson() {
+		return nil
+	}
+	counter := recordcount.New(c.client, c.checkHealth(true), nil)
+	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
+	defer cancel()
+	counted := make(map[samsa.TopicPartition]string)
+	for _, p := range behind {
+		counted[p.TopicPartition] = formatRecords(counter.Lag(ctx, p))
+	}
+	return counted
 }
 
 // checkLagLimits returns a cli.ProblemFoundError if a group exceeds maxLag or maxAge, or if that
@@ -72,7 +92,7 @@ func checkLagLimits(info samsa.GroupInfo, lags []handle.Lag, maxLag int64, maxAg
 	return nil
 }
 
-func writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) {
+func writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, counted map[samsa.TopicPartition]string, row func(...any)) {
 	owners := make(map[samsa.TopicPartition]string)
 	for _, m := range info.Members {
 		name := m.ID
@@ -88,7 +108,8 @@ func writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, row func(...any)) 
 	})
 	row("PARTITION", "COMMITTED", "END", "LAG", "MEMBER")
 	for _, p := range info.Partitions {
-		row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), formatOffset(p.Committed), formatOffset(p.End), p.Lag, owners[p.TopicPartition])
+		lag := cmp.Or(counted[p.TopicPartition], fmt.Sprint(p.Lag))
+		row(fmt.Sprintf("%s/%d", p.Topic, p.Partition), formatOffset(p.Committed), formatOffset(p.End), lag, owners[p.TopicPartition])
 	}
 	if len(info.Members) > 0 {
 		row()

@@ -1,25 +1,31 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/service/health"
 )
+
+// countTimeout limits the reading by which a table leaves transaction markers out of its counts.
+const countTimeout = 3 * time.Second
 
 func listTopics(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		if !c.printsForPerson() {
 			return c.printNames(c.client.Topics())
 		}
-		topics := slices.DeleteFunc(c.checkHealth(true).Topics, func(t health.Topic) bool { return t.Internal })
+		report := c.checkHealth(true)
+		counter := recordcount.New(c.client, report, nil)
+		ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
+		defer cancel()
+		topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t health.Topic) bool { return t.Internal })
 		return cli.PrintList(&c.Console, topics, []any{"TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "RETENTION"}, func(t health.Topic) []any {
-			records, retention := formatCount(t.Records), cli.FormatDuration(t.Config.Retention)
-			if t.Config.Compact && t.Records > 0 {
-				records = "up to " + records // compaction leaves gaps between the offsets
-			}
+			records, retention := formatRecords(counter.Topic(ctx, t)), cli.FormatDuration(t.Config.Retention)
 			if t.Config.CompactAndDelete {
 				retention += ", compacted"
 			} else if t.Config.Compact {
@@ -39,8 +45,12 @@ func listGroups(*flagSet) func(*invocation) error {
 		if !c.printsForPerson() {
 			return c.printNames(names)
 		}
+		report := c.checkHealth(false)
+		counter := recordcount.New(c.client, report, nil)
+		ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
+		defer cancel()
 		groups := make(map[string]health.Group)
-		for _, g := range c.checkHealth(false).Groups {
+		for _, g := range report.Groups {
 			groups[g.Name] = g
 		}
 		return cli.PrintList(&c.Console, names, []any{"GROUP", "STATE", "MEMBERS", "LAG", "OLDEST", "DEAD LETTERS"}, func(name string) []any {
@@ -58,9 +68,17 @@ func listGroups(*flagSet) func(*invocation) error {
 			if g.MoreDeadLetters {
 				dead += "+"
 			}
-			return []any{name, state, len(g.Members), formatCount(int64(g.Lag)), age, dead}
+			lag, _ := counter.Group(ctx, g)
+			return []any{name, state, len(g.Members), formatRecords(lag), age, dead}
 		})
 	}
+}
+
+func formatRecords(c recordcount.Count) string {
+	if c.Bound {
+		return "up to " + formatCount(c.N)
+	}
+	return formatCount(c.N)
 }
 
 // formatCount formats a number that is negative if it is unknown.

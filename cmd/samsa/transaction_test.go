@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,6 +32,30 @@ func TestTransactionCommandsListAndAbort(t *testing.T) {
 		require.Equal(t, "transaction billing is aborted\n", v.mustRun("transaction abort billing -yes"))
 		require.ErrorIs(t, tx.Commit(), samsa.ErrAborted)
 		require.NotContains(t, v.mustRun("topic show orders -json")+v.mustRun("partition show orders/0 -json"), "Stable")
+	})
+}
+
+func TestTablesLeaveOutMarkersAndAbortedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, v := startVirtualCluster(t, 1)
+		v.mustRun("topic create orders")
+		require.NoError(t, v.client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
+		commitThree := func(value string) {
+			for range 3 {
+				require.NoError(t, txtest.Begin(t, v.client, samsa.TransactorConfig{}, txtest.Records("orders", value)...).Commit())
+			}
+			time.Sleep(time.Second)
+		}
+		commitThree("tea")
+		txtest.Begin(t, v.client, samsa.TransactorConfig{}, txtest.Records("orders", "aborted")...).Abort()
+		require.Regexp(t, `orders +1 +1 +3 `, v.mustRun("topic list -wide"))
+		require.Regexp(t, `mail +empty +0 +3 `, v.mustRun("group list -wide"))
+		require.Regexp(t, `orders/0 +0 +8 +3\s`, v.onTerminal().mustRun("group show mail"))
+
+		commitThree(strings.Repeat("x", 450_000))
+		require.Regexp(t, `orders +1 +1 +up to 14 `, v.mustRun("topic list -wide"))
+		require.Regexp(t, `orders/0 +0 +14 +up to 14\s`, v.onTerminal().mustRun("group show mail"))
+		require.Regexp(t, `orders/0 +0 +14 +14\s`, v.mustRun("group show mail"), "a script gets a plain number")
 	})
 }
 

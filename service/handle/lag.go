@@ -14,7 +14,7 @@ import (
 // A Lag describes how far a consumer group is behind in one topic.
 type Lag struct {
 	Topic   string        // "_other" for the sum of all topics after the first 200
-	Records samsa.Offset  // number of records that the group has yet to handle
+	Records samsa.Offset  // number of records that the group has yet to handle; with transactions or compaction, an upper bound
 	Age     time.Duration // age of the oldest such record; 0 if at most a second
 
 	// Incomplete reports that the end of a partition is unknown, usually because it has no leader.

@@ -80,6 +80,6 @@ func (w *promWriter) writeLagMetrics(groups []string, lags []groupLag, errs []er
 		}
 	}
 	w.writeMetric("samsa_consumer_lag_known", metricTypeGauge, "1 if the lag of a group is known for all its topics, 0 if not.", known)
-	w.writeMetric("samsa_consumer_lag_records", metricTypeGauge, "Records that a group has still to read.", records)
+	w.writeMetric("samsa_consumer_lag_records", metricTypeGauge, "Records that a group has still to read. With transactions or compaction, an upper bound.", records)
 	w.writeMetric("samsa_consumer_lag_seconds", metricTypeGauge, "Age of the oldest record that a group has still to read.", ages)
 }

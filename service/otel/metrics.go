@@ -70,7 +70,7 @@ func Metrics(meter metric.Meter, client *samsa.Client, groups ...string) (metric
 	m.bufferedBytes = gauge("samsa.producer.buffered.bytes", "By", "Records that wait to be sent or acknowledged.")
 	m.rebalances = counter("samsa.consumer.rebalances", "{rebalance}", "How often partitions were assigned to a consumer, revoked or lost.")
 	m.commitErrors = counter("samsa.consumer.commit_errors", "{error}", "Commits that have failed for good.")
-	m.lag = gauge("samsa.consumer.lag.records", "{record}", "Records that a group has still to read.")
+	m.lag = gauge("samsa.consumer.lag.records", "{record}", "Records that a group has still to read. With transactions or compaction, an upper bound.")
 	m.lagAge, err = meter.Float64ObservableGauge("samsa.consumer.lag.age", metric.WithUnit("s"), metric.WithDescription("Age of the oldest record that a group has still to read."))
 	errs = append(errs, err)
 	m.lagKnown = gauge("samsa.consumer.lag.known", "", "1 if the lag of a group is known for all its topics, 0 if not.")

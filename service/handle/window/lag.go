@@ -22,11 +22,7 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	}
 	oldest, hasOrderedJobs := first, p.Committed < s.firstUnfinishedOffset()
 	open := slices.DeleteFunc(s.unfinishedRecords, func(e unfinishedRecord) bool { return e.offset < first || e.offset >= p.End })
-	first = max(first, s.nextOffset)
-	unread := max(p.End-first, 0)
-	if read := first - oldest; read < p.Gap && unread >= p.Gap { // the handlers have yet to pass the gap
-		unread -= p.Gap
-	}
+	first, unread := Unread(p)
 	records += min(samsa.Offset(len(open))+unread, p.Lag) // that bounds the error between two gaps
 	if hasOrderedJobs {
 		first = oldest
@@ -34,6 +30,18 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 		first = open[0].offset
 	}
 	return first, records
+}
+
+// Unread returns the offset from which a group has read nothing in a partition, and the number of
+// offsets from there on that count towards [Lag].
+func Unread(p samsa.GroupPartition) (from, offsets samsa.Offset) {
+	oldest := p.End - p.Lag - p.Gap
+	from = max(oldest, ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).state.nextOffset)
+	offsets = max(p.End-from, 0)
+	if from-oldest < p.Gap && offsets >= p.Gap { // the group has yet to pass the gap
+		offsets -= p.Gap
+	}
+	return from, offsets
 }
 
 // Retries returns the number of records in a partition that have failed or were postponed, and the

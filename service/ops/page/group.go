@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -27,6 +28,7 @@ type groupPageData struct {
 // A groupPartitionRow shows a group's progress in one partition.
 type groupPartitionRow struct {
 	samsa.GroupPartition
+	Count  recordcount.Count // of the lag
 	Member memberDisplayName // zero if the partition is unassigned
 	Paused bool              // paused by this process's handlers
 }
@@ -44,7 +46,7 @@ func (p *server) groupView(ctx context.Context, s *snapshot, name string) (view,
 	row, ok := s.group(name)
 	if !ok { // the group is newer than the snapshot, or the error says why it is missing
 		var err error
-		if row, err = p.describeGroup(ctx, name); err != nil {
+		if row, err = p.describeGroup(ctx, s, name); err != nil {
 			return view{}, err
 		}
 	}
@@ -59,13 +61,10 @@ func (p *server) groupView(ctx context.Context, s *snapshot, name string) (view,
 			members[part] = newMemberDisplayName(m)
 		}
 	}
-	topics, paused := p.handlerStats(name)
-	g.HandlerStats = topics
-	for _, part := range g.Partitions {
-		if _, part.Lag = window.Lag(part); part.End < 0 {
-			part.Lag = unknown
-		}
-		g.PartitionRows = append(g.PartitionRows, groupPartitionRow{part, members[part.TopicPartition], paused[part.TopicPartition]})
+	stats, paused := p.handlerStats(name)
+	g.HandlerStats = stats
+	for i, part := range g.Partitions {
+		g.PartitionRows = append(g.PartitionRows, groupPartitionRow{part, row.partitionLags[i], members[part.TopicPartition], paused[part.TopicPartition]})
 	}
 	slices.SortFunc(g.PartitionRows, func(a, b groupPartitionRow) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -75,7 +74,7 @@ func (p *server) groupView(ctx context.Context, s *snapshot, name string) (view,
 
 // describeGroup requests a group from its coordinator. A timeout is not an error: the view shows
 // it, and keeps refreshing.
-func (p *server) describeGroup(ctx context.Context, name string) (groupRow, error) {
+func (p *server) describeGroup(ctx context.Context, s *snapshot, name string) (groupRow, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/4)
 	defer cancel()
 	info, err := p.Client.Group(name).Info(ctx)
@@ -92,7 +91,7 @@ func (p *server) describeGroup(ctx context.Context, name string) (groupRow, erro
 	if errors.Is(err, context.DeadlineExceeded) {
 		g.Error, err = err.Error(), nil
 	}
-	return groupRow{Group: &g}, err
+	return newGroupRow(ctx, recordcount.New(p.Client, s.Report, nil), &g), err
 }
 
 // handlerStats returns the statistics of this process's handlers for a group, and the partitions

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -21,9 +22,9 @@ type overviewPageData struct {
 
 	// Totals of the whole cluster, whatever the filter. The rate, the size and the lag may be unknown.
 	LiveBrokers, TopicCount, GroupCount int
-	Rate                                float64
-	Bytes                               int64
-	Lag                                 samsa.Offset
+	recordRate
+	Bytes int64
+	Lag   recordcount.Count
 
 	Filter     string            // substring by which topics and groups are filtered
 	TableState map[string]string // the query parameters of the tables, which the filter form keeps
@@ -39,7 +40,7 @@ type overviewPageData struct {
 var topicColumns = []column[topicRow]{
 	textColumn("name", "Topic", func(t topicRow) string { return t.Config.Name }),
 	numberColumn("size", "Size", func(t topicRow) int64 { return t.Bytes }),
-	numberColumn("records", "Records", func(t topicRow) int64 { return t.Records }),
+	numberColumn("records", "Records", func(t topicRow) int64 { return t.Count.N }),
 	numberColumn("rate", "Records/s", func(t topicRow) float64 { return t.Rate }),
 	numberColumn("partitions", "Partitions", func(t topicRow) int { return len(t.Partitions) }),
 	numberColumn("replicas", "Replicas", func(t topicRow) int { return t.Config.Replicas }),
@@ -50,7 +51,7 @@ var groupColumns = []column[groupRow]{
 	textColumn("name", "Group", func(g groupRow) string { return g.Name }),
 	textColumn("state", "State", func(g groupRow) string { return g.Badge().Text }),
 	numberColumn("members", "Members", func(g groupRow) int { return len(g.Members) }),
-	numberColumn("lag", "Lag", func(g groupRow) samsa.Offset { return g.Lag }),
+	numberColumn("lag", "Lag", func(g groupRow) int64 { return g.TotalLag.N }),
 	textColumn("trend", "Trend", func(g groupRow) string { return string(g.Trend()) }),
 	numberColumn("age", "Oldest record", func(g groupRow) time.Duration { return g.Age }),
 	numberColumn("dead", "Dead letters", func(g groupRow) int { return g.DeadLetters }),
@@ -79,7 +80,7 @@ func (p *server) overviewView(s *snapshot, q query) view {
 		if t.Internal {
 			continue
 		}
-		o.TopicCount, o.Rate, o.Bytes = o.TopicCount+1, addKnown(o.Rate, t.Rate), addKnown(o.Bytes, t.Bytes)
+		o.TopicCount, o.recordRate, o.Bytes = o.TopicCount+1, o.plus(t.recordRate), addKnown(o.Bytes, t.Bytes)
 		if matches(t.Config.Name) {
 			topics = append(topics, t)
 		}
@@ -89,10 +90,11 @@ func (p *server) overviewView(s *snapshot, q query) view {
 
 	var groups []groupRow
 	if s.GroupsError != "" {
-		o.Lag = unknown
+		o.Lag.N = unknown
 	}
 	for _, g := range s.groups {
-		if o.Lag = addKnown(o.Lag, g.Lag); matches(g.Name) {
+		o.Lag = o.Lag.Plus(g.TotalLag)
+		if matches(g.Name) {
 			groups = append(groups, g)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -83,24 +84,36 @@ func advanceBaselines(all []endOffsets, r health.Report) []endOffsets {
 	return append(slices.Clip(all), endOffsetsOf(r))
 }
 
+// A recordRate is a number of records per second.
+type recordRate struct {
+	Rate        float64 // may be unknown
+	RateIsBound bool    // it may include markers and aborted records
+}
+
+func (r recordRate) plus(other recordRate) recordRate {
+	sum := addKnown(r.Rate, other.Rate)
+	return recordRate{sum, sum > 0 && (r.RateIsBound || other.RateIsBound)}
+}
+
 // rates returns the records per second that t has received between e and now, in total and by
 // partition. The total is unknown if the rate of any partition is.
-func (e endOffsets) rates(t *health.Topic, now time.Time) (total float64, byPartition []float64) {
+func (e endOffsets) rates(ctx context.Context, counter *recordcount.Counter, t *health.Topic, now time.Time) (total recordRate, byPartition []recordRate) {
 	ends := e.byTopic[t.Config.Name]
 	for i, p := range t.Partitions {
 		var from partitionEnd // a partition that is newer than e began at 0
 		if i < len(ends) {
 			from = ends[i]
 		}
-		rate := float64(unknown)
+		rate := recordRate{Rate: unknown}
 		if !t.Restoring && from.offset >= 0 && p.HighWatermark >= from.offset {
-			records := p.HighWatermark - from.offset
-			if newGap := p.Gap - from.gap; newGap > 0 && newGap <= records { // otherwise an old one has been found
-				records -= newGap
+			newGap := max(p.Gap-from.gap, 0)
+			if newGap > p.HighWatermark-from.offset { // an old one has been found
+				newGap = 0
 			}
-			rate = float64(records) / now.Sub(e.at).Seconds()
+			records := counter.Range(ctx, samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}, from.offset, p.HighWatermark, newGap)
+			rate = recordRate{float64(records.N) / now.Sub(e.at).Seconds(), records.Bound}
 		}
-		total, byPartition = addKnown(total, rate), append(byPartition, rate)
+		total, byPartition = total.plus(rate), append(byPartition, rate)
 	}
 	return total, byPartition
 }

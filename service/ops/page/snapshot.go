@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -21,22 +22,27 @@ type snapshot struct {
 
 	resize    samsa.ResizeProgress
 	resizeErr error
-	topics    []topicRow   // sorted by name
-	groups    []groupRow   // sorted by name
-	baselines []endOffsets // oldest first; rates are measured from the first
+	topics    []topicRow           // sorted by name
+	groups    []groupRow           // sorted by name
+	baselines []endOffsets         // oldest first; rates are measured from the first
+	counter   *recordcount.Counter // only for the next snapshot
 }
 
 type topicRow struct {
 	*health.Topic
-	Rate           float64      // records per second; may be unknown
+	recordRate
+	Count          recordcount.Count
 	Problem        topicProblem // the topic's worst problem, if any
 	rate           history
-	partitionRates []float64
+	partitionRates []recordRate
 }
 
 type groupRow struct {
 	*health.Group
-	lag history
+	TotalLag      recordcount.Count
+	topicLags     map[string]recordcount.Count
+	partitionLags []recordcount.Count // in the order of Partitions
+	lag           history
 }
 
 // collectSnapshot checks the cluster, and continues the histories of previous, which may be nil.
@@ -60,8 +66,7 @@ func collectSnapshot(client *samsa.Client, previous *snapshot) *snapshot {
 		baselines = []endOffsets{pastEndOffsets(ctx, client, s.Report)}
 	}
 	s.baselines = advanceBaselines(baselines, s.Report)
-	s.addTopics(previous)
-	s.addGroups(previous)
+	s.addRows(ctx, client, previous)
 	s.finishedAt = time.Now()
 	return s
 }
@@ -77,30 +82,56 @@ func isClosed(ctx context.Context, client *samsa.Client, r health.Report) bool {
 	return errors.Is(err, samsa.ErrClosed)
 }
 
-func (s *snapshot) addTopics(previous *snapshot) {
+// countTimeout limits the reading by which a snapshot leaves transaction markers out of its counts.
+const countTimeout = time.Second
+
+// addRows counts the rates and the lags before the topics' records, which may exhaust the counter.
+func (s *snapshot) addRows(ctx context.Context, client *samsa.Client, previous *snapshot) {
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	s.counter = recordcount.New(client, s.Report, previous.counter)
+	s.addTopics(ctx, previous)
+	s.addGroups(ctx, previous)
+	for i, t := range s.Topics {
+		s.topics[i].Count = s.counter.Topic(ctx, t)
+	}
+}
+
+func (s *snapshot) addTopics(ctx context.Context, previous *snapshot) {
 	problems := worstTopicProblems(s.Problems)
 	for i := range s.Topics {
 		t := &s.Topics[i]
 		row := topicRow{Topic: t, Problem: problems[t.Config.Name]}
-		row.Rate, row.partitionRates = s.baselines[0].rates(t, s.Time)
+		row.recordRate, row.partitionRates = s.baselines[0].rates(ctx, s.counter, t, s.Time)
 		before, _ := previous.topic(t.Config.Name)
 		row.rate = before.rate.update(s.Time, row.Rate)
 		s.topics = append(s.topics, row)
 	}
 }
 
-func (s *snapshot) addGroups(previous *snapshot) {
+func (s *snapshot) addGroups(ctx context.Context, previous *snapshot) {
 	for i := range s.Groups {
 		before, _ := previous.group(s.Groups[i].Name)
-		s.groups = append(s.groups, groupRow{&s.Groups[i], before.lag.update(s.Time, float64(s.Groups[i].Lag))})
+		row := newGroupRow(ctx, s.counter, &s.Groups[i])
+		row.lag = before.lag.update(s.Time, float64(row.TotalLag.N))
+		s.groups = append(s.groups, row)
 	}
 	if s.GroupsError == "" {
 		return
 	}
 	for _, before := range previous.groups { // an outage must not erase the groups and their histories
 		g := health.Group{GroupInfo: samsa.GroupInfo{Name: before.Name}, Lag: unknown, DeadLetters: unknown, Error: s.GroupsError}
-		s.groups = append(s.groups, groupRow{&g, before.lag.update(s.Time, unknown)})
+		s.groups = append(s.groups, groupRow{Group: &g, TotalLag: recordcount.Count{N: unknown}, lag: before.lag.update(s.Time, unknown)})
 	}
+}
+
+func newGroupRow(ctx context.Context, counter *recordcount.Counter, g *health.Group) groupRow {
+	row := groupRow{Group: g}
+	row.TotalLag, row.topicLags = counter.Group(ctx, *g)
+	for _, p := range g.Partitions {
+		row.partitionLags = append(row.partitionLags, counter.Lag(ctx, p))
+	}
+	return row
 }
 
 func (s *snapshot) topic(name string) (topicRow, bool) {

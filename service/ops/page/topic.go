@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/recordcount"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -26,14 +27,15 @@ type topicPageData struct {
 
 type partitionRow struct {
 	health.Partition
-	Rate    float64 // records per second; may be unknown
-	Problem string  // empty if the partition is healthy
+	recordRate
+	Problem string // empty if the partition is healthy
 }
 
 // A topicConsumer is a group with its lag in one topic.
 type topicConsumer struct {
 	groupRow
 	TopicLag handle.Lag
+	Count    recordcount.Count // of that lag
 }
 
 func (p *server) topicView(ctx context.Context, s *snapshot, name string) (view, error) {
@@ -47,7 +49,7 @@ func (p *server) topicView(ctx context.Context, s *snapshot, name string) (view,
 	}
 	t := topicPageData{topicRow: row, Chart: newChart("Records per second", row.rate)}
 	t.Problems = newProblemList(s.Problems, func(p health.Problem) bool {
-		return slices.ContainsFunc(p.Partitions, func(tp samsa.TopicPartition) bool { return tp.Topic == name })
+		return p.Topic == name || slices.ContainsFunc(p.Partitions, func(tp samsa.TopicPartition) bool { return tp.Topic == name })
 	})
 	damage := damageByPartition(s.Brokers, name)
 	for i, part := range row.Partitions {
@@ -59,7 +61,7 @@ func (p *server) topicView(ctx context.Context, s *snapshot, name string) (view,
 		g, _ := s.group(group)
 		for _, lag := range g.Lags {
 			if lag.Topic == name {
-				t.Consumers = append(t.Consumers, topicConsumer{g, lag})
+				t.Consumers = append(t.Consumers, topicConsumer{g, lag, g.topicLags[name]})
 			}
 		}
 	}
@@ -68,9 +70,9 @@ func (p *server) topicView(ctx context.Context, s *snapshot, name string) (view,
 
 // topicRowFromInfo returns a row whose sizes and rates are unknown.
 func topicRowFromInfo(info samsa.TopicInfo) topicRow {
-	row := topicRow{Topic: &health.Topic{Config: info.Config, Bytes: unknown, Records: unknown}, Rate: unknown}
+	row := topicRow{Topic: &health.Topic{Config: info.Config, Bytes: unknown, Records: unknown}, recordRate: recordRate{Rate: unknown}}
 	for _, p := range info.Partitions {
-		row.partitionRates = append(row.partitionRates, unknown)
+		row.partitionRates = append(row.partitionRates, row.recordRate)
 		row.Partitions = append(row.Partitions, health.Partition{
 			ID: p.ID, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Bytes: unknown, Start: p.Start, HighWatermark: p.HighWatermark,
 			Undecided: p.HighWatermark - p.Stable,

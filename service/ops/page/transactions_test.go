@@ -3,6 +3,7 @@ package page_test
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,27 @@ import (
 	"github.com/samsalog/samsa/internal/transactor/txtest"
 	"github.com/samsalog/samsa/service/ops/page"
 )
+
+func TestPageLeavesMarkersOutOfCountsAndRates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSite(t)
+		s.createTopic(samsa.TopicConfig{Name: "orders"})
+		require.NoError(t, s.client.Group("mail").Reset(t.Context(), samsa.StartEarliest, "orders"))
+		commitThree := func(value string) {
+			for range 3 {
+				require.NoError(t, txtest.Begin(t, s.client, samsa.TransactorConfig{}, txtest.Records("orders", value)...).Commit())
+			}
+			time.Sleep(3 * time.Second)
+		}
+		commitThree("tea")
+		require.Regexp(t, `Records per second 0.3 .* Lag 3 records.* orders \d+ \w+ 3 0.3 .* mail empty 0 3 `, visibleText(s.get(200)))
+		require.Regexp(t, `0.3 records a second.* mail empty 0 3 .* 0.3 0 6`, visibleText(s.get(200, "topic", "orders")))
+		require.Regexp(t, `lag 3,.* orders/0 0 6 3`, visibleText(s.get(200, "group", "mail")))
+
+		commitThree(strings.Repeat("x", 450_000))
+		require.Regexp(t, `Records per second ≤ 0.9 .* Lag ≤ 12 records.* MB ≤ 12 ≤ 0.9 `, visibleText(s.get(200)))
+	})
+}
 
 func TestPageShowsAndAbortsOpenTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
