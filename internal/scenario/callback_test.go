@@ -2,8 +2,11 @@ package scenario
 
 import (
 	"context"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -144,5 +147,28 @@ func TestConsumerCloseReturnsThePanicOfOnRevoked(t *testing.T) {
 		f.poll(c)
 		require.ErrorContains(f.t, c.Close(), "panic in OnRevoked: boom")
 		require.Equal(f.t, "2", f.poll(next))
+	})
+}
+
+func TestAuthorizePanicDeniesTheRequest(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		require.NoError(f.t, f.broker.Close())
+		var logged strings.Builder
+		f.brokerCfg.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))
+		f.brokerCfg.Authorize = func(r samsa.Request) error {
+			if r.Topic == "a" {
+				panic("secret")
+			}
+			return nil
+		}
+		f.openBroker()
+		for range 3 {
+			err := f.DeleteTopic(f.ctx, "a")
+			require.ErrorIs(f.t, err, samsa.ErrDenied)
+			require.NotContains(f.t, err.Error(), "secret")
+		}
+		require.NoError(f.t, f.DeleteTopic(f.ctx, "b"))
+		synctest.Wait()
+		require.Equal(f.t, 1, strings.Count(logged.String(), "panic in Config.Authorize: secret"))
 	})
 }
