@@ -127,8 +127,8 @@ func (p *patternRouter) WatchMatches(ctx context.Context, update func(names []st
 // updateCandidates brings the candidates up to date with the metadata, and returns the permission
 // checks that are due.
 func (p *patternRouter) updateCandidates() (due []readProbe) {
-	exists := func(name string) bool { _, ok := p.View.Topic(name); return ok }
-	all, now := p.View.Topics(), time.Now()
+	exists := func(name string) bool { _, ok := p.View.Topic(name); return ok || p.AwaitsRestore(name) }
+	all, now := p.expectedTopics(), time.Now()
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
 	previous := p.candidates

@@ -36,9 +36,3 @@ func Classify(c partition.TopicConfig, exists func(name string) bool) (owner str
 func HoldsDeadLetters(group string, c partition.TopicConfig) bool {
 	return c.Name == DeadLetterTopic(group) && c.Compact
 }
-
-// BelongsToHandlers reports whether [Classify] finds a role of handlers.
-func BelongsToHandlers(name string, maxBatchBytes int, exists func(name string) bool) bool {
-	_, role := Classify(partition.TopicConfig{Name: name, MaxBatchBytes: maxBatchBytes}, exists)
-	return role.OfHandlers()
-}

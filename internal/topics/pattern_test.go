@@ -69,18 +69,6 @@ func TestValidateExplainsForeignSyntax(t *testing.T) {
 	}
 }
 
-func TestBelongsToHandlers(t *testing.T) {
-	exists := func(name string) bool { return name == "a.b.dead" || name == "a.b.again" }
-	for name, want := range map[string]bool{
-		"a.b.dead": true, "a.b.again": true, "g.again-0123456789abcdef": true, "g.wait-0123456789abcdef": true,
-		"players.dead": false, "try.again": false, "g.wait-list": false, "g.wait-0123456789abcdeX": false, "dead": false,
-	} {
-		require.Equal(t, want, BelongsToHandlers(name, 1<<20, exists), name)
-	}
-	require.True(t, BelongsToHandlers("new.dead", HandlerBatchBytes, exists))
-	require.False(t, BelongsToHandlers("videos", HandlerBatchBytes, exists))
-}
-
 func TestCompareAgreesWithMatch(t *testing.T) {
 	names := []string{""}
 	for i := 0; len(names[i]) < 6; i++ {
