@@ -171,6 +171,18 @@ func (d *goroutineDump) active(o origin) (all []goroutine) {
 	return all
 }
 
+// hasBlockedService reports whether a goroutine that the test has started is waiting for something
+// other than Samsa or its own goroutines, as a service does that connects to its database.
+func (d *goroutineDump) hasBlockedService(o origin) bool {
+	for _, g := range d.byID {
+		blockedOutside := len(g.samsaCall()) == 0 && !hasAnyPrefix(g.state, "sync.WaitGroup", "synctest")
+		if blockedOutside && g.id != d.self && g.id != o.creator && g.bubble == d.byID[d.self].bubble && !g.isInternal() && !g.isTest() && d.belongsToTest(g, o) {
+			return true
+		}
+	}
+	return false
+}
+
 // belongsToTest reports whether g descends from the calling goroutine or from the cluster's creator.
 // If an ancestor has exited, that is assumed unless its child is older than the cluster.
 func (d *goroutineDump) belongsToTest(g goroutine, o origin) bool {

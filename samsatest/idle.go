@@ -74,7 +74,7 @@ func (k *call) stableSurvey() (*survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.cluster.checkGoroutines(); err != nil {
+	if err := dumpGoroutines().checkInactive(k.cluster.origin); err != nil {
 		return nil, err
 	}
 	second, err := k.cluster.survey(k.ctx, k.client)
@@ -87,9 +87,9 @@ func (k *call) stableSurvey() (*survey, error) {
 	return second, k.checkTopicWaits()
 }
 
-// checkGoroutines returns an error if one of the test's goroutines is active.
-func (c *Cluster) checkGoroutines() error {
-	for _, g := range dumpGoroutines().active(c.origin) {
+// checkInactive returns an error if one of the test's goroutines is active.
+func (d *goroutineDump) checkInactive(o origin) error {
+	for _, g := range d.active(o) {
 		if !hasFrame(g.frames, pollFunc) { // a parallel subtest may be waiting too
 			return fmt.Errorf("goroutine %d, started at %s, is still active (%s)", g.id, g.creator.location, g.state)
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// A missing topic counts as forgotten once nothing is active that could be about to create it.
+// A missing topic counts as forgotten once nothing is active that could be about to create it. A
+// service that is blocked outside Samsa may still be starting, and has Config.Timeout for that.
 
 // forgottenTopicError returns the error for a topic that nobody has created. It matches
 // samsa.ErrUnknownTopic.
@@ -38,12 +39,21 @@ func (k *call) requireTopic(name string) (topic partition.Topic) {
 		if _, err := k.stableSurvey(); err != nil {
 			return fmt.Errorf("%w; %w", forgottenTopicError(k.client, name), err)
 		}
+		if k.cluster.mayCreateTopics() {
+			return forgottenTopicError(k.client, name)
+		}
 		if topic, err = router.Find(k.ctx, name); !errors.Is(err, samsa.ErrUnknownTopic) {
 			return err
 		}
 		return finalError{forgottenTopicError(k.client, name)}
 	})
 	return topic
+}
+
+// mayCreateTopics reports whether one of the test's goroutines may be about to create a topic.
+func (c *Cluster) mayCreateTopics() bool {
+	dump := dumpGoroutines()
+	return dump.checkInactive(c.origin) != nil || dump.hasBlockedService(c.origin)
 }
 
 // checkTopicWaits returns an error if a producer or consumer is waiting for a topic. The error is
@@ -53,12 +63,12 @@ func (k *call) checkTopicWaits() error {
 	if len(waits) == 0 {
 		return nil
 	}
-	if k.cluster.checkGoroutines() == nil {
+	if !k.cluster.mayCreateTopics() {
 		if err := abortForgottenTopicWaits(k.ctx, k.client, waits, nil); err != nil {
 			return finalError{err}
 		}
 	}
-	return fmt.Errorf("%s is waiting for topic %q", waits[0].Who, waits[0].Topic)
+	return fmt.Errorf("%s is waiting for topic %q: %w", waits[0].Who, waits[0].Topic, forgottenTopicError(k.client, waits[0].Topic))
 }
 
 // abortForgottenTopicWaits aborts the waits whose topics do not exist, and returns the reason for the
@@ -93,7 +103,8 @@ func (c *Cluster) watchTopicWaits(ctx context.Context, t testing.TB) {
 			if len(waits) == 0 {
 				break
 			}
-			if len(dumpGoroutines().active(c.origin)) > 0 {
+			dump := dumpGoroutines()
+			if len(dump.active(c.origin)) > 0 || time.Since(begun) < c.cfg.Timeout && dump.hasBlockedService(c.origin) {
 				continue
 			}
 			client, err := c.dialUnobserved(ctx)

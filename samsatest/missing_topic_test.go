@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
@@ -77,4 +78,41 @@ func TestStartLetsProducersWaitForTopics(t *testing.T) {
 		require.NoError(t, c.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "late"}))
 		require.Equal(t, values("a"), c.Collect(t, "late", 1))
 	})
+}
+
+// usesOfALateTopic need the topic "late".
+var usesOfALateTopic = map[string]func(testing.TB, *samsatest.Cluster){
+	"Seed":    func(t testing.TB, c *samsatest.Cluster) { c.Seed(t, "late", values("a")...) },
+	"Collect": func(t testing.TB, c *samsatest.Cluster) { c.Collect(t, "late", 0) },
+	"another service reads": func(t testing.TB, c *samsatest.Cluster) {
+		goRead(t, c, runHandler, "g", "late", new(received).add)
+		c.WaitIdle(t)
+	},
+	"test sends": func(t testing.TB, c *samsatest.Cluster) {
+		_, err := producerOf(t, c.Client(), samsa.ProducerConfig{}).Send(t.Context(), samsa.Record{Topic: "late"})
+		assert.NoError(t, err)
+	},
+}
+
+func TestServiceThatIsStartingHasUntilTheTimeoutToCreateItsTopic(t *testing.T) {
+	for name, use := range usesOfALateTopic {
+		run := func(t testing.TB, delay time.Duration) {
+			c := samsatest.Setup(t)
+			c.Go(t, func(ctx context.Context) error {
+				select {
+				case <-time.After(delay):
+					return c.Client().EnsureTopic(ctx, samsa.TopicConfig{Name: "late"})
+				case <-ctx.Done():
+					return nil
+				}
+			})
+			use(t, c)
+		}
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { run(t, 5*time.Second) })
+			synctest.Test(t, func(t *testing.T) {
+				require.Contains(t, failureOf(t, func(t testing.TB) { run(t, 15*time.Second) }), `nobody has created "late"`)
+			})
+		})
+	}
 }
