@@ -36,10 +36,17 @@ func unrestoredTopics(image partition.Image, hd head) (names []string) {
 
 // checkInheritance returns nil if the writer may continue an archive whose newest point is another cluster's.
 func (w *writer) checkInheritance(own []partition.UUID) error {
+	switched := w.head.header.Cluster == w.ownsAs // a dialled client has followed its addresses to a new cluster
+	if switched {
+		w.backups.AddReplaced(w.ownsAs)
+	}
 	if !inherits(w.backups, w.head) {
 		return foreignError(w.head, own)
 	}
-	if names := unrestoredTopics(w.router.Image(), w.head); len(names) > 0 {
+	switch names := unrestoredTopics(w.router.Image(), w.head); {
+	case len(names) > 0 && switched:
+		return fmt.Errorf("the cluster has been replaced, and the backup continues once it has restored %s", formatTopics(names))
+	case len(names) > 0:
 		return fmt.Errorf("%w: this cluster has replaced that one, but has not restored %s; recover from this archive too, or use another location",
 			ErrForeign, formatTopics(names))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/storetest"
+	"github.com/samsalog/samsa/transport"
 )
 
 func (f *fixture) withStore(store backup.Store) *fixture {
@@ -90,4 +91,42 @@ func TestDrillInheritsNoArchive(t *testing.T) {
 		g.restore(backup.RestoreConfig{})
 		require.ErrorIs(f, g.tryRecover(), backup.ErrForeign)
 	})
+}
+
+// The outage decides whether the client switches to the new cluster between two points or during one.
+func TestDialledWriterFollowsRecovery(t *testing.T) {
+	for _, outage := range []time.Duration{0, 12 * time.Second, time.Minute} {
+		t.Run(outage.String(), func(t *testing.T) {
+			run(t, func(f *fixture) {
+				cfg := samsa.Config{ID: 1, Addr: "broker", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "broker"}}}
+				broker, err := samsa.Open(f.ctx, cfg)
+				require.NoError(f, err)
+				dial := func(store backup.Store) *fixture {
+					g := f.withStore(store)
+					g.client, err = samsa.Dial(f.ctx, samsa.DialConfig{Addrs: []string{cfg.Addr}, Transport: cfg.Transport})
+					require.NoError(f, err)
+					f.Cleanup(func() { _ = g.client.Close() })
+					return g
+				}
+				first, second := dial(f.store), dial(storetest.Memory())
+				stops := []func() error{first.startService(backup.Config{}), second.start(backup.Config{})}
+				time.Sleep(time.Second)
+				require.NoError(f, broker.Close())
+				time.Sleep(outage)
+
+				broker, err = samsa.Open(f.ctx, cfg)
+				require.NoError(f, err)
+				defer broker.Close()
+				time.Sleep(time.Minute)
+				f.client = broker.Client()
+				f.requireRecoveryAfter(leaseTerm)
+				f.send("orders", 0, "b")
+				time.Sleep(time.Minute)
+				for i, g := range []*fixture{first, second} {
+					require.NoError(f, stops[i]())
+					require.Equal(f, []string{"0:a", fmt.Sprint(1+gap, ":b")}, g.archived(0, "orders", 0))
+				}
+			})
+		})
+	}
 }

@@ -65,7 +65,7 @@ func (r repository) createLease(ctx context.Context, l archive.Lease) error {
 }
 
 func (r repository) deleteLeasesUpTo(ctx context.Context, last uint64) {
-	ctx, cancel := context.WithTimeout(ctx, minLeasePoll) // a store that denies deletions must not delay the caller
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout) // a store that denies deletions must not hold up the caller
 	defer cancel()
 	numbers, _ := r.leaseNumbers(ctx)
 	for _, n := range numbers {

@@ -19,7 +19,7 @@ import (
 // maxFormerClusters bounds the history of an archive whose cluster is restored at each start.
 const maxFormerClusters = 64
 
-// errOvertaken means that another writer has created the point.
+// errOvertaken means that another writer has created the point, or that its cluster has been replaced.
 var errOvertaken = errors.New("another writer has created the next point")
 
 // A writer appends the points of one cluster to an archive. It is not safe for concurrent use.
@@ -34,7 +34,8 @@ type writer struct {
 	lease   *leaseKeeper
 
 	head     head
-	listedAt time.Time // when head was last compared with a listing; zero forces one
+	listedAt time.Time      // when head was last compared with a listing; zero forces one
+	ownsAs   partition.UUID // the ID with which the cluster was last found to own the archive
 	probed   bool
 	upToDate time.Time // when this writer last found the archive complete
 
@@ -76,16 +77,20 @@ func (w *writer) refresh(ctx context.Context) error {
 	if h.Checksum != before.Checksum {
 		w.checkedEpochs = nil
 	}
-	switch {
+	switch id := w.router.Image().Cluster; {
 	case w.head.number > 0 && h.Number == 0:
 		return fmt.Errorf("%w; no point shows whose archive this is, so use an empty location", w.head.damage)
-	case h.Number == 0 || h.Cluster == w.router.Image().Cluster:
+	case h.Number == 0 || h.Cluster == id:
+		w.ownsAs = id
 		recordSuccession(w.backups, w.head)
 		return nil
 	}
 	own, err := clusterIDs(ctx, w.router)
 	if err == nil && !slices.Contains(own, h.Cluster) {
 		err = w.checkInheritance(own)
+	}
+	if err == nil {
+		w.ownsAs = own[0]
 	}
 	return err
 }
@@ -178,6 +183,17 @@ func (w *writer) warnAboutDamage(damage *ArchiveError) {
 	w.cfg.Logger.Error("backup damaged; the next point will be whole again", "archive", w.store.String(), "error", damage)
 }
 
+// confirmOwner verifies that the result of claimArchive still holds for p. During the copy, the lease may have
+// passed on, or a dialled client may have switched to a new cluster, which is still empty.
+func (w *writer) confirmOwner(ctx context.Context, p *archive.Point) error {
+	if w.head.number > 0 && p.Cluster != w.ownsAs || p.Cluster != w.router.Image().Cluster {
+		return errOvertaken
+	}
+	w.ownsAs = p.Cluster
+	_, err := w.lease.acquire(ctx)
+	return err
+}
+
 // append stores p as the successor of w.head, which it becomes.
 func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error {
 	if !w.probed {
@@ -186,8 +202,8 @@ func (w *writer) append(ctx context.Context, p *archive.Point, full bool) error 
 		}
 		w.probed = true
 	}
-	if w.lease != nil { // the copy may have taken long
-		if _, err := w.lease.acquire(ctx); err != nil {
+	if w.lease != nil {
+		if err := w.confirmOwner(ctx, p); err != nil {
 			return err
 		}
 	}
