@@ -116,14 +116,18 @@ func (f *fetcher[V]) applyMetadata() {
 
 func (f *fetcher[V]) publish(ctx context.Context) {
 	next := f.view.currentStatus()
-	warned := f.state.misplaced != nil
+	misplaced, ambiguous := f.state.misplaced, f.state.ambiguous
 	changes, ok := f.state.flush()
 	if ctx.Err() != nil {
 		return // the values may not have been decoded
 	}
-	if at := f.state.misplaced; at != nil && !warned {
+	if at := f.state.misplaced; at != misplaced {
 		f.router.Logger.Warn("tombstone is in another partition than its key; the value returns when the tombstone expires",
 			"topic", f.name, "partition", at.partition, "offset", at.offset, "remedy", "give all producers the topic's key hash, or set TombstoneRetention to -1")
+	}
+	if at := f.state.ambiguous; at != ambiguous {
+		f.router.Logger.Warn("tombstone ignored; it is in a partition that its key may have left",
+			"topic", f.name, "partition", at.partition, "offset", at.offset, "remedy", "unless it cleans up after AddPartitions, send it again with the topic's key hash")
 	}
 	if next.err = nil; ok {
 		next.cluster, next.topic, next.partitions = f.state.cluster, f.state.topic, make([]progress, len(f.state.cursors))

@@ -2,6 +2,8 @@ package table_test
 
 import (
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,6 +89,27 @@ func TestCleanupTombstoneNeverDeletesTheMovedValue(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTableWarnsOnceOfTombstonesOfAnotherHash(t *testing.T) {
+	withFixture(t, samsa.TopicConfig{Name: prices.Name, Compact: true, Partitions: 2}, func(f *fixture) {
+		content, _ := f.putKeys(1)
+		f.restoreFromBackup() // loses the history, so partition 0 may have held every key
+		for key := range content {
+			other, _ := samsa.Murmur2.Partition([]byte(key), 2)
+			f.deleteFromPartition(key, other)
+		}
+		var logged strings.Builder
+		client, err := samsa.Dial(f.ctx, samsa.DialConfig{Addrs: []string{"a"}, Transport: f, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		require.NoError(t, err)
+		table, err := prices.OpenTable(f.ctx, client)
+		require.NoError(t, err)
+		require.NoError(t, table.Wait(f.ctx, f.put("tea", 1)))
+		require.NoError(t, table.Close())
+		require.NoError(t, client.Close())
+		require.Equal(t, 1, strings.Count(logged.String(), "tombstone ignored"))
+		require.Equal(t, 1, strings.Count(logged.String(), "the value returns when the tombstone expires"))
+	})
 }
 
 // restoreFromBackup moves the cluster's data to a new cluster at the same address.

@@ -35,6 +35,8 @@ type state[V any] struct {
 
 	// misplaced is the first tombstone outside its key's partition that has deleted a value in that one.
 	misplaced *origin
+	// ambiguous is the first tombstone that was taken for a cleanup, but may have been a deletion.
+	ambiguous *origin
 }
 
 func newState[V any](decode func(*consume.Record) V) *state[V] {

@@ -165,8 +165,12 @@ func (s *state[V]) latestOfSeveral(key string) *version[V] {
 	}
 	latest := value
 	for v := s.versions[key]; v != nil; v = v.next {
-		if v.tombstone && v.isLaterThan(latest, home) && (value == nil || !s.placement.isCleanup(keyBytes, v.partition, value.partition)) {
+		switch {
+		case !v.tombstone || !v.isLaterThan(latest, home):
+		case value == nil || !s.placement.isCleanup(keyBytes, v.partition, value.partition):
 			latest = v
+		case s.ambiguous == nil && v.partition == s.placement.otherHome(keyBytes):
+			s.ambiguous = new(v.origin)
 		}
 	}
 	if s.misplaced == nil && value != nil && latest != value && value.partition == home {
