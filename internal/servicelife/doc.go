@@ -7,6 +7,10 @@
 // model of the records. The test then takes a snapshot of the cluster and checks the invariants
 // against the model.
 //
+// The service uses its features together: handlers, consumers and tables, a ledger that keeps an exact
+// total per key through transactions, a second process with a dialed client, and a continuous backup.
+// When all disks are lost, the model rolls back to the restored records, and the simulation continues.
+//
 //	go test ./internal/servicelife                                 # one short simulation per profile
 //	go test ./internal/servicelife -run Life -first=100 -seeds=12  # full-length simulations
 //	go test ./internal/servicelife -run Reverts -reverts           # check that each reverted fix is detected

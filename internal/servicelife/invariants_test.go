@@ -13,7 +13,7 @@ import (
 
 // invariants are checked after each operation and during waits, with the model locked. The rules
 // "routing", "integrity", "order", "schedule" and "availability" are instead checked wherever records
-// and errors are received, and "resources" is checked at the end of a simulation.
+// and errors are received, the ledger's rules by checkLedger, and "resources" at the end of a simulation.
 var invariants = []struct {
 	name  string
 	check func(*model, *clusterSnapshot) error
@@ -30,6 +30,7 @@ var invariants = []struct {
 // checkInvariants takes a snapshot, ends the simulation if any rule has been violated, and returns
 // the snapshot.
 func (sim *simulation) checkInvariants() *clusterSnapshot {
+	sim.checkRemote()
 	s := sim.takeSnapshot()
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
@@ -147,7 +148,8 @@ func checkLagReachesZero(m *model, s *clusterSnapshot) error {
 }
 
 // checkFileCounts allows each directory a fixed number of files, plus a few for each segment that
-// holds the service's records. The expiry rule bounds the number of such segments.
+// holds the service's records. The expiry rule bounds the number of such segments. The gap of a
+// restore may take another segment, because one spans at most 2^31 offsets.
 func checkFileCounts(m *model, s *clusterSnapshot) error {
 	const fixed, perSegment = 25, 5
 	type directory struct {
@@ -169,7 +171,7 @@ func checkFileCounts(m *model, s *clusterSnapshot) error {
 	}
 	for dir, names := range files {
 		partition, _, _ := strings.Cut(dir.name, "~") // the directory of a recreated topic may have a suffix
-		if limit := fixed + perSegment*(segments[dir]+emptied[partition]); len(names) > limit && s.cleanupDone {
+		if limit := fixed + perSegment*(segments[dir]+emptied[partition]+m.restores); len(names) > limit && s.cleanupDone {
 			return fmt.Errorf("%q of broker %d has more than %d files: %v", dir.name, dir.broker, limit, names)
 		}
 	}
@@ -185,7 +187,7 @@ func (sim *simulation) measureResources() (u resourceUsage) {
 	runtime.GC() // the second collection empties sync.Pools
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
-	u.heap, u.goroutines = int(stats.HeapAlloc), runtime.NumGoroutine()
+	u.heap, u.goroutines = int(stats.HeapAlloc)-sim.archiveSize(), runtime.NumGoroutine()
 	for _, id := range sim.cluster.Brokers() {
 		u.openFiles += len(sim.cluster.Disk(id).Handles())
 	}
@@ -197,6 +199,7 @@ func (sim *simulation) measureResources() (u resourceUsage) {
 // is the growth caused by uptime alone.
 func (sim *simulation) checkResources() {
 	aged := sim.measureResources()
+	sim.stopRemote()
 	sim.shutDown()
 	sim.startService()
 	sim.startWorkers()

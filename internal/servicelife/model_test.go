@@ -32,6 +32,8 @@ type model struct {
 	upSince      time.Time         // time of the latest broker start or stop
 	workersSince time.Time         // when the workers started; zero while they are stopped
 	rebalancedAt time.Time         // time of the latest change that may make the workers rebalance
+	restores     int               // how often the cluster has been restored
+	ledger       ledgerModel
 	history      []string
 	violation    string // the first violation; empty if there is none
 }
@@ -99,7 +101,9 @@ func (r *record) String() string {
 	return fmt.Sprintf("record %d (%s/%d@%d, key %s, %s, %s, %s)", r.id, r.topic.Name, r.partition, r.offset, r.key, r.handlerBehavior, r.outcome, r.delivery)
 }
 
-func newModel() *model { return &model{startedAt: time.Now(), topics: make(map[string]*topic)} }
+func newModel() *model {
+	return &model{startedAt: time.Now(), topics: make(map[string]*topic), ledger: ledgerModel{exported: make(map[int]bool)}}
+}
 
 // withLock calls change while holding mu. change must not block.
 func (m *model) withLock(change func()) {

@@ -41,6 +41,15 @@ var operations = []operation{
 	{2, (*simulation).failSend, nil},
 	{1, (*simulation).testPipeline, nil},
 	{5, func(sim *simulation) { sim.removeDeadLetters(2, sim.oneIn(4)) }, nil},
+	{5, (*simulation).sendPayments, nil},
+	{3, (*simulation).rebalanceTotals, nil},
+	{1, (*simulation).floodOneAccount, nil},
+	{1, (*simulation).chargePerRecord, nil},
+	{1, (*simulation).addLedgerPartition, nil},
+	{2, (*simulation).changeSessions, nil},
+	{1, (*simulation).startStaging, nil},
+	{1, (*simulation).moveToEmptyDisks, mayRestart},
+	{2, (*simulation).loseCluster, mayRestart},
 	{4, restartAfter((*simulation).shutDown), mayRestart},
 	{2, restartAfter((*simulation).closeAbruptly), mayRestart},
 	{3, restartAfter((*simulation).crash), mayRestart},
@@ -66,6 +75,7 @@ func (sim *simulation) wait(d time.Duration) {
 	sim.logEvent("wait for %v", d)
 	trickle := sim.oneIn(2)
 	for range parts {
+		sim.suspendIdleLedger()
 		if trickle {
 			for _, name := range allTopics {
 				sim.send(sim.newRecord(name, healthy))

@@ -30,7 +30,8 @@ func (sim *simulation) deployService() {
 }
 
 // drainAndCheck is the last operation of a simulation. It makes every record healthy, and then requires
-// all pending work to complete without leaving records, files or memory behind.
+// all pending work to complete without leaving records, files or memory behind. It ends with a restore,
+// so that every profile has one.
 func (sim *simulation) drainAndCheck() {
 	sim.logEvent("fix the handlers, and finish all work")
 	lastDue := time.Now().Add(postponeDelay)
@@ -42,6 +43,7 @@ func (sim *simulation) drainAndCheck() {
 			}
 		}
 	})
+	sim.stopRemote()
 	sim.stopWorkers()
 	sim.removeDeadLetters(1, false)
 	if remaining := max(sim.minDuration-time.Since(sim.startedAt), time.Until(lastDue), postponeDelay); sim.restarts {
@@ -64,13 +66,20 @@ func (sim *simulation) drainAndCheck() {
 			}
 		}
 	})
+	sim.drainLedger()
 	sim.checkResources()
+	sim.routeByPattern()
+	sim.moveToEmptyDisks()
+	sim.drainLedger()
+	sim.requireRouted()
 }
 
 // close stops the workers and the cluster. synctest fails the test if any goroutine remains
 // afterwards.
 func (sim *simulation) close() {
 	sim.stopWorkers()
+	sim.stopRemote()
+	sim.stopBackup()
 	if sim.cluster != nil {
 		if err := sim.cluster.Close(); err != nil {
 			sim.t.Error(err)
@@ -110,7 +119,8 @@ func (sim *simulation) startService() {
 	sim.logEvent("start the service on broker %d", sim.embeddedID)
 	sim.startBrokers()
 	sim.client = sim.cluster.Broker(sim.embeddedID).Client()
-	for _, cfg := range topicConfigs {
+	sim.startBackup()
+	for _, cfg := range slices.Concat(topicConfigs, ledgerTopics, []samsa.TopicConfig{sessionsTopic}) {
 		sim.must(sim.client.EnsureTopic(sim.ctx, cfg))
 	}
 	var err error
@@ -137,9 +147,12 @@ func restartAfter(stop func(*simulation)) func(*simulation) {
 
 // shutDown stops the service gracefully, which must deliver all records in flight.
 func (sim *simulation) shutDown() {
+	sim.awaitLease()
+	sim.sendPayments()
 	sim.stopWorkers()
 	records := sim.sendWithoutCallback()
 	sim.logEvent("Shutdown")
+	sim.backup.stop() // the service does not wait for Run
 	sim.must(sim.cluster.Broker(sim.embeddedID).Shutdown(sim.ctx))
 	sim.assumeStored(records)
 	sim.closeBrokers()
@@ -152,6 +165,7 @@ func (sim *simulation) closeAbruptly() {
 	sim.stopWorkers()
 	sim.sendAsync()
 	records := sim.sendWithoutCallback()
+	sim.backup.crashed.Store(true)
 	err := sim.cluster.Broker(sim.embeddedID).Close()
 	sim.logEvent("Close: %v", err)
 	dropped := 0
@@ -172,6 +186,7 @@ func (sim *simulation) assumeStored(records []*record) {
 }
 
 func (sim *simulation) closeBrokers() {
+	sim.stopBackup()
 	for _, id := range sim.cluster.Brokers() {
 		sim.must(sim.cluster.Broker(id).Close())
 	}
@@ -179,12 +194,15 @@ func (sim *simulation) closeBrokers() {
 }
 
 func (sim *simulation) crash() {
+	sim.sendPayments()
 	sim.sendAsync()
 	if sim.oneIn(2) {
 		sim.sleep(sim.randomDuration(2 * time.Second))
 	}
-	if sim.workers != nil {
-		sim.workers.crashed.Store(true)
+	for _, w := range []*workers{sim.workers, sim.ledgerWorkers, sim.backup} {
+		if w != nil {
+			w.crashed.Store(true)
+		}
 	}
 	sim.crashedAt = time.Now()
 	if sim.oneIn(2) {
@@ -194,6 +212,7 @@ func (sim *simulation) crash() {
 		sim.logEvent("power cut")
 		sim.must(sim.cluster.PowerFailAll())
 	}
+	sim.stopBackup()
 	sim.stopWorkers()
 }
 
@@ -201,6 +220,7 @@ func (sim *simulation) crash() {
 // running.
 func (sim *simulation) restartPeer() {
 	id := pick(sim, slices.DeleteFunc(sim.cluster.Brokers(), func(id samsa.BrokerID) bool { return id == sim.embeddedID })...)
+	sim.sendPayments()
 	if sim.oneIn(2) {
 		sim.logEvent("shut down broker %d", id)
 		sim.must(sim.cluster.Broker(id).Shutdown(sim.ctx))
@@ -211,6 +231,7 @@ func (sim *simulation) restartPeer() {
 	sim.must(sim.cluster.PowerFail(id))
 	sim.withLock(func() { sim.upSince = time.Now() })
 	sim.sendTraffic()
+	sim.sendPayments()
 	sim.wait(sim.randomDuration(sim.maxActiveWait))
 	sim.logEvent("start broker %d", id)
 	sim.startBrokers()

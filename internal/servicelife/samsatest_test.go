@@ -36,6 +36,7 @@ func (sim *simulation) failSend() {
 // topic to a compacted one.
 func (sim *simulation) testPipeline() {
 	sim.stopWorkers() // their retries take hours
+	sim.stopRemote()
 	c, t := sim.cluster, sim.t
 	in, out := sim.createTempTopic(1), sim.createTempTopic(1)
 	sim.logEvent("test a copy from %s to %s", in, out)

@@ -13,6 +13,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
 )
 
 var (
@@ -36,14 +38,18 @@ type deploymentProfile struct {
 	minDuration   time.Duration // minimum virtual time of a full-length simulation
 	maxActiveWait time.Duration // longest wait while the workers are running
 	maxIdleWait   time.Duration // longest wait while the workers are stopped
+
+	backupInterval time.Duration
 }
 
 // A seed uses profiles[seed%len(profiles)].
 var profiles = []deploymentProfile{
-	{name: "one broker", brokers: 1, restarts: true, steps: 200, minDuration: 28 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 90 * time.Minute},
-	{name: "three brokers", brokers: 3, restarts: true, steps: 80, minDuration: 28 * day, maxActiveWait: 3 * time.Minute, maxIdleWait: 3 * time.Minute},
+	{name: "one broker", brokers: 1, restarts: true, steps: 200, minDuration: 28 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 90 * time.Minute,
+		backupInterval: time.Minute},
+	{name: "three brokers", brokers: 3, restarts: true, steps: 80, minDuration: 28 * day, maxActiveWait: 3 * time.Minute, maxIdleWait: 3 * time.Minute,
+		backupInterval: 20 * time.Second},
 	{name: "always up", brokers: 1, steps: 150, minDuration: 14 * day, maxActiveWait: 8 * time.Minute, maxIdleWait: 2 * day,
-		config: samsa.Config{SessionTimeout: time.Hour, ElectionTimeout: 30 * time.Minute}},
+		config: samsa.Config{SessionTimeout: time.Hour, ElectionTimeout: 30 * time.Minute}, backupInterval: time.Hour},
 }
 
 // A simulation is the run of one seed. Only the test goroutine uses it; other goroutines share only
@@ -63,6 +69,15 @@ type simulation struct {
 	tempTopics int       // number of temporary topics created so far
 
 	usedEnds []samsa.PartitionEnd // the ends at which appendConditionally has stored a record
+	unrouted []string             // the records that the pattern's group has yet to receive
+	sessions map[string]int       // the expected content of the table of sessions
+
+	ledgerWorkers *workers       // nil while the workers are stopped, or the ledger is suspended
+	remote        *remoteProcess // nil while it is stopped
+	archive       backup.Store
+	backup        *workers  // the latest call of backup.Run, which may have ended
+	leaseWaitEnd  time.Time // until this time, Run may wait for the lease of its crashed predecessor
+	disksErased   bool      // the next start must restore the archive
 }
 
 // The simulations run sequentially, because each measures the heap and goroutines of the whole
@@ -83,7 +98,7 @@ func TestLife(t *testing.T) {
 }
 
 func runSimulation(t *testing.T, p deploymentProfile, seed uint64) {
-	sim := &simulation{model: newModel(), deploymentProfile: p, t: t}
+	sim := &simulation{model: newModel(), deploymentProfile: p, t: t, sessions: make(map[string]int), archive: storetest.Memory()}
 	defer sim.close()
 	defer sim.reportResult(seed)
 	step := uint64(0)
@@ -139,6 +154,9 @@ func (sim *simulation) must(err error) { sim.require(err == nil, "availability",
 // sleep advances virtual time, and then renews the operation's timeout, which turns a hung call
 // into a violation.
 func (sim *simulation) sleep(d time.Duration) {
+	if d > maxRemoteSleep {
+		sim.stopRemote()
+	}
 	time.Sleep(d)
 	ctx, cancel := context.WithTimeout(sim.t.Context(), time.Hour)
 	sim.t.Cleanup(cancel)

@@ -41,13 +41,19 @@ func (sim *simulation) requireTablesMatch() {
 	}
 }
 
-func (sim *simulation) compareTable(name string, table *samsa.Table[string]) error {
+// readTable returns the content of a table after Sync.
+func readTable[T any](sim *simulation, table *samsa.Table[T]) map[string]T {
 	sim.must(table.Sync(sim.ctx))
-	got := make(map[string]string)
+	got := make(map[string]T)
 	for e, err := range table.All() {
 		sim.must(err)
 		got[e.Key] = e.Value
 	}
+	return got
+}
+
+func (sim *simulation) compareTable(name string, table *samsa.Table[string]) error {
+	got := readTable(sim, table)
 	s := &clusterSnapshot{readable: make(map[*record]bool)}
 	for _, p := range sim.client.Topic(name).Partitions() {
 		sim.eventually(func() error { return sim.readPartition(s, p) })

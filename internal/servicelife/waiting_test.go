@@ -124,7 +124,7 @@ func (sim *simulation) floodWithWaitingRecords() {
 	}
 	sim.send(flood...)
 	urgent := sim.newRecord(t.Name, healthy)
-	sim.withLock(func() { urgent.key = sim.otherKeyOfPartition(head) })
+	sim.withLock(func() { urgent.key = otherKeyOfPartition(head.key, t.Partitions) })
 	sim.send(urgent)
 	sim.sleep(2 * time.Second)
 	sim.require(sim.isHandled(urgent) || urgent.outcome == sendRejected, "progress", "%v waits for the records of other keys", urgent)
@@ -150,11 +150,12 @@ func (sim *simulation) resetAfterWaitingRecordExpired() {
 	}
 }
 
-// otherKeyOfPartition returns an unused key that belongs in the same partition as that of r.
-func (m *model) otherKeyOfPartition(r *record) string {
+// otherKeyOfPartition returns a key that belongs in the same partition as the given one.
+func otherKeyOfPartition(of string, partitions int) string {
+	want, _ := samsa.XXHash64.Partition([]byte(of), partitions)
 	for i := 0; ; i++ {
-		key := fmt.Sprint(r.key, "-", i)
-		if p, _ := samsa.XXHash64.Partition([]byte(key), r.topic.Partitions); p == r.partition {
+		key := fmt.Sprint(of, "-", i)
+		if p, _ := samsa.XXHash64.Partition([]byte(key), partitions); p == want {
 			return key
 		}
 	}

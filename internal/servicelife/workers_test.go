@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,7 +59,7 @@ var (
 	errPanic   = errors.New("planned panic")
 )
 
-// workers are the handlers and the consumer of one incarnation of the service.
+// workers are goroutines of one incarnation of the service that start and stop together.
 type workers struct {
 	*model
 	stop    context.CancelFunc
@@ -67,7 +68,18 @@ type workers struct {
 	crashed atomic.Bool                     // set once the service has crashed; later work must not affect the model
 }
 
+func (sim *simulation) newWorkers() (context.Context, *workers) {
+	ctx, stop := context.WithCancel(sim.t.Context())
+	return ctx, &workers{model: sim.model, stop: stop}
+}
+
+func (w *workers) stopAndWait() {
+	w.stop()
+	w.running.Wait()
+}
+
 func (sim *simulation) startWorkers() {
+	sim.startRemote()
 	if sim.workers != nil {
 		return
 	}
@@ -75,8 +87,7 @@ func (sim *simulation) startWorkers() {
 	client := sim.client
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{Group: cacheGroup, Topics: cachedTopics})
 	sim.must(err)
-	ctx, stop := context.WithCancel(sim.t.Context())
-	w := &workers{model: sim.model, stop: stop}
+	ctx, w := sim.newWorkers()
 	sim.workers = w
 	sim.withLock(func() { sim.workersSince = time.Now() })
 	w.start(ctx, func() error { return errors.Join(w.fillCache(ctx, consumer), consumer.Close()) })
@@ -84,6 +95,7 @@ func (sim *simulation) startWorkers() {
 		cfg := handle.Config{Group: handlerGroup, Topics: topics, Logger: sim.logger()}
 		w.start(ctx, func() error { return handle.Run(ctx, client, cfg, w.handler(topics)) })
 	}
+	sim.startLedger()
 }
 
 func (sim *simulation) stopWorkers() {
@@ -92,6 +104,7 @@ func (sim *simulation) stopWorkers() {
 	}
 	sim.logEvent("stop the workers")
 	sim.workers.stop()
+	sim.stopLedger()
 	sim.workers.running.Wait()
 	sim.closeTables()
 	sim.workers = nil
@@ -201,6 +214,9 @@ func (w lossLogHandler) Handle(_ context.Context, entry slog.Record) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.logEventLocked("    %v %s %.250s", entry.Level, entry.Message, fmt.Sprint(attrs))
+	if entry.Level == slog.LevelWarn && values["group"] == totalGroup && strings.Contains(fmt.Sprint(values["error"]), errHandler.Error()) {
+		w.ledger.failureLogged = true
+	}
 	if t := w.topics[fmt.Sprint(values["topic"])]; t != nil {
 		for _, r := range t.records {
 			named := slices.Contains(offsets, r.offset) || from <= r.offset && r.offset < to
