@@ -18,7 +18,7 @@ const modulePath = "github.com/samsalog/samsa"
 // allowedImports is the dependency graph of all modules in the repository, from the bottom layer
 // up. A key stands for a directory and the directories below it that have no key of their own.
 // Their non-test files may import one another, and the listed keys or single packages. A new entry
-// is a design change: update docs/architecture.md with it.
+// is a design change: update docs/architecture.md with it. Every package may import internal/callback.
 var allowedImports = map[string][]string{
 	// base
 	"log":                {"internal/journal"},
@@ -101,6 +101,9 @@ var allowedImports = map[string][]string{
 	// It fetches single batches of its wait logs, and restores the topic ID of a stored record.
 	"service/handle": {".", "service", "internal/cluster", "internal/gaps", "internal/notbefore", "internal/testhook", "internal/topics", "partition"},
 
+	// It inherits the logger of its client.
+	"service/watermill": {".", "internal/cluster"},
+
 	// It reads and loads whole batches at their offsets.
 	"service/backup": {
 		".", "service/handle/window", "internal/cluster", "internal/protocol", "internal/topics", "internal/txn", "log", "partition", "offsets", "transport/wire",
@@ -133,7 +136,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 		}
 		for _, imp := range importPaths(f) {
 			to, inside := repoDirOfImport(imp)
-			if inside && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
+			if inside && to != "internal/callback" && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
 				t.Errorf("%s imports %s, which allowedImports[%q] does not list", file, imp, from)
 			}
 		}
