@@ -76,7 +76,8 @@ type ConsumerConfig struct {
 	// matches any characters: "orders.*" matches "orders.eu", and "orders.**" also "orders.eu.paid".
 	// The consumer follows the matching topics as they are created and deleted, and reads new ones
 	// from their first record, even with StartLatest. A pattern never matches internal topics, the
-	// topics that package service/handle keeps for a group, or topics that the client may not read.
+	// topics that package service/handle keeps for a group, the receipts of an outbox, or topics that
+	// the client may not read.
 	Group  string
 	Topics []string
 
