@@ -25,7 +25,10 @@ const (
 	releaseTimeout        = 2 * time.Second
 )
 
-var errLeaseNotWritten = errors.New("the cluster needs to write to the archive to become its owner")
+var (
+	errChallengePending = errors.New("its last writer may still be running")
+	errLeaseNotWritten  = errors.New("the cluster needs to write to the archive to become its owner")
+)
 
 // mayNeedPruning reports whether the store may be too full even for a lease.
 func mayNeedPruning(err error) bool { return errors.Is(err, errLeaseNotWritten) && !isPermanent(err) }
@@ -73,6 +76,7 @@ func (k *leaseKeeper) acquire(ctx context.Context) (waited bool, err error) {
 		}
 		for ; ; waited = true {
 			switch action, err := k.advance(ctx, true); {
+			case err != nil && waited && ctx.Err() != nil: // reported below
 			case err != nil, action == archive.Proceed:
 				return err
 			case action == archive.Yield:
@@ -81,7 +85,7 @@ func (k *leaseKeeper) acquire(ctx context.Context) (waited bool, err error) {
 				k.logger.Info("waiting to see whether the archive's owner is running", "archive", k.store.String(), "timeout", k.claim.Timeout(k.lease))
 			}
 			if !sleep(ctx, k.lease.Term/challengePollsPerTerm) {
-				return fmt.Errorf("its last writer may still be running, and has up to %v to respond: %w", k.claim.Timeout(k.lease), ctx.Err())
+				return fmt.Errorf("%w, and has up to %v to respond: %w", errChallengePending, k.claim.Timeout(k.lease), ctx.Err())
 			}
 		}
 	})
@@ -120,11 +124,11 @@ func (k *leaseKeeper) advance(ctx context.Context, contend bool) (archive.Action
 }
 
 func (k *leaseKeeper) step(ctx context.Context) (action archive.Action, next archive.Lease, err error) {
-	k.lease, err = k.newestLease(ctx, k.lease)
+	l, err := k.newestLease(ctx, k.lease)
 	if err != nil {
 		return action, next, err
 	}
-	l := k.lease
+	k.lease = l
 	k.claim.Self.Incarnation = newestBroker(k.client.Router.View.Brokers()).Incarnation
 	if l.Number == 0 && k.claim.Writer == 0 || k.claim.Holds(time.Now(), l) {
 		return archive.Proceed, next, nil

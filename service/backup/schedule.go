@@ -28,15 +28,15 @@ type schedule struct {
 	reportDenied bool
 }
 
-// run makes points until ctx ends, and then a last one.
-func (s *schedule) run(ctx context.Context, background *backgroundUpkeep) error {
+// run makes points until ctx ends, and then a last one unless aborted ends too.
+func (s *schedule) run(ctx, aborted context.Context, background *backgroundUpkeep) error {
 	defer background.stop()
 	if err := s.loop(ctx, background); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPointTimeout)
 	defer cancel()
-	defer context.AfterFunc(s.router.Context(), cancel)()
+	defer context.AfterFunc(aborted, cancel)()
 	err := s.makeLastPoint(ctx)
 	defer context.AfterFunc(background.ctx, cancel)()
 	// A program that never runs for a whole interval must still repair its archive, and erase deleted records.

@@ -30,6 +30,8 @@ type runner struct {
 	*schedule
 	ctx        context.Context
 	stop       context.CancelCauseFunc
+	aborted    context.Context // ends when the last point is given up
+	abort      context.CancelFunc
 	background *backgroundUpkeep
 
 	done    chan struct{} // closed when the fields below are set
@@ -40,6 +42,7 @@ type runner struct {
 func newRunner(ctx context.Context, s *schedule) *runner {
 	r := &runner{schedule: s, background: &backgroundUpkeep{writer: s.writer}, done: make(chan struct{})}
 	r.ctx, r.stop = context.WithCancelCause(ctx)
+	r.aborted, r.abort = context.WithCancel(s.router.Context())
 	r.background.ctx, r.background.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	return r
 }
@@ -48,9 +51,10 @@ func newRunner(ctx context.Context, s *schedule) *runner {
 func (r *runner) runWithLease() error {
 	defer close(r.done)
 	defer r.stop(nil)
+	defer r.abort()
 	respondCtx, stopResponding := context.WithCancel(context.WithoutCancel(r.ctx))
 	go r.lease.respond(respondCtx)
-	r.err = abandonAfter(r.ctx, lastPointTimeout, func() error { return r.run(r.ctx, r.background) })
+	r.err = abandonAfter(r.ctx, lastPointTimeout, func() error { return r.run(r.ctx, r.aborted, r.background) })
 	stopResponding()
 	if !errors.Is(r.err, errStoreHangs) {
 		r.lease.release(r.ctx)
@@ -59,7 +63,7 @@ func (r *runner) runWithLease() error {
 	switch {
 	case errors.Is(context.Cause(r.ctx), errShutdown):
 		return errors.Join(samsa.ErrClosed, r.err) // Finish reports the outcome
-	case errors.Is(r.err, samsa.ErrClosed):
+	case r.err != nil && r.aborted.Err() != nil:
 		r.cfg.Logger.Warn("no last backup point", "archive", r.store.String(), "error", r.err)
 	case r.err != nil:
 		r.cfg.Logger.Error("backup stopped", "archive", r.store.String(), "error", r.err)
@@ -83,10 +87,15 @@ func (r *runner) Wait() {
 		defer time.AfterFunc(shutdownUpkeepTimeout, r.background.cancel).Stop()
 		<-r.done
 	} else if r.router.Context().Err() != nil {
-		select {
-		case <-r.done:
-		case <-time.After(releaseTimeout):
-		}
+		r.awaitRelease()
+	}
+}
+
+// awaitRelease gives an aborted run the time to release its lease before the process exits.
+func (r *runner) awaitRelease() {
+	select {
+	case <-r.done:
+	case <-time.After(releaseTimeout):
 	}
 }
 
@@ -126,13 +135,21 @@ func (r *runner) makeFinalPoint(ctx context.Context) error {
 	select {
 	case <-r.done:
 	case <-ctx.Done():
+		r.abort()
+		if errors.Is(context.Cause(ctx), errNoQuorum) {
+			r.awaitRelease()
+		}
 		return context.Cause(ctx)
 	}
-	if errors.Is(context.Cause(r.ctx), errShutdown) || errors.Is(r.err, errStoreHangs) {
+	timeout := lastPointTimeout
+	switch {
+	case errors.Is(r.err, errChallengePending): // the process has restarted after a crash less than a term ago
+		timeout += pollsPerTerm * maxLeasePoll
+	case errors.Is(context.Cause(r.ctx), errShutdown), errors.Is(r.err, errStoreHangs):
 		return r.err
+	default: // Run's own last point began before this call
 	}
-	// Run's own last point began before this call.
-	ctx, cancel := context.WithTimeout(ctx, lastPointTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return abandonAfter(ctx, 0, func() error {
 		if r.err == nil { // if nothing has changed since, the store is not needed, and its user may have closed it

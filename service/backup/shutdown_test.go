@@ -77,7 +77,8 @@ func TestBrokersWithBackupsRestartAndStopInTurn(t *testing.T) {
 		c := f.newCluster(3)
 		c.create(samsa.TopicConfig{Name: "orders"})
 		start := func(id samsa.BrokerID) {
-			embedded := *c
+			embedded := c.withStore(c.store)
+			embedded.slowDownStore()
 			embedded.client = c.cluster.Broker(id).Client()
 			embedded.start(backup.Config{})
 			time.Sleep(3 * time.Second)
@@ -109,6 +110,21 @@ func TestClientCloseWaitsForLastPoint(t *testing.T) {
 		go stop()
 		time.Sleep(time.Millisecond)
 		require.NoError(f, f.client.Close())
+		require.Len(f, f.archived(0, "orders", 0), 2)
+	})
+}
+
+func TestShutdownSoonAfterCrashWaitsForLease(t *testing.T) {
+	run(t, func(f *fixture) {
+		dir := f.TempDir()
+		g, broker := f.openBroker(dir)
+		g.startService(backup.Config{})
+		g.unplugStore()
+		require.NoError(f, broker.Close())
+		g, broker = f.openBroker(f.copyDir(dir))
+		g.send("orders", 0, "b")
+		require.ErrorContains(f, g.start(backup.Config{})(), "its last writer may still be running")
+		require.NoError(f, broker.Shutdown(f.ctx))
 		require.Len(f, f.archived(0, "orders", 0), 2)
 	})
 }
