@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
@@ -68,7 +69,9 @@ func (c *partitionCopy) reset(start log.Offset) {
 
 // skipTo applies a log start offset.
 func (c *partitionCopy) skipTo(start log.Offset) {
-	if start > c.part.End && !c.fresh[c.id] && time.Since(c.warnedAboutMissed) >= warningInterval {
+	role := roleOf(c.point, c.topic)
+	finished := role == topics.Requeue || role == topics.Forward // handlers delete the records that they have handled
+	if start > c.part.End && !c.fresh[c.id] && !finished && time.Since(c.warnedAboutMissed) >= warningInterval {
 		c.warnedAboutMissed = time.Now()
 		c.cfg.Logger.Warn("records deleted before their backup",
 			"archive", c.store.String(), "topic", c.topic.Config.Name, "partition", c.id.Partition, "from", c.part.End, "to", start)

@@ -56,3 +56,17 @@ func TestSelectionsKeepTheTopicsThatSamsaCreates(t *testing.T) {
 		require.Len(f, g.restore(backup.RestoreConfig{Topics: []string{"*.us"}}).Topics, 1, "the receipts exist by now")
 	})
 }
+
+func TestFinishedRequeuedRecordsDoNotCountAsMissed(t *testing.T) {
+	for topic, warnings := range map[string]int{"orders": 1, topics.RequeueTopic("mail"): 0} {
+		run(t, func(f *fixture) {
+			f.create(samsa.TopicConfig{Name: topic, MaxBatchBytes: topics.HandlerBatchBytes})
+			f.once()
+			f.send(topic, 0, "finished")
+			_, err := f.client.Topic(topic).Partition(0).DeleteBefore(f.ctx, 1)
+			require.NoError(f, err)
+			f.once()
+			require.Equal(f, warnings, f.logs.count("records deleted before their backup"))
+		})
+	}
+}
