@@ -33,6 +33,9 @@ type state[V any] struct {
 	lastMark int
 	sequence int64 // the number of records applied
 
+	lastHeaders []log.Header   // of the latest payload
+	decoding    consume.Record // the argument of decode, reused to save an allocation
+
 	// misplaced is the first tombstone outside its key's partition that has deleted a value in that one.
 	misplaced *origin
 	// ambiguous is the first tombstone that was taken for a cleanup, but may have been a deletion.

@@ -24,8 +24,8 @@ type Table[V any] struct {
 }
 
 // Open returns a table once it has caught up with its topic. It calls decode, on one goroutine, for
-// each record that becomes an entry. The record has no key, and decode may retain its value. The
-// table runs until it or the router is closed.
+// each record that becomes an entry. The record has no key or epoch, and decode may retain its value.
+// The table runs until it or the router is closed.
 func Open[V any](ctx context.Context, router *cluster.Router, name string, decode func(*consume.Record) V) (*Table[V], error) {
 	topic, err := router.Find(ctx, name)
 	if err != nil {

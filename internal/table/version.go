@@ -29,7 +29,7 @@ type version[V any] struct {
 	timestamp int64
 	sequence  int64 // the order in which the table has read its records
 
-	undecoded *consume.Record // decoded when the version is published, which a superseded one never is
+	undecoded *payload // decoded when the version is published, which a superseded one never is
 	mark      int
 	next      *version[V] // the key's version in another partition
 }
@@ -72,19 +72,36 @@ func (s *state[V]) apply(c *cursor, rec *consume.Record) {
 		mark: c.mark, next: s.versions[key].without(func(old *version[V]) bool { return old.partition == rec.Partition }),
 	}
 	if !v.tombstone {
-		v.undecoded = detach(rec)
+		v.undecoded = s.copyPayload(rec)
 	}
 	s.store(key, v)
 }
 
-// detach returns a copy of rec, without its key, that does not keep the whole batch in memory.
-func detach(rec *consume.Record) *consume.Record {
-	own := *rec
-	own.Key, own.Value, own.Headers = nil, bytes.Clone(rec.Value), slices.Clone(rec.Headers)
-	for i := range own.Headers {
-		own.Headers[i].Value = bytes.Clone(own.Headers[i].Value)
+// A payload is the part of a record that decoding needs.
+type payload struct {
+	value   []byte
+	headers []log.Header
+}
+
+// copyPayload returns a payload that does not keep the batch of rec in memory. Consecutive records
+// usually have the same headers, and then share one copy.
+func (s *state[V]) copyPayload(rec *consume.Record) *payload {
+	if !slices.EqualFunc(rec.Headers, s.lastHeaders, func(a, b log.Header) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }) {
+		s.lastHeaders = slices.Clone(rec.Headers)
+		for i, h := range rec.Headers {
+			s.lastHeaders[i].Value = bytes.Clone(h.Value)
+		}
 	}
-	return &own
+	return &payload{bytes.Clone(rec.Value), s.lastHeaders}
+}
+
+// decodeVersion replaces the payload of v with its value.
+func (s *state[V]) decodeVersion(v *version[V]) {
+	s.decoding = consume.Record{
+		Topic: s.config.Name, TopicID: v.topic, Partition: v.partition,
+		Record: log.Record{Offset: v.offset, Timestamp: v.timestamp, Value: v.undecoded.value, Headers: v.undecoded.headers},
+	}
+	v.value, v.undecoded = s.decode(&s.decoding), nil
 }
 
 func (s *state[V]) store(key string, versions *version[V]) {
@@ -146,7 +163,7 @@ func (s *state[V]) resolve(key string, versions *version[V]) change[V] {
 	case latest.tombstone:
 		return change[V]{key, nil, latest.sequence}
 	case latest.undecoded != nil:
-		latest.value, latest.undecoded = s.decode(latest.undecoded), nil
+		s.decodeVersion(latest)
 	}
 	return change[V]{key, latest, latest.sequence}
 }
