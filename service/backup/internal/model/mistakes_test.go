@@ -69,7 +69,7 @@ var mistakes = []mistake{
 	{"pruning drops the last complete point", "pruning", 1, "offline",
 		replace("upkeep.go", "base, err := u.load(", "for _, h := range fulls { if PLANTED && u.now.Sub(h.Time) >= u.keep { oldest = h } }; @")},
 	{"a writer continues the archive of another cluster", "owner", 1, "rollback",
-		replace("writer.go", "!slices.Contains(own, h.Cluster)", "@ && !PLANTED")},
+		replace("writer.go", "err = w.checkInheritance(own)", "if PLANTED { w.lease.validUntil = time.Now().Add(time.Hour) } else { @ }")},
 	{"Recover ignores the lease", "owner", 1, "rivals",
 		replace("recover.go", "s.head.number > 0 && !s.ownsArchive()", "@ && !PLANTED")},
 	{"the cluster ID identifies the owner", "owner", 1, "rivals",
