@@ -65,12 +65,7 @@ func (r *relay) createReceiptTopicIfNeeded(ctx context.Context, pending []row) (
 		return nil
 	case slices.ContainsFunc(targets, r.isRestoring), len(targets) == 0 && len(r.router().RestoreMarks()) > 0:
 		return errRestoring // the restore may yet create the receipt topic
-	case len(targets) > 0:
-		// Even after a sync, the cached metadata may be that of a cluster which an empty one has replaced.
-		if _, _, err := r.cfg.Client.Topic(targets[0]).Partition(0).Bounds(ctx); err != nil && !errors.Is(err, samsa.ErrDenied) {
-			return err
-		}
-	default:
+	case len(targets) == 0:
 		targets = []string{"**"} // the outbox may write to any topic
 	}
 	cfg := samsa.TopicConfig{Name: r.receiptTopic(), Compact: true}

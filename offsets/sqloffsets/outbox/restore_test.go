@@ -117,10 +117,14 @@ func TestRelayCreatesNoTopicInAnEmptyCluster(t *testing.T) {
 	onSite(t, func(s *site) {
 		store := s.backUp()
 		s.relay(s.outbox)
+		time.Sleep(time.Second)
 		s.lose()
+		time.Sleep(10*time.Second + 50*time.Millisecond) // the client now polls for metadata only rarely
+		s.startEmpty()
 		s.add("orders k a")
-		time.Sleep(3 * time.Second)
-		s.restore(store, 20*time.Second)
+		time.Sleep(20 * time.Second)
+		require.Empty(s, s.client.Topics())
+		s.restore(store, 0)
 		s.awaitBacklog(s.outbox, 0)
 		require.Equal(s, "a", s.values("orders"))
 	})
