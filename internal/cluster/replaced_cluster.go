@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -54,6 +55,22 @@ func (r *Router) expectedTopics() []partition.Topic {
 func (r *Router) isDeleted(topic partition.UUID) bool {
 	_, exists := r.View.TopicByID(topic)
 	return !exists && !slices.ContainsFunc(r.expectedTopics(), func(t partition.Topic) bool { return t.ID == topic })
+}
+
+// yieldToRestore delays the creation of a handler's or an outbox's topic while topics are awaited.
+// Such a topic is created in the background, and would prevent the recovery of the empty cluster. If
+// no controller responds, it returns nil, and leaves the error to the request that follows.
+func (r *Router) yieldToRestore(ctx context.Context, cfg partition.TopicConfig) error {
+	v, dialled := r.View.(*remoteMetadataView)
+	_, role := topics.Classify(cfg, r.AwaitsRestore)
+	if !dialled || role == topics.Application || topics.IsInternal(cfg.Name) || r.isKafka() {
+		return nil
+	}
+	_ = r.Sync(ctx) // the view may still be that of the old cluster
+	if err := r.WaitUntil(ctx, func() bool { return len(v.snapshot.Load().awaited) == 0 }); err != nil {
+		return fmt.Errorf("%w: %w", errAwaitingRestore, err)
+	}
+	return nil
 }
 
 // Heartbeat implements consume.Cluster.

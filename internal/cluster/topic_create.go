@@ -37,6 +37,9 @@ func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicReque
 	cfg, method := req.Config, createTopicMethod(req)
 	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	for {
+		if err := r.yieldToRestore(ctx, cfg); err != nil {
+			return WrapError(op, err)
+		}
 		_, changed := r.View.Changed()
 		resp, err := invokeController(ctx, r, method, req)
 		switch {

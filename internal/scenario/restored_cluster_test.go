@@ -267,6 +267,25 @@ func TestHandlerOutlivesARestore(t *testing.T) {
 	})
 }
 
+func TestDeadLetterDoesNotPreventARestore(t *testing.T) {
+	runRestoreDrills(t, func(d *restoreDrill) {
+		d.send("in", "k", "bad")
+		d.background.Go(func() {
+			assert.NoError(d, handle.Run(d.ctx, d.client, handle.Config{Group: "g", Topics: []string{"in"}}, func(context.Context, samsa.Record) error {
+				time.Sleep(4500 * time.Millisecond)
+				return handle.Permanent(errors.New("bad record"))
+			}))
+		})
+		time.Sleep(4 * time.Second)
+		d.backUp()
+		d.loseCluster()
+		time.Sleep(2 * d.emptyFor) // beyond the DeliveryTimeout
+		d.restore(0)
+		time.Sleep(time.Minute)
+		require.Contains(d, d.stored("g.dead"), "bad")
+	})
+}
+
 func TestTableOutlivesARestore(t *testing.T) {
 	for _, gap := range []samsa.Offset{backup.DefaultGap, backup.NoGap} {
 		runRestoreDrills(t, func(d *restoreDrill) {
