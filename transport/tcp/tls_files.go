@@ -24,13 +24,28 @@ import (
 // corrupt, expired or mismatched, the function keeps returning the last valid configuration,
 // together with an error the first time that it sees each problem.
 func Files(cert, key, ca string) func() (*tls.Config, error) {
-	f := &tlsFileLoader{certFile: workdir.Resolve(cert), keyFile: workdir.Resolve(key), caFile: workdir.Resolve(ca)}
+	f := &tlsFileLoader{certFile: newPEMFile(cert), keyFile: newPEMFile(key), caFile: newPEMFile(ca)}
 	return f.config
+}
+
+// A pemFile is read from its absolute path, and appears in errors under the name that the caller gave.
+type pemFile struct{ name, path string }
+
+func newPEMFile(name string) pemFile { return pemFile{name, workdir.Resolve(name)} }
+
+func (f pemFile) String() string { return f.name }
+
+func (f pemFile) read() ([]byte, error) {
+	data, err := os.ReadFile(f.path)
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+		pathErr.Path = f.name
+	}
+	return data, err
 }
 
 // A tlsFileLoader loads a TLS configuration from PEM files and caches it.
 type tlsFileLoader struct {
-	certFile, keyFile, caFile string
+	certFile, keyFile, caFile pemFile
 
 	mu        sync.Mutex  // guards the fields below
 	loadedAt  time.Time   // time of the last load; zero before the first
@@ -81,7 +96,7 @@ func (f *tlsFileLoader) load() (*tls.Config, error) {
 	case now.Before(chain[0].NotBefore):
 		return nil, fmt.Errorf("%s: the certificate is not valid before %s", f.certFile, chain[0].NotBefore.Format(time.RFC3339))
 	}
-	keyPEM, err := os.ReadFile(f.keyFile)
+	keyPEM, err := f.keyFile.read()
 	if err != nil {
 		return nil, err
 	}
@@ -97,8 +112,8 @@ func (f *tlsFileLoader) load() (*tls.Config, error) {
 
 // readCertificates returns the certificates in a PEM file and the file's contents. It returns an
 // error if there are no certificates or one is incomplete, which package pem would silently skip.
-func readCertificates(file string) ([]*x509.Certificate, []byte, error) {
-	data, err := os.ReadFile(file)
+func readCertificates(file pemFile) ([]*x509.Certificate, []byte, error) {
+	data, err := file.read()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -115,7 +130,7 @@ func readCertificates(file string) ([]*x509.Certificate, []byte, error) {
 	}
 	switch begun := bytes.Count(data, []byte("-----BEGIN CERTIFICATE-----")); {
 	case begun == 0:
-		return nil, nil, errors.New(file + ": the file has no certificate in PEM form")
+		return nil, nil, errors.New(file.name + ": the file has no certificate in PEM form")
 	case begun != len(found):
 		return nil, nil, fmt.Errorf("%s: only %d of %d certificates are complete", file, len(found), begun)
 	}

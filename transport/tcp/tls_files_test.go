@@ -17,9 +17,7 @@ func TestRotatedCertificateFilesAreReloaded(t *testing.T) {
 		ca, next := newTestCA(t), newTestCA(t)
 		dir := t.TempDir()
 		path := func(name string) string { return filepath.Join(dir, name) }
-		t.Chdir(dir)
-		load := Files("data/tls.crt", "data/tls.key", path("data/ca.crt"))
-		t.Chdir(t.TempDir()) // must not affect the relative paths
+		load := Files(path("data/tls.crt"), path("data/tls.key"), path("data/ca.crt"))
 		// Kubernetes updates a mounted secret by writing a new directory and swapping a symlink.
 		publish := func(version string) {
 			require.NoError(t, os.Symlink(version, path("new")))
@@ -121,4 +119,13 @@ func TestCertificateLoadErrorNamesFileAndCause(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCertificateFilesAreFoundAfterChdir(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("ca.crt", []byte("no PEM"), 0o600))
+	load := Files("tls.crt", "tls.key", "ca.crt")
+	t.Chdir(t.TempDir())
+	_, err := load()
+	require.EqualError(t, err, "ca.crt: the file has no certificate in PEM form")
 }
