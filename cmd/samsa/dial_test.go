@@ -32,9 +32,7 @@ func TestDialWithTLSExplainsMisconfiguration(t *testing.T) {
 	require.Contains(t, s.mustRun("status -broker-name "+name+" -tls", operator), "live, controller")
 	s.requireExit(1, "if the brokers use TLS, give -tls", "status -timeout 500ms")
 	s.requireExit(1, "the certificate there names "+name+", and not 127.0.0.1; give the name of the brokers with -broker-name", "status -timeout 500ms -tls", operator)
-	nowhere, err := filepath.Abs("nowhere")
-	require.NoError(t, err)
-	s.requireExit(1, "-tls nowhere needs tls.crt, tls.key and ca.crt: open "+nowhere, "status -tls nowhere")
+	s.requireExit(1, "-tls nowhere needs tls.crt, tls.key and ca.crt: open nowhere", "status -tls nowhere")
 
 	other := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	untrusted := issueCert(t, "operator.rides.internal", other, signCert(t, other, other, nil))

@@ -48,7 +48,6 @@ func TestTablesLeaveOutMarkersAndAbortedRecords(t *testing.T) {
 		}
 		commitThree("tea")
 		txtest.Begin(t, v.client, samsa.TransactorConfig{}, txtest.Records("orders", "aborted")...).Abort()
-		time.Sleep(time.Second) // for the marker
 		require.Regexp(t, `orders +1 +1 +3 `, v.mustRun("topic list -wide"))
 		require.Regexp(t, `mail +empty +0 +3 `, v.mustRun("group list -wide"))
 		require.Regexp(t, `orders/0 +0 +8 +3\s`, v.onTerminal().mustRun("group show mail"))
