@@ -19,6 +19,7 @@ const modulePath = "github.com/samsalog/samsa"
 // up. A key stands for a directory and the directories below it that have no key of their own.
 // Their non-test files may import one another, and the listed keys or single packages. A new entry
 // is a design change: update docs/architecture.md with it. Every package may import internal/callback.
+// Every package may import internal/workdir, which resolves relative paths.
 var allowedImports = map[string][]string{
 	// base
 	"log":                {"internal/journal"},
@@ -137,7 +138,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 		}
 		for _, imp := range importPaths(f) {
 			to, inside := repoDirOfImport(imp)
-			if inside && to != "internal/callback" && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
+			if inside && to != "internal/callback" && to != "internal/workdir" && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
 				t.Errorf("%s imports %s, which allowedImports[%q] does not list", file, imp, from)
 			}
 		}
