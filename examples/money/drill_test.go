@@ -35,6 +35,7 @@ func TestServiceSurvivesTheLossOfItsDisk(t *testing.T) {
 			d.crashUnderLoad()
 		} else {
 			d.crashWithDatabaseAhead()
+			require.NoError(t, os.RemoveAll(d.path("backups/leases"))) // with that long interval, the recovery would first wait for 30 s
 		}
 		d.loseDisk()
 		if hangAt != "" {
