@@ -148,15 +148,15 @@ func eraseDir(disk log.FS, dir string) error {
 func (m *model) applyRestore(s *clusterSnapshot, archivedUntil time.Time) {
 	m.restores++
 	for _, r := range m.records {
-		if !s.readable[r] && r.arrivalMax.After(archivedUntil) {
+		if r.outcome == sendAccepted && !s.readable[r] && r.arrivalMax.After(archivedUntil) {
 			m.logEventLocked("  %v is lost", r)
-			r.outcome = sendRejected // it must never be received again
+			r.outcome = sendUnknown // partitions are not cut at one instant, so a copy or a dead letter may exist
 			r.topic.records = slices.DeleteFunc(r.topic.records, func(other *record) bool { return other == r })
 		}
 	}
 	for _, r := range m.records {
-		if next := r.nextWithSameKey; next != nil && next.outcome == sendRejected {
-			r.nextWithSameKey = nil
+		for r.nextWithSameKey != nil && r.nextWithSameKey.outcome == sendUnknown {
+			r.nextWithSameKey = r.nextWithSameKey.nextWithSameKey
 		}
 		if r.outcome == sendAccepted && !s.readable[r] && !r.mayBeDeleted(s.endedAt) {
 			m.recordViolation("backup", "%v of %s is not restored", r, m.formatTime(r.arrivalMin))

@@ -53,6 +53,9 @@ func (sim *simulation) sendPayments() {
 // not hold up another account. Later operations meet the rest of the backlog.
 func (sim *simulation) floodOneAccount() {
 	const backlog = 520
+	if !sim.ledger.busyUntil.IsZero() {
+		return // further floods would fill the log caches beyond the allowance of checkResources
+	}
 	sim.drainLedger()
 	busy, partitions := sim.randomAccount(), len(sim.client.Topic(charges.Name).Partitions())
 	other := otherKeyOfPartition(busy, partitions)
