@@ -91,6 +91,7 @@ func (sim *simulation) startStaging() {
 // moveToEmptyDisks restores the cluster after a clean stop, which must lose nothing.
 func (sim *simulation) moveToEmptyDisks() {
 	sim.sendTraffic()
+	sim.sendPayments()
 	sim.shutDown()
 	sim.restoreCluster(time.Now())
 }
@@ -107,6 +108,7 @@ func (sim *simulation) loseCluster() {
 		sim.sendPayments()
 		sim.sleep(maxLoss / 4)
 	}
+	sim.sendPayments()
 	sim.crash()
 	sim.restoreCluster(sim.crashedAt.Add(-maxLoss))
 }

@@ -54,7 +54,7 @@ func (sim *simulation) sendPayments() {
 func (sim *simulation) floodOneAccount() {
 	const backlog = 520
 	if !sim.ledger.busyUntil.IsZero() {
-		return // further floods would fill the log caches beyond the allowance of checkResources
+		return // a flood is expensive, so a simulation has at most one
 	}
 	sim.drainLedger()
 	busy, partitions := sim.randomAccount(), len(sim.client.Topic(charges.Name).Partitions())

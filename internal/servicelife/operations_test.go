@@ -43,7 +43,7 @@ var operations = []operation{
 	{5, func(sim *simulation) { sim.removeDeadLetters(2, sim.oneIn(4)) }, nil},
 	{5, (*simulation).sendPayments, nil},
 	{3, (*simulation).rebalanceTotals, nil},
-	{1, (*simulation).floodOneAccount, nil},
+	{1, (*simulation).floodOneAccount, mayRestart}, // checkResources would take the full log caches for a leak
 	{1, (*simulation).chargePerRecord, nil},
 	{1, (*simulation).addLedgerPartition, nil},
 	{2, (*simulation).changeSessions, nil},

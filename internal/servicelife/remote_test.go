@@ -77,12 +77,14 @@ func (sim *simulation) rebalanceTotals() {
 	sim.sendPayments()
 }
 
-// sessionKeys returns keys of partition 0. A restore forgets that the topic has never grown, so a table
-// would take a tombstone there for the cleanup of any other key's move.
+// sessionKeys returns keys of partition 0 that Kafka's hash places elsewhere. In the opposite case, a
+// table would take a tombstone for the cleanup of a move, because a restored topic may have grown.
 func sessionKeys() (keys []string) {
-	for i := 0; len(keys) < 6; i++ {
+	for i := 0; len(keys) < 2; i++ {
 		key := fmt.Sprint("session-", i)
-		if p, _ := samsa.XXHash64.Partition([]byte(key), sessionsTopic.Partitions); p == 0 {
+		own, _ := samsa.XXHash64.Partition([]byte(key), sessionsTopic.Partitions)
+		other, _ := samsa.Murmur2.Partition([]byte(key), sessionsTopic.Partitions)
+		if own == 0 && other != own {
 			keys = append(keys, key)
 		}
 	}
@@ -91,6 +93,7 @@ func sessionKeys() (keys []string) {
 
 // changeSessions writes values and tombstones. Some come from a producer that uses Kafka's key hash.
 func (sim *simulation) changeSessions() {
+	sim.startRemote()
 	producer, err := sim.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	sim.must(err)
 	defer producer.Close()
@@ -107,6 +110,7 @@ func (sim *simulation) changeSessions() {
 		_, err := producer.Send(sim.ctx, rec)
 		sim.must(errors.Join(encodeErr, err))
 		sim.sleep(10 * time.Millisecond) // timestamps order a key's records in different partitions
+		sim.checkSessions()
 	}
 }
 
@@ -115,7 +119,11 @@ func (sim *simulation) checkRemote() {
 	if sim.remote == nil {
 		return
 	}
+	sim.checkSessions()
+	_ = sim.checkLedger()
+}
+
+func (sim *simulation) checkSessions() {
 	got := readTable(sim, sim.remote.sessions)
 	sim.require(maps.Equal(got, sim.sessions), "table", "the table of sessions has %v instead of %v", got, sim.sessions)
-	_ = sim.checkLedger()
 }

@@ -33,6 +33,7 @@ func (sim *simulation) deployService() {
 // all pending work to complete without leaving records, files or memory behind. It ends with a restore,
 // so that every profile has one.
 func (sim *simulation) drainAndCheck() {
+	sim.drainLedger()
 	sim.logEvent("fix the handlers, and finish all work")
 	lastDue := time.Now().Add(postponeDelay)
 	sim.withLock(func() {
@@ -132,6 +133,7 @@ func (sim *simulation) startService() {
 // up to several days later.
 func restartAfter(stop func(*simulation)) func(*simulation) {
 	return func(sim *simulation) {
+		sim.sendPayments()
 		stop(sim)
 		sim.sleep(sim.randomDuration(pick(sim, time.Second, 10*time.Minute, 2*day, 9*day)))
 		sim.startService()
@@ -148,7 +150,6 @@ func restartAfter(stop func(*simulation)) func(*simulation) {
 // shutDown stops the service gracefully, which must deliver all records in flight.
 func (sim *simulation) shutDown() {
 	sim.awaitLease()
-	sim.sendPayments()
 	sim.stopWorkers()
 	records := sim.sendWithoutCallback()
 	sim.logEvent("Shutdown")
@@ -194,7 +195,6 @@ func (sim *simulation) closeBrokers() {
 }
 
 func (sim *simulation) crash() {
-	sim.sendPayments()
 	sim.sendAsync()
 	if sim.oneIn(2) {
 		sim.sleep(sim.randomDuration(2 * time.Second))

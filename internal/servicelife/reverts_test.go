@@ -108,8 +108,9 @@ var reverts = []revertedFix{
 		edit("service/backup/cut_commits.go", "GroupCreated = info.Began", "GroupCreated = 0")},
 	{"a second instance takes a live archive", "ownership", 0,
 		edit("service/backup/recover.go", "if s.head.number > 0 && !s.ownsArchive() {", "if false {")},
-	{"Shutdown drops the last point", "backup availability", 0,
-		edit("broker.go", "b.client.backups.Finish(ctx)", "error(nil)")},
+	{"Shutdown drops the last point", "backup availability", 0, slices.Concat(
+		edit("broker.go", "b.client.backups.Finish(ctx)", "error(nil)"),
+		edit("client.go", "c.backups.Wait() // for last points", ""))},
 }
 
 func TestRevertsApplyToTheSource(t *testing.T) {
