@@ -116,6 +116,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.client.router.CompactLocally = b.replicaNode.CompactNow
 	b.client.owningBroker = group.Home{Broker: cfg.ID, Directory: b.replicaNode.Directory(), Incarnation: b.replicaNode.Incarnation()}
 	b.client.authorize, b.client.inMemory = authorize, inMemory
+	b.client.holdTopicCreation = b.server.HoldTopicCreation
 	if cfg.FS == nil {
 		b.client.dir = cfg.Dir
 	}

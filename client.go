@@ -36,7 +36,8 @@ type Client struct {
 	produceCounts  produce.Counts
 	consumeCounts  consume.Counts
 
-	transactionalIDs transactor.Pool
+	transactionalIDs  transactor.Pool
+	holdTopicCreation func() (release func()) // of the owning broker
 
 	closeLock     chan struct{} // serializes close; not a mutex, because blocking on one stops the clock of a synctest bubble
 	mu            sync.Mutex    // guards the fields below
@@ -53,7 +54,10 @@ var _ = cluster.RegisterClientInternals(func(client any) cluster.ClientInternals
 	if !ok || c == nil {
 		return cluster.ClientInternals{}
 	}
-	return cluster.ClientInternals{Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory, Dir: c.dir, Backups: &c.backups}
+	return cluster.ClientInternals{
+		Router: c.router, Home: c.owningBroker, Authorize: c.authorize, InMemory: c.inMemory, Dir: c.dir,
+		Backups: &c.backups, HoldTopicCreation: c.holdTopicCreation,
+	}
 })
 
 func newClient(r *cluster.Router) *Client {

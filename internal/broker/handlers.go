@@ -54,12 +54,21 @@ func (s *Server) handleSessionFetch(ctx context.Context, req partition.SessionRe
 	return s.cfg.Node.HandleReadSession(ctx, req)
 }
 
+// HoldTopicCreation makes clients retry the creation of their topics until release is called. A topic
+// would make an empty cluster look as if it needed no recovery from its backup.
+func (s *Server) HoldTopicCreation() (release func()) {
+	s.topicCreationHolds.Add(1)
+	return func() { s.topicCreationHolds.Add(-1) }
+}
+
 // handleCreateTopic passes a request to the controller. Any client may request an internal topic,
 // but the configuration that it sends for one is ignored.
 func (s *Server) handleCreateTopic(ctx context.Context, req partition.CreateTopicRequest) partition.CreateTopicResponse {
 	name := req.Config.Name
 	if topics.IsInternal(name) {
 		req = partition.CreateTopicRequest{Config: partition.TopicConfig{Name: name}}
+	} else if s.topicCreationHolds.Load() > 0 {
+		return partition.CreateTopicResponse{Code: partition.NotAttempted, Text: "the cluster is being recovered from its backup"}
 	} else if internal, collides := topics.InternalFold(name); collides {
 		// Topic names must differ by more than case, so this one would block the internal topic.
 		if _, exists := s.metadataView.Topic(name); !exists {

@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/internal/backupstatus"
@@ -46,6 +47,8 @@ type Server struct {
 	routes       map[transport.Kind]requestRoute
 	router       *cluster.Router // the router of the broker's own client; set by Start
 	started      chan struct{}   // closed by Start
+
+	topicCreationHolds atomic.Int32 // see HoldTopicCreation
 }
 
 // NewServer returns a server whose Handle method blocks until [Server.Start] is called.

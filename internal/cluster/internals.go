@@ -74,6 +74,9 @@ type ClientInternals struct {
 	InMemory  bool   // that broker keeps its records in memory
 	Dir       string // its directory, if that is on the file system of the OS
 	Backups   *Backups
+	// HoldTopicCreation makes that broker create no topic until release is called. It is nil for a
+	// dialled client.
+	HoldTopicCreation func() (release func())
 }
 
 // AuthorizeFunc is samsa.Config.Authorize with the fields of a samsa.Request as parameters. For the

@@ -260,3 +260,16 @@ func TestRunPrunesStoreThatIsTooFullForLease(t *testing.T) {
 		require.Equal(f, f.contents("orders", 0), f.archived(0, "orders", 0))
 	})
 }
+
+func TestTopicCreationWaitsForRecovery(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startService(backup.Config{})
+		require.NoError(f, f.cluster.KillAll())
+		next, _ := f.openBroker("")
+		created := make(chan error, 1)
+		time.AfterFunc(time.Second, func() { created <- next.client.EnsureTopic(f.ctx, samsa.TopicConfig{Name: "invoices"}) })
+		next.requireRecoveryAfter(leaseTerm)
+		require.NoError(f, <-created)
+		require.Equal(f, []string{"invoices", "orders"}, next.client.Topics())
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,7 +27,8 @@ const (
 )
 
 // Recover restores the cluster if it has lost its data. Call it at each start, before the application
-// creates topics, in any number of processes.
+// creates topics, in any number of processes. If client is a broker's own, that broker makes other
+// clients wait to create topics in an empty cluster until Recover returns.
 //
 //   - If the cluster has no topics, Recover restores the newest complete point, with the records of later
 //     partial points, and adopts the archive. If that fails, so does Recover: the application must not start
@@ -57,11 +59,17 @@ func Recover(ctx context.Context, client *samsa.Client, store Store) (report Rep
 
 func recoverOnce(ctx context.Context, client cluster.ClientInternals, store Store) (Report, error) {
 	r := client.Router
+	releaseTopicCreation := func() {}
+	if client.HoldTopicCreation != nil {
+		releaseTopicCreation = sync.OnceFunc(client.HoldTopicCreation())
+	}
+	defer releaseTopicCreation()
 	s, err := surveyCluster(ctx, r, store)
 	if err != nil {
 		return Report{}, err
 	}
 	if s.isInUse() {
+		releaseTopicCreation()
 		return s.recoverRunningCluster(ctx, client.Backups)
 	}
 	if err := s.surveyArchive(ctx); err != nil {
