@@ -183,12 +183,14 @@ func (r *rangeReader) readExtent(ctx context.Context) (e archive.Extent, err err
 	for r.from < r.to && r.start <= r.from && e.Size < extentBytes && !u.objectIsFull() && err == nil {
 		err = r.fetchInto(ctx, &e)
 	}
+	if err == nil {
+		err = r.meter.add(int64(e.Size))
+	}
 	if err != nil {
 		u.buf = u.buf[:e.At]
 		return e, err
 	}
 	e.Checksum = archive.Checksum(u.buf[e.At:])
-	r.meter.add(int64(e.Size))
 	if u.objectIsFull() {
 		u.closeObject()
 		if time.Now().Before(r.paceUntil) {

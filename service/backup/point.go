@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
@@ -89,12 +90,13 @@ func newMeter(report func(Progress), phase Phase, total int64) *meter {
 	return &meter{progress: Progress{Phase: phase, TotalBytes: total}, report: report}
 }
 
-func (m *meter) add(bytes int64) {
+// add returns an error if the application's function panics.
+func (m *meter) add(bytes int64) error {
 	if m == nil {
-		return
+		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.progress.Bytes += bytes
-	m.report(m.progress)
+	return callback.Run("Progress", func() { m.report(m.progress) })
 }

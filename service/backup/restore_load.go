@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,7 +128,7 @@ func (p *plan) loadPartition(ctx context.Context, t *topicPlan, i int, m *meter)
 	req := partition.LoadRequest{ID: partition.ID{Topic: t.id, Partition: partition.PartitionID(i)}, Mark: p.mark}
 	end, err := p.router.Load(ctx, req, nil)
 	_, present := archive.Size(slices.Values(part.Extents[:len(part.Extents)-len(part.ExtentsFrom(end))]))
-	m.add(present)
+	err = cmp.Or(err, m.add(present))
 	for err == nil { // repeats only if the log loses records
 		if end, err = p.loadExtents(ctx, t, req, end, part.ExtentsFrom(end), m); errors.Is(err, errLogShrank) {
 			err = nil
@@ -164,8 +165,7 @@ func (p *plan) loadExtents(ctx context.Context, t *topicPlan, req partition.Load
 			if end, err = p.router.Load(ctx, req, batches); err == nil && end < req.Follows {
 				return errLogShrank
 			}
-			m.add(int64(size))
-			return err
+			return cmp.Or(err, m.add(int64(size)))
 		})
 	}
 	if len(extents) > 0 {

@@ -250,7 +250,9 @@ func (r repository) checkExtents(ctx context.Context, extents []archive.Extent, 
 						bad[e] = damage
 						mu.Unlock()
 					}
-					m.add(int64(e.Size))
+					if err := m.add(int64(e.Size)); err != nil {
+						return err
+					}
 				}
 			}
 			return nil

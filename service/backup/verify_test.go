@@ -40,3 +40,23 @@ func TestVerifyKeepsOnlyOnePointInMemory(t *testing.T) {
 	require.NotZero(t, during)
 	require.Less(t, during-before, int64(8<<20))
 }
+
+func TestPanicInProgressFailsTheCall(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.create(samsa.TopicConfig{Name: "orders"})
+		f.send("orders", 0, "a")
+		panics := func(backup.Progress) { panic("no terminal") }
+		_, err := backup.Once(f.ctx, f.client, f.store, backup.Config{Progress: panics})
+		require.ErrorContains(f, err, "panic in Progress: no terminal")
+		_, err = backup.Once(f.ctx, f.client, f.store, backup.Config{})
+		require.NoError(f, err)
+		for _, phase := range []backup.Phase{backup.Checking, backup.Loading} {
+			_, err = backup.Restore(f.ctx, f.newCluster(1).client, f.store, backup.RestoreConfig{Progress: func(p backup.Progress) {
+				if p.Phase == phase {
+					panics(p)
+				}
+			}})
+			require.ErrorContains(f, err, "panic in Progress: no terminal")
+		}
+	})
+}
