@@ -43,6 +43,9 @@
 // process resumes after a long pause. The conditional update picks the winner, without separate
 // locks or leases.
 //
+// An outbox publishes records again after a restore of the cluster, at new offsets. To recognize them, the
+// table has one more row per group, partition and outbox, in which the column part is negative.
+//
 // # Databases
 //
 // The package uses only database/sql, and works with any driver whose placeholders are $1 or ?. It

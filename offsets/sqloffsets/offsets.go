@@ -28,6 +28,7 @@ type Offsets struct {
 
 	mu                       sync.Mutex                             // guards the fields below
 	nextOffsets              map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets
+	progress                 map[rowKey]string                      // the same for the rows of outboxes
 	failedByPartition        map[samsa.StoredPartition]*failedRecords
 	activeCalls              map[samsa.StoredPartition][]*processingCall // calls in progress, oldest first
 	questionMarkPlaceholders bool                                        // the driver's placeholder is ? rather than $1
@@ -38,7 +39,7 @@ var _ samsa.ExternalOffsets = (*Offsets)(nil)
 // New returns the Offsets for a group. It does not access the database.
 func New(db *sql.DB, group string) *Offsets {
 	return &Offsets{
-		db: db, group: group, nextOffsets: make(map[samsa.StoredPartition]samsa.Offset),
+		db: db, group: group, nextOffsets: make(map[samsa.StoredPartition]samsa.Offset), progress: make(map[rowKey]string),
 		failedByPartition: make(map[samsa.StoredPartition]*failedRecords), activeCalls: make(map[samsa.StoredPartition][]*processingCall),
 	}
 }
@@ -57,8 +58,8 @@ func New(db *sql.DB, group string) *Offsets {
 // later one has been processed.
 //
 // If the record has already been processed, for example by another consumer, Do returns nil without
-// calling process. After a conflict with another consumer, Do may call process again in a new
-// transaction.
+// calling process. That includes a record that an outbox has published again after a restore. After
+// a conflict with another consumer, Do may call process again in a new transaction.
 func (o *Offsets) Do(ctx context.Context, rec samsa.Record, process func(tx *sql.Tx) error) error {
 	return o.DoAll(ctx, []samsa.Record{rec}, func(tx *sql.Tx, _ []samsa.Record) error { return process(tx) })
 }
@@ -82,7 +83,7 @@ func (o *Offsets) DoAll(ctx context.Context, recs []samsa.Record, process func(t
 			}
 			continue // another consumer may have processed the failed record
 		}
-		done, err := o.runTransaction(ctx, updates, func(tx *sql.Tx) error { return process(tx, unprocessed) })
+		done, err := o.runTransaction(ctx, updates, unprocessed, process)
 		if done {
 			o.failCallsWithSkippedRecords(c, updates)
 		}
@@ -129,9 +130,14 @@ func (o *Offsets) planOffsetUpdates(recs []samsa.Record) (updates []offsetUpdate
 }
 
 // runTransaction applies the updates and calls process in one transaction, and reports whether it
-// committed. If it returns false and no error, the stored offsets have advanced, and the caller
+// committed. If it returns false and no error, the cached rows were outdated, and the caller
 // must plan again.
-func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, process func(tx *sql.Tx) error) (done bool, err error) {
+func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, recs []samsa.Record, process func(*sql.Tx, []samsa.Record) error) (done bool, err error) {
+	recs, progress := o.dropRepeats(recs)
+	outdated, err := o.refreshUncachedProgress(ctx, progress)
+	if outdated || err != nil {
+		return false, err
+	}
 	tx, err := o.db.BeginTx(ctx, nil)
 	if err != nil {
 		return false, fmt.Errorf("sqloffsets: %w", err)
@@ -152,16 +158,26 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, pr
 		case advanced:
 			return false, nil
 		case err == nil:
-			err = errors.New("the row is as expected, and was not updated")
+			err = errNotUpdated
 		}
 		return false, fmt.Errorf("sqloffsets: offset of %v: %w", u.partition, err)
 	}
-	if err := process(tx); err != nil {
-		return false, err
+	if err := o.storeProgress(ctx, tx, progress); err != nil {
+		_ = tx.Rollback()
+		outdated, refreshErr := o.refreshProgress(ctx, progress)
+		if outdated || refreshErr != nil {
+			return false, refreshErr
+		}
+		return false, fmt.Errorf("sqloffsets: store the progress of an outbox: %w", err)
+	}
+	if len(recs) > 0 {
+		if err := process(tx, recs); err != nil {
+			return false, err
+		}
 	}
 	err = tx.Commit()
 	if err == nil {
-		o.cacheOffsetUpdates(updates)
+		o.cacheUpdates(updates, progress)
 		return true, nil
 	}
 	// The commit may have succeeded and only its response been lost. In that case the rows have
@@ -172,11 +188,14 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, pr
 	return false, fmt.Errorf("sqloffsets: commit: %w", err)
 }
 
-// cacheOffsetUpdates records committed updates in o.nextOffsets.
-func (o *Offsets) cacheOffsetUpdates(updates []offsetUpdate) {
+// cacheUpdates records committed updates in o.nextOffsets and o.progress.
+func (o *Offsets) cacheUpdates(updates []offsetUpdate, progress map[stream]*progressUpdate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, u := range updates {
 		o.nextOffsets[u.partition] = u.after
+	}
+	for _, u := range progress {
+		o.progress[u.row] = u.after.encode()
 	}
 }

@@ -166,7 +166,12 @@ func (o *Offsets) refreshOffsets(ctx context.Context, updates []offsetUpdate) (b
 
 // applyUpdate executes an update and reports whether the row had the expected offset.
 func (o *Offsets) applyUpdate(ctx context.Context, tx *sql.Tx, u offsetUpdate) (bool, error) {
-	res, err := tx.ExecContext(ctx, o.rewritePlaceholders(updateOffsetSQL), int64(u.after), o.group, u.partition.TopicID, int64(u.partition.Partition), int64(u.before))
+	return o.changeRow(ctx, tx, updateOffsetSQL, int64(u.after), o.group, u.partition.TopicID, int64(u.partition.Partition), int64(u.before))
+}
+
+// changeRow executes a statement and reports whether it has changed one row.
+func (o *Offsets) changeRow(ctx context.Context, tx *sql.Tx, statement string, args ...any) (bool, error) {
+	res, err := tx.ExecContext(ctx, o.rewritePlaceholders(statement), args...)
 	if err != nil {
 		return false, err
 	}

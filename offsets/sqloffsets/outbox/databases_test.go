@@ -26,6 +26,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/origin"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport/tcp"
@@ -46,6 +47,7 @@ func TestOutboxOnDatabase(t *testing.T) {
 			t.Run("schema", func(t *testing.T) { testSchema(t, db.DB) })
 			t.Run("fields", func(t *testing.T) { testFields(newFixture(t, db.DB, samsatest.Config{})) })
 			t.Run("restore", func(t *testing.T) { testRestore(newSite(t, db.DB)) })
+			t.Run("consumer", func(t *testing.T) { testConsumer(newSite(t, db.DB)) })
 			if d.name == "PostgreSQL" { // the other servers have no users
 				t.Run("privileges", func(t *testing.T) { testPrivileges(newFixture(t, db.DB, samsatest.Config{}), db) })
 			}
@@ -103,6 +105,9 @@ func testFields(f *fixture) {
 	got := f.read("orders")
 	require.Len(f, got, len(want))
 	for i, rec := range got {
+		_, identified := origin.Of(&rec)
+		require.True(f, identified)
+		origin.Remove(&rec)
 		want[i].Offset, want[i].Epoch = rec.Offset, rec.Epoch
 		require.True(f, want[i].Equal(rec), "record %d", i)
 	}
@@ -124,7 +129,7 @@ func testPrivileges(f *fixture, db sqltest.Database) {
 		require.Equal(f, kept, f.rowsInTable())
 		f.exec("GRANT UPDATE ON samsa_outbox TO app")
 	}
-	require.Contains(f, f.log.String(), "grant UPDATE on samsa_outbox")
+	require.Contains(f, f.log.String(), "grant INSERT and UPDATE on samsa_outbox")
 	require.Equal(f, "a a", f.values("orders"))
 }
 
@@ -313,26 +318,40 @@ func testKills(t *testing.T, db sqltest.Database) {
 	t.Logf("%d kills, %d records; %d takeovers found rows that were published but still queued", *kills, total, recovered.Load())
 }
 
+// benchmarkDrain measures the relay's throughput, in turns with an outbox that keeps no rows.
+func benchmarkDrain(b *testing.B, f *fixture) {
+	require.NoError(b, f.client.EnsureTopic(f.ctx, samsa.TopicConfig{Name: "wide", Partitions: 4}))
+	backlog := make([]samsa.Record, 20_000)
+	for i := range backlog {
+		backlog[i] = samsa.Record{Topic: "wide", Key: fmt.Append(nil, i), Value: make([]byte, 100)}
+	}
+	deleting, err := New(f.db, Config{Name: "deleting", Client: f.client, Logger: f.outbox.cfg.Logger, KeepPublished: -1})
+	require.NoError(b, err)
+	var seconds [2]float64
+	for b.Loop() {
+		for i, o := range []*Outbox{f.outbox, deleting} {
+			require.NoError(b, f.begin(o, backlog...).Commit())
+			began, stop := time.Now(), f.relay(o)
+			f.await("the last row", func() bool {
+				rows, err := o.queryRows(f.ctx, rowQuery{first: o.cfg.Name, last: o.cfg.Name, limit: 1, newestFirst: true})
+				return err == nil && len(rows) == 0
+			})
+			seconds[i] += time.Since(began).Seconds()
+			stop()
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(float64(b.N*len(backlog))/seconds[0], "records/s")
+	b.ReportMetric(seconds[1]/seconds[0], "keeping/deleting")
+}
+
 // BenchmarkOutbox uses records of 100 bytes and a broker on disk. The databases do not sync.
 func BenchmarkOutbox(b *testing.B) {
 	for _, d := range databases {
 		b.Run(d.name, func(b *testing.B) {
 			f := newFixture(b, d.start(b).DB, samsatest.Config{Dir: b.TempDir()})
 			rec := samsa.Record{Topic: "orders", Key: []byte("key"), Value: make([]byte, 100)}
-			b.Run("drain", func(b *testing.B) { // the relay's throughput
-				const backlog = 20_000
-				for b.Loop() {
-					b.StopTimer()
-					require.NoError(b, f.begin(f.outbox, slices.Repeat([]samsa.Record{rec}, backlog)...).Commit())
-					b.StartTimer()
-					stop := f.relay(f.outbox)
-					f.await("the last row", func() bool {
-						return f.db.QueryRowContext(f.ctx, "SELECT id FROM samsa_outbox WHERE outbox >= 'shop' AND outbox <= 'shop' ORDER BY outbox DESC, id DESC LIMIT 1").Scan(new(int64)) != nil
-					})
-					stop()
-				}
-				b.ReportMetric(float64(b.N*backlog)/b.Elapsed().Seconds(), "records/s")
-			})
+			b.Run("drain", func(b *testing.B) { benchmarkDrain(b, f) })
 			f.relay(f.outbox)
 			consumer, err := f.client.NewConsumer(samsa.ConsumerConfig{Topics: []string{"mail"}, AllPartitions: true})
 			require.NoError(b, err)

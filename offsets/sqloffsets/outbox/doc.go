@@ -39,6 +39,9 @@
 // got. If the cluster is restored from a backup, the relay publishes the rest of the sequence again,
 // before any new row. It logs an ERROR if some of those rows have already been deleted.
 //
+// A record returns to its partition, and has the same header "samsa-outbox-id" each time. Package
+// sqloffsets uses that to skip the records that it had processed before the loss.
+//
 // # Databases
 //
 // The package supports PostgreSQL, MySQL, MariaDB and SQLite through database/sql, and is tested

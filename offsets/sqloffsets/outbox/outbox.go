@@ -52,7 +52,7 @@ type Config struct {
 	// KeepPublished is how long a row stays in the database after its publication. If the cluster is
 	// restored from a backup, the relay publishes the missing rows again. So it should exceed the age
 	// that the newest backup can have when the cluster is lost. If it is negative, rows are deleted at
-	// once, and never published again.
+	// once and never published again, and records do not get the header "samsa-outbox-id".
 	//
 	// The default is 24 hours.
 	KeepPublished time.Duration

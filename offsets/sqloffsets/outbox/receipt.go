@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -39,19 +38,6 @@ func decodeReceipt(b []byte) (rows []rowID, err error) {
 		rows, b = append(rows, rowID{id, int64(binary.BigEndian.Uint64(b[n:]))}), b[n+8:]
 	}
 	return rows, nil
-}
-
-// A receiptPartitioner keeps the keys of receipts and positions from the application's partitioner.
-type receiptPartitioner struct {
-	custom   samsa.Partitioner
-	instance string
-}
-
-func (p receiptPartitioner) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
-	if partitions == 1 && bytes.HasPrefix(key, []byte(p.instance)) {
-		return 0, true
-	}
-	return p.custom.Partition(key, partitions)
 }
 
 // writeBarrier returns an offset after all committed records of the receipt topic. A deposed leader could

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -72,6 +73,7 @@ type relay struct {
 // A term is the state of a relay from its acquisition of the lease to its next failure.
 type term struct {
 	instance   string
+	source     int64 // identifies the instance in the headers of records
 	transactor *samsa.Transactor
 	keeping    bool // published rows are kept
 
@@ -82,6 +84,9 @@ type term struct {
 	confirmed  time.Time // when the cluster last had that position
 	behind     bool      // the cluster lacks kept rows
 	nextExpiry time.Time
+
+	plan    plan
+	planRow []rowID // empty if there is none yet
 }
 
 // runTerm waits for the lease, and publishes until something fails. It leaves every doubt, such as the
@@ -114,9 +119,7 @@ func (r *relay) runTerm(ctx context.Context) (err error) {
 
 func (r *relay) newTransactor() (*samsa.Transactor, error) {
 	producer := r.cfg.Producer
-	if p := producer.Partitioner; p != nil && p != samsa.ByKey && p != samsa.Manual {
-		producer.Partitioner = receiptPartitioner{p, r.instance}
-	}
+	producer.Partitioner = samsa.Manual // see route
 	return r.cfg.Client.NewTransactor(samsa.TransactorConfig{
 		ID: r.cfg.Name + ".outbox-" + r.instance, Client: fmt.Sprintf("outbox relay on %.200s", r.lease.holder), Producer: producer,
 	})
@@ -189,22 +192,26 @@ func (r *relay) stepUnattached(ctx context.Context) (idle bool, err error) {
 	if _, err := r.attach(ctx, rows); err != nil || r.attached() {
 		return false, err
 	}
-	r.prepare(ctx, rows) // holds and reports them, because their topics are missing
-	return true, nil
+	_, _, err = r.prepare(ctx, rows, 0) // holds and reports them, because their topics are missing
+	return true, err
 }
 
 // publish publishes rows with their receipt, and retires them. If the cluster refuses one, publish
 // holds it, or narrows the next batch to find it.
 func (r *relay) publish(ctx context.Context, rows []row) error {
 	r.adaptLimit(rows)
-	rows, recs := r.prepare(ctx, rows)
-	if len(rows) == 0 {
-		return nil
+	batch := max(r.position.nextBatch(time.Now()), r.plan.batch+1)
+	rows, recs, err := r.prepare(ctx, rows, batch)
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	if err := r.planBatch(ctx, rows, batch); err != nil {
+		return err
 	}
 	r.checkMinISR(rows)
 	ids := idsOf(rows)
 	recs = append(recs, samsa.Record{Topic: r.receiptTopic(), Key: []byte(r.instance), Value: encodeReceipt(ids)})
-	next := position{r.position.nextBatch(time.Now()), ids[len(ids)-1].id}
+	next := position{batch, ids[len(ids)-1].id}
 	if err := r.commit(ctx, recs, next); err != nil {
 		return r.handleFailure(rows, err)
 	}
@@ -248,25 +255,28 @@ func sizeOf(rows []row) (bytes int) {
 	return bytes
 }
 
-// prepare returns the rows that may be published, and their records. It holds the others.
-func (r *relay) prepare(ctx context.Context, rows []row) (ready []row, recs []samsa.Record) {
-	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
+// prepare returns the rows that may be published, and their records. It holds the others. batch is the number
+// that new rows will get.
+func (r *relay) prepare(ctx context.Context, rows []row, batch int64) (ready []row, recs []samsa.Record, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Producer.DeliveryTimeout)
 	defer cancel()
-	for i := range rows {
-		if r.held.covers(&rows[i]) {
+	ready, recs = make([]row, 0, len(rows)), make([]samsa.Record, 0, len(rows)+2) // and the receipt and the position
+	spread := rand.Int()
+	for _, row := range rows {
+		if r.held.covers(&row) {
 			continue
 		}
-		rec, err := rows[i].record()
-		if err == nil {
-			err = r.validate(ctx, &rec)
+		rec, err := r.route(ctx, &row, batch, spread)
+		switch {
+		case err == nil:
+			ready, recs = append(ready, row), append(recs, rec)
+		case isRecordError(err) || matchesAny(err, topicErrors):
+			r.hold(&row, err)
+		default:
+			return nil, nil, err
 		}
-		if err != nil {
-			r.hold(&rows[i], err)
-			continue
-		}
-		ready, recs = append(ready, rows[i]), append(recs, rec)
 	}
-	return ready, recs
+	return ready, recs, nil
 }
 
 // handleFailure returns nil if a row is to blame for a failed transaction.

@@ -17,7 +17,7 @@ import (
 
 // publishWithoutRetiring leaves the state of a relay that has died right after its commit.
 func (f *fixture) publishWithoutRetiring(specs ...string) {
-	f.exec("CREATE TRIGGER keep BEFORE UPDATE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
+	f.exec("CREATE TRIGGER keep BEFORE UPDATE OF outbox ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
 	f.add(specs...)
 	failures := strings.Count(f.log.String(), "kept")
 	stop := f.relay(f.outbox)
@@ -62,7 +62,7 @@ func TestTakeoverWaitsForUnrelatedTransaction(t *testing.T) {
 		require.NoError(f, err)
 		require.NoError(f, other.Do(f.ctx, func(tx *samsa.Tx) error {
 			require.NoError(f, errors.Join(tx.Send(samsa.Record{Topic: f.outbox.receiptTopic(), Key: []byte("other")}), tx.Flush()))
-			f.exec("CREATE TRIGGER keep BEFORE UPDATE ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
+			f.exec("CREATE TRIGGER keep BEFORE UPDATE OF outbox ON samsa_outbox BEGIN SELECT RAISE(ABORT, 'kept'); END")
 			f.add("orders k b")
 			f.await("the failure", func() bool { return strings.Contains(f.log.String(), "kept") })
 			stop()
@@ -210,7 +210,8 @@ func TestZombieRelayRepeatsNothing(t *testing.T) {
 		f.relay(f.newOutbox(f.db, f.dial()))
 		f.awaitBacklog(f.outbox, 0)
 		require.InDelta(f, defaultLease.Seconds(), time.Since(began).Seconds(), 1.1)
-		require.ErrorIs(f, zombie.publish(f.ctx, rows), samsa.ErrFenced)
+		require.ErrorIs(f, zombie.publish(f.ctx, rows), errLeaseLost)
+		require.ErrorIs(f, zombie.commit(f.ctx, records("orders k a"), position{}), samsa.ErrFenced) // as if paused after its plan
 		require.ErrorIs(f, zombie.lease.keep(f.ctx), errLeaseLost)
 
 		require.ErrorIs(f, wakeUp(), errLeaseLost) // as if it had been paused before its takeover, which now fences the holder

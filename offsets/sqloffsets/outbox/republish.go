@@ -6,6 +6,29 @@ import (
 	"time"
 )
 
+// detectLoss sets r.behind, and begins a round if the cluster lacks rows. last is the position of the newest
+// kept row.
+func (r *relay) detectLoss(ctx context.Context, last position) error {
+	r.behind = r.position.before(last)
+	replaced := r.behind || r.plan.cluster != hashOf(r.destination.cluster)
+	if replaced && len(r.plan.rows) > 0 && r.plan.batch > max(r.position.batch, last.batch) {
+		// Nobody knows whether the lost cluster had committed this batch. Consumers decide.
+		n, err := r.retireRows(ctx, idsOf(r.plan.rows), r.plan.batch)
+		if err != nil {
+			return err
+		}
+		r.behind = r.behind || n > 0
+	}
+	if !r.behind {
+		return nil
+	}
+	r.held = holds{} // their topics may have been missing during the restore
+	r.cfg.Logger.Warn("cluster has lost records of the outbox; publishing them again", "published_after", time.UnixMilli(r.position.batch).UTC())
+	// The plan drops its rows, which it would match again if they returned to the queue.
+	r.plan = plan{round: max(r.plan.round+1, time.Now().UnixMilli()), batch: r.plan.batch}
+	return r.storePlan(ctx)
+}
+
 // republish publishes the next kept rows that the cluster lacks, and clears r.behind once there are none.
 // The cluster's position is the only record of the progress, so a crash needs no recovery.
 func (r *relay) republish(ctx context.Context) error {
@@ -27,9 +50,16 @@ func (r *relay) republish(ctx context.Context) error {
 		rows = rows[:i]
 	}
 	r.adaptLimit(rows)
-	ready, recs := r.prepare(ctx, rows)
+	ready, recs, err := r.prepare(ctx, rows, 0)
+	if err != nil {
+		return err
+	}
 	if len(ready) < len(rows) {
 		return r.requeueHeld(ctx)
+	}
+	// If a missing partition is added again, its consumers will pass these rows without having seen them.
+	if _, err := r.updateRows(ctx, idsOf(slices.DeleteFunc(ready, func(row row) bool { return row.pinned })), unpin); err != nil {
+		return err
 	}
 	// No backup has these records yet, so their time begins again.
 	if _, err := r.updateRows(ctx, idsOf(rows), "added_ms = ?", time.Now().UnixMilli()); err != nil {

@@ -27,6 +27,7 @@ type site struct {
 	*fixture
 	network *transport.Network
 	broker  *samsa.Broker
+	gap     samsa.Offset // grows, because no archive knows the offsets that the others have led to
 }
 
 func newSite(t *testing.T, db *sql.DB) *site {
@@ -72,7 +73,8 @@ func (s *site) restore(store backup.Store, emptyFor time.Duration) {
 	s.startEmpty()
 	time.Sleep(emptyFor)
 	require.Empty(s, s.client.Topics(), "backup.Recover restores only a cluster without topics")
-	_, err := backup.Restore(s.ctx, s.client, store, backup.RestoreConfig{})
+	s.gap = 2*s.gap + 10_000
+	_, err := backup.Restore(s.ctx, s.client, store, backup.RestoreConfig{Gap: s.gap})
 	require.NoError(s, err)
 }
 
@@ -83,7 +85,7 @@ func (f *fixture) publish(specs ...string) {
 }
 
 func (f *fixture) rowsInTable() (n int) {
-	require.NoError(f, f.db.QueryRowContext(f.ctx, "SELECT count(*) FROM samsa_outbox").Scan(&n))
+	require.NoError(f, f.db.QueryRowContext(f.ctx, "SELECT count(*) FROM samsa_outbox WHERE outbox NOT LIKE '%/plan/0'").Scan(&n))
 	return n
 }
 
@@ -222,6 +224,63 @@ func TestRandomRestoresKeepEachRecordOnceAndInOrder(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Two outboxes and a plain producer share three partitions. Each outbox and the consumer has its own database.
+// A restore takes a backup of the current cluster or its ancestors: any other could have unread records below
+// the consumer's offsets.
+func TestRandomRestoresBookEachRecordOnce(t *testing.T) {
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			onSite(t, func(s *site) { bookRandomHistory(s, rand.New(rand.NewPCG(uint64(seed), 1))) })
+		})
+	}
+}
+
+func bookRandomHistory(s *site, random *rand.Rand) {
+	require.NoError(s, s.client.CreateTopic(s.ctx, samsa.TopicConfig{Name: "wide", Partitions: 3}))
+	second := &fixture{TB: s.TB, ctx: s.ctx, db: virtualDB(s)}
+	second.outbox = second.newOutbox(second.db, s.outbox.cfg.Client)
+	sources, books, stores := []*fixture{s.fixture, second}, s.newLedger(virtualDB(s), "wide"), []backup.Store{s.backUp()}
+	var want []string
+	for i := range 20 {
+		f := sources[random.IntN(2)]
+		for range random.IntN(6) {
+			rec := samsa.Record{Topic: "wide", Value: fmt.Append(nil, len(want))}
+			if random.IntN(2) == 0 {
+				rec.Key = rec.Value
+			}
+			want = append(want, string(rec.Value))
+			require.NoError(s, f.begin(f.outbox, rec).Commit())
+		}
+		r := f.manualRelay()
+		for range random.IntN(9) {
+			if random.IntN(3) == 0 && r.attached() && !r.behind {
+				f.crashBeforeRetiring(r, random.IntN(3) > 0)
+				break
+			}
+			_, err := r.step(s.ctx)
+			require.NoError(s, err)
+		}
+		producer, err := s.client.NewProducer(samsa.ProducerConfig{})
+		require.NoError(s, err)
+		_, err = producer.Send(s.ctx, samsa.Record{Topic: "wide", Key: fmt.Append(nil, i), Value: fmt.Append(nil, "plain", i)})
+		require.NoError(s, err)
+		books.book([]int{0, 1, 3, 1000}[random.IntN(4)])
+		if random.IntN(3) == 0 {
+			stores = append(stores, s.backUp())
+		}
+		if random.IntN(3) == 0 {
+			stores = stores[:1+random.IntN(len(stores))]
+			s.restore(stores[len(stores)-1], time.Second)
+		}
+	}
+	for _, f := range sources {
+		f.drain(f.manualRelay())
+	}
+	booked := slices.Sorted(slices.Values(books.bookAll()))
+	require.Equal(s, slices.Compact(slices.Clone(booked)), booked)
+	require.Subset(s, booked, append(want, strings.Fields(s.values("wide"))...))
 }
 
 func TestRowsOfACrashedRelayAreKept(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"hash/fnv"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -20,6 +19,8 @@ const (
 	maxInsertRows  = 100
 	maxInsertBytes = 1 << 20
 )
+
+const insertInto = "INSERT INTO samsa_outbox (outbox, nonce, added_ms, topic, part, key_hash, record)"
 
 // noTime is the stored timestamp of a record whose Time is zero.
 const noTime = math.MinInt64
@@ -37,6 +38,7 @@ type row struct {
 	data      []byte
 	addedMs   int64
 	batch     int64 // zero until the row is published
+	pinned    bool  // the row is kept, and partition is that of its first publication
 }
 
 func idsOf(rows []row) []rowID {
@@ -61,9 +63,7 @@ func checkEncodable(rec *samsa.Record) error {
 func newRow(rec *samsa.Record) row {
 	r := row{rowID: rowID{nonce: rand.Int64()}, topic: rec.Topic, partition: int64(rec.Partition)}
 	if r.keyHash = r.nonce; rec.Key != nil {
-		h := fnv.New64a()
-		_, _ = h.Write(append([]byte(rec.Topic+"/"), rec.Key...))
-		r.keyHash = int64(h.Sum64() >> 1)
+		r.keyHash = hashOf(rec.Topic + "/" + string(rec.Key))
 	}
 	timestamp := int64(noTime)
 	if !rec.Time.IsZero() {
@@ -109,7 +109,7 @@ func (o *Outbox) insertRows(ctx context.Context, tx *sql.Tx, rows []row) error {
 			n++
 		}
 		values := strings.Repeat(", (?, ?, ?, ?, ?, ?, ?)", n)[1:]
-		_, err = tx.ExecContext(ctx, d.rewrite("INSERT INTO samsa_outbox (outbox, nonce, added_ms, topic, part, key_hash, record) VALUES"+values), args...)
+		_, err = tx.ExecContext(ctx, d.rewrite(insertInto+" VALUES"+values), args...)
 		rows = rows[n:]
 	}
 	return err
@@ -175,6 +175,9 @@ func (o *Outbox) queryRows(ctx context.Context, q rowQuery) (rows []row, err err
 		if r.batch, err = batchOf(label); err != nil {
 			return nil, err
 		}
+		if r.batch != 0 && r.partition < 0 {
+			r.pinned, r.partition = true, -1-r.partition
+		}
 		rows, bytes = append(rows, r), bytes+len(r.data)
 	}
 	return rows, result.Err()
@@ -199,7 +202,7 @@ func (o *Outbox) deleteRows(ctx context.Context, published []rowID) (int64, erro
 // because a relay that has been paused may have missed a restore.
 func (r *relay) updateRows(ctx context.Context, ids []rowID, set string, args ...any) (int64, error) {
 	d, err := r.detectDialect(ctx, r.db)
-	if err != nil {
+	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
 	const hasLease = "EXISTS (SELECT 1 FROM samsa_outbox_relay r WHERE r.outbox = ? AND r.holder = ?)"

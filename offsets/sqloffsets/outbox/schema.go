@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -70,6 +71,28 @@ func (d *dialect) matchRows(rows []rowID) (condition string, args []any) {
 	// Without the subqueries, the lists would be parsed again for each row.
 	return "id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND nonce = ANY (ARRAY(SELECT unnest(?::text::bigint[])))",
 		[]any{fmt.Sprintf("{%s}", ids[1:]), fmt.Sprintf("{%s}", nonces[1:])}
+}
+
+// partitionOf returns the expression for the partition of each of the rows, whose IDs ascend.
+func (d *dialect) partitionOf(rows []row) (expression string, args []any) {
+	rows = slices.CompactFunc(slices.Clone(rows), func(a, b row) bool { return a.partition == b.partition })
+	if !d.numbered {
+		return searchPartition(rows), nil
+	}
+	var ids, partitions []byte
+	for i := range rows {
+		ids, partitions = strconv.AppendInt(append(ids, ','), rows[i].id, 10), strconv.AppendInt(append(partitions, ','), rows[i].partition, 10)
+	}
+	return "(SELECT ?::text::int[])[width_bucket(id, (SELECT ?::text::bigint[]))]", []any{fmt.Sprintf("{%s}", partitions[1:]), fmt.Sprintf("{%s}", ids[1:])}
+}
+
+// searchPartition returns a binary search for the last of the rows whose ID is at most id.
+func searchPartition(rows []row) string {
+	half := len(rows) / 2
+	if half == 0 {
+		return strconv.FormatInt(rows[0].partition, 10)
+	}
+	return fmt.Sprintf("CASE WHEN id < %d THEN %s ELSE %s END", rows[half].id, searchPartition(rows[:half]), searchPartition(rows[half:]))
 }
 
 // rewrite converts the placeholders of a statement, which are question marks.

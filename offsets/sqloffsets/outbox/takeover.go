@@ -22,6 +22,7 @@ var errClusterChanged = errors.New("the cluster or its receipt topic has been re
 
 // takeOver begins a term.
 func (r *relay) takeOver(ctx context.Context) (err error) {
+	r.source = hashOf(r.instance)
 	if r.keeping, err = r.mayKeep(ctx); err != nil {
 		return fmt.Errorf("update table samsa_outbox: %w", err)
 	}
@@ -66,12 +67,14 @@ func (r *relay) attach(ctx context.Context, pending []row) (recovered int64, err
 			return 0, err
 		}
 	}
-	r.behind = r.keeping && r.position.before(last)
-	if r.behind {
-		r.held = holds{} // their topics may have been missing during the restore
-		r.cfg.Logger.Warn("cluster has lost records of the outbox; publishing them again", "published_after", time.UnixMilli(r.position.batch).UTC())
+	if err := r.loadPlan(ctx); err != nil {
+		return 0, err
 	}
-	return r.recoverRows(ctx, end)
+	recovered, err = r.recoverRows(ctx, end)
+	if err != nil || !r.keeping {
+		return recovered, err
+	}
+	return recovered, r.detectLoss(ctx, last)
 }
 
 // findPosition sets r.position, and ensures that the cluster has it and the database its destination.
