@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,16 +67,16 @@ func (d *dialect) matchRows(rows []rowID) (condition string, args []any) {
 	if !d.numbered {
 		return fmt.Sprintf("id IN (%s) AND nonce IN (%s)", ids[1:], nonces[1:]), nil
 	}
-	// Without the subqueries, the lists would be parsed again for each row.
-	return "id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND nonce = ANY (ARRAY(SELECT unnest(?::text::bigint[])))",
+	// Without the subqueries, the lists would be parsed again for each row. IS TRUE makes the second one a hash
+	// lookup instead of a join.
+	return "id = ANY (ARRAY(SELECT unnest(?::text::bigint[]))) AND (nonce IN (SELECT unnest(?::text::bigint[]))) IS TRUE",
 		[]any{fmt.Sprintf("{%s}", ids[1:]), fmt.Sprintf("{%s}", nonces[1:])}
 }
 
 // partitionOf returns the expression for the partition of each of the rows, whose IDs ascend.
 func (d *dialect) partitionOf(rows []row) (expression string, args []any) {
-	rows = slices.CompactFunc(slices.Clone(rows), func(a, b row) bool { return a.partition == b.partition })
 	if !d.numbered {
-		return searchPartition(rows), nil
+		return partitionCases(rows), nil
 	}
 	var ids, partitions []byte
 	for i := range rows {
@@ -86,13 +85,21 @@ func (d *dialect) partitionOf(rows []row) (expression string, args []any) {
 	return "(SELECT ?::text::int[])[width_bucket(id, (SELECT ?::text::bigint[]))]", []any{fmt.Sprintf("{%s}", partitions[1:]), fmt.Sprintf("{%s}", ids[1:])}
 }
 
-// searchPartition returns a binary search for the last of the rows whose ID is at most id.
-func searchPartition(rows []row) string {
-	half := len(rows) / 2
-	if half == 0 {
+func partitionCases(rows []row) string {
+	ids := make(map[int64][]byte)
+	for i := range rows {
+		if p := rows[i].partition; p != rows[0].partition {
+			ids[p] = strconv.AppendInt(append(ids[p], ','), rows[i].id, 10)
+		}
+	}
+	if len(ids) == 0 {
 		return strconv.FormatInt(rows[0].partition, 10)
 	}
-	return fmt.Sprintf("CASE WHEN id < %d THEN %s ELSE %s END", rows[half].id, searchPartition(rows[:half]), searchPartition(rows[half:]))
+	var cases []byte
+	for partition, list := range ids {
+		cases = fmt.Appendf(cases, " WHEN id IN (%s) THEN %d", list[1:], partition)
+	}
+	return fmt.Sprintf("CASE%s ELSE %d END", cases, rows[0].partition)
 }
 
 // rewrite converts the placeholders of a statement, which are question marks.
