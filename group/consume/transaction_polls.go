@@ -56,12 +56,12 @@ func (o *TransactionalOffsets) notePoll(size int, afterCommit bool) {
 	}
 }
 
-// Batch returns a number that identifies the latest Poll, if that returned several records while no
-// others were uncommitted. It returns 0 otherwise, and after any further read, seek or rewind.
-func (o *TransactionalOffsets) Batch() int {
+// Batch returns a number that identifies the latest Poll, and its size, if it returned several records
+// while no others were uncommitted. The number is 0 otherwise, and after any further read, seek or rewind.
+func (o *TransactionalOffsets) Batch() (number, size int) {
 	o.c.mu.Lock()
 	defer o.c.mu.Unlock()
-	return o.batch
+	return o.batch, o.lastPollSize
 }
 
 // UncommitBatch moves the consumer and its group back to the second record of the committed batch.

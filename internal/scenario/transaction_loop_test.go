@@ -76,6 +76,22 @@ func TestDoPerPolledRecordIsRefusedWithoutLoss(t *testing.T) {
 	}
 }
 
+func TestDoPerChunkIsRefusedAfterManySmallPolls(t *testing.T) {
+	withTransactions(t, func(f *transactionFixture) {
+		c := f.consumer(slices.Repeat([]string{"x"}, 32)...)
+		tr := f.transactor(samsa.TransactorConfig{Consumer: c})
+		var err error
+		for _, size := range append(slices.Repeat([]int{2}, 12), 8) {
+			for range slices.Chunk(f.pollExactly(c, size), 4) {
+				require.NoError(f.t, err)
+				err = tr.Do(f.ctx, sendBoth("x"))
+			}
+		}
+		require.ErrorContains(f.t, err, "range consumer.Records(ctx)")
+		require.EqualValues(f.t, 25, f.committed())
+	})
+}
+
 func TestCorrectLoopsMayCallDoWithoutReading(t *testing.T) {
 	for name, loop := range map[string]func(*transactionFixture, *samsa.Consumer, *samsa.Transactor){
 		"summaries after a batch": func(f *transactionFixture, c *samsa.Consumer, tr *samsa.Transactor) {

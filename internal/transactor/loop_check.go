@@ -9,7 +9,7 @@ import (
 )
 
 // trustedAfterBatches is the number of batches in a row after which a call site is known to process
-// a whole batch in one transaction.
+// a whole batch in one transaction, unless it is larger than all of those: the loop may work in chunks.
 const trustedAfterBatches = 10
 
 var errDoPerRecord = errors.New("Do was called in a loop over the records of one Poll, but the first Do commits them all, so a failure would lose the rest; " +
@@ -35,24 +35,28 @@ type loopCheck struct {
 	batch        int      // the latest committed one; see consume.TransactionalOffsets.Batch
 	site         CallSite // that committed it
 	wholeBatches int      // earlier batches in a row that site has committed without a repetition
+	size         int      // of batch
+	largestWhole int      // size of the largest of those earlier batches
 }
 
 // repeats reports whether a call of Do during the given batch is a later iteration of such a loop.
 func (l *loopCheck) repeats(batch int, site CallSite) bool {
-	return batch != 0 && batch == l.batch && site == l.site && l.wholeBatches < trustedAfterBatches
+	trusted := l.wholeBatches >= trustedAfterBatches && l.size <= l.largestWhole
+	return batch != 0 && batch == l.batch && site == l.site && !trusted
 }
 
 // committed records a transaction that has committed during the given batch.
-func (l *loopCheck) committed(batch int, site CallSite) {
+func (l *loopCheck) committed(batch, size int, site CallSite) {
 	switch {
 	case l.repeats(batch, site):
 		l.wholeBatches = 0
 	case batch == 0 || batch == l.batch:
 	case site == l.site:
-		l.batch = batch
+		l.largestWhole = max(l.largestWhole, l.size)
+		l.batch, l.size = batch, size
 		l.wholeBatches++
 	default:
-		*l = loopCheck{batch: batch, site: site}
+		*l = loopCheck{batch: batch, size: size, site: site}
 	}
 }
 
@@ -63,9 +67,12 @@ func (t *Transactor) runChecked(ctx context.Context, site CallSite, fn func(*Tx)
 	if !t.rewindsConsumer() {
 		return t.run(ctx, fn)
 	}
-	batch := t.cfg.Offsets.Batch()
+	batch, size := t.cfg.Offsets.Batch()
 	repeats := t.loop.repeats(batch, site)
-	sameBatch := func() bool { return t.cfg.Offsets.Batch() == batch } // fn may read or seek
+	sameBatch := func() bool { // fn may read or seek
+		current, _ := t.cfg.Offsets.Batch()
+		return current == batch
+	}
 	var fnErr error
 	committed := false
 	refuse := repeats // also if fn panics, or is not called
@@ -75,7 +82,7 @@ func (t *Transactor) runChecked(ctx context.Context, site CallSite, fn func(*Tx)
 		case refuse:
 			err = t.uncommitBatch(ctx, fnErr)
 		case committed:
-			t.loop.committed(batch, site)
+			t.loop.committed(batch, size, site)
 		}
 	}()
 	err = t.run(ctx, func(tx *Tx) error {
