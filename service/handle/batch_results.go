@@ -30,6 +30,9 @@ func (r Results) Unwrap() []error {
 // whether they include an error of the whole batch, which any one of the records may have caused.
 func splitResults(err error, n int) (results Results, shared bool) {
 	if _, ok := errors.AsType[Results](err); !ok {
+		if n > 1 && joinsPermanent(err) { // probably that of one record, which smaller batches will isolate
+			err = errors.New(err.Error())
+		}
 		return slices.Repeat(Results{err}, n), err != nil
 	}
 	switch e := err.(type) {
@@ -52,6 +55,17 @@ func splitResults(err error, n int) (results Results, shared bool) {
 		return splitJoinedResults([]error{errors.New(err.Error()), errors.Unwrap(err)}, n)
 	}
 	return splitResults(errors.Unwrap(err), n)
+}
+
+// joinsPermanent reports whether err contains a permanent error only as one of its joined errors.
+func joinsPermanent(err error) bool {
+	for e := err; e != nil; e = errors.Unwrap(e) {
+		if _, direct := e.(*permanentError); direct {
+			return false
+		}
+	}
+	_, ok := errors.AsType[*permanentError](err)
+	return ok
 }
 
 func splitJoinedResults(errs []error, n int) (results Results, shared bool) {

@@ -31,6 +31,8 @@ func TestSplitResultsDropsNoError(t *testing.T) {
 		"nil":                {nil, "handled handled", false},
 		"nil results":        {Results(nil), "handled handled", false},
 		"plain error":        {commit, "retried retried", true},
+		"permanent":          {fmt.Errorf("batch: %w", row), "dead dead", true},
+		"joined permanent":   {errors.Join(nil, row), "retried retried", true},
 		"wrapped":            {fmt.Errorf("batch: %w", Results{row, nil}), "dead handled", false},
 		"joined with nil":    {errors.Join(Results{nil, row}, nil), "handled dead", false},
 		"joined":             {errors.Join(Results{nil, row}, commit), "retried dead", true},

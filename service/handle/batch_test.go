@@ -53,10 +53,11 @@ func TestBatchesAreFullAndKeepKeyOrder(t *testing.T) {
 
 func TestRecordThatFailsItsBatchIsTheOnlyDeadLetter(t *testing.T) {
 	for name, fail := range map[string]func() error{
-		"error":           func() error { return errors.New("bad row") },
-		"panic":           func() error { panic("bad row") },
-		"Goexit":          func() error { runtime.Goexit(); return nil },
-		"too few results": func() error { return handle.Results{} },
+		"error":            func() error { return errors.New("bad row") },
+		"panic":            func() error { panic("bad row") },
+		"Goexit":           func() error { runtime.Goexit(); return nil },
+		"joined Permanent": func() error { return errors.Join(nil, handle.Permanent(errors.New("bad row"))) },
+		"too few results":  func() error { return handle.Results{} },
 	} {
 		for _, attempts := range []int{1, 3} {
 			t.Run(fmt.Sprint(name, "/", attempts), func(t *testing.T) {
