@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
-	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -36,7 +34,7 @@ up one cluster to the same archive.`,
 					}
 				}
 				return cluster.withClient(ctx, con, func(client *samsa.Client) error {
-					warnOfUnknownTopics(con, client, cfg.Topics)
+					warnOfUnknownTopics(con, client, cfg)
 					return Explain(backup.Run(ctx, client, store, *cfg))
 				})
 			}
@@ -60,7 +58,7 @@ func (p Program) onceCommand() Command {
 				cfg.Logger, cfg.Progress = m.logger(slog.LevelWarn), m.progress
 				var point backup.Point
 				err = cluster.withClient(ctx, con, func(client *samsa.Client) error {
-					warnOfUnknownTopics(con, client, cfg.Topics)
+					warnOfUnknownTopics(con, client, cfg)
 					return m.watch(ctx, cluster.timeout, "repeat the command to continue the backup", func(ctx context.Context) (err error) {
 						point, err = backup.Once(ctx, client, store, *cfg)
 						return err
@@ -72,15 +70,6 @@ func (p Program) onceCommand() Command {
 				return printNewestPoint(con, store, point)
 			}
 		},
-	}
-}
-
-// warnOfUnknownTopics only warns, because the topics may be created later.
-func warnOfUnknownTopics(con *cli.Console, client *samsa.Client, entries []string) {
-	for _, entry := range entries {
-		if !slices.ContainsFunc(client.Topics(), func(name string) bool { return topics.Match(entry, name) }) {
-			con.Warn("-topics has %s, which matches no topic; samsa topic list shows the names", entry)
-		}
 	}
 }
 
