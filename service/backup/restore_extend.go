@@ -51,6 +51,28 @@ func (p *plan) resumeExtension(ctx context.Context) error {
 	return nil
 }
 
+// resumeOmission finds the partial points that an unfinished restore has had to leave out, so that every
+// call that takes part in it reports them.
+func (p *plan) resumeOmission(ctx context.Context) error {
+	later := p.head.point
+	if later != nil && later.Adoption && p.ownsArchive() {
+		h, err := p.header(ctx, later.Number-1)
+		if err != nil || !h.Partial {
+			return err
+		}
+		later, err = p.load(ctx, h)
+		if err != nil {
+			return err
+		}
+	}
+	if later != nil && later.Partial && later.LastComplete == p.point.Number {
+		if _, obstacle := extend(p.point, later); obstacle != nil {
+			p.later, p.obstacle = later, obstacle
+		}
+	}
+	return nil
+}
+
 // omittedRanges returns the application's records that only p.later has, under their archived names.
 func (p *plan) omittedRanges() (omitted []LostRange) {
 	if p.obstacle == nil {

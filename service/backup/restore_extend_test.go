@@ -69,22 +69,27 @@ func TestRecoverAddsRecordsOfPartialPointsAndRepeatsTheirWork(t *testing.T) {
 	})
 }
 
+// interruptRecoverAtAdoption leaves an unfinished restore, which has adopted the archive if failure is nil.
+func (f *fixture) interruptRecoverAtAdoption(failure error) {
+	ctx, cancel := context.WithCancel(f.ctx)
+	defer cancel()
+	f.store.intercept(func(op, name string) error {
+		if op != "create" || !strings.HasPrefix(name, "points/") {
+			return nil
+		}
+		cancel()
+		return failure
+	})
+	_, err := backup.Recover(ctx, f.client, f.store)
+	require.ErrorIs(f, err, context.Canceled)
+	f.store.intercept(nil)
+}
+
 func TestInterruptedRecoverKeepsRecordsOfPartialPoints(t *testing.T) {
 	for _, failure := range []error{errors.New("before the adoption"), nil} {
 		run(t, func(f *fixture) {
 			f.archiveOutage(time.Second, func(*fixture) {})
-			ctx, cancel := context.WithCancel(f.ctx)
-			defer cancel()
-			f.store.intercept(func(op, name string) error {
-				if op != "create" || !strings.HasPrefix(name, "points/") {
-					return nil
-				}
-				cancel()
-				return failure
-			})
-			_, err := backup.Recover(ctx, f.client, f.store)
-			require.ErrorIs(f, err, context.Canceled)
-			f.store.intercept(nil)
+			f.interruptRecoverAtAdoption(failure)
 			f.recover()
 			require.Equal(f, []string{"0:old", "1:last"}, f.contents("orders", 0))
 			require.Equal(f, []string{"0:old", "1:last"}, f.archived(0, "orders", 0))
@@ -122,4 +127,14 @@ func TestRecoverReportsOmittedTransactionsOfAShortOutage(t *testing.T) {
 		require.Equal(f, []string{"0:old"}, f.contents("orders", 0))
 		require.Equal(f, 1, f.logs.count("records of partial points not restored"))
 	})
+}
+
+func TestContinuedRecoverReportsOmittedRecords(t *testing.T) {
+	for _, failure := range []error{errors.New("before the adoption"), nil} {
+		run(t, func(f *fixture) {
+			f.archiveOutage(time.Second, func(c *fixture) { c.begin("new", "orders")(true) })
+			f.interruptRecoverAtAdoption(failure)
+			require.Equal(f, []backup.LostRange{{TopicPartition: samsa.TopicPartition{Topic: "orders"}, From: 1, To: 4}}, f.recover().Lost)
+		})
+	}
 }

@@ -142,6 +142,10 @@ func (s *site) plan(ctx context.Context, cfg RestoreConfig) (*plan, error) {
 		}
 	} else if number == 0 && cfg.At.IsZero() {
 		p.considerPartialPoints()
+	} else if resumed && isRecovery(p.mark) {
+		if err := p.resumeOmission(ctx); err != nil && asDamage(err) == nil {
+			return nil, err
+		}
 	}
 	p.point = p.point.Clone()
 	if err := p.chooseTopics(); err != nil {
