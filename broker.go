@@ -265,7 +265,8 @@ func (b *Broker) notReadyReason() string {
 //  1. The consumers of the broker's own client leave their groups, within 5 s.
 //  2. Its producers reject new records, and deliver those that they have already accepted.
 //  3. Each backup.Run of that client makes a last point, within half of the time until ctx's deadline.
-//     That includes one whose context has ended in the last 5 minutes.
+//     That includes one whose context has ended in the last 5 minutes. If backup.Recover has not
+//     been followed by backup.Run, Shutdown first gives that 250 ms to start.
 //  4. Other brokers take over the leadership of its partitions.
 //  5. The logs are flushed and closed.
 //

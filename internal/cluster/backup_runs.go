@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,10 @@ import (
 // StoppedBackupMaxAge is the MaxAge in the last report of a writer that cannot continue. Brokers of every
 // release pass it on, and the report of a working writer replaces it.
 const StoppedBackupMaxAge = time.Nanosecond
+
+// backupStartTimeout is how long a shutdown waits for an expected run, whose goroutine may not have been
+// scheduled yet. A program that never starts the run waits that long too.
+const backupStartTimeout = 250 * time.Millisecond
 
 // A BackupRun is a call of backup.Run.
 type BackupRun interface {
@@ -28,9 +33,49 @@ type BackupRun interface {
 // Backups is the state that the backups of one client share with it and with each other. The zero value
 // is ready for concurrent use.
 type Backups struct {
-	mu       sync.Mutex
-	runs     []BackupRun
-	replaced []partition.UUID
+	mu           sync.Mutex
+	runs         []BackupRun
+	expected     map[string]chan struct{} // by archive; closed on removal
+	replaced     []partition.UUID
+	unresponsive partition.UUID
+}
+
+// Expect makes Finish wait briefly for a run of the archive, unless there is one by then.
+func (b *Backups) Expect(archive string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.expected == nil {
+		b.expected = make(map[string]chan struct{})
+	}
+	if b.expected[archive] == nil && !slices.ContainsFunc(b.runs, func(run BackupRun) bool { return run.Archive() == archive }) {
+		b.expected[archive] = make(chan struct{})
+	}
+}
+
+// stopExpecting requires b.mu.
+func (b *Backups) stopExpecting(archive string) {
+	if done := b.expected[archive]; done != nil {
+		close(done)
+		delete(b.expected, archive)
+	}
+}
+
+func (b *Backups) awaitExpected(ctx context.Context) {
+	b.mu.Lock()
+	expected := maps.Clone(b.expected)
+	b.mu.Unlock()
+	timeout := backupStartTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2) // the other runs need time too
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, done := range expected {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // Add registers a run in place of the ended ones of its archive.
@@ -41,6 +86,14 @@ func (b *Backups) Add(run BackupRun) {
 		ended, expired := other.Ended()
 		return expired || ended && other.Archive() == run.Archive()
 	}), run)
+	b.stopExpecting(run.Archive())
+}
+
+// Has reports whether a run is still registered.
+func (b *Backups) Has(run BackupRun) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Contains(b.runs, run)
 }
 
 // Remove unregisters the runs of an archive, so that the client neither finishes nor awaits them.
@@ -48,19 +101,21 @@ func (b *Backups) Remove(archive string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.runs = slices.DeleteFunc(b.runs, func(run BackupRun) bool { return run.Archive() == archive })
+	b.stopExpecting(archive)
 }
 
 // Finish finishes and unregisters all runs, within half of the time until ctx's deadline.
 func (b *Backups) Finish(ctx context.Context) error {
-	b.mu.Lock()
-	runs := b.runs
-	b.runs = nil
-	b.mu.Unlock()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
+	b.awaitExpected(ctx)
+	b.mu.Lock()
+	runs := b.runs
+	b.runs = nil
+	b.mu.Unlock()
 	errs := make([]error, len(runs))
 	var wg sync.WaitGroup
 	for i, run := range runs {
@@ -99,4 +154,18 @@ func (b *Backups) HasReplaced(id partition.UUID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Contains(b.replaced, id)
+}
+
+// SetUnresponsive records that a cluster has not responded to the challenge for one of its archives.
+func (b *Backups) SetUnresponsive(id partition.UUID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.unresponsive = id
+}
+
+// IsLost reports whether a cluster was unresponsive, and has been replaced.
+func (b *Backups) IsLost(id partition.UUID) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return id == b.unresponsive && slices.Contains(b.replaced, id)
 }

@@ -2,7 +2,9 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
@@ -10,6 +12,9 @@ import (
 
 // A cluster that has adopted one archive inherits the other archives of the cluster that it has replaced.
 // Only the adopted archive records that succession, so the client remembers it for the others.
+
+// inheritedLeaseTimeout exceeds the longest challenge, and keeps a hung store from blocking the start.
+const inheritedLeaseTimeout = 2 * time.Minute
 
 // recordSuccession remembers the former owners of an archive that is the cluster's.
 func recordSuccession(backups *cluster.Backups, hd head) {
@@ -53,11 +58,24 @@ func (w *writer) checkInheritance(own []partition.UUID) error {
 	return nil
 }
 
-// restoreInherited restores the topics that only an inherited archive has.
-func (s *site) restoreInherited(ctx context.Context) (Report, error) {
-	names := unrestoredTopics(s.image, s.head)
-	if len(names) == 0 {
-		return Report{}, nil
+// recoverInherited restores the topics that only an inherited archive has. It also waits for the former
+// owner's lease, which Run would otherwise do while the application already writes records.
+func (s *site) recoverInherited(ctx context.Context, client cluster.ClientInternals) (report Report, err error) {
+	if names := unrestoredTopics(s.image, s.head); len(names) > 0 {
+		report, err = s.restore(ctx, RestoreConfig{Topics: names, Progress: s.progressLogger()})
+		if err != nil {
+			return report, err
+		}
 	}
-	return s.restore(ctx, RestoreConfig{Topics: names, Progress: s.progressLogger()})
+	leaseCtx, cancel := context.WithTimeout(ctx, inheritedLeaseTimeout)
+	defer cancel()
+	err = abandonAfter(leaseCtx, 0, func() error {
+		_, err := newLeaseKeeper(client, s.store, Config{Logger: s.router.Logger}).acquire(leaseCtx)
+		return err
+	})
+	if err == nil || errors.Is(err, ErrForeign) || ctx.Err() != nil {
+		return report, err
+	}
+	s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", err)
+	return report, nil
 }

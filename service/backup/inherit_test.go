@@ -77,6 +77,7 @@ func TestSecondArchiveStaysWithRunningOwner(t *testing.T) {
 		f.once()
 		g := f.newCluster(1)
 		g.recover()
+		require.ErrorIs(f, g.withStore(second).tryRecover(), backup.ErrForeign)
 		stopRival := g.withStore(second).start(backup.Config{})
 		time.Sleep(time.Minute)
 		require.ErrorIs(f, stopRival(), backup.ErrForeign)
@@ -126,6 +127,35 @@ func TestDialledWriterFollowsRecovery(t *testing.T) {
 					require.NoError(f, stops[i]())
 					require.Equal(f, []string{"0:a", fmt.Sprint(1+gap, ":b")}, g.archived(0, "orders", 0))
 				}
+			})
+		})
+	}
+}
+
+func TestSecondArchiveContinuesAtOnceAfterCrash(t *testing.T) {
+	for name, restart := range map[string]bool{"one start": false, "restart between the archives": true} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				second, dir := storetest.Memory(), f.TempDir()
+				f.startService(backup.Config{})
+				f.withStore(second).start(backup.Config{})
+				time.Sleep(time.Second)
+				require.NoError(f, f.cluster.KillAll())
+				want := time.Now().Add(leaseTerm)
+				if restart {
+					f.withBroker(dir, func(g *fixture) { g.recover() })
+					want = want.Add(leaseTerm)
+				}
+				g, broker := f.openBroker(dir)
+				g.recover()
+				g = g.withStore(second)
+				g.recover()
+				require.WithinDuration(f, want, time.Now(), 3*time.Second)
+				g.send("orders", 0, "b")
+				g.start(backup.Config{})
+				time.Sleep(2 * time.Second)
+				require.Len(f, g.archived(0, "orders", 0), 2)
+				require.NoError(f, broker.Shutdown(f.ctx))
 			})
 		})
 	}

@@ -194,8 +194,11 @@ func newestBroker(brokers []partition.Broker) (newest partition.Broker) {
 }
 
 // isObsolete reports whether the points overrule the lease of another cluster. That happens because neither
-// an adoption nor an earlier release changes the lease.
+// an adoption nor an earlier release changes the lease. The leases of a lost cluster are obsolete too.
 func (k *leaseKeeper) isObsolete(ctx context.Context, l archive.Lease) (bool, error) {
+	if k.client.Backups.IsLost(l.Owner.Cluster) && !k.claim.HasID(l.Owner.Cluster) {
+		return true, nil
+	}
 	if l.Number == k.binding || l.Number == 0 || k.claim.HasID(l.Owner.Cluster) {
 		return false, nil
 	}

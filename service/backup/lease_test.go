@@ -13,7 +13,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/samsalog/samsa/service/health"
+	"github.com/samsalog/samsa/transport"
 )
 
 const leaseTerm = 30 * time.Second
@@ -271,5 +273,53 @@ func TestTopicCreationWaitsForRecovery(t *testing.T) {
 		next.requireRecoveryAfter(leaseTerm)
 		require.NoError(f, <-created)
 		require.Equal(f, []string{"invoices", "orders"}, next.client.Topics())
+	})
+}
+
+func TestDialledWritersDoNotWaitForRunningBackup(t *testing.T) {
+	run(t, func(f *fixture) {
+		cfg := samsa.Config{ID: 1, Dir: f.TempDir(), Addr: "broker", Transport: transport.NewNetwork(), Voters: []samsa.Voter{{ID: 1, Addr: "broker"}}}
+		broker, err := samsa.Open(f.ctx, cfg)
+		require.NoError(f, err)
+		defer broker.Close()
+		f.client = broker.Client()
+		stop := f.startService(backup.Config{})
+		g := f.withStore(f.store)
+		g.client, err = samsa.Dial(f.ctx, samsa.DialConfig{Addrs: []string{cfg.Addr}, Transport: cfg.Transport})
+		require.NoError(f, err)
+		defer g.client.Close()
+
+		began := time.Now()
+		g.send("orders", 0, "b")
+		require.EqualValues(f, 2, g.once().Records)
+		g.send("orders", 0, "c")
+		require.NoError(f, g.start(backup.Config{})())
+		require.Len(f, f.archived(0, "orders", 0), 3)
+		require.Less(f, time.Since(began), time.Second)
+		time.Sleep(time.Minute)
+		require.NoError(f, stop())
+	})
+}
+
+func TestRecoverOfRunningClusterAcceptsReadOnlyArchive(t *testing.T) {
+	run(t, func(f *fixture) {
+		readOnly := f.withStore(f.store)
+		readOnly.store.intercept(func(op, _ string) error {
+			if op == "create" {
+				return os.ErrPermission
+			}
+			return nil
+		})
+		f.create(samsa.TopicConfig{Name: "other"})
+		require.Zero(f, readOnly.recover(), "empty")
+		f.startService(backup.Config{})
+		require.Zero(f, readOnly.recover(), "its own")
+
+		first := storetest.Memory()
+		f.withStore(first).once()
+		require.NoError(f, f.cluster.KillAll())
+		readOnly.client = f.newCluster(1).client
+		readOnly.withStore(first).recover()
+		require.Zero(f, readOnly.recover(), "inherited")
 	})
 }

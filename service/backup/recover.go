@@ -37,7 +37,8 @@ const (
 //     cleanly, Recover waits up to 30 s to find out. It waits up to 90 s if that cluster may be restarting.
 //   - If such a restore was interrupted, Recover finishes it.
 //   - If the cluster was recovered from one archive, a call with the same client for another archive of the
-//     lost cluster restores the topics that only this one has. Run then continues both.
+//     lost cluster restores the topics that only this one has. Run then continues both at once. The call
+//     waits for that cluster as above, unless an earlier one has done so.
 //   - Otherwise Recover changes nothing. It fails with [ErrForeign] if the archive is another cluster's,
 //     and with [samsa.ErrOldDirectory] if the archive has records that the cluster has lost. If the store
 //     is unavailable, it only logs a warning.
@@ -53,6 +54,9 @@ func Recover(ctx context.Context, client *samsa.Client, store Store) (report Rep
 		if report, err = recoverOnce(ctx, cluster.Of(client), store); !errors.Is(err, samsa.ErrTopicExists) && !errors.Is(err, ErrTopicIDUsed) && !errors.Is(err, partition.NotRestoring) {
 			break
 		}
+	}
+	if err == nil {
+		cluster.Of(client).Backups.Expect(store.String())
 	}
 	return report, wrap("recover from", store, err)
 }
@@ -70,7 +74,7 @@ func recoverOnce(ctx context.Context, client cluster.ClientInternals, store Stor
 	}
 	if s.isInUse() {
 		releaseTopicCreation()
-		return s.recoverRunningCluster(ctx, client.Backups)
+		return s.recoverRunningCluster(ctx, client)
 	}
 	if err := s.surveyArchive(ctx); err != nil {
 		return Report{}, err
@@ -98,6 +102,7 @@ func (s *site) awaitOwner(ctx context.Context, client cluster.ClientInternals) (
 		return nil, err
 	}
 	if waited {
+		client.Backups.SetUnresponsive(s.head.header.Cluster)
 		before := s
 		if s, err = survey(ctx, s.router, s.store); err != nil {
 			return nil, err
@@ -197,7 +202,7 @@ func isRecovery(text string) bool {
 	return ok && m.selection == 0 && m.adopt
 }
 
-func (s *site) recoverRunningCluster(ctx context.Context, backups *cluster.Backups) (Report, error) {
+func (s *site) recoverRunningCluster(ctx context.Context, client cluster.ClientInternals) (Report, error) {
 	storeCtx, cancel := context.WithTimeout(ctx, startupCheckTimeout)
 	defer cancel()
 	if err := abandonAfter(storeCtx, 0, func() error { return s.surveyArchive(storeCtx) }); err != nil {
@@ -212,12 +217,12 @@ func (s *site) recoverRunningCluster(ctx context.Context, backups *cluster.Backu
 	case !s.ownsArchive() && s.head.ownerIsUnknown():
 		s.router.Logger.Warn("cluster not compared with its backup", "archive", s.store.String(), "error", s.head.damage)
 		return Report{}, nil
-	case !s.ownsArchive() && inherits(backups, s.head):
-		return s.restoreInherited(ctx)
+	case !s.ownsArchive() && inherits(client.Backups, s.head):
+		return s.recoverInherited(ctx, client)
 	case !s.ownsArchive():
 		return Report{}, foreignError(s.head, s.clusterIDs)
 	}
-	recordSuccession(backups, s.head)
+	recordSuccession(client.Backups, s.head)
 	return Report{}, s.checkForLostRecords(ctx)
 }
 

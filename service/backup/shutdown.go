@@ -63,6 +63,7 @@ func (r *runner) runWithLease() error {
 	switch {
 	case errors.Is(context.Cause(r.ctx), errShutdown):
 		return errors.Join(samsa.ErrClosed, r.err) // Finish reports the outcome
+	case r.aborted.Err() != nil && !r.backups.Has(r): // the shutdown that has unregistered it logs the reason
 	case r.err != nil && r.aborted.Err() != nil:
 		r.cfg.Logger.Warn("no last backup point", "archive", r.store.String(), "error", r.err)
 	case r.err != nil:
@@ -116,6 +117,9 @@ func (r *runner) Finish(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
+	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errNoQuorum) {
+		err = errNoQuorum // an interrupted request is no failure of the store
+	}
 	r.cfg.Logger.Warn("no last backup point", "archive", r.store.String(), "error", err)
 	if replicated && !isStoreFailure(err) && !isPermanent(err) && r.otherBrokersHaveStopped() {
 		return nil // normal for the last brokers of a cluster that is being stopped
@@ -155,8 +159,8 @@ func (r *runner) makeFinalPoint(ctx context.Context) error {
 		if r.err == nil { // if nothing has changed since, the store is not needed, and its user may have closed it
 			before := r.head.number
 			_, err := r.makePoint(ctx, 0)
-			if err == nil && r.head.number == before {
-				return nil
+			if err == nil && r.head.number == before || ctx.Err() != nil {
+				return err
 			}
 		}
 		return r.makeLastPoint(ctx)

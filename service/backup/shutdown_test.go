@@ -128,3 +128,51 @@ func TestShutdownSoonAfterCrashWaitsForLease(t *testing.T) {
 		require.Len(f, f.archived(0, "orders", 0), 2)
 	})
 }
+
+func TestShutdownWaitsForRunThatIsAboutToStart(t *testing.T) {
+	run(t, func(f *fixture) {
+		g, broker := f.openBroker("")
+		g.recover()
+		g.create(samsa.TopicConfig{Name: "orders"})
+		g.send("orders", 0, "a")
+		time.AfterFunc(100*time.Millisecond, func() { _ = backup.Run(f.ctx, g.client, g.store, backup.Config{}) })
+		require.NoError(f, broker.Shutdown(f.ctx))
+		require.Len(f, f.archived(0, "orders", 0), 1)
+	})
+}
+
+func TestShutdownMakesNoPointWithoutRun(t *testing.T) {
+	run(t, func(f *fixture) {
+		g, broker := f.openBroker("")
+		g.recover()
+		g.create(samsa.TopicConfig{Name: "orders"})
+		began := time.Now()
+		require.NoError(f, broker.Shutdown(f.ctx))
+		require.Less(f, time.Since(began), time.Second)
+		require.Empty(f, f.objects("points"))
+	})
+}
+
+func TestLastBrokerWarnsOnceAndShutsDown(t *testing.T) {
+	for _, state := range []string{"running", "stopping", "stopped"} {
+		t.Run(state, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				c := f.newCluster(3)
+				c.client = c.cluster.Broker(3).Client()
+				stop := c.startService(backup.Config{})
+				if state == "stopped" {
+					require.NoError(f, stop())
+				}
+				require.NoError(f, c.cluster.Broker(1).Shutdown(f.ctx))
+				require.NoError(f, c.cluster.Broker(2).Shutdown(f.ctx))
+				if state == "stopping" {
+					go stop()
+					time.Sleep(time.Millisecond)
+				}
+				require.NoError(f, c.cluster.Broker(3).Shutdown(f.ctx))
+				_ = stop()
+				require.Equal(f, 1, f.logs.count("no last backup point"))
+			})
+		})
+	}
+}
