@@ -170,6 +170,20 @@ func testConsumer(s *site) {
 	require.Equal(s, slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(books.bookAll())))
 }
 
+func TestTopicThatIsCreatedAgainAfterARestoreIsBookedOnce(t *testing.T) {
+	onSite(t, func(s *site) {
+		books, store := s.newLedger(s.db, "wide"), s.backUp()
+		s.createTopic("wide")
+		want := s.addSpread("a", 4)
+		s.runRelay()
+		books.book(2)
+		s.restore(store, 0)
+		s.createTopic("wide")
+		s.runRelay()
+		require.Equal(s, want, books.bookAll())
+	})
+}
+
 func TestRecordsOfAMissingPartitionAreNeverSkipped(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.createTopic("wide")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -34,6 +35,14 @@ func (p position) before(q position) bool {
 // nextBatch returns a higher batch number. It is at least the time in milliseconds, so that a number is
 // not used again after both the database and the cluster have lost it.
 func (p position) nextBatch(now time.Time) int64 { return max(p.batch+1, now.UnixMilli()) }
+
+// publishedAfter describes the rows after p in a log message. Loggers omit it if those are all rows.
+func (p position) publishedAfter() slog.Attr {
+	if p.batch == 0 {
+		return slog.Attr{}
+	}
+	return slog.Time("published_after", time.UnixMilli(p.batch).UTC())
+}
 
 func positionKey(instance string) string { return instance + "/position" }
 

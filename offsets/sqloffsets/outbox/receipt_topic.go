@@ -22,6 +22,18 @@ func (o *Outbox) isRestoring(topic string) bool {
 	return o.router().RestoreMark(t.ID) != ""
 }
 
+// checkNotAwaited returns an error if cause is a missing topic that a restore may yet create. The restore of
+// single topics into a running cluster does not count, because the whole outbox would wait for it.
+func (r *relay) checkNotAwaited(topic string, cause error) error {
+	if !errors.Is(cause, samsa.ErrUnknownTopic) {
+		return nil
+	}
+	if r.router().AwaitsRestore(topic) || (r.behind || !r.attached()) && len(r.router().RestoreMarks()) > 0 {
+		return fmt.Errorf("the cluster has been replaced, and topic %q has not been restored yet", topic)
+	}
+	return nil
+}
+
 // ensureReceiptTopic creates the receipt topic once it is needed, and refuses one that could lose a receipt.
 func (r *relay) ensureReceiptTopic(ctx context.Context, pending []row) (exists bool, err error) {
 	syncing, cancel := context.WithTimeout(ctx, r.cfg.Producer.DeliveryTimeout)

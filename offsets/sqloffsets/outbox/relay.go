@@ -271,8 +271,9 @@ func (r *relay) prepare(ctx context.Context, rows []row, batch int64) (ready []r
 		case err == nil:
 			ready, recs = append(ready, row), append(recs, rec)
 		case isRecordError(err) || matchesAny(err, topicErrors):
-			r.hold(&row, err)
-		default:
+			err = r.hold(&row, err)
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -291,14 +292,19 @@ func (r *relay) handleFailure(rows []row, err error) error {
 	case first < 0: // the receipt has failed
 		return err
 	case matchesAny(err, topicErrors), isRecordError(err) && len(rows) == 1:
-		r.hold(&rows[first], err)
+		return r.hold(&rows[first], err)
 	case !isRecordError(err):
 		return err
 	}
 	return nil
 }
 
-func (r *relay) hold(row *row, cause error) {
+// hold reports and holds a row. It returns an error instead if the relay should wait for a restore.
+func (r *relay) hold(row *row, cause error) error {
+	if err := r.checkNotAwaited(row.topic, cause); err != nil {
+		return err
+	}
 	scope := r.held.add(row, !isRecordError(cause))
 	r.cfg.Logger.Error("outbox row cannot be published", "id", row.id, "topic", row.topic, "holds_back", scope, "err", cause)
+	return nil
 }

@@ -23,7 +23,7 @@ func (r *relay) detectLoss(ctx context.Context, last position) error {
 		return nil
 	}
 	r.held = holds{} // their topics may have been missing during the restore
-	r.cfg.Logger.Warn("cluster has lost records of the outbox; publishing them again", "published_after", time.UnixMilli(r.position.batch).UTC())
+	r.cfg.Logger.Warn("cluster has lost records of the outbox; publishing them again", r.position.publishedAfter())
 	// The plan drops its rows, which it would match again if they returned to the queue.
 	r.plan = plan{round: max(r.plan.round+1, time.Now().UnixMilli()), batch: r.plan.batch}
 	return r.storePlan(ctx)
@@ -44,7 +44,7 @@ func (r *relay) republish(ctx context.Context) error {
 	switch i := slices.IndexFunc(rows, func(row row) bool { return row.isTombstone() }); {
 	case i == 0:
 		r.cfg.Logger.Error("outbox records are lost: the cluster's backup is older than Config.KeepPublished",
-			"published_after", time.UnixMilli(r.position.batch).UTC(), "published_until", time.UnixMilli(rows[0].batch).UTC())
+			r.position.publishedAfter(), "published_until", time.UnixMilli(rows[0].batch).UTC())
 		return r.commit(ctx, nil, rows[0].position())
 	case i > 0: // an expiry was interrupted
 		rows = rows[:i]

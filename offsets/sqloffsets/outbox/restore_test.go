@@ -109,6 +109,7 @@ func TestRunningRelayRepublishesWhatARestoreLacks(t *testing.T) {
 					s.restore(store, emptyFor)
 					s.awaitBacklog(s.outbox, 0)
 					require.Equal(s, "a b c d", s.values("orders"))
+					require.NotRegexp(s, "level=ERROR|=1970-", s.log.String())
 				})
 			})
 		}
@@ -129,6 +130,7 @@ func TestRelayCreatesNoTopicInAnEmptyCluster(t *testing.T) {
 		s.restore(store, 0)
 		s.awaitBacklog(s.outbox, 0)
 		require.Equal(s, "a", s.values("orders"))
+		require.NotContains(s, s.log.String(), "level=ERROR", "nobody should create the topic")
 	})
 }
 
