@@ -164,6 +164,12 @@ func testConsumer(s *site) {
 	books.book(50)
 	s.restore(store, 0)
 	require.NoError(s, s.client.AddPartitions(s.ctx, "wide", 5))
+	s.outbox = s.newOutbox(s.db, s.client)
+	r := s.manualRelay()
+	require.NoError(s, r.republish(s.ctx))
+	require.NoError(s, r.republish(s.ctx))
+	s.awaitBacklog(s.outbox, maxBatchRows-1) // the count is one batch behind
+	r.lease.release(s.ctx)
 	s.runRelay()
 	require.Equal(s, published, s.values("wide"))
 	books.book(70)

@@ -181,16 +181,3 @@ func (o *Outbox) validate(ctx context.Context, rec *samsa.Record) error {
 	}
 	return nil
 }
-
-// Backlog returns the number of unpublished rows, and the time since the oldest was added. Raise an
-// alert if that time grows: no relay is working, or a row cannot be published.
-func (o *Outbox) Backlog(ctx context.Context) (rows int64, age time.Duration, err error) {
-	var oldest sql.NullInt64
-	if err := o.queryRow(ctx, `SELECT count(*), min(added_ms) FROM samsa_outbox WHERE outbox = ?`, []any{o.cfg.Name}, &rows, &oldest); err != nil {
-		return 0, 0, fmt.Errorf("outbox: read table samsa_outbox: %w", err)
-	}
-	if oldest.Valid {
-		age = max(time.Since(time.UnixMilli(oldest.Int64)), 0)
-	}
-	return rows, age, nil
-}

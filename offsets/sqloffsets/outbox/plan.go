@@ -15,7 +15,8 @@ import (
 // same positions and partitions.
 //
 // It is the column record of the row "<Name>/plan/0" in samsa_outbox: planVersion, and then as varints the
-// round, the cluster, the batch, and each row's ID, nonce and partition.
+// round, the cluster, the batch, and each row's ID, nonce and partition. While the cluster lacks kept rows,
+// the columns topic and key_hash have the label and the ID of its position. Only Backlog reads those.
 type plan struct {
 	round   int64 // of the latest republication
 	cluster int64 // a hash of the ID of the cluster that the batch is for

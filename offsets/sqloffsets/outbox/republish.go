@@ -13,6 +13,9 @@ func (r *relay) detectLoss(ctx context.Context, last position) error {
 	replaced := r.behind || r.plan.cluster != hashOf(r.destination.cluster)
 	if replaced && len(r.plan.rows) > 0 && r.plan.batch > max(r.position.batch, last.batch) {
 		// Nobody knows whether the lost cluster had committed this batch. Consumers decide.
+		if err := r.reportMissing(ctx, true); err != nil {
+			return err
+		}
 		n, err := r.retireRows(ctx, idsOf(r.plan.rows), r.plan.batch)
 		if err != nil {
 			return err
@@ -20,7 +23,7 @@ func (r *relay) detectLoss(ctx context.Context, last position) error {
 		r.behind = r.behind || n > 0
 	}
 	if !r.behind {
-		return nil
+		return r.reportMissing(ctx, false)
 	}
 	r.held = holds{} // their topics may have been missing during the restore
 	r.cfg.Logger.Warn("cluster has lost records of the outbox; publishing them again", r.position.publishedAfter())
@@ -34,6 +37,9 @@ func (r *relay) detectLoss(ctx context.Context, last position) error {
 func (r *relay) republish(ctx context.Context) error {
 	rows, err := r.queryRows(ctx, r.keptAfter(r.position, r.limit))
 	if err != nil {
+		return err
+	}
+	if err := r.reportMissing(ctx, len(rows) > 0); err != nil {
 		return err
 	}
 	if len(rows) == 0 {

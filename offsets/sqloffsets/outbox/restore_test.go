@@ -285,6 +285,26 @@ func bookRandomHistory(s *site, random *rand.Rand) {
 	require.Subset(s, booked, append(want, strings.Fields(s.values("wide"))...))
 }
 
+func TestBacklogCountsRowsUntilTheyArePublishedAgain(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.add("orders k a")
+		s.drain(s.manualRelay())
+		store := s.backUp()
+		s.add("orders k b")
+		r := s.manualRelay()
+		s.drain(r)
+		s.add("orders k c")
+		s.crashBeforeRetiring(r, false)
+		s.restore(store, time.Second)
+		s.add("orders k d")
+		r = s.manualRelay()
+		s.awaitBacklog(s.outbox, 3)
+		s.drain(r)
+		s.awaitBacklog(s.outbox, 0)
+		require.Equal(s, "a b c d", s.values("orders"))
+	})
+}
+
 func TestRowsOfACrashedRelayAreKept(t *testing.T) {
 	onSite(t, func(s *site) {
 		store := s.backUp()
