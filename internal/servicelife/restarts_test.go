@@ -71,6 +71,9 @@ func (sim *simulation) drainAndCheck() {
 	sim.checkResources()
 	sim.routeByPattern()
 	sim.moveToEmptyDisks()
+	if sim.restarts {
+		sim.loseCluster() // both clusters have the same leader epochs, so those do not reveal the loss
+	}
 	sim.drainLedger()
 	sim.requireRouted()
 }
