@@ -48,7 +48,7 @@ var reverts = []revertedFix{
 		edit("broker.go", "lost != nil {", "false {"))},
 	{"idle producers route by stale metadata", "routing", 0,
 		edit("partition/produce/metadata.go", "found.ID == id:\n\t\t\tt.applyMetadata(p, found)", "found.ID == id:")},
-	{"producers keep deleted topics", "resources", 5,
+	{"producers keep deleted topics", "resources", 14,
 		edit("partition/produce/metadata.go", "delete(p.topicsByID, id)", "")},
 	{"leaders ignore the expected end", "condition", 0,
 		edit("replica/local/produce.go", "p.ExpectedEnd != nil && *p.ExpectedEnd != c.Log.End()", "false")},
