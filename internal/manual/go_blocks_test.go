@@ -122,7 +122,7 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 		files[path] = file
 	}
 	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	for _, dir := range []string{"offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets", "offsets/sqloffsets/outbox"} {
+	for _, dir := range []string{"offsets/sqloffsets/internal/origin", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets", "offsets/sqloffsets/outbox"} {
 		compiled = withSource(t, fset, compiled, dir)
 	}
 	return compiled
