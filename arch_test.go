@@ -77,7 +77,7 @@ var allowedImports = map[string][]string{
 		"internal/notbefore", "internal/topics", "internal/txn", "service/handle/window",
 	},
 	"offsets/sqloffsets":         {"."},
-	"offsets/sqloffsets/outbox":  {".", "internal/cluster", "internal/topics", "log", "partition", "offsets/sqloffsets/internal/sqlitecheck"},
+	"offsets/sqloffsets/outbox":  {".", "internal/cluster", "internal/topics", "log", "partition", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin"},
 	"offsets/sqloffsets/billing": {".", "offsets/sqloffsets", "transport/tcp"},
 
 	// programs
@@ -118,7 +118,7 @@ var allowedImports = map[string][]string{
 // the clock or use concurrency. All others must be pure, except for test support packages.
 var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
-	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck",
+	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",
 	"group/service.go", "group/service_hold.go", "group/service_transactions.go",
 	"service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
