@@ -81,10 +81,17 @@ linters:
             - pkg: github.com/samsalog/samsa
               desc: package log depends only on its own subpackages, the journal and workdir
         leaves:
-          files: ["**/transport/*.go", "**/transport/wire/*.go", "**/internal/metrics/*.go", "**/internal/topics/*.go", "!$test"]
+          files: ["**/transport/*.go", "**/transport/wire/*.go", "**/internal/metrics/*.go", "!$test"]
           deny:
             - pkg: github.com/samsalog/samsa
               desc: this package is a leaf
+        topics:
+          files: ["**/internal/topics/*.go", "!$test"]
+          list-mode: lax
+          allow: [github.com/samsalog/samsa/partition$]
+          deny:
+            - pkg: github.com/samsalog/samsa
+              desc: this package depends only on the vocabulary of package partition
         kmsg:
           files: [$all, "!$test", "!**/internal/kafka/**", "!**/transport/kafka/**", "!**/examples/**"]
           deny:
