@@ -55,7 +55,7 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 			require.NoError(t, cluster.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "a", Partitions: 6}))
 			ctx, own, others := contextWithTimeout(t, 30*time.Second), make(chan int, 100), make(chan int, 100)
 			first := newStaticConsumer(t, cluster.Addr(), "i", own, protocol)
-			newStaticConsumer(t, cluster.Addr(), "j", others, protocol)
+			second := newStaticConsumer(t, cluster.Addr(), "j", others, protocol)
 			require.NoError(t, cluster.WaitAssigned(ctx, "g", 2))
 			awaitAssignedPartitionCount(t, own, 3)
 			awaitAssignedPartitionCount(t, others, 3)
@@ -73,6 +73,10 @@ func TestRestartedStaticMemberKeepsPartitions(t *testing.T) {
 				_, epoch := first.GroupMetadata()
 				return epoch
 			}
+			require.Eventually(t, func() bool { // the member that has revoked partitions learns its new epoch later
+				_, other := second.GroupMetadata()
+				return epoch() == other
+			}, 20*time.Second, 10*time.Millisecond)
 			before := epoch()
 			for range 3 {
 				first.Close()
