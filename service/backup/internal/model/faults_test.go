@@ -171,8 +171,10 @@ func (w *world) expireTombstonesUnseen() {
 	w.send(tableTopic, 0, entry{key: key, value: w.secret()})
 	w.send(tableTopic, 0, entry{key: key + "-neighbor", value: w.secret()}) // rule B7 must find the last batch unchanged
 	w.awaitPoint()
-	w.withHook(func(_ *process, c call) error {
-		if c.usesStore() {
+	var removed atomic.Bool
+	w.withHook(func(p *process, c call) error {
+		// Only a dialed writer can meet an old leader, so that one must make the next point.
+		if c.usesStore() && (!removed.Load() || w.oldLeader && p.embedded) {
 			return errInjected
 		}
 		return nil
@@ -183,8 +185,9 @@ func (w *world) expireTombstonesUnseen() {
 		w.compact(0)
 		time.Sleep(w.tombstoneRetention() + time.Second)
 		w.compact(0)
+		removed.Store(true)
+		w.awaitPoint()
 	})
-	w.awaitPoint()
 }
 
 // unlessInjected returns nil for the errors that the faults of the store explain.
