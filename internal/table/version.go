@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -129,6 +130,13 @@ func (s *state[V]) flush() (changes []change[V], ok bool) {
 		changes = append(changes, s.resolve(key, s.versions[key]))
 	}
 	s.dirty = make(map[string]struct{}) // clearing would keep the memory of a rebuild
+	// Payloads were allocated in this order, so decoding them in map order would miss the CPU caches.
+	slices.SortFunc(changes, func(a, b change[V]) int { return cmp.Compare(a.sequence, b.sequence) })
+	for _, c := range changes {
+		if c.version != nil && c.version.undecoded != nil {
+			s.decodeVersion(c.version)
+		}
+	}
 	return changes, true
 }
 
@@ -162,8 +170,6 @@ func (s *state[V]) resolve(key string, versions *version[V]) change[V] {
 		return change[V]{key: key}
 	case latest.tombstone:
 		return change[V]{key, nil, latest.sequence}
-	case latest.undecoded != nil:
-		s.decodeVersion(latest)
 	}
 	return change[V]{key, latest, latest.sequence}
 }
