@@ -18,7 +18,7 @@ import (
 // openStoredBroker starts a broker on a directory that an earlier release has written. Its metadata
 // level stays the same for ten minutes.
 func openStoredBroker(t *testing.T, archive string) *samsa.Client {
-	z, err := zip.OpenReader("../scenario/testdata/stored/" + archive)
+	z, err := zip.OpenReader("../test/scenario/testdata/stored/" + archive)
 	require.NoError(t, err)
 	defer z.Close()
 	disk := log.NewMemFS()

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 )
 
 var (

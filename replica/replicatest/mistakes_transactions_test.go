@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 	"github.com/stretchr/testify/require"
 )
 

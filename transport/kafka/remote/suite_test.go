@@ -16,7 +16,7 @@ import (
 )
 
 // runClientSuite runs the tests that must pass both on kfake and on a real Kafka. They cover, over
-// Kafka, the client behavior that internal/scenario tests with Samsa brokers.
+// Kafka, the client behavior that internal/test/scenario tests with Samsa brokers.
 func runClientSuite(ctx context.Context, t *testing.T, addrs []string) {
 	for name, test := range map[string]func(context.Context, *testing.T, []string, *samsa.Client){
 		"application":                testProduceConsumeAndResumeFromCommit,

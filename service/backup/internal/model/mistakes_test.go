@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 )
 
 var tryMistakes = flag.Bool("mistakes", false, "build the test with planted mistakes, and require that each is detected")

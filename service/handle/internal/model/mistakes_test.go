@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 )
 
 var tryMistakes = flag.Bool("mistakes", false, "build the tests with each mistake, and require a violation")

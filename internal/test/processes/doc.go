@@ -2,6 +2,6 @@
 // communicate over TCP and TLS. It contains only tests. The broker program is examples/cluster, or
 // testdata/probe in tests that involve a real build of the previous release.
 //
-//	SAMSA_TESTS=full go test ./internal/processes
-//	go test ./internal/processes -run Killed -kills=2000 -timeout 3h
+//	SAMSA_TESTS=full go test ./internal/test/processes
+//	go test ./internal/test/processes -run Killed -kills=2000 -timeout 3h
 package processes

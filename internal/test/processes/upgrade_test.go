@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/overlay"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/overlay"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
@@ -71,7 +71,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	raised := make(chan struct{}, 3)
 	c := newCluster(t, func(line string) {

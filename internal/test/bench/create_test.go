@@ -23,7 +23,7 @@ import (
 //	delete-ms     from DeleteTopic until no broker has a directory of the topic
 //	syncs/copy    syncs per replica, for creation and deletion together
 //
-// For stable results: go test ./internal/bench -run - -bench Create -benchtime 5x
+// For stable results: go test ./internal/test/bench -run - -bench Create -benchtime 5x
 func BenchmarkCreate(b *testing.B) {
 	for _, brokers := range []int{1, 3} {
 		for _, partitions := range []int{100, 1000} {

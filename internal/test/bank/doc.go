@@ -15,5 +15,5 @@
 //
 // The seed fixes the faults, but not the order of goroutines.
 //
-//	go test ./internal/bank -run Bank -kills=1000 -first=7
+//	go test ./internal/test/bank -run Bank -kills=1000 -first=7
 package bank

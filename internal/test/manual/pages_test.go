@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const root = "../.."
+const root = "../../.."
 
 // readPages returns the text of the README, the changelog and every page under docs, keyed by path.
 func readPages(t *testing.T) map[string]string {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/overlay"
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/overlay"
 	"github.com/samsalog/samsa/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
@@ -59,7 +59,7 @@ func checkOutPrevious(t *testing.T) (previous, current string) {
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", previousRelease).Run() != nil {
 		t.Skip("the git history with commit " + previousRelease + " is not available")
 	}
-	current, err := filepath.Abs("../..")
+	current, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	archive := mustRun(t, current, "git", "archive", "--format=zip", "-0", previousRelease)
 	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))

@@ -21,7 +21,7 @@ import (
 //	cpu-µs/rec    per record, after each partition has been read once
 //	first-ms      for the first records of all partitions
 //
-// For stable results: go test ./internal/bench -run - -bench Consume -benchtime 20000x
+// For stable results: go test ./internal/test/bench -run - -bench Consume -benchtime 20000x
 func BenchmarkConsume(b *testing.B) {
 	for _, partitions := range []int{1, 100, 1000, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {

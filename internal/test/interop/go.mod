@@ -1,4 +1,4 @@
-module github.com/samsalog/samsa/internal/interop
+module github.com/samsalog/samsa/internal/test/interop
 
 go 1.26.0
 
@@ -36,6 +36,6 @@ require (
 	google.golang.org/protobuf v1.36.11 // indirect
 )
 
-replace github.com/samsalog/samsa => ../..
+replace github.com/samsalog/samsa => ../../..
 
-replace github.com/samsalog/samsa/transport/kafka => ../../transport/kafka
+replace github.com/samsalog/samsa/transport/kafka => ../../../transport/kafka

@@ -45,7 +45,7 @@ func newCluster(t *testing.T, onLogLine func(string)) *cluster {
 // buildBinary compiles examples/cluster with the given build flags and returns the path of the binary.
 func (c *cluster) buildBinary(name string, args ...string) string {
 	program := filepath.Join(c.dir, name)
-	args = append(append([]string{"build", "-o", program}, args...), "../../examples/cluster")
+	args = append(append([]string{"build", "-o", program}, args...), "../../../examples/cluster")
 	out, err := exec.CommandContext(c.Context(), "go", args...).CombinedOutput()
 	require.NoError(c, err, string(out))
 	return program

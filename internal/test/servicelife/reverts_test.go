@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 )
 
 var tryReverts = flag.Bool("reverts", false, "build the test with each fix reverted, and require a violation")
@@ -116,7 +116,7 @@ var reverts = []revertedFix{
 
 func TestRevertsApplyToTheSource(t *testing.T) {
 	for _, r := range reverts {
-		if _, err := overlay.Texts("../..", r.edits); err != nil {
+		if _, err := overlay.Texts("../../..", r.edits); err != nil {
 			t.Errorf("%s: %v", r.name, err)
 		}
 	}
@@ -131,7 +131,7 @@ func TestRevertsAreDetected(t *testing.T) {
 	for _, r := range reverts {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			binary, err := overlay.BuildTest(t.TempDir(), "../..", r.edits)
+			binary, err := overlay.BuildTest(t.TempDir(), "../../..", r.edits)
 			require.NoError(t, err)
 
 			out, err := exec.Command(binary, "-test.run=^TestLife$", "-test.failfast", "-test.cpu=1", "-test.timeout=10m",

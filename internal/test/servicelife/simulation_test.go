@@ -135,7 +135,7 @@ func (sim *simulation) reportResult(seed uint64) {
 	if sample.Race {
 		race = " -race"
 	}
-	sim.t.Logf("seed %d (%s) violates %s\nreplay: go test%s ./internal/servicelife -run 'Life/^%[1]d$' -first=%[1]d -seeds=%[5]d",
+	sim.t.Logf("seed %d (%s) violates %s\nreplay: go test%s ./internal/test/servicelife -run 'Life/^%[1]d$' -first=%[1]d -seeds=%[5]d",
 		seed, sim.name, sim.violation, race, min(*seedCount, 1))
 }
 

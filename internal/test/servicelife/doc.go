@@ -11,9 +11,9 @@
 // total per key through transactions, a second process with a dialed client, and a continuous backup.
 // When all disks are lost, the model rolls back to the restored records, and the simulation continues.
 //
-//	go test ./internal/servicelife                                 # one short simulation per profile
-//	go test ./internal/servicelife -run Life -first=100 -seeds=12  # full-length simulations
-//	go test ./internal/servicelife -run Reverts -reverts           # check that each reverted fix is detected
+//	go test ./internal/test/servicelife                                 # one short simulation per profile
+//	go test ./internal/test/servicelife -run Life -first=100 -seeds=12  # full-length simulations
+//	go test ./internal/test/servicelife -run Reverts -reverts           # check that each reverted fix is detected
 //
 // A seed determines the operations but not the goroutine schedule, so reproducing a failure may
 // need -count.

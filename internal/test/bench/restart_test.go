@@ -22,7 +22,7 @@ import (
 //	stop-used-ms   a clean stop, after one record to each partition
 //	stats-µs       one call of Client.Stats
 //
-// For stable results: go test ./internal/bench -run - -bench Restart -benchtime 5x
+// For stable results: go test ./internal/test/bench -run - -bench Restart -benchtime 5x
 func BenchmarkRestart(b *testing.B) {
 	for _, partitions := range []int{500, 5000} {
 		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa/internal/overlay"
+	"github.com/samsalog/samsa/internal/test/overlay"
 )
 
 var tryMistakes = flag.Bool("mistakes", false, "build the test with planted mistakes, and require that each is detected")
@@ -31,7 +31,7 @@ var mistakes = []struct{ name, file, old, new string }{
 
 const (
 	mistakeVariable = "SAMSA_MISTAKE"
-	moduleRoot      = "../.."
+	moduleRoot      = "../../.."
 )
 
 func plantedEdits() (edits []overlay.Edit) {

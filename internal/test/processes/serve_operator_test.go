@@ -40,7 +40,7 @@ func newOperator(t *testing.T) *operator {
 		t.Skip("it builds the samsa command, and runs a cluster: set SAMSA_TESTS=full")
 	}
 	o := &operator{cluster: newCluster(t, nil), ports: stablePorts(t, 10)}
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(o.dir, "bin", "samsa"), "../../cmd/samsa").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(o.dir, "bin", "samsa"), "../../../cmd/samsa").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	o.env = []string{
 		"PATH=" + filepath.Join(o.dir, "bin") + string(os.PathListSeparator) + os.Getenv("PATH"),
@@ -82,7 +82,7 @@ var (
 // documentedCommands returns the commands of each shell block in one section of a page.
 func (o *operator) documentedCommands(page, heading string, wantBlocks int) (blocks [][]string) {
 	o.Helper()
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
+	text, err := os.ReadFile(filepath.Join("../../../docs", page))
 	require.NoError(o, err)
 	_, section, found := strings.Cut(string(text), "# "+heading+"\n")
 	require.True(o, found, "docs/%s has no section %q", page, heading)
