@@ -44,6 +44,7 @@
 //
 // # API stability
 //
-// The stable API consists of this package, transport, samsatest, log and the packages under
-// service. The other packages implement the broker and may change.
+// A package whose summary says "engine internals" implements the broker or the clients, and may
+// change. Applications use its types only through the aliases, fields and results of the other
+// packages, which form the stable API.
 package samsa

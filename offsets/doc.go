@@ -1,5 +1,5 @@
-// Package offsets stores the committed offsets of consumer groups. Applications should not import
-// it: only the names that package samsa re-exports are stable.
+// Package offsets (engine internals) stores the committed offsets of consumer groups. Applications
+// should not import it: only the parts that package samsa exposes are stable.
 //
 // A [Commit] is the offset at which a group resumes reading one partition. Commits are records in
 // the internal topic __consumer_offsets, and are acknowledged like any other record. A [Table] is

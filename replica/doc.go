@@ -1,5 +1,5 @@
-// Package replica implements the replication protocol for one partition. Applications should not
-// import this package, because only the names that package samsa re-exports are stable.
+// Package replica (engine internals) implements the replication protocol for one partition.
+// Applications should not import it: only the parts that package samsa exposes are stable.
 //
 // The package has four state machines. [Leader] and [Follower] manage one local replica.
 // [FetchScheduler] decides when a broker fetches which partitions from a leader. [Serving] decides

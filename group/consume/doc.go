@@ -1,5 +1,6 @@
-// Package consume implements the consumer, which reads partitions with or without a consumer group.
-// Applications should not import it: only the names that package samsa re-exports are stable.
+// Package consume (engine internals) implements the consumer, which reads partitions with or
+// without a consumer group. Applications should not import it: only the parts that package samsa
+// exposes are stable.
 //
 // A [Consumer] tracks which records its caller has processed, and commits their offsets. Each call
 // to the [Cluster] is a single attempt, and the consumer retries failed attempts itself, so its

@@ -1,6 +1,5 @@
-// Package pace adapts the size and timeout of requests to the speed of the network link.
-// Applications should not import this package, because only the names that package samsa re-exports
-// are stable.
+// Package pace (engine internals) adapts the size and timeout of requests to the speed of the
+// network link. Applications should not import it.
 //
 // A fetch normally requests as many bytes as a healthy link transfers quickly. On a slow link that
 // request times out, and so would every identical retry. A [Pace] first makes the following

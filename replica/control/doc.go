@@ -1,5 +1,5 @@
-// Package control is the controller's state machine. Applications should not import this package,
-// because only the names that package samsa re-exports from it are stable.
+// Package control (engine internals) is the controller's state machine. Applications should not
+// import it: only the parts that package samsa exposes are stable.
 //
 // The controller is the one broker that registers and fences brokers, elects partition leaders, and
 // changes the replicas and ISRs of partitions.

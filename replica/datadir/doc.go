@@ -1,5 +1,5 @@
-// Package datadir manages the data directory of one broker. Applications should not import this
-// package: only the names that package samsa re-exports are stable.
+// Package datadir (engine internals) manages the data directory of one broker. Applications should
+// not import it: only the parts that package samsa exposes are stable.
 //
 // The directory holds the broker's identity, the list of its partition replicas, and any known
 // damage to each replica.

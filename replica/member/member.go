@@ -1,9 +1,3 @@
-// Package member holds a broker's side of cluster membership: registration, heartbeats and reports
-// of damaged replicas. Applications should not import this package, because only the names that
-// package samsa re-exports are stable.
-//
-// A [Member] does no I/O. The broker or the simulator sends the requests and passes it the
-// responses.
 package member
 
 import (

@@ -1,5 +1,5 @@
-// Package node runs the partition replicas of one broker. Applications should not import this
-// package: only the names that package samsa re-exports are stable.
+// Package node (engine internals) runs the partition replicas of one broker. Applications should
+// not import it: only the parts that package samsa exposes are stable.
 //
 // It provides the goroutines, timers and I/O around the pure state machines of packages replica and
 // control. A [Node] has a [Replica] for each partition that the metadata assigns to its broker. The

@@ -1,6 +1,6 @@
-// Package quorum replicates the cluster's metadata log among the controllers, using Raft.
-// Applications should not import this package, because only the names that package samsa re-exports
-// are stable.
+// Package quorum (engine internals) replicates the cluster's metadata log among the controllers,
+// using Raft. Applications should not import it: only the parts that package samsa exposes are
+// stable.
 //
 // A few brokers are voters. Every broker, whether it votes or not, applies the committed entries in
 // order.

@@ -1,5 +1,5 @@
-// Package replicatest is a deterministic simulator of whole Samsa clusters. Applications should not
-// import this package, because only the names that package samsa re-exports are stable.
+// Package replicatest (engine internals) is a deterministic simulator of whole Samsa clusters.
+// Applications should not import it: their tests use package samsatest.
 //
 // A simulated cluster has three to five brokers. Each runs the production state machines of
 // packages replica, control and partition, the production metadata quorum and the production log,

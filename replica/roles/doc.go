@@ -1,5 +1,5 @@
-// Package roles reconciles a broker's local replicas with the latest metadata. Applications should
-// not import this package, because only the names that package samsa re-exports are stable.
+// Package roles (engine internals) reconciles a broker's local replicas with the latest metadata.
+// Applications should not import it: only the parts that package samsa exposes are stable.
 //
 // A [DirtySet] tracks the partitions that need attention, and [Roles] reconciles them:
 //

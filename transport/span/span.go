@@ -1,9 +1,3 @@
-// Package span pools the cancelable contexts of short, consecutive calls. It is unrelated to
-// tracing spans. Applications should not import it: only the parts that package samsa exposes are
-// stable.
-//
-// Most calls come from a few callers that pass the same context every time. Deriving and canceling
-// a new context for each call would be too expensive, so derived contexts are reused.
 package span
 
 import (

@@ -1,5 +1,5 @@
-// Package wire provides the primitives for encoding and decoding messages. Applications should not
-// import it: only the parts that package samsa exposes are stable.
+// Package wire (engine internals) provides the primitives for encoding and decoding messages.
+// Applications should not import it.
 //
 // Integers are big-endian. Lengths and counts are unsigned varints. A [Reader] validates each
 // length and count against the unread bytes and the caller's limit before it allocates memory.

@@ -1,5 +1,3 @@
-// Package wiretest checks that message encodings stay compatible between releases, so that brokers
-// of different releases can communicate.
 package wiretest
 
 import (

@@ -1,0 +1,10 @@
+// Package local (engine internals) runs a broker's local replica of one partition. Applications
+// should not import it: only the parts that package samsa exposes are stable.
+//
+// It switches the replica between the leader and follower roles, feeds inputs to the state machines
+// of package replica, and executes their outputs on the log. It also reads the log for followers
+// and consumers, and delays their requests until there is something to return.
+//
+// A [Replica] starts no goroutines, reads no clock and sends no messages. Apart from the log, it
+// gets everything that it needs from its [Host], so the broker and the simulator run the same code.
+package local

@@ -1,0 +1,7 @@
+// Package member (engine internals) holds a broker's side of cluster membership: registration,
+// heartbeats and reports of damaged replicas. Applications should not import it: only the parts
+// that package samsa exposes are stable.
+//
+// A [Member] does no I/O. The broker or the simulator sends the requests and passes it the
+// responses.
+package member
