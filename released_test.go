@@ -2,21 +2,10 @@ package samsa_test
 
 import (
 	"flag"
-	"fmt"
-	"go/ast"
-	"go/build"
-	"go/importer"
-	"go/parser"
-	"go/token"
-	"go/types"
-	"io"
-	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,48 +13,148 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const ownModule = "github.com/samsalog/samsa"
-
 var writeReleasedAPIFlag = flag.String("released.write", "", "write the exported API into this file")
 
-// Each testdata/released*.txt lists the API of one release, one entry per line: released.txt has
-// the documented packages of e22ecae, and later lists have every importable package of every
-// module and the flags of the examples. A program written for a release still works if each entry
-// still holds: names keep their types, structs may gain exported fields, value types gain no
-// unexported fields, and interfaces that users can implement gain no methods.
-// Never edit a list. For a new release, write another one at its commit:
+// Each testdata/released*.txt lists the API of one release: released.txt has the documented packages
+// of e22ecae, and later lists have every importable package of every module and the flags of the
+// examples. Never edit a list. For a new release, write another one at its commit:
 //
 //	go test -run ReleasedAPI -released.write testdata/released-COMMIT.txt .
 func TestReleasedAPIStays(t *testing.T) {
 	src := loadSource(t)
 	if *writeReleasedAPIFlag != "" {
-		entries := exportedAPI(src, func(string) bool { return true })
-		maps.DeleteFunc(entries, func(_ string, promised bool) bool { return !promised })
-		text := strings.Join(slices.Sorted(maps.Keys(entries)), "\n") + "\n"
+		text := strings.Join(promisedAPI(src), "\n") + "\n"
 		require.NotContains(t, text, "invalid type", "an exported name needs more of a dependency than its stub has")
 		require.NoError(t, os.WriteFile(*writeReleasedAPIFlag, []byte(text), 0o644))
 		return
 	}
-	lists, err := filepath.Glob("testdata/released*.txt")
-	require.NoError(t, err)
-	require.NotEmpty(t, lists)
-	for _, list := range lists {
-		golden, err := os.ReadFile(list)
-		require.NoError(t, err)
-		released := strings.Split(strings.TrimSpace(string(golden)), "\n")
-		names := make(map[string]bool)
-		for _, entry := range released {
-			if words := strings.Fields(entry); words[0] == "type" {
-				names[words[1]] = true
-			}
+	for file, released := range readReleases(t) {
+		for _, problem := range breakingChanges(released, src) {
+			t.Errorf("%s: %s", file, problem)
 		}
-		now := exportedAPI(src, func(name string) bool { return names[name] })
-		for _, entry := range released {
-			if _, holds := now[entry]; !holds {
-				t.Errorf("%s: released, and different now: %s%s", list, entry, currentDeclarationHint(entry, slices.Sorted(maps.Keys(now))))
+	}
+}
+
+// An application may combine a released nested module with a later root module. Its `go mod tidy`
+// resolves the imports of the nested module's tests too, and fails if a package has gone.
+func TestPackagesImportedByReleasedModulesStay(t *testing.T) {
+	src := loadSource(t)
+	for _, dir := range []string{
+		"internal/cli", "internal/cli/backupcmd", "internal/cluster", "internal/gaps/gaptest", "internal/kafka",
+		"internal/kafka/sasl", "internal/notbefore", "internal/protocol", "internal/realkafka", "internal/sample",
+		"internal/topics", "internal/transactor/txtest", "internal/txn", "service/backup/internal/objectname",
+	} {
+		if src.files[path.Join(ownModule, dir)] == nil {
+			t.Errorf("package %s must stay at that path, because a released nested module or its tests import it", dir)
+		}
+	}
+}
+
+// An apiList describes an API in entries of the form "KIND NAME [DETAILS]".
+type apiList []string
+
+// splitEntry returns the kind and the name of an entry, without the star of a pointer receiver.
+func splitEntry(entry string) (kind, name string) {
+	words := strings.Fields(entry)
+	return words[0], strings.TrimPrefix(words[1], "*")
+}
+
+// names returns the set of names in the entries of the given kinds.
+func (l apiList) names(kinds ...string) map[string]bool {
+	names := make(map[string]bool)
+	for _, entry := range l {
+		if kind, name := splitEntry(entry); slices.Contains(kinds, kind) {
+			names[name] = true
+		}
+	}
+	return names
+}
+
+// fieldsByStruct returns the qualified names of each struct's exported fields.
+func (l apiList) fieldsByStruct() map[string][]string {
+	fields := make(map[string][]string)
+	for name := range l.names("field", "embedded") {
+		owner := name[:strings.LastIndex(name, ".")]
+		fields[owner] = append(fields[owner], name)
+	}
+	return fields
+}
+
+// readReleases returns the API of each release, by file name.
+func readReleases(t *testing.T) map[string]apiList {
+	files, err := filepath.Glob("testdata/released*.txt")
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
+	releases := make(map[string]apiList)
+	for _, file := range files {
+		releases[file] = readList(t, file)
+	}
+	return releases
+}
+
+// readList returns the lines of a file, except for empty ones and comments.
+func readList(t *testing.T, file string) []string {
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool { return line == "" || line[0] == '#' })
+}
+
+// promisedAPI returns the list that a release of src would record.
+func promisedAPI(src *moduleSource) apiList {
+	entries := exportedAPI(src, func(string) bool { return true })
+	maps.DeleteFunc(entries, func(_ string, promised bool) bool { return !promised })
+	return slices.Sorted(maps.Keys(entries))
+}
+
+// breakingChanges describes the changes in src that can break a program written for a release.
+// Names must keep their types. Value types must gain no unexported fields, small structs no fields
+// at all, and interfaces that users can implement no methods.
+func breakingChanges(released apiList, src *moduleSource) (problems []string) {
+	typeNames := released.names("type")
+	entries := exportedAPI(src, func(name string) bool { return typeNames[name] })
+	now := slices.Sorted(maps.Keys(entries))
+	for _, entry := range released {
+		if _, holds := entries[entry]; !holds {
+			problems = append(problems, "released, and different now: "+entry+currentDeclarationHint(entry, now))
+		}
+	}
+	for _, field := range fieldsAddedToSmallStructs(released, now) {
+		problems = append(problems, "the new field "+field+" breaks unkeyed literals of a struct of one or two fields; put it in another type")
+	}
+	return problems
+}
+
+// smallStructExceptions are the fields that were added to small structs of 0.2.0 before this check
+// existed. The changelog of 0.3.0 names the structs. Add no others.
+var smallStructExceptions = []string{
+	"samsa/group.ServiceConfig.Transactions",
+	"samsa/offsets.FetchResponse.Pending",
+	"samsa/offsets.FetchResponse.Created", // after 0.3.0, in which the struct had three fields
+	"samsa/partition.CreateTopicRequest.KafkaConfigs",
+	"samsa/partition.FindTimeRequest.Uncommitted",
+	"samsa/partition.InfoRequest.FindNext",
+	"samsa/partition.InfoRequest.From",
+	"samsa/partition.InfoRequest.Producers",
+	"samsa/partition.InfoRequest.Transactions",
+}
+
+// fieldsAddedToSmallStructs returns the new exported fields of the structs that programs are likely
+// to build with unkeyed literals: those released with one or two fields, all exported. A new
+// unexported field needs no such check, because it changes the struct's "unexported-fields" entry.
+func fieldsAddedToSmallStructs(released, now apiList) (added []string) {
+	current := now.fieldsByStruct()
+	for name, fields := range released.fieldsByStruct() {
+		if len(fields) > 2 || !slices.Contains(released, "unexported-fields "+name+" 0") {
+			continue
+		}
+		for _, field := range current[name] {
+			if !slices.Contains(fields, field) && !slices.Contains(smallStructExceptions, field) {
+				added = append(added, field)
 			}
 		}
 	}
+	slices.Sort(added)
+	return added
 }
 
 // currentDeclarationHint returns, for a failure message, the current entry for the same name, if
@@ -78,355 +167,4 @@ func currentDeclarationHint(entry string, now []string) string {
 		}
 	}
 	return ""
-}
-
-// An apiCollector collects the entries that describe an exported API.
-type apiCollector struct {
-	exportedTypeNames       map[*types.TypeName]string // the exported name under which users know each type of this module
-	apiEntries              map[string]bool            // true if a new release promises the entry, false if it merely holds
-	typesUsedByValue        map[string]bool            // types that the API passes or stores without a pointer
-	typesWithPointerMethods map[string]bool            // types with methods that need a pointer
-	unexportedFieldCounts   map[string]int             // number of unexported fields in each struct that also has exported ones
-	seenTypes               map[*types.TypeName]bool
-	pendingTypes            []*types.Named // types of this module that are reachable from the API and not yet described
-}
-
-// exportedAPI returns the entries that describe the exported API of src. A type with several
-// exported names is listed under the first one that public accepts.
-func exportedAPI(src *moduleSource, public func(name string) bool) map[string]bool {
-	r := &apiCollector{
-		exportedTypeNames: make(map[*types.TypeName]string), apiEntries: make(map[string]bool), seenTypes: make(map[*types.TypeName]bool),
-		typesUsedByValue: make(map[string]bool), typesWithPointerMethods: make(map[string]bool), unexportedFieldCounts: make(map[string]int),
-	}
-	var packages []*types.Package
-	for _, name := range slices.Sorted(maps.Keys(src.files)) {
-		if files := src.files[name]; files[0].Name.Name == "main" {
-			r.recordFlags(strings.TrimPrefix(name, ownModule+"/"), files)
-		} else if !strings.Contains(name+"/", "/internal/") {
-			pkg, _ := src.Import(name)
-			packages = append(packages, pkg)
-		}
-	}
-	for _, pkg := range packages {
-		for _, name := range pkg.Scope().Names() {
-			tn, ok := pkg.Scope().Lookup(name).(*types.TypeName)
-			if full := shortImportPath(pkg) + "." + name; ok && tn.Exported() && public(full) {
-				if named, ok := types.Unalias(tn.Type()).(*types.Named); ok && r.exportedTypeNames[named.Obj()] == "" {
-					r.exportedTypeNames[named.Obj()] = full
-				}
-			}
-		}
-	}
-	for _, pkg := range packages {
-		for _, name := range pkg.Scope().Names() {
-			if obj := pkg.Scope().Lookup(name); obj.Exported() {
-				r.recordObject(shortImportPath(pkg)+"."+name, obj)
-			}
-		}
-	}
-	for len(r.pendingTypes) > 0 {
-		next := r.pendingTypes[0]
-		r.pendingTypes = r.pendingTypes[1:]
-		r.recordType(r.namedTypeString(next), next)
-	}
-	for name, n := range r.unexportedFieldCounts { // Unexported fields break comparisons with a struct literal.
-		r.apiEntries[fmt.Sprintf("unexported-fields %s %d", name, n)] = n == 0 || r.typesUsedByValue[name] && !r.typesWithPointerMethods[name]
-	}
-	return r.apiEntries
-}
-
-// A moduleSource type-checks the declarations of all modules in the repository. Third-party
-// packages are stubs, so the dependencies of nested modules are neither downloaded nor compiled.
-type moduleSource struct {
-	fset           *token.FileSet
-	files          map[string][]*ast.File // by import path
-	packages       map[string]*types.Package
-	stdlibImporter types.Importer
-}
-
-func loadSource(t *testing.T) *moduleSource {
-	s := &moduleSource{fset: token.NewFileSet(), files: make(map[string][]*ast.File), packages: make(map[string]*types.Package)}
-	std := make(map[string]string) // export data, by import path
-	require.NoError(t, filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && file != "." && (d.Name() == "testdata" || d.Name()[0] == '.'):
-			return fs.SkipDir
-		case !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
-			return nil
-		}
-		if match, err := build.Default.MatchFile(filepath.Split(file)); !match {
-			return err
-		}
-		f, err := parser.ParseFile(s.fset, file, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		name := path.Join(ownModule, filepath.ToSlash(filepath.Dir(file)))
-		s.files[name] = append(s.files[name], f)
-		for _, spec := range f.Imports {
-			if name := strings.Trim(spec.Path.Value, `"`); !strings.Contains(name, ".") {
-				std[name] = ""
-			} else if !strings.HasPrefix(name, ownModule) {
-				s.stubThirdPartyImport(name, spec, f)
-			}
-		}
-		return nil
-	}))
-	args := slices.AppendSeq([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, maps.Keys(std))
-	out, err := exec.CommandContext(t.Context(), "go", args...).Output()
-	require.NoError(t, err)
-	for line := range strings.Lines(string(out)) {
-		name, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		std[name] = file
-	}
-	s.stdlibImporter = importer.ForCompiler(s.fset, "gc", func(name string) (io.ReadCloser, error) { return os.Open(std[name]) })
-	return s
-}
-
-var majorVersionSuffix = regexp.MustCompile(`/v\d+$`)
-
-// stubThirdPartyImport declares each name that a file selects from a third-party package as an
-// opaque type.
-func (s *moduleSource) stubThirdPartyImport(name string, spec *ast.ImportSpec, f *ast.File) {
-	if s.packages[name] == nil {
-		s.packages[name] = types.NewPackage(name, path.Base(majorVersionSuffix.ReplaceAllString(name, "")))
-		s.packages[name].MarkComplete()
-	}
-	pkg := s.packages[name]
-	local := pkg.Name()
-	if spec.Name != nil {
-		local = spec.Name.Name
-	}
-	for n := range ast.Preorder(f) {
-		if sel, ok := n.(*ast.SelectorExpr); ok && types.ExprString(sel.X) == local {
-			obj := types.NewTypeName(token.NoPos, pkg, sel.Sel.Name, nil)
-			pkg.Scope().Insert(types.NewNamed(obj, types.NewInterfaceType(nil, nil).Complete(), nil).Obj())
-		}
-	}
-}
-
-func (s *moduleSource) Import(name string) (*types.Package, error) {
-	if !strings.Contains(name, ".") {
-		return s.stdlibImporter.Import(name)
-	}
-	if s.packages[name] == nil {
-		// The stubs cause errors. One that affects the API shows as an invalid type in an entry.
-		cfg := types.Config{Importer: s, IgnoreFuncBodies: true, Error: func(error) {}}
-		s.packages[name], _ = cfg.Check(name, s.fset, s.files[name], nil)
-	}
-	return s.packages[name], nil
-}
-
-var flagDefinitionPattern = regexp.MustCompile(`^flags?\.(Bool|Duration|Float64|Int|Int64|Uint|Uint64|String|Text|Func|Var)(Var)?$`)
-
-// recordFlags records an example program and its flags. cmd/samsa has its own list, by subcommand.
-func (r *apiCollector) recordFlags(program string, files []*ast.File) {
-	r.addAPIEntry("program %s", program)
-	for _, f := range files {
-		for n := range ast.Preorder(f) {
-			call, ok := n.(*ast.CallExpr)
-			if !ok {
-				continue
-			}
-			if m := flagDefinitionPattern.FindStringSubmatch(types.ExprString(call.Fun)); m != nil {
-				name := call.Args[0]
-				if strings.HasSuffix(m[0], "Var") {
-					name = call.Args[1]
-				}
-				r.addAPIEntry("flag %s:-%s %s", program, strings.Trim(types.ExprString(name), `"`), m[1])
-			}
-		}
-	}
-}
-
-// resolveGenericAlias returns the generic type G for an alias of the form A[P, Q] = G[P, Q], which
-// can be used wherever G can. It returns any other type unchanged.
-func resolveGenericAlias(t types.Type) types.Type {
-	alias, ok := t.(*types.Alias)
-	if !ok || alias.TypeParams().Len() == 0 {
-		return t
-	}
-	target, ok := types.Unalias(t).(*types.Named)
-	if !ok || target.TypeArgs().Len() != alias.TypeParams().Len() {
-		return t
-	}
-	for i := range target.TypeArgs().Len() {
-		param := alias.TypeParams().At(i)
-		if target.TypeArgs().At(i) != param || !types.Identical(param.Constraint(), target.TypeParams().At(i).Constraint()) {
-			return t
-		}
-	}
-	return target.Origin()
-}
-
-func (r *apiCollector) recordObject(name string, obj types.Object) {
-	switch obj := obj.(type) {
-	case *types.TypeName:
-		r.addAPIEntry("type %s is %s", name, r.referencedTypeString(resolveGenericAlias(obj.Type())))
-	case *types.Const:
-		r.addAPIEntry("const %s %s", name, r.typeString(obj.Type()))
-	case *types.Var:
-		r.addAPIEntry("var %s %s", name, r.typeString(obj.Type()))
-	case *types.Func:
-		r.addAPIEntry("func %s %s", name, r.typeString(obj.Type()))
-	}
-}
-
-func (r *apiCollector) addAPIEntry(format string, args ...any) {
-	r.apiEntries[fmt.Sprintf(format, args...)] = true
-}
-
-// recordType records the fields and methods of a type.
-func (r *apiCollector) recordType(name string, t *types.Named) {
-	if t.TypeParams().Len() > 0 {
-		r.addAPIEntry("generic %s %s", name, r.typeParamsString(t.TypeParams()))
-	}
-	switch under := t.Underlying().(type) {
-	case *types.Interface:
-		// A single entry lists all methods, so that adding one fails the test, unless users cannot
-		// implement the interface.
-		sealed := slices.ContainsFunc(slices.Collect(under.Methods()), func(m *types.Func) bool { return !m.Exported() })
-		r.apiEntries[fmt.Sprintf("interface %s %s", name, r.typeString(under))] = !sealed
-		for m := range under.Methods() {
-			if sealed && m.Exported() {
-				r.addAPIEntry("method %s.%s %s", name, m.Name(), r.typeString(m.Type()))
-			}
-		}
-		return
-	case *types.Struct:
-		r.addAPIEntry("struct %s", name)
-		r.recordFields(name, under)
-		if n := len(slices.DeleteFunc(slices.Collect(under.Fields()), (*types.Var).Exported)); n < under.NumFields() {
-			r.unexportedFieldCounts[name] = n
-		}
-	default:
-		r.addAPIEntry("kind %s %s", name, r.typeString(under))
-	}
-	direct, byValue := types.NewMethodSet(t), true
-	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
-		if !m.Obj().Exported() {
-			continue
-		}
-		receiver := name
-		if direct.Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
-			receiver, byValue = "*"+name, false
-		}
-		r.addAPIEntry("method %s.%s %s", receiver, m.Obj().Name(), r.typeString(m.Type()))
-	}
-	if n, open := r.unexportedFieldCounts[name]; types.Comparable(t) {
-		r.apiEntries["comparable "+name] = byValue || open && n == 0
-	}
-	r.typesWithPointerMethods[name] = !byValue
-}
-
-func (r *apiCollector) recordFields(of string, s *types.Struct) {
-	for f := range s.Fields() {
-		under, isStruct := f.Type().Underlying().(*types.Struct)
-		switch {
-		case f.Exported() && f.Embedded():
-			r.addAPIEntry("embedded %s.%s %s", of, f.Name(), r.typeString(f.Type()))
-		case f.Exported():
-			r.addAPIEntry("field %s.%s %s", of, f.Name(), r.typeString(f.Type()))
-		case f.Embedded() && isStruct:
-			r.recordFields(of, under)
-		}
-	}
-}
-
-// typeString formats a type without the names of parameters, and marks the named types in it as
-// used by value.
-func (r *apiCollector) typeString(t types.Type) string {
-	switch t := t.(type) {
-	case *types.Alias:
-		return r.typeString(types.Unalias(t))
-	case *types.Named:
-		name := r.namedTypeString(t)
-		r.typesUsedByValue[name] = true
-		return name
-	case *types.Pointer:
-		return "*" + r.referencedTypeString(t.Elem())
-	case *types.Slice:
-		return "[]" + r.typeString(t.Elem())
-	case *types.Array:
-		return fmt.Sprintf("[%d]%s", t.Len(), r.typeString(t.Elem()))
-	case *types.Map:
-		return fmt.Sprintf("map[%s]%s", r.typeString(t.Key()), r.typeString(t.Elem()))
-	case *types.Chan:
-		return [...]string{"chan ", "chan<- ", "<-chan "}[t.Dir()] + r.typeString(t.Elem())
-	case *types.Signature:
-		params := r.tupleString(t.Params())
-		if t.Variadic() {
-			params += "..."
-		}
-		return fmt.Sprintf("func%s(%s) (%s)", r.typeParamsString(t.TypeParams()), params, r.tupleString(t.Results()))
-	case *types.Interface:
-		var methods []string
-		for m := range t.Methods() {
-			if m.Exported() {
-				methods = append(methods, m.Name()+" "+r.typeString(m.Type()))
-			} else {
-				methods = append(methods, "unexported")
-			}
-		}
-		slices.Sort(methods)
-		return "{" + strings.Join(methods, "; ") + "}"
-	}
-	return t.String()
-}
-
-// referencedTypeString is like typeString, but does not count as a use of the type by value.
-func (r *apiCollector) referencedTypeString(t types.Type) string {
-	if named, ok := types.Unalias(t).(*types.Named); ok {
-		return r.namedTypeString(named)
-	}
-	return r.typeString(t)
-}
-
-func (r *apiCollector) typeParamsString(list *types.TypeParamList) (text string) {
-	for p := range list.TypeParams() {
-		text += fmt.Sprintf("[%s %s]", p, p.Constraint())
-	}
-	return text
-}
-
-func (r *apiCollector) tupleString(list *types.Tuple) string {
-	var all []string
-	for v := range list.Variables() {
-		all = append(all, r.typeString(v.Type()))
-	}
-	return strings.Join(all, ", ")
-}
-
-func (r *apiCollector) namedTypeString(t *types.Named) string {
-	obj := t.Obj()
-	name := r.exportedTypeNames[obj]
-	switch {
-	case obj.Pkg() == nil:
-		return obj.Name()
-	case name == "":
-		name = shortImportPath(obj.Pkg()) + "." + obj.Name()
-	}
-	if strings.HasPrefix(obj.Pkg().Path()+"/", ownModule+"/") && !r.seenTypes[obj] {
-		r.seenTypes[obj] = true
-		r.pendingTypes = append(r.pendingTypes, t.Origin())
-	}
-	var args []string
-	for arg := range t.TypeArgs().Types() {
-		args = append(args, r.typeString(arg))
-	}
-	if len(args) > 0 {
-		name += "[" + strings.Join(args, ", ") + "]"
-	}
-	return name
-}
-
-// shortImportPath returns the import path of pkg, with the path of this module shortened to
-// "samsa".
-func shortImportPath(pkg *types.Package) string {
-	if rest, ours := strings.CutPrefix(pkg.Path(), ownModule); ours {
-		return path.Join("samsa", rest)
-	}
-	return pkg.Path()
 }
