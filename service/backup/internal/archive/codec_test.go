@@ -96,6 +96,26 @@ func TestPointsMatchGoldenFiles(t *testing.T) {
 	require.Equal(t, []any{1, 2, int64(15), int64(279), true}, []any{next.TopicCount, next.GroupCount, next.Records, next.Bytes, next.Garbage})
 }
 
+func TestPointWithUnstableExtentMatchesGoldenFile(t *testing.T) {
+	const name = "testdata/unstable-v2"
+	point, _ := examplePoints()
+	p := &point.Topics[0].Partitions[1]
+	p.Extents = append(p.Extents, Extent{First: p.End, Next: p.Highest, Object: ObjectID{41, 1}, Size: 99, Records: 1, Checksum: 2})
+	data, err := point.Encode(nil)
+	require.NoError(t, err)
+	if *update {
+		require.NoError(t, os.WriteFile(name, data, 0o644))
+	}
+	golden, err := os.ReadFile(name)
+	require.NoError(t, err)
+	require.Equal(t, golden, data)
+
+	got, _, err := decode(point.Number, golden, nil)
+	require.NoError(t, err)
+	require.True(t, got.unstable)
+	require.Equal(t, point, got)
+}
+
 func TestDecodeDetectsEveryFlippedByteAndTruncation(t *testing.T) {
 	full, _, _, data := encodeExamples(t)
 	for i := range data {
