@@ -230,12 +230,10 @@
 //
 // # Injected bugs
 //
-// TestMistakesInjectedIntoSourceAreDetected tests the simulator itself. It builds the simulator
-// with each of a list of known bugs in turn, and runs seeds until one violates an invariant:
+// TestMistakesAreDetected tests the simulator itself. For each of a list of known bugs, it runs seeds
+// until one violates an invariant:
 //
 //	go test ./replica/replicatest -run Mistakes -mistakes
 //
-// The seed and the invariant for each bug are recorded in testdata/mistakes.txt. The bugs are
-// applied as build overlays, so the production source contains no hooks for them. The same command runs
-// TestMistakesInTransactionsAreDetected, whose bugs share one build.
+// The bugs are applied as a build overlay, so the production source contains no hooks for them.
 package replicatest

@@ -1,14 +1,17 @@
 // Package overlay applies textual edits to source files for `go build -overlay`, without modifying
 // the files on disk. Tests use it to build variants that must not exist in production code, such as
-// injected bugs and simulated future releases.
+// planted bugs and simulated future releases.
+//
+// A [Suite] lists the bugs that a package's tests must detect. [Build] compiles any number of bugs
+// into one test binary, and an environment variable selects one of them at run time.
 package overlay
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,9 +21,29 @@ import (
 // to the module root.
 type Edit struct{ File, Old, New string }
 
-// Texts applies edits in order to the files of the module in the given directory, and returns the
+// Replace returns a list of one edit. In the replacement, @ stands for the old text, which should be
+// code rather than a comment.
+func Replace(file, old, replacement string) []Edit {
+	return []Edit{{File: file, Old: old, New: strings.ReplaceAll(replacement, "@", old)}}
+}
+
+// ModuleRoot returns the directory of the module that contains the working directory.
+func ModuleRoot() (string, error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", err
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return dir, nil
+		}
+	}
+	return "", errors.New("the working directory is not in a module")
+}
+
+// apply applies edits in order to the files of the module in the given directory, and returns the
 // edited contents, keyed by [Edit.File].
-func Texts(module string, edits []Edit) (map[string]string, error) {
+func apply(module string, edits []Edit) (map[string]string, error) {
 	texts := make(map[string]string)
 	for _, e := range edits {
 		text, read := texts[e.File]
@@ -42,10 +65,14 @@ func Texts(module string, edits []Edit) (map[string]string, error) {
 // Write writes the edited files to dir, and returns the path of the JSON file to pass to `go build
 // -overlay`.
 func Write(dir, module string, edits []Edit) (overlayFile string, err error) {
-	texts, err := Texts(module, edits)
+	texts, err := apply(module, edits)
 	if err != nil {
 		return "", err
 	}
+	return writeTexts(dir, module, texts)
+}
+
+func writeTexts(dir, module string, texts map[string]string) (overlayFile string, err error) {
 	replace := make(map[string]string)
 	for i, file := range slices.Sorted(maps.Keys(texts)) {
 		edited := filepath.Join(dir, fmt.Sprint(i, ".go"))
@@ -60,21 +87,4 @@ func Write(dir, module string, edits []Edit) (overlayFile string, err error) {
 	}
 	overlayFile = filepath.Join(dir, "overlay.json")
 	return overlayFile, os.WriteFile(overlayFile, b, 0o600)
-}
-
-// BuildTest builds the tests of the package in the current directory with the edits, and returns the
-// path of the binary, which is in dir.
-func BuildTest(dir, module string, edits []Edit) (binary string, err error) {
-	if module, err = filepath.Abs(module); err != nil {
-		return "", err
-	}
-	overlayFile, err := Write(dir, module, edits)
-	if err != nil {
-		return "", err
-	}
-	binary = filepath.Join(dir, "edited.test")
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", binary, ".").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w\n%s", err, out)
-	}
-	return binary, nil
 }

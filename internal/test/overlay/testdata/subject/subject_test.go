@@ -1,0 +1,25 @@
+package subject
+
+import (
+	"flag"
+	"testing"
+)
+
+var seed = flag.Int("first", 0, "seed")
+
+func TestSeed(t *testing.T) {
+	var c counter
+	c.add("", *seed, 1)
+	switch {
+	case c.n != *seed+1:
+		t.Fatal("violates sum:")
+	case limit[int](*seed) != *seed:
+		t.Fatal("violates limit:")
+	}
+}
+
+func TestDouble(t *testing.T) {
+	if (counter{}).double(3) != 6 {
+		t.Fatal("wrong product")
+	}
+}
