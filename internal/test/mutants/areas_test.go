@@ -1,0 +1,100 @@
+package mutants
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const moduleRoot = "../../.."
+
+// An area is the code of one feature, and its tests.
+type area struct {
+	name  string
+	files []string // glob patterns
+	tests []string // a package, optionally followed by a flag; the most direct ones come first
+}
+
+var areas = []area{
+	{
+		name:  "journal",
+		files: []string{"internal/journal/*.go", "log/journal*.go"},
+		tests: []string{"internal/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
+	},
+	{
+		name:  "retention",
+		files: []string{"replica/internal/retention/*.go", "replica/local/arrivals.go", "replica/local/retention.go"},
+		tests: []string{
+			"replica/internal/retention", "replica/local", "replica/node -test.run=Retention|DeleteBefore",
+			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade",
+		},
+	},
+	{
+		name:  "replay",
+		files: []string{"service/internal/backlog/replay.go", "service/internal/backlog/checkpoint.go", "service/handle/wait_log_open.go"},
+		tests: []string{"service/internal/backlog", "service/handle/window", "service/handle"},
+	},
+	{
+		name:  "resize",
+		files: []string{"internal/resize/*.go"},
+		tests: []string{"internal/resize", "internal/test/scenario -test.run=Resize"},
+	},
+	{
+		name:  "pruning",
+		files: []string{"service/backup/upkeep.go"},
+		tests: []string{"service/backup -test.run=Prun|Upkeep", "service/backup"},
+	},
+	{
+		name:  "coordinator",
+		files: []string{"group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go"},
+		tests: []string{"internal/txn", "group", "internal/test/scenario -test.run=Transact"},
+	},
+}
+
+// mutants returns all mutants of the area.
+func (a area) mutants(t *testing.T) (all []mutant) {
+	for _, pattern := range a.files {
+		paths, err := filepath.Glob(filepath.Join(moduleRoot, pattern))
+		require.NoError(t, err)
+		require.NotEmpty(t, paths, "no file matches %s", pattern)
+		for _, path := range paths {
+			if strings.HasSuffix(path, "_test.go") {
+				continue
+			}
+			text, err := os.ReadFile(path)
+			require.NoError(t, err)
+			mutants, err := mutate(strings.TrimPrefix(filepath.ToSlash(path), moduleRoot+"/"), string(text))
+			require.NoError(t, err)
+			all = append(all, mutants...)
+		}
+	}
+	return all
+}
+
+// equivalent returns the IDs of the mutants that are known not to change behaviour.
+func (a area) equivalent(t *testing.T) (ids []string) {
+	text, err := os.ReadFile("testdata/equivalent/" + a.name + ".txt")
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
+			ids = append(ids, words[0])
+		}
+	}
+	return ids
+}
+
+func TestEquivalentMutantsStillExist(t *testing.T) {
+	for _, a := range areas {
+		mutants := a.mutants(t)
+		t.Logf("%s has %d mutants", a.name, len(mutants))
+		for _, id := range a.equivalent(t) {
+			if !slices.ContainsFunc(mutants, func(m mutant) bool { return m.id == id }) {
+				t.Errorf("the code of mutant %s has changed; remove it from testdata/equivalent/%s.txt", id, a.name)
+			}
+		}
+	}
+}
