@@ -1,6 +1,7 @@
 package sample
 
 import (
+	"errors"
 	"os"
 	"runtime"
 	"slices"
@@ -16,6 +17,25 @@ func RunOnOneThread(m interface{ Run() int }) {
 		runtime.GOMAXPROCS(1)
 	}
 	m.Run()
+	if err := addModeToCacheKey(); err != nil {
+		panic(err)
+	}
+}
+
+// addModeToCacheKey keeps `go test` from reusing the result of a plain run for a full one. The go
+// command knows only the variables that are read during m.Run, from a log that the test writes.
+func addModeToCacheKey() error {
+	for _, arg := range os.Args {
+		if name, ok := strings.CutPrefix(arg, "-test.testlogfile="); ok {
+			f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+			if err != nil {
+				return err
+			}
+			_, err = f.WriteString("getenv " + modeVariable + "\ngetenv GOMAXPROCS\n")
+			return errors.Join(err, f.Close())
+		}
+	}
+	return nil
 }
 
 // SkipInPlainRun skips a slow test. It still runs if -run selects it, with SAMSA_TESTS=full, and

@@ -10,6 +10,8 @@ import (
 	"sync"
 )
 
+const modeVariable = "SAMSA_TESTS"
+
 // relaxGC makes garbage collection less frequent unless GOGC is set. Tests have small heaps, so
 // with the default setting the collector takes a fifth of their time.
 var relaxGC = sync.OnceFunc(func() {
@@ -20,9 +22,12 @@ var relaxGC = sync.OnceFunc(func() {
 
 // Of returns how many of n iterations a test should run. A reduced count is at least one. As a side
 // effect, Of makes garbage collection less frequent for the whole process.
+//
+// Call it in a test, and not to initialize a package variable: `go test` would not see the
+// dependency on the environment, and would reuse the cached result of a plain run.
 func Of(n int) int {
 	relaxGC()
-	if !Race && os.Getenv("SAMSA_TESTS") == "full" {
+	if !Race && os.Getenv(modeVariable) == "full" {
 		return n
 	}
 	return max(n/20, 1)

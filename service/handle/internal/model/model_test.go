@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -26,7 +27,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("first", 0, "first seed")
-	seeds     = flag.Int("seeds", sample.Of(20), "number of seeds")
+	seeds     = flag.Int("seeds", 0, "number of seeds; 0 selects a sample")
 )
 
 const (
@@ -64,7 +65,7 @@ type model struct {
 }
 
 func TestModel(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+uint64(*seeds); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, sample.Of(20))); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withCluster(t, 3, func(c *cluster) { (&model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0))}).run() })
 		})
