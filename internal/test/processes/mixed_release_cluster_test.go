@@ -49,19 +49,19 @@ func mustRun(t *testing.T, dir, program string, args ...string) []byte {
 	return out
 }
 
-// checkOutPrevious extracts the previous release from the git history, and returns its source
+// checkOutRelease extracts a release from the git history, and returns its source
 // directory and that of the working tree. It skips the test in a short run or if the history is
 // missing.
-func checkOutPrevious(t *testing.T) (previous, current string) {
+func checkOutRelease(t *testing.T, commit string) (previous, current string) {
 	if sample.Of(2) < 2 {
 		t.Skip("it builds the previous release: set SAMSA_TESTS=full")
 	}
-	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", previousRelease).Run() != nil {
-		t.Skip("the git history with commit " + previousRelease + " is not available")
+	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
+		t.Skip("the git history with commit " + commit + " is not available")
 	}
 	current, err := filepath.Abs("../../..")
 	require.NoError(t, err)
-	archive := mustRun(t, current, "git", "archive", "--format=zip", "-0", previousRelease)
+	archive := mustRun(t, current, "git", "archive", "--format=zip", "-0", commit)
 	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	require.NoError(t, err)
 	previous = t.TempDir()
@@ -74,7 +74,7 @@ func checkOutPrevious(t *testing.T) (previous, current string) {
 type releaseBinaries struct{ old, new string }
 
 func buildReleaseBinaries(t *testing.T) releaseBinaries {
-	previous, current := checkOutPrevious(t)
+	previous, current := checkOutRelease(t, previousRelease)
 	dir := t.TempDir()
 	p := releaseBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
 	require.NoError(t, os.CopyFS(filepath.Join(previous, "probe"), os.DirFS("testdata/probe")))

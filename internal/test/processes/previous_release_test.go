@@ -31,8 +31,14 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 
 // A user may upgrade the root module while keeping the released versions of the nested modules.
 func TestPreviousNestedModulesCompile(t *testing.T) {
-	previous, current := checkOutPrevious(t)
-	for _, module := range []string{"offsets/sqloffsets", "service/otel", "service/watermill", "transport/kafka", "transport/kafka/remote"} {
+	modules := []string{"offsets/sqloffsets", "service/otel", "service/watermill", "transport/kafka", "transport/kafka/remote"}
+	buildNestedModules(t, "c2f5cd0", modules)
+	buildNestedModules(t, "9a519f60", append(modules, "service/backup/s3"))
+}
+
+func buildNestedModules(t *testing.T, release string, modules []string) {
+	previous, current := checkOutRelease(t, release)
+	for _, module := range modules {
 		dir := filepath.Join(previous, module)
 		mustRun(t, dir, "go", "mod", "edit", "-replace", "github.com/samsalog/samsa="+current)
 		// Skip main packages, which cannot be imported and would pull in database drivers.
