@@ -3,6 +3,8 @@ package log
 import (
 	"context"
 	"encoding/binary"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // A Batch is exactly one encoded record batch, as returned by [SplitBatch] or a [Builder]. Except
@@ -13,24 +15,24 @@ type Batch []byte
 // error matches [ErrShort] if data ends in the middle of the batch, and [ErrCorrupt] if data does
 // not begin with a batch.
 func SplitBatch(data []byte) (b Batch, rest []byte, err error) {
-	if len(data) < batchMagicPos+1 {
+	if len(data) < batchheader.MagicPos+1 {
 		return nil, data, ErrShort
 	}
-	length := int64(int32(binary.BigEndian.Uint32(data[batchLengthPos:])))
+	length := int64(int32(binary.BigEndian.Uint32(data[batchheader.LengthPos:])))
 	switch {
-	case length < minBatchLength:
+	case length < batchheader.MinLength:
 		return nil, data, corruptBatchError("length")
-	case data[batchMagicPos] != batchMagic:
+	case data[batchheader.MagicPos] != batchheader.Magic:
 		return nil, data, corruptBatchError("magic")
-	case batchLengthFieldEnd+length > int64(len(data)):
+	case batchheader.LengthFieldEnd+length > int64(len(data)):
 		return nil, data, ErrShort
 	}
-	n := int(batchLengthFieldEnd + length)
+	n := int(batchheader.LengthFieldEnd + length)
 	return Batch(data[:n:n]), data[n:], nil
 }
 
 // First returns the offset of the first record.
-func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[batchBaseOffsetPos:])) }
+func (b Batch) First() Offset { return Offset(binary.BigEndian.Uint64(b[batchheader.BaseOffsetPos:])) }
 
 // Last returns the offset of the last record.
 func (b Batch) Last() Offset { return b.First() + Offset(b.lastOffsetDelta()) }
@@ -39,52 +41,60 @@ func (b Batch) Last() Offset { return b.First() + Offset(b.lastOffsetDelta()) }
 func (b Batch) Next() Offset { return b.Last() + 1 }
 
 // Epoch returns the epoch of the leader that appended the batch.
-func (b Batch) Epoch() Epoch { return Epoch(binary.BigEndian.Uint32(b[batchLeaderEpochPos:])) }
+func (b Batch) Epoch() Epoch { return Epoch(binary.BigEndian.Uint32(b[batchheader.LeaderEpochPos:])) }
 
 // Count returns the number of records.
-func (b Batch) Count() int { return int(int32(binary.BigEndian.Uint32(b[batchRecordCountPos:]))) }
+func (b Batch) Count() int {
+	return int(int32(binary.BigEndian.Uint32(b[batchheader.RecordCountPos:])))
+}
 
 // BaseTimestamp returns the timestamp to which the records' timestamps are relative, in
 // milliseconds since the Unix epoch.
 func (b Batch) BaseTimestamp() int64 {
-	return int64(binary.BigEndian.Uint64(b[batchBaseTimestampPos:]))
+	return int64(binary.BigEndian.Uint64(b[batchheader.BaseTimestampPos:]))
 }
 
 // MaxTimestamp returns the greatest record timestamp, in milliseconds since the Unix epoch.
-func (b Batch) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(b[batchMaxTimestampPos:])) }
+func (b Batch) MaxTimestamp() int64 {
+	return int64(binary.BigEndian.Uint64(b[batchheader.MaxTimestampPos:]))
+}
 
-// Attributes returns the attribute bits. See format.go for their meaning.
-func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[batchAttributesPos:]) }
+// Attributes returns the attribute bits, which are those of Kafka's RecordBatch.
+func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[batchheader.AttributesPos:]) }
 
 // ProducerID returns the id of the idempotent producer, or -1 if there is none.
-func (b Batch) ProducerID() int64 { return int64(binary.BigEndian.Uint64(b[batchProducerIDPos:])) }
+func (b Batch) ProducerID() int64 {
+	return int64(binary.BigEndian.Uint64(b[batchheader.ProducerIDPos:]))
+}
 
 // ProducerEpoch returns the epoch of the idempotent producer, or -1 if there is none.
 func (b Batch) ProducerEpoch() int16 {
-	return int16(binary.BigEndian.Uint16(b[batchProducerEpochPos:]))
+	return int16(binary.BigEndian.Uint16(b[batchheader.ProducerEpochPos:]))
 }
 
 // BaseSequence returns the producer's sequence number of the first record, or -1 if there is no
 // idempotent producer.
-func (b Batch) BaseSequence() int32 { return int32(binary.BigEndian.Uint32(b[batchBaseSequencePos:])) }
+func (b Batch) BaseSequence() int32 {
+	return int32(binary.BigEndian.Uint32(b[batchheader.BaseSequencePos:]))
+}
 
 // Compression returns the codec of the records. It is meaningless for a batch without records.
-func (b Batch) Compression() Compression { return Compression(b.Attributes() & attrCodecMask) }
+func (b Batch) Compression() Compression {
+	return Compression(b.Attributes() & batchheader.AttrCodecMask)
+}
 
 func (b Batch) lastOffsetDelta() int32 {
-	return int32(binary.BigEndian.Uint32(b[batchLastOffsetDeltaPos:]))
+	return int32(binary.BigEndian.Uint32(b[batchheader.LastOffsetDeltaPos:]))
 }
 
 // size returns the total size of the batch according to its header.
-func (b Batch) size() int64 {
-	return batchLengthFieldEnd + int64(int32(binary.BigEndian.Uint32(b[batchLengthPos:])))
-}
+func (b Batch) size() int64 { return batchheader.BatchSize(b) }
 
 // Place assigns the offset of the first record and the leader epoch, modifying b in place. The
 // checksum does not cover these fields.
 func (b Batch) Place(first Offset, epoch Epoch) {
-	binary.BigEndian.PutUint64(b[batchBaseOffsetPos:], uint64(first))
-	binary.BigEndian.PutUint32(b[batchLeaderEpochPos:], uint32(epoch))
+	binary.BigEndian.PutUint64(b[batchheader.BaseOffsetPos:], uint64(first))
+	binary.BigEndian.PutUint32(b[batchheader.LeaderEpochPos:], uint32(epoch))
 }
 
 // Check verifies that b is exactly one intact batch, by its length, magic byte, checksum,
@@ -99,11 +109,11 @@ func (b Batch) Check() error {
 		return corruptBatchError("header")
 	case b.size() != int64(len(b)):
 		return corruptBatchError("length")
-	case b[batchMagicPos] != batchMagic:
+	case b[batchheader.MagicPos] != batchheader.Magic:
 		return corruptBatchError("magic")
-	case binary.BigEndian.Uint32(b[batchCRCPos:]) != checksum(b[batchAttributesPos:]):
+	case !batchheader.ChecksumMatches(b):
 		return corruptBatchError("checksum")
-	case b.Attributes()&attrUnknownMask != 0:
+	case b.Attributes()&batchheader.AttrUnknownMask != 0:
 		return corruptBatchError("attributes")
 	case b.lastOffsetDelta() < 0 || b.Count() < 0 || int64(b.Count()) > int64(b.lastOffsetDelta())+1:
 		return corruptBatchError("counts")

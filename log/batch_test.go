@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 func goldenBatch() Batch {
@@ -70,7 +72,7 @@ func TestBatchReturnsItsHeaderFieldsAndRecords(t *testing.T) {
 // recomputeChecksum recomputes the checksum of b in place, so that a test reaches the later
 // validations.
 func recomputeChecksum(b Batch) Batch {
-	binary.BigEndian.PutUint32(b[batchCRCPos:], checksum(b[batchAttributesPos:]))
+	batchheader.UpdateChecksum(b)
 	return b
 }
 
@@ -81,19 +83,19 @@ func TestBatchCheckRejectsInvalidBatches(t *testing.T) {
 		check  error // expected from Check
 	}{
 		"a flipped bit in a record":         {func(b Batch) Batch { b[70] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"a flipped bit in the crc":          {func(b Batch) Batch { b[batchCRCPos] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
-		"another magic":                     {func(b Batch) Batch { b[batchMagicPos] = 1; return b }, ErrCorrupt, ErrCorrupt},
+		"a flipped bit in the crc":          {func(b Batch) Batch { b[batchheader.CRCPos] ^= 1; return b }, ErrCorrupt, ErrCorrupt},
+		"another magic":                     {func(b Batch) Batch { b[batchheader.MagicPos] = 1; return b }, ErrCorrupt, ErrCorrupt},
 		"bytes missing":                     {func(b Batch) Batch { return b[:len(b)-1] }, ErrCorrupt, ErrCorrupt},
 		"less than a header":                {func(b Batch) Batch { return b[:60] }, ErrCorrupt, ErrCorrupt},
-		"unknown attributes":                {func(b Batch) Batch { b[batchAttributesPos] = 1; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
-		"unknown codec 5":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 5; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
-		"unknown codec 7":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 7; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
-		"codec set on uncompressed records": {func(b Batch) Batch { b[batchAttributesPos+1] = 4; return recomputeChecksum(b) }, ErrCorrupt, nil},
-		"a transaction":                     {func(b Batch) Batch { b[batchAttributesPos+1] = 16; return recomputeChecksum(b) }, ErrUnsupported, nil},
-		"a control batch":                   {func(b Batch) Batch { b[batchAttributesPos+1] = 32; return recomputeChecksum(b) }, ErrCorrupt, nil},
-		"fewer records than offsets":        {func(b Batch) Batch { b[batchRecordCountPos+3] = 2; return recomputeChecksum(b) }, ErrCorrupt, nil},
-		"more records than offsets":         {func(b Batch) Batch { b[batchRecordCountPos+3] = 4; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
-		"a negative count":                  {func(b Batch) Batch { b[batchRecordCountPos] = 0xff; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"unknown attributes":                {func(b Batch) Batch { b[batchheader.AttributesPos] = 1; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"unknown codec 5":                   {func(b Batch) Batch { b[batchheader.AttributesPos+1] = 5; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"unknown codec 7":                   {func(b Batch) Batch { b[batchheader.AttributesPos+1] = 7; return recomputeChecksum(b) }, ErrUnsupported, ErrUnsupported},
+		"codec set on uncompressed records": {func(b Batch) Batch { b[batchheader.AttributesPos+1] = 4; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"a transaction":                     {func(b Batch) Batch { b[batchheader.AttributesPos+1] = 16; return recomputeChecksum(b) }, ErrUnsupported, nil},
+		"a control batch":                   {func(b Batch) Batch { b[batchheader.AttributesPos+1] = 32; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"fewer records than offsets":        {func(b Batch) Batch { b[batchheader.RecordCountPos+3] = 2; return recomputeChecksum(b) }, ErrCorrupt, nil},
+		"more records than offsets":         {func(b Batch) Batch { b[batchheader.RecordCountPos+3] = 4; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
+		"a negative count":                  {func(b Batch) Batch { b[batchheader.RecordCountPos] = 0xff; return recomputeChecksum(b) }, ErrCorrupt, ErrCorrupt},
 		"a record that is too long":         {func(b Batch) Batch { b[BatchOverhead] = 0x7e; return recomputeChecksum(b) }, ErrCorrupt, nil},
 		"gap in the offsets":                {func(b Batch) Batch { b[BatchOverhead+3] = 2; return recomputeChecksum(b) }, ErrCorrupt, nil},
 	} {

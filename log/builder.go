@@ -3,6 +3,8 @@ package log
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // A Builder encodes records into a batch. The zero value is an empty batch, ready to use.
@@ -28,7 +30,7 @@ func (b *Builder) Identify(producer int64, epoch int16, sequence int32) {
 
 // SetTransactional marks the batch as part of its producer's open transaction. [Builder.Reset]
 // clears the mark.
-func (b *Builder) SetTransactional() { b.attributes |= attrTransactional }
+func (b *Builder) SetTransactional() { b.attributes |= batchheader.AttrTransactional }
 
 // Reset discards all records and builds the next batch in buf, overwriting its contents and growing
 // it as needed. If buf is nil, the builder reuses its current buffer.
@@ -128,21 +130,21 @@ func (b *Builder) Compress(codec Compression) Batch {
 func (b *Builder) fillHeader(h []byte, codec Compression) Batch {
 	batch := Batch(h[:len(h):len(h)])
 	batch.Place(0, NoEpoch)
-	binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
-	h[batchMagicPos] = batchMagic
-	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.attributes|uint16(codec))
-	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(b.recordCount-1))
-	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], uint64(b.baseTimestamp))
-	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], uint64(b.maxTimestamp))
+	binary.BigEndian.PutUint32(h[batchheader.LengthPos:], uint32(len(h)-batchheader.LengthFieldEnd))
+	h[batchheader.MagicPos] = batchheader.Magic
+	binary.BigEndian.PutUint16(h[batchheader.AttributesPos:], b.attributes|uint16(codec))
+	binary.BigEndian.PutUint32(h[batchheader.LastOffsetDeltaPos:], uint32(b.recordCount-1))
+	binary.BigEndian.PutUint64(h[batchheader.BaseTimestampPos:], uint64(b.baseTimestamp))
+	binary.BigEndian.PutUint64(h[batchheader.MaxTimestampPos:], uint64(b.maxTimestamp))
 	producer, producerEpoch, sequence := int64(noProducerID), int16(-1), int32(-1)
 	if b.hasProducer {
 		producer, producerEpoch, sequence = b.producerID, b.producerEpoch, b.baseSequence
 	}
-	binary.BigEndian.PutUint64(h[batchProducerIDPos:], uint64(producer))
-	binary.BigEndian.PutUint16(h[batchProducerEpochPos:], uint16(producerEpoch))
-	binary.BigEndian.PutUint32(h[batchBaseSequencePos:], uint32(sequence))
-	binary.BigEndian.PutUint32(h[batchRecordCountPos:], uint32(b.recordCount))
-	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	binary.BigEndian.PutUint64(h[batchheader.ProducerIDPos:], uint64(producer))
+	binary.BigEndian.PutUint16(h[batchheader.ProducerEpochPos:], uint16(producerEpoch))
+	binary.BigEndian.PutUint32(h[batchheader.BaseSequencePos:], uint32(sequence))
+	binary.BigEndian.PutUint32(h[batchheader.RecordCountPos:], uint32(b.recordCount))
+	batchheader.UpdateChecksum(h)
 	return batch
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 func TestOffsetMapEntrySizeConstantMatchesStructSize(t *testing.T) {
@@ -122,9 +124,9 @@ func TestCompactionOffsetMapAdvancesEndOffsetWithEachBatch(t *testing.T) {
 	require.False(t, cover(keyedBatch(0, 1, 0, "before=1", "a=1", "=none", "b=1")))
 	require.EqualValues(t, 4, m.endOffset)
 	require.False(t, cover(keyedBatch(4, 1, 0, "a=2", "b")))
-	for _, attrs := range []byte{attrControl, attrControl | attrTransactional} {
+	for _, attrs := range []byte{batchheader.AttrControl, batchheader.AttrControl | batchheader.AttrTransactional} {
 		b := keyedBatch(m.endOffset, 1, 0, "a=3", "c=3")
-		b[batchAttributesPos+1] = attrs
+		b[batchheader.AttributesPos+1] = attrs
 		require.False(t, cover(recomputeChecksum(b)))
 	}
 	require.EqualValues(t, 10, m.endOffset)
@@ -140,7 +142,7 @@ func TestCompactionOffsetMapAdvancesEndOffsetWithEachBatch(t *testing.T) {
 	require.ErrorIs(t, err, ErrCorrupt)
 	for _, codec := range []byte{5, 7} {
 		b := keyedBatch(10, 1, 0, "a=5")
-		b[batchAttributesPos+1] = codec
+		b[batchheader.AttributesPos+1] = codec
 		_, err = m.addBatch(recomputeChecksum(b), 1<<20)
 		require.ErrorIs(t, err, ErrUnsupported, "codec %d", codec)
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // A compactionModel holds the segments of a log in memory and compacts them. It also keeps every
@@ -107,7 +109,7 @@ func (c *compactionModel) appendRandomBatch() {
 		c.lastOffsetByProducer[id] = batch.Last()
 	}
 	if rapid.IntRange(0, 3).Draw(c.T, "append time") == 0 {
-		batch = withAttrs(batch, attrLogAppendTime)
+		batch = withAttrs(batch, batchheader.AttrLogAppendTime)
 	}
 	for _, r := range decodeRecords(c.T, batch) {
 		c.writtenRecords = append(c.writtenRecords, r)
@@ -255,7 +257,7 @@ func (c *compactionModel) checkFullyCompacted(pass compactionParams) {
 			}
 			require.Equal(c, newest[string(r.Key)], r.Offset, "a superseded record of %q remains", r.Key)
 			if r.Value == nil {
-				require.NotZero(c, b.Attributes()&attrDeleteHorizon)
+				require.NotZero(c, b.Attributes()&batchheader.AttrDeleteHorizon)
 				require.Greater(c, b.BaseTimestamp(), c.now, "expired tombstone %d remains", r.Offset)
 				pending = min(pending, b.BaseTimestamp())
 			}

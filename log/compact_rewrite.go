@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"iter"
 	"math"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // compactionParams holds the inputs for rewriting batches in one compaction pass.
@@ -340,47 +342,47 @@ func (r *batchCompactor) isOnlyRecordOfKey(h recordMetadata) bool {
 
 // deleteHorizonPassed reports whether the tombstones of b have expired.
 func (r *batchCompactor) deleteHorizonPassed(b Batch) bool {
-	return b.Attributes()&attrDeleteHorizon != 0 && b.BaseTimestamp() <= r.now
+	return b.Attributes()&batchheader.AttrDeleteHorizon != 0 && b.BaseTimestamp() <= r.now
 }
 
 // appendFiltered appends b with only its surviving records, and sets a delete horizon if needed.
 func (r *batchCompactor) appendFiltered(dst []byte, b Batch, s filteredRecords) ([]byte, error) {
 	attrs, base, latest := b.Attributes(), b.BaseTimestamp(), s.maxTimestamp
 	if !b.Control() {
-		attrs &^= attrTransactional
+		attrs &^= batchheader.AttrTransactional
 	}
-	if s.keptTombstones > 0 && attrs&attrDeleteHorizon == 0 {
+	if s.keptTombstones > 0 && attrs&batchheader.AttrDeleteHorizon == 0 {
 		if horizon, ok := r.setDeleteHorizon(b, &s); ok {
-			attrs, base = attrs|attrDeleteHorizon, horizon
+			attrs, base = attrs|batchheader.AttrDeleteHorizon, horizon
 		}
 	}
-	if s.keptTombstones > 0 && attrs&attrDeleteHorizon != 0 && !r.deleteHorizonPassed(b) {
+	if s.keptTombstones > 0 && attrs&batchheader.AttrDeleteHorizon != 0 && !r.deleteHorizonPassed(b) {
 		r.stats.nextDeleteHorizon = min(r.stats.nextDeleteHorizon, base)
 	}
 	if s.droppedCount == 0 && attrs == b.Attributes() {
 		return r.appendUnchanged(dst, b), nil
 	}
-	if attrs&attrLogAppendTime != 0 {
+	if attrs&batchheader.AttrLogAppendTime != 0 {
 		latest = b.MaxTimestamp() // with log append time, this is every record's timestamp
 	}
 	dst = r.flushGapFiller(dst)
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
-	if s.droppedCount == 0 && attrs == b.Attributes()&^attrTransactional {
+	if s.droppedCount == 0 && attrs == b.Attributes()&^batchheader.AttrTransactional {
 		dst = append(dst, b[BatchOverhead:]...) // only the header changes, so do not compress again
 	} else if packed, smaller := compressIfSmaller(b.Compression(), dst, s.records); smaller {
 		dst = packed
 	} else {
-		attrs &^= attrCodecMask
+		attrs &^= batchheader.AttrCodecMask
 		dst = append(dst, s.records...)
 	}
 	h := Batch(dst[at:])
-	binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
-	binary.BigEndian.PutUint16(h[batchAttributesPos:], attrs)
-	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], uint64(base))
-	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], uint64(latest))
-	binary.BigEndian.PutUint32(h[batchRecordCountPos:], uint32(s.keptCount))
-	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	binary.BigEndian.PutUint32(h[batchheader.LengthPos:], uint32(len(h)-batchheader.LengthFieldEnd))
+	binary.BigEndian.PutUint16(h[batchheader.AttributesPos:], attrs)
+	binary.BigEndian.PutUint64(h[batchheader.BaseTimestampPos:], uint64(base))
+	binary.BigEndian.PutUint64(h[batchheader.MaxTimestampPos:], uint64(latest))
+	binary.BigEndian.PutUint32(h[batchheader.RecordCountPos:], uint32(s.keptCount))
+	batchheader.UpdateChecksum(h)
 	r.stats.outputDiffers = true
 	return r.addOutputToStats(dst, at), nil
 }
@@ -469,7 +471,7 @@ func (r *batchCompactor) replaceWithGapFiller(dst []byte, b Batch) []byte {
 // Rest returns false if b has records or a producer ID, or is a control batch. It also returns
 // false unless b.First() < from <= b.Last().
 func (b Batch) Rest(from Offset) (Batch, bool) {
-	if b.Count() != 0 || b.ProducerID() >= 0 || b.Attributes()&attrControl != 0 || from <= b.First() || from >= b.Next() {
+	if b.Count() != 0 || b.ProducerID() >= 0 || b.Control() || from <= b.First() || from >= b.Next() {
 		return nil, false
 	}
 	var f gapFillerBatch
@@ -493,11 +495,11 @@ func (r *batchCompactor) appendHeaderOnly(dst []byte, b Batch) []byte {
 	at := len(dst)
 	dst = append(dst, b[:BatchOverhead]...)
 	h := Batch(dst[at:])
-	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
-	binary.BigEndian.PutUint16(h[batchAttributesPos:], b.Attributes()&^(attrCodecMask|attrDeleteHorizon|attrTransactional))
-	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], ^uint64(0))
-	binary.BigEndian.PutUint32(h[batchRecordCountPos:], 0)
-	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	binary.BigEndian.PutUint32(h[batchheader.LengthPos:], batchheader.MinLength)
+	binary.BigEndian.PutUint16(h[batchheader.AttributesPos:], b.Attributes()&^(batchheader.AttrCodecMask|batchheader.AttrDeleteHorizon|batchheader.AttrTransactional))
+	binary.BigEndian.PutUint64(h[batchheader.BaseTimestampPos:], ^uint64(0))
+	binary.BigEndian.PutUint32(h[batchheader.RecordCountPos:], 0)
+	batchheader.UpdateChecksum(h)
 	r.stats.outputDiffers = true
 	return r.addOutputToStats(dst, at)
 }
@@ -509,16 +511,7 @@ func (f *gapFillerBatch) setOffsetRange(first, last Offset, epoch Epoch) {
 
 // makeFiller overwrites b, which has the size of a header, with a filler.
 func (b Batch) makeFiller(first, last Offset, epoch Epoch) {
-	h := []byte(b)
-	clear(h)
 	b.Place(first, epoch)
-	binary.BigEndian.PutUint32(h[batchLengthPos:], minBatchLength)
-	h[batchMagicPos] = batchMagic
-	binary.BigEndian.PutUint32(h[batchLastOffsetDeltaPos:], uint32(last-first))
-	binary.BigEndian.PutUint64(h[batchBaseTimestampPos:], ^uint64(0))
-	binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], ^uint64(0))
-	binary.BigEndian.PutUint64(h[batchProducerIDPos:], ^uint64(0))
-	binary.BigEndian.PutUint16(h[batchProducerEpochPos:], ^uint16(0))
-	binary.BigEndian.PutUint32(h[batchBaseSequencePos:], ^uint32(0))
-	binary.BigEndian.PutUint32(h[batchCRCPos:], checksum(h[batchAttributesPos:]))
+	binary.BigEndian.PutUint32(b[batchheader.LastOffsetDeltaPos:], uint32(last-first))
+	batchheader.MakeFiller(b)
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 const testTombstoneAge = 1000 // in milliseconds
@@ -108,21 +110,21 @@ func batchFromHexRecord(first Offset, epoch Epoch, record string) Batch {
 	}
 	b := append(newGapFillerBatch(first, first, epoch), raw...)
 	return patchBatch(b, func(h Batch) {
-		binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(h)-batchLengthFieldEnd))
-		h[batchRecordCountPos+3] = 1
+		binary.BigEndian.PutUint32(h[batchheader.LengthPos:], uint32(len(h)-batchheader.LengthFieldEnd))
+		h[batchheader.RecordCountPos+3] = 1
 	})
 }
 
 func withProducer(b Batch, id int64, epoch int16, sequence int32) Batch {
 	return patchBatch(b, func(h Batch) {
-		binary.BigEndian.PutUint64(h[batchProducerIDPos:], uint64(id))
-		binary.BigEndian.PutUint16(h[batchProducerEpochPos:], uint16(epoch))
-		binary.BigEndian.PutUint32(h[batchBaseSequencePos:], uint32(sequence))
+		binary.BigEndian.PutUint64(h[batchheader.ProducerIDPos:], uint64(id))
+		binary.BigEndian.PutUint16(h[batchheader.ProducerEpochPos:], uint16(epoch))
+		binary.BigEndian.PutUint32(h[batchheader.BaseSequencePos:], uint32(sequence))
 	})
 }
 
 func withAttrs(b Batch, attrs uint16) Batch {
-	return patchBatch(b, func(h Batch) { binary.BigEndian.PutUint16(h[batchAttributesPos:], attrs) })
+	return patchBatch(b, func(h Batch) { binary.BigEndian.PutUint16(h[batchheader.AttributesPos:], attrs) })
 }
 
 func TestBatchCompactionKeepsLastRecordOfEachKey(t *testing.T) {
@@ -214,7 +216,7 @@ func TestOnlyEmptyBatchesLeftByCompactionCanBeSplit(t *testing.T) {
 		"from is after the batch":  {b, 12},
 		"batch with records":       {keyedBatch(7, 3, 10, "a=1", "b=2"), 8},
 		"batch with a producer ID": {withProducer(newGapFillerBatch(7, 11, 3), 4, 0, 9), 9},
-		"control batch":            {withAttrs(newGapFillerBatch(7, 11, 3), attrControl), 9},
+		"control batch":            {withAttrs(newGapFillerBatch(7, 11, 3), batchheader.AttrControl), 9},
 	} {
 		_, ok := c.b.Rest(c.from)
 		require.False(t, ok, name)
@@ -224,11 +226,11 @@ func TestOnlyEmptyBatchesLeftByCompactionCanBeSplit(t *testing.T) {
 func TestCompactionCopiesUnchangedBatchesVerbatim(t *testing.T) {
 	in := []Batch{
 		keyedBatch(0, 1, 5, "a=1", "=1"),
-		withAttrs(keyedBatch(2, 1, 5, "b=1", "c=1"), attrLogAppendTime),
+		withAttrs(keyedBatch(2, 1, 5, "b=1", "c=1"), batchheader.AttrLogAppendTime),
 		withProducer(keyedBatch(4, 1, 5, "d=1"), 8, 1, math.MaxInt32),
-		withAttrs(keyedBatch(5, 1, 5, "f=0"), attrControl),
+		withAttrs(keyedBatch(5, 1, 5, "f=0"), batchheader.AttrControl),
 		keyedBatch(6, 2, 5, "j=2", "e=1"),
-		patchBatch(keyedBatch(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], 9_000) }),
+		patchBatch(keyedBatch(8, 2, 5, "f=1", "g=1"), func(h Batch) { binary.BigEndian.PutUint64(h[batchheader.MaxTimestampPos:], 9_000) }),
 		patchBatch(keyedBatch(10, 2, 5, "h=1", "i=1"), func(h Batch) { h[BatchOverhead+1] = 0xff }), // the first record's attributes
 	}
 	out, stats := compactOnce(t, in, 0, compactionParams{now: 5000})
@@ -239,21 +241,21 @@ func TestCompactionCopiesUnchangedBatchesVerbatim(t *testing.T) {
 }
 
 func TestCompactionPreservesBatchHeaderAndSurvivingRecords(t *testing.T) {
-	for _, attrs := range []uint16{0, attrLogAppendTime, attrTransactional} {
+	for _, attrs := range []uint16{0, batchheader.AttrLogAppendTime, batchheader.AttrTransactional} {
 		in := withProducer(keyedBatch(10, 3, 500, "a=1", "b=1", "=1", "a=2", "c=1"), 77, 5, math.MaxInt32-1)
 		in = withAttrs(in, attrs)
 		out, stats := compactOnce(t, []Batch{in, keyedBatch(15, 3, 5, "c=2", "a=3")}, 0, compactionParams{now: 5000})
 		require.Len(t, out, 2)
 		b := out[0]
 		want := patchBatch(in, func(h Batch) {
-			h[batchAttributesPos+1] &^= attrTransactional
-			if attrs&attrLogAppendTime == 0 {
-				binary.BigEndian.PutUint64(h[batchMaxTimestampPos:], 502)
+			h[batchheader.AttributesPos+1] &^= batchheader.AttrTransactional
+			if attrs&batchheader.AttrLogAppendTime == 0 {
+				binary.BigEndian.PutUint64(h[batchheader.MaxTimestampPos:], 502)
 			}
-			binary.BigEndian.PutUint32(h[batchRecordCountPos:], 2)
-			binary.BigEndian.PutUint32(h[batchLengthPos:], uint32(len(b)-batchLengthFieldEnd))
+			binary.BigEndian.PutUint32(h[batchheader.RecordCountPos:], 2)
+			binary.BigEndian.PutUint32(h[batchheader.LengthPos:], uint32(len(b)-batchheader.LengthFieldEnd))
 		})[:BatchOverhead]
-		binary.BigEndian.PutUint32(want[batchCRCPos:], binary.BigEndian.Uint32(b[batchCRCPos:]))
+		binary.BigEndian.PutUint32(want[batchheader.CRCPos:], binary.BigEndian.Uint32(b[batchheader.CRCPos:]))
 		require.Equal(t, want, b[:BatchOverhead])
 		var from, kept []Record
 		for r := range in.Records() {
@@ -271,7 +273,7 @@ func TestCompactionPreservesBatchHeaderAndSurvivingRecords(t *testing.T) {
 }
 
 func TestCompactionKeepsLastBatchOfActiveProducer(t *testing.T) {
-	for _, attrs := range []uint16{0, attrLogAppendTime, attrDeleteHorizon} {
+	for _, attrs := range []uint16{0, batchheader.AttrLogAppendTime, batchheader.AttrDeleteHorizon} {
 		old := withAttrs(withProducer(keyedBatch(1, 1, 10, "a=1", "b=1"), 7, 2, 30), attrs)
 		in := []Batch{keyedBatch(0, 1, 10, "a=0"), old, keyedBatch(3, 1, 10, "a=2", "b=2"), withProducer(keyedBatch(5, 1, 10, "a=3"), 8, 0, 0), keyedBatch(6, 1, 10, "a=4")}
 		var asked []Offset
@@ -284,7 +286,7 @@ func TestCompactionKeepsLastBatchOfActiveProducer(t *testing.T) {
 		require.Equal(t, []Offset{1, 5}, asked, "the callback sees only batches with a producer ID")
 		b := out[1]
 		require.Equal(t, []int64{7, 2, 30}, []int64{b.ProducerID(), int64(b.ProducerEpoch()), int64(b.BaseSequence())})
-		require.Equal(t, attrs&attrLogAppendTime, b.Attributes())
+		require.Equal(t, attrs&batchheader.AttrLogAppendTime, b.Attributes())
 		require.Equal(t, []int64{-1, 11}, []int64{b.BaseTimestamp(), b.MaxTimestamp()})
 		require.EqualValues(t, 1, b.lastOffsetDelta())
 
@@ -334,8 +336,8 @@ func TestCompactionRejectsInvalidBatches(t *testing.T) {
 		"two records at one offset":        {patchBatch(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 0 }), ErrCorrupt},
 		"a record beyond the batch":        {patchBatch(good, func(h Batch) { h[BatchOverhead+(len(good)-BatchOverhead)/2+3] = 4 }), ErrCorrupt},
 		"a header without a key":           {batchFromHexRecord(3, 2, "12 00 00 00 02 61 01 02 01 01"), ErrCorrupt},
-		"bytes after the last record":      {patchBatch(good, func(h Batch) { h[batchRecordCountPos+3] = 1 }), ErrCorrupt},
-		"bytes in a batch without records": {patchBatch(good, func(h Batch) { h[batchRecordCountPos+3] = 0 }), ErrCorrupt},
+		"bytes after the last record":      {patchBatch(good, func(h Batch) { h[batchheader.RecordCountPos+3] = 1 }), ErrCorrupt},
+		"bytes in a batch without records": {patchBatch(good, func(h Batch) { h[batchheader.RecordCountPos+3] = 0 }), ErrCorrupt},
 		"unknown codec 5":                  {withAttrs(good, 5), ErrUnsupported},
 		"unknown codec 7":                  {withAttrs(good, 7), ErrUnsupported},
 	} {
@@ -359,7 +361,7 @@ func TestCompactionRejectsInvalidBatches(t *testing.T) {
 // pass must change nothing.
 func FuzzCompact(f *testing.F) {
 	f.Add([]byte(goldenBatch()), int64(0))
-	f.Add([]byte(withAttrs(goldenBatch(), attrTransactional)), int64(0))
+	f.Add([]byte(withAttrs(goldenBatch(), batchheader.AttrTransactional)), int64(0))
 	f.Add([]byte(markerAt(5, Marker{ProducerID: 7, Serial: 1}, 1000)), int64(2000))
 	f.Fuzz(func(t *testing.T, data []byte, now int64) {
 		b, _, err := SplitBatch(data)
@@ -389,7 +391,7 @@ func FuzzCompact(f *testing.F) {
 		require.Equal(t, []Offset{b.First(), b.Last()}, []Offset{got[0].First(), got[0].Last()})
 		require.Equal(t, b.Epoch(), got[0].Epoch())
 		require.Equal(t, !bytes.Equal(b, out), r.stats.outputDiffers)
-		if got[0].Count() > 0 && b.Attributes()&attrControl == 0 {
+		if got[0].Count() > 0 && b.Attributes()&batchheader.AttrControl == 0 {
 			was := map[Offset]Record{}
 			for _, rec := range decodeRecords(t, b) {
 				was[rec.Offset] = rec
@@ -421,7 +423,7 @@ func TestTombstoneIsKeptUntilDeleteHorizon(t *testing.T) {
 	first, stats := compactOnce(t, in, 0, compactionParams{now: 5000})
 	require.Equal(t, []string{"0-1 e1:", "2-4 e1: 2/a 3/=1 4/b=2"}, formatBatches(t, first))
 	b := first[1]
-	require.EqualValues(t, attrDeleteHorizon, b.Attributes())
+	require.EqualValues(t, batchheader.AttrDeleteHorizon, b.Attributes())
 	require.EqualValues(t, 6000, b.BaseTimestamp())
 	require.EqualValues(t, 12, b.MaxTimestamp())
 	require.Equal(t, []int64{4, 9}, []int64{b.ProducerID(), int64(b.BaseSequence())})
@@ -437,7 +439,7 @@ func TestTombstoneIsKeptUntilDeleteHorizon(t *testing.T) {
 	for name, start := range map[string]Offset{"compacted before": 5, "covered now": 0} {
 		out, stats = compactOnce(t, first, start, compactionParams{now: 6000})
 		require.Equal(t, []string{"0-1 e1:", "2-4 e1: 3/=1 4/b=2"}, formatBatches(t, out), name)
-		require.EqualValues(t, attrDeleteHorizon, out[1].Attributes())
+		require.EqualValues(t, batchheader.AttrDeleteHorizon, out[1].Attributes())
 		require.Equal(t, decodeRecords(t, in[1])[1:], decodeRecords(t, out[1]))
 		require.EqualValues(t, 3, stats.tombstonesRemovedBelow)
 		require.EqualValues(t, 1, stats.tombstonesRemoved)
@@ -485,7 +487,7 @@ func TestTombstoneIsRemovedOnlyAfterEarlierRecords(t *testing.T) {
 		require.Equal(t, []int64{1, 2}, []int64{stats.tombstonesRemoved, int64(stats.tombstonesRemovedBelow)})
 	})
 	t.Run("a committed tombstone deletes and expires", func(t *testing.T) {
-		in := []Batch{keyedBatch(0, 1, 10, "a=1"), withAttrs(keyedBatch(1, 1, 10, "a"), attrTransactional)}
+		in := []Batch{keyedBatch(0, 1, 10, "a=1"), withAttrs(keyedBatch(1, 1, 10, "a"), batchheader.AttrTransactional)}
 		out, _ := compactOnce(t, in, 0, compactionParams{now: 5000})
 		require.Equal(t, []string{"0-0 e1:", "1-1 e1: 1/a"}, formatBatches(t, out))
 		out, _ = compactOnce(t, out, 2, compactionParams{now: 5000 + testTombstoneAge})
@@ -494,7 +496,7 @@ func TestTombstoneIsRemovedOnlyAfterEarlierRecords(t *testing.T) {
 	t.Run("a null value without a key is not a tombstone", func(t *testing.T) {
 		var b Builder
 		b.Append(1, nil, nil, nil)
-		for _, attrs := range []uint16{0, attrDeleteHorizon} {
+		for _, attrs := range []uint16{0, batchheader.AttrDeleteHorizon} {
 			in := []Batch{withAttrs(b.Build(), attrs)}
 			out, stats := compactOnce(t, in, 1, compactionParams{now: 5000})
 			require.Equal(t, in, out)
@@ -504,7 +506,7 @@ func TestTombstoneIsRemovedOnlyAfterEarlierRecords(t *testing.T) {
 }
 
 func TestDeleteHorizonWithoutTombstonesIsIgnored(t *testing.T) {
-	in := []Batch{withAttrs(keyedBatch(0, 1, 9000, "a=1"), attrDeleteHorizon)}
+	in := []Batch{withAttrs(keyedBatch(0, 1, 9000, "a=1"), batchheader.AttrDeleteHorizon)}
 	out, stats := compactOnce(t, in, 0, compactionParams{now: 5000})
 	require.Equal(t, in, out)
 	require.Equal(t, noDeleteHorizon, stats.nextDeleteHorizon)
@@ -513,7 +515,7 @@ func TestDeleteHorizonWithoutTombstonesIsIgnored(t *testing.T) {
 func TestDeleteHorizonPreservesRecordAttributes(t *testing.T) {
 	in := []Batch{batchFromHexRecord(0, 1, "0e 7f 00 00 02 61 01 00")}
 	out, _ := compactOnce(t, in, 0, compactionParams{now: 5000})
-	require.EqualValues(t, attrDeleteHorizon, out[0].Attributes())
+	require.EqualValues(t, batchheader.AttrDeleteHorizon, out[0].Attributes())
 	require.EqualValues(t, 0x7f, out[0][BatchOverhead+1])
 }
 

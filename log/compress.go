@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log/internal/compress"
 )
 
@@ -202,7 +203,7 @@ func (m *Memory) Keys(ctx context.Context, b Batch) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		err := m.decompressionBudget.withDecompressedRecords(ctx, b, MaxInflatedBytes, func(records []byte) error {
 			for h, err := range scanRecordMetadata(b, records) {
-				if b.Attributes()&attrLogAppendTime != 0 {
+				if b.Attributes()&batchheader.AttrLogAppendTime != 0 {
 					h.timestamp = b.MaxTimestamp()
 				}
 				if err != nil || !yield(Record{Offset: h.offset, Timestamp: h.timestamp, Key: h.key}, nil) {

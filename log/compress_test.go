@@ -20,6 +20,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/log/internal/compress"
 )
@@ -58,7 +59,7 @@ func TestCompressedBatchRoundTrip(t *testing.T) {
 				require.Less(t, len(compressed), len(plain)/2)
 				require.Equal(t, codec, compressed.Compression())
 				require.NoError(t, compressed.CheckRecords())
-				require.Equal(t, plain[batchLastOffsetDeltaPos:BatchOverhead], compressed[batchLastOffsetDeltaPos:BatchOverhead], "the header is that of the plain batch")
+				require.Equal(t, plain[batchheader.LastOffsetDeltaPos:BatchOverhead], compressed[batchheader.LastOffsetDeltaPos:BatchOverhead], "the header is that of the plain batch")
 				var got []Record
 				for r, err := range compressed.Records() {
 					require.NoError(t, err)
@@ -163,11 +164,11 @@ func recordDecodingError(b Batch) error {
 func emptyBatch(first, last Offset, epoch Epoch, attrs uint16) Batch {
 	b := make(Batch, BatchOverhead)
 	b.Place(first, epoch)
-	binary.BigEndian.PutUint32(b[batchLengthPos:], minBatchLength)
-	b[batchMagicPos] = batchMagic
-	binary.BigEndian.PutUint16(b[batchAttributesPos:], attrs)
-	binary.BigEndian.PutUint32(b[batchLastOffsetDeltaPos:], uint32(last-first))
-	for i := batchBaseTimestampPos; i < batchRecordCountPos; i++ {
+	binary.BigEndian.PutUint32(b[batchheader.LengthPos:], batchheader.MinLength)
+	b[batchheader.MagicPos] = batchheader.Magic
+	binary.BigEndian.PutUint16(b[batchheader.AttributesPos:], attrs)
+	binary.BigEndian.PutUint32(b[batchheader.LastOffsetDeltaPos:], uint32(last-first))
+	for i := batchheader.BaseTimestampPos; i < batchheader.RecordCountPos; i++ {
 		b[i] = 0xff // sets the timestamps, producer and sequence to -1
 	}
 	return recomputeChecksum(b)

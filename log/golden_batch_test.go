@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // The files in testdata/golden pin the formats that existing logs contain. If one of these tests
@@ -87,9 +89,9 @@ func TestGoldenBatchesDecodeToExpectedRecords(t *testing.T) {
 			require.Equal(t, goldenRecords(), collectRecords(t, b))
 
 			ours := buildGoldenBatch(codec)
-			require.Equal(t, b[:batchLengthPos], ours[:batchLengthPos])
-			require.Equal(t, b[batchLengthFieldEnd:batchCRCPos], ours[batchLengthFieldEnd:batchCRCPos])
-			require.Equal(t, b[batchAttributesPos:BatchOverhead], ours[batchAttributesPos:BatchOverhead])
+			require.Equal(t, b[:batchheader.LengthPos], ours[:batchheader.LengthPos])
+			require.Equal(t, b[batchheader.LengthFieldEnd:batchheader.CRCPos], ours[batchheader.LengthFieldEnd:batchheader.CRCPos])
+			require.Equal(t, b[batchheader.AttributesPos:BatchOverhead], ours[batchheader.AttributesPos:BatchOverhead])
 			require.Equal(t, goldenRecords(), collectRecords(t, ours))
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"sync"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 const (
@@ -37,7 +39,7 @@ func CheckLoad(batches []byte, maxBytes int) (err error) {
 		switch {
 		case err != nil:
 			return fmt.Errorf("batch after offset %d: %w", next, err)
-		case b.Attributes()&(attrTransactional|attrControl) != 0:
+		case b.Attributes()&(batchheader.AttrTransactional|batchheader.AttrControl) != 0:
 			return fmt.Errorf("%w: the batch at offset %d belongs to a transaction", ErrUnsupported, b.First())
 		case len(b) > maxBytes+BatchOverhead:
 			return fmt.Errorf("%w: %d bytes at offset %d", ErrTooLarge, len(b), b.First())

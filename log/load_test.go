@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // loadableBatch returns a batch of two records, whose timestamp is its first offset.
@@ -123,11 +125,11 @@ func TestCheckLoadValidatesFormOfBatches(t *testing.T) {
 		batches []byte
 		want    error
 	}{
-		"delete horizon and append time": {with(attrDeleteHorizon | attrLogAppendTime), nil},
+		"delete horizon and append time": {with(batchheader.AttrDeleteHorizon | batchheader.AttrLogAppendTime), nil},
 		"truncated":                      {good[:len(good)-1], ErrShort},
 		"wrong checksum":                 {slices.Concat(good[:len(good)-1], []byte{9}), ErrCorrupt},
-		"transactional":                  {with(attrTransactional), ErrUnsupported},
-		"control":                        {with(attrControl), ErrUnsupported},
+		"transactional":                  {with(batchheader.AttrTransactional), ErrUnsupported},
+		"control":                        {with(batchheader.AttrControl), ErrUnsupported},
 		"too large":                      {loadableBatch(4, 100), ErrTooLarge},
 		"overlapping":                    {slices.Concat(good, loadableBatch(5, 1)), ErrOutOfOrder},
 	} {

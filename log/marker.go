@@ -1,6 +1,10 @@
 package log
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/samsalog/samsa/internal/batchheader"
+)
 
 // A Marker ends a producer's transaction in one log. It is stored as Kafka's control batch: one
 // uncompressed record, whose key and value are
@@ -34,17 +38,17 @@ func (m Marker) Batch(timestamp int64) Batch {
 		key[markerKeySize-1] = 1
 	}
 	binary.BigEndian.PutUint64(value[markerSerialPos:], uint64(m.Serial))
-	b := Builder{attributes: attrTransactional | attrControl}
+	b := Builder{attributes: batchheader.AttrTransactional | batchheader.AttrControl}
 	b.Identify(m.ProducerID, m.ProducerEpoch, -1)
 	b.Append(timestamp, key[:], value[:], nil)
 	return b.Build()
 }
 
 // Transactional reports whether the batch is part of a transaction, or is its marker.
-func (b Batch) Transactional() bool { return b.Attributes()&attrTransactional != 0 }
+func (b Batch) Transactional() bool { return b.Attributes()&batchheader.AttrTransactional != 0 }
 
 // Control reports whether the batch is a control batch, such as a marker. Its record is not data.
-func (b Batch) Control() bool { return b.Attributes()&attrControl != 0 }
+func (b Batch) Control() bool { return b.Attributes()&batchheader.AttrControl != 0 }
 
 // hasData reports whether the batch has records other than a control record.
 func (b Batch) hasData() bool { return b.Count() > 0 && !b.Control() }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // goldenProducers returns three producers: one with a full window whose sequence has wrapped
@@ -19,10 +21,10 @@ func goldenProducers() *producerTable {
 	}
 	var end Builder
 	end.Append(50, []byte{0, 0, 0, 1}, []byte{0, 0, 0, 0, 0, 4}, nil)
-	marker := withAttrs(withProducer(end.Build(), 3, 8, -1), attrControl|attrTransactional)
+	marker := withAttrs(withProducer(end.Build(), 3, 8, -1), batchheader.AttrControl|batchheader.AttrTransactional)
 	marker.Place(70, 1)
 	t.applyBatch(marker, 2_000)
-	t.applyBatch(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), attrTransactional), 3_000)
+	t.applyBatch(withAttrs(clientBatchAt(80, 1<<40, 0, 0, 3), batchheader.AttrTransactional), 3_000)
 	t.markMayMissProducers()
 	t.entries[1].coordinatorEpoch, t.transactions = 4, nil // as the releases without transactions left it
 	return t

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // [Log.CheckProducer] rejects a batch with one of these errors, wrapped in a message that
@@ -206,10 +208,10 @@ func (t *producerTable) applyBatch(b Batch, now int64) {
 		p.epoch, p.batchCount = b.ProducerEpoch(), 0
 	}
 	switch attrs := b.Attributes(); {
-	case attrs&attrControl != 0:
+	case attrs&batchheader.AttrControl != 0:
 		t.transactionsForUpdate().applyControlBatch(p, b, now)
 		return
-	case attrs&attrTransactional != 0 && p.txnFirstOffset < 0:
+	case attrs&batchheader.AttrTransactional != 0 && p.txnFirstOffset < 0:
 		t.transactionsForUpdate().begin(p, b.First(), now)
 	}
 	p.addBatch(b)

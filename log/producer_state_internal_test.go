@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // clientBatch returns a batch of n records from an idempotent producer, before it has an offset.
@@ -119,7 +121,7 @@ func TestProducerTableExpiresIdleProducers(t *testing.T) {
 	table := newProducerTable()
 	table.applyBatch(clientBatchAt(0, 1, 0, 0, 1), 1000)
 	table.applyBatch(clientBatchAt(1, 2, 0, 0, 1), 2000)
-	table.applyBatch(withAttrs(clientBatchAt(2, 3, 0, 0, 1), attrTransactional), 1000)
+	table.applyBatch(withAttrs(clientBatchAt(2, 3, 0, 0, 1), batchheader.AttrTransactional), 1000)
 	table.applyBatch(clientBatchAt(3, 4, 0, 0, 1), 500)
 	table.applyBatch(clientBatchAt(4, 4, 0, 1, 1), 1001)
 	require.Zero(t, table.expireIdleProducers(1999, 1000))
@@ -132,13 +134,13 @@ func TestProducerTableExpiresIdleProducers(t *testing.T) {
 	_, _, err = table.checkSequence(clientBatch(4, 0, 2, 1))
 	require.NoError(t, err)
 	require.Equal(t, 2, table.expireIdleProducers(9000, 1000))
-	_, _, err = table.checkSequence(withAttrs(clientBatch(3, 0, 1, 1), attrTransactional))
+	_, _, err = table.checkSequence(withAttrs(clientBatch(3, 0, 1, 1), batchheader.AttrTransactional))
 	require.NoError(t, err, "a producer with an open transaction does not expire")
 }
 
 func TestProducerTableEvictsLeastRecentlyActive(t *testing.T) {
 	table := newProducerTable()
-	table.applyBatch(withAttrs(clientBatchAt(0, 0, 0, 0, 1), attrTransactional), 1000)
+	table.applyBatch(withAttrs(clientBatchAt(0, 0, 0, 0, 1), batchheader.AttrTransactional), 1000)
 	for id := range int64(maxProducers) {
 		table.applyBatch(clientBatchAt(Offset(id)+1, id, 0, int32(min(1, 1-min(id, 1))), 1), 1000)
 	}
@@ -196,13 +198,13 @@ func TestProducerStateNeedsRebuildIfTruncationRemovesAllKnownBatches(t *testing.
 	_, _, err = table.checkSequence(clientBatch(7, 1, 2, 1))
 	require.ErrorIs(t, err, ErrUnknownProducer)
 
-	table = tableWithBatches(withAttrs(clientBatchAt(0, 7, 0, 0, 1), attrTransactional), clientBatchAt(1, 7, 0, 1, 1))
+	table = tableWithBatches(withAttrs(clientBatchAt(0, 7, 0, 0, 1), batchheader.AttrTransactional), clientBatchAt(1, 7, 0, 1, 1))
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
-	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
+	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), batchheader.AttrTransactional), 1)
 	require.EqualValues(t, 0, table.entries[0].txnFirstOffset)
-	table = tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), withAttrs(clientBatchAt(1, 7, 0, 1, 1), attrTransactional))
+	table = tableWithBatches(clientBatchAt(0, 7, 0, 0, 1), withAttrs(clientBatchAt(1, 7, 0, 1, 1), batchheader.AttrTransactional))
 	require.EqualValues(t, 1, table.entries[0].txnFirstOffset)
-	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), attrTransactional), 1)
+	table.applyBatch(withAttrs(clientBatchAt(2, 7, 0, 2, 1), batchheader.AttrTransactional), 1)
 	require.True(t, table.truncateEnd(2))
 	require.False(t, table.truncateEnd(1), "the transaction's first batch is removed")
 }
@@ -212,13 +214,13 @@ func TestProducerTableAppliesTransactionMarker(t *testing.T) {
 		_, _, err := table.checkSequence(b)
 		return err
 	}
-	first := withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional)
+	first := withAttrs(clientBatchAt(10, 7, 1, 0, 1), batchheader.AttrTransactional)
 	end := markerAt(11, Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 3, Commit: true}, 1000)
 
 	table := tableWithBatches(first)
 	require.ErrorIs(t, check(table, clientBatch(7, 1, 1, 1)), ErrOpenTransaction)
-	require.ErrorIs(t, check(table, withAttrs(clientBatch(7, 2, 0, 1), attrTransactional)), ErrOpenTransaction)
-	require.NoError(t, check(table, withAttrs(clientBatch(7, 1, 1, 1), attrTransactional)))
+	require.ErrorIs(t, check(table, withAttrs(clientBatch(7, 2, 0, 1), batchheader.AttrTransactional)), ErrOpenTransaction)
+	require.NoError(t, check(table, withAttrs(clientBatch(7, 1, 1, 1), batchheader.AttrTransactional)))
 
 	table.applyBatch(end, 1000)
 	require.Equal(t, ProducerTransaction{ProducerID: 7, ProducerEpoch: 1, First: -1, LastSerial: 3}, table.describe(&table.entries[0]))
@@ -286,7 +288,7 @@ func TestProducerTableDoesNotAllocateForKnownProducer(t *testing.T) {
 
 func withProducerInPlace(b Batch, sequence int32) Batch {
 	for i := range 4 {
-		b[batchBaseSequencePos+i] = byte(sequence >> (24 - 8*i))
+		b[batchheader.BaseSequencePos+i] = byte(sequence >> (24 - 8*i))
 	}
 	return b
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"sort"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // Read returns whole batches, starting with the one that contains from, whose offsets are all below
@@ -439,7 +441,7 @@ func (b Batch) findOffsetByTimestamp(budget *decompressionBudget, t int64, from 
 	if !b.hasData() || b.MaxTimestamp() < t {
 		return 0, false, nil
 	}
-	useAppendTime := b.Attributes()&attrLogAppendTime != 0 // every record has the batch's maximum timestamp
+	useAppendTime := b.Attributes()&batchheader.AttrLogAppendTime != 0 // every record has the batch's maximum timestamp
 	err = budget.withDecompressedRecords(context.Background(), b, MaxInflatedBytes, func(records []byte) error {
 		for h, err := range scanRecordMetadata(b, records) {
 			if err != nil {

@@ -1,6 +1,10 @@
 package log
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/samsalog/samsa/internal/batchheader"
+)
 
 // An Offset is the position of a record in its partition. Offsets start at 0, increase by one for
 // each record, and are never reused. The end of a range of offsets is exclusive.
@@ -77,7 +81,7 @@ func (b Batch) Reader() RecordReader {
 	}
 	return RecordReader{
 		allocatedBytes: allocated, unreadBytes: records, recordsLeft: b.Count(), baseOffset: b.First(), baseTimestamp: b.BaseTimestamp(),
-		logAppendTime: b.MaxTimestamp(), useLogAppendTime: b.Attributes()&attrLogAppendTime != 0,
+		logAppendTime: b.MaxTimestamp(), useLogAppendTime: b.Attributes()&batchheader.AttrLogAppendTime != 0,
 	}
 }
 

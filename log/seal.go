@@ -7,6 +7,7 @@ import (
 	"math"
 	"path/filepath"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
@@ -49,7 +50,7 @@ type segmentDigest struct {
 	maxTimestampOffset int32
 }
 
-const digestedBytesPerBatch = batchAttributesPos // bytes of each batch that batchHeadersCRC covers
+const digestedBytesPerBatch = batchheader.AttributesPos // bytes of each batch that batchHeadersCRC covers
 
 // newSegmentDigest returns the digest of an empty segment.
 func newSegmentDigest() segmentDigest { return segmentDigest{maxTimestamp: noTimestamp} }

@@ -4,21 +4,23 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // WithAppendTime returns a copy of b whose records all have the timestamp t, in milliseconds since
 // the Unix epoch. As in Kafka, only the header changes: it marks the maximum timestamp as the log
 // append time, which readers then use instead of the timestamps in the records.
 func (b Batch) WithAppendTime(t int64) Batch {
-	return b.withMaxTimestamp(t, b.Attributes()|attrLogAppendTime)
+	return b.withMaxTimestamp(t, b.Attributes()|batchheader.AttrLogAppendTime)
 }
 
 // withMaxTimestamp returns a copy of b with the given header fields and a new checksum.
 func (b Batch) withMaxTimestamp(t int64, attrs uint16) Batch {
 	b = slices.Clone(b)
-	binary.BigEndian.PutUint16(b[batchAttributesPos:], attrs)
-	binary.BigEndian.PutUint64(b[batchMaxTimestampPos:], uint64(t))
-	binary.BigEndian.PutUint32(b[batchCRCPos:], checksum(b[batchAttributesPos:]))
+	binary.BigEndian.PutUint16(b[batchheader.AttributesPos:], attrs)
+	binary.BigEndian.PutUint64(b[batchheader.MaxTimestampPos:], uint64(t))
+	batchheader.UpdateChecksum(b)
 	return b
 }
 

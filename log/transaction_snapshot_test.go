@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // goldenTransactions returns a table with a dropped abort, a listed abort whose marker is not
@@ -14,8 +16,8 @@ import (
 func goldenTransactions() *producerTable {
 	t := newProducerTable()
 	for i, b := range []Batch{
-		withAttrs(clientBatchAt(10, 7, 1, 0, 1), attrTransactional), markerAt(11, Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 4}, 900),
-		withAttrs(clientBatchAt(20, 7, 2, 0, 2), attrTransactional), withAttrs(clientBatchAt(22, 8, 0, 0, 1), attrTransactional),
+		withAttrs(clientBatchAt(10, 7, 1, 0, 1), batchheader.AttrTransactional), markerAt(11, Marker{ProducerID: 7, ProducerEpoch: 1, Serial: 4}, 900),
+		withAttrs(clientBatchAt(20, 7, 2, 0, 2), batchheader.AttrTransactional), withAttrs(clientBatchAt(22, 8, 0, 0, 1), batchheader.AttrTransactional),
 		markerAt(23, Marker{ProducerID: 7, ProducerEpoch: 2, Serial: 5}, 901),
 	} {
 		t.applyBatch(b, int64(1000+i))

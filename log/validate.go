@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 // MaxHeaders is the maximum number of headers in a new record. It exists because an empty header
@@ -23,8 +25,8 @@ func (l *Log) Validate(ctx context.Context, b Batch, inflated int) (valid Batch,
 	if err != nil {
 		return nil, false, err
 	}
-	if s.maxTimestamp != b.MaxTimestamp() || b.Attributes()&attrLogAppendTime != 0 {
-		b = b.withMaxTimestamp(s.maxTimestamp, b.Attributes()&^attrLogAppendTime)
+	if s.maxTimestamp != b.MaxTimestamp() || b.Attributes()&batchheader.AttrLogAppendTime != 0 {
+		b = b.withMaxTimestamp(s.maxTimestamp, b.Attributes()&^batchheader.AttrLogAppendTime)
 	}
 	return b, s.allRecordsHaveKeys, nil
 }
@@ -40,9 +42,9 @@ func (b Batch) validate(ctx context.Context, budget *decompressionBudget, inflat
 		return s, err
 	}
 	switch attrs := b.Attributes(); {
-	case attrs&attrTransactional != 0 && b.ProducerID() < 0:
+	case attrs&batchheader.AttrTransactional != 0 && b.ProducerID() < 0:
 		return s, fmt.Errorf("%w: a transactional batch without a producer ID", ErrUnsupported)
-	case attrs&(attrControl|attrDeleteHorizon) != 0:
+	case attrs&(batchheader.AttrControl|batchheader.AttrDeleteHorizon) != 0:
 		return s, corruptBatchError("attributes of a client's batch")
 	case b.Count() < 1 || int64(b.Count()) != int64(b.lastOffsetDelta())+1:
 		return s, corruptBatchError("counts of a client's batch")

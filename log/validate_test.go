@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/batchheader"
 )
 
 func openForValidation(t *testing.T) *Log {
@@ -59,8 +61,8 @@ func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 	b.Append(7, []byte("key"), nil, nil)
 	for _, stated := range []int64{-1, 9, 100} {
 		sent := slices.Clone(b.Build())
-		binary.BigEndian.PutUint64(sent[batchMaxTimestampPos:], uint64(stated))
-		binary.BigEndian.PutUint32(sent[batchCRCPos:], checksum(sent[batchAttributesPos:]))
+		binary.BigEndian.PutUint64(sent[batchheader.MaxTimestampPos:], uint64(stated))
+		batchheader.UpdateChecksum(sent)
 		valid, keyed, err := l.Validate(t.Context(), sent, MaxInflatedBytes)
 		require.NoError(t, err)
 		require.False(t, keyed)

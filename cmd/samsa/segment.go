@@ -2,24 +2,15 @@ package main
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"iter"
 	"os"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
-)
-
-// These are byte positions in the header of a Kafka RecordBatch.
-const (
-	batchLengthFieldStart = 8
-	batchLengthFieldEnd   = 12
-	batchCRCFieldStart    = 17
-	batchCRCFieldEnd      = 21
 )
 
 const readBufferSize = 256 << 10
@@ -76,14 +67,14 @@ func (s *segmentReader) nextBatch() (log.Batch, error) {
 	if _, _, err := log.SplitBatch(header); err != nil && !errors.Is(err, log.ErrShort) {
 		return nil, err
 	}
-	size := batchLengthFieldEnd + int64(binary.BigEndian.Uint32(header[batchLengthFieldStart:]))
+	size := batchheader.BatchSize(header)
 	if size > readBufferSize {
 		// A damaged length must not cause a large allocation, so the checksum is verified first.
-		sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-		if _, err := io.Copy(sum, io.NewSectionReader(s.file, s.filePos+batchCRCFieldEnd, size-batchCRCFieldEnd)); err != nil {
+		sum := batchheader.NewChecksum()
+		if _, err := io.Copy(sum, io.NewSectionReader(s.file, s.filePos+batchheader.AttributesPos, size-batchheader.AttributesPos)); err != nil {
 			return nil, err
 		}
-		if sum.Sum32() != binary.BigEndian.Uint32(header[batchCRCFieldStart:]) {
+		if sum.Sum32() != batchheader.StoredChecksum(header) {
 			return nil, &log.CorruptError{Offset: -1, Reason: "checksum"}
 		}
 	}

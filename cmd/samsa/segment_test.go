@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
 )
@@ -76,7 +77,7 @@ func TestDumpOfSegmentFileStopsAtCorruptBatch(t *testing.T) {
 
 func TestCorruptBatchLengthCausesNoHugeAllocation(t *testing.T) {
 	data := encodeBatchAtOffset(0, "one")
-	binary.BigEndian.PutUint32(data[batchLengthFieldStart:], 8<<20)
+	binary.BigEndian.PutUint32(data[batchheader.LengthPos:], 8<<20)
 	path := filepath.Join(t.TempDir(), firstSegmentFile)
 	require.NoError(t, os.WriteFile(path, append(data, make([]byte, 9<<20)...), 0o600))
 	file, err := os.Open(path)

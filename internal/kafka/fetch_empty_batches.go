@@ -1,8 +1,7 @@
 package kafka
 
 import (
-	"encoding/binary"
-
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -51,7 +50,6 @@ func newCommitMarkerBatch(b log.Batch) log.Batch {
 	builder.Append(b.MaxTimestamp(), key, value, nil)
 	m := builder.Build()
 	m.Place(b.Last(), b.Epoch())
-	binary.BigEndian.PutUint16(m[batchAttributesPos:], batchAttrTransactional|batchAttrControl)
-	binary.BigEndian.PutUint32(m[batchCRCPos:], batchChecksum(m))
+	batchheader.SetAttributes(m, batchheader.AttrTransactional|batchheader.AttrControl)
 	return m
 }

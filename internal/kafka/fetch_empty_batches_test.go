@@ -31,7 +31,7 @@ func TestFetchReadsPastEmptyBatches(t *testing.T) {
 						require.Positive(t, b.Count())
 						for rec, err := range b.Records() {
 							require.NoError(t, err)
-							if b.Attributes()&batchAttrControl != 0 {
+							if b.Control() {
 								require.EqualValues(t, compacttest.EndOffset-1, rec.Offset)
 							} else if int64(rec.Offset) >= at {
 								got = append(got, int64(rec.Offset))
@@ -58,7 +58,7 @@ func TestFetchInsideTheGapOfARestoreReachesTheEndAndThenTheNextRecord(t *testing
 			b := log.Batch(fetchCompactedTopic(t, c, &kmsg.FetchRequest{Version: 11, MaxBytes: 1, SessionEpoch: epoch}, compacttest.EndOffset+7))
 			require.NoError(t, b.Check())
 			require.Equal(t, last, b.First())
-			require.Equal(t, control, b.Attributes()&batchAttrControl != 0)
+			require.Equal(t, control, b.Control())
 		}
 	}
 	requireFetchReturns(end-1, true)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"encoding/binary"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -52,7 +53,6 @@ func translateCommits(data []byte, from log.Offset, topicName func(partition.UUI
 
 // appendCommits appends the translation of b to out, as one batch per run of consecutive commits.
 func appendCommits(out []byte, b log.Batch, from log.Offset, topicName func(partition.UUID) (string, bool)) ([]byte, error) {
-	const batchPrefixBytes = 12 // the first offset and the length, which a batch's length excludes
 	var run log.Builder
 	next := b.First() // the offset after the last record that was kept
 	endRun := func() {
@@ -83,8 +83,8 @@ func appendCommits(out []byte, b log.Batch, from log.Offset, topicName func(part
 	endRun()
 	if next < b.Next() {
 		omitted := kmsg.RecordBatch{
-			FirstOffset: int64(b.Last()), Length: log.BatchOverhead - batchPrefixBytes, PartitionLeaderEpoch: int32(b.Epoch()),
-			Magic: 2, MaxTimestamp: b.MaxTimestamp(),
+			FirstOffset: int64(b.Last()), Length: batchheader.MinLength, PartitionLeaderEpoch: int32(b.Epoch()),
+			Magic: batchheader.Magic, MaxTimestamp: b.MaxTimestamp(),
 		}
 		out = omitted.AppendTo(out) // needs no checksum, because dropEmptyBatches removes it
 	}

@@ -2,12 +2,11 @@ package kafka
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"time"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
@@ -19,27 +18,9 @@ import (
 // CORRUPT_MESSAGE and INVALID_RECORD: clients resend a corrupt batch, because it may have been
 // damaged in transit, but fail an invalid one at once.
 
-// Byte positions in the header of a record batch.
-const (
-	batchMagicPos      = 16 // the same in all record formats
-	batchCRCPos        = 17
-	batchAttributesPos = 21
-)
-
-// Attribute bits of a record batch. batchAttrControl marks a batch that holds a transaction marker.
-const (
-	batchAttrTransactional = 1 << 4
-	batchAttrControl       = 1 << 5
-)
-
 // maxRecordErrors limits the records that one Produce response names as invalid, because a small
 // compressed request can hold millions of them.
 const maxRecordErrors = 10_000
-
-// batchChecksum computes the checksum that belongs in the header of b.
-func batchChecksum(b log.Batch) uint32 {
-	return crc32.Checksum(b[batchAttributesPos:], crc32.MakeTable(crc32.Castagnoli))
-}
 
 // validateBatch returns a partition's records as a batch, or an error code and message. It checks
 // only the framing and the header, and leaves the rest to the leader.
@@ -47,7 +28,7 @@ func validateBatch(req *kmsg.ProduceRequest, records []byte) (log.Batch, int16, 
 	reject := func(code int16, text string) (log.Batch, int16, *string) { return nil, code, &text }
 	batch, rest, err := log.SplitBatch(records)
 	switch {
-	case len(records) > batchMagicPos && records[batchMagicPos] < 2:
+	case len(records) > batchheader.MagicPos && records[batchheader.MagicPos] < batchheader.Magic:
 		return reject(errcode.InvalidRecord, "record format 2 is needed: use a client for Kafka 0.11 or later")
 	case errors.Is(err, log.ErrShort):
 		return reject(errcode.InvalidRecord, "the request has no whole batch of records")
@@ -79,7 +60,7 @@ func (l *Listener) reportRejection(ctx context.Context, w *partitionWrite, batch
 			return
 		}
 	case partition.CorruptBatch:
-		if binary.BigEndian.Uint32(batch[batchCRCPos:]) == batchChecksum(batch) {
+		if batchheader.ChecksumMatches(batch) {
 			resp.ErrorCode, resp.ErrorMessage = errcode.WithMessage(errcode.InvalidRecord, "the batch has a valid checksum, but its header or a record is malformed")
 		}
 	case partition.MissingKey, partition.InvalidTimestamp, partition.TimestampTooOld:

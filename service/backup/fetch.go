@@ -3,12 +3,11 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -75,13 +74,11 @@ func fetchOnce(ctx context.Context, r *cluster.Router, id partition.ID, at logEn
 // withoutTransaction returns b as an ordinary batch. The archive has only committed records, and no
 // markers, so in a restored log the transaction would never end.
 func withoutTransaction(b log.Batch) log.Batch {
-	const crcPos, attributesPos, transactional = 17, 21, 0x10
-	if b.Attributes()&transactional == 0 {
+	if !b.Transactional() {
 		return b
 	}
 	b = slices.Clone(b)
-	binary.BigEndian.PutUint16(b[attributesPos:], b.Attributes()&^transactional)
-	binary.BigEndian.PutUint32(b[crcPos:], crc32.Checksum(b[attributesPos:], crc32.MakeTable(crc32.Castagnoli)))
+	batchheader.SetAttributes(b, b.Attributes()&^batchheader.AttrTransactional)
 	return b
 }
 

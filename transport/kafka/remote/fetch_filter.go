@@ -2,19 +2,12 @@ package remote
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
-
-// Attribute bits of a record batch.
-const (
-	batchAttrTransactional = 0x10
-	batchAttrControl       = 0x20
 )
 
 // wholeBatches drops an incomplete last batch, which occurs because Kafka truncates responses at a
@@ -53,8 +46,8 @@ func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitio
 			aborting[aborted[0].ProducerID] = true
 			aborted = aborted[1:]
 		}
-		marker := b.Attributes()&batchAttrControl != 0
-		if marker || b.Attributes()&batchAttrTransactional != 0 && aborting[b.ProducerID()] {
+		marker := b.Control()
+		if marker || b.Transactional() && aborting[b.ProducerID()] {
 			out = append(append(out, data[copied:len(data)-len(rest)]...), emptyBatch(b)...)
 			copied = len(data) - len(after)
 		}
@@ -69,25 +62,10 @@ func filterFetchedBatches(data []byte, aborted []kmsg.FetchResponseTopicPartitio
 	return append(out, data[copied:]...)
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// Byte positions of fields in the batch header.
-const batchLengthAt, batchCRCAt, batchAttributesAt, batchTimesAt, batchProducerAt, batchCountAt = 8, 17, 21, 27, 43, 57
-
-func updateChecksum(b log.Batch) log.Batch {
-	binary.BigEndian.PutUint32(b[batchCRCAt:], crc32.Checksum(b[batchAttributesAt:], castagnoli))
-	return b
-}
-
 // emptyBatch returns a batch that covers the offsets of b but has no records, in the same form that
 // compaction produces.
 func emptyBatch(b log.Batch) log.Batch {
 	e := slices.Clone(b[:log.BatchOverhead])
-	binary.BigEndian.PutUint32(e[batchLengthAt:], log.BatchOverhead-12)
-	binary.BigEndian.PutUint16(e[batchAttributesAt:], 0)
-	for i := batchTimesAt; i < batchCountAt; i++ {
-		e[i] = 0xff // sets the timestamps, producer ID, epoch and sequence to -1
-	}
-	binary.BigEndian.PutUint32(e[batchCountAt:], 0)
-	return updateChecksum(e)
+	batchheader.MakeFiller(e)
+	return e
 }

@@ -1,10 +1,9 @@
 package remote
 
 import (
-	"encoding/binary"
-	"hash/crc32"
 	"testing"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +17,7 @@ func newBatch(first log.Offset, producer int64, attributes uint16) log.Batch {
 	b.Identify(producer, 0, 0)
 	batch := b.Build()
 	batch.Place(first, 3)
-	binary.BigEndian.PutUint16(batch[21:], attributes)
-	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], castagnoli))
+	batchheader.SetAttributes(batch, attributes)
 	return append(log.Batch(nil), batch...)
 }
 
@@ -30,8 +28,8 @@ func TestFetchDropsAbortedAndPartialBatches(t *testing.T) {
 		}
 		return all
 	}
-	plain, committed, aborted := newBatch(0, 1, 0), newBatch(2, 7, batchAttrTransactional), newBatch(4, 8, batchAttrTransactional)
-	marker, other := newBatch(6, 8, batchAttrTransactional|batchAttrControl), newBatch(8, 8, batchAttrTransactional)
+	plain, committed, aborted := newBatch(0, 1, 0), newBatch(2, 7, batchheader.AttrTransactional), newBatch(4, 8, batchheader.AttrTransactional)
+	marker, other := newBatch(6, 8, batchheader.AttrTransactional|batchheader.AttrControl), newBatch(8, 8, batchheader.AttrTransactional)
 	abortedTxns := []kmsg.FetchResponseTopicPartitionAbortedTransaction{{ProducerID: 8, FirstOffset: 4}}
 
 	require.Equal(t, join(plain, committed), filterFetchedBatches(join(plain, committed), nil))

@@ -2,10 +2,10 @@ package remote
 
 import (
 	"context"
-	"encoding/binary"
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -78,8 +78,8 @@ func withKafkaProducerID(b log.Batch) log.Batch {
 		return b
 	}
 	b = slices.Clone(b)
-	binary.BigEndian.PutUint64(b[batchProducerAt:], 0)
-	return updateChecksum(b)
+	batchheader.SetProducerID(b, 0)
+	return b
 }
 
 // refreshMetadataIfStale requests a refresh if c indicates stale metadata.

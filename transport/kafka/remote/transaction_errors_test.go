@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -78,7 +79,7 @@ func TestProducerIDZeroHasAnAlias(t *testing.T) {
 	require.NotZero(t, alias.ID)
 	id, _ := fromIdentity(alias)
 	require.Zero(t, id)
-	original := newBatch(0, alias.ID, batchAttrTransactional)
+	original := newBatch(0, alias.ID, batchheader.AttrTransactional)
 	sent := withKafkaProducerID(original)
 	require.NoError(t, sent.Check())
 	require.Zero(t, sent.ProducerID())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/log"
 )
 
@@ -52,8 +53,8 @@ type Tail struct {
 
 // TailOf returns the Tail for a batch.
 func TailOf(b log.Batch) Tail {
-	const crcPos = 17 // the header from here on includes a checksum of the records
-	return Tail{First: b.First(), Next: b.Next(), Checksum: xxhash.Sum64(b[crcPos:log.BatchOverhead]), Epoch: b.Epoch()}
+	identity := b[batchheader.CRCPos:batchheader.Size] // includes a checksum of the records
+	return Tail{First: b.First(), Next: b.Next(), Checksum: xxhash.Sum64(identity), Epoch: b.Epoch()}
 }
 
 // Matches reports whether b is the batch that t identifies.
