@@ -95,6 +95,8 @@ func (s *socketTransport) join(name, tcpAddr transport.Addr, handler transport.H
 	return &socketNode{memNode: memNode, tcpNode: tcpNode}, nil
 }
 
+var _ transport.GoneReporter = (*socketNode)(nil)
+
 // ReportsGone implements [transport.GoneReporter].
 func (n *socketNode) ReportsGone() bool { return true }
 

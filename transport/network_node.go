@@ -117,6 +117,11 @@ func (m *node) removeIncomingCall(c *call, handlers int) {
 	}
 }
 
+var (
+	_ GoneReporter = (*node)(nil)
+	_ DirectNode   = (*node)(nil)
+)
+
 // ReportsGone implements [GoneReporter].
 func (m *node) ReportsGone() bool { return true }
 

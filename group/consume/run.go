@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -163,11 +164,6 @@ func (c *Consumer) watchTopics() {
 	}
 }
 
-// A partitionAges is a [Cluster] that knows which partitions are younger than the consumer.
-type partitionAges interface {
-	CreatedLater(partition.ID) bool
-}
-
 // trackPartition starts reading a partition if it exists and is not being read yet, or if its topic
 // was recreated. A partition that is younger than the consumer is read from its first record, even
 // if Start is Latest. The caller must hold mu.
@@ -177,7 +173,7 @@ func (c *Consumer) trackPartition(parts map[TopicPartition]*partitionState, t To
 	case old == nil:
 		p := c.addPartition(tp, partitionIDOf(t, tp.Partition))
 		parts[tp] = p
-		if ages, ok := c.cluster.(partitionAges); ok && c.cfg.Start == Latest && ages.CreatedLater(p.id) {
+		if ages, ok := c.cluster.(optional.PartitionAges); ok && c.cfg.Start == Latest && ages.CreatedLater(p.id) {
 			p.resetPosition(offsetEpoch{0, log.NoEpoch})
 		}
 	case old.id.Topic != t.ID:

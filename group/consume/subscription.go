@@ -1,33 +1,23 @@
 package consume
 
 import (
-	"context"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/optional"
 )
-
-// A patternMatcher is a [Cluster] that resolves the patterns in Config.Topics to topic names. A
-// group's coordinator sees only the names.
-type patternMatcher interface {
-	// WatchMatches calls update with the names to subscribe to, at first and after each change,
-	// until ctx is done.
-	WatchMatches(ctx context.Context, update func(names []string))
-	// MatchesSettled reports whether the latest update reflects the client's current metadata.
-	MatchesSettled() bool
-}
 
 // subscription is the set of topics that Config.Topics currently stands for. It is guarded by the
 // consumer's mu, except for matcher, which is set only once.
 type subscription struct {
-	matcher patternMatcher // nil if Config.Topics has no pattern
-	pending bool           // the patterns have not been resolved yet, so the consumer must not join
-	names   []string       // replaced as a whole
-	changed chan struct{}  // capacity 1; wakes watchTopics
+	matcher optional.PatternMatcher // nil if Config.Topics has no pattern
+	pending bool                    // the patterns have not been resolved yet, so the consumer must not join
+	names   []string                // replaced as a whole
+	changed chan struct{}           // capacity 1; wakes watchTopics
 }
 
 func newSubscription(topics []string, cluster Cluster) subscription {
-	if m, ok := cluster.(patternMatcher); ok {
+	if m, ok := cluster.(optional.PatternMatcher); ok {
 		return subscription{matcher: m, pending: true, changed: make(chan struct{}, 1)}
 	}
 	return subscription{names: topics}

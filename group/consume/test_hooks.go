@@ -1,11 +1,11 @@
 package consume
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
@@ -31,7 +31,7 @@ func (c *Consumer) registerTestHooks() {
 			return c.Seek(TopicPartition{p.Topic, partition.PartitionID(p.Number)}, log.Offset(offset))
 		},
 	}
-	if router, ok := c.subscription.matcher.(interface{ Sync(context.Context) error }); ok {
+	if router, ok := c.subscription.matcher.(optional.MetadataSyncer); ok {
 		hook.SyncMetadata = router.Sync
 	}
 	c.testHooks.unregister = r.Consumers.Add(hook)

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -191,6 +192,8 @@ func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.Li
 
 // groupMetadata adapts a [MetadataSource] to [group.Metadata].
 type groupMetadata struct{ MetadataSource }
+
+var _ optional.RestoreMetadata = groupMetadata{}
 
 func (m groupMetadata) Topic(name string) (partition.UUID, int, bool) {
 	found, ok := m.MetadataSource.Topic(name)

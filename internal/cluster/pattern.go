@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -59,6 +60,12 @@ type patternRouter struct {
 	settled    bool                  // no candidate was undecided at settledAt
 	settledAt  log.Offset            // the metadata offset of the latest update
 }
+
+var (
+	_ optional.PatternMatcher = (*patternRouter)(nil)
+	_ optional.MetadataSyncer = (*patternRouter)(nil)
+	_ optional.PartitionAges  = (*patternRouter)(nil)
+)
 
 // A candidate is an existing topic whose name a pattern matches.
 type candidate struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -32,6 +33,8 @@ type kafkaPatternRouter struct {
 	group       string
 	startLatest bool
 }
+
+var _ optional.PatternMatcher = (*kafkaPatternRouter)(nil)
 
 // WatchMatches is like [patternRouter.WatchMatches], but first commits the start of a new group.
 func (k *kafkaPatternRouter) WatchMatches(ctx context.Context, update func(names []string)) {

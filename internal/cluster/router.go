@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/log"
@@ -100,8 +101,11 @@ type Router struct {
 type callEnder interface{ End(cause error) }
 
 var (
-	_ produce.Cluster = (*Router)(nil)
-	_ consume.Cluster = (*Router)(nil)
+	_ produce.Cluster                       = (*Router)(nil)
+	_ consume.Cluster                       = (*Router)(nil)
+	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
+	_ optional.TopicConfigCache             = (*Router)(nil)
+	_ testhook.Provider                     = (*Router)(nil)
 )
 
 // New returns a router that looks brokers up in v and reaches them through l. The caller must close

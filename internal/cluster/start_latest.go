@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 )
@@ -31,6 +32,8 @@ type baselineRouter struct {
 	*Router
 	*baseline
 }
+
+var _ optional.PartitionAges = baselineRouter{}
 
 // newBaseline returns the baseline of a new consumer. It stays unknown unless cfg.Start is Latest.
 //

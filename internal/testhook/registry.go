@@ -25,9 +25,12 @@ type Registry struct {
 	faults []Fault // armed and not yet triggered, oldest first
 }
 
+// A Provider is a client's router that may have a registry.
+type Provider interface{ TestHooks() *Registry }
+
 // Of returns the registry of a client's router, or nil if it has none.
 func Of(router any) *Registry {
-	if r, ok := router.(interface{ TestHooks() *Registry }); ok {
+	if r, ok := router.(Provider); ok {
 		return r.TestHooks()
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"math"
 	"syscall"
+
+	"github.com/samsalog/samsa/log/vfs"
 )
 
 // diskCapacity holds the settings of Disk.Limit and Disk.LimitNames.
@@ -32,6 +34,11 @@ func (d *Disk) LimitNames(on bool) {
 	defer d.mu.Unlock()
 	d.capacity.failCreateWhenFull = on
 }
+
+var (
+	_ vfs.SpaceReporter    = (*Disk)(nil)
+	_ vfs.CapacityReporter = (*Disk)(nil)
+)
 
 // Room implements [log.Roomer]. It returns the number of free bytes, or [math.MaxInt64] if the disk
 // has no limit.

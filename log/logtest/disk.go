@@ -308,6 +308,8 @@ func isHiddenFileName(name string) bool { return strings.HasPrefix(name, hiddenF
 // A heldLock is a directory lock that the current incarnation of the process holds.
 type heldLock struct{ release func() error }
 
+var _ log.Locker = (*Disk)(nil)
+
 // Lock implements [log.Locker]. It locks nothing if the underlying FS is not a Locker. [Disk.Fail],
 // [Disk.Crash] and [Disk.PowerFail] release the lock, after which unlock has no effect.
 func (d *Disk) Lock(name string) (unlock func() error, err error) {

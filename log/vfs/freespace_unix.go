@@ -7,6 +7,11 @@ import (
 	"syscall"
 )
 
+var (
+	_ SpaceReporter    = osFS{}
+	_ CapacityReporter = osFS{}
+)
+
 // Room implements [SpaceReporter].
 func (osFS) Room(dir string) (int64, error) { return statfs(dir, freeBytes) }
 

@@ -8,6 +8,11 @@ import (
 
 var getDiskFreeSpace = kernel32.NewProc("GetDiskFreeSpaceExW")
 
+var (
+	_ SpaceReporter    = osFS{}
+	_ CapacityReporter = osFS{}
+)
+
 // Room implements [SpaceReporter].
 func (osFS) Room(dir string) (int64, error) {
 	free, _, err := diskSpace(dir)

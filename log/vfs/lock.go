@@ -26,6 +26,8 @@ const (
 // unlock function, the garbage collector would close the file and so release the lock.
 var heldLockFiles sync.Map // from the lock file to the function that releases its directory
 
+var _ Locker = osFS{}
+
 // Lock implements [Locker].
 func (osFS) Lock(dir string) (unlock func() error, err error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFileName), os.O_RDWR|os.O_CREATE, 0o600)

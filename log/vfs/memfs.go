@@ -217,6 +217,8 @@ func (m *MemFS) SyncDir(dir string) error {
 	return nil
 }
 
+var _ Locker = (*MemFS)(nil)
+
 // Lock implements [Locker]. It excludes other users of the same MemFS.
 func (m *MemFS) Lock(dir string) (unlock func() error, err error) {
 	m.mu.Lock()

@@ -32,6 +32,11 @@ func NewLimitedMemFS(bytes int64) *MemFS {
 	return m
 }
 
+var (
+	_ SpaceReporter    = (*MemFS)(nil)
+	_ CapacityReporter = (*MemFS)(nil)
+)
+
 // Room implements [SpaceReporter].
 func (m *MemFS) Room(string) (int64, error) {
 	if m.limitBytes == math.MaxInt64 {

@@ -9,18 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 )
-
-// A metadataCache serves topic lookups from local metadata, without waiting. A [Cluster] may
-// implement it.
-type metadataCache interface {
-	// CachedTopic returns a topic. The error matches partition.UnknownTopic if there is none.
-	CachedTopic(name string) (Topic, error)
-	// Outdated returns a flag that is set at the next metadata change. The producer reads it for
-	// each record.
-	Outdated() *atomic.Bool
-}
 
 // pollingMetadataCache adapts a Cluster that does not announce changes. Its results expire after a
 // second.
@@ -38,8 +29,8 @@ func (pollingMetadataCache) Outdated() *atomic.Bool {
 	return expired
 }
 
-func metadataCacheFor(c Cluster) metadataCache {
-	if cache, ok := c.(metadataCache); ok {
+func metadataCacheFor(c Cluster) optional.MetadataCache[Topic] {
+	if cache, ok := c.(optional.MetadataCache[Topic]); ok {
 		return cache
 	}
 	return pollingMetadataCache{c}

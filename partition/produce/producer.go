@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -33,7 +34,7 @@ type Producer struct {
 
 	usesManualPartitioner, usesKeyPartitioner bool // cached because comparing cfg.Partitioner for each record is slow
 
-	metadata      metadataCache
+	metadata      optional.MetadataCache[Topic]
 	failureLogger sendFailureLogger
 	panics        callback.Reporter
 	testHooks     testHooks

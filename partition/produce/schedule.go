@@ -5,13 +5,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/partition"
 )
-
-// A topicConfigCache is a [Cluster] that knows the configuration of the topics in its metadata.
-type topicConfigCache interface {
-	CachedTopicConfig(id partition.UUID) (partition.TopicConfig, bool)
-}
 
 // validateSchedule rejects a scheduled record that its topic could delete before it is due. A
 // malformed header is left to the handlers, which must be able to copy it into a dead letter.
@@ -21,7 +17,7 @@ func (p *Producer) validateSchedule(t *topic, rec *Record) error {
 		return nil
 	}
 	var cfg partition.TopicConfig
-	if cache, ok := p.cluster.(topicConfigCache); ok {
+	if cache, ok := p.cluster.(optional.TopicConfigCache); ok {
 		cfg, _ = cache.CachedTopicConfig(t.id)
 	}
 	if problem := scheduleProblem(time.Until(due), cfg); problem != "" {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
@@ -62,7 +63,7 @@ func (r repository) delete(ctx context.Context, name string) error {
 
 // checkDeletion fails if the store knows that it keeps deleted objects, as a versioned bucket of package s3 may.
 func (r repository) checkDeletion(ctx context.Context) error {
-	store, ok := r.store.(interface{ CheckDeletion(context.Context) error })
+	store, ok := r.store.(optional.DeletionChecker)
 	if !ok {
 		return nil
 	}

@@ -71,6 +71,8 @@ func (n *node) startPoller() *poller {
 	return p
 }
 
+var _ transport.GoneReporter = (*node)(nil)
+
 // ReportsGone implements [transport.GoneReporter].
 func (n *node) ReportsGone() bool { return true }
 

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/samsalog/samsa/transport"
 )
 
 // certExpiryGracePeriod is how long calls that were accepted before a connection expired may keep
@@ -27,6 +29,8 @@ func chainsValidUntil(chains [][]*x509.Certificate) (latest time.Time) {
 }
 
 func compareExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+
+var _ transport.CertificateReporter = (*node)(nil)
 
 // CertificateValidity implements [transport.CertificateReporter]. A renewed certificate shows
 // within certificateCheckInterval.

@@ -125,6 +125,8 @@ func (n *faultyNode) Close() error {
 	return err
 }
 
+var _ transport.GoneReporter = (*faultyNode)(nil)
+
 // ReportsGone implements [transport.GoneReporter].
 func (n *faultyNode) ReportsGone() bool { return transport.ReportsGone(n.inner) }
 

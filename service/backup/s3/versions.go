@@ -8,6 +8,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
+
+	"github.com/samsalog/samsa/internal/optional"
 )
 
 // recordVersion detects versioning without the permission to read the bucket's settings.
@@ -16,6 +18,8 @@ func (s *store) recordVersion(id string) {
 		s.versioned.Store(true)
 	}
 }
+
+var _ optional.DeletionChecker = (*store)(nil)
 
 // CheckDeletion returns an error if deleted objects stay in the bucket for ever. Package backup calls it
 // after pruning. The store does not delete versions itself, because they are the bucket owner's protection

@@ -1,0 +1,61 @@
+// Package optional declares methods that were added to public interfaces after their release.
+//
+// Applications may implement those interfaces, so they cannot grow. The caller instead probes for an
+// interface of this package, and falls back silently if it is missing. Samsa's own implementation
+// must therefore assert the same interface at compile time.
+package optional
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// A MetadataCache is a produce.Cluster that serves topic lookups from local metadata, without
+// waiting. Topic is produce.Topic, which this package cannot import.
+type MetadataCache[Topic any] interface {
+	// CachedTopic returns a topic. The error matches partition.UnknownTopic if there is none.
+	CachedTopic(name string) (Topic, error)
+	// Outdated returns a flag that is set at the next metadata change. The producer reads it for
+	// each record.
+	Outdated() *atomic.Bool
+}
+
+// A TopicConfigCache is a produce.Cluster that knows the configuration of the topics in its metadata.
+type TopicConfigCache interface {
+	CachedTopicConfig(id partition.UUID) (partition.TopicConfig, bool)
+}
+
+// PartitionAges is a consume.Cluster that knows which partitions are younger than the consumer.
+type PartitionAges interface {
+	CreatedLater(partition.ID) bool
+}
+
+// A PatternMatcher is a consume.Cluster that resolves the patterns in the consumer's Config.Topics to
+// topic names. A group's coordinator sees only the names.
+type PatternMatcher interface {
+	// WatchMatches calls update with the names to subscribe to, at first and after each change,
+	// until ctx is done.
+	WatchMatches(ctx context.Context, update func(names []string))
+	// MatchesSettled reports whether the latest update reflects the client's current metadata.
+	MatchesSettled() bool
+}
+
+// A MetadataSyncer is a [PatternMatcher] that can wait until its metadata is current.
+type MetadataSyncer interface {
+	Sync(context.Context) error
+}
+
+// RestoreMetadata is a group.Metadata that knows restore marks.
+type RestoreMetadata interface {
+	// RestoreMark returns the mark of a topic that is being restored, and "" for any other topic. It
+	// returns false if the topic does not exist.
+	RestoreMark(topic partition.UUID) (mark string, exists bool)
+}
+
+// A DeletionChecker is a backup.Store that may keep deleted objects, as a versioned bucket does.
+type DeletionChecker interface {
+	// CheckDeletion fails if the store knows that it keeps them.
+	CheckDeletion(context.Context) error
+}
