@@ -262,4 +262,23 @@ func (v *remoteMetadataView) Changed() (log.Offset, <-chan struct{}) {
 	return current.image.Offset, current.changed
 }
 
-func (v *remoteMetadataView) MetadataLevel() int32 { return v.snapshot.Load().Level() }
+func (v *remoteMetadataView) MetadataLevel() int32     { return v.snapshot.Load().Level() }
+func (v *remoteMetadataView) Image() partition.Image   { return v.snapshot.Load().image }
+func (v *remoteMetadataView) Resize() partition.Resize { return v.snapshot.Load().Resize() }
+func (v *remoteMetadataView) PinnedLeader(id partition.ID) partition.BrokerID {
+	return v.snapshot.Load().PinnedLeader(id)
+}
+
+func (v *remoteMetadataView) Mismatch(topic partition.Topic, want partition.TopicConfig) error {
+	return v.snapshot.Load().Mismatch(topic, want)
+}
+
+func (v *remoteMetadataView) MinISRWaived(id partition.ID) bool {
+	return v.snapshot.Load().MinISRWaived(id)
+}
+
+func (v *remoteMetadataView) RestoreMark(topic partition.UUID) (mark string, exists bool) {
+	table := v.snapshot.Load().Table
+	_, exists = table.TopicByID(topic)
+	return table.RestoreMark(topic), exists
+}

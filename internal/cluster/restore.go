@@ -236,19 +236,9 @@ func (r *Router) RestoreMarks() map[partition.UUID]string {
 }
 
 // RestoreMark returns the mark of a topic that is being restored, and "" for any other topic.
-func (r *Router) RestoreMark(topic partition.UUID) (mark string) {
-	if v, ok := r.View.(interface {
-		RestoreMark(partition.UUID) (string, bool)
-	}); ok {
-		mark, _ = v.RestoreMark(topic)
-	}
+func (r *Router) RestoreMark(topic partition.UUID) string {
+	mark, _ := r.View.RestoreMark(topic)
 	return mark
-}
-
-func (v *remoteMetadataView) RestoreMark(topic partition.UUID) (mark string, exists bool) {
-	table := v.snapshot.Load().Table
-	_, exists = table.TopicByID(topic)
-	return table.RestoreMark(topic), exists
 }
 
 // awaitRestored waits while the named topic is being restored. If the topic is deleted meanwhile,

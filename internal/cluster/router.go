@@ -35,27 +35,6 @@ var ErrClosed = errors.New("closed")
 // metadata.
 var errLeaderChanged = errors.New("samsa: the leader has changed")
 
-// A View is a client's view of the cluster's metadata: either its own broker's tables, or a copy
-// that is fetched from the brokers.
-type View interface {
-	Topic(name string) (partition.Topic, bool)
-	TopicByID(id partition.UUID) (partition.Topic, bool)
-	Topics() []partition.Topic
-	State(id partition.ID) (partition.State, bool)
-	Broker(id partition.BrokerID) (partition.Broker, bool)
-	Brokers() []partition.Broker
-	Controller() partition.BrokerID
-	Voters() []partition.BrokerID
-	Cluster() partition.UUID
-	// InTouch reports whether the view is receiving updates. If it is not, the view may be stale.
-	InTouch() bool
-	// Changed returns the offset of the current metadata, and a channel that is closed at the next
-	// change.
-	Changed() (log.Offset, <-chan struct{})
-	// Outdated returns a flag that is set before the next change becomes visible.
-	Outdated() *atomic.Bool
-}
-
 // A BrokerCallFunc sends one request to one broker and returns the response.
 type BrokerCallFunc func(ctx context.Context, b partition.Broker, f transport.Frame) (transport.Frame, error)
 
@@ -279,15 +258,6 @@ func (r *Router) pauseFor(ctx context.Context, backoff time.Duration, changed <-
 		return ErrClosed
 	}
 	return nil
-}
-
-// MetadataLevel returns the feature level of the cluster's metadata, or 1 if the view does not
-// report one.
-func (r *Router) MetadataLevel() int32 {
-	if v, ok := r.View.(interface{ MetadataLevel() int32 }); ok {
-		return v.MetadataLevel()
-	}
-	return 1
 }
 
 // WrapError prefixes err with "samsa: " and the operation that failed. It returns nil if err is

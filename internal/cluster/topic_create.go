@@ -125,7 +125,7 @@ func (r *Router) EnsureTopic(ctx context.Context, cfg partition.TopicConfig) err
 		case err != nil:
 			return err
 		case exists:
-			if differs := r.mismatch(t, cfg); differs != nil {
+			if differs := r.View.Mismatch(t, cfg); differs != nil {
 				r.Logger.Warn("existing topic keeps its configuration", "topic", cfg.Name, "difference", differs)
 			}
 			if err = WrapError(fmt.Sprintf("create topic %q", cfg.Name), r.awaitRestored(ctx, cfg.Name)); err == nil {
