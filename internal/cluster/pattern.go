@@ -38,7 +38,7 @@ func (r *Router) ForConsumer(cfg consume.Config) consume.Cluster {
 			p.named[entry] = true
 		}
 	}
-	if cfg.Group != "" && r.isKafka() {
+	if cfg.Group != "" && r.IsKafka() {
 		return &kafkaPatternRouter{patternRouter: p, group: cfg.Group, startLatest: cfg.Start == consume.Latest}
 	}
 	return p

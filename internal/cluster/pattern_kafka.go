@@ -14,15 +14,6 @@ import (
 	"github.com/samsalog/samsa/partition"
 )
 
-// KafkaOffsetsTopicID is the ID of the offsets topic in the metadata of a Kafka cluster, as package
-// transport/kafka/remote presents it. A Samsa cluster's IDs are random.
-var KafkaOffsetsTopicID = partition.UUID{15: 1}
-
-func (r *Router) isKafka() bool {
-	_, ok := r.View.TopicByID(KafkaOffsetsTopicID)
-	return ok
-}
-
 // A kafkaPatternRouter is the patternRouter of a group member on Kafka.
 //
 // Kafka does not record whether a topic is younger than a group. So with StartLatest, a new group

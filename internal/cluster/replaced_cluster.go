@@ -63,7 +63,7 @@ func (r *Router) isDeleted(topic partition.UUID) bool {
 func (r *Router) yieldToRestore(ctx context.Context, cfg partition.TopicConfig) error {
 	v, dialled := r.View.(*remoteMetadataView)
 	_, role := topics.Classify(cfg, r.AwaitsRestore)
-	if !dialled || role == topics.Application || topics.IsInternal(cfg.Name) || r.isKafka() {
+	if !dialled || role == topics.Application || topics.IsInternal(cfg.Name) || r.IsKafka() {
 		return nil
 	}
 	_ = r.Sync(ctx) // the view may still be that of the old cluster
@@ -87,7 +87,7 @@ func (p *patternRouter) Heartbeat(ctx context.Context, req group.HeartbeatReques
 // cluster. A group that began at too high an offset would take new partitions for old ones, and with
 // StartLatest skip their first records.
 func (r *Router) withSeenOfCurrentCluster(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatRequest {
-	if _, dialled := r.View.(*remoteMetadataView); !dialled || req.Epoch != group.Join || r.isKafka() {
+	if _, dialled := r.View.(*remoteMetadataView); !dialled || req.Epoch != group.Join || r.IsKafka() {
 		return req
 	}
 	wait := 2 * metadataMaxWait

@@ -61,3 +61,13 @@ func (r *Router) MinISR(t partition.Topic, p partition.PartitionID) int {
 	}
 	return t.Config.MinISR
 }
+
+// KafkaOffsetsTopicID is the ID of the offsets topic in the metadata of a Kafka cluster, as package
+// transport/kafka/remote presents it. A Samsa cluster's IDs are random.
+var KafkaOffsetsTopicID = partition.UUID{15: 1}
+
+// IsKafka reports whether the client is connected to a Kafka cluster.
+func (r *Router) IsKafka() bool {
+	_, ok := r.View.TopicByID(KafkaOffsetsTopicID)
+	return ok
+}

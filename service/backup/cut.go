@@ -61,7 +61,7 @@ func takeCut(ctx context.Context, r *cluster.Router, selection []string, older [
 	}
 	for attempt := 1; ; attempt++ {
 		c.Point = describeCluster(r, c.Time, selection, commits)
-		c.ends, c.err = readEnds(ctx, r, cutOrder(c.Point), isKafka(r))
+		c.ends, c.err = readEnds(ctx, r, cutOrder(c.Point), r.IsKafka())
 		if err := syncMetadata(ctx, r); err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func describeCluster(r *cluster.Router, now time.Time, selection []string, commi
 		if topics.IsInternal(t.Config.Name) || image.Restored[t.ID] != "" {
 			continue
 		}
-		if t.Config.Partitions = len(t.Partitions); isKafka(r) {
+		if t.Config.Partitions = len(t.Partitions); r.IsKafka() {
 			t.Config = importedConfig(t.Config)
 		}
 		p.Topics = append(p.Topics, archive.Topic{
@@ -104,11 +104,6 @@ func describeCluster(r *cluster.Router, now time.Time, selection []string, commi
 	selected := selectTopics(p, selection, func(string) bool { return false })
 	keepTopics(p, func(t *archive.Topic) bool { return selected[t.Config.Name] })
 	return p
-}
-
-func isKafka(r *cluster.Router) bool {
-	t, _ := r.View.Topic(topics.Offsets)
-	return t.ID == cluster.KafkaOffsetsTopicID
 }
 
 // countBrokers returns the number of brokers that store partitions, including voters that have not
@@ -211,7 +206,7 @@ func (e *endReader) ask(ctx context.Context, id partition.ID, leader partition.B
 				leader: leader, epoch: info.Epoch, start: info.Start, end: info.Stable(), high: info.HighWatermark,
 				written: max(info.End, info.HighWatermark), size: info.Size,
 			}
-			if isKafka(e.router) {
+			if e.router.IsKafka() {
 				end.high = end.end
 			}
 			return end, cmp.Or(err, info.Code.Err())

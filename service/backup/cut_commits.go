@@ -51,7 +51,7 @@ func listGroups(ctx context.Context, r *cluster.Router) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	t, known := r.View.Topic(topics.Offsets)
-	if !known || isKafka(r) {
+	if !known || r.IsKafka() {
 		return r.GroupNames(ctx)
 	}
 	names := make([][]string, len(t.Partitions))

@@ -124,7 +124,7 @@ type coordinatorStates struct {
 // cannot have had transactions.
 func (w *writer) askCoordinators(ctx context.Context, hold bool) (coordinatorStates, error) {
 	t, exists := w.router.View.Topic(topics.Offsets)
-	if !exists || isKafka(w.router) || w.router.MetadataLevel() < partition.LevelOfTransactions {
+	if !exists || w.router.IsKafka() || w.router.MetadataLevel() < partition.LevelOfTransactions {
 		return coordinatorStates{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -27,7 +27,7 @@ func importedConfig(c partition.TopicConfig) partition.TopicConfig {
 // warnAboutOpenTransactions reports the records of Kafka that a cut lacks because they follow the first
 // record of an open transaction. Others may have committed them.
 func (w *writer) warnAboutOpenTransactions(c *cut) {
-	if !isKafka(w.router) || time.Since(w.warnedAboutTransactions) < warningInterval {
+	if !w.router.IsKafka() || time.Since(w.warnedAboutTransactions) < warningInterval {
 		return
 	}
 	for i := range c.Topics {

@@ -56,8 +56,7 @@ func (m *migration) planTopic(ctx context.Context, name string, groups []group.I
 	for _, p := range t.partitions {
 		all.merge(p.summary)
 	}
-	_, isKafka := t.to.View.TopicByID(offsetsTopicID)
-	problems := checkTarget(t.source.Config, t.target.Config, isKafka, all, time.Now())
+	problems := checkTarget(t.source.Config, t.target.Config, t.to.IsKafka(), all, time.Now())
 	for _, g := range t.groups {
 		if err := g.check(ctx, t); err != nil {
 			problems = append(problems, fmt.Errorf("group %q: %w", g.name, err))
