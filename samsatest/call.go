@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // A call is one invocation of a function or method that takes a testing.TB.
@@ -57,7 +58,7 @@ func (c *Cluster) nextPollDelay(begun time.Time) time.Duration {
 func (k *call) poll(check func() error) {
 	k.t.Helper()
 	var last error
-	for begun := time.Now(); k.ctx.Err() == nil; sleep(k.ctx, k.cluster.nextPollDelay(begun)) {
+	for begun := time.Now(); k.ctx.Err() == nil; sleep.For(k.ctx, k.cluster.nextPollDelay(begun)) {
 		err := check()
 		if failure := k.cluster.failure.Load(); failure != nil {
 			err = finalError{*failure}
@@ -76,16 +77,6 @@ func (k *call) poll(check func() error) {
 		last = k.ctx.Err()
 	}
 	k.must(fmt.Errorf("timed out after %v: %w%s", k.cluster.cfg.Timeout, last, k.describeCluster()))
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // failInBackground fails the test from another goroutine than its own, and ends its waits.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/testhook"
 	"github.com/samsalog/samsa/partition"
 )
@@ -98,7 +99,7 @@ func (c *Cluster) watchTopicWaits(ctx context.Context, t testing.TB) {
 		case <-ctx.Done():
 			return
 		}
-		for begun := time.Now(); ctx.Err() == nil; sleep(ctx, c.nextPollDelay(begun)) {
+		for begun := time.Now(); ctx.Err() == nil; sleep.For(ctx, c.nextPollDelay(begun)) {
 			waits := c.hooks.TopicWaits.All()
 			if len(waits) == 0 {
 				break

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // A command is one subcommand of the program.
@@ -105,14 +106,7 @@ func (c *invocation) resetTimeout() {
 }
 
 // pause sleeps for d. It returns false if c.ctx ends first.
-func (c *invocation) pause(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-c.ctx.Done():
-		return false
-	}
-}
+func (c *invocation) pause(d time.Duration) bool { return sleep.For(c.ctx, d) }
 
 // run runs the command in args and returns the program's exit code.
 func run(ctx context.Context, args []string, con cli.Console) int {

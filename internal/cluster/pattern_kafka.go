@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -38,9 +38,7 @@ func (k *kafkaPatternRouter) WatchMatches(ctx context.Context, update func(names
 				break
 			}
 			k.logger.Debug("commit of the first offsets failed", "error", err)
-			select {
-			case <-time.After(maxProbeBackoff):
-			case <-ctx.Done():
+			if !sleep.For(ctx, maxProbeBackoff) {
 				return
 			}
 		}

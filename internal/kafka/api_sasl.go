@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -85,10 +86,7 @@ func (c *conn) authenticate(ctx context.Context, msg []byte) (reply string, id s
 	}
 	if err != nil {
 		c.closeErr = fmt.Errorf("login of user %q failed: %w", id.User, err)
-		select { // slow down password guessing
-		case <-time.After(authFailureDelay):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, authFailureDelay) // slow down password guessing
 		return "", sasl.Identity{}, err
 	}
 	if id.User != "" {

@@ -19,6 +19,7 @@ import (
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/groups"
 	"github.com/samsalog/samsa/internal/kafka/sasl"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -213,10 +214,7 @@ func (l *Listener) acceptLoop() {
 			return
 		case err != nil: // for example, too many open files
 			l.cfg.Logger.Error("connection not accepted", "error", err)
-			select {
-			case <-time.After(backoff):
-			case <-l.ctx.Done():
-			}
+			sleep.For(l.ctx, backoff)
 			backoff = min(2*backoff, time.Second)
 		default:
 			backoff = time.Millisecond

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/replica/node"
@@ -56,7 +57,7 @@ func (e *Executor) Run(ctx context.Context) error {
 		if status.Leading {
 			_, metadataChanged = e.Node.Changed()
 			if busy := e.round(ctx, status); busy {
-				sleep(ctx, roundInterval)
+				sleep.For(ctx, roundInterval)
 				retry = time.After(retryInterval)
 			}
 		} else {
@@ -230,11 +231,4 @@ func voterIDs(voters []quorum.Voter) (ids []partition.BrokerID) {
 		ids = append(ids, v.ID)
 	}
 	return slices.Compact(ids)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

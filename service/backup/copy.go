@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -194,7 +195,7 @@ func (r *rangeReader) readExtent(ctx context.Context) (e archive.Extent, err err
 	if u.objectIsFull() {
 		u.closeObject()
 		if time.Now().Before(r.paceUntil) {
-			sleep(ctx, objectPause)
+			sleep.For(ctx, objectPause)
 		}
 	}
 	return e, nil

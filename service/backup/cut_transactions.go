@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
@@ -85,7 +86,7 @@ func (w *writer) cutBetweenCommits(ctx context.Context, older []archive.Commit) 
 // at most half of the time, whatever the interval is.
 func (w *writer) holdCommits(ctx context.Context) (states coordinatorStates, stopRenewing func(), err error) {
 	if wait := time.Until(w.nextHold); wait > 0 && w.periodic() {
-		sleep(ctx, wait)
+		sleep.For(ctx, wait)
 	}
 	began := time.Now()
 	// A renewal that arrived after the limit would begin another hold.
@@ -93,7 +94,7 @@ func (w *writer) holdCommits(ctx context.Context) (states coordinatorStates, sto
 	var renewals sync.WaitGroup
 	if !began.Before(w.nextRenewal) {
 		renewals.Go(func() {
-			for sleep(renewCtx, renewalInterval) {
+			for sleep.For(renewCtx, renewalInterval) {
 				// A response waits for the coordinator's disk, so requests overlap. The release detects a lapse.
 				renewals.Go(func() { _, _ = w.askCoordinators(renewCtx, true) })
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -36,7 +37,7 @@ func fetch(ctx context.Context, r *cluster.Router, id partition.ID, at logEnd, f
 		if f, err := fetchOnce(ctx, r, id, at, from, maxBytes, which); err != nil || f.Code != partition.OK || len(f.batches) > 0 {
 			return f, err
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return fetched{}, fmt.Errorf("its leader returns no records at offset %d, although its log ends at %d", from, at.end)
 		}
 	}

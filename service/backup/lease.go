@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
@@ -84,7 +85,7 @@ func (k *leaseKeeper) acquire(ctx context.Context) (waited bool, err error) {
 			case !waited:
 				k.logger.Info("waiting to see whether the archive's owner is running", "archive", k.store.String(), "timeout", k.claim.Timeout(k.lease))
 			}
-			if !sleep(ctx, k.lease.Term/challengePollsPerTerm) {
+			if !sleep.For(ctx, k.lease.Term/challengePollsPerTerm) {
 				return fmt.Errorf("%w, and has up to %v to respond: %w", errChallengePending, k.claim.Timeout(k.lease), ctx.Err())
 			}
 		}

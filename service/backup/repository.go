@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/backup/internal/archive"
 )
 
@@ -35,7 +36,7 @@ func (r repository) call(ctx context.Context, name string, op func() error) erro
 			return &ArchiveError{Object: name, Err: fmt.Errorf("%w: %w", ErrUnsuitableStore, err)}
 		case errors.Is(err, fs.ErrExist), errors.Is(err, fs.ErrNotExist), attempt == storeAttempts:
 			return &ArchiveError{Object: name, Err: err}
-		case !sleep(ctx, backoff):
+		case !sleep.For(ctx, backoff):
 			if !errors.Is(err, ctx.Err()) {
 				err = fmt.Errorf("%w (%w)", err, ctx.Err())
 			}
@@ -187,17 +188,5 @@ func abandonAfter(ctx context.Context, grace time.Duration, work func() error) e
 		return err
 	case <-time.After(grace + margin):
 		return errStoreHangs
-	}
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -106,7 +107,7 @@ func (r *runner) Finish(ctx context.Context) error {
 	replicated := len(r.router.View.Brokers()) > 1
 	if replicated {
 		go func() {
-			for sleep(ctx, quorumCheckInterval) {
+			for sleep.For(ctx, quorumCheckInterval) {
 				if r.router.View.Controller() == partition.NoBroker {
 					cancel(errNoQuorum)
 				}

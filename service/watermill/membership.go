@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 const (
@@ -69,9 +70,7 @@ func (s *Subscriber) awaitStartOffsets(ctx context.Context, group, topic string)
 		if len(started) >= len(topicInfo.Partitions) {
 			return nil
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep.For(ctx, wait) {
 			return ctx.Err()
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/samsalog/samsa/internal/sleep"
 )
 
 // renewalsPerLease is how often the holder renews its lease, and the others check it, within
@@ -53,7 +55,7 @@ func (l *lease) acquire(ctx context.Context) (instance string, err error) {
 				return row.instance, err
 			}
 		}
-		if !sleep(ctx, l.cfg.Lease/renewalsPerLease) {
+		if !sleep.For(ctx, l.cfg.Lease/renewalsPerLease) {
 			return "", ctx.Err()
 		}
 	}
@@ -86,7 +88,7 @@ func (l *lease) check(ctx context.Context) error {
 // keep renews the lease until it is lost or ctx ends. It ignores errors, because the relay notices them
 // too.
 func (l *lease) keep(ctx context.Context) error {
-	for sleep(ctx, l.cfg.Lease/renewalsPerLease) {
+	for sleep.For(ctx, l.cfg.Lease/renewalsPerLease) {
 		n, err := l.exec(ctx, `UPDATE samsa_outbox_relay SET renewals = renewals + 1 WHERE outbox = ? AND holder = ?`, l.cfg.Name, l.holder)
 		if err == nil && n == 0 {
 			return errLeaseLost
@@ -100,14 +102,4 @@ func (l *lease) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.cfg.Lease)
 	defer cancel()
 	_, _ = l.exec(ctx, `UPDATE samsa_outbox_relay SET holder = '', renewals = renewals + 1 WHERE outbox = ? AND holder = ?`, l.cfg.Name, l.holder)
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition/produce"
 )
 
@@ -55,7 +56,7 @@ func (o *Outbox) Relay(ctx context.Context) error {
 		}
 		// The pause is long enough for a standby to take over, which may have better connections.
 		r.backoff = min(max(2*r.backoff, 3*o.cfg.Lease/renewalsPerLease/2), 2*o.cfg.Lease)
-		sleep(running, r.backoff)
+		sleep.For(running, r.backoff)
 	}
 }
 
@@ -140,7 +141,7 @@ func (r *relay) poll(ctx context.Context) error {
 		}
 		r.backoff = 0
 		// A query that skips many held rows is slow, and must not keep the database busy.
-		if !sleep(ctx, max(minPollInterval, time.Since(began))) {
+		if !sleep.For(ctx, max(minPollInterval, time.Since(began))) {
 			return ctx.Err()
 		}
 		select {

@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/internal/objectname"
 )
@@ -102,9 +103,7 @@ func (s *store) Create(ctx context.Context, name string, data []byte) error {
 		case status != http.StatusConflict || attempt == conflictAttempts:
 			return s.requestError("create", name, err)
 		}
-		select {
-		case <-time.After(conflictBackoff << attempt):
-		case <-ctx.Done():
+		if !sleep.For(ctx, conflictBackoff<<attempt) {
 			return ctx.Err()
 		}
 	}

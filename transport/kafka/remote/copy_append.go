@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -121,9 +122,7 @@ func (a *appender) send(ctx context.Context) (log.Offset, error) {
 		case lastErr == nil:
 			return 0, context.Cause(ctx)
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
+		if !sleep.For(ctx, backoff) {
 			return 0, fmt.Errorf("%w; the last attempt failed: %w", context.Cause(ctx), lastErr)
 		}
 	}

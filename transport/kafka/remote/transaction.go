@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -67,9 +68,7 @@ const maxPollInterval = 8 * time.Millisecond
 func pollUntil(ctx context.Context, done func() bool) {
 	deadline := time.Now().Add(txn.MaxWait)
 	for pause := time.Millisecond; !done() && time.Now().Before(deadline); pause = min(2*pause, maxPollInterval) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return
 		}
 	}
