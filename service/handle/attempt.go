@@ -184,10 +184,10 @@ func (r *runner) finishAttemptInBatch(s *partitionState, it *window.Item, res at
 // dispatch afterwards.
 func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResult, now time.Time) {
 	counted := outcomePostponed
-	s.lastError = cmp.Or(res.errText, s.lastError)
-	s.failures.update(it, &res)
-	writeFailures := s.deadLetterWriteFailures[it]
-	delete(s.deadLetterWriteFailures, it)
+	s.failures.lastError = cmp.Or(res.errText, s.failures.lastError)
+	s.failures.open.update(it, &res)
+	writeFailures := s.failures.deadLetterWrites[it]
+	delete(s.failures.deadLetterWrites, it)
 	switch {
 	case !res.failed:
 		s.window.Handled(now, it)
@@ -203,7 +203,7 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 	case res.letter == nil && s.ctx.Err() != nil: // the handler was canceled
 		s.window.Postponed(now, it, 0)
 	case res.letter != nil:
-		s.deadLetterWriteFailures[it] = writeFailures + 1
+		s.failures.deadLetterWrites[it] = writeFailures + 1
 		s.window.Postponed(now, it, defaultBackoff(writeFailures-deadLetterWritesBeforeBackoff+2))
 	case res.postponed:
 		s.window.Postponed(now, it, res.retryDelay)
@@ -214,7 +214,7 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 	if !res.failed || res.letterWritten {
 		r.addMemoryUsage(s, -it.Bytes)
 	}
-	if s.noLongerAssigned && counted != outcomeDeadLettered { // the partition's new owner will get the record
+	if s.isGone() && counted != outcomeDeadLettered { // the partition's new owner will get the record
 		counted = outcomePostponed
 	}
 	if !res.forwardedToOtherMember {
@@ -222,7 +222,7 @@ func (r *runner) applyResult(s *partitionState, it *window.Item, res attemptResu
 	}
 	r.runningAttempts--
 	r.releaseKey(it)
-	if s.noLongerAssigned {
+	if s.isGone() {
 		r.endStaleAttempt(s.tp)
 	}
 	r.updatePartition(s, now)

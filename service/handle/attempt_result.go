@@ -51,7 +51,7 @@ func resultOf(err error) attemptResult {
 // delay of the retry. The caller must not hold r.mu.
 func (r *runner) resolveFailure(s *partitionState, it *window.Item, res attemptResult) attemptResult {
 	r.mu.Lock()
-	canceled := s.noLongerAssigned || s.ctx.Err() != nil
+	canceled := s.isGone() || s.ctx.Err() != nil
 	exhausted := s.window.AttemptsExhausted(it)
 	r.mu.Unlock()
 	permanent := res.deadLetterReason != ""

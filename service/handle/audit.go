@@ -61,8 +61,8 @@ func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
 	r.moveWaitingRecords(s, time.Now(), true)
 	r.resumePartition(s) // the wall clock may have jumped past a due time
 	unread, inherited := s.window.FirstUnreadInheritedOffset()
-	inherited = inherited && !s.paused // if paused, the record may be in the consumer's buffer
-	needed := !s.wait.restoring && (inherited || !s.window.Due().IsZero() || s.window.IsolatingCrashSuspects())
+	inherited = inherited && !s.dispatch.paused // if paused, the record may be in the consumer's buffer
+	needed := !s.isRestoring() && (inherited || !s.window.Due().IsZero() || s.window.IsolatingCrashSuspects())
 	r.mu.Unlock()
 	if !needed {
 		return
@@ -81,14 +81,14 @@ func (r *runner) maintainPartition(ctx context.Context, s *partitionState) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.noLongerAssigned {
+	if s.isGone() {
 		return
 	}
 	s.window.LimitCrashSuspects(info.HighWatermark)
 	r.reportExpiredRecords(s, s.window.DropInheritedBefore(unread))
-	overtaken := slices.DeleteFunc(s.window.UnfinishedOffsets(), func(at samsa.Offset) bool { return at < s.retentionWarnedOffset || at >= info.Start })
+	overtaken := slices.DeleteFunc(s.window.UnfinishedOffsets(), func(at samsa.Offset) bool { return at < s.maintenance.retentionWarnedOffset || at >= info.Start })
 	if n := len(overtaken); n > 0 {
-		s.retentionWarnedOffset = overtaken[n-1] + 1
+		s.maintenance.retentionWarnedOffset = overtaken[n-1] + 1
 		r.cfg.Logger.Warn("retention overtook open records; their attempts continue until the next restart or rebalance",
 			"topic", s.tp.Topic, "partition", s.tp.Partition, "records", n, "offsets", overtaken, "group", r.cfg.Group)
 	}

@@ -54,7 +54,7 @@ func recordSize(rec *samsa.Record) int {
 // addMemoryUsage adds bytes, which may be negative, to the memory usage of a partition and of the
 // runner. The caller must hold r.mu.
 func (r *runner) addMemoryUsage(s *partitionState, bytes int) {
-	if !s.noLongerAssigned {
+	if !s.isGone() {
 		s.unfinishedBytes += bytes
 		r.memoryBudget.usedBytes += bytes
 	}

@@ -17,7 +17,6 @@ const (
 	commitFlushTimeout   = time.Second
 	handoverFlushTimeout = 2 * time.Second
 	shutdownFlushTimeout = 5 * time.Second
-	maxCommitHoldTime    = 30 * time.Second // afterwards the partition stops, which limits the duplicates
 )
 
 var errWaitLogBehind = errors.New("the wait topic has not acknowledged its writes")
@@ -38,12 +37,10 @@ func (r *runner) commitLoop(ctx context.Context) {
 	}
 }
 
-// A pendingCommit is a position to commit, together with the window version that it reflects.
+// A pendingCommit is a position to commit.
 type pendingCommit struct {
-	partition       *partitionState
-	position        samsa.Position
-	positionVersion int
-	written         func() bool // reports whether the wait log allows the commit yet; nil means yes
+	partition *partitionState
+	snapshot
 }
 
 // commitPositions commits the changed positions of the given partitions, or of all partitions if
@@ -85,7 +82,7 @@ func (r *runner) proveOwnership(s *partitionState, found samsa.Position) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return r.sendCommit(ctx, pendingCommit{partition: s, position: found, positionVersion: -1})
+	return r.sendCommit(ctx, pendingCommit{s, snapshot{position: found, version: noVersion}})
 }
 
 // pendingCommits returns the positions that have changed since their last commit, sorted by topic
@@ -101,56 +98,43 @@ func (r *runner) pendingCommits(states []*partitionState) (pending []pendingComm
 	r.skipOffsetsWithoutRecords()
 	now := time.Now()
 	for _, s := range states {
-		if s.noLongerAssigned || s.wait.restoring || s.hasUncommittedOutput() || s.committedPositionVersion == s.window.Version() {
+		if !s.commits.needsCommit(s.lifecycle, s.window.Version()) {
 			continue
 		}
 		r.moveWaitingRecords(s, now, false)
-		if pos := s.window.Position(now); pos.Offset >= 0 {
-			pending = append(pending, pendingCommit{s, pos, s.window.Version(), s.window.PendingWrites()})
+		if latest := s.snapshot(now); latest.position.Offset >= 0 {
+			pending = append(pending, pendingCommit{s, latest})
 		}
 	}
 	r.awaitProgress(commitFlushTimeout, func() bool {
-		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return d.isBlocked() && d.partition.wait.writing })
+		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return d.awaitsWrites() && d.partition.wait.writing })
 	})
-	allowed := pending[:0]
-	for _, d := range pending {
-		if d.isBlocked() {
-			omitted = errWaitLogBehind
-		}
-		if d, ok := r.allowedCommit(d); ok {
-			allowed = append(allowed, d)
-		}
-	}
-	pending = allowed
+	pending, omitted = r.offerToGates(pending, time.Now())
 	slices.SortFunc(pending, func(a, b pendingCommit) int {
 		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
 	return pending, omitted
 }
 
-func (d *pendingCommit) isBlocked() bool { return d.written != nil && !d.written() }
-
-// allowedCommit returns d if the partition's wait log allows it. Otherwise it holds d for a later
-// call, and returns the position that it has held before if that is allowed by now, so that a slow log
-// only delays commits. The caller must hold r.mu.
-func (r *runner) allowedCommit(d pendingCommit) (allowed pendingCommit, ok bool) {
-	s := d.partition
-	switch held := s.wait.heldCommit; {
-	case s.noLongerAssigned:
-	case !d.isBlocked():
-		s.wait.heldCommit = nil
-		return d, true
-	case held == nil:
-		s.wait.heldCommit, s.wait.heldSince = &d, time.Now()
-	case !held.isBlocked():
-		s.wait.heldCommit, s.wait.heldSince = &d, time.Now()
-		return *held, true
-	case !s.wait.behind && time.Since(s.wait.heldSince) > maxCommitHoldTime:
-		s.wait.behind = true
-		r.cfg.Logger.Warn("wait topic not writable; its partition is paused", "group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition,
-			"wait_topic", s.wait.log.topic)
+// offerToGates replaces the latest positions by those that may be committed. The caller must hold r.mu.
+func (r *runner) offerToGates(latest []pendingCommit, now time.Time) (allowed []pendingCommit, omitted error) {
+	allowed = latest[:0]
+	for _, d := range latest {
+		if d.awaitsWrites() {
+			omitted = errWaitLogBehind
+		}
+		s := d.partition
+		position, verdict := s.commits.offer(s.lifecycle, d.snapshot, now)
+		switch verdict {
+		case commitNow:
+			allowed = append(allowed, pendingCommit{s, position})
+		case commitOverdue:
+			r.cfg.Logger.Warn("wait topic not writable; its partition is paused", "group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition,
+				"wait_topic", s.wait.log.topic)
+		case commitLater, commitNever:
+		}
 	}
-	return pendingCommit{}, false
+	return allowed, omitted
 }
 
 // awaitWrites waits until the given partitions have written everything to their wait logs, for at
@@ -185,7 +169,7 @@ func (r *runner) awaitProgress(timeout time.Duration, done func() bool) {
 // they are in their windows. The caller must hold r.mu.
 func (r *runner) skipOffsetsWithoutRecords() {
 	for _, pos := range r.consumer.Processed() {
-		if s := r.partitions[pos.TopicPartition]; s != nil && !s.wait.restoring {
+		if s := r.partitions[pos.TopicPartition]; s != nil && !s.isRestoring() {
 			r.reportExpiredRecords(s, s.window.SkipTo(pos.Offset, pos.Epoch))
 		}
 	}
@@ -200,9 +184,11 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 	positions := make([]samsa.Position, len(pending))
 	r.mu.Lock()
 	for i, d := range pending {
+		positions[i] = d.position
 		// The consumer's retries must end with the partition. If it comes back, they would overwrite the
 		// commits of its owners in between.
-		if positions[i], d.partition.cancelCommit = d.position, cancel; d.partition.noLongerAssigned {
+		d.partition.cancelCommit = cancel
+		if d.partition.isGone() {
 			cancel(samsa.ErrNotAssigned)
 		}
 	}
@@ -219,9 +205,9 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 	switch {
 	case err == nil:
 		for _, d := range pending {
-			d.partition.committedPositionVersion, d.partition.committedOffset = d.positionVersion, d.position.Offset
+			d.partition.commits.recordCommit(d.snapshot)
 		}
-	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned) && !pending[0].partition.noLongerAssigned:
+	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned) && !pending[0].partition.isGone():
 		r.dropPartition(pending[0].partition)
 	}
 	return err

@@ -38,13 +38,13 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
 		s := r.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
-		s.window.Take(s.wakeupAt, 0, 0, &window.Item{})
+		s.window.Take(s.dispatch.wakeupAt, 0, 0, &window.Item{})
 		states = append(states, s)
 	}
 	require.ErrorIs(t, r.commitPositions(ctx), samsa.ErrNotAssigned)
-	require.True(t, states[0].noLongerAssigned)
+	require.True(t, states[0].isGone())
 	require.ErrorIs(t, states[0].ctx.Err(), context.Canceled)
-	require.False(t, states[1].noLongerAssigned)
+	require.False(t, states[1].isGone())
 	require.NoError(t, r.commitPositions(ctx))
 
 	// The jobs that a former owner rejects may be those of its successor. Deleting them from this

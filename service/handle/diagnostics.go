@@ -94,7 +94,7 @@ func (r *runner) diagnose() (report diagnostics.Report) {
 	}
 	for _, s := range r.partitions {
 		addSlowCall(s)
-		for _, failure := range s.failures {
+		for _, failure := range s.failures.open {
 			report.Merge(diagnostics.Report{Failure: failure})
 		}
 	}

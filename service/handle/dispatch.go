@@ -7,26 +7,26 @@ import (
 )
 
 // A runQueue lists the partitions that may have runnable records, in FIFO order. It is linked
-// through partitionState.nextInRunQueue.
+// through dispatchState.nextInRunQueue.
 type runQueue struct{ head, tail *partitionState }
 
 // push appends s unless it is already in the queue.
 func (q *runQueue) push(s *partitionState) {
-	if s.inRunQueue {
+	if s.dispatch.inRunQueue {
 		return
 	}
 	if q.head == nil {
 		q.head = s
 	} else {
-		q.tail.nextInRunQueue = s
+		q.tail.dispatch.nextInRunQueue = s
 	}
-	q.tail, s.inRunQueue = s, true
+	q.tail, s.dispatch.inRunQueue = s, true
 }
 
 // pop removes the first partition. The queue must not be empty.
 func (q *runQueue) pop() {
 	s := q.head
-	q.head, s.nextInRunQueue, s.inRunQueue = s.nextInRunQueue, nil, false
+	q.head, s.dispatch.nextInRunQueue, s.dispatch.inRunQueue = s.dispatch.nextInRunQueue, nil, false
 }
 
 // An attempt is a record that its window has started. The zero value means no attempt.
@@ -72,8 +72,8 @@ func (r *runner) nextAttempt(now time.Time) attempt {
 func (r *runner) startFirstInQueue(now time.Time) attempt {
 	s := r.runQueue.head
 	it := r.startAttempt(s, now)
-	s.hasSecondStart = it != nil && it.BlocksKey() && !s.hasSecondStart
-	if !s.hasSecondStart {
+	s.dispatch.hasSecondStart = it != nil && it.BlocksKey() && !s.dispatch.hasSecondStart
+	if !s.dispatch.hasSecondStart {
 		r.runQueue.pop()
 	}
 	if it != nil {

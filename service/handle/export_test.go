@@ -8,6 +8,8 @@ import (
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
+func init() { onIllegalTransition = func(err error) { panic(err) } }
+
 // LimitScheduledIndex limits the scheduled records that a member indexes, until the test ends.
 func LimitScheduledIndex(t *testing.T, n int) {
 	t.Cleanup(func() { newJobBudget = backlog.NewBudget })

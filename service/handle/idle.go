@@ -56,13 +56,13 @@ func (a *activityReporter) state() (state testhook.HandlerState) {
 			if !next.Due.IsZero() {
 				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
 					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(next.Offset), Due: next.Due, Retry: i == 0,
-					LastError: s.lastError,
+					LastError: s.failures.lastError,
 				})
 			}
 		}
 		switch {
 		case state.Busy != "":
-		case s.wait.restoring || s.wait.writing || status.Loading:
+		case s.isRestoring() || s.wait.writing || status.Loading:
 			state.Busy = fmt.Sprintf("is using the wait topic of %s/%d", s.tp.Topic, s.tp.Partition)
 		case status.Runnable, s.window.Throttled(now):
 			state.Busy = fmt.Sprintf("has records of %s/%d to start", s.tp.Topic, s.tp.Partition)

@@ -36,17 +36,16 @@ type outbox struct {
 // A transaction is the content of an outbox at one moment. It is repeated until it commits.
 type transaction struct {
 	records    []samsa.Record
-	commits    []pendingCommit
+	partitions []*partitionState
+	positions  []samsa.Position // of partitions
 	tombstones []samsa.Record
 	waitLogs   []*waitLog // those of tombstones
 	barrier    outputBarrier
 }
 
-// An outputState says where the uncommitted output of a partition is.
-type outputState struct{ inOutbox, inTransaction bool }
-
-func (s *partitionState) hasUncommittedOutput() bool {
-	return s.output.inOutbox || s.output.inTransaction
+// hasVerdict reports whether v is the verdict on one of t's positions. The caller must hold the monitor.
+func (t *transaction) hasVerdict(v verdict) bool {
+	return slices.ContainsFunc(t.partitions, func(s *partitionState) bool { return s.commits.transactionVerdict() == v })
 }
 
 func (o *outbox) isEmpty() bool { return o.current == nil && len(o.partitions) == 0 }
@@ -57,7 +56,7 @@ func (o *outbox) pausesDispatch() bool { return o.stalled || o.bytes >= maxOutbo
 // acceptOutput adds the output of a successful handler call to the outbox, unless one of its partitions
 // has been dropped. The caller must hold r.mu, and complete the records before it releases that.
 func (r *runner) acceptOutput(output *outputChunk, attempts ...attempt) (accepted bool) {
-	if slices.ContainsFunc(attempts, func(a attempt) bool { return a.partition.noLongerAssigned }) {
+	if slices.ContainsFunc(attempts, func(a attempt) bool { return a.partition.isGone() }) {
 		return false
 	}
 	o := &r.outbox
@@ -68,8 +67,10 @@ func (r *runner) acceptOutput(output *outputChunk, attempts ...attempt) (accepte
 	o.records, o.bytes = output.appendTo(o.records), o.bytes+output.bytes
 	o.barrier.add(o.records[before:])
 	for _, a := range attempts {
-		if s := a.partition; !s.output.inOutbox {
-			s.output.inOutbox, o.partitions = true, append(o.partitions, s)
+		s := a.partition
+		first := s.commits.addOutput()
+		if first {
+			o.partitions = append(o.partitions, s)
 			s.window.HoldTombstones()
 		}
 	}
@@ -90,13 +91,13 @@ func (r *runner) beginTransaction(now time.Time) *transaction {
 	if len(o.partitions) == 0 {
 		return nil
 	}
-	t := &transaction{records: o.records, barrier: o.barrier}
+	t := &transaction{records: o.records, partitions: o.partitions, barrier: o.barrier}
 	o.barrier = outputBarrier{}
 	for _, s := range o.partitions {
-		s.output = outputState{inTransaction: true}
-		s.wait.heldCommit = nil // it is older, and must not follow
 		r.moveWaitingRecords(s, now, false)
-		t.commits = append(t.commits, pendingCommit{s, s.window.Position(now), s.window.Version(), s.window.PendingWrites()})
+		latest := s.snapshot(now)
+		s.commits.beginTransaction(latest)
+		t.positions = append(t.positions, latest.position)
 		if tombstones := s.window.TakeTombstones(); len(tombstones) > 0 {
 			s.wait.log.address(tombstones)
 			t.tombstones, t.waitLogs = append(t.tombstones, tombstones...), append(t.waitLogs, s.wait.log)
@@ -115,10 +116,9 @@ func (r *runner) completeTransaction(t *transaction, now time.Time) {
 	}
 	o.current, o.lastErr, o.stalled = nil, nil, false
 	t.barrier.release()
-	for _, d := range t.commits {
-		s := d.partition
-		s.committedPositionVersion, s.committedOffset = d.positionVersion, d.position.Offset
-		if s.output.inTransaction = false; !s.output.inOutbox {
+	for _, s := range t.partitions {
+		s.commits.completeTransaction()
+		if !s.commits.hasUncommittedOutput() {
 			s.window.ReleaseTombstones()
 			r.moveWaitingRecords(s, now, false)
 		}
@@ -134,19 +134,23 @@ func (r *runner) discardOutput(leaving *partitionState) {
 	defer barrier.release() // after the contexts of the waiting handlers are canceled
 	if t := r.outbox.current; t != nil {
 		defer t.barrier.release()
-		for _, d := range t.commits {
-			if !d.partition.output.inOutbox {
-				dropped = append(dropped, d.partition)
+		for _, s := range t.partitions {
+			if !slices.Contains(dropped, s) {
+				dropped = append(dropped, s)
 			}
 		}
 	}
 	r.outbox = outbox{closed: r.outbox.closed}
 	var kept []samsa.TopicPartition
 	for _, s := range dropped {
-		if s != leaving && !s.revoking && !r.stopping {
+		s.commits.discardOutput()
+		if s.ownership != owned {
+			continue
+		}
+		r.setOwnership(s, handingOver) // no attempt may start while the others are dropped
+		if s != leaving && !r.stopping {
 			kept = append(kept, s.tp)
 		}
-		s.output, s.revoking = outputState{}, true // no attempt may start while the others are dropped
 	}
 	for _, s := range dropped {
 		r.dropPartition(s)
@@ -159,7 +163,9 @@ func (r *runner) discardOutput(leaving *partitionState) {
 // awaitOutput waits until the given partitions have no uncommitted output, for at most timeout. It
 // reports whether that is so. The caller must hold r.mu.
 func (r *runner) awaitOutput(timeout time.Duration, states ...*partitionState) (committed bool) {
-	done := func() bool { return !slices.ContainsFunc(states, (*partitionState).hasUncommittedOutput) }
+	done := func() bool {
+		return !slices.ContainsFunc(states, func(s *partitionState) bool { return s.commits.hasUncommittedOutput() })
+	}
 	r.awaitProgress(timeout, func() bool { return done() || r.outbox.stalled || r.outbox.closed })
 	return done()
 }

@@ -270,18 +270,14 @@ func nextTransactionTimeout(timeout, took time.Duration, err error) time.Duratio
 func (c *outputCommitter) awaitEarlierWrites(t *transaction) error {
 	r := c.r
 	r.mu.Lock()
-	written := func() bool {
-		return !slices.ContainsFunc(t.commits, func(d pendingCommit) bool { return d.isBlocked() })
-	}
-	r.awaitProgress(commitFlushTimeout, func() bool { return written() || r.outbox.current != t })
-	discarded, blocked := r.outbox.current != t, !written()
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	r.awaitProgress(commitFlushTimeout, func() bool { return r.outbox.current != t || !t.hasVerdict(commitLater) })
 	switch {
-	case discarded:
+	case r.outbox.current != t:
 		return errOutputDiscarded
-	case blocked:
+	case t.hasVerdict(commitLater):
 		return errWaitLogBehind
-	case slices.ContainsFunc(t.commits, func(d pendingCommit) bool { return d.position.Offset < 0 }):
+	case t.hasVerdict(commitNever):
 		return errPositionTooLong
 	}
 	return nil
@@ -290,11 +286,7 @@ func (c *outputCommitter) awaitEarlierWrites(t *transaction) error {
 // write adds the content of t to a transaction.
 func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 	r := c.r
-	positions := make([]samsa.Position, len(t.commits))
-	for i, d := range t.commits {
-		positions[i] = d.position
-	}
-	if err := tx.CommitAt(positions...); err != nil {
+	if err := tx.CommitAt(t.positions...); err != nil {
 		return err
 	}
 	// CommitAt has tied the positions to the present assignment. If that is a new one, OnLost has run.

@@ -14,44 +14,60 @@ import (
 // A partitionState is a runner's state for one assigned partition. Its mutable fields are guarded
 // by runner.mu.
 type partitionState struct {
-	tp                       samsa.TopicPartition
-	window                   *window.Window
-	counters                 *topicCounters  // nil if Config.Stats is nil
-	ctx                      context.Context // context of this partition's handlers
-	cancel                   context.CancelFunc
-	initialCommitStarted     bool // the commit that records the new owner has been started
-	initialCommitDone        bool // that commit has returned, so handlers may start
-	revoking                 bool // the partition is being handed over; no new attempts start
-	noLongerAssigned         bool // the partition is no longer owned; results are not committed
-	paused                   bool
-	inRunQueue               bool
-	hasSecondStart           bool // the partition stays at the head of the run queue for one more attempt
-	nextInRunQueue           *partitionState
-	staleHandlers            int         // handlers from an earlier assignment that must return before new ones start
-	committedPositionVersion int         // window version at the last commit; -1 forces a commit
-	staleHandlersTimer       *time.Timer // ends the wait for staleHandlers
-	wakeupTimer              *time.Timer
-	wakeupAt                 time.Time // when wakeupTimer fires; zero if it does not
-	wait                     waitLogState
-	output                   outputState
-	cancelCommit             context.CancelCauseFunc // ends the running ordinary commit of the partition; nil if there is none
+	tp                   samsa.TopicPartition
+	isRequeueTopic       bool
+	counters             *topicCounters  // nil if Config.Stats is nil
+	ctx                  context.Context // context of this partition's handlers
+	cancel               context.CancelFunc
+	attemptStartCtx      context.Context // canceled when attempts waiting for the isolation lock must not start
+	stopStartingAttempts context.CancelFunc
 
-	lastError               string          // of the latest failed attempt, for the messages of package samsatest
-	failures                openFailures    // for health checks
-	unfinishedBytes         int             // total size of the unfinished records
-	attemptStartCtx         context.Context // canceled when attempts waiting for the isolation lock must not start
-	stopStartingAttempts    context.CancelFunc
-	topicID                 string               // ID of the topic that the records were read from
-	retentionWarnedOffset   samsa.Offset         // the retention warning has been logged for unfinished records below this offset
-	deadLetterWriteFailures map[*window.Item]int // failed dead-letter writes per record
+	// The parts share these state machines.
+	lifecycle
+	window  *window.Window
+	commits commitGate
 
-	isRequeueTopic  bool         // the partition belongs to a requeue topic; immutable
-	committedOffset samsa.Offset // last committed offset
-	trimmedOffset   samsa.Offset // requeued dead letters below this offset have been deleted
+	// Each of these is changed by one part only.
+	dispatch        dispatchState           // dispatcher
+	wait            waitLogState            // waitLogMover and waitLogOpener
+	failures        failureState            // workers
+	maintenance     maintenanceState        // maintainer
+	unfinishedBytes int                     // memoryBudget: total size of the unfinished records
+	topicID         string                  // poller: ID of the topic that the records were read from
+	cancelCommit    context.CancelCauseFunc // committer: ends the partition's running ordinary commit, or is nil
+}
+
+// A dispatchState is the dispatcher's state for one partition.
+type dispatchState struct {
+	paused             bool // in the consumer
+	inRunQueue         bool
+	hasSecondStart     bool // the partition stays at the head of the run queue for one more attempt
+	nextInRunQueue     *partitionState
+	staleHandlers      int         // handlers from an earlier assignment that must return before new ones start
+	staleHandlersTimer *time.Timer // ends the wait for staleHandlers
+	wakeupTimer        *time.Timer
+	wakeupAt           time.Time // when wakeupTimer fires; zero if it does not
+}
+
+// A failureState describes the failed attempts of one partition.
+type failureState struct {
+	lastError        string               // of the latest failed attempt, for the messages of package samsatest
+	open             openFailures         // for health checks
+	deadLetterWrites map[*window.Item]int // failed dead-letter writes per record
+}
+
+// A maintenanceState is the maintainer's state for one partition.
+type maintenanceState struct {
+	retentionWarnedOffset samsa.Offset // the retention warning has been logged for unfinished records below this offset
+	trimmedOffset         samsa.Offset // requeued dead letters below this offset have been deleted
 }
 
 func (s *partitionState) canStartAttempts() bool {
-	return s.initialCommitDone && !s.revoking && !s.noLongerAssigned && s.staleHandlers == 0 && !s.wait.behind
+	return s.isActive() && s.dispatch.staleHandlers == 0 && !s.commits.isBehind()
+}
+
+func (s *partitionState) snapshot(now time.Time) snapshot {
+	return snapshot{position: s.window.Position(now), version: s.window.Version(), written: s.window.PendingWrites()}
 }
 
 // onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
@@ -86,19 +102,20 @@ func (r *runner) takeOver(pos samsa.Position, existing []string) *partitionState
 		// Finished dead letters are deleted, so the log starts at the first unfinished one. The
 		// position is committed for the sake of members from earlier releases, which would
 		// otherwise apply Start.
-		if r.consumer.Seek(pos.TopicPartition, 0) == nil { // Seek fails only if the partition is being lost
-			r.addPartition(start).committedPositionVersion = -1
+		if r.consumer.Seek(pos.TopicPartition, 0) != nil { // Seek fails only if the partition is being lost
+			return nil
 		}
+		r.addPartition(start).commits.forceCommit()
 	case pos.Offset < 0 && r.cfg.Consumer.Start == samsa.StartEarliest:
 		// Force a commit. Without one, the partition would show no lag while the group has no
 		// members.
-		r.addPartition(start).committedPositionVersion = -1
+		r.addPartition(start).commits.forceCommit()
 	default:
 		r.addPartition(pos)
 	}
 	_, hasWaitTopic := slices.BinarySearch(existing, topics.WaitTopic(r.cfg.Group, pos.Topic))
 	s := r.partitions[pos.TopicPartition]
-	if s != nil && (hasWaitTopic || s.wait.takeover.Checkpoint != nil) {
+	if hasWaitTopic || s.wait.takeover.Checkpoint != nil {
 		r.beginRestore(s)
 	}
 	return s
@@ -113,9 +130,9 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 	}
 	s := &partitionState{tp: pos.TopicPartition, window: window.New(pos, r.cfg.Attempts)}
 	for _, dropped := range r.stalePartitions[s.tp] {
-		s.staleHandlers += dropped.window.Running()
+		s.dispatch.staleHandlers += dropped.window.Running()
 	}
-	s.isRequeueTopic, s.committedOffset, s.deadLetterWriteFailures = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
+	s.isRequeueTopic, s.commits.committedOffset, s.failures.deadLetterWrites = r.isRequeueTopic(pos.Topic), pos.Offset, make(map[*window.Item]int)
 	s.counters = r.cfg.Stats.countersFor(r.statsKey(s))
 	s.ctx, s.cancel = context.WithCancel(r.handlerCtx)
 	s.attemptStartCtx, s.stopStartingAttempts = context.WithCancel(s.ctx)
@@ -123,11 +140,11 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 	s.wait.takeover = window.ParseCommit(pos)
 	r.partitions[s.tp] = s
 	r.pauseOrResumePartition(s, time.Now())
-	if s.staleHandlers > 0 {
-		s.staleHandlersTimer = time.AfterFunc(r.cfg.Grace, func() {
+	if s.dispatch.staleHandlers > 0 {
+		s.dispatch.staleHandlersTimer = time.AfterFunc(r.cfg.Grace, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			s.staleHandlers = 0
+			s.dispatch.staleHandlers = 0
 			r.resumePartition(s)
 		})
 	}
@@ -138,7 +155,7 @@ func (r *runner) addPartition(pos samsa.Position) *partitionState {
 // cluster lost records. The caller must hold r.mu.
 func (r *runner) rewindPartition(s *partitionState, to samsa.Offset) *partitionState {
 	next := r.addPartition(s.window.RewoundTo(to))
-	next.paused = next.paused || s.paused // the consumer still has the partition paused
+	next.dispatch.paused = next.dispatch.paused || s.dispatch.paused // the consumer still has the partition paused
 	if s.wait.index != nil {
 		_ = r.consumer.Seek(s.tp, to) // fails only if the partition is being lost
 		r.beginRestore(next)
@@ -153,7 +170,7 @@ func (r *runner) onRevoked(tps []samsa.TopicPartition) {
 	var revoking []*partitionState
 	for _, tp := range tps {
 		if s := r.partitions[tp]; s != nil {
-			s.revoking = true
+			r.setOwnership(s, handingOver)
 			s.stopStartingAttempts()
 			revoking = append(revoking, s)
 		}
@@ -203,23 +220,23 @@ func (r *runner) onLost(tps []samsa.TopicPartition) {
 
 // dropPartition discards a partition's state and cancels its handlers. The caller must hold r.mu.
 func (r *runner) dropPartition(s *partitionState) {
-	if s.hasUncommittedOutput() {
+	if s.commits.hasUncommittedOutput() {
 		r.discardOutput(s)
 	}
 	if s.cancelCommit != nil {
 		s.cancelCommit(samsa.ErrNotAssigned)
 	}
 	r.addMemoryUsage(s, -s.unfinishedBytes)
-	if s.window.Running() > 0 && !s.noLongerAssigned {
+	if s.window.Running() > 0 && !s.isGone() {
 		r.stalePartitions[s.tp] = append(r.stalePartitions[s.tp], s)
 	}
-	if s.wait.index != nil && !s.noLongerAssigned {
+	if s.wait.index != nil && !s.isGone() {
 		s.wait.index.Close()
 	}
-	s.noLongerAssigned = true
+	r.setOwnership(s, gone)
 	s.cancel()
 	s.wait.cancel()
-	for _, timer := range []*time.Timer{s.staleHandlersTimer, s.wakeupTimer} {
+	for _, timer := range []*time.Timer{s.dispatch.staleHandlersTimer, s.dispatch.wakeupTimer} {
 		if timer != nil {
 			timer.Stop()
 		}
@@ -239,8 +256,8 @@ func (r *runner) endStaleAttempt(tp samsa.TopicPartition) {
 	if len(r.stalePartitions[tp]) == 0 {
 		delete(r.stalePartitions, tp)
 	}
-	if s := r.partitions[tp]; s != nil && s.staleHandlers > 0 {
-		s.staleHandlers--
+	if s := r.partitions[tp]; s != nil && s.dispatch.staleHandlers > 0 {
+		s.dispatch.staleHandlers--
 		r.runQueue.push(s)
 	}
 }
@@ -265,17 +282,17 @@ func (r *runner) resumePartition(s *partitionState) {
 // must hold r.mu.
 func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
 	at := s.window.NextWakeup(now)
-	if at.IsZero() || s.noLongerAssigned || !s.wakeupAt.IsZero() && !at.Before(s.wakeupAt) {
+	if at.IsZero() || s.isGone() || !s.dispatch.wakeupAt.IsZero() && !at.Before(s.dispatch.wakeupAt) {
 		return // a timer that fires too early does no harm
 	}
-	if s.wakeupAt = at; s.wakeupTimer != nil {
-		s.wakeupTimer.Reset(at.Sub(now))
+	if s.dispatch.wakeupAt = at; s.dispatch.wakeupTimer != nil {
+		s.dispatch.wakeupTimer.Reset(at.Sub(now))
 		return
 	}
-	s.wakeupTimer = time.AfterFunc(at.Sub(now), func() {
+	s.dispatch.wakeupTimer = time.AfterFunc(at.Sub(now), func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		s.wakeupAt = time.Time{}
+		s.dispatch.wakeupAt = time.Time{}
 		r.resumePartition(s)
 	})
 }
@@ -284,11 +301,11 @@ func (r *runner) scheduleWakeup(s *partitionState, now time.Time) {
 // budget. The caller must hold r.mu, so that an older decision cannot overwrite a newer one. That
 // is safe because Pause and Resume do not block.
 func (r *runner) pauseOrResumePartition(s *partitionState, now time.Time) {
-	full := s.window.Full() || r.isMemoryScarce(s) || s.wait.restoring || s.window.Throttled(now)
-	if full == s.paused || s.noLongerAssigned {
+	full := s.window.Full() || r.isMemoryScarce(s) || s.isRestoring() || s.window.Throttled(now)
+	if full == s.dispatch.paused || s.isGone() {
 		return
 	}
-	s.paused = full
+	s.dispatch.paused = full
 	set := r.consumer.Resume
 	if full {
 		set = r.consumer.Pause

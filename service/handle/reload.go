@@ -24,7 +24,7 @@ type reload struct {
 // hold r.mu.
 func (r *runner) beginReload(tp samsa.TopicPartition) {
 	s := r.addPartition(samsa.Position{TopicPartition: tp, Offset: -1, Epoch: -1})
-	s.wait.restoring = true
+	r.setPhase(s, reloading)
 	r.pauseOrResumePartition(s, time.Now())
 	r.reloadsToFetch = append(r.reloadsToFetch, s)
 	r.wakeOutputCommitter()
@@ -64,10 +64,10 @@ func (r *runner) applyReloads() {
 	r.mu.Unlock()
 	existing := r.client.Topics() // may wait for the controller
 	r.mu.Lock()
-	for _, l := range slices.DeleteFunc(r.reloadsToApply, func(l reload) bool { return l.placeholder.noLongerAssigned || l.placeholder.revoking }) {
+	for _, l := range slices.DeleteFunc(r.reloadsToApply, func(l reload) bool { return l.placeholder.ownership != owned }) {
 		_ = r.consumer.Seek(l.placeholder.tp, l.position.Offset) // fails only if the partition is being lost
 		if s := r.takeOver(l.position, existing); s != nil {
-			s.paused = true // by the placeholder
+			s.dispatch.paused = true // by the placeholder
 			r.resumePartition(s)
 		}
 	}

@@ -23,7 +23,7 @@ func TestApplyReloadsDoesNotHoldLockDuringMetadataRequest(t *testing.T) {
 			return time.Since(began)
 		}
 
-		r.reloadsToApply = []reload{{placeholder: &partitionState{noLongerAssigned: true}}}
+		r.reloadsToApply = []reload{{placeholder: &partitionState{lifecycle: lifecycle{reloading, gone}}}}
 		took := make(chan time.Duration, 1)
 		go func() { took <- apply() }()
 		synctest.Wait()

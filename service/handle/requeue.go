@@ -131,7 +131,7 @@ func (r *runner) ensureForwardTopic(ctx context.Context, source string) error {
 // trimRequeueTopic deletes the finished records from a partition of a requeue topic.
 func (r *runner) trimRequeueTopic(ctx context.Context, s *partitionState) {
 	r.mu.Lock()
-	finished, trimmed := s.committedOffset, s.trimmedOffset
+	finished, trimmed := s.commits.committedOffset, s.maintenance.trimmedOffset
 	r.mu.Unlock()
 	if finished <= trimmed {
 		return
@@ -155,5 +155,5 @@ func (r *runner) trimRequeueTopic(ctx context.Context, s *partitionState) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.trimmedOffset = max(s.trimmedOffset, finished)
+	s.maintenance.trimmedOffset = max(s.maintenance.trimmedOffset, finished)
 }

@@ -262,7 +262,7 @@ func (r *runner) commitTakeover(states ...*partitionState) {
 	defer r.mu.Unlock()
 	now := time.Now()
 	for _, s := range states {
-		s.initialCommitDone = true
+		r.setPhase(s, running)
 		r.updatePartition(s, now)
 	}
 	r.dispatchToWorkers(now)
@@ -283,8 +283,8 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 			}
 			extended = append(extended, s)
 		}
-		if !s.wait.restoring && !s.window.AcceptsOffset(rec.Offset) {
-			if s.hasUncommittedOutput() { // a rewind would commit the finished records without it
+		if !s.isRestoring() && !s.window.AcceptsOffset(rec.Offset) {
+			if s.commits.hasUncommittedOutput() { // a rewind would commit the finished records without it
 				r.abort(fmt.Errorf("%w: a partition has lost records", errRejoin))
 				r.dropPartition(s)
 				s = nil
@@ -293,7 +293,7 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 			s = r.rewindPartition(s, rec.Offset)
 			extended = append(extended, s)
 		}
-		if s.wait.restoring { // after a rewind, from which the consumer will deliver the records again
+		if s.isRestoring() { // after a rewind, from which the consumer will deliver the records again
 			continue
 		}
 		r.reportExpiredRecords(s, s.window.DropInheritedBefore(rec.Offset))
@@ -307,8 +307,8 @@ func (r *runner) addRecords(recs []samsa.Record) (takenOver []*partitionState) {
 		if s.topicID == "" {
 			s.topicID = rec.StoredPartition().TopicID
 		}
-		if !s.initialCommitStarted {
-			s.initialCommitStarted = true
+		if s.phase == awaitingRecords {
+			r.setPhase(s, committingTakeover)
 			takenOver = append(takenOver, s)
 		}
 		r.runQueue.push(s)

@@ -188,7 +188,7 @@ func (r *runner) addGauges(all map[statsKey]*TopicStats) {
 		if !status.Oldest.IsZero() && (t.Oldest.IsZero() || status.Oldest.Before(t.Oldest)) {
 			t.Oldest = status.Oldest
 		}
-		if s.paused {
+		if s.dispatch.paused {
 			t.Paused = append(t.Paused, s.tp.Partition)
 		}
 	}

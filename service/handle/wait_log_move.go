@@ -16,7 +16,7 @@ import (
 // log. Unless thorough is true, it disregards records that have stalled only because time has passed.
 // The caller must hold r.mu.
 func (r *runner) moveWaitingRecords(s *partitionState, now time.Time, thorough bool) {
-	if s.wait.restoring || s.wait.ctx.Err() != nil {
+	if s.isRestoring() || s.wait.ctx.Err() != nil {
 		return
 	}
 	scarce := r.isMemoryScarce(s)
@@ -67,7 +67,7 @@ func (r *runner) writeLoop(s *partitionState) {
 			break
 		}
 		s.wait.storeAfter = later(s.wait.storeAfter, time.Now().Add(retryDelay))
-		s.wait.behind = false
+		s.commits.recordWrite()
 		r.addMemoryUsage(s, -s.window.Written(time.Now(), write, offsets))
 		r.resumePartition(s)
 		r.progress.Broadcast()

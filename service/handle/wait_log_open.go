@@ -29,14 +29,9 @@ type waitLogState struct {
 	index    *backlog.Index // likewise
 	topicID  [16]byte       // of the source topic; likewise
 
-	restoring  bool      // the partition is paused until the log has been replayed
 	writing    bool      // a goroutine is opening the log or writing to it
-	behind     bool      // commits have long been waiting for a write, so no attempts start
 	refused    bool      // the log exists and may have jobs, but could not be opened
 	storeAfter time.Time // no record is moved to the log before this time, because that has failed
-
-	heldCommit *pendingCommit // the oldest position that waits for a write
-	heldSince  time.Time
 }
 
 // An openedWaitLog is a wait log that has been replayed.
@@ -56,7 +51,7 @@ func isRefusal(err error) bool {
 // beginRestore pauses a new partition, and replays its wait log in the background. The caller must
 // hold r.mu.
 func (r *runner) beginRestore(s *partitionState) {
-	s.wait.restoring = true
+	r.setPhase(s, replaying)
 	r.pauseOrResumePartition(s, time.Now())
 	if c := s.wait.takeover; c.ResumeOffset() != c.Offset { // the records of the jobs may have expired
 		_ = r.consumer.Seek(s.tp, c.ResumeOffset()) // fails only if the partition is being lost
@@ -97,15 +92,18 @@ func (r *runner) restore(s *partitionState) error {
 	}
 
 	r.mu.Lock()
-	if s.noLongerAssigned {
+	if s.isGone() {
 		r.mu.Unlock()
 		return nil
 	}
-	if s.wait.refused = isRefusal(err); s.wait.refused {
+	s.wait.refused = isRefusal(err)
+	if s.wait.refused {
 		s.wait.storeAfter = time.Now().Add(waitLogRefusalDelay)
 	}
 	from, expired := c.Offset, []samsa.Offset(nil)
+	next := awaitingRecords
 	if err == nil {
+		next = committingTakeover
 		r.attachWaitLog(s, opened)
 		from, expired = s.window.Restore(c, opened.replay.Rescued())
 	}
@@ -113,10 +111,10 @@ func (r *runner) restore(s *partitionState) error {
 		_ = r.consumer.Seek(s.tp, from)
 	}
 	r.reportExpiredRecords(s, expired)
-	s.wait.restoring, s.initialCommitStarted = false, err == nil
+	r.setPhase(s, next)
 	r.resumePartition(s)
 	r.mu.Unlock()
-	if err == nil {
+	if next == committingTakeover {
 		r.commitTakeover(s)
 	}
 	return nil
@@ -159,7 +157,7 @@ func (r *runner) openWhileRunning(s *partitionState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case s.noLongerAssigned:
+	case s.isGone():
 	case err != nil:
 		s.wait.storeAfter = time.Now().Add(delay)
 	case !opened.replay.Empty():
