@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// An attemptResult is the outcome of one attempt. It must be computed without holding runner.mu,
+// An attemptResult is the outcome of one attempt. It must be computed without holding the monitor,
 // because doing so calls application code.
 type attemptResult struct {
 	failed           bool
@@ -48,12 +48,12 @@ func resultOf(err error) attemptResult {
 }
 
 // resolveFailure completes the result of a failed attempt: it writes a dead letter, or determines the
-// delay of the retry. The caller must not hold r.mu.
-func (r *runner) resolveFailure(s *partitionState, it *window.Item, res attemptResult) attemptResult {
-	r.mu.Lock()
+// delay of the retry. The caller must not hold the monitor.
+func (w *workers) resolveFailure(s *partitionState, it *window.Item, res attemptResult) attemptResult {
+	w.mu.Lock()
 	canceled := s.isGone() || s.ctx.Err() != nil
 	exhausted := s.window.AttemptsExhausted(it)
-	r.mu.Unlock()
+	w.mu.Unlock()
 	permanent := res.deadLetterReason != ""
 	switch {
 	case canceled:
@@ -61,18 +61,25 @@ func (r *runner) resolveFailure(s *partitionState, it *window.Item, res attemptR
 	case res.postponed:
 	case permanent, exhausted && !res.sharedWithBatch:
 		res.letter = newLetter(it, res)
-		res.letterWritten = r.writeDeadLetter(s, res.letter) == nil
+		res.letterWritten = w.deadLetters.write(s.ctx, res.letter) == nil
 		return res
 	case exhausted:
 		res.postponed = true
 		it.Unbatched = true
 	default:
-		res.retryDelay = r.backoff(it.Attempt)
+		res.retryDelay = w.backoff(it.Attempt)
 	}
 	if res.reportable {
-		r.logFailure(it, res)
+		w.logFailure(it, res)
 	}
 	return res
+}
+
+func (w *workers) logFailure(it *window.Item, res attemptResult) {
+	if suppressed, ok := w.failureLog.allow(failureLogInterval); ok {
+		w.cfg.Logger.Warn("handler failed; its record will be retried", "group", w.cfg.Group, "topic", it.Record.Topic, "partition", it.Record.Partition,
+			"offset", it.Record.Offset, "attempt", it.Attempt, "retry_in", res.retryDelay, "error", res.errText, "suppressed", suppressed)
+	}
 }
 
 func newLetter(it *window.Item, res attemptResult) *Letter {
@@ -84,14 +91,14 @@ func newLetter(it *window.Item, res attemptResult) *Letter {
 }
 
 // backoff calls Config.Backoff, and falls back to the default if that panics.
-func (r *runner) backoff(attempt int) time.Duration {
+func (w *workers) backoff(attempt int) time.Duration {
 	delay := defaultBackoff(attempt)
-	err := callback.Run("Config.Backoff", func() { delay = r.cfg.Backoff(attempt) })
+	err := callback.Run("Config.Backoff", func() { delay = w.cfg.Backoff(attempt) })
 	if err == nil {
 		return delay
 	}
-	if suppressed, ok := r.logLimits.backoffPanics.allow(failureLogInterval); ok {
-		r.cfg.Logger.Error("backoff function panicked; using the default delay", "group", r.cfg.Group, "attempt", attempt, "error", err, "suppressed", suppressed)
+	if suppressed, ok := w.backoffPanicLog.allow(failureLogInterval); ok {
+		w.cfg.Logger.Error("backoff function panicked; using the default delay", "group", w.cfg.Group, "attempt", attempt, "error", err, "suppressed", suppressed)
 	}
 	return delay
 }

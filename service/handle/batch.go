@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // A BatchFunc handles several records in one call. It returns nil if all of them are handled, or
@@ -36,51 +35,27 @@ func RunBatch(ctx context.Context, client *samsa.Client, cfg Config, fn BatchFun
 	}})
 }
 
-// batchLimit returns the size of the largest batch in which a record may make the given attempt.
-func (c *Config) batchLimit(it *window.Item, attempt int) int {
-	if it.Unbatched || attempt > 1 && attempt == c.Attempts {
-		return 1
-	}
-	return max(c.BatchSize>>(attempt-1), 1)
-}
-
-// fillBatch starts the attempts that can share a call with first. The caller must hold r.mu.
-func (r *runner) fillBatch(first attempt, now time.Time) (batch []attempt) {
-	batch = append(batch, first)
-	for limit := min(r.cfg.batchLimit(first.item, first.item.Attempt), r.maxBatchSize); len(batch) < limit && r.runQueue.head != nil; {
-		s := r.runQueue.head
-		r.deferClaimedKeys(s, now)
-		if number, alone, ok := s.window.Peek(now); ok && (alone || r.cfg.batchLimit(s.window.Next(), number) <= len(batch)) {
-			break
-		}
-		if a := r.startFirstInQueue(now); a.item != nil {
-			batch, limit = append(batch, a), min(limit, r.cfg.batchLimit(a.item, a.item.Attempt))
-		}
-	}
-	return batch
-}
-
 // runBatch makes one attempt for each record of a batch. It returns the worker's next attempt.
-func (r *runner) runBatch(batch []attempt) (next attempt) {
+func (w *workers) runBatch(batch []attempt) (next attempt) {
 	results := slices.Repeat([]attemptResult{resultNotStarted}, len(batch))
 	finish := func() attempt {
 		for i, a := range batch[:len(batch)-1] {
-			r.finishAttemptInBatch(a.partition, a.item, results[i])
+			w.finishAttemptInBatch(a.partition, a.item, results[i])
 		}
 		last := batch[len(batch)-1]
-		return r.finishAttempt(last.partition, last.item, results[len(batch)-1])
+		return w.finishAttempt(last.partition, last.item, results[len(batch)-1])
 	}
-	generation, ok := r.isolationLock.lockShared(batch[0].partition.attemptStartCtx)
+	generation, ok := w.isolationLock.lockShared(batch[0].partition.attemptStartCtx)
 	if !ok {
 		return finish()
 	}
-	defer r.isolationLock.unlockShared(generation)
+	defer w.isolationLock.unlockShared(generation)
 
 	var handled []attempt // the part of batch that the handler gets
 	var indexes []int
 	for i, a := range batch {
 		var decided bool
-		if results[i], decided = r.resultWithoutHandler(a.partition, a.item); !decided {
+		if results[i], decided = w.resultWithoutHandler(a.partition, a.item); !decided {
 			handled, indexes = append(handled, a), append(indexes, i)
 			results[i] = attemptResult{}
 		}
@@ -95,18 +70,18 @@ func (r *runner) runBatch(batch []attempt) (next attempt) {
 				results[i] = resultOf(errGoexit)
 				results[i].sharedWithBatch = len(handled) > 1
 			}
-			go r.work(finish())
+			go w.work(finish())
 		}
 	}()
-	handlerResults, output := r.callBatchHandler(handled)
+	handlerResults, output := w.callBatchHandler(handled)
 	returned = true
 	if output != nil {
 		for i, a := range batch {
 			if !slices.Contains(indexes, i) {
-				r.finishAttemptInBatch(a.partition, a.item, results[i])
+				w.finishAttemptInBatch(a.partition, a.item, results[i])
 			}
 		}
-		return r.finishBatchWithOutput(handled, handlerResults, output)
+		return w.finishBatchWithOutput(handled, handlerResults, output)
 	}
 	for k, res := range handlerResults {
 		results[indexes[k]] = res
@@ -116,35 +91,32 @@ func (r *runner) runBatch(batch []attempt) (next attempt) {
 
 // finishBatchWithOutput applies the results of a handler call that has used Send, and returns the worker's
 // next attempt. Its records are completed together, or not at all.
-func (r *runner) finishBatchWithOutput(batch []attempt, results []attemptResult, output *outputChunk) (next attempt) {
+func (w *workers) finishBatchWithOutput(batch []attempt, results []attemptResult, output *outputChunk) (next attempt) {
 	var succeeded []attempt
 	for i, a := range batch {
 		if results[i].failed {
-			r.finishAttemptInBatch(a.partition, a.item, results[i])
+			w.finishAttemptInBatch(a.partition, a.item, results[i])
 		} else {
 			succeeded = append(succeeded, a)
 		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	res, now := resultNotStarted, time.Now()
-	switch {
-	case len(succeeded) == len(batch):
-		if r.maxBatchSize = min(r.maxBatchSize+1, r.cfg.BatchSize); r.acceptOutput(output, batch...) {
-			res = attemptResult{}
-		}
-	case len(succeeded) > 0: // if failures are frequent, only a smaller batch can succeed
-		r.maxBatchSize = min(r.maxBatchSize, len(batch)/2)
+	w.dispatcher.adaptBatchSize(len(batch), len(succeeded))
+	accepted := len(succeeded) == len(batch) && w.outbox.accept(output, batch...)
+	if accepted {
+		res = attemptResult{}
 	}
 	for _, a := range succeeded {
-		r.applyResult(a.partition, a.item, res, now)
+		w.applyResult(a.partition, a.item, res, now)
 	}
-	return r.releaseWorker(now)
+	return w.dispatcher.releaseWorker(now)
 }
 
 // callBatchHandler calls the handler, and converts a panic into failed results.
-func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult, output *outputChunk) {
-	ctx, cancel := context.WithCancel(r.handlerCtx)
+func (w *workers) callBatchHandler(batch []attempt) (results []attemptResult, output *outputChunk) {
+	ctx, cancel := context.WithCancel(w.handlerCtx)
 	defer cancel()
 	recs, partitions := make([]samsa.Record, len(batch)), make(map[*partitionState]bool)
 	for i, a := range batch {
@@ -153,14 +125,14 @@ func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult, out
 			defer context.AfterFunc(a.partition.ctx, cancel)()
 		}
 	}
-	limited, cancelTimeout := r.withTimeout(ctx)
+	limited, cancelTimeout := w.withTimeout(ctx)
 	defer cancelTimeout()
 	convert := func(err error) {
 		errs, shared := splitResults(err, len(batch))
 		shared = shared || limited.Err() != nil // one slow record may have used up the time of the others
 		results = make([]attemptResult, len(batch))
 		for i, err := range errs {
-			results[i] = resultOf(r.explainTimeout(limited, err))
+			results[i] = resultOf(w.explainTimeout(limited, err))
 			results[i].sharedWithBatch = shared && len(batch) > 1
 			if results[i].failed && ctx.Err() != nil { // another partition may have canceled the call
 				results[i] = resultNotStarted
@@ -168,16 +140,16 @@ func (r *runner) callBatchHandler(batch []attempt) (results []attemptResult, out
 		}
 	}
 	first := batch[0]
-	call := &attemptContext{Context: limited, rec: &first.item.Record, attempt: first.item.Attempt, runner: r}
+	call := &attemptContext{Context: limited, rec: &first.item.Record, attempt: first.item.Attempt, committer: w.outputCommitter}
 	defer func() {
 		output = call.output.end()
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)
 			convert(err)
-			r.logPanic(first.item, err)
+			w.logPanic(first.item, err)
 		}
 	}()
 	defer first.partition.counters.startTimer()()
-	convert(r.handlers.batch(call, recs))
+	convert(w.handlers.batch(call, recs))
 	return results, nil // the deferred function sets output
 }

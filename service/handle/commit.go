@@ -21,9 +21,31 @@ const (
 
 var errWaitLogBehind = errors.New("the wait topic has not acknowledged its writes")
 
-// commitLoop commits every CommitInterval until ctx is done.
-func (r *runner) commitLoop(ctx context.Context) {
-	ticker := time.NewTicker(r.cfg.Consumer.CommitInterval)
+// baseCommitTimeout is the initial timeout of a commit, which doubles after a failure.
+const baseCommitTimeout = 10 * time.Second
+
+// A committer sends the ordinary commits, those outside transactions, that the partitions' commitGates
+// allow. Its methods acquire commitLock and then the monitor, unless they say that the caller holds them.
+type committer struct {
+	*member
+	mu         *monitor
+	partitions partitionMap
+	dispatcher *dispatcher // starts a partition after its takeover
+
+	moveWaitingRecords func(s *partitionState, now time.Time, thorough bool)
+	dropPartition      func(*partitionState)
+
+	commitLock chan struct{} // capacity 1; held from reading a position until its commit has returned
+	timeout    time.Duration // of the next commit; guarded by commitLock
+}
+
+// lock waits for the running commit, and keeps others from starting until unlock.
+func (c *committer) lock()   { c.commitLock <- struct{}{} }
+func (c *committer) unlock() { <-c.commitLock }
+
+// run commits every CommitInterval until ctx is done.
+func (c *committer) run(ctx context.Context) {
+	ticker := time.NewTicker(c.cfg.Consumer.CommitInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -31,8 +53,8 @@ func (r *runner) commitLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := r.commitPositions(ctx); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("commit failed", "group", r.cfg.Group, "error", err)
+		if err := c.commitPositions(ctx); err != nil && ctx.Err() == nil {
+			c.cfg.Logger.Debug("commit failed", "group", c.cfg.Group, "error", err)
 		}
 	}
 }
@@ -46,78 +68,96 @@ type pendingCommit struct {
 // commitPositions commits the changed positions of the given partitions, or of all partitions if
 // none are given. It leaves those with uncommitted output to the outputCommitter. It reads the
 // positions only after acquiring commitLock, so an older position never overwrites a newer one.
-func (r *runner) commitPositions(ctx context.Context, states ...*partitionState) error {
-	r.commitLock <- struct{}{}
-	defer func() { <-r.commitLock }()
-	pending, omitted := r.pendingCommits(states)
+func (c *committer) commitPositions(ctx context.Context, states ...*partitionState) error {
+	c.lock()
+	defer c.unlock()
+	pending, omitted := c.pendingCommits(states)
 	if len(pending) == 0 {
 		return omitted
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.commitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	err := r.sendCommit(ctx, pending...)
+	err := c.sendCommit(ctx, pending...)
 	if errors.Is(err, samsa.ErrNotAssigned) && len(pending) > 1 { // nothing was committed, so retry each partition separately
 		var errs []error
 		for _, d := range pending {
-			errs = append(errs, r.sendCommit(ctx, d))
+			errs = append(errs, c.sendCommit(ctx, d))
 		}
 		err = errors.Join(errs...)
 	}
 	switch {
 	case err == nil:
-		r.commitTimeout = baseCommitTimeout
+		c.timeout = baseCommitTimeout
 	case !errors.Is(err, context.Canceled):
-		r.commitTimeout = min(2*r.commitTimeout, r.cfg.Consumer.RebalanceTimeout)
+		c.timeout = min(2*c.timeout, c.cfg.Consumer.RebalanceTimeout)
 	}
 	return errors.Join(err, omitted)
 }
 
+// commitTakeover records in a commit that partitions have a new owner, and then lets their handlers
+// start.
+func (c *committer) commitTakeover(states ...*partitionState) {
+	if err := c.commitPositions(c.readCtx, states...); err != nil {
+		c.cfg.Logger.Debug("commit of a take-over failed", "group", c.cfg.Group, "error", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for _, s := range states {
+		c.setPhase(s, running)
+		c.dispatcher.updatePartition(s, now)
+	}
+	c.dispatcher.dispatch(now)
+}
+
 // proveOwnership repeats the commit that a new owner has found. It returns nil only if this member
 // still owns the partition.
-func (r *runner) proveOwnership(s *partitionState, found samsa.Position) error {
-	r.commitLock <- struct{}{}
-	defer func() { <-r.commitLock }()
-	ctx, cancel := context.WithTimeout(s.wait.ctx, r.commitTimeout)
+func (c *committer) proveOwnership(s *partitionState, found samsa.Position) error {
+	c.lock()
+	defer c.unlock()
+	ctx, cancel := context.WithTimeout(s.wait.ctx, c.timeout)
 	defer cancel()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return r.sendCommit(ctx, pendingCommit{s, snapshot{position: found, version: noVersion}})
+	return c.sendCommit(ctx, pendingCommit{s, snapshot{position: found, version: noVersion}})
 }
 
 // pendingCommits returns the positions that have changed since their last commit, sorted by topic
-// and partition. omitted is not nil if it has left some out for the sake of their wait logs.
-func (r *runner) pendingCommits(states []*partitionState) (pending []pendingCommit, omitted error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// and partition. omitted is not nil if it has left some out for the sake of their wait logs. The
+// caller must hold commitLock.
+func (c *committer) pendingCommits(states []*partitionState) (pending []pendingCommit, omitted error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if len(states) == 0 {
-		for _, s := range r.partitions {
+		for _, s := range c.partitions {
 			states = append(states, s)
 		}
 	}
-	r.skipOffsetsWithoutRecords()
+	c.skipOffsetsWithoutRecords()
 	now := time.Now()
 	for _, s := range states {
 		if !s.commits.needsCommit(s.lifecycle, s.window.Version()) {
 			continue
 		}
-		r.moveWaitingRecords(s, now, false)
+		c.moveWaitingRecords(s, now, false)
 		if latest := s.snapshot(now); latest.position.Offset >= 0 {
 			pending = append(pending, pendingCommit{s, latest})
 		}
 	}
-	r.awaitProgress(commitFlushTimeout, func() bool {
+	c.mu.await(commitFlushTimeout, func() bool {
 		return !slices.ContainsFunc(pending, func(d pendingCommit) bool { return d.awaitsWrites() && d.partition.wait.writing })
 	})
-	pending, omitted = r.offerToGates(pending, time.Now())
+	pending, omitted = c.offerToGates(pending, time.Now())
 	slices.SortFunc(pending, func(a, b pendingCommit) int {
 		return cmp.Or(strings.Compare(a.partition.tp.Topic, b.partition.tp.Topic), cmp.Compare(a.partition.tp.Partition, b.partition.tp.Partition))
 	})
 	return pending, omitted
 }
 
-// offerToGates replaces the latest positions by those that may be committed. The caller must hold r.mu.
-func (r *runner) offerToGates(latest []pendingCommit, now time.Time) (allowed []pendingCommit, omitted error) {
+// offerToGates replaces the latest positions by those that may be committed. The caller must hold the
+// monitor.
+func (c *committer) offerToGates(latest []pendingCommit, now time.Time) (allowed []pendingCommit, omitted error) {
 	allowed = latest[:0]
 	for _, d := range latest {
 		if d.awaitsWrites() {
@@ -129,7 +169,7 @@ func (r *runner) offerToGates(latest []pendingCommit, now time.Time) (allowed []
 		case commitNow:
 			allowed = append(allowed, pendingCommit{s, position})
 		case commitOverdue:
-			r.cfg.Logger.Warn("wait topic not writable; its partition is paused", "group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition,
+			c.cfg.Logger.Warn("wait topic not writable; its partition is paused", "group", c.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition,
 				"wait_topic", s.wait.log.topic)
 		case commitLater, commitNever:
 		}
@@ -137,40 +177,14 @@ func (r *runner) offerToGates(latest []pendingCommit, now time.Time) (allowed []
 	return allowed, omitted
 }
 
-// awaitWrites waits until the given partitions have written everything to their wait logs, for at
-// most timeout. The caller must hold r.mu.
-func (r *runner) awaitWrites(timeout time.Duration, states []*partitionState) {
-	r.awaitProgress(timeout, func() bool {
-		return !slices.ContainsFunc(states, func(s *partitionState) bool { return s.wait.writing })
-	})
-}
-
-// awaitProgress waits until done returns true, for at most timeout. The caller must hold r.mu.
-func (r *runner) awaitProgress(timeout time.Duration, done func() bool) {
-	if done() {
-		return
-	}
-	timedOut := false
-	deadline := time.AfterFunc(timeout, func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		timedOut = true
-		r.progress.Broadcast()
-	})
-	defer deadline.Stop()
-	for !done() && !timedOut {
-		r.progress.Wait()
-	}
-}
-
 // skipOffsetsWithoutRecords moves the windows past the offsets at which the consumer has found no
-// record, such as Kafka's transaction markers. At the end of a partition, they would remain as lag.
-// No record is skipped, because the consumer counts records as processed only at the next Poll, when
-// they are in their windows. The caller must hold r.mu.
-func (r *runner) skipOffsetsWithoutRecords() {
-	for _, pos := range r.consumer.Processed() {
-		if s := r.partitions[pos.TopicPartition]; s != nil && !s.isRestoring() {
-			r.reportExpiredRecords(s, s.window.SkipTo(pos.Offset, pos.Epoch))
+// record, such as Kafka's transaction markers. At the end of a partition, they would remain as lag. No
+// record is skipped, because the consumer counts records as processed only at the next Poll, when they
+// are in their windows. The caller must hold the monitor.
+func (c *committer) skipOffsetsWithoutRecords() {
+	for _, pos := range c.consumer.Processed() {
+		if s := c.partitions[pos.TopicPartition]; s != nil && !s.isRestoring() {
+			c.reportExpiredRecords(s, s.window.SkipTo(pos.Offset, pos.Epoch))
 		}
 	}
 }
@@ -178,11 +192,11 @@ func (r *runner) skipOffsetsWithoutRecords() {
 // sendCommit sends one commit request. If the request is for a single partition that this member no
 // longer owns, it drops the partition, because OnLost does not report partitions that are lost
 // while OnAssigned is running. The caller must hold commitLock.
-func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error {
+func (c *committer) sendCommit(ctx context.Context, pending ...pendingCommit) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	positions := make([]samsa.Position, len(pending))
-	r.mu.Lock()
+	c.mu.Lock()
 	for i, d := range pending {
 		positions[i] = d.position
 		// The consumer's retries must end with the partition. If it comes back, they would overwrite the
@@ -192,13 +206,13 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 			cancel(samsa.ErrNotAssigned)
 		}
 	}
-	r.mu.Unlock()
-	err := r.consumer.CommitAt(ctx, positions...)
+	c.mu.Unlock()
+	err := c.consumer.CommitAt(ctx, positions...)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, samsa.ErrNotAssigned) {
 		err = cause
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, d := range pending {
 		d.partition.cancelCommit = nil
 	}
@@ -208,7 +222,14 @@ func (r *runner) sendCommit(ctx context.Context, pending ...pendingCommit) error
 			d.partition.commits.recordCommit(d.snapshot)
 		}
 	case len(pending) == 1 && errors.Is(err, samsa.ErrNotAssigned) && !pending[0].partition.isGone():
-		r.dropPartition(pending[0].partition)
+		c.dropPartition(pending[0].partition)
 	}
 	return err
+}
+
+// cancelCommit ends the running commit of a partition that is being dropped. The caller must hold the monitor.
+func (c *committer) cancelCommit(s *partitionState) {
+	if s.cancelCommit != nil {
+		s.cancelCommit(samsa.ErrNotAssigned)
+	}
 }

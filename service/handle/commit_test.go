@@ -2,7 +2,6 @@ package handle
 
 import (
 	"context"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,8 +27,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 
 	cfg, err := Config{Group: "mail", Topics: []string{"orders"}}.withDefaults()
 	require.NoError(t, err)
-	r := &runner{cfg: cfg, handlerCtx: ctx, commitLock: make(chan struct{}, 1), commitTimeout: baseCommitTimeout, partitions: make(map[samsa.TopicPartition]*partitionState)}
-	r.progress = sync.NewCond(&r.mu)
+	r := newRunner(&member{cfg: cfg, client: client, handlerCtx: ctx}, resources{})
 	r.consumer, err = client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
 	require.NoError(t, err)
 	_, err = r.consumer.Poll(ctx, 1)
@@ -37,22 +35,22 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 
 	var states []*partitionState
 	for _, topic := range []string{"cars", "orders"} {
-		s := r.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
+		s := r.assignment.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic}, Offset: -1})
 		s.window.Take(s.dispatch.wakeupAt, 0, 0, &window.Item{})
 		states = append(states, s)
 	}
-	require.ErrorIs(t, r.commitPositions(ctx), samsa.ErrNotAssigned)
+	require.ErrorIs(t, r.committer.commitPositions(ctx), samsa.ErrNotAssigned)
 	require.True(t, states[0].isGone())
 	require.ErrorIs(t, states[0].ctx.Err(), context.Canceled)
 	require.False(t, states[1].isGone())
-	require.NoError(t, r.commitPositions(ctx))
+	require.NoError(t, r.committer.commitPositions(ctx))
 
 	// The jobs that a former owner rejects may be those of its successor. Deleting them from this
 	// nil log would panic.
 	stale, entry := backlog.NewReplay(0, backlog.Takeover{TopicID: [16]byte{1}}, backlog.NewBudget()), new(backlog.Payload).Entry()
 	require.NoError(t, stale.Apply(0, entry.Key, entry.Value, nil))
-	lost := r.addPartition(samsa.Position{TopicPartition: states[0].tp})
-	require.ErrorIs(t, r.deleteRejectedJobs(lost, &openedWaitLog{replay: stale}, lost.wait.takeover), samsa.ErrNotAssigned)
+	lost := r.assignment.addPartition(samsa.Position{TopicPartition: states[0].tp})
+	require.ErrorIs(t, r.assignment.opener.deleteRejectedJobs(lost, &openedWaitLog{replay: stale}, lost.wait.takeover), samsa.ErrNotAssigned)
 
 	got, err := r.consumer.Committed(ctx)
 	require.NoError(t, err)

@@ -3,31 +3,51 @@ package handle
 import (
 	"time"
 
+	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
-// A runQueue lists the partitions that may have runnable records, in FIFO order. It is linked
-// through dispatchState.nextInRunQueue.
-type runQueue struct{ head, tail *partitionState }
+// handlerCancelTimeout is the time for a handler to return after its context is canceled.
+const handlerCancelTimeout = time.Second
 
-// push appends s unless it is already in the queue.
-func (q *runQueue) push(s *partitionState) {
-	if s.dispatch.inRunQueue {
-		return
-	}
-	if q.head == nil {
-		q.head = s
-	} else {
-		q.tail.dispatch.nextInRunQueue = s
-	}
-	q.tail, s.dispatch.inRunQueue = s, true
+// A dispatcher decides when each record starts, and which partitions the consumer fetches. It counts
+// the attempts in progress, and owns the timers for records that wait. All of its methods require the monitor.
+type dispatcher struct {
+	*member
+	mu         *monitor
+	partitions partitionMap
+	memory     *memoryBudget
+	batches    bool // the handler is a BatchFunc
+
+	work               func(attempt) // runs on a new goroutine, and must call endAttempt and releaseWorker
+	outputIsBacklogged func() bool
+	moveWaitingRecords func(s *partitionState, now time.Time, thorough bool)
+
+	runQueue        runQueue
+	keyClaims       keyClaims
+	rateLimiter     rateLimiter
+	stalePartitions map[samsa.TopicPartition][]*partitionState // dropped partitions with attempts in progress
+
+	runningAttempts  int  // attempts in progress
+	busyWorkers      int  // handler calls in progress; a batch has several attempts
+	maxBatchSize     int  // at most Config.BatchSize; see adaptBatchSize
+	stopping         bool // no new attempts may start
+	shutdownWaitDone bool // stop has finished waiting for handlers
 }
 
-// pop removes the first partition. The queue must not be empty.
-func (q *runQueue) pop() {
-	s := q.head
-	q.head, s.dispatch.nextInRunQueue, s.dispatch.inRunQueue = s.dispatch.nextInRunQueue, nil, false
+func newDispatcher(m *member, mu *monitor, partitions partitionMap, memory *memoryBudget, batches bool) *dispatcher {
+	d := &dispatcher{
+		member: m, mu: mu, partitions: partitions, memory: memory, batches: batches,
+		rateLimiter: newRateLimiter(m.cfg.Rate), maxBatchSize: m.cfg.BatchSize,
+		stalePartitions: make(map[samsa.TopicPartition][]*partitionState),
+	}
+	d.keyClaims = keyClaims{partitions: partitions, runQueue: &d.runQueue, holders: make(map[sourceKey]attempt)}
+	return d
 }
+
+func (d *dispatcher) hasIdleWorker() bool     { return d.busyWorkers < d.cfg.Workers }
+func (d *dispatcher) attemptsInProgress() int { return d.runningAttempts }
+func (d *dispatcher) isStopping() bool        { return d.stopping }
 
 // An attempt is a record that its window has started. The zero value means no attempt.
 type attempt struct {
@@ -36,82 +56,149 @@ type attempt struct {
 	batch     []attempt // all attempts of the handler call, starting with this one; nil for a single record
 }
 
-// dispatchToWorkers starts a worker for each runnable record, up to Config.Workers. The caller must
-// hold r.mu.
-func (r *runner) dispatchToWorkers(now time.Time) {
-	for again := true; again; again = r.enforceMemoryBudget() {
-		for a := r.nextAttempt(now); a.item != nil; a = r.nextAttempt(now) {
-			go r.work(a)
+// dispatch starts a worker for each runnable record, up to Config.Workers.
+func (d *dispatcher) dispatch(now time.Time) {
+	for again := true; again; again = d.enforceMemoryBudget() {
+		for a := d.nextAttempt(now); a.item != nil; a = d.nextAttempt(now) {
+			go d.work(a)
 		}
 	}
 }
 
-// nextAttempt starts an attempt, or a batch of them, if a worker is free. The caller must hold r.mu,
-// and must pass the result to a worker.
-func (r *runner) nextAttempt(now time.Time) attempt {
-	for r.busyWorkers < r.cfg.Workers && r.runQueue.head != nil && !r.stopping && !r.outbox.pausesDispatch() && r.rateAllows(now) {
-		a := r.startFirstInQueue(now)
+// nextAttempt starts an attempt, or a batch of them, if a worker is free. The caller must pass the
+// result to a worker.
+func (d *dispatcher) nextAttempt(now time.Time) attempt {
+	for d.hasIdleWorker() && d.runQueue.head != nil && !d.stopping && !d.outputIsBacklogged() && d.rateAllows(now) {
+		a := d.startFirstInQueue(now)
 		if a.item == nil {
 			continue
 		}
-		r.busyWorkers++
-		r.rateLimiter.recordCall(now)
-		if r.handlers.batch != nil && !a.item.Alone {
-			a.batch = r.fillBatch(a, now)
+		d.busyWorkers++
+		d.rateLimiter.recordCall(now)
+		if d.batches && !a.item.Alone {
+			a.batch = d.fillBatch(a, now)
 		}
 		return a
 	}
 	return attempt{}
 }
 
-// startFirstInQueue gives the first partition of the run queue its turn to start an attempt. The
-// caller must hold r.mu.
+// startFirstInQueue gives the first partition of the run queue its turn to start an attempt.
 //
 // A record that blocks others with its key earns its partition a second start in the same turn.
 // Otherwise a partition with a frequent key would fall behind, and end a backlog on a single worker.
-func (r *runner) startFirstInQueue(now time.Time) attempt {
-	s := r.runQueue.head
-	it := r.startAttempt(s, now)
+func (d *dispatcher) startFirstInQueue(now time.Time) attempt {
+	s := d.runQueue.head
+	it := d.startAttempt(s, now)
 	s.dispatch.hasSecondStart = it != nil && it.BlocksKey() && !s.dispatch.hasSecondStart
 	if !s.dispatch.hasSecondStart {
-		r.runQueue.pop()
+		d.runQueue.pop()
 	}
 	if it != nil {
-		r.runQueue.push(s)
+		d.runQueue.push(s)
 	}
 	return attempt{partition: s, item: it}
 }
 
-// startAttempt starts the next runnable record of s, or returns nil. The caller must hold r.mu.
-func (r *runner) startAttempt(s *partitionState, now time.Time) *window.Item {
+// startAttempt starts the next runnable record of s, or returns nil.
+func (d *dispatcher) startAttempt(s *partitionState, now time.Time) *window.Item {
 	if !s.canStartAttempts() {
 		return nil
 	}
-	r.deferClaimedKeys(s, now)
+	d.keyClaims.deferClaimedKeys(s, now)
 	it := s.window.Start(now)
 	if it == nil {
-		r.moveWaitingRecords(s, now, false)
-		r.pauseOrResumePartition(s, now)
-		r.scheduleWakeup(s, now)
+		d.moveWaitingRecords(s, now, false)
+		d.pauseOrResumePartition(s, now)
+		d.scheduleWakeup(s, now)
 		return nil
 	}
 	if it.Alone {
 		s.window.SetAttemptCountsOnCrash(it, false) // not counted until the other partitions' handlers have returned
 	}
-	r.runningAttempts++
-	r.pauseOrResumePartition(s, now)
+	d.runningAttempts++
+	d.pauseOrResumePartition(s, now)
 	return it
 }
 
-// work runs a, and then further attempts until no record is runnable. Staying on one goroutine
-// saves a trip through the scheduler for each record, and keeps the stack that the handler has
-// grown.
-func (r *runner) work(a attempt) {
-	for a.item != nil {
-		if a.batch != nil {
-			a = r.runBatch(a.batch)
-		} else {
-			a = r.admitAndRunAttempt(a.partition, a.item)
+// fillBatch starts the attempts that can share a call with first.
+func (d *dispatcher) fillBatch(first attempt, now time.Time) (batch []attempt) {
+	batch = append(batch, first)
+	for limit := min(d.cfg.batchLimit(first.item, first.item.Attempt), d.maxBatchSize); len(batch) < limit && d.runQueue.head != nil; {
+		s := d.runQueue.head
+		d.keyClaims.deferClaimedKeys(s, now)
+		if number, alone, ok := s.window.Peek(now); ok && (alone || d.cfg.batchLimit(s.window.Next(), number) <= len(batch)) {
+			break
 		}
+		if a := d.startFirstInQueue(now); a.item != nil {
+			batch, limit = append(batch, a), min(limit, d.cfg.batchLimit(a.item, a.item.Attempt))
+		}
+	}
+	return batch
+}
+
+// batchLimit returns the size of the largest batch in which a record may make the given attempt.
+func (c *Config) batchLimit(it *window.Item, attempt int) int {
+	if it.Unbatched || attempt > 1 && attempt == c.Attempts {
+		return 1
+	}
+	return max(c.BatchSize>>(attempt-1), 1)
+}
+
+// adaptBatchSize follows each batch with output, which is completed only if all of its records succeed. If
+// failures are frequent, only a smaller batch can do so.
+func (d *dispatcher) adaptBatchSize(size, succeeded int) {
+	switch {
+	case succeeded == size:
+		d.maxBatchSize = min(d.maxBatchSize+1, d.cfg.BatchSize)
+	case succeeded > 0:
+		d.maxBatchSize = min(d.maxBatchSize, size/2)
+	}
+}
+
+// endAttempt follows each attempt, once its window has the result. The caller must dispatch afterwards.
+func (d *dispatcher) endAttempt(s *partitionState, it *window.Item, now time.Time) {
+	d.runningAttempts--
+	d.keyClaims.releaseKey(it)
+	if s.isGone() {
+		d.endStaleAttempt(s.tp)
+	}
+	d.updatePartition(s, now)
+}
+
+// releaseWorker ends a handler call, and starts further attempts. The caller must run the first of
+// those, which it returns.
+func (d *dispatcher) releaseWorker(now time.Time) (next attempt) {
+	d.busyWorkers--
+	next = d.nextAttempt(now)
+	d.dispatch(now)
+	d.mu.notify()
+	return next
+}
+
+// awaitHandlers waits until count returns 0. It calls cancel after Config.Grace and gives up
+// handlerCancelTimeout later. It returns the number of handlers still running.
+func (d *dispatcher) awaitHandlers(cancel func(), count func() int) int {
+	grace := time.AfterFunc(d.cfg.Grace, cancel)
+	defer grace.Stop()
+	d.mu.await(d.cfg.Grace+handlerCancelTimeout, func() bool { return count() == 0 || d.shutdownWaitDone })
+	return count()
+}
+
+// stop starts no more attempts, and waits for all running ones like awaitHandlers.
+func (d *dispatcher) stop(cancel func()) (stuck int) {
+	d.stopping = true
+	for _, s := range d.partitions {
+		s.stopStartingAttempts()
+	}
+	stuck = d.awaitHandlers(cancel, d.attemptsInProgress)
+	d.shutdownWaitDone = true
+	return stuck
+}
+
+// close stops the only timer that belongs to no partition.
+func (d *dispatcher) close() {
+	if d.rateLimiter.timer != nil {
+		d.rateLimiter.timer.Stop()
 	}
 }

@@ -26,9 +26,10 @@ func (s *Stats) MemoryUsage() (bytes, jobs int) {
 	runners := slices.Collect(maps.Keys(s.runners))
 	s.mu.Unlock()
 	for _, r := range runners {
-		r.mu.Lock()
-		bytes, jobs = bytes+r.memoryBudget.usedBytes, jobs+r.jobBudget.Used()
-		r.mu.Unlock()
+		a := r.assignment
+		a.mu.Lock()
+		bytes, jobs = bytes+a.memory.usedBytes, jobs+a.opener.jobBudget.Used()
+		a.mu.Unlock()
 	}
 	return bytes, jobs
 }

@@ -95,10 +95,10 @@ type attemptContextKey struct{}
 // allocation. It is never reused, because the handler may retain it.
 type attemptContext struct {
 	context.Context
-	rec     *samsa.Record
-	attempt int
-	runner  *runner
-	output  callOutput
+	rec       *samsa.Record
+	attempt   int
+	committer *outputCommitter
+	output    callOutput
 }
 
 func (c *attemptContext) Value(key any) any {
@@ -106,7 +106,7 @@ func (c *attemptContext) Value(key any) any {
 	case attemptContextKey:
 		return c
 	case cluster.BufferedOutputKey:
-		return cluster.BufferedOutput(c.runner)
+		return c.committer.bufferedOutput()
 	}
 	return c.Context.Value(key)
 }

@@ -1,18 +1,15 @@
 package handle
 
 import (
-	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/testhook"
-	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // An activityReporter lets package samsatest determine whether a call of Run is idle.
 type activityReporter struct {
-	runner     atomic.Pointer[runner] // nil while there is no group member
+	inspector  atomic.Pointer[inspector] // nil while there is no group member
 	unregister func()
 }
 
@@ -26,47 +23,15 @@ func newActivityReporter(client *samsa.Client, group string) *activityReporter {
 	return a
 }
 
-// track reports the state of r, whose consumer must exist, until the returned function is called.
-func (a *activityReporter) track(r *runner) (untrack func()) {
-	a.runner.Store(r)
-	return func() { a.runner.Store(nil) }
+// track reports the state of a runner, whose consumer must exist, until the returned function is called.
+func (a *activityReporter) track(in *inspector) (untrack func()) {
+	a.inspector.Store(in)
+	return func() { a.inspector.Store(nil) }
 }
 
-func (a *activityReporter) state() (state testhook.HandlerState) {
-	r := a.runner.Load()
-	if r == nil {
-		return testhook.HandlerState{Busy: "is starting"}
+func (a *activityReporter) state() testhook.HandlerState {
+	if in := a.inspector.Load(); in != nil {
+		return in.activity()
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case r.stopping || r.readCtx.Err() != nil:
-		state.Busy = "is stopping"
-	case r.runningAttempts > 0:
-		state.Busy = fmt.Sprintf("has %d calls in progress", r.runningAttempts)
-	case r.outbox.lastErr != nil:
-		state.Busy = fmt.Sprintf("has output that it failed to commit (%v)", r.outbox.lastErr)
-	case !r.outbox.isEmpty():
-		state.Busy = "has output to commit"
-	}
-	now := time.Now()
-	for _, s := range r.partitions {
-		status := s.window.Status()
-		for i, next := range []window.Waiter{status.NextRetry, status.NextScheduled} {
-			if !next.Due.IsZero() {
-				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
-					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(next.Offset), Due: next.Due, Retry: i == 0,
-					LastError: s.failures.lastError,
-				})
-			}
-		}
-		switch {
-		case state.Busy != "":
-		case s.isRestoring() || s.wait.writing || status.Loading:
-			state.Busy = fmt.Sprintf("is using the wait topic of %s/%d", s.tp.Topic, s.tp.Partition)
-		case status.Runnable, s.window.Throttled(now):
-			state.Busy = fmt.Sprintf("has records of %s/%d to start", s.tp.Topic, s.tp.Partition)
-		}
-	}
-	return state
+	return testhook.HandlerState{Busy: "is starting"}
 }

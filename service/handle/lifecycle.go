@@ -78,13 +78,13 @@ func advance[S phase | ownership](state *S, to S) error {
 }
 
 // setPhase changes the phase of a partition. The caller must hold the monitor.
-func (r *runner) setPhase(s *partitionState, to phase) {
-	r.checkTransition(s, advance(&s.phase, to))
+func (m *member) setPhase(s *partitionState, to phase) {
+	m.checkTransition(s, advance(&s.phase, to))
 }
 
 // setOwnership changes the ownership of a partition. The caller must hold the monitor.
-func (r *runner) setOwnership(s *partitionState, to ownership) {
-	r.checkTransition(s, advance(&s.ownership, to))
+func (m *member) setOwnership(s *partitionState, to ownership) {
+	m.checkTransition(s, advance(&s.ownership, to))
 }
 
 // onIllegalTransition panics in this package's tests.
@@ -93,11 +93,11 @@ var onIllegalTransition = func(error) {}
 // checkTransition handles the error of an illegal transition, which is a bug in this package. A panic
 // would end the application, and ignoring it could stall the partition forever. So the member rejoins,
 // which rebuilds all of its state from the group's commits.
-func (r *runner) checkTransition(s *partitionState, err error) {
+func (m *member) checkTransition(s *partitionState, err error) {
 	if err == nil {
 		return
 	}
 	onIllegalTransition(err)
-	r.cfg.Logger.Error("invalid partition state; rejoining the group", "group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition, "error", err)
-	r.abort(fmt.Errorf("%w: %w", errRejoin, err))
+	m.cfg.Logger.Error("invalid partition state; rejoining the group", "group", m.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition, "error", err)
+	m.abort(fmt.Errorf("%w: %w", errRejoin, err))
 }

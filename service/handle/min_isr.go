@@ -13,23 +13,23 @@ import (
 
 // warnOfMinISRMismatches logs the group's topics whose MinISR differs from that of their sources. Pass
 // its result to the next call, which then sends no request and logs nothing unless there is a new one.
-func (r *runner) warnOfMinISRMismatches(ctx context.Context, checked []topics.Mismatch) []topics.Mismatch {
-	router := cluster.Of(r.client).Router
+func (m *maintainer) warnOfMinISRMismatches(ctx context.Context, checked []topics.Mismatch) []topics.Mismatch {
+	router := cluster.Of(m.client).Router
 	find := func(sources []string) []topics.Mismatch {
-		return topics.GroupMismatches(r.cfg.Group, router.ReplicationSources(sources...), router.TopicConfig)
+		return topics.GroupMismatches(m.cfg.Group, router.ReplicationSources(sources...), router.TopicConfig)
 	}
-	suspected := find(r.cfg.Topics)
-	if !slices.ContainsFunc(suspected, func(m topics.Mismatch) bool { return !slices.Contains(checked, m) }) {
+	suspected := find(m.cfg.Topics)
+	if !slices.ContainsFunc(suspected, func(found topics.Mismatch) bool { return !slices.Contains(checked, found) }) {
 		return suspected
 	}
-	others, err := consumedTopics(ctx, router, r.cfg.Group) // another member may have a stricter source
+	others, err := consumedTopics(ctx, router, m.cfg.Group) // another member may have a stricter source
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) && !errors.Is(err, samsa.ErrDenied) {
 		return checked
 	}
-	for _, m := range find(slices.Concat(r.cfg.Topics, others)) {
-		if !slices.Contains(checked, m) {
-			r.cfg.Logger.Warn("MinISR of a handler topic differs from that of its sources",
-				"group", r.cfg.Group, "topic", m.Topic, "min_isr", m.Have.MinISR, "sources_min_isr", m.Want.MinISR, "remedy", m.Remedy())
+	for _, found := range find(slices.Concat(m.cfg.Topics, others)) {
+		if !slices.Contains(checked, found) {
+			m.cfg.Logger.Warn("MinISR of a handler topic differs from that of its sources",
+				"group", m.cfg.Group, "topic", found.Topic, "min_isr", found.Have.MinISR, "sources_min_isr", found.Want.MinISR, "remedy", found.Remedy())
 		}
 	}
 	return suspected

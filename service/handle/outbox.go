@@ -20,8 +20,24 @@ import (
 // maxOutboxBytes is the size of the output for the next transaction above which no handler starts.
 const maxOutboxBytes = 8 << 20
 
-// An outbox holds the uncommitted output of a runner. It is guarded by runner.mu.
+// An outbox holds the uncommitted output of a runner. Its methods in this file require the
+// monitor. Those in outbox_transaction.go serve the outputCommitter, and acquire it.
 type outbox struct {
+	*member
+	mu         *monitor
+	dispatcher *dispatcher   // continues when a backlog ends
+	mover      *waitLogMover // writes the entries that positions rely on
+	trigger    trigger       // wakes the outputCommitter
+
+	dropPartition func(*partitionState)
+	beginReload   func(samsa.TopicPartition)
+
+	uncommittedOutput
+	closed bool // no further transaction will run
+}
+
+// uncommittedOutput is the content of an outbox.
+type uncommittedOutput struct {
 	records    []samsa.Record    // the output for the next transaction
 	bytes      int               // their memory
 	partitions []*partitionState // the partitions that it came from
@@ -30,38 +46,24 @@ type outbox struct {
 
 	lastErr error // the latest failure of current
 	stalled bool  // current fails persistently, so no handler starts
-	closed  bool  // no further transaction will run
-}
-
-// A transaction is the content of an outbox at one moment. It is repeated until it commits.
-type transaction struct {
-	records    []samsa.Record
-	partitions []*partitionState
-	positions  []samsa.Position // of partitions
-	tombstones []samsa.Record
-	waitLogs   []*waitLog // those of tombstones
-	barrier    outputBarrier
-}
-
-// hasVerdict reports whether v is the verdict on one of t's positions. The caller must hold the monitor.
-func (t *transaction) hasVerdict(v verdict) bool {
-	return slices.ContainsFunc(t.partitions, func(s *partitionState) bool { return s.commits.transactionVerdict() == v })
 }
 
 func (o *outbox) isEmpty() bool { return o.current == nil && len(o.partitions) == 0 }
 
-// pausesDispatch reports whether new handlers must wait for a transaction.
-func (o *outbox) pausesDispatch() bool { return o.stalled || o.bytes >= maxOutboxBytes }
+// failure returns the latest error of the current transaction, or nil.
+func (o *outbox) failure() error { return o.lastErr }
 
-// acceptOutput adds the output of a successful handler call to the outbox, unless one of its partitions
-// has been dropped. The caller must hold r.mu, and complete the records before it releases that.
-func (r *runner) acceptOutput(output *outputChunk, attempts ...attempt) (accepted bool) {
+// isBacklogged reports whether new handlers must wait for a transaction.
+func (o *outbox) isBacklogged() bool { return o.stalled || o.bytes >= maxOutboxBytes }
+
+// accept adds the output of a successful handler call to the outbox, unless one of its partitions has
+// been dropped. The caller must complete the records before it releases the monitor.
+func (o *outbox) accept(output *outputChunk, attempts ...attempt) (accepted bool) {
 	if slices.ContainsFunc(attempts, func(a attempt) bool { return a.partition.isGone() }) {
 		return false
 	}
-	o := &r.outbox
 	if o.isEmpty() {
-		r.wakeOutputCommitter()
+		o.trigger.fire()
 	}
 	before := len(o.records)
 	o.records, o.bytes = output.appendTo(o.records), o.bytes+output.bytes
@@ -77,62 +79,12 @@ func (r *runner) acceptOutput(output *outputChunk, attempts ...attempt) (accepte
 	return true
 }
 
-func (r *runner) wakeOutputCommitter() {
-	select {
-	case r.outputTrigger <- struct{}{}:
-	default:
-	}
-}
-
-// beginTransaction moves the content of the outbox to a transaction, together with the positions that
-// reflect it. It returns nil if the outbox is empty. The caller must hold r.commitLock and r.mu.
-func (r *runner) beginTransaction(now time.Time) *transaction {
-	o := &r.outbox
-	if len(o.partitions) == 0 {
-		return nil
-	}
-	t := &transaction{records: o.records, partitions: o.partitions, barrier: o.barrier}
-	o.barrier = outputBarrier{}
-	for _, s := range o.partitions {
-		r.moveWaitingRecords(s, now, false)
-		latest := s.snapshot(now)
-		s.commits.beginTransaction(latest)
-		t.positions = append(t.positions, latest.position)
-		if tombstones := s.window.TakeTombstones(); len(tombstones) > 0 {
-			s.wait.log.address(tombstones)
-			t.tombstones, t.waitLogs = append(t.tombstones, tombstones...), append(t.waitLogs, s.wait.log)
-		}
-	}
-	o.records, o.bytes, o.partitions, o.current = nil, 0, nil, t
-	r.dispatchToWorkers(now)
-	return t
-}
-
-// completeTransaction records that t has committed. The caller must hold r.mu.
-func (r *runner) completeTransaction(t *transaction, now time.Time) {
-	o := &r.outbox
-	if o.current != t {
-		return
-	}
-	o.current, o.lastErr, o.stalled = nil, nil, false
-	t.barrier.release()
-	for _, s := range t.partitions {
-		s.commits.completeTransaction()
-		if !s.commits.hasUncommittedOutput() {
-			s.window.ReleaseTombstones()
-			r.moveWaitingRecords(s, now, false)
-		}
-	}
-	r.dispatchToWorkers(now)
-	r.progress.Broadcast()
-}
-
-// discardOutput empties the outbox, and drops the partitions with uncommitted output. It reloads those that
-// the member keeps, except for leaving, which may be nil. The caller must hold r.mu.
-func (r *runner) discardOutput(leaving *partitionState) {
-	dropped, barrier := r.outbox.partitions, r.outbox.barrier
+// discard empties the outbox, and drops the partitions with uncommitted output. It reloads those that
+// the member keeps, except for leaving, which may be nil.
+func (o *outbox) discard(leaving *partitionState) {
+	dropped, barrier := o.partitions, o.barrier
 	defer barrier.release() // after the contexts of the waiting handlers are canceled
-	if t := r.outbox.current; t != nil {
+	if t := o.current; t != nil {
 		defer t.barrier.release()
 		for _, s := range t.partitions {
 			if !slices.Contains(dropped, s) {
@@ -140,41 +92,44 @@ func (r *runner) discardOutput(leaving *partitionState) {
 			}
 		}
 	}
-	r.outbox = outbox{closed: r.outbox.closed}
+	o.uncommittedOutput = uncommittedOutput{}
 	var kept []samsa.TopicPartition
 	for _, s := range dropped {
 		s.commits.discardOutput()
 		if s.ownership != owned {
 			continue
 		}
-		r.setOwnership(s, handingOver) // no attempt may start while the others are dropped
-		if s != leaving && !r.stopping {
+		o.setOwnership(s, handingOver) // no attempt may start while the others are dropped
+		if s != leaving && !o.dispatcher.isStopping() {
 			kept = append(kept, s.tp)
 		}
 	}
 	for _, s := range dropped {
-		r.dropPartition(s)
+		o.dropPartition(s)
 	}
 	for _, tp := range kept {
-		r.beginReload(tp)
+		o.beginReload(tp)
+		o.trigger.fire()
 	}
 }
 
 // awaitOutput waits until the given partitions have no uncommitted output, for at most timeout. It
-// reports whether that is so. The caller must hold r.mu.
-func (r *runner) awaitOutput(timeout time.Duration, states ...*partitionState) (committed bool) {
+// reports whether that is so.
+func (o *outbox) awaitOutput(timeout time.Duration, states ...*partitionState) (committed bool) {
 	done := func() bool {
 		return !slices.ContainsFunc(states, func(s *partitionState) bool { return s.commits.hasUncommittedOutput() })
 	}
-	r.awaitProgress(timeout, func() bool { return done() || r.outbox.stalled || r.outbox.closed })
+	o.mu.await(timeout, func() bool { return done() || o.stalled || o.closed })
 	return done()
 }
 
-// commitOrDiscardOutput gives the output of partitions that the member is leaving some time to commit.
-// The caller must hold r.mu.
-func (r *runner) commitOrDiscardOutput(timeout time.Duration, leaving []*partitionState) {
-	if !r.awaitOutput(timeout, leaving...) {
-		r.cfg.Logger.Warn("last commit of output failed; its records may be handled again", "group", r.cfg.Group, "error", r.outbox.lastErr)
-		r.discardOutput(nil)
+// commitOrDiscard gives the output of partitions that the member is leaving some time to commit.
+func (o *outbox) commitOrDiscard(timeout time.Duration, leaving []*partitionState) {
+	if !o.awaitOutput(timeout, leaving...) {
+		o.cfg.Logger.Warn("last commit of output failed; its records may be handled again", "group", o.cfg.Group, "error", o.lastErr)
+		o.discard(nil)
 	}
 }
+
+// close records that no further transaction will run, so that awaitOutput does not wait for one.
+func (o *outbox) close() { o.closed = true }

@@ -9,7 +9,7 @@ import (
 // A key's next record starts while the output of its previous one is still in the outbox, so that a
 // frequent key does not wait for a commit per record. Only a handler that reads that output waits.
 
-// An outputBarrier lets handlers wait for the output of one transaction. It is guarded by runner.mu.
+// An outputBarrier lets handlers wait for the output of one transaction. It is guarded by the monitor.
 type outputBarrier struct {
 	topics map[string]bool // that the output goes to
 	done   chan struct{}   // closed when the output is committed or discarded; nil until a handler waits
@@ -45,14 +45,15 @@ func (b *outputBarrier) release() {
 }
 
 // AwaitCommit implements cluster.BufferedOutput. If the output is discarded instead, the partitions
-// that it came from are dropped, so no result of a handler that depends on it is committed.
-func (r *runner) AwaitCommit(ctx context.Context, topic string) error {
-	r.mu.Lock()
-	done := r.outbox.barrier.waitFor(topic) // this output commits after the current transaction
-	if t := r.outbox.current; done == nil && t != nil {
+// that it came from are dropped, so no result of a handler that depends on it is committed. It acquires
+// the monitor.
+func (o *outbox) AwaitCommit(ctx context.Context, topic string) error {
+	o.mu.Lock()
+	done := o.barrier.waitFor(topic) // this output commits after the current transaction
+	if t := o.current; done == nil && t != nil {
 		done = t.barrier.waitFor(topic)
 	}
-	r.mu.Unlock()
+	o.mu.Unlock()
 	if done == nil {
 		return nil
 	}

@@ -23,14 +23,22 @@ const (
 	maxRefusedOutputBackoff = 30 * time.Second // each attempt may write aborted records to other topics
 )
 
-var (
-	errOutputDiscarded = errors.New("the output was discarded")
-	errPositionTooLong = errors.New("the open records of a partition do not fit in the commit metadata")
-)
-
-// An outputCommitter commits the outbox of a runner. It belongs to the goroutine that calls run.
+// An outputCommitter commits the outbox in transactions, and checks for Send that it will be able to. It
+// never holds the monitor.
 type outputCommitter struct {
-	r          *runner
+	*member
+	committer *committer // is locked while a transaction reads its positions
+	outbox    *outbox
+	trigger   trigger // there is output, or a reload to fetch
+
+	fetchReloads func(context.Context) // is called between transactions
+
+	// Handlers use these concurrently.
+	validator          *samsa.Producer // any producer with a large buffer will do, because nothing is sent
+	transactorRequests chan chan error // asks run for the first transactor
+	transactorReady    chan struct{}   // closed once there is one
+
+	// These belong to the goroutine that calls run.
 	transactor *samsa.Transactor // nil until a handler calls Send
 	timeout    time.Duration     // of transactor
 	expiries   int               // consecutive attempts that have timed out
@@ -40,37 +48,36 @@ type outputCommitter struct {
 // run commits output as soon as there is some, until ctx is done. Output that arrives during one
 // transaction shares the next.
 func (c *outputCommitter) run(ctx context.Context) {
-	r := c.r
 	defer c.closeTransactor()
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case result := <-r.transactorRequests:
+		case result := <-c.transactorRequests:
 			result <- c.initTransactor(ctx)
-		case <-r.outputTrigger:
+		case <-c.trigger:
 			for t := c.begin(ctx); t != nil; t = c.begin(ctx) {
 				c.commit(ctx, t)
-				r.fetchReloads(ctx)
+				c.fetchReloads(ctx)
 			}
-			r.fetchReloads(ctx)
+			c.fetchReloads(ctx)
 		}
 	}
 }
 
 // awaitTransactor returns an error if this client cannot run transactions.
-func (r *runner) awaitTransactor(ctx context.Context) error {
+func (c *outputCommitter) awaitTransactor(ctx context.Context) error {
 	select {
-	case <-r.transactorReady:
+	case <-c.transactorReady:
 		return nil
 	default:
 	}
 	result := make(chan error, 1)
 	select {
-	case r.transactorRequests <- result:
-	case <-r.transactorReady:
+	case c.transactorRequests <- result:
+	case <-c.transactorReady:
 		return nil
-	case <-r.handlerCtx.Done(): // the outputCommitter may have stopped
-		return r.handlerCtx.Err()
+	case <-c.handlerCtx.Done(): // the outputCommitter may have stopped
+		return c.handlerCtx.Err()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -98,15 +105,15 @@ func (c *outputCommitter) initTransactor(ctx context.Context) error {
 		c.transactor = nil
 		return err
 	}
-	close(c.r.transactorReady)
+	close(c.transactorReady)
 	return nil
 }
 
 // replaceTransactor leaves the previous transactor in place, but closed, if it fails.
 func (c *outputCommitter) replaceTransactor(timeout time.Duration) error {
 	c.closeTransactor()
-	next, err := c.r.client.NewTransactor(samsa.TransactorConfig{
-		Consumer: c.r.consumer, ManualOffsets: true, Timeout: timeout,
+	next, err := c.client.NewTransactor(samsa.TransactorConfig{
+		Consumer: c.consumer, ManualOffsets: true, Timeout: timeout,
 		Producer: samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 2 * maxTransactionTimeout}, // the context of each call ends first
 	})
 	if err == nil {
@@ -124,71 +131,51 @@ func (c *outputCommitter) closeTransactor() {
 // begin returns the next transaction, or nil. It waits for a running ordinary commit, which may have an
 // older position.
 func (c *outputCommitter) begin(ctx context.Context) *transaction {
-	r := c.r
-	r.commitLock <- struct{}{}
-	defer func() { <-r.commitLock }()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if ctx.Err() != nil {
-		return nil
-	}
-	return r.beginTransaction(time.Now())
+	c.committer.lock()
+	defer c.committer.unlock()
+	return c.outbox.beginTransaction(ctx)
 }
 
 // commit repeats t until it has committed or is discarded, or ctx is done.
 func (c *outputCommitter) commit(ctx context.Context, t *transaction) {
-	r, began, stalled := c.r, time.Now(), false
+	began, stalled := time.Now(), false
 	for backoff := minOutputBackoff; ctx.Err() == nil; backoff *= 2 {
 		err := c.attempt(ctx, t)
 		if err == nil {
 			if stalled {
-				r.cfg.Logger.Info("output committed; handlers continue", "group", r.cfg.Group)
+				c.cfg.Logger.Info("output committed; handlers continue", "group", c.cfg.Group)
 			}
-			r.mu.Lock()
-			r.completeTransaction(t, time.Now())
-			r.mu.Unlock()
+			c.outbox.completeTransaction(t)
 			return
 		}
 		refused, fatal := isRefusal(err), c.reasonToDiscard(ctx, t, err)
 		stalls := !stalled && (refused || time.Since(began) >= maxCommitHoldTime)
 		stalled = stalled || stalls
-		if ctx.Err() != nil || !c.recordFailure(t, err, fatal, stalled) {
+		if ctx.Err() != nil {
 			return
 		}
+		wasCurrent := c.outbox.recordFailure(t, err, fatal, stalled)
+		if !wasCurrent || fatal != nil {
+			c.inDoubt = false // the outcome no longer matters, and the transactor resolves it by itself
+		}
 		switch {
+		case !wasCurrent:
+			return
 		case fatal != nil:
-			r.cfg.Logger.Warn("output discarded; its records are handled again", "group", r.cfg.Group, "error", fatal)
+			c.cfg.Logger.Warn("output discarded; its records are handled again", "group", c.cfg.Group, "error", fatal)
 			return
 		case stalls:
 			level := slog.LevelWarn
 			if refused {
 				level = slog.LevelError
 			}
-			r.cfg.Logger.Log(ctx, level, "output not committed; handlers are paused", "group", r.cfg.Group, "records", len(t.records), "error", err)
+			c.cfg.Logger.Log(ctx, level, "output not committed; handlers are paused", "group", c.cfg.Group, "records", len(t.records), "error", err)
 		}
 		if backoff = min(backoff, maxRefusedOutputBackoff); !refused {
 			backoff = min(backoff, maxOutputBackoff)
 		}
 		sleep(ctx, backoff)
 	}
-}
-
-// recordFailure applies the failure of an attempt to the outbox. It returns false if t had already been
-// discarded.
-func (c *outputCommitter) recordFailure(t *transaction, err, fatal error, stalled bool) bool {
-	r := c.r
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.outbox.current != t {
-		c.inDoubt = false // the outcome no longer matters, and the transactor resolves it by itself
-		return false
-	}
-	if r.outbox.lastErr, r.outbox.stalled = err, stalled; fatal != nil {
-		c.inDoubt = false
-		r.discardOutput(nil)
-	}
-	r.progress.Broadcast()
-	return true
 }
 
 // reasonToDiscard returns an error if t must not be repeated after it has failed with err.
@@ -202,13 +189,13 @@ func (c *outputCommitter) reasonToDiscard(ctx context.Context, t *transaction, e
 	}
 	// A topic may have been deleted or altered since Send. The handlers then run again and get the error
 	// from Send, so that only their own records are retried or become dead letters.
-	return c.r.validateOutput(ctx, t.records)
+	return c.validateOutput(ctx, t.records)
 }
 
 // attempt makes one attempt to commit t, or to learn whether the previous attempt has done so.
 func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err error) {
 	if !c.inDoubt {
-		if err := c.awaitEarlierWrites(t); err != nil {
+		if err := c.outbox.awaitEarlierWrites(t); err != nil {
 			return err
 		}
 	}
@@ -233,7 +220,7 @@ func (c *outputCommitter) attempt(ctx context.Context, t *transaction) (err erro
 	timeout := nextTransactionTimeout(c.timeout, time.Since(began), err)
 	if errors.Is(err, samsa.ErrFenced) || errors.Is(err, samsa.ErrClosed) || timeout != c.timeout && c.hasNoOpenTransaction(ctx) {
 		if err := c.replaceTransactor(timeout); err != nil {
-			c.r.abort(err)
+			c.abort(err)
 		}
 	}
 	return err
@@ -265,38 +252,16 @@ func nextTransactionTimeout(timeout, took time.Duration, err error) time.Duratio
 	return timeout
 }
 
-// awaitEarlierWrites waits for the writes to the wait topic that t's positions rely on. An ordinary
-// commit that has timed out needs no such care: the coordinator rejects it once it has t's positions.
-func (c *outputCommitter) awaitEarlierWrites(t *transaction) error {
-	r := c.r
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.awaitProgress(commitFlushTimeout, func() bool { return r.outbox.current != t || !t.hasVerdict(commitLater) })
-	switch {
-	case r.outbox.current != t:
-		return errOutputDiscarded
-	case t.hasVerdict(commitLater):
-		return errWaitLogBehind
-	case t.hasVerdict(commitNever):
-		return errPositionTooLong
-	}
-	return nil
-}
-
 // write adds the content of t to a transaction.
 func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
-	r := c.r
 	if err := tx.CommitAt(t.positions...); err != nil {
 		return err
 	}
 	// CommitAt has tied the positions to the present assignment. If that is a new one, OnLost has run.
-	r.mu.Lock()
-	discarded := r.outbox.current != t
-	r.mu.Unlock()
-	if discarded {
+	if c.outbox.isDiscarded(t) {
 		return errOutputDiscarded
 	}
-	if err := assignPartitions(t.records, cluster.Of(r.client).Router.View.Topic, rand.Int()); err != nil {
+	if err := assignPartitions(t.records, cluster.Of(c.client).Router.View.Topic, rand.Int()); err != nil {
 		return err
 	}
 	if err := tx.Send(t.records...); err != nil || len(t.tombstones) == 0 {

@@ -8,8 +8,8 @@ import (
 // maxRateCatchUp is how much lateness of its timer a rateLimiter makes up for.
 const maxRateCatchUp = 10 * time.Millisecond
 
-// A rateLimiter spaces handler calls evenly. The zero value does not limit them. It is guarded by
-// runner.mu.
+// A rateLimiter spaces handler calls evenly. The zero value does not limit them. It is guarded by the
+// monitor.
 type rateLimiter struct {
 	interval time.Duration
 	next     time.Time   // earliest time of the next call
@@ -25,18 +25,17 @@ func newRateLimiter(perSecond float64) rateLimiter {
 }
 
 // rateAllows reports whether a handler may be called now. If not, it arranges for another dispatch.
-// The caller must hold r.mu.
-func (r *runner) rateAllows(now time.Time) bool {
-	l := &r.rateLimiter
+func (d *dispatcher) rateAllows(now time.Time) bool {
+	l := &d.rateLimiter
 	if l.interval == 0 || !now.Before(l.next) {
 		return true
 	}
 	if l.timer == nil {
 		l.timer = time.AfterFunc(l.next.Sub(now), func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
+			d.mu.Lock()
+			defer d.mu.Unlock()
 			l.timer, l.wokeAt = nil, time.Now()
-			r.dispatchToWorkers(l.wokeAt)
+			d.dispatch(l.wokeAt)
 		})
 	}
 	return false

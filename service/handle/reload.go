@@ -14,28 +14,41 @@ import (
 // would with a new owner. Rejoining the group would do that too, but members that cannot commit their output
 // would then keep taking partitions from each other.
 
+// A reloader takes each reload through three steps: begin when the output is discarded, fetch on the
+// goroutine of the outputCommitter, and apply on that of the poller.
+type reloader struct {
+	*member
+	mu         *monitor
+	dispatcher *dispatcher // pauses and resumes the partition
+	assignment *assignment // adds the placeholder, and replaces it
+
+	// The monitor guards these.
+	toFetch       []*partitionState
+	toApply       []reload
+	interruptPoll context.CancelFunc // makes the poller call apply
+}
+
 // A reload is a partition's placeholder, and the commit from which it will start again.
 type reload struct {
 	placeholder *partitionState
 	position    samsa.Position
 }
 
-// beginReload pauses a partition that has just been dropped, and has its commit fetched. The caller must
-// hold r.mu.
-func (r *runner) beginReload(tp samsa.TopicPartition) {
-	s := r.addPartition(samsa.Position{TopicPartition: tp, Offset: -1, Epoch: -1})
+// begin pauses a partition that has just been dropped, and queues it for fetch. The caller must hold the
+// monitor.
+func (r *reloader) begin(tp samsa.TopicPartition) {
+	s := r.assignment.addPartition(samsa.Position{TopicPartition: tp, Offset: -1, Epoch: -1})
 	r.setPhase(s, reloading)
-	r.pauseOrResumePartition(s, time.Now())
-	r.reloadsToFetch = append(r.reloadsToFetch, s)
-	r.wakeOutputCommitter()
+	r.dispatcher.pauseOrResumePartition(s, time.Now())
+	r.toFetch = append(r.toFetch, s)
 }
 
-// fetchReloads fetches the commits of the partitions that are being reloaded, and passes them to the poll
+// fetch fetches the commits of the partitions that are being reloaded, and passes them to the poll
 // loop. No transaction may be running, because it could yet change them.
-func (r *runner) fetchReloads(ctx context.Context) {
+func (r *reloader) fetch(ctx context.Context) {
 	r.mu.Lock()
-	states := r.reloadsToFetch
-	r.reloadsToFetch = nil
+	states := r.toFetch
+	r.toFetch = nil
 	r.mu.Unlock()
 	for _, s := range states {
 		positions, err := r.consumer.Committed(ctx, s.tp)
@@ -47,29 +60,36 @@ func (r *runner) fetchReloads(ctx context.Context) {
 			r.abort(fmt.Errorf("%w: only a new consumer can apply Start", errRejoin))
 		default:
 			r.mu.Lock()
-			r.reloadsToApply = append(r.reloadsToApply, reload{s, positions[0]})
+			r.toApply = append(r.toApply, reload{s, positions[0]})
 			r.interruptPoll()
 			r.mu.Unlock()
 		}
 	}
 }
 
-// applyReloads resumes the partitions whose commits have been fetched. Only the poll loop may call it, so
-// that no record from before the seek arrives afterwards. The caller must hold r.mu, which is released
+// newPollContext returns a context that is canceled when there are new reloads to apply. The caller must
+// hold the monitor.
+func (r *reloader) newPollContext() (ctx context.Context) {
+	ctx, r.interruptPoll = context.WithCancel(r.readCtx)
+	return ctx
+}
+
+// apply resumes the partitions whose commits have been fetched. Only the poll loop may call it, so that
+// no record from before the seek arrives afterwards. The caller must hold the monitor, which is released
 // meanwhile.
-func (r *runner) applyReloads() {
-	if len(r.reloadsToApply) == 0 {
+func (r *reloader) apply() {
+	if len(r.toApply) == 0 {
 		return
 	}
 	r.mu.Unlock()
 	existing := r.client.Topics() // may wait for the controller
 	r.mu.Lock()
-	for _, l := range slices.DeleteFunc(r.reloadsToApply, func(l reload) bool { return l.placeholder.ownership != owned }) {
+	for _, l := range slices.DeleteFunc(r.toApply, func(l reload) bool { return l.placeholder.ownership != owned }) {
 		_ = r.consumer.Seek(l.placeholder.tp, l.position.Offset) // fails only if the partition is being lost
-		if s := r.takeOver(l.position, existing); s != nil {
-			s.dispatch.paused = true // by the placeholder
-			r.resumePartition(s)
+		if s := r.assignment.takeOver(l.position, existing); s != nil {
+			r.dispatcher.inheritPause(s) // from the placeholder
+			r.dispatcher.resumePartition(s)
 		}
 	}
-	r.reloadsToApply = nil
+	r.toApply = nil
 }

@@ -14,16 +14,16 @@ func TestApplyReloadsDoesNotHoldLockDuringMetadataRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := samsatest.Start(t, 1)
 		cluster.Delay(0, 1, time.Second)
-		r := &runner{client: cluster.Client()}
+		r := &reloader{member: &member{client: cluster.Client()}, mu: newMonitor()}
 		apply := func() time.Duration {
 			began := time.Now()
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.applyReloads()
+			r.apply()
 			return time.Since(began)
 		}
 
-		r.reloadsToApply = []reload{{placeholder: &partitionState{lifecycle: lifecycle{reloading, gone}}}}
+		r.toApply = []reload{{placeholder: &partitionState{lifecycle: lifecycle{reloading, gone}}}}
 		took := make(chan time.Duration, 1)
 		go func() { took <- apply() }()
 		synctest.Wait()

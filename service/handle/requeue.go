@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -41,14 +42,25 @@ func requeueTopics(client *samsa.Client, cfg Config) []string {
 	return names
 }
 
-func (r *runner) isRequeueTopic(topic string) bool { return slices.Contains(r.requeueTopics, topic) }
+// A requeuer knows a member's requeue topics, and forwards the dead letters that are for other members.
+// It is safe for concurrent use, and does not use the monitor.
+type requeuer struct {
+	*member
+	deadLetters *deadLetterWriter
+	subscribed  []string // the requeue topics of this member; immutable
+
+	mu        sync.Mutex           // guards checkedAt
+	checkedAt map[string]time.Time // time of the last check by source topic; see ensureForwardTopic
+}
+
+func (q *requeuer) isRequeueTopic(topic string) bool { return slices.Contains(q.subscribed, topic) }
 
 // resubscribeIfNeeded stops the runner with errNewForwardTopic if a forward topic has been created for
 // one of its topics.
-func (r *runner) resubscribeIfNeeded() {
-	for _, name := range requeueTopics(r.client, r.cfg) {
-		if !r.isRequeueTopic(name) {
-			r.abort(errNewForwardTopic)
+func (q *requeuer) resubscribeIfNeeded() {
+	for _, name := range requeueTopics(q.client, q.cfg) {
+		if !q.isRequeueTopic(name) {
+			q.abort(errNewForwardTopic)
 		}
 	}
 }
@@ -64,29 +76,29 @@ func disableRetentionOrWarn(ctx context.Context, client *samsa.Client, cfg Confi
 // wouldSkipRequeuedDeadLetters reports whether reading a requeue topic from pos could skip
 // unhandled dead letters. That is the case if pos was committed by an offset reset rather than by a
 // runner, or if there is no commit and Start would apply.
-func (r *runner) wouldSkipRequeuedDeadLetters(pos samsa.Position) bool {
+func (q *requeuer) wouldSkipRequeuedDeadLetters(pos samsa.Position) bool {
 	if pos.Offset < 0 {
-		return r.cfg.Consumer.Start != samsa.StartEarliest
+		return q.cfg.Consumer.Start != samsa.StartEarliest
 	}
 	return pos.Offset > 0 && pos.Epoch < 0 && pos.Metadata == ""
 }
 
 // needsForwardingToOtherMember reports whether an item is a requeued dead letter from a topic that
 // this member does not handle.
-func (r *runner) needsForwardingToOtherMember(s *partitionState, it *window.Item) bool {
-	return s.isRequeueTopic && it.Record.Topic != s.tp.Topic && !topics.MatchAny(r.cfg.Topics, it.Record.Topic)
+func (q *requeuer) needsForwardingToOtherMember(s *partitionState, it *window.Item) bool {
+	return s.isRequeueTopic && it.Record.Topic != s.tp.Topic && !topics.MatchAny(q.cfg.Topics, it.Record.Topic)
 }
 
 // forwardDeadLetter moves a requeued dead letter to the forward topic of its original topic. A
 // failure counts as a failed attempt, so the record eventually becomes a dead letter again.
-func (r *runner) forwardDeadLetter(s *partitionState, it *window.Item) attemptResult {
+func (q *requeuer) forwardDeadLetter(s *partitionState, it *window.Item) attemptResult {
 	ctx, cancel := context.WithTimeout(s.ctx, deadLetterWriteTimeout)
 	defer cancel()
 	source := it.Record.Topic
 	l := Letter{Record: it.Record, Returns: it.Returns}
-	err := r.ensureForwardTopic(ctx, source)
+	err := q.ensureForwardTopic(ctx, source)
 	if err == nil {
-		err = r.appendDeadLetter(ctx, topics.ForwardTopic(r.cfg.Group, source), &l)
+		err = q.deadLetters.appendTo(ctx, topics.ForwardTopic(q.cfg.Group, source), &l)
 	}
 	if err == nil {
 		return attemptResult{forwardedToOtherMember: true}
@@ -100,60 +112,30 @@ func (r *runner) forwardDeadLetter(s *partitionState, it *window.Item) attemptRe
 
 // ensureForwardTopic creates the forward topic for a source topic, and warns if no member consumes
 // the source topic.
-func (r *runner) ensureForwardTopic(ctx context.Context, source string) error {
-	r.mu.Lock()
-	checked := r.forwardTopicCheckedAt[source]
-	r.mu.Unlock()
+func (q *requeuer) ensureForwardTopic(ctx context.Context, source string) error {
+	q.mu.Lock()
+	checked := q.checkedAt[source]
+	q.mu.Unlock()
 	if time.Since(checked) < forwardTopicCheckInterval {
 		return nil
 	}
-	name := topics.ForwardTopic(r.cfg.Group, source)
-	if err := createTopic(ctx, r.client, r.cfg.Group, name, source); err != nil {
+	name := topics.ForwardTopic(q.cfg.Group, source)
+	if err := createTopic(ctx, q.client, q.cfg.Group, name, source); err != nil {
 		return err
 	}
-	r.mu.Lock()
-	first := r.forwardTopicCheckedAt[source].Equal(checked)
-	r.forwardTopicCheckedAt[source] = time.Now()
-	r.mu.Unlock()
+	q.mu.Lock()
+	first := q.checkedAt[source].Equal(checked)
+	q.checkedAt[source] = time.Now()
+	q.mu.Unlock()
 	if !first {
 		return nil
 	}
-	disableRetentionOrWarn(ctx, r.client, r.cfg, name)
-	info, err := r.client.Group(r.cfg.Group).Info(ctx)
+	disableRetentionOrWarn(ctx, q.client, q.cfg, name)
+	info, err := q.client.Group(q.cfg.Group).Info(ctx)
 	if err == nil && !slices.ContainsFunc(info.Members, func(m samsa.MemberInfo) bool {
 		return slices.ContainsFunc(m.Target, func(p samsa.TopicPartition) bool { return p.Topic == source })
 	}) {
-		r.cfg.Logger.Warn("letters that were sent back wait for a handler of their topic", "group", r.cfg.Group, "topic", source, "kept_in", name)
+		q.cfg.Logger.Warn("letters that were sent back wait for a handler of their topic", "group", q.cfg.Group, "topic", source, "kept_in", name)
 	}
 	return nil
-}
-
-// trimRequeueTopic deletes the finished records from a partition of a requeue topic.
-func (r *runner) trimRequeueTopic(ctx context.Context, s *partitionState) {
-	r.mu.Lock()
-	finished, trimmed := s.commits.committedOffset, s.maintenance.trimmedOffset
-	r.mu.Unlock()
-	if finished <= trimmed {
-		return
-	}
-	// Commits are keyed by topic ID, so this check fails if the topic was recreated after s was
-	// assigned.
-	info, err := r.client.Group(r.cfg.Group).Info(ctx)
-	if err != nil || !slices.ContainsFunc(info.Partitions, func(p samsa.GroupPartition) bool {
-		return p.TopicPartition == s.tp && p.Committed >= finished
-	}) {
-		return
-	}
-	_, err = r.partitionHandle(s).DeleteBefore(ctx, finished)
-	switch {
-	case errors.Is(err, samsa.ErrDenied):
-		r.cfg.Logger.Warn("handled letters not deleted; allow this client to delete records of the topic",
-			"group", r.cfg.Group, "topic", s.tp.Topic, "error", err)
-	case err != nil:
-		r.cfg.Logger.Debug("deletion of handled letters failed", "group", r.cfg.Group, "topic", s.tp.Topic, "error", err)
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s.maintenance.trimmedOffset = max(s.maintenance.trimmedOffset, finished)
 }

@@ -18,17 +18,21 @@ type sourceKey struct {
 	key       string
 }
 
-// keyClaims maps each claimed key to the dead letter that holds it. It is guarded by runner.mu.
-type keyClaims map[sourceKey]attempt
+// keyClaims holds the claimed keys of a dispatcher. Its methods require the monitor.
+type keyClaims struct {
+	partitions partitionMap
+	runQueue   *runQueue             // gets the partitions whose records may continue
+	holders    map[sourceKey]attempt // the dead letter that holds each key
+}
 
 func sourceKeyOf(it *window.Item) sourceKey {
 	return sourceKey{samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}, it.Key()}
 }
 
-// deferClaimedKeys sets records aside until the next one of s may use its key. The caller must hold r.mu.
-func (r *runner) deferClaimedKeys(s *partitionState, now time.Time) {
-	for (s.isRequeueTopic || len(r.keyClaims) > 0) && s.canStartAttempts() {
-		if _, _, ok := s.window.Peek(now); !ok || r.acquireKey(s, s.window.Next()) {
+// deferClaimedKeys sets records aside until the next one of s may use its key.
+func (k *keyClaims) deferClaimedKeys(s *partitionState, now time.Time) {
+	for (s.isRequeueTopic || len(k.holders) > 0) && s.canStartAttempts() {
+		if _, _, ok := s.window.Peek(now); !ok || k.acquireKey(s, s.window.Next()) {
 			return
 		}
 		s.window.DeferNext()
@@ -36,47 +40,47 @@ func (r *runner) deferClaimedKeys(s *partitionState, now time.Time) {
 }
 
 // acquireKey reports whether a record may start. A dead letter claims its key even if it must wait.
-func (r *runner) acquireKey(s *partitionState, it *window.Item) bool {
+func (k *keyClaims) acquireKey(s *partitionState, it *window.Item) bool {
 	if it.Record.Key == nil {
 		return true
 	}
 	key := sourceKeyOf(it)
-	if holder, claimed := r.keyClaims[key]; claimed && holder.item != it {
+	if holder, claimed := k.holders[key]; claimed && holder.item != it {
 		return false
 	}
 	if !s.isRequeueTopic {
 		return true
 	}
-	r.keyClaims[key] = attempt{partition: s, item: it}
-	source := r.partitions[key.partition]
+	k.holders[key] = attempt{partition: s, item: it}
+	source := k.partitions[key.partition]
 	return source == nil || !source.window.IsRunningKey(key.key)
 }
 
-// releaseKey follows each attempt. The caller must hold r.mu and dispatch afterwards.
-func (r *runner) releaseKey(it *window.Item) {
+// releaseKey follows each attempt. The caller must dispatch afterwards.
+func (k *keyClaims) releaseKey(it *window.Item) {
 	key := sourceKeyOf(it)
-	holder, claimed := r.keyClaims[key]
+	holder, claimed := k.holders[key]
 	if !claimed {
 		return
 	}
 	if holder.item == it {
-		delete(r.keyClaims, key)
+		delete(k.holders, key)
 	}
-	r.resumeDeferred()
+	k.resumeDeferred()
 }
 
-// releaseKeysOf follows the drop of a partition. The caller must hold r.mu and dispatch afterwards.
-func (r *runner) releaseKeysOf(s *partitionState) {
-	if len(r.keyClaims) > 0 {
-		maps.DeleteFunc(r.keyClaims, func(_ sourceKey, holder attempt) bool { return holder.partition == s })
-		r.resumeDeferred()
+// releaseKeysOf follows the drop of a partition. The caller must dispatch afterwards.
+func (k *keyClaims) releaseKeysOf(s *partitionState) {
+	if len(k.holders) > 0 {
+		maps.DeleteFunc(k.holders, func(_ sourceKey, holder attempt) bool { return holder.partition == s })
+		k.resumeDeferred()
 	}
 }
 
-func (r *runner) resumeDeferred() {
-	for _, s := range r.partitions {
+func (k *keyClaims) resumeDeferred() {
+	for _, s := range k.partitions {
 		if s.window.ResumeDeferred() {
-			r.runQueue.push(s)
+			k.runQueue.push(s)
 		}
 	}
 }

@@ -55,9 +55,9 @@ func Send(ctx context.Context, recs ...samsa.Record) error {
 		return nil
 	}
 	chunk := &outputChunk{records: slices.Clone(recs)}
-	err := call.runner.validateOutput(ctx, chunk.records)
+	err := call.committer.validateOutput(ctx, chunk.records)
 	if err == nil {
-		err = call.runner.awaitTransactor(ctx)
+		err = call.committer.awaitTransactor(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("handle: Send: %w", err)
@@ -71,16 +71,18 @@ func Send(ctx context.Context, recs ...samsa.Record) error {
 
 // validateOutput returns an error if the cluster would reject one of the records for its content. It
 // resets their partitions, which are chosen later.
-func (r *runner) validateOutput(ctx context.Context, recs []samsa.Record) error {
+func (c *outputCommitter) validateOutput(ctx context.Context, recs []samsa.Record) error {
 	for i := range recs {
 		recs[i].Partition = 0
-		// Any producer with a large buffer will do, because nothing is sent.
-		if err := cluster.ValidateRecord(ctx, r.deadLetterProducer, &recs[i]); err != nil {
+		if err := cluster.ValidateRecord(ctx, c.validator, &recs[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// bufferedOutput lets a handler wait for the output of earlier calls.
+func (c *outputCommitter) bufferedOutput() cluster.BufferedOutput { return c.outbox }
 
 // An outputChunk holds the records of one call of Send. It is the head of a list with all the output of
 // a handler call so far.

@@ -14,7 +14,7 @@ import (
 // Stats collects statistics about handlers. The zero value is ready to use: set Config.Stats to its
 // address. One Stats may be shared by several calls of [Run], and is safe for concurrent use.
 type Stats struct {
-	mu       sync.Mutex // guards the fields below; lock order: runner.mu before Stats.mu
+	mu       sync.Mutex // guards the fields below; lock order: the monitor before Stats.mu
 	runners  map[*runner]struct{}
 	counters map[statsKey]*topicCounters
 }
@@ -24,11 +24,11 @@ type statsKey struct{ group, topic string }
 
 // statsKey returns the key under which a partition is counted. All requeue topics count as
 // "<group>.again".
-func (r *runner) statsKey(s *partitionState) statsKey {
+func (m *member) statsKey(s *partitionState) statsKey {
 	if s.isRequeueTopic {
-		return statsKey{r.cfg.Group, topics.RequeueTopic(r.cfg.Group)}
+		return statsKey{m.cfg.Group, topics.RequeueTopic(m.cfg.Group)}
 	}
-	return statsKey{r.cfg.Group, s.tp.Topic}
+	return statsKey{m.cfg.Group, s.tp.Topic}
 }
 
 // TopicStats describes the work of this process's handlers for one group and topic. Handled,
@@ -65,7 +65,7 @@ func (s *Stats) Topics() []TopicStats {
 	runners := slices.Collect(maps.Keys(s.runners))
 	s.mu.Unlock()
 	for _, r := range runners {
-		r.addGauges(all)
+		r.inspector.addGauges(all)
 	}
 	var sorted []TopicStats
 	for _, t := range all {
@@ -169,27 +169,5 @@ func (c *topicCounters) snapshot(key statsKey) *TopicStats {
 		Group: key.group, Topic: key.topic, Handled: c.countsByOutcome[outcomeHandled], Retried: c.countsByOutcome[outcomeRetried],
 		Postponed: c.countsByOutcome[outcomePostponed], Dead: c.countsByOutcome[outcomeDeadLettered], Took: c.durations,
 		Expired: c.countsByOutcome[outcomeExpired],
-	}
-}
-
-// addGauges adds the runner's current numbers of running handlers, unfinished records and paused
-// partitions to all.
-func (r *runner) addGauges(all map[statsKey]*TopicStats) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, s := range r.partitions {
-		t := all[r.statsKey(s)]
-		if t == nil { // the topic was assigned after the counters were copied
-			continue
-		}
-		t.Running += s.window.Running()
-		status := s.window.Status()
-		t.Open, t.Scheduled = t.Open+status.Open, t.Scheduled+status.Scheduled
-		if !status.Oldest.IsZero() && (t.Oldest.IsZero() || status.Oldest.Before(t.Oldest)) {
-			t.Oldest = status.Oldest
-		}
-		if s.dispatch.paused {
-			t.Paused = append(t.Paused, s.tp.Partition)
-		}
 	}
 }

@@ -53,7 +53,7 @@ func createTopic(ctx context.Context, client *samsa.Client, group, name string, 
 	cfg := topics.WithReplicationOf(required, matched)
 	cfg.MaxBatchBytes = initialMaxBatchBytes
 	if !cfg.Compact {
-		cfg.Retention, cfg.RetentionBytes = -1, -1 // runner.trimRequeueTopic deletes the finished records
+		cfg.Retention, cfg.RetentionBytes = -1, -1 // maintainer.trimRequeueTopic deletes the finished records
 	}
 	if err == nil {
 		err = client.CreateTopic(ctx, cfg)

@@ -46,8 +46,8 @@ func newWaitLogProducer(client *samsa.Client) (*samsa.Producer, error) {
 }
 
 // findWaitLog returns the wait log of a source partition.
-func (r *runner) findWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
-	l := &waitLog{router: cluster.Of(r.client).Router, producer: r.waitLogProducer, topic: topics.WaitTopic(r.cfg.Group, source.Topic)}
+func (w *waitLogOpener) findWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
+	l := &waitLog{router: cluster.Of(w.client).Router, producer: w.producer, topic: topics.WaitTopic(w.cfg.Group, source.Topic)}
 	var err error
 	l.id, err = l.router.ResolvePartition(ctx, l.topic, source.Partition)
 	if errors.Is(err, samsa.ErrUnknownTopic) || errors.Is(err, samsa.ErrUnknownPartition) {
@@ -63,24 +63,24 @@ func (r *runner) findWaitLog(ctx context.Context, source samsa.TopicPartition) (
 }
 
 // createWaitLog is like findWaitLog, but creates the wait topic or adds partitions to it if necessary.
-func (r *runner) createWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
-	if l, err := r.findWaitLog(ctx, source); !errors.Is(err, errNoWaitLog) {
+func (w *waitLogOpener) createWaitLog(ctx context.Context, source samsa.TopicPartition) (*waitLog, error) {
+	if l, err := w.findWaitLog(ctx, source); !errors.Is(err, errNoWaitLog) {
 		return l, err
 	}
-	router, name := cluster.Of(r.client).Router, topics.WaitTopic(r.cfg.Group, source.Topic)
+	router, name := cluster.Of(w.client).Router, topics.WaitTopic(w.cfg.Group, source.Topic)
 	t, err := router.Find(ctx, source.Topic)
 	if err != nil {
 		return nil, err
 	}
 	if _, exists := router.View.Topic(name); exists {
-		err = r.client.AddPartitions(ctx, name, len(t.Partitions))
+		err = w.client.AddPartitions(ctx, name, len(t.Partitions))
 	} else {
 		cfg := samsa.TopicConfig{
 			Name: name, Partitions: len(t.Partitions), Compact: true, MaxBatchBytes: initialMaxBatchBytes, TombstoneRetention: waitLogTombstoneRetention,
 		}
-		err = r.client.CreateTopic(ctx, topics.WithReplicationOf(cfg, router.ReplicationSources(source.Topic)))
+		err = w.client.CreateTopic(ctx, topics.WithReplicationOf(cfg, router.ReplicationSources(source.Topic)))
 	}
-	l, findErr := r.findWaitLog(ctx, source) // another member may have been faster
+	l, findErr := w.findWaitLog(ctx, source) // another member may have been faster
 	if findErr != nil && err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -12,68 +13,82 @@ import (
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
 
-// moveWaitingRecords starts the work that moves records between a partition's window and its wait
-// log. Unless thorough is true, it disregards records that have stalled only because time has passed.
-// The caller must hold r.mu.
-func (r *runner) moveWaitingRecords(s *partitionState, now time.Time, thorough bool) {
+// A waitLogMover stores records that wait long in their wait logs, and loads them when they are due. It
+// plans under the monitor, and performs the I/O on goroutines of its own, without it.
+type waitLogMover struct {
+	*member
+	mu         *monitor
+	memory     *memoryBudget  // is credited for stored records, and charged for loaded ones
+	dispatcher *dispatcher    // resumes a partition after the I/O
+	opener     *waitLogOpener // opens a log for its first write
+
+	dropPartition func(*partitionState)
+
+	background sync.WaitGroup // writes, loads and scans; each ends when its partition is dropped
+}
+
+// moveWaitingRecords starts the work that moves records between a partition's window and its wait log.
+// Unless thorough is true, it disregards records that have stalled only because time has passed. The
+// caller must hold the monitor.
+func (m *waitLogMover) moveWaitingRecords(s *partitionState, now time.Time, thorough bool) {
 	if s.isRestoring() || s.wait.ctx.Err() != nil {
 		return
 	}
-	scarce := r.isMemoryScarce(s)
-	s.window.SetIdleWorkers(r.busyWorkers < r.cfg.Workers)
+	scarce := m.memory.isScarce(s)
+	s.window.SetIdleWorkers(m.dispatcher.hasIdleWorker())
 	if thorough || s.window.MayHaveStalled(now, scarce) {
-		r.addMemoryUsage(s, -s.window.Evict(now, scarce))
-		if !s.wait.writing && r.needsWrite(s, now) {
+		m.memory.add(s, -s.window.Evict(now, scarce))
+		if !s.wait.writing && m.needsWrite(s, now) {
 			s.wait.writing = true
-			r.background.Go(func() { r.writeLoop(s) })
+			m.background.Go(func() { m.writeLoop(s) })
 		}
 	}
-	if s.wait.index == nil || !s.canStartAttempts() || r.stopping {
+	if s.wait.index == nil || !s.canStartAttempts() || m.dispatcher.isStopping() {
 		return
 	}
 	if s.window.WantsLoad(now, scarce) {
 		plan := s.window.PlanLoad(now)
-		r.background.Go(func() { r.load(s, plan) })
+		m.background.Go(func() { m.load(s, plan) })
 	}
 	if s.wait.index.ScanNeeded() {
 		scan := s.wait.index.BeginScan()
-		r.background.Go(func() { r.scanForScheduledJobs(s, scan) })
+		m.background.Go(func() { m.scanForScheduledJobs(s, scan) })
 	}
 }
 
-// needsWrite reports whether a partition has something to write. The caller must hold r.mu.
-func (r *runner) needsWrite(s *partitionState, now time.Time) bool {
+// needsWrite reports whether a partition has something to write. The caller must hold the monitor.
+func (m *waitLogMover) needsWrite(s *partitionState, now time.Time) bool {
 	updatesOnly := now.Before(s.wait.storeAfter)
-	return s.window.NeedsWrite(now, r.isMemoryScarce(s), updatesOnly) || s.wait.refused && !updatesOnly
+	return s.window.NeedsWrite(now, m.memory.isScarce(s), updatesOnly) || s.wait.refused && !updatesOnly
 }
 
 // writeLoop opens a partition's wait log if necessary, and writes to it until nothing is left.
-func (r *runner) writeLoop(s *partitionState) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for now := time.Now(); s.wait.ctx.Err() == nil && r.needsWrite(s, now); now = time.Now() {
+func (m *waitLogMover) writeLoop(s *partitionState) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for now := time.Now(); s.wait.ctx.Err() == nil && m.needsWrite(s, now); now = time.Now() {
 		if s.wait.log == nil {
-			r.mu.Unlock()
-			r.openWhileRunning(s)
-			r.mu.Lock()
+			m.mu.Unlock()
+			m.opener.openWhileRunning(s)
+			m.mu.Lock()
 			continue
 		}
-		write := s.window.PlanWrite(now, r.isMemoryScarce(s), now.Before(s.wait.storeAfter))
-		r.mu.Unlock()
-		offsets, retryDelay, err := r.write(s, write)
-		r.mu.Lock()
+		write := s.window.PlanWrite(now, m.memory.isScarce(s), now.Before(s.wait.storeAfter))
+		m.mu.Unlock()
+		offsets, retryDelay, err := m.write(s, write)
+		m.mu.Lock()
 		if err != nil {
-			r.restartAfterWaitLogFailure(s, err)
+			m.restartAfterWaitLogFailure(s, err)
 			break
 		}
 		s.wait.storeAfter = later(s.wait.storeAfter, time.Now().Add(retryDelay))
 		s.commits.recordWrite()
-		r.addMemoryUsage(s, -s.window.Written(time.Now(), write, offsets))
-		r.resumePartition(s)
-		r.progress.Broadcast()
+		m.memory.add(s, -s.window.Written(time.Now(), write, offsets))
+		m.dispatcher.resumePartition(s)
+		m.mu.notify()
 	}
 	s.wait.writing = false
-	r.progress.Broadcast()
+	m.mu.notify()
 }
 
 func later(a, b time.Time) time.Time {
@@ -85,7 +100,7 @@ func later(a, b time.Time) time.Time {
 
 // write performs a write, and returns the arguments for Window.Written. If the log has refused a
 // payload, retryDelay is positive. After an error, the state of the log is unknown.
-func (r *runner) write(s *partitionState, write *window.Write) (offsets []samsa.Offset, retryDelay time.Duration, err error) {
+func (m *waitLogMover) write(s *partitionState, write *window.Write) (offsets []samsa.Offset, retryDelay time.Duration, err error) {
 	log, updates := s.wait.log, len(write.Updates)
 	entries := slices.Grow(write.Updates, len(write.Payloads))
 	for i := range write.Payloads {
@@ -101,32 +116,32 @@ func (r *runner) write(s *partitionState, write *window.Write) (offsets []samsa.
 	retryDelay = waitLogRetryDelay
 	if errors.Is(err, samsa.ErrTooLarge) {
 		if t, _ := log.router.View.TopicByID(log.id.Topic); t.Config.MaxBatchBytes < maxBatchBytes &&
-			r.client.AlterTopic(s.wait.ctx, samsa.TopicConfig{Name: log.topic, MaxBatchBytes: maxBatchBytes}) == nil {
+			m.client.AlterTopic(s.wait.ctx, samsa.TopicConfig{Name: log.topic, MaxBatchBytes: maxBatchBytes}) == nil {
 			return offsets[updates:], 0, nil
 		}
 		retryDelay = waitLogRefusalDelay
 	}
-	r.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
+	m.opener.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
 	return offsets[updates:], retryDelay, nil
 }
 
-// restartAfterWaitLogFailure makes Run start over from the last commits, because a partition's index
-// may no longer match its wait log. The caller must hold r.mu.
-func (r *runner) restartAfterWaitLogFailure(s *partitionState, err error) {
+// restartAfterWaitLogFailure makes Run start over from the last commits, because a partition's index may
+// no longer match its wait log. The caller must hold the monitor.
+func (m *waitLogMover) restartAfterWaitLogFailure(s *partitionState, err error) {
 	if s.wait.ctx.Err() == nil {
-		r.cfg.Logger.Warn("wait topic failed; rejoining the group", "group", r.cfg.Group, "topic", s.tp.Topic, "wait_topic", s.wait.log.topic, "error", err)
-		r.abort(fmt.Errorf("%w: %w", errRejoin, err))
-		r.dropPartition(s)
+		m.cfg.Logger.Warn("wait topic failed; rejoining the group", "group", m.cfg.Group, "topic", s.tp.Topic, "wait_topic", s.wait.log.topic, "error", err)
+		m.abort(fmt.Errorf("%w: %w", errRejoin, err))
+		m.dropPartition(s)
 	}
 }
 
 // load reads the jobs of a plan, and adds them to the partition's window.
-func (r *runner) load(s *partitionState, plan []*backlog.Job) {
+func (m *waitLogMover) load(s *partitionState, plan []*backlog.Job) {
 	payloads, err := s.wait.log.read(s.wait.ctx, plan)
 	read := make([]window.LoadedJob, len(payloads))
 	for i, p := range payloads {
 		if p == nil {
-			r.cfg.Logger.Warn("record missing from a wait topic", "group", r.cfg.Group, "wait_topic", s.wait.log.topic, "partition", s.tp.Partition, "offset", plan[i].At)
+			m.cfg.Logger.Warn("record missing from a wait topic", "group", m.cfg.Group, "wait_topic", s.wait.log.topic, "partition", s.tp.Partition, "offset", plan[i].At)
 			continue
 		}
 		if !p.Requeued {
@@ -135,29 +150,40 @@ func (r *runner) load(s *partitionState, plan []*backlog.Job) {
 		}
 		read[i] = window.LoadedJob{ID: p.ID, Item: &window.Item{Record: p.Record, Returns: p.Returns, Bytes: recordSize(&p.Record)}}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if err != nil {
-		r.restartAfterWaitLogFailure(s, err)
+		m.restartAfterWaitLogFailure(s, err)
 		return
 	}
-	r.addMemoryUsage(s, s.window.Load(time.Now(), plan, read))
-	r.resumePartition(s)
+	m.memory.add(s, s.window.Load(time.Now(), plan, read))
+	m.dispatcher.resumePartition(s)
 }
 
 // scanForScheduledJobs finds the scheduled jobs that did not fit in the index before.
-func (r *runner) scanForScheduledJobs(s *partitionState, scan *backlog.Replay) {
+func (m *waitLogMover) scanForScheduledJobs(s *partitionState, scan *backlog.Replay) {
 	end, err := s.wait.log.end(s.wait.ctx)
 	if err == nil {
 		_, err = s.wait.log.replay(s.wait.ctx, scan, end)
 	}
 	if err != nil {
-		r.warnAboutWaitLog(s, "wait topic not readable; scheduled records may be late", err)
+		m.opener.warnAboutWaitLog(s, "wait topic not readable; scheduled records may be late", err)
 		sleep(s.wait.ctx, waitLogRetryDelay)
 		scan = nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	s.wait.index.EndScan(scan)
-	r.resumePartition(s)
+	m.dispatcher.resumePartition(s)
 }
+
+// awaitWrites waits until the given partitions have written everything to their wait logs, for at most
+// timeout. The caller must hold the monitor.
+func (m *waitLogMover) awaitWrites(timeout time.Duration, states []*partitionState) {
+	m.mu.await(timeout, func() bool {
+		return !slices.ContainsFunc(states, func(s *partitionState) bool { return s.wait.writing })
+	})
+}
+
+// awaitExit waits for the mover's goroutines. All partitions must have been dropped.
+func (m *waitLogMover) awaitExit() { m.background.Wait() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -20,7 +21,27 @@ const (
 	waitLogOpenTimeout  = time.Minute      // for creating a wait topic
 )
 
-// A waitLogState is the part of a partitionState that concerns its wait log. It is guarded by runner.mu.
+// A waitLogOpener finds or creates the wait logs of partitions, and replays them. Its methods block, and
+// acquire the monitor as necessary, unless they say that the caller holds it.
+type waitLogOpener struct {
+	*member
+	mu         *monitor
+	dispatcher *dispatcher // pauses a partition during its replay
+	committer  *committer  // proves ownership, and commits the takeover
+
+	producer   *samsa.Producer
+	background sync.WaitGroup // restores; each ends when its partition is dropped
+
+	// The monitor guards these.
+	jobBudget *backlog.Budget
+	warnedAt  map[[2]string]time.Time // time of the last warning by source topic and message
+}
+
+// newJobBudget returns the budget for the indexes of a runner's wait logs. Tests replace it.
+var newJobBudget = backlog.NewBudget
+
+// A waitLogState is the part of a partitionState that concerns its wait log. It is guarded by the
+// monitor.
 type waitLogState struct {
 	ctx      context.Context // canceled when the partition is dropped, which may be later than its handlers
 	cancel   context.CancelFunc
@@ -48,17 +69,17 @@ func isRefusal(err error) bool {
 	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, errBadWaitTopic) || errors.Is(err, samsa.ErrUnsupported) || errors.Is(err, samsa.ErrInvalidTopic)
 }
 
-// beginRestore pauses a new partition, and replays its wait log in the background. The caller must
-// hold r.mu.
-func (r *runner) beginRestore(s *partitionState) {
-	r.setPhase(s, replaying)
-	r.pauseOrResumePartition(s, time.Now())
+// beginRestore pauses a new partition, and replays its wait log in the background. The caller must hold
+// the monitor.
+func (w *waitLogOpener) beginRestore(s *partitionState) {
+	w.setPhase(s, replaying)
+	w.dispatcher.pauseOrResumePartition(s, time.Now())
 	if c := s.wait.takeover; c.ResumeOffset() != c.Offset { // the records of the jobs may have expired
-		_ = r.consumer.Seek(s.tp, c.ResumeOffset()) // fails only if the partition is being lost
+		_ = w.consumer.Seek(s.tp, c.ResumeOffset()) // fails only if the partition is being lost
 	}
-	r.background.Go(func() {
-		for err := r.restore(s); err != nil && s.wait.ctx.Err() == nil; err = r.restore(s) {
-			r.warnAboutWaitLog(s, "wait topic not readable; its partition is paused", err)
+	w.background.Go(func() {
+		for err := w.restore(s); err != nil && s.wait.ctx.Err() == nil; err = w.restore(s) {
+			w.warnAboutWaitLog(s, "wait topic not readable; its partition is paused", err)
 			sleep(s.wait.ctx, waitLogRetryDelay)
 		}
 	})
@@ -66,34 +87,34 @@ func (r *runner) beginRestore(s *partitionState) {
 
 // restore makes one attempt to continue a partition with the jobs in its wait log. If there is no
 // log that this client can use, the partition continues as it would with an earlier release.
-func (r *runner) restore(s *partitionState) error {
+func (w *waitLogOpener) restore(s *partitionState) error {
 	c := s.wait.takeover
 	seekedTo := c.ResumeOffset()
-	log, err := r.findWaitLog(s.wait.ctx, s.tp)
+	log, err := w.findWaitLog(s.wait.ctx, s.tp)
 	if c.Checkpoint != nil && (errors.Is(err, errNoWaitLog) || err == nil && backlog.Fingerprint(log.id.Topic) != c.Checkpoint.Log) {
-		r.reportDeletedWaitLog(s, c.Checkpoint)
+		w.reportDeletedWaitLog(s, c.Checkpoint)
 		c = c.WithoutWaitLog()
 	}
 	var opened *openedWaitLog
 	if err == nil && c.Offset < 0 {
-		c, err = r.awaitStartOffset(s)
+		c, err = w.awaitStartOffset(s)
 		seekedTo = c.Offset
 	}
 	if err == nil {
-		opened, err = r.openWaitLog(s, log, c)
+		opened, err = w.openWaitLog(s, log, c)
 	}
 	if err == nil {
-		err = r.deleteRejectedJobs(s, opened, c)
+		err = w.deleteRejectedJobs(s, opened, c)
 	}
 	if isRefusal(err) {
-		r.warnAboutRefusal(s, err)
+		w.warnAboutRefusal(s, err)
 	} else if err != nil && !errors.Is(err, errNoWaitLog) {
 		return err
 	}
 
-	r.mu.Lock()
+	w.mu.Lock()
 	if s.isGone() {
-		r.mu.Unlock()
+		w.mu.Unlock()
 		return nil
 	}
 	s.wait.refused = isRefusal(err)
@@ -104,26 +125,26 @@ func (r *runner) restore(s *partitionState) error {
 	next := awaitingRecords
 	if err == nil {
 		next = committingTakeover
-		r.attachWaitLog(s, opened)
+		w.attachWaitLog(s, opened)
 		from, expired = s.window.Restore(c, opened.replay.Rescued())
 	}
 	if from != seekedTo {
-		_ = r.consumer.Seek(s.tp, from)
+		_ = w.consumer.Seek(s.tp, from)
 	}
-	r.reportExpiredRecords(s, expired)
-	r.setPhase(s, next)
-	r.resumePartition(s)
-	r.mu.Unlock()
+	w.reportExpiredRecords(s, expired)
+	w.setPhase(s, next)
+	w.dispatcher.resumePartition(s)
+	w.mu.Unlock()
 	if next == committingTakeover {
-		r.commitTakeover(s)
+		w.committer.commitTakeover(s)
 	}
 	return nil
 }
 
 // awaitStartOffset returns the position at which the consumer starts in a partition without a commit.
-func (r *runner) awaitStartOffset(s *partitionState) (window.Commit, error) {
+func (w *waitLogOpener) awaitStartOffset(s *partitionState) (window.Commit, error) {
 	for delay := time.Millisecond; s.wait.ctx.Err() == nil; delay = min(2*delay, time.Second) {
-		positions := r.consumer.Processed()
+		positions := w.consumer.Processed()
 		if i := slices.IndexFunc(positions, func(p samsa.Position) bool { return p.TopicPartition == s.tp }); i >= 0 {
 			return window.ParseCommit(positions[i]), nil
 		}
@@ -134,49 +155,49 @@ func (r *runner) awaitStartOffset(s *partitionState) (window.Commit, error) {
 
 // openWhileRunning gives a wait log to a partition that has been running without one. If the log
 // turns out to have jobs, the member rejoins, because they may belong before records that it has read.
-func (r *runner) openWhileRunning(s *partitionState) {
+func (w *waitLogOpener) openWhileRunning(s *partitionState) {
 	ctx, cancel := context.WithTimeout(s.wait.ctx, waitLogOpenTimeout)
 	defer cancel()
 	var opened *openedWaitLog
-	log, err := r.createWaitLog(ctx, s.tp)
+	log, err := w.createWaitLog(ctx, s.tp)
 	if err == nil {
-		opened, err = r.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog())
+		opened, err = w.openWaitLog(s, log, s.wait.takeover.WithoutWaitLog())
 	}
 	if err == nil {
 		// Only an owner can fetch this. So every successor starts after the log was created, and
 		// commits a checkpoint that rejects this owner's late jobs.
-		_, err = r.consumer.Committed(ctx, s.tp)
+		_, err = w.consumer.Committed(ctx, s.tp)
 	}
 	delay := waitLogRetryDelay
 	if isRefusal(err) {
-		r.warnAboutRefusal(s, err)
+		w.warnAboutRefusal(s, err)
 		delay = waitLogRefusalDelay
 	} else if err != nil {
-		r.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
+		w.warnAboutWaitLog(s, "waiting records not stored; they stay in memory", err)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
 	case s.isGone():
 	case err != nil:
 		s.wait.storeAfter = time.Now().Add(delay)
 	case !opened.replay.Empty():
 		s.wait.storeAfter = time.Now().Add(waitLogRefusalDelay)
-		r.abort(fmt.Errorf("%w: the wait topic has become usable", errRejoin))
+		w.abort(fmt.Errorf("%w: the wait topic has become usable", errRejoin))
 	default:
-		r.attachWaitLog(s, opened)
+		w.attachWaitLog(s, opened)
 	}
 }
 
 // openWaitLog replays a wait log for an owner that has found the commit c.
-func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit) (*openedWaitLog, error) {
-	o := &openedWaitLog{log: log, policy: backlog.Policy{MaxAttempts: r.cfg.Attempts}}
+func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Commit) (*openedWaitLog, error) {
+	o := &openedWaitLog{log: log, policy: backlog.Policy{MaxAttempts: w.cfg.Attempts}}
 	o.checkpoint = backlog.Checkpoint{Log: backlog.Fingerprint(log.id.Topic), Owner: backlog.Owner(max(rand.Uint64(), 1))}
 	if c.Checkpoint != nil {
 		o.checkpoint.StoredBefore, o.checkpoint.RationFullAt = c.Checkpoint.StoredBefore, c.Checkpoint.RationFullAt
 	}
-	if r.cfg.Attempts > 1 {
-		o.policy.LastBackoff = r.cfg.Backoff(r.cfg.Attempts - 1)
+	if w.cfg.Attempts > 1 {
+		o.policy.LastBackoff = w.cfg.Backoff(w.cfg.Attempts - 1)
 	}
 	source, start, _, err := log.router.Bounds(s.wait.ctx, s.tp.Topic, s.tp.Partition)
 	if err != nil {
@@ -186,28 +207,28 @@ func (r *runner) openWaitLog(s *partitionState, log *waitLog, c window.Commit) (
 		return nil, err
 	}
 	o.topicID = source.Topic
-	r.mu.Lock()
+	w.mu.Lock()
 	o.replay = backlog.NewReplay(time.Now().UnixMilli(), backlog.Takeover{
 		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: start, Unfinished: c.Unfinished,
-	}, r.jobBudget)
-	r.mu.Unlock()
+	}, w.jobBudget)
+	w.mu.Unlock()
 	malformed, err := log.replay(s.wait.ctx, o.replay, o.checkpoint.Replayed)
 	if err != nil {
 		return nil, err
 	}
 	if malformed > 0 {
-		r.cfg.Logger.Warn("foreign records in a wait topic ignored", "group", r.cfg.Group, "wait_topic", log.topic, "partition", s.tp.Partition, "records", malformed)
+		w.cfg.Logger.Warn("foreign records in a wait topic ignored", "group", w.cfg.Group, "wait_topic", log.topic, "partition", s.tp.Partition, "records", malformed)
 	}
 	return o, nil
 }
 
 // deleteRejectedJobs deletes the jobs that a replay has rejected, once a commit has proved that they
 // are not the jobs of a later owner.
-func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c window.Commit) error {
+func (w *waitLogOpener) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c window.Commit) error {
 	proved := false
 	for tombstones := range o.replay.Rejected() {
 		if !proved {
-			if err := r.proveOwnership(s, c.Position); err != nil {
+			if err := w.committer.proveOwnership(s, c.Position); err != nil {
 				return err
 			}
 			proved = true
@@ -217,50 +238,58 @@ func (r *runner) deleteRejectedJobs(s *partitionState, o *openedWaitLog, c windo
 		}
 	}
 	for orphans := range slices.Chunk(o.replay.Orphans(), 1000) {
-		r.cfg.Logger.Warn("waiting records of a deleted topic discarded",
-			"topic", s.tp.Topic, "partition", s.tp.Partition, "records", len(orphans), "offsets", orphans, "group", r.cfg.Group)
+		w.cfg.Logger.Warn("waiting records of a deleted topic discarded",
+			"topic", s.tp.Topic, "partition", s.tp.Partition, "records", len(orphans), "offsets", orphans, "group", w.cfg.Group)
 	}
 	return nil
 }
 
-// attachWaitLog makes a partition use a wait log. The caller must hold r.mu.
-func (r *runner) attachWaitLog(s *partitionState, o *openedWaitLog) {
-	s.wait.log, s.wait.index = o.log, o.replay.Index(o.checkpoint, o.policy, r.jobBudget)
+// attachWaitLog makes a partition use a wait log. The caller must hold the monitor.
+func (w *waitLogOpener) attachWaitLog(s *partitionState, o *openedWaitLog) {
+	s.wait.log, s.wait.index = o.log, o.replay.Index(o.checkpoint, o.policy, w.jobBudget)
 	s.wait.topicID, s.wait.refused = o.topicID, false
 	s.window.Attach(s.wait.index, o.topicID)
 }
 
-func (r *runner) reportDeletedWaitLog(s *partitionState, c *backlog.Checkpoint) {
+// closeWaitLog releases the index of a partition that is being dropped, and cancels the work on its wait
+// log. The caller must hold the monitor.
+func (w *waitLogOpener) closeWaitLog(s *partitionState) {
+	if s.wait.index != nil {
+		s.wait.index.Close()
+	}
+	s.wait.cancel()
+}
+
+// divideJobBudget sets the number of partitions that share the budget. The caller must hold the monitor.
+func (w *waitLogOpener) divideJobBudget(partitions int) { w.jobBudget.Partitions = partitions }
+
+// awaitExit waits for the opener's goroutines. All partitions must have been dropped.
+func (w *waitLogOpener) awaitExit() { w.background.Wait() }
+
+func (w *waitLogOpener) reportDeletedWaitLog(s *partitionState, c *backlog.Checkpoint) {
 	if c.Waiting+c.Scheduled > 0 {
-		r.cfg.Logger.Error("wait topic was deleted; its scheduled and expired records are lost",
-			"group", r.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition, "waiting", c.Waiting, "scheduled", c.Scheduled)
+		w.cfg.Logger.Error("wait topic was deleted; its scheduled and expired records are lost",
+			"group", w.cfg.Group, "topic", s.tp.Topic, "partition", s.tp.Partition, "waiting", c.Waiting, "scheduled", c.Scheduled)
 	}
 }
 
-func (r *runner) warnAboutRefusal(s *partitionState, err error) {
-	r.warnAboutWaitLog(s, "wait topic not usable; 150 waiting records will stop their partition", err)
+func (w *waitLogOpener) warnAboutRefusal(s *partitionState, err error) {
+	w.warnAboutWaitLog(s, "wait topic not usable; 150 waiting records will stop their partition", err)
 }
 
 // warnAboutWaitLog logs a problem, unless it has already done so for the topic within a day.
-func (r *runner) warnAboutWaitLog(s *partitionState, msg string, err error) {
+func (w *waitLogOpener) warnAboutWaitLog(s *partitionState, msg string, err error) {
 	if s.wait.ctx.Err() != nil {
 		return
 	}
 	key := [2]string{s.tp.Topic, msg}
-	r.mu.Lock()
-	due := time.Since(r.waitLogWarnedAt[key]) > 24*time.Hour
+	w.mu.Lock()
+	due := time.Since(w.warnedAt[key]) > 24*time.Hour
 	if due {
-		r.waitLogWarnedAt[key] = time.Now()
+		w.warnedAt[key] = time.Now()
 	}
-	r.mu.Unlock()
+	w.mu.Unlock()
 	if due {
-		r.cfg.Logger.Warn(msg, "group", r.cfg.Group, "topic", s.tp.Topic, "wait_topic", topics.WaitTopic(r.cfg.Group, s.tp.Topic), "error", err)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		w.cfg.Logger.Warn(msg, "group", w.cfg.Group, "topic", s.tp.Topic, "wait_topic", topics.WaitTopic(w.cfg.Group, s.tp.Topic), "error", err)
 	}
 }

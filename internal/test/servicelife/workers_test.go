@@ -214,6 +214,9 @@ func (w lossLogHandler) Handle(_ context.Context, entry slog.Record) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.logEventLocked("    %v %s %.250s", entry.Level, entry.Message, fmt.Sprint(attrs))
+	if strings.HasPrefix(entry.Message, "invalid partition state") { // the member would recover unnoticed
+		w.recordViolation("lifecycle", "%v", values["error"])
+	}
 	if entry.Level == slog.LevelWarn && values["group"] == totalGroup && strings.Contains(fmt.Sprint(values["error"]), errHandler.Error()) {
 		w.ledger.failureLogged = true
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -129,9 +130,7 @@ func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.
 		Backoff:  func(int) time.Duration { return 300 * time.Millisecond },
 		Consumer: samsa.ConsumerConfig{SessionTimeout: sessionTimeout},
 	}
-	if testing.Verbose() {
-		cfg.Logger = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("member", len(c.members))
-	}
+	cfg.Logger = slog.New(slog.NewTextHandler(memberLog{c.t}, nil)).With("member", len(c.members))
 	c.members = append(c.members, m)
 	c.background.Go(func() {
 		defer close(m.done)
@@ -142,6 +141,19 @@ func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.
 		_ = client.Close() // the member may be cut off
 	})
 	return m
+}
+
+// A memberLog fails the test on an illegal transition, from which the member would recover unnoticed.
+type memberLog struct{ t *testing.T }
+
+func (l memberLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("invalid partition state")) {
+		l.t.Errorf("violates lifecycle: %s", line)
+	}
+	if testing.Verbose() {
+		return l.t.Output().Write(line)
+	}
+	return len(line), nil
 }
 
 func (m *member) setInterceptor(intercept interceptor) { m.intercept.Store(&intercept) }

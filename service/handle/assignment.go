@@ -1,0 +1,201 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
+)
+
+// An assignment adds and removes partitions. It knows the order in which the other parts must start, finish
+// and forget their work on one. The consumer's callbacks, drain and close acquire the monitor, and the
+// other methods require it.
+type assignment struct {
+	*member
+	mu         *monitor
+	partitions partitionMap
+	requeuer   *requeuer
+	memory     *memoryBudget
+	dispatcher *dispatcher
+	committer  *committer
+	opener     *waitLogOpener
+	mover      *waitLogMover
+	outbox     *outbox
+	maintainer *maintainer
+}
+
+// onAssigned is the consumer's OnAssigned callback. It restores the state of each partition from
+// its committed position.
+func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
+	positions, err := a.consumer.Committed(a.readCtx, tps...)
+	if err != nil {
+		if !errors.Is(err, samsa.ErrNotAssigned) { // after ErrNotAssigned, OnLost follows
+			a.abort(err)
+		}
+		return
+	}
+	existing := a.client.Topics()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.opener.divideJobBudget(len(a.partitions) + len(positions))
+	for _, pos := range positions {
+		a.takeOver(pos, existing)
+	}
+	a.maintainer.wake()
+}
+
+// takeOver starts on a partition at the group's committed position, given the sorted names of all
+// topics. It may return nil if the partition is being lost. The caller must hold the monitor.
+func (a *assignment) takeOver(pos samsa.Position, existing []string) *partitionState {
+	start := samsa.Position{TopicPartition: pos.TopicPartition, Epoch: -1}
+	switch {
+	case a.requeuer.isRequeueTopic(pos.Topic) && a.requeuer.wouldSkipRequeuedDeadLetters(pos):
+		// Finished dead letters are deleted, so the log starts at the first unfinished one. The
+		// position is committed for the sake of members from earlier releases, which would
+		// otherwise apply Start.
+		if a.consumer.Seek(pos.TopicPartition, 0) != nil { // Seek fails only if the partition is being lost
+			return nil
+		}
+		a.addPartition(start).commits.forceCommit()
+	case pos.Offset < 0 && a.cfg.Consumer.Start == samsa.StartEarliest:
+		// Force a commit. Without one, the partition would show no lag while the group has no
+		// members.
+		a.addPartition(start).commits.forceCommit()
+	default:
+		a.addPartition(pos)
+	}
+	_, hasWaitTopic := slices.BinarySearch(existing, topics.WaitTopic(a.cfg.Group, pos.Topic))
+	s := a.partitions[pos.TopicPartition]
+	if hasWaitTopic || s.wait.takeover.Checkpoint != nil {
+		a.opener.beginRestore(s)
+	}
+	return s
+}
+
+// addPartition creates the state for a partition at pos, replacing any previous state. The caller must
+// hold the monitor.
+func (a *assignment) addPartition(pos samsa.Position) *partitionState {
+	if old := a.partitions[pos.TopicPartition]; old != nil {
+		a.dropPartition(old)
+	}
+	s := newPartitionState(a.member, pos, a.requeuer.isRequeueTopic(pos.Topic))
+	a.partitions[s.tp] = s
+	a.dispatcher.addPartition(s)
+	return s
+}
+
+// rewindPartition resets a partition's state after the consumer has moved backward because the cluster
+// lost records. The caller must hold the monitor.
+func (a *assignment) rewindPartition(s *partitionState, to samsa.Offset) *partitionState {
+	next := a.addPartition(s.window.RewoundTo(to))
+	if s.dispatch.paused {
+		a.dispatcher.inheritPause(next)
+	}
+	if s.wait.index != nil {
+		_ = a.consumer.Seek(s.tp, to) // fails only if the partition is being lost
+		a.opener.beginRestore(next)
+	}
+	return next
+}
+
+// onRevoked is the consumer's OnRevoked callback. It gives running handlers the grace period to
+// finish, then commits their results as a clean handover.
+func (a *assignment) onRevoked(tps []samsa.TopicPartition) {
+	a.mu.Lock()
+	var revoking []*partitionState
+	for _, tp := range tps {
+		if s := a.partitions[tp]; s != nil {
+			a.setOwnership(s, handingOver)
+			s.stopStartingAttempts()
+			revoking = append(revoking, s)
+		}
+	}
+	if len(revoking) == 0 {
+		a.mu.Unlock()
+		return
+	}
+	a.dispatcher.awaitHandlers(func() {
+		for _, s := range revoking {
+			s.cancel()
+		}
+	}, func() (attempts int) {
+		for _, s := range revoking {
+			attempts += s.window.Running()
+		}
+		return attempts
+	})
+	a.mover.awaitWrites(handoverFlushTimeout, revoking)
+	a.outbox.commitOrDiscard(baseCommitTimeout, revoking)
+	for _, s := range revoking {
+		s.window.Release()
+	}
+	a.mu.Unlock()
+	if err := a.committer.commitPositions(context.Background(), revoking...); err != nil {
+		a.cfg.Logger.Warn("last commit of partitions failed", "group", a.cfg.Group, "error", err)
+	}
+	a.maintainer.cleanUpRevokedPartitions(revoking)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range revoking {
+		a.dropPartition(s)
+	}
+}
+
+// onLost is the consumer's OnLost callback. It drops the partitions without committing the results
+// of their handlers.
+func (a *assignment) onLost(tps []samsa.TopicPartition) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, tp := range tps {
+		if s := a.partitions[tp]; s != nil {
+			a.dropPartition(s)
+		}
+	}
+}
+
+// dropPartition discards a partition's state and cancels its handlers. It may be called again for the
+// same partition. The caller must hold the monitor.
+func (a *assignment) dropPartition(s *partitionState) {
+	if s.commits.hasUncommittedOutput() {
+		a.outbox.discard(s)
+	}
+	a.committer.cancelCommit(s)
+	if !s.isGone() {
+		a.memory.add(s, -s.unfinishedBytes)
+		a.dispatcher.trackStaleAttempts(s)
+		a.opener.closeWaitLog(s)
+	}
+	a.setOwnership(s, gone)
+	s.cancel()
+	if a.partitions[s.tp] == s {
+		delete(a.partitions, s.tp)
+	}
+	a.dispatcher.removePartition(s)
+	a.mu.notify()
+}
+
+// drain begins the shutdown. It waits for the running handlers, then for their writes to the wait logs,
+// and then for their output. It returns the number of handlers that have ignored cancelHandlers.
+func (a *assignment) drain(cancelHandlers func()) (stuck int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	stuck = a.dispatcher.stop(cancelHandlers)
+	a.mover.awaitWrites(shutdownFlushTimeout, a.partitions.list())
+	a.outbox.commitOrDiscard(shutdownFlushTimeout, a.partitions.list())
+	a.outbox.close()
+	return stuck
+}
+
+// close ends the shutdown, after the consumer has been closed. It waits for the goroutines of all partitions.
+func (a *assignment) close() {
+	a.mu.Lock()
+	for _, s := range a.partitions { // some remain if the consumer could not leave the group
+		a.dropPartition(s)
+	}
+	a.dispatcher.close()
+	a.mu.Unlock()
+	a.opener.awaitExit()
+	a.mover.awaitExit()
+}

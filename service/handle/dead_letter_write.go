@@ -1,0 +1,64 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
+)
+
+// deadLetterWriteTimeout limits the write of a dead letter. Afterwards its record stays unfinished.
+const deadLetterWriteTimeout = 10 * time.Second
+
+// A deadLetterWriter stores dead letters. It is safe for concurrent use. Its methods block, so the caller
+// must not hold the monitor.
+type deadLetterWriter struct {
+	*member
+	producer *samsa.Producer
+	ids      *deadLetterIDIndex
+}
+
+// write gives l a unique ID, appends it to the dead-letter topic and logs the outcome.
+func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter) error {
+	ctx, cancel := context.WithTimeout(handlerCtx, deadLetterWriteTimeout)
+	defer cancel()
+	topic := topics.DeadLetterTopic(w.cfg.Group)
+	err := w.ids.reserveUniqueID(ctx, l)
+	if errors.Is(err, samsa.ErrUnknownTopic) { // an operator deleted the topic
+		if err = createTopic(ctx, w.client, w.cfg.Group, topic, w.cfg.Topics...); err == nil {
+			err = w.ids.reserveUniqueID(ctx, l)
+		}
+	}
+	if err == nil {
+		err = w.appendTo(handlerCtx, topic, l)
+	}
+	attrs := []any{
+		"group", w.cfg.Group, "topic", l.Record.Topic, "partition", l.Record.Partition, "offset", l.Record.Offset,
+		"attempts", l.Attempts, "reason", l.Reason, "error", l.Error,
+	}
+	if err != nil {
+		level := slog.LevelWarn
+		if errors.Is(err, samsa.ErrTooLarge) { // retrying will not help
+			level = slog.LevelError
+		}
+		w.cfg.Logger.Log(handlerCtx, level, "dead letter not written; its record stays open", append(attrs, "refusal", err)...)
+		return err
+	}
+	w.cfg.Logger.Error("record became a dead letter", attrs...)
+	return nil
+}
+
+// appendTo appends a dead letter to the group's dead-letter topic or to a requeue topic.
+func (w *deadLetterWriter) appendTo(ctx context.Context, topic string, l *Letter) error {
+	rec := l.encode(w.cfg.Group)
+	rec.Topic = topic
+	alterCtx, cancel := context.WithTimeout(ctx, deadLetterWriteTimeout)
+	defer cancel()
+	return sendRaisingBatchLimit(alterCtx, w.client, topic, func() error {
+		_, err := w.producer.Send(ctx, rec)
+		return err
+	})
+}

@@ -1,0 +1,102 @@
+package handle
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/samsalog/samsa/internal/testhook"
+	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
+)
+
+// An inspector describes a runner for statistics, health checks and package samsatest. It changes nothing.
+// Its methods acquire the monitor, and may be called from any goroutine.
+type inspector struct {
+	*member
+	mu         *monitor
+	partitions partitionMap
+	dispatcher *dispatcher
+	outbox     *outbox
+}
+
+// addGauges adds the runner's current numbers of running handlers, unfinished records and paused
+// partitions to all.
+func (in *inspector) addGauges(all map[statsKey]*TopicStats) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, s := range in.partitions {
+		t := all[in.statsKey(s)]
+		if t == nil { // the topic was assigned after the counters were copied
+			continue
+		}
+		t.Running += s.window.Running()
+		status := s.window.Status()
+		t.Open, t.Scheduled = t.Open+status.Open, t.Scheduled+status.Scheduled
+		if !status.Oldest.IsZero() && (t.Oldest.IsZero() || status.Oldest.Before(t.Oldest)) {
+			t.Oldest = status.Oldest
+		}
+		if s.dispatch.paused {
+			t.Paused = append(t.Paused, s.tp.Partition)
+		}
+	}
+}
+
+// diagnose returns the member's worst failure and its longest slow call.
+func (in *inspector) diagnose() (report diagnostics.Report) {
+	threshold := slowCallThreshold
+	if in.cfg.Timeout > 0 {
+		threshold = max(in.cfg.Timeout, in.cfg.Timeout+handlerCancelTimeout) // the sum may overflow
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	now := time.Now()
+	addSlowCall := func(s *partitionState) {
+		if it, running := s.window.LongestAttempt(now); running >= threshold {
+			report.Merge(diagnostics.Report{Slow: diagnostics.SlowCall{Record: identify(it), Running: running}})
+		}
+	}
+	for _, s := range in.partitions {
+		addSlowCall(s)
+		for _, failure := range s.failures.open {
+			report.Merge(diagnostics.Report{Failure: failure})
+		}
+	}
+	in.dispatcher.visitStalePartitions(addSlowCall) // their handlers still occupy workers
+	return report
+}
+
+// activity describes the work that the member has left.
+func (in *inspector) activity() (state testhook.HandlerState) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	switch {
+	case in.dispatcher.isStopping() || in.readCtx.Err() != nil:
+		state.Busy = "is stopping"
+	case in.dispatcher.attemptsInProgress() > 0:
+		state.Busy = fmt.Sprintf("has %d calls in progress", in.dispatcher.attemptsInProgress())
+	case in.outbox.failure() != nil:
+		state.Busy = fmt.Sprintf("has output that it failed to commit (%v)", in.outbox.failure())
+	case !in.outbox.isEmpty():
+		state.Busy = "has output to commit"
+	}
+	now := time.Now()
+	for _, s := range in.partitions {
+		status := s.window.Status()
+		for i, next := range []window.Waiter{status.NextRetry, status.NextScheduled} {
+			if !next.Due.IsZero() {
+				state.Waiting = append(state.Waiting, testhook.WaitingRecord{
+					Partition: testhook.Partition{Topic: s.tp.Topic, Number: int(s.tp.Partition)}, Offset: int64(next.Offset), Due: next.Due, Retry: i == 0,
+					LastError: s.failures.lastError,
+				})
+			}
+		}
+		switch {
+		case state.Busy != "":
+		case s.isRestoring() || s.wait.writing || status.Loading:
+			state.Busy = fmt.Sprintf("is using the wait topic of %s/%d", s.tp.Topic, s.tp.Partition)
+		case status.Runnable, s.window.Throttled(now):
+			state.Busy = fmt.Sprintf("has records of %s/%d to start", s.tp.Topic, s.tp.Partition)
+		}
+	}
+	return state
+}

@@ -1,0 +1,33 @@
+package handle
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa"
+)
+
+// A member holds the configuration, connections and contexts of one group membership. It is immutable
+// once the consumer exists, and gives no access to the parts of the runner.
+type member struct {
+	cfg        Config
+	client     *samsa.Client
+	consumer   *samsa.Consumer
+	readCtx    context.Context         // canceled with the context of Run, or by abort
+	abort      context.CancelCauseFunc // stops the runner with an error
+	handlerCtx context.Context         // parent of all handler contexts
+}
+
+func (m *member) partitionHandle(s *partitionState) *samsa.Partition {
+	return m.client.Topic(s.tp.Topic).Partition(s.tp.Partition)
+}
+
+// reportExpiredRecords logs and counts unfinished records that can no longer be passed to any
+// handler.
+func (m *member) reportExpiredRecords(s *partitionState, offsets []samsa.Offset) {
+	if len(offsets) == 0 {
+		return
+	}
+	s.counters.addN(outcomeExpired, len(offsets))
+	m.cfg.Logger.Error("open records expired",
+		"topic", s.tp.Topic, "partition", s.tp.Partition, "records", len(offsets), "offsets", offsets, "group", m.cfg.Group)
+}

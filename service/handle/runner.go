@@ -1,0 +1,128 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/samsalog/samsa"
+)
+
+// A runner is one group membership of Run. It connects the parts that do the work, and runs their loops.
+//
+// Each part owns its fields, and the others use only its methods. A part points to parts that newRunner
+// creates before it. The few calls in the other direction go through function fields, which are all set
+// at the end of newRunner. The parts share only the immutable member, the monitor and the partitions.
+//
+// Locks are acquired in this order: the isolation lock, committer.commitLock, the monitor, any other mutex.
+type runner struct {
+	*member
+	poller          *poller
+	assignment      *assignment
+	committer       *committer
+	outputCommitter *outputCommitter
+	maintainer      *maintainer
+	inspector       *inspector
+}
+
+// resources holds the inputs of newRunner that only one or two parts need.
+type resources struct {
+	handlers           handlers
+	isolationLock      *handlerIsolationLock
+	requeueTopics      []string
+	deadLetterProducer *samsa.Producer
+	waitLogProducer    *samsa.Producer
+}
+
+func newRunner(m *member, res resources) *runner {
+	mu := newMonitor()
+	partitions := make(partitionMap)
+	outputTrigger := newTrigger()
+
+	deadLetters := &deadLetterWriter{member: m, producer: res.deadLetterProducer, ids: newDeadLetterIDIndex(m.client, m.cfg.Group)}
+	requeuer := &requeuer{member: m, deadLetters: deadLetters, subscribed: res.requeueTopics, checkedAt: make(map[string]time.Time)}
+	memory := &memoryBudget{partitions: partitions}
+	dispatcher := newDispatcher(m, mu, partitions, memory, res.handlers.batch != nil)
+	committer := &committer{
+		member: m, mu: mu, partitions: partitions, dispatcher: dispatcher,
+		commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
+	}
+	opener := &waitLogOpener{
+		member: m, mu: mu, dispatcher: dispatcher, committer: committer,
+		producer: res.waitLogProducer, jobBudget: newJobBudget(), warnedAt: make(map[[2]string]time.Time),
+	}
+	mover := &waitLogMover{member: m, mu: mu, memory: memory, dispatcher: dispatcher, opener: opener}
+	outbox := &outbox{member: m, mu: mu, dispatcher: dispatcher, mover: mover, trigger: outputTrigger}
+	outputCommitter := &outputCommitter{
+		member: m, committer: committer, outbox: outbox, trigger: outputTrigger,
+		validator: res.deadLetterProducer, transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
+	}
+	workers := &workers{
+		member: m, mu: mu, partitions: partitions, deadLetters: deadLetters, requeuer: requeuer, memory: memory,
+		dispatcher: dispatcher, committer: committer, outbox: outbox, outputCommitter: outputCommitter,
+		handlers: res.handlers, isolationLock: res.isolationLock,
+	}
+	inspector := &inspector{member: m, mu: mu, partitions: partitions, dispatcher: dispatcher, outbox: outbox}
+	maintainer := &maintainer{
+		member: m, mu: mu, partitions: partitions, requeuer: requeuer, dispatcher: dispatcher, mover: mover, inspector: inspector,
+		trigger: newTrigger(),
+	}
+	assignment := &assignment{
+		member: m, mu: mu, partitions: partitions, requeuer: requeuer, memory: memory, dispatcher: dispatcher,
+		committer: committer, opener: opener, mover: mover, outbox: outbox, maintainer: maintainer,
+	}
+	reloader := &reloader{member: m, mu: mu, dispatcher: dispatcher, assignment: assignment}
+	poller := &poller{
+		member: m, mu: mu, partitions: partitions, memory: memory, dispatcher: dispatcher,
+		committer: committer, assignment: assignment, reloader: reloader,
+	}
+
+	dispatcher.work = workers.work
+	dispatcher.outputIsBacklogged = outbox.isBacklogged
+	dispatcher.moveWaitingRecords = mover.moveWaitingRecords
+	committer.moveWaitingRecords = mover.moveWaitingRecords
+	committer.dropPartition = assignment.dropPartition
+	mover.dropPartition = assignment.dropPartition
+	outbox.dropPartition = assignment.dropPartition
+	outbox.beginReload = reloader.begin
+	outputCommitter.fetchReloads = reloader.fetch
+
+	return &runner{
+		member: m, poller: poller, assignment: assignment, committer: committer,
+		outputCommitter: outputCommitter, maintainer: maintainer, inspector: inspector,
+	}
+}
+
+// run consumes records until the poll loop ends, then waits for the handlers, commits and leaves
+// the group.
+func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) error {
+	loopCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var committers, maintenance sync.WaitGroup
+	defer maintenance.Wait()
+	maintenance.Go(func() { r.maintainer.run(loopCtx) })
+	committers.Go(func() { r.committer.run(loopCtx) })
+	committers.Go(func() { r.outputCommitter.run(loopCtx) })
+	err := r.poller.run()
+
+	stuck := r.assignment.drain(cancelHandlers)
+	stop()
+	committers.Wait()
+	closeErr := r.consumer.Close() // commits through onRevoked
+	r.assignment.close()
+
+	if ctx.Err() != nil {
+		err = nil
+	}
+	if stuck > 0 {
+		closeErr = errors.Join(fmt.Errorf("handlers that ignore the end of their context: %d; their records are handled again", stuck), closeErr)
+	}
+	if err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return fmt.Errorf("handle: group %q: %w", r.cfg.Group, err)
+	}
+	return nil
+}
