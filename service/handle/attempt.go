@@ -26,6 +26,7 @@ type workers struct {
 	*member
 	mu              *monitor
 	partitions      partitionMap
+	backoff         *backoffPolicy    // delays retries
 	deadLetters     *deadLetterWriter // takes the records that have failed for good
 	requeuer        *requeuer         // takes the requeued records of other members
 	memory          *memoryBudget     // is credited for finished records
@@ -39,7 +40,6 @@ type workers struct {
 	isolationLock          *handlerIsolationLock
 	isolationJitterApplied atomic.Bool // the random delay in runCrashSuspectAlone has been applied
 	failureLog             logLimiter
-	backoffPanicLog        logLimiter
 }
 
 // A failureState describes the failed attempts of one partition.

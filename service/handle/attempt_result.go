@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -67,7 +66,7 @@ func (w *workers) resolveFailure(s *partitionState, it *window.Item, res attempt
 		res.postponed = true
 		it.Unbatched = true
 	default:
-		res.retryDelay = w.backoff(it.Attempt)
+		res.retryDelay = w.backoff.delay(it.Attempt)
 	}
 	if res.reportable {
 		w.logFailure(it, res)
@@ -88,17 +87,4 @@ func newLetter(it *window.Item, res attemptResult) *Letter {
 		l.Attempts-- // the current attempt never called the handler
 	}
 	return l
-}
-
-// backoff calls Config.Backoff, and falls back to the default if that panics.
-func (w *workers) backoff(attempt int) time.Duration {
-	delay := defaultBackoff(attempt)
-	err := callback.Run("Config.Backoff", func() { delay = w.cfg.Backoff(attempt) })
-	if err == nil {
-		return delay
-	}
-	if suppressed, ok := w.backoffPanicLog.allow(failureLogInterval); ok {
-		w.cfg.Logger.Error("backoff function panicked; using the default delay", "group", w.cfg.Group, "attempt", attempt, "error", err, "suppressed", suppressed)
-	}
-	return delay
 }

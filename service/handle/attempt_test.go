@@ -48,6 +48,19 @@ func TestPanicInBackoffUsesDefaultDelay(t *testing.T) {
 	})
 }
 
+// Opening a wait log asks for the delay before the last attempt, even if no record has failed.
+func TestPanicInBackoffDoesNotStopWaitLogFromOpening(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.produce(samsa.Record{Topic: "orders", Value: []byte("a"), Headers: []samsa.Header{samsa.NotBefore(time.Now().Add(time.Minute))}})
+		cfg := mailGroupConfig("orders")
+		cfg.Backoff = func(attempt int) time.Duration { return []time.Duration{time.Second, time.Minute}[attempt-1] }
+		f.startHandlers(cfg, f.recordingHandler(""))
+		time.Sleep(2 * time.Minute)
+		f.requireHandled("a")
+		f.requireLogged(1, "panic in Config.Backoff")
+	})
+}
+
 func TestTimeoutFailsTheAttempt(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.produce(keyed("k", "hangs"), keyed("k", "late"))

@@ -41,6 +41,7 @@ func newRunner(m *member, res resources) *runner {
 	partitions := make(partitionMap)
 	outputTrigger := newTrigger()
 
+	backoff := &backoffPolicy{member: m}
 	deadLetters := &deadLetterWriter{member: m, producer: res.deadLetterProducer, ids: newDeadLetterIDIndex(m.client, m.cfg.Group)}
 	requeuer := &requeuer{member: m, deadLetters: deadLetters, subscribed: res.requeueTopics, checkedAt: make(map[string]time.Time)}
 	memory := &memoryBudget{partitions: partitions}
@@ -50,7 +51,7 @@ func newRunner(m *member, res resources) *runner {
 		commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
 	}
 	opener := &waitLogOpener{
-		member: m, mu: mu, dispatcher: dispatcher, committer: committer,
+		member: m, mu: mu, backoff: backoff, dispatcher: dispatcher, committer: committer,
 		producer: res.waitLogProducer, jobBudget: newJobBudget(), warnedAt: make(map[[2]string]time.Time),
 	}
 	mover := &waitLogMover{member: m, mu: mu, memory: memory, dispatcher: dispatcher, opener: opener}
@@ -60,7 +61,7 @@ func newRunner(m *member, res resources) *runner {
 		validator: res.deadLetterProducer, transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
 	}
 	workers := &workers{
-		member: m, mu: mu, partitions: partitions, deadLetters: deadLetters, requeuer: requeuer, memory: memory,
+		member: m, mu: mu, partitions: partitions, backoff: backoff, deadLetters: deadLetters, requeuer: requeuer, memory: memory,
 		dispatcher: dispatcher, committer: committer, outbox: outbox, outputCommitter: outputCommitter,
 		handlers: res.handlers, isolationLock: res.isolationLock,
 	}

@@ -26,8 +26,9 @@ const (
 type waitLogOpener struct {
 	*member
 	mu         *monitor
-	dispatcher *dispatcher // pauses a partition during its replay
-	committer  *committer  // proves ownership, and commits the takeover
+	backoff    *backoffPolicy // paces the last attempts of jobs
+	dispatcher *dispatcher    // pauses a partition during its replay
+	committer  *committer     // proves ownership, and commits the takeover
 
 	producer   *samsa.Producer
 	background sync.WaitGroup // restores; each ends when its partition is dropped
@@ -197,7 +198,7 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 		o.checkpoint.StoredBefore, o.checkpoint.RationFullAt = c.Checkpoint.StoredBefore, c.Checkpoint.RationFullAt
 	}
 	if w.cfg.Attempts > 1 {
-		o.policy.LastBackoff = w.cfg.Backoff(w.cfg.Attempts - 1)
+		o.policy.LastBackoff = w.backoff.delay(w.cfg.Attempts - 1)
 	}
 	source, start, _, err := log.router.Bounds(s.wait.ctx, s.tp.Topic, s.tp.Partition)
 	if err != nil {

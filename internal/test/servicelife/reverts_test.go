@@ -76,7 +76,7 @@ var reverts = []overlay.Bug{
 	{Name: "one attempt turns a whole batch into dead letters", Rules: "letters",
 		Edits: overlay.Replace("service/handle/attempt_result.go", "exhausted && !res.sharedWithBatch", "exhausted")},
 	{Name: "Backoff is called after the last attempt", Rules: "callbacks",
-		Edits: overlay.Replace("service/handle/attempt_result.go", "res.letter = newLetter(it, res)", "res.letter, res.retryDelay = newLetter(it, res), w.backoff(it.Attempt)")},
+		Edits: overlay.Replace("service/handle/attempt_result.go", "res.letter = newLetter(it, res)", "res.letter, res.retryDelay = newLetter(it, res), w.backoff.delay(it.Attempt)")},
 	{Name: "handler calls have no time limit", Rules: "callbacks",
 		Edits: overlay.Replace("service/handle/attempt.go", "if w.cfg.Timeout == 0 {", "if true {")},
 	{Name: "the error of a retried record is not logged", Rules: "visibility",
