@@ -71,8 +71,9 @@ func (d *controllerRunner) HandleCreateTopic(ctx context.Context, req partition.
 // HandleChange serves an admin request. It returns NotController if this broker does not run the
 // controller. See control.IncomingRequest for the request types.
 func (d *controllerRunner) HandleChange(ctx context.Context, request any) partition.ChangeResponse {
-	if reason := d.confirmRemainingReplicas(ctx, request); reason != "" {
-		return partition.ChangeResponse{Code: partition.NotAttempted, Text: reason}
+	refusal, admitted := d.confirmRemainingReplicas(ctx, request)
+	if !admitted {
+		return refusal
 	}
 	resp := callLocalController(ctx, d, partition.ChangeResponse{Code: partition.NotController}, request)
 	if resp.Code == partition.NotController {
