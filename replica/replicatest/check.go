@@ -18,6 +18,7 @@ import (
 type invariantChecker struct {
 	w                       *World
 	counts                  Counts
+	conditionalCounts       conditionalCounts
 	quorumEntries           [][]byte                                   // committed quorum entries; the first has index 1
 	metadataHashes          []uint64                                   // hash of the metadata table after each entry; 0 if not computed
 	metadata                *partition.Table                           // the metadata after all committed entries

@@ -139,7 +139,7 @@ func (o *invariantChecker) recordCommittedBatches(p *partitionModel, m *replicaM
 }
 
 // checkCommittedBatch checks a newly committed batch. A client must have sent it, it must not have
-// been rejected, and it must be neither a duplicate nor out of order (I16, I17).
+// been rejected, and it must be neither a duplicate nor out of order (I16, I17, I41).
 func (o *invariantChecker) checkCommittedBatch(p *partitionModel, m *replicaModel, k batchInfo) {
 	sent := p.sentBatches[k.checksum]
 	if sent == nil {
@@ -149,11 +149,14 @@ func (o *invariantChecker) checkCommittedBatch(p *partitionModel, m *replicaMode
 	if sent.committedAt == 0 {
 		sent.committedAt = o.w.now
 	}
-	if sent.stream == nil {
-		return
+	if sent.expectedEnd != nil && *sent.expectedEnd != k.firstOffset {
+		o.w.reportViolation("I41", "a conditional batch for offset %d of %s is committed at %d", *sent.expectedEnd, p.name, k.firstOffset)
 	}
 	if sent.outcome == outcomeRejected {
 		o.w.reportViolation("I16", "the batch committed at %d of %s was refused: %v", k.firstOffset, p.name, sent.code)
+	}
+	if sent.stream == nil {
+		return
 	}
 	for _, sum := range sent.checksums {
 		if at, duplicate := p.committedOffsetByChecksum[sum]; duplicate && at >= m.resetOffset {

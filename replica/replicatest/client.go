@@ -23,7 +23,7 @@ const (
 
 // A sentBatch is the record of one batch that a client or a coordinator has produced.
 type sentBatch struct {
-	stream         *producerStream // nil for a marker and for a coordinator's records
+	stream         *producerStream // nil for a conditional batch, a marker and a coordinator's records
 	indexInStream  int             // position in the stream, starting at 1
 	checksums      []uint64        // checksums of all attempts; they differ if the producer ID, epoch or sequence changed
 	outcome        produceOutcome
@@ -33,6 +33,8 @@ type sentBatch struct {
 	recordCount    log.Offset
 	ackedEndAtSend log.Offset // end of the acknowledged records when the batch was sent
 	historyVersion int        // history version of the partition when the batch was sent
+
+	expectedEnd *log.Offset // nil unless the batch is conditional
 
 	committedAt time.Duration // time of the first commit; 0 if never committed
 	records     []recordInfo  // for a compacted topic, the records, with offsets relative to the batch
@@ -95,6 +97,9 @@ func (w *World) startWorkload() {
 	}
 	if w.transactions != nil {
 		w.transactions.start()
+	}
+	if w.conditionalRequests {
+		w.startConditionalWriters()
 	}
 	w.faults.scheduleNextFault()
 }
@@ -192,12 +197,18 @@ func (c *client) randomKey() byte {
 	return byte('a' + int(16*x*x*x))
 }
 
-// produceRandomBatch produces a batch of one to three records.
 func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
-	w, p := c.w, s.partition
+	sent, b := c.buildRandomBatch(s.partition, s.transaction != nil)
+	s.submitBatch(sent, b)
+	return sent
+}
+
+// buildRandomBatch returns a batch of one to three records.
+func (c *client) buildRandomBatch(p *partitionModel, transactional bool) (*sentBatch, *log.Builder) {
+	w := c.w
 	var b log.Builder
 	b.Reset(make([]byte, 0, 256))
-	if s.transaction != nil {
+	if transactional {
 		b.SetTransactional()
 	}
 	count := 1 + c.rng.IntN(3)
@@ -220,8 +231,7 @@ func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
 	if p.compacted {
 		sent.records, _ = recordsIn(b.Build())
 	}
-	s.submitBatch(sent, &b)
-	return sent
+	return sent, &b
 }
 
 // onProduceAcked checks an acknowledgement that a producer has received (I16, I20).

@@ -111,6 +111,30 @@ func (w *World) reassignRandomPartition(f Fault) {
 	}
 }
 
+// killAndShrink cuts the power of one replica's broker, and has an operator remove another replica
+// before the controller can notice. The operator later restores the assignment.
+var killAndShrink = faultKind{"kill, shrink", 6, func(w *World, f Fault, _ *simBroker) {
+	canShrink := func(st *partition.State) bool { return len(st.ISR) > 2 && st.Target == nil }
+	id, st := w.pickPartition(f, canShrink)
+	if st == nil || !canShrink(st) {
+		return
+	}
+	rng, replicas := f.newRand(), st.Replicas
+	removed := rng.IntN(len(replicas))
+	target := slices.Delete(slices.Clone(replicas), removed, removed+1)
+	victim := w.broker(target[rng.IntN(len(target))])
+	victim.kill(true, f.powerLossRand())
+	if rng.IntN(2) == 0 { // its next process receives the probe
+		w.schedule(0, nil, noPrecondition, "boot", victim.boot)
+	}
+	w.submitAdminRequest(reassignRequest(id, target...))
+	w.schedule(f.For, nil, noPrecondition, "regret", func() {
+		if !w.faultsEnded {
+			w.submitAdminRequest(reassignRequest(id, replicas...))
+		}
+	})
+}}
+
 // reassignRequest builds a request to move a partition to the given brokers. With no brokers, it
 // cancels the reassignment in progress.
 func reassignRequest(id partition.ID, to ...partition.BrokerID) adminRequestBuilder {
@@ -276,6 +300,10 @@ func (w *World) sendAdminRequestWithRetries(build adminRequestBuilder, left int,
 	w.sendRequest(nil, to.id, "wish", needsRunningProcess, 5*requestTimeout, func(q *brokerProcess, respond func(any)) {
 		if e, ok := req.(partition.ElectRequest); ok {
 			respond = w.checker.trackElectionRequest(e.ID, respond)
+		}
+		if r, ok := req.(partition.ReassignRequest); ok && w.conditionalRequests {
+			q.confirmAndReassign(r, respond)
+			return
 		}
 		q.serveControllerRequest(req, respond)
 	}, func(v any, err error) {

@@ -12,15 +12,22 @@ import (
 // produce appends a batch or a marker to a partition that this process leads, and responds when the requested
 // acks level has been reached or the request has failed.
 func (p *brokerProcess) produce(req partition.ProduceRequest, batch log.Batch, respond func(partition.ProduceResponse)) {
+	reject := func(code partition.Code) { respond(partition.ProduceResponse{Code: code}) }
+	p.admitBatch(req, batch, reject, func(c *simReplica) { c.produce(req, batch, local.Join{}, respond) })
+}
+
+// admitBatch finds the leader replica for a request and validates its batch. It then calls reject, or
+// schedules appendTo.
+func (p *brokerProcess) admitBatch(req partition.ProduceRequest, batch log.Batch, reject func(partition.Code), appendTo func(*simReplica)) {
 	p.withLeaderReplica(req.ID, req.Epoch, func(c *simReplica, _ *local.Role, code partition.Code) {
 		if code == partition.OK && !batch.Control() {
 			code = c.CheckBatch(batch, 0, p.w.clock().Add(p.broker.clockSkew))
 		}
 		if code != partition.OK {
-			respond(partition.ProduceResponse{Code: code})
+			reject(code)
 			return
 		}
-		p.w.schedule(0, p.broker, needsResponsiveDisk, "append", func() { c.produce(req, batch, local.Join{}, respond) })
+		p.w.schedule(0, p.broker, needsResponsiveDisk, "append", func() { appendTo(c) })
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -18,6 +19,7 @@ var (
 	printEventsFlag  = flag.Bool("story", false, "with -seed, print every event")
 	journalFlag      = flag.Bool("journal", false, "with -seed or -until.broken, let the brokers use their journals")
 	transactionsFlag = flag.Bool("transactions", false, "play every seed with transactions, and none without")
+	conditionalFlag  = flag.Bool("conditional", false, "play every seed with conditional requests, and none without")
 	firstSeedFlag    = flag.Uint64("first", 1, "the first of many seeds")
 	numSeedsFlag     = flag.Uint64("seeds", defaultSeeds, "how many seeds to play")
 	eventsFlag       = flag.Int("events", 5000, "events of a seed before its faults end")
@@ -117,20 +119,44 @@ func runSeed(t *testing.T, opt Options) Result {
 	return Run(opt)
 }
 
+// A simulator runs seeds with or without conditional requests, which [Options] does not offer.
+type simulator struct {
+	conditional bool
+	counts      conditionalCounts // sum over all runs
+}
+
+// run is like runSeed.
+func (s *simulator) run(t *testing.T, opt Options) Result {
+	t.Helper()
+	if !s.conditional {
+		return runSeed(t, opt)
+	}
+	if opt.Transactions {
+		t.Fatal("-conditional and -transactions cannot be combined")
+	}
+	cryptotest.SetGlobalRandom(t, opt.Seed)
+	w := newWorld(opt)
+	w.enableConditionalRequests()
+	w.run()
+	s.counts.add(w.checker.conditionalCounts)
+	return w.result()
+}
+
 // TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
 // seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
-// must produce the same trace. Three in four use the journal, and one in five also runs with
-// transactions.
+// must produce the same trace. Three in four use the journal. One in five also runs with
+// transactions, and one in ten with conditional requests.
 func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
+	sim := simulator{conditional: *conditionalFlag}
 	if *seedFlag != 0 {
 		opt := Options{Seed: *seedFlag, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}
 		if *printEventsFlag {
 			opt.Story = func(line string) { fmt.Println(line) }
 		}
-		r := runSeed(t, opt)
+		r := sim.run(t, opt)
 		t.Logf("seed %d: %d events in %v of the cluster's time, %d faults, %+v, hash %x", r.Seed, r.Events, r.Virtual, len(r.Faults), r.Counts, r.Hash)
 		if r.Err != nil {
-			reportFailure(t, opt, r)
+			sim.reportFailure(t, opt, r)
 		}
 		return
 	}
@@ -138,13 +164,13 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if *numSeedsFlag == defaultSeeds { // a plain run plays only the newest ones
 		regressions = regressions[len(regressions)-sample.Of(len(regressions)):]
 	}
-	if *transactionsFlag {
+	if *transactionsFlag || *conditionalFlag {
 		regressions = nil
 	}
 	for _, s := range regressions {
 		opt := Options{Seed: s.seed, Events: s.events}
-		if r := runSeed(t, opt); r.Err != nil {
-			reportFailure(t, opt, r)
+		if r := sim.run(t, opt); r.Err != nil {
+			sim.reportFailure(t, opt, r)
 		}
 	}
 	n := *numSeedsFlag
@@ -158,39 +184,52 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 // not flushed it.
 func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
 	opt := Options{Seed: 2828671190, Events: 20000, Transactions: true}
-	if r := runSeed(t, opt); r.Err != nil {
-		reportFailure(t, opt, r)
+	var sim simulator
+	if r := sim.run(t, opt); r.Err != nil {
+		sim.reportFailure(t, opt, r)
 	}
 }
 
 func runSeedRange(t *testing.T, n uint64) {
 	started := time.Now()
 	var total Counts
-	played, withTransactions, sum := 0, 0, 0
-	play := func(opt Options) {
-		r := runSeed(t, opt)
+	plain, conditional := &simulator{}, &simulator{conditional: true}
+	played, withTransactions, withConditions, sum := 0, 0, 0, 0
+	play := func(sim *simulator, opt Options) {
+		r := sim.run(t, opt)
 		if r.Err != nil {
-			reportFailure(t, opt, r)
+			sim.reportFailure(t, opt, r)
 			return
 		}
 		if opt.Seed%20 == 0 {
-			if rerun := runSeed(t, opt); rerun.Hash != r.Hash {
+			if rerun := sim.run(t, opt); rerun.Hash != r.Hash {
 				t.Errorf("seed %d: a second run produced a different trace", opt.Seed)
 			}
 		}
 		played++
 		withTransactions += boolToInt(opt.Transactions)
+		withConditions += boolToInt(sim.conditional)
 		sum += r.Events
 		total.add(r.Counts)
 	}
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
 		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
-		if !*transactionsFlag {
-			play(opt)
+		allKinds := !*transactionsFlag && !*conditionalFlag
+		if allKinds {
+			play(plain, opt)
 		}
-		if opt.Transactions = true; *transactionsFlag || seed%5 == 0 {
-			play(opt)
+		if *conditionalFlag || allKinds && seed%10 == 0 {
+			play(conditional, opt)
 		}
+		if *transactionsFlag || allKinds && seed%5 == 0 {
+			opt.Transactions = true
+			play(plain, opt)
+		}
+	}
+	c := conditional.counts
+	t.Logf("%d runs with conditional requests: %+v", withConditions, c)
+	if withConditions > 50 && min(slices.Min(c.outcomes[:]), c.retriesRecognized, c.removalsAdmitted, c.removalsRefused) == 0 {
+		t.Error("the runs with conditional requests exercised too little")
 	}
 	if withTransactions > 20 && (total.TransactionsCommitted < 3*withTransactions || total.TransactionsAborted < withTransactions || total.CoordinatorTerms < 2*withTransactions) {
 		t.Errorf("the %d runs with transactions exercised too little: %+v", withTransactions, total)
@@ -200,6 +239,15 @@ func runSeedRange(t *testing.T, n uint64) {
 		10*total.Promotions < played || total.VoterRequests == 0 || total.Takeovers == 0) {
 		t.Errorf("the seeds exercised too little: %+v", total)
 	}
+}
+
+func (c *conditionalCounts) add(o conditionalCounts) {
+	for outcome, n := range o.outcomes {
+		c.outcomes[outcome] += n
+	}
+	c.retriesRecognized += o.retriesRecognized
+	c.removalsAdmitted += o.removalsAdmitted
+	c.removalsRefused += o.removalsRefused
 }
 
 func (c *Counts) add(o Counts) {
@@ -232,18 +280,18 @@ func (c *Counts) add(o Counts) {
 }
 
 // reportFailure shrinks a failed seed, and reports the remaining faults and the end of the trace.
-func reportFailure(t *testing.T, opt Options, r Result) {
+func (s *simulator) reportFailure(t *testing.T, opt Options, r Result) {
 	t.Helper()
 	first := r.Err
-	r = Shrink(opt, r, 200, func(o Options) Result { return runSeed(t, o) })
+	r = Shrink(opt, r, 200, func(o Options) Result { return s.run(t, o) })
 	var b strings.Builder
 	for _, f := range r.Faults {
 		if !f.Spared {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -journal=%t -transactions=%t -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nto replay: go test ./replica/replicatest -run Sim -seed=%d -events=%d -journal=%t -transactions=%t -conditional=%t -story",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions, s.conditional)
 }
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")
@@ -258,9 +306,10 @@ func TestTraceHashesAreWrittenForEachSeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	sim := simulator{conditional: *conditionalFlag}
 	out := bufio.NewWriter(file)
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
-		r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Transactions: *transactionsFlag})
+		r := sim.run(t, Options{Seed: seed, Events: *eventsFlag, Transactions: *transactionsFlag})
 		fmt.Fprintf(out, "%d %d %x %v\n", r.Seed, r.Events, r.Hash, r.Err)
 	}
 	if err := out.Flush(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/partition"
@@ -102,7 +103,8 @@ type World struct {
 	clients []*client
 	checker *invariantChecker
 
-	transactions *transactionWorkload // nil without Options.Transactions
+	transactions        *transactionWorkload // nil without Options.Transactions
+	conditionalRequests bool                 // see enableConditionalRequests
 
 	traceHash          uint64
 	recentTraceEntries [512]traceEntry
@@ -154,15 +156,15 @@ func (m traceEntry) String() string {
 
 // Run simulates one seed to its end, or to the first invariant violation.
 func Run(opt Options) Result {
-	if opt.Events == 0 {
-		opt.Events = 5000
-	}
 	w := newWorld(opt)
 	w.run()
 	return w.result()
 }
 
 func newWorld(opt Options) *World {
+	if opt.Events == 0 {
+		opt.Events = 5000
+	}
 	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(opt.Seed, n)) }
 	w := &World{opt: opt, rng: stream(1), netRand: stream(2), diskRand: stream(3), traceHash: 14695981039346656037}
 	n := 3 + pickWeighted(w.rng, 5, 3, 2) // number of brokers
@@ -177,6 +179,14 @@ func newWorld(opt Options) *World {
 	w.faults = newFaultInjector(w, stream(4))
 	w.network = newNetwork(n + 1)
 	return w
+}
+
+// enableConditionalRequests adds conditional writers, and makes reassignments depend on probes. It
+// must precede run, and changes the whole run of a seed.
+func (w *World) enableConditionalRequests() {
+	w.conditionalRequests = true
+	w.faults.kinds = append(slices.Clip(w.faults.kinds), killAndShrink)
+	w.faults.weights = append(w.faults.weights, killAndShrink.weight)
 }
 
 // pickWeighted returns a random index into weights, with a probability proportional to its weight.
@@ -276,7 +286,7 @@ func (w *World) reportViolation(rule, format string, args ...any) {
 
 // A Violation is the error for a broken invariant.
 type Violation struct {
-	Rule string // "I1" to "I40", or another rule listed in the package comment
+	Rule string // "I1" to "I43", or another rule listed in the package comment
 	Text string
 }
 
