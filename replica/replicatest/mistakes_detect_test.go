@@ -44,8 +44,9 @@ func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 	if !*untilViolationFlag {
 		t.Skip("-until.broken is not set")
 	}
+	sim := simulator{conditional: *conditionalFlag}
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
-		if r := runSeed(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}); r.Err != nil {
+		if r := sim.run(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}); r.Err != nil {
 			t.Fatalf("seed %d violates %s: %v", seed, violatedRule(r.Err), r.Err)
 		}
 	}

@@ -212,6 +212,27 @@ var injectedBugs = []overlay.Bug{
 	// A generation of the journal is reused before the segments are synced.
 	{Name: "journal reused early", Seed: 6, Flags: "-journal", Edits: overlay.Replace("internal/journal/checkpoint.go",
 		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil")},
+	// A conditional batch is appended although the log has passed its offset.
+	{Name: "append behind a rival", Rules: "I41", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/local/produce.go",
+		"*p.ExpectedEnd != c.Log.End()", "*p.ExpectedEnd > c.Log.End()")},
+	// The outcome of a conditional append rests on records whose commit has failed.
+	{Name: "uncommitted conflict", Rules: "I42", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
+		"code = partition.NotAvailable", "code = partition.OK")},
+	// A conditional batch whose commit has timed out is reported as not written.
+	{Name: "doubt reported as refusal", Rules: "I16", Seed: 6, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
+		"code != partition.OK && !a.appended()", "code != partition.OK")},
+	// The retry of a stored conditional batch is reported as a conflict.
+	{Name: "retry conflicts with itself", Rules: "I42", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
+		"{Outcome: found.Outcome,", "{Outcome: max(found.Outcome, partition.AppendLost),")},
+	// One running replica suffices for a reassignment to remove others.
+	{Name: "one probe suffices", Rules: "I43", Seed: 4, Flags: "-conditional", Edits: overlay.Replace("replica/internal/confirm/confirm.go",
+		"min(topic.Config.MinISR, len(remaining))", "min(1, len(remaining))")},
+	// One silent replica blocks a reassignment, although MinISR others respond.
+	{Name: "every probe must succeed", Rules: "I43", Seed: 46, Flags: "-conditional", Edits: overlay.Replace("replica/internal/confirm/confirm.go",
+		"min(topic.Config.MinISR, len(remaining))", "len(remaining)")},
+	// A broker's new process passes the probe for its dead predecessor.
+	{Name: "successor passes the probe", Rules: "I43", Seed: 4, Flags: "-conditional", Edits: overlay.Replace("replica/internal/confirm/confirm.go",
+		"return false, control.LinkBroken", "return true, control.LinkBroken")},
 }
 
 // ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as

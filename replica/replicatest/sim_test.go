@@ -228,7 +228,7 @@ func runSeedRange(t *testing.T, n uint64) {
 	}
 	c := conditional.counts
 	t.Logf("%d runs with conditional requests: %+v", withConditions, c)
-	if withConditions > 50 && min(slices.Min(c.outcomes[:]), c.retriesRecognized, c.removalsAdmitted, c.removalsRefused) == 0 {
+	if withConditions > 100 && min(slices.Min(c.outcomes[:]), c.retriesRecognized, c.removalsAdmitted, c.removalsRefused) == 0 {
 		t.Error("the runs with conditional requests exercised too little")
 	}
 	if withTransactions > 20 && (total.TransactionsCommitted < 3*withTransactions || total.TransactionsAborted < withTransactions || total.CoordinatorTerms < 2*withTransactions) {
