@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/retention"
@@ -78,7 +79,7 @@ func (n *Node) FinishInitialCleanup(ctx context.Context) {
 
 // runCheckpointLoop makes the flushed ends and the arrival times of all logs durable.
 func (j *logMaintainer) runCheckpointLoop() {
-	if !sleep(j.ctx, logCheckpointInterval) {
+	if !sleep.For(j.ctx, logCheckpointInterval) {
 		return
 	}
 	j.runPeriodically(logCheckpointInterval, func() {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -232,7 +233,7 @@ func (d *controllerRunner) fenceIfUnreachable(b partition.Broker) {
 		return
 	}
 	for _, pause := range []time.Duration{0, 10, 20, 40, 80, 160} {
-		if pause > 0 && !sleep(d.ctx, pause*time.Millisecond) {
+		if pause > 0 && !sleep.For(d.ctx, pause*time.Millisecond) {
 			return
 		}
 		err := d.ping(d.ctx, b.Addr, d.cfg.CallTimeout)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -64,16 +63,4 @@ func (c *sharedNodeState) Fail(err error) {
 func (c *sharedNodeState) stopOnDiskFailure(err error) {
 	c.diskFailed.Store(true)
 	c.Fail(fmt.Errorf("storage: %w", err))
-}
-
-// sleep waits for d. It returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/transport/wire"
@@ -27,6 +28,12 @@ type latencyTrackingFS struct {
 	recentMaxLatency    time.Duration       // longest call completed within about recentLatencyWindow
 	recentMaxLatencyAt  time.Time           // when that call completed
 }
+
+var (
+	_ vfs.Locker           = (*latencyTrackingFS)(nil)
+	_ vfs.SpaceReporter    = (*latencyTrackingFS)(nil)
+	_ vfs.CapacityReporter = (*latencyTrackingFS)(nil)
+)
 
 func newLatencyTrackingFS(fsys log.FS) *latencyTrackingFS {
 	return &latencyTrackingFS{FS: fsys, pendingCallStarts: make(map[*time.Time]bool)}
@@ -248,7 +255,7 @@ func (m *brokerMembership) monitorDiskStalls() {
 		return // an in-memory file system cannot hang
 	}
 	s := diskStallDetector{sessionTimeout: m.cfg.SessionTimeout}
-	for sleep(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
+	for sleep.For(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
 		now := time.Now()
 		pending, slow := m.disk.pollLatencies(now)
 		s.observeLatencies(now, pending, slow)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 )
@@ -48,7 +49,7 @@ func (f *fetcher) runFetchLoop(kind replica.FetchKind) {
 			f.logger.Debug("fetch failed", "lane", kind, "broker", f.leader, "error", err)
 		}
 		if backoff > 0 {
-			sleep(r.ctx, backoff) // interrupted if the scheduler starts the next round
+			sleep.For(r.ctx, backoff) // interrupted if the scheduler starts the next round
 			now = time.Now()
 		}
 	}

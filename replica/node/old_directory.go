@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -15,7 +16,7 @@ const watermarkCheckpointInterval = 5 * time.Second
 // runHighWatermarkCheckpointLoop saves the high watermarks until the node stops. It also checks the
 // directory, so that an idle broker notices its loss without another timer.
 func (n *Node) runHighWatermarkCheckpointLoop() {
-	for !n.cfg.InMemory && sleep(n.ctx, watermarkCheckpointInterval) {
+	for !n.cfg.InMemory && sleep.For(n.ctx, watermarkCheckpointInterval) {
 		if n.disk.guard.check() != nil {
 			return // the guard has stopped the node
 		}

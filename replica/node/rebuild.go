@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -85,7 +86,7 @@ const (
 
 func (j *logMaintainer) runScrubLoop() {
 	wait := firstScrubDelay
-	for sleep(j.ctx, wait) {
+	for sleep.For(j.ctx, wait) {
 		buf := make([]byte, scrubReadBytes)
 		for _, r := range j.allReplicas() {
 			j.scrubLog(r, buf)
@@ -107,7 +108,7 @@ func (j *logMaintainer) scrubLog(r *Replica, buf []byte) {
 
 // throttle sleeps for the time that bytes take at rate bytes per second.
 func (j *logMaintainer) throttle(ctx context.Context, bytes, rate int) error {
-	if !sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
+	if !sleep.For(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
 		return ctx.Err()
 	}
 	return nil

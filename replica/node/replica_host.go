@@ -14,6 +14,11 @@ import (
 // network and logger.
 type replicaCallbacks struct{ replica *Replica }
 
+var (
+	_ local.FlushTimer     = replicaCallbacks{}
+	_ local.OrphanReporter = replicaCallbacks{}
+)
+
 // Cuts logs that the log is about to be truncated.
 func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
 	r := h.replica

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -74,7 +75,7 @@ func (n *Node) WriteMarker(ctx context.Context, id partition.ID, epoch log.Epoch
 
 // runOrphanCheckLoop periodically looks for transactions that have lost their marker (rule T9).
 func (n *Node) runOrphanCheckLoop() {
-	for n.transactionCoordinators != nil && sleep(n.ctx, txn.OrphanCheckInterval) {
+	for n.transactionCoordinators != nil && sleep.For(n.ctx, txn.OrphanCheckInterval) {
 		var checks sync.WaitGroup
 		for _, r := range n.allReplicas() {
 			if role := r.Role(); role.Leads {

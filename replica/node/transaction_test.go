@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -39,7 +40,7 @@ func (c *fakeCoordinator) JoinTransaction(ctx context.Context, req txn.JoinReque
 	c.joins = append(c.joins, req)
 	resp, err, delay := c.join, c.err, c.delay
 	c.mu.Unlock()
-	if delay > 0 && !sleep(ctx, delay) {
+	if delay > 0 && !sleep.For(ctx, delay) {
 		return txn.JoinResponse{}, ctx.Err()
 	}
 	return resp, err

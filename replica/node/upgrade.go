@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -15,7 +16,7 @@ const upgradeWarningDelay = time.Hour
 // times. A retired broker that was never removed can hold the level down forever, and each restart
 // then postpones retention.
 func (n *Node) warnWhileUpgradeIncomplete() {
-	for wait := upgradeWarningDelay; sleep(n.ctx, wait); wait = 24 * time.Hour {
+	for wait := upgradeWarningDelay; sleep.For(n.ctx, wait); wait = 24 * time.Hour {
 		if n.MetadataLevel() >= partition.LevelOfCleanupSettings {
 			return
 		}

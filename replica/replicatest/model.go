@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/samsalog/samsa/internal/batchheader"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -19,13 +20,13 @@ type batchInfo struct {
 	logPrefixHash           uint64 // hash of this batch and all batches before it
 }
 
-// batchChecksum hashes a batch without its first 17 bytes, which include the offset and epoch that
-// the leader assigns. For a marker it also ignores the timestamps, which compaction changes.
+// batchChecksum hashes a batch without the bytes before its CRC, which include the offset and epoch
+// that the leader assigns. For a marker it also ignores the timestamps, which compaction changes.
 func batchChecksum(b log.Batch) uint64 {
 	if m, ok := b.Marker(); ok {
 		b = m.Batch(0)
 	}
-	return xxhash.Sum64(b[17:])
+	return xxhash.Sum64(b[batchheader.CRCPos:])
 }
 
 // A replicaModel is the checker's model of one replica on disk, built from the operations applied

@@ -15,6 +15,8 @@ import (
 // connections, and reports every change of the log to the checker.
 type replicaCallbacks struct{ c *simReplica }
 
+var _ local.OrphanReporter = replicaCallbacks{}
+
 // Cuts records that a truncation is starting, and raises an alarm if it removes committed records.
 func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
 	c := h.c
