@@ -9,6 +9,12 @@ import (
 // The cleanup settings of a topic are encoded apart from the rest of its configuration, and only
 // if one of them is set, so that all other topics keep the bytes that earlier releases read.
 
+// hasCleanupSettings reports whether any cleanup setting is set. These settings control segment
+// rolling and compaction, and were added in [LevelOfCleanupSettings].
+func (c TopicConfig) hasCleanupSettings() bool {
+	return c.SegmentAge != 0 || c.MinCompactionLag != 0 || c.MaxCompactionLag != 0 || c.TombstoneRetention != 0 || c.CompactAndDelete
+}
+
 func (c TopicConfig) encodeCleanupSettings(w *wire.Writer) {
 	w.Int64(int64(c.SegmentAge))
 	w.Int64(int64(c.MinCompactionLag))

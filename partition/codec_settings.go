@@ -12,6 +12,12 @@ import (
 // maxKafkaConfigsLength limits Topic.KafkaConfigs.
 const maxKafkaConfigsLength = 64 << 10
 
+// hasTimestampSettings reports whether any timestamp setting is set. These settings were added in
+// [LevelOfKafkaConfigs].
+func (c TopicConfig) hasTimestampSettings() bool {
+	return c.LogAppendTime || c.MaxTimestampAge != 0 || c.MaxTimestampAhead != 0
+}
+
 func (c TopicConfig) encodeTimestampSettings(w *wire.Writer) {
 	w.Bool(c.LogAppendTime)
 	w.Int64(int64(c.MaxTimestampAge))

@@ -20,6 +20,14 @@ const (
 	minBatchBytes      = 256
 )
 
+// Defaults for the zero values of the [TopicConfig] cleanup settings. Unlike the other defaults,
+// they are not stored with the topic, so a topic without cleanup settings does not require
+// [LevelOfCleanupSettings].
+const (
+	DefaultMaxCompactionLag   = 24 * time.Hour
+	DefaultTombstoneRetention = 24 * time.Hour
+)
+
 // LargestBatch is the largest MaxBatchBytes that a topic may have.
 const LargestBatch = 64 << 20
 
@@ -223,47 +231,17 @@ func (c TopicConfig) HasDefaultSize() bool {
 	return c.RetentionBytes == defaultInMemoryRetentionBytes && !c.Compact
 }
 
-// Validate checks a configuration whose defaults have been applied. It reports all problems in one
-// error, which matches [InvalidTopic].
-func (c TopicConfig) Validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	within := func(field string, v, low, high int64) {
-		if v < low || v > high {
-			bad("%s is %d; it may be %d to %d", field, v, low, high)
+// Level returns the lowest metadata level at which a topic can have this configuration.
+func (c TopicConfig) Level() int32 {
+	level := int32(1)
+	for _, group := range topicSettings {
+		for _, s := range group.settings {
+			if s.isSet(&c) {
+				level = max(level, group.level)
+			}
 		}
 	}
-	if !isValidTopicName(c.Name) {
-		bad("%s", invalidTopicNameMessage(c.Name))
-	}
-	within("Partitions", int64(c.Partitions), 1, maxPartitions)
-	within("Replicas", int64(c.Replicas), 1, MaxReplicas)
-	if c.MinISR < 1 || c.MinISR > max(1, c.Replicas) {
-		bad("MinISR is %d; it may be 1 to Replicas, which is %d", c.MinISR, c.Replicas)
-	}
-	if c.Retention != -1 && c.Retention < time.Millisecond {
-		bad("Retention is %v; it may be 1ms or more, or -1 for ever", c.Retention)
-	}
-	if c.RetentionBytes != -1 && c.RetentionBytes < 1 {
-		bad("RetentionBytes is %d; it may be 1 or more, or -1 for no limit", c.RetentionBytes)
-	}
-	within("SegmentBytes", c.SegmentBytes, minSegmentBytes, maxSegmentBytes)
-	within("MaxBatchBytes", int64(c.MaxBatchBytes), minBatchBytes, LargestBatch)
-	if c.Durability > Unsynced {
-		bad("Durability has no level %d", uint8(c.Durability))
-	}
-	if c.Durability == Replicated && (c.Replicas < 3 || c.MinISR < 2) {
-		bad("Durability Replicated needs 3 replicas and MinISR 2; they are %d and %d", c.Replicas, c.MinISR)
-	}
-	if c.KeyHash.Check() != nil {
-		bad("KeyHash has no value %d", uint8(c.KeyHash))
-	}
-	errs = append(errs, c.validateCleanupSettings()...)
-	errs = append(errs, c.validateTimestampSettings()...)
-	if len(errs) > 0 {
-		return &Error{Code: InvalidTopic, Text: joinWithSemicolons(errs)}
-	}
-	return nil
+	return level
 }
 
 // canReplace reports whether c may replace the configuration before, that is, whether it keeps the
