@@ -7,20 +7,9 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/samsalog/samsa/partition"
-)
-
-// The names that other code refers to.
-const (
-	CleanupPolicy   = "cleanup.policy"
-	MaxMessageBytes = "max.message.bytes"
-	SegmentBytes    = "segment.bytes"
-
-	minCompactionLag = "min.compaction.lag.ms"
-	maxCompactionLag = "max.compaction.lag.ms"
 )
 
 const (
@@ -30,9 +19,6 @@ const (
 	minSegmentBytes      = 1 << 10 // Kafka's minimum is higher, but earlier releases accepted this one
 	kafkaMinSegmentBytes = 1 << 20
 	maxSegmentBytes      = 1 << 30
-
-	// maxMillis is the longest time that a Duration holds, about 292 years.
-	maxMillis = math.MaxInt64 / int64(time.Millisecond)
 )
 
 // A definition describes one topic config.
@@ -64,31 +50,31 @@ const (
 // definitions lists the topic configs of Kafka 4.4. A config comes after those on which its default
 // depends.
 var definitions = []definition{
-	{CleanupPolicy, "log.cleanup.policy", cleanupPolicies, binding{getCleanupPolicy, setCleanupPolicy},
+	{CleanupPolicy, "log.cleanup.policy", cleanupPolicies, binding{FormatCleanupPolicy, setCleanupPolicy},
 		"delete drops old segments, and compact keeps the newest record of each key. With neither, all records are kept."},
-	{"retention.ms", "", longFrom(-1), millis(func(c *partition.TopicConfig) *time.Duration { return &c.Retention }, "-1"),
+	{RetentionMs, "", longFrom(-1), millis(RetentionMs, "-1"),
 		"How long a record is kept, at least. -1 means forever."},
-	{"retention.bytes", "log.retention.bytes", longFrom(math.MinInt64), binding{getRetentionBytes, setRetentionBytes},
+	{RetentionBytes, "log.retention.bytes", longFrom(math.MinInt64), binding{getRetentionBytes, setRetentionBytes},
 		"How many bytes of each partition are kept, at least. -1 means no limit."},
 	{SegmentBytes, "log.segment.bytes", intFrom(minSegmentBytes), binding{getSegmentBytes, setSegmentBytes},
 		"The size at which a new segment begins. Segments never exceed 1 GiB."},
-	{"segment.ms", "", longFrom(1).orExponent(), millis(func(c *partition.TopicConfig) *time.Duration { return &c.SegmentAge }, unlimited),
+	{SegmentMs, "", longFrom(1).orExponent(), millis(SegmentMs, unlimited),
 		"The longest time for which a segment takes new records. Segments also roll as often as retention and compaction require."},
-	{minCompactionLag, "log.cleaner.min.compaction.lag.ms", longFrom(0).orExponent(), binding{getMinCompactionLag, setMinCompactionLag},
+	{MinCompactionLag, "log.cleaner.min.compaction.lag.ms", longFrom(0).orExponent(), binding{getMinCompactionLag, setMinCompactionLag},
 		"How long a record is safe from compaction."},
-	{maxCompactionLag, "log.cleaner.max.compaction.lag.ms", longFrom(1).orExponent(), millis(func(c *partition.TopicConfig) *time.Duration { return &c.MaxCompactionLag }, unlimited),
+	{MaxCompactionLag, "log.cleaner.max.compaction.lag.ms", longFrom(1).orExponent(), millis(MaxCompactionLag, unlimited),
 		"The time within which compaction removes an overwritten or deleted value. The default is a day more than min.compaction.lag.ms."},
-	{"delete.retention.ms", "log.cleaner.delete.retention.ms", longFrom(0).orExponent(), millis(func(c *partition.TopicConfig) *time.Duration { return &c.TombstoneRetention }, unlimited),
+	{DeleteRetention, "log.cleaner.delete.retention.ms", longFrom(0).orExponent(), millis(DeleteRetention, unlimited),
 		"How long a tombstone stays after compaction has removed the values that it deletes."},
 	{MaxMessageBytes, "message.max.bytes", intFrom(0), binding{getMaxBatchBytes, setMaxBatchBytes},
 		"The size of the largest batch that the topic accepts, after compression. Batches that it already holds stay readable."},
-	{"min.insync.replicas", "min.insync.replicas", intFrom(1), binding{getMinISR, setMinISR},
+	{MinISR, "min.insync.replicas", intFrom(1), binding{getMinISR, setMinISR},
 		"How many in-sync replicas a write with acks=all needs. A value above the replication factor means all replicas."},
-	{"message.timestamp.type", "log.message.timestamp.type", oneOf("CreateTime", "LogAppendTime"), binding{getTimestampType, setTimestampType},
+	{TimestampType, "log.message.timestamp.type", oneOf("CreateTime", LogAppendTime), binding{getTimestampType, setTimestampType},
 		"Whether a record has the time that its producer gave it, or the time at which the leader appended it."},
-	{"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", longFrom(0), millis(func(c *partition.TopicConfig) *time.Duration { return &c.MaxTimestampAge }, unlimited),
+	{MaxTimestampAge, "log.message.timestamp.before.max.ms", longFrom(0), millis(MaxTimestampAge, unlimited),
 		"How far a record's timestamp may be behind the leader's clock."},
-	{"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", longFrom(0), millis(func(c *partition.TopicConfig) *time.Duration { return &c.MaxTimestampAhead }, unlimited),
+	{MaxTimestampAhead, "log.message.timestamp.after.max.ms", longFrom(0), millis(MaxTimestampAhead, unlimited),
 		"How far a record's timestamp may be ahead of the leader's clock."},
 
 	// Some values of these would promise behavior that Samsa lacks.
@@ -168,19 +154,19 @@ func enum[T fmt.Stringer](field func(*partition.TopicConfig) *T, values ...T) bi
 
 // millis binds a duration whose value -1 means no limit, which Kafka writes as noLimit. Since a
 // zero field selects the default, Kafka's 0 is stored as 1 ms.
-func millis(field func(*partition.TopicConfig) *time.Duration, noLimit string) binding {
+func millis(name, noLimit string) binding {
 	return binding{
 		func(c partition.TopicConfig) string {
-			if d := *field(&c); d >= 0 {
+			if d := *DurationField(&c, name); d >= 0 {
 				return strconv.FormatInt(d.Milliseconds(), 10)
 			}
 			return noLimit
 		},
 		func(c *partition.TopicConfig, value string) error {
-			if ms := number(value); ms < 0 || ms > maxMillis {
-				*field(c) = -1
+			if ms := number(value); ms < 0 || ms > MaxMillis {
+				*DurationField(c, name) = -1
 			} else {
-				*field(c) = time.Duration(max(ms, 1)) * time.Millisecond
+				*DurationField(c, name) = time.Duration(max(ms, 1)) * time.Millisecond
 			}
 			return nil
 		},
@@ -193,19 +179,8 @@ func number(value string) int64 {
 	return n
 }
 
-func getCleanupPolicy(c partition.TopicConfig) string {
-	switch {
-	case c.CompactAndDelete:
-		return "compact,delete"
-	case c.Compact:
-		return "compact"
-	}
-	return "delete"
-}
-
 func setCleanupPolicy(c *partition.TopicConfig, value string) error {
-	c.Compact = strings.Contains(value, "compact")
-	c.CompactAndDelete = c.Compact && strings.Contains(value, "delete")
+	c.Compact, c.CompactAndDelete = ParseCleanupPolicy(value)
 	return nil
 }
 
@@ -230,7 +205,7 @@ func getMinCompactionLag(c partition.TopicConfig) string {
 }
 
 func setMinCompactionLag(c *partition.TopicConfig, value string) error {
-	c.MinCompactionLag = time.Duration(min(number(value), maxMillis)) * time.Millisecond
+	c.MinCompactionLag = time.Duration(min(number(value), MaxMillis)) * time.Millisecond
 	return nil
 }
 
@@ -261,12 +236,12 @@ func setMinISR(c *partition.TopicConfig, value string) error {
 
 func getTimestampType(c partition.TopicConfig) string {
 	if c.LogAppendTime {
-		return "LogAppendTime"
+		return LogAppendTime
 	}
 	return "CreateTime"
 }
 
 func setTimestampType(c *partition.TopicConfig, value string) error {
-	c.LogAppendTime = value == "LogAppendTime"
+	c.LogAppendTime = value == LogAppendTime
 	return nil
 }

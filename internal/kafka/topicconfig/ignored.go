@@ -8,7 +8,7 @@ import (
 // formerlyIgnored has the configs that earlier releases accepted for a new topic and then ignored, with
 // the highest value of each. They took any number from 0, and read false as 0 and true as 1.
 var formerlyIgnored = map[string]float64{
-	"segment.ms":                     math.Inf(1),
+	SegmentMs:                        math.Inf(1),
 	"segment.jitter.ms":              math.Inf(1),
 	"segment.index.bytes":            math.Inf(1),
 	"index.interval.bytes":           math.Inf(1),
@@ -17,8 +17,8 @@ var formerlyIgnored = map[string]float64{
 	"flush.ms":                       math.Inf(1),
 	"preallocate":                    1,
 	"min.cleanable.dirty.ratio":      1,
-	"delete.retention.ms":            24 * 60 * 60 * 1000,
-	minCompactionLag:                 0,
+	DeleteRetention:                  24 * 60 * 60 * 1000,
+	MinCompactionLag:                 0,
 	"unclean.leader.election.enable": 0,
 	"remote.storage.enable":          0,
 }

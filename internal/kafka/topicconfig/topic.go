@@ -69,9 +69,9 @@ func (cl Cluster) apply(t partition.Topic, set overrides, ops []Op) (partition.T
 			return t, err
 		}
 	}
-	low, high := set[minCompactionLag], set[maxCompactionLag]
+	low, high := set[MinCompactionLag], set[MaxCompactionLag]
 	if high != "" && number(low) > number(high) {
-		return t, fmt.Errorf("%s is %s; it must not exceed %s, which is %s", minCompactionLag, low, maxCompactionLag, high)
+		return t, fmt.Errorf("%s is %s; it must not exceed %s, which is %s", MinCompactionLag, low, MaxCompactionLag, high)
 	}
 	if t.KafkaConfigs = set.encode(); len(t.KafkaConfigs) > maxStoredBytes {
 		return t, fmt.Errorf("the configs take %d bytes; the limit is %d", len(t.KafkaConfigs), maxStoredBytes)
@@ -123,7 +123,7 @@ func (cl Cluster) Effective(c partition.TopicConfig) partition.TopicConfig {
 func (cl Cluster) overridesOf(t partition.Topic) overrides {
 	set, actual := decodeOverrides(t.KafkaConfigs), cl.Effective(t.Config)
 	if set.keepsEverything() && (actual.Retention != -1 || actual.RetentionBytes != -1) {
-		set[CleanupPolicy] = getCleanupPolicy(actual)
+		set[CleanupPolicy] = FormatCleanupPolicy(actual)
 	}
 	implied := func() partition.TopicConfig {
 		c, _ := cl.derive(t.Config, set) // the values were validated when they were stored

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/service/handle"
@@ -356,7 +357,7 @@ func testKafkaRefusals(t *testing.T, target copyTarget) {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "old", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-				{Name: configTimestampType, Value: &timestamps}, {Name: configRetentionMs, Value: &retention}, {Name: configMaxMessageBytes, Value: &batch},
+				{Name: topicconfig.TimestampType, Value: &timestamps}, {Name: topicconfig.RetentionMs, Value: &retention}, {Name: topicconfig.MaxMessageBytes, Value: &batch},
 			},
 		}}
 		resp, err := req.RequestWith(ctx, admin)

@@ -3,6 +3,7 @@ package remote
 import (
 	"testing"
 
+	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,7 +25,7 @@ func TestKafkaMetadataConvertsToSamsaMetadata(t *testing.T) {
 		ClusterID: pointerTo("c"), ControllerID: 1,
 		Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "b", Port: 2}, {NodeID: 0, Host: "::1", Port: 1, Rack: pointerTo("r")}},
 		Topics:  []kmsg.MetadataResponseTopic{topic("rides", 1, ledBy(2, 2, 0)), topic("Rides", 2, ledBy(1, 0)), topic("fares", 3, ledBy(-1)), secret, internal},
-	}, map[string]map[string]string{"fares": {configMinISR: "2", configRetentionMs: "9223372036854775807", configCleanupPolicy: "compact,delete"}}, []string{"Rides"})
+	}, map[string]map[string]string{"fares": {topicconfig.MinISR: "2", topicconfig.RetentionMs: "9223372036854775807", topicconfig.CleanupPolicy: "compact,delete"}}, []string{"Rides"})
 	require.Equal(t, []partition.Broker{{ID: 1, Epoch: 1, Addr: "[::1]:1", Rack: "r"}, {ID: 2, Epoch: 1, Addr: "b:2"}}, im.Brokers)
 	require.EqualValues(t, 1, im.Controller, "the controller is the first broker, not the one that Kafka reports")
 	table, err := partition.Restore(im)

@@ -86,11 +86,7 @@ func (mc *metadataCache) fetchConfigs(ctx context.Context, meta *kmsg.MetadataRe
 		}
 		r := kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, stringOrEmpty(t.Topic)
-		r.ConfigNames = []string{
-			configCleanupPolicy, configRetentionMs, configRetentionBytes, configSegmentBytes, configMaxMessageBytes, configMinISR,
-			configTimestampType, configMaxTimestampAge, configMaxTimestampAhead,
-			configSegmentMs, configMinCompactionLag, configMaxCompactionLag, configDeleteRetention,
-		}
+		r.ConfigNames = translatedConfigs
 		req.Resources = append(req.Resources, r)
 	}
 	all := make(map[string]map[string]string)

@@ -1,36 +1,26 @@
 package remote
 
 import (
-	"maps"
 	"math"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
-// Names of Kafka topic configs.
-const (
-	configCleanupPolicy   = "cleanup.policy"
-	configRetentionMs     = "retention.ms"
-	configRetentionBytes  = "retention.bytes"
-	configSegmentBytes    = "segment.bytes"
-	configMaxMessageBytes = "max.message.bytes"
-	configMinISR          = "min.insync.replicas"
+// optionalDurations lists the configs that are left to Kafka's defaults if their field is zero.
+var optionalDurations = []string{
+	topicconfig.MaxTimestampAge, topicconfig.MaxTimestampAhead, topicconfig.SegmentMs,
+	topicconfig.MinCompactionLag, topicconfig.MaxCompactionLag, topicconfig.DeleteRetention,
+}
 
-	configTimestampType     = "message.timestamp.type"
-	configMaxTimestampAge   = "message.timestamp.before.max.ms"
-	configMaxTimestampAhead = "message.timestamp.after.max.ms"
-
-	configSegmentMs        = "segment.ms"
-	configMinCompactionLag = "min.compaction.lag.ms"
-	configMaxCompactionLag = "max.compaction.lag.ms"
-	configDeleteRetention  = "delete.retention.ms"
-)
-
-const logAppendTime = "LogAppendTime" // a value of configTimestampType
+// translatedConfigs lists all configs that toSamsaTopicConfig reads.
+var translatedConfigs = append([]string{
+	topicconfig.CleanupPolicy, topicconfig.RetentionMs, topicconfig.RetentionBytes, topicconfig.SegmentBytes,
+	topicconfig.MaxMessageBytes, topicconfig.MinISR, topicconfig.TimestampType,
+}, optionalDurations...)
 
 // unlimitedMillis represents "no limit" in a Kafka config. Unlike math.MaxInt64, it does not
 // overflow when a broker adds the current time to it.
@@ -40,24 +30,20 @@ const unlimitedMillis = math.MaxInt64 / 2
 func toKafkaTopicConfigs(c partition.TopicConfig) map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	all := map[string]string{
-		configCleanupPolicy:   "delete",
-		configRetentionMs:     "-1",
-		configRetentionBytes:  number(c.RetentionBytes),
-		configSegmentBytes:    number(c.SegmentBytes),
-		configMaxMessageBytes: strconv.Itoa(c.MaxBatchBytes),
-		configMinISR:          strconv.Itoa(c.MinISR),
-	}
-	if c.Compact {
-		all[configCleanupPolicy] = "compact"
+		topicconfig.CleanupPolicy:   topicconfig.FormatCleanupPolicy(c),
+		topicconfig.RetentionMs:     "-1",
+		topicconfig.RetentionBytes:  number(c.RetentionBytes),
+		topicconfig.SegmentBytes:    number(c.SegmentBytes),
+		topicconfig.MaxMessageBytes: strconv.Itoa(c.MaxBatchBytes),
+		topicconfig.MinISR:          strconv.Itoa(c.MinISR),
 	}
 	if c.Retention >= 0 {
-		all[configRetentionMs] = number(c.Retention.Milliseconds())
+		all[topicconfig.RetentionMs] = number(c.Retention.Milliseconds())
 	}
 	if c.LogAppendTime {
-		all[configTimestampType] = logAppendTime
+		all[topicconfig.TimestampType] = topicconfig.LogAppendTime
 	}
-	writeCleanupConfigs(all, c)
-	writeDurations(all, timestampDurationFields(&c))
+	writeOptionalDurations(all, c)
 	return all
 }
 
@@ -71,24 +57,23 @@ func toSamsaTopicConfig(kafka map[string]string) partition.TopicConfig {
 		return fallback
 	}
 	c := partition.TopicConfig{
-		MinISR:         int(number(configMinISR, 1)),
+		MinISR:         int(number(topicconfig.MinISR, 1)),
 		Retention:      -1,
-		RetentionBytes: number(configRetentionBytes, -1),
-		SegmentBytes:   number(configSegmentBytes, 1<<30),
-		MaxBatchBytes:  int(number(configMaxMessageBytes, 1<<20)),
-		Compact:        strings.Contains(kafka[configCleanupPolicy], "compact"),
+		RetentionBytes: number(topicconfig.RetentionBytes, -1),
+		SegmentBytes:   number(topicconfig.SegmentBytes, 1<<30),
+		MaxBatchBytes:  int(number(topicconfig.MaxMessageBytes, 1<<20)),
 		Durability:     partition.Unsynced,
-		LogAppendTime:  kafka[configTimestampType] == logAppendTime,
+		LogAppendTime:  kafka[topicconfig.TimestampType] == topicconfig.LogAppendTime,
 		KeyHash:        partition.Murmur2,
 	}
-	if ms := number(configRetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= math.MaxInt64/int64(time.Millisecond) {
+	c.Compact, c.CompactAndDelete = topicconfig.ParseCleanupPolicy(kafka[topicconfig.CleanupPolicy])
+	if ms := number(topicconfig.RetentionMs, (7 * 24 * time.Hour).Milliseconds()); ms >= 0 && ms <= topicconfig.MaxMillis {
 		c.Retention = time.Duration(ms) * time.Millisecond
 	}
-	if policy, known := kafka[configCleanupPolicy]; known && policy == "" { // Kafka then ignores both limits
+	if policy, known := kafka[topicconfig.CleanupPolicy]; known && policy == "" { // Kafka then ignores both limits
 		c.Retention, c.RetentionBytes = -1, -1
 	}
-	readCleanupConfigs(&c, kafka)
-	readDurations(timestampDurationFields(&c), kafka)
+	readOptionalDurations(&c, kafka)
 	// The defaults are zero, as in a Samsa topic. A copy of the configuration then needs no newer
 	// metadata level than necessary.
 	if c.MaxTimestampAge == -1 {
@@ -100,81 +85,49 @@ func toSamsaTopicConfig(kafka map[string]string) partition.TopicConfig {
 	return c
 }
 
-// timestampDurationFields returns pointers to the timestamp limits of c, by Kafka config name.
-func timestampDurationFields(c *partition.TopicConfig) map[string]*time.Duration {
-	return map[string]*time.Duration{configMaxTimestampAge: &c.MaxTimestampAge, configMaxTimestampAhead: &c.MaxTimestampAhead}
-}
-
-// cleanupDurationFields returns pointers to the segment and compaction durations of c, by Kafka
-// config name.
-func cleanupDurationFields(c *partition.TopicConfig) map[string]*time.Duration {
-	return map[string]*time.Duration{
-		configSegmentMs: &c.SegmentAge, configMinCompactionLag: &c.MinCompactionLag,
-		configMaxCompactionLag: &c.MaxCompactionLag, configDeleteRetention: &c.TombstoneRetention,
-	}
-}
-
-// writeCleanupConfigs adds the lifecycle settings of c to a map of Kafka configs.
-func writeCleanupConfigs(kafka map[string]string, c partition.TopicConfig) {
-	writeDurations(kafka, cleanupDurationFields(&c))
-	if c.CompactAndDelete {
-		kafka[configCleanupPolicy] = "compact,delete"
-	}
-}
-
-// readCleanupConfigs is the inverse of writeCleanupConfigs.
-func readCleanupConfigs(c *partition.TopicConfig, kafka map[string]string) {
-	readDurations(cleanupDurationFields(c), kafka)
-	c.CompactAndDelete = c.Compact && strings.Contains(kafka[configCleanupPolicy], "delete")
-}
-
-// writeDurations adds optional durations to a map of Kafka configs. It omits those that are zero, so
-// that Kafka's defaults apply.
-func writeDurations(kafka map[string]string, fields map[string]*time.Duration) {
-	for name, d := range fields {
-		switch {
-		case *d > 0:
+// writeOptionalDurations adds the non-zero optional durations of c to a map of Kafka configs.
+func writeOptionalDurations(kafka map[string]string, c partition.TopicConfig) {
+	for _, name := range optionalDurations {
+		switch d := *topicconfig.DurationField(&c, name); {
+		case d > 0:
 			kafka[name] = strconv.FormatInt(d.Milliseconds(), 10)
-		case *d < 0 && name == configMinCompactionLag:
+		case d < 0 && name == topicconfig.MinCompactionLag:
 			kafka[name] = "0"
-		case *d < 0:
+		case d < 0:
 			kafka[name] = strconv.FormatInt(unlimitedMillis, 10)
 		}
 	}
 }
 
-// readDurations is the inverse of writeDurations.
-func readDurations(fields map[string]*time.Duration, kafka map[string]string) {
-	const longest = math.MaxInt64 / int64(time.Millisecond)
-	for name, d := range fields {
+// readOptionalDurations is the inverse of writeOptionalDurations.
+func readOptionalDurations(c *partition.TopicConfig, kafka map[string]string) {
+	for _, name := range optionalDurations {
+		d := topicconfig.DurationField(c, name)
 		switch ms, err := strconv.ParseInt(kafka[name], 10, 64); {
-		case err != nil, ms == 0 && name == configMinCompactionLag:
-		case ms > longest && name != configMinCompactionLag:
+		case err != nil, ms == 0 && name == topicconfig.MinCompactionLag:
+		case ms > topicconfig.MaxMillis && name != topicconfig.MinCompactionLag:
 			*d = -1
 		default:
-			*d = time.Duration(min(max(ms, 1), longest)) * time.Millisecond
+			*d = time.Duration(min(max(ms, 1), topicconfig.MaxMillis)) * time.Millisecond
 		}
 	}
 }
 
-// validateCleanupConfigs validates only the optional durations of c, because Kafka's other limits are
-// wider than Samsa's.
-func validateCleanupConfigs(c partition.TopicConfig) error {
-	return partition.TopicConfig{
-		Name: "any", SegmentAge: c.SegmentAge, MinCompactionLag: c.MinCompactionLag,
-		MaxCompactionLag: c.MaxCompactionLag, TombstoneRetention: c.TombstoneRetention,
-		MaxTimestampAge: c.MaxTimestampAge, MaxTimestampAhead: c.MaxTimestampAhead,
-	}.WithDefaults(1, false).Validate()
+// validateOptionalDurations ignores the other fields of c, because Kafka's limits for them are wider
+// than Samsa's.
+func validateOptionalDurations(c partition.TopicConfig) error {
+	subset := partition.TopicConfig{Name: "any"}.WithDefaults(1, false)
+	for _, name := range optionalDurations {
+		*topicconfig.DurationField(&subset, name) = *topicconfig.DurationField(&c, name)
+	}
+	return subset.Validate()
 }
 
 // truncateToMillis truncates the durations of c to Kafka's millisecond precision, so that they
 // match when they are read back.
 func truncateToMillis(c partition.TopicConfig) partition.TopicConfig {
-	fields := cleanupDurationFields(&c)
-	maps.Copy(fields, timestampDurationFields(&c))
-	fields[configRetentionMs] = &c.Retention
-	for _, d := range fields {
-		if *d > time.Millisecond {
+	for _, name := range translatedConfigs {
+		if d := topicconfig.DurationField(&c, name); d != nil && *d > time.Millisecond {
 			*d = d.Truncate(time.Millisecond)
 		}
 	}
@@ -187,7 +140,7 @@ func timestampRetentionByTopic(configs map[string]map[string]string) map[string]
 	all := make(map[string]time.Duration)
 	for name, kafka := range configs {
 		c := toSamsaTopicConfig(kafka)
-		if kafka[configRetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && !c.LogAppendTime {
+		if kafka[topicconfig.RetentionMs] != "" && c.Retention > 0 && (!c.Compact || c.CompactAndDelete) && !c.LogAppendTime {
 			all[name] = c.Retention
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/stretchr/testify/require"
 )
 
@@ -19,16 +20,16 @@ func TestSegmentAndCompactionConfigsRoundTrip(t *testing.T) {
 	}
 	require.Subset(t, toKafkaTopicConfigs(samsa.TopicConfig{SegmentAge: 1e6, MinCompactionLag: 2e6, MaxCompactionLag: 3e6, TombstoneRetention: 4e6}),
 		map[string]string{"segment.ms": "1", "min.compaction.lag.ms": "2", "max.compaction.lag.ms": "3", "delete.retention.ms": "4"})
-	require.NotContains(t, toKafkaTopicConfigs(samsa.TopicConfig{}), configSegmentMs)
+	require.NotContains(t, toKafkaTopicConfigs(samsa.TopicConfig{}), topicconfig.SegmentMs)
 }
 
 func TestOnlyTopicsThatExpireByTimestampHaveRetentionTracked(t *testing.T) {
 	require.Equal(t, map[string]time.Duration{"delete": time.Second, "both": time.Second}, timestampRetentionByTopic(map[string]map[string]string{
-		"delete":  {configRetentionMs: "1000", configCleanupPolicy: "delete"},
-		"both":    {configRetentionMs: "1000", configCleanupPolicy: "compact,delete"},
-		"compact": {configRetentionMs: "1000", configCleanupPolicy: "compact"},
-		"stamped": {configRetentionMs: "1000", configTimestampType: "LogAppendTime"},
-		"forever": {configRetentionMs: "-1"},
+		"delete":  {topicconfig.RetentionMs: "1000", topicconfig.CleanupPolicy: "delete"},
+		"both":    {topicconfig.RetentionMs: "1000", topicconfig.CleanupPolicy: "compact,delete"},
+		"compact": {topicconfig.RetentionMs: "1000", topicconfig.CleanupPolicy: "compact"},
+		"stamped": {topicconfig.RetentionMs: "1000", topicconfig.TimestampType: "LogAppendTime"},
+		"forever": {topicconfig.RetentionMs: "-1"},
 		"unknown": {},
 	}))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/kafka/topicconfig"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
@@ -63,7 +64,7 @@ func (l *clusterConn) createTopic(ctx context.Context, r partition.CreateTopicRe
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = cfg.Name, int32(cfg.Partitions), int16(cfg.Replicas)
 	for name, value := range toKafkaTopicConfigs(cfg) {
-		if name == configSegmentBytes && r.Config.SegmentBytes == 0 || name == configMaxMessageBytes && r.Config.MaxBatchBytes == 0 {
+		if name == topicconfig.SegmentBytes && r.Config.SegmentBytes == 0 || name == topicconfig.MaxMessageBytes && r.Config.MaxBatchBytes == 0 {
 			continue // use Kafka's default
 		}
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
@@ -216,7 +217,7 @@ func (l *clusterConn) alterTopic(ctx context.Context, r partition.AlterTopicRequ
 	r.Config = truncateToMillis(r.Config)
 	next, err := topic.Config.With(r.Config)
 	if err == nil {
-		err = validateCleanupConfigs(r.Config)
+		err = validateOptionalDurations(r.Config)
 	}
 	if err != nil {
 		result := invalidTopicResponse(err)
@@ -265,7 +266,7 @@ func (l *clusterConn) changeConfigs(
 	current := toKafkaTopicConfigs(topic.Config)
 	if keepsAllRecords(topic.Config) && !keepsAllRecords(next) {
 		// The reason may be an empty policy, behind which Kafka has other limits than the reported ones.
-		current[configCleanupPolicy], current[configRetentionMs], current[configRetentionBytes] = "", "", ""
+		current[topicconfig.CleanupPolicy], current[topicconfig.RetentionMs], current[topicconfig.RetentionBytes] = "", "", ""
 	}
 	for name, value := range toKafkaTopicConfigs(next) {
 		if current[name] != value {
