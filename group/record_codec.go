@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
-	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
@@ -28,7 +26,7 @@ import (
 //	       int64   producer ID; kind 15 only
 //
 //	value  int16   version: 2 for kind 5, otherwise 1
-//	       the fields as EncodeRecord writes them, see package wire
+//	       the fields, in the encoding of package wire; record_layouts.go has kinds 3 to 12
 //
 // A record without a value is a tombstone. Version 1 of kind 5 has no Home field.
 //
@@ -58,108 +56,15 @@ var ErrRecord = errors.New("unreadable record of a consumer group")
 
 // EncodeRecord encodes the key and value of one of the group's records.
 func EncodeRecord(group string, rec Record) (key, value []byte) {
-	w := wire.NewWriter(nil)
 	switch rec := rec.(type) {
 	case CommitRecord:
-		key = offsets.EncodeKey(offsets.Key{Group: group, Partition: rec.Partition})
-		if rec.Commit != nil {
-			value = offsets.EncodeCommit(*rec.Commit)
-		}
-		return key, value
+		return encodeCommit(group, rec)
 	case transactionRecord:
-		return rec.encode(group)
-	case EpochRecord:
-		key = encodeKey(recordKindGroupEpoch, group, "")
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.Int32(int32(rec.Epoch))
-		w.Int64(rec.Changed)
-	case GroupRecord:
-		key = encodeKey(recordKindGroup, group, "")
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.Int64(int64(rec.Began))
-		w.Int64(rec.RetentionMs)
-	case TopicsRecord:
-		key = encodeKey(recordKindTopics, group, "")
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.Count(len(rec.Topics))
-		for _, t := range rec.Topics {
-			w.String(t.Name)
-			w.ID(t.ID)
-			w.Int32(int32(t.Partitions))
-		}
-	case MemberRecord:
-		key = encodeKey(recordKindMember, group, rec.Member)
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(memberRecordVersion)
-		w.Int64(rec.Joined)
-		encodeStrings(w, rec.Topics)
-		w.Int32(rec.SessionMs)
-		w.Int32(rec.RebalanceMs)
-		w.String(rec.Rack)
-		w.String(rec.Client)
-		rec.Home.encode(w)
-	case OptionsRecord:
-		key = encodeKey(recordKindMemberOptions, group, rec.Member)
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.String(rec.Instance)
-		w.Bool(rec.Away)
-		w.String(rec.Assignor)
-	case classicGroupRecord:
-		key = encodeKey(recordKindClassicGroup, group, "")
-		if rec.header == nil {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		rec.header.Encode(w)
-	case classicMemberRecord:
-		key = encodeKey(recordKindClassicMember, group, rec.id)
-		if rec.member == nil {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		rec.member.Encode(w)
-	case TargetEpochRecord:
-		key = encodeKey(recordKindTargetEpoch, group, "")
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.Int32(int32(rec.Epoch))
-	case TargetRecord:
-		key = encodeKey(recordKindTargetAssignment, group, rec.Member)
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		partition.EncodeIDs(w, rec.Partitions)
-	case CurrentRecord:
-		key = encodeKey(recordKindCurrentAssignment, group, rec.Member)
-		if rec.Gone {
-			return key, nil
-		}
-		w.Int16(recordValueVersion)
-		w.Int64(int64(rec.Version))
-		w.Int32(int32(rec.Epoch))
-		w.Int32(int32(rec.Previous))
-		w.Uint8(uint8(rec.State))
-		encodeAssignedPartitions(w, rec.Assigned)
-		encodeAssignedPartitions(w, rec.Pending)
+		return encodeTransactionRecord(group, rec)
+	case stateRecord:
+		return encodeStateRecord(group, rec)
 	}
-	return key, w.Bytes()
+	return nil, nil
 }
 
 // encodeBatch encodes a group's records for appending to a store.
@@ -184,10 +89,26 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 		return decodeCommit(key, value)
 	case kind == recordKindTransaction:
 		return decodeTransactionRecord(key[2:], value)
-	case kind < recordKindGroupEpoch || kind > recordKindClassicMember:
-		return "", nil, nil
+	case kind >= recordKindGroupEpoch && kind <= recordKindClassicMember:
+		return decodeStateRecord(kind, key[2:], value)
 	}
-	group, member, err := decodeKey(kind, key[2:])
+	return "", nil, nil
+}
+
+func encodeStateRecord(group string, rec stateRecord) (key, value []byte) {
+	e := rec.envelope()
+	key = encodeKey(e.kind, group, e.member)
+	if e.tombstone {
+		return key, nil
+	}
+	w := wire.NewWriter(nil)
+	w.Int16(newestValueVersion(e.kind))
+	rec.encodeFields(w)
+	return key, w.Bytes()
+}
+
+func decodeStateRecord(kind int16, key, value []byte) (string, Record, error) {
+	group, member, err := decodeKey(kind, key)
 	if err != nil {
 		return "", nil, err
 	}
@@ -195,18 +116,23 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 		return group, tombstoneRecord(kind, member), nil
 	}
 	r := wire.NewReader(value)
-	v, newest := r.Int16(), int16(recordValueVersion)
-	if kind == recordKindMember {
-		newest = memberRecordVersion
+	version, err := readValueVersion(r, kind)
+	if err != nil {
+		return "", nil, err
 	}
-	if r.Err() == nil && (v < 1 || v > newest) {
-		return "", nil, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, kind, v, newest)
-	}
-	rec = decodeValue(r, kind, v, member)
+	rec := decodeFields(r, kind, version, member)
 	if err := r.Done(); err != nil {
 		return "", nil, fmt.Errorf("%w: kind %d: %w", ErrRecord, kind, err)
 	}
 	return group, rec, nil
+}
+
+func encodeCommit(group string, rec CommitRecord) (key, value []byte) {
+	key = offsets.EncodeKey(offsets.Key{Group: group, Partition: rec.Partition})
+	if rec.Commit == nil {
+		return key, nil
+	}
+	return key, offsets.EncodeCommit(*rec.Commit)
 }
 
 func decodeCommit(key, value []byte) (string, Record, error) {
@@ -225,7 +151,7 @@ func decodeCommit(key, value []byte) (string, Record, error) {
 	return k.Group, rec, nil
 }
 
-func (rec transactionRecord) encode(group string) (key, value []byte) {
+func encodeTransactionRecord(group string, rec transactionRecord) (key, value []byte) {
 	key = binary.BigEndian.AppendUint64(encodeKey(recordKindTransaction, group, ""), uint64(rec.producer))
 	if rec.gone {
 		return key, nil
@@ -252,8 +178,8 @@ func decodeTransactionRecord(key, value []byte) (string, Record, error) {
 		return group, rec, nil
 	}
 	r := wire.NewReader(value)
-	if v := r.Int16(); r.Err() == nil && v != recordValueVersion {
-		return "", nil, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, recordKindTransaction, v, recordValueVersion)
+	if _, err := readValueVersion(r, recordKindTransaction); err != nil {
+		return "", nil, err
 	}
 	rec.serial, rec.open, rec.commits = r.Int64(), r.Bool(), txn.ReadCommits(r)
 	if r.Left() > 0 {
@@ -265,66 +191,22 @@ func decodeTransactionRecord(key, value []byte) (string, Record, error) {
 	return group, rec, nil
 }
 
-func decodeValue(r *wire.Reader, kind, version int16, member string) Record {
-	switch kind {
-	case recordKindGroupEpoch:
-		return EpochRecord{Epoch: GroupEpoch(r.Int32()), Changed: r.Int64()}
-	case recordKindGroup:
-		return GroupRecord{Began: log.Offset(r.Int64()), RetentionMs: r.Int64()}
-	case recordKindTopics:
-		return TopicsRecord{Topics: wire.List(r, maxTopics, 21, func() Topic {
-			return Topic{Name: r.String(maxDecodedNameBytes), ID: r.ID(), Partitions: int(r.Int32())}
-		})}
-	case recordKindMember:
-		rec := MemberRecord{
-			Member: member, Joined: r.Int64(), Topics: decodeStrings(r, maxTopics),
-			SessionMs: r.Int32(), RebalanceMs: r.Int32(), Rack: r.String(maxDecodedNameBytes), Client: r.String(maxDecodedNameBytes),
-		}
-		if version >= memberRecordVersion {
-			rec.Home = decodeHome(r)
-		}
-		return rec
-	case recordKindMemberOptions:
-		return OptionsRecord{Member: member, Instance: r.String(maxDecodedNameBytes), Away: r.Bool(), Assignor: r.String(maxDecodedNameBytes)}
-	case recordKindClassicGroup:
-		return classicGroupRecord{classic.ReadHeader(r)}
-	case recordKindClassicMember:
-		return classicMemberRecord{member, classic.ReadMember(r)}
-	case recordKindTargetEpoch:
-		return TargetEpochRecord{Epoch: GroupEpoch(r.Int32())}
-	case recordKindTargetAssignment:
-		return TargetRecord{Member: member, Partitions: partition.DecodeIDs(r, maxListLength)}
-	default:
-		return CurrentRecord{
-			Member: member, Version: Version(r.Int64()), Epoch: MemberEpoch(r.Int32()), Previous: MemberEpoch(r.Int32()),
-			State: State(r.Uint8()), Assigned: decodeAssignedPartitions(r), Pending: decodeAssignedPartitions(r),
-		}
+// newestValueVersion returns the version in which this release writes a kind of record.
+func newestValueVersion(kind int16) int16 {
+	if kind == recordKindMember {
+		return memberRecordVersion
 	}
+	return recordValueVersion
 }
 
-func tombstoneRecord(kind int16, member string) Record {
-	switch kind {
-	case recordKindGroupEpoch:
-		return EpochRecord{Gone: true}
-	case recordKindGroup:
-		return GroupRecord{Gone: true}
-	case recordKindTopics:
-		return TopicsRecord{Gone: true}
-	case recordKindMember:
-		return MemberRecord{Gone: true, Member: member}
-	case recordKindMemberOptions:
-		return OptionsRecord{Gone: true, Member: member}
-	case recordKindClassicGroup:
-		return classicGroupRecord{}
-	case recordKindClassicMember:
-		return classicMemberRecord{id: member}
-	case recordKindTargetEpoch:
-		return TargetEpochRecord{Gone: true}
-	case recordKindTargetAssignment:
-		return TargetRecord{Gone: true, Member: member}
-	default:
-		return CurrentRecord{Gone: true, Member: member}
+// readValueVersion rejects a version that this release cannot read. If the value is truncated, r
+// reports that instead.
+func readValueVersion(r *wire.Reader, kind int16) (int16, error) {
+	v, newest := r.Int16(), newestValueVersion(kind)
+	if r.Err() == nil && (v < 1 || v > newest) {
+		return 0, fmt.Errorf("%w: kind %d has version %d, and this release reads versions up to %d", ErrRecord, kind, v, newest)
 	}
+	return v, nil
 }
 
 // barrierRecord returns a record without content, which DecodeRecord skips.
@@ -338,7 +220,8 @@ func isPerMemberRecordKind(kind int16) bool {
 }
 
 func encodeKey(kind int16, group, member string) []byte {
-	b := binary.BigEndian.AppendUint16(nil, uint16(kind))
+	b := make([]byte, 0, 2+2+len(group)+2+len(member))
+	b = binary.BigEndian.AppendUint16(b, uint16(kind))
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(group))), group...)
 	if isPerMemberRecordKind(kind) {
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(member))), member...)
@@ -366,18 +249,4 @@ func cutLengthPrefixedString(b []byte) (s string, rest []byte, ok bool) {
 		return "", nil, false
 	}
 	return string(b[:n]), b[n:], true
-}
-
-func encodeAssignedPartitions(w *wire.Writer, all []AssignedPartition) {
-	w.Count(len(all))
-	for _, g := range all {
-		g.ID.Encode(w)
-		w.Int32(int32(g.Epoch))
-	}
-}
-
-func decodeAssignedPartitions(r *wire.Reader) []AssignedPartition {
-	return wire.List(r, maxListLength, 24, func() AssignedPartition {
-		return AssignedPartition{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
-	})
 }
