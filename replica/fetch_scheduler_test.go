@@ -230,7 +230,7 @@ func TestPartitionThatMustKeepFetchingUsesFullFetches(t *testing.T) {
 		h.moveAllToFetchSession()
 		require.Equal(t, startLoopAction(Full), h.scheduler.ForceFullFetch(h.replicas[1]))
 		require.Equal(t, interruptLoopAction(Full), h.scheduler.ForceFullFetch(h.replicas[1]))
-		require.Len(t, h.scheduler.switchingToFullFetch, 1)
+		require.Len(t, h.scheduler.full.incoming, 1)
 		h.requireReplicaCounts(0, 2, 2)
 		require.Equal(t, []int{1}, h.runEmptyFetch(Full))
 		h.requireReplicaCounts(1, 1, 1)
