@@ -84,6 +84,96 @@ func TestClockJumpingBackDoesNotAgeEarlierRecords(t *testing.T) {
 	require.EqualValues(t, 2, a.EndOfRecordsOlderThan(time.UnixMilli(6000), time.Second))
 }
 
+// threeBounds covers ten records in each of the epochs 1 to 3, which were stored 100 ms apart.
+func threeBounds() RecordStorageTimes {
+	return RecordStorageTimes{bounds: []StorageTimeBound{{10, 1, 100}, {20, 2, 200}, {30, 3, 300}}}
+}
+
+func TestRecordHasTheAgeOfTheFirstBoundAboveIt(t *testing.T) {
+	a := threeBounds()
+	a.Append(StorageTimeBound{30, 3, 400})
+	require.Equal(t, threeBounds(), a, "covered records need no further bound")
+	for off, want := range map[log.Offset]int64{0: 100, 9: 100, 10: 200, 29: 300, 30: 0} {
+		require.Equal(t, want, a.StorageTimeAt(off), "offset %d", off)
+	}
+	for now, end := range map[int64]log.Offset{1099: 0, 1100: 10, 1299: 20, 1300: 30, 9999: 30} {
+		require.Equal(t, end, a.EndOfRecordsOlderThan(time.UnixMilli(now), time.Second), "at %d", now)
+		for off := range log.Offset(32) {
+			require.Equal(t, off < end, a.IsAtLeastAsOldAs(off, time.UnixMilli(now), time.Second), "offset %d at %d", off, now)
+		}
+	}
+}
+
+func TestAdoptFromLeaderKeepsOnlyTheTightestBounds(t *testing.T) {
+	for _, c := range []struct {
+		adopted StorageTimeBound
+		want    []StorageTimeBound
+	}{
+		{StorageTimeBound{5, 1, 50}, []StorageTimeBound{{5, 1, 50}, {10, 1, 100}, {20, 2, 200}, {30, 3, 300}}},
+		{StorageTimeBound{20, 2, 150}, []StorageTimeBound{{10, 1, 100}, {20, 2, 150}, {30, 3, 300}}},
+		{StorageTimeBound{20, 2, 250}, threeBounds().bounds},
+		{StorageTimeBound{40, 3, 200}, []StorageTimeBound{{10, 1, 100}, {40, 3, 200}}},
+		{StorageTimeBound{40, 3, 50}, []StorageTimeBound{{40, 3, 50}}},
+	} {
+		a := threeBounds()
+		a.AdoptFromLeader(c.adopted)
+		require.Equal(t, c.want, a.bounds, "%v", c.adopted)
+	}
+}
+
+func TestDropTruncatedKeepsTheAgeOfRemainingRecords(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		epochEnds     map[log.Epoch]log.Offset
+		want          []StorageTimeBound
+		preUpgradeEnd log.Offset
+	}{
+		{"unchanged", map[log.Epoch]log.Offset{1: 10, 2: 20, 3: 30}, threeBounds().bounds, 20},
+		{"grown", map[log.Epoch]log.Offset{1: 10, 2: 20, 3: 35}, threeBounds().bounds, 20},
+		{"truncated within a bound", map[log.Epoch]log.Offset{1: 10, 2: 15}, []StorageTimeBound{{10, 1, 100}, {15, 2, 200}}, 15},
+		{"replaced by records of an older epoch", map[log.Epoch]log.Offset{1: 40}, []StorageTimeBound{{10, 1, 100}}, 10},
+		{"replaced entirely", map[log.Epoch]log.Offset{4: 40}, []StorageTimeBound{}, 0},
+	} {
+		a := threeBounds()
+		a.PreUpgradeRecords = a.bounds[1]
+		a.DropTruncated(func(epoch log.Epoch) (log.Epoch, log.Offset, bool) {
+			for ; epoch >= 0; epoch-- {
+				if end, ok := c.epochEnds[epoch]; ok {
+					return epoch, end, true
+				}
+			}
+			return log.NoEpoch, 0, false
+		})
+		require.Equal(t, c.want, a.bounds, c.name)
+		require.Equal(t, c.preUpgradeEnd, a.PreUpgradeRecords.EndOffset, c.name)
+	}
+}
+
+func TestPruneKeepsBoundsAtSegmentEdgesAndTheNewest(t *testing.T) {
+	b := threeBounds().bounds
+	for base, want := range map[log.Offset][]StorageTimeBound{9: {b[0], b[2]}, 10: b, 11: b[1:], 21: b[2:]} {
+		a := threeBounds()
+		a.PruneToSegmentEdges([]log.SegmentInfo{{Base: base}})
+		require.Equal(t, want, a.bounds, "segment at %d", base)
+	}
+}
+
+func TestDecodeStorageTimesAcceptsOnlyCompleteAndOrderedBounds(t *testing.T) {
+	a := threeBounds()
+	a.PreUpgradeRecords = a.bounds[0]
+	payload := a.Encode()
+	decoded, err := DecodeStorageTimes(payload)
+	require.NoError(t, err)
+	require.Equal(t, a, decoded)
+
+	a.bounds[2].EndOffset = a.bounds[1].EndOffset
+	for name, bad := range map[string][]byte{"truncated": payload[:len(payload)-1], "repeated offset": a.Encode()} {
+		decoded, err = DecodeStorageTimes(bad)
+		require.Error(t, err, name)
+		require.Zero(t, decoded, name)
+	}
+}
+
 func TestRecordStorageTimesFileKeepsItsFormat(t *testing.T) {
 	a := RecordStorageTimes{PreUpgradeRecords: StorageTimeBound{1, 2, 3}, bounds: []StorageTimeBound{{4, 5, 6}}}
 	require.Equal(t, "0000000000000001"+"00000002"+"0000000000000003"+"01"+"0000000000000004"+"00000005"+"0000000000000006",
