@@ -69,10 +69,10 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 	case p.UpgradeGracePeriod == Never:
 		p.UpgradeGracePeriod = compactedTopicUpgradeGrace
 	}
-	if t.MaxCompactionLag < 0 {
-		return
+	if t.MaxCompactionLag < 0 || p.MinCompactionLag >= Never-partition.DefaultMaxCompactionLag {
+		return // compaction has no deadline
 	}
-	slack := min(partition.DefaultMaxCompactionLag, Never-p.MinCompactionLag)
+	slack := partition.DefaultMaxCompactionLag
 	if t.MaxCompactionLag > 0 {
 		slack = t.MaxCompactionLag - p.MinCompactionLag
 	}

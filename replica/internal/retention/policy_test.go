@@ -87,3 +87,15 @@ func TestCleanupScheduleFollowsTheTightestLimit(t *testing.T) {
 		require.Equal(t, c.want, got, "%+v", c.topic)
 	}
 }
+
+// The maximum of min.compaction.lag.ms suspends compaction.
+func TestUnlimitedMinCompactionLagDoesNotRollAtEveryCleanup(t *testing.T) {
+	for _, maxLag := range []time.Duration{0, Never} {
+		for _, minLag := range []time.Duration{Never, Never.Truncate(time.Millisecond), Never - partition.DefaultMaxCompactionLag} {
+			p := PolicyOf(partition.TopicConfig{Compact: true, MinCompactionLag: minLag, MaxCompactionLag: maxLag})
+			require.Equal(t, Never, p.RollSegmentAfter)
+			require.Equal(t, Never, p.CompactAfter)
+			require.Equal(t, minLag, p.MinCompactionLag)
+		}
+	}
+}
