@@ -141,6 +141,15 @@
 //	I40 After the faults end, each partition is led by its desired leader, if the seed
 //	    enables leader balancing.
 //
+// Conditional requests:
+//
+//	I41 A conditional batch is committed only at its expected offset.
+//	I42 The outcome of a conditional append agrees with the committed records. A retry is
+//	    recognized while the leader holds the original. A failed wait leaves the outcome
+//	    unknown only if the batch was appended.
+//	I43 A reassignment that removes in-sync replicas is admitted only if MinISR of those that
+//	    stay are running, or all of them. It is not refused if that many have responded.
+//
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.
 //
@@ -180,6 +189,14 @@
 // also I22 and I33. In the offsets topic it excuses I21 and I24 everywhere, because verdicts are lost
 // and identities repeat. A version 1 client that keeps its epoch while a request of an earlier
 // transaction may still arrive is exempt from I21 (KAFKA-17754).
+//
+// # Conditional requests
+//
+// With the test flag -conditional, three writers compete for the ends of the partitions, and repeat
+// some requests that have succeeded (client_conditional.go, produce_if.go). A reassignment first
+// probes the replicas that it keeps (confirm_replicas.go), and one more fault kills such a replica
+// just before the request. After a lossy election, the outcomes of appends to that partition are no
+// longer compared with its history.
 //
 // # Faults
 //
