@@ -1,4 +1,4 @@
 package cluster
 
-// RetryAdminCall is exported because package retrytest imports this one.
-var RetryAdminCall = (*Router).retryCoordinator
+// RetryUnlessDamaged is exported because package retrytest imports this one.
+var RetryUnlessDamaged = (*Router).retryUnlessDamaged

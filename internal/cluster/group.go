@@ -56,7 +56,7 @@ func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, er
 		return group.Info{}, err
 	}
 	var resp group.DescribeResponse
-	err := r.retryCoordinator(ctx, func() (_ partition.Code, err error) {
+	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		resp, err = r.describeGroupOnce(ctx, name)
 		return resp.Code, err
 	})
@@ -70,7 +70,7 @@ func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.Partit
 		return err
 	}
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
-	err := r.retryCoordinator(ctx, func() (partition.Code, error) {
+	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
 		resp, err := r.Commit(ctx, req)
 		for _, code := range resp.Partitions {
 			resp.Code = max(resp.Code, code)
@@ -114,7 +114,7 @@ func (r *Router) Evict(ctx context.Context, name, member string) error {
 		return fmt.Errorf("%w %.64q; the group has %s", partition.UnknownMember, member, cmp.Or(formatMembers(info), "none"))
 	}
 	req := group.HeartbeatRequest{Group: name, Member: member, Epoch: group.Leave, Sequence: math.MaxInt64}
-	err = r.retryCoordinator(ctx, func() (partition.Code, error) {
+	err = r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
 		resp, err := r.Heartbeat(ctx, req)
 		return resp.Code, err
 	})
@@ -149,26 +149,6 @@ func ValidateGroupName(name string) error {
 		return fmt.Errorf("the name has %d bytes, and may have 1 to %d: %w", len(name), group.MaxName, partition.UnknownGroup)
 	}
 	return nil
-}
-
-// retryCoordinator calls attempt until it succeeds, fails with a code that is not retriable, or
-// finds that the group's partition of the offsets topic is damaged.
-func (r *Router) retryCoordinator(ctx context.Context, attempt func() (partition.Code, error)) error {
-	for {
-		_, changed := r.View.Changed()
-		code, err := attempt()
-		switch {
-		case err == nil && code == partition.OK:
-			return nil
-		case err == nil && !code.Retriable():
-			return code
-		case errors.Is(err, partition.ReplicaDamaged):
-			return err
-		}
-		if err := r.Pause(ctx, changed); err != nil {
-			return r.annotateControllerTimeout(err)
-		}
-	}
 }
 
 // formatMembers lists the members of a group for an error message.

@@ -184,7 +184,7 @@ func (r *Router) RestoreGroup(ctx context.Context, groupName, mark string, began
 // commitRestored sends one request until the coordinator's response is final.
 func (r *Router) commitRestored(ctx context.Context, req offsets.RestoreRequest) error {
 	var final error
-	err := r.retryCoordinator(ctx, func() (partition.Code, error) {
+	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
 		for _, p := range req.Partitions {
 			if final = r.checkPartitionExists(ctx, p.ID); final != nil {
 				return partition.OK, nil

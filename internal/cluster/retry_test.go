@@ -11,7 +11,7 @@ import (
 
 func TestAdminCallRetriesCoordinatorUntilContextEnds(t *testing.T) {
 	call := func(ctx context.Context, r *cluster.Router, attempt retrytest.Attempt) error {
-		return cluster.RetryAdminCall(r, ctx, func() (partition.Code, error) { return attempt(ctx) })
+		return cluster.RetryUnlessDamaged(r, ctx, attempt)
 	}
 	retrytest.Check(t, call, map[string]string{
 		"success":          "1 in 1ms: <nil>",

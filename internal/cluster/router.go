@@ -240,10 +240,12 @@ func (r *Router) WaitUntil(ctx context.Context, cond func() bool) error {
 	}
 }
 
+const defaultBackoff = 10 * time.Millisecond
+
 // Pause is the backoff between retries. It waits for 10 ms or until changed is closed, and returns
 // an error if ctx is done or the router is closed first.
 func (r *Router) Pause(ctx context.Context, changed <-chan struct{}) error {
-	return r.pauseFor(ctx, 10*time.Millisecond, changed)
+	return r.pauseFor(ctx, defaultBackoff, changed)
 }
 
 func (r *Router) pauseFor(ctx context.Context, backoff time.Duration, changed <-chan struct{}) error {

@@ -56,7 +56,7 @@ func (r *Router) ResolveTransaction(ctx context.Context, req txn.ResolveRequest)
 
 // AbortTransaction aborts a transaction on behalf of an operator. It retries transient errors.
 func (r *Router) AbortTransaction(ctx context.Context, req txn.AbortRequest) error {
-	return r.retryCoordinator(ctx, func() (partition.Code, error) {
+	return r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
 		resp, err := invokeCoordinator(ctx, r, protocol.AbortTransaction, req.Name, req)
 		if errors.Is(err, transport.ErrUnknownKind) {
 			return partition.Unsupported, nil
@@ -93,7 +93,7 @@ func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.I
 // TransactionsIn is like [Router.Transactions] for req.Partition alone.
 func (r *Router) TransactionsIn(ctx context.Context, req txn.ListRequest) ([]txn.Info, error) {
 	var resp txn.ListResponse
-	err := r.retryCoordinator(ctx, func() (_ partition.Code, err error) {
+	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (_ partition.Code, err error) {
 		resp, err = invokeCoordinatorOf(ctx, r, protocol.ListTransactions, req, func(int) partition.PartitionID { return req.Partition })
 		if errors.Is(err, transport.ErrUnknownKind) {
 			return partition.OK, nil // no cluster with such a broker has transactions

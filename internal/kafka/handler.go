@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/partition"
 )
@@ -54,22 +55,8 @@ func codeOfError(err error) partition.Code {
 
 // retryCoordinatorCall calls attempt, a call to a coordinator, until it returns a code that is
 // not retriable or brokerRequestTimeout has passed. It returns the last code.
-func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt func(context.Context) (partition.Code, error)) partition.Code {
-	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
-	defer cancel()
-	for {
-		_, changed := l.router.View.Changed()
-		code, err := attempt(ctx)
-		if err == nil && !code.Retriable() {
-			return code
-		}
-		if err != nil {
-			code = partition.NotCoordinator
-		}
-		if l.router.Pause(ctx, changed) != nil {
-			return code
-		}
-	}
+func (l *Listener) retryCoordinatorCall(ctx context.Context, attempt cluster.Attempt) partition.Code {
+	return l.router.RelayToCoordinator(ctx, brokerRequestTimeout, attempt)
 }
 
 // forEachParallel is forEachWithWorkers with defaultParallelism.

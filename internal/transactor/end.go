@@ -13,47 +13,25 @@ import (
 	"github.com/samsalog/samsa/transport"
 )
 
-// Timing of the attempts to reach a coordinator. The timeout doubles whenever it has expired.
-const (
-	firstAttemptTimeout = 3 * time.Second
-	minBackoff          = 5 * time.Millisecond
-	maxBackoff          = 250 * time.Millisecond
-)
-
 // retry calls attempt until it returns a code that is not retriable, ctx ends, or RetryTimeout has
 // passed.
-func (t *Transactor) retry(ctx context.Context, attempt func(context.Context) (partition.Code, error)) error {
-	deadline, timeout := time.Now().Add(t.cfg.RetryTimeout), firstAttemptTimeout
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		attemptCtx, cancel := context.WithTimeoutCause(ctx, min(timeout, time.Until(deadline)), errNoResponse)
-		code, err := attempt(attemptCtx)
-		expired := attemptCtx.Err() != nil
-		cancel()
-		switch {
-		case err == nil && !code.Retriable():
-			return code.Err()
-		case err == nil:
-			err = code
-		case t.cfg.Router.Context().Err() != nil:
-			return cluster.ErrClosed
-		case errors.Is(err, partition.ReplicaDamaged):
-			return err
-		case expired:
-			err, timeout = errNoResponse, 2*timeout
-		}
-		timer := time.NewTimer(max(min(backoff, time.Until(deadline)), 1)) // positive, so that the timer always blocks
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		timer.Stop()
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		}
-		if !time.Now().Before(deadline) {
-			return fmt.Errorf("%w: %w", produce.ErrTimeout, err)
-		}
+func (t *Transactor) retry(ctx context.Context, attempt cluster.Attempt) error {
+	policy := cluster.RetryPolicy{
+		Timeout:        t.cfg.RetryTimeout,
+		AttemptTimeout: 3 * time.Second,
+		MinBackoff:     5 * time.Millisecond,
+		MaxBackoff:     250 * time.Millisecond,
+		FullBackoff:    true,
+		Terminal:       []error{partition.ReplicaDamaged},
 	}
+	last, stopped := t.cfg.Router.RetryCoordinator(ctx, policy, attempt)
+	switch stopped {
+	case nil:
+		return last
+	case cluster.ErrClosed:
+		return stopped
+	}
+	return fmt.Errorf("%w: %w", stopped, last)
 }
 
 // commit asks for the transaction to be committed, or repeats that request, and returns the outcome.

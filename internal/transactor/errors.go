@@ -20,11 +20,10 @@ var (
 )
 
 var (
-	errClosed     = fmt.Errorf("%w: this transactor was closed", cluster.ErrClosed)
-	errEnded      = fmt.Errorf("%w: the transaction has ended; use a Tx only until the function passed to Do returns", cluster.ErrClosed)
-	errPanicked   = errors.New("the function passed to Do did not return")
-	errNoResponse = errors.New("the coordinator did not respond")
-	errNotManual  = errors.New("CommitAt needs TransactorConfig.Consumer and TransactorConfig.ManualOffsets")
+	errClosed    = fmt.Errorf("%w: this transactor was closed", cluster.ErrClosed)
+	errEnded     = fmt.Errorf("%w: the transaction has ended; use a Tx only until the function passed to Do returns", cluster.ErrClosed)
+	errPanicked  = errors.New("the function passed to Do did not return")
+	errNotManual = errors.New("CommitAt needs TransactorConfig.Consumer and TransactorConfig.ManualOffsets")
 )
 
 // An abortedError is the failure of a transaction that may succeed if it is run again.

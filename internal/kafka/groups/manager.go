@@ -159,17 +159,6 @@ func (mgr *Manager) removeMemberAtCoordinator(ctx context.Context, groupID, id s
 
 // retry calls attempt, a call to a coordinator, until it returns a code that is not retriable or
 // coordinatorTimeout has passed. It returns the last code.
-func (mgr *Manager) retry(ctx context.Context, attempt func(context.Context) (partition.Code, error)) partition.Code {
-	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
-	defer cancel()
-	for {
-		_, changed := mgr.router.View.Changed()
-		code, err := attempt(ctx)
-		if err != nil {
-			code = partition.NotCoordinator
-		}
-		if !code.Retriable() || mgr.router.Pause(ctx, changed) != nil {
-			return code
-		}
-	}
+func (mgr *Manager) retry(ctx context.Context, attempt cluster.Attempt) partition.Code {
+	return mgr.router.RelayToCoordinator(ctx, coordinatorTimeout, attempt)
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,8 @@ func (g *groupCopy) readPositions(ctx context.Context, t partition.Topic, info g
 	return found, nil
 }
 
+var errPendingOffsets = errors.New("an unfinished transaction may commit its offsets; wait until that has ended, and call Copy again")
+
 // checkNoPendingOffsets returns an error if a transaction may still commit the group's offsets in a
 // topic. It can do so after its member has left.
 func (g *groupCopy) checkNoPendingOffsets(ctx context.Context, r *cluster.Router, t partition.Topic) error {
@@ -128,20 +131,18 @@ func (g *groupCopy) checkNoPendingOffsets(ctx context.Context, r *cluster.Router
 	for i := range t.Partitions {
 		req.Partitions = append(req.Partitions, partition.ID{Topic: t.ID, Partition: partition.PartitionID(i)})
 	}
-	for {
-		_, changed := r.View.Changed()
-		switch resp, err := r.FetchOffsets(ctx, req); {
+	policy := cluster.RetryPolicy{Terminal: []error{errPendingOffsets}}
+	last, stopped := r.RetryCoordinator(ctx, policy, func(ctx context.Context) (partition.Code, error) {
+		resp, err := r.FetchOffsets(ctx, req)
+		switch {
 		case len(resp.Pending) > 0:
-			return errors.New("an unfinished transaction may commit its offsets; wait until that has ended, and call Copy again")
-		case err == nil && (resp.Code == partition.OK || resp.Code == partition.UnknownGroup):
-			return nil
-		case err == nil && !resp.Code.Retriable():
-			return resp.Code
+			return resp.Code, errPendingOffsets
+		case resp.Code == partition.UnknownGroup:
+			return partition.OK, err
 		}
-		if err := r.Pause(ctx, changed); err != nil {
-			return err
-		}
-	}
+		return resp.Code, err
+	})
+	return cmp.Or(stopped, last)
 }
 
 // storedOffsets returns the group's external offsets in a topic by partition, with -1 for none.
