@@ -64,10 +64,8 @@ func Preview(ctx context.Context, r *cluster.Router, op string, req partition.Re
 	}
 	current := c.Resize()
 	c.Apply(c.Offset()+1, []partition.Record{partition.SetResize{Resize: next}}) // to the client's private copy
-	plan := NewPlan(c)
-	if plan.err != nil {
-		return Summary{}, cluster.WrapError(op, plan.err)
-	}
+
+	plan := NewPlan(c) // cannot fail, because NextResize has checked the hosts
 	sum := plan.summarize(c, measure(ctx, r, c))
 	sum.Warnings = append(sum.Warnings, plan.Next(c).Waiting...)
 	if current.Phase == partition.ResizeRunning && !slices.Equal(current.Brokers, next.Brokers) {
