@@ -12,9 +12,9 @@ import (
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
-	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
@@ -34,11 +34,27 @@ const (
 	unregisterDelay = 5 * time.Second
 )
 
+// brokerNode is the part of a node.Node that an [Executor] uses.
+type brokerNode interface {
+	Changed() (log.Offset, <-chan struct{})
+	Resize() partition.Resize
+	Brokers() []partition.Broker
+	Image() partition.Image
+	HandleChange(ctx context.Context, request any) partition.ChangeResponse
+	HandleVoter(ctx context.Context, req partition.VoterRequest) partition.ChangeResponse
+}
+
+// metadataQuorum is the part of a [quorum.Quorum] that an [Executor] uses.
+type metadataQuorum interface {
+	Watch() (quorum.Status, <-chan struct{})
+	Transfer(ctx context.Context, to partition.BrokerID) error
+}
+
 // An Executor carries out the cluster's resize while its broker is the controller, and unregisters
 // drained brokers that have stopped. Without such work it has no timer and sends no request.
 type Executor struct {
-	Node   *node.Node
-	Quorum *quorum.Quorum
+	Node   brokerNode
+	Quorum metadataQuorum
 	Router *cluster.Router // of the broker's own client
 	Logger *slog.Logger
 
