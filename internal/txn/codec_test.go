@@ -2,6 +2,9 @@ package txn
 
 import (
 	"encoding/hex"
+	"os"
+	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -11,27 +14,28 @@ import (
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
 )
 
 // A codecCase is a sample message, and a check that any message of its type survives encoding.
 type codecCase struct {
-	sample    []byte
+	sample    wiretest.Message
 	roundTrip func(t *testing.T, b []byte)
 }
 
 func newCodecCase[M any, P interface {
 	*M
 	Encode(*wire.Writer)
-}](f *testing.F, sample M, decode func([]byte) (M, error)) codecCase {
+}](t testing.TB, name string, sample M, decode func([]byte) (M, error)) codecCase {
 	encode := func(m M) []byte {
 		w := wire.NewWriter(nil)
 		P(&m).Encode(w)
 		return w.Bytes()
 	}
 	got, err := decode(encode(sample))
-	require.NoError(f, err)
-	require.Equal(f, sample, got)
-	return codecCase{encode(sample), func(t *testing.T, b []byte) {
+	require.NoError(t, err)
+	require.Equal(t, sample, got)
+	return codecCase{wiretest.Of[M, P](name, sample, decode), func(t *testing.T, b []byte) {
 		if m, err := decode(b); err == nil {
 			again, err := decode(encode(m))
 			require.NoError(t, err)
@@ -40,29 +44,63 @@ func newCodecCase[M any, P interface {
 	}}
 }
 
-func FuzzMessages(f *testing.F) {
+// codecCases has a sample of each message. The fields are unkeyed, so that a new one must get a value.
+func codecCases(t testing.TB) []codecCase {
 	id, both := Identity{1, 2}, []Participant{left, right}
-	cases := []codecCase{
-		newCodecCase(f, InitRequest{"n", alice, id, true, 3, "c", Home{4, alice, bob}}, DecodeInitRequest),
-		newCodecCase(f, InitResponse{3, "t", id}, DecodeInitResponse),
-		newCodecCase(f, JoinRequest{"n", id, true, both}, DecodeJoinRequest),
-		newCodecCase(f, JoinResponse{3, 4}, DecodeJoinResponse),
-		newCodecCase(f, EndRequest{"n", id, true, false, true}, DecodeEndRequest),
-		newCodecCase(f, EndResponse{3, id, Aborted}, DecodeEndResponse),
-		newCodecCase(f, AbortRequest{"n", 3}, DecodeAbortRequest),
-		newCodecCase(f, Response{3}, DecodeResponse),
-		newCodecCase(f, ResolveRequest{3, left}, DecodeResolveRequest),
-		newCodecCase(f, ResolveResponse{3, true}, DecodeResolveResponse),
-		newCodecCase(f, ListRequest{3, "n", true}, DecodeListRequest),
-		newCodecCase(f, ListResponse{3, []Info{{"n", id, "c", 4, 5, Decided, 6, Identity{7, 8}, Committed, 9, 10, both}}}, DecodeListResponse),
-		newCodecCase(f, ListResponse{0, make([]Info, 100)}, DecodeListResponse),
-		newCodecCase(f, MarkRequest{right, 3, log.Marker{ProducerID: 4, ProducerEpoch: 5, Serial: 6, Commit: true}}, DecodeMarkRequest),
-		newCodecCase(f, CommitRequest{"n", id, true, "g", "m", "i", 3, 6, true, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
-		newCodecCase(f, HoldRequest{3, 4, 5, true}, DecodeHoldRequest),
-		newCodecCase(f, HoldResponse{3, 4, true, false}, DecodeHoldResponse),
+	return []codecCase{
+		newCodecCase(t, "InitRequest", InitRequest{"n", alice, id, true, 3, "c", Home{4, partition.UUID{5}, bob}}, DecodeInitRequest),
+		newCodecCase(t, "InitResponse", InitResponse{3, "t", id}, DecodeInitResponse),
+		newCodecCase(t, "JoinRequest", JoinRequest{"n", id, true, both}, DecodeJoinRequest),
+		newCodecCase(t, "JoinResponse", JoinResponse{3, 4}, DecodeJoinResponse),
+		newCodecCase(t, "EndRequest", EndRequest{"n", id, true, false, true}, DecodeEndRequest),
+		newCodecCase(t, "EndRequest/abort", EndRequest{"n", id, false, true, true}, DecodeEndRequest),
+		newCodecCase(t, "EndResponse", EndResponse{3, id, Aborted}, DecodeEndResponse),
+		newCodecCase(t, "AbortRequest", AbortRequest{"n", 3}, DecodeAbortRequest),
+		newCodecCase(t, "Response", Response{3}, DecodeResponse),
+		newCodecCase(t, "ResolveRequest", ResolveRequest{3, left}, DecodeResolveRequest),
+		newCodecCase(t, "ResolveResponse", ResolveResponse{3, true}, DecodeResolveResponse),
+		newCodecCase(t, "ListRequest", ListRequest{3, "n", true}, DecodeListRequest),
+		newCodecCase(t, "ListResponse", ListResponse{3, []Info{{"n", id, "c", 4, 5, Decided, 6, Identity{7, 8}, Committed, 9, 10, both}}}, DecodeListResponse),
+		newCodecCase(t, "MarkRequest", MarkRequest{right, 3, log.Marker{ProducerID: 4, ProducerEpoch: 5, Serial: 6, Commit: true}}, DecodeMarkRequest),
+		newCodecCase(t, "CommitRequest", CommitRequest{"n", id, true, "g", "m", "i", 3, 6, false, []offsets.PartitionCommit{{ID: left.Partition, Offset: 4, Epoch: 5, Metadata: "d"}, {}}}, DecodeCommitRequest),
+		newCodecCase(t, "HoldRequest", HoldRequest{3, 4, 5, true}, DecodeHoldRequest),
+		newCodecCase(t, "HoldResponse", HoldResponse{3, 4, true, false}, DecodeHoldResponse),
 	}
+}
+
+const goldenMessagesFile = "testdata/golden/messages.txt"
+
+func TestMessagesDecodeAcrossReleases(t *testing.T) {
+	var messages []wiretest.Message
+	for _, c := range codecCases(t) {
+		messages = append(messages, c.sample)
+	}
+	wiretest.StayCompatible(t, goldenMessagesFile, messages...)
+}
+
+func TestEveryMessageHasGoldenBytes(t *testing.T) {
+	var decoded, sampled []string
+	decoder := regexp.MustCompile(`(?m)^func Decode(\w+)\(`)
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, match := range decoder.FindAllSubmatch(source, -1) {
+			decoded = append(decoded, string(match[1]))
+		}
+	}
+	for _, c := range codecCases(t) {
+		sampled = append(sampled, c.sample.Name)
+	}
+	require.NotEmpty(t, decoded)
+	require.Subset(t, sampled, decoded, "add the message to codecCases and %s", goldenMessagesFile)
+}
+
+func FuzzMessages(f *testing.F) {
+	cases := append(codecCases(f), newCodecCase(f, "ListResponse/smallest", ListResponse{0, make([]Info, 100)}, DecodeListResponse))
 	for i, c := range cases {
-		f.Add(uint8(i), c.sample)
+		f.Add(uint8(i), c.sample.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, i uint8, b []byte) { cases[int(i)%len(cases)].roundTrip(t, b) })
 }
