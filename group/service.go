@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -63,24 +64,24 @@ type Service struct {
 type coordinatorTerm struct {
 	ctx               context.Context // canceled when the term ends
 	cancel            context.CancelFunc
+	sequencer         *coordinator.Sequencer
 	groups            map[string]*Coordinator
 	tickTimers        timerHeap
 	transactions      map[string]*txn.Coordinator
 	transactionTimers timerHeap
 	commits           commitGate
 	goroutines        sync.WaitGroup // deliver markers and check for orphans
-	appendedEndOffset log.Offset     // offset after the last appended record
-	backlog           appendBacklog
 
 	mu                 sync.Mutex
 	committedEndOffset log.Offset // guarded by mu; all records below it are known to be committed
 }
 
 // A callResult is a response that may be returned once all records below requiredEndOffset are
-// committed.
+// committed, or the reason why there is none.
 type callResult struct {
+	code              partition.Code // the other fields are set if it is OK
 	response          any
-	term              *coordinatorTerm // nil if the response may be returned immediately
+	term              *coordinatorTerm
 	requiredEndOffset log.Offset
 }
 
@@ -147,6 +148,7 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 	}
 	t := &coordinatorTerm{groups: map[string]*Coordinator{}, transactions: map[string]*txn.Coordinator{}, commits: newCommitGate()}
 	t.ctx, t.cancel = context.WithCancel(ctx)
+	t.sequencer = coordinator.NewSequencer(termHost{s, t})
 	err = s.store.Scan(ctx, func(r log.Record) error {
 		if name, ok := txn.NameOfRecord(r.Key); ok && s.cfg.Transactions != nil {
 			return s.transaction(t, name).Load(r)
@@ -196,72 +198,72 @@ func (s *Service) runTask(task func()) {
 // Heartbeat handles a member's heartbeat. It blocks until there is an update for the member or the
 // heartbeat interval ends.
 func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatResponse {
-	errorResponse := func(code partition.Code) any { return HeartbeatResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) HeartbeatResponse { return HeartbeatResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
 			s.stepCoordinator(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
 			return
 		}
-		s.queueReply(t, token, HeartbeatResponse{Code: partition.UnknownMember})
-	}).(HeartbeatResponse)
+		t.sequencer.Reply(token, HeartbeatResponse{Code: partition.UnknownMember})
+	})
 }
 
 // Classic handles the request of a Kafka client of the classic protocol. A Join or Sync may block
 // until a rebalance proceeds.
 func (s *Service) Classic(ctx context.Context, r classic.Request) classic.Response {
-	errorResponse := func(code partition.Code) any { return classic.Response{Code: code} }
+	errorResponse := func(code partition.Code) classic.Response { return classic.Response{Code: code} }
 	if r.Group == "" {
 		return classic.Response{Code: partition.Malformed}
 	}
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		c, in := t.coordinator(s.cfg.Config, r.Group, true), classicInput{token: token, request: r}
 		if r.Op == classic.Join {
 			in.topics = s.lookupTopics(c.Names(r.Member.Subscription.Topics))
 		}
 		s.stepCoordinator(t, r.Group, c, in)
-	}).(classic.Response)
+	})
 }
 
 // Commit commits offsets for a group.
 func (s *Service) Commit(ctx context.Context, r offsets.CommitRequest) offsets.CommitResponse {
-	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
+	errorResponse := func(code partition.Code) offsets.CommitResponse { return offsets.CommitResponse{Code: code} }
 	if r.Group == "" || len(r.Group) > maxDecodedNameBytes {
 		return offsets.CommitResponse{Code: partition.Malformed}
 	}
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return s.isRestoring(p.ID) }) {
-			s.queueReply(t, token, offsets.CommitResponse{Code: partition.CoordinatorLoading})
+			t.sequencer.Reply(token, offsets.CommitResponse{Code: partition.CoordinatorLoading})
 			return
 		}
 		if c := t.coordinator(s.cfg.Config, r.Group, r.MemberEpoch <= offsets.NoMember); c != nil {
 			s.stepCoordinator(t, r.Group, c, Commit{Token: token, Request: clearRequeueEpochOnOffsetReset(r, s.meta)})
 			return
 		}
-		s.queueReply(t, token, offsets.CommitResponse{Code: partition.UnknownMember})
-	}).(offsets.CommitResponse)
+		t.sequencer.Reply(token, offsets.CommitResponse{Code: partition.UnknownMember})
+	})
 }
 
 // CommitRestored commits the offsets of a restore, provided that all topics have its mark.
 func (s *Service) CommitRestored(ctx context.Context, r offsets.RestoreRequest) offsets.CommitResponse {
-	errorResponse := func(code partition.Code) any { return offsets.CommitResponse{Code: code} }
+	errorResponse := func(code partition.Code) offsets.CommitResponse { return offsets.CommitResponse{Code: code} }
 	if r.Mark == "" || r.Group == "" || len(r.Group) > maxDecodedNameBytes {
 		return offsets.CommitResponse{Code: partition.Malformed}
 	}
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if code := s.checkRestoreMarks(&r); code != partition.OK {
-			s.queueReply(t, token, errorResponse(code))
+			t.sequencer.Reply(token, errorResponse(code))
 			return
 		}
 		s.stepCoordinator(t, r.Group, t.coordinator(s.cfg.Config, r.Group, true), restoredCommit{token, r.CommitRequest})
-	}).(offsets.CommitResponse)
+	})
 }
 
 // Fetch returns a group's commits. An unknown group has none.
 func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.FetchResponse {
-	errorResponse := func(code partition.Code) any { return offsets.FetchResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) offsets.FetchResponse { return offsets.FetchResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if slices.ContainsFunc(r.Partitions, s.isRestoring) {
-			s.queueReply(t, token, offsets.FetchResponse{Code: partition.CoordinatorLoading})
+			t.sequencer.Reply(token, offsets.FetchResponse{Code: partition.CoordinatorLoading})
 			return
 		}
 		c := t.coordinator(s.cfg.Config, r.Group, false)
@@ -270,29 +272,29 @@ func (s *Service) Fetch(ctx context.Context, r offsets.FetchRequest) offsets.Fet
 		}
 		resp := s.markPartitionsCreatedAfterGroup(c, c.Fetch(r))
 		resp.Created = s.creationOffsets(r.CreationOf)
-		s.queueReply(t, token, resp)
-	}).(offsets.FetchResponse)
+		t.sequencer.Reply(token, resp)
+	})
 }
 
 // Describe returns the state of a group.
 func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
-	errorResponse := func(code partition.Code) any { return DescribeResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) DescribeResponse { return DescribeResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, group, false); c != nil && !c.Gone() {
-			s.queueReply(t, token, DescribeResponse{Info: c.Info()})
+			t.sequencer.Reply(token, DescribeResponse{Info: c.Info()})
 			return
 		}
-		s.queueReply(t, token, DescribeResponse{Code: partition.UnknownGroup})
-	}).(DescribeResponse)
+		t.sequencer.Reply(token, DescribeResponse{Code: partition.UnknownGroup})
+	})
 }
 
 // List returns the names of the groups that have members or commits.
 func (s *Service) List(ctx context.Context) ListResponse {
-	errorResponse := func(code partition.Code) any { return ListResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) ListResponse { return ListResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		names := slices.Sorted(maps.Keys(t.groups))
-		s.queueReply(t, token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
-	}).(ListResponse)
+		t.sequencer.Reply(token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
+	})
 }
 
 // MetadataChanged notifies the Service that the cluster metadata may have changed.
@@ -307,12 +309,12 @@ func (s *Service) MetadataChanged() {
 // callCoordinator runs do as a task with a new token, waits for the response with that token, and
 // then waits until the records that the response depends on are committed. On failure it returns
 // the response that errorResponse builds.
-func (s *Service) callCoordinator(ctx context.Context, errorResponse func(partition.Code) any, do func(t *coordinatorTerm, token uint64)) any {
+func callCoordinator[R any](ctx context.Context, s *Service, errorResponse func(partition.Code) R, do func(t *coordinatorTerm, token uint64)) R {
 	done := make(chan callResult, 1) // buffered, so that a task never blocks on a caller
 	var token uint64
 	s.submitTask(func() {
 		if s.currentTerm == nil {
-			done <- callResult{response: errorResponse(s.unavailableCode)}
+			done <- callResult{code: s.unavailableCode}
 			return
 		}
 		s.lastToken++
@@ -322,25 +324,24 @@ func (s *Service) callCoordinator(ctx context.Context, errorResponse func(partit
 	})
 	select {
 	case result := <-done:
-		if result.response == nil || !s.awaitRecordsCommitted(ctx, result) {
+		if result.code != partition.OK {
+			return errorResponse(result.code)
+		}
+		if !s.awaitCommit(ctx, result.term, result.requiredEndOffset) {
 			return errorResponse(partition.NotCoordinator)
 		}
-		return result.response
+		return result.response.(R)
 	case <-ctx.Done():
 		s.submitTask(func() { s.cancelCall(token) })
 		return errorResponse(partition.NotCoordinator)
 	}
 }
 
-// awaitRecordsCommitted waits until the records that a result depends on are committed, and reports
-// whether the result may be returned. If the store fails, it ends the term.
-func (s *Service) awaitRecordsCommitted(ctx context.Context, result callResult) bool {
-	t := result.term
-	if t == nil {
-		return true
-	}
+// awaitCommit waits until all records below end are committed. It returns false if ctx or the term
+// ends first. If the store fails, it ends the term.
+func (s *Service) awaitCommit(ctx context.Context, t *coordinatorTerm, end log.Offset) bool {
 	t.mu.Lock()
-	committed := result.requiredEndOffset <= t.committedEndOffset
+	committed := end <= t.committedEndOffset
 	t.mu.Unlock()
 	if committed {
 		return t.ctx.Err() == nil
@@ -348,11 +349,11 @@ func (s *Service) awaitRecordsCommitted(ctx context.Context, result callResult) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	err := s.store.Wait(ctx, result.requiredEndOffset)
+	err := s.store.Wait(ctx, end)
 	switch {
 	case err == nil:
 		t.mu.Lock()
-		t.committedEndOffset = max(t.committedEndOffset, result.requiredEndOffset)
+		t.committedEndOffset = max(t.committedEndOffset, end)
 		t.mu.Unlock()
 		return t.ctx.Err() == nil
 	case ctx.Err() == nil:
@@ -395,19 +396,7 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	}
 	now := time.Now()
 	out := c.Step(now, in)
-	if len(out.Records) > 0 {
-		t.backlog.batches = append(t.backlog.batches, encodeBatch(name, out.Records, now.UnixMilli()))
-	}
-	for _, r := range out.Replies {
-		if r.AtOnce {
-			s.sendReply(t, r.Token, r.Response, 0)
-		} else {
-			t.backlog.replies = append(t.backlog.replies, r)
-		}
-	}
-	if !t.backlog.awaitingRetry {
-		s.flushBacklog(t)
-	}
+	sequenceOutput(t.sequencer, now, name, &out)
 	if s.currentTerm != t {
 		return
 	}
@@ -438,9 +427,9 @@ func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (ne
 	due, next := t.tickTimers.popAllDue(time.Now())
 	dueTransactions, nextTransaction := t.transactionTimers.popAllDue(time.Now())
 	next = earlierDeadline(next, nextTransaction)
-	if t.backlog.awaitingRetry {
-		s.flushBacklog(t)
-		next = earlierDeadline(next, time.Now().Add(backlogRetryInterval))
+	if t.sequencer.Stalled() {
+		t.sequencer.Retry()
+		next = earlierDeadline(next, time.Now().Add(coordinator.RetryInterval))
 	}
 	for _, name := range due {
 		if c := t.groups[name]; c != nil {
@@ -463,9 +452,10 @@ func (s *Service) endTerm(t *coordinatorTerm, operation string, err error) {
 		s.cfg.Logger.Warn("group coordinators dropped; loading them again", "after", operation, "error", err)
 	}
 	s.currentTerm, s.unavailableCode = nil, partition.NotCoordinator
+	t.sequencer.Close()
 	t.cancel()
 	for _, token := range slices.Sorted(maps.Keys(s.pendingCalls)) {
-		s.pendingCalls[token] <- callResult{}
+		s.pendingCalls[token] <- callResult{code: partition.NotCoordinator}
 		delete(s.pendingCalls, token)
 	}
 	s.wakeTickLoop()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -61,6 +62,22 @@ func (s *Service) stepAllCoordinators(t *coordinatorTerm, in func(*Coordinator) 
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		c := t.groups[name]
 		s.stepCoordinator(t, name, c, in(c))
+	}
+}
+
+// sequenceOutput passes on the records and replies of a group's step. The replies that only extend a
+// lease come first, because the append may block.
+func sequenceOutput(sequencer *coordinator.Sequencer, now time.Time, group string, out *Output) {
+	for _, r := range out.Replies {
+		if r.AtOnce {
+			sequencer.ReplyAtOnce(r.Token, r.Response)
+		}
+	}
+	sequencer.Append(encodeBatch(group, out.Records, now.UnixMilli()))
+	for _, r := range out.Replies {
+		if !r.AtOnce {
+			sequencer.Reply(r.Token, r.Response)
+		}
 	}
 }
 

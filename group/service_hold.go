@@ -36,8 +36,8 @@ type delayedCommit struct {
 
 // HoldCommits begins or ends a backup's hold on commit verdicts. The caller must check r.Epoch.
 func (s *Service) HoldCommits(ctx context.Context, r txn.HoldRequest) txn.HoldResponse {
-	errorResponse := func(code partition.Code) any { return txn.HoldResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) txn.HoldResponse { return txn.HoldResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		h := t.commits.hold
 		if r.Hold {
 			if h == nil {
@@ -51,25 +51,25 @@ func (s *Service) HoldCommits(ctx context.Context, r txn.HoldRequest) txn.HoldRe
 			}
 			return
 		}
-		s.queueReply(t, token, t.describeCommits())
+		t.sequencer.Reply(token, t.describeCommits())
 		if h != nil {
 			if delete(h.senders, r.Sender); len(h.senders) == 0 {
 				s.endHold(t, h)
 			}
 		}
-	}).(txn.HoldResponse)
+	})
 }
 
 // commitTransaction is [Service.EndTransaction] for a valid request to commit.
 func (s *Service) commitTransaction(ctx context.Context, r txn.EndRequest) txn.EndResponse {
-	errorResponse := func(code partition.Code) any { return txn.EndResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) txn.EndResponse { return txn.EndResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if h := t.commits.hold; h != nil {
 			h.delayed = append(h.delayed, delayedCommit{token, r})
 		} else {
 			s.stepCommit(t, token, r)
 		}
-	}).(txn.EndResponse)
+	})
 }
 
 // The methods below may be called only from tasks.
@@ -121,7 +121,7 @@ func (s *Service) noteMarkersWritten(t *coordinatorTerm, name string) {
 func (s *Service) replyToHolders(t *coordinatorTerm, h *commitHold) {
 	for _, token := range h.waiting {
 		if s.currentTerm == t {
-			s.queueReply(t, token, t.describeCommits())
+			t.sequencer.Reply(token, t.describeCommits())
 		}
 	}
 	h.waiting = nil

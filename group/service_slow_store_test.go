@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -100,7 +101,7 @@ func TestMembersStayInGroupDuringRetriableAppendErrors(t *testing.T) {
 		}
 		require.Empty(t, done)
 		store.setError(nil)
-		time.Sleep(backlogRetryInterval)
+		time.Sleep(coordinator.RetryInterval)
 		synctest.Wait()
 		require.Equal(t, partition.OK, <-done)
 		require.Len(t, s.Fetch(t.Context(), offsets.FetchRequest{Group: "other", MemberEpoch: offsets.NoMember}).Partitions, 1)

@@ -28,12 +28,12 @@ type TransactionPeers interface {
 
 // InitTransactions makes the sender the owner of a transactional ID.
 func (s *Service) InitTransactions(ctx context.Context, r txn.InitRequest) txn.InitResponse {
-	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.InitResponse)
+	return callTransactionCoordinator[txn.InitResponse](ctx, s, r.Name, r)
 }
 
 // JoinTransaction returns the serial of an open transaction, and may add participants to it.
 func (s *Service) JoinTransaction(ctx context.Context, r txn.JoinRequest) txn.JoinResponse {
-	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.JoinResponse)
+	return callTransactionCoordinator[txn.JoinResponse](ctx, s, r.Name, r)
 }
 
 // EndTransaction commits or aborts a transaction.
@@ -41,43 +41,36 @@ func (s *Service) EndTransaction(ctx context.Context, r txn.EndRequest) txn.EndR
 	if r.Commit && txn.ValidName(r.Name) {
 		return s.commitTransaction(ctx, r)
 	}
-	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.EndResponse)
+	return callTransactionCoordinator[txn.EndResponse](ctx, s, r.Name, r)
 }
 
 // AbortTransaction aborts a transaction on behalf of an operator.
 func (s *Service) AbortTransaction(ctx context.Context, r txn.AbortRequest) txn.Response {
-	return s.callTransactionCoordinator(ctx, r.Name, r).(txn.Response)
+	return callTransactionCoordinator[txn.Response](ctx, s, r.Name, r)
 }
 
-func (s *Service) callTransactionCoordinator(ctx context.Context, name string, message any) any {
-	errorResponse := func(code partition.Code) any { return txn.ErrorResponse(message, code) }
+func callTransactionCoordinator[R any](ctx context.Context, s *Service, name string, message any) R {
+	errorResponse := func(code partition.Code) R { return txn.ErrorResponse(message, code).(R) }
 	if !txn.ValidName(name) {
 		return errorResponse(partition.Malformed)
 	}
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		s.stepTransaction(t, name, txn.Request{Token: token, Message: message})
 	})
 }
 
 // ResolveTransaction reports whether a participant is still to get a marker.
 func (s *Service) ResolveTransaction(ctx context.Context, r txn.ResolveRequest) txn.ResolveResponse {
-	errorResponse := func(code partition.Code) any { return txn.ResolveResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
-		owed := false
-		for _, c := range t.transactions {
-			owed = owed || c.Owes(r)
-		}
-		if !owed {
-			t.backlog.addBarrier(time.Now())
-		}
-		s.queueReply(t, token, txn.ResolveResponse{Owed: owed})
-	}).(txn.ResolveResponse)
+	errorResponse := func(code partition.Code) txn.ResolveResponse { return txn.ResolveResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
+		t.sequencer.Resolve(token, t.transactions, r)
+	})
 }
 
 // ListTransactions describes transactional IDs.
 func (s *Service) ListTransactions(ctx context.Context, r txn.ListRequest) txn.ListResponse {
-	errorResponse := func(code partition.Code) any { return txn.ListResponse{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) txn.ListResponse { return txn.ListResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		names := []string{r.Name}
 		if r.Name == "" {
 			names = slices.Sorted(maps.Keys(t.transactions))
@@ -88,8 +81,8 @@ func (s *Service) ListTransactions(ctx context.Context, r txn.ListRequest) txn.L
 				resp.Transactions = append(resp.Transactions, c.Info(time.Now()))
 			}
 		}
-		s.queueReply(t, token, resp)
-	}).(txn.ListResponse)
+		t.sequencer.Reply(token, resp)
+	})
 }
 
 // CommitInTransaction adds a group to a transaction, and stores its offsets as pending.
@@ -111,34 +104,28 @@ func (s *Service) CommitInTransaction(ctx context.Context, r txn.CommitRequest) 
 	case joined.Code != partition.OK:
 		return txn.Response{Code: joined.Code}
 	}
-	errorResponse := func(code partition.Code) any { return txn.Response{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) txn.Response { return txn.Response{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if slices.ContainsFunc(r.Partitions, func(p offsets.PartitionCommit) bool { return s.isRestoring(p.ID) }) {
-			s.queueReply(t, token, errorResponse(partition.CoordinatorLoading))
+			t.sequencer.Reply(token, errorResponse(partition.CoordinatorLoading))
 			return
 		}
 		s.stepCoordinator(t, r.Group, t.coordinator(s.cfg.Config, r.Group, true), transactionalCommit{token, joined.Serial, r})
-	}).(txn.Response)
+	})
 }
 
 // MarkTransaction applies a transaction's verdict to a group.
 func (s *Service) MarkTransaction(ctx context.Context, r txn.MarkRequest) txn.Response {
-	errorResponse := func(code partition.Code) any { return txn.Response{Code: code} }
-	return s.callCoordinator(ctx, errorResponse, func(t *coordinatorTerm, token uint64) {
+	errorResponse := func(code partition.Code) txn.Response { return txn.Response{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		name := r.Participant.Group
 		s.stepCoordinator(t, name, t.coordinator(s.cfg.Config, name, true), transactionMarker{token, r.Marker})
-	}).(txn.Response)
+	})
 }
 
-// deliverMarkers waits until a verdict is committed, sends it to all participants, and reports that
-// to the transaction's coordinator. It gives up when the term ends.
+// deliverMarkers sends a committed verdict to all participants, and reports that to the
+// transaction's coordinator. It gives up when the term ends.
 func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers) {
-	committed := s.callCoordinator(t.ctx, func(partition.Code) any { return false }, func(current *coordinatorTerm, token uint64) {
-		s.queueReply(current, token, current == t)
-	})
-	if committed != true {
-		return
-	}
 	errs := make([]error, len(m.Participants))
 	var sending sync.WaitGroup
 	for i, to := range m.Participants {
@@ -194,23 +181,9 @@ func (s *Service) stepTransaction(t *coordinatorTerm, name string, in txn.Input)
 	}
 	c := s.transaction(t, name)
 	out := c.Step(time.Now(), in)
-	if len(out.Records) > 0 {
-		t.backlog.batches = append(t.backlog.batches, out.Records)
-	}
-	if out.Barrier {
-		t.backlog.addBarrier(time.Now())
-	}
-	for _, r := range out.Replies {
-		t.backlog.replies = append(t.backlog.replies, Reply{Token: r.Token, Response: r.Response})
-	}
-	if !t.backlog.awaitingRetry {
-		s.flushBacklog(t)
-	}
+	t.sequencer.Apply(name, out)
 	if s.currentTerm != t {
 		return
-	}
-	if m := out.Markers; m != nil {
-		t.goroutines.Go(func() { s.deliverMarkers(t, name, *m) })
 	}
 	if out.AbortReason != "" {
 		s.cfg.Logger.Warn("transaction aborted", "transaction", name, "client", c.Info(time.Now()).Client, "reason", out.AbortReason)

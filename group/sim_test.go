@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -37,6 +38,7 @@ type sim struct {
 	topics              []Topic
 	brokers             []partition.Broker // a restart keeps the directory and changes the incarnation
 	coordinator         *Coordinator       // nil while the coordinator is down
+	sequencer           *coordinator.Sequencer
 	coordinatorTerm     int
 	log                 [][]log.Record // appended batches
 	committedBatches    int            // number of committed batches
@@ -154,6 +156,7 @@ func (m *sim) startCoordinator() {
 		require.GreaterOrEqual(m.t, got.Offset, offset, "I28: an acknowledged commit of %v is lost", id)
 	}
 	m.coordinator = c
+	m.sequencer = coordinator.NewSequencer(simHost{m: m})
 	m.stepCoordinator(Loaded{})
 	m.sendMetadata()
 }
@@ -204,22 +207,7 @@ func (m *sim) stepCoordinator(in Input) {
 	if _, loaded := in.(Loaded); !loaded {
 		m.checkMembersOfExitedProcessesRemoved()
 	}
-	if len(out.Records) > 0 {
-		m.log = append(m.log, encodeBatch("g", out.Records, m.now.UnixMilli()))
-		term, n := m.coordinatorTerm, len(m.log)
-		m.scheduleAfter(m.randomDuration(20*time.Millisecond), func() {
-			if m.coordinatorTerm == term {
-				m.commitLogBatches(n)
-			}
-		})
-	}
-	for _, r := range out.Replies {
-		held := simReply{len(m.log), r}
-		if r.AtOnce {
-			held.requiredBatches = 0
-		}
-		m.pendingReplies = append(m.pendingReplies, held)
-	}
+	sequenceOutput(m.sequencer, m.now, "g", &out)
 	m.commitLogBatches(m.committedBatches)
 	if out.Wake.IsZero() || out.Wake.Equal(m.nextTickAt) {
 		return
@@ -232,6 +220,28 @@ func (m *sim) stepCoordinator(in Input) {
 			m.stepCoordinator(Tick{})
 		}
 	})
+}
+
+// simHost is the log of a simulation. Its offsets count batches.
+type simHost struct {
+	coordinator.Host // nil: appends never fail, and a group needs neither barriers nor markers
+	m                *sim
+}
+
+func (h simHost) Append(records []log.Record) (log.Offset, error) {
+	m := h.m
+	m.log = append(m.log, records)
+	term, end := m.coordinatorTerm, len(m.log)
+	m.scheduleAfter(m.randomDuration(20*time.Millisecond), func() {
+		if m.coordinatorTerm == term {
+			m.commitLogBatches(end)
+		}
+	})
+	return log.Offset(end), nil
+}
+
+func (h simHost) Reply(end log.Offset, token uint64, response any) {
+	h.m.pendingReplies = append(h.m.pendingReplies, simReply{int(end), Reply{Token: token, Response: response}})
 }
 
 // evictDeadMember simulates an operator who removes a dead member.

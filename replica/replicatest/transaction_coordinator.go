@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -23,7 +24,7 @@ type coordinatorTerm struct {
 	coordinators map[string]*txn.Coordinator // nil until the records are loaded
 	ticks        map[string]time.Time        // the earliest scheduled Tick of each coordinator
 	requests     []*coordinatorRequest       // without a response; the index is the token, and nil means answered
-	appendedEnd  log.Offset
+	sequencer    *coordinator.Sequencer
 	waiters      []commitWaiter // sorted by end
 }
 
@@ -52,9 +53,10 @@ func (c *simReplica) updateCoordinatorTerm() {
 		c.term.end()
 	}
 	if c.term == nil && c.Leader != nil && c.Role().Leads {
-		t := &coordinatorTerm{c: c, role: c.Role(), ticks: make(map[string]time.Time), appendedEnd: c.Log.End()}
+		t := &coordinatorTerm{c: c, role: c.Role(), ticks: make(map[string]time.Time)}
+		t.sequencer = coordinator.NewSequencer(t)
 		c.term = t
-		t.afterCommit(func() { t.schedule(10*time.Millisecond, "load", t.load) })
+		t.afterCommit(c.Log.End(), func() { t.schedule(10*time.Millisecond, "load", t.load) })
 	}
 	if t := c.term; t != nil {
 		for len(t.waiters) > 0 && t.waiters[0].end <= c.HighWatermark() {
@@ -72,6 +74,7 @@ func (t *coordinatorTerm) active() bool {
 // end discards the coordinators, and leaves the outcome of their requests unknown.
 func (t *coordinatorTerm) end() {
 	t.c.term = nil
+	t.sequencer.Close()
 	for _, r := range t.requests {
 		if r != nil {
 			r.respond(coordinatorError(r.message, partition.NotCoordinator))
@@ -87,10 +90,10 @@ func coordinatorError(message any, code partition.Code) any {
 	return txn.ErrorResponse(message, code)
 }
 
-// afterCommit calls do once all records of the term so far are committed. do may only send messages
-// and schedule events.
-func (t *coordinatorTerm) afterCommit(do func()) {
-	t.waiters = append(t.waiters, commitWaiter{t.appendedEnd, do})
+// afterCommit calls do once all records below end are committed. do may only send messages and
+// schedule events.
+func (t *coordinatorTerm) afterCommit(end log.Offset, do func()) {
+	t.waiters = append(t.waiters, commitWaiter{end, do})
 }
 
 // schedule runs do after a delay, unless the term has ended by then.
@@ -162,11 +165,7 @@ func (t *coordinatorTerm) handleRequest(name string, message any, respond func(a
 		t.step(name, txn.Request{Token: token, Message: message})
 		return
 	}
-	owed := false
-	for _, c := range t.coordinators {
-		owed = owed || c.Owes(r)
-	}
-	t.apply(txn.Output{Barrier: !owed, Replies: []txn.Reply{{Token: token, Response: txn.ResolveResponse{Owed: owed}}}})
+	t.sequencer.Resolve(token, t.coordinators, r)
 }
 
 // step passes one input to the coordinator of a transactional ID, and performs its output.
@@ -176,11 +175,9 @@ func (t *coordinatorTerm) step(name string, in txn.Input) {
 	}
 	now := t.c.now()
 	out := t.coordinators[name].Step(now, in)
-	if !t.apply(out) {
+	t.sequencer.Apply(name, out)
+	if !t.active() {
 		return
-	}
-	if m := out.Markers; m != nil {
-		t.afterCommit(func() { t.deliverMarkers(name, *m) })
 	}
 	if next, scheduled := t.ticks[name]; !out.Wake.IsZero() && (!scheduled || out.Wake.Before(next)) {
 		t.ticks[name] = out.Wake
@@ -193,28 +190,33 @@ func (t *coordinatorTerm) step(name string, in txn.Input) {
 	}
 }
 
-// apply appends an output's records, and queues its replies. It returns false if that ends the term.
-func (t *coordinatorTerm) apply(out txn.Output) bool {
-	if out.Barrier {
-		out.Records = []log.Record{{Key: []byte("-"), Value: binary.AppendUvarint(nil, t.c.p.w.lastEventSeq)}}
-	}
-	if len(out.Records) > 0 && !t.append(out.Records) {
-		if t.c.term == t {
-			t.end()
-		}
-		return false
-	}
-	for _, reply := range out.Replies {
-		t.afterCommit(func() {
-			t.requests[reply.Token].respond(reply.Response)
-			t.requests[reply.Token] = nil
-		})
-	}
-	return true
+func (t *coordinatorTerm) Reply(end log.Offset, token uint64, response any) {
+	t.afterCommit(end, func() {
+		t.requests[token].respond(response)
+		t.requests[token] = nil
+	})
 }
 
-// append writes records as one batch, as node.LeaderLog does.
-func (t *coordinatorTerm) append(records []log.Record) bool {
+func (t *coordinatorTerm) SendMarkers(end log.Offset, name string, m txn.Markers) {
+	t.afterCommit(end, func() { t.deliverMarkers(name, m) })
+}
+
+// BarrierRecord has a unique value, because the checker identifies batches by their checksums.
+func (t *coordinatorTerm) BarrierRecord() log.Record {
+	return log.Record{Key: []byte("-"), Value: binary.AppendUvarint(nil, t.c.p.w.lastEventSeq)}
+}
+
+// AppendStalled is never called, because Append reports no error as transient.
+func (t *coordinatorTerm) AppendStalled(error) {}
+
+func (t *coordinatorTerm) AppendFailed(error) {
+	if t.c.term == t {
+		t.end()
+	}
+}
+
+// Append writes records as one batch, as node.LeaderLog does.
+func (t *coordinatorTerm) Append(records []log.Record) (log.Offset, error) {
 	c := t.c
 	var b log.Builder
 	for _, r := range records {
@@ -225,11 +227,10 @@ func (t *coordinatorTerm) append(records []log.Record) bool {
 	sent.records, _ = recordsIn(p.Batch)
 	c.model.partition.sentBatches[batchChecksum(p.Batch)] = sent
 	if c.Leader.CanAppend(partition.AcksAll) != partition.OK || c.Produce(c.now(), p) != partition.OK || !t.active() {
-		return false
+		return 0, partition.NotLeader
 	}
-	t.appendedEnd = p.End
 	c.ScheduleFlush()
-	return true
+	return p.End, nil
 }
 
 // deliverMarkers sends a marker to all participants, and then notifies the coordinator. Now and then

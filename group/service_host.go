@@ -1,0 +1,45 @@
+package group
+
+import (
+	"time"
+
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
+)
+
+// A termHost performs the I/O that package coordinator requests during one term. Its methods run in
+// tasks, so other goroutines wait for the commits.
+type termHost struct {
+	s *Service
+	t *coordinatorTerm
+}
+
+func (h termHost) Append(records []log.Record) (log.Offset, error) {
+	h.s.appendAttempted = true
+	return h.s.store.Append(records)
+}
+
+// Reply leaves the wait for the commit to the request's own goroutine. See callCoordinator.
+func (h termHost) Reply(end log.Offset, token uint64, response any) {
+	if done := h.s.pendingCalls[token]; done != nil {
+		delete(h.s.pendingCalls, token)
+		done <- callResult{response: response, term: h.t, requiredEndOffset: end}
+	}
+}
+
+func (h termHost) SendMarkers(end log.Offset, name string, m txn.Markers) {
+	h.t.goroutines.Go(func() {
+		if h.s.awaitCommit(h.t.ctx, h.t, end) {
+			h.s.deliverMarkers(h.t, name, m)
+		}
+	})
+}
+
+func (termHost) BarrierRecord() log.Record { return barrierRecord(time.Now().UnixMilli()) }
+
+func (h termHost) AppendStalled(err error) {
+	h.s.cfg.Logger.Warn("group records not written; trying again", "error", err)
+	h.s.wakeTickLoop()
+}
+
+func (h termHost) AppendFailed(err error) { h.s.endTerm(h.t, "append", err) }

@@ -1,0 +1,11 @@
+// Package coordinator holds the rules for running the coordinators of one partition of
+// __consumer_offsets. It does no I/O, reads no clock, and is not safe for concurrent use. So
+// group.Service and the simulators run the same code, and differ only in their [Host].
+//
+// A coordinator changes its state before the records of that change are committed. A [Sequencer]
+// keeps replies and markers from revealing such state.
+//
+// All state lasts for one term, which begins when the partition's leader has loaded the committed
+// records. It ends when the state may be ahead of the log for good: after a failed append, or a
+// change of leader.
+package coordinator
