@@ -62,15 +62,13 @@ type Service struct {
 // A coordinatorTerm is the period from one load of the coordinators to the next, together with its
 // state.
 type coordinatorTerm struct {
-	ctx               context.Context // canceled when the term ends
-	cancel            context.CancelFunc
-	sequencer         *coordinator.Sequencer
-	groups            map[string]*Coordinator
-	tickTimers        timerHeap
-	transactions      map[string]*txn.Coordinator
-	transactionTimers timerHeap
-	commits           commitGate
-	goroutines        sync.WaitGroup // deliver markers and check for orphans
+	ctx          context.Context // canceled when the term ends
+	cancel       context.CancelFunc
+	sequencer    *coordinator.Sequencer
+	groups       map[string]*Coordinator
+	groupTimers  coordinator.Timers
+	transactions *coordinator.Transactions
+	goroutines   sync.WaitGroup // deliver markers and check for orphans
 
 	mu                 sync.Mutex
 	committedEndOffset log.Offset // guarded by mu; all records below it are known to be committed
@@ -146,12 +144,10 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 			return nil, err
 		}
 	}
-	t := &coordinatorTerm{groups: map[string]*Coordinator{}, transactions: map[string]*txn.Coordinator{}, commits: newCommitGate()}
-	t.ctx, t.cancel = context.WithCancel(ctx)
-	t.sequencer = coordinator.NewSequencer(termHost{s, t})
+	t := s.newTerm(ctx)
 	err = s.store.Scan(ctx, func(r log.Record) error {
 		if name, ok := txn.NameOfRecord(r.Key); ok && s.cfg.Transactions != nil {
-			return s.transaction(t, name).Load(r)
+			return t.transactions.Load(name, r)
 		}
 		group, rec, err := DecodeRecord(r.Key, r.Value)
 		if err == nil && rec != nil {
@@ -165,14 +161,14 @@ func (s *Service) loadCoordinators(ctx context.Context) (*coordinatorTerm, error
 	return t, err
 }
 
-// runTickLoop ticks each group when it is due, until the term ends.
+// runTickLoop calls tick at each deadline, until the term ends.
 func (s *Service) runTickLoop(t *coordinatorTerm) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		var next time.Time
 		receivedUntil := time.Now() // heartbeats received until now are queued ahead of the task below
-		s.runTask(func() { next = s.tickDueGroups(t, receivedUntil) })
+		s.runTask(func() { next = s.tick(t, receivedUntil) })
 		if next.IsZero() {
 			timer.Stop()
 		} else {
@@ -389,6 +385,28 @@ func (s *Service) submitTask(task func()) {
 
 // The methods below may be called only from tasks.
 
+// beginTerm starts serving the loaded groups. Their members get a full session timeout, and the
+// groups get the current metadata, which may have changed since their records were written.
+func (s *Service) beginTerm(t *coordinatorTerm) {
+	s.currentTerm = t
+	s.stepAllCoordinators(t, func(*Coordinator) Input { return Loaded{} })
+	t.transactions.Start(time.Now())
+	s.refreshMetadata(t)
+}
+
+// refreshMetadata passes the current metadata to all coordinators.
+func (s *Service) refreshMetadata(t *coordinatorTerm) {
+	brokers := s.meta.Brokers()
+	t.transactions.BrokersChanged(time.Now(), brokers)
+	s.stepAllCoordinators(t, func(c *Coordinator) Input {
+		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
+			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})
+			return ok
+		})
+		return Changed{Topics: s.lookupTopics(c.Names(nil)), Brokers: brokers, Deleted: deleted}
+	})
+}
+
 // stepCoordinator passes one input to a coordinator and performs the resulting actions.
 func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinator, in Input) {
 	if s.currentTerm != t {
@@ -416,17 +434,17 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 	if c.Gone() && len(c.transactions) == 0 {
 		delete(t.groups, name)
 	}
-	if t.tickTimers.setDeadline(name, out.Wake) {
+	earliest := t.groupTimers.Set(name, out.Wake)
+	if earliest {
 		s.wakeTickLoop()
 	}
 }
 
-// tickDueGroups ticks each due group and transactional ID once, and returns when it must be called next. All heartbeats
-// that arrived before receivedUntil have been handled.
-func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (next time.Time) {
-	due, next := t.tickTimers.popAllDue(time.Now())
-	dueTransactions, nextTransaction := t.transactionTimers.popAllDue(time.Now())
-	next = earlierDeadline(next, nextTransaction)
+// tick handles the deadlines that have passed, and returns when it must be called next. All
+// heartbeats that arrived before receivedUntil have been handled.
+func (s *Service) tick(t *coordinatorTerm, receivedUntil time.Time) (next time.Time) {
+	now := time.Now()
+	due, next := t.groupTimers.PopDue(now)
 	if t.sequencer.Stalled() {
 		t.sequencer.Retry()
 		next = earlierDeadline(next, time.Now().Add(coordinator.RetryInterval))
@@ -436,10 +454,7 @@ func (s *Service) tickDueGroups(t *coordinatorTerm, receivedUntil time.Time) (ne
 			s.stepCoordinator(t, name, c, Tick{Heard: receivedUntil}) // wakes Run if the group needs a tick before next
 		}
 	}
-	for _, name := range dueTransactions {
-		s.stepTransaction(t, name, txn.Tick{})
-	}
-	return next
+	return earlierDeadline(next, t.transactions.Tick(now))
 }
 
 // endTerm ends a term and fails the waiting calls with NotCoordinator. The Service may later reload

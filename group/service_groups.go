@@ -7,7 +7,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/samsalog/samsa/internal/coordinator"
-	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -16,28 +15,6 @@ import (
 // ID. For a given partition count it depends only on the name, and must never change.
 func PartitionOf(group string, partitions int) partition.PartitionID {
 	return partition.PartitionID(xxhash.Sum64String(group) % uint64(max(partitions, 1)))
-}
-
-// beginTerm starts serving the loaded groups. Their members get a full session timeout, and the
-// groups get the current metadata, which may have changed since their records were written.
-func (s *Service) beginTerm(t *coordinatorTerm) {
-	s.currentTerm = t
-	s.stepAllCoordinators(t, func(*Coordinator) Input { return Loaded{} })
-	s.stepTransactions(t, txn.Loaded{}, false)
-	s.refreshMetadata(t)
-}
-
-// refreshMetadata passes the current metadata to all groups.
-func (s *Service) refreshMetadata(t *coordinatorTerm) {
-	brokers := s.meta.Brokers()
-	s.stepTransactions(t, txn.BrokersChanged{Brokers: brokers}, true)
-	s.stepAllCoordinators(t, func(c *Coordinator) Input {
-		deleted := slices.DeleteFunc(c.Committed(), func(topic partition.UUID) bool {
-			_, ok := s.meta.CreatedAt(partition.ID{Topic: topic})
-			return ok
-		})
-		return Changed{Topics: s.lookupTopics(c.Names(nil)), Brokers: brokers, Deleted: deleted}
-	})
 }
 
 // markPartitionsCreatedAfterGroup sets Younger for each partition without a commit that was created
@@ -81,13 +58,14 @@ func sequenceOutput(sequencer *coordinator.Sequencer, now time.Time, group strin
 	}
 }
 
-// cancelCall notifies the groups that the call with the given token has stopped waiting.
+// cancelCall notifies the coordinators that the call with the given token has stopped waiting.
 func (s *Service) cancelCall(token uint64) {
 	if s.pendingCalls[token] == nil {
 		return
 	}
 	delete(s.pendingCalls, token)
 	if t := s.currentTerm; t != nil {
+		t.transactions.Cancel(token)
 		s.stepAllCoordinators(t, func(*Coordinator) Input { return Forget{Token: token} })
 	}
 }

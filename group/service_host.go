@@ -1,11 +1,30 @@
 package group
 
 import (
+	"context"
+	"math/rand/v2"
 	"time"
 
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 )
+
+// newTerm returns a term that has loaded no records yet.
+func (s *Service) newTerm(ctx context.Context) *coordinatorTerm {
+	t := &coordinatorTerm{groups: map[string]*Coordinator{}}
+	t.ctx, t.cancel = context.WithCancel(ctx)
+	t.sequencer = coordinator.NewSequencer(termHost{s, t})
+	t.transactions = coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{
+		Config:       txn.Config{NewProducerID: func() int64 { return s.cfg.Transactions.NewProducerID() }},
+		FirstVersion: rand.Uint64(),
+		ScheduleTick: func(time.Time) { s.wakeTickLoop() },
+		OnForcedAbort: func(info txn.Info, reason string) {
+			s.cfg.Logger.Warn("transaction aborted", "transaction", info.Name, "client", info.Client, "reason", reason)
+		},
+	})
+	return t
+}
 
 // A termHost performs the I/O that package coordinator requests during one term. Its methods run in
 // tasks, so other goroutines wait for the commits.

@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,9 +37,6 @@ func (s *Service) JoinTransaction(ctx context.Context, r txn.JoinRequest) txn.Jo
 
 // EndTransaction commits or aborts a transaction.
 func (s *Service) EndTransaction(ctx context.Context, r txn.EndRequest) txn.EndResponse {
-	if r.Commit && txn.ValidName(r.Name) {
-		return s.commitTransaction(ctx, r)
-	}
 	return callTransactionCoordinator[txn.EndResponse](ctx, s, r.Name, r)
 }
 
@@ -55,7 +51,7 @@ func callTransactionCoordinator[R any](ctx context.Context, s *Service, name str
 		return errorResponse(partition.Malformed)
 	}
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
-		s.stepTransaction(t, name, txn.Request{Token: token, Message: message})
+		t.transactions.Handle(time.Now(), name, txn.Request{Token: token, Message: message})
 	})
 }
 
@@ -63,7 +59,7 @@ func callTransactionCoordinator[R any](ctx context.Context, s *Service, name str
 func (s *Service) ResolveTransaction(ctx context.Context, r txn.ResolveRequest) txn.ResolveResponse {
 	errorResponse := func(code partition.Code) txn.ResolveResponse { return txn.ResolveResponse{Code: code} }
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
-		t.sequencer.Resolve(token, t.transactions, r)
+		t.transactions.Resolve(token, r)
 	})
 }
 
@@ -71,17 +67,15 @@ func (s *Service) ResolveTransaction(ctx context.Context, r txn.ResolveRequest) 
 func (s *Service) ListTransactions(ctx context.Context, r txn.ListRequest) txn.ListResponse {
 	errorResponse := func(code partition.Code) txn.ListResponse { return txn.ListResponse{Code: code} }
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
-		names := []string{r.Name}
-		if r.Name == "" {
-			names = slices.Sorted(maps.Keys(t.transactions))
-		}
-		var resp txn.ListResponse
-		for _, name := range names {
-			if c := t.transactions[name]; c != nil && (c.Unfinished() || !r.Unfinished) {
-				resp.Transactions = append(resp.Transactions, c.Info(time.Now()))
-			}
-		}
-		t.sequencer.Reply(token, resp)
+		t.transactions.List(time.Now(), token, r)
+	})
+}
+
+// HoldCommits begins or ends a backup's hold on commit verdicts. The caller must check r.Epoch.
+func (s *Service) HoldCommits(ctx context.Context, r txn.HoldRequest) txn.HoldResponse {
+	errorResponse := func(code partition.Code) txn.HoldResponse { return txn.HoldResponse{Code: code} }
+	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
+		t.transactions.Hold(time.Now(), token, r)
 	})
 }
 
@@ -138,10 +132,7 @@ func (s *Service) deliverMarkers(t *coordinatorTerm, name string, m txn.Markers)
 	}
 	sending.Wait()
 	if !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) {
-		s.submitTask(func() {
-			s.stepTransaction(t, name, txn.Marked{Serial: m.Marker.Serial})
-			s.noteMarkersWritten(t, name)
-		})
+		s.submitTask(func() { t.transactions.MarkersDelivered(time.Now(), name, m.Marker.Serial) })
 	}
 }
 
@@ -159,54 +150,4 @@ func (s *Service) abortIfOrphaned(t *coordinatorTerm, group string, abort log.Ma
 			s.stepCoordinator(t, group, c, transactionMarker{marker: abort})
 		}
 	})
-}
-
-// The methods below may be called only from tasks, or while a term is being loaded.
-
-// transaction returns the coordinator of a transactional ID, and creates it if necessary.
-func (s *Service) transaction(t *coordinatorTerm, name string) *txn.Coordinator {
-	c := t.transactions[name]
-	if c == nil {
-		c = txn.NewCoordinator(name, txn.Config{NewProducerID: s.cfg.Transactions.NewProducerID})
-		t.transactions[name] = c
-	}
-	return c
-}
-
-// stepTransaction passes one input to the coordinator of a transactional ID, and performs the
-// resulting actions.
-func (s *Service) stepTransaction(t *coordinatorTerm, name string, in txn.Input) {
-	if s.currentTerm != t {
-		return
-	}
-	c := s.transaction(t, name)
-	out := c.Step(time.Now(), in)
-	t.sequencer.Apply(name, out)
-	if s.currentTerm != t {
-		return
-	}
-	if out.AbortReason != "" {
-		s.cfg.Logger.Warn("transaction aborted", "transaction", name, "client", c.Info(time.Now()).Client, "reason", out.AbortReason)
-	}
-	if c.Gone() {
-		delete(t.transactions, name)
-	}
-	if t.transactionTimers.setDeadline(name, out.Wake) {
-		s.wakeTickLoop()
-	}
-}
-
-// stepTransactions passes an input to the transactional IDs, in name order. With unfinishedOnly, it
-// skips the idle ones.
-func (s *Service) stepTransactions(t *coordinatorTerm, in txn.Input, unfinishedOnly bool) {
-	var names []string
-	for name, c := range t.transactions {
-		if !unfinishedOnly || c.Unfinished() {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		s.stepTransaction(t, name, in)
-	}
 }

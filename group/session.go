@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/coordinator"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -378,12 +379,7 @@ func (s *Session) nextTickDeadline() time.Time {
 }
 
 // earlierDeadline returns the earlier of two deadlines, where zero means no deadline.
-func earlierDeadline(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
+func earlierDeadline(a, b time.Time) time.Time { return coordinator.Earlier(a, b) }
 
 // A SessionInput is an event for a [Session]. It is one of Tick, Answered, Unanswered, Revoked,
 // Subscribe and Quit.

@@ -25,7 +25,7 @@ type Host interface {
 	// Reply responds to a request once all records below end are committed.
 	Reply(end log.Offset, token uint64, response any)
 	// SendMarkers delivers the markers of a transactional ID once all records below end are
-	// committed.
+	// committed. The host later reports success with [Transactions.MarkersDelivered].
 	SendMarkers(end log.Offset, name string, m txn.Markers)
 
 	// BarrierRecord returns a record that has no effect when it is loaded.

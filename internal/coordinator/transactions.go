@@ -1,29 +1,173 @@
 package coordinator
 
-import "github.com/samsalog/samsa/internal/txn"
+import (
+	"maps"
+	"slices"
+	"time"
 
-// Apply orders the output of one step of a transactional ID.
-func (s *Sequencer) Apply(name string, out txn.Output) {
-	s.Append(out.Records)
-	if out.Barrier {
-		s.barrier()
-	}
-	for _, r := range out.Replies {
-		s.Reply(r.Token, r.Response)
-	}
-	if out.Markers != nil {
-		s.sendMarkers(name, *out.Markers)
+	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A TransactionConfig configures [Transactions]. Its functions are required, and must not call back
+// into this package.
+type TransactionConfig struct {
+	txn.Config
+
+	// FirstVersion is the initial [txn.HoldResponse.Version]. No other term may repeat a version, so
+	// it should be random.
+	FirstVersion uint64
+	// ScheduleTick requests a call of [Transactions.Tick] no later than at.
+	ScheduleTick func(at time.Time)
+	// OnForcedAbort reports that a transaction was aborted against its owner's will.
+	OnForcedAbort func(info txn.Info, reason string)
+}
+
+// Transactions runs the coordinators of all transactional IDs of one term. Each request has a token
+// that the host chooses, and that comes back with [Host.Reply].
+type Transactions struct {
+	cfg       TransactionConfig
+	sequencer *Sequencer
+	byName    map[string]*txn.Coordinator
+	timers    Timers
+
+	version    uint64          // counts the requests to commit
+	committing map[string]bool // the IDs whose commit lacks markers
+	hold       *hold           // nil unless a backup holds commits
+}
+
+// NewTransactions returns an empty table. Call Load for each stored record, and then Start.
+func NewTransactions(sequencer *Sequencer, cfg TransactionConfig) *Transactions {
+	return &Transactions{
+		cfg: cfg, sequencer: sequencer, byName: map[string]*txn.Coordinator{},
+		version: cfg.FirstVersion, committing: map[string]bool{},
 	}
 }
 
-// Resolve replies whether a participant is still to get a marker.
-func (s *Sequencer) Resolve(token uint64, all map[string]*txn.Coordinator, r txn.ResolveRequest) {
+// Load applies a committed record, for whose key [txn.NameOfRecord] has returned name.
+func (t *Transactions) Load(name string, r log.Record) error { return t.coordinator(name).Load(r) }
+
+// Start resumes the loaded transactions.
+func (t *Transactions) Start(now time.Time) {
+	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+		t.step(now, name, txn.Loaded{})
+	}
+}
+
+// Handle passes a request to the coordinator of a transactional ID. A request to commit waits while
+// a backup holds commits.
+func (t *Transactions) Handle(now time.Time, name string, r txn.Request) {
+	if end, ok := r.Message.(txn.EndRequest); ok && end.Commit {
+		if t.hold != nil {
+			t.hold.delayed = append(t.hold.delayed, delayedCommit{name, r})
+			return
+		}
+		t.version++
+	}
+	t.step(now, name, r)
+}
+
+// Resolve replies whether a participant is still to get a marker. If not, the participant aborts the
+// transaction, so that reply must not come from a deposed coordinator (rules T9 and T10).
+func (t *Transactions) Resolve(token uint64, r txn.ResolveRequest) {
 	owed := false
-	for _, c := range all {
+	for _, c := range t.byName {
 		owed = owed || c.Owes(r)
 	}
 	if !owed {
-		s.barrier()
+		t.sequencer.barrier()
 	}
-	s.Reply(token, txn.ResolveResponse{Owed: owed})
+	t.sequencer.Reply(token, txn.ResolveResponse{Owed: owed})
+}
+
+// List replies with a description of transactional IDs.
+func (t *Transactions) List(now time.Time, token uint64, r txn.ListRequest) {
+	names := []string{r.Name}
+	if r.Name == "" {
+		names = slices.Sorted(maps.Keys(t.byName))
+	}
+	var resp txn.ListResponse
+	for _, name := range names {
+		if c := t.byName[name]; c != nil && (c.Unfinished() || !r.Unfinished) {
+			resp.Transactions = append(resp.Transactions, c.Info(now))
+		}
+	}
+	t.sequencer.Reply(token, resp)
+}
+
+// MarkersDelivered reports that all participants have committed the marker of a [Host.SendMarkers].
+func (t *Transactions) MarkersDelivered(now time.Time, name string, serial int64) {
+	t.step(now, name, txn.Marked{Serial: serial})
+	t.confirmHoldIfSettled()
+}
+
+// BrokersChanged aborts the open transactions whose owner's process has ended.
+func (t *Transactions) BrokersChanged(now time.Time, brokers []partition.Broker) {
+	var unfinished []string
+	for name, c := range t.byName {
+		if c.Unfinished() {
+			unfinished = append(unfinished, name)
+		}
+	}
+	slices.Sort(unfinished)
+	for _, name := range unfinished {
+		t.step(now, name, txn.BrokersChanged{Brokers: brokers})
+	}
+}
+
+// Tick handles the deadlines that have passed, and returns the next one, or zero if there is none.
+// If that work creates an earlier deadline, it calls [TransactionConfig.ScheduleTick] too.
+func (t *Transactions) Tick(now time.Time) (next time.Time) {
+	holdDeadline := t.expireHold(now)
+	due, next := t.timers.PopDue(now)
+	for _, name := range due {
+		t.step(now, name, txn.Tick{})
+	}
+	return Earlier(next, holdDeadline)
+}
+
+// step passes one input to the coordinator of a transactional ID, and performs the resulting actions.
+func (t *Transactions) step(now time.Time, name string, in txn.Input) {
+	c := t.coordinator(name)
+	out := c.Step(now, in)
+	t.sequencer.Append(out.Records)
+	if out.Barrier {
+		t.sequencer.barrier()
+	}
+	for _, r := range out.Replies {
+		t.sequencer.Reply(r.Token, r.Response)
+	}
+	if out.Markers != nil {
+		t.sequencer.sendMarkers(name, *out.Markers)
+	}
+	if t.sequencer.closed {
+		return // the term is over, so the step has had no effect
+	}
+
+	if out.AbortReason != "" {
+		t.cfg.OnForcedAbort(c.Info(now), out.AbortReason)
+	}
+	if c.Committing() {
+		t.committing[name] = true
+	} else {
+		delete(t.committing, name)
+	}
+	if c.Gone() {
+		delete(t.byName, name)
+	}
+	earliest := t.timers.Set(name, out.Wake)
+	if earliest {
+		t.cfg.ScheduleTick(out.Wake)
+	}
+}
+
+// coordinator returns the coordinator of a transactional ID, and creates it if necessary.
+func (t *Transactions) coordinator(name string) *txn.Coordinator {
+	c := t.byName[name]
+	if c == nil {
+		c = txn.NewCoordinator(name, t.cfg.Config)
+		t.byName[name] = c
+	}
+	return c
 }

@@ -2,8 +2,6 @@ package replicatest
 
 import (
 	"encoding/binary"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/internal/coordinator"
@@ -14,18 +12,18 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// A coordinatorTerm runs the transaction coordinators at the leader of the offsets topic, as
-// group.Service does in production. It ends with the leader's role, or when an append fails. A
-// deposed leader that has not heard of its successor keeps its term.
+// A coordinatorTerm is the [coordinator.Host] at the leader of the offsets topic, as group.Service
+// is in production. It ends with the leader's role, or when an append fails. A deposed leader that
+// has not heard of its successor keeps its term.
 type coordinatorTerm struct {
 	c    *simReplica
 	role *local.Role
 
-	coordinators map[string]*txn.Coordinator // nil until the records are loaded
-	ticks        map[string]time.Time        // the earliest scheduled Tick of each coordinator
-	requests     []*coordinatorRequest       // without a response; the index is the token, and nil means answered
 	sequencer    *coordinator.Sequencer
-	waiters      []commitWaiter // sorted by end
+	transactions *coordinator.Transactions // nil until the records are loaded
+	nextTick     time.Time                 // zero if none is scheduled
+	requests     []*coordinatorRequest     // without a response; the index is the token, and nil means answered
+	waiters      []commitWaiter            // sorted by end
 }
 
 // A coordinatorRequest is a request that a term has accepted.
@@ -53,7 +51,7 @@ func (c *simReplica) updateCoordinatorTerm() {
 		c.term.end()
 	}
 	if c.term == nil && c.Leader != nil && c.Role().Leads {
-		t := &coordinatorTerm{c: c, role: c.Role(), ticks: make(map[string]time.Time)}
+		t := &coordinatorTerm{c: c, role: c.Role()}
 		t.sequencer = coordinator.NewSequencer(t)
 		c.term = t
 		t.afterCommit(c.Log.End(), func() { t.schedule(10*time.Millisecond, "load", t.load) })
@@ -109,10 +107,14 @@ func (t *coordinatorTerm) schedule(after time.Duration, label string, do func())
 // load creates the coordinators from the committed records.
 func (t *coordinatorTerm) load() {
 	w := t.c.p.w
-	loaded := make(map[string]*txn.Coordinator)
-	for _, name := range w.transactions.names {
-		loaded[name] = txn.NewCoordinator(name, txn.Config{NewProducerID: w.transactions.newProducerID, LastEpoch: w.transactions.lastEpoch})
-	}
+	loaded := coordinator.NewTransactions(t.sequencer, coordinator.TransactionConfig{
+		Config:       txn.Config{NewProducerID: w.transactions.newProducerID, LastEpoch: w.transactions.lastEpoch},
+		FirstVersion: w.lastEventSeq << 32,
+		ScheduleTick: t.scheduleTick,
+		OnForcedAbort: func(info txn.Info, reason string) {
+			w.logDiagnostic("broker %d aborts transaction %d of %s: %s", t.c.p.id, info.Serial, info.Name, reason)
+		},
+	})
 	at := t.c.Log.Start()
 	for b, err := range readBatches(t.c.Log, at) {
 		if err != nil {
@@ -122,7 +124,7 @@ func (t *coordinatorTerm) load() {
 		}
 		for r, err := range b.Records() {
 			if name, ok := txn.NameOfRecord(r.Key); ok && err == nil {
-				err = loaded[name].Load(r)
+				err = loaded.Load(name, r)
 			}
 			if err != nil {
 				w.reportViolation("I21", "broker %d cannot load the coordinators at offset %d: %v", t.c.p.id, r.Offset, err)
@@ -130,11 +132,9 @@ func (t *coordinatorTerm) load() {
 		}
 		at = b.Next()
 	}
-	t.coordinators = loaded
+	t.transactions = loaded
 	w.checker.counts.CoordinatorTerms++
-	for _, name := range slices.Sorted(maps.Keys(loaded)) {
-		t.step(name, txn.Loaded{})
-	}
+	loaded.Start(t.c.now())
 }
 
 // callCoordinator sends a request from a broker, or from a client if from is nil. leader is the
@@ -148,7 +148,7 @@ func (w *World) callCoordinator(from *simBroker, leader partition.BrokerID, name
 		switch c := q.findReplica(w.transactions.coordinatorID); {
 		case c == nil || c.term == nil || !c.term.active():
 			respond(coordinatorError(message, partition.NotCoordinator))
-		case c.term.coordinators == nil:
+		case c.term.transactions == nil:
 			respond(coordinatorError(message, partition.CoordinatorLoading))
 		default:
 			c.term.handleRequest(name, message, respond)
@@ -160,34 +160,26 @@ func (w *World) callCoordinator(from *simBroker, leader partition.BrokerID, name
 func (t *coordinatorTerm) handleRequest(name string, message any, respond func(any)) {
 	token := uint64(len(t.requests))
 	t.requests = append(t.requests, &coordinatorRequest{message, respond})
-	r, ok := message.(txn.ResolveRequest)
-	if !ok {
-		t.step(name, txn.Request{Token: token, Message: message})
-		return
+	switch r := message.(type) {
+	case txn.ResolveRequest:
+		t.transactions.Resolve(token, r)
+	default:
+		t.transactions.Handle(t.c.now(), name, txn.Request{Token: token, Message: message})
 	}
-	t.sequencer.Resolve(token, t.coordinators, r)
 }
 
-// step passes one input to the coordinator of a transactional ID, and performs its output.
-func (t *coordinatorTerm) step(name string, in txn.Input) {
-	if !t.active() {
+// scheduleTick moves the next tick forward to at, unless that is zero.
+func (t *coordinatorTerm) scheduleTick(at time.Time) {
+	if coordinator.Earlier(t.nextTick, at).Equal(t.nextTick) {
 		return
 	}
-	now := t.c.now()
-	out := t.coordinators[name].Step(now, in)
-	t.sequencer.Apply(name, out)
-	if !t.active() {
-		return
-	}
-	if next, scheduled := t.ticks[name]; !out.Wake.IsZero() && (!scheduled || out.Wake.Before(next)) {
-		t.ticks[name] = out.Wake
-		t.schedule(out.Wake.Sub(now), "deadline", func() {
-			if t.ticks[name].Equal(out.Wake) {
-				delete(t.ticks, name)
-				t.step(name, txn.Tick{})
-			}
-		})
-	}
+	t.nextTick = at
+	t.schedule(at.Sub(t.c.now()), "deadline", func() {
+		if t.nextTick.Equal(at) {
+			t.nextTick = time.Time{}
+			t.scheduleTick(t.transactions.Tick(t.c.now()))
+		}
+	})
 }
 
 func (t *coordinatorTerm) Reply(end log.Offset, token uint64, response any) {
@@ -236,7 +228,9 @@ func (t *coordinatorTerm) Append(records []log.Record) (log.Offset, error) {
 // deliverMarkers sends a marker to all participants, and then notifies the coordinator. Now and then
 // it first repeats the notification for the previous transaction, which the coordinator must ignore.
 func (t *coordinatorTerm) deliverMarkers(name string, m txn.Markers) {
-	notify := func(serial int64) { t.schedule(0, "marked", func() { t.step(name, txn.Marked{Serial: serial}) }) }
+	notify := func(serial int64) {
+		t.schedule(0, "marked", func() { t.transactions.MarkersDelivered(t.c.now(), name, serial) })
+	}
 	if _, late := t.c.p.w.transactions.lateness(); late {
 		notify(m.Marker.Serial - 1)
 	}
