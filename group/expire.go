@@ -60,7 +60,10 @@ func (c *Coordinator) expiredCommits() (due []offsets.Key, next time.Time) {
 }
 
 func (c *Coordinator) nextCommitExpiry() time.Time {
-	_, next := c.expiredCommits()
+	due, next := c.expiredCommits()
+	if len(due) > 0 { // for example, old commits of a topic that has just been deleted
+		return c.now
+	}
 	if c.groupEpoch > 0 && !c.Used() {
 		next = earlierDeadline(next, c.retentionDeadline())
 	}

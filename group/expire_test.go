@@ -32,6 +32,7 @@ func TestCommitsAreKeptWhileTopicExists(t *testing.T) {
 	require.Zero(t, s.nextTickAt)
 
 	s.step(Changed{Deleted: []partition.UUID{{2}}})
+	require.Equal(t, s.now, s.nextTickAt, "the commit is overdue already")
 	s.advanceClock(0)
 	require.True(t, s.coordinator.Gone(), "nothing is left of the group")
 }
