@@ -81,4 +81,5 @@ func TestOffsetFetchFlagsPartitionsCreatedAfterGroup(t *testing.T) {
 	require.Equal(t, partition.CoordinatorLoading, fetch(partitionID(7, 0)).Code, "the metadata is behind")
 	c.Load(CommitRecord{Partition: partitionID(1, 2), Commit: &offsets.Commit{Offset: 1}})
 	require.False(t, fetch(partitionID(1, 2)).Partitions[0].Younger, "it has a commit")
+	require.True(t, fetch(partitionID(1, 2), partitionID(1, 3)).Partitions[1].Younger)
 }

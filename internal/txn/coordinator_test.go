@@ -351,6 +351,94 @@ func TestCoordinatorThatHasLostRecordsIssuesANewProducerID(t *testing.T) {
 	require.Equal(t, Unknown, d.send(EndRequest{Producer: epoch(2), Commit: true}).(EndResponse).Verdict)
 }
 
+func TestProducerIDLastsUntilKafkasLastEpochByDefault(t *testing.T) {
+	require.EqualValues(t, 32_766, NewCoordinator("t", Config{}).cfg.LastEpoch)
+}
+
+func TestInitAcceptsTheLongestTimeout(t *testing.T) {
+	require.Equal(t, InitResponse{Producer: epoch(0)}, newDriver(t, "t").send(InitRequest{Owner: alice, TimeoutMs: int32(MaxTimeout.Milliseconds())}))
+}
+
+func TestInitIssuesANewProducerIDOnRequest(t *testing.T) {
+	d := newDriver(t, "t")
+	d.init(alice, Identity{})
+	require.Equal(t, InitResponse{Producer: Identity{ID: 200}}, d.send(InitRequest{Owner: alice, Previous: epoch(0), NewID: true, TimeoutMs: 1}))
+}
+
+func TestRecoveryKeepsTheVerdictOfThePreviousEpoch(t *testing.T) {
+	for _, commit := range []bool{false, true} {
+		d := opened(t)
+		end := EndRequest{Producer: epoch(0), Commit: commit}
+		d.send(end)
+		d.mark()
+		d.init(alice, epoch(0))
+		require.Equal(t, EndResponse{Producer: epoch(1), Verdict: verdictOf(commit)}, d.send(end))
+
+		d.init(alice, epoch(1))
+		require.Equal(t, Aborted, d.send(EndRequest{Producer: epoch(1), Commit: true}).(EndResponse).Verdict, "that epoch had no transaction")
+	}
+}
+
+func TestJoinExplainsAWrongIdentity(t *testing.T) {
+	for name, future := range map[string]partition.Code{"t": partition.FencedProducer, RandomNamePrefix + "t": partition.UnknownTransaction} {
+		d := newDriver(t, name)
+		d.init(alice, Identity{})
+		require.Equal(t, JoinResponse{Code: partition.UnknownTransaction}, d.add(Identity{}, left))
+		d.init(alice, epoch(0))
+		d.add(epoch(1), left)
+		d.send(EndRequest{Producer: epoch(1), Commit: true, Bump: true})
+		for id, want := range map[Identity]partition.Code{
+			epoch(0): partition.FencedProducer, epoch(1): partition.InvalidTransactionState, epoch(3): future, {ID: 200}: partition.UnknownTransaction,
+		} {
+			require.Equal(t, JoinResponse{Code: want}, d.add(id, left), "%s %v", name, id)
+		}
+	}
+}
+
+func TestJoinLimitsTheParticipants(t *testing.T) {
+	d := opened(t)
+	require.Equal(t, JoinResponse{Code: partition.Malformed}, d.add(epoch(0), make([]Participant, maxParticipants)...))
+	require.Equal(t, JoinResponse{Serial: 1}, d.add(epoch(0), make([]Participant, maxParticipants-1)...))
+}
+
+func TestSuccessorAddsToTheLoadedParticipants(t *testing.T) {
+	d := opened(t)
+	d.reload()
+	d.add(epoch(0), right)
+	d.reload()
+	require.Equal(t, []Participant{left, right}, d.Info(d.now).Participants)
+}
+
+func TestOperatorAbortNeedsATransactionAndAwaitsItsMarkers(t *testing.T) {
+	d := newDriver(t, "t")
+	require.Equal(t, Response{Code: partition.UnknownTransaction}, d.send(AbortRequest{}))
+	d.init(alice, Identity{})
+	require.Equal(t, Response{Code: partition.InvalidTransactionState}, d.send(AbortRequest{}))
+	d.add(epoch(0), left)
+	require.Nil(t, d.send(AbortRequest{Serial: 1}))
+	require.Equal(t, Response{}, d.mark())
+}
+
+func TestInfoReportsTheAgeOfTheLatestTransaction(t *testing.T) {
+	d := newDriver(t, "t")
+	require.Zero(t, d.Info(d.now).AgeMs)
+	d = opened(t)
+	require.EqualValues(t, 1000, d.Info(d.now.Add(time.Second)).AgeMs)
+	require.Zero(t, d.Info(d.now.Add(-time.Second)).AgeMs, "the clock has gone back")
+}
+
+func TestExpiryDeletesSlotsOfEarlierTransactions(t *testing.T) {
+	d := opened(t)
+	d.add(epoch(0), right)
+	d.send(EndRequest{Producer: epoch(0)})
+	d.mark()
+	d.add(epoch(0), left)
+	d.send(EndRequest{Producer: epoch(0)})
+	d.mark()
+	d.sleep(2 * NameExpiry)
+	require.Len(t, d.out.Records, 3, "two slots and the state")
+}
+
 func TestProducerIDNamesItsPartition(t *testing.T) {
 	for _, partitions := range []int{1, 8, 50} {
 		for _, random := range []uint64{0, 1, 1<<63 - 1, 1<<63 - 2, 1<<64 - 1} {

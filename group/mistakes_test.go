@@ -1,0 +1,39 @@
+package group
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/samsalog/samsa/internal/test/overlay"
+)
+
+var tryMistakes = flag.Bool("mistakes", false, "build the tests with planted bugs, and require that each is detected")
+
+// mistakeSuite holds bugs that reveal uncommitted or outdated state. The simulators do not run the
+// Service, so direct tests must detect them, on both sides of coordinator.Host.
+var mistakeSuite = overlay.Suite{Bugs: []overlay.Bug{
+	{Name: "markers leave before the verdict is committed", Test: "SendsMarkersAfterVerdictIsCommitted",
+		Edits: overlay.Replace("internal/coordinator/sequencer.go", "s.host.SendMarkers(s.end,", "s.host.SendMarkers(0,")},
+	{Name: "a requested barrier is not appended", Test: "RefusesTransactionOnlyAfterBarrier",
+		Edits: overlay.Replace("internal/coordinator/transactions.go", "if out.Barrier", "@ && false")},
+	{Name: "an orphan is declared without a barrier", Test: "DeclaresOrphanOnlyAfterBarrier",
+		Edits: overlay.Replace("internal/coordinator/transactions.go", "if !owed", "@ && false")},
+
+	{Name: "the host sends markers at once", Test: "SendsMarkersAfterVerdictIsCommitted",
+		Edits: overlay.Replace("group/service_host.go", "h.t, end)", "h.t, 0)")},
+	{Name: "the host sends markers after a failed commit", Test: "RevealsNoVerdictThatFailsToCommit",
+		Edits: overlay.Replace("group/service_host.go", "h.t, end)", "@ || true")},
+	{Name: "the host replies at once", Test: "RepliesAfterCommit",
+		Edits: overlay.Replace("group/service_host.go", "requiredEndOffset: end", "requiredEndOffset: 0")},
+	{Name: "the host does not wait for the last record", Test: "SendsMarkersAfterVerdictIsCommitted",
+		Edits: overlay.Replace("group/service.go", "end <= t.committedEndOffset", "@+1")},
+}}
+
+func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }
+
+func TestMistakesAreDetected(t *testing.T) {
+	if !*tryMistakes {
+		t.Skip("-mistakes is not set")
+	}
+	mistakeSuite.Detect(t)
+}
