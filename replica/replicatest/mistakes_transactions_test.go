@@ -17,12 +17,13 @@ var transactionBugSuite = overlay.Suite{
 const (
 	coordinatorFile = "internal/txn/coordinator.go"
 	requestsFile    = "internal/txn/requests.go"
+	tableFile       = "internal/coordinator/transactions.go"
 	participantFile = "replica/local/transaction.go"
 )
 
 // transactionBugs holds the bugs that only runs with [Options.Transactions] can detect.
 var transactionBugs = []overlay.Bug{
-	{Name: "KAFKA-17754: a late End decides the next transaction", Rules: "I21", Seed: 8, Edits: overlay.Replace(requestsFile,
+	{Name: "KAFKA-17754: a late End decides the next transaction", Rules: "I21", Seed: 27, Edits: overlay.Replace(requestsFile,
 		"wanted, last := verdictOf(r.Commit), Unknown", "if r.Bump && r.Producer == c.previous && c.phase == Open { r.Producer = c.producer }; @")},
 	{Name: "a late marker decides the next transaction", Rules: "I21", Seed: 11, Edits: overlay.Replace(participantFile,
 		"if known && (m.ProducerEpoch < t.ProducerEpoch || m.Serial <= t.LastSerial)", "@ && false")},
@@ -36,6 +37,10 @@ var transactionBugs = []overlay.Bug{
 		"|| serial != c.serial", "@ && false")},
 	{Name: "a deposed coordinator responds without a barrier", Rules: "I21 I23 I24", Seed: 23, Edits: overlay.Replace(coordinatorFile,
 		"c.out.Barrier && len(c.out.Records) == 0", "@ && false")},
+	{Name: "a requested barrier is not appended", Rules: "I21 I23 I24", Seed: 23, Edits: overlay.Replace(tableFile,
+		"if out.Barrier", "@ && false")},
+	{Name: "markers leave before the verdict is committed", Rules: "I21", Seed: 2, Edits: overlay.Replace("internal/coordinator/sequencer.go",
+		"s.host.SendMarkers(s.end,", "s.host.SendMarkers(0,")},
 
 	{Name: "Redpanda: the stable offset is one too high", Rules: "I22", Seed: 1, Edits: overlay.Replace("log/transactions.go",
 		"high = min(high, s.open[0].first)", "return min(high, s.open[0].first+1); @")},

@@ -85,6 +85,7 @@ func (l *transactionWorkload) start() {
 			t.restart(time.Duration(i) * time.Second)
 		}
 	}
+	l.startBackup()
 }
 
 // A transactionProtocol is the way in which a client talks to its coordinator.

@@ -23,7 +23,7 @@ type coordinatorTerm struct {
 	transactions *coordinator.Transactions // nil until the records are loaded
 	nextTick     time.Time                 // zero if none is scheduled
 	requests     []*coordinatorRequest     // without a response; the index is the token, and nil means answered
-	waiters      []commitWaiter            // sorted by end
+	waiters      []commitWaiter
 }
 
 // A coordinatorRequest is a request that a term has accepted.
@@ -57,11 +57,7 @@ func (c *simReplica) updateCoordinatorTerm() {
 		t.afterCommit(c.Log.End(), func() { t.schedule(10*time.Millisecond, "load", t.load) })
 	}
 	if t := c.term; t != nil {
-		for len(t.waiters) > 0 && t.waiters[0].end <= c.HighWatermark() {
-			do := t.waiters[0].do
-			t.waiters = t.waiters[1:]
-			do()
-		}
+		t.runCommittedWaiters()
 	}
 }
 
@@ -82,8 +78,11 @@ func (t *coordinatorTerm) end() {
 }
 
 func coordinatorError(message any, code partition.Code) any {
-	if _, ok := message.(txn.ResolveRequest); ok {
+	switch message.(type) {
+	case txn.ResolveRequest:
 		return txn.ResolveResponse{Code: code}
+	case txn.HoldRequest:
+		return txn.HoldResponse{Code: code}
 	}
 	return txn.ErrorResponse(message, code)
 }
@@ -92,6 +91,20 @@ func coordinatorError(message any, code partition.Code) any {
 // schedule events.
 func (t *coordinatorTerm) afterCommit(end log.Offset, do func()) {
 	t.waiters = append(t.waiters, commitWaiter{end, do})
+}
+
+// runCommittedWaiters lets each waiter depend only on its own offset, as in production. A queue would
+// hide an offset that is too low.
+func (t *coordinatorTerm) runCommittedWaiters() {
+	waiting := t.waiters[:0]
+	for _, w := range t.waiters {
+		if w.end <= t.c.HighWatermark() {
+			w.do()
+		} else {
+			waiting = append(waiting, w)
+		}
+	}
+	t.waiters = waiting
 }
 
 // schedule runs do after a delay, unless the term has ended by then.
@@ -163,6 +176,8 @@ func (t *coordinatorTerm) handleRequest(name string, message any, respond func(a
 	switch r := message.(type) {
 	case txn.ResolveRequest:
 		t.transactions.Resolve(token, r)
+	case txn.HoldRequest:
+		t.transactions.Hold(t.c.now(), token, r)
 	default:
 		t.transactions.Handle(t.c.now(), name, txn.Request{Token: token, Message: message})
 	}
@@ -198,8 +213,16 @@ func (t *coordinatorTerm) BarrierRecord() log.Record {
 	return log.Record{Key: []byte("-"), Value: binary.AppendUvarint(nil, t.c.p.w.lastEventSeq)}
 }
 
-// AppendStalled is never called, because Append reports no error as transient.
-func (t *coordinatorTerm) AppendStalled(error) {}
+func (t *coordinatorTerm) AppendStalled(error) { t.scheduleRetry() }
+
+func (t *coordinatorTerm) scheduleRetry() {
+	t.schedule(coordinator.RetryInterval, "append again", func() {
+		t.sequencer.Retry()
+		if t.sequencer.Stalled() {
+			t.scheduleRetry()
+		}
+	})
+}
 
 func (t *coordinatorTerm) AppendFailed(error) {
 	if t.c.term == t {
@@ -218,8 +241,15 @@ func (t *coordinatorTerm) Append(records []log.Record) (log.Offset, error) {
 	sent := &sentBatch{}
 	sent.records, _ = recordsIn(p.Batch)
 	c.model.partition.sentBatches[batchChecksum(p.Batch)] = sent
-	if c.Leader.CanAppend(partition.AcksAll) != partition.OK || c.Produce(c.now(), p) != partition.OK || !t.active() {
+	code := c.Leader.CanAppend(partition.AcksAll)
+	if code == partition.OK {
+		code = c.Produce(c.now(), p)
+	}
+	switch {
+	case !t.active():
 		return 0, partition.NotLeader
+	case code != partition.OK:
+		return 0, code
 	}
 	c.ScheduleFlush()
 	return p.End, nil
