@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -13,13 +14,6 @@ import (
 // This holds with stale metadata too, because a topic is marked from its creation and unmarked only
 // once, and all checks run in tasks. As long as a coordinator sees the mark, it has accepted no
 // progress that a restored commit could rewind.
-
-// restoreMetadata is implemented by a [Metadata] that knows restore marks.
-type restoreMetadata interface {
-	// RestoreMark returns the mark of a topic that is being restored, and "" for any other topic. It
-	// returns false if the topic does not exist.
-	RestoreMark(topic partition.UUID) (mark string, exists bool)
-}
 
 // restoredCommit is the input for commits whose topics have the mark of their restore.
 type restoredCommit struct {
@@ -67,7 +61,7 @@ func (s *Service) checkRestoreMarks(r *offsets.RestoreRequest) partition.Code {
 }
 
 func (s *Service) restoreMark(topic partition.UUID) (mark string, exists bool) {
-	if meta, ok := s.meta.(restoreMetadata); ok {
+	if meta, ok := s.meta.(optional.RestoreMetadata); ok {
 		return meta.RestoreMark(topic)
 	}
 	return "", true
