@@ -50,8 +50,8 @@ var areas = []area{
 	},
 	{
 		name:  "coordinator",
-		files: []string{"group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go"},
-		tests: []string{"internal/txn", "group", "internal/test/scenario -test.run=Transact"},
+		files: []string{"internal/coordinator/*.go", "group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go"},
+		tests: []string{"internal/coordinator", "group -test.run=Service|Hold|CommitInTransaction", "internal/txn", "group", "internal/test/scenario -test.run=Transact"},
 	},
 }
 
