@@ -73,6 +73,7 @@ var allowedImports = map[string][]string{
 	"transport/kafka":           {".", "internal/kafka", "transport"},
 	"transport/kafka/kafkatest": {"samsatest", "transport/kafka"},
 	"transport/kafka/remote": {
+		"internal/kafka/topicconfig",
 		".", "internal/cluster", "internal/protocol", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
 		"internal/notbefore", "internal/topics", "internal/txn", "service/handle/window",
 	},
