@@ -40,7 +40,7 @@ type contents struct {
 	dir  string
 	id   uint64
 
-	entries map[uint64][]entry // by member number, oldest first
+	entries map[uint64][]entry // by member number; oldest first, unless the state file is lost
 	damage  *Damage            // any member may have lost committed entries
 	torn    bool               // any member may have had an entry in a torn last frame
 }

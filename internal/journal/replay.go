@@ -85,7 +85,10 @@ func (r *entryReader) restoreSegment(dir string, entries []entry, apply applyFun
 	path := filepath.Join(dir, name)
 	segment, err := r.contents.fsys.Open(path)
 	if d, ok := errors.AsType[*Damage](asDamage(err, name)); ok {
-		r.Damage, r.End = cmp.Or(r.Damage, d), max(r.End, entries[len(entries)-1].End)
+		r.Damage = cmp.Or(r.Damage, d)
+		for _, e := range entries {
+			r.End = max(r.End, e.End)
+		}
 		return nil
 	}
 	if err != nil {

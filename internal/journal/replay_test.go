@@ -275,6 +275,9 @@ func TestReplayReportsEndOfMissingSegment(t *testing.T) {
 	disk := storedJournal(t, twoLive, older, newer)
 	require.Equal(t, journal.Result{End: 52, Damage: damageOf(segmentFile(50), 0, "missing")}, replay(t, disk))
 	require.Equal(t, "a", segmentText(t, disk, 0))
+
+	older = gen(1).frame(intactAt(0, "b").inSegment(50)).endMark()
+	require.EqualValues(t, 52, replay(t, storedJournal(t, state{}, older, newer)).End, "without the state file")
 }
 
 func TestPreviewReadsLikeReplayedSegment(t *testing.T) {
