@@ -148,8 +148,11 @@ func (c *contents) salvage() error {
 			continue
 		}
 		b := make([]byte, headerSize)
-		_, _ = f.ReadAt(b, 0) // after an error the header is invalid
+		_, err = f.ReadAt(b, 0)
 		_ = f.Close()
+		if err := ignoreLostData(err); err != nil { // a lost header is invalid
+			return err
+		}
 		if h, ok := parseHeader(b); ok && h.generation%2 == parity {
 			if scans[parity], err = c.scanGeneration(h.generation); err != nil {
 				return err

@@ -209,17 +209,19 @@ func TestReplayRereadsJournalUntilDamageRepeats(t *testing.T) {
 func TestReplayDoesNotMistakeDiskErrorForLoss(t *testing.T) {
 	g := gen(1).frame(intactAt(0, "a")).zeros(9).frame(intactAt(2, "c"), corruptAt(3, "d")).endMark()
 	const ops = logtest.Open | logtest.Read | logtest.Write
-	disk := storedJournal(t, oneLive, g)
-	var want journal.Result
-	for n := range countCalls(disk, ops, "*", func() { want = replay(t, disk) }) {
-		disk := storedJournal(t, oneLive, g)
-		disk.FailNth(ops, n+1, errDisk)
-		got, err := journal.FS{FS: disk}.Replay(logDir(0), member, 0, false)
-		if !errors.Is(err, errDisk) {
-			require.Equal(t, want, got, "call %d", n+1)
-			require.Equal(t, "a.c", segmentText(t, disk, 0), "call %d", n+1)
+	for _, s := range []state{oneLive, {}} {
+		disk := storedJournal(t, s, g)
+		var want journal.Result
+		for n := range countCalls(disk, ops, "*", func() { want = replay(t, disk) }) {
+			disk := storedJournal(t, s, g)
+			disk.FailNth(ops, n+1, errDisk)
+			got, err := journal.FS{FS: disk}.Replay(logDir(0), member, 0, false)
+			if !errors.Is(err, errDisk) {
+				require.Equal(t, want, got, "call %d", n+1)
+				require.Equal(t, "a.c", segmentText(t, disk, 0), "call %d", n+1)
+			}
+			require.Empty(t, disk.Handles())
 		}
-		require.Empty(t, disk.Handles())
 	}
 }
 
