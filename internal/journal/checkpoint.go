@@ -156,7 +156,7 @@ func (j *Journal) retireGeneration() error {
 // outlive their deletion from the logs.
 func (j *Journal) truncateIdleFile(size int64) error {
 	f := &j.files[(j.generation+1)%2]
-	if f.File == nil || f.size <= size {
+	if f.File == nil {
 		return nil
 	}
 	f.size = max(size, headerSize) // the next generation begins with an end mark
