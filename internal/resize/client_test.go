@@ -2,6 +2,7 @@ package resize
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -199,5 +200,30 @@ func TestAbandonedAwaitSaysThatTheResizeContinues(t *testing.T) {
 		err = Await(t.Context(), b.router, req, nil)
 		require.ErrorIs(t, err, cluster.ErrClosed)
 		require.ErrorContains(t, err, "the resize continues in the cluster")
+	})
+}
+
+// A countingContext counts the contexts that were derived from it and have not ended.
+type countingContext struct {
+	context.Context
+	children atomic.Int32
+}
+
+// Value hides the parent, so that package context registers children through AfterFunc.
+func (*countingContext) Value(any) any { return nil }
+
+func (c *countingContext) AfterFunc(func()) (stop func() bool) {
+	c.children.Add(1)
+	return func() bool { c.children.Add(-1); return true }
+}
+
+func TestAwaitLeavesNoTimerBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ctx := newFakeBroker(t, fixture{}), &countingContext{Context: t.Context()}
+		go Await(ctx, b.router, request{Drain: 4}, nil)
+		synctest.Wait()
+		require.EqualValues(t, 1, ctx.children.Load())
+		b.set(fixture{phase: partition.ResizeDone})
+		require.Zero(t, ctx.children.Load())
 	})
 }
