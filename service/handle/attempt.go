@@ -12,6 +12,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/notbefore"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -86,10 +87,7 @@ func (w *workers) runCrashSuspectAlone(s *partitionState, it *window.Item) (next
 	if it.Attempt > 1 && w.isolationJitterApplied.CompareAndSwap(false, true) {
 		// Other clients in this process have their own isolation locks. A random delay keeps their
 		// crash suspects from overlapping with this one after every restart.
-		select {
-		case <-time.After(1 + rand.N(maxIsolationJitter)):
-		case <-s.attemptStartCtx.Done():
-		}
+		sleep.For(s.attemptStartCtx, 1+rand.N(maxIsolationJitter))
 	}
 	if s.attemptStartCtx.Err() != nil {
 		return w.finishAttempt(s, it, resultNotStarted)

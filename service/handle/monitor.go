@@ -1,7 +1,6 @@
 package handle
 
 import (
-	"context"
 	"sync"
 	"time"
 )
@@ -52,12 +51,5 @@ func (t trigger) fire() {
 	select {
 	case t <- struct{}{}:
 	default:
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -174,7 +175,7 @@ func (c *outputCommitter) commit(ctx context.Context, t *transaction) {
 		if backoff = min(backoff, maxRefusedOutputBackoff); !refused {
 			backoff = min(backoff, maxOutputBackoff)
 		}
-		sleep(ctx, backoff)
+		sleep.For(ctx, backoff)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 )
 
@@ -71,7 +72,7 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 		if err := runGroupMember(ctx, client, cfg, fn, isolationLock, activity); !errors.Is(err, errRejoin) {
 			return err
 		} else if !errors.Is(err, errNewForwardTopic) {
-			sleep(ctx, waitLogRetryDelay)
+			sleep.For(ctx, waitLogRetryDelay)
 		}
 	}
 }

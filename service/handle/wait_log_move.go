@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
 )
@@ -168,7 +169,7 @@ func (m *waitLogMover) scanForScheduledJobs(s *partitionState, scan *backlog.Rep
 	}
 	if err != nil {
 		m.opener.warnAboutWaitLog(s, "wait topic not readable; scheduled records may be late", err)
-		sleep(s.wait.ctx, waitLogRetryDelay)
+		sleep.For(s.wait.ctx, waitLogRetryDelay)
 		scan = nil
 	}
 	m.mu.Lock()

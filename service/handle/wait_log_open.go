@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/internal/backlog"
@@ -81,7 +82,7 @@ func (w *waitLogOpener) beginRestore(s *partitionState) {
 	w.background.Go(func() {
 		for err := w.restore(s); err != nil && s.wait.ctx.Err() == nil; err = w.restore(s) {
 			w.warnAboutWaitLog(s, "wait topic not readable; its partition is paused", err)
-			sleep(s.wait.ctx, waitLogRetryDelay)
+			sleep.For(s.wait.ctx, waitLogRetryDelay)
 		}
 	})
 }
@@ -149,7 +150,7 @@ func (w *waitLogOpener) awaitStartOffset(s *partitionState) (window.Commit, erro
 		if i := slices.IndexFunc(positions, func(p samsa.Position) bool { return p.TopicPartition == s.tp }); i >= 0 {
 			return window.ParseCommit(positions[i]), nil
 		}
-		sleep(s.wait.ctx, delay)
+		sleep.For(s.wait.ctx, delay)
 	}
 	return window.Commit{}, s.wait.ctx.Err()
 }
