@@ -18,8 +18,7 @@ const modulePath = "github.com/samsalog/samsa"
 // allowedImports is the dependency graph of all modules in the repository, from the bottom layer
 // up. A key stands for a directory and the directories below it that have no key of their own.
 // Their non-test files may import one another, and the listed keys or single packages. A new entry
-// is a design change: update docs/architecture.md with it. Every package may import internal/callback.
-// Every package may import internal/workdir, which resolves relative paths.
+// is a design change: update docs/architecture.md with it.
 var allowedImports = map[string][]string{
 	// base
 	"log":                {"internal/journal"},
@@ -29,15 +28,16 @@ var allowedImports = map[string][]string{
 	"internal":           {},
 	"internal/metrics":   {},
 	"internal/notbefore": {"log"},
+	"internal/optional":  {"partition"},
 	"internal/topics":    {"partition"},
 
 	"internal/testhook": {},
 
 	// rules, and the runtime around them
-	"partition": {"log", "transport/wire", "internal/metrics", "internal/notbefore", "internal/stack", "internal/testhook"},
+	"partition": {"log", "transport/wire", "internal/optional", "internal/metrics", "internal/notbefore", "internal/stack", "internal/testhook"},
 	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal", "internal/txn"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/classic", "internal/testhook", "internal/topics", "internal/txn"},
+	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/optional", "internal/classic", "internal/testhook", "internal/topics", "internal/txn"},
 
 	"internal/txn":     {"log", "partition", "offsets", "transport/wire"},
 	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
@@ -46,7 +46,7 @@ var allowedImports = map[string][]string{
 	"internal/protocol": {"internal/classic", "internal/txn", "log", "partition", "offsets", "group", "transport", "transport/wire"},
 	"internal/cluster": {
 		"internal/classic", "internal/protocol", "internal/topics", "log", "partition", "replica/control", "offsets", "group", "transport", "transport/wire",
-		"internal/testhook", "internal/txn",
+		"internal/optional", "internal/testhook", "internal/txn",
 	},
 	"internal/transactor": {"internal/cluster", "internal/txn", "internal/testhook", "partition", "group", "transport"},
 	"internal/table":      {"internal/cluster", "internal/testhook", "log", "partition", "group"},
@@ -55,7 +55,7 @@ var allowedImports = map[string][]string{
 
 	"internal/backupstatus": {"internal/protocol", "log", "transport/wire"},
 	"internal/broker": {
-		"internal/backupstatus", "internal/classic", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics", "internal/txn",
+		"internal/backupstatus", "internal/classic", "internal/optional", "internal/protocol", "internal/cluster", "internal/resize", "internal/topics", "internal/txn",
 		"log", "partition", "replica", "offsets", "group", "transport", "transport/wire",
 	},
 
@@ -86,6 +86,7 @@ var allowedImports = map[string][]string{
 	"internal/gaps/gaptest": {".", "internal/cluster", "partition"},
 
 	"internal/transactor/txtest": {"."},
+	"internal/test/retrytest":    {"internal/cluster", "internal/protocol", "log", "partition", "offsets", "transport"},
 
 	"internal/recordcount": {".", "internal/cluster", "partition", "service/handle/window", "service/health"},
 
@@ -108,16 +109,20 @@ var allowedImports = map[string][]string{
 
 	// It reads and loads whole batches at their offsets.
 	"service/backup": {
-		".", "service/handle/window", "internal/cluster", "internal/protocol", "internal/topics", "internal/txn", "log", "partition", "offsets", "transport/wire",
+		".", "service/handle/window", "internal/cluster", "internal/optional", "internal/protocol", "internal/topics", "internal/txn", "log", "partition", "offsets", "transport/wire",
 	},
 
 	// It reads the client's metadata directly, because the public API takes a request per partition.
 	"service/health": {".", "service", "service/handle", "internal/cluster", "internal/topics", "partition", "offsets", "group"},
 }
 
+// importableByAll lists the leaf packages that need no entry in allowedImports.
+var importableByAll = []string{"internal/batchheader", "internal/callback", "internal/sleep", "internal/workdir"}
+
 // pathsAllowedToDoIO lists the packages and files in the protocol directories that may do I/O, read
 // the clock or use concurrency. All others must be pure, except for test support packages.
 var pathsAllowedToDoIO = []string{
+	"internal/sleep", // so that pure code cannot import it
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",
 	"group/service.go", "group/service_hold.go", "group/service_transactions.go",
@@ -139,7 +144,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 		}
 		for _, imp := range importPaths(f) {
 			to, inside := repoDirOfImport(imp)
-			if inside && to != "internal/callback" && to != "internal/workdir" && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
+			if inside && !slices.Contains(importableByAll, to) && allowedImportsKey(to) != from && !slices.Contains(allowed, to) && !slices.Contains(allowed, allowedImportsKey(to)) {
 				t.Errorf("%s imports %s, which allowedImports[%q] does not list", file, imp, from)
 			}
 		}
