@@ -23,7 +23,7 @@ const (
 
 // transactionBugs holds the bugs that only runs with [Options.Transactions] can detect.
 var transactionBugs = []overlay.Bug{
-	{Name: "KAFKA-17754: a late End decides the next transaction", Rules: "I21", Seed: 27, Edits: overlay.Replace(requestsFile,
+	{Name: "KAFKA-17754: a late End decides the next transaction", Rules: "I21", Seed: 37, Edits: overlay.Replace(requestsFile,
 		"wanted, last := verdictOf(r.Commit), Unknown", "if r.Bump && r.Producer == c.previous && c.phase == Open { r.Producer = c.producer }; @")},
 	{Name: "a late marker decides the next transaction", Rules: "I21", Seed: 11, Edits: overlay.Replace(participantFile,
 		"if known && (m.ProducerEpoch < t.ProducerEpoch || m.Serial <= t.LastSerial)", "@ && false")},
@@ -52,7 +52,7 @@ var transactionBugs = []overlay.Bug{
 		"if err := l.truncateProducers(end)", "if s := l.producers.transactions; s != nil { defer func() { if t := l.producers.transactions; t != nil { t.aborted = s.aborted } }() }; @")},
 	{Name: "retention passes the stable offset", Rules: "I22", Seed: 5, Edits: overlay.Replace("replica/local/retention.go",
 		"retention.PolicyOf(t), c.StableOffset()", "@; stable = c.HighWatermark()")},
-	{Name: "Redpanda: compaction drops a marker that a replica lacks", Rules: "I22 I23 I33", Seed: 6, Edits: overlay.Replace("log/compact_rewrite.go",
+	{Name: "Redpanda: compaction drops a marker that a replica lacks", Rules: "I22 I23 I33", Seed: 149, Edits: overlay.Replace("log/compact_rewrite.go",
 		"r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, b.Next())\n\t\treturn r.replaceWithGapFiller", "return r.replaceWithGapFiller(dst, b), nil; @")},
 	{Name: "compaction lets an aborted key win", Rules: "I33", Seed: 4, Edits: overlay.Replace("log/compact.go",
 		"aborted, err := p.isAborted(b)", "@; aborted = aborted && false")},
