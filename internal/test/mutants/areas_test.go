@@ -36,7 +36,7 @@ var areas = []area{
 	{
 		name:  "replay",
 		files: []string{"service/internal/backlog/replay.go", "service/internal/backlog/checkpoint.go", "service/handle/wait_log_open.go"},
-		tests: []string{"service/internal/backlog", "service/handle/window", "service/handle"},
+		tests: []string{"service/internal/backlog", "service/handle -test.run=WaitLog", "service/handle/window", "service/handle"},
 	},
 	{
 		name:  "resize",
