@@ -40,6 +40,13 @@ func TestServiceFetchOfUnknownGroupCreatesNothing(t *testing.T) {
 	})
 }
 
+func TestServiceAssignsTheSubscribedTopicsThatExist(t *testing.T) {
+	withService(t, func(t *testing.T, f *serviceFixture) {
+		joined := f.Heartbeat(t.Context(), HeartbeatRequest{Group: "g", Member: "m", Sequence: 1, Topics: []string{"missing", "rides"}})
+		require.Len(t, joined.Assignment.Partitions, 4)
+	})
+}
+
 func TestServiceResumesLoadedGroupWithCurrentMetadata(t *testing.T) {
 	withService(t, func(t *testing.T, f *serviceFixture) {
 		joinGroup(t, f.Service, "g")

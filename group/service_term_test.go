@@ -110,3 +110,24 @@ func TestServiceFailsAllBackloggedCallsWhenTermEnds(t *testing.T) {
 		require.Equal(t, partition.NotCoordinator, <-codes)
 	})
 }
+
+func TestServiceIgnoresLateFailureOfEarlierTerm(t *testing.T) {
+	withService(t, func(t *testing.T, f *serviceFixture) {
+		earlier := f.currentTerm
+		fail := func() { f.endTerm(earlier, "wait for the commit", partition.TimedOut) }
+		f.runTask(fail)
+		advance(minRetryBackoff)
+		f.runTask(fail)
+		require.Equal(t, partition.OK, f.List(t.Context()).Code)
+	})
+}
+
+func TestServiceRunTaskWaitsBehindBlockedTask(t *testing.T) {
+	withService(t, func(t *testing.T, f *serviceFixture) {
+		began := time.Now()
+		go f.runTask(func() { time.Sleep(time.Second) })
+		advance(0)
+		f.runTask(func() {})
+		require.Equal(t, time.Second, time.Since(began))
+	})
+}

@@ -139,12 +139,12 @@ func TestStartRepeatsMarkersInNameOrder(t *testing.T) {
 	f.expect("markers of a after 0", "markers of c after 0")
 }
 
-func TestTickAbortsTransactionAtItsTimeout(t *testing.T) {
-	f := newFixture(t, "a")
+func TestTickAbortsTransactionsAtTheirTimeout(t *testing.T) {
+	f := newFixture(t, "a", "b")
 	f.sleep(testTimeout - 1)
 	f.expect()
 	f.sleep(1)
-	f.expect("append 1", "markers of a after 1", "aborted a")
+	f.expect("append 1", "markers of a after 1", "aborted a", "append 2", "markers of b after 2", "aborted b")
 }
 
 func TestAbortIsNotReportedIfItsAppendFails(t *testing.T) {
