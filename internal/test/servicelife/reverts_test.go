@@ -64,7 +64,7 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("service/handle/window/schedule.go", "if it.NotBefore.After(now) {", "if false {")},
 	{Name: "dead letters reach the handler of another topic", Rules: "routing",
 		Edits: overlay.Replace("service/handle/attempt.go", "if w.requeuer.needsForwardingToOtherMember(s, it) {", "if false {")},
-	{Name: "a reset skips requeued dead letters", Rules: "progress", Edits: slices.Concat(
+	{Name: "a reset skips requeued dead letters", Rules: "progress", Seed: 7, Edits: slices.Concat(
 		overlay.Replace("group.go", "return group.IsRequeueTopic(g.name, name)", "return false"),
 		overlay.Replace("service/handle/assignment.go", "a.requeuer.wouldSkipRequeuedDeadLetters(pos):", "false:"))},
 	{Name: "a recreated topic overwrites dead letters", Rules: "letters progress", Seed: 5,
