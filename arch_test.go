@@ -35,12 +35,14 @@ var allowedImports = map[string][]string{
 
 	// rules, and the runtime around them
 	"partition": {"log", "transport/wire", "internal/optional", "internal/metrics", "internal/notbefore", "internal/stack", "internal/testhook"},
-	"replica":   {"log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal", "internal/txn"},
+	"replica":   {"internal/coordinator", "log", "partition", "transport/wire", "internal/metrics", "internal/stack", "internal/topics", "internal/journal", "internal/txn"},
 	"offsets":   {"log", "partition", "transport/wire"},
-	"group":     {"log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/optional", "internal/classic", "internal/testhook", "internal/topics", "internal/txn"},
+	"group":     {"internal/coordinator", "log", "partition", "offsets", "transport/wire", "internal/metrics", "internal/optional", "internal/classic", "internal/testhook", "internal/topics", "internal/txn"},
 
 	"internal/txn":     {"log", "partition", "offsets", "transport/wire"},
 	"internal/classic": {"log", "partition", "offsets", "transport/wire"},
+
+	"internal/coordinator": {"internal/txn", "log", "partition"},
 
 	// assembly
 	"internal/protocol": {"internal/classic", "internal/txn", "log", "partition", "offsets", "group", "transport", "transport/wire"},
@@ -125,7 +127,7 @@ var pathsAllowedToDoIO = []string{
 	"internal/sleep", // so that pure code cannot import it
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",
-	"group/service.go", "group/service_hold.go", "group/service_transactions.go",
+	"group/service.go", "group/service_host.go", "group/service_transactions.go",
 	"service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }
 
@@ -165,10 +167,10 @@ func allowedImportsKey(dir string) string {
 // This check is syntactic, so it misses a map iteration whose order affects an output. The
 // simulator catches those by running a seed twice and comparing the traces.
 func TestProtocolLogicUsesNoIOClockOrGoroutines(t *testing.T) {
-	protocol := []string{"partition", "replica", "group", "offsets", "service"}
+	protocol := []string{"partition", "replica", "group", "offsets", "service", "internal/coordinator", "internal/txn"}
 	forEachSourceFile(t, func(file, folder string, f *ast.File) {
 		dir := path.Dir(file)
-		if !slices.Contains(protocol, folder) || strings.HasSuffix(dir, "test") ||
+		if !slices.Contains(protocol, folder) && !slices.Contains(protocol, dir) || strings.HasSuffix(dir, "test") ||
 			slices.Contains(pathsAllowedToDoIO, dir) || slices.Contains(pathsAllowedToDoIO, file) {
 			return
 		}
