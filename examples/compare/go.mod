@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.56.0
-	github.com/samsalog/samsa v0.0.0-20261228084533-6f4b4ca5fbc3
+	github.com/samsalog/samsa v0.0.0-20261228114526-f071d56fce0e
 	github.com/samsalog/samsa/transport/kafka v0.0.0-00010101000000-000000000000
 	github.com/synadia-io/orbit.go/jetstreamext v0.4.0
 	github.com/twmb/franz-go v1.22.4
