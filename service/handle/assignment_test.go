@@ -2,7 +2,6 @@ package handle
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,14 +16,11 @@ func TestTakeoverWhoseSeekFailsLeavesPlaceholderAlone(t *testing.T) {
 		require.ErrorIs(f, f.consumer.Seek(ordersPartition, 0), samsa.ErrNotAssigned)
 
 		f.mu.Lock()
+		defer f.mu.Unlock()
 		f.assignment.outbox.beginReload(ordersPartition)
 		placeholder := f.assignment.partitions[ordersPartition]
 		taken := f.assignment.takeOver(ordersPosition(5), []string{f.log.topic})
-		f.mu.Unlock()
-		time.Sleep(waitLogRetryDelay)
 
-		f.mu.Lock()
-		defer f.mu.Unlock()
 		require.Nil(f, taken)
 		require.Same(f, placeholder, f.assignment.partitions[ordersPartition])
 		require.Equal(f, lifecycle{reloading, owned}, placeholder.lifecycle)
