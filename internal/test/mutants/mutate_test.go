@@ -38,7 +38,7 @@ var (
 	wordSwaps = map[string]string{"true": "false", "false": "true", "min": "max", "max": "min", "break": "continue", "continue": "break"}
 	// skippedCalls are left alone, with their arguments. They log, format messages or allocate, or
 	// any test would notice their absence.
-	skippedCalls = []string{"Debug", "Info", "Warn", "Error", "Errorf", "panic", "make", "Lock", "Unlock", "RLock", "RUnlock"}
+	skippedCalls = []string{"Debug", "Info", "Warn", "Error", "Errorf", "panic", "make", "Lock", "Unlock", "RLock", "RUnlock", "unlock"}
 )
 
 // mutate returns all mutants of a file. Some may not compile.
