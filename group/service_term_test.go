@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -129,5 +130,28 @@ func TestServiceRunTaskWaitsBehindBlockedTask(t *testing.T) {
 		advance(0)
 		f.runTask(func() {})
 		require.Equal(t, time.Second, time.Since(began))
+	})
+}
+
+func TestServiceLoadsNoGroupFromUnknownKindOfRecord(t *testing.T) {
+	withService(t, func(t *testing.T, f *serviceFixture) {
+		f.stop()
+		_, err := f.store.Append([]log.Record{{Key: []byte{0x7f, 0}, Value: []byte("from a later release")}})
+		require.NoError(t, err)
+		term, err := f.loadCoordinators(t.Context())
+		require.NoError(t, err)
+		defer term.cancel()
+		require.Empty(t, term.groups)
+	})
+}
+
+func TestServiceRunsOneTaskAtATime(t *testing.T) {
+	withService(t, func(t *testing.T, f *serviceFixture) {
+		started := time.Now()
+		go f.runTask(func() { time.Sleep(time.Second) })
+		advance(1)
+		var delay time.Duration
+		f.runTask(func() { delay = time.Since(started) })
+		require.Equal(t, time.Second, delay)
 	})
 }
