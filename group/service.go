@@ -184,10 +184,11 @@ func (s *Service) runTickLoop(t *coordinatorTerm) {
 	}
 }
 
-// runTask submits a task and waits until it has run.
+// runTask submits a task and waits until it has run. Another goroutine drains the queue, because under
+// load that may never end, and the tick loop would miss its deadlines.
 func (s *Service) runTask(task func()) {
 	done := make(chan struct{})
-	s.submitTask(func() { task(); close(done) })
+	go s.submitTask(func() { task(); close(done) })
 	<-done
 }
 
