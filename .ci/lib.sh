@@ -4,6 +4,10 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# With -trimpath, all checkouts share compiled packages, including those of earlier releases in
+# temporary directories. Test results are never reused, because some tests build other programs.
+export GOFLAGS="${GOFLAGS:-} -trimpath -count=1"
+
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
@@ -47,7 +51,8 @@ run_stages() {
   done
   for stage in "$@"; do
     printf '\n== %s (%ss)\n' "$stage" "$SECONDS"
-    "stage_$stage"
+    TIMEFORMAT="== $stage took %0Rs, with %0Us of user and %0Ss of system time"
+    time "stage_$stage"
   done
   printf '\n== passed (%ss)\n' "$SECONDS"
 }

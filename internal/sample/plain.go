@@ -10,10 +10,11 @@ import (
 
 // RunOnOneThread runs the tests of a package that mostly uses virtual time. Call it from TestMain.
 // Brokers in virtual time keep waking each other, and doing that across threads takes a third of the
-// CPU time. Full runs, runs with the race detector, benchmarks and fuzzing still use all cores, and
+// CPU time. The race detector needs no second thread to find a race, and that of Go 1.26 can crash if
+// two threads fire timers of one bubble. Full runs, benchmarks and fuzzing still use all cores, and
 // so does a run that sets GOMAXPROCS.
 func RunOnOneThread(m interface{ Run() int }) {
-	if isPlainRun() && !hasFlag("-test.bench") && !hasFlag("-test.fuzz") && os.Getenv("GOMAXPROCS") == "" {
+	if isSampled() && !hasFlag("-test.bench") && !hasFlag("-test.fuzz") && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)
 	}
 	m.Run()
@@ -41,12 +42,12 @@ func addModeToCacheKey() error {
 // SkipInPlainRun skips a slow test. It still runs if -run selects it, with SAMSA_TESTS=full, and
 // with the race detector, so .ci/run covers it.
 func SkipInPlainRun(t interface{ Skip(...any) }) {
-	if isPlainRun() && !hasFlag("-test.run") {
+	if isSampled() && !Race && !hasFlag("-test.run") {
 		t.Skip("slow; set SAMSA_TESTS=full")
 	}
 }
 
-func isPlainRun() bool { return Of(2) < 2 && !Race }
+func isSampled() bool { return Of(2) < 2 }
 
 func hasFlag(prefix string) bool {
 	return slices.ContainsFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, prefix) })
