@@ -2,6 +2,7 @@ package replicatest
 
 import (
 	"flag"
+	"strings"
 	"testing"
 )
 
@@ -47,7 +48,8 @@ func TestRandomSeedsRunUntilInvariantIsViolated(t *testing.T) {
 	sim := simulator{conditional: *conditionalFlag}
 	for seed := *firstSeedFlag; seed < *firstSeedFlag+*numSeedsFlag; seed++ {
 		if r := sim.run(t, Options{Seed: seed, Events: *eventsFlag, Journal: *journalFlag, Transactions: *transactionsFlag}); r.Err != nil {
-			t.Fatalf("seed %d violates %s: %v", seed, violatedRule(r.Err), r.Err)
+			rule := violatedRule(r.Err)
+			t.Fatalf("seed %d violates %s: %s", seed, rule, strings.TrimPrefix(r.Err.Error(), rule+": "))
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 const (
 	selectorVariable = "SAMSA_PLANTED_BUG"
-	// copyFileName, followed by the bug's index, is the file name of a changed function in compiler
-	// messages and stack traces.
-	copyFileName = "planted-bug-"
+	// copySuffix and the bug's index follow the file name of a changed function in compiler messages
+	// and stack traces.
+	copySuffix = "-with-bug-"
 )
 
 // NoBug selects the code without any planted bug.
@@ -63,7 +63,7 @@ type CompileError struct {
 	Output string
 }
 
-var copyPosition = regexp.MustCompile(copyFileName + `(\d+):`)
+var copyPosition = regexp.MustCompile(copySuffix + `(\d+):`)
 
 func newCompileError(output string, bugs []Bug) *CompileError {
 	e := &CompileError{Output: output}

@@ -79,7 +79,7 @@ func (p *planter) add(bug int, edits []Edit) error {
 			if f.textOf(f.funcs[i]) != edited.textOf(fn) {
 				call, decl := edited.copyFunc(fn, bug)
 				f.calls[offset(f.funcs[i].Body.Lbrace)+1] += fmt.Sprintf(`if plantedBug == "%d" { %s };`, bug, call)
-				f.copies += fmt.Sprintf("\n//line %s%d:1\n%s\n", copyFileName, bug, decl)
+				f.copies += fmt.Sprintf("\n//line %s%s%d:%d\n%s\n", path.Base(name), copySuffix, bug, edited.lineOf(fn), decl)
 			}
 		}
 	}
@@ -146,6 +146,8 @@ func parse(name, text string) (source, error) {
 func offset(p token.Pos) int { return int(p) - 1 }
 
 func (s source) textOf(n ast.Node) string { return s.text[offset(n.Pos()):offset(n.End())] }
+
+func (s source) lineOf(n ast.Node) int { return 1 + strings.Count(s.text[:offset(n.Pos())], "\n") }
 
 // skeleton returns the text without the bodies of functions.
 func (s source) skeleton() string {

@@ -52,13 +52,18 @@ func (s Suite) CheckEdits(t *testing.T) {
 // Detect builds the tests once, and runs a parallel subtest for each bug. The test or seed that
 // detects a bug must pass without it.
 func (s Suite) Detect(t *testing.T) {
-	binary, err := Build(t.TempDir(), ".", s.Common, s.Bugs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &detector{Suite: s, binary: binary}
+	var d *detector
+	dir := t.TempDir()
+	build := sync.OnceValue(func() error {
+		binary, err := Build(dir, ".", s.Common, s.Bugs)
+		d = &detector{Suite: s, binary: binary}
+		return err
+	})
 	for i, bug := range s.Bugs {
 		t.Run(bug.Name, func(t *testing.T) {
+			if build() != nil {
+				t.FailNow()
+			}
 			t.Parallel()
 			violation, err := d.detect(i)
 			if err != nil {
@@ -66,6 +71,12 @@ func (s Suite) Detect(t *testing.T) {
 			}
 			t.Log(violation)
 		})
+		if t.Failed() {
+			t.Fatal(build())
+		}
+	}
+	if d == nil {
+		t.Skip("-run selects none of the bugs")
 	}
 }
 

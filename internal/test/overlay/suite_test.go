@@ -55,7 +55,7 @@ func TestBuildNamesTheBugThatItRejects(t *testing.T) {
 		"0 times":                    replace("absent", ""),
 		"outside of function bodies": replace("step = 1", "step = 2"),
 		"expected":                   replace("time * 2", "time *"),
-		"undefined: missing":         replace("time * 2", "missing"),
+		"subject.go-with-bug-1:16: undefined: missing": replace("time * 2", "missing"),
 	} {
 		bugs := []Bug{{Name: "sound", Edits: replace("n, 10", "n, 0")}, {Name: "broken", Edits: edits}}
 		_, err := Build(t.TempDir(), subjectDir, nil, bugs)
