@@ -21,8 +21,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// previousRelease is the commit that this release must interoperate with.
-const previousRelease = "c2f5cd0"
+// The commits that this release must interoperate with.
+const (
+	latestRelease   = "9a519f60"
+	previousRelease = "c2f5cd0" // the last one with a lower metadata level
+)
 
 // raiseLevelEnv is an environment setting that makes a broker skip the 10-minute delay before it
 // raises the metadata level. The broker must be built with raiseLevelEdits.
@@ -73,8 +76,8 @@ func checkOutRelease(t *testing.T, commit string) (previous, current string) {
 // the working tree (new).
 type releaseBinaries struct{ old, new string }
 
-func buildReleaseBinaries(t *testing.T) releaseBinaries {
-	previous, current := checkOutRelease(t, previousRelease)
+func buildReleaseBinaries(t *testing.T, release string) releaseBinaries {
+	previous, current := checkOutRelease(t, release)
 	dir := t.TempDir()
 	p := releaseBinaries{old: filepath.Join(dir, "old"), new: filepath.Join(dir, "new")}
 	require.NoError(t, os.CopyFS(filepath.Join(previous, "probe"), os.DirFS("testdata/probe")))

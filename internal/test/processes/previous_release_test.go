@@ -20,13 +20,25 @@ import (
 // TestPreviousReleaseInteroperatesWithThisOne checks compatibility with a real build of the previous release, which is made
 // from the git history.
 func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
-	p := buildReleaseBinaries(t)
+	p := buildReleaseBinaries(t, previousRelease)
 	t.Run("SharesDirectoryUntilLevelRises", p.testSharedDirectory)
 	t.Run("CannotJoinNewCluster", p.testCannotJoinNewCluster)
 	t.Run("BlocksLevelRaise", p.testBlocksLevelRaise)
 	t.Run("ReplicatesInMixedCluster", p.testMixedClusterReplication)
 	t.Run("SharesWaitingRecords", p.testMixedHandlers)
 	t.Run("ReadsOnlyCommittedRecords", p.testReadsOnlyCommittedRecords)
+}
+
+// Each release coordinates the groups that the other has stored, and serves its clients.
+func TestLatestReleaseSharesClusterAndDirectories(t *testing.T) {
+	p := buildReleaseBinaries(t, latestRelease)
+	c := startMixedReleaseCluster(t, 3, []string{p.old, p.old, p.old})
+	c.runApplication(p.old, p.new)
+	for _, program := range []string{p.new, p.old} {
+		c.restart(1, program, c.shutDownBroker)
+		c.transferAllLeaders(1)
+		c.runApplication(p.old, p.new)
+	}
 }
 
 // A user may upgrade the root module while keeping the released versions of the nested modules.
@@ -40,10 +52,12 @@ func buildNestedModules(t *testing.T, release string, modules []string) {
 	previous, current := checkOutRelease(t, release)
 	for _, module := range modules {
 		dir := filepath.Join(previous, module)
-		mustRun(t, dir, "go", "mod", "edit", "-replace", "github.com/samsalog/samsa="+current)
+		// Unlike a replace directive, a workspace reuses the root's compiled packages under -trimpath.
+		t.Setenv("GOWORK", filepath.Join(dir, "go.work"))
+		mustRun(t, dir, "go", "work", "init", ".", current)
 		// Skip main packages, which cannot be imported and would pull in database drivers.
-		libraries := mustRun(t, dir, "go", "list", "-mod=mod", "-find", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")
-		mustRun(t, dir, "go", append([]string{"build", "-mod=mod"}, strings.Fields(string(libraries))...)...)
+		libraries := mustRun(t, dir, "go", "list", "-find", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")
+		mustRun(t, dir, "go", append([]string{"build"}, strings.Fields(string(libraries))...)...)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // restores its vote. The later replacements need that vote. They call AddVoter, because the
 // controller may then be of either release.
 func TestPreviousReleaseVoterGetsItsVoteBack(t *testing.T) {
-	p := buildReleaseBinaries(t)
+	p := buildReleaseBinaries(t, previousRelease)
 	programs := []string{p.new, p.new, p.old}
 	c := startMixedReleaseCluster(t, 3, programs)
 	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "t"}))
