@@ -40,7 +40,7 @@ func addModeToCacheKey() error {
 }
 
 // SkipInPlainRun skips a slow test. It still runs if -run selects it, with SAMSA_TESTS=full, and
-// with the race detector, so .ci/run covers it.
+// with the race detector. Call it in the test function itself, where .ci/run looks for it.
 func SkipInPlainRun(t interface{ Skip(...any) }) {
 	if isSampled() && !Race && !hasFlag("-test.run") {
 		t.Skip("slow; set SAMSA_TESTS=full")
