@@ -44,7 +44,7 @@ func TestRewrittenHeaderEqualsKafkasEncoding(t *testing.T) {
 func TestHeaderAloneGivesSizeAndChecksum(t *testing.T) {
 	batch := encodeWithKmsg(sampleBatch)
 	sum := batchheader.NewChecksum()
-	sum.Write(batch[AttributesPos:])
+	sum.Write(batch[batchheader.AttributesPos:])
 	require.Equal(t, sum.Sum32(), batchheader.StoredChecksum(batch[:batchheader.Size]))
 	require.EqualValues(t, len(batch), batchheader.BatchSize(batch[:batchheader.Size]))
 }
