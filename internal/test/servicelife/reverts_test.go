@@ -24,7 +24,7 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("replica/local/retention.go", "min(l.recordStorageTimes.EndOfRecordsOlderThan(now, p.MaxAge), stable)", "stable")},
 	{Name: "DeleteBefore rounds down to a batch", Rules: "expiry",
 		Edits: overlay.Replace("replica/local/retention.go", "deleteBefore = c.Log.DeleteRecordsBefore", "")},
-	{Name: "DeleteBefore postpones compaction", Rules: "expiry",
+	{Name: "DeleteBefore postpones compaction", Rules: "expiry", Test: "OverwrittenValue",
 		Edits: overlay.Replace("replica/local/compact.go", "max(dirty, c.oldestStoredOffset())", "c.Log.Start()")},
 	{Name: "cache chunks double at each roll", Rules: "resources", Seed: 2,
 		Edits: overlay.Replace("log/cache.go", "if pos == 0 {", "if false {")},

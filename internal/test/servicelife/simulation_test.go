@@ -92,12 +92,40 @@ func TestLife(t *testing.T) {
 			p := profiles[seed%uint64(len(profiles))]
 			p.steps, p.minDuration = p.steps/divisor, p.minDuration/time.Duration(divisor)
 			p.maxIdleWait = min(p.maxIdleWait, p.minDuration/2)
-			synctest.Test(t, func(t *testing.T) { runSimulation(t, p, seed) })
+			synctest.Test(t, func(t *testing.T) { runSimulation(t, p, seed, (*simulation).runRandomOperation) })
 		})
 	}
 }
 
-func runSimulation(t *testing.T, p deploymentProfile, seed uint64) {
+// Random operations seldom move the log start past a value that awaits its compaction.
+func TestOverwrittenValueBelowLogStartLeavesDiskOnTime(t *testing.T) {
+	p := profiles[0]
+	p.steps, p.minDuration = 1, 0
+	synctest.Test(t, func(t *testing.T) {
+		runSimulation(t, p, 0, func(sim *simulation) {
+			compacted := sim.topics["profiles"]
+			sim.withLock(func() { compacted.MaxCompactionLag = 10 * time.Minute })
+			sim.must(sim.client.AlterTopic(sim.ctx, compacted.TopicConfig))
+			write := func(key string) samsa.Offset {
+				r := sim.newRecord(compacted.Name, healthy)
+				sim.withLock(func() { r.key, r.tombstone = key, false })
+				sim.send(r)
+				return r.offset
+			}
+			sim.stopWorkers()
+			write("overwritten")
+			write("overwritten")
+			sim.sleep(compacted.MaxCompactionLag / 2)
+			write("later")
+			sim.truncate(compacted, sim.client.Topic(compacted.Name).Partition(0), write("latest"))
+			sim.sleep(compacted.MaxCompactionLag/2 + time.Second)
+		})
+	})
+}
+
+func (sim *simulation) runRandomOperation() { sim.chooseOperation().run(sim) }
+
+func runSimulation(t *testing.T, p deploymentProfile, seed uint64, operate func(*simulation)) {
 	sim := &simulation{model: newModel(), deploymentProfile: p, t: t, sessions: make(map[string]int), archive: storetest.Memory()}
 	defer sim.close()
 	defer sim.reportResult(seed)
@@ -114,7 +142,7 @@ func runSimulation(t *testing.T, p deploymentProfile, seed uint64) {
 	}
 	run((*simulation).deployService)
 	for range p.steps {
-		run(func(sim *simulation) { sim.chooseOperation().run(sim) })
+		run(operate)
 	}
 	run((*simulation).drainAndCheck)
 }
