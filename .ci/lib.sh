@@ -52,7 +52,7 @@ run_stages() {
   for stage in "$@"; do
     printf '\n== %s (%ss)\n' "$stage" "$SECONDS"
     TIMEFORMAT="== $stage took %0Rs, with %0Us of user and %0Ss of system time"
-    time "stage_$stage"
+    (time "stage_$stage") # the subshell excludes background jobs that end meanwhile
   done
   printf '\n== passed (%ss)\n' "$SECONDS"
 }
