@@ -138,6 +138,9 @@ func (o *invariantChecker) onBatchDecided(p *partitionModel, k batchInfo) {
 
 // onEndResponse checks the verdict that a client takes from a definite response.
 func (o *invariantChecker) onEndResponse(x *transaction, req txn.EndRequest, resp txn.EndResponse) {
+	if x.session.unansweredJoin && req.Commit && resp.Verdict == txn.Aborted {
+		return // the verdict may be that of a later, empty transaction; the markers are still checked
+	}
 	source := fmt.Sprintf("the response %+v", resp)
 	switch resp.Code {
 	case partition.OK:

@@ -190,6 +190,16 @@ func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
 	}
 }
 
+// In this run, a v1 client's late Join follows its commit, a rival aborts that empty transaction, and
+// the client repeats its End.
+func TestLateJoinMayHideTheVerdictFromV1Client(t *testing.T) {
+	opt := Options{Seed: 708952555, Events: 5000, Journal: true, Transactions: true}
+	var sim simulator
+	if r := sim.run(t, opt); r.Err != nil {
+		sim.reportFailure(t, opt, r)
+	}
+}
+
 func runSeedRange(t *testing.T, n uint64) {
 	started := time.Now()
 	var total Counts

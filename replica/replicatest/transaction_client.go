@@ -122,6 +122,9 @@ type producerSession struct {
 	// reusedUnsettled means that a v1 client went on all the same. A late request may then hit its
 	// next transaction, and no broker can tell (KAFKA-17754).
 	reusedUnsettled bool
+	// unansweredJoin means that a v1 client's Join may still arrive. After the End, it opens an empty
+	// transaction with the same identity, whose abort a repeated End would report.
+	unansweredJoin bool
 }
 
 // A transaction is a client's record of one transaction, with the checker's knowledge of its verdict.
@@ -156,7 +159,9 @@ func (t *transactor) call(message any, done func(response any)) {
 	_, isInit := message.(txn.InitRequest)
 	handle := func(response any) {
 		if response == nil && session != nil {
+			_, isJoin := message.(txn.JoinRequest)
 			session.unsettled = true
+			session.unansweredJoin = session.unansweredJoin || isJoin
 		}
 		t.mayBeFenced = t.mayBeFenced || response == nil && isInit
 		if response == nil || responseCode(response).Retriable() {
