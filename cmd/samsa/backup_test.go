@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -79,17 +78,33 @@ func archiveOrders(t *testing.T, values ...string) (points []backup.Point) {
 	return points
 }
 
-// damageNewestData changes a byte of the newest data object in the archive "backups", and returns its name.
+// A readRecorder is a store that remembers the name of the last object read.
+type readRecorder struct {
+	backup.Store
+	last string
+}
+
+func (s *readRecorder) Read(ctx context.Context, name string, offset int64, buf []byte) (int, error) {
+	s.last = name
+	return s.Store.Read(ctx, name, offset, buf)
+}
+
+// damageNewestData changes a byte of the object that has the newest order in the archive "backups", and
+// returns its name. A listing cannot identify that object: a round that a shutdown interrupts leaves an
+// unreferenced upload with the same point number.
 func damageNewestData(t *testing.T) string {
 	t.Helper()
-	files, err := filepath.Glob("backups/data/*")
-	require.NoError(t, err)
-	file := slices.Max(files)
+	store := &readRecorder{Store: backup.Dir("backups")}
+	for _, err := range backup.Records(t.Context(), store, 0, "orders", 0, 0) {
+		require.NoError(t, err)
+	}
+	require.Regexp(t, "^data/", store.last)
+	file := filepath.Join("backups", store.last)
 	data, err := os.ReadFile(file)
 	require.NoError(t, err)
 	data[len(data)-1]++
 	require.NoError(t, os.WriteFile(file, data, 0o600))
-	return "data/" + filepath.Base(file)
+	return store.last
 }
 
 // inEmptyDir runs a test on the fake clock, in an empty working directory.
