@@ -1,4 +1,4 @@
-// Package log stores the records of one partition, in order, on one disk.
+// Package log stores the records of one partition, in order, on one disk, and can be used on its own.
 //
 // A [Log] is a directory of segment files. Batches are appended at the end and can be read from any
 // offset. The package knows nothing about topics, replicas or the network, and it starts no

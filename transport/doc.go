@@ -1,5 +1,5 @@
-// Package transport defines the request-response interface through which brokers and clients call
-// each other, and implements it within one process.
+// Package transport defines the interface with which an application connects brokers and clients, and
+// implements it within one process.
 //
 // A [Transport] creates nodes. A [Node] sends requests to other nodes by address, and its [Handler]
 // serves the requests that arrive at its own address.

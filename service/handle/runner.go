@@ -12,6 +12,11 @@ import (
 
 // A runner is one group membership of Run. It connects the parts that do the work, and runs their loops.
 //
+// A record passes from the poller (poll.go) through the dispatcher (dispatch.go) to the workers
+// (attempt.go). Its result is committed by the committer (commit.go), or with its output by the
+// outputCommitter (outbox_commit.go). If it must wait long, the waitLogMover (wait_log_move.go) stores it.
+// The assignment (assignment.go) adds and drops partitions.
+//
 // Each part owns its fields, and the others use only its methods. A part points to parts that newRunner
 // creates before it. The few calls in the other direction go through function fields, which are all set
 // at the end of newRunner. The parts share only the immutable member, the monitor and the partitions.
