@@ -85,7 +85,7 @@ func (c *call) sleepForTransmission(from, to Addr, bits float64, begin time.Time
 		case <-c.ctx.Done():
 			timer.Stop()
 			return time.Now()
-		case <-state.changed:
+		case <-state.current.Done():
 			timer.Stop()
 			changed := time.Now()
 			bits = max(0, bits-rate*changed.Sub(begin).Seconds())

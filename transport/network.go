@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"sync"
@@ -17,6 +18,9 @@ import (
 // A handler may call any node, including its own. It must not close its own node or wait for a
 // goroutine that does, because Close waits for the handler and would deadlock.
 //
+// While no fault is set, idle brokers and clients exchange no heartbeats or polls: their last calls
+// stay pending instead. Setting a fault, or adding or closing a node, resumes the usual traffic.
+//
 // # Fault injection
 //
 // All methods except Join inject or clear faults, and are safe to call from any goroutine at any
@@ -32,15 +36,23 @@ type Network struct {
 // A networkState is an immutable snapshot of a network's nodes and faults. Updates replace the
 // whole snapshot, so that calls can read it without locking.
 type networkState struct {
-	nodes   map[Addr]*node
-	faults  *faultSet     // nil if no fault is set
-	changed chan struct{} // closed when a newer snapshot replaces this one
+	nodes  map[Addr]*node
+	faults *faultSet // nil if no fault is set
+
+	current context.Context // canceled when a newer snapshot replaces this one
+	replace context.CancelFunc
+}
+
+func newNetworkState(nodes map[Addr]*node, faults *faultSet) *networkState {
+	s := &networkState{nodes: nodes, faults: faults}
+	s.current, s.replace = context.WithCancel(context.Background())
+	return s
 }
 
 // NewNetwork returns a network with no nodes and no faults.
 func NewNetwork() *Network {
 	n := new(Network)
-	n.state.Store(&networkState{changed: make(chan struct{})})
+	n.state.Store(newNetworkState(nil, nil))
 	return n
 }
 
@@ -93,10 +105,10 @@ func (n *Network) updateState(edit func(*networkState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	old := n.state.Load()
-	next := &networkState{nodes: old.nodes, faults: old.faults, changed: make(chan struct{})}
+	next := newNetworkState(old.nodes, old.faults)
 	edit(next)
 	n.state.Store(next)
-	close(old.changed)
+	old.replace()
 }
 
 // cloneMap returns a writable copy of m, even if m is nil.

@@ -156,7 +156,7 @@ func (c *call) waitWhilePaused(from, to Addr) error {
 		if !state.faults.isPaused(from, to) {
 			return nil
 		}
-		if err := awaitOrAbort(c, state.changed); err != nil {
+		if err := awaitOrAbort(c, state.current.Done()); err != nil {
 			return err
 		}
 	}

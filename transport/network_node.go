@@ -131,6 +131,15 @@ func (m *node) Direct(to Addr) bool {
 	return state.faults == nil && state.nodes[to] != nil && !m.isClosed()
 }
 
+// Undisturbed returns a context that ends at the next change of the network, or nil if a fault is
+// set. Brokers and clients probe for this method, to park their long polls.
+func (m *node) Undisturbed() context.Context {
+	if state := m.network.state.Load(); state.faults == nil {
+		return state.current
+	}
+	return nil
+}
+
 // Call implements [Node].
 func (m *node) Call(ctx context.Context, to Addr, req Frame) (Frame, error) {
 	if err := ctx.Err(); err != nil {

@@ -1,0 +1,119 @@
+package idle
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A Ticker is like a [time.Ticker], but delivers only the ticks that were requested. A tick consumes
+// all requests, so its receiver must repeat those that are for later. It is safe for concurrent use.
+type Ticker struct {
+	C <-chan struct{}
+
+	ticks    chan struct{}
+	start    time.Time
+	interval time.Duration
+
+	nextRequested atomic.Bool // changed only with mu held
+
+	mu       sync.Mutex
+	deadline time.Time // the earliest argument of RequestAt since the last tick, or zero
+	timer    *time.Timer
+	stopped  bool
+}
+
+// NewTicker returns a ticker that can tick at each multiple of interval after start.
+func NewTicker(start time.Time, interval time.Duration) *Ticker {
+	ticks := make(chan struct{}, 1)
+	return &Ticker{C: ticks, ticks: ticks, start: start, interval: interval}
+}
+
+// Request requests the next tick. Its receiver sees all that the caller has done before the call.
+// Repeated calls cost one atomic load.
+func (t *Ticker) Request() {
+	if t.nextRequested.Load() {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.nextRequested.Swap(true) {
+		t.arm(time.Now())
+	}
+}
+
+// RequestAt requests the first tick from deadline on. It does nothing if deadline is zero.
+func (t *Ticker) RequestAt(deadline time.Time) {
+	if deadline.IsZero() || t.nextRequested.Load() {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.nextRequested.Load() && (t.deadline.IsZero() || deadline.Before(t.deadline)) {
+		t.deadline = deadline
+		t.arm(time.Now())
+	}
+}
+
+// Stop ends the ticks for good.
+func (t *Ticker) Stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stopped = true
+	if t.timer != nil {
+		t.timer.Stop()
+	}
+}
+
+// longestSleep keeps the arithmetic on distant deadlines from overflowing.
+const longestSleep = 10 * 365 * 24 * time.Hour
+
+// arm sets the timer for the current requests. The caller must hold t.mu.
+func (t *Ticker) arm(now time.Time) {
+	if t.stopped {
+		return
+	}
+	wait := time.Duration(1)
+	if !t.nextRequested.Load() && !mayJumpPast(now, t.deadline) {
+		wait = max(min(t.deadline.Sub(now), longestSleep), 1)
+	}
+	elapsed := now.Sub(t.start)
+	ticks := (max(elapsed+wait, 1) + t.interval - 1) / t.interval
+	if wait = ticks*t.interval - elapsed; t.timer == nil {
+		t.timer = time.AfterFunc(wait, t.fire)
+	} else {
+		t.timer.Reset(wait)
+	}
+}
+
+// mayJumpPast reports whether deadline can pass without a timer noticing, so that it must be checked
+// once per interval. Timers follow the monotonic clock, and miss a step of the wall clock or a
+// suspension of the machine. The clock of a synctest bubble has no monotonic reading, and no steps.
+func mayJumpPast(now, deadline time.Time) bool {
+	return hasMonotonicReading(now) && !hasMonotonicReading(deadline)
+}
+
+func hasMonotonicReading(t time.Time) bool { return t != t.Round(0) }
+
+func (t *Ticker) fire() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch now := time.Now(); {
+	case t.nextRequested.Swap(false), !t.deadline.IsZero() && !now.Before(t.deadline):
+		t.deadline = time.Time{}
+		select {
+		case t.ticks <- struct{}{}:
+		default:
+		}
+	case !t.deadline.IsZero():
+		t.arm(now)
+	}
+}
+
+// Earlier returns the earlier of two deadlines, where zero means none.
+func Earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
