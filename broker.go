@@ -126,7 +126,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 
 // newRouter returns a router that uses this broker's metadata, and calls this broker directly.
 func (b *Broker) newRouter() *cluster.Router {
-	return cluster.New(b.server.MetadataView(), b.server.Call, b.cfg.Logger)
+	r := cluster.New(b.server.MetadataView(), b.server.Call, b.cfg.Logger)
+	r.Link = b.network.Undisturbed
+	return r
 }
 
 // onTransportClosed fails the broker if its transport node was closed while the broker was still

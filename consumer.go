@@ -189,9 +189,9 @@ type Consumer struct {
 	inner  *consume.Consumer
 }
 
-var _ = cluster.RegisterConsumerInternals(func(consumer any, source func() string) {
+var _ = cluster.RegisterConsumerInternals(func(consumer any) *consume.Consumer {
 	c, _ := consumer.(*Consumer)
-	c.inner.SetDiagnostics(source)
+	return c.inner
 })
 
 // NewConsumer returns a new consumer. It joins its group when the first Records loop or Poll call

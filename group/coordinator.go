@@ -230,6 +230,10 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.removeMembersOfExitedProcesses(in.Brokers)
 	case Forget:
 		c.cancelDelayedHeartbeat(in.Token)
+	case memberParked:
+		in.member.parkedHeartbeats++
+	case memberResumed:
+		c.resumeMember(in.member)
 	default:
 		panic(fmt.Sprintf("group: input of unknown type %T", in))
 	}
@@ -388,6 +392,7 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 	for _, id := range slices.Clone(c.timedMemberIDs()) {
 		m := c.members[id]
 		switch {
+		case m.parkedHeartbeats > 0:
 		case !receivedUntil.Before(m.sessionDeadline) && m.hasInstanceIDClaimants() && m.classic == nil:
 			c.markStaticMemberStopped(m, instanceIDTakeoverGrace)
 		case !receivedUntil.Before(m.sessionDeadline), !m.revokeDeadline.IsZero() && !receivedUntil.Before(m.revokeDeadline):
@@ -414,6 +419,9 @@ func (c *Coordinator) nextTickDeadline() time.Time {
 	at := earlierDeadline(c.slowRevocationReportTime(), c.classic.Wake())
 	for _, id := range c.timedMemberIDs() {
 		m := c.members[id]
+		if m.parkedHeartbeats > 0 {
+			continue
+		}
 		at = earlierDeadline(at, m.sessionDeadline)
 		at = earlierDeadline(at, m.revokeDeadline)
 		if m.delayedHeartbeat != nil {

@@ -26,6 +26,7 @@ type member struct {
 	reportedOwnedPartitions []partition.ID // partitions that the member reported as owned at currentAssignment.Version
 	ownedPartitionsUnknown  bool           // the member has not reported them yet, so it may own any
 	delayedHeartbeat        *delayedHeartbeat
+	parkedHeartbeats        int            // while it is positive, no deadline applies; see parking.go
 	instanceIDClaimants     map[string]int // by member ID; see claimInstanceID
 	awaitingSync            bool           // the classic client has joined, but not yet fetched its assignment
 	diagnostics             string         // from the latest heartbeat

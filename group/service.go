@@ -199,6 +199,7 @@ func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatRe
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
 			s.stepCoordinator(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
+			s.parkHeartbeat(ctx, t, c, &r, token)
 			return
 		}
 		t.sequencer.Reply(token, HeartbeatResponse{Code: partition.UnknownMember})

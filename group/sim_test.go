@@ -49,6 +49,7 @@ type sim struct {
 	members             []*simMember
 	membersCreated      int
 	rejectedMembers     int // members rejected because their instance ID was in use
+	parkedHeartbeats    int
 	instanceIDTakeovers int // members that took over an instance ID
 }
 
@@ -68,6 +69,9 @@ type simMember struct {
 	position          map[partition.ID]log.Offset // per assigned partition; absent until the commit is fetched
 	commitSequence    int64
 	nextTickAt        time.Time
+
+	parkedSequence int64 // of the latest heartbeat that was parked
+	parkedUntil    time.Time
 }
 
 type simEvent struct {
@@ -187,6 +191,9 @@ func (m *sim) checkMembersOfExitedProcessesRemoved() {
 func (m *sim) crashCoordinator() {
 	if m.coordinator == nil {
 		return
+	}
+	for _, x := range m.members {
+		x.parkedUntil = earlierDeadline(x.parkedUntil, m.now)
 	}
 	m.coordinator, m.pendingReplies = nil, nil
 	m.coordinatorTerm++
@@ -321,6 +328,7 @@ func (m *sim) stepMember(x *simMember, in SessionInput) {
 	if x.dead || x.suspended {
 		return
 	}
+	m.renewLease(x)
 	out := x.session.Step(m.now, in)
 	for _, id := range slices.Concat(out.Lost, out.Revoke) {
 		if slices.Contains(out.Lost, id) {
@@ -392,7 +400,34 @@ func (m *sim) sendHeartbeat(x *simMember, r HeartbeatRequest) {
 		if in.Epoch == Join && in.Instance != "" && before != nil && before != m.coordinator.memberByInstanceID(in.Instance) {
 			m.instanceIDTakeovers++
 		}
+		if !m.faultsStopped && m.withProbability(30) {
+			m.parkHeartbeat(x, r.Sequence, token)
+		}
 	})
+}
+
+// parkHeartbeat parks a delayed heartbeat for a while. The coordinator learns late that it was resumed.
+func (m *sim) parkHeartbeat(x *simMember, sequence int64, token uint64) {
+	c := m.coordinator
+	parked := c.members[x.id]
+	if parked == nil || !c.mayPark(parked, token) {
+		return
+	}
+	m.parkedHeartbeats++
+	m.stepCoordinator(memberParked{parked})
+	d := m.randomDuration(30 * time.Second)
+	x.parkedSequence, x.parkedUntil = sequence, m.now.Add(d)
+	m.scheduleAfter(d+m.randomDuration(time.Second), func() {
+		if m.coordinator == c {
+			m.stepCoordinator(memberResumed{parked})
+		}
+	})
+}
+
+func (m *sim) renewLease(x *simMember) {
+	if x.parkedSequence != 0 {
+		x.session.Renew(x.parkedSequence, earlierDeadline(x.parkedUntil, m.now))
+	}
 }
 
 func (m *sim) fetchOffset(x *simMember, id partition.ID) {
@@ -444,7 +479,7 @@ func (m *sim) processAndCommit(x *simMember, id partition.ID) {
 func (m *sim) checkExclusiveOwnership() {
 	holder := map[partition.ID]string{}
 	for _, x := range m.members {
-		if x.dead || !x.session.leaseValid(m.now) {
+		if m.renewLease(x); x.dead || !x.session.leaseValid(m.now) {
 			continue
 		}
 		for _, id := range x.session.Held() {
@@ -559,11 +594,11 @@ func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
 	if *simSeed != 0 {
 		first, last = *simSeed, *simSeed
 	}
-	takeovers, rejected := 0, 0
+	takeovers, rejected, parked := 0, 0, 0
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			m := simulate(t, seed)
-			takeovers, rejected = takeovers+m.instanceIDTakeovers, rejected+m.rejectedMembers
+			takeovers, rejected, parked = takeovers+m.instanceIDTakeovers, rejected+m.rejectedMembers, parked+m.parkedHeartbeats
 			if seed == first {
 				require.Equal(t, m.traceHash, simulate(t, seed).traceHash, "a seed must reproduce its run")
 			}
@@ -573,5 +608,6 @@ func TestSimulationKeepsGroupInvariantsUnderRandomFaults(t *testing.T) {
 	if last-first > 10 {
 		require.Positive(t, takeovers)
 		require.Positive(t, rejected)
+		require.Positive(t, parked)
 	}
 }

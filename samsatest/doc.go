@@ -59,5 +59,6 @@
 // an error that describes the last state observed.
 //
 // An in-memory cluster also works in a [testing/synctest] bubble, where nothing waits for the real
-// clock. Heartbeats still run, so a virtual hour of three idle brokers costs a few CPU seconds.
+// clock. Idle time is almost free: a test can sleep for a year in a fraction of a second, unless a
+// fault is set, a broker is down or a backup is running.
 package samsatest

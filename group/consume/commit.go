@@ -91,6 +91,7 @@ func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) 
 		pc.partition.progress.markProcessedUpTo(pc.position)
 		commits[i].position = pc.partition.progress.explicitlyProcessed // an earlier record never moves the position back
 	}
+	c.noteProgress()
 	return commits, nil
 }
 
@@ -217,6 +218,7 @@ func (c *Consumer) commitRequest(commits []pendingCommit) offsets.CommitRequest 
 func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendingCommit, codes []partition.Code) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.noteProgress()
 	for i, pc := range commits {
 		if codes[i] == partition.OK {
 			pc.partition.progress.markCommitted(pc.position)

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/idle"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -28,6 +30,7 @@ type Record struct {
 type Consumer struct {
 	cfg        Config
 	cluster    Cluster
+	link       idle.Condition  // for long polls; nil unless a broker may be in this process
 	ctx        context.Context // canceled by Close
 	stop       context.CancelFunc
 	goroutines sync.WaitGroup // tracks the consumer's goroutines
@@ -61,6 +64,7 @@ type Consumer struct {
 	timeouts               struct{ commit, fetchOffsets, leaderLookup, external adaptiveTimeout } // one per kind of call
 	membership             membership
 	subscription           subscription
+	onProgress             func()                  // see noteProgress; may be nil
 	transactor             *TransactionalOffsets   // nil unless a transactor commits the offsets
 	lostMidway             map[TopicPartition]bool // see noteRemoval
 
@@ -80,6 +84,9 @@ func New(cfg Config, cluster Cluster) (*Consumer, error) {
 		cfg: cfg, cluster: cluster, subscription: subscription,
 		wakeDelivery: make(chan struct{}, 1), checkAllPartitions: make(chan struct{}, 1), checkFetchQueue: make(chan struct{}, 1), appIdleSignal: make(chan struct{}, 1),
 		commitSem: make(chan struct{}, 1), closeTimedOut: make(chan struct{}),
+	}
+	if linked, ok := cluster.(optional.LinkedCluster); ok {
+		c.link = linked.PollLink()
 	}
 	c.membership.done = make(chan struct{})
 	c.timeouts.commit, c.timeouts.fetchOffsets, c.timeouts.leaderLookup, c.timeouts.external = newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout(), newAdaptiveTimeout()
@@ -206,6 +213,7 @@ func (c *Consumer) Seek(tp TopicPartition, offset log.Offset) error {
 		p.progress.rewindTarget = before.rewindTarget
 	}
 	p.hasUnprocessedRecords, p.seekCalled = false, true
+	c.noteProgress()
 	if c.transactor != nil {
 		c.transactor.batch = 0
 	}

@@ -97,7 +97,7 @@ func (c *Consumer) canDeliverFrom(p *partitionState, now time.Time) bool {
 	if p.suspended() {
 		return false
 	}
-	if c.membership.session == nil || c.membership.session.Holds(now, p.id) {
+	if c.membership.session == nil || c.holds(now, p.id) {
 		return true
 	}
 	c.membership.nextTickAt = now // the lease has expired; tick the session so that it rejoins
@@ -149,6 +149,7 @@ func (c *Consumer) markDeliveredAsProcessed() {
 		p.hasUnprocessedRecords = false
 	}
 	c.partitionsInProcessing = c.partitionsInProcessing[:0]
+	c.noteProgress()
 	if c.deliveryBlocked {
 		signalNonBlocking(c.appIdleSignal)
 	}
@@ -196,6 +197,7 @@ func (c *Consumer) finishBatch(rb readyBatch) {
 // queue, and schedules a fetch if the buffer is running low. The caller must hold mu.
 func (c *Consumer) dropFirstBatch(p *partitionState) {
 	p.progress.skipTo(offsetEpoch{p.buffer[0].Next(), p.buffer[0].Epoch()})
+	c.noteProgress()
 	c.flushPartitionStats(p, len(p.buffer[0]))
 	before, totalBefore := p.bufferedBytes, c.fetch.bufferedBytes
 	p.dropFirstBatch()

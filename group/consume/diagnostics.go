@@ -15,3 +15,11 @@ func (c *Consumer) withDiagnostics(req group.HeartbeatRequest) group.HeartbeatRe
 	}
 	return req
 }
+
+// DiagnosticsChanged keeps the current heartbeat from being parked, so that another one follows. It is
+// cheap, and may be called with any lock held, even by the source.
+func (c *Consumer) DiagnosticsChanged() {
+	if h := &c.membership.diagnosedHeartbeat; h.Load() != nil {
+		h.Swap(nil).Resume()
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -46,6 +47,9 @@ type fetchState struct {
 type brokerFetchLimits struct {
 	pace.Pace
 	transferTime time.Duration // duration of the last full response; halved by each smaller one
+
+	lastPoll       *idle.Poll                // of the latest request
+	lastPartitions []partition.ReadPartition // that it listed
 }
 
 // A fetchRequest is one in-flight request to a leader.
@@ -57,7 +61,8 @@ type fetchRequest struct {
 	request            partition.SessionRequest
 	started            time.Time
 	ctx                FetchContext
-	canceledByConsumer bool // the consumer canceled the request
+	poll               *idle.Poll // the context in ctx
+	canceledByConsumer bool       // the consumer canceled the request
 	timedOut           bool
 }
 
@@ -111,8 +116,8 @@ func (c *Consumer) runFetch(f *fetchRequest) {
 		if err == nil && len(data) != len(resp.Partitions) {
 			err = errResponseMismatch
 		}
-		f.timedOut = errors.Is(f.ctx.Err(), context.DeadlineExceeded)
-		f.ctx.cancel()
+		f.timedOut = f.poll.TimedOut()
+		f.poll.End(err == nil && !resp.Lost)
 		c.handleFetchResponse(f, resp, data, err)
 		f = nil
 		for i, g := range c.planFetches() {
@@ -309,7 +314,12 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	f.request = s.nextRequest(len(parts) < c.fetch.minFetchSessionPartitions)
 	f.request.MaxWaitMs, f.request.MaxBytes = int32(c.cfg.MaxWait/time.Millisecond), int32(f.limits.Bytes())
 	f.request.Partitions, f.request.Uncommitted = listed, c.cfg.Uncommitted
-	f.ctx.Context, f.ctx.cancel = context.WithTimeout(c.ctx, c.cfg.MaxWait+f.limits.Limit())
+	if !slices.Equal(listed, f.limits.lastPartitions) {
+		f.limits.lastPoll = nil
+	}
+	f.poll = idle.NewPoll(c.ctx, c.cfg.MaxWait+f.limits.Limit(), c.link, f.limits.lastPoll)
+	f.ctx.Context, f.ctx.cancel = f.poll, f.poll.Cancel
+	f.limits.lastPoll, f.limits.lastPartitions = f.poll, listed
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)
 	return f
 }
@@ -382,7 +392,7 @@ func (c *Consumer) resetFetchSession(f *fetchRequest, now time.Time, failed bool
 // adaptFetchLimits adapts the broker's request size and timeout to the outcome of f. The caller
 // must hold mu.
 func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Time, err error) {
-	l := f.limits
+	l, took := f.limits, now.Sub(f.poll.SentAt(f.started))
 	switch {
 	case err == nil:
 		bytes := 0
@@ -391,13 +401,13 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 		}
 		l.transferTime /= 2
 		if 2*bytes >= l.Bytes() {
-			l.transferTime = now.Sub(f.started)
+			l.transferTime = took
 		}
-		l.Arrived(bytes, now.Sub(f.started))
+		l.Arrived(bytes, took)
 	case f.canceledByConsumer || c.ctx.Err() != nil:
 	case f.timedOut:
 		l.TimedOut()
-		c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", now.Sub(f.started),
+		c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", took,
 			"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.Limit())
 	default:
 		c.cfg.Logger.Debug("fetch failed", "broker", f.broker, "error", err)

@@ -60,6 +60,7 @@ func (c *Consumer) resetOffset(p *partitionState, a partition.ReadAnswer) {
 		c.cfg.Logger.Warn("records deleted before the group's first read", attrs...)
 	}
 	p.resetPosition(offsetEpoch{to, log.NoEpoch})
+	c.noteProgress()
 }
 
 // readableEnd returns the offset up to which the consumer can read a partition now. Latest must not

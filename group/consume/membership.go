@@ -5,31 +5,35 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
 // membership is the consumer's group state. It is guarded by the consumer's mu, except for the
-// session pointer, diagnostics and done, which are set only once.
+// session pointer, diagnostics and done, which are set only once, and diagnosedHeartbeat.
 type membership struct {
 	session                *group.Session // nil without a group
 	diagnostics            func() string  // see SetDiagnostics; may be nil
 	started                bool
 	nextTickAt             time.Time
-	cancelHeartbeat        context.CancelFunc      // cancels the latest heartbeat
-	deferredJoin           *group.HeartbeatRequest // join held back until the loop body returns; see sendHeartbeat
-	sessionEnded           bool                    // the session has ended
-	done                   chan struct{}           // closed when the session ends
-	generation             int                     // incremented whenever all partitions are lost
+	heartbeat              heartbeatCall             // the latest one
+	heartbeatResumed       <-chan struct{}           // replaces nextTickAt while that is parked, and is nil otherwise
+	diagnosedHeartbeat     atomic.Pointer[idle.Poll] // that heartbeat, until its diagnostics are outdated
+	deferredJoin           *group.HeartbeatRequest   // join held back until the loop body returns; see sendHeartbeat
+	sessionEnded           bool                      // the session has ended
+	done                   chan struct{}             // closed when the session ends
+	generation             int                       // incremented whenever all partitions are lost
 	rebalanceJobs          []rebalanceJob
 	rebalanceWorkerRunning bool
 	callbackStuck          bool               // a callback was abandoned, so no further jobs run
 	autoCommitting         bool               // an automatic commit is in progress
 	cancelAutoCommit       context.CancelFunc // cancels the latest automatic commit
-	nextAutoCommit         time.Time
+	autoCommitDue          bool
 	commitSequence         int64 // sequence number of the latest commit
 	rejection              error // the transport's own explanation of a permanent rejection, if any
 }
@@ -49,7 +53,9 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 	if m.sessionEnded {
 		return
 	}
-	out := m.session.Step(time.Now(), in)
+	now := time.Now()
+	c.renewFromParkedHeartbeat()
+	out := m.session.Step(now, in)
 	if len(out.Lost)+len(out.Revoke)+len(out.Assigned) > 0 {
 		c.countRebalance()
 	}
@@ -75,7 +81,10 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 		m.sessionEnded = true
 		close(m.done)
 	}
-	m.nextTickAt = out.Wake
+	m.nextTickAt, m.heartbeatResumed = out.Wake, nil
+	if parked := m.heartbeat.poll.WhileParked(); parked != nil && parked.Err() == nil && !m.sessionEnded {
+		m.nextTickAt, m.heartbeatResumed = time.Time{}, parked.Done()
+	}
 	signalNonBlocking(c.checkAllPartitions)
 	signalNonBlocking(c.wakeDelivery)
 }
@@ -107,14 +116,16 @@ func (c *Consumer) sendHeartbeat(req group.HeartbeatRequest) {
 		c.membership.deferredJoin = &req
 		return
 	}
-	if c.membership.cancelHeartbeat != nil {
-		c.membership.cancelHeartbeat()
+	previous := c.membership.heartbeat.poll
+	if previous != nil {
+		previous.Cancel()
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.SessionTimeout)
-	c.membership.cancelHeartbeat = cancel
+	poll := idle.NewPoll(c.ctx, c.cfg.SessionTimeout, c.link, previous)
+	c.membership.heartbeat = heartbeatCall{poll, req.Sequence}
+	c.membership.diagnosedHeartbeat.Store(poll)
 	c.goroutines.Go(func() {
-		defer cancel()
-		resp, err := c.cluster.Heartbeat(ctx, c.withDiagnostics(req))
+		resp, err := c.cluster.Heartbeat(poll, c.withDiagnostics(req))
+		poll.End(err == nil && resp.Code == partition.OK && resp.Assignment == nil)
 		if errors.Is(err, partition.ReplicaDamaged) { // the partition that stores the group is damaged
 			c.mu.Lock()
 			c.pendingErr = fmt.Errorf("group %s: %w", req.Group, err)
@@ -377,7 +388,7 @@ func (c *Consumer) awaitTopicNames(generation int, ids []partition.ID) []namedPa
 		for _, id := range ids {
 			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Partitions > 0 && t.ID == id.Topic })
 			switch {
-			case !c.membership.session.Holds(now, id): // revoked in the meantime
+			case !c.holds(now, id): // revoked in the meantime
 			case tracked[id]: // revoked and reassigned while one of the two jobs was postponed
 			case i < 0:
 				missing = true

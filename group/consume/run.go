@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -21,18 +22,21 @@ func (c *Consumer) run() {
 	if m := c.subscription.matcher; m != nil {
 		c.goroutines.Go(func() { m.WatchMatches(c.ctx, c.subscribe) })
 	}
-	timer := time.NewTimer(time.Hour)
+	commitTicker := idle.NewTicker(time.Now(), c.cfg.CommitInterval)
+	defer commitTicker.Stop()
+	c.enableAutoCommit(commitTicker)
+	timer := time.NewTimer(maxSleep)
 	defer timer.Stop()
 	for all := true; c.ctx.Err() == nil; {
 		now := time.Now()
 		c.tickGroupSession(now)
 		if all {
-			c.startBackgroundWork(now)
+			c.startBackgroundWork()
 			c.scanPartitionsAndFetch()
 		} else {
 			c.sendQueuedFetches()
 		}
-		next, recheckAt, changed := c.nextWakeups(now)
+		next, recheckAt, changed, resumed := c.nextWakeups(now)
 		timer.Reset(max(time.Until(recheckAt), 1)) // a positive duration, so that the timer always blocks
 		all = true
 		select {
@@ -42,8 +46,27 @@ func (c *Consumer) run() {
 			all = false
 		case <-c.checkAllPartitions:
 		case <-changed:
+		case <-resumed:
+			c.stepGroupSession(group.Tick{})
+		case <-commitTicker.C:
+			c.mu.Lock()
+			c.membership.autoCommitDue = true
+			c.mu.Unlock()
 		case <-c.ctx.Done():
 		}
+	}
+}
+
+// maxSleep is how long run waits if it has no deadline.
+const maxSleep = 24 * time.Hour
+
+// enableAutoCommit has progress request the ticks for automatic commits, if the consumer makes any.
+func (c *Consumer) enableAutoCommit(ticker *idle.Ticker) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.membership.session != nil && !c.cfg.Manual {
+		c.onProgress = ticker.Request
+		c.noteProgress()
 	}
 }
 
@@ -64,7 +87,7 @@ func (c *Consumer) tickGroupSession(now time.Time) {
 
 // startBackgroundWork starts goroutines to resolve start offsets and to commit automatically, if
 // either is due.
-func (c *Consumer) startBackgroundWork(now time.Time) {
+func (c *Consumer) startBackgroundWork() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.resolvingStartOffsets && len(c.partitionsWithoutPosition()) > 0 {
@@ -72,10 +95,10 @@ func (c *Consumer) startBackgroundWork(now time.Time) {
 		c.goroutines.Go(c.resolveStartOffsets)
 	}
 	m := &c.membership
-	if m.session == nil || c.cfg.Manual || m.autoCommitting || c.closing || now.Before(m.nextAutoCommit) {
+	if !m.autoCommitDue || m.autoCommitting || c.closing {
 		return
 	}
-	m.nextAutoCommit = now.Add(c.cfg.CommitInterval)
+	m.autoCommitDue = false
 	if len(c.uncommittedPositions(nil)) == 0 {
 		return
 	}
@@ -90,35 +113,32 @@ func (c *Consumer) startBackgroundWork(now time.Time) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.membership.autoCommitting = false
+		c.noteProgress() // a failed commit is repeated
 		signalNonBlocking(c.checkAllPartitions)
 	})
 }
 
 // nextWakeups returns when run must next check all partitions, and when it must next check the
-// fetch queue. The channel is closed when the metadata changes.
-func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, changed <-chan struct{}) {
+// fetch queue. The channels are closed when the metadata changes, and when a parked heartbeat is resumed.
+func (c *Consumer) nextWakeups(now time.Time) (next, recheckAt time.Time, changed, resumed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	next = now.Add(time.Hour)
+	next = now.Add(maxSleep)
 	soonest := func(at time.Time) {
 		if !at.IsZero() && at.Before(next) {
 			next = at
 		}
 	}
-	if m := &c.membership; m.session != nil {
-		if !m.sessionEnded {
-			soonest(m.nextTickAt)
-		}
-		if !c.cfg.Manual && !m.autoCommitting && !c.closing {
-			soonest(m.nextAutoCommit)
-		}
+	if m := &c.membership; m.session != nil && !m.sessionEnded {
+		soonest(m.nextTickAt)
+		resumed = m.heartbeatResumed
 	}
 	soonest(c.fetch.retryAt)
 	recheckAt = next
 	if at := c.fetch.supersedeCheckAt; now.Before(at) && at.Before(next) {
 		recheckAt = at
 	}
-	return next, recheckAt, c.fetch.metadataChanged
+	return next, recheckAt, c.fetch.metadataChanged, resumed
 }
 
 // watchTopics tracks the partitions of a consumer without a group. It waits for partitions that do

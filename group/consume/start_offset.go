@@ -107,6 +107,7 @@ func (c *Consumer) initPosition(p *partitionState, at, committed offsetEpoch) {
 	if !p.removed && !p.hasPosition {
 		p.resetPosition(at)
 		p.progress.committed = committed
+		c.noteProgress()
 	}
 }
 

@@ -25,6 +25,7 @@ type MetadataSource interface {
 	CreatedAt(id partition.ID) (log.Offset, bool)
 	RestoreMark(topic partition.UUID) (mark string, exists bool)
 	InTouch() bool
+	WhileIdle() context.Context
 	Changed() (log.Offset, <-chan struct{})
 }
 
@@ -193,7 +194,10 @@ func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.Li
 // groupMetadata adapts a [MetadataSource] to [group.Metadata].
 type groupMetadata struct{ MetadataSource }
 
-var _ optional.RestoreMetadata = groupMetadata{}
+var (
+	_ optional.RestoreMetadata = groupMetadata{}
+	_ optional.IdleMetadata    = groupMetadata{}
+)
 
 func (m groupMetadata) Topic(name string) (partition.UUID, int, bool) {
 	found, ok := m.MetadataSource.Topic(name)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/replica/node"
 	"github.com/samsalog/samsa/replica/quorum"
 	"github.com/samsalog/samsa/transport"
@@ -14,8 +15,9 @@ import (
 // A Network is a broker's connection to its transport. A standalone broker never calls
 // [Network.Join], and all its outgoing calls fail.
 type Network struct {
-	link     transport.Node // nil until Join
-	onClosed func(error)
+	link        transport.Node // nil until Join
+	undisturbed idle.Condition // nil unless link is an idle.Link
+	onClosed    func(error)
 }
 
 // NewNetwork returns a Network that has not joined a transport yet. onClosed is called with the
@@ -25,7 +27,22 @@ func NewNetwork(onClosed func(error)) *Network { return &Network{onClosed: onClo
 // Join attaches the broker to a transport. It must not run concurrently with other methods.
 func (n *Network) Join(t transport.Transport, addr string, h transport.Handler) (err error) {
 	n.link, err = t.Join(transport.Addr(addr), h)
+	n.undisturbed = idle.ConditionOf(n.link)
 	return err
+}
+
+var (
+	_ idle.Link = nodePeers{}
+	_ idle.Link = quorumPeers{}
+)
+
+// Undisturbed implements [idle.Link] for all calls of the broker and its client. Without an in-process
+// network it always holds, because only the calls to this broker itself can then be parked.
+func (n *Network) Undisturbed() context.Context {
+	if n.undisturbed == nil {
+		return idle.Always()
+	}
+	return n.undisturbed()
 }
 
 // Close detaches the broker from its transport, if it has one. It may be called more than once.
@@ -50,6 +67,14 @@ func (n *Network) certificateValidity() (notBefore, notAfter time.Time) {
 	return time.Time{}, time.Time{}
 }
 
+// forbidParkingUnlessLinked precedes each call through the transport, in either direction. A wrapper of
+// an in-process network passes the context on, but may have faults that the network does not know.
+func (n *Network) forbidParkingUnlessLinked(ctx context.Context) {
+	if n.undisturbed == nil {
+		idle.PollOf(ctx).Resume()
+	}
+}
+
 func (n *Network) call(ctx context.Context, addr string, f transport.Frame) (transport.Frame, error) {
 	if n.link == nil {
 		return transport.Frame{}, fmt.Errorf("%w: this broker has no transport", transport.ErrRefused)
@@ -57,6 +82,7 @@ func (n *Network) call(ctx context.Context, addr string, f transport.Frame) (tra
 	if addr == "" { // a recovery from a lost quorum erases a broker's address until it registers again
 		return transport.Frame{}, fmt.Errorf("%w: the broker has no address", transport.ErrRefused)
 	}
+	n.forbidParkingUnlessLinked(ctx)
 	resp, err := n.link.Call(ctx, transport.Addr(addr), f)
 	if errors.Is(err, transport.ErrClosed) {
 		n.onClosed(err)
@@ -86,6 +112,14 @@ func (p nodePeers) Direct(addr string) bool {
 }
 
 type quorumPeers struct{ *Network }
+
+// Undisturbed implements [idle.Link]. A voter never calls itself.
+func (p quorumPeers) Undisturbed() context.Context {
+	if p.undisturbed == nil {
+		return nil
+	}
+	return p.undisturbed()
+}
 
 // Call implements [quorum.Peers].
 func (p quorumPeers) Call(ctx context.Context, addr string, msg []byte) ([]byte, error) {

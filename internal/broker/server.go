@@ -76,6 +76,7 @@ func (s *Server) Start(router *cluster.Router) {
 // other caller is a broker. Only clients are subject to authorization.
 func (s *Server) Handle(ctx context.Context, from transport.Addr, f transport.Frame) (transport.Frame, error) {
 	<-s.started // Start follows right after the broker has joined the transport.
+	s.cfg.Network.forbidParkingUnlessLinked(ctx)
 	fromClient := from == ""
 	if fromClient && protocol.ForBrokersOnly(f.Kind) {
 		return transport.Frame{}, fmt.Errorf("samsa: messages of kind %d are for brokers, and the caller is a client", f.Kind)

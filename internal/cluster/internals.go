@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 )
@@ -53,15 +54,15 @@ func RegisterRecordValidator(f func(ctx context.Context, producer, record any) e
 	return struct{}{}
 }
 
-// SetDiagnostics sets the source of the diagnostics that a *samsa.Consumer sends with its heartbeats.
-func SetDiagnostics(consumer any, source func() string) { setDiagnostics(consumer, source) }
+// ConsumerOf returns the engine of a *samsa.Consumer.
+func ConsumerOf(consumer any) *consume.Consumer { return consumerOf(consumer) }
 
-var setDiagnostics func(consumer any, source func() string)
+var consumerOf func(consumer any) *consume.Consumer
 
-// RegisterConsumerInternals installs the implementation of [SetDiagnostics], in the same way as
+// RegisterConsumerInternals installs the implementation of [ConsumerOf], in the same way as
 // [RegisterClientInternals].
-func RegisterConsumerInternals(f func(consumer any, source func() string)) struct{} {
-	setDiagnostics = f
+func RegisterConsumerInternals(f func(consumer any) *consume.Consumer) struct{} {
+	consumerOf = f
 	return struct{}{}
 }
 

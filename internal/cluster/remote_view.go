@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -39,6 +40,7 @@ func Dial(ctx context.Context, addrs []string, l transport.Node, logger *slog.Lo
 		}
 		return l.Call(ctx, transport.Addr(to.Addr), f)
 	}, logger)
+	r.Link = idle.ConditionOf(l)
 	r.goroutines.Go(func() { v.runPollLoop(r.ctx) })
 	return r, nil
 }
@@ -46,14 +48,15 @@ func Dial(ctx context.Context, addrs []string, l transport.Node, logger *slog.Lo
 // A remoteMetadataView is the [View] of a dialled client. It keeps a copy of the cluster's metadata
 // current by long-polling one broker at a time.
 //
-// pollTimeout, unansweredPolls and brokerAddrs need no lock, because only one poll runs at a time.
+// lastPoll, pollTimeout, unansweredPolls and brokerAddrs need no lock, because only one poll runs at a time.
 type remoteMetadataView struct {
 	bootstrapAddrs []string
 	link           transport.Node
 	logger         *slog.Logger
 
 	snapshot        atomic.Pointer[metadataSnapshot]
-	disconnected    atomic.Bool   // true while no broker that knows a controller responds
+	disconnected    atomic.Bool // true while no broker that knows a controller responds
+	lastPoll        *idle.Poll
 	pollTimeout     time.Duration // for the next poll, in addition to its long-poll time
 	unansweredPolls int           // polls since the last response from a broker of the known cluster
 
@@ -166,21 +169,23 @@ func (v *remoteMetadataView) pollAddrs() []string {
 
 // pollMetadata requests newer metadata from one broker, which may delay its response for up to
 // wait.
-func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait time.Duration) error {
-	callCtx, cancel := context.WithTimeout(ctx, wait+v.pollTimeout)
-	defer cancel()
+func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait time.Duration) (err error) {
+	poll := idle.NewPoll(ctx, wait+v.pollTimeout, idle.ConditionOf(v.link), v.lastPoll)
+	v.lastPoll = poll
+	defer func() { poll.End(err == nil) }()
 	current := v.snapshot.Load().image
 	req := partition.MetadataRequest{After: current.Offset, Controller: current.Controller, MaxWaitMs: int32(wait / time.Millisecond), Cluster: current.Cluster}
 	v.unansweredPolls++
 	sent := time.Now()
-	got, err := v.link.Call(callCtx, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
+	got, err := v.link.Call(poll, transport.Addr(addr), protocol.Metadata.RequestFrame(req))
 	if err != nil {
-		if callCtx.Err() != nil && ctx.Err() == nil {
+		if poll.TimedOut() && ctx.Err() == nil {
 			v.pollTimeout = min(2*v.pollTimeout, maxPollTimeout)
+			return fmt.Errorf("call of %q: %w", addr, context.DeadlineExceeded)
 		}
 		return err
 	}
-	v.pollTimeout = max(minPollTimeout, min(v.pollTimeout, 2*time.Since(sent)))
+	v.pollTimeout = max(minPollTimeout, min(v.pollTimeout, 2*time.Since(poll.SentAt(sent))))
 	image, err := protocol.Metadata.DecodeResponse(got.Head)
 	if err != nil {
 		return err

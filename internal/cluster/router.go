@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/testhook"
@@ -42,6 +43,7 @@ type BrokerCallFunc func(ctx context.Context, b partition.Broker, f transport.Fr
 type Router struct {
 	View   View
 	Logger *slog.Logger
+	Link   idle.Condition // for the client's long polls; nil if no broker is in this process
 
 	// LocalBroker is the broker that owns this client, and AppendLocally appends a batch there by a
 	// direct function call. AppendLocally is nil for a dialled client. Batches for any other broker
@@ -84,6 +86,7 @@ var (
 	_ consume.Cluster                       = (*Router)(nil)
 	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
 	_ optional.TopicConfigCache             = (*Router)(nil)
+	_ optional.LinkedCluster                = (*Router)(nil)
 	_ testhook.Provider                     = (*Router)(nil)
 )
 
@@ -101,6 +104,9 @@ func (r *Router) Close() {
 	r.cancel()
 	r.goroutines.Wait()
 }
+
+// PollLink implements [optional.LinkedCluster].
+func (r *Router) PollLink() idle.Condition { return r.Link }
 
 // Context returns a context that is cancelled when the router is closed.
 func (r *Router) Context() context.Context { return r.ctx }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -58,4 +59,16 @@ type RestoreMetadata interface {
 type DeletionChecker interface {
 	// CheckDeletion fails if the store knows that it keeps them.
 	CheckDeletion(context.Context) error
+}
+
+// A LinkedCluster is a consume.Cluster whose brokers may be in this process.
+type LinkedCluster interface {
+	// PollLink returns the link for [idle.NewPoll], which may be nil.
+	PollLink() idle.Condition
+}
+
+// IdleMetadata is a group.Metadata whose broker knows when it is idle.
+type IdleMetadata interface {
+	// WhileIdle is the [idle.Condition] under which the broker parks its clients' polls.
+	WhileIdle() context.Context
 }

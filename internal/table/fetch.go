@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -46,6 +47,9 @@ type stream struct {
 	pace.Pace
 	busy bool
 	sent int
+
+	lastPoll     *idle.Poll
+	lastRequests []partition.ReadPartition // of lastPoll, in the order of the cursors
 }
 
 // requestStatus tracks one of the two request streams of a cursor.
@@ -197,17 +201,21 @@ func (f *fetcher[V]) startFetch(ctx context.Context, id streamID, requests []req
 			req.MaxWaitMs = 0
 		}
 	}
-	timeout := fetchMaxWait + s.Limit()
+	rest := len(requests) - first
+	if asked := slices.Concat(req.Partitions[rest:], req.Partitions[:rest]); !slices.Equal(asked, s.lastRequests) {
+		s.lastPoll, s.lastRequests = nil, asked
+	}
+	callCtx := idle.NewPoll(ctx, fetchMaxWait+s.Limit(), f.router.Link, s.lastPoll)
+	s.lastPoll = callCtx
 	f.fetches.Go(func() {
-		callCtx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
 		started := time.Now()
 		var resp partition.ReadResponse
 		resp, out.data, out.err = f.router.Fetch(callCtx, id.broker, req)
-		out.answers, out.took, out.timedOut = resp.Partitions, time.Since(started), callCtx.Err() != nil
+		out.answers, out.took, out.timedOut = resp.Partitions, time.Since(callCtx.SentAt(started)), callCtx.Err() != nil
 		for i := range out.answers {
 			f.verifyTruncation(callCtx, id.broker, req.Partitions[i].ID, positions[i], &out.answers[i])
 		}
+		callCtx.End(out.err == nil && !slices.ContainsFunc(out.answers, func(a partition.ReadAnswer) bool { return a.Code != partition.OK }))
 		select {
 		case f.done <- out:
 		case <-ctx.Done():

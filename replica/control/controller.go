@@ -71,6 +71,8 @@ type Controller struct {
 	uncleanRecoveries map[partition.ID]*uncleanRecovery  // leaderless partitions that are waiting for log ends
 	balancer          leaderBalancer
 
+	parkedSessions map[partition.Member]int // the calls of ParkSession that are in force; it outlives a term
+
 	appliedOffsets      map[partition.BrokerID]log.Offset       // the metadata offset that each unfenced broker last reported
 	controlledShutdowns map[partition.BrokerID]shutdownProgress // stopping brokers that have handed off all they can
 
@@ -103,7 +105,7 @@ func New(cfg Config, table *partition.Table) *Controller {
 		cfg.Session = defaultSessionTimeout
 	}
 	cfg.Voters = max(cfg.Voters, 1)
-	c := &Controller{cfg: cfg, table: table}
+	c := &Controller{cfg: cfg, table: table, parkedSessions: make(map[partition.Member]int)}
 	c.resetTermState()
 	return c
 }
@@ -261,7 +263,7 @@ func (c *Controller) handleDroppedProposal(now time.Time) {
 
 func (c *Controller) checkTimeouts(now time.Time) {
 	for _, b := range c.table.Brokers() {
-		if seen, ok := c.lastHeartbeat[b.ID]; ok && now.Sub(seen) >= c.cfg.Session {
+		if end, ok := c.sessionEnd(b); ok && !now.Before(end) {
 			c.scheduleFence(b.ID, b.Epoch, FencedSilent)
 		}
 	}

@@ -6,10 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 const (
@@ -79,12 +78,12 @@ func (n *Node) FinishInitialCleanup(ctx context.Context) {
 
 // runCheckpointLoop makes the flushed ends and the arrival times of all logs durable.
 func (j *logMaintainer) runCheckpointLoop() {
-	if !sleep.For(j.ctx, logCheckpointInterval) {
-		return
-	}
-	j.runPeriodically(logCheckpointInterval, func() {
+	j.onEachTick(j.tickers.checkpoints, func() time.Time {
+		// A log leaves the journal and syncs its full segments in the second round after a change.
+		next := nextTickIf(j.changedSinceCheckpoint.Swap(false))
 		j.forEachReplica(func(r *Replica, _ partition.TopicConfig) {
-			r.env.membership.disk.guard.checkReplica(r)
+			guard := &r.env.membership.disk.guard
+			guard.checkReplica(r)
 			if err := r.Log.Checkpoint(); err != nil {
 				r.handleCleanupError("checkpoint", err)
 			}
@@ -92,7 +91,12 @@ func (j *logMaintainer) runCheckpointLoop() {
 			if err := r.saveRecordArrivalTimes(false); err != nil {
 				r.handleCleanupError("arrivals", err)
 			}
+			next = idle.Earlier(next, nextTickIf(guard.isWatching()))
+			if next = idle.Earlier(next, r.Log.NextProducerExpiry(idleProducerExpiry)); !j.cfg.InMemory {
+				next = idle.Earlier(next, r.NextStorageTimesSave())
+			}
 		})
+		return next
 	})
 }
 
@@ -117,7 +121,7 @@ func (r *Replica) saveRecordArrivalTimes(closing bool) error {
 // runRetentionLoop closes old segments and removes expired ones. Leaders decide where a log starts,
 // and followers adopt that offset.
 func (j *logMaintainer) runRetentionLoop() {
-	j.runCleanupLoop(j.initialCleanup.retentionDone, func() {
+	j.runCleanupLoop(j.tickers.retention, j.initialCleanup.retentionDone, func() {
 		diskLow := sync.OnceValue(func() bool { return j.diskSpace.Shortage() > 0 })
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
@@ -131,7 +135,11 @@ func (j *logMaintainer) runRetentionLoop() {
 				return
 			}
 			r.Retain(now, topic)
-			if _, ok := r.UpgradeGracePeriodEnd(now); ok && diskLow() && r.DeleteExpiredPreUpgradeSegments(now, topic) {
+			if _, ok := r.UpgradeGracePeriodEnd(now); !ok {
+				return
+			}
+			j.tickers.retention.Request() // another program may fill the disk
+			if diskLow() && r.DeleteExpiredPreUpgradeSegments(now, topic) {
 				j.logger.Warn("disk nearly full; expired records from before the upgrade deleted", "partition", r.name(), "below", r.Log.Start())
 			}
 		})
@@ -141,20 +149,22 @@ func (j *logMaintainer) runRetentionLoop() {
 // runCompactionLoop compacts logs periodically. One partition may take hours, so compaction has its
 // own goroutine.
 func (j *logMaintainer) runCompactionLoop() {
-	j.runCleanupLoop(j.initialCleanup.compactionDone, func() {
+	j.runCleanupLoop(j.tickers.compaction, j.initialCleanup.compactionDone, func() {
 		if j.cfg.InMemory && j.diskSpace.Shortage() > 0 {
 			j.reclaimObsoleteRecords(0) // otherwise only produce requests do this, and a broker that only follows gets none
+			j.tickers.compaction.Request()
 		}
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			if topic.Compact {
+				r.TrackRecordStorageTimes(time.Now()) // the retention loop may be later, and requests no tick of this one
 				j.compactLog(r, false)
 			}
 		})
 	})
 }
 
-// runCleanupLoop calls do for each round of cleanup, and closes first after the first round.
-func (j *logMaintainer) runCleanupLoop(firstPassDone chan struct{}, do func()) {
+// runCleanupLoop calls do for each round of cleanup, and closes firstPassDone after the first.
+func (j *logMaintainer) runCleanupLoop(ticker *idle.Ticker, firstPassDone chan struct{}, do func()) {
 	delay := time.NewTimer(firstCleanupDelay)
 	defer delay.Stop()
 	select {
@@ -163,25 +173,15 @@ func (j *logMaintainer) runCleanupLoop(firstPassDone chan struct{}, do func()) {
 	case <-j.ctx.Done():
 		return
 	}
-	completed := sync.OnceFunc(func() { close(firstPassDone) })
-	j.runPeriodically(retention.CleanupInterval, func() {
+	round := func() (next time.Time) {
+		began := time.Now()
 		do()
-		completed()
-	})
-}
-
-// runPeriodically calls do now and then at each interval, until the node stops.
-func (j *logMaintainer) runPeriodically(interval time.Duration, do func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		do()
-		select {
-		case <-j.ctx.Done():
-			return
-		case <-ticker.C:
-		}
+		j.forEachReplica(func(r *Replica, _ partition.TopicConfig) { next = idle.Earlier(next, r.NextCleanup(began)) })
+		return next
 	}
+	ticker.RequestAt(round())
+	close(firstPassDone)
+	j.onEachTick(ticker, round)
 }
 
 // forEachReplica calls visit for each replica in service, with its topic's current cleanupConfig.
@@ -236,6 +236,7 @@ func (j *logMaintainer) compactLog(r *Replica, force bool) {
 // handleCleanupError handles an error in one step of log maintenance. An error that has failed the
 // log stops the node. Other errors are logged, and the step is retried later.
 func (r *Replica) handleCleanupError(step string, err error) {
+	r.env.tickers.requestLogMaintenance()
 	switch {
 	case errors.Is(err, log.ErrFailed):
 		r.env.stopOnDiskFailure(err)

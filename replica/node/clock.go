@@ -9,29 +9,23 @@ import (
 
 // runPeriodicTasks drives the periodic work of all partitions from a single ticker: lag checks,
 // retries of lost proposals, background flushes for topics that acknowledge before syncing, session
-// expiry, and retries after a full disk.
+// expiry, and retries after a full disk. Whoever queues such work requests a tick.
 func (n *Node) runPeriodicTasks() {
-	ticker := time.NewTicker(max(min(n.cfg.ReplicaLag/2, time.Second), time.Millisecond))
-	defer ticker.Stop()
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	n.onEachTick(n.tickers.periodicTasks, func() time.Time {
 		for _, r := range n.replicaEnv.tickQueue.takeAll() {
 			r.tickScheduled.Store(false)
 			r.submitOp(leaderTickOp{})
 			r.FlushDirty()
 		}
 		now := time.Now()
-		n.checkDiskSpaceFreed()
-		n.logOfflinePartitions(now)
-		n.followerSessions.expireIdle(now.Add(-n.cfg.SessionTimeout))
-		n.consumerSessions.expireIdle(now.Add(-sessionIdleTimeout))
+		diskFull := n.checkDiskSpaceFreed()
+		offline := n.logOfflinePartitions(now)
+		followers := n.followerSessions.expireIdle(now.Add(-n.cfg.SessionTimeout))
+		consumers := n.consumerSessions.expireIdle(now.Add(-sessionIdleTimeout))
 		n.runScheduledRetry()
 		n.markDirty(n.takeRebuildRetries()...)
-	}
+		return nextTickIf(diskFull || offline || followers || consumers)
+	})
 }
 
 // replicaTickQueue holds the replicas that need attention at the next clock tick, because a
@@ -61,6 +55,7 @@ func (d *replicaTickQueue) takeAll() []*Replica {
 func (r *Replica) scheduleTick() {
 	if !r.tickScheduled.Load() && !r.tickScheduled.Swap(true) {
 		r.env.tickQueue.add(r)
+		r.env.tickers.periodicTasks.Request()
 	}
 }
 

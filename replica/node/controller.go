@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -18,6 +19,7 @@ import (
 // the quorum. At other times it rejects them.
 type controllerRunner struct {
 	*sharedNodeState
+	controllerTicker      *idle.Ticker
 	lastRegistrationTimes sync.Map // time of each broker's latest registration request, by broker ID
 
 	// metadataCache.mu guards the fields below.
@@ -39,20 +41,25 @@ func newControllerRunner(c *sharedNodeState) *controllerRunner {
 	if !c.cfg.DisableSelfHealing {
 		cfg.BalanceDelay = leaderBalanceDelay
 	}
-	return &controllerRunner{sharedNodeState: c, controller: control.New(cfg, c.table)}
+	ticker := idle.NewTicker(time.Now(), max(c.cfg.SessionTimeout/12, time.Millisecond))
+	return &controllerRunner{sharedNodeState: c, controllerTicker: ticker, controller: control.New(cfg, c.table)}
 }
 
 // runController runs the controller while this broker's voter leads the quorum.
 func (d *controllerRunner) runController() {
-	ticker := time.NewTicker(max(d.cfg.SessionTimeout/12, time.Millisecond))
-	defer ticker.Stop()
+	defer d.controllerTicker.Stop()
+	var watched <-chan struct{}
 	for {
 		st, changed := d.quorum.Watch()
+		if changed != watched {
+			watched = changed
+			d.resumeHeartbeat() // it may be parked at a former controller
+		}
 		d.updateVoterCount(st)
 		d.setQuorumLeadership(st.Leading, st.Term)
 		select {
 		case <-changed:
-		case <-ticker.C:
+		case <-d.controllerTicker.C:
 			d.submitInput(control.Tick{})
 		case <-d.ctx.Done():
 			d.setQuorumLeadership(false, st.Term)
@@ -95,7 +102,9 @@ func (d *controllerRunner) controllerActive() bool {
 // stepController calls do with the lock held, and then executes the controller's output without it.
 func (d *controllerRunner) stepController(do func(now time.Time) control.Output) {
 	d.mu.Lock()
-	output := do(time.Now())
+	now := time.Now()
+	output := do(now)
+	d.controllerTicker.RequestAt(d.controller.NextTick(now))
 	d.mu.Unlock()
 	output.Execute(controllerCallbacks{d})
 }
@@ -186,23 +195,41 @@ func (d *controllerRunner) delayHeartbeatResponse(ctx context.Context, req contr
 	timer := time.NewTimer(d.cfg.HeartbeatInterval)
 	defer timer.Stop()
 	_, elected := d.quorum.Watch()
-	broken := false
 	select {
 	case <-timer.C:
+		d.parkHeartbeat(ctx, partition.Member{ID: req.Broker, Epoch: req.Epoch}, elected)
 	case <-elected: // the controller may have changed
 	case <-d.ctx.Done():
 		return
 	case <-ctx.Done():
-		broken = true
 	}
 	b, ok := d.Broker(req.Broker)
 	switch {
 	case !ok || b.Epoch != req.Epoch || d.ctx.Err() != nil:
-	case broken:
+	case ctx.Err() != nil:
 		d.workers.Go(func() { d.fenceIfUnreachable(b) })
 	default:
 		d.pingUnlessHeartbeatArrives(b)
 	}
+}
+
+// parkHeartbeat holds the heartbeat of a broker in this process until something happens. Its session
+// and its lease last meanwhile. The lease is resumed first, so that it also ends first.
+func (d *controllerRunner) parkHeartbeat(ctx context.Context, broker partition.Member, elected <-chan struct{}) {
+	if idle.PollOf(ctx) == nil {
+		return
+	}
+	d.mu.Lock()
+	parked := d.controller.ParkSession(broker)
+	d.mu.Unlock()
+	if !parked {
+		return
+	}
+	idle.Park(ctx, func() context.Context { return d.ctx }).Wait(ctx, elected)
+	d.stepController(func(now time.Time) control.Output {
+		d.controller.ResumeSession(now, broker)
+		return control.Output{}
+	})
 }
 
 // pingUnlessHeartbeatArrives pings a broker unless its next heartbeat, which should follow at once,

@@ -39,6 +39,7 @@ func (d *controllerRunner) logEvent(e control.Event) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.unloggedOfflinePartitions = append(d.unloggedOfflinePartitions, offlinePartition{e.Partition, time.Now()})
+		d.tickers.periodicTasks.Request()
 		return
 	case e.Kind == control.ISRShrunk && !d.isrShrankDueToRestart(e.Partition):
 		level = slog.LevelWarn
@@ -67,8 +68,8 @@ func (d *controllerRunner) isrShrankDueToRestart(id partition.ID) bool {
 }
 
 // logOfflinePartitions logs the partitions that have had no leader for SessionTimeout. An operator
-// then has to start a broker or repair a disk.
-func (d *controllerRunner) logOfflinePartitions(now time.Time) {
+// then has to start a broker or repair a disk. It reports whether others are yet to be checked.
+func (d *controllerRunner) logOfflinePartitions(now time.Time) (more bool) {
 	cutoff := now.Add(-d.cfg.SessionTimeout)
 	d.mu.Lock()
 	recent := slices.DeleteFunc(slices.Clone(d.unloggedOfflinePartitions), func(l offlinePartition) bool { return !l.since.After(cutoff) })
@@ -84,6 +85,7 @@ func (d *controllerRunner) logOfflinePartitions(now time.Time) {
 			d.logPartitionEvent(slog.LevelError, control.PartitionOffline.String(), l.id)
 		}
 	}
+	return len(recent) > 0
 }
 
 func (d *controllerRunner) brokerIsActive(id partition.BrokerID) bool {

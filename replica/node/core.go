@@ -31,10 +31,13 @@ type sharedNodeState struct {
 	failed      atomic.Bool  // prevents the clean-shutdown marker from being written
 	diskFailed  atomic.Bool  // the controller should fence this broker at once
 	brokerEpoch atomic.Int64 // this incarnation's broker epoch; 0 until it is registered
+
+	idleState
 }
 
 func newSharedNodeState(cfg *Config, flushEveryAppend bool) *sharedNodeState {
 	c := &sharedNodeState{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), flushEveryAppend: flushEveryAppend, diskStalled: newWaitableFlag()}
+	c.tickers = newTickers(cfg)
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	return c
 }

@@ -73,6 +73,9 @@ func (g *directoryGuard) open(cfg datadir.Config, onLost func(error)) (*datadir.
 	return dir, nil
 }
 
+// isWatching reports whether checks can find anything.
+func (g *directoryGuard) isWatching() bool { return g.watched.Load() != nil }
+
 // close ends the checks. A loss that is already known is still reported.
 func (g *directoryGuard) close() {
 	if w := g.watched.Swap(nil); w != nil {

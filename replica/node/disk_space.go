@@ -12,20 +12,22 @@ import (
 // markDiskFull records that a record or a new replica did not fit on the disk.
 func (m *brokerMembership) markDiskFull() {
 	if m.updateStatus(func() bool { return m.status.MarkDiskFull(time.Now()) }) {
+		m.tickers.periodicTasks.Request()
 		m.logger.Warn("disk filled up", "broker", m.self, "dir", m.cfg.Dir)
 	}
 }
 
 // checkDiskSpaceFreed clears the disk-full state once no write has failed for a while and there is
-// ample free space.
-func (m *brokerMembership) checkDiskSpaceFreed() {
+// ample free space. It reports whether the disk still counts as full, or as unresponsive.
+func (m *brokerMembership) checkDiskSpaceFreed() (full bool) {
 	now := time.Now()
 	m.mu.RLock()
-	noRecentFailure := m.status.DiskFullCooldownElapsed(now)
+	noRecentFailure, full := m.status.DiskFullCooldownElapsed(now), m.status.Heartbeat(0).Full
 	m.mu.RUnlock()
 	if noRecentFailure && m.diskSpace.Ample() && m.updateStatus(func() bool { return m.status.ClearDiskFull(now) }) {
 		m.logger.Info("disk space freed", "broker", m.self, "dir", m.cfg.Dir)
 	}
+	return full
 }
 
 // deleteQuarantinedSegments frees disk space by deleting the segments that were quarantined when

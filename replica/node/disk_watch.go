@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/vfs"
 	"github.com/samsalog/samsa/transport/wire"
@@ -21,6 +21,7 @@ import (
 type latencyTrackingFS struct {
 	log.FS
 	guard directoryGuard
+	polls *idle.Ticker // each call requests a tick
 
 	mu                  sync.Mutex          // guards the fields below; held only briefly
 	pendingCallStarts   map[*time.Time]bool // start times of the pending calls
@@ -35,8 +36,9 @@ var (
 	_ vfs.CapacityReporter = (*latencyTrackingFS)(nil)
 )
 
-func newLatencyTrackingFS(fsys log.FS) *latencyTrackingFS {
-	return &latencyTrackingFS{FS: fsys, pendingCallStarts: make(map[*time.Time]bool)}
+func newLatencyTrackingFS(fsys log.FS, sessionTimeout time.Duration) *latencyTrackingFS {
+	polls := idle.NewTicker(time.Now(), max(sessionTimeout/6, time.Millisecond))
+	return &latencyTrackingFS{FS: fsys, polls: polls, pendingCallStarts: make(map[*time.Time]bool)}
 }
 
 // trackCall records the start of a call, and returns a function that records its completion.
@@ -45,12 +47,14 @@ func (w *latencyTrackingFS) trackCall() (end func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pendingCallStarts[&now] = true
+	w.polls.Request()
 	return func() {
 		ended := time.Now()
 		took := ended.Sub(now)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.pendingCallStarts, &now)
+		w.polls.Request()
 		w.maxLatencySincePoll = max(w.maxLatencySincePoll, took)
 		if took >= w.recentMaxLatency || ended.Sub(w.recentMaxLatencyAt) > recentLatencyWindow {
 			w.recentMaxLatency, w.recentMaxLatencyAt = took, ended
@@ -73,6 +77,12 @@ func (w *latencyTrackingFS) oldestPendingCallAge(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.oldestPendingCallAgeLocked(now)
+}
+
+func (w *latencyTrackingFS) hasPendingCalls() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.pendingCallStarts) > 0
 }
 
 // recentLatencyWindow is how long a slow call is taken to predict the next ones.
@@ -255,7 +265,7 @@ func (m *brokerMembership) monitorDiskStalls() {
 		return // an in-memory file system cannot hang
 	}
 	s := diskStallDetector{sessionTimeout: m.cfg.SessionTimeout}
-	for sleep.For(m.ctx, max(m.cfg.SessionTimeout/6, time.Millisecond)) {
+	m.onEachTick(m.disk.polls, func() time.Time {
 		now := time.Now()
 		pending, slow := m.disk.pollLatencies(now)
 		s.observeLatencies(now, pending, slow)
@@ -267,7 +277,8 @@ func (m *brokerMembership) monitorDiskStalls() {
 			m.setDiskStalled(false)
 			m.logger.Info("disk answered again", "broker", m.self, "dir", m.cfg.Dir, "took", slow)
 		}
-	}
+		return nextTickIf(m.disk.hasPendingCalls())
+	})
 }
 
 func (m *brokerMembership) setDiskStalled(on bool) {

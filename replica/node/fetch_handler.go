@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/local"
@@ -252,6 +253,7 @@ func (s *activeFetch) waitForWakeup(ctx context.Context) (expired bool) {
 	case <-s.waker.wake:
 		return false
 	case <-s.waker.timer.C:
+		idle.Park(ctx, s.node.WhileIdle).Wait(ctx, s.waker.wake)
 	case <-ctx.Done():
 	}
 	return true

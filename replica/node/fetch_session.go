@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/local"
@@ -22,6 +23,7 @@ type fetchSession struct {
 	timer          *time.Timer   // for the waiting request; only one waits at a time
 	wake           chan struct{} // capacity 1
 	queuedRequests atomic.Int32  // number of a consumer's requests queued behind the current one
+	parked         atomic.Bool   // the current request is parked, so the session cannot expire
 }
 
 func (k *fetchSession) init(follower partition.BrokerID, set *replica.FetchSession[*local.Delayed]) {
@@ -54,7 +56,7 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 	if len(s.Parts) > 0 {
 		timeout = 0
 	}
-	if !k.waitForUpdate(ctx, n.ctx, timeout) {
+	if !k.waitForUpdate(ctx, n, timeout) {
 		n.followerSessions.remove(req.From, k) // the follower will not receive this response
 		resp.Lost = true
 		return nil
@@ -67,7 +69,8 @@ func (n *Node) handleIncrementalFetch(ctx context.Context, req *replica.FetchReq
 // waitForUpdate blocks until a partition has an update, another request queues behind this one, or
 // the timeout expires. It returns false if the response cannot be delivered, because the session
 // was dropped or a context was canceled.
-func (k *fetchSession) waitForUpdate(ctx, nodeCtx context.Context, timeout time.Duration) bool {
+func (k *fetchSession) waitForUpdate(ctx context.Context, n *Node, timeout time.Duration) bool {
+	defer n.tickers.periodicTasks.Request() // the session may expire after this request
 	if timeout <= 0 {
 		return ctx.Err() == nil
 	}
@@ -81,17 +84,22 @@ func (k *fetchSession) waitForUpdate(ctx, nodeCtx context.Context, timeout time.
 		select {
 		case <-k.wake:
 		case <-k.timer.C:
+			k.parked.Store(true)
+			idle.Park(ctx, n.WhileIdle).Wait(ctx, k.wake)
+			k.parked.Store(false)
 			return ctx.Err() == nil
 		case <-k.dropped:
 			return false
 		case <-ctx.Done():
 			return false
-		case <-nodeCtx.Done():
+		case <-n.ctx.Done():
 			return false
 		}
 	}
 	return ctx.Err() == nil
 }
+
+func (k *fetchSession) isParked() bool { return k.parked.Load() }
 
 func (k *fetchSession) shouldRespond() bool { return k.queuedRequests.Load() > 0 || k.HasReady() }
 
@@ -153,7 +161,8 @@ type sessionCache[K comparable, S cachedSession] struct {
 type cachedSession interface {
 	comparable
 	IdleSince(then time.Time) bool // reports whether no request has arrived since then
-	drop()                         // called without the cache's lock; idempotent
+	isParked() bool
+	drop() // called without the cache's lock; idempotent
 }
 
 // replaceAndUnlock stores a session and drops the one that it replaces. The caller must hold s.mu,
@@ -179,14 +188,18 @@ func (s *sessionCache[K, S]) remove(key K, session S) {
 	session.drop()
 }
 
-// expireIdle removes the sessions that have had no request since then.
-func (s *sessionCache[K, S]) expireIdle(then time.Time) {
+// expireIdle removes the sessions that have had no request since then. It reports whether another one
+// may expire later.
+func (s *sessionCache[K, S]) expireIdle(then time.Time) (more bool) {
 	s.mu.Lock()
 	all := maps.Clone(s.sessions)
 	s.mu.Unlock()
 	for key, session := range all {
 		if session.IdleSince(then) {
 			s.remove(key, session)
+		} else if !session.isParked() {
+			more = true
 		}
 	}
+	return more
 }

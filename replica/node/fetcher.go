@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -23,7 +24,8 @@ type fetcher struct {
 	mu             sync.Mutex // guards the fields below; held only briefly
 	scheduler      *replica.FetchScheduler[*Replica]
 	loops          [replica.Ack + 1]fetchLoop
-	adaptiveLimits pace.Pace // request size and timeout, adapted to the link to the leader
+	adaptiveLimits pace.Pace  // request size and timeout, adapted to the link to the leader
+	lastPoll       *idle.Poll // of the latest incremental fetch; nil if a full fetch has begun since
 }
 
 // followedReplica is the scheduler's handle for a replica.
@@ -128,18 +130,49 @@ func (f *fetcher) unlockAndExecute(actions replica.FetchActions) {
 func (f *fetcher) beginFetchCall(kind replica.FetchKind) context.Context {
 	c := &f.loops[kind]
 	c.limitsAtCallStart = f.adaptiveLimits
-	timeout := c.limitsAtCallStart.Limit()
-	if kind != replica.Ack {
-		timeout += f.cfg.FetchWait
-	}
 	c.timedOut, c.interrupted = false, false
 	c.renewContext(f.ctx)
+	timeout := c.limitsAtCallStart.Limit()
+	switch kind {
+	case replica.Incremental:
+		return c.ctx // see beginPoll
+	case replica.Full:
+		timeout += f.cfg.FetchWait
+		f.lastPoll.Resume() // the next incremental fetch takes over the partitions that have become idle
+		f.lastPoll = nil
+	case replica.Ack:
+	}
 	if c.timeoutTimer == nil {
 		c.timeoutTimer = time.AfterFunc(timeout, func() { f.cancelTimedOutCall(c) })
 	} else {
 		c.timeoutTimer.Reset(timeout)
 	}
 	return c.ctx
+}
+
+// beginPoll returns the context for the call of an incremental fetch, which the leader may park.
+func (f *fetcher) beginPoll(r *fetchRound) *idle.Poll {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	previous := f.lastPoll
+	if full, _, _ := f.scheduler.Count(); full > 0 || len(r.req.Partitions) > 0 {
+		previous = nil
+	}
+	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait
+	f.lastPoll = idle.NewPoll(r.ctx, timeout, idle.ConditionOf(f.peers), previous)
+	return f.lastPoll
+}
+
+// sendIncrementalFetch is sendFetch for an incremental fetch.
+func (f *fetcher) sendIncrementalFetch(r *fetchRound) ([][]byte, error) {
+	poll := f.beginPoll(r)
+	data, err := f.sendFetch(poll, r)
+	if poll.TimedOut() {
+		f.cancelTimedOutCall(&f.loops[replica.Incremental])
+	}
+	poll.End(err == nil && len(r.resp.Partitions) == 0)
+	r.sentAt = poll.SentAt(r.sentAt)
+	return data, err
 }
 
 // renewContext creates a new context for the loop, unless the current one is still live.

@@ -111,7 +111,13 @@ func (f *fetcher) fetchAndApply(r *fetchRound) error {
 	if r.plan.Idle {
 		return errNothingToFetch
 	}
-	data, err := f.sendFetch(contextWithFetchRound(r), r)
+	var data [][]byte
+	var err error
+	if r.plan.Lane == replica.Incremental {
+		data, err = f.sendIncrementalFetch(r)
+	} else {
+		data, err = f.sendFetch(contextWithFetchRound(r), r)
+	}
 	if err != nil || r.progress != fetchRequestSent {
 		return err
 	}

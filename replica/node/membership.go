@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -174,14 +175,20 @@ func (m *brokerMembership) Duplicate() string {
 // controller paces heartbeats by holding each one for HeartbeatInterval, unless it has something to
 // report.
 func (m *brokerMembership) sendHeartbeat() (bool, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.HeartbeatInterval+m.cfg.CallTimeout)
-	defer cancel()
+	poll := idle.NewPoll(m.ctx, m.cfg.HeartbeatInterval+m.cfg.CallTimeout, idle.ConditionOf(m.peers), m.heartbeat.Load())
+	m.heartbeat.Store(poll)
+	accepted := false
+	defer func() { poll.End(accepted) }()
 	m.mu.Lock()
-	m.cancelHeartbeat, m.heartbeatInterrupted = cancel, false
+	m.cancelHeartbeat, m.heartbeatInterrupted = poll.Cancel, false
 	req, changed := m.status.Heartbeat(m.table.Offset()), m.changed
 	m.mu.Unlock()
 	sent := time.Now()
-	got, err := m.callController(ctx, newMessage(KindHeartbeat, &req))
+	got, err := m.callController(poll, newMessage(KindHeartbeat, &req))
+	if at := poll.RenewedAt(); !at.IsZero() {
+		sent = at
+		m.renewLease(sent)
+	}
 	if err != nil {
 		return m.wasHeartbeatInterrupted(), err
 	}
@@ -189,7 +196,7 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if resp.Code == partition.OK {
+	if accepted = resp.Code == partition.OK; accepted {
 		m.renewLease(sent)
 	}
 	m.mu.Lock()
@@ -207,7 +214,7 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 		select {
 		case <-changed:
 		case <-pause.C:
-		case <-ctx.Done():
+		case <-poll.Done():
 		}
 	case member.AtOnce:
 		if resp.Code == partition.UnknownBroker {
@@ -248,8 +255,16 @@ func (m *brokerMembership) renewLease(sent time.Time) {
 // served from memory do. InTouch is also false while the disk is unresponsive, because the broker
 // may then miss metadata updates.
 func (m *brokerMembership) InTouch() bool {
-	until := m.leaseExpiry.Load()
-	return until != nil && leaseValid(time.Now(), *until) && !m.diskStalled.isSet()
+	return m.holdsLease() && !m.diskStalled.isSet()
+}
+
+func (m *brokerMembership) holdsLease() bool {
+	heartbeat := m.heartbeat.Load() // first, because its successor relies on the expiry that it has left
+	if until := m.leaseExpiry.Load(); until != nil && leaseValid(time.Now(), *until) {
+		return true
+	}
+	renewed := heartbeat.RenewedAt()
+	return !renewed.IsZero() && leaseValid(time.Now(), renewed.Add(m.cfg.SessionTimeout))
 }
 
 // leaseValid reports whether now is before until by both the monotonic clock and the wall clock.

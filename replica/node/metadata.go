@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
@@ -60,6 +61,8 @@ func (n *Node) Apply(index log.Offset, data []byte) {
 	}
 	n.notifyChanged()
 	n.mu.Unlock()
+	n.controllerTicker.Request()
+	n.resumeHeartbeat() // the controller needs the applied offset and the metadata level
 	output.Execute(controllerCallbacks{n.controllerRunner})
 }
 
@@ -91,6 +94,7 @@ func (n *Node) Restore(index log.Offset, state []byte) error {
 	n.isrTracker.Reset()
 	n.dirtyPartitions.Restored(slices.Concat(slices.Collect(maps.Keys(n.replicas)), n.unusedReplicasToReconcile()))
 	n.notifyChanged()
+	n.resumeHeartbeat()
 	return nil
 }
 
@@ -158,16 +162,19 @@ func (p *metadataCache) Changed() (log.Offset, <-chan struct{}) {
 // voters change. The controller is not compared if the client has newer metadata, because the
 // client may then be right.
 func (n *Node) HandleMetadata(ctx context.Context, req partition.MetadataRequest) partition.Image {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond)
+	waitCtx, cancel := context.WithTimeout(ctx, time.Duration(req.MaxWaitMs)*time.Millisecond)
 	defer cancel()
 	voters := n.quorum.Status().Voters
-	_ = n.waitUntil(ctx, func() bool {
+	err := n.waitUntil(waitCtx, func() bool {
 		offset, _ := n.Changed()
 		status := n.quorum.Status()
 		controller := n.controllerToAdvertise(status.Leader)
 		other := controller != partition.NoBroker && controller != req.Controller || !slices.Equal(status.Voters, voters)
 		return offset > req.After || offset == req.After && other
 	})
+	if err != nil && req.MaxWaitMs > 0 {
+		idle.Park(ctx, n.WhileIdle).Wait(ctx, nil)
+	}
 	return n.metadataImage(req)
 }
 

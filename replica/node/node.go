@@ -102,7 +102,7 @@ const tailCacheBytes = 16 << 20
 // log.ErrLocked.
 func Open(cfg Config) (*Node, error) {
 	cfg.Voters = slices.Clone(cfg.Voters)
-	watch := newLatencyTrackingFS(cfg.FS)
+	watch := newLatencyTrackingFS(cfg.FS, cfg.SessionTimeout)
 	_, eagerFlush := cfg.FS.(*log.MemFS)
 	if !eagerFlush { // an in-memory file system cannot hang
 		cfg.FS = watch

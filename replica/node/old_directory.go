@@ -3,7 +3,6 @@ package node
 import (
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -16,14 +15,18 @@ const watermarkCheckpointInterval = 5 * time.Second
 // runHighWatermarkCheckpointLoop saves the high watermarks until the node stops. It also checks the
 // directory, so that an idle broker notices its loss without another timer.
 func (n *Node) runHighWatermarkCheckpointLoop() {
-	for !n.cfg.InMemory && sleep.For(n.ctx, watermarkCheckpointInterval) {
+	if n.cfg.InMemory {
+		return
+	}
+	n.onEachTick(n.tickers.highWatermarks, func() time.Time {
 		if n.disk.guard.check() != nil {
-			return // the guard has stopped the node
+			return time.Time{} // the guard has stopped the node
 		}
 		if err := n.saveHighWatermarks(); err != nil {
 			n.stopOnDiskFailure(err)
 		}
-	}
+		return nextTickIf(n.disk.guard.isWatching())
+	})
 }
 
 // saveHighWatermarks writes the high watermarks if they have changed. After a transient error the
@@ -38,6 +41,7 @@ func (n *Node) saveHighWatermarks() error {
 	if err := n.dir.SaveWatermarks(); !log.Transient(err) {
 		return err
 	}
+	n.tickers.highWatermarks.Request()
 	return nil
 }
 

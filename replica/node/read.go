@@ -97,7 +97,7 @@ func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partit
 		resp.Producers = r.Log.Producers(min(int(req.Producers), partition.MaxListedProducers))
 	}
 	followers := make(chan []partition.FollowerAnswer, 1)
-	r.submitOp(nonBlockingOp(func() { followers <- r.followerProgress() }))
+	r.submitOp(readOnlyOp(func() { followers <- r.followerProgress() }))
 	select {
 	case resp.Followers = <-followers:
 	case <-ctx.Done():

@@ -57,7 +57,7 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	if len(resp.Partitions) > 0 {
 		timeout = 0
 	}
-	if !k.waitForUpdate(ctx, n.ctx, timeout) {
+	if !k.waitForUpdate(ctx, n, timeout) {
 		n.consumerSessions.remove(k.id, k) // the consumer will not receive this response
 		return partition.SessionResponse{Lost: true}, nil
 	}

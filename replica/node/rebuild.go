@@ -64,6 +64,7 @@ func (m *brokerMembership) requestRebuild(id partition.ID, lastActive log.Epoch)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.status.Discarded(id, err != nil)
+		m.tickers.periodicTasks.Request()
 	})
 }
 

@@ -94,7 +94,9 @@ func (r *Replica) submitOpAndWait(now time.Time, o replicaOp, done chan struct{}
 // ownership or passes it to a worker.
 func (r *Replica) performOpAndRelease(now time.Time, o replicaOp) {
 	o.perform(r, now)
-	r.wakeWaitersAfterOp()
+	if _, unchanged := o.(readOnlyOp); !unchanged {
+		r.wakeWaitersAfterOp()
+	}
 	if !r.env.flushEveryAppend && r.queuedOpsMayBlock() {
 		r.env.workers.Go(r.drainOpQueue) // the caller has a deadline, and the disk may hang
 		return
@@ -116,7 +118,7 @@ func (r *Replica) queuedOpsMayBlock() bool {
 			return o.mayBlockOnSync(r)
 		case *leaderAppendOp:
 			return o.produce.mayBlockOnSync(r)
-		case *processFetchOp, *buildFetchRequestOp, nonBlockingOp, leaderTickOp:
+		case *processFetchOp, *buildFetchRequestOp, nonBlockingOp, readOnlyOp, leaderTickOp:
 			return false
 		}
 		return true
@@ -186,6 +188,7 @@ func (r *Replica) wakeWaitersAfterOp() {
 	if r.Leader != nil && !r.tickScheduled.Load() && r.Leader.NeedsTick() {
 		r.scheduleTick()
 	}
+	r.env.noteChange()
 }
 
 func (r *Replica) name() string { return partitionDirName(r.Topic.Name, r.ID.Partition) }
@@ -199,6 +202,11 @@ func (o blockingOp) perform(_ *Replica, now time.Time) { o(now) }
 type nonBlockingOp func()
 
 func (o nonBlockingOp) perform(*Replica, time.Time) { o() }
+
+// readOnlyOp adapts a function that neither blocks nor changes the replica to a replicaOp.
+type readOnlyOp func()
+
+func (o readOnlyOp) perform(*Replica, time.Time) { o() }
 
 // runExclusively has the owner call do, and waits for it to return.
 func (r *Replica) runExclusively(do func(now time.Time)) {

@@ -20,6 +20,8 @@ func (n *Node) runRoleUpdateLoop() {
 	for {
 		pending, changed := n.takeDirtyPartitions()
 		r.Update(pending)
+		n.tickers.periodicTasks.Request() // the update may have been postponed
+		n.noteChange()
 		reported = reported || n.logOrphanedReplicas()
 		if len(pending) > 0 {
 			continue // more partitions may have become dirty meanwhile
@@ -83,6 +85,7 @@ func (a *roleChangeTracker) scheduleRetry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.dirtyPartitions.Postpone()
+	a.tickers.periodicTasks.Request()
 }
 
 // runScheduledRetry wakes runRoleUpdateLoop if a retry has been scheduled.

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -73,19 +72,26 @@ func (n *Node) WriteMarker(ctx context.Context, id partition.ID, epoch log.Epoch
 	return resp.Code
 }
 
-// runOrphanCheckLoop periodically looks for transactions that have lost their marker (rule T9).
+// runOrphanCheckLoop periodically looks for transactions that have lost their marker (rule T9), while
+// any is open.
 func (n *Node) runOrphanCheckLoop() {
-	for n.transactionCoordinators != nil && sleep.For(n.ctx, txn.OrphanCheckInterval) {
+	if n.transactionCoordinators == nil {
+		return
+	}
+	n.onEachTick(n.tickers.orphans, func() time.Time {
 		var checks sync.WaitGroup
+		anyOpen := false
 		for _, r := range n.allReplicas() {
-			if role := r.Role(); role.Leads {
+			if role := r.Role(); role.Leads && len(r.Log.OpenTransactions()) > 0 {
+				anyOpen = true
 				if overdue := r.OverdueTransactions(time.Now()); len(overdue) > 0 {
 					checks.Go(func() { n.abortOrphans(r, role, overdue) })
 				}
 			}
 		}
 		checks.Wait()
-	}
+		return nextTickIf(anyOpen)
+	})
 }
 
 // abortOrphans aborts those of a leader's open transactions for which no marker is owed.

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/transport/wire"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
 )
 
 // messageVersion is the version of the messages between brokers. Every message starts with one byte
@@ -27,6 +28,7 @@ const (
 	kindObserverUpdateAck     = 9  // response to a pushed kindObserverUpdate
 	kindVoterChangeRequest    = 10 // asks the leader to change the voters
 	kindVoterChangeResponse   = 11 // response to kindVoterChangeRequest
+	kindQuiesceRequest        = 12 // asks a follower in the same process to stop its ticks
 )
 
 // These are the codes of a kindAck message.

@@ -340,6 +340,8 @@ func (q *Quorum) Handle(ctx context.Context, msg []byte) ([]byte, error) {
 		}
 	case kindVoterChangeRequest:
 		return q.handleVoterChangeRequest(ctx, body)
+	case kindQuiesceRequest:
+		return q.handleQuiesceRequest(ctx, body)
 	}
 	var response []byte // the engine syncs any state that the response reports
 	_, err = q.runRequest(ctx, q.requests, func(e *Engine) (Token, error) {

@@ -27,6 +27,7 @@ type engineRunner struct {
 	sendResults      chan sendResult
 	ticker           *time.Ticker // stopped while the engine needs no ticks
 	tickerRunning    bool
+	quiescence       quiescence
 	wakeTimer        *time.Timer
 	guardEnded       <-chan time.Time // fires once, after secondClusterGuardPeriod
 
@@ -97,28 +98,35 @@ func (r *engineRunner) awaitInput() (dead partition.BrokerID) {
 	case <-r.ctx.Done():
 		return dead
 	case <-r.ticker.C:
-		if !r.awaitsSlowVotes() {
-			r.engine.Tick()
-			r.engine.checkpointCommitIndex()
+		if !r.awaitsSlowVotes() && !r.quiesceAsLeader() {
+			r.tick()
+		}
+	case <-r.quiescence.ended:
+		r.endQuiescence()
+		if r.engine.status.Leading {
+			r.tick() // the one that was left out
 		}
 	case <-r.wakeTimer.C:
+		r.endQuiescence()
 		r.engine.Wake()
 	case <-r.guardEnded:
 		r.engine.endSecondClusterGuard()
 	case batch := <-r.quorum.incomingRaftBatches:
-		r.engine.handleRaftBatch(batch)
+		r.handleRaftBatch(batch)
 	case req := <-r.quorum.proposals:
 		r.startRequest(req)
 	case req := <-r.quorum.requests:
 		r.startRequest(req)
 	case result := <-r.sendResults:
+		r.endQuiescence()
 		r.engine.Answered(result.message, result.response, result.err)
 	case dead = <-r.quorum.deadBrokers:
+		r.endQuiescence()
 	}
 	for range maxBatchedInputs {
 		select {
 		case batch := <-r.quorum.incomingRaftBatches:
-			r.engine.handleRaftBatch(batch)
+			r.handleRaftBatch(batch)
 		case req := <-r.quorum.proposals:
 			r.startRequest(req)
 		default:
@@ -128,8 +136,20 @@ func (r *engineRunner) awaitInput() (dead partition.BrokerID) {
 	return dead
 }
 
+func (r *engineRunner) tick() {
+	r.engine.Tick()
+	r.engine.checkpointCommitIndex()
+	r.countSettledTick()
+}
+
+func (r *engineRunner) handleRaftBatch(batch raftBatch) {
+	r.endQuiescence()
+	r.engine.handleRaftBatch(batch)
+}
+
 // startRequest passes req to the engine, and registers its caller if the result is pending.
 func (r *engineRunner) startRequest(req engineRequest) {
+	r.endQuiescence()
 	token, err := req.start(r.engine)
 	if err != nil || token == 0 {
 		req.done <- engineRequestResult{err: err}
@@ -149,7 +169,7 @@ func (r *engineRunner) drainEngineWork() error {
 			r.diskSyncHung, worked = false, true
 			r.engine.Late()
 		}
-		if needs := r.engine.NeedsTicks(); needs != r.tickerRunning {
+		if needs := r.engine.NeedsTicks() && r.quiescence.end == nil; needs != r.tickerRunning {
 			r.tickerRunning = needs
 			r.ticker.Stop()
 			if needs {
@@ -177,6 +197,7 @@ func (r *engineRunner) shutdown(err error) {
 	for _, done := range r.pendingRequests {
 		done <- engineRequestResult{err: &outcomeUnknownError{err}}
 	}
+	r.endQuiescence()
 	r.wakeTimer.Stop()
 	r.ticker.Stop()
 	r.quorum.publishStatus(r.engine.Status().withoutLeader())

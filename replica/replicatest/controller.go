@@ -34,10 +34,22 @@ func (p *brokerProcess) syncControllerTerm() {
 func (p *brokerProcess) scheduleControllerTicks(term log.Epoch) {
 	p.w.schedule(sessionTimeout/12, p.broker, needsRunningProcess, "control", func() {
 		if p.controller.Leading() && p.controller.Term() == term {
-			p.stepController(control.Tick{})
+			p.tickController()
 			p.scheduleControllerTicks(term)
 		}
 	})
+}
+
+// tickController ticks the controller even if a broker would not, to check its deadline (I44).
+func (p *brokerProcess) tickController() {
+	now := p.w.clock()
+	deadline := p.controller.NextTick(now)
+	out := p.controller.Step(now, control.Tick{})
+	early := deadline.IsZero() || now.Before(deadline)
+	if early && (len(out.Propose)+len(out.Ask)+len(out.Replies) > 0 || !p.controller.NextTick(now).Equal(deadline)) {
+		p.w.reportViolation("I44", "the controller of broker %d acts on a tick before its deadline", p.id)
+	}
+	p.applyControllerOutput(out)
 }
 
 // stepController passes an input to the controller and applies its output.

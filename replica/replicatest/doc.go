@@ -149,6 +149,7 @@
 //	    unknown only if the batch was appended.
 //	I43 A reassignment that removes in-sync replicas is admitted only if MinISR of those that
 //	    stay are running, or all of them. It is not refused if that many have responded.
+//	I44 A tick before the deadline that the controller has announced changes nothing.
 //
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.

@@ -233,6 +233,9 @@ var injectedBugs = []overlay.Bug{
 	// A broker's new process passes the probe for its dead predecessor.
 	{Name: "successor passes the probe", Rules: "I43", Seed: 4, Flags: "-conditional", Edits: overlay.Replace("replica/internal/confirm/confirm.go",
 		"return false, control.LinkBroken", "return true, control.LinkBroken")},
+	// An idle controller sleeps through the end of a session.
+	{Name: "late controller deadline", Rules: "I44", Seed: 1, Edits: overlay.Replace("replica/control/deadline.go",
+		"next = end", "next = end.Add(time.Second)")},
 }
 
 // ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as

@@ -43,19 +43,28 @@ type committer struct {
 func (c *committer) lock()   { c.commitLock <- struct{}{} }
 func (c *committer) unlock() { <-c.commitLock }
 
-// run commits every CommitInterval until ctx is done.
+// run commits every CommitInterval, unless all partitions are idle, until ctx is done.
 func (c *committer) run(ctx context.Context) {
-	ticker := time.NewTicker(c.cfg.Consumer.CommitInterval)
-	defer ticker.Stop()
+	defer c.tickers.commit.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-c.tickers.commit.C:
 		case <-ctx.Done():
 			return
 		}
 		if err := c.commitPositions(ctx); err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Debug("commit failed", "group", c.cfg.Group, "error", err)
 		}
+		c.requestTicks()
+	}
+}
+
+func (c *committer) requestTicks() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for _, s := range c.partitions {
+		c.tickers.requestFor(s, now)
 	}
 }
 

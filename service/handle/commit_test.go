@@ -3,6 +3,7 @@ package handle
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,7 +28,7 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 
 	cfg, err := Config{Group: "mail", Topics: []string{"orders"}}.withDefaults()
 	require.NoError(t, err)
-	r := newRunner(&member{cfg: cfg, client: client, handlerCtx: ctx}, resources{})
+	r := newRunner(&member{cfg: cfg, client: client, tickers: newTickers(time.Second), handlerCtx: ctx}, resources{})
 	r.consumer, err = client.NewConsumer(samsa.ConsumerConfig{Group: "mail", Topics: []string{"orders"}, Manual: true})
 	require.NoError(t, err)
 	_, err = r.consumer.Poll(ctx, 1)

@@ -49,6 +49,7 @@ func (d *dispatcher) addPartition(s *partitionState) {
 		s.dispatch.staleHandlers += dropped.window.Running()
 	}
 	d.pauseOrResumePartition(s, time.Now())
+	d.tickers.requestAll()
 	if s.dispatch.staleHandlers > 0 {
 		s.dispatch.staleHandlersTimer = time.AfterFunc(d.cfg.Grace, func() {
 			d.mu.Lock()
@@ -67,6 +68,7 @@ func (d *dispatcher) removePartition(s *partitionState) {
 		}
 	}
 	d.keyClaims.releaseKeysOf(s)
+	d.tickers.requestAll() // its failures are no longer reported
 	d.dispatch(time.Now()) // the memory that it held may let other partitions continue
 }
 
@@ -107,6 +109,7 @@ func (d *dispatcher) updatePartition(s *partitionState, now time.Time) {
 	d.moveWaitingRecords(s, now, false)
 	d.pauseOrResumePartition(s, now)
 	d.scheduleWakeup(s, now)
+	d.tickers.requestFor(s, now)
 	d.runQueue.push(s)
 }
 

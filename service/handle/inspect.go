@@ -49,6 +49,9 @@ func (in *inspector) diagnose() (report diagnostics.Report) {
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	if in.dispatcher.attemptsInProgress() > 0 { // they become slow as time passes
+		in.tickers.requestAll()
+	}
 	now := time.Now()
 	addSlowCall := func(s *partitionState) {
 		if it, running := s.window.LongestAttempt(now); running >= threshold {

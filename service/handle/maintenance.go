@@ -40,11 +40,13 @@ type maintenanceState struct {
 func (m *maintainer) wake() { m.trigger.fire() }
 
 // run does the background work that no record triggers: it checks for new forward
-// topics, trims requeue topics, and detects expired records and slow calls. It runs periodically and
-// after each assignment until ctx is done, and makes no requests for idle partitions.
+// topics, trims requeue topics, and detects expired records and slow calls. Until ctx is done, it runs after each
+// assignment and metadata change, and periodically unless all partitions are idle.
 func (m *maintainer) run(ctx context.Context) {
-	ticker := time.NewTicker(maintenanceInterval)
+	ticker, view := m.tickers.maintenance, cluster.Of(m.client).Router.View
 	defer ticker.Stop()
+	_, changed := view.Changed()
+	ticker.Request() // the metadata may have changed since the subscription was made
 	mismatches := m.warnOfMinISRMismatches(ctx, nil)
 	for {
 		select {
@@ -52,6 +54,10 @@ func (m *maintainer) run(ctx context.Context) {
 			m.logSlowCall()
 			m.requeuer.resubscribeIfNeeded()
 			mismatches = m.warnOfMinISRMismatches(ctx, mismatches)
+		case <-changed:
+			_, changed = view.Changed()
+			ticker.Request()
+			continue
 		case <-m.trigger:
 		case <-ctx.Done():
 			return

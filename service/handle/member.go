@@ -12,6 +12,7 @@ type member struct {
 	cfg        Config
 	client     *samsa.Client
 	consumer   *samsa.Consumer
+	tickers    *tickers
 	readCtx    context.Context         // canceled with the context of Run, or by abort
 	abort      context.CancelCauseFunc // stops the runner with an error
 	handlerCtx context.Context         // parent of all handler contexts

@@ -24,6 +24,7 @@ func (m *maintainer) warnOfMinISRMismatches(ctx context.Context, checked []topic
 	}
 	others, err := consumedTopics(ctx, router, m.cfg.Group) // another member may have a stricter source
 	if err != nil && !errors.Is(err, samsa.ErrUnknownGroup) && !errors.Is(err, samsa.ErrDenied) {
+		m.tickers.maintenance.Request()
 		return checked
 	}
 	for _, found := range find(slices.Concat(m.cfg.Topics, others)) {

@@ -84,7 +84,7 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	defer cancelHandlers()
 	readCtx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	m := &member{cfg: cfg, client: client, readCtx: readCtx, abort: abort, handlerCtx: handlerCtx}
+	m := &member{cfg: cfg, client: client, tickers: newTickers(cfg.Consumer.CommitInterval), readCtx: readCtx, abort: abort, handlerCtx: handlerCtx}
 
 	res := resources{handlers: fn, isolationLock: isolationLock, requeueTopics: requeueTopics(client, cfg)}
 	res.deadLetterProducer, err = newDeadLetterProducer(client, samsa.ProducerConfig{DeliveryTimeout: deadLetterWriteTimeout})
@@ -105,7 +105,10 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	if m.consumer, err = client.NewConsumer(consumerCfg); err != nil {
 		return fmt.Errorf("handle: %w", err)
 	}
-	cluster.SetDiagnostics(m.consumer, func() string { return r.inspector.diagnose().Encode() })
+	engine := cluster.ConsumerOf(m.consumer)
+	m.tickers.diagnosticsChanged = engine.DiagnosticsChanged
+	engine.SetDiagnostics(func() string { return r.inspector.diagnose().Encode() })
+	engine.SetProgressHook(m.tickers.commit.Request) // for offsets without records
 	defer activity.track(r.inspector)()
 	return r.run(ctx, cancelHandlers)
 }

@@ -47,7 +47,7 @@ func withOpener(t *testing.T, test func(*openerFixture)) {
 		require.NoError(t, err)
 		defer f.cluster.Close()
 
-		m := &member{cfg: cfg, client: f.cluster.Client(), handlerCtx: ctx}
+		m := &member{cfg: cfg, client: f.cluster.Client(), tickers: newTickers(time.Second), handlerCtx: ctx}
 		m.readCtx, m.abort = context.WithCancelCause(ctx)
 		producer, err := newWaitLogProducer(m.client)
 		require.NoError(t, err)

@@ -13,11 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/transport"
-	"github.com/stretchr/testify/require"
 )
 
 const ordersTopic = "orders"
@@ -275,3 +277,6 @@ func (h *logRecorder) timesForTopic(topic string) (times []time.Time) {
 func newLogRecorder(minLevel slog.Level) *logRecorder {
 	return &logRecorder{Handler: slog.DiscardHandler, minLevel: minLevel}
 }
+
+// routerView returns a client's metadata, which takes no request to read.
+func routerView(client *samsa.Client) cluster.View { return cluster.Of(client).Router.View }

@@ -66,6 +66,19 @@ func (a *RecordStorageTimes) EndOfRecordsOlderThan(now time.Time, age time.Durat
 	return end
 }
 
+// NextAging returns the first time after now at which further records reach the given age, or zero.
+func (a *RecordStorageTimes) NextAging(now time.Time, age time.Duration) (next time.Time) {
+	if age == Never {
+		return next
+	}
+	for _, m := range a.bounds { // a step of the clock may have left them out of order
+		if at := time.UnixMilli(m.StoredByUnixMilli + age.Milliseconds()); at.After(now) && (next.IsZero() || at.Before(next)) {
+			next = at
+		}
+	}
+	return next
+}
+
 // Append adds a locally observed bound, unless its records are already covered. It never changes
 // older bounds, so that a backward clock jump cannot make their records look older.
 func (a *RecordStorageTimes) Append(m StorageTimeBound) {

@@ -161,6 +161,16 @@ func (w *Window) PendingWrites() (written func() bool) {
 	return func() bool { return l.written >= queued }
 }
 
+// Idle reports whether the window has no record in memory, nothing to write and nothing to load. It
+// stays so until it gets a record, or until [Window.NextWakeup].
+func (w *Window) Idle(now time.Time) bool {
+	l := &w.waitLog
+	if len(w.unfinishedItems) > 0 || len(l.loadedItems) > 0 || w.runningAttempts > 0 || len(w.inheritedRecords) > 0 || w.IsolatingCrashSuspects() {
+		return false
+	}
+	return l.index == nil || !l.loading && l.written == l.queued && !w.hasDueJobs(now) && !l.index.ScanNeeded()
+}
+
 // A Status describes the unfinished records of a window, wherever they are.
 type Status struct {
 	Open      int       // records that are due, or wait for their key or a retry
