@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -317,7 +318,7 @@ func (c *Consumer) prepareFetch(b partition.BrokerID, parts []*partitionState, n
 	if !slices.Equal(listed, f.limits.lastPartitions) {
 		f.limits.lastPoll = nil
 	}
-	f.poll = idle.NewPoll(c.ctx, c.cfg.MaxWait+f.limits.Limit(), c.link, f.limits.lastPoll)
+	f.poll = idle.NewPoll(c.ctx, c.cfg.MaxWait+f.limits.Limit()+busy.Slack(), c.link, f.limits.lastPoll)
 	f.ctx.Context, f.ctx.cancel = f.poll, f.poll.Cancel
 	f.limits.lastPoll, f.limits.lastPartitions = f.poll, listed
 	c.fetch.inFlight[b] = append(c.fetch.inFlight[b], f)

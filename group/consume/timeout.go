@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/partition/pace"
 )
 
@@ -27,7 +28,7 @@ func (c *Consumer) callWithTimeout(ctx context.Context, timeout *adaptiveTimeout
 	limit := timeout.Limit()
 	c.mu.Unlock()
 	startTime := time.Now()
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, limit+busy.Slack())
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
 	err := call(limited)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/log"
@@ -170,7 +171,7 @@ func (v *remoteMetadataView) pollAddrs() []string {
 // pollMetadata requests newer metadata from one broker, which may delay its response for up to
 // wait.
 func (v *remoteMetadataView) pollMetadata(ctx context.Context, addr string, wait time.Duration) (err error) {
-	poll := idle.NewPoll(ctx, wait+v.pollTimeout, idle.ConditionOf(v.link), v.lastPoll)
+	poll := idle.NewPoll(ctx, wait+v.pollTimeout+busy.Slack(), idle.ConditionOf(v.link), v.lastPoll)
 	v.lastPoll = poll
 	defer func() { poll.End(err == nil) }()
 	current := v.snapshot.Load().image

@@ -1,8 +1,9 @@
 package journal
 
 import (
-	"runtime"
 	"slices"
+
+	"github.com/samsalog/samsa/internal/busy"
 )
 
 // maxPreallocatedWrite is the largest write for which writing zeros ahead costs less than it saves.
@@ -69,7 +70,7 @@ func (j *Journal) closeGroup(g *commitGroup) error {
 	for yields, entries := 0, 0; yields < maxYields && len(g.entries) > entries; yields++ {
 		entries = len(g.entries)
 		j.mu.Unlock()
-		runtime.Gosched()
+		busy.Yield()
 		j.mu.Lock()
 	}
 	j.next = nil

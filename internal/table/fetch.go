@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
@@ -205,7 +206,7 @@ func (f *fetcher[V]) startFetch(ctx context.Context, id streamID, requests []req
 	if asked := slices.Concat(req.Partitions[rest:], req.Partitions[:rest]); !slices.Equal(asked, s.lastRequests) {
 		s.lastPoll, s.lastRequests = nil, asked
 	}
-	callCtx := idle.NewPoll(ctx, fetchMaxWait+s.Limit(), f.router.Link, s.lastPoll)
+	callCtx := idle.NewPoll(ctx, fetchMaxWait+s.Limit()+busy.Slack(), f.router.Link, s.lastPoll)
 	s.lastPoll = callCtx
 	f.fetches.Go(func() {
 		started := time.Now()

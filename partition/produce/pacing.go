@@ -3,6 +3,7 @@ package produce
 import (
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/partition/window"
 )
 
@@ -14,7 +15,7 @@ const warningLogInterval = time.Minute
 func (q *partitionQueue) attemptTimeout() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.sizeAndTimeoutTuner.Limit()
+	return q.sizeAndTimeoutTuner.Limit() + busy.Slack()
 }
 
 // recordAck updates the pace after b was acknowledged by an attempt that took the given time.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -42,7 +42,7 @@ func (p *Producer) expectsBurst() bool { return p.syncCalls.Load() >= minSyncCal
 // that just misses a batch has to wait for that batch's fsync as well as for its own.
 func (p *Producer) yieldToBurst() {
 	if p.expectsBurst() {
-		runtime.Gosched()
+		busy.Yield()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/replica"
 )
 
@@ -65,6 +66,6 @@ type leaderTickOp struct{}
 
 func (leaderTickOp) perform(r *Replica, now time.Time) {
 	if r.Leader != nil && r.Leader.NeedsTick() {
-		r.Step(now, replica.Tick{})
+		r.Step(now.Add(-busy.Slack()), replica.Tick{}) // later fetches may be waiting for the scheduler
 	}
 }

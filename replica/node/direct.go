@@ -2,9 +2,9 @@ package node
 
 import (
 	"context"
-	"runtime"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -95,7 +95,7 @@ func (c *inProcessReplicator) serveCollectedFetches() {
 		return
 	}
 	if c.yieldBeforeReplicating {
-		runtime.Gosched()
+		busy.Yield()
 	}
 	for _, s := range c.readyFetches[1:] {
 		s.waker.Soon() // if one follower's disk hangs, the others continue on their own goroutines

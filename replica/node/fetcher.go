@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/stack"
 	"github.com/samsalog/samsa/partition"
@@ -132,7 +133,7 @@ func (f *fetcher) beginFetchCall(kind replica.FetchKind) context.Context {
 	c.limitsAtCallStart = f.adaptiveLimits
 	c.timedOut, c.interrupted = false, false
 	c.renewContext(f.ctx)
-	timeout := c.limitsAtCallStart.Limit()
+	timeout := c.limitsAtCallStart.Limit() + busy.Slack()
 	switch kind {
 	case replica.Incremental:
 		return c.ctx // see beginPoll
@@ -158,7 +159,7 @@ func (f *fetcher) beginPoll(r *fetchRound) *idle.Poll {
 	if full, _, _ := f.scheduler.Count(); full > 0 || len(r.req.Partitions) > 0 {
 		previous = nil
 	}
-	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait
+	timeout := f.loops[replica.Incremental].limitsAtCallStart.Limit() + f.cfg.FetchWait + busy.Slack()
 	f.lastPoll = idle.NewPoll(r.ctx, timeout, idle.ConditionOf(f.peers), previous)
 	return f.lastPoll
 }
@@ -306,7 +307,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
 // timeout, or if ctx is canceled.
 func (f *fetcher) pingLeader(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		pingCtx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout)
+		pingCtx, cancel := context.WithTimeout(ctx, f.cfg.callTimeout())
 		_, err := f.sharedNodeState.callBroker(pingCtx, f.leader, Message{Kind: KindPing})
 		cancel()
 		switch {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -100,7 +101,7 @@ func (m *brokerMembership) requestFencing() {
 // registerBroker sends one registration request. It reports whether the next request may be sent
 // without a pause.
 func (m *brokerMembership) registerBroker() (bool, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.callTimeout())
 	defer cancel()
 	req := control.RegisterRequest{
 		Broker: partition.Broker{
@@ -175,7 +176,7 @@ func (m *brokerMembership) Duplicate() string {
 // controller paces heartbeats by holding each one for HeartbeatInterval, unless it has something to
 // report.
 func (m *brokerMembership) sendHeartbeat() (bool, error) {
-	poll := idle.NewPoll(m.ctx, m.cfg.HeartbeatInterval+m.cfg.CallTimeout, idle.ConditionOf(m.peers), m.heartbeat.Load())
+	poll := idle.NewPoll(m.ctx, m.heartbeatTimeout(), idle.ConditionOf(m.peers), m.heartbeat.Load())
 	m.heartbeat.Store(poll)
 	accepted := false
 	defer func() { poll.End(accepted) }()
@@ -222,6 +223,13 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 		}
 	}
 	return true, resp.Code.Err()
+}
+
+// heartbeatTimeout returns when a heartbeat without a response is repeated. A busy process waits longer,
+// but only so long that a controller which is not busy still hears from it in time.
+func (m *brokerMembership) heartbeatTimeout() time.Duration {
+	usual := m.cfg.HeartbeatInterval + m.cfg.CallTimeout
+	return max(usual, min(usual+busy.Slack(), m.cfg.SessionTimeout-m.cfg.HeartbeatInterval))
 }
 
 // interruptHeartbeat cancels the heartbeat in flight, so that a new one with the current state is
@@ -342,7 +350,7 @@ func callControllerAndAwaitCommit[T any](m *brokerMembership, msg Message, decod
 	m.mu.RLock()
 	timeout := min(m.controllerCommitTimeout.Limit(), m.cfg.maxReplicaSyncLag()) // any proposal has completed by then
 	m.mu.RUnlock()
-	ctx, cancel := context.WithTimeout(m.ctx, timeout)
+	ctx, cancel := context.WithTimeout(m.ctx, timeout+busy.Slack())
 	defer cancel()
 	sent := time.Now()
 	got, err := m.callController(ctx, msg)

@@ -34,6 +34,7 @@ type engineRunner struct {
 	syncWatchdog *time.Timer // armed for the duration of each sync
 	diskSyncHung bool        // a sync exceeded hungSyncThreshold, and the engine has not been notified yet
 	slowVotesDue time.Time   // see extendElectionAfterSlowWrite
+	lastTick     time.Time
 
 	pendingRequests   map[Token]chan<- engineRequestResult
 	completedRequests []completedRequest // results to deliver after the status has been published
@@ -98,7 +99,7 @@ func (r *engineRunner) awaitInput() (dead partition.BrokerID) {
 	case <-r.ctx.Done():
 		return dead
 	case <-r.ticker.C:
-		if !r.awaitsSlowVotes() && !r.quiesceAsLeader() {
+		if !r.awaitsSlowVotes() && !r.skipsTickWhileBusy() && !r.quiesceAsLeader() {
 			r.tick()
 		}
 	case <-r.quiescence.ended:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -77,7 +78,7 @@ func (s *peerSender) coalesceQueuedRaftMessages(m *Message) {
 // allow for a slow link.
 func (q *Quorum) callWithTimeout(ctx context.Context, addr string, msg []byte) ([]byte, error) {
 	timeout := q.cfg.Tick*time.Duration(q.cfg.ElectionTicks)/2 + time.Duration(len(msg)/1024)*time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout+busy.Slack())
 	defer cancel()
 	return q.peers.Call(ctx, addr, msg)
 }

@@ -3,6 +3,7 @@ package quorum
 import (
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -25,4 +26,14 @@ func (r *engineRunner) awaitsSlowVotes() bool {
 		r.slowVotesDue = time.Time{}
 	}
 	return !r.slowVotesDue.IsZero()
+}
+
+// skipsTickWhileBusy slows the ticks down, so that the election timeout exceeds the delays with which a
+// busy process receives messages. If it leads voters that are not busy, they may take over.
+func (r *engineRunner) skipsTickWhileBusy() bool {
+	if time.Since(r.lastTick) < busy.Slack()/time.Duration(r.engine.cfg.ElectionTicks) {
+		return true
+	}
+	r.lastTick = time.Now()
+	return false
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -128,7 +129,7 @@ func dialBackoff(earlier int) time.Duration {
 
 // dialConn dials a peer and performs the handshake, within dialTimeout.
 func (n *node) dialConn(key connKey) (*outgoingConn, error) {
-	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout+busy.Slack())
 	defer cancel()
 	raw, err := n.tcp.dial(ctx, string(key.addr))
 	if err != nil {

@@ -2,10 +2,10 @@ package tcp
 
 import (
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/internal/stack"
 )
 
@@ -93,7 +93,7 @@ func (w *messageWriter) sendKeepalive(t fragmentType) {
 // messages. Calls tend to start and finish in bursts, such as after an fsync, and a system call for
 // each message would cost more than the rest of the call.
 func (w *messageWriter) drainAfterYield() {
-	runtime.Gosched()
+	busy.Yield()
 	stack.Grow()
 	w.drainQueues()
 }
