@@ -62,6 +62,10 @@ type workload struct {
 	Workers int           // if positive, this many goroutines handle keyed records (handlers.go)
 	Wait    time.Duration // how long a worker waits for each record
 
+	Service        bool // handlers run while the senders do (service.go)
+	Rate           int  // if positive, the senders together send this many records per second
+	BusyGoroutines int  // number of goroutines that compute in the senders' process
+
 	Transactors int // if positive, this many producers commit transactions of Records records for -duration (transactions.go)
 }
 

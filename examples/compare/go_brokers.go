@@ -53,7 +53,9 @@ func serveBroker(ctx context.Context, s setup, id int, args []string) error {
 	if id > s.replicas {
 		return fmt.Errorf("-serve %d needs %d ports", id, 2*id)
 	}
-	serve := map[string]serveFunc{"Samsa": serveSamsa, "listener": serveListener, "NATS": serveNATS, "kfake": serveKfake}[*systemName]
+	serve := map[string]serveFunc{
+		"Samsa": serveSamsa, "Samsa over TCP": serveSamsa, "listener": serveListener, "NATS": serveNATS, "kfake": serveKfake,
+	}[*systemName]
 	if serve == nil {
 		return fmt.Errorf("-serve: this program has no broker for %q", *systemName)
 	}

@@ -14,14 +14,22 @@ import (
 	"github.com/synadia-io/orbit.go/jetstreamext"
 )
 
-// A handlerSystem is a system that runs a handler for each record of a topic, and stores the
+// A handlerRunner is a system that runs a handler for each record of a topic, and stores the
 // progress.
-type handlerSystem interface {
-	// load creates the run's topic and stores j.Records records of sender 0 in it.
-	load(ctx context.Context, j *workloadRun) error
-	// runHandlers calls handler on up to j.Workers goroutines, until ctx is done.
+type handlerRunner interface {
+	// runHandlers calls handler until ctx is done, on up to j.Workers goroutines if that is positive.
 	runHandlers(ctx context.Context, j *workloadRun, handler func(value []byte)) error
 }
+
+// A handlerSystem is a handlerRunner that can be given a backlog.
+type handlerSystem interface {
+	handlerRunner
+	// load creates the run's topic and stores j.Records records of sender 0 in it.
+	load(ctx context.Context, j *workloadRun) error
+}
+
+// errComplete stops a consumer that has received all records.
+var errComplete = errors.New("complete")
 
 // idealRate returns the records per second of workers that do nothing but wait, or 0 if the
 // workload's handler does not wait.
@@ -41,7 +49,6 @@ func measureHandlers(ctx context.Context, c handlerSystem, j *workloadRun) (rowR
 	j.keyed.finishSending()
 	runtime.GC()
 
-	errComplete := errors.New("complete")
 	ctx, stop := context.WithCancelCause(ctx)
 	var consumer sync.WaitGroup
 	var runErr error
@@ -58,7 +65,7 @@ func measureHandlers(ctx context.Context, c handlerSystem, j *workloadRun) (rowR
 			stop(runErr)
 		})
 		<-ctx.Done()
-		if err := context.Cause(ctx); err != errComplete {
+		if err := context.Cause(ctx); !errors.Is(err, errComplete) {
 			return 0, fmt.Errorf("consume, with %d records to handle: %w", j.keyed.unread.Load(), err)
 		}
 		return j.Records, nil

@@ -63,15 +63,32 @@ func (k *keyedRecords) finishSending() {
 // verify checks that value was sent, is intact and has not been read before, and reports whether
 // all records have been read. It is safe for concurrent use.
 func (k *keyedRecords) verify(value []byte) (done bool, err error) {
-	if len(value) < keyBytes {
-		return false, fmt.Errorf("a record of %d bytes was never sent", len(value))
+	sender, n, err := k.decode(value)
+	if err != nil {
+		return false, err
 	}
-	sender, n := recordOrigin(value)
+	return k.markRead(sender, n)
+}
+
+// decode returns the origin of an intact value. Unlike verify, it may run while senders do.
+func (k *keyedRecords) decode(value []byte) (sender, n int, err error) {
+	if len(value) < keyBytes {
+		return 0, 0, fmt.Errorf("a record of %d bytes was never sent", len(value))
+	}
+	sender, n = recordOrigin(value)
 	switch {
-	case sender >= len(k.senders) || n >= k.senders[sender].sent:
-		return false, fmt.Errorf("record %d of sender %d was never sent", n, sender)
+	case sender >= len(k.senders):
+		err = fmt.Errorf("record %d of sender %d was never sent", n, sender)
 	case !bytes.Equal(value[keyBytes:], k.body(sender, n)):
-		return false, fmt.Errorf("record %d of sender %d is damaged", n, sender)
+		err = fmt.Errorf("record %d of sender %d is damaged", n, sender)
+	}
+	return sender, n, err
+}
+
+func (k *keyedRecords) markRead(sender, n int) (done bool, err error) {
+	switch {
+	case n >= k.senders[sender].sent:
+		return false, fmt.Errorf("record %d of sender %d was never sent", n, sender)
 	case k.senders[sender].read[n].Swap(true):
 		return false, fmt.Errorf("record %d of sender %d is repeated", n, sender)
 	}

@@ -2,9 +2,10 @@
 //
 //	cd examples/compare && go run .
 //
-// It has five scenarios (scenarios.go). Samsa keeps its default settings in the first four:
+// It has six scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
 //
 //   - senders: 128 goroutines that each wait for one record, with an fsync in every system
+//   - service: the same while a handler receives and acknowledges the records, also on a busy host
 //   - tls: three broker processes with mutual TLS, and each system's own client
 //   - handlers: a pool of workers that handles a backlog of records
 //   - transactions: producers that commit transactions over three partitions, with franz-go
@@ -14,11 +15,14 @@
 //
 //   - limit: a baseline that does only the work that no log can avoid (baseline*.go)
 //   - Samsa: through its Go API (samsa.go)
+//   - Samsa over TCP: the same with a broker process, in the service scenario
 //   - listener: Samsa through its Kafka listener (go_brokers.go)
 //   - NATS: NATS JetStream (nats.go)
 //   - kfake: franz-go's fake Kafka broker (go_brokers.go)
 //   - Kafka: Apache Kafka (kafka.go)
 //   - default Kafka: Apache Kafka without fsyncs, in the transactions scenario
+//   - Redis: Redis Streams (redis.go)
+//   - RabbitMQ: its quorum queues (rabbitmq.go)
 //
 // In each round, the systems take turns running a scenario, each in a new process. A consumer
 // verifies every record. The tables show the medians over all rounds. The exit code is 1 if a
@@ -28,6 +32,10 @@
 //
 //	go run . -scenario senders -row "1 broker" -partitions 1,1000 -only limit,Samsa
 //	go run . -scenario unsynced -only listener,kfake,Kafka
+//
+// Redis and RabbitMQ take part if they are on the PATH. To install them:
+//
+//	micromamba create -n peers -c conda-forge redis-server rabbitmq-server && micromamba activate peers
 //
 // Kafka requires Java 17 or later, and either Maven or a Kafka installation (-kafka DIR). The
 // replicated workloads run three Kafka brokers, which need 3 GiB of memory. The machine should
@@ -50,6 +58,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -63,7 +72,7 @@ import (
 var (
 	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, tls, handlers, transactions, unsynced (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, transactions, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
 	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}
@@ -128,10 +137,18 @@ func compareSystems(ctx context.Context) error {
 	}
 
 	var failures []error
+	leftOut := make(map[string]error)
+	if kafkaErr != nil {
+		leftOut["Kafka"] = kafkaErr
+	}
 	for _, s := range selected {
-		if kafkaErr != nil {
-			s.systems = slices.DeleteFunc(slices.Clone(s.systems), isKafka)
-		}
+		s.systems = slices.DeleteFunc(slices.Clone(s.systems), func(c systemSpec) bool {
+			err := whyLeftOut(c)
+			if err != nil && isSelected(c) {
+				leftOut[c.name] = err
+			}
+			return err != nil || kafkaErr != nil && isKafka(c)
+		})
 		results := make(resultSet)
 		for round := range *rounds {
 			failures = append(failures, runRound(ctx, results, s, round, "-dir", dir, "-classpath", path))
@@ -141,8 +158,8 @@ func compareSystems(ctx context.Context) error {
 		}
 		fmt.Print(s.format(results, s))
 	}
-	if kafkaErr != nil {
-		fmt.Printf("\nKafka is left out: %v.\n", kafkaErr)
+	for _, name := range slices.Sorted(maps.Keys(leftOut)) {
+		fmt.Printf("\n%s is left out: %v.\n", name, leftOut[name])
 	}
 	fmt.Printf("\n%s\n\n```sh\ncd examples/compare && go run . %s\n```\n", describeMachine(dir), shellWords(os.Args[1:]))
 	fmt.Fprintln(os.Stderr, "took", time.Since(began).Round(time.Second))

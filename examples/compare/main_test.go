@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -28,8 +29,11 @@ func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 	}
 	missing := map[string]int{ // expected number of empty cells, keyed by row prefix
 		"| records per second | limit | Samsa | listener | NATS | kfake | Samsa / limit |": 0,
-		"| 1 broker, 3 partitions |":                               0,
-		"| 3 brokers, 1 partition |":                               1, // kfake
+		"| 1 broker, 3 partitions |": 0,
+		"| 3 brokers, 1 partition |": 1, // kfake
+		"| records per second | limit | Samsa | Samsa over TCP | Samsa / limit |": 0,
+		"| 24 partitions |":                                        0,
+		"| busy host |":                                            0,
 		"| 128 senders, 3 partitions |":                            0,
 		"| streaming, 12 partitions |":                             0,
 		"| 16 workers, no work |":                                  2, // there is no ideal rate
@@ -174,6 +178,46 @@ func TestKeyedVerificationDetectsEveryFault(t *testing.T) {
 	} {
 		if _, err := read(change); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("err = %v, want %q", err, want)
+		}
+	}
+}
+
+func TestReceiptsDetectEveryFault(t *testing.T) {
+	for want, change := range map[string]func([][]byte) [][]byte{
+		"<nil>":       func(all [][]byte) [][]byte { slices.Reverse(all); return all },
+		"not handled": func(all [][]byte) [][]byte { return all[1:] },
+		"repeated":    func(all [][]byte) [][]byte { all[4] = all[2]; return all },
+		"damaged":     func(all [][]byte) [][]byte { all[4][99]++; return all },
+	} {
+		handled := receipts{records: newKeyedRecords(newWorkloadRun(workload{ValueBytes: 100, Partitions: 1}, "t"), 2)}
+		var all [][]byte
+		for i := range 10 {
+			_, value := handled.records.next(i % 2)
+			all = append(all, slices.Clone(value))
+		}
+		for _, value := range change(all) {
+			handled.add(value)
+		}
+		handled.records.finishSending()
+		if err := handled.verify(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("err = %v, want %q", err, want)
+		}
+	}
+}
+
+func TestInstalledPeersRunOrAreNamedAsMissing(t *testing.T) {
+	t.Setenv("COMPARE_AS_PROGRAM", "1")
+	for name, programs := range peerPrograms {
+		want := "| 1 partition |"
+		for _, program := range slices.Backward(programs) {
+			if _, err := exec.LookPath(program); err != nil {
+				want = name + " is left out: " + program + " is not on the PATH"
+			}
+		}
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-short", "-row", "1 partition", "-only", name, "-dir", t.TempDir())
+		cmd.Stderr = t.Output()
+		if out, err := cmd.Output(); err != nil || !strings.Contains(string(out), want) {
+			t.Errorf("%v; want %q:\n%s", err, want, out)
 		}
 	}
 }

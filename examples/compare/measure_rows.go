@@ -10,6 +10,7 @@ import (
 // unavailable.
 type rowResult struct {
 	recordsPerSecond float64
+	medianMillis     float64
 	p99Millis        float64
 	cpuMicros        float64 // per record, of the brokers and the client together
 }
@@ -58,6 +59,7 @@ func measureRows(ctx context.Context, c cluster, spec systemSpec, rows []workloa
 			return fmt.Errorf("%s: %w", w.Name, err)
 		}
 		report(w.Name, r.recordsPerSecond)
+		report(medianLabel(w), r.medianMillis)
 		report(p99Label(w), r.p99Millis)
 		report(cpuPerRecordLabel(w), r.cpuMicros)
 	}
@@ -69,6 +71,8 @@ func measureRow(ctx context.Context, c cluster, j *workloadRun) (r rowResult, er
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+2**runTime) // A hung system must not block the others.
 	defer cancel()
 	switch {
+	case j.Service:
+		return measureService(ctx, c.(keyedSystem), j, brokerPIDs(c))
 	case j.Senders > 0:
 		return measureSenders(ctx, c.(keyedSystem), j, brokerPIDs(c))
 	case j.Transactors > 0:

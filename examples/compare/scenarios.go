@@ -38,6 +38,11 @@ const (
 	natsSynced  = "the stream has fsynced it; with 3 brokers, two have fsynced it in their Raft logs (`sync_interval: always`)"
 )
 
+var (
+	redisSpec  = systemSpec{"Redis", 1, "a process, loopback TCP, rueidis; a stream for each partition", "Redis has fsynced it (`appendfsync always`)", 0, newRedis}
+	rabbitSpec = systemSpec{"RabbitMQ", 1, "a process, loopback TCP, amqp091-go; a quorum queue for each partition", "the node has fsynced its Raft log", 0, newRabbitMQ}
+)
+
 // scenarios are in the order of the output. Samsa has its default settings in all but the last.
 var scenarios = []scenario{
 	{
@@ -51,11 +56,26 @@ var scenarios = []scenario{
 			{"NATS", 3, embeddedNATS, natsSynced, 0, withNilError(newNATS)},
 			{"kfake", 1, kafkaProcesses, "the broker has fsynced it (`SyncWrites`)", 0, newGoBrokerProcesses},
 			{"Kafka", 3, kafkaProcesses, kafkaSynced, 0, newKafka},
+			redisSpec, rabbitSpec,
 		},
 		workloads: func() []workload {
 			return slices.Concat(senderWorkloads("1 broker", 1), senderWorkloads("3 brokers", 3))
 		},
 		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
+		name: "service",
+		caption: "A service's whole loop on one broker: 128 senders wait for the fsync of keyed records of 1 KiB, which a handler receives and acknowledges. " +
+			"On the busy host, they send 200 records per second to 24 partitions while four goroutines per core compute",
+		fsync: true,
+		systems: []systemSpec{
+			{"limit", 1, "one preallocated file, and no handler", allSynced, 0, withNilError(newSyncedBaseline)},
+			{"Samsa", 1, embedded, allSynced, 0, withNilError(newSamsa)},
+			{"Samsa over TCP", 1, "a broker process, loopback TCP, Samsa's client", allSynced, 0, newSamsaProcesses},
+			redisSpec, rabbitSpec,
+		},
+		workloads: serviceWorkloads,
+		measure:   measureRows, format: resultSet.formatScenario,
 	},
 	{
 		name:    "tls",

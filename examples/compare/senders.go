@@ -47,12 +47,12 @@ func measureSenders(ctx context.Context, c keyedSystem, j *workloadRun, pids []i
 	}
 	warmUp, measured := senderPhases()
 	for sent := 0; sent < warmUpRecordsPerPartition*j.Partitions && err == nil; sent += len(j.ackLatencies) {
-		j.ackLatencies, err = runSenders(ctx, j.keyed, send, warmUp)
+		j.ackLatencies, err = runSenders(ctx, j, send, warmUp)
 	}
 	if err == nil {
 		runtime.GC()
 		r, err = timeRow(pids, func() (int, error) {
-			j.ackLatencies, err = runSenders(ctx, j.keyed, send, measured)
+			j.ackLatencies, err = runSenders(ctx, j, send, measured)
 			return len(j.ackLatencies), err
 		})
 	}
@@ -68,15 +68,23 @@ func measureSenders(ctx context.Context, c keyedSystem, j *workloadRun, pids []i
 }
 
 // runSenders sends for the duration d, and returns the latency of every record.
-func runSenders(ctx context.Context, records *keyedRecords, send sendFunc, d time.Duration) ([]time.Duration, error) {
-	latencies := make([][]time.Duration, len(records.senders))
+func runSenders(ctx context.Context, j *workloadRun, send sendFunc, d time.Duration) ([]time.Duration, error) {
+	latencies := make([][]time.Duration, j.Senders)
 	senders, ctx := errgroup.WithContext(ctx)
 	began := time.Now()
 	for sender := range latencies {
 		senders.Go(func() error {
 			before := time.Since(began)
-			for range maxRecordsIn(d) / len(latencies) {
-				key, value := records.next(sender)
+			for n := range maxRecordsIn(d) / len(latencies) {
+				if j.Rate > 0 {
+					due := time.Duration(n*j.Senders+sender) * time.Second / time.Duration(j.Rate)
+					if due >= d {
+						break
+					}
+					time.Sleep(due - before)
+					before = time.Since(began)
+				}
+				key, value := j.keyed.next(sender)
 				if err := send(ctx, key, value); err != nil {
 					return err
 				}

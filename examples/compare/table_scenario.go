@@ -7,6 +7,7 @@ import (
 	"strings"
 )
 
+func medianLabel(w workload) string       { return w.Name + ": median" }
 func p99Label(w workload) string          { return w.Name + ": p99" }
 func cpuPerRecordLabel(w workload) string { return w.Name + ": CPU time" }
 
@@ -15,7 +16,7 @@ func cpuPerRecordLabel(w workload) string { return w.Name + ": CPU time" }
 func (rs resultSet) formatScenario(s scenario) string {
 	rows := s.rows()
 	systems := slices.DeleteFunc(slices.Clone(s.systems), func(c systemSpec) bool {
-		return !slices.ContainsFunc(rows, func(w workload) bool { return rs.median(w.Name, c.name) > 0 })
+		return !slices.ContainsFunc(rows, func(w workload) bool { return rs.median(w.Name, c.name)+rs.median(p99Label(w), c.name) > 0 })
 	})
 	if len(systems) == 0 {
 		return ""
@@ -34,7 +35,9 @@ func (rs resultSet) formatScenario(s scenario) string {
 	rate := func(name string) func(workload) float64 {
 		return func(w workload) float64 { return rs.median(w.Name, name) }
 	}
-	bestPeer := func(w workload) float64 { return max(rate("NATS")(w), rate("kfake")(w), rate("Kafka")(w)) }
+	bestPeer := func(w workload) float64 {
+		return max(rate("NATS")(w), rate("kfake")(w), rate("Kafka")(w), rate("Redis")(w), rate("RabbitMQ")(w))
+	}
 	writeTable(&b, unit+"s per second", rows, slices.Concat(
 		[]column{{"ideal", workload.idealRate}},
 		figures(func(w workload) string { return w.Name }),
@@ -45,6 +48,7 @@ func (rs resultSet) formatScenario(s scenario) string {
 			ratioColumn("listener / Kafka", rate("listener"), rate("Kafka")),
 			ratioColumn("listener / default Kafka", rate("listener"), rate("default Kafka")),
 		}))
+	writeTable(&b, "median of the acknowledgement, ms", rows, figures(medianLabel))
 	writeTable(&b, "p99 of the acknowledgement, ms", rows, figures(p99Label))
 	writeTable(&b, "CPU time per "+unit+" of brokers and client, µs", rows, figures(cpuPerRecordLabel))
 
