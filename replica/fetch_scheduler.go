@@ -174,8 +174,8 @@ func (s *FetchScheduler[C]) moveToFullFetch(now time.Time, m *ScheduledReplica[C
 
 // Ack schedules an ack request that reports a replica's flushed offset. Acks that are scheduled
 // while one request is in flight are batched into the next. flushedInline means that the replica
-// was flushed as part of its append, in which case a full fetch that is about to be sent carries
-// the ack instead.
+// was flushed as part of its append, or while the full loop waited for that. A full fetch that is
+// about to be sent then carries the ack instead.
 func (s *FetchScheduler[C]) Ack(m *ScheduledReplica[C], flushedInline bool) FetchActions {
 	var actions FetchActions
 	if m.removed || flushedInline && s.fullFetchImminent && m.activity.currentFetchKind() == Full {

@@ -379,7 +379,7 @@ func TestLaterFetchNeverAcknowledgesLowerOffset(t *testing.T) {
 			return false
 		})
 		for _, m := range c.brokers {
-			m.disk.Delay(50 * time.Microsecond)
+			m.disk.Delay(maxFlushWait + 50*time.Microsecond) // so that acks get requests of their own
 		}
 		for range 300 {
 			require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(id), newBatch(1, 10)).Code)

@@ -25,6 +25,7 @@ type fetcher struct {
 	mu             sync.Mutex // guards the fields below; held only briefly
 	scheduler      *replica.FetchScheduler[*Replica]
 	loops          [replica.Ack + 1]fetchLoop
+	flushWait      flushWait
 	adaptiveLimits pace.Pace  // request size and timeout, adapted to the link to the leader
 	lastPoll       *idle.Poll // of the latest incremental fetch; nil if a full fetch has begun since
 }
@@ -104,9 +105,10 @@ func (f *fetcher) fetchNow(m *followedReplica) {
 }
 
 // ackFlushedOffset reports a replica's flushed offset to the leader.
-func (f *fetcher) ackFlushedOffset(m *followedReplica) {
+// The caller must own the replica.
+func (f *fetcher) ackFlushedOffset(r *Replica) {
 	f.mu.Lock()
-	f.unlockAndExecute(f.scheduler.Ack(m, f.flushEveryAppend))
+	f.unlockAndExecute(f.scheduler.Ack(r.fetchHandle, f.flushWait.flushed(r) || f.flushEveryAppend))
 }
 
 // unlockAndExecute interrupts and starts fetch loops as the scheduler has decided. The caller must

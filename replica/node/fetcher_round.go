@@ -124,6 +124,9 @@ func (f *fetcher) fetchAndApply(r *fetchRound) error {
 	now := time.Now()
 	f.recordThroughput(r.plan.Lane, data, now.Sub(r.sentAt))
 	f.reportResponseToScheduler(now, r, data)
+	if f.beginFlushWait(r, data) {
+		defer f.awaitFlushes(r.ctx)
+	}
 	for i := range r.plan.Asks {
 		if a := &r.plan.Asks[i]; a.News {
 			r.applyResponseOp.run(now, a, r.resp.Partitions[a.At], partitionBatches(data, a.At))

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/samsalog/samsa/internal/busy"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -60,6 +61,9 @@ func (n *Node) HandleReadSession(ctx context.Context, req partition.SessionReque
 	if !k.waitForUpdate(ctx, n, timeout) {
 		n.consumerSessions.remove(k.id, k) // the consumer will not receive this response
 		return partition.SessionResponse{Lost: true}, nil
+	}
+	if k.id != 0 && timeout > 0 {
+		busy.Yield() // one fsync commits many partitions, and the first of them has woken this request
 	}
 	data := n.readSessionPartitions(k, &resp, int(req.MaxBytes))
 	if k.MarkResponded(time.Now()); k.id == 0 {

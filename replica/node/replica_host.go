@@ -119,7 +119,7 @@ func (h replicaCallbacks) Unfollow() {
 // Ack reports the replica's flushed offset to the leader.
 func (h replicaCallbacks) Ack() {
 	if h.replica.fetcher != nil {
-		h.replica.fetcher.ackFlushedOffset(h.replica.fetchHandle)
+		h.replica.fetcher.ackFlushedOffset(h.replica)
 	}
 }
 
