@@ -30,6 +30,7 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	table    table
+	held     map[*protocol.BackupReport]struct{}
 	dirty    bool      // the file lacks some reports
 	nextSave time.Time // from then on, any report causes a save
 }
@@ -62,10 +63,36 @@ func (t *Tracker) Report(r protocol.BackupReport) {
 	}
 }
 
+// Hold counts the archive of a writer's report as up to date until release is called.
+func (t *Tracker) Hold(r protocol.BackupReport) (release func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.held == nil {
+		t.held = make(map[*protocol.BackupReport]struct{})
+	}
+	r.Age = 0
+	t.held[&r] = struct{}{}
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.renewHeld()
+		delete(t.held, &r)
+	}
+}
+
+// renewHeld repeats the held reports. The caller must hold t.mu.
+func (t *Tracker) renewHeld() {
+	for r := range t.held {
+		t.table.apply(time.Now(), *r)
+		t.dirty = true
+	}
+}
+
 // Statuses returns the current statuses, sorted by archive.
 func (t *Tracker) Statuses() []protocol.BackupStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.renewHeld()
 	return t.table.statuses(time.Now())
 }
 
@@ -86,7 +113,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 
 func (t *Tracker) save() error {
 	t.mu.Lock()
-	if !t.dirty {
+	if t.renewHeld(); !t.dirty {
 		t.mu.Unlock()
 		return nil
 	}

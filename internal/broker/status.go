@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/quorum"
@@ -58,7 +59,11 @@ func authorizeReportBackup(_ context.Context, a *authorizer, _ protocol.BackupRe
 	return allowOrReject(code, protocol.BackupResponse{Code: code})
 }
 
-func (s *Server) handleReportBackup(_ context.Context, report protocol.BackupReport) protocol.BackupResponse {
+func (s *Server) handleReportBackup(ctx context.Context, report protocol.BackupReport) protocol.BackupResponse {
 	s.cfg.Backups.Report(report)
+	if parking := idle.Park(ctx, s.cfg.Node.WhileIdle); parking != nil { // see cluster.BackupWatch
+		defer s.cfg.Backups.Hold(report)()
+		parking.Wait(ctx, nil)
+	}
 	return protocol.BackupResponse{}
 }

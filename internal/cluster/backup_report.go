@@ -22,8 +22,7 @@ const backupReportTimeout = 2 * time.Second
 // brokers. Strings that are too long are truncated. If no broker knows the request, the error
 // matches Unsupported.
 func (r *Router) ReportBackup(ctx context.Context, report protocol.BackupReport) error {
-	report.Archive, report.Error = truncateText(report.Archive, protocol.MaxArchiveName), truncateText(report.Error, protocol.MaxBackupError)
-	if report.Archive == "" {
+	if report = truncateReport(report); report.Archive == "" {
 		return fmt.Errorf("%w: the archive has no name", partition.Malformed)
 	}
 	live := slices.DeleteFunc(slices.Clone(r.View.Brokers()), func(b partition.Broker) bool { return b.Fenced })
@@ -52,6 +51,11 @@ func (r *Router) ReportBackup(ctx context.Context, report protocol.BackupReport)
 		}
 	}
 	return fmt.Errorf("%w: the brokers run an older release, or are not Samsa brokers", partition.Unsupported)
+}
+
+func truncateReport(r protocol.BackupReport) protocol.BackupReport {
+	r.Archive, r.Error = truncateText(r.Archive, protocol.MaxArchiveName), truncateText(r.Error, protocol.MaxBackupError)
+	return r
 }
 
 // truncateText returns s as valid UTF-8 of at most limit bytes.

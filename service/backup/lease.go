@@ -223,18 +223,31 @@ func (k *leaseKeeper) respond(ctx context.Context) {
 	r := k.client.Router
 	for ctx.Err() == nil && r.Context().Err() == nil {
 		epoch := newestBroker(r.View.Brokers()).Epoch
-		checkCtx, cancel := context.WithTimeout(ctx, maxLeasePoll)
-		_ = k.withLock(checkCtx, func() (err error) { // the writer reports an error that lasts
-			if k.joined {
-				_, err = k.advance(checkCtx, false)
-			}
-			return err
-		})
-		cancel()
+		restarted := func() bool { return newestBroker(r.View.Brokers()).Epoch != epoch }
+		unchanged, stop := whileStoreUnchanged(ctx, k.store)
+		settled := k.check(ctx)
 		waitCtx, cancel := context.WithTimeout(ctx, k.poll)
-		_ = r.WaitUntil(waitCtx, func() bool { return newestBroker(r.View.Brokers()).Epoch != epoch })
+		_ = r.WaitUntil(waitCtx, restarted)
 		cancel()
+		if settled && unchanged != nil {
+			_ = r.WaitUntil(unchanged, restarted)
+		}
+		stop()
 	}
+}
+
+// check renews the lease if necessary, and reports whether only a change can make that necessary again.
+func (k *leaseKeeper) check(ctx context.Context) (settled bool) {
+	ctx, cancel := context.WithTimeout(ctx, maxLeasePoll)
+	defer cancel()
+	err := k.withLock(ctx, func() (err error) {
+		if k.joined {
+			_, err = k.advance(ctx, false)
+		}
+		settled = k.claim.Holds(time.Now(), k.lease) && !k.lease.Contested
+		return err
+	})
+	return settled && err == nil // the writer reports an error that lasts
 }
 
 // release removes the writer from the lease for good. If that fails, the next owner has to wait for a term.

@@ -26,6 +26,9 @@ type schedule struct {
 	standbyUntil time.Time
 	failedAt     time.Time // when the ongoing failure was last logged
 	reportDenied bool
+
+	brokers   cluster.BackupWatch
+	changedAt time.Time // when the cluster or the store last changed, as far as skipIdleSteps knows
 }
 
 // run makes points until ctx ends, and then a last one unless aborted ends too.
@@ -63,21 +66,37 @@ func (s *schedule) loop(ctx context.Context, background *backgroundUpkeep) error
 	defer cancel()
 	defer context.AfterFunc(s.router.Context(), cancel)()
 	for ctx.Err() == nil {
-		next := time.Now().Add(s.cfg.Interval)
-		err := s.step(ctx, background)
-		if ctx.Err() != nil {
-			break
-		}
-		s.report(ctx, err)
-		if isPermanent(err) {
+		if err := s.stepAndWait(ctx, background); err != nil {
 			return err
 		}
-		s.logOutcome(err)
-		s.waitUntil(ctx, next, err == nil)
 	}
 	if s.router.Context().Err() != nil {
 		return samsa.ErrClosed
 	}
+	return nil
+}
+
+// stepAndWait returns only permanent errors.
+func (s *schedule) stepAndWait(ctx context.Context, background *backgroundUpkeep) error {
+	began := time.Now()
+	next := began.Add(s.cfg.Interval)
+	unchanged, stop := whileStoreUnchanged(ctx, s.store)
+	defer stop()
+	if unchanged != nil && s.complete {
+		s.brokers.Mark(ctx, s.router, s.status(nil))
+	}
+	err := s.step(ctx, background)
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // Run is ending, and makes a last point.
+	}
+	s.report(ctx, err)
+	if isPermanent(err) {
+		return err
+	}
+	if s.logOutcome(err); err == nil && unchanged != nil && !s.upToDate.Before(began) {
+		next = s.skipIdleSteps(unchanged, next, background)
+	}
+	s.waitUntil(ctx, next, err == nil)
 	return nil
 }
 
@@ -132,7 +151,7 @@ func (s *schedule) record(completeAt time.Time, err error) error {
 	return err
 }
 
-func (s *schedule) report(ctx context.Context, failure error) {
+func (s *schedule) status(failure error) protocol.BackupReport {
 	report := protocol.BackupReport{Archive: s.store.String(), Age: time.Since(s.completeAt), Complete: s.complete, MaxAge: s.maxAge, Point: s.head.number}
 	if failure != nil {
 		report.Error = failure.Error()
@@ -140,7 +159,11 @@ func (s *schedule) report(ctx context.Context, failure error) {
 	if isPermanent(failure) {
 		report.MaxAge = cluster.StoppedBackupMaxAge
 	}
-	if err := s.router.ReportBackup(ctx, report); errors.Is(err, samsa.ErrDenied) && !s.reportDenied {
+	return report
+}
+
+func (s *schedule) report(ctx context.Context, failure error) {
+	if err := s.router.ReportBackup(ctx, s.status(failure)); errors.Is(err, samsa.ErrDenied) && !s.reportDenied {
 		s.reportDenied = true
 		s.cfg.Logger.Warn("backup age not reported; allow OpOperate", "archive", s.store.String())
 	}

@@ -42,7 +42,6 @@ func TestIdleVirtualTime(t *testing.T) {
 					})
 					due := samsa.NotBefore(time.Now().Add(30 * day))
 					c.Seed(t, "reminders", samsatest.Record{Headers: map[string]string{due.Key: string(due.Value)}})
-					days, reminders := time.Duration(365), 1
 					switch addition {
 					case "table":
 						table, err := samsa.JSON[int]("prices").OpenTable(t.Context(), c.Client())
@@ -52,12 +51,11 @@ func TestIdleVirtualTime(t *testing.T) {
 						c.Go(t, func(ctx context.Context) error {
 							return backup.Run(ctx, c.Client(), storetest.Memory(), backup.Config{})
 						})
-						days, reminders = 1, 0
 					}
 					before := cpuTime()
-					time.Sleep(days * day)
-					t.Logf("%.2f CPU seconds per virtual year, from %d days", (cpuTime()-before).Seconds()*365/float64(days), days)
-					require.Len(t, handled, reminders)
+					time.Sleep(365 * day)
+					t.Logf("%.2f CPU seconds per virtual year", (cpuTime() - before).Seconds())
+					require.Len(t, handled, 1)
 				})
 			})
 		}

@@ -10,17 +10,40 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/samsalog/samsa/internal/idle"
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/internal/objectname"
 )
 
 // Memory returns an empty store that keeps its objects in memory. It has no goroutines or timers, so
 // it works inside a [testing/synctest] bubble, and may outlive one.
-func Memory() backup.Store { return &memory{objects: make(map[string][]byte)} }
+func Memory() backup.Store {
+	return &memory{objects: make(map[string][]byte), watchers: make(map[*idle.Waker]struct{})}
+}
 
 type memory struct {
-	mu      sync.Mutex
-	objects map[string][]byte
+	mu       sync.Mutex
+	objects  map[string][]byte
+	watchers map[*idle.Waker]struct{}
+}
+
+// Watch implements [idle.Watchable].
+func (m *memory) Watch(wake idle.Waker) (stop func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.watchers[&wake] = struct{}{}
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.watchers, &wake)
+	}
+}
+
+// wakeWatchers must be called with m.mu held.
+func (m *memory) wakeWatchers() {
+	for wake := range m.watchers {
+		(*wake)()
+	}
 }
 
 func (m *memory) String() string { return "memory" }
@@ -35,6 +58,7 @@ func (m *memory) Create(ctx context.Context, name string, data []byte) error {
 		return &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
 	}
 	m.objects[name] = bytes.Clone(data)
+	m.wakeWatchers()
 	return nil
 }
 
@@ -85,5 +109,6 @@ func (m *memory) Delete(ctx context.Context, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.objects, name)
+	m.wakeWatchers()
 	return nil
 }
