@@ -60,5 +60,6 @@
 //
 // An in-memory cluster also works in a [testing/synctest] bubble, where nothing waits for the real
 // clock. Idle time is almost free: a test can sleep for a year in a fraction of a second, unless a
-// fault is set, a broker is down or a backup is running.
+// fault is set or a broker is down. A backup to storetest.Memory adds seconds, and one to another
+// store keeps polling it.
 package samsatest
