@@ -96,7 +96,7 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 	}
 	w.Field(statusUptimeFieldTag, func(w *wire.Writer) { w.Int64(m.UptimeMs) })
 	w.Field(statusBackupsFieldTag, func(w *wire.Writer) { writeBackupStatuses(w, m.Backups) })
-	if slices.ContainsFunc(m.Replicas, func(r ReplicaStatus) bool { return r.Transactional }) {
+	if slices.ContainsFunc(m.Replicas, func(r ReplicaStatus) bool { return r.Transactional || r.Undecided != 0 }) {
 		w.Field(statusTransactionsFieldTag, func(w *wire.Writer) {
 			for _, r := range m.Replicas {
 				w.Bool(r.Transactional)
