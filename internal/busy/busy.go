@@ -38,7 +38,7 @@ var process = monitor{gosched: runtime.Gosched, isVirtual: inBubble}
 // inBubble relies on the clock of a bubble having no monotonic reading.
 func inBubble() bool {
 	now := time.Now()
-	return now == now.Round(0)
+	return now == now.Round(0) //nolint:staticcheck // Equal ignores the monotonic reading.
 }
 
 // Yield lets the other runnable goroutines go first, so that their work can join the caller's batch.

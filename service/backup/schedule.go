@@ -87,7 +87,7 @@ func (s *schedule) stepAndWait(ctx context.Context, background *backgroundUpkeep
 	}
 	err := s.step(ctx, background)
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // Run is ending, and makes a last point.
+		return nil
 	}
 	s.report(ctx, err)
 	if isPermanent(err) {
