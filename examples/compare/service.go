@@ -86,7 +86,7 @@ func compute(goroutines int) (stop func()) {
 	var all sync.WaitGroup
 	for range goroutines {
 		all.Go(func() {
-			for !stopped.Load() { //nolint:revive // Spinning is the work.
+			for !stopped.Load() {
 			}
 		})
 	}
