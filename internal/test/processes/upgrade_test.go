@@ -50,10 +50,10 @@ func NewWriter(`},
 	{File: "internal/cluster/remote_view.go", Old: "return l.Call(", New: "f.Head = wire.AddUnknownField(f.Head)\nreturn l.Call("},
 	{
 		File: "internal/cluster/remote_view.go",
-		Old:  "got, err := v.link.Call(callCtx, transport.Addr(addr), protocol.Metadata.RequestFrame(req))",
+		Old:  "got, err := v.link.Call(poll, transport.Addr(addr), protocol.Metadata.RequestFrame(req))",
 		New: `frame := protocol.Metadata.RequestFrame(req)
 	frame.Head = wire.AddUnknownField(frame.Head)
-	got, err := v.link.Call(callCtx, transport.Addr(addr), frame)`,
+	got, err := v.link.Call(poll, transport.Addr(addr), frame)`,
 	},
 }
 
