@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
+
+	"github.com/samsalog/samsa/internal/idle"
 )
 
 const (
@@ -35,11 +37,7 @@ type monitor struct {
 
 var process = monitor{gosched: runtime.Gosched, isVirtual: inBubble}
 
-// inBubble relies on the clock of a bubble having no monotonic reading.
-func inBubble() bool {
-	now := time.Now()
-	return now == now.Round(0) //nolint:staticcheck // Equal ignores the monotonic reading.
-}
+func inBubble() bool { return !idle.HasMonotonicReading(time.Now()) }
 
 // Yield lets the other runnable goroutines go first, so that their work can join the caller's batch.
 // It does nothing while the process is busy, because the application's goroutines would go first too.

@@ -19,7 +19,7 @@ type BackupWatch struct {
 
 // Mark notes the state of all brokers, by repeating a report. It does nothing unless calls are function calls.
 func (w *BackupWatch) Mark(ctx context.Context, r *Router, report protocol.BackupReport) {
-	w.marks = nil
+	w.marks = nil // so that no broker parks these calls
 	w.marks = w.send(ctx, r, report, func() {})
 }
 

@@ -88,12 +88,13 @@ func (t *Ticker) arm(now time.Time) {
 
 // mayJumpPast reports whether deadline can pass without a timer noticing, so that it must be checked
 // once per interval. Timers follow the monotonic clock, and miss a step of the wall clock or a
-// suspension of the machine. The clock of a synctest bubble has no monotonic reading, and no steps.
+// suspension of the machine. The clock of a synctest bubble has no steps.
 func mayJumpPast(now, deadline time.Time) bool {
-	return hasMonotonicReading(now) && !hasMonotonicReading(deadline)
+	return HasMonotonicReading(now) && !HasMonotonicReading(deadline)
 }
 
-func hasMonotonicReading(t time.Time) bool { return t != t.Round(0) }
+// HasMonotonicReading is true for the results of [time.Now], except in a synctest bubble.
+func HasMonotonicReading(t time.Time) bool { return t != t.Round(0) }
 
 func (t *Ticker) fire() {
 	t.mu.Lock()
