@@ -92,8 +92,9 @@ func (d *Deployment) scale(t testing.TB, method string, n int) {
 // To keep two builds running side by side, call [Cluster.Deploy] for each.
 func (d *Deployment) Replace(t testing.TB, open func(*samsa.Client) (Service, error)) {
 	t.Helper()
+	d.cluster.exploration.noteInput()
+	d.withLock(func() { d.open = open }) // an instance that is down comes back as the new build
 	old := d.await(t, "Replace")
-	d.withLock(func() { d.open = open })
 	for _, in := range old {
 		in.note("is being replaced by another build")
 		d.withLock(d.startInstance)

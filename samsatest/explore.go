@@ -25,8 +25,9 @@ const (
 	// Crash crashes an instance, as [Deployment.Crash] does, before or after a call, send or commit. After a call, its side
 	// effects have happened, but its record is not committed. Before a call or send, the instance first has time to commit
 	// its other work. It also crashes right after it has committed a call, and at up to seven moments within a call that
-	// takes several milliseconds. In another run, its offset commits hang for 2.5 s before the crash, so that several records
-	// are repeated.
+	// takes several milliseconds. In another run, its offset commits hang for 2.5 s before the crash, so that the records
+	// of that time are repeated. If the scenario goes on within 5 s of a call, the restart also takes that long in one run, so that a
+	// backlog builds up, or another build repeats the call.
 	Crash Fault = iota + 1
 
 	// Shutdown stops an instance cleanly at the start of a call, as a deploy does, and then starts a new one.
@@ -48,7 +49,7 @@ const (
 
 	// Outage holds up one group in one topic for as long as the scenario's [Cluster.Advance], up to an hour, and extends that
 	// call by as much. It applies only if the scenario's last input is followed by exactly one Advance. If cron jobs run in
-	// that, it holds up only them, for at most half of it, and neither skips a slot nor extends the call.
+	// that, it does not extend the call: a cron job is late without skipping a slot, and another group misses the first of several slots.
 	Outage
 
 	// Failover kills the leader of a partition at the first call or send, and restarts it 5 s later.

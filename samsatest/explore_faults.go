@@ -22,6 +22,7 @@ const (
 	maxCommitWait  = 2 * time.Minute
 	sendCommitWait = 2 * time.Second         // exceeds the default CommitInterval
 	commitOutage   = 2500 * time.Millisecond // covers a few inputs that are a second apart
+	restartDelay   = 5 * time.Second
 	brokerDowntime = 5 * time.Second
 
 	// maxLags ends a lag, so that a service which keeps sending becomes idle in the end.
@@ -158,13 +159,15 @@ func (c *exploredCall) prepare(d dueFault, call testhook.Call) {
 	}
 	switch d.action {
 	case crashBefore:
-		in.note("is slow to begin a call, and commits its other work meanwhile")
+		in.note("DELAY: is slow to begin %s, and commits its other work meanwhile", d.activity())
 		in.crashAfter(min(call.CommitInterval*3/2, maxCommitWait), func() bool { return r.reach(in, d.injection) })
 	case crashDuring:
 		timer := time.AfterFunc(d.delay, func() { in.crashAfter(0, reach) })
 		c.after = append(c.after, func() { timer.Stop() })
 	case crashAfter:
 		c.after = append(c.after, func() { in.crashAfter(0, reach) })
+	case crashDown:
+		c.after = append(c.after, func() { in.slowRestart.Store(true); in.crashAfter(0, reach) })
 	case crashCommitted:
 		commit := func() bool {
 			if call.Commit != nil && in.ctx.Err() == nil { // the point may belong to another kind of consumer in this run
@@ -174,7 +177,7 @@ func (c *exploredCall) prepare(d dueFault, call testhook.Call) {
 		}
 		c.after = append(c.after, func() { r.crashInBackground(in, 0, commit) })
 	case crashUncommitted:
-		in.note("cannot reach the coordinator with its commits")
+		in.note("DELAY: cannot reach the coordinator with its commits")
 		in.commitsHeld.Store(new(r.crashInBackground(in, commitOutage, reach)))
 	case shutdown:
 		r.goUnlessEnded(func() {
@@ -201,7 +204,7 @@ func (c *exploredCall) prepare(d dueFault, call testhook.Call) {
 
 func (c *exploredCall) end(err error) (repeat bool) {
 	if err != nil {
-		c.instance.note("%s, which fails: %v", c.description, err)
+		c.instance.note("the call in which %s fails: %v", c.description, err)
 	}
 	c.run.mu.Lock()
 	c.run.sightings[c.sighting].duration = time.Since(c.began)
@@ -274,7 +277,7 @@ func (in *instance) BeginWrite(w testhook.Write) (f *testhook.Fault, end func(st
 		reach := func() bool { return r.reach(in, i) }
 		switch {
 		case i.action == crashBefore && s.kind == sendPoint: // a service that does not wait for its send commits meanwhile
-			in.note("is slow to send, and commits its other work meanwhile")
+			in.note("DELAY: is slow to send, and commits its other work meanwhile")
 			in.crashAfter(sendCommitWait, reach)
 		case i.action == crashBefore:
 			in.crashAfter(0, reach)
@@ -380,7 +383,7 @@ func (r *exploredRun) beginOutage(in *instance, i injection) {
 	isDue := r.inputs >= i.inputs && time.Since(r.began) >= i.delay-jitter
 	r.mu.Unlock()
 	if isDue && r.reach(in, i) {
-		if displayedTopic(i.topic, "") != cronTopic {
+		if i.end == 0 {
 			r.note(fmt.Sprintf("the scenario takes %v longer; skip Outage if it asserts that something is not due yet", i.length))
 		}
 		r.mu.Lock()

@@ -43,6 +43,7 @@ type sighting struct {
 	movable           bool          // a rebalance can move the call's partition
 	committed         bool          // the call is followed by an automatic commit
 	repeatable        bool          // the call is that of a handler
+	precedesInput     bool          // the scenario gives more work, or deploys another build, before a slow restart would be over
 	duration          time.Duration // of the call, for its first record
 }
 
@@ -54,6 +55,7 @@ const (
 	crashDuring      action = "crash-during"
 	crashCommitted   action = "crash-committed"
 	crashUncommitted action = "crash-uncommitted"
+	crashDown        action = "crash-down"
 	loseRequest      action = "lost-request"
 	retry            action = "retry"
 	loseResponse     action = "lost-response"
@@ -67,7 +69,8 @@ const (
 )
 
 var faultOfAction = map[action]Fault{
-	crashAfter: Crash, crashBefore: Crash, crashDuring: Crash, crashCommitted: Crash, crashUncommitted: Crash, shutdown: Shutdown, retry: Retry,
+	crashAfter: Crash, crashBefore: Crash, crashDuring: Crash, crashCommitted: Crash, crashUncommitted: Crash, crashDown: Crash,
+	shutdown: Shutdown, retry: Retry,
 	loseResponse: LostResponse, loseRequest: LostResponse, rebalance: Rebalance, handover: Rebalance, zombie: Rebalance,
 	failover: Failover, lag: Lag, outage: Outage,
 }
@@ -75,7 +78,7 @@ var faultOfAction = map[action]Fault{
 // complexity orders the runs, so that a bug is reported with the simplest fault that reveals it.
 var complexity = map[action]int{
 	crashDuring: 1, crashCommitted: 1, loseRequest: 1, retry: 1, shutdown: 1, lag: 2,
-	crashUncommitted: 3, rebalance: 3, handover: 3, zombie: 4, outage: 5, failover: 6,
+	crashUncommitted: 3, crashDown: 3, rebalance: 3, handover: 3, zombie: 4, outage: 5, failover: 6,
 }
 
 // An injection is one fault at one point.
@@ -85,6 +88,7 @@ type injection struct {
 	delay  time.Duration // of a crash from the start of its call, or of an outage from the start of the run
 	length time.Duration // of an outage
 	inputs int           // that the scenario gives before an outage
+	end    time.Duration // of the scenario's Advance from the start of the run, if an outage must not move it
 }
 
 // planInjections returns the faults for the points of a run, in their order. repeat has the points of another run, which
@@ -113,6 +117,7 @@ func planInjections(seen, repeat []sighting, consumed []stream) (all []injection
 		add(true, crashAfter)
 		add(true, crashBefore)
 		add(s.committed, crashCommitted)
+		add(p.kind == callPoint && s.precedesInput, crashDown)
 		add(s.repeatable, retry)
 		add(s.duration > 0, shutdown) // it cannot interrupt a call that takes no time
 		add(s.movable, rebalance)
@@ -150,33 +155,52 @@ type arrival struct {
 	cron bool
 }
 
+// An advance is a call of [Cluster.Advance]. Its end counts from the start of the run.
+type advance struct{ length, end time.Duration }
+
 const maxOutage = time.Hour
 
 // planOutages holds up each stream once, after the scenario's last input. arrivals and advances are those that follow that
 // input. An outage takes time, so it would invalidate an assertion between two advances, or a count of cron runs.
-func planOutages(arrivals []arrival, advances []time.Duration, inputs int) (all []injection) {
+func planOutages(arrivals []arrival, advances []advance, inputs int) (all []injection) {
 	if len(advances) != 1 {
 		return nil
 	}
-	hasCron := slices.ContainsFunc(arrivals, func(a arrival) bool { return a.cron })
+	slots := slices.DeleteFunc(slices.Clone(arrivals), func(a arrival) bool { return !a.cron })
 	for n, a := range arrivals {
-		ofStream := func(other arrival) bool { return other.stream == a.stream }
-		if a.cron != hasCron || slices.ContainsFunc(arrivals[:n], ofStream) {
+		if slices.ContainsFunc(arrivals[:n], func(other arrival) bool { return other.stream == a.stream }) {
 			continue
 		}
-		length := min(advances[0], maxOutage) // it outlasts any timeout that the scenario waits for
-		if a.cron {
-			length = min(length, advances[0]/2)
+		// It outlasts any timeout that the scenario waits for.
+		i := injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: min(advances[0].length, maxOutage), inputs: inputs}
+		if len(slots) > 0 {
+			i.length, i.end = outageBesideCron(a, slots, min(i.length, advances[0].length/2)), advances[0].end
 		}
-		if next := slices.IndexFunc(arrivals[n+1:], ofStream); a.cron && next >= 0 { // no slot is skipped
-			length = min(length, (arrivals[n+1+next].at-a.at)/2)
-		}
-		if length = length.Round(time.Second); length > 0 {
-			all = append(all, injection{action: outage, point: point{stream: a.stream}, delay: a.at, length: length, inputs: inputs})
+		if i.length = i.length.Round(time.Second); i.length > 0 {
+			all = append(all, i)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b injection) int { return cmp.Compare(a.name(), b.name()) })
 	return all
+}
+
+// outageBesideCron returns the length of an outage that begins at a, or 0 for none. A cron job skips no slot. Any other
+// stream misses the first slot, provided that the job has another one at which to catch up.
+func outageBesideCron(a arrival, slots []arrival, limit time.Duration) time.Duration {
+	first := slots[0]
+	if a.cron {
+		first = a
+	}
+	next := slices.IndexFunc(slots, func(s arrival) bool { return s.stream == first.stream && s.at > first.at })
+	switch {
+	case a.cron && next < 0:
+		return limit
+	case a.cron:
+		return min(limit, (slots[next].at-a.at)/2)
+	case next < 0 || a.at >= first.at || first.at-a.at >= maxOutage:
+		return 0
+	}
+	return first.at - a.at + min((slots[next].at-first.at)/4, time.Minute)
 }
 
 // planLags lets each group lag in each of its topics. A topic with several groups, and a group with several topics, also lag as a whole.
@@ -301,6 +325,8 @@ func (i injection) String() string {
 		return fmt.Sprintf("%s commits and crashes right after %s", who, i.activity())
 	case crashUncommitted:
 		return fmt.Sprintf("%s crashes without having committed since %s", who, i.activity())
+	case crashDown:
+		return fmt.Sprintf("%s crashes after %s, and is slow to restart", who, i.activity())
 	case loseRequest:
 		return fmt.Sprintf("%s times out without effect while %s", who, i.activity())
 	case retry:

@@ -50,20 +50,32 @@ func TestPlanOutages(t *testing.T) {
 	one := func(s stream, delay, length time.Duration) []injection {
 		return []injection{{action: outage, point: point{stream: s}, delay: delay, length: length, inputs: 3}}
 	}
+	onTime := func(all ...[]injection) (fixed []injection) {
+		for _, i := range slices.Concat(all...) {
+			i.end = time.Hour + time.Second
+			fixed = append(fixed, i)
+		}
+		return fixed
+	}
 	for name, c := range map[string]struct {
 		arrivals []arrival
 		advances []time.Duration
 		want     []injection
 	}{
-		"no advance":    {handled, nil, nil},
-		"two advances":  {handled, []time.Duration{time.Hour, time.Hour}, nil},
-		"tiny advance":  {handled, []time.Duration{time.Millisecond}, nil},
-		"short advance": {handled, []time.Duration{30 * time.Minute}, one(plain, time.Second, 30*time.Minute)},
-		"one slot":      {slots[:1], []time.Duration{time.Hour}, one(cron, time.Minute, 30*time.Minute)},
-		"long advance":  {handled, []time.Duration{24 * time.Hour}, one(plain, time.Second, time.Hour)},
-		"cron job":      {slices.Concat(handled, slots), []time.Duration{time.Hour}, one(cron, time.Minute, 5*time.Minute)},
+		"no advance":           {handled, nil, nil},
+		"two advances":         {handled, []time.Duration{time.Hour, time.Hour}, nil},
+		"tiny advance":         {handled, []time.Duration{time.Millisecond}, nil},
+		"short advance":        {handled, []time.Duration{30 * time.Minute}, one(plain, time.Second, 30*time.Minute)},
+		"one slot":             {slices.Concat(handled, slots[:1]), []time.Duration{time.Hour}, onTime(one(cron, time.Minute, 30*time.Minute))},
+		"long advance":         {handled, []time.Duration{24 * time.Hour}, one(plain, time.Second, time.Hour)},
+		"cron job":             {slices.Concat(handled, slots), []time.Duration{time.Hour}, onTime(one(plain, time.Second, 119*time.Second), one(cron, time.Minute, 5*time.Minute))},
+		"output of a cron job": {slices.Concat(slots, handled[1:]), []time.Duration{time.Hour}, onTime(one(cron, time.Minute, 5*time.Minute))},
 	} {
-		require.Equal(t, c.want, planOutages(c.arrivals, c.advances, 3), name)
+		var advances []advance
+		for _, d := range c.advances {
+			advances = append(advances, advance{d, d + time.Second})
+		}
+		require.Equal(t, c.want, planOutages(c.arrivals, advances, 3), name)
 	}
 }
 

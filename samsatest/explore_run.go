@@ -31,9 +31,9 @@ type exploredRun struct {
 	counts                  map[point]int // by points with occurrence 0
 	sightings               []sighting
 	consumed                []stream
-	inputs                  int             // the scenario's calls that give the services work
-	advances                []time.Duration // since the last input
-	arrivals                []arrival       // likewise
+	inputs                  int       // the scenario's calls that give the services work
+	advances                []advance // since the last input
+	arrivals                []arrival // likewise
 	outageFrom, outageUntil time.Time
 	reached                 map[injection]bool
 	lagsLeft                int
@@ -157,20 +157,29 @@ func (r *exploredRun) noteInput() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.inputs, r.advances, r.arrivals = r.inputs+1, nil, nil
+		for i := len(r.sightings) - 1; i >= 0 && !r.sightings[i].precedesInput && time.Since(r.began)-r.sightings[i].at < restartDelay; i-- {
+			r.sightings[i].precedesInput = true
+		}
 	}
 }
 
-// advance lets d pass. If an outage begins meanwhile, the work that it has delayed gets as much more time. r may be nil.
+// advance lets d pass. If an outage begins meanwhile, the work that it has delayed gets as much more time. Beside cron
+// jobs, whose runs the scenario may count, it ends when it would have without the outage. r may be nil.
 func (r *exploredRun) advance(d time.Duration) {
-	began := time.Now()
-	if time.Sleep(d); r == nil {
+	if r == nil {
+		time.Sleep(d)
 		return
 	}
+	began, fixed := time.Now(), slices.IndexFunc(r.faults, func(i injection) bool { return i.end > 0 })
+	if fixed >= 0 && !slices.Contains(r.unreached(), r.faults[fixed]) {
+		d = min(d, r.faults[fixed].end-time.Since(r.began))
+	}
+	time.Sleep(d)
 	r.mu.Lock()
-	r.advances = append(r.advances, d)
+	r.advances = append(r.advances, advance{d, time.Since(r.began)})
 	from, until := r.outageFrom, r.outageUntil
 	r.mu.Unlock()
-	if isCron := func(i injection) bool { return i.action == outage && displayedTopic(i.topic, "") == cronTopic }; from.After(began) && !slices.ContainsFunc(r.faults, isCron) {
+	if from.After(began) && fixed < 0 {
 		time.Sleep(until.Sub(from))
 	}
 }

@@ -375,6 +375,11 @@ var failingExplorations = map[string]struct {
 		},
 		headline: `fails if "payment" is 1m10s late in "rides"`,
 	},
+	"changed_idempotency_key": {
+		Exploration: only(samsatest.Crash), scenario: redeployScenario("v2/"),
+		headline: `fails if "payment" crashes after handling "a" of "rides", and is slow to restart; the call was repeated`,
+	},
+	"late_for_its_slot": {Exploration: only(samsatest.Outage), scenario: billingScenario(false), headline: `fails if "payment" is 11m0s late in "rides"`},
 	"rare_failure": {
 		scenario: func(t *testing.T, c *samsatest.Cluster) {
 			paymentScenario((*fakeBank).chargeOnce, "a")(t, c)
@@ -548,7 +553,8 @@ func TestExploreReachesEachCrashBeforeTheScenarioMovesOn(t *testing.T) {
 				finish(t, c, d)
 				crashed = append(crashed, samsatest.Crashed(first.Load()))
 			})
-			require.Equal(t, []bool{false, false, true, true, true, true}, crashed)
+			crashes := map[string]int{"wait": 4, "stop": 5}[name] // a restart is slow only if the scenario goes on
+			require.Equal(t, append([]bool{false, false}, slices.Repeat([]bool{true}, crashes)...), crashed)
 		})
 	}
 }

@@ -43,6 +43,7 @@ type instance struct {
 	done         chan struct{} // closed when Run has returned, and the client is closed
 	client       atomic.Pointer[samsa.Client]
 	frozen       atomic.Bool  // its requests and new calls block until it crashes
+	slowRestart  atomic.Bool  // after a crash, its successor starts restartDelay later
 	runningCalls atomic.Int64 // only in Explore
 
 	commitsHeld atomic.Pointer[<-chan struct{}] // if set, its offset commits block until that is closed
@@ -148,6 +149,9 @@ func (in *instance) crash() {
 		case <-time.After(exitWait):
 		}
 		d.cluster.evict(members)
+		if in.slowRestart.Load() {
+			time.Sleep(restartDelay)
+		}
 		d.endRecovery(replace)
 	})
 }

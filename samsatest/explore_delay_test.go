@@ -1,0 +1,64 @@
+package samsatest_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service"
+)
+
+// redeployScenario replaces a service with a build that prefixes its idempotency keys.
+func redeployScenario(prefix string) func(*testing.T, *samsatest.Cluster) {
+	return func(t *testing.T, c *samsatest.Cluster) {
+		bank := newFakeBank()
+		d := c.Deploy(t, openPayments(bank.chargeOnce))
+		samsatest.SeedKeyed(t, c, trips, "a")
+		time.Sleep(3 * time.Second)
+		d.Replace(t, openPayments(func(ride string) { bank.chargeOnce(prefix + ride) }))
+		c.WaitIdle(t)
+		require.Equal(t, 1, bank.count("a")+bank.count("v2/a"))
+	}
+}
+
+// billingScenario has a cron job that bills a ride at the first slot after it, or with catchUp at any later one too.
+func billingScenario(catchUp bool) func(*testing.T, *samsatest.Cluster) {
+	return func(t *testing.T, c *samsatest.Cluster) {
+		var stored, billed atomic.Bool
+		var slots sync.Map
+		began := time.Now()
+		c.Deploy(t, func(client *samsa.Client) (samsatest.Service, error) {
+			s, err := openPayments(func(string) { stored.Store(true) })(client)
+			require.NoError(t, err)
+			s.(*service.App).Cron("bill", "*/10 * * * *", func(_ context.Context, slot time.Time) error {
+				if slots.Store(slot.Minute(), true); stored.Load() && (catchUp || slot.Sub(began) <= 10*time.Minute) {
+					billed.Store(true)
+				}
+				return nil
+			})
+			return s, nil
+		})
+		samsatest.SeedKeyed(t, c, trips, "a")
+		c.Advance(t, 35*time.Minute)
+		require.True(t, billed.Load())
+		var minutes []any
+		for minute := range slots.Range {
+			minutes = append(minutes, minute)
+		}
+		require.ElementsMatch(t, []any{10, 20, 30}, minutes)
+	}
+}
+
+func TestSlowRestartPassesBuildsThatAgree(t *testing.T) {
+	only(samsatest.Crash).Run(t, redeployScenario(""))
+}
+
+func TestOutageBesideCronJobKeepsItsSlots(t *testing.T) {
+	only(samsatest.Outage).Run(t, billingScenario(true))
+}
