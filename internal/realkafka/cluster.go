@@ -158,6 +158,9 @@ offsets.topic.num.partitions=3
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 transaction.state.log.num.partitions=2
+share.coordinator.state.topic.replication.factor=%[5]d
+share.coordinator.state.topic.min.isr=1
+share.coordinator.state.topic.num.partitions=2
 `, id, strings.Join(voters, ","), listeners, filepath.ToSlash(c.dir), len(c.Brokers), User, Password,
 		"org.apache.kafka.common.security.scram.ScramLoginModule required;")
 }
