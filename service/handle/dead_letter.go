@@ -2,19 +2,19 @@ package handle
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
 )
 
 // A Reason explains why a record became a dead letter.
 type Reason string
 
-// The values of [Letter].Reason.
+// The values of [Letter].Reason. The dead letters of a share group have "rejected" or "deliveries" instead.
 const (
 	ReasonAttempts  Reason = "attempts"  // every allowed attempt failed
 	ReasonPermanent Reason = "permanent" // the handler returned a Permanent error
@@ -38,14 +38,6 @@ type Letter struct {
 	Variant int
 }
 
-// The number after "#" in an ID is Variant*deadLetterVariantMultiplier + Returns. Earlier releases
-// interpret the whole number as Returns, so they can still list, drop and requeue every dead
-// letter.
-const (
-	deadLetterVariantMultiplier = 1000
-	maxDeadLetterVariant        = 1_999_999 // keeps the number within 31 bits
-)
-
 // ID returns an identifier that is unique among the group's dead letters. It consists of the
 // record's topic, partition and offset, as in "orders/3@743". If the record had been requeued, the
 // count follows, as in "orders/3@743#1". Different records can have the same position, for example
@@ -55,12 +47,14 @@ const (
 // The ID is also the key in the dead-letter topic. A dead letter that is written twice therefore
 // appears once, and a requeued record that fails again is not hidden by the tombstone of its
 // previous dead letter.
-func (l Letter) ID() string {
-	key := fmt.Sprintf("%s/%d@%d", l.Record.Topic, l.Record.Partition, l.Record.Offset)
-	if n := l.Variant*deadLetterVariantMultiplier + l.Returns; n > 0 {
-		key += fmt.Sprintf("#%d", n)
+func (l Letter) ID() string { return l.stored().ID() }
+
+func (l *Letter) stored() *deadletter.Letter {
+	r := &l.Record
+	return &deadletter.Letter{
+		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: r.Time, Key: r.Key, Value: r.Value, Headers: r.Headers,
+		Reason: string(l.Reason), Error: l.Error, Attempts: l.Attempts, Returns: l.Returns, Variant: l.Variant,
 	}
-	return key
 }
 
 // parseID sets the topic, partition, offset and Returns from an ID, and reports whether the ID is
@@ -80,55 +74,23 @@ func (l *Letter) parseID(key string) bool {
 	if returned {
 		l.Returns, err3 = strconv.Atoi(returns)
 	}
-	if l.Variant < 0 || l.Variant > l.Returns/deadLetterVariantMultiplier {
+	if l.Variant < 0 || l.Variant > l.Returns/deadletter.VariantMultiplier {
 		l.Variant = 0
 	}
-	l.Returns -= l.Variant * deadLetterVariantMultiplier
+	l.Returns -= l.Variant * deadletter.VariantMultiplier
 	return errors.Join(err1, err2, err3) == nil
 }
 
-// Header keys of a stored dead letter. These headers follow the original record's, starting with
-// headerGroup.
-const (
-	deadLetterHeaderPrefix = "dead."
-	headerGroup            = deadLetterHeaderPrefix + "group"
-	headerTime             = deadLetterHeaderPrefix + "time" // timestamp of the original record
-	headerKey              = deadLetterHeaderPrefix + "key"  // key of the original record; absent if that is nil
-	headerTombstone        = deadLetterHeaderPrefix + "tombstone"
-	headerAttempts         = deadLetterHeaderPrefix + "attempts"
-	headerReason           = deadLetterHeaderPrefix + "reason"
-	headerError            = deadLetterHeaderPrefix + "error"
-	headerVariant          = deadLetterHeaderPrefix + "variant" // absent if Variant is 0
-)
-
 // encode returns the record that stores the dead letter. The caller must set its topic.
-func (l *Letter) encode(group string) samsa.Record {
-	rec := samsa.Record{Key: []byte(l.ID()), Value: l.Record.Value, Headers: slices.Clone(l.Record.Headers)}
-	add := func(key, value string) {
-		rec.Headers = append(rec.Headers, samsa.Header{Key: key, Value: []byte(value)})
-	}
-	add(headerGroup, group)
-	add(headerTime, l.Record.Time.UTC().Format(time.RFC3339Nano))
-	if l.Record.Key != nil {
-		add(headerKey, string(l.Record.Key))
-	}
-	if rec.Value == nil {
-		rec.Value = []byte{} // a nil value would be a tombstone for the dead letter
-		add(headerTombstone, "true")
-	}
-	add(headerAttempts, strconv.Itoa(l.Attempts))
-	add(headerReason, string(l.Reason))
-	add(headerError, l.Error)
-	if l.Variant != 0 {
-		add(headerVariant, strconv.Itoa(l.Variant))
-	}
+func (l *Letter) encode(group string) (rec samsa.Record) {
+	rec.Key, rec.Value, rec.Headers = l.stored().Encode(group)
 	return rec
 }
 
 // decodeDeadLetter is the inverse of [Letter.encode]. It returns false if rec is not a dead letter.
 func decodeDeadLetter(rec samsa.Record) (Letter, bool) {
 	first := len(rec.Headers) - 1
-	for first >= 0 && rec.Headers[first].Key != headerGroup {
+	for first >= 0 && rec.Headers[first].Key != deadletter.HeaderGroup {
 		first--
 	}
 	if first < 0 {
@@ -141,19 +103,19 @@ func decodeDeadLetter(rec samsa.Record) (Letter, bool) {
 	for _, h := range rec.Headers[first:] {
 		value := string(h.Value)
 		switch h.Key {
-		case headerTime:
+		case deadletter.HeaderTime:
 			l.Record.Time, _ = time.Parse(time.RFC3339Nano, value)
-		case headerKey:
+		case deadletter.HeaderKey:
 			l.Record.Key = append([]byte{}, value...)
-		case headerTombstone:
+		case deadletter.HeaderTombstone:
 			l.Record.Value = nil
-		case headerAttempts:
+		case deadletter.HeaderAttempts:
 			l.Attempts, _ = strconv.Atoi(value)
-		case headerReason:
+		case deadletter.HeaderReason:
 			l.Reason = Reason(value)
-		case headerError:
+		case deadletter.HeaderError:
 			l.Error = value
-		case headerVariant:
+		case deadletter.HeaderVariant:
 			l.Variant, _ = strconv.Atoi(value)
 		}
 	}

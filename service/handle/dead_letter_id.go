@@ -2,13 +2,13 @@ package handle
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"hash/fnv"
 	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
 )
 
 // idIndexRebuildInterval is how long a deadLetterIDIndex is used before it is rebuilt. Rebuilding
@@ -52,9 +52,9 @@ func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	own := recordFingerprint(l.Record)
+	own := l.stored().Fingerprint()
 	variant := *l
-	variant.Variant = int(own%maxDeadLetterVariant) + 1
+	variant.Variant = deadletter.VariantOf(own)
 	switch err := x.indexNewDeadLetters(ctx); {
 	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the topic is unreadable, so the plain ID may be taken
 		*l = variant
@@ -70,7 +70,7 @@ func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) erro
 			return nil
 		}
 		*l = variant
-		variant.Variant = variant.Variant%maxDeadLetterVariant + 1
+		variant.Variant = variant.Variant%deadletter.MaxVariant + 1
 	}
 }
 
@@ -92,7 +92,7 @@ func (x *deadLetterIDIndex) indexNewDeadLetters(ctx context.Context) error {
 			return err
 		}
 		if l, ok := decodeDeadLetter(rec); ok {
-			x.add(hashID(string(rec.Key)), recordFingerprint(l.Record))
+			x.add(hashID(string(rec.Key)), l.stored().Fingerprint())
 		}
 		x.nextOffset = rec.Offset + 1
 	}
@@ -114,28 +114,5 @@ func (x *deadLetterIDIndex) reset() {
 func hashID(id string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(id))
-	return h.Sum64()
-}
-
-// recordFingerprint hashes the timestamp and contents of a record. The result is the same in every
-// process.
-func recordFingerprint(rec samsa.Record) uint64 {
-	h := fnv.New64a()
-	number := func(n int64) { _, _ = h.Write(binary.AppendVarint(nil, n)) }
-	field := func(b []byte) {
-		if b == nil {
-			number(-1)
-			return
-		}
-		number(int64(len(b)))
-		_, _ = h.Write(b)
-	}
-	number(rec.Time.UnixMilli())
-	field(rec.Key)
-	field(rec.Value)
-	for _, header := range rec.Headers {
-		field([]byte(header.Key))
-		field(header.Value)
-	}
 	return h.Sum64()
 }

@@ -131,7 +131,7 @@ func (c *stateCall) acknowledgeLetter(it *window.Item) (repeated bool, err error
 		return false, nil
 	}
 	l := Letter{Record: it.Record, Returns: it.Returns - 1}
-	c.receipt = fmt.Sprintf("%s/%x", l.ID(), recordFingerprint(l.Record))
+	c.receipt = fmt.Sprintf("%s/%x", l.ID(), l.stored().Fingerprint())
 	if c.home.state.store.HasReceipt(c.receipt) {
 		return true, nil
 	}
