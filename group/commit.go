@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -65,18 +66,31 @@ func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partit
 
 // writeCommit stores or deletes one commit.
 func (c *Coordinator) writeCommit(p offsets.PartitionCommit) {
+	if c.share.Exists() && !share.IsPosition(p.Metadata) {
+		p.Metadata = c.share.ResetMetadata(p.Offset)
+	}
+	rec := c.commitRecord(p)
+	c.writeRecord(rec)
+	c.replaceSharePosition(rec)
+}
+
+func (c *Coordinator) deleteCommit(id partition.ID) {
+	c.writeCommit(offsets.PartitionCommit{ID: id, Offset: deleteCommitOffset})
+}
+
+func (c *Coordinator) commitRecord(p offsets.PartitionCommit) CommitRecord {
 	rec := CommitRecord{Partition: p.ID}
 	if p.Offset != deleteCommitOffset {
 		rec.Commit = &offsets.Commit{Offset: p.Offset, Epoch: p.Epoch, Metadata: p.Metadata, Timestamp: c.now.UnixMilli()}
 	}
-	c.writeRecord(rec)
+	return rec
 }
 
 // validateCommitter checks the sender and sequence number of a commit. It returns the sending
 // member, or nil for a non-member.
 func (c *Coordinator) validateCommitter(r *offsets.CommitRequest) (*member, partition.Code) {
 	if r.MemberEpoch <= offsets.NoMember {
-		if len(c.members) > 0 && !deletesUnsubscribed(r) {
+		if c.hasMembers() && !deletesUnsubscribed(r) {
 			return nil, partition.GroupNotEmpty
 		}
 		return nil, partition.OK

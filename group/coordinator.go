@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
@@ -190,6 +191,8 @@ type Coordinator struct {
 	classic             classic.Group // has members only in classic mode
 	legacyProxyGraceEnd time.Time     // see legacyProxyGrace
 
+	share *share.Group // nil unless the name has been used for a share group; see share.go
+
 	// State of the current step.
 	now            time.Time
 	latestTopics   []Topic // topic metadata from this step's input; nil if it has none
@@ -231,6 +234,8 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	case classicInput:
 		c.latestTopics = in.topics
 		c.handleClassic(in.token, &in.request)
+	case shareInput:
+		in(c.shareGroup())
 	case Changed:
 		c.latestTopics = in.Topics
 		c.deletedTopics = in.Deleted
@@ -273,10 +278,13 @@ func (c *Coordinator) Names(added []string) []string {
 	return slices.Compact(names)
 }
 
-// Gone reports whether the group has no state left, except for the serials of recent transactions.
+// Gone reports whether the group has no state left, except for its settings and the serials of recent transactions.
 func (c *Coordinator) Gone() bool {
-	return !c.Used() && c.groupEpoch == 0 && c.classic.Unused()
+	return !c.Used() && c.groupEpoch == 0 && c.classic.Unused() && !c.share.Exists()
 }
+
+// isStateless reports whether the group is gone, and has no settings either.
+func (c *Coordinator) isStateless() bool { return c.Gone() && c.share.Unused() }
 
 // Fetch returns the group's commits. Like a reply from Step, the response may be sent only once all
 // records written so far are committed.
@@ -415,6 +423,9 @@ func (c *Coordinator) handleTick(receivedUntil time.Time) {
 			c.completeDelayedHeartbeat(m, c.heartbeatResponse(m, m.delayedHeartbeat.assignmentVersion))
 		}
 	}
+	if c.share != nil {
+		c.share.Tick(receivedUntil)
+	}
 	c.expireCommits()
 	c.tickTransactions()
 }
@@ -431,6 +442,9 @@ func (c *Coordinator) timedMemberIDs() []string {
 // nextTickDeadline returns the coordinator's earliest deadline, or zero if it has none.
 func (c *Coordinator) nextTickDeadline() time.Time {
 	at := times.Earlier(c.slowRevocationReportTime(), c.classic.Wake())
+	if c.share != nil {
+		at = times.Earlier(at, c.share.Wake())
+	}
 	for _, id := range c.timedMemberIDs() {
 		m := c.members[id]
 		if m.parkedHeartbeats > 0 {

@@ -73,6 +73,7 @@
 //   - Membership and assignment: coordinator.go, assignor.go
 //   - Preferring the partitions of a member's own broker: assignor_local.go
 //   - Offsets in transactions: transaction.go
+//   - Hosting a share group: share.go, service_share.go
 //   - Restoring commits: restore.go
 //   - Limits on groups, members and offsets: limits.go
 //   - Heartbeats of idle members: parking.go

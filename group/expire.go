@@ -13,7 +13,7 @@ import (
 
 // Used reports whether the group has members or commits, even pending ones.
 func (c *Coordinator) Used() bool {
-	return len(c.members) > 0 || c.commits.Len() > 0 || len(c.pendingCommitProducers) > 0
+	return c.hasMembers() || c.commits.Len() > 0 || len(c.pendingCommitProducers) > 0
 }
 
 // Committed returns the topics in which the group has commits, in no particular order.
@@ -111,7 +111,7 @@ func (c *Coordinator) nextCommitExpiry() time.Time {
 func (c *Coordinator) expireCommits() {
 	due, _ := c.expiredCommits()
 	for _, k := range due {
-		c.writeRecord(CommitRecord{Partition: k.Partition})
+		c.deleteCommit(k.Partition)
 	}
 	c.stepOutput.Expired = len(due)
 	at := c.retentionDeadline()
@@ -122,6 +122,9 @@ func (c *Coordinator) expireCommits() {
 
 // deleteGroupIfUnused deletes the group if it has neither members nor commits.
 func (c *Coordinator) deleteGroupIfUnused() {
+	if c.share.Exists() && !c.Used() {
+		c.share.Delete()
+	}
 	if c.groupEpoch > 0 && !c.Used() {
 		if c.inClassicMode() {
 			c.sendClassicReplies(c.classic.Release())
@@ -131,7 +134,7 @@ func (c *Coordinator) deleteGroupIfUnused() {
 		c.writeRecord(TargetEpochRecord{Gone: true})
 		c.writeRecord(EpochRecord{Gone: true})
 		c.writeRecord(GroupRecord{Gone: true})
-	} else if c.groupRecord != nil && c.Gone() { // restored, and never joined
+	} else if c.groupRecord != nil && c.Gone() { // a share group, or restored and never joined
 		c.writeRecord(GroupRecord{Gone: true})
 	}
 }

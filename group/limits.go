@@ -33,7 +33,7 @@ type usageCounters struct {
 // currentUsage returns the group's share of the limits.
 func (c *Coordinator) currentUsage() (u limits.Amounts) {
 	markers := len(c.transactions) * markerBytes
-	if !c.Gone() {
+	if !c.isStateless() {
 		u[limits.Groups] = 1
 	} else if markers > 0 {
 		markers += emptyGroupBytes
@@ -44,11 +44,20 @@ func (c *Coordinator) currentUsage() (u limits.Amounts) {
 	for _, m := range c.members {
 		u[limits.Members] += m.weight()
 	}
+	if c.share != nil {
+		members, positions := c.share.Usage()
+		u[limits.Members] += members
+		u[limits.Offsets] += positions
+	}
 	return u
 }
 
-// admit returns in, unless it is a request that would exceed a limit. It then replies, and returns refused.
+// admit returns in, unless it is a request that would exceed a limit, or is for the other kind of group.
+// It then replies, and returns refused.
 func (c *Coordinator) admit(in Input) Input {
+	if c.share.Exists() && c.refuseConsumer(in) {
+		return refused{}
+	}
 	var code partition.Code
 	switch in := in.(type) {
 	case Heartbeat:
@@ -75,7 +84,7 @@ func (c *Coordinator) admit(in Input) Input {
 	return in
 }
 
-// refused replaces an input that exceeds a limit.
+// refused replaces an input that admit has replied to.
 type refused struct{}
 
 func (refused) input() {}

@@ -46,6 +46,7 @@ func (c *Coordinator) finishLoading() {
 		c.needsRebalance = true
 	}
 	c.restoreClassicGroup()
+	c.loadSharePositions()
 	c.resumeTransactions()
 	c.expireCommits() // before a joining member can keep expired commits alive
 }
@@ -92,6 +93,10 @@ func (c *Coordinator) applyRecord(rec Record) {
 		if c.members[rec.id] != nil || rec.member != nil {
 			c.getOrCreateMember(rec.id).classic = rec.member
 		}
+	case shareGroupRecord:
+		c.shareGroup().LoadHeader(rec.header)
+	case shareMemberRecord:
+		c.shareGroup().LoadMember(rec.id, rec.member)
 	case transactionRecord:
 		c.applyTransactionRecord(rec)
 	case CommitRecord:

@@ -115,6 +115,8 @@ type (
 		// Disposable means that the group is empty, and that its last member has consented to its removal.
 		// The requeue topic of its handlers, which keeps it from expiring with its sources, may then go.
 		Disposable bool
+		// Share means that this is a share group, whose members all have the same partitions.
+		Share bool
 	}
 	// MemberInfo describes a member for operators.
 	MemberInfo struct {
@@ -326,6 +328,9 @@ func (m *DescribeResponse) Encode(w *wire.Writer) {
 			}
 		})
 	}
+	if m.Info.Share {
+		w.Field(7, func(w *wire.Writer) { w.Bool(true) })
+	}
 }
 
 // DecodeDescribeResponse decodes a whole message.
@@ -359,6 +364,8 @@ func DecodeDescribeResponse(b []byte) (DescribeResponse, error) {
 			for i := range m.Info.Members {
 				m.Info.Members[i].Host = r.String(maxDecodedNameBytes)
 			}
+		case 7:
+			m.Info.Share = r.Bool()
 		}
 	})
 	return m, err

@@ -14,7 +14,7 @@ func (s *Service) refreshPause(c *Coordinator, in Input) {
 	switch in.(type) {
 	case Loaded, Changed:
 	default:
-		if c.groupEpoch > 0 {
+		if c.groupEpoch > 0 || c.share.Exists() {
 			return
 		}
 	}

@@ -20,13 +20,14 @@ import (
 //	key    int16   kind: 3 group epoch, 4 topics, 5 member, 6 assignment epoch,
 //	               7 member's target assignment, 8 member's current assignment,
 //	               9 group, 10 member's options, 11 classic group, 12 classic member,
-//	               15 a producer's transaction; 13 and 14 belong to package txn
+//	               15 a producer's transaction, 16 share group, 17 share member;
+//	               13 and 14 belong to package txn
 //	       string  group: int16 length and that many bytes
-//	       string  member, in the same format; kinds 5, 7, 8, 10 and 12 only
+//	       string  member, in the same format; kinds 5, 7, 8, 10, 12 and 17 only
 //	       int64   producer ID; kind 15 only
 //
 //	value  int16   version: 2 for kind 5, otherwise 1
-//	       the fields, in the encoding of package wire; record_layouts.go has kinds 3 to 12
+//	       the fields, in the encoding of package wire; record_layouts.go has all but kind 15
 //
 // A record without a value is a tombstone. Version 1 of kind 5 has no Home field.
 //
@@ -45,6 +46,8 @@ const (
 	recordKindClassicGroup      = 11
 	recordKindClassicMember     = 12
 	recordKindTransaction       = 15
+	recordKindShareGroup        = 16
+	recordKindShareMember       = 17
 	recordKindBarrier           = 0x7ffe // no content; once it is committed, so are all earlier records
 
 	recordValueVersion  = 1
@@ -89,7 +92,7 @@ func DecodeRecord(key, value []byte) (group string, rec Record, err error) {
 		return decodeCommit(key, value)
 	case kind == recordKindTransaction:
 		return decodeTransactionRecord(key[2:], value)
-	case kind >= recordKindGroupEpoch && kind <= recordKindClassicMember:
+	case kind >= recordKindGroupEpoch && kind <= recordKindClassicMember, kind == recordKindShareGroup, kind == recordKindShareMember:
 		return decodeStateRecord(kind, key[2:], value)
 	}
 	return "", nil, nil
@@ -216,7 +219,7 @@ func barrierRecord(timestamp int64) log.Record {
 
 func isPerMemberRecordKind(kind int16) bool {
 	return kind == recordKindMember || kind == recordKindTargetAssignment || kind == recordKindCurrentAssignment || kind == recordKindMemberOptions ||
-		kind == recordKindClassicMember
+		kind == recordKindClassicMember || kind == recordKindShareMember
 }
 
 func encodeKey(kind int16, group, member string) []byte {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
@@ -41,6 +42,10 @@ func decodeFields(r *wire.Reader, kind, version int16, member string) stateRecor
 		return decodeClassicGroupRecord(r)
 	case recordKindClassicMember:
 		return decodeClassicMemberRecord(r, member)
+	case recordKindShareGroup:
+		return shareGroupRecord{share.ReadHeader(r)}
+	case recordKindShareMember:
+		return shareMemberRecord{member, new(share.ReadMember(r))}
 	case recordKindTargetEpoch:
 		return decodeTargetEpochRecord(r)
 	case recordKindTargetAssignment:
@@ -66,6 +71,10 @@ func tombstoneRecord(kind int16, member string) stateRecord {
 		return classicGroupRecord{}
 	case recordKindClassicMember:
 		return classicMemberRecord{id: member}
+	case recordKindShareGroup:
+		return shareGroupRecord{}
+	case recordKindShareMember:
+		return shareMemberRecord{id: member}
 	case recordKindTargetEpoch:
 		return TargetEpochRecord{Gone: true}
 	case recordKindTargetAssignment:
@@ -240,3 +249,15 @@ func decodeAssignedPartitions(r *wire.Reader) []AssignedPartition {
 		return AssignedPartition{ID: partition.DecodeID(r), Epoch: MemberEpoch(r.Int32())}
 	})
 }
+
+func (rec shareGroupRecord) envelope() recordEnvelope {
+	return recordEnvelope{kind: recordKindShareGroup, tombstone: rec.header == share.Header{}}
+}
+
+func (rec shareGroupRecord) encodeFields(w *wire.Writer) { rec.header.Encode(w) }
+
+func (rec shareMemberRecord) envelope() recordEnvelope {
+	return recordEnvelope{kind: recordKindShareMember, member: rec.id, tombstone: rec.member == nil}
+}
+
+func (rec shareMemberRecord) encodeFields(w *wire.Writer) { rec.member.Encode(w) }

@@ -68,6 +68,7 @@ type Service struct {
 // A coordinatorTerm is the period from one load of the coordinators to the next, together with its
 // state.
 type coordinatorTerm struct {
+	id           int64           // random, and not 0
 	ctx          context.Context // canceled when the term ends
 	cancel       context.CancelFunc
 	sequencer    *coordinator.Sequencer
@@ -101,10 +102,14 @@ func NewService(cfg ServiceConfig, store offsets.Store, meta Metadata) *Service 
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Service{
+	s := &Service{
 		cfg: cfg, store: store, meta: meta, wakeup: make(chan struct{}, 1),
 		unavailableCode: partition.NotCoordinator, pendingCalls: map[uint64]chan callResult{},
 	}
+	if host, ok := meta.(optional.ShareMetadata); ok {
+		host.AttachShareGroups(s.stepShareGroup)
+	}
+	return s
 }
 
 // damagedReloadInterval paces the attempts to load a corrupt log, which rarely succeed.
@@ -461,7 +466,8 @@ func (s *Service) stepCoordinator(t *coordinatorTerm, name string, c *Coordinato
 		t.goroutines.Go(func() { s.abortIfOrphaned(t, name, abort) })
 	}
 	s.notifyIfEmpty(c, in)
-	if c.Gone() && len(c.transactions) == 0 {
+	s.notifyShareEvents(t, c)
+	if c.isStateless() && len(c.transactions) == 0 {
 		delete(t.groups, name)
 	}
 	earliest := t.groupTimers.Set(name, out.Wake)

@@ -13,7 +13,7 @@ import (
 
 // newTerm returns a term that has loaded no records yet.
 func (s *Service) newTerm(ctx context.Context) *coordinatorTerm {
-	t := &coordinatorTerm{groups: map[string]*Coordinator{}}
+	t := &coordinatorTerm{id: rand.Int64() | 1, groups: map[string]*Coordinator{}}
 	if meta, ok := s.meta.(optional.MeteredMetadata); ok {
 		t.meter = meta.Meter()
 	}

@@ -40,7 +40,7 @@ func (s *Service) OnEmptyGroup(notify func()) { s.onEmptyGroup = notify }
 
 // notifyIfEmpty calls onEmptyGroup after a step that may have left a group idle. It runs in a task.
 func (s *Service) notifyIfEmpty(c *Coordinator, in Input) {
-	if _, unrelated := in.(Forget); unrelated || s.onEmptyGroup == nil || len(c.members) > 0 {
+	if _, unrelated := in.(Forget); unrelated || s.onEmptyGroup == nil || c.hasMembers() {
 		return
 	}
 	s.onEmptyGroup()

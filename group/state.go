@@ -77,6 +77,9 @@ func (c *Coordinator) Info() Info {
 			Assigned: partitionIDs(m.currentAssignment.Assigned), Revoking: partitionIDs(m.currentAssignment.Pending), Target: m.targetAssignment,
 		})
 	}
+	if c.share.Exists() {
+		c.describeShareGroup(&info)
+	}
 	return info
 }
 

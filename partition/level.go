@@ -21,11 +21,12 @@ import "fmt"
 //	level 9  records 20 to 24, and snapshot records 13 to 15
 //	level 10 record 25, and snapshot record 16
 //	level 11 no records, but transactional batches that their coordinator does not know yet
+//	level 12 no records, but share groups in the offsets topic
 //
 // To add a record type, add a line here, raise NewestLevel, and write the record only if
 // [Table.Level] has reached that level. No request that needs a new level may raise it, because the
 // cluster can be rolled back for a week; see package internal/base/upgrade.
-const NewestLevel = 11
+const NewestLevel = 12
 
 // LevelOfKeyHash is the lowest level at which a topic may have a KeyHash other than XXHash64.
 const LevelOfKeyHash = 2
@@ -61,6 +62,10 @@ const LevelOfACLs = 10
 // LevelOfDeferredJoins is the lowest level at which a transaction may write before its coordinator knows
 // it, and be read before its markers are committed. A broker of a lower level would abort such writes.
 const LevelOfDeferredJoins = 11
+
+// LevelOfShareGroups is the lowest level at which share groups are served. A broker of a lower level would take one
+// for a consumer group without members.
+const LevelOfShareGroups = 12
 
 // PredatesCleanupSettings reports whether a partition was created below [LevelOfCleanupSettings], so that it
 // may hold records whose arrival time was never stored.

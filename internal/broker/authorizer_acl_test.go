@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -83,6 +84,12 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("GroupHeartbeat ClassicGroup", nil, onGroup(acl.Read)),
 		rule("GroupHeartbeat", &group.HeartbeatRequest{Group: "g", Member: "m", Topics: []string{"rides"}}, onGroup(acl.Read), onRides(acl.Describe)),
 		rule("ClassicGroup", &classic.Request{Op: classic.Commit, Group: "g", Commits: commits}, onGroup(acl.Read), onRides(acl.Read)),
+		rule("ShareGroup", &share.Request{Op: share.Heartbeat, Group: "g", Member: share.Member{Topics: []string{"rides"}}}, onGroup(acl.Read), onRides(acl.Describe)),
+		rule("ShareGroup", &share.Request{Op: share.DescribeSettings, Group: "g"}, onGroup(acl.DescribeConfigs)),
+		rule("ShareGroup", &share.Request{Op: share.ChangeSettings, Group: "g"}, onGroup(acl.AlterConfigs)),
+		rule("ShareGroup", &share.Request{Op: share.SetOffsets, Group: "g", Offsets: []share.PartitionOffset{{ID: rides}}}, onGroup(acl.Read), onRides(acl.Read)),
+		rule("ShareGroup", &share.Request{Op: share.DeleteOffsets, Group: "g", Offsets: []share.PartitionOffset{{ID: rides}}}, onGroup(acl.Delete), onRides(acl.Read)),
+		rule("ShareFetch", &share.FetchRequest{Group: "g", Partitions: []share.PartitionRequest{{ID: rides}}}, onGroup(acl.Read), onRides(acl.Read)),
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: commits}, onGroup(acl.Read), onRides(acl.Read)),
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: deletions}, onGroup(acl.Delete)),
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: deletions, Mode: offsets.DeleteUnsubscribed}, onGroup(acl.Delete), onRides(acl.Read)),

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/broker/sharegroup"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/limits"
@@ -41,6 +42,7 @@ type Coordinators struct {
 	notCoordinatorService *group.Service // never started, so it rejects every request as sent to the wrong broker
 	self                  partition.BrokerID
 	meter                 *limits.Meter
+	shareGroups           sharegroup.Server
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
@@ -53,6 +55,8 @@ type coordinator struct {
 	epoch   log.Epoch
 	cancel  context.CancelFunc
 	service *group.Service
+
+	stepShareGroup optional.ShareStepper
 }
 
 // NewCoordinators returns an empty set of coordinators. assignors are the application's custom
@@ -71,6 +75,7 @@ func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc)
 // Attach sets the source of metadata, and the router for requests to other coordinators and leaders.
 func (c *Coordinators) Attach(m MetadataSource, peers *cluster.Router) {
 	c.metadata, c.peers = m, peers
+	c.shareGroups = sharegroup.Server{Router: peers, Logger: c.config.Logger, Coordinator: c.shareStepper, CreatedAt: m.CreatedAt}
 }
 
 // RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets
@@ -92,7 +97,8 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
 	config.Transactions = transactionPeers{c.peers, c, id.Partition}
-	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel, service: group.NewService(config, leaderLog, groupMetadata{c.metadata, c.meter})}
+	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel}
+	k.service = group.NewService(config, leaderLog, shareMetadata{groupMetadata{c.metadata, c.meter}, c, k})
 	k.service.OnEmptyGroup(c.onEmptyGroup)
 	c.services[id.Partition] = k
 	c.running.Go(func() { _ = k.service.Run(ctx) }) // Run only fails because ctx is done
@@ -125,6 +131,7 @@ func (c *Coordinators) Close() {
 	clear(c.services)
 	c.mu.Unlock()
 	c.running.Wait()
+	c.shareGroups.Wait()
 }
 
 // IsCoordinatorFor reports whether this broker is currently the coordinator of a group.
@@ -145,12 +152,20 @@ func (c *Coordinators) serviceForGroup(name string) *group.Service {
 // serviceForPartition returns the service of a partition of the offsets topic, or
 // c.notCoordinatorService.
 func (c *Coordinators) serviceForPartition(n partition.PartitionID) *group.Service {
+	if k := c.activeCoordinator(n); k != nil {
+		return k.service
+	}
+	return c.notCoordinatorService
+}
+
+// activeCoordinator returns the coordinator of a partition of the offsets topic, or nil.
+func (c *Coordinators) activeCoordinator(n partition.PartitionID) *coordinator {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if k := c.services[n]; k != nil && c.metadata.InTouch() {
-		return k.service
+		return k
 	}
-	return c.notCoordinatorService // a partitioned broker may have been replaced, and must not extend members' leases
+	return nil // a partitioned broker may have been replaced, and must not extend members' leases
 }
 
 func (c *Coordinators) activeServices() []*group.Service {

@@ -19,6 +19,7 @@ import (
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/internal/repair"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
@@ -153,6 +154,8 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"PartitionInfo", 36, &partition.InfoRequest{ID: rides}, on("rides", "", samsa.OpDescribe, samsa.OpRead), &partition.InfoResponse{Code: denied}, 0},
 		{"GroupHeartbeat", 37, &group.HeartbeatRequest{Group: "g", Member: "m"}, on("", "g", samsa.OpJoin), &group.HeartbeatResponse{Code: denied}, 0},
 		{"ClassicGroup", 64, &classic.Request{Op: classic.Heartbeat, Group: "g"}, on("", "g", samsa.OpJoin), &classic.Response{Code: denied}, 0},
+		{"ShareGroup", 86, &share.Request{Op: share.Heartbeat, Group: "g"}, on("", "g", samsa.OpJoin), &share.Response{Code: denied}, 0},
+		{"ShareFetch", 87, &share.FetchRequest{Group: "g"}, on("", "g", samsa.OpJoin), &share.FetchResponse{Code: denied}, 0},
 		{"Commit", 38, &offsets.CommitRequest{Group: "g"}, on("", "g", samsa.OpJoin), &offsets.CommitResponse{Code: denied}, 0},
 		{"FetchOffsets", 39, &offsets.FetchRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &offsets.FetchResponse{Code: denied}, 0},
 		{"DescribeGroup", 40, &group.DescribeRequest{Group: "g"}, on("", "g", samsa.OpDescribe, samsa.OpJoin), &group.DescribeResponse{Code: denied}, 0},

@@ -35,6 +35,8 @@ func (s *Server) allRoutes() []requestRoute {
 
 		newRoute(protocol.GroupHeartbeat, authorizeGroupHeartbeat, groups.Heartbeat).withSecondCheck(),
 		newRoute(protocol.ClassicGroup, s.authorizeClassicGroup, groups.Classic).withSecondCheckIf(commitsNothing),
+		newRoute(protocol.ShareGroup, authorizeShareGroup, groups.ShareGroup),
+		newRouteWithData(protocol.ShareFetch, authorizeShareFetch, groups.ShareFetch).withResponseFilter(filterShareFetch),
 		newRoute(protocol.Commit, s.authorizeCommit, groups.Commit).withACLHandler(s.handleCommitUnderACLs),
 		newRoute(protocol.FetchOffsets, authorizeFetchOffsets, groups.Fetch).withResponseFilter(filterOffsets).withSecondCheck(),
 		newRoute(protocol.DescribeGroup, authorizeDescribeGroup, groups.Describe).withResponseFilter(filterGroup).withSecondCheck(),

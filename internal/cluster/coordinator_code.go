@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -16,6 +17,8 @@ func coordinatorCode(resp any) partition.Code {
 	case *group.DescribeResponse:
 		return resp.Code
 	case *classic.Response:
+		return resp.Code
+	case *share.Response:
 		return resp.Code
 	case *offsets.CommitResponse:
 		return resp.Code

@@ -6,6 +6,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
 	"github.com/samsalog/samsa/internal/repair"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -60,6 +61,10 @@ var (
 	GroupHeartbeat = declareMethod(37, "GroupHeartbeat", group.DecodeHeartbeatRequest, group.DecodeHeartbeatResponse)
 	// ClassicGroup forwards a request of Kafka's classic group protocol.
 	ClassicGroup = declareMethod(64, "ClassicGroup", classic.DecodeRequest, classic.DecodeResponse)
+	// ShareGroup forwards a heartbeat or an admin request of a share group.
+	ShareGroup = declareMethod(86, "ShareGroup", share.DecodeRequest, share.DecodeResponse)
+	// ShareFetch acknowledges and acquires records of a share group. The response's Frame.Data has one entry per partition.
+	ShareFetch = declareMethod(87, "ShareFetch", share.DecodeFetchRequest, share.DecodeFetchResponse).markCarriesBatches()
 	// Commit commits offsets for a group.
 	Commit = declareMethod(38, "Commit", offsets.DecodeCommitRequest, offsets.DecodeCommitResponse)
 	// FetchOffsets returns the committed offsets of a group.

@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/optional"
+	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/replica/control"
+)
+
+// ShareGroup handles a heartbeat or an admin request of a share group.
+func (c *Coordinators) ShareGroup(ctx context.Context, req share.Request) share.Response {
+	return c.shareGroups.Handle(ctx, req)
+}
+
+// ShareFetch acknowledges and acquires records of a share group.
+func (c *Coordinators) ShareFetch(ctx context.Context, req share.FetchRequest, _ [][]byte) (share.FetchResponse, [][]byte) {
+	return c.shareGroups.Fetch(ctx, req)
+}
+
+// shareStepper returns the coordinator of a share group, or nil if that is another broker.
+func (c *Coordinators) shareStepper(name string) optional.ShareStepper {
+	t, exists := c.metadata.Topic(control.OffsetsTopic)
+	if k := c.activeCoordinator(group.PartitionOf(name, len(t.Partitions))); exists && k != nil {
+		return k.stepShareGroup
+	}
+	return nil
+}
+
+// shareMetadata connects one coordinator to the broker's share groups.
+type shareMetadata struct {
+	groupMetadata
+	all *Coordinators
+	own *coordinator
+}
+
+var _ optional.ShareMetadata = shareMetadata{}
+
+func (m shareMetadata) AttachShareGroups(step optional.ShareStepper) { m.own.stepShareGroup = step }
+
+func (m shareMetadata) NotifyShareEvents(term context.Context, group string, e share.Events) {
+	m.all.shareGroups.Notify(term, group, e)
+}
