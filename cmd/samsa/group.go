@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -108,6 +109,9 @@ func (c *invocation) writeGroupTable(info samsa.GroupInfo, lags []handle.Lag, co
 		name := m.ID
 		if alias := cmp.Or(m.InstanceID, m.Client); alias != "" {
 			name = fmt.Sprintf("%s (%s)", alias, m.ID)
+		}
+		if info.Assignor == share.AssignorName {
+			name = "(shared)"
 		}
 		for _, p := range m.Assigned {
 			owners[p] = name

@@ -11,6 +11,8 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
@@ -135,8 +137,13 @@ func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
 // If the members have different Topics, the record is forwarded through "<group>.again-<hash>". The
 // members that must read that topic rejoin the group once, within 10 s of its creation. If it cannot be
 // created, the record becomes a dead letter again, whose error names the topic.
+//
+// For a share group of Kafka clients, the error matches [samsa.ErrUnsupported], and the dead letters stay.
 func SendBack(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
 	return modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error {
+		if err := checkNotShareGroup(ctx, client, group, letters); err != nil {
+			return err
+		}
 		// An operator may have deleted one of the two. The other one has the MinISR of the group's sources.
 		if err := createDeadLetterTopics(ctx, client, group, topics.DeadLetterTopic(group), topics.RequeueTopic(group)); err != nil {
 			return err
@@ -161,6 +168,21 @@ func SendBack(ctx context.Context, client *samsa.Client, group string, letters .
 		}
 		return writeTombstones(ctx, client, p, group, letters)
 	})
+}
+
+// checkNotShareGroup fails for the dead letters of a share group, whose workers do not read a requeue topic, unless
+// another kind of group has taken over its name.
+func checkNotShareGroup(ctx context.Context, client *samsa.Client, group string, letters []Letter) error {
+	if !slices.ContainsFunc(letters, func(l Letter) bool {
+		return deadletter.IsOfShareGroup(string(l.Reason))
+	}) {
+		return nil
+	}
+	info, err := unexported.Router(client).DescribeGroup(ctx, group)
+	if info.Share || errors.Is(err, samsa.ErrUnknownGroup) {
+		return fmt.Errorf("%w: a share group cannot take dead letters back; send their records to the topic again, and then drop them", samsa.ErrUnsupported)
+	}
+	return err
 }
 
 // sendAll sends records and returns those that were not acknowledged.

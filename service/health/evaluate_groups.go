@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle/window"
 )
@@ -97,9 +98,13 @@ func (s *snapshot) evaluateGroups() {
 			if g.MoreDeadLetters {
 				count = "at least " + count
 			}
+			action := "use `samsa dead send-back` or `samsa dead drop`"
+			if g.Assignor == share.AssignorName {
+				action = "send the records again if necessary, and use `samsa dead drop`"
+			}
 			s.add(Problem{
 				Kind: DeadLetters, Group: g.Name, Message: fmt.Sprintf("Group %s has %s.", formatGroup(g.Name), count),
-				Remedy: fmt.Sprintf("Find the cause with `samsa dead list %s`, then use `samsa dead send-back` or `samsa dead drop`.", shellWord(g.Name)),
+				Remedy: fmt.Sprintf("Find the cause with `samsa dead list %s`, then %s.", shellWord(g.Name), action),
 			})
 		}
 	}

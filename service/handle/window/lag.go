@@ -6,14 +6,20 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/times"
+	"github.com/samsalog/samsa/internal/share"
 )
 
 // Lag returns the offset of the first record that a group has yet to handle in a partition, and the
 // number of such records. If the commit metadata does not list the unfinished records, as for a
-// group that does not use package handle, every record from the committed offset on counts. Scheduled
+// plain consumer group, every record from the committed offset on counts. Scheduled
 // records in the wait log count once their handlers have found them due.
 func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 	first = p.End - p.Lag - p.Gap
+	if share.IsPosition(p.Metadata) {
+		position, _ := share.ParsePosition(p.Committed, p.Metadata)
+		_, unread := Unread(p)
+		return first, min(position.Unfinished(first)+unread, p.Lag)
+	}
 	s, ok := decodeCommitState(p.Metadata, p.Committed)
 	if ok && s.checkpoint != nil {
 		s, records = s.withoutJobs(), samsa.Offset(s.checkpoint.Waiting)
@@ -38,6 +44,10 @@ func Lag(p samsa.GroupPartition) (first, records samsa.Offset) {
 func Unread(p samsa.GroupPartition) (from, offsets samsa.Offset) {
 	oldest := p.End - p.Lag - p.Gap
 	from = max(oldest, ParseCommit(samsa.Position{Offset: p.Committed, Metadata: p.Metadata}).state.nextOffset)
+	if share.IsPosition(p.Metadata) {
+		position, _ := share.ParsePosition(p.Committed, p.Metadata)
+		from = max(oldest, position.End())
+	}
 	offsets = max(p.End-from, 0)
 	if from-oldest < p.Gap && offsets >= p.Gap { // the group has yet to pass the gap
 		offsets -= p.Gap

@@ -3,10 +3,12 @@ package rename
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 )
@@ -26,6 +28,9 @@ func StatusOf(ctx context.Context, client *samsa.Client, group string) (s Status
 		return s, nil
 	} else if err != nil {
 		return s, err
+	}
+	if info.Share {
+		return s, fmt.Errorf("group %q: %w: %s", group, samsa.ErrUnsupported, share.ConsumerRefusal)
 	}
 	s.Members = len(info.Members)
 	synced := false

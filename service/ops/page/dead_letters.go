@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 )
 
@@ -20,6 +22,8 @@ type deadLettersPageData struct {
 	Count  int             // total number of dead letters
 	LastID string          // ID of the newest dead letter
 	Rows   []deadLetterRow // the oldest dead letters, up to maxDeadLettersPerPage
+
+	OfShareGroup bool // they cannot be sent back
 }
 
 type deadLetterRow struct {
@@ -32,7 +36,7 @@ type deadLetterRow struct {
 
 func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 	group := q.Get("letters")
-	l := deadLettersPageData{Group: group}
+	l, tabs := deadLettersPageData{Group: group}, group
 	for found, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil {
 			return view{}, err
@@ -48,7 +52,12 @@ func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 			l.Rows = append(l.Rows, row)
 		}
 	}
-	return view{TemplateName: "letters", Title: "Dead letters of " + group, Group: group, Data: l}, nil
+	if slices.ContainsFunc(l.Rows, func(r deadLetterRow) bool { return deadletter.IsOfShareGroup(string(r.Reason)) }) {
+		if info, _ := unexported.Router(p.Client).DescribeGroup(ctx, group); info.Share { // otherwise SendBack decides
+			l.OfShareGroup, tabs = true, ""
+		}
+	}
+	return view{TemplateName: "letters", Title: "Dead letters of " + group, Group: tabs, Data: l}, nil
 }
 
 // formatDeadLetterReason describes why a record became a dead letter. If it exhausted its attempts,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
 	"github.com/samsalog/samsa/service/health"
@@ -61,8 +62,12 @@ func (p *server) groupView(ctx context.Context, s *snapshot, r request) (view, e
 	}
 	members := make(map[samsa.TopicPartition]memberDisplayName)
 	for _, m := range g.Members {
+		member := newMemberDisplayName(m)
+		if g.Assignor == share.AssignorName {
+			member = memberDisplayName{Name: "shared", ID: "all members that subscribe to the topic"}
+		}
 		for _, part := range m.Assigned {
-			members[part] = newMemberDisplayName(m)
+			members[part] = member
 		}
 	}
 	stats, paused := p.handlerStats(name)

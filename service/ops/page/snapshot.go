@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -156,7 +157,8 @@ func (s *snapshot) group(name string) (groupRow, bool) {
 // hasHandlers reports whether package handle has run a group.
 func (s *snapshot) hasHandlers(group string) bool {
 	t, ok := s.topic(topics.DeadLetterTopic(group))
-	return ok && topics.HoldsDeadLetters(group, t.Config)
+	row, _ := s.group(group)
+	return ok && topics.HoldsDeadLetters(group, t.Config) && row.Assignor != share.AssignorName
 }
 
 func findByName[R any](sorted []R, name string, nameOf func(R) string) (row R, ok bool) {

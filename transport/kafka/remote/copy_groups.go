@@ -111,6 +111,8 @@ func (g *groupCopy) readPositions(ctx context.Context, t partition.Topic, info g
 		}
 		pos := samsa.Position{Offset: c.Commit.Offset, Metadata: c.Commit.Metadata}
 		switch {
+		case info.Share: // its commits would create a consumer group, which would take its name
+			return false, errors.New("it is a share group, whose progress cannot be copied; let it finish its records, and delete it")
 		case pos.Metadata == consume.ExternalCommitMetadata:
 			return false, errors.New("it has ExternalOffsets, and would process all records again; " +
 				"pass them to CopyWithExternalOffsets or, if it no longer uses them, commit its offsets again")
