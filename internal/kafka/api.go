@@ -44,6 +44,15 @@ var supportedAPIs = []apiHandler{
 	newAPIHandler(0, 0, (*conn).handleDescribeProducers),
 	newAPIHandler(1, 2, (*conn).handleWriteTxnMarkers),
 
+	// Share groups.
+	newAPIHandler(1, 1, (*conn).handleShareGroupHeartbeat),
+	newAPIHandler(1, 2, (*conn).handleShareFetch),
+	newAPIHandler(1, 2, (*conn).handleShareAcknowledge),
+	newAPIHandler(1, 1, (*conn).handleShareGroupDescribe),
+	newAPIHandler(0, 1, (*conn).handleDescribeShareGroupOffsets),
+	newAPIHandler(0, 0, (*conn).handleAlterShareGroupOffsets),
+	newAPIHandler(0, 0, (*conn).handleDeleteShareGroupOffsets),
+
 	// Admin clients and tools.
 	newAPIHandler(1, 6, (*conn).handleDeleteTopics),
 	newAPIHandler(0, 2, (*conn).handleDeleteRecords),

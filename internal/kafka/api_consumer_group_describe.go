@@ -50,8 +50,12 @@ func (c *conn) denyIfTopicsHidden(g *kmsg.ConsumerGroupDescribeResponseGroup) {
 		if slices.ContainsFunc(m.Assignment.TopicPartitions, isHidden) || slices.ContainsFunc(m.TargetAssignment.TopicPartitions, isHidden) {
 			*g = kmsg.ConsumerGroupDescribeResponseGroup{Group: g.Group}
 			g.Default()
-			g.ErrorCode, g.ErrorMessage = errcode.WithMessage(errcode.TopicAuthorizationFailed, c.caller.Principal+" lacks the permission Describe on a topic of the group")
+			g.ErrorCode, g.ErrorMessage = c.denyHiddenTopic()
 			return
 		}
 	}
+}
+
+func (c *conn) denyHiddenTopic() (int16, *string) {
+	return errcode.WithMessage(errcode.TopicAuthorizationFailed, c.caller.Principal+" lacks the permission Describe on a topic of the group")
 }

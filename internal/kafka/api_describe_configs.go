@@ -49,7 +49,7 @@ func (c *conn) describeConfigs(ctx context.Context, resource configResource) (al
 	case kmsg.ConfigResourceTypeBroker:
 		return c.listener.describeBrokerConfigs(resource.name), 0, nil
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return c.describeGroupConfigs(resource.name)
+		return c.describeGroupConfigs(ctx, resource.name)
 	default:
 		code, text = errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only topics, groups and brokers have configs")
 		return nil, code, text

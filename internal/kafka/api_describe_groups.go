@@ -25,13 +25,16 @@ func (c *conn) handleDescribeGroups(ctx context.Context, req *kmsg.DescribeGroup
 		out.Default()
 		out.Group = req.Groups[i]
 		info, code := c.authorizedGroup(ctx, out.Group)
+		if info.Share {
+			code = errcode.GroupIDNotFound
+		}
 		switch code {
 		case 0:
 			c.listener.groups.DescribeClassicGroup(info, out)
 		case errcode.GroupIDNotFound:
 			out.State = "Dead" // Kafka's state for a group that does not exist
 			if req.Version >= 6 {
-				out.ErrorCode, out.ErrorMessage = errcode.WithMessage(code, "the group does not exist") // KIP-1043
+				out.ErrorCode, out.ErrorMessage = errcode.WithMessage(code, "the consumer group does not exist") // KIP-1043
 			}
 		default:
 			out.ErrorCode, out.ErrorMessage = code, c.denialMessage(onGroup(acl.Describe, out.Group))

@@ -45,7 +45,7 @@ func (c *conn) findCoordinator(ctx context.Context, nodes []advertisedBroker, ke
 	}
 	switch {
 	case keyType != coordinatorTypeGroup && keyType != coordinatorTypeTransaction:
-		out.ErrorCode, out.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "only consumer groups and transactions have coordinators; share groups are not supported")
+		out.ErrorCode, out.ErrorMessage = errcode.WithMessage(errcode.InvalidRequest, "only groups and transactions have coordinators; that of a share group also keeps its state")
 	case c.authorize(needed) != 0:
 		out.ErrorCode, out.ErrorMessage = c.deny(needed)
 	default:

@@ -12,7 +12,7 @@ import (
 // IncrementalAlterConfigs, versions 0 to 1.
 //
 // Sets, resets, appends to or subtracts from individual configs of topics, and requires OpAlter on
-// each. The operations on one topic take effect together or not at all.
+// each. The operations on one topic take effect together or not at all. For groups, see group_config.go.
 
 func (c *conn) handleIncrementalAlterConfigs(ctx context.Context, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
 	changes := make([]configChange, len(req.Resources))

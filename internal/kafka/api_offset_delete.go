@@ -73,6 +73,9 @@ func (c *conn) validateOffsetDelete(ctx context.Context, name string) int16 {
 		return errcode.InvalidGroupID
 	}
 	info, err := c.listener.router.DescribeGroup(ctx, name)
+	if info.Share {
+		return errcode.GroupIDNotFound
+	}
 	if err == nil && len(info.Members) > 0 && groups.Summarize(info).ProtocolType != "consumer" {
 		return errcode.NonEmptyGroup // only consumers reveal their topics
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/kafka/groups"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -71,7 +72,8 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, whole *kmsg.OffsetFetchReq
 	if result, resp.ErrorCode = c.committedOffsets(ctx, req); resp.ErrorCode != 0 && whole.Version >= 2 {
 		return resp
 	}
-	view, found := c.listener.router.View, result.Partitions
+	view := c.listener.router.View
+	found := slices.DeleteFunc(result.Partitions, func(p offsets.FetchAnswer) bool { return share.IsPosition(p.Commit.Metadata) })
 	isUnknown := func(id partition.ID) bool { _, known := view.TopicByID(id.Topic); return !known }
 	if slices.ContainsFunc(found, func(p offsets.FetchAnswer) bool { return isUnknown(p.ID) }) || slices.ContainsFunc(result.Pending, isUnknown) {
 		c.listener.refreshMetadata(ctx) // the topic is deleted, or too new for the cache

@@ -14,18 +14,19 @@ import (
 
 // UpdateFeatures, versions 0 to 2.
 //
-// The listener has two of Kafka's feature flags (KIP-584), at fixed levels. A request for such a level
+// The listener has three of Kafka's feature flags (KIP-584), at fixed levels. A request for such a level
 // succeeds, and any other update fails the whole request, as in Kafka. It requires OpOperate.
 
 // featureLevels has the level of each feature flag.
 var featureLevels = map[string]int16{
 	"group.version":       1, // the consumer protocol of KIP-848
+	"share.version":       1, // share groups (KIP-932), without dead-letter topics of the user's choice
 	"transaction.version": 2, // the second protocol of transactions (KIP-890)
 }
 
 // featuresEpoch must rise when featureLevels changes. A client that is connected to listeners of two
 // releases believes the higher epoch.
-const featuresEpoch = 2
+const featuresEpoch = 3
 
 // describeFeatures adds the feature flags to an ApiVersions response.
 func describeFeatures(resp *kmsg.ApiVersionsResponse) {

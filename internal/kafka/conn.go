@@ -87,6 +87,7 @@ func (c *conn) run(ctx context.Context) {
 	}
 	_ = c.socket.Close()
 	c.closeFetchSession()
+	c.listener.releaseShareSessions(c.listener.shareSessions.disconnect(c)...)
 }
 
 // serve serves requests until one fails.
@@ -172,7 +173,7 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if !c.certExpiry.IsZero() && time.Now().After(c.certExpiry) {
 		return fmt.Errorf("the client's certificate expired at %s; it must connect again with a new one", c.certExpiry.Format(time.RFC3339))
 	}
-	if req.Key() == int16(kmsg.Fetch) {
+	if req.Key() == int16(kmsg.Fetch) || req.Key() == int16(kmsg.ShareFetch) {
 		c.fetchRecords.Open()
 		defer c.fetchRecords.Release()
 	}

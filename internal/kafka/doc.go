@@ -11,7 +11,8 @@
 // and waits for its acknowledgements while the connection goes on (produce_pipeline.go). A Fetch
 // response is written without copying its records (fetch_encode.go, response.go).
 //
-// The requests of transactions share transactions.go.
+// The requests of transactions share transactions.go. Those of share groups are forwarded to the group's
+// coordinator by share_group.go and share_exchange.go; the listener keeps only their sessions (share_session.go).
 //
 // Package groups implements the consumer group protocols, package sasl the authentication
 // mechanisms, and package errcode the error codes.

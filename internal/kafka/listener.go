@@ -61,6 +61,7 @@ type Listener struct {
 	connLimit           int
 	decompressionBudget *log.Memory // memory budget for the batches that the listener decompresses
 	fetchSessions       fetchSessionCache
+	shareSessions       shareSessions
 	failedBatches       failedBatches
 	producerSerial      atomic.Uint64 // of the latest producer ID
 	peerListeners       peerListenerCache
@@ -99,6 +100,7 @@ func listenWithBudgets(cfg Config, memory *memoryBudget, fetchBudget *fetchbudge
 		fetchBudget:         fetchBudget,
 		connLimit:           min(2*maxConns/memory.divisor, maxConns), // a connection is cheap, and a refusal is not
 		fetchSessions:       fetchSessionCache{maxPartitions: maxFetchSessionPartitions / memory.divisor},
+		shareSessions:       shareSessions{maxWeight: maxFetchSessionPartitions / memory.divisor},
 		decompressionBudget: log.NewMemory(0),
 		conns:               make(map[*conn]struct{}),
 		loggedWarnings:      make(map[string]bool),

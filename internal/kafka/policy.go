@@ -40,7 +40,7 @@ func onlyReads(key kmsg.Key) bool {
 	return readsOnlyMetadata(key) || slices.Contains([]kmsg.Key{
 		kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DescribeProducers, kmsg.DescribeLogDirs,
 		kmsg.OffsetFetch, kmsg.ListGroups, kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe,
-		kmsg.ListTransactions, kmsg.DescribeTransactions,
+		kmsg.ListTransactions, kmsg.DescribeTransactions, kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
 	}, key)
 }
 

@@ -23,10 +23,14 @@ const contendedChunkBytes = 256 << 10
 func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response, mem *requestMemory) error {
 	b := c.writeBuf
 	fetch, isFetch := resp.(*kmsg.FetchResponse)
+	var estimate int // 0 unless the response may have records
 	if isFetch {
-		if n := fetchBufferBytes(fetch); n >= minPooledBufferBytes {
-			b = c.listener.memory.responseBuffer(mem, n)
-		}
+		estimate = fetchBufferBytes(fetch)
+	} else if shareFetch, ok := resp.(*kmsg.ShareFetchResponse); ok {
+		estimate = shareFetchBufferBytes(shareFetch)
+	}
+	if estimate >= minPooledBufferBytes {
+		b = c.listener.memory.responseBuffer(mem, estimate)
 	}
 	b = append(append(b[:0], 0, 0, 0, 0), correlationID[:]...)
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
@@ -47,7 +51,7 @@ func (c *conn) writeResponse(correlationID [4]byte, resp kmsg.Response, mem *req
 	if binary.BigEndian.PutUint32(b, uint32(size-4)); cap(b) < minPooledBufferBytes {
 		c.writeBuf = b
 	}
-	if isFetch {
+	if estimate > 0 {
 		c.fetchRecords.StartSending(size)
 		size -= c.fetchRecords.ChargedBytes()
 	}

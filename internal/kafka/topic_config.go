@@ -121,8 +121,10 @@ func (c *conn) applyConfigChange(ctx context.Context, change configChange, valid
 		return c.deny(needed)
 	case change.kind == kmsg.ConfigResourceTypeBroker:
 		return alterBrokerConfigs(change)
+	case change.kind == kmsg.ConfigResourceTypeGroupConfig:
+		return c.alterGroupConfigs(ctx, change, validateOnly)
 	case change.kind != kmsg.ConfigResourceTypeTopic:
-		return errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only the configs of topics can be changed")
+		return errcode.WithMessage(errcode.InvalidRequest, "in Samsa, only the configs of topics and share groups can be changed")
 	case change.name == "":
 		return errcode.WithMessage(errcode.InvalidRequest, "the request names no topic")
 	}

@@ -57,7 +57,9 @@ func (mgr *Manager) Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, c
 // commitForNonMember commits for an admin client, or for a consumer that chooses its partitions
 // itself. That works only in an empty group.
 func (mgr *Manager) commitForNonMember(ctx context.Context, r *classic.Request) classic.Response {
-	resp := mgr.commitAs(ctx, r, fixedIdentity("", offsets.NoMember))
+	resp := mgr.commitAs(ctx, r, func(commit *offsets.CommitRequest) {
+		commit.MemberEpoch, commit.Mode = offsets.NoMember, offsets.CommitAny // unlike a reset, it is not for share groups
+	})
 	switch {
 	case int16(resp.Error) != errcode.NonEmptyGroup:
 		return resp

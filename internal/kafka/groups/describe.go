@@ -17,6 +17,7 @@ import (
 const (
 	typeClassic  = "classic"
 	typeConsumer = "consumer"
+	typeShare    = "share"
 )
 
 // classicStateNames maps a group's status to its state in the classic protocol.
@@ -34,7 +35,7 @@ var consumerStateNames = map[group.Status]string{
 
 // A Summary describes a group in Kafka's terms.
 type Summary struct {
-	Type         string // "classic" or "consumer"
+	Type         string // "classic", "consumer" or "share"
 	State        string
 	ProtocolType string // for example "consumer" or "connect"; empty for a group that has only commits
 }
@@ -43,6 +44,8 @@ type Summary struct {
 // the coordinator assigns is a consumer group, whichever protocols its members use.
 func Summarize(info group.Info) Summary {
 	switch proxied := groupProxyProtocolType(info); {
+	case info.Share:
+		return Summary{typeShare, consumerStateNames[info.Status], typeShare}
 	case info.Classic != nil && !info.Classic.Translated:
 		return Summary{typeClassic, info.Classic.State.String(), info.Classic.ProtocolType}
 	case proxied != "":
@@ -116,7 +119,7 @@ func describeInClassicMode(d *classic.Description, out *kmsg.DescribeGroupsRespo
 // DescribeConsumerGroup fills in a ConsumerGroupDescribe entry, given the coordinator's description.
 func (mgr *Manager) DescribeConsumerGroup(info group.Info, out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	summary := Summarize(info)
-	if summary.Type == typeClassic {
+	if summary.Type != typeConsumer {
 		out.ErrorCode = errcode.GroupIDNotFound // makes tools fall back to DescribeGroups
 		return
 	}
@@ -186,4 +189,20 @@ func formatHost(addr string) string {
 		return "/" + host
 	}
 	return addr
+}
+
+// DescribeShareGroup fills in the ShareGroupDescribe entry of a share group.
+func (mgr *Manager) DescribeShareGroup(info group.Info, out *kmsg.ShareGroupDescribeResponseGroup) {
+	out.GroupState, out.Assignor = Summarize(info).State, "simple"
+	out.GroupEpoch, out.AssignmentEpoch = int32(info.Epoch), int32(info.AssignmentEpoch)
+	for _, m := range info.Members {
+		member := kmsg.ShareGroupDescribeResponseGroupMember{
+			MemberID: m.ID, MemberEpoch: int32(m.Epoch), ClientID: m.Client, ClientHost: "/" + m.Host, RackID: NilIfEmpty(m.Rack), SubscribedTopicNames: m.Topics,
+		}
+		for _, t := range mgr.groupByTopic(m.Assigned) {
+			member.Assignment.TopicPartitions = append(member.Assignment.TopicPartitions,
+				kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{TopicID: t.id, Topic: t.name, Partitions: t.partitions})
+		}
+		out.Members = append(out.Members, member)
+	}
 }

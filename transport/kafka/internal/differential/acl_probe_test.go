@@ -8,11 +8,12 @@ import (
 // beforehand, so that a request can succeed even if the ones before it were denied.
 type aclProbe struct {
 	user     *client
-	orders   string    // a topic with a record
-	missing  string    // a topic that does not exist
-	idle     testGroup // has an offset for orders
-	active   testGroup // has a member that consumes orders
-	producer *producer // has an open transaction
+	orders   string     // a topic with a record
+	missing  string     // a topic that does not exist
+	idle     testGroup  // has an offset for orders
+	active   testGroup  // has a member that consumes orders
+	shared   shareGroup // has a member that consumes orders
+	producer *producer  // has an open transaction
 }
 
 func newACLProbe(c *client) aclProbe {
@@ -27,16 +28,22 @@ func newACLProbe(c *client) aclProbe {
 	p.active.c = p.user.unrecorded() // only the listener that serves a member knows its host
 	send(admin, "", 3, createACLs(allow(kmsg.ACLOperationRead, onGroup, "*"), allow(kmsg.ACLOperationRead, onTopic, "*")))
 	(&consumerMember{g: p.active, id: "a", topics: []string{p.orders}}).awaitPartitions("", 1)
+	p.shared = shareGroup{p.idle.withID(c.name("shared")), 2, p.orders}
+	p.shared.alterOffsets("", startAt(p.orders, 0, 0))
+	p.shared.named("shared-idle").alterOffsets("", startAt(p.orders, 0, 0))
+	p.shared.c = p.active.c
+	(&shareMember{g: p.shared, id: "a", topics: []string{p.orders}}).awaitPartitions("", 1)
 	send(admin, "", 3, deleteACLs(anyACL))
 	p.producer = admin.newProducer("p", firstProtocolVersions).unrecorded().init("")
 	p.producer.addPartitions("", c.name("output"), 0)
-	p.idle.c, p.active.c, p.producer.c = p.user, p.user, p.user
+	p.idle.c, p.active.c, p.shared.c, p.producer.c = p.user, p.user, p.user, p.user
 	return p
 }
 
 func (p aclProbe) sendAll() {
 	p.describeTopics()
 	p.operateCluster()
+	p.useShareGroups()
 	p.useRecords()
 	p.useConfigs()
 	p.useGroups()
@@ -138,6 +145,23 @@ func (p aclProbe) useGroups() {
 	classic.leave("leave")
 	consumer := consumerMember{g: p.idle.withID(c.name("consumer")), id: "b", topics: []string{p.orders}}
 	consumer.awaitPartitions("join", 1)
+}
+
+func (p aclProbe) useShareGroups() {
+	send(p.user, "shared", 1, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{p.shared.id}, IncludeAuthorizedOperations: true})
+	m := shareMember{g: p.shared, id: "b", topics: []string{p.orders}}
+	m.awaitPartitions("join", 1)
+	m.fetch("open a session")
+	m.acknowledge("accept", ack(0, 0, ackAccept))
+	m.fetch("accept again", briefly, withAcks(ack(0, 0, ackAccept)))
+	m.closeSession("close")
+	m.leave("leave")
+
+	idle := p.shared.named("shared-idle")
+	idle.describeOffsets("all")
+	idle.describeOffsets("by name", partitionsOf(p.orders, 0), partitionsOf(p.missing, 0))
+	idle.alterOffsets("idle", startAt(p.orders, 0, 1), startAt(p.missing, 0, 1))
+	idle.deleteShareOffsets("idle", p.orders, p.missing)
 }
 
 func (p aclProbe) useTransactions() {

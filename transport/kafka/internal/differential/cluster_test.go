@@ -31,6 +31,8 @@ var kafkaProperties = []string{
 	"group.initial.rebalance.delay.ms=0",
 	"group.consumer.assignment.interval.ms=0",
 	"group.consumer.assignor.offload.enable=false",
+	"group.share.assignment.interval.ms=0",
+	"group.share.assignor.offload.enable=false",
 	"offsets.retention.check.interval.ms=86400000",
 	"transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
 }

@@ -39,12 +39,14 @@ func TestRecordingsCoverEveryAdvertisedAPI(t *testing.T) {
 }
 
 func TestDocsListTheDifferences(t *testing.T) {
-	table := "| difference | reason |\n|---|---|\n"
-	for _, d := range differences {
-		require.NotEmpty(t, d.mismatches, d.behavior)
-		table += fmt.Sprintf("| %s | %s |\n", d.behavior, d.reason)
+	for name, list := range map[string][]difference{"docs/kafka/clients.md": differences, "docs/kafka/share-groups.md": shareDifferences} {
+		table := "| difference | reason |\n|---|---|\n"
+		for _, d := range list {
+			require.NotEmpty(t, d.mismatches, d.behavior)
+			table += fmt.Sprintf("| %s | %s |\n", d.behavior, d.reason)
+		}
+		page, err := os.ReadFile("../../../../" + name)
+		require.NoError(t, err)
+		require.True(t, strings.Contains(string(page), table+"\n"), "%s must contain this table:\n\n%s", name, table)
 	}
-	page, err := os.ReadFile("../../../../docs/kafka/clients.md")
-	require.NoError(t, err)
-	require.True(t, strings.Contains(string(page), table+"\n"), "docs/kafka/clients.md must contain this table:\n\n%s", table)
 }

@@ -2,6 +2,7 @@ package differential
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -18,7 +19,7 @@ type difference struct {
 
 var mismatchPatterns = sync.OnceValue(func() map[string]*regexp.Regexp {
 	patterns := make(map[string]*regexp.Regexp)
-	for _, d := range differences {
+	for _, d := range slices.Concat(differences, shareDifferences) {
 		for _, text := range d.mismatches {
 			patterns[text] = regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(text), `\*`, ".*") + "$")
 		}

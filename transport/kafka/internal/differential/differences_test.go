@@ -25,7 +25,7 @@ package differential
 var differences = []difference{
 	// The cluster and its topics.
 	{
-		behavior: "There are no quotas, SCRAM user management, share groups, streams groups or KRaft administration",
+		behavior: "There are no quotas, SCRAM user management, streams groups or KRaft administration",
 		reason:   "They are out of scope. Passwords belong to the program that runs the listener",
 		mismatches: []string{
 			`ApiVersions * "all requests" .ApiKeys[*]: Kafka present, Samsa absent`,
@@ -134,13 +134,14 @@ var differences = []difference{
 	{
 		// In all eight clients, only admin calls send DescribeConfigs. Streams' InternalTopicManager reads only the
 		// configs of topics.
-		behavior: "Brokers and groups have only a few configs, which are read-only",
+		behavior: "Brokers and groups have only a few configs, which are read-only except for those of share groups",
 		reason:   "The program that runs a broker configures it",
 		mismatches: []string{
 			`DescribeConfigs * "a broker" .*.ReadOnly: Kafka default, Samsa true`,
 			`DescribeConfigs v4 "a broker's other configs" *: Kafka present, Samsa absent`,
 			`DescribeConfigs v4 "a group" .*.ReadOnly: Kafka default, Samsa true`,
 			`DescribeConfigs v4 "a group" .*.Value: Kafka 45000, Samsa 30000`,
+			`IncrementalAlterConfigs v1 "not a topic: set consumer.*" .*.ErrorCode: Kafka default, Samsa INVALID_CONFIG`,
 			`IncrementalAlterConfigs v1 "not a topic: *" .*.ErrorCode: Kafka default, Samsa INVALID_REQUEST`,
 		},
 	},
@@ -267,6 +268,8 @@ var differences = []difference{
 		reason:   "Samsa's own API sees the same groups. Kafka removes such a group too, at a check that runs every 10 minutes",
 		mismatches: []string{
 			`ListGroups * "a group without offsets" .Groups[g]: Kafka present, Samsa absent`,
+			`ListGroups v5 "all" .Groups[shared-idle]: Kafka present, Samsa absent`,
+			`ListGroups v5 "an empty share group" .Groups[g]: Kafka present, Samsa absent`,
 			`DescribeGroups v5 "a group without offsets" .Groups[last].State: Kafka Empty, Samsa Dead`,
 		},
 	},

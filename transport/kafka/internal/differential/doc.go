@@ -34,6 +34,9 @@
 // Most scenarios are recorded on one Kafka broker, so their topics have one replica. See options for
 // three brokers and for SASL.
 //
+// share_helpers_test.go has the operations of share groups. Their epochs are compared by sign, and of a
+// ShareFetch's records only the acquired ones are compared.
+//
 // Time passes with session.elapse: seconds on a Kafka with shortened settings, and up to days of virtual
 // time on Samsa, which keeps its defaults.
 //
@@ -43,6 +46,7 @@
 // equal, such as IDs, times and hosts, and drops error messages. A recording omits fields that have
 // their default value. Its lines that start with ">" show the request, and are not compared.
 //
-// A mismatch fails the test, unless differences_test.go lists it as deliberate. A run of all
+// A mismatch fails the test, unless differences_test.go or share_differences_test.go lists it as deliberate.
+// A run of all
 // scenarios also fails if an entry of that list, or a recording, is unused.
 package differential

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -66,7 +67,7 @@ func ranAllTests() bool {
 }
 
 func findUnused() (problems []string) {
-	for _, d := range differences {
+	for _, d := range slices.Concat(differences, shareDifferences) {
 		for _, pattern := range d.mismatches {
 			if _, ok := used.Load(pattern); !ok {
 				problems = append(problems, fmt.Sprintf("no scenario has the mismatch `%s`: remove it from differences_test.go", pattern))

@@ -21,7 +21,7 @@ import (
 // of keyed arrays, and the difference between a null and an empty array.
 var (
 	// droppedFields hold prose, or depend on the machine.
-	droppedFields = []string{"ErrorMessage", "Documentation", "UnknownTags", "TotalBytes", "UsableBytes"}
+	droppedFields = []string{"ErrorMessage", "AcknowledgeErrorMessage", "Documentation", "UnknownTags", "TotalBytes", "UsableBytes"}
 
 	// opaqueFields are only compared for whether they are set.
 	opaqueFields = []string{"Host", "Port", "ClientHost", "ClusterID", "Dir", "HeartbeatIntervalMillis", "FinalizedFeaturesEpoch", "SASLAuthBytes"}
@@ -34,7 +34,7 @@ var (
 
 	// keyFields identify the elements of an array. The first one that an element has, and that is set, is
 	// its key. Other elements are identified by their index.
-	keyFields = []string{"Topic", "TopicID", "Group", "Partition", "MemberID", "InstanceID", "ResourceName", "Name", "Key", "NodeID", "ApiKey", "User", "TransactionalID", "Principal"}
+	keyFields = []string{"Topic", "TopicID", "Group", "GroupID", "Partition", "MemberID", "InstanceID", "ResourceName", "Name", "Key", "NodeID", "ApiKey", "User", "TransactionalID", "Principal"}
 )
 
 // aliases maps the IDs that brokers generate to names that are the same in every run.
@@ -113,10 +113,38 @@ func (s *session) normalize(e *event) step {
 	}
 	if e.resp == nil {
 		out.objects = []object{{".", []field{{"Outcome", n.text(e.outcome)}}}}
+	} else if fetch, ok := e.resp.(*kmsg.ShareFetchResponse); ok {
+		out.objects = n.objects("", reflect.ValueOf(withAcquiredValues(fetch)).Elem(), "")
 	} else {
 		out.objects = n.objects("", reflect.ValueOf(e.resp).Elem(), "")
 	}
 	return out
+}
+
+// withAcquiredValues returns a copy of resp whose record bytes are replaced with the offsets and values of
+// the acquired records. A broker may send further records, which a consumer skips.
+func withAcquiredValues(resp *kmsg.ShareFetchResponse) *kmsg.ShareFetchResponse {
+	resp = cloneResponse(resp).(*kmsg.ShareFetchResponse)
+	for _, topic := range resp.Topics {
+		for i, p := range topic.Partitions {
+			batches, ok := decodeBatches(p.Records)
+			if !ok {
+				continue
+			}
+			var values []string
+			for _, b := range batches {
+				for _, r := range b.Records {
+					offset := b.FirstOffset + int64(r.OffsetDelta)
+					isAcquired := slices.ContainsFunc(p.AcquiredRecords, func(a acquiredRange) bool { return a.FirstOffset <= offset && offset <= a.LastOffset })
+					if isAcquired && b.Attributes&controlAttribute == 0 {
+						values = append(values, fmt.Sprint(offset, ":", deref(r.Value)))
+					}
+				}
+			}
+			topic.Partitions[i].Records = []byte(strings.Join(values, " "))
+		}
+	}
+	return resp
 }
 
 // objects flattens the struct v and the structs in it. It omits the field that is v's key.
@@ -201,7 +229,7 @@ func forEachSetField(v reflect.Value, fn func(name string, f reflect.Value)) {
 			f.Kind() == reflect.Slice && f.Len() == 0 || reflect.DeepEqual(f.Interface(), defaults.Elem().Field(i).Interface()) {
 			continue
 		}
-		if raw, ok := reflect.TypeAssert[[]byte](f); ok {
+		if raw, ok := reflect.TypeAssert[[]byte](f); ok && v.Type() != reflect.TypeFor[kmsg.ShareFetchResponseTopicPartition]() { // see withAcquiredValues
 			f = reflect.ValueOf(decodeBytes(name, raw))
 		}
 		fn(name, reflect.Indirect(f))
@@ -262,7 +290,7 @@ func (n normalizer) value(name string, v reflect.Value) string {
 		for i := range v.Len() {
 			items = append(items, n.value(name, v.Index(i)))
 		}
-		if n.event.resp != nil && (name == "ISR" || name == "Partitions" || name == "SubscribedTopics") { // sets
+		if n.event.resp != nil && (name == "ISR" || name == "Partitions" || strings.HasPrefix(name, "SubscribedTopic")) { // sets
 			slices.SortFunc(items, func(a, b string) int { return strings.Compare(padNumber(a), padNumber(b)) })
 		}
 		return "[" + strings.Join(items, ",") + "]"
@@ -281,6 +309,8 @@ func (n normalizer) number(name string, x int64) string {
 		}
 	case x > 0 && !n.cluster.isKafka && n.isConsumerEpoch(name):
 		return strconv.FormatInt(x+1, 10) // a group's first epoch is 2 in Kafka, and 1 in Samsa
+	case x > 0 && n.isShareEpoch(name):
+		return "positive" // Kafka also raises the epochs when it has initialized partitions in the background
 	case name == "ApiKey":
 		return kmsg.NameForKey(int16(x))
 	case name == "ProducerID":
@@ -304,6 +334,15 @@ func (n normalizer) number(name string, x int64) string {
 func (n normalizer) isConsumerEpoch(name string) bool {
 	switch n.event.resp.(type) {
 	case *kmsg.ConsumerGroupHeartbeatResponse, *kmsg.ConsumerGroupDescribeResponse:
+		return strings.HasSuffix(name, "Epoch")
+	}
+	return false
+}
+
+// isShareEpoch reports whether the named field of the response is an epoch of a share group or its member.
+func (n normalizer) isShareEpoch(name string) bool {
+	switch n.event.resp.(type) {
+	case *kmsg.ShareGroupHeartbeatResponse, *kmsg.ShareGroupDescribeResponse:
 		return strings.HasSuffix(name, "Epoch")
 	}
 	return false

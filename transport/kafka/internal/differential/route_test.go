@@ -47,9 +47,11 @@ func (c *client) destinations(req kmsg.Request) []string {
 		return []string{c.state.fetchAddr}
 	case *kmsg.ProduceRequest, *kmsg.ListOffsetsRequest, *kmsg.DeleteRecordsRequest, *kmsg.OffsetForLeaderEpochRequest:
 		return []string{c.addrOf(c.leaderFor(req))}
+	case *kmsg.ShareFetchRequest, *kmsg.ShareAcknowledgeRequest:
+		return []string{c.addrOf(shareLeader)}
 	case kmsg.GroupCoordinatorRequest, *kmsg.ConsumerGroupDescribeRequest:
-		group := firstField[string](req, "Group")
-		if groups := firstField[[]string](req, "Groups"); len(groups) > 0 {
+		group := cmp.Or(firstField[string](req, "Group"), firstField[string](req, "GroupID"))
+		if groups := slices.Concat(firstField[[]string](req, "Groups"), firstField[[]string](req, "GroupIDs")); len(groups) > 0 {
 			group = groups[0]
 		}
 		return []string{c.addrOf(c.coordinator(groupCoordinator, group))}
