@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
 )
@@ -68,6 +69,9 @@ func (c *Coordinator) writeCommits(m *member, r *offsets.CommitRequest) []partit
 func (c *Coordinator) writeCommit(p offsets.PartitionCommit) {
 	if c.share.Exists() && !share.IsPosition(p.Metadata) {
 		p.Metadata = c.share.ResetMetadata(p.Offset)
+	}
+	if share.IsPosition(p.Metadata) {
+		p.Epoch = log.NoEpoch // with one above the leader's, each read would look stale
 	}
 	rec := c.commitRecord(p)
 	c.writeRecord(rec)

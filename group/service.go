@@ -315,12 +315,12 @@ func (s *Service) Describe(ctx context.Context, group string) DescribeResponse {
 	})
 }
 
-// List returns the names of the groups that have members or commits.
+// List returns the names of the groups that have members or commits, and of all share groups.
 func (s *Service) List(ctx context.Context) ListResponse {
 	errorResponse := func(code partition.Code) ListResponse { return ListResponse{Code: code} }
 	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
 		names := slices.Sorted(maps.Keys(t.groups))
-		t.sequencer.Reply(token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() })})
+		t.sequencer.Reply(token, ListResponse{Groups: slices.DeleteFunc(names, func(name string) bool { return !t.groups[name].Used() && !t.groups[name].share.Exists() })})
 	})
 }
 

@@ -75,7 +75,7 @@ func NewCoordinators(logger *slog.Logger, assignors map[string]group.AssignFunc)
 // Attach sets the source of metadata, and the router for requests to other coordinators and leaders.
 func (c *Coordinators) Attach(m MetadataSource, peers *cluster.Router) {
 	c.metadata, c.peers = m, peers
-	c.shareGroups = sharegroup.Server{Router: peers, Logger: c.config.Logger, Coordinator: c.shareStepper, CreatedAt: m.CreatedAt}
+	c.shareGroups = sharegroup.Server{Broker: c.self, Router: peers, Logger: c.config.Logger, Coordinator: c.shareStepper, CreatedAt: m.CreatedAt}
 }
 
 // RoleChanged starts a coordinator when the broker becomes the leader of a partition of the offsets

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -34,6 +35,10 @@ func (c *conn) handleShareGroupHeartbeat(ctx context.Context, req *kmsg.ShareGro
 	var result share.Response
 	result, resp.ErrorCode, resp.ErrorMessage = c.callShareGroup(ctx, share.Request{Op: share.Heartbeat, Group: req.GroupID, MemberID: req.MemberID, Member: m})
 	if resp.ErrorCode != 0 {
+		if req.MemberEpoch == share.Join && resp.ErrorMessage != nil && !groups.NameTooLong(req.GroupID) && c.listener.shouldWarn(*resp.ErrorMessage, req.GroupID) {
+			// Some clients retry in silence, or replace the message with their own.
+			c.log(slog.LevelWarn, "member of a share group refused", "group", req.GroupID, "error", *resp.ErrorMessage)
+		}
 		return resp
 	}
 	if resp.MemberID, resp.MemberEpoch = &req.MemberID, result.Epoch; result.Epoch != share.Leave {

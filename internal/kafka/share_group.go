@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
@@ -23,9 +22,6 @@ func (c *conn) callShareGroup(ctx context.Context, req share.Request) (resp shar
 		return resp, errcode.InvalidGroupID, new(err.Error())
 	}
 	if !l.hasMetadataLevel(ctx, partition.LevelOfShareGroups) {
-		if l.shouldWarn(share.LevelRefusal) { // clients replace the message with their own
-			c.log(slog.LevelWarn, "share group refused", "group", req.Group, "error", share.LevelRefusal)
-		}
 		return resp, errcode.UnsupportedVersion, new(share.LevelRefusal)
 	}
 	req.Seen, _ = l.router.View.Changed()

@@ -30,7 +30,8 @@ type configClient struct {
 func newConfigClient(t *testing.T, client *samsa.Client) *configClient {
 	c, internals := &configClient{t: t}, unexported.Client(client)
 	cfg := Config{Client: client, Logger: slog.New(slog.NewTextHandler(&c.logged, nil))}
-	c.conn = &conn{listener: &Listener{cfg: cfg, clientInternals: internals, router: internals.Router}}
+	c.conn = &conn{listener: &Listener{cfg: cfg, clientInternals: internals, router: internals.Router, loggedWarnings: map[string]bool{}}}
+	c.conn.listener.shareSessions.maxWeight = maxFetchSessionPartitions
 	return c
 }
 

@@ -12,6 +12,7 @@ type Offer struct {
 	Epoch    log.Epoch  // of the leader that was read
 	From, To log.Offset // the read covers [From, To), in which only Batches have records
 	Batches  []Batch    // by offset; the first one may begin before From
+	More     bool       // the log continues behind To
 }
 
 // A Batch describes a batch with records at offsets in [First, Next).

@@ -145,6 +145,7 @@ func (g *Group) Acquire(now time.Time, fetch Holder, id partition.ID, o Offer, q
 			deliveryLimit: g.config.DeliveryLimit, maxLocks: g.config.MaxLocks, maxRecords: g.maxRecords(p, int(min(records, maxStateBytes))),
 		}
 		acquired = a.run(o)
+		p.backlog = p.end < o.To || p.end == o.To && o.More
 	})
 	if len(acquired) > 0 {
 		g.wake, g.recordBytes = times.Earlier(g.wake, l.deadline), int(bytes/records)+1

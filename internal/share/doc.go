@@ -26,6 +26,6 @@
 // # Source files
 //
 //   - One partition's records and leases: partition.go, acquire.go, position.go
-//   - The group: group.go, members.go, delivery.go, settings.go
+//   - The group: group.go, members.go, delivery.go, wait.go, settings.go
 //   - Requests and stored records: message.go, codec.go
 package share

@@ -48,6 +48,10 @@ func (m *Member) weight() int64 {
 	return 1 + limits.Members.Weight(bytes)
 }
 
+func (m *Member) isAssigned(id partition.ID) bool {
+	return slices.ContainsFunc(m.Assignment, func(t Topic) bool { return t.ID == id.Topic })
+}
+
 // HasMembers reports whether the group has members. g may be nil.
 func (g *Group) HasMembers() bool { return g != nil && len(g.members) > 0 }
 
@@ -168,7 +172,7 @@ func (g *Group) Evict(id string) bool {
 
 func (g *Group) isAssigned(id partition.ID) bool {
 	for _, m := range g.members {
-		if slices.ContainsFunc(m.Assignment, func(t Topic) bool { return t.ID == id.Topic }) {
+		if m.isAssigned(id) {
 			return true
 		}
 	}

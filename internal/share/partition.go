@@ -17,8 +17,9 @@ type lease struct {
 // A sharePartition is the state of one partition in a group.
 type sharePartition struct {
 	Position
-	epoch log.Epoch // the partition's leader epoch at the latest read; see rule S9
-	full  bool      // a fetch has found too many records unfinished
+	epoch   log.Epoch // the partition's leader epoch at the latest read; see rule S9
+	full    bool      // a fetch has found too many records unfinished
+	backlog bool      // the latest fetch has left new records behind
 
 	// These report a change to [Group.update], which clears them.
 	dirty  bool // the stored position is outdated
@@ -146,7 +147,7 @@ func (p *sharePartition) skipTo(logStart log.Offset) (skipped log.Offset) {
 	p.removeFinished()
 	if p.end < logStart {
 		skipped += logStart - p.end
-		p.end, p.dirty = logStart, true
+		p.end, p.dirty, p.backlog = logStart, true, false
 	}
 	return skipped
 }
@@ -154,5 +155,5 @@ func (p *sharePartition) skipTo(logStart log.Offset) (skipped log.Offset) {
 // truncate forgets all records from end on.
 func (p *sharePartition) truncate(end log.Offset, epoch log.Epoch) {
 	p.records = slices.Delete(p.records, p.index(end), len(p.records))
-	p.end, p.epoch, p.dirty = min(p.end, end), epoch, true
+	p.end, p.epoch, p.dirty, p.backlog = min(p.end, end), epoch, true, false
 }

@@ -93,6 +93,7 @@ func (s *snapshot) evaluateGroups() {
 		s.evaluateCommits(g)
 		s.evaluateSlowCall(g)
 		s.evaluateCronConflict(g)
+		s.evaluateStrandedLetters(g)
 		if g.DeadLetters > 0 {
 			count := plural(g.DeadLetters, "dead letter")
 			if g.MoreDeadLetters {
@@ -107,6 +108,21 @@ func (s *snapshot) evaluateGroups() {
 				Remedy: fmt.Sprintf("Find the cause with `samsa dead list %s`, then %s.", shellWord(g.Name), action),
 			})
 		}
+	}
+}
+
+// evaluateStrandedLetters reports the dead letters that an earlier release has sent back to a share group.
+func (s *snapshot) evaluateStrandedLetters(g *Group) {
+	requeue := topics.RequeueTopic(g.Name)
+	isStranded := func(t Topic) bool {
+		return t.Config.Name == requeue && t.Records > 0 && t.Config.MaxBatchBytes >= topics.HandlerBatchBytes
+	}
+	if g.Assignor == share.AssignorName && slices.ContainsFunc(s.Topics, isStranded) {
+		s.add(Problem{
+			Kind: DeadLetters, Group: g.Name,
+			Message: fmt.Sprintf("Dead letters of share group %s were sent back to topic %s, which its workers do not read.", formatGroup(g.Name), requeue),
+			Remedy:  "Send those records to their topic again, and delete that one.",
+		})
 	}
 }
 

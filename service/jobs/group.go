@@ -95,6 +95,9 @@ func (g *groupView) fetchInfo(ctx context.Context) (info group.Info, err error) 
 		return info, cmp.Or[error](g.readErr, samsa.ErrUnknownGroup) // DescribeGroup would create that topic
 	}
 	info, err = g.router.DescribeGroup(ctx, g.name)
+	if info.Share {
+		return info, fmt.Errorf("%w: it is a share group, and only handlers have jobs or can be paused; see its lag and its dead letters", samsa.ErrUnsupported)
+	}
 	if errors.Is(err, samsa.ErrUnknownGroup) && g.hasDeadLetterTopic() { // dead letters outlive their group
 		err = nil
 	}

@@ -12,6 +12,8 @@
 // calls and routes them to partition leaders and group coordinators. A client therefore reaches
 // every partition through any one listener, and sees a leader failover only as a delay.
 //
+// The listener serves share groups (KIP-932), which docs/kafka/share-groups.md describes.
+//
 // Kafka consumers and Samsa consumers can share a group. Transactions work in both versions of
 // Kafka's protocol, and so does Kafka Streams with exactly_once_v2.
 //

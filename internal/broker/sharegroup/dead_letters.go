@@ -23,6 +23,10 @@ const (
 	minDeadLetterBackoff = 100 * time.Millisecond
 	maxDeadLetterBackoff = time.Minute
 
+	// The dead letter of a larger record would be refused, and hold up those behind it.
+	maxCopiedBytes   = topics.HandlerBatchBytes - 2*deadLetterBatchBytes
+	maxCopiedHeaders = log.MaxHeaders - 16
+
 	// maxScannedOffsets is the distance between two dead letters beyond which the second one gets its own read.
 	maxScannedOffsets = 1000
 )
@@ -177,6 +181,10 @@ func newLetter(topic string, p partition.PartitionID, rec log.Record, failed sha
 		l.Reason, l.Error = deadletter.ReasonDeliveries, "each delivery was released, or not acknowledged in time"
 	}
 	l.Variant = deadletter.VariantOf(l.Fingerprint()) // an earlier topic of that name may have a dead letter at this offset
+	if log.RecordSize(rec.Key, rec.Value, rec.Headers) > maxCopiedBytes || len(rec.Headers) > maxCopiedHeaders {
+		l.Key, l.Value, l.Headers = nil, []byte{}, nil
+		l.Error += "; it is too large for a dead letter, so read it from its topic"
+	}
 	return l
 }
 

@@ -62,11 +62,12 @@ func (s *Server) Fetch(ctx context.Context, req share.FetchRequest) (resp share.
 		return share.FetchResponse{Code: partition.CoordinatorLoading}, nil // the listener's metadata is ahead
 	}
 	f := &fetch{
-		Server: s, call: s.newCall(req.Group, req.Term), req: &req, deadline: time.Now().Add(time.Duration(req.MaxWaitMs) * time.Millisecond),
+		Server: s, call: s.newCall(req.Group, req.Term), req: &req,
 		quota: share.Quota{Records: int(req.MaxRecords), Bytes: min(int(req.MaxBytes), maxReadBytes), Strict: req.Strict, RangeSize: int(req.RangeSize)},
 	}
 	if !f.step(func(now time.Time, g *share.Group) bool {
 		resp.Partitions, f.config = g.Acknowledge(now, &req), g.Config()
+		f.deadline = now.Add(g.MaxWait(now, &req))
 		return slices.ContainsFunc(req.Partitions, func(p share.PartitionRequest) bool { return len(p.Acks) > 0 })
 	}) {
 		return share.FetchResponse{Code: f.code}, nil
@@ -235,7 +236,7 @@ func (f *fetch) acquire() (moved bool) {
 func (f *fetch) mayBeDeposed() bool {
 	t, _ := f.Router.View.Topic(topics.Offsets)
 	st, _ := f.Router.View.State(partition.ID{Topic: t.ID, Partition: group.PartitionOf(f.group, len(t.Partitions))})
-	return len(st.Replicas) != 1 || st.Leader != f.Router.LocalBroker
+	return len(st.Replicas) != 1 || st.Leader != f.Broker
 }
 
 func (f *fetch) fail(p *fetchPartition, code partition.Code) { p.result.Code, f.done = code, true }

@@ -64,6 +64,7 @@ func newOffer(p *fetchPartition) share.Offer {
 			o.Batches = append(o.Batches, share.Batch{First: b.First(), Next: b.Next(), Bytes: len(b)})
 		}
 	}
+	o.More = o.To < p.answer.Stable()
 	return o
 }
 

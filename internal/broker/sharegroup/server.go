@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 
 // A Server serves the requests of share groups. All exported fields must be set before its first use.
 type Server struct {
+	Broker      partition.BrokerID
 	Router      *cluster.Router
 	Logger      *slog.Logger
 	Coordinator func(group string) optional.ShareStepper // nil if that is another broker
@@ -90,6 +92,9 @@ func (s *Server) validate(ctx context.Context, req *share.Request) share.Respons
 	if err := partition.CheckName(topics.DeadLetterTopic(req.Group)); err != nil || req.Group == "" {
 		return share.Response{Code: share.InvalidName, Reason: fmt.Sprintf(
 			"the name %.64q is also that of the share group's dead-letter topic: use 1 to %d of a-z A-Z 0-9 . _ -", req.Group, group.MaxName-len(topics.DeadLetterTopic("")))}
+	}
+	if slices.Contains(req.Member.Topics, topics.DeadLetterTopic(req.Group)) { // each failure would cause another record
+		return share.Response{Code: partition.Malformed, Reason: "a share group cannot consume its own dead letters; use another group for them"}
 	}
 	for _, o := range req.Offsets {
 		if s.Router.RestoreMark(o.ID.Topic) != "" {

@@ -21,6 +21,13 @@ type area struct {
 
 var areas = []area{
 	{
+		name:  "share",
+		files: []string{"internal/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
+		tests: []string{
+			"internal/share", "internal/kafka/sharetest", "internal/kafka -test.run=Share", "transport/kafka/internal/differential -test.run=Share|UserWith",
+		},
+	},
+	{
 		name:  "process",
 		files: []string{"service/process*.go", "service/middleware.go", "service/grants.go", "service/internal/process/*.go"},
 		tests: []string{"service/internal/process", "service -test.run=Process|Timer|Expir|Middleware|Grants|Declar|WithoutKey|OnlyNewerFields|DefaultOptions"},

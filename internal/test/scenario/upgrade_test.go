@@ -39,13 +39,14 @@ import (
 // ordinary record. The transactions commit the offsets 1 to 4 for the group "booking". Version 14 is
 // version-7-stopped with an explicit placement of partition 0 of "rides". Version 17 is version-7-stopped
 // with samplePermissions. Version 18 is version-7-stopped plus the topic "ledger", which has a committed
-// transaction, an open one that its coordinator does not know, and then an ordinary record.
+// transaction, an open one that its coordinator does not know, and then an ordinary record. Version 19 is
+// version-7-stopped plus the share group "mail", which a test of package internal/kafka continues.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 24)
+	require.Len(t, files, 26)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -264,12 +264,10 @@ var differences = []difference{
 	},
 	{
 		// kafkajs (admin/index.js) and kafka-python (reset_offsets.py) treat Empty and Dead alike.
-		behavior: "A group without members and offsets is not listed, and deleting its last offset deletes it",
+		behavior: "A consumer group without members and offsets is not listed, and deleting its last offset deletes it",
 		reason:   "Samsa's own API sees the same groups. Kafka removes such a group too, at a check that runs every 10 minutes",
 		mismatches: []string{
 			`ListGroups * "a group without offsets" .Groups[g]: Kafka present, Samsa absent`,
-			`ListGroups v5 "all" .Groups[shared-idle]: Kafka present, Samsa absent`,
-			`ListGroups v5 "an empty share group" .Groups[g]: Kafka present, Samsa absent`,
 			`DescribeGroups v5 "a group without offsets" .Groups[last].State: Kafka Empty, Samsa Dead`,
 		},
 	},

@@ -1,0 +1,223 @@
+package sharetest
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/samsatest"
+)
+
+func TestWaitingWorkersTakeTurnsWithoutDelay(t *testing.T) {
+	run(t, 3, func(t *testing.T, f *fixture) {
+		first, second, third := f.start("a", 1), f.start("b", 2), f.start("c", 3)
+		var fetches sync.WaitGroup
+		began := time.Now()
+		for _, fetch := range []func(){
+			func() {
+				got := first.expect("x1")
+				time.Sleep(100 * time.Millisecond)
+				first.mark(share.Release, got...).flush()
+			},
+			func() { second.expect("y1") },
+			func() { third.expect("x2") },
+		} {
+			fetches.Go(fetch)
+			synctest.Wait()
+		}
+		f.produce("x")
+		time.Sleep(50 * time.Millisecond)
+		f.produce("y")
+		fetches.Wait()
+		require.Less(t, time.Since(began), 115*time.Millisecond)
+	})
+}
+
+func TestNextCoordinatorRefusesOldHolderAndKeepsConfirmedState(t *testing.T) {
+	run(t, 3, func(t *testing.T, f *fixture) {
+		coordinator, _ := f.coordinator()
+		w := f.start("a", coordinator%3+1)
+		f.produce("x", "y", "z")
+		got := w.expect("x1 y1 z1")
+		w.mark(share.Accept, got[1]).mark(share.Release, got[2]).flush()
+		require.NoError(t, f.PowerFail(coordinator))
+		time.Sleep(15 * time.Second)
+		_, err := w.mark(share.Accept, got[0]).exchange(0)
+		require.Equal(t, kafkaError(errcode.ShareSessionNotFound), err)
+		w.expect("x1 z2")
+	})
+}
+
+func TestDeposedCoordinatorDeliversNothing(t *testing.T) {
+	run(t, 3, func(t *testing.T, f *fixture) {
+		old, _ := f.coordinator()
+		require.NoError(t, f.Client().TransferLeader(t.Context(), "jobs", 0, old))
+		w := f.start("a", old)
+		f.produce("x")
+		w.mark(share.Release, w.expect("x1")...).flush()
+		f.Isolate(old)
+		got, err := w.exchange(1)
+		require.Empty(t, got, "it cannot know that the others have not replaced it")
+		require.Error(t, err)
+		f.Heal()
+		time.Sleep(10 * time.Second)
+		w.expect("x2")
+	})
+}
+
+func TestFetchWithAcknowledgementsWaitsForOneFsync(t *testing.T) {
+	const fsync, fetches = 5 * time.Millisecond, 40
+	for brokers, withoutAcks := range map[int]float64{1: 0, 3: 1} {
+		run(t, brokers, func(t *testing.T, f *fixture) {
+			w := f.start("a", 1)
+			f.produce(slices.Repeat([]string{"x"}, 2*fetches)...)
+			for _, id := range f.Brokers() {
+				f.Disk(id).Delay(fsync)
+			}
+			w.maxRecords = 1
+			var got []delivery
+			began := time.Now()
+			for range fetches {
+				got = w.expect("x1")
+			}
+			require.InDelta(t, withoutAcks, float64(time.Since(began)/fetches)/float64(fsync), 0.25)
+			began = time.Now()
+			for range fetches {
+				got = w.mark(share.Accept, got...).expect("x1")
+			}
+			require.InDelta(t, 1, float64(time.Since(began)/fetches)/float64(fsync), 0.25)
+		})
+	}
+}
+
+func TestFirstPositionSurvivesPowerCut(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		f.produce("w")
+		f.start("a", 1)
+		f.produce("x")
+		require.NoError(t, f.PowerFailAll())
+		f.restart(1)
+		f.join("b", 1).expect("x1")
+	})
+}
+
+func TestWorkerThatStartsBeforeItsTopicSkipsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{})
+		w := f.join("a", 1)
+		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "jobs", Partitions: 3}))
+		f.produce("x")
+		require.NoError(t, w.heartbeat(0))
+		w.expect("x1")
+	})
+}
+
+func TestWorkerThatMovesToAnotherListenerDoesNotWaitForItsLocks(t *testing.T) {
+	run(t, 3, func(_ *testing.T, f *fixture) {
+		w := f.start("a", 1)
+		f.produce("x")
+		w.expect("x1")
+		f.join("a", 2).expect("x2")
+	})
+}
+
+func TestLargeBatchIsNotSentToEachWorker(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		w := f.start("a", 1)
+		f.produce(slices.Repeat([]string{strings.Repeat("x", 1000)}, 100)...)
+		w.maxRecords = 2
+		w.mark(share.Release, w.expect("x1 x1")[0]).expect("x2 x1")
+		require.Less(t, w.received, 4500)
+	})
+}
+
+func TestReadCommittedGroupGetsOnlyCommittedRecordsAndEndsWithoutLag(t *testing.T) {
+	run(t, 3, func(t *testing.T, f *fixture) {
+		require.Zero(t, f.configure("mail", "isolation.level=read_committed"))
+		w := f.join("a", 1)
+		transactor, err := f.Client().NewTransactor(samsa.TransactorConfig{})
+		require.NoError(t, err)
+		defer transactor.Close()
+		transact := func(value string, outcome error) {
+			require.ErrorIs(t, transactor.Do(t.Context(), func(tx *samsa.Tx) error {
+				require.NoError(t, errors.Join(tx.Send(samsa.Record{Topic: "jobs", Value: []byte(value)}), tx.Flush()))
+				w.expect("")
+				return outcome
+			}), outcome)
+		}
+		transact("x", nil) // it is open at the group's start
+		w.mark(share.Accept, w.expect("x1")...)
+		transact("y", errors.ErrUnsupported)
+		w.expect("")
+		require.Zero(t, f.lag())
+	})
+}
+
+func TestGroupLogsRecordsThatRetentionHasDeleted(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		w := f.start("a", 1)
+		f.produce("v", "w")
+		got := w.expect("v1 w1")
+		f.produce("x")
+		f.produce("y")
+		_, err := f.Client().Topic("jobs").Partition(0).DeleteBefore(t.Context(), 3)
+		require.NoError(t, err)
+		w.mark(share.Release, got[0]).mark(share.Reject, got[1]).expect("y1")
+		time.Sleep(time.Second)
+		require.Regexp(t, `records deleted before the share group had finished them.* offsets=2 `, f.log())
+		require.Regexp(t, `failed records were deleted before they became dead letters.* records=1`, f.log())
+		require.EqualValues(t, 1, f.lag())
+	})
+}
+
+func TestGroupGetsRecordsThatReuseOffsetsAfterUncleanElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "jobs", Partitions: 1, Replicas: 2, MinISR: 1}}})
+		info, err := f.Client().Topic("jobs").Partition(0).Info(t.Context())
+		require.NoError(t, err)
+		leader, follower := info.Replicas[0], info.Replicas[1]
+		f.start("a", 6-leader-follower)
+		require.NoError(t, f.Kill(follower))
+		time.Sleep(15 * time.Second)
+		f.produce("x", "y")
+		w := f.join("a", 6-leader-follower)
+		w.mark(share.Accept, w.expect("x1 y1")...).flush()
+		require.NoError(t, f.Kill(leader))
+		f.restart(follower)
+		time.Sleep(time.Minute)
+		_, err = f.Client().ElectUnclean(t.Context(), "jobs", 0, follower)
+		require.NoError(t, err)
+		f.produce("p", "q", "r")
+		f.join("a", follower).expect("p1 q1 r1")
+		require.Contains(t, f.log(), "the partition has lost its last records")
+	})
+}
+
+func TestIdleWorkerWritesNothing(t *testing.T) {
+	run(t, 3, func(t *testing.T, f *fixture) {
+		w := f.start("a", 1)
+		_, n := f.coordinator()
+		end := func() samsa.Offset {
+			info, err := f.Client().Topic(topics.Offsets).Partition(n).Info(t.Context())
+			require.NoError(t, err)
+			return info.HighWatermark
+		}
+		before, began := end(), time.Now()
+		for range 10 {
+			require.NoError(t, w.heartbeat(0))
+			w.expect("")
+		}
+		require.Equal(t, before, end())
+		require.Equal(t, 5*time.Second, time.Since(began).Round(100*time.Millisecond))
+	})
+}
