@@ -67,6 +67,9 @@ type workload struct {
 	BusyGoroutines int  // number of goroutines that compute in the senders' process
 
 	Transactors int // if positive, this many producers commit transactions of Records records for -duration (transactions.go)
+
+	ShareWorkers int // if positive, this many clients of a share group accept a backlog (share.go)
+	MaxRecords   int // if positive, the strict limit of one fetch of theirs
 }
 
 // A workloadRun is one run of a workload on one system.

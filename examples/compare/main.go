@@ -2,7 +2,7 @@
 //
 //	cd examples/compare && go run .
 //
-// It has seven scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
+// It has eight scenarios (scenarios.go). Samsa keeps its default settings in all but the last:
 //
 //   - senders: 128 goroutines that each wait for one record, with an fsync in every system
 //   - service: the same while a handler receives and acknowledges the records, also on a busy host
@@ -10,6 +10,7 @@
 //   - handlers: a pool of workers that handles a backlog of records
 //   - chain: three handlers in a row that pass each ride on exactly once, in one App and in three
 //   - transactions: producers that commit transactions over three partitions, with franz-go
+//   - share: the workers of a share group, with franz-go
 //   - unsynced: one producer and one consumer, and no system waits for an fsync
 //
 // The systems under test are:
@@ -77,7 +78,7 @@ import (
 var (
 	rounds          = flag.Int("rounds", 3, "`number` of times that each contestant runs")
 	systemFilter    = flag.String("only", "", "`names` of the contestants to run, with commas (default: all)")
-	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, transactions, unsynced (default: all)")
+	scenarioFilter  = flag.String("scenario", "", "`names` of the scenarios to run, with commas: senders, service, tls, handlers, chain, transactions, share, unsynced (default: all)")
 	runTime         = flag.Duration("duration", 2*time.Second, "approximate `time` for each row, except in the unsynced scenario")
 	jvmWarmUpTime   = flag.Duration("warmup", 2*time.Minute, "`time` for which Kafka is warmed up, except in the unsynced scenario")
 	partitionCounts = countList{1, 24, 100}

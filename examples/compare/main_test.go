@@ -42,6 +42,8 @@ func TestShortFlagPrintsCompleteResultTables(t *testing.T) {
 		"| 1 instance, 20 rides per second |":                      0,
 		"| 3 instances, 128 rides in flight |":                     0,
 		"| transactions per second | listener |":                   0,
+		"| 1 broker, 20 workers, whole batches |":                  0,
+		"| 3 brokers, 20 workers, 10 records at a time |":          1, // kfake
 		"| 16 producers, 3 records |":                              0,
 		"| 1 KiB, 12 partitions |":                                 2, // Kafka and the listener/Kafka ratio
 		"| 1 KiB, 12 partitions, one after the other: only read |": 2,

@@ -77,6 +77,8 @@ func measureRow(ctx context.Context, c cluster, j *workloadRun) (r rowResult, er
 		return measureSenders(ctx, c.(keyedSystem), j, brokerPIDs(c))
 	case j.Transactors > 0:
 		return measureTransactions(ctx, c.(transactionalSystem), j, brokerPIDs(c))
+	case j.ShareWorkers > 0:
+		return c.(shareSystem).measureShareGroup(ctx, j, brokerPIDs(c))
 	case j.Workers > 0:
 		return measureHandlers(ctx, c.(handlerSystem), j)
 	}

@@ -138,6 +138,20 @@ var scenarios = []scenario{
 		measure:   measureRows, format: resultSet.formatScenario,
 	},
 	{
+		name:    "share",
+		caption: "Workers of a share group that accept a backlog of records of 100 B in 2 partitions, and wait for the confirmation after each poll, with franz-go",
+		fsync:   true,
+		systems: []systemSpec{
+			{"listener", 3, kafkaProcesses, "every replica has fsynced its acknowledgement", 0, newGoBrokerProcesses},
+			{"kfake", 1, kafkaProcesses, "the broker has its acknowledgement in memory", 0, newGoBrokerProcesses},
+			{"Kafka", 3, kafkaProcesses, "every replica has fsynced its acknowledgement (`log.flush.interval.messages=1`)", 0, newShareKafka},
+		},
+		workloads: func() []workload {
+			return slices.Concat(shareWorkloads("1 broker", 1), shareWorkloads("3 brokers", 3))
+		},
+		measure: measureRows, format: resultSet.formatScenario,
+	},
+	{
 		name:      unsyncedScenario,
 		systems:   comparedSystems,
 		workloads: func() []workload { return workloads },
