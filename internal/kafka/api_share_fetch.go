@@ -2,9 +2,12 @@ package kafka
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/share"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -32,6 +35,9 @@ func (c *conn) handleShareFetch(ctx context.Context, req *kmsg.ShareFetchRequest
 	if resp.ErrorCode != 0 {
 		return resp
 	}
+	if x.hasOnlyErrors() {
+		sleep.For(ctx, min(time.Duration(x.request.MaxWaitMs)*time.Millisecond, shareErrorBackoff))
+	}
 	resp.AcquisitionLockTimeoutMillis = x.lockMs
 	for _, parts := range x.byTopic(func(p *sharePartition) bool {
 		return p.hasAcks() || p.Fetch && (p.Added || p.code != 0 || len(p.acquired) > 0)
@@ -43,6 +49,14 @@ func (c *conn) handleShareFetch(ctx context.Context, req *kmsg.ShareFetchRequest
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp
+}
+
+// shareErrorBackoff delays a response with nothing but errors, as for a deleted topic. Java's client retries at once.
+const shareErrorBackoff = 100 * time.Millisecond
+
+func (x *shareExchange) hasOnlyErrors() bool {
+	return slices.ContainsFunc(x.parts, func(p *sharePartition) bool { return p.code != 0 }) &&
+		!slices.ContainsFunc(x.parts, func(p *sharePartition) bool { return p.hasAcks() || len(p.acquired) > 0 })
 }
 
 func (c *conn) newShareFetch(req *kmsg.ShareFetchRequest) *shareExchange {

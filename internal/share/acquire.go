@@ -142,9 +142,10 @@ func (a *acquisition) leaseAvailable(b Batch) bool {
 const defaultSetSize = 64
 
 // responseLimit returns how many records a response with r may have by rule S7, or 0 for any number. As in Kafka, that
-// halves with each of the second half of the deliveries.
+// halves with each of the second half of the deliveries. It falls to a quarter with each timeout, because the set
+// may simply take longer than a lock lasts.
 func (a *acquisition) responseLimit(r *record) int {
-	halvings := int(r.earlier) - max(2, (a.deliveryLimit+1)/2) + 1
+	halvings := max(int(r.earlier)-max(2, (a.deliveryLimit+1)/2)+1, 2*int(r.timeouts))
 	switch {
 	case halvings <= 0:
 		return 0

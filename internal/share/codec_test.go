@@ -118,6 +118,16 @@ func TestLargestPositionFitsIntoACommit(t *testing.T) {
 	require.Equal(t, maxStateBytes, f.unfinished)
 }
 
+func TestLaterFetchCountsTheRunsOfAPosition(t *testing.T) {
+	f := newFixture(t, "partition.max.record.locks=4000")
+	f.fetch("a", plenty, 0, 3000)
+	writes := f.Writes()
+	require.Zero(t, f.acknowledge("a", ack(1, 1000, Accept)))
+	require.Greater(t, f.Writes(), writes)
+	require.Equal(t, "3000-4894#1", f.fetch("a", plenty, 3000, 9000), "2,000 records and a run of 5 bytes leave 1,895")
+	require.Equal(t, Blocked, f.Cursor(jobs).State)
+}
+
 func TestSettingsAreValidated(t *testing.T) {
 	for value, want := range map[string]time.Duration{
 		"PT1H": time.Hour, "p1dt2m3.5s ": 24*time.Hour + 123500*time.Millisecond, "PT0S": 0, "P99999999999999999999D": 36500 * 24 * time.Hour,

@@ -68,7 +68,7 @@ func TestLeaseEnds(t *testing.T) {
 		event func(*fixture)
 		next  string
 	}{
-		"at its deadline":         {func(f *fixture) { f.heartbeat("a", Leave, 1); f.elapse(time.Minute) }, "0-1#2"},
+		"at its deadline":         {func(f *fixture) { f.heartbeat("a", Leave, 1); f.elapse(time.Minute) }, "0-0#2"},
 		"not when a member left":  {func(f *fixture) { f.heartbeat("a", Leave, 1); f.elapse(time.Minute - 1) }, ""},
 		"when its member expires": {func(f *fixture) { f.elapse(45 * time.Second) }, "0-1#2"},
 		"with an eviction":        {func(f *fixture) { f.Evict("a") }, "0-1#2"},
@@ -85,7 +85,7 @@ func TestLeaseEnds(t *testing.T) {
 		f.heartbeat("a", Join, 1, "jobs")
 		f.fetch("a", plenty, 0, 2)
 		c.event(f)
-		require.Equal(t, Events{Available: c.next != ""}, f.TakeEvents(), name)
+		require.Equal(t, c.next != "", f.TakeEvents().Available, name)
 		require.Equal(t, c.next, f.fetch("b", plenty, 0, 2), name)
 	}
 }
@@ -101,11 +101,24 @@ func TestFailingRecordsAreDeliveredInSmallerSets(t *testing.T) {
 	f := newFixture(t)
 	got := []string{f.fetch("a", plenty, 0, 8)}
 	for i := range 5 {
-		f.elapse(30 * time.Second)
+		f.Acknowledge(f.now, &FetchRequest{Holder: Holder{Member: "a"}, Close: true})
 		got = append(got, f.fetch("a", plenty, 0, 8+log.Offset(i/2)))
 	}
 	require.Equal(t, "0-7#1 0-7#2 0-7#3 0-3#4 0-0#5 1-1#5", strings.Join(got, " "))
 	require.Equal(t, []DeadLetter{{Offset: 0, Deliveries: 5, Failure: OutOfDeliveries}}, f.DeadLetters(jobs))
+}
+
+func TestRecordsThatTimeOutAreReportedAndDeliveredInSmallerSets(t *testing.T) {
+	f := newFixture(t)
+	var got []string
+	var reported []int
+	for range 3 {
+		got = append(got, f.fetch("a", plenty, 0, 100))
+		f.elapse(30 * time.Second)
+		reported = append(reported, f.TakeEvents().ExpiredLocks)
+	}
+	require.Equal(t, "0-99#1 0-24#2 0-5#3", strings.Join(got, " "))
+	require.Equal(t, []int{100, 0, 31}, reported)
 }
 
 func TestFullPartitionWaitsForAnyRecord(t *testing.T) {

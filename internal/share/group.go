@@ -35,10 +35,13 @@ type Header struct {
 	Settings Settings
 }
 
-// Events tells the caller about work that has become possible.
+const expiryReportInterval = time.Minute
+
+// Events tells the caller about work that has become possible, and about trouble.
 type Events struct {
-	Available   bool // a waiting fetch should read again
-	DeadLetters bool // see [Group.DeadLetters]
+	Available    bool // a waiting fetch should read again
+	DeadLetters  bool // see [Group.DeadLetters]
+	ExpiredLocks int  // since the previous report, of which there is at most one in an expiryReportInterval
 }
 
 // A Group is the state machine of one share group. It is not safe for concurrent use.
@@ -57,6 +60,9 @@ type Group struct {
 	memberWeight int64
 	unfinished   int // records in all partitions
 	recordBytes  int // the average size in the latest read, or 0
+
+	expiredLocks     int // not reported yet
+	nextExpiryReport time.Time
 }
 
 // NewGroup returns a group that does not exist yet.
@@ -165,7 +171,8 @@ func (g *Group) update(id partition.ID, change func(*sharePartition)) {
 	if p.full && len(p.records) < before {
 		p.full, p.events.Available = false, true
 	}
-	g.events = Events{Available: g.events.Available || p.events.Available, DeadLetters: g.events.DeadLetters || p.events.DeadLetters}
+	g.events.Available = g.events.Available || p.events.Available
+	g.events.DeadLetters = g.events.DeadLetters || p.events.DeadLetters
 	p.dirty, p.events = false, Events{}
 }
 
@@ -192,7 +199,13 @@ func (g *Group) Tick(now time.Time) {
 			removed[id] = true
 		}
 	}
-	g.releaseIf(func(l *lease) bool { return removed[l.Member] || expired(l.deadline) })
+	g.updateAll(func(p *sharePartition) {
+		p.releaseIf(func(l *lease) bool { return removed[l.Member] }, g.config.DeliveryLimit)
+		g.expiredLocks += p.expire(expired, g.config.DeliveryLimit)
+	})
+	if g.expiredLocks > 0 && expired(g.nextExpiryReport) {
+		g.events.ExpiredLocks, g.expiredLocks, g.nextExpiryReport = g.expiredLocks, 0, now.Add(expiryReportInterval)
+	}
 }
 
 func (g *Group) releaseIf(ended func(*lease) bool) {

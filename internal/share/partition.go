@@ -127,6 +127,18 @@ func (p *sharePartition) releaseIf(ended func(*lease) bool, deliveryLimit int) {
 	}
 }
 
+// expire releases the records whose deadline has passed, and returns their number.
+func (p *sharePartition) expire(passed func(time.Time) bool, deliveryLimit int) (n int) {
+	for i := range p.records {
+		if r := &p.records[i]; r.lease != nil && passed(r.lease.deadline) {
+			p.release(r, deliveryLimit)
+			r.timeouts++
+			n++
+		}
+	}
+	return n
+}
+
 // undo takes back the records of the matching leases, without counting their delivery.
 func (p *sharePartition) undo(matches func(*lease) bool) {
 	for i := range p.records {

@@ -42,7 +42,10 @@ type record struct {
 	lease   *lease
 	earlier uint8 // failed deliveries, without one that has the lease or has caused the failure
 	failure Failure
-	setSize uint16 // the records of its first delivery; not stored
+
+	// These serve rule S7, and are not stored.
+	timeouts uint8  // expired leases
+	setSize  uint16 // the records of its first delivery
 }
 
 // A Failure is the reason why a record becomes a dead letter.

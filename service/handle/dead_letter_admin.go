@@ -18,7 +18,7 @@ import (
 
 // Letters returns an iterator over the dead letters of a group, oldest first. It covers the dead
 // letters that exist when iteration starts, and stops after the first error. If [Run] has never
-// been called for the group, the error matches [samsa.ErrUnknownTopic].
+// been called for the group, and it is no share group, the error matches [samsa.ErrUnknownTopic].
 //
 // Letters reads the dead-letter topic twice, and completes the first pass before it yields
 // anything. If you need only recent dead letters, use [NewestLetters].
@@ -81,6 +81,7 @@ func ParseLetter(rec samsa.Record) (l Letter, ok bool) { return decodeDeadLetter
 var (
 	errNoLeader         = errors.New("the topic has no leader now; try again later")
 	errHandlersNeverRan = fmt.Errorf("no handlers have run for this group: %w", samsa.ErrUnknownTopic)
+	errNoLettersYet     = errors.New("the share group has had no dead letter") // ends an iteration without an error
 )
 
 // deadLetterPartition returns the partition that stores a group's dead letters, and its offsets. It
@@ -92,9 +93,23 @@ func deadLetterPartition(ctx context.Context, client *samsa.Client, group string
 	part := client.Topic(topics.DeadLetterTopic(group)).Partition(0)
 	info, err := awaitHighWatermark(ctx, part)
 	if errors.Is(err, samsa.ErrUnknownTopic) {
-		err = errHandlersNeverRan
+		if err = errHandlersNeverRan; isShareGroup(ctx, client, group) {
+			err = errNoLettersYet
+		}
 	}
 	return part, info, err
+}
+
+// isShareGroup returns false if the group's coordinator does not respond soon.
+func isShareGroup(ctx context.Context, client *samsa.Client, group string) bool {
+	router := unexported.Router(client)
+	if _, hasGroups := router.View.Topic(topics.Offsets); !hasGroups || router.IsKafka() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	info, _ := router.DescribeGroup(ctx, group)
+	return info.Share
 }
 
 // checkGroupName returns an error if group is not a valid name for a handler group.
@@ -119,7 +134,11 @@ func awaitHighWatermark(ctx context.Context, part *samsa.Partition) (samsa.Parti
 
 // yieldErrorFunc returns a function that adds the group's name to an error and passes it to yield.
 func yieldErrorFunc(group string, yield func(Letter, error) bool) func(error) {
-	return func(err error) { yield(Letter{}, fmt.Errorf("handle: dead letters of group %.249q: %w", group, err)) }
+	return func(err error) {
+		if !errors.Is(err, errNoLettersYet) {
+			yield(Letter{}, fmt.Errorf("handle: dead letters of group %.249q: %w", group, err))
+		}
+	}
 }
 
 // SendBack requeues dead letters for the handlers of their group and deletes them from the

@@ -42,6 +42,10 @@ func (s *Server) Notify(term context.Context, group string, e share.Events) {
 	if e.Available {
 		s.queues.interrupt(group)
 	}
+	if e.ExpiredLocks > 0 {
+		s.Logger.Warn("locks of a share group expired", "group", group, "records", e.ExpiredLocks,
+			"remedy", "unless a worker has failed, fetch fewer records at a time, renew the locks, or raise share.record.lock.duration.ms")
+	}
 	if e.DeadLetters {
 		s.startDeadLetterWriter(term, group)
 	}

@@ -203,6 +203,50 @@ func TestGroupGetsRecordsThatReuseOffsetsAfterUncleanElection(t *testing.T) {
 	})
 }
 
+func TestFetchOfDeletedTopicDoesNotSpin(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		w := f.start("a", 1)
+		require.NoError(t, f.Client().DeleteTopic(t.Context(), "jobs"))
+		began := time.Now()
+		_, err := w.exchange(1)
+		require.Equal(t, kafkaError(errcode.UnknownTopicID), err)
+		require.Equal(t, 100*time.Millisecond, time.Since(began).Round(50*time.Millisecond))
+	})
+}
+
+func TestSoleBrokerDeliversWhileAnotherWorkersAcknowledgementIsSynced(t *testing.T) {
+	run(t, 1, func(t *testing.T, f *fixture) {
+		first, second := f.start("a", 1), f.start("b", 1)
+		f.produce("x")
+		first.mark(share.Accept, first.expect("x1")...)
+		f.produce("y")
+		f.Disk(1).Delay(time.Second)
+		var acknowledging sync.WaitGroup
+		acknowledging.Go(first.flush)
+		defer acknowledging.Wait()
+		synctest.Wait()
+		began := time.Now()
+		second.expect("y1")
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+	})
+}
+
+func TestPartitionsOfSeveralLeadersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "jobs", Partitions: 3}}})
+		w := f.start("a", 1)
+		time.AfterFunc(time.Millisecond, func() { f.produce("x") })
+		began := time.Now()
+		w.expect("x1")
+		require.Less(t, time.Since(began), 100*time.Millisecond, "the idle leaders hold nothing up")
+		for key := range strings.SplitSeq("abcdefghijklmnopqrstuvwxyz", "") {
+			f.Seed(t, "jobs", samsatest.Record{Key: key, Value: "y"})
+		}
+		w.maxRecords = 1
+		require.ElementsMatch(t, []samsa.PartitionID{0, 1, 2}, []samsa.PartitionID{w.expect("y1")[0].Partition, w.expect("y1")[0].Partition, w.expect("y1")[0].Partition})
+	})
+}
+
 func TestIdleWorkerWritesNothing(t *testing.T) {
 	run(t, 3, func(t *testing.T, f *fixture) {
 		w := f.start("a", 1)

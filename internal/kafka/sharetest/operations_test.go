@@ -39,6 +39,7 @@ func TestFailedRecordsBecomeDeadLettersThatOperatorsSee(t *testing.T) {
 	run(t, 3, func(t *testing.T, f *fixture) {
 		require.Zero(t, f.configure("mail", "delivery.count.limit=2", "record.lock.duration.ms=5000"))
 		w := f.start("a", 1)
+		require.Empty(t, f.letters())
 		f.produce("x", "y", "z")
 		got := w.expect("x1 y1 z1")
 		w.mark(share.Release, got[0]).mark(share.Reject, got[1]).mark(share.Accept, got[2]).expect("x2")
@@ -47,6 +48,7 @@ func TestFailedRecordsBecomeDeadLettersThatOperatorsSee(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		require.Equal(t, "y rejected 1, x deliveries 2", describe(f.letters()))
 		require.Equal(t, 2, strings.Count(f.log(), `ERROR msg="records became dead letters"`))
+		require.Regexp(t, `locks of a share group expired.* records=1 `, f.log())
 
 		report := health.Check(t.Context(), health.Config{Client: f.Client()})
 		require.Equal(t, 2, report.Groups[0].DeadLetters)
