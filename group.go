@@ -24,7 +24,7 @@ type Group struct {
 type GroupInfo struct {
 	Name       string
 	Status     string // "empty", "assigning", "reconciling" or "stable"
-	Assignor   string // see ConsumerConfig.Assignor; empty if the coordinator runs an older release
+	Assignor   string // see ConsumerConfig.Assignor; "share group" for one of those, and empty if the coordinator runs an older release
 	Members    []MemberInfo
 	Partitions []GroupPartition // the partitions that are assigned to a member or have a committed offset
 }
