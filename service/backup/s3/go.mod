@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/samsalog/samsa v0.0.0-20261231102847-7fc5f0d86f08
+	github.com/samsalog/samsa v0.0.0-20261231104333-6356ab807337
 	github.com/stretchr/testify v1.12.1
 )
 
