@@ -22,7 +22,7 @@ import (
 // higher metadata level, and adds an unknown field to every request and response that clients,
 // brokers and voters send over the network.
 var nextReleaseEdits = []overlay.Edit{
-	{File: "partition/level.go", Old: "const NewestLevel = 11", New: "const NewestLevel = 12"},
+	{File: "partition/level.go", Old: fmt.Sprint("const NewestLevel = ", partition.NewestLevel), New: fmt.Sprint("const NewestLevel = ", partition.NewestLevel+1)},
 	{File: "transport/wire/encode.go", Old: "func NewWriter(", New: `func AddUnknownField(b []byte) []byte {
 	w := NewWriter(slices.Clone(b))
 	w.Field(60_000, func(w *Writer) { w.String("new") })
