@@ -36,11 +36,14 @@ wait_all() {
   return "$status"
 }
 
-# first_seed derives a seed from the commit: each commit explores new seeds, and a rerun repeats them.
-first_seed() {
-  local commit
-  commit=$(git rev-parse HEAD 2>/dev/null || echo "$RANDOM")
-  echo "$((16#${commit:0:8}))"
+# use_seed sets $first, from which the stages take their seeds, and seeds the property tests.
+use_seed() {
+  if [[ ! $1 =~ ^[1-9][0-9]{0,17}$ ]]; then
+    printf '%s: the seed is "%s"; use a positive integer of at most 18 digits\n' "$0" "$1" >&2
+    exit 2
+  fi
+  first=$1
+  export RAPID_SEED=$first
 }
 
 # seeds COUNT COMMAND... runs COUNT seeds, starting at $first. The count "default" leaves it to each test.
@@ -55,10 +58,23 @@ on_both_cores() {
   wait_all "$other" $!
 }
 
-# run_stages runs the stages that are named after its first argument, or else all that it lists.
+# install_programs calls the function install_NAME of each stage that has one.
+install_programs() {
+  local stage
+  for stage in "$@"; do
+    if declare -F "install_$stage" > /dev/null; then "install_$stage"; fi
+  done
+}
+
+# run_stages runs the stages that are named after its first argument, or else all that it lists. With
+# --list, it prints them as a JSON array.
 run_stages() {
   local all=$1 stage
   shift
+  if [ "${1:-}" = --list ]; then
+    echo "[\"${all// /\",\"}\"]"
+    return
+  fi
   # shellcheck disable=SC2086 # all is a list of words
   if [ $# -eq 0 ]; then set -- $all; fi
   for stage in "$@"; do
@@ -67,6 +83,7 @@ run_stages() {
       exit 2
     fi
   done
+  install_programs "$@"
   for stage in "$@"; do
     printf '\n== %s (%ss)\n' "$stage" "$SECONDS"
     TIMEFORMAT="== $stage took %0Rs, with %0Us of user and %0Ss of system time"

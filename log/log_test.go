@@ -111,9 +111,7 @@ func (d subdirFS) Rename(from, to string) error {
 }
 
 func TestCorruptionBelowFlushedEndIsReportedNotTruncated(t *testing.T) {
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewSource(seed))
+	rng := newSeededRand(t)
 	for range 300 {
 		m := newLogModel(t, rng.Int63())
 		_, err := m.open()

@@ -96,9 +96,7 @@ func (s *testProducers) checkDuplicateDetection(l *log.Log) {
 }
 
 func TestProducerStateSurvivesRandomOperationsAndRestarts(t *testing.T) {
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewSource(seed))
+	rng := newSeededRand(t)
 	for i := range 150 {
 		s := &testProducers{t: t, rng: rng, sentByProducerID: map[int64][]sentBatch{}, duplicateWindow: 5}
 		d := logtest.NewDisk(log.NewMemFS())

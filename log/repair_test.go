@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -70,9 +69,7 @@ func TestVerifyAndRepairLeaveIntactLogUnchanged(t *testing.T) {
 // For a random bit flip or truncation in any file, Verify detects the damage, and Repair yields a
 // log that opens and holds a prefix of the original records.
 func TestVerifyDetectsDamageAndRepairKeepsPrefix(t *testing.T) {
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewSource(seed))
+	rng := newSeededRand(t)
 	for range 400 {
 		d, want := diskWithClosedLog(t)
 		names := slices.DeleteFunc(listFiles(t, d, ""), func(n string) bool { return fileSize(t, d, n) == 0 })

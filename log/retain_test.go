@@ -292,9 +292,7 @@ func TestReadsTolerateConcurrentSegmentRemoval(t *testing.T) {
 }
 
 func TestTimestampLookupMatchesLinearScan(t *testing.T) {
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewSource(seed))
+	rng := newSeededRand(t)
 	for i := range 60 {
 		d := logtest.NewDisk(log.NewMemFS())
 		l := openLog(t, d, "d", smallSegmentsConfig)

@@ -9,19 +9,24 @@ permissions:
   contents: read
 
 jobs:
+  stages:
+    runs-on: ubuntu-latest
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "names=$(.ci/run --list)" >> "$GITHUB_OUTPUT"
+
   ci:
-    name: ${{ matrix.stages }}
+    needs: stages
+    name: ${{ matrix.stage }}
     runs-on: ubuntu-latest
     timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
-        stages: # together, all stages of .ci/run
-          - test slow vet lint versions cross platforms examples
-          - fuzz storage models simulator life
-          - mistakes processes benchmarks year
-          - race
-          - sql s3 kafka adapters interop
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,4 +35,4 @@ jobs:
         with:
           go-version: '1.26'
           cache-dependency-path: '**/go.sum'
-      - run: .ci/run ${{ matrix.stages }}
+      - run: .ci/run ${{ matrix.stage }}

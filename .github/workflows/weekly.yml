@@ -9,21 +9,24 @@ permissions:
   contents: read
 
 jobs:
+  stages:
+    runs-on: ubuntu-latest
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "names=$(.ci/long --list)" >> "$GITHUB_OUTPUT"
+
   long:
-    name: ${{ matrix.stages }}
+    needs: stages
+    name: ${{ matrix.stage }}
     runs-on: ubuntu-latest
     timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        stages: # together, all stages of .ci/long
-          - test race cross fuzz benchmarks
-          - mistakes mutants simulator
-          - chaos
-          - life year
-          - models storage
-          - processes transactions
-          - kafka floods outage
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -33,9 +36,9 @@ jobs:
           go-version: '1.26'
           cache-dependency-path: '**/go.sum'
       - name: Install PostgreSQL for the outbox's tests
-        if: contains(matrix.stages, 'transactions')
+        if: matrix.stage == 'transactions'
         run: sudo apt-get update -qq && sudo apt-get install -qq -y postgresql
-      - run: FIRST_SEED=${{ github.run_id }} .ci/long ${{ matrix.stages }} # new seeds for an unchanged commit
+      - run: .ci/long ${{ matrix.stage }}
 
   vulnerabilities: # not in .ci/run, because it needs the internet and can fail without a change
     runs-on: ubuntu-latest

@@ -4,7 +4,6 @@ import (
 	"math/rand"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -83,9 +82,9 @@ func TestMemFSCreatesListsAndRemovesDirectoryEntries(t *testing.T) {
 	require.Empty(t, list("."))
 }
 
-// forEachSeed runs a randomized test as one subtest per seed. The default first seed is the time.
+// forEachSeed runs a randomized test as one subtest per seed.
 func forEachSeed(t *testing.T, defaultSeeds int, run func(t *testing.T, seed int64)) {
-	sample.Seeds(t, uint64(time.Now().UnixNano()), defaultSeeds, func(t *testing.T, seed uint64) { run(t, int64(seed)) })
+	sample.Seeds(t, 1, defaultSeeds, func(t *testing.T, seed uint64) { run(t, int64(seed)) })
 }
 
 func TestMemFSReplaceStoresFilesOfAnySize(t *testing.T) {
