@@ -52,6 +52,8 @@ func (e *Engine) beginBootstrap() {
 
 // inviteAbsentFounder invites the broker that founded this cluster alone while it gets no heartbeats,
 // because it has lost its vote, or the leader is unknown or silent. It may have been the leader itself.
+// A founder without a vote is invited even while it seems to run, because it can return with an empty
+// directory and wait out its founding delay before it is fenced.
 func (e *Engine) inviteAbsentFounder() {
 	initial := e.storage.state.Members
 	if len(initial) != 1 || initial[0].ID == e.cfg.Self || e.ticks%founderInvitationTicks != 0 || e.isNonMember() {
@@ -59,7 +61,7 @@ func (e *Engine) inviteAbsentFounder() {
 	}
 	b, _ := findBroker(e.registeredBrokers, initial[0].ID)
 	leaderless := !e.hasLeader || e.raftRole != Leader && e.ticks-e.lastRaftBatchTick > founderInvitationTicks
-	if b.Addr != "" && (leaderless || e.status.Leading && b.Fenced && !e.membership.hasBroker(b.ID)) {
+	if b.Addr != "" && (leaderless || e.status.Leading && !e.membership.hasBroker(b.ID)) {
 		e.sendInvitation(withConfiguredAddrs([]Member{registeredMember(b)}, e.cfg.Voters)[0])
 	}
 }
