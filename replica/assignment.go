@@ -126,6 +126,7 @@ func (v *FetchVerdict) Answer(id partition.ID) FetchAnswer {
 		ID: id, Code: v.Code,
 		Diverging: v.Diverging, DivergingEpoch: v.DivergingEpoch, DivergingEnd: v.DivergingEnd,
 		HighWatermark: v.HighWatermark, Start: v.Start, End: v.End, Removed: v.Removed,
+		CaughtUp: v.CaughtUp,
 	}
 }
 

@@ -47,6 +47,16 @@ func (m *FetchRequest) Encode(w *wire.Writer) {
 	if slices.ContainsFunc(m.Partitions, func(p FetchPartition) bool { return p.Throttled }) {
 		w.Field(1, m.encodeThrottled)
 	}
+	if slices.ContainsFunc(m.Partitions, func(p FetchPartition) bool { return p.Behind }) {
+		w.Field(2, m.encodeCatchUp)
+	}
+}
+
+func (m *FetchRequest) encodeCatchUp(w *wire.Writer) {
+	for i := range m.Partitions {
+		w.Bool(m.Partitions[i].Behind)
+		w.Bool(m.Partitions[i].CaughtUp)
+	}
 }
 
 func (m *FetchRequest) encodeThrottled(w *wire.Writer) {
@@ -56,11 +66,16 @@ func (m *FetchRequest) encodeThrottled(w *wire.Writer) {
 }
 
 func (m *FetchRequest) decodeOptionalField(field int, r *wire.Reader) {
-	if field != 1 {
-		return
-	}
-	for i := range m.Partitions {
-		m.Partitions[i].Throttled = r.Bool()
+	switch field {
+	case 1:
+		for i := range m.Partitions {
+			m.Partitions[i].Throttled = r.Bool()
+		}
+	case 2:
+		for i := range m.Partitions {
+			m.Partitions[i].Behind = r.Bool()
+			m.Partitions[i].CaughtUp = r.Bool()
+		}
 	}
 }
 
@@ -123,6 +138,15 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.LeaderTime != 0 }) {
 		w.Field(3, m.encodeLeaderTimes)
 	}
+	if slices.ContainsFunc(m.Partitions, func(p FetchAnswer) bool { return p.CaughtUp }) {
+		w.Field(4, m.encodeCaughtUp)
+	}
+}
+
+func (m *FetchResponse) encodeCaughtUp(w *wire.Writer) {
+	for i := range m.Partitions {
+		w.Bool(m.Partitions[i].CaughtUp)
+	}
 }
 
 func (m *FetchResponse) encodeLeaderTimes(w *wire.Writer) {
@@ -157,6 +181,10 @@ func (m *FetchResponse) decodeOptionalField(field int, r *wire.Reader) {
 	case 3:
 		for i := range m.Partitions {
 			m.Partitions[i].LeaderTime = r.Int64()
+		}
+	case 4:
+		for i := range m.Partitions {
+			m.Partitions[i].CaughtUp = r.Bool()
 		}
 	}
 }

@@ -66,9 +66,9 @@ func (a *Assignment) Outdated(self partition.BrokerID, since log.Epoch) bool {
 func (a *Assignment) Since() log.Epoch { return max(a.State.Epoch, a.State.LossyEpoch) }
 
 // UpdatedPartitionLabelFields returns the new Behind and Since values for the label file of a
-// replica that is in the ISR or the ELR. A rebuilt replica stops being behind once it is in the
-// ISR. A replica that a lossy election has chosen is not outdated by that election, because all
-// others follow its log.
+// replica that is in the ISR or the ELR. A replica in the ISR is not behind (rule R13). A replica
+// that a lossy election has chosen is not outdated by that election, because all others follow its
+// log.
 func (a *Assignment) UpdatedPartitionLabelFields(self partition.BrokerID, behind bool, since log.Epoch, compacted bool) (bool, log.Epoch) {
 	if compacted {
 		since = max(since, a.State.LossyEpoch)

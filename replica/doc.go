@@ -65,6 +65,11 @@
 //	    new leader epoch. See discard.go.
 //	R12 Before a follower removes committed records that its leader lacks, it saves them in a
 //	    file, unless a lossy election has abandoned them. Package local enforces this.
+//	R13 A new or rebuilt replica is labelled as behind, and then counts as damaged in elections.
+//	    It clears the label once its leader has confirmed that it has the records that R6
+//	    requires, and it has flushed them unless the topic is Unsynced. Only then is it proposed
+//	    for the ISR. Leaders of release 0.5.0 neither confirm nor wait, so entering the ISR clears
+//	    the label too. See behind.go in package local.
 //
 // # Requirements on the caller
 //

@@ -262,7 +262,7 @@ func (s *FetchScheduler[C]) handleAckResponse(r *FetchRound[C], resp *FetchRespo
 // HasUpdate reports whether the response must be passed to a follower with the given high watermark
 // and log start. data holds the response's batches for the partition.
 func (a *FetchAnswer) HasUpdate(data []byte, high, start log.Offset) bool {
-	return a.Code != partition.OK || a.Diverging || len(data) > 0 || a.HighWatermark != high || a.Start > start
+	return a.Code != partition.OK || a.Diverging || len(data) > 0 || a.HighWatermark != high || a.Start > start || a.CaughtUp
 }
 
 // RecordUpdates records the partitions for which the caller has set News. If a full fetch had

@@ -57,6 +57,8 @@ type Follower struct {
 
 	diverged   bool // the last response showed that the leader lacks the records from divergedAt on
 	divergedAt log.Offset
+
+	caughtUp bool // the leader has sent FetchAnswer.CaughtUp since the log was last reset
 }
 
 // NewFollower returns the follower for the leader and epoch of c.State.
@@ -84,6 +86,7 @@ func (f *Follower) Request(now time.Time, sequence int64, maxBytes int32) (Fetch
 	return FetchPartition{
 		ID: f.id, Epoch: f.state.Epoch, Fetch: f.logEnd, LastEpoch: f.lastEpoch,
 		Ack: f.flushedOffset, Start: f.reportedLogStart(), MaxBytes: maxBytes, HighWatermark: f.highWatermark, Removed: f.tombstonesRemovedBelow,
+		CaughtUp: f.caughtUp,
 	}, true
 }
 

@@ -52,6 +52,8 @@ func (f *Follower) handleFetchResponse(now time.Time, in Answered) Output {
 	if in.Answer.Start > f.reportedLogStart() && in.Answer.Start <= f.highWatermark {
 		out.Start = new(in.Answer.Start)
 	}
+	out.CaughtUp = in.Answer.CaughtUp
+	f.caughtUp = f.caughtUp || out.CaughtUp
 	return out
 }
 
@@ -171,5 +173,6 @@ func (f *Follower) resetLog(a FetchAnswer) Output {
 	}
 	f.writePending = true
 	f.highWatermark = start
+	f.caughtUp = false
 	return Output{Reset: &start, Removed: a.Removed}
 }

@@ -108,6 +108,9 @@ func (l *Leader) isLagging(p *followerProgress, now time.Time) bool {
 // must also have caught up with the leader's log start, because clients have been told that the
 // records below it are gone.
 func (l *Leader) canJoinISR(p *followerProgress, now time.Time) bool {
+	if p.labelledBehind {
+		return false // after a crash, it would count as damaged although the cluster relies on it
+	}
 	return !p.inISR && p.eligibleForISR() && l.recentlyCaughtUp(p, now) && p.ackedOffset >= max(l.highWatermark, l.epochStartOffset) && p.logStart >= l.firstUndeletedOffset()
 }
 

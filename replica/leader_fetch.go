@@ -51,7 +51,17 @@ func (l *Leader) handleFetch(now time.Time, in Fetched) *FetchVerdict {
 	if v.Read && p.lastSentLogStart < l.firstUndeletedOffset() {
 		v.News, p.lastSentLogStart = true, l.firstUndeletedOffset()
 	}
+	p.labelledBehind = in.Partition.Behind
+	v.CaughtUp = v.Read && l.confirmsCatchUp(in.Partition)
+	v.News = v.News || v.CaughtUp
 	return v
+}
+
+// confirmsCatchUp reports whether a follower whose log matches the leader's is waiting to hear that it
+// has all committed records, and has them (rule R13). It need not have flushed them yet, so that the
+// result can change only with a new fetch for records.
+func (l *Leader) confirmsCatchUp(req FetchPartition) bool {
+	return req.Behind && !req.CaughtUp && req.Fetch >= max(l.highWatermark, l.epochStartOffset)
 }
 
 // checkDivergence checks that the follower's log is a prefix of the leader's, and sets an error

@@ -45,6 +45,11 @@ type (
 		// Throttled means that a rate limit is slowing the follower's initial copy, so the leader
 		// must not hold back the high watermark for it.
 		Throttled bool
+		// Behind means that the follower's label still marks it as behind, so it must not join the
+		// ISR yet (rule R13).
+		Behind bool
+		// CaughtUp means that the follower has received [FetchAnswer.CaughtUp] for its current log.
+		CaughtUp bool
 	}
 
 	// FetchResponse has one entry for each requested partition, in request order. The response to
@@ -85,6 +90,10 @@ type (
 		// LeaderTime is the present, in Unix milliseconds, by the clock that FirstRecordStoredAt and
 		// LastRecordStoredAt refer to. Zero means unknown.
 		LeaderTime int64
+
+		// CaughtUp confirms to a follower that is behind that its log, up to the offset of this fetch,
+		// has all committed records (rule R13).
+		CaughtUp bool
 	}
 
 	// AlterISR asks the controller to change a partition's ISR. The controller applies it only if

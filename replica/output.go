@@ -58,6 +58,9 @@ type Output struct {
 	// Left means that the follower was just removed from the ISR. To rejoin it must keep fetching,
 	// even if the partition is idle. See [FetchScheduler.ForceFullFetch].
 	Left bool
+	// CaughtUp means that the leader has confirmed that the log has all committed records. Once those
+	// are durable, the caller clears Behind in the replica's label (rule R13).
+	CaughtUp bool
 }
 
 // A FetchVerdict is the leader's decision on one partition of a fetch request. Its offsets are
@@ -77,7 +80,9 @@ type FetchVerdict struct {
 	// none and News is false, the fetch may be delayed.
 	Read bool
 	// News means that the follower's high watermark is out of date, or that it has not been
-	// notified of the current log start. If the fetch were delayed, the follower would learn of the
-	// change only after the maximum wait time.
+	// notified of the current log start or of CaughtUp. If the fetch were delayed, the follower would
+	// learn of the change only after the maximum wait time.
 	News bool
+
+	CaughtUp bool // see [FetchAnswer.CaughtUp]
 }

@@ -31,6 +31,8 @@ type followerProgress struct {
 	catchUpFetchOffset log.Offset // like catchUpAckOffset, for fetchOffset
 	fetchCaughtUpAt    time.Time  // like caughtUpAt, for fetchOffset
 
+	labelledBehind bool // FetchPartition.Behind in the latest fetch
+
 	inISR         bool // member of the committed ISR
 	inProposedISR bool // member of the ISR in the pending proposal
 }

@@ -103,7 +103,7 @@ type Controller struct {
 	lastQuickLevel int32
 
 	// bootstrapping is true from the first controller election of a new cluster until all its
-	// brokers have reported their metadata level.
+	// brokers have reported their metadata level, or the controller changes; see isClusterNew.
 	bootstrapping bool
 }
 

@@ -35,7 +35,7 @@
 //	    highest last epoch becomes the leader and the only member of the ISR. The highest
 //	    log end offset breaks ties (the balanced unclean recovery of KIP-966).
 //	C4  A broker stays fenced until it has applied its own registration and no longer asks
-//	    to be fenced.
+//	    to be fenced. With a new directory, it asks until its list of replicas is complete.
 //	C5  A registration from the same directory replaces the previous incarnation. A
 //	    registration from another directory must wait until the previous incarnation is
 //	    fenced, and all its replicas are suspect. A repeated registration of the same
@@ -79,7 +79,8 @@
 //	C18 The metadata level rises when all registered brokers, including fenced ones, have
 //	    supported the higher level for a week, at an operator's request, and in a new cluster.
 //	    No record of the higher level is written before then. Levels up to 10 rise after 10
-//	    minutes, and at once if any request needs them.
+//	    minutes, and at once if any request needs them. A cluster stays new through crashes
+//	    and changes of controller, if all its voters report that they have founded it.
 //	C19 Before an election from the ELR, the controller requests the log ends of the
 //	    replicas, and elects the member with the most complete log. It waits up to one
 //	    session timeout for absent members, and also for the other replicas if there is

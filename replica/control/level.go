@@ -19,12 +19,14 @@ type supportedMetadataLevel struct {
 	epoch partition.BrokerEpoch
 	level int32
 	since time.Time // when the broker began to support it, possibly in an earlier incarnation
+
+	founder bool // see HeartbeatRequest.Founder
 }
 
 // recordSupportedMetadataLevel stores the level that a heartbeat reports, and updates the time at
 // which the metadata level may rise.
 func (c *Controller) recordSupportedMetadataLevel(now time.Time, in *HeartbeatRequest) {
-	report := supportedMetadataLevel{in.Epoch, max(in.Level, 1), now.Add(-in.LevelAge)}
+	report := supportedMetadataLevel{in.Epoch, max(in.Level, 1), now.Add(-in.LevelAge), in.Founder}
 	if last := c.supportedMetadataLevels[in.Broker]; last.level == report.level && last.since.Before(report.since) {
 		report.since = last.since // a broker without a directory forgets its age
 	}
@@ -35,11 +37,23 @@ func (c *Controller) recordSupportedMetadataLevel(now time.Time, in *HeartbeatRe
 	if common := c.metadataLevelSupportedByAll(); common != c.commonMetadataLevel {
 		c.commonMetadataLevel, c.raiseMetadataLevelAt = common, now.Add(metadataLevelUpgradeDelay)
 	}
-	if c.bootstrapping && len(c.supportedMetadataLevels) >= max(c.cfg.Voters, len(c.table.Brokers())) {
+	if c.isClusterNew() && len(c.supportedMetadataLevels) >= max(c.cfg.Voters, len(c.table.Brokers())) {
 		// A new cluster has no earlier release to roll back to.
 		c.bootstrapping, c.raiseMetadataLevelAt, c.needsReevaluation = false, now, true
 		c.lastQuickLevel = max(c.lastQuickLevel, c.commonMetadataLevel)
 	}
+}
+
+// isClusterNew reports whether the cluster has yet to get its first metadata level. Only the first
+// controller sees it without brokers. Its successors rely on the voters, which store that they have founded it.
+func (c *Controller) isClusterNew() bool {
+	founders := 0
+	for _, report := range c.supportedMetadataLevels {
+		if report.founder {
+			founders++
+		}
+	}
+	return c.bootstrapping || founders >= c.cfg.Voters && c.table.Level() < min(c.commonMetadataLevel, upgrade.LastQuickLevel+1)
 }
 
 // metadataLevelSupportedByAll returns the highest level that all registered brokers support,

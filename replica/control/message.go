@@ -56,6 +56,10 @@ type (
 		// LevelAge is how long the broker has run with support for Level, across restarts (rule C18). It is
 		// 0 up to level 10.
 		LevelAge time.Duration
+
+		// Founder means that the broker was among the cluster's initial voters, and supported Level
+		// already then (rule C18). It need not be set once the cluster has reached Level.
+		Founder bool
 	}
 
 	// HeartbeatResponse is the response to a HeartbeatRequest. With UnknownBroker or StaleBroker,
@@ -190,6 +194,9 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 	if m.LevelAge != 0 {
 		w.Field(4, func(w *wire.Writer) { w.Int64(int64(m.LevelAge)) })
 	}
+	if m.Founder {
+		w.Field(5, func(w *wire.Writer) { w.Bool(m.Founder) })
+	}
 }
 
 // DecodeHeartbeatRequest is the inverse of [HeartbeatRequest.Encode].
@@ -213,6 +220,8 @@ func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 			m.MaxPartitions = r.Int64()
 		case 4:
 			m.LevelAge = time.Duration(r.Int64())
+		case 5:
+			m.Founder = r.Bool()
 		}
 	})
 	return m, err

@@ -95,6 +95,31 @@ func TestNewClusterStartsAtANewLevel(t *testing.T) {
 	require.EqualValues(t, newLevel, k.levelAfter(0))
 }
 
+// The first controller has crashed after the brokers registered.
+func TestClusterStaysNewIfAllVotersHaveFoundedIt(t *testing.T) {
+	for name, tt := range map[string]struct {
+		level    int32  // of the metadata
+		founders []bool // by broker; the fourth has no vote
+		want     int32
+	}{
+		"all voters":                         {1, []bool{true, true, true, false}, newLevel},
+		"a request has raised a quick level": {upgrade.LastQuickLevel, []bool{true, true, true, false}, newLevel},
+		"a voter ran an earlier release":     {1, []bool{true, false, true, false}, 1},
+		"a broker has not reported yet":      {1, []bool{true, true, true}, 1},
+		"the cluster has its first level":    {upgrade.LastQuickLevel + 1, []bool{true, true, true, false}, upgrade.LastQuickLevel + 1},
+	} {
+		k := upgradedCluster{newClusterWithBrokers(t, 4)}
+		k.commitRecords([]partition.Record{partition.SetLevel{Level: tt.level}})
+		k.controller = New(Config{Voters: 3}, k.table)
+		k.stepController(Lead{})
+		for i, founder := range tt.founders {
+			id := partition.BrokerID(i + 1)
+			k.heartbeat(HeartbeatRequest{Broker: id, Epoch: k.brokerEpoch(id), Applied: k.table.Offset(), Level: newLevel, Founder: founder})
+		}
+		require.Equal(t, tt.want, k.levelAfter(0), name)
+	}
+}
+
 func TestFinalizeUpgradeNeedsEveryBrokerToSupportTheLevel(t *testing.T) {
 	k := newUpgradedCluster(t, newLevel-1)
 	finalize := func(want partition.Code, text string, level int32) {
@@ -122,9 +147,9 @@ func TestFinalizeUpgradeNeedsEveryBrokerToSupportTheLevel(t *testing.T) {
 	finalize(partition.NotAttempted, "", newLevel) // a controller never writes a level that it cannot read
 }
 
-func TestHeartbeatCarriesTheLevelAge(t *testing.T) {
+func TestHeartbeatCarriesLevelAgeAndFounder(t *testing.T) {
 	var w wire.Writer
-	sent := HeartbeatRequest{Broker: 1, Level: 11, LevelAge: time.Hour}
+	sent := HeartbeatRequest{Broker: 1, Level: 11, LevelAge: time.Hour, Founder: true}
 	sent.Encode(&w)
 	received, err := DecodeHeartbeatRequest(w.Bytes())
 	require.NoError(t, err)

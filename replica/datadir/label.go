@@ -24,7 +24,7 @@ const (
 type Label struct {
 	ID     partition.ID
 	Topic  partition.TopicConfig // only the fields needed to open the log
-	Behind bool                  // the replica was rebuilt, and has not been in the ISR since
+	Behind bool                  // the replica is new or was rebuilt, and has not caught up since
 	Since  log.Epoch             // the leader epoch that its history dates from; see replica.Assignment.Outdated
 }
 

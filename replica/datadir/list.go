@@ -25,7 +25,8 @@ import (
 //
 //	whole        version 1: empty
 //
-// From then on, a replica that is not listed was never in this directory.
+// From then on, a replica that is not listed was never in this directory. The broker stays fenced
+// until then, so that it gets no new partition whose missing replica would look lost after a crash.
 const (
 	replicaListFile          = "copies"
 	replicaListMagic         = 0x53435059 // "SCPY"

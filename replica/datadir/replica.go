@@ -139,7 +139,7 @@ func (d *Dir) Vacate(l Label, path string, used *log.Log, reason error) {
 // Discard replaces a replica that is in neither the ISR nor the ELR with an empty one, which
 // [Dir.Use] then returns. Each step is durable before the next begins:
 //  1. The label marks the replica as behind, so its log does not count in elections until it has
-//     rejoined the ISR.
+//     caught up.
 //  2. The damage file records that the replica is being discarded.
 //  3. The segments are quarantined, and the rest of the log is removed.
 //  4. The damage file is removed.
@@ -218,18 +218,24 @@ func (d *Dir) Counted(a *replica.Assignment, path string, l Label, compacts bool
 			return old, err
 		}
 	}
-	if err := withUnsyncedMarker(d.cfg.FS, path, func() error { return WriteLabel(d.cfg.FS, path, l) }); err != nil {
+	if err := d.Relabel(path, l); err != nil {
 		return old, err
 	}
 	return l, nil
 }
 
+// Relabel durably replaces the label of a replica that is in use.
+func (d *Dir) Relabel(path string, l Label) error {
+	return withUnsyncedMarker(d.cfg.FS, path, func() error { return WriteLabel(d.cfg.FS, path, l) })
+}
+
 // Rebuild marks a replica as behind before it is rebuilt from its leader in the given epoch, and
-// returns the new label. The replica's earlier acknowledgements do not count until it has rejoined
-// the ISR.
+// returns the new label. The replica's earlier acknowledgements do not count until it has caught up.
+// The result is behind even after an error, because the file may have been replaced all the same.
 func (d *Dir) Rebuild(path string, l Label, epoch log.Epoch) (Label, error) {
+	l.Behind = true
 	old := l
-	l.Behind, l.Since = true, max(l.Since, epoch)
+	l.Since = max(l.Since, epoch)
 	if err := WriteLabel(d.cfg.FS, path, l); err != nil {
 		return old, err
 	}

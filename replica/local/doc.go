@@ -13,6 +13,7 @@
 //   - Taking and ending a role: Assign and EndRole in replica.go
 //   - Serving fetches: fetch_response.go, fetch_session.go
 //   - Fetching as a follower: follower_fetch.go
+//   - The label of a replica that is catching up: behind.go
 //   - Conditional appends: conditional.go
 //   - Transactions: transaction.go
 //   - Retention, and wrong clocks: retention.go, arrivals.go, clock.go

@@ -99,6 +99,7 @@ func (c *Replica) Flushed(now time.Time, end log.Offset) {
 		c.Noted.Store(max(c.Noted.Load(), int64(end)))
 	}
 	c.Step(now, replica.Flushed{End: end})
+	c.reportCatchUpIfDurable()
 }
 
 // A FlushTimer is a [Host] that measures flush latency.

@@ -2,6 +2,7 @@ package local
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -63,7 +64,8 @@ type Host interface {
 
 	// Unread reports that a read at offset from has failed.
 	Unread(from log.Offset, err error)
-	// NoRoom reports that the disk is full. behind is true if the replica is being rebuilt.
+	// NoRoom reports that the disk is full. behind is true if the replica is being rebuilt or is not in
+	// the ISR, so that it may have quarantined segments.
 	NoRoom(behind bool)
 	// Damaged reports that part of the log is corrupt or unreadable.
 	Damaged(err error)
@@ -99,13 +101,15 @@ type Replica struct {
 	Follower *replica.Follower // nil unless the replica is a follower
 
 	High   atomic.Int64 // the high watermark
-	Behind atomic.Bool  // datadir.Label.Behind: rebuilt, and not in the ISR since
+	Behind atomic.Bool  // datadir.Label.Behind: new or rebuilt, and not caught up since
 	Since  atomic.Int64 // datadir.Label.Since; see replica.Assignment.Outdated
 	Spoke  atomic.Int64 // the latest epoch in which the replica was leader or follower, or NoEpoch
 	Stuck  atomic.Bool  // fetching has stopped until the replica has left the ISR and the ELR
 	Lost   atomic.Bool  // the log must no longer be used
 	Noted  atomic.Int64 // the highest flushed offset that Flushed has passed to the current Leader
 	Health Health
+
+	label labelState
 
 	checkpointedHighWatermark *datadir.HighWatermarkCheckpoint // unlike High, it survives a restart
 
@@ -135,7 +139,7 @@ func (c *Replica) Init(cfg Config, host Host, f datadir.Found) {
 	c.High.Store(int64(f.Log.Start()))
 	c.Spoke.Store(int64(log.NoEpoch))
 	c.checkpointedHighWatermark = cfg.Dir.HighWatermarkCheckpoint(f.ID)
-	c.cachePartitionLabelFields(f.Label)
+	c.initLabel(f.Label)
 	c.Retire()
 	if f.Damage != nil {
 		c.Health.damage.Store(&logDamage{err: f.Damage, persisted: true})
@@ -144,24 +148,6 @@ func (c *Replica) Init(cfg Config, host Host, f datadir.Found) {
 
 // HighWatermark returns the offset below which this replica knows all records to be committed.
 func (c *Replica) HighWatermark() log.Offset { return log.Offset(c.High.Load()) }
-
-// Label returns the contents of the replica's label file.
-func (c *Replica) Label() datadir.Label {
-	return datadir.Label{ID: c.ID, Topic: c.Topic, Behind: c.Behind.Load(), Since: log.Epoch(c.Since.Load())}
-}
-
-func (c *Replica) cachePartitionLabelFields(l datadir.Label) {
-	c.Behind.Store(l.Behind)
-	c.Since.Store(int64(l.Since))
-}
-
-// UpdatePartitionLabelFile durably records in the label file that the replica is in the ISR or the
-// ELR.
-func (c *Replica) UpdatePartitionLabelFile(a *replica.Assignment, compacts bool) error {
-	l, err := c.cfg.Dir.Counted(a, c.Path, c.Label(), compacts)
-	c.cachePartitionLabelFields(l)
-	return err
-}
 
 // Assign gives the replica the role that the latest metadata assigns to it, and reports whether it
 // started a new role or ended the old one.
@@ -265,6 +251,7 @@ func (c *Replica) EndRole(code partition.Code) {
 	c.transactions.reset()
 	c.Stuck.Store(false)
 	c.Noted.Store(0)
+	c.label.flushPending = false // the next leader may have the log truncated
 	c.failProducers(code)
 }
 
@@ -315,6 +302,9 @@ func (c *Replica) Apply(now time.Time, out replica.Output) {
 	if out.Left {
 		c.host.Fetch()
 	}
+	if out.CaughtUp {
+		c.handleCatchUpConfirmation()
+	}
 	switch {
 	case out.Fail != nil:
 		c.Stuck.Store(true)
@@ -341,7 +331,7 @@ func (c *Replica) applyLogWrite(now time.Time, out replica.Output) bool {
 	case len(out.Append) == 0 && errors.Is(err, log.ErrCorrupt):
 		c.host.Damaged(err) // the data before the truncation point is corrupt
 	case log.NoRoom(err):
-		c.host.NoRoom(c.Behind.Load())
+		c.host.NoRoom(c.Behind.Load() || !slices.Contains(c.State.ISR, c.cfg.Self))
 	}
 	if c.host.Down() {
 		return false
@@ -390,8 +380,7 @@ func (c *Replica) truncateOrReset(out replica.Output) error {
 
 func (c *Replica) resetLog(start, removed log.Offset) error {
 	c.host.Resets(start)
-	l, err := c.cfg.Dir.Rebuild(c.Path, c.Label(), c.State.Epoch)
-	c.cachePartitionLabelFields(l)
+	err := c.labelAsBehind()
 	if err == nil {
 		err = c.Log.Reset(start)
 	}

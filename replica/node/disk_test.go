@@ -523,6 +523,24 @@ func TestWipedBrokerIsNotElectedAfterCrashBeforeCreatingReplicas(t *testing.T) {
 	})
 }
 
+func TestBrokerStaysFencedUntilItsNewDirectoryIsMarkedComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		c.killBroker(2)
+		time.Sleep(time.Second)
+		disk := logtest.NewDisk(log.NewMemFS())
+		c.brokers[2].disk = disk
+		release := disk.Hold(logtest.Sync, "whole*")
+		c.startBroker(2)
+		time.Sleep(2 * time.Second)
+		b, _ := c.node(1).Broker(2)
+		require.Equal(t, c.node(2).Epoch(), b.Epoch, "it has registered")
+		require.True(t, b.Fenced)
+		release()
+		c.waitUnfenced(2)
+	})
+}
+
 func dataDirContains(t *testing.T, fsys log.FS, name string) bool {
 	t.Helper()
 	names, err := fsys.ReadDir("data")

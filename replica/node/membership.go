@@ -139,10 +139,14 @@ func (m *brokerMembership) registerBroker() (bool, error) {
 	m.renewLease(sent) // the heartbeat that unfences the broker is held by the controller, so its response comes late
 	m.logger.Info("broker registered", "broker", m.self, "epoch", resp.Epoch, "suspect", len(m.dir.Suspects()))
 	m.roles.markAllDirty()
-	return true, m.waitUntil(ctx, func() bool {
+	err = m.waitUntil(ctx, func() bool {
 		applied, _ := m.Changed()
 		return applied >= log.Offset(resp.Epoch)
 	})
+	if m.roles.reconciler.MustStayFenced() {
+		m.roles.awaitRoleChanges(ctx) // or a pause would follow the first heartbeat
+	}
+	return true, err
 }
 
 // handleRejectedRegistration logs that another live broker has this broker's ID, or stops the
@@ -188,6 +192,8 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	req.DeletedThrough = m.roles.dirtyPartitions.DeletedThrough()
 	req.MaxPartitions, req.LevelAge = m.cfg.MaxPartitions, m.upgradeTimer.progress().Age
 	m.mu.Unlock()
+	req.WantFence = m.roles.reconciler.MustStayFenced()
+	req.Founder = m.MetadataLevel() < partition.NewestLevel && isFounder(m.quorum)
 	sent := time.Now()
 	got, err := m.callController(poll, newMessage(KindHeartbeat, &req))
 	if at := poll.RenewedAt(); !at.IsZero() {

@@ -185,6 +185,7 @@ func open(ctx context.Context, cfg Config, watch *latencyTrackingFS) (*Node, err
 	cfg.Incarnation = cfg.Incarnation.WithStartCount(n.dir.Life())
 	n.controllerRunner = newControllerRunner(n.sharedNodeState)
 	n.roleChangeTracker = &roleChangeTracker{sharedNodeState: n.sharedNodeState, dirtyPartitions: roles.NewDirtySet(cfg.Self, n.table, n.dir.Has)}
+	n.reconciler = roles.New(n.self, n.dir, roleCallbacks{n})
 	n.brokerMembership = newBrokerMembership(n.sharedNodeState, n.dir, n.diskSpace, watch, n.roleChangeTracker)
 	n.replicaEnv = replicaEnv{
 		sharedNodeState: n.sharedNodeState, dir: n.dir, roles: n.roleChangeTracker, membership: n.brokerMembership,

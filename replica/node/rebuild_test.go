@@ -620,7 +620,7 @@ func crashWhileDiscardingOutdatedReplica(t *testing.T, n int, powerFailure bool)
 }
 
 // Another program may have used up even the broker's reserved space. A rebuilt replica that has
-// caught up then updates its label later.
+// caught up then updates its label later, and stays out of the ISR until it has.
 func TestRebuiltReplicaRetriesMetadataFileWriteOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDamageFixture(t, 2)
@@ -630,11 +630,14 @@ func TestRebuiltReplicaRetriesMetadataFileWriteOnFullDisk(t *testing.T) {
 		end := w.brokers[id].disk.Inject(logtest.Fault{Op: logtest.Create, Name: "partition" + "*", Nth: 2, Every: 1, Err: syscall.ENOSPC})
 		w.corruptSegment(id, 2)
 		w.waitFor("a rebuilt replica", func() bool { r := w.node(id).replica(w.partitionID); return r != nil && r != old })
-		w.waitForISRSize(w.partitionID, 3)
 		time.Sleep(5 * time.Second)
 		require.NoError(t, w.node(id).ctx.Err())
 		require.True(t, w.node(id).replica(w.partitionID).Behind.Load())
+		st, _ := w.node(id).State(w.partitionID)
+		require.NotContains(t, st.ISR, id)
+		require.NotEmpty(t, w.filesWithSuffix(id, ".aside"))
 		end()
+		w.waitForISRSize(w.partitionID, 3)
 		w.requireReplicasEqual()
 	})
 }

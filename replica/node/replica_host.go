@@ -139,6 +139,9 @@ func (h replicaCallbacks) Halts(fetchErr error) {
 	h.replica.env.roles.markDirty(h.replica.ID)
 }
 
+// CaughtUp has the role update loop clear Behind in the replica's label.
+func (h replicaCallbacks) CaughtUp() { h.replica.env.roles.markDirty(h.replica.ID) }
+
 // Waits logs that fetched records were rejected, at a limited rate.
 func (h replicaCallbacks) Waits(appendErr error) {
 	if shouldLogAgain(&h.replica.fetchErrorLoggedAt) {

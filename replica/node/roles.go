@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -15,11 +16,10 @@ import (
 // runRoleUpdateLoop gives each replica the role that the latest metadata assigns to it, until the
 // node stops.
 func (n *Node) runRoleUpdateLoop() {
-	r := roles.New(n.self, n.dir, roleCallbacks{n})
 	reported := make(map[partition.ID]bool)
 	for {
 		pending, changed := n.takeDirtyPartitions()
-		r.Update(pending)
+		n.reconciler.Update(pending)
 		n.tickers.periodicTasks.Request() // the update may have been postponed
 		n.noteChange()
 		n.logOrphanedReplicas(reported)
@@ -47,10 +47,24 @@ func (n *Node) serveRoleLoopTasks(changed <-chan struct{}) bool {
 }
 
 // roleChangeTracker tracks the partitions whose roles must be re-evaluated by runRoleUpdateLoop.
-// metadataCache.mu guards its fields.
 type roleChangeTracker struct {
 	*sharedNodeState
-	dirtyPartitions roles.DirtySet
+	reconciler      *roles.Roles
+	dirtyPartitions roles.DirtySet // guarded by metadataCache.mu
+}
+
+// awaitRoleChanges waits until the roles have caught up with the metadata, or ctx ends.
+func (a *roleChangeTracker) awaitRoleChanges(ctx context.Context) {
+	a.mu.RLock()
+	applied := a.roleChangesApplied
+	a.mu.RUnlock()
+	if applied == nil {
+		return
+	}
+	select {
+	case <-applied:
+	case <-ctx.Done():
+	}
 }
 
 // markAllDirty schedules the roles of all replicas for re-evaluation.

@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // upgradeSaveInterval bounds the running time that a crash takes from the progress of an upgrade.
@@ -37,6 +38,16 @@ func (t *upgradeTimer) progress() upgrade.Progress {
 	p := t.atStart
 	p.Age += time.Since(t.openedAt)
 	return p
+}
+
+// A foundingQuorum is a [Quorum] that knows whether this broker has founded the cluster.
+type foundingQuorum interface{ IsFounder() bool }
+
+var _ foundingQuorum = (*quorum.Quorum)(nil)
+
+func isFounder(q Quorum) bool {
+	f, ok := q.(foundingQuorum)
+	return ok && f.IsFounder()
 }
 
 // runUpgradeProgressLoop saves the progress at the start, periodically and at the stop, until the

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -40,6 +41,7 @@ type Engine struct {
 	storage    *storage
 	bootstrap  *bootstrapper
 	raftNode   *raft.RawNode // nil until this broker has joined a cluster as a member
+	founder    atomic.Bool   // see IsFounder
 
 	status                   Status
 	membership               membership        // as of the entry at appliedIndex
@@ -109,7 +111,7 @@ func OpenEngine(cfg Config, host Host) (*Engine, error) {
 		return nil, errors.Join(&replacedClusterError{disk.state.Cluster, disk.state.Successor.Cluster}, disk.close())
 	}
 	self := withConfiguredAddrs([]Member{{ID: cfg.Self, Directory: cfg.Directory, Addr: cfg.Addr}}, cfg.Voters)[0]
-	return &Engine{
+	e := &Engine{
 		cfg:        cfg,
 		host:       host,
 		self:       self,
@@ -120,7 +122,9 @@ func OpenEngine(cfg Config, host Host) (*Engine, error) {
 		recentPeers:               make(map[uint64]Member),
 		loggedOtherClusterBrokers: make(map[otherClusterBroker]bool),
 		snapshotTransferIdleTicks: make(map[uint64]int),
-	}, nil
+	}
+	e.founder.Store(disk.isFounder())
+	return e, nil
 }
 
 // Begin starts the engine. A member resumes its role in its cluster, a new broker that is

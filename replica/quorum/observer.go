@@ -246,9 +246,7 @@ func (e *Engine) logLostVote() {
 // becomeMember turns an observer that has been added to the membership into a member. It starts
 // with an empty log and hard state, and the leader sends it all entries or a snapshot.
 func (e *Engine) becomeMember(initial initialCluster) {
-	state := durableState{initialCluster: initial, Self: e.cfg.Self, Directory: e.cfg.Directory}
-	state.AddedAfterBootstrap = !initial.contains(e.self)
-	if !e.tryPersistState(state) {
+	if !e.tryPersistMembership(initial) {
 		return
 	}
 	e.cfg.Logger.Info("vote received", "cluster", initial.Cluster.String())

@@ -18,13 +18,13 @@ func (e *Engine) runBootstrapActions(actions bootstrapActions) {
 		return
 	}
 	if actions.PersistCluster {
-		state := durableState{initialCluster: e.bootstrap.initialCluster, Self: e.cfg.Self, Directory: e.cfg.Directory}
-		if !e.tryPersistState(state) {
+		initial := e.bootstrap.initialCluster
+		if !e.tryPersistMembership(initial) {
 			e.deferredBootstrapActions = &actions
 			e.host.Wake(maxRetryBackoff)
 			return
 		}
-		logger.Info("quorum formed", "cluster", state.Cluster.String(), "voters", len(state.Members))
+		logger.Info("quorum formed", "cluster", initial.Cluster.String(), "voters", len(initial.Members))
 		if e.joinCluster(); e.err != nil {
 			return
 		}

@@ -72,7 +72,11 @@ func (e *Engine) Late() {
 // tryPersistState persists state and reports whether it succeeded. A transient error is only
 // logged, and it is up to the caller to retry. Any other error fails the engine.
 func (e *Engine) tryPersistState(state durableState) bool {
-	err := e.storage.persistState(state)
+	return e.handlePersistResult(e.storage.persistState(state))
+}
+
+// handlePersistResult reports whether a write has succeeded. An error that is not transient is fatal.
+func (e *Engine) handlePersistResult(err error) bool {
 	if log.Transient(err) {
 		e.cfg.Logger.Warn("quorum state refused by the disk, tried again", "broker", e.cfg.Self, "dir", e.cfg.Dir, "error", err)
 		return false

@@ -115,6 +115,7 @@ func (o *invariantChecker) applyEntry(index log.Offset, data []byte) {
 			o.onBrokerRegistered(r.Broker, partition.BrokerEpoch(index))
 		}
 	}
+	o.checkUnfencedBrokers(changes.Brokers)
 	for _, id := range changes.Partitions {
 		st, exists := o.metadata.Partition(id)
 		if !exists {
@@ -131,6 +132,7 @@ func (o *invariantChecker) applyEntry(index log.Offset, data []byte) {
 		}
 		o.checkChangeAfterRollback(id, p, old, st)
 		o.checkReassignment(id, p, old, st)
+		o.checkNewISRMembers(id, p, old, st)
 		if st.PartitionEpoch <= old.PartitionEpoch || st.Epoch < old.Epoch {
 			o.w.reportViolation("I12", "%s goes from epoch %d, %d to %d, %d", p.name, old.Epoch, old.PartitionEpoch, st.Epoch, st.PartitionEpoch)
 		}

@@ -158,6 +158,14 @@
 //	I45 The controller gives up on an absent or damaged replica only in a Synced topic, and only if
 //	    two others have survived. Such an election loses no committed record.
 //
+// Joins. In a third of the seeds, some leaders act like those of release 0.5.0 (check_join.go):
+//
+//	I47 The cluster relies on no fact before it is durable. A follower joins the ISR only after it
+//	    has cleared Behind in its label, unless its leader is of that release. A broker is unfenced
+//	    only once its list of replicas is complete, unless its disk has refused a write.
+//	I48 A follower clears Behind only once it holds all that was committed when it began to follow
+//	    the current leader, and has flushed that unless the topic is Unsynced.
+//
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.
 //

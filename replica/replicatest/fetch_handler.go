@@ -67,6 +67,7 @@ func (p *brokerProcess) handleFetchPartition(req replica.FetchRequest, part repl
 		return s
 	}
 	p.w.checker.markReplicaChanged(c)
+	part.Behind = part.Behind && !p.w.ignoresBehind(p.id)
 	high := c.HighWatermark()
 	role, v := c.HandleFetch(c.now(), req.From, req.Number(), &part, &s.Served)
 	s.Copy, s.Role = &c.Replica, role

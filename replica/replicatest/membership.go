@@ -103,6 +103,8 @@ func (p *brokerProcess) onRegistered(epoch partition.BrokerEpoch) {
 func (p *brokerProcess) sendHeartbeat() {
 	req := p.membership.Heartbeat(p.metadata.Offset())
 	req.DeletedThrough = p.dirtyPartitions.DeletedThrough()
+	req.WantFence = p.roles.MustStayFenced() && p.broker.addr != duplicateAddr // a duplicate stores no replicas
+	req.Founder = p.quorumEngine.IsFounder()
 	if req.DeletedThrough > 0 && p.broker.addr == duplicateAddr {
 		p.w.noteDeletionsConfirmedByDuplicate(p)
 	}

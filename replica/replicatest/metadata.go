@@ -211,11 +211,12 @@ func (p *brokerProcess) Quit(c *local.Replica) {
 
 // Refused handles a failure to open or create a replica.
 func (p *brokerProcess) Refused(_ partition.ID, _ partition.TopicConfig, openErr error) {
+	p.diskRefusedWrite = true
 	if log.NoRoom(openErr) {
 		p.markDiskFull()
 	}
 }
 
 func (p *brokerProcess) Sound(partition.ID) {}
-func (p *brokerProcess) Later(error)        {}
+func (p *brokerProcess) Later(error)        { p.diskRefusedWrite = true }
 func (p *brokerProcess) Down() bool         { return p.dead }

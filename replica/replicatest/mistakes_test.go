@@ -244,6 +244,17 @@ var injectedBugs = []overlay.Bug{
 	// A readmitted replica wins by the epoch of a record that it wrote as a deposed leader.
 	{Name: "highest epoch wins among survivors", Rules: "I2", Seed: 18, Flags: "-blackouts", Edits: overlay.Replace("replica/control/log_comparison.go",
 		"if member == nil || ", "if true || member == nil || ")},
+	// A leader proposes a follower whose label still says that it is behind.
+	{Name: "joins before its label", Rules: "I47", Seed: 8, Edits: overlay.Replace("replica/isr.go", "if p.labelledBehind {", "if false {")},
+	// A broker is unfenced before it has marked its list of replicas as complete.
+	{Name: "unfenced before its list", Rules: "I47", Seed: 37, Edits: overlay.Replace("replica/roles/roles.go",
+		"r.replicaListPending.Store(!dir.IsComplete())", "")},
+	// A new leader confirms a follower that has reached only its outdated high watermark.
+	{Name: "confirmed at an old high watermark", Rules: "I48", Seed: 1, Edits: overlay.Replace("replica/leader_fetch.go",
+		"req.Fetch >= max(l.highWatermark, l.epochStartOffset)", "req.Fetch >= l.highWatermark")},
+	// A follower clears Behind while the confirmed records are only in the page cache.
+	{Name: "caught up before the flush", Rules: "I48", Seed: 1, Edits: overlay.Replace("replica/local/behind.go",
+		"c.Log.Flushed() < c.label.confirmedEnd", "false")},
 }
 
 // ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as

@@ -44,6 +44,7 @@ type brokerProcess struct {
 	fetchers                []*fetcher
 	fetchSessions           map[partition.BrokerID]*fetchSession // fetch sessions, by follower
 	roleUpdateScheduled     bool
+	diskRefusedWrite        bool // a role update has failed, so the broker need not stay fenced
 	metadataWaiters         []*metadataWaiter
 	registerOrHeartbeatCall *rpcCall
 	heartbeatGeneration     int // incremented by each membership step, which invalidates older scheduled steps

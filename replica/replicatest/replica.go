@@ -22,6 +22,8 @@ type simReplica struct {
 
 	term *coordinatorTerm // nil unless the replica leads the offsets topic in a run with transactions
 
+	catchUpTarget catchUpTarget
+
 	trimInProgress bool
 	resetting      bool // a reset of the log is in progress
 

@@ -32,6 +32,7 @@ func (h replicaCallbacks) Cuts(truncateTo log.Offset, losesCommitted bool) {
 func (h replicaCallbacks) Resets(newLogStart log.Offset) {
 	h.c.p.w.trace("reset", h.c.p.id, int64(newLogStart), int64(h.c.Log.End()))
 	h.c.model.resetting, h.c.resetting = true, true
+	h.c.p.w.checker.onCatchUpBegun(h.c)
 }
 
 // Wrote applies the result of an append, a reset or a truncation to the model.
@@ -99,6 +100,7 @@ func (h replicaCallbacks) Keeps(_ string, cleanupErr error) { h.c.handleCleanupE
 
 func (h replicaCallbacks) Propose(alter replica.AlterISR) { h.c.p.proposeISRChange(h.c, alter) }
 func (h replicaCallbacks) Follow(_ time.Time, leader partition.BrokerID) {
+	h.c.p.w.checker.onCatchUpBegun(h.c)
 	h.c.p.startFollowing(h.c, leader)
 }
 
@@ -126,6 +128,12 @@ func (h replicaCallbacks) Fetch() {
 // Halts raises an alarm for a follower that has stopped fetching, and schedules a role update.
 func (h replicaCallbacks) Halts(fetchErr error) {
 	h.c.p.w.checker.onDataLossAlarm(h.c, 0, fetchErr)
+	h.c.p.reconcileReplica(h.c.ID)
+}
+
+// CaughtUp schedules the role update that clears Behind in the label.
+func (h replicaCallbacks) CaughtUp() {
+	h.c.p.w.checker.checkCaughtUp(h.c)
 	h.c.p.reconcileReplica(h.c.ID)
 }
 

@@ -2,6 +2,7 @@ package roles
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -63,12 +64,23 @@ type Roles struct {
 	dir                   *datadir.Dir
 	host                  Host
 	lastPartitionMetadata View // result of the last call of view, kept here to avoid an allocation
+
+	replicaListPending atomic.Bool // see MustStayFenced
 }
 
 // New returns the reconciler for the replicas that broker self stores in dir.
 func New(self partition.BrokerID, dir *datadir.Dir, host Host) *Roles {
-	return &Roles{self: self, dir: dir, host: host}
+	r := &Roles{self: self, dir: dir, host: host}
+	r.replicaListPending.Store(!dir.IsComplete())
+	return r
 }
+
+// MustStayFenced reports whether the broker's heartbeats must ask to be fenced, because its directory is
+// not marked as complete yet. After a crash, the missing replica of a new partition would look lost. If
+// the disk refuses a write, the broker serves the replicas that it has instead of waiting for the mark.
+//
+// MustStayFenced may be called from any goroutine.
+func (r *Roles) MustStayFenced() bool { return r.replicaListPending.Load() }
 
 // Update reconciles the local replicas of the given partitions with the metadata.
 func (r *Roles) Update(ids []partition.ID) {
@@ -131,18 +143,23 @@ func (r *Roles) reconcileReplica(id partition.ID, v *View) {
 		r.retryIfTransient(err)
 		return
 	}
-	if v.Registered && v.InISROrELR(r.self) {
-		// A transient failure is safe, because the old label only understates how complete the
-		// replica is.
-		if err := c.UpdatePartitionLabelFile(&v.Assignment, v.everCompacted()); err != nil && !r.retryIfTransient(err) {
-			return
-		}
+	// A transient failure is safe, because the old label only understates how complete the replica is.
+	if err := r.updateLabel(c, v); err != nil && !r.retryIfTransient(err) {
+		return
 	}
 	c.SetTopicConfig(v.Topic)
 	c.Log.SetSegmentBytes(r.dir.SegmentBytes(v.Topic))
 	c.SetMetadataLevel(v.MetadataLevel, v.CreatedByEarlierRelease)
 	a := v.Assignment // the host may keep the pointer; copying keeps the rest of v off the heap
 	r.host.Give(c, &a)
+}
+
+// updateLabel records in a replica's label that it has caught up, or is in the ISR or the ELR.
+func (r *Roles) updateLabel(c *local.Replica, v *View) error {
+	if err := c.ClearBehind(); err != nil || !v.Registered || !v.InISROrELR(r.self) {
+		return err
+	}
+	return c.UpdatePartitionLabelFile(&v.Assignment, v.everCompacted())
 }
 
 // partitionMetadata returns the latest metadata of a partition.
@@ -179,7 +196,11 @@ func (r *Roles) saveReplicaList() error {
 	if !registered {
 		return nil
 	}
-	return r.dir.Complete(assigned)
+	err := r.dir.Complete(assigned)
+	if r.dir.IsComplete() {
+		r.replicaListPending.Store(false)
+	}
+	return err
 }
 
 // removeReplicas stops and deletes the local replicas of the given partitions.
@@ -218,6 +239,7 @@ func (r *Roles) handleOpenError(id partition.ID, t partition.TopicConfig, err er
 	case errors.Is(err, log.ErrCorrupt):
 		r.host.Refused(id, t, err)
 		r.dir.Refuse(id, t, err)
+		r.replicaListPending.Store(false)
 	case log.Transient(err):
 		r.host.Refused(id, t, err)
 		r.scheduleRetry()
@@ -240,5 +262,6 @@ func (r *Roles) retryIfTransient(err error) bool {
 
 // scheduleRetry arranges for all partitions to be reconciled again soon.
 func (r *Roles) scheduleRetry() {
+	r.replicaListPending.Store(false)
 	r.host.Agenda(func(d *DirtySet, _ partition.BrokerEpoch) { d.Postpone() })
 }

@@ -21,6 +21,11 @@ type area struct {
 
 var areas = []area{
 	{
+		name:  "joins",
+		files: []string{"replica/local/behind.go", "replica/quorum/founded.go"},
+		tests: []string{"replica/local", "replica/quorum -test.run=Found"},
+	},
+	{
 		name:  "share",
 		files: []string{"internal/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
 		tests: []string{
