@@ -188,7 +188,8 @@ func newLetter(topic string, p partition.PartitionID, rec log.Record, failed sha
 	return l
 }
 
-// append writes a batch to the group's dead-letter topic. It never writes to an application's topic of that name.
+// append writes a batch to the group's dead-letter topic. It never writes to a topic of that name in which an
+// application has stored records.
 func (w *deadLetterWriter) append(ctx context.Context, source string, batch log.Batch) error {
 	name := topics.DeadLetterTopic(w.group)
 	cfg := topics.DeadLetters.Settings(name)
@@ -199,8 +200,13 @@ func (w *deadLetterWriter) append(ctx context.Context, source string, batch log.
 	if err != nil {
 		return err
 	}
-	if !topics.HoldsDeadLetters(w.group, t.Config) || t.Config.MaxBatchBytes < cfg.MaxBatchBytes {
-		return fmt.Errorf("%w: topic %q is not a dead-letter topic; delete it, or make it compacted with a MaxBatchBytes of %d", partition.TopicExists, name, cfg.MaxBatchBytes)
+	adopted, err := w.Router.Adopt(ctx, name)
+	if err != nil {
+		return err
+	}
+	if !adopted {
+		return fmt.Errorf("%w: topic %q has records, and is not a dead-letter topic; delete it, or make it compacted with a MaxBatchBytes of %d",
+			partition.TopicExists, name, cfg.MaxBatchBytes)
 	}
 	req := partition.ProduceRequest{ID: partition.ID{Topic: t.ID}, Acks: partition.AcksAll, TimeoutMs: int32(deadLetterTimeout.Milliseconds())}
 	resp, err := w.Router.Produce(ctx, req, batch)

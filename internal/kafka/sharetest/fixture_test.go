@@ -71,7 +71,7 @@ func (f *fixture) log() string {
 
 func (f *fixture) listen(id samsa.BrokerID) {
 	port := &pipePort{conns: make(chan net.Conn), closed: make(chan struct{})}
-	l, err := kafka.Listen(kafka.Config{Client: f.Broker(id).Client(), Listener: port})
+	l, err := kafka.Listen(kafka.Config{Client: f.Broker(id).Client(), Listener: port, AutoCreate: true})
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = l.Close() })
 	f.mu.Lock()

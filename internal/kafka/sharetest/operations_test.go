@@ -88,13 +88,14 @@ func TestGroupCannotConsumeTheRecordsThatItCauses(t *testing.T) {
 func TestRejectedRecordStaysUntilItsDeadLetterIsStored(t *testing.T) {
 	run(t, 1, func(t *testing.T, f *fixture) {
 		require.NoError(t, f.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "mail.dead", Partitions: 1, Compact: true}))
+		f.Seed(t, "mail.dead", samsatest.Record{Key: "k", Value: "the application's"})
 		w := f.start("a", 1)
 		f.produce("x")
 		w.mark(share.Reject, w.expect("x1")...).expect("")
 		require.NoError(t, f.PowerFailAll())
 		f.restart(1)
 		time.Sleep(time.Minute)
-		require.Empty(t, f.Collect(t, "mail.dead", 0), "the topic is the application's")
+		require.Len(t, f.Collect(t, "mail.dead", 1), 1, "the topic is the application's")
 		require.Regexp(t, `ERROR msg="dead letters not written.*is not a dead-letter topic`, f.log())
 		require.EqualValues(t, 1, f.lag())
 		require.NoError(t, f.Client().DeleteTopic(t.Context(), "mail.dead"))
@@ -214,6 +215,7 @@ func TestGrantSufficesAndItsRevocationEndsAWaitingFetch(t *testing.T) {
 		require.NoError(t, admin.Grant(t.Context(), samsa.Grant{Principal: "ANONYMOUS", May: samsa.MaySend, Name: "jobs"}))
 		require.NoError(t, admin.EnforceACLs(t.Context(), true))
 		w := f.start("a", 1)
+		require.NoError(t, admin.CreateTopic(t.Context(), samsa.TopicConfig{Name: "mail.dead"})) // the coordinator adopts it without a grant
 		fetched := make(chan []delivery)
 		go func() { got, _ := w.exchange(1); fetched <- got }()
 		synctest.Wait()
