@@ -112,6 +112,7 @@ func TestRunUsesExistingDeadLetterTopics(t *testing.T) {
 		for _, cfg := range []samsa.TopicConfig{{Name: "orders"}, {Name: "mail.dead", Compact: true}, {Name: "mail.again"}, {Name: "tax.dead"}} {
 			require.NoError(t, client.CreateTopic(ctx, cfg))
 		}
+		cluster.Seed(t, "tax.dead", samsatest.Record{Value: "the application's own"})
 		runHandlerFor(t, ctx, client, time.Second, handle.Config{}, noopHandler)
 		err = handle.Run(ctx, client, handle.Config{Group: "tax", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrTopicExists)
@@ -122,6 +123,24 @@ func TestRunUsesExistingDeadLetterTopics(t *testing.T) {
 		err = handle.Run(ctx, client, handle.Config{Group: "new", Topics: []string{"orders"}}, noopHandler)
 		require.ErrorIs(t, err, samsa.ErrDenied)
 	})
+}
+
+// A Kafka listener creates the topic like this for a consumer, with its DefaultPartitions.
+func TestRunAdoptsTheDeadLetterTopicOfAKafkaConsumer(t *testing.T) {
+	for _, partitions := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{
+				{Name: "orders"}, {Name: "mail.dead", Partitions: partitions, KeyHash: samsa.Murmur2},
+			}})
+			cluster.Seed(t, "orders", samsatest.Record{Value: "x"})
+			for range 2 { // the second run finds the topic used
+				runHandlerFor(t, t.Context(), cluster.Client(), 10*time.Second, handle.Config{}, func(context.Context, samsa.Record) error {
+					return handle.Permanent(errors.New("no mailbox"))
+				})
+			}
+			require.Len(t, listDeadLetters(t, t.Context(), cluster.Client()), 1)
+		})
+	}
 }
 
 // While writes to the dead-letter topic are denied, the record stays unfinished and is retried.

@@ -56,7 +56,9 @@ func claimTopic(ctx context.Context, client *samsa.Client, name string, sources 
 		}
 	}
 	if errors.Is(err, samsa.ErrTopicExists) {
-		err = adoptTopic(ctx, client, required, err)
+		if adopted, adoptErr := router.Adopt(ctx, name); adopted || adoptErr != nil {
+			err = adoptErr
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("handle: group %q needs topic %q: %w", group, name, err)
