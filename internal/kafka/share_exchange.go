@@ -105,7 +105,7 @@ func (x *shareExchange) updatePartitions(previous []partition.ID) (next []partit
 	}
 	listed := x.parts
 	x.parts = nil
-	for _, id := range previous { // they keep their order, in which they take turns to be first
+	for _, id := range previous { // they keep their order, because a coordinator of 0.5.0 rotates it
 		if p := x.byID[id]; p != nil {
 			p.Added, x.parts = false, append(x.parts, p)
 		} else {

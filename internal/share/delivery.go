@@ -93,6 +93,14 @@ func (g *Group) Cursor(id partition.ID) Cursor {
 	return Cursor{State: Readable, From: from, End: p.end, Epoch: p.epoch}
 }
 
+// Turn orders the partitions of a fetch by rule S10: the one with the lowest result is read and acquired first.
+func (g *Group) Turn(id partition.ID) uint64 {
+	if p := g.partitions[id]; p != nil {
+		return p.turn
+	}
+	return 0
+}
+
 // guaranteedRecords is the number of unfinished records that a partition may have even at the limit on memory.
 const guaranteedRecords = 16
 
@@ -144,7 +152,11 @@ func (g *Group) Acquire(now time.Time, fetch Holder, id partition.ID, o Offer, q
 			sharePartition: p, lease: l, quota: quota,
 			deliveryLimit: g.config.DeliveryLimit, maxLocks: g.config.MaxLocks, maxRecords: g.maxRecords(p, int(min(records, maxStateBytes))),
 		}
-		acquired = a.run(o)
+		isFirst := quota.taken == 0
+		if acquired = a.run(o); isFirst && len(acquired) > 0 {
+			g.turns++
+			p.turn = g.turns
+		}
 		p.backlog = p.end < o.To || p.end == o.To && o.More
 	})
 	if len(acquired) > 0 {

@@ -90,6 +90,21 @@ func TestLeaseEnds(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFirstPartitionOfAResponseUsesUpItsTurn(t *testing.T) {
+	f, other := newFixture(t), partition.ID{Topic: jobs.Topic, Partition: 1}
+	require.Zero(t, f.Reset(&Request{Op: SetOffsets, Offsets: []PartitionOffset{{ID: other}}}).Code)
+	offer := Offer{To: 9, Batches: []Batch{{Next: 9, Bytes: 100}}}
+	quota := Quota{Records: 10, Bytes: 1000, Strict: true}
+	require.Empty(t, f.Acquire(f.now, f.holder("a"), other, Offer{}, &quota))
+	require.Zero(t, f.Turn(other), "it had no records")
+	require.NotEmpty(t, f.Acquire(f.now, f.holder("a"), jobs, offer, &quota))
+	require.NotEmpty(t, f.Acquire(f.now, f.holder("a"), other, offer, &quota))
+	require.Less(t, f.Turn(other), f.Turn(jobs), "it only got the rest of the quota")
+	quota = plenty
+	require.NotEmpty(t, f.Acquire(f.now, f.holder("b"), other, offer, &quota))
+	require.Greater(t, f.Turn(other), f.Turn(jobs))
+}
+
 func TestRenewalCanBeDisabled(t *testing.T) {
 	f := newFixture(t, "renew.acknowledge.enable=FALSE")
 	f.fetch("a", plenty, 0, 1)

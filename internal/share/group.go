@@ -57,6 +57,7 @@ type Group struct {
 	positioned   uint64 // writes after the latest new position, or 0 if that is known to be committed
 	events       Events
 	wake         time.Time // at or before the earliest deadline of a member or a lease
+	turns        uint64    // the highest [Group.Turn]
 	memberWeight int64
 	unfinished   int // records in all partitions
 	recordBytes  int // the average size in the latest read, or 0

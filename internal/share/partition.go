@@ -20,6 +20,7 @@ type sharePartition struct {
 	epoch   log.Epoch // the partition's leader epoch at the latest read; see rule S9
 	full    bool      // a fetch has found too many records unfinished
 	backlog bool      // the latest fetch has left new records behind
+	turn    uint64    // see [Group.Turn]
 
 	// These report a change to [Group.update], which clears them.
 	dirty  bool // the stored position is outdated

@@ -1,6 +1,7 @@
 package sharegroup
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"slices"
@@ -49,6 +50,7 @@ type fetchPartition struct {
 	index  int // in the request and the response
 	result *share.PartitionResult
 	cursor share.Cursor
+	turn   uint64 // see share.Group.Turn
 
 	// These describe the latest read.
 	epoch  log.Epoch
@@ -72,10 +74,9 @@ func (s *Server) Fetch(ctx context.Context, req share.FetchRequest) (resp share.
 	}) {
 		return share.FetchResponse{Code: f.code}, nil
 	}
-	for k := 0; k < len(req.Partitions) && !req.Close && req.MaxRecords > 0; k++ {
-		// Each request of a session begins at another partition, so that none starves.
-		if i := int((uint64(req.Serial-1) + uint64(k)) % uint64(len(req.Partitions))); req.Partitions[i].Fetch {
-			f.parts = append(f.parts, &fetchPartition{id: req.Partitions[i].ID, index: i, result: &resp.Partitions[i]})
+	for i, p := range req.Partitions {
+		if p.Fetch && !req.Close && req.MaxRecords > 0 {
+			f.parts = append(f.parts, &fetchPartition{id: p.ID, index: i, result: &resp.Partitions[i]})
 		}
 	}
 	data = make([][]byte, len(req.Partitions))
@@ -188,7 +189,9 @@ func (f *fetch) plan(g *share.Group) {
 	}
 	for _, p := range f.parts {
 		p.cursor, p.answer, p.data = g.Cursor(p.id), partition.ReadAnswer{}, nil
+		p.turn = g.Turn(p.id)
 	}
+	slices.SortStableFunc(f.parts, func(a, b *fetchPartition) int { return cmp.Compare(a.turn, b.turn) })
 }
 
 // acquire applies the results of a read, and reports whether there were any.

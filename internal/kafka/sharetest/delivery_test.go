@@ -3,6 +3,7 @@ package sharetest
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -245,6 +246,41 @@ func TestPartitionsOfSeveralLeadersTakeTurns(t *testing.T) {
 		w.maxRecords = 1
 		require.ElementsMatch(t, []samsa.PartitionID{0, 1, 2}, []samsa.PartitionID{w.expect("y1")[0].Partition, w.expect("y1")[0].Partition, w.expect("y1")[0].Partition})
 	})
+}
+
+func TestPartitionsTakeTurnsWhateverLiesBetweenTheFetches(t *testing.T) {
+	for name, between := range map[string]func(*fixture, *worker) *worker{
+		"a commit": func(_ *fixture, w *worker) *worker {
+			w.flush()
+			return w
+		},
+		"two commits": func(_ *fixture, w *worker) *worker {
+			w.flush()
+			w.flush()
+			return w
+		},
+		"a new session": func(f *fixture, w *worker) *worker {
+			w.flush()
+			w.leave()
+			return f.join("a", 1)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{{Name: "jobs", Partitions: 6}}})
+			w := f.start("a", 1)
+			for key := range 100 {
+				f.Seed(t, "jobs", samsatest.Record{Key: strconv.Itoa(key), Value: "x"})
+			}
+			var polls [6]int
+			for range 12 {
+				w.maxRecords = 2
+				got := w.expect("x1 x1")
+				polls[got[0].Partition]++
+				w = between(f, w.mark(share.Accept, got...))
+			}
+			require.Equal(t, [6]int{2, 2, 2, 2, 2, 2}, polls, name)
+		})
+	}
 }
 
 func TestIdleWorkerWritesNothing(t *testing.T) {
