@@ -17,6 +17,8 @@ func authorizeShareGroup(_ context.Context, a *authorizer, req share.Request) au
 	switch req.Op {
 	case share.DescribeSettings:
 		callbackOp, aclOp = opDescribe, acl.DescribeConfigs
+	case share.DescribeLeaseHolders:
+		callbackOp, aclOp = opDescribe, acl.Describe
 	case share.ChangeSettings:
 		aclOp = acl.AlterConfigs
 	case share.DeleteOffsets:

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	idleTimeout = 10 * time.Minute // a connection without requests is closed after this, as in Kafka
+	idleTimeout = 10 * time.Minute // a connection without requests is closed after this, as in Kafka; see awaitRequest
 	authTimeout = 10 * time.Second // for the TLS handshake and SASL together
 )
 
@@ -87,7 +87,18 @@ func (c *conn) run(ctx context.Context) {
 	}
 	_ = c.socket.Close()
 	c.closeFetchSession()
-	c.listener.releaseShareSessions(c.listener.shareSessions.disconnect(c)...)
+	c.releaseShareSessions(closeCause(ctx, err), c.listener.shareSessions.disconnect(c)...)
+}
+
+// closeCause explains to an operator why a connection has ended with err. ctx is that of the listener.
+func closeCause(ctx context.Context, err error) string {
+	switch {
+	case ctx.Err() != nil:
+		return "the listener is closing"
+	case errors.Is(err, io.EOF):
+		return "the client has closed the connection"
+	}
+	return fmt.Sprint("the listener has closed the connection: ", err)
 }
 
 // serve serves requests until one fails.
@@ -156,7 +167,9 @@ func (c *conn) Read(b []byte) (int, error) {
 // pipeline. It returns io.EOF if the client has disconnected.
 func (c *conn) serveRequest(ctx context.Context) error {
 	defer c.listener.memory.release(&c.requestMemory)
-	c.readTimeout = idleTimeout
+	if err := c.awaitRequest(); err != nil {
+		return eofIfDisconnected(err)
+	}
 	var size [4]byte
 	if _, err := io.ReadFull(c.reader, size[:]); err != nil {
 		return eofIfDisconnected(err)
@@ -192,6 +205,18 @@ func (c *conn) serveRequest(ctx context.Context) error {
 			return err
 		}
 		return cmp.Or(c.writeResponse(correlationID, resp, &c.requestMemory), c.closeErr)
+	}
+}
+
+// awaitRequest waits for the first byte of a request. It waits beyond idleTimeout while a share session may have locks,
+// which would end with the connection: a worker sends nothing on it during a job.
+func (c *conn) awaitRequest() error {
+	c.readTimeout = idleTimeout
+	for {
+		_, err := c.reader.Peek(1)
+		if err == nil || !isTimeout(err) || !c.listener.shareSessions.mayHaveLocks(c, time.Now()) {
+			return err
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
@@ -90,7 +91,7 @@ func (c *conn) exchange(ctx context.Context, x *shareExchange) (int16, *string) 
 		code = c.forwardExchange(ctx, s, x)
 	}
 	if sessions.end(s, code == 0 && !x.request.Close) && (code != 0 || !x.request.Close) {
-		c.listener.releaseShareSessions(s)
+		c.releaseShareSessions("a request has failed, or the session's connection has closed during one", s)
 	}
 	if code == errcode.ShareSessionNotFound {
 		return errcode.WithMessage(code, "the group's coordinator has changed or is unavailable; unconfirmed records may be delivered again")
@@ -149,6 +150,10 @@ func (c *conn) forwardExchange(ctx context.Context, s *shareSession, x *shareExc
 		return errcode.ShareSessionNotFound // makes clients drop their acknowledgements, and open another session
 	}
 	x.lockMs = resp.LockMs
+	c.listener.shareSessions.noteLocks(s, time.Now().Add(time.Duration(resp.LockMs)*time.Millisecond))
+	if !req.Close {
+		c.warnIfLocksEnded(s, resp.Released, "the member has moved to another connection")
+	}
 	size := 0
 	for i, p := range parts {
 		r := &resp.Partitions[i]

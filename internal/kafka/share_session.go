@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/partition"
@@ -20,9 +22,10 @@ type shareSession struct {
 	owner *conn
 
 	// These are guarded by shareSessions.mu.
-	weight int
-	epoch  int32 // of the next request
-	busy   bool  // a request is using the session, and owns the fields below
+	weight     int
+	epoch      int32     // of the next request
+	locksUntil time.Time // the session's locks expire no later than this
+	busy       bool      // a request is using the session, and owns the fields below
 
 	partitions []partition.ID
 	serial     int64 // of the latest request to the coordinator
@@ -104,6 +107,25 @@ func (ss *shareSessions) setPartitions(s *shareSession, ids []partition.ID) bool
 	return true
 }
 
+// noteLocks records that a session may have locks until a deadline.
+func (ss *shareSessions) noteLocks(s *shareSession, deadline time.Time) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	s.locksUntil = times.Later(s.locksUntil, deadline)
+}
+
+// mayHaveLocks reports whether locks could end with a connection.
+func (ss *shareSessions) mayHaveLocks(c *conn, now time.Time) bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	for _, s := range ss.byOwner[c] {
+		if s.busy || now.Before(s.locksUntil) {
+			return true
+		}
+	}
+	return false
+}
+
 // end follows a request. It removes the session unless keep is true and its connection is open, and reports whether it has.
 func (ss *shareSessions) end(s *shareSession, keep bool) (removed bool) {
 	ss.mu.Lock()
@@ -141,14 +163,24 @@ func (ss *shareSessions) disconnect(c *conn) (removed []*shareSession) {
 const shareReleaseTimeout = 2 * time.Second
 
 // releaseShareSessions makes the records of removed sessions available to other members, even if the listener is closing.
-func (l *Listener) releaseShareSessions(sessions ...*shareSession) {
+func (c *conn) releaseShareSessions(cause string, sessions ...*shareSession) {
 	if len(sessions) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(l.router.Context(), shareReleaseTimeout)
+	ctx, cancel := context.WithTimeout(c.listener.router.Context(), shareReleaseTimeout)
 	defer cancel()
 	for _, s := range sessions {
-		l.forwardShareFetch(ctx, s, share.FetchRequest{Close: true})
+		resp, _ := c.listener.forwardShareFetch(ctx, s, share.FetchRequest{Close: true})
+		c.warnIfLocksEnded(s, resp.Released, cause)
+	}
+}
+
+// warnIfLocksEnded logs the locks that a member has lost without closing its session. Clients do not report that, and
+// the work is repeated.
+func (c *conn) warnIfLocksEnded(s *shareSession, records int, cause string) {
+	if records > 0 {
+		c.log(slog.LevelWarn, "locks of a share group ended with their session", "group", s.key.group, "member", s.key.member, "records", records, "cause", cause,
+			"remedy", "if a running worker closes idle connections, raise its timeout (franz-go: kgo.ConnIdleTimeout) or renew the locks; see docs/kafka/share-groups.md")
 	}
 }
 

@@ -118,6 +118,9 @@ func (m *Response) Encode(w *wire.Writer) {
 	w.String(m.Settings.String())
 	w.Int32(m.Epoch)
 	writeAssignment(w, m.Assignment)
+	if len(m.LeaseHolders) > 0 {
+		w.Field(1, func(w *wire.Writer) { writeList(w, m.LeaseHolders, w.String) })
+	}
 }
 
 // DecodeResponse decodes a whole message.
@@ -127,7 +130,12 @@ func DecodeResponse(b []byte) (Response, error) {
 		Code: partition.Code(r.Int16()), Reason: r.String(MaxTextBytes), Settings: parseSettings(r.String(MaxTextBytes)),
 		Epoch: r.Int32(), Assignment: readAssignment(r),
 	}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.LeaseHolders = wire.List(r, maxListLength, 1, func() string { return r.String(MaxTextBytes) })
+		}
+	})
+	return m, err
 }
 
 // Encode appends the message to w.
@@ -188,6 +196,9 @@ func (m *FetchResponse) Encode(w *wire.Writer) {
 			w.Int16(a.Deliveries)
 		})
 	})
+	if m.Released != 0 {
+		w.Field(1, func(w *wire.Writer) { w.Int64(int64(m.Released)) })
+	}
 }
 
 // DecodeFetchResponse decodes a whole message.
@@ -202,5 +213,10 @@ func DecodeFetchResponse(b []byte) (FetchResponse, error) {
 			return PartitionResult{Code: partition.Code(r.Int16()), AckCode: partition.Code(r.Int16()), Acquired: wire.List(r, maxListLength, 18, acquired)}
 		}),
 	}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Released = int(r.Int64())
+		}
+	})
+	return m, err
 }

@@ -54,6 +54,8 @@ func TestEncodingsAreStable(t *testing.T) {
 	requireEncoding(t, sampleFetch, DecodeFetchRequest, "0167016d00000000000000010000000000000002000000000000000300000000000000040100000000050000000600000007010000000801"+
 		topic+"000000000100010000000000000009000000000000000a030104")
 	requireEncoding(t, sampleFetched, DecodeFetchResponse, "0001000000000000000200000003010004000501000000000000000600000000000000070008")
+	requireEncoding(t, Response{LeaseHolders: []string{"m"}}, DecodeResponse, "000000000000000000"+"010301016d")
+	requireEncoding(t, FetchResponse{Released: 2}, DecodeFetchResponse, "000000000000000000000000000000"+"01080000000000000002")
 }
 
 func requireRoundTrip[M any, P message[M]](t *testing.T, b []byte, decode func([]byte) (M, error)) {
@@ -76,7 +78,8 @@ func FuzzMessages(f *testing.F) {
 		if req, err := DecodeFetchRequest(b); err == nil {
 			g := newFixture(t)
 			g.fetch("m", plenty, 0, 20)
-			require.Len(t, g.Acknowledge(g.now, &req), len(req.Partitions))
+			results, _ := g.Acknowledge(g.now, &req)
+			require.Len(t, results, len(req.Partitions))
 		}
 	})
 }

@@ -15,19 +15,20 @@ import (
 // A fetch takes three steps: Acknowledge, Cursor and, once the caller has read from there, Acquire. Other requests may
 // run between them.
 
-// Acknowledge applies all of a request except for its fetch, and returns a result for each of its partitions.
-func (g *Group) Acknowledge(now time.Time, r *FetchRequest) []PartitionResult {
+// Acknowledge applies all of a request except for its fetch, and returns a result for each of its partitions. For
+// released, see [FetchResponse].
+func (g *Group) Acknowledge(now time.Time, r *FetchRequest) (results []PartitionResult, released int) {
 	if r.Undelivered != 0 {
 		g.Undo(r.Holder, r.Undelivered)
 	}
-	results := make([]PartitionResult, len(r.Partitions))
+	results = make([]PartitionResult, len(r.Partitions))
 	renewal := &lease{Holder: Holder{Member: r.Member, Session: r.Session}, deadline: now.Add(g.config.LockDuration)}
 	for i, in := range r.Partitions {
 		code := &results[i].AckCode
 		switch {
 		case len(in.Acks) == 0 && in.Added:
 			moved := func(l *lease) bool { return l.Member == r.Member && l.Session != r.Session }
-			g.update(in.ID, func(p *sharePartition) { p.releaseIf(moved, g.config.DeliveryLimit) })
+			g.update(in.ID, func(p *sharePartition) { released += p.releaseIf(moved, g.config.DeliveryLimit) })
 		case len(in.Acks) == 0:
 		case !validateAcks(in.Acks, r.Renews):
 			*code = partition.Malformed
@@ -42,9 +43,9 @@ func (g *Group) Acknowledge(now time.Time, r *FetchRequest) []PartitionResult {
 		g.wake = times.Earlier(g.wake, renewal.deadline)
 	}
 	if r.Close {
-		g.releaseIf(func(l *lease) bool { return l.Member == r.Member && l.Session == r.Session })
+		released += g.releaseIf(func(l *lease) bool { return l.Member == r.Member && l.Session == r.Session })
 	}
-	return results
+	return results, released
 }
 
 // Undo takes back the records of a session's fetches, from the serial first up to that of last. They have not reached

@@ -102,7 +102,8 @@ var plenty = Quota{Records: 10_000, Bytes: 1 << 30}
 func ack(first, last log.Offset, types ...AckType) Ack { return Ack{first, last, types} }
 
 func (f *fixture) acknowledge(member string, acks ...Ack) partition.Code {
-	return f.Acknowledge(f.now, &FetchRequest{Holder: f.holder(member), Renews: true, Partitions: []PartitionRequest{{ID: jobs, Acks: acks}}})[0].AckCode
+	results, _ := f.Acknowledge(f.now, &FetchRequest{Holder: f.holder(member), Renews: true, Partitions: []PartitionRequest{{ID: jobs, Acks: acks}}})
+	return results[0].AckCode
 }
 
 func (f *fixture) heartbeat(member string, epoch, partitions int32, topics ...string) Response {

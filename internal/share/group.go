@@ -209,8 +209,9 @@ func (g *Group) Tick(now time.Time) {
 	}
 }
 
-func (g *Group) releaseIf(ended func(*lease) bool) {
-	g.updateAll(func(p *sharePartition) { p.releaseIf(ended, g.config.DeliveryLimit) })
+func (g *Group) releaseIf(ended func(*lease) bool) (n int) {
+	g.updateAll(func(p *sharePartition) { n += p.releaseIf(ended, g.config.DeliveryLimit) })
+	return n
 }
 
 // Delete deletes a group that has neither members nor positions. As in Kafka, its settings remain.

@@ -170,6 +170,20 @@ func (g *Group) Evict(id string) bool {
 	return true
 }
 
+// LeaseHolders returns the sorted IDs of the members that have a lease. They are at work, although the group commits
+// nothing until a lease ends.
+func (g *Group) LeaseHolders() []string {
+	holders := make(map[string]bool)
+	for _, p := range g.partitions {
+		for _, r := range p.records {
+			if r.lease != nil {
+				holders[r.lease.Member] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(holders))
+}
+
 func (g *Group) isAssigned(id partition.ID) bool {
 	for _, m := range g.members {
 		if m.isAssigned(id) {

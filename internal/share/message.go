@@ -28,6 +28,7 @@ const (
 	ChangeSettings
 	SetOffsets
 	DeleteOffsets
+	DescribeLeaseHolders
 )
 
 // The special epochs of a heartbeat.
@@ -61,6 +62,8 @@ type Response struct {
 	Settings   Settings
 	Epoch      int32   // of the member
 	Assignment []Topic // nil if it has not changed
+
+	LeaseHolders []string // see [Group.LeaseHolders]
 }
 
 // A Holder identifies the request that holds a lease.
@@ -127,6 +130,7 @@ type FetchResponse struct {
 	Term       int64
 	LockMs     int32
 	Partitions []PartitionResult
+	Released   int // leases that have ended because the request closed their session, or moved their partition
 }
 
 // A PartitionResult is one partition of a [FetchResponse].

@@ -49,6 +49,7 @@ func TestModel(t *testing.T) {
 		m.commit()
 		for range 300 {
 			m.step(string(rune('a' + rng.IntN(3))))
+			m.checkLeaseHolders()
 		}
 		m.drain()
 	})
@@ -67,8 +68,10 @@ func (m *model) step(member string) {
 	case n < 82:
 		m.wait(time.Duration(m.rng.IntN(20)) * time.Second)
 	case n < 85:
-		m.Acknowledge(m.now, &FetchRequest{Holder: m.holder(member), Close: true})
+		before := len(m.leases)
+		_, released := m.Acknowledge(m.now, &FetchRequest{Holder: m.holder(member), Close: true})
 		m.endLeases(func(l lease) bool { return l.Member == member })
+		require.Equal(m.t, before-len(m.leases), released)
 	case n < 91:
 		m.commit()
 	case n < 94:
@@ -82,6 +85,14 @@ func (m *model) step(member string) {
 		i := m.rng.IntN(len(m.batches))
 		m.batches = slices.Delete(m.batches, i, i+1)
 	}
+}
+
+func (m *model) checkLeaseHolders() {
+	holders := make(map[string]bool)
+	for _, l := range m.leases {
+		holders[l.Member] = true
+	}
+	require.Equal(m.t, slices.Sorted(maps.Keys(holders)), m.LeaseHolders())
 }
 
 // produce appends a batch, which a marker or the gap of a restore may follow.

@@ -119,13 +119,15 @@ func (p *sharePartition) fail(r *record, reason Failure) {
 	p.dirty, p.events.DeadLetters = true, true
 }
 
-// releaseIf releases the records whose lease has ended.
-func (p *sharePartition) releaseIf(ended func(*lease) bool, deliveryLimit int) {
+// releaseIf releases the records whose lease has ended, and returns their number.
+func (p *sharePartition) releaseIf(ended func(*lease) bool, deliveryLimit int) (n int) {
 	for i := range p.records {
 		if r := &p.records[i]; r.lease != nil && ended(r.lease) {
 			p.release(r, deliveryLimit)
+			n++
 		}
 	}
+	return n
 }
 
 // expire releases the records whose deadline has passed, and returns their number.

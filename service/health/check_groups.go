@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/handle"
@@ -158,7 +159,40 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 		g.Scheduled += scheduled
 	}
 	backlogs := findBacklogs(g.GroupInfo, committedAt, c.Time)
-	return g, slices.DeleteFunc(backlogs, func(b backlog) bool { return c.topic(b.Topic).Restoring }), report, nil
+	backlogs = slices.DeleteFunc(backlogs, func(b backlog) bool { return c.topic(b.Topic).Restoring })
+	if in.Share {
+		err = c.noteRunningJobs(ctx, g.GroupInfo, backlogs)
+	}
+	return g, backlogs, report, err
+}
+
+// noteRunningJobs marks the backlogs of a share group as active if one of their members holds a lock. Such a member
+// commits nothing until its job ends.
+func (c *collector) noteRunningJobs(ctx context.Context, g samsa.GroupInfo, backlogs []backlog) error {
+	if !slices.ContainsFunc(backlogs, func(b backlog) bool { return b.assigned && !c.isProgressing(b) }) {
+		return nil
+	}
+	resp, err := c.router.ShareGroup(ctx, share.Request{Op: share.DescribeLeaseHolders, Group: g.Name})
+	if err != nil {
+		return err
+	}
+	if resp.Code == partition.Unsupported || resp.Code == partition.Denied { // the coordinator runs 0.5.0
+		return nil
+	}
+	active := make(map[samsa.TopicPartition]bool)
+	for _, m := range g.Members {
+		if _, holds := slices.BinarySearch(resp.LeaseHolders, m.ID); holds {
+			for _, tp := range m.Assigned {
+				active[tp] = true
+			}
+		}
+	}
+	for i := range backlogs {
+		if active[backlogs[i].TopicPartition] {
+			backlogs[i].activeAt = c.Time
+		}
+	}
+	return resp.Code.Err()
 }
 
 func (c *collector) memberInfo(m group.MemberInfo) samsa.MemberInfo {

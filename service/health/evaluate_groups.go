@@ -20,7 +20,7 @@ type backlog struct {
 	assigned bool          // a member is responsible for the partition
 	retries  int           // records that wait for another attempt
 	// activeAt is when the partition's consumer last committed, or when its last retry is due, which
-	// may be in the future. It is zero if unknown.
+	// may be in the future. It is the present while a share group's member holds a lock, and zero if unknown.
 	activeAt time.Time
 }
 

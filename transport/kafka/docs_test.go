@@ -22,7 +22,7 @@ var (
 // root module's tests cannot check this, because they cannot import this module.
 func TestDocSnippetsAppearInExamples(t *testing.T) {
 	var page []byte
-	for _, name := range []string{"clients.md", "migrating.md"} {
+	for _, name := range []string{"clients.md", "migrating.md", "share-groups.md"} {
 		text, err := os.ReadFile("../../docs/kafka/" + name)
 		require.NoError(t, err)
 		page = append(page, text...)

@@ -68,7 +68,8 @@ func (s *Server) Fetch(ctx context.Context, req share.FetchRequest) (resp share.
 		quota: share.Quota{Records: int(req.MaxRecords), Bytes: min(int(req.MaxBytes), maxReadBytes), Strict: req.Strict, RangeSize: int(req.RangeSize)},
 	}
 	if !f.step(func(now time.Time, g *share.Group) bool {
-		resp.Partitions, f.config = g.Acknowledge(now, &req), g.Config()
+		resp.Partitions, resp.Released = g.Acknowledge(now, &req)
+		f.config = g.Config()
 		f.deadline = now.Add(g.MaxWait(now, &req))
 		return slices.ContainsFunc(req.Partitions, func(p share.PartitionRequest) bool { return len(p.Acks) > 0 })
 	}) {

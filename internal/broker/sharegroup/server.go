@@ -56,7 +56,7 @@ func (s *Server) Wait() { s.goroutines.Wait() }
 
 // Handle serves a heartbeat or an admin request.
 func (s *Server) Handle(ctx context.Context, req share.Request) (resp share.Response) {
-	if req.Op != share.DescribeSettings {
+	if req.Op != share.DescribeSettings && req.Op != share.DescribeLeaseHolders {
 		if resp = s.validate(ctx, &req); resp.Code != partition.OK {
 			return resp
 		}
@@ -70,6 +70,9 @@ func (s *Server) Handle(ctx context.Context, req share.Request) (resp share.Resp
 			return resp.Code != partition.OK || resp.Assignment != nil
 		case share.DescribeSettings:
 			resp = g.Configure(nil)
+		case share.DescribeLeaseHolders:
+			resp.LeaseHolders = g.LeaseHolders()
+			return false // leases are not stored
 		case share.ChangeSettings:
 			resp = g.Configure(req.Changes)
 		case share.SetOffsets, share.DeleteOffsets:
