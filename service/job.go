@@ -86,8 +86,9 @@ func Header(key, value string) SendOption {
 
 // ID names a job, in at most 1,024 bytes. While that job is pending, and for [Topic.IDWindow] after its
 // delivery, Send drops any other with the ID, and returns nil unless it has [RejectRepeat]. The ID belongs to
-// the topic, whatever the job's key, value or sender. It is free again once the job is canceled, its dead
-// letter is dropped, or the topic is recreated.
+// the topic, whatever the job's key, value or sender. It is free again once the job is canceled before its
+// delivery, or the topic is recreated. Canceling the delivered job or dropping its dead letter frees it only if no
+// other group reads the topic. Otherwise a repeat is dropped with a warning, and needs [Replace].
 //
 // An empty ID counts as none: a job with a due time then gets a unique one, which is remembered for a
 // minute, and any other record is sent directly.

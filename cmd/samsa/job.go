@@ -216,7 +216,7 @@ func (change jobChange) applyToAll(c *invocation, group string, refs, labels []s
 	return nil
 }
 
-// contextWithJobWarnings prints a failure to free an ID, which the command's client would not log.
+// contextWithJobWarnings prints that an ID stays in use, which the command's client would not log.
 func (c *invocation) contextWithJobWarnings() context.Context {
 	return callback.WithLogger(c.ctx, slog.New(slog.NewTextHandler(c.Err, nil)))
 }

@@ -221,7 +221,8 @@ func sendAll(ctx context.Context, p *samsa.Producer, recs []samsa.Record) (faile
 // Drop permanently deletes dead letters of a group, as returned by [Letters] or [NewestLetters]. If
 // [Run] has never been called for the group, the error matches [samsa.ErrUnknownTopic].
 //
-// Drop also frees the IDs with which the records were sent as jobs, as jobs.Cancel does.
+// If no other group reads their topic, Drop also frees the IDs with which the records were sent as jobs. Otherwise
+// it warns the client's logger; see jobs.Cancel.
 func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Letter) error {
 	err := modifyDeadLetters(ctx, client, group, letters, func(p *samsa.Producer) error { return writeTombstones(ctx, client, p, group, letters) })
 	if err == nil {
@@ -229,7 +230,7 @@ func Drop(ctx context.Context, client *samsa.Client, group string, letters ...Le
 		for i := range letters {
 			recs[i] = letters[i].Record
 		}
-		scheduler.FreeIDs(ctx, client, recs...)
+		scheduler.Discard(ctx, client, group, recs...)
 	}
 	return err
 }

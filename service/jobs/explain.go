@@ -66,6 +66,9 @@ func explainCommand(value []byte) (string, jobtable.Payload) {
 	if err != nil {
 		return "", jobtable.Payload{}
 	}
+	if c.Discarded != "" && c.Forget == "" {
+		return fmt.Sprintf("mark job %q as discarded", c.Discarded), c.Payload
+	}
 	if c.Forget != "" {
 		return fmt.Sprintf("forget job %q", c.Forget), c.Payload
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
-// cancelAtOwner cancels a job that has entered its topic, and frees its ID.
+// cancelAtOwner cancels a job that has entered its topic, and frees its ID unless other groups may read that.
 func (g *groupView) cancelAtOwner(ctx context.Context, r ref) (inTime bool, err error) {
 	rec, found := g.recordOf(ctx, r) // a wait log forgets it at the cancellation
 	if inTime, err = g.changeAtOwner(ctx, control.Cancel, r); err == nil && found {
-		scheduler.FreeIDs(ctx, g.client, rec)
+		scheduler.Discard(ctx, g.client, g.name, rec)
 	}
 	return inTime, err
 }

@@ -44,6 +44,7 @@ type candidate struct {
 	used     chan struct{} // closed once the service has sent a command
 	markUsed func()
 	joined   atomic.Bool
+	owning   atomic.Bool
 	lastErr  atomic.Pointer[error] // why the latest membership has failed; nil after a commit
 
 	repeats atomic.Int64 // the jobs that its owners have dropped

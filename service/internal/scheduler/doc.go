@@ -16,4 +16,5 @@
 // a new job only while each of its candidates has space for the IDs of all that candidate's topics.
 //
 // meter.go enforces that limit. send_order.go keeps a job in order with the other records of its key.
+// discard.go decides whether the ID of a discarded job may be freed.
 package scheduler

@@ -78,6 +78,8 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 	if err := o.takeOver(ctx, consumer); err != nil {
 		return err
 	}
+	c.owning.Store(true)
+	defer c.owning.Store(false)
 	c.service.ids.setOwned(c.topic, o.index.Len())
 	defer c.service.ids.disown(c.topic)
 	if c.deliveryFailures > 1 { // commands must get through even if no delivery does

@@ -22,6 +22,10 @@ func (s *Service) execute(ctx context.Context, c *candidate, command jobtable.Co
 	if err != nil {
 		return 0, err
 	}
+	// The owner has warned too, but perhaps in the log of another service.
+	if resp.result.Outcome == jobtable.Repeat && resp.result.Error != "" && !c.owning.Load() {
+		warnOfDiscardedRepeats(c.logger, command.ID)
+	}
 	switch resp.result.Outcome {
 	case jobtable.Done, jobtable.Repeat, jobtable.TooLate:
 		return resp.result.Outcome, nil

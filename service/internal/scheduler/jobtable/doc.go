@@ -10,6 +10,7 @@
 //	Replace      new job    new job     new job     new job
 //	Cancel       Unknown    Canceled    TooLate     Done
 //	Reschedule   Unknown    new time    TooLate     Unknown
-//	Forget       no entry   Pending     no entry    Canceled
+//	Discarded    no entry   Pending     marked      Canceled
+//	with Forget  no entry   Pending     no entry    Canceled
 //	timer                   Delivered   no entry    no entry
 package jobtable

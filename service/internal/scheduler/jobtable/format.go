@@ -21,8 +21,13 @@ const (
 
 	maxErrorBytes = 400
 
-	probeField  = 1
-	forgetField = 2
+	// The optional fields of a command.
+	probeField     = 1
+	forgetField    = 2
+	discardedField = 3
+
+	// The optional field of an entry.
+	entryDiscardedField = 1
 )
 
 // A Key is the hash of an ID, and the record key of its entry. The hash is cryptographic, because the
@@ -69,8 +74,11 @@ type Command struct {
 	// Probe asks whether there is space for a job with this ID, and changes nothing. Such a command cancels
 	// an ID that does not exist, so an owner that does not know the field responds with Unknown.
 	Probe string
-	// Forget frees this ID, if its job was delivered no later than Due. Like a probe, such a command cancels an
-	// ID that does not exist.
+	// Discarded is the ID of a job that a group has discarded, and that was delivered no later than Due. Like a
+	// probe, such a command cancels an ID that does not exist.
+	Discarded string
+	// Forget repeats Discarded if no other group reads the topic, and then frees the ID. Release 0.5.0 knows only
+	// this field, and sets it without that check.
 	Forget string
 }
 
@@ -90,6 +98,9 @@ func (c Command) Encode() []byte {
 	if c.Forget != "" {
 		w.Field(forgetField, func(w *wire.Writer) { w.String(c.Forget) })
 	}
+	if c.Discarded != "" {
+		w.Field(discardedField, func(w *wire.Writer) { w.String(c.Discarded) })
+	}
 	return w.Bytes()
 }
 
@@ -103,6 +114,8 @@ func DecodeCommand(b []byte) (Command, error) {
 			c.Probe = r.String(MaxIDBytes)
 		case forgetField:
 			c.Forget = r.String(MaxIDBytes)
+		case discardedField:
+			c.Discarded = r.String(MaxIDBytes)
 		}
 	})
 	switch {
@@ -135,6 +148,8 @@ type Head struct {
 	Sequence int64 // orders the jobs with equal due times
 	Window   int64
 	Failures int32 // of the delivery
+
+	Discarded bool // a group has discarded the delivered job; it only makes a repeat worth a warning
 }
 
 // An Entry is the value of a [Key] in the table. Unless it is pending, it has only a head.
@@ -156,6 +171,9 @@ func (e Entry) Encode() []byte {
 	w.String(e.ID)
 	w.String(e.Error)
 	e.Payload.write(w)
+	if e.Discarded {
+		w.Field(entryDiscardedField, func(w *wire.Writer) { w.Bool(true) })
+	}
 	return w.Bytes()
 }
 
@@ -166,7 +184,12 @@ func DecodeEntry(b []byte) (Entry, error) {
 		Head: Head{State: State(r.Uint8()), At: r.Int64(), Sequence: r.Int64(), Window: r.Int64(), Failures: r.Int32()},
 		ID:   r.String(MaxIDBytes), Error: r.String(maxErrorBytes), Payload: readPayload(r),
 	}
-	switch err := r.Rest(nil); {
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == entryDiscardedField {
+			e.Discarded = r.Bool()
+		}
+	})
+	switch {
 	case err != nil:
 		return e, err
 	case e.State < Pending || e.State > Canceled:

@@ -38,6 +38,13 @@ func TestOptionalFieldsFollowTheReleasedFormat(t *testing.T) {
 	require.Equal(t, fmt.Sprintf("%x011a017403%046x", sampleCheckpoint.Encode(), 4), fmt.Sprintf("%x", checkpoint.Encode()))
 	requireDecodes(t, command, DecodeCommand)
 	requireDecodes(t, checkpoint, DecodeCheckpoint)
+
+	entry := sampleEntry
+	command.Discarded, entry.Discarded = "a", true
+	require.Equal(t, fmt.Sprintf("%x0202016103020161", sampleCommand.Encode()), fmt.Sprintf("%x", command.Encode()))
+	require.Equal(t, fmt.Sprintf("%x010101", sampleEntry.Encode()), fmt.Sprintf("%x", entry.Encode()))
+	requireDecodes(t, command, DecodeCommand)
+	requireDecodes(t, entry, DecodeEntry)
 }
 
 func requireDecodes[T interface{ Encode() []byte }](t *testing.T, want T, decode func([]byte) (T, error)) {

@@ -28,6 +28,7 @@ type item struct {
 	position     int32 // in its queue
 	state        State
 	failed       bool
+	discarded    bool
 }
 
 func (a *item) before(b *item) bool { return a.at < b.at || a.at == b.at && a.sequence < b.sequence }
@@ -90,7 +91,7 @@ func (x *Index) set(key Key, h Head, offset log.Offset) {
 		}
 		x.items[key] = it
 	}
-	*it = item{key: key, at: h.At, sequence: h.Sequence, offset: offset, state: h.State, failed: h.Failures > 0}
+	*it = item{key: key, at: h.At, sequence: h.Sequence, offset: offset, state: h.State, failed: h.Failures > 0, discarded: h.Discarded}
 	heap.Push(x.queueOf(it), it)
 	if it.failed {
 		x.failed++

@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -51,6 +52,8 @@ type Round struct {
 	Writes     []Write  // one per key
 	Repeats    []string // the IDs of the jobs that were dropped
 
+	DiscardedRepeats []string // those of Repeats whose first job a group has discarded
+
 	written map[Key]int // positions in Writes
 	results []Result
 	queued  map[int]Key // by position in results
@@ -71,10 +74,10 @@ func (r *Round) Apply(c Command) (err error) {
 	switch {
 	case c.Probe != "":
 		result = r.admit(KeyOf(c.Probe))
-	case c.Forget != "":
-		err = r.forget(KeyOf(c.Forget), c.Due)
+	case c.Discarded != "", c.Forget != "":
+		err = r.discard(c)
 	case c.Op == Send && (state == Pending || state == Delivered) && !r.wentToDeletedTopic(key):
-		result.Outcome, r.Repeats = Repeat, append(r.Repeats, c.ID)
+		result = r.dropRepeat(key, c.ID)
 	case c.Op == Send, c.Op == Replace:
 		result, err = r.start(key, c)
 	case state == Pending:
@@ -98,14 +101,31 @@ func (r *Round) wentToDeletedTopic(key Key) bool {
 	return it.state == Delivered && it.offset != unwritten && it.offset < r.Target.Since
 }
 
-// forget frees the ID of a delivered job. A later job with the ID keeps it.
-func (r *Round) forget(key Key, deliveredBy int64) error {
-	if it := r.Index.items[key]; it == nil || it.state != Delivered {
+// dropRepeat records that a job is dropped, because its ID is in use.
+func (r *Round) dropRepeat(key Key, id string) Result {
+	r.Repeats = append(r.Repeats, id)
+	if !r.Index.items[key].discarded {
+		return Result{Outcome: Repeat}
+	}
+	r.DiscardedRepeats = append(r.DiscardedRepeats, id)
+	return Result{Outcome: Repeat, Error: "a group has discarded the job with this ID, but others may have handled it"}
+}
+
+// discard frees or marks the ID of a delivered job. It does not affect a later job with the ID.
+func (r *Round) discard(c Command) error {
+	key := KeyOf(cmp.Or(c.Discarded, c.Forget))
+	it := r.Index.items[key]
+	if it == nil || it.state != Delivered {
 		return nil
 	}
 	e, err := r.load(key)
-	if err == nil && e.At-e.Window <= deliveredBy {
+	switch {
+	case err != nil, e.At-e.Window > c.Due:
+	case c.Forget == c.Discarded, r.wentToDeletedTopic(key): // a new entry would pass for a job of the current topic
 		r.write(key, nil)
+	default:
+		e.Discarded = true
+		r.write(key, &e)
 	}
 	return err
 }

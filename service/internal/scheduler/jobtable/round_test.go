@@ -69,7 +69,9 @@ func immediate(c Command) Command { c.Immediate = true; return c }
 func TestRoundAppliesCommandsAndTimers(t *testing.T) {
 	send := func(value string, due int64) Command { return command(Send, value, due) }
 	cancel := command(Cancel, "a", 0)
-	forget := func(deliveredBy int64) Command { return Command{Op: Cancel, ID: "none", Forget: "a", Due: deliveredBy} }
+	forget := func(deliveredBy int64) Command {
+		return Command{Op: Cancel, ID: "none", Discarded: "a", Forget: "a", Due: deliveredBy}
+	}
 	type rounds map[int64][]Command
 	for _, tc := range []struct {
 		name      string
@@ -166,4 +168,36 @@ func TestProbeAsksForSpaceAndChangesNothing(t *testing.T) {
 	require.Equal(t, []Result{{1, Done, ""}, {1, Done, ""}, {1, Done, ""}, {1, Full, "full"}}, c.Results)
 	require.EqualValues(t, 1, c.Pending)
 	require.Len(t, f.log, 1)
+}
+
+func TestRoundReportsRepeatsOfDiscardedJobs(t *testing.T) {
+	for name, discard := range map[string]Command{
+		"other groups read the topic": {Op: Cancel, ID: "none", Discarded: "a", Due: 1},
+		"unchecked, as from 0.5.0":    {Op: Cancel, ID: "none", Forget: "a", Due: 1},
+	} {
+		for _, reload := range []bool{false, true} {
+			f := fakeTable{t: t, reload: reload, maxIDs: 3}
+			isReported := func(now int64) bool {
+				result := f.round(now, command(Send, "a2", 0)).Results[0]
+				require.Equal(t, Repeat, result.Outcome, name)
+				return result.Error != ""
+			}
+			f.round(1, command(Send, "a1", 0))
+			require.False(t, isReported(2), name)
+			f.round(50, discard)
+			require.True(t, isReported(window), name)
+			f.round(window+1, command(Send, "a3", 0), discard)
+			require.False(t, isReported(window+2), name)
+			require.Equal(t, []string{"a1@1", "a3@101"}, f.delivered, name)
+		}
+	}
+}
+
+func TestRoundFreesDiscardedJobOfDeletedTopic(t *testing.T) {
+	f := fakeTable{t: t, maxIDs: 3}
+	f.round(1, command(Send, "a1", 0))
+	r := Round{Index: &f.index, Host: &f, Now: 2, Target: Target{Since: 1}}
+	require.NoError(t, r.Apply(Command{Op: Cancel, ID: "none", Discarded: "a", Due: 1}))
+	require.NoError(t, r.Apply(command(Send, "a2", 0)))
+	require.Len(t, r.Deliveries, 1)
 }

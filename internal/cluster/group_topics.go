@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/base/parallel"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A Subscription lists the topics that a group reads: those of its members, and those in which it has commits.
+type Subscription struct {
+	Group  string
+	Share  bool
+	Topics []string // sorted; omits those that the client may not describe
+	Err    error    // why the topics are unknown
+}
+
+// Subscriptions describes all groups that the client can list, except those of schedulers. The view should be current.
+func (r *Router) Subscriptions(ctx context.Context) ([]Subscription, error) {
+	names, err := r.GroupNames(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		_, ofScheduler := topics.ParseSchedulerGroup(name)
+		return ofScheduler
+	})
+	all := make([]Subscription, len(names))
+	parallel.ForEach(len(names), maxConcurrentGroupDescriptions, func(i int) {
+		info, err := r.DescribeGroup(ctx, names[i])
+		all[i] = Subscription{Group: names[i], Share: info.Share, Topics: r.topicsOf(info)}
+		// On Apache Kafka, a share group is listed, but unknown to the requests that describe groups.
+		deleted := errors.Is(err, partition.UnknownGroup) && !r.IsKafka()
+		if err != nil && !deleted {
+			all[i].Err = fmt.Errorf("group %q: %w", names[i], err)
+		}
+	})
+	return all, nil
+}
+
+func (r *Router) topicsOf(info group.Info) (names []string) {
+	for _, m := range info.Members {
+		names = append(names, m.Topics...)
+	}
+	for _, c := range info.Commits {
+		if t, ok := r.View.TopicByID(c.ID.Topic); ok {
+			names = append(names, t.Config.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// CheckNoGroupHidden returns a denial if the ACLs may keep groups out of the client's listings, which brokers
+// shorten without an error. It also makes the view current.
+func (r *Router) CheckNoGroupHidden(ctx context.Context) error {
+	if _, err := r.syncAndRequire(ctx, acl.Describe, acl.ClusterResource); err != nil || !r.IsKafka() {
+		return err
+	}
+	// The adapter does not check that permission. Only an ACL for all groups covers a random name.
+	_, err := r.DescribeGroup(ctx, NewUUID().String())
+	if errors.Is(err, partition.UnknownGroup) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,178 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
+)
+
+// A job enters its topic for all groups. So the ID of one that a group has discarded is freed only if that group is
+// known to be the topic's only reader. Any other group would handle the job's repeat as a second job.
+
+// readerCheckTimeout leaves a caller the time to send its commands while a coordinator is unavailable.
+const readerCheckTimeout = 3 * time.Second
+
+const replaceRemedy = "to send such a job again, use service.Replace; it then reaches all groups of the topic, even those that have handled it"
+
+type keptIDsKey struct{}
+
+// ObserveKeptIDs returns a context with which [Discard] sets kept if it leaves an ID in use.
+func ObserveKeptIDs(ctx context.Context) (_ context.Context, kept *atomic.Bool) {
+	kept = new(atomic.Bool)
+	return context.WithValue(ctx, keptIDsKey{}, kept), kept
+}
+
+// Discard notifies the schedulers of delivered records that an operator has discarded for a group, and frees their
+// IDs where that is safe. It returns once later jobs are certain to follow that request, and needs no owner.
+//
+// The records have been discarded anyway, so it reports an ID that stays in use as a warning, to the logger of
+// [callback.WithLogger] or else the client's.
+func Discard(ctx context.Context, client *samsa.Client, group string, recs ...samsa.Record) {
+	d := discarder{client: client, router: unexported.Router(client), group: group}
+	d.logger = cmp.Or(callback.Logger(ctx), d.router.Logger)
+	err := d.discard(ctx, recs)
+	if err != nil {
+		d.logger.Warn("ID of a discarded job is still in use", "group", group, "error", err,
+			"remedy", replaceRemedy+`; freeing an ID needs the grant "schedule"`)
+	}
+	if kept, ok := ctx.Value(keptIDsKey{}).(*atomic.Bool); ok && (err != nil || d.keptID) {
+		kept.Store(true)
+	}
+}
+
+type discarder struct {
+	client *samsa.Client
+	router *cluster.Router
+	logger *slog.Logger
+	group  string
+	keptID bool
+}
+
+// discardedJobs are the records of one topic that have an ID.
+type discardedJobs struct {
+	names
+	recs []samsa.Record
+}
+
+func (d *discarder) discard(ctx context.Context, recs []samsa.Record) error {
+	all, err := d.findJobs(ctx, recs)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	subscriptions, listErr := d.listSubscriptions(ctx)
+	var commands []samsa.Record
+	for _, jobs := range all {
+		reason := listErr
+		if reason == nil {
+			reason = d.checkOnlyReader(ctx, jobs.topic, subscriptions)
+		}
+		if reason != nil {
+			d.keptID = true
+			d.logger.Warn("IDs of discarded jobs stay in use until their IDWindow ends", "group", d.group, "topic", jobs.topic,
+				"jobs", len(jobs.recs), "id", IDOf(jobs.recs[0].Headers), "reason", reason, "remedy", replaceRemedy)
+		}
+		for _, rec := range jobs.recs {
+			command, err := d.commandFor(jobs.names, rec, reason == nil)
+			if err != nil {
+				return err
+			}
+			commands = append(commands, command)
+		}
+	}
+	producer, err := d.client.NewProducer(samsa.ProducerConfig{})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = producer.Close() }() // SendAll has returned all results
+	_, err = producer.SendAll(ctx, commands)
+	return err
+}
+
+// findJobs returns the records that have an ID, for each topic that has a scheduler.
+func (d *discarder) findJobs(ctx context.Context, recs []samsa.Record) (all []discardedJobs, _ error) {
+	var order []string
+	byTopic := make(map[string][]samsa.Record)
+	for _, rec := range recs {
+		if id := IDOf(rec.Headers); id == "" || len(id) > jobtable.MaxIDBytes {
+			continue
+		}
+		if byTopic[rec.Topic] == nil {
+			order = append(order, rec.Topic)
+		}
+		byTopic[rec.Topic] = append(byTopic[rec.Topic], rec)
+	}
+	for _, topic := range order {
+		n := namesOf(topic)
+		used, err := n.isUsed(ctx, d.router)
+		if err != nil {
+			return nil, err
+		}
+		if used {
+			all = append(all, discardedJobs{n, byTopic[topic]})
+		}
+	}
+	return all, nil
+}
+
+func (d *discarder) listSubscriptions(ctx context.Context) (all []cluster.Subscription, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readerCheckTimeout)
+	defer cancel()
+	if err = d.router.CheckNoGroupHidden(ctx); err == nil {
+		all, err = d.router.Subscriptions(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("other groups may read the topic, and cannot be listed: %w", err)
+	}
+	return all, nil
+}
+
+// checkOnlyReader returns an error unless it is certain that no other group reads a topic.
+func (d *discarder) checkOnlyReader(ctx context.Context, topic string, subscriptions []cluster.Subscription) error {
+	var unknown error
+	if _, err := d.router.Find(ctx, topic); !errors.Is(err, samsa.ErrUnknownTopic) {
+		unknown = err // subscriptions omit a hidden topic
+	}
+	for _, s := range subscriptions {
+		if s.Group == d.group {
+			continue
+		}
+		if slices.Contains(s.Topics, topic) {
+			return fmt.Errorf("group %q also reads the topic, and would get a repeat too", s.Group)
+		}
+		unknown = cmp.Or(unknown, s.Err)
+	}
+	if unknown != nil {
+		return fmt.Errorf("other groups may read the topic: %w", unknown)
+	}
+	return nil
+}
+
+func (d *discarder) commandFor(n names, rec samsa.Record, free bool) (samsa.Record, error) {
+	delivered, err := dueMillis(rec.Time)
+	if err != nil {
+		return samsa.Record{}, err
+	}
+	c := jobtable.Command{Op: jobtable.Cancel, ID: cluster.NewUUID().String(), Discarded: IDOf(rec.Headers), Due: delivered}
+	if free {
+		c.Forget = c.Discarded
+	}
+	return n.recordOf(d.router, c)
+}
+
+// warnOfDiscardedRepeats reports jobs that were dropped as repeats of discarded ones.
+func warnOfDiscardedRepeats(logger *slog.Logger, ids ...string) {
+	if len(ids) > 0 {
+		logger.Warn("repeat of a discarded job dropped, because other groups may have handled it", "jobs", len(ids), "id", ids[0], "remedy", replaceRemedy)
+	}
+}
