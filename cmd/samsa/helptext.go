@@ -199,7 +199,8 @@ has none. OPERATION and NAME may be lists with commas. For a service, prefer sam
 		examples: []string{"samsa acl allow ann read,write topic 'shop.**'", "samsa acl allow monitor describe cluster -host 10.0.0.0/8"},
 	},
 	"acl deny": {
-		details:  `The arguments are those of samsa acl allow. A denial overrides all ACLs and grants, except for a super user.`,
+		details: `The arguments are those of samsa acl allow. A denial overrides all ACLs and grants, except for a super user.
+It does not cover the copies of a topic's records among a group's dead letters and retries; a warning names those.`,
 		examples: []string{"samsa acl deny ann read topic shop.cards"},
 	},
 	"acl remove": {
@@ -230,8 +231,8 @@ not entered its topic becomes due for all groups. The exit code is 3 if a job wa
 	},
 	"job cancel": {
 		details: `JOB is a name from samsa job list, health or the page. A job that has not entered its topic is canceled for all groups.
-A running one is not retried, and a dead letter is deleted. Its ID is then free for a new job.
-The exit code is 3 if a job was already running or is gone.
+A running one is not retried, and a dead letter is deleted. Its ID is then free for a new job, unless other groups
+may have handled it. The exit code is 3 if a job was already running or is gone.
 
 -json prints Ref and InTime for each job, and Unknown if there is no such unfinished job.`,
 		examples: []string{"samsa job cancel mail -id order-17", "samsa job cancel mail orders/3@743"},
