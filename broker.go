@@ -225,6 +225,7 @@ func openBroker(ctx context.Context, cfg Config) (*Broker, error) {
 	b.server = broker.NewServer(broker.Config{
 		ID: cfg.ID, Node: b.replicaNode, Quorum: b.metadataQuorum, Groups: b.groupCoordinators, Network: b.network, Backups: b.backups, Authorize: authorize,
 		Removals: &b.topicRemover.Gate, MaxTransactionTimeout: cfg.MaxTransactionTimeout, RequireACLs: cfg.RequireACLs, DiskMayHang: !isMemFS,
+		ListedVoters: cfg.Voters, QuorumDir: filepath.Join(dir, quorumDir),
 	})
 	if cfg.Transport != nil {
 		if err := b.network.Join(cfg.Transport, cfg.Addr, b.server.Handle); err != nil {
@@ -343,7 +344,7 @@ func (b *brokerCore) startGoroutines() {
 		replacer := &resize.Executor{Node: b.replicaNode, Quorum: b.metadataQuorum, Router: b.transactionRouter, Logger: b.cfg.Logger}
 		parts = append(parts, replacer.ReplaceLostBrokers)
 	}
-	parts = append(parts, b.groupExpirer.Run, b.topicRemover.Run, b.server.GuardEnforcement)
+	parts = append(parts, b.groupExpirer.Run, b.topicRemover.Run, b.server.GuardEnforcement, b.server.WatchListedVoter)
 	failed := make(chan error, len(parts)) // one slot per goroutine, so that none blocks
 	for _, run := range parts {
 		running.Go(func() {

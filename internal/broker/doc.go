@@ -15,4 +15,5 @@
 //   - Resources that ACLs hide from responses: listings.go
 //   - Requests relayed for another principal: envelope.go
 //   - Calls that return while the disk hangs: detach.go
+//   - The warning of a listed voter without a vote: listed_voter.go
 package broker

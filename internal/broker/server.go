@@ -27,6 +27,9 @@ type Config struct {
 	Backups  *backupstatus.Tracker
 	Removals *leftover.Gate
 
+	ListedVoters []quorum.Voter // those of the broker's configuration
+	QuorumDir    string
+
 	MaxTransactionTimeout time.Duration
 	DiskMayHang           bool // false for a file system in memory
 
@@ -50,6 +53,8 @@ type Server struct {
 	clientAuthorizer   authorizerFunc // newAuthorizer, bound once to save an allocation per request
 	topicCreationHolds atomic.Int32   // see HoldTopicCreation
 	abandonedRequests  atomic.Int32   // see serveDetached
+
+	listedVoterProblem atomic.Pointer[string] // nil if there is none; see WatchListedVoter
 }
 
 // NewServer returns a server whose Handle method blocks until [Server.Start] is called.

@@ -9,7 +9,6 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/protocol"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 func authorizeBrokerStatus(_ context.Context, a *authorizer, _ protocol.BrokerStatusRequest) authorizationDecision[protocol.BrokerStatusResponse] {
@@ -39,11 +38,14 @@ func filterBrokerStatus(a *authorizer, _ protocol.BrokerStatusRequest, resp prot
 func (s *Server) handleBrokerStatus(ctx context.Context, _ protocol.BrokerStatusRequest) protocol.BrokerStatusResponse {
 	storage, member := s.cfg.Node.StorageStatus(ctx), s.cfg.Quorum.Status()
 	resp := protocol.BrokerStatusResponse{
-		Voting:        member.Role == quorum.Follower || member.Role == quorum.Candidate || member.Role == quorum.Leader,
+		Voting:        isVoting(member.Role),
 		QuorumProblem: member.Problem, MetadataDamage: cmp.Or(member.Damage, storage.FileDamage), Epoch: s.cfg.Node.Epoch(),
 		InMemory: storage.InMemory, FreeBytes: storage.FreeBytes, TotalBytes: storage.TotalBytes, DiskWaitMs: storage.DiskWait.Milliseconds(),
 		Replicas: make([]protocol.ReplicaStatus, len(storage.Replicas)),
 		UptimeMs: time.Since(s.createdAt).Milliseconds(), Backups: s.cfg.Backups.Statuses(), Limits: s.Limits(),
+	}
+	if problem := s.listedVoterProblem.Load(); problem != nil {
+		resp.QuorumProblem = *problem
 	}
 	for _, learner := range member.Learners {
 		resp.Learners = append(resp.Learners, learner.ID)

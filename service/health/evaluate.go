@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/protocol"
 )
 
 // evaluate draws the conclusions from a snapshot. It does no I/O and reads no clock.
@@ -78,12 +79,28 @@ func (s *snapshot) evaluateQuorum() {
 			Kind: FewVoters, Message: fmt.Sprintf("The cluster has %d brokers but only %s, so one failure can leave it without a controller.", members, plural(len(voters), "voter")),
 			Remedy: "Run `samsa voter add ID` until there are three voters.",
 		}
+		if command := s.missingResizeCommand(); command != "" {
+			p.Remedy = fmt.Sprintf("Listing voters moves neither votes nor replicas. Run `%s`.", command)
+		}
 		// A recovery from a lost quorum erases a broker's address until it returns.
 		if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Fenced && b.Addr == "" && !b.Drained }) {
 			p.Remedy = "Start the brokers that have been away since the recovery. Former voters get their votes back by themselves, unless self-healing is disabled."
 		}
 		s.add(p)
 	}
+}
+
+// missingResizeCommand returns the resize for which a broker waits that is listed as a voter, or "".
+func (s *snapshot) missingResizeCommand() string {
+	for _, b := range s.Brokers {
+		if b.Status == nil {
+			continue
+		}
+		if command, ok := protocol.ParseListedVoterProblem(b.Status.QuorumProblem); ok {
+			return command
+		}
+	}
+	return ""
 }
 
 // noControllerRemedy distinguishes voters that are down from those that have lost their directories.
