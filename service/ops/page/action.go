@@ -85,7 +85,7 @@ func (p *server) actions(ctx context.Context, r *http.Request, a *Action) map[Ki
 	letters, group := query{"letters": {a.Group}}, query{"group": {a.Group}}
 	return map[Kind]func() (query, error){
 		SendBack:    func() (query, error) { return letters, p.applyToDeadLetters(ctx, form, handle.SendBack) },
-		Drop:        func() (query, error) { return letters, p.applyToDeadLetters(ctx, form, handle.Drop) },
+		Drop:        func() (query, error) { return p.dropDeadLetters(ctx, form) },
 		ResetGroup:  func() (query, error) { return group, p.resetGroup(ctx, form) },
 		DeleteGroup: func() (query, error) { return nil, p.Client.Group(a.Group).Delete(ctx) },
 		EvictMember: func() (query, error) { return group, p.Client.Group(a.Group).Evict(ctx, a.Member) },

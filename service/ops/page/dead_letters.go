@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
 const (
@@ -24,6 +25,7 @@ type deadLettersPageData struct {
 	Rows   []deadLetterRow // the oldest dead letters, up to maxDeadLettersPerPage
 
 	OfShareGroup bool // they cannot be sent back
+	KeptIDs      bool // the visitor has dropped dead letters whose job IDs stay in use
 }
 
 type deadLetterRow struct {
@@ -36,7 +38,7 @@ type deadLetterRow struct {
 
 func (p *server) deadLettersView(ctx context.Context, q query) (view, error) {
 	group := q.Get("letters")
-	l, tabs := deadLettersPageData{Group: group}, group
+	l, tabs := deadLettersPageData{Group: group, KeptIDs: q.Has(keptIDsParam)}, group
 	for found, err := range handle.Letters(ctx, p.Client, group) {
 		if err != nil {
 			return view{}, err
@@ -67,6 +69,20 @@ func formatDeadLetterReason(l deadLetterRow) string {
 		return fmt.Sprintf("%d attempts", l.Attempts)
 	}
 	return escapeLine(string(l.Reason))
+}
+
+// keptIDsParam is set in the query that follows an action if that has left the ID of a discarded job in use.
+const keptIDsParam = "kept-ids"
+
+// dropDeadLetters returns the query of the remaining dead letters.
+func (p *server) dropDeadLetters(ctx context.Context, form query) (next query, err error) {
+	ctx, kept := scheduler.ObserveKeptIDs(ctx)
+	err = p.applyToDeadLetters(ctx, form, handle.Drop)
+	next = query{"letters": {form.Get("group")}}
+	if kept.Load() {
+		next.Set(keptIDsParam, "1")
+	}
+	return next, err
 }
 
 // A deadLetterAction is [handle.SendBack] or [handle.Drop].

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/scheduler"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
@@ -56,6 +57,7 @@ func (p *server) changeJob(ctx context.Context, a Action, from query) (next quer
 	if a.Kind == CancelJob {
 		change = jobs.Cancel
 	}
+	ctx, kept := scheduler.ObserveKeptIDs(ctx)
 	inTime, err := change(ctx, p.Client, a.Group, a.Job)
 	switch {
 	case errors.Is(err, samsa.ErrOutcomeUnknown), err != nil && ctx.Err() != nil:
@@ -73,6 +75,9 @@ func (p *server) changeJob(ctx context.Context, a Action, from query) (next quer
 		outcome += "-late"
 	}
 	next = query{"jobs": {a.Group}, "outcome": {outcome}}
+	if kept.Load() {
+		next.Set(keptIDsParam, "1")
+	}
 	for _, param := range []string{"state", "id", "after"} {
 		if value := from.Get(param); value != "" {
 			next.Set(param, value)

@@ -29,6 +29,7 @@ type jobsPageData struct {
 	Counts  []jobCount
 	Members map[string]samsa.MemberInfo // by ID
 	Outcome badge                       // of the visitor's action, if any
+	KeptIDs bool                        // that action has left the ID of a discarded job in use
 	Pending bool                        // the list is not ready
 	Error   string                      // why there is no list
 	ReadAt  string                      // set if the list is older than a few refreshes
@@ -62,7 +63,7 @@ func (p *server) jobsView(ctx context.Context, s *snapshot, r request) (view, er
 	if err != nil {
 		return view{}, err
 	}
-	d := jobsPageData{jobQuery: q, Outcome: jobOutcomes[r.Get("outcome")], Members: make(map[string]samsa.MemberInfo)}
+	d := jobsPageData{jobQuery: q, Outcome: jobOutcomes[r.Get("outcome")], KeptIDs: r.Has(keptIDsParam), Members: make(map[string]samsa.MemberInfo)}
 	if g, ok := s.group(q.Group); ok {
 		for _, m := range g.Members {
 			d.Members[m.ID] = m
