@@ -139,6 +139,7 @@ type Partition struct {
 //   - Retries are a [FailingHandler], and later a [RetryingGroup].
 //   - A call that does not return is a [SlowHandler], and later a [HungHandler], even if other keys
 //     progress.
+//   - A share group is not stalled in the topics of a worker that holds a lock.
 //   - A recurring job that runs within its time limit is no problem, for up to a day.
 //   - Scheduled records count only once they are due, even if no handler runs.
 //   - Old records that wait for a member whose last commit is unknown are [Unchecked].
