@@ -39,6 +39,7 @@ type Client struct {
 	statsPruning   *idle.Ticker
 
 	transactionalIDs  transactor.Pool
+	outages           transactor.Outages
 	holdTopicCreation func() (release func()) // of the owning broker
 	disconnect        func()
 	relay             cluster.Relay // the owning broker

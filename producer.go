@@ -83,7 +83,7 @@ type Producer struct {
 
 // NewProducer returns a new producer. Close it when you no longer need it.
 func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
-	p, err := c.newInnerProducer(cfg)
+	p, err := c.newInnerProducer(cfg, c.router)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
 	return out, nil
 }
 
-func (c *Client) newInnerProducer(cfg ProducerConfig) (*produce.Producer, error) {
+func (c *Client) newInnerProducer(cfg ProducerConfig, to produce.Cluster) (*produce.Producer, error) {
 	var problems []error
 	if err := cfg.Compression.Check(); err != nil {
 		problems = append(problems, fmt.Errorf("Compression: %w: %w", ErrUnsupported, err))
@@ -109,7 +109,7 @@ func (c *Client) newInnerProducer(cfg ProducerConfig) (*produce.Producer, error)
 		Acks: cfg.Acks, Linger: cfg.Linger, BatchBytes: cfg.BatchBytes, BufferBytes: cfg.BufferBytes,
 		DeliveryTimeout: cfg.DeliveryTimeout, Partitioner: cfg.Partitioner, Compression: cfg.Compression,
 		First: rand.Uint32(), Logger: c.router.Logger, AllowDuplicates: cfg.AllowDuplicates, Counts: &c.produceCounts,
-	}, c.router)
+	}, to)
 	if err != nil {
 		return nil, fmt.Errorf("samsa: %w", err)
 	}

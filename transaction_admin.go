@@ -36,22 +36,19 @@ type TransactionInfo struct {
 }
 
 // Transactions returns the unfinished transactions of all clients, oldest first. Each holds back the
-// readers of its partitions. It waits until all coordinators are available. The client needs
-// [OpDescribe] without a topic or group.
+// readers of its partitions. It waits until all coordinators are available. If ctx ends first, it returns
+// the transactions of the available ones with the error. The client needs [OpDescribe] without a topic or group.
 func (c *Client) Transactions(ctx context.Context) ([]TransactionInfo, error) {
 	listed, err := c.router.Transactions(ctx, txn.ListRequest{Unfinished: true})
 	if err == nil && slices.ContainsFunc(listed, c.writesToUnknownTopic) { // it is either too new for the view, or deleted
 		err = c.router.Sync(ctx)
-	}
-	if err != nil {
-		return nil, cluster.WrapError("list transactions", err)
 	}
 	var all []TransactionInfo
 	for _, in := range listed {
 		all = append(all, c.transactionInfo(in))
 	}
 	slices.SortStableFunc(all, func(a, b TransactionInfo) int { return cmp.Compare(b.Age, a.Age) })
-	return all, nil
+	return all, cluster.WrapError("list transactions", err)
 }
 
 func (c *Client) writesToUnknownTopic(in txn.Info) bool {

@@ -42,7 +42,9 @@ type TransactorConfig struct {
 	//
 	// An ID is forgotten after 7 days without use, and then belongs to the first transactor that uses it.
 	//
-	// The default is a random ID.
+	// While a partition of its previous transaction is unavailable, the next one waits before it writes.
+	//
+	// The default is a random ID, which the transactor replaces instead of waiting.
 	ID string
 
 	// Timeout is how long a transaction may stay open, counted from its first record or offset. The
@@ -107,6 +109,9 @@ func (cfg *TransactorConfig) validate(c *Client) error {
 // [Client.ElectUnclean]. Retention, compaction and backups stop at a partition's oldest open
 // transaction.
 //
+// A transaction that blocks the readers of healthy partitions while it waits for an unavailable one is aborted
+// after about 2 s, and at once if the client already knows of that outage.
+//
 // A transaction waits for two consecutive fsyncs, whatever its size, or for three if it has an ID. It
 // uses about 1 KB of disk until compaction frees most of that.
 type Transactor struct {
@@ -120,7 +125,8 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 	if err := cfg.validate(c); err != nil {
 		return nil, fmt.Errorf("samsa: bad TransactorConfig: %w", err)
 	}
-	producer, err := c.newInnerProducer(cfg.Producer)
+	watched := &transactor.Cluster{Router: c.router}
+	producer, err := c.newInnerProducer(cfg.Producer, watched)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +139,8 @@ func (c *Client) NewTransactor(cfg TransactorConfig) (*Transactor, error) {
 			Name: cmp.Or(cfg.ID, cluster.NewTransactionalID(group)), Owner: cluster.NewUUID(),
 			TimeoutMs: int32(cmp.Or(cfg.Timeout, defaultTransactionTimeout).Milliseconds()), Client: cfg.Client, Home: txn.Home(c.owningBroker),
 		},
-		Pool: &c.transactionalIDs, Router: c.router, Producer: producer, RetryTimeout: producer.DeliveryTimeout(), Group: group, ManualOffsets: cfg.ManualOffsets,
+		Pool: &c.transactionalIDs, Outages: &c.outages, Router: c.router, Producer: producer, Cluster: watched,
+		RetryTimeout: producer.DeliveryTimeout(), Group: group, ManualOffsets: cfg.ManualOffsets,
 	}
 	if cfg.Consumer != nil {
 		in.Init.Client = cmp.Or(cfg.Client, "group "+group)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -74,7 +75,8 @@ func (r *Router) AbortTransaction(ctx context.Context, req txn.AbortRequest) err
 }
 
 // Transactions describes the transactional IDs that req selects, in all partitions of the offsets
-// topic, sorted by name. It ignores req.Partition.
+// topic, sorted by name. It ignores req.Partition. With an error, it returns those that it has found so far, and
+// it asks the available coordinators first.
 func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.Info, error) {
 	t, err := r.Find(ctx, control.OffsetsTopic)
 	if errors.Is(err, partition.UnknownTopic) {
@@ -83,19 +85,19 @@ func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.I
 		return nil, err
 	}
 	var all []txn.Info
-	for p := range partition.PartitionID(len(t.Partitions)) {
+	for _, p := range slices.Concat(r.partitionsByAvailability(t)) {
 		if req.Name != "" && p != group.PartitionOf(req.Name, len(t.Partitions)) {
 			continue
 		}
 		req.Partition = p
-		some, err := r.TransactionsIn(ctx, req)
-		if err != nil {
-			return nil, err
+		var some []txn.Info
+		if some, err = r.TransactionsIn(ctx, req); err != nil {
+			break
 		}
 		all = append(all, some...)
 	}
 	slices.SortFunc(all, func(a, b txn.Info) int { return strings.Compare(a.Name, b.Name) })
-	return all, nil
+	return all, err
 }
 
 // TransactionsIn is like [Router.Transactions] for req.Partition alone.
@@ -129,19 +131,56 @@ func (r *Router) EnableTransactions(ctx context.Context) error {
 // NewTransactionalID returns a generated ID. If groupName is not empty, the ID shares that group's
 // partition of the offsets topic (rule T15 of package txn).
 func NewTransactionalID(groupName string) string {
+	if groupName == "" {
+		return txn.RandomNamePrefix + NewUUID().String()
+	}
+	return newTransactionalIDIn(group.PartitionOf(groupName, topics.OffsetsPartitions), topics.OffsetsPartitions)
+}
+
+func newTransactionalIDIn(p partition.PartitionID, partitions int) string {
 	for {
-		name := txn.RandomNamePrefix + NewUUID().String()
-		if groupName == "" || group.PartitionOf(name, topics.OffsetsPartitions) == group.PartitionOf(groupName, topics.OffsetsPartitions) {
+		if name := NewTransactionalID(""); group.PartitionOf(name, partitions) == p {
 			return name
 		}
 	}
 }
 
+// NewAvailableTransactionalID returns a generated ID whose coordinator is available, and false if none is.
+func (r *Router) NewAvailableTransactionalID() (string, bool) {
+	t, _ := r.View.Topic(control.OffsetsTopic)
+	available, _ := r.partitionsByAvailability(t)
+	if len(available) == 0 {
+		return "", false
+	}
+	return newTransactionalIDIn(available[rand.IntN(len(available))], len(t.Partitions)), true
+}
+
+// CoordinatorPartition returns the partition of the offsets topic that has a group or a transactional ID.
+func (r *Router) CoordinatorPartition(name string) partition.ID {
+	t, _ := r.View.Topic(control.OffsetsTopic)
+	return partition.ID{Topic: t.ID, Partition: group.PartitionOf(name, len(t.Partitions))}
+}
+
 // CoordinatorAvailable reports whether, by the client's view, the coordinator of a transactional ID can commit
 // a record.
 func (r *Router) CoordinatorAvailable(name string) bool {
-	t, _ := r.View.Topic(control.OffsetsTopic)
-	p := group.PartitionOf(name, len(t.Partitions))
-	st, ok := r.View.State(partition.ID{Topic: t.ID, Partition: p})
-	return ok && st.Leader != partition.NoBroker && len(st.ISR) >= r.MinISR(t, p)
+	return r.PartitionAvailable(r.CoordinatorPartition(name))
+}
+
+// PartitionAvailable reports whether, by the client's view, a partition exists and can commit a record.
+func (r *Router) PartitionAvailable(id partition.ID) bool {
+	t, _ := r.View.TopicByID(id.Topic)
+	st, ok := r.View.State(id)
+	return ok && st.Leader != partition.NoBroker && len(st.ISR) >= r.MinISR(t, id.Partition)
+}
+
+func (r *Router) partitionsByAvailability(t partition.Topic) (available, unavailable []partition.PartitionID) {
+	for p := range partition.PartitionID(len(t.Partitions)) {
+		if r.PartitionAvailable(partition.ID{Topic: t.ID, Partition: p}) {
+			available = append(available, p)
+		} else {
+			unavailable = append(unavailable, p)
+		}
+	}
+	return available, unavailable
 }

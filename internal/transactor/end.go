@@ -101,14 +101,9 @@ func (t *Transactor) abort(ctx context.Context) {
 	go func() {
 		ctx, cancel := context.WithTimeout(t.cfg.Router.Context(), abortTimeout)
 		defer cancel()
-		result <- t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-			resp, err = t.cfg.Router.EndTransaction(ctx, req)
-			if req.Unjoined != nil && refusesParticipants(resp.Code) {
-				req.Unjoined = nil // their leaders abort the orphans once the epoch has risen
-				resp, err = t.cfg.Router.EndTransaction(ctx, req)
-			}
-			return resp.Code, err
-		})
+		var err error
+		resp, err = t.requestAbort(ctx, req)
+		result <- err
 	}()
 	t.needsInit = true // unless the response has an identity
 	ended := ctx.Done()
@@ -126,12 +121,31 @@ func (t *Transactor) abort(ctx context.Context) {
 	}
 }
 
+// requestAbort retries an End that aborts. It may be called from any goroutine.
+func (t *Transactor) requestAbort(ctx context.Context, req txn.EndRequest) (resp txn.EndResponse, _ error) {
+	err := t.retry(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+		resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		if req.Unjoined != nil && refusesParticipants(resp.Code) {
+			req.Unjoined = nil // their leaders abort the orphans once the epoch has risen
+			resp, err = t.cfg.Router.EndTransaction(ctx, req)
+		}
+		return resp.Code, err
+	})
+	return resp, err
+}
+
 // refusesParticipants reports whether an End may have failed only because of the participants that it names.
 func refusesParticipants(code partition.Code) bool {
-	return code == partition.Denied || code == partition.Malformed || code.Is(partition.LimitExceeded)
+	return code == partition.Denied || code == partition.Malformed || code == partition.TransactionCompleting || code.Is(partition.LimitExceeded)
 }
 
 // errAbortedByCoordinator explains an error that matches partition.TransactionAborted.
 func (t *Transactor) errAbortedByCoordinator(err error) error {
-	return abortedError{fmt.Errorf("it took longer than TransactorConfig.Timeout (%v), or an operator has aborted it: %w", t.timeout(), withoutAborted(err))}
+	if tx := t.cfg.Cluster.running.Load(); tx != nil {
+		if reason := tx.stalls.abortReason(); reason != nil {
+			return abortedError{fmt.Errorf("%w: %w", reason, withoutAborted(err))}
+		}
+	}
+	return abortedError{fmt.Errorf("it took longer than TransactorConfig.Timeout (%v), an operator has aborted it, or %s: %w",
+		t.timeout(), errBehindMarkers.Error(), withoutAborted(err))}
 }

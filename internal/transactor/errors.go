@@ -24,6 +24,8 @@ var (
 	errEnded     = fmt.Errorf("%w: the transaction has ended; use a Tx only until the function passed to Do returns", cluster.ErrClosed)
 	errPanicked  = errors.New("the function passed to Do did not return")
 	errNotManual = errors.New("CommitAt needs TransactorConfig.Consumer and TransactorConfig.ManualOffsets")
+
+	errBehindMarkers = errors.New("an unavailable partition has held up the previous transaction")
 )
 
 // An abortedError is the failure of a transaction that may succeed if it is run again.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/txn"
+	"github.com/samsalog/samsa/partition"
 )
 
 // maxPooledIDs limits the size of a [Pool].
@@ -22,9 +23,11 @@ type Pool struct {
 // A pooledID is a transactional ID whose identity has no open transaction.
 type pooledID struct {
 	init     txn.InitRequest
+	group    string
 	identity txn.Identity
 	mayDefer bool
 	lastUsed time.Time
+	unmarked []partition.ID
 }
 
 func (p *Pool) put(id pooledID) {
@@ -36,12 +39,13 @@ func (p *Pool) put(id pooledID) {
 	p.idle = append(p.idle, id)
 }
 
-// take removes and returns an ID that was initialized with the same settings as in want.
-func (p *Pool) take(want *txn.InitRequest) (pooledID, bool) {
+// take removes and returns an ID that was initialized with the same settings as in want, and generated
+// for the same group. Another ID would depend on a second coordinator.
+func (p *Pool) take(want *txn.InitRequest, group string) (pooledID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, id := range slices.Backward(p.idle) {
-		if id.init.TimeoutMs == want.TimeoutMs && id.init.Client == want.Client {
+		if id.init.TimeoutMs == want.TimeoutMs && id.init.Client == want.Client && id.group == group {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			return id, true
 		}

@@ -36,9 +36,11 @@ const (
 type Config struct {
 	// Init has all fields of the request except for Previous.
 	Init     txn.InitRequest
-	Pool     *Pool // shared by the transactors of a client
+	Pool     *Pool    // shared by the transactors of a client
+	Outages  *Outages // shared likewise
 	Router   *cluster.Router
 	Producer *produce.Producer
+	Cluster  *Cluster // of Producer
 	// RetryTimeout limits the retries of each request to a coordinator.
 	RetryTimeout time.Duration
 
@@ -55,9 +57,8 @@ type Transactor struct {
 	cancel context.CancelFunc
 	busy   chan struct{} // capacity 1; held by the running call
 
-	mu      sync.Mutex // guards the fields below
-	closed  bool
-	running *Tx // for Close
+	mu     sync.Mutex // guards closed
+	closed bool
 
 	// The holder of busy owns the remaining fields.
 	identity   txn.Identity
@@ -66,6 +67,8 @@ type Transactor struct {
 	needsInit  bool               // the identity is missing, or may have an unfinished transaction
 	lastUsed   time.Time          // when the coordinator last issued an identity
 	needsNewID bool               // see txn.InitRequest.NewID
+	unmarked   []partition.ID     // the partitions that may lack a marker of a generated ID; never changed in place
+	timesOutAt time.Time          // of a generated ID's latest transaction
 	fenced     bool
 	inDoubt    bool  // a commit may have reached the coordinator, and no verdict has come back
 	commitErr  error // why the latest request to commit has got no verdict
@@ -78,8 +81,9 @@ func New(cfg Config) *Transactor {
 	t := &Transactor{cfg: cfg, busy: make(chan struct{}, 1), needsInit: true}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if txn.IsRandomName(cfg.Init.Name) {
-		if id, ok := cfg.Pool.take(&cfg.Init); ok {
+		if id, ok := cfg.Pool.take(&cfg.Init, cfg.Group); ok {
 			t.cfg.Init, t.identity, t.mayDefer, t.lastUsed, t.needsInit = id.init, id.identity, id.mayDefer, id.lastUsed, false
+			t.unmarked = id.unmarked
 		}
 	}
 	return t
@@ -200,7 +204,7 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 		return err
 	}
 	tx := t.begin(ctx)
-	mustAbort := true
+	mustAbort, committed := true, false
 	defer func() { // also after a panic
 		tx.discard()
 		t.written = tx.joins.written()
@@ -212,7 +216,8 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 				t.needsInit, t.needsNewID = true, true
 			}
 		}
-		t.setRunning(nil)
+		t.noteTransactionEnded(tx, committed)
+		t.cfg.Cluster.running.Store(nil)
 		err = t.adaptPolls(tx, tx.explainTimeout(err))
 	}()
 	err = fn(tx)
@@ -225,18 +230,13 @@ func (t *Transactor) run(ctx context.Context, fn func(*Tx) error) (err error) {
 	}
 	t.written = tx.joins.written()
 	err = t.interceptCommit(ctx)
+	committed = err == nil
 	mustAbort = err != nil && !t.inDoubt && !t.fenced && t.identity == tx.identity
 	return err
 }
 
 func (t *Transactor) timeout() time.Duration {
 	return time.Duration(t.cfg.Init.TimeoutMs) * time.Millisecond
-}
-
-func (t *Transactor) setRunning(tx *Tx) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.running = tx
 }
 
 // Close rejects further calls, and gives a running transaction some time to finish, until ctx ends
@@ -255,7 +255,7 @@ func (t *Transactor) Close(ctx context.Context) {
 	select {
 	case t.busy <- struct{}{}: // never released
 		if txn.IsRandomName(t.cfg.Init.Name) && !t.needsInit && !t.inDoubt && !t.fenced {
-			t.cfg.Pool.put(pooledID{t.cfg.Init, t.identity, t.mayDefer, t.lastUsed})
+			t.cfg.Pool.put(pooledID{t.cfg.Init, t.cfg.Group, t.identity, t.mayDefer, t.lastUsed, t.unmarked})
 		}
 	case <-ctx.Done():
 		t.abortRunning(ctx)
@@ -272,9 +272,7 @@ func (t *Transactor) Close(ctx context.Context) {
 
 // abortRunning races with the running transaction. The coordinator decides, and tells both the same.
 func (t *Transactor) abortRunning(ctx context.Context) {
-	t.mu.Lock()
-	running := t.running
-	t.mu.Unlock()
+	running := t.cfg.Cluster.running.Load()
 	if running == nil {
 		return
 	}
@@ -303,27 +301,35 @@ func (t *Transactor) ensureIdentity(ctx context.Context) error {
 		return ErrFenced
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case !t.needsInit && time.Since(t.lastUsed) < t.maxIdleTime():
+	}
+	t.avoidOutage()
+	if !t.needsInit && time.Since(t.lastUsed) < t.maxIdleTime() {
 		return nil
 	}
-	req := t.cfg.Init
-	req.Previous, req.NewID, t.needsInit = t.identity, t.needsNewID, true
+	t.needsInit = true
 	var resp txn.InitResponse
 	var reason string
+	began := time.Now()
 	attempt := func(ctx context.Context) (_ partition.Code, err error) {
+		t.avoidOutage() // the view may have changed since the previous attempt
+		req := t.cfg.Init
+		req.Previous, req.NewID = t.identity, t.needsNewID
 		resp, err = t.cfg.Router.InitTransactions(ctx, req)
 		reason = cmp.Or(resp.Text, reason)
+		if resp.Code == partition.TransactionCompleting && t.stopsAwaitingMarkers(time.Since(began)) {
+			t.replaceID()
+		}
 		return resp.Code, err
 	}
 	err := t.retry(ctx, attempt)
-	if resp.Code == partition.Denied && txn.IsRandomName(req.Name) && t.identity != (txn.Identity{}) {
+	if resp.Code == partition.Denied && txn.IsRandomName(t.cfg.Init.Name) && t.identity != (txn.Identity{}) {
 		// Another principal may have claimed the ID after it expired.
-		req.Name, req.Previous = cluster.NewTransactionalID(t.cfg.Group), txn.Identity{}
+		t.replaceID()
 		err = t.retry(ctx, attempt)
 	}
 	switch {
 	case err == nil:
-		t.cfg.Init.Name, t.needsNewID = req.Name, false
+		t.needsNewID, t.unmarked = false, nil
 		t.adopt(resp.Producer, resp.MayDefer)
 		return nil
 	case resp.Code == partition.FencedProducer:

@@ -25,6 +25,8 @@ type Tx struct {
 	calls    sync.WaitGroup // the running calls of exported methods
 	overrun  overrunWatch
 	joins    deferredJoins
+	stalls   stallWatch
+	unmarked []partition.ID // see Transactor
 
 	mu        sync.Mutex // guards the fields below until the calls have ended
 	ended     bool
@@ -36,14 +38,14 @@ type Tx struct {
 }
 
 func (t *Transactor) begin(ctx context.Context) *Tx {
-	tx := &Tx{t: t, name: t.cfg.Init.Name, identity: t.identity}
+	tx := &Tx{t: t, name: t.cfg.Init.Name, identity: t.identity, unmarked: t.unmarked}
 	tx.ctx, tx.cancel = context.WithCancelCause(ctx)
 	var wrote func(partition.ID)
 	if t.defersJoins() {
 		wrote = tx.deferJoin
 	}
 	t.cfg.Producer.BeginDeferredTransaction(tx.name, t.identity.ID, t.identity.Epoch, wrote)
-	t.setRunning(tx)
+	t.cfg.Cluster.running.Store(tx)
 	return tx
 }
 
@@ -201,7 +203,10 @@ func (tx *Tx) prepareOffsets() (req txn.CommitRequest) {
 func (tx *Tx) commitOffsets(req txn.CommitRequest) {
 	req.Name, req.Producer, req.Add = tx.name, tx.identity, true
 	err := tx.t.retry(tx.ctx, func(ctx context.Context) (partition.Code, error) {
+		id := tx.t.cfg.Router.CoordinatorPartition(req.Group)
+		tx.beginRequest(id)
 		resp, err := tx.t.cfg.Router.CommitInTransaction(ctx, req)
+		tx.endRequest(id, attemptCode(resp.Code, err), false)
 		return resp.Code, err
 	})
 	if err != nil {

@@ -164,6 +164,11 @@ type Coordinator struct {
 	waiting      []waiter  // for the markers, oldest first
 	readable     bool      // readers see the latest transaction's commit
 
+	// See rule T16.
+	markersProgressedAt time.Time          // when they were sent, or became readable
+	suspectUntil        time.Time          // a readable commit does not allow deferral before then
+	queued              *queuedTransaction // nil unless the phase is Decided
+
 	// State of the current step.
 	now          time.Time
 	out          Output
@@ -229,7 +234,7 @@ func (c *Coordinator) Unfinished() bool { return c.phase != Idle }
 // Completing reports whether readers see the latest transaction, and its markers are expected to commit
 // in a moment. Its owner may already have been told that it has ended.
 func (c *Coordinator) Completing(now time.Time) bool {
-	return c.phase == Decided && c.readable && now.Sub(time.UnixMilli(c.usedMs)) < MaxWait
+	return c.phase == Decided && c.readable && c.queued == nil && !c.markersOverdue(now)
 }
 
 // Issued reports whether a producer ID is that of the owner, or of the latest transaction.
@@ -241,12 +246,6 @@ func (c *Coordinator) allowsDeferredJoins() bool {
 	return c.cfg.MetadataLevel != nil && c.cfg.MetadataLevel() >= partition.LevelOfDeferredJoins
 }
 
-// mayDefer reports whether the owner's next transaction may defer its Joins. While a participant
-// holds up the previous one, its batches would only block the readers of other partitions.
-func (c *Coordinator) mayDefer() bool {
-	return (c.phase != Decided || c.readable) && c.allowsDeferredJoins()
-}
-
 func (c *Coordinator) timeout() time.Duration { return time.Duration(c.timeoutMs) * time.Millisecond }
 
 // Info describes the transactional ID.
@@ -255,8 +254,11 @@ func (c *Coordinator) Info(now time.Time) Info {
 		Name: c.name, Producer: c.producer, Client: c.client, Broker: c.home.Broker, TimeoutMs: c.timeoutMs, Claim: PrincipalsOf(c.home).Home(),
 		Phase: c.phase, Serial: c.serial, Writer: c.writer, Verdict: c.verdict, StartedMs: c.startedMs, Participants: slices.Clone(c.participants),
 	}
+	if c.queued != nil {
+		c.describeQueued(&info)
+	}
 	if c.serial > 0 {
-		info.AgeMs = max(now.UnixMilli()-c.startedMs, 0)
+		info.AgeMs = max(now.UnixMilli()-info.StartedMs, 0)
 		info.Inherited = c.phase == Idle && c.writer != c.producer && c.previous == Identity{}
 	}
 	return info
@@ -306,11 +308,13 @@ func (c *Coordinator) decide(commit bool) {
 func (c *Coordinator) sendMarkers() {
 	marker := log.Marker{ProducerID: c.writer.ID, ProducerEpoch: c.writer.Epoch, Serial: c.serial, Commit: c.verdict == Committed}
 	c.out.Markers = &Markers{Marker: marker, Participants: c.participants}
+	c.markersProgressedAt = c.now
 }
 
 // bump replaces the producer's identity. v is the verdict that a later End with the old one gets.
 func (c *Coordinator) bump(v Verdict) {
 	c.previous, c.previousVerdict, c.stateChanged = c.producer, v, true
+	c.queued = nil
 	if c.Gone() || c.producer.Epoch >= c.cfg.LastEpoch {
 		c.producer = Identity{ID: c.cfg.NewProducerID()}
 	} else {
@@ -331,7 +335,7 @@ func (c *Coordinator) handleReadable(serial int64) {
 	if c.phase != Decided || serial != c.serial {
 		return
 	}
-	c.readable = true
+	c.readable, c.markersProgressedAt = true, c.now
 	c.waiting = slices.DeleteFunc(c.waiting, func(w waiter) bool {
 		end, _ := w.Message.(EndRequest)
 		resp, _ := w.response.(EndResponse)
@@ -348,26 +352,33 @@ func (c *Coordinator) handleMarked(serial int64) {
 	if c.phase != Decided || serial != c.serial {
 		return
 	}
+	if c.readable && c.markersStalled() {
+		c.suspectUntil = c.now.Add(stallMemory)
+	}
+	c.queued = nil // it joins with its next request
 	c.phase, c.participants, c.isParticipant, c.recordIdleAt = Idle, nil, nil, c.now.Add(idleRecordDelay)
 	c.participantBytes = 0
 	waiting := c.waiting
 	c.waiting = nil
 	for _, w := range waiting {
-		if w.response != nil {
-			c.reply(w.Token, w.response)
-		} else {
-			c.handleRequest(w)
-		}
+		c.resume(w)
+	}
+}
+
+// resume continues a request whose wait is over.
+func (c *Coordinator) resume(w waiter) {
+	if w.response != nil {
+		c.reply(w.Token, w.response)
+	} else {
+		c.handleRequest(w)
 	}
 }
 
 func (c *Coordinator) handleTick() {
 	for len(c.waiting) > 0 && !c.now.Before(c.waiting[0].deadline) {
 		w := c.waiting[0]
-		if c.waiting = c.waiting[1:]; w.response == nil {
-			w.response = ErrorResponse(w.Message, partition.TransactionCompleting)
-		}
-		c.reply(w.Token, w.response)
+		c.waiting = c.waiting[1:]
+		c.resume(w)
 	}
 	switch {
 	case c.phase == Open && !c.now.Before(c.deadline):

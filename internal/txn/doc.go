@@ -60,6 +60,17 @@
 //	   their Join, which needs no level, and applies them in one batch with the verdict. Clients
 //	   generate their IDs so that this holds for their consumer's group.
 //
+// An outage of one participant holds up the readers of others at most once, and briefly.
+//
+//	T16 A transaction that has written while the previous one lacks markers is listed as open. It is aborted
+//	   by a rise of the epoch (T13): at an operator's request, at its owner's once the markers are [MaxWait]
+//	   late, and otherwise once they are [MaxStall] late. While they are late, no response allows deferral, so
+//	   further transactions wait before they write. The owner of a generated ID continues with a new one.
+//	   An owner also aborts a transaction that blocks readers while it waits for an unavailable participant.
+//
+// The exception is the coordinator's own partition. Only it knows the verdicts, so the transactions that are open
+// when it fails block their readers until it returns. No further one writes meanwhile.
+//
 // Kafka clients that predate KIP-890 keep their epoch from one transaction to the next. A late End
 // or batch of such a client can reach its next transaction, and no broker can tell (KAFKA-17754).
 //
@@ -67,6 +78,7 @@
 //
 //   - The coordinator's handling of requests: requests.go
 //   - The owner's part of T12 and T13: package internal/transactor, join.go
+//   - Outages (T16): stall.go, and in package internal/transactor stall.go and generated_id.go
 //   - The limit on transactional IDs: limits.go
 //   - The owners of generated IDs (T11): principals.go
 package txn

@@ -169,7 +169,8 @@ const (
 	Decided              // it has a verdict, and markers are being written
 )
 
-// Info describes a transactional ID and its latest transaction.
+// Info describes a transactional ID and its latest transaction. That may be one that has written batches, and
+// still waits for the markers of the previous one (rule T16).
 type Info struct {
 	Name      string
 	Producer  Identity // the owner's present identity

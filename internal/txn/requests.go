@@ -50,12 +50,15 @@ func (c *Coordinator) handleRequest(w waiter) {
 		panic(fmt.Sprintf("txn: request of unknown type %T", r))
 	}
 	c.out.Barrier = c.out.Barrier || needsBarrier && response != nil
-	if response == nil || awaitMarkers && c.phase == Decided {
+	switch mustWait := response == nil || awaitMarkers && c.phase == Decided; {
+	case mustWait && c.now.Before(w.deadline):
 		w.response = response
 		c.waiting = append(c.waiting, w)
-		return
+	case response == nil:
+		c.reply(w.Token, ErrorResponse(w.Message, partition.TransactionCompleting))
+	default:
+		c.reply(w.Token, response)
 	}
-	c.reply(w.Token, response)
 }
 
 // handleInit implements rule T2.
@@ -169,6 +172,7 @@ func (c *Coordinator) join(all []Participant, ageMs int64) bool {
 func (c *Coordinator) handleEnd(r *EndRequest) any {
 	switch unjoined := UnjoinedParticipants(*r); {
 	case len(unjoined) == 0, c.checkIdentity(r.Producer) != partition.OK, c.hasJoined(unjoined...):
+	case r.Bump && !r.Commit && c.markersOverdue(c.now): // the partitions abort the orphans (rule T16)
 	case c.phase == Decided:
 		return nil
 	case !r.Bump || !c.join(unjoined, 0):
@@ -206,8 +210,12 @@ func (c *Coordinator) handleResolve(r *OrphanRequest) ResolveResponse {
 	case c.phase == Idle:
 		c.join([]Participant{r.Participant}, r.AgeMs)
 	case c.phase == Decided && r.AgeMs >= int64(c.timeoutMs):
-		c.bump(Aborted)
-		c.out.AbortReason = "it has timed out behind the markers of the previous one"
+		c.abortQueued("it has timed out behind the markers of the previous one")
+	case c.markersStalled():
+		c.abortQueued("it blocks readers, and an unavailable partition or group holds up the previous one")
+	case c.phase == Decided:
+		c.enqueue(r)
+		return ResolveResponse{Code: partition.TransactionCompleting}
 	case !c.hasJoined(r.Participant):
 		return ResolveResponse{Code: partition.TransactionCompleting}
 	}
@@ -219,6 +227,8 @@ func (c *Coordinator) handleAbort(r *AbortRequest) any {
 	switch {
 	case c.Gone():
 		return Response{Code: partition.UnknownTransaction}
+	case r.Serial == c.serial+1 && c.queued != nil:
+		c.abortQueued("an operator has requested it")
 	case r.Serial != c.serial || c.serial == 0 || c.verdict == Committed:
 		return Response{Code: partition.InvalidTransactionState}
 	case c.phase == Open:

@@ -179,10 +179,12 @@ func (c *Replica) advanceReaders(final bool) bool {
 }
 
 // OverdueTransactions returns the open transactions about which the leader must ask their
-// coordinators (rules T9 and T13). It may be called from any goroutine.
+// coordinators (rules T9 and T13). One without a committed batch blocks no reader yet, so the question must not
+// get it aborted (rule T16). It may be called from any goroutine.
 func (c *Replica) OverdueTransactions(now time.Time) []log.ProducerTransaction {
+	high := c.HighWatermark()
 	return slices.DeleteFunc(c.Log.OpenTransactions(), func(t log.ProducerTransaction) bool {
-		return now.Sub(t.Opened).Abs() < txn.UnjoinedCheckInterval // the clock may have been set back
+		return t.First >= high || now.Sub(t.Opened).Abs() < txn.UnjoinedCheckInterval // the clock may have been set back
 	})
 }
 
