@@ -161,7 +161,8 @@ func (w *World) finishTransactions() bool {
 	if w.transactions == nil || len(w.transactions.transactors) == 0 || slices.ContainsFunc(w.checker.livePartitionIDs, w.needsManualRecovery) {
 		return true
 	}
-	return w.runUntil("I23", w.transactions.describeUnfinishedWork) && w.runUntil("I22", w.describeLaggingReader) && w.runUntil("I15", w.describeUnconvergedState)
+	finish := func() bool { return w.runUntil("I23", w.transactions.describeUnfinishedWork) }
+	return finish() && w.transactions.runMarkerOutage() && finish() && w.runUntil("I22", w.describeLaggingReader) && w.runUntil("I15", w.describeUnconvergedState)
 }
 
 // describeLaggingReader describes a consumer that has not reached the high watermark, or returns ""

@@ -110,6 +110,9 @@
 //	I24 Once an Init has returned, no older identity commits. An epoch rises by one at a
 //	    time and never overflows, and a new one restarts the sequence in each partition.
 //	    An owner is fenced only by another Init.
+//	I46 A partition that cannot confirm a marker holds up the readers of other partitions at most
+//	    once, and for about txn.MaxStall, whatever the transactions' timeout. The transaction that
+//	    blocks them is listed, and its owner or an operator can abort it sooner.
 //
 // The quorum, storage and resources:
 //
@@ -201,6 +204,7 @@
 // and compete for their IDs (transaction_client.go). Some of their messages arrive late, and more
 // faults depose a leader or stop a follower in the middle of a transaction (faults_transactions.go).
 // The metadata level allows rules T12 and T14 from the start in half of the runs, and later in a quarter.
+// Once such a cluster has recovered, one more outage checks I46 (transaction_outage.go).
 //
 // A lossy election excuses I21 and the rule on orphans for its partition, and in a compacted topic
 // also I22 and I33. In the offsets topic it excuses I21 and I24 everywhere, because verdicts are lost

@@ -17,6 +17,7 @@ var transactionBugSuite = overlay.Suite{
 const (
 	coordinatorFile = "internal/txn/coordinator.go"
 	requestsFile    = "internal/txn/requests.go"
+	stallFile       = "internal/txn/stall.go"
 	tableFile       = "internal/coordinator/transactions.go"
 	participantFile = "replica/local/transaction.go"
 )
@@ -35,9 +36,9 @@ var transactionBugs = []overlay.Bug{
 	)},
 	{Name: "KAFKA-16352: an old completion cancels new markers", Rules: "I21 I23", Seed: 42, Edits: overlay.Replace(coordinatorFile,
 		"c.handleMarked(in.Serial)", "in.Serial = c.serial; @")},
-	{Name: "a deposed coordinator responds without a barrier", Rules: "I21 I23 I24", Seed: 56, Edits: overlay.Replace(coordinatorFile,
+	{Name: "a deposed coordinator responds without a barrier", Rules: "I21 I23 I24", Seed: 104, Edits: overlay.Replace(coordinatorFile,
 		"c.out.Barrier && len(c.out.Records) == 0", "@ && false")},
-	{Name: "a requested barrier is not appended", Rules: "I21 I23 I24", Seed: 56, Edits: overlay.Replace(tableFile,
+	{Name: "a requested barrier is not appended", Rules: "I21 I23 I24", Seed: 104, Edits: overlay.Replace(tableFile,
 		"if out.Barrier", "@ && false")},
 	{Name: "markers leave before the verdict is committed", Rules: "I21", Seed: 12, Edits: overlay.Replace("internal/coordinator/sequencer.go",
 		"s.host.SendMarkers(s.end,", "s.host.SendMarkers(0,")},
@@ -48,11 +49,11 @@ var transactionBugs = []overlay.Bug{
 		"s.addUnconfirmed(span)", "if false { @ }")},
 	{Name: "Bufstream: a size limit hides records", Rules: "I22", Seed: 1, Edits: overlay.Replace("replica/local/visible.go",
 		"return batches, len(raw), nil", "if len(raw) > limit && log.Batch(batches).Count() == 0 { return nil, 0, nil }; @")},
-	{Name: "an abort survives a truncation", Rules: "I22 I33", Seed: 15, Edits: overlay.Replace("log/truncate.go",
+	{Name: "an abort survives a truncation", Rules: "I22 I33", Seed: 84, Edits: overlay.Replace("log/truncate.go",
 		"if err := l.truncateProducers(end)", "if s := l.producers.transactions; s != nil { defer func() { if t := l.producers.transactions; t != nil { t.aborted = s.aborted } }() }; @")},
 	{Name: "retention passes the stable offset", Rules: "I22", Seed: 2, Edits: overlay.Replace("replica/local/retention.go",
 		"retention.PolicyOf(t), c.StableOffset()", "@; stable = c.HighWatermark()")},
-	{Name: "Redpanda: compaction drops a marker that a replica lacks", Rules: "I22 I23 I33", Seed: 12, Edits: overlay.Replace("log/compact_rewrite.go",
+	{Name: "Redpanda: compaction drops a marker that a replica lacks", Rules: "I22 I23 I33", Seed: 63, Edits: overlay.Replace("log/compact_rewrite.go",
 		"r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, b.Next())\n\t\treturn r.replaceWithGapFiller", "return r.replaceWithGapFiller(dst, b), nil; @")},
 	{Name: "compaction lets an aborted key win", Rules: "I33", Seed: 4, Edits: overlay.Replace("log/compact.go",
 		"aborted, err := p.isAborted(b)", "@; aborted = aborted && false")},
@@ -64,7 +65,7 @@ var transactionBugs = []overlay.Bug{
 	{Name: "Bufstream: a stale stable offset is cached", Rules: "I23", Seed: 1, Edits: overlay.Replace(participantFile, "return min(stable, high)",
 		"if c.Log.HasTransactions() { if end := c.Log.End(); end != c.cachedAtEnd { c.cachedStable, c.cachedAtEnd = stable, end }; stable = c.cachedStable }; @")},
 
-	{Name: "a deferred batch overtakes the previous marker", Rules: "I21 I23 I24", Seed: 131, Edits: overlay.Replace(participantFile,
+	{Name: "a deferred batch overtakes the previous marker", Rules: "I21 I23 I24", Seed: 133, Edits: overlay.Replace(participantFile,
 		"case p.DeferJoin && !open && (!known || b.ProducerEpoch() > t.ProducerEpoch):", "case p.DeferJoin && open: return c.abortOrphan(now, t)\n@")},
 	{Name: "a late deferred batch reopens its transaction", Rules: "I21 I22 I23", Seed: 1, Edits: overlay.Replace(participantFile,
 		"b.ProducerEpoch() > t.ProducerEpoch", "@ || true")},
@@ -74,10 +75,10 @@ var transactionBugs = []overlay.Bug{
 		"case c.phase == Decided:\n\t\treturn nil\n\tcase !r.Bump", "case c.phase == Decided: c.phase, c.participants, c.isParticipant = Idle, nil, nil; c.join(unjoined, 0)\n@")},
 	{Name: "a partition aborts what an End may still name", Rules: "I21", Seed: 8, Edits: overlay.Replace(requestsFile,
 		"case !mayBeNamed:", "case c.phase == Open:\n@")},
-	{Name: "the transaction of a dead owner never joins", Rules: "I23", Seed: 114, Edits: overlay.Replace(requestsFile,
+	{Name: "the transaction of a dead owner never joins", Rules: "I23", Seed: 440, Edits: overlay.Replace(requestsFile,
 		"c.join([]Participant{r.Participant}, r.AgeMs)", "if false { @ }; return ResolveResponse{Code: partition.TransactionCompleting}")},
-	{Name: "an unjoined transaction times out, but can still commit", Rules: "I21", Seed: 8, Edits: overlay.Replace(requestsFile,
-		"c.bump(Aborted)\n\t\tc.out.AbortReason", "if true { break }; @")},
+	{Name: "an unjoined transaction times out, but can still commit", Rules: "I21", Seed: 8, Edits: overlay.Replace(stallFile,
+		"c.bump(Aborted)", "if false { @ }")},
 	{Name: "readers pass an abort marker that is not committed", Rules: "I21 I22", Seed: 1, Edits: overlay.Replace(participantFile,
 		"if !final", "@ && false")},
 	{Name: "readers pass the commit marker of a reused epoch", Rules: "I22", Seed: 1, Edits: overlay.Replace(coordinatorFile,
@@ -86,10 +87,19 @@ var transactionBugs = []overlay.Bug{
 		"if open := c.Log.OpenTransactions(); len(open) > 0", "@ && false")},
 	{Name: "the readers' limit survives a change of leader", Rules: "I21 I22", Seed: 48, Edits: overlay.Replace(participantFile,
 		"t.decidedBelow.Store(0)", "if false { @ }")},
-	{Name: "retention passes a marker that is not committed", Rules: "I22", Seed: 34, Edits: overlay.Replace("replica/local/retention.go",
+	{Name: "retention passes a marker that is not committed", Rules: "I22", Seed: 352, Edits: overlay.Replace("replica/local/retention.go",
 		"p, stable := ", "p, stable := retention.PolicyOf(t), c.readableOffsetAt(c.HighWatermark()); _, _ = ")},
-	{Name: "a marker counts as committed once it is readable", Rules: "I21 I23", Seed: 24, Edits: overlay.Replace(coordinatorFile,
+	{Name: "a marker counts as committed once it is readable", Rules: "I21 I23", Seed: 68, Edits: overlay.Replace(coordinatorFile,
 		"c.handleReadable(in.Serial)", "@; c.handleMarked(in.Serial)")},
+
+	{Name: "a readable commit allows deferral for ever", Rules: "I46", Seed: 4, Edits: overlay.Replace(stallFile,
+		"c.Completing(c.now) && !c.now.Before(c.suspectUntil)", "@ || c.readable")},
+	{Name: "a transaction waits behind old markers until its timeout", Rules: "I46", Seed: 20, Edits: overlay.Replace(requestsFile,
+		"case c.markersStalled()", "@ && false")},
+	{Name: "an abort waits behind old markers", Rules: "I46", Seed: 4, Edits: overlay.Replace(requestsFile,
+		"!r.Commit && c.markersOverdue(c.now)", "@ && false")},
+	{Name: "a transaction behind old markers is not listed", Rules: "I46", Seed: 7, Edits: overlay.Replace(requestsFile,
+		"c.enqueue(r)", "if false { @ }")},
 
 	{Name: "KAFKA-19367: the epoch rises twice", Rules: "I24", Seed: 1, Edits: overlay.Replace(requestsFile,
 		"\t\tc.decide(false)\n", "@if true { c.bump(Aborted); defer func() { c.previous = r.Previous }() }\n")},

@@ -31,6 +31,8 @@ type transactionWorkload struct {
 
 	newestIdentity   map[string]txn.Identity      // that any client has received, by transactional ID
 	unfetchableUntil map[fetchRoute]time.Duration // see refusesFetch
+
+	unconfirmedMarkers partition.ID // the partition of a markerOutage
 }
 
 // newTransactionWorkload also adds the offsets topic to the cluster's configuration, and makes
@@ -202,6 +204,10 @@ func responseCode(response any) partition.Code {
 		return r.Code
 	case txn.EndResponse:
 		return r.Code
+	case txn.ListResponse:
+		return r.Code
+	case txn.Response:
+		return r.Code
 	}
 	panic(fmt.Sprintf("replicatest: response of type %T", response))
 }
@@ -249,6 +255,11 @@ func (t *transactor) init(previous txn.Identity) {
 
 // adopt continues with an identity that the coordinator has issued.
 func (t *transactor) adopt(id txn.Identity, mayDefer bool) {
+	t.useSession(id, mayDefer)
+	t.pause(20*time.Millisecond, t.begin)
+}
+
+func (t *transactor) useSession(id txn.Identity, mayDefer bool) {
 	t.w.checker.onIdentityIssued(t.name, id)
 	t.session = &producerSession{Identity: id, defersJoins: mayDefer && t.protocol == samsaV2}
 	if t.session.defersJoins {
@@ -259,7 +270,6 @@ func (t *transactor) adopt(id txn.Identity, mayDefer bool) {
 			delete(t.streams, id) // it goes on sending with the old identity
 		}
 	}
-	t.pause(20*time.Millisecond, t.begin)
 }
 
 // begin starts a transaction on a few random partitions.

@@ -84,6 +84,8 @@ func coordinatorError(message any, code partition.Code) any {
 		return txn.ResolveResponse{Code: code}
 	case txn.HoldRequest:
 		return txn.HoldResponse{Code: code}
+	case txn.ListRequest:
+		return txn.ListResponse{Code: code}
 	}
 	return txn.ErrorResponse(message, code)
 }
@@ -179,6 +181,8 @@ func (t *coordinatorTerm) handleRequest(name string, message any, respond func(a
 		t.transactions.Resolve(t.c.now(), token, r)
 	case txn.HoldRequest:
 		t.transactions.Hold(t.c.now(), token, r)
+	case txn.ListRequest:
+		t.transactions.List(t.c.now(), token, r)
 	default:
 		t.transactions.Handle(t.c.now(), name, txn.Request{Token: token, Message: message})
 	}

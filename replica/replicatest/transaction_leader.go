@@ -48,6 +48,10 @@ func (c *simReplica) joinAndProduce(req partition.ProduceRequest, batch log.Batc
 
 // writeMarker appends a coordinator's marker to a partition that this process leads.
 func (p *brokerProcess) writeMarker(m txn.MarkRequest, respond func(partition.Code)) {
+	if m.Participant.Partition == p.w.transactions.unconfirmedMarkers && !m.UntilReadable {
+		respond(partition.NotLeader)
+		return
+	}
 	req := partition.ProduceRequest{ID: m.Participant.Partition, Epoch: m.Epoch, Acks: partition.AcksAll, TimeoutMs: 500}
 	batch := m.Marker.Batch(p.w.clock().UnixMilli())
 	p.admitBatch(req, batch, respond, func(c *simReplica) {

@@ -293,7 +293,7 @@ func (w *World) reportViolation(rule, format string, args ...any) {
 
 // A Violation is the error for a broken invariant.
 type Violation struct {
-	Rule string // "I1" to "I45", or another rule listed in the package comment
+	Rule string // "I1" to "I46", or another rule listed in the package comment
 	Text string
 }
 
