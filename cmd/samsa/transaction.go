@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/internal/unexported"
 )
@@ -27,16 +28,16 @@ func listTransactions(f *flagSet) func(*invocation) error {
 		if err == nil && *withIdle {
 			all, err = c.appendIdleIDs(all)
 		}
-		if err != nil {
+		if len(all) == 0 {
+			if err == nil {
+				c.PrintInfo("no transaction is open")
+			}
 			return err
 		}
-		if len(all) == 0 {
-			c.PrintInfo("no transaction is open")
-			return nil
-		}
-		return cli.PrintList(&c.Console, all, []any{"ID", "STATE", "AGE", "TIMEOUT", "OWNER", "PARTITIONS", "GROUPS"}, func(t samsa.TransactionInfo) []any {
+		printErr := cli.PrintList(&c.Console, all, []any{"ID", "STATE", "AGE", "TIMEOUT", "OWNER", "PARTITIONS", "GROUPS"}, func(t samsa.TransactionInfo) []any {
 			return []any{t.ID, t.Status, formatTransactionAge(t), t.Timeout, formatOwner(t), formatTransactionPartitions(t), cmp.Or(strings.Join(t.Groups, ","), "-")}
 		})
+		return cmp.Or(err, printErr) // the list is incomplete while a coordinator is unavailable
 	}
 }
 
@@ -86,19 +87,31 @@ func formatTransactionPartitions(t samsa.TransactionInfo) string {
 	return cmp.Or(strings.Join(names, ","), "-")
 }
 
+// findUnfinishedTransaction asks only the ID's own coordinator, because another one may be unavailable.
+func (c *invocation) findUnfinishedTransaction(id string) ([]txn.Info, error) {
+	if !txn.ValidName(id) {
+		return nil, nil
+	}
+	found, err := unexported.Router(c.client).Transactions(c.ctx, txn.ListRequest{Name: id, Unfinished: true})
+	return found, cluster.WrapError("list transactions", err)
+}
+
 func abortTransaction(*flagSet) func(*invocation) error {
 	return func(c *invocation) error {
 		id := c.args[0]
-		all, err := c.client.Transactions(c.ctx)
+		found, err := c.findUnfinishedTransaction(id)
 		if err != nil {
 			return err
 		}
-		at := slices.IndexFunc(all, func(t samsa.TransactionInfo) bool { return t.ID == id })
-		if at < 0 {
+		if len(found) == 0 {
 			return fmt.Errorf("transactional ID %q has no open transaction; samsa transaction list shows those that have", id)
 		}
-		t := all[at]
-		if t.Status != "open" {
+		in := found[0]
+		t := samsa.TransactionInfo{Client: in.Client, Broker: in.Broker, Status: "committing", Age: time.Duration(in.AgeMs) * time.Millisecond}
+		if in.Verdict == txn.Aborted {
+			t.Status = "aborting"
+		}
+		if in.Phase != txn.Open {
 			return fmt.Errorf("transaction %q is already %s, and ends once its partitions are available; samsa status shows which are not", id, t.Status)
 		}
 		if err := c.confirm("abort transaction %s of %s, which has been open for %v", id, formatOwner(t), formatTransactionAge(t)); err != nil {

@@ -77,7 +77,7 @@ var areas = []area{
 	},
 	{
 		name:  "coordinator",
-		files: []string{"internal/coordinator/*.go", "group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go"},
+		files: []string{"internal/coordinator/*.go", "group/service*.go", "internal/txn/coordinator.go", "internal/txn/requests.go", "internal/txn/stall.go"},
 		tests: []string{"internal/coordinator", "group -test.run=Service|Hold|CommitInTransaction", "internal/txn", "group", "internal/test/scenario -test.run=Transact"},
 	},
 	{

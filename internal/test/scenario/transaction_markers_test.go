@@ -105,10 +105,10 @@ func TestMarkersForAnUnavailablePartitionBlockNoOtherReaders(t *testing.T) {
 			}, "far", "near"))
 			ctx, cancel := context.WithTimeout(f.Context(), 20*time.Second)
 			defer cancel()
-			require.Error(f, f.write(ctx, "2", func() {}, "near"))
+			require.NoError(f, f.write(ctx, "2", func() {}, "near"))
 			for p := range samsa.PartitionID(2) {
 				near := f.info("near", p)
-				require.Equal(f, []samsa.Offset{2, 2}, []samsa.Offset{near.Stable, near.End}, "the second transaction has written nothing")
+				require.Equal(f, []samsa.Offset{4, 4}, []samsa.Offset{near.Stable, near.End}, "the second transaction has committed under a new ID")
 			}
 
 			for _, id := range slices.Backward(down) {
