@@ -110,7 +110,7 @@ func (cfg *TransactorConfig) validate(c *Client) error {
 // transaction.
 //
 // A transaction that blocks the readers of healthy partitions while it waits for an unavailable one is aborted
-// after about 2 s, and at once if the client already knows of that outage.
+// after about 2 s. The client's further transactions in that outage are aborted at once. Do still waits for the partition.
 //
 // A transaction waits for two consecutive fsyncs, whatever its size, or for three if it has an ID. It
 // uses about 1 KB of disk until compaction frees most of that.
