@@ -2,12 +2,13 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"slices"
-	"sync"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/kafka/errcode"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,9 +25,7 @@ func (c *conn) handleWriteTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMark
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
 	authorized := c.checkACL(onCluster(acl.Alter), onCluster(acl.ClusterAction)) == 0 && c.isAuthorized(samsa.OpOperate, "", "")
-	aborter := transactionAborter{listener: c.listener, transactions: sync.OnceValues(func() (map[int64]txn.Info, error) {
-		return c.listener.transactionsByWriter(ctx)
-	})}
+	aborter := transactionAborter{listener: c.listener, listed: make(map[partition.PartitionID]map[int64]txn.Info)}
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	for _, marker := range req.Markers {
 		respMarker := kmsg.WriteTxnMarkersResponseMarker{ProducerID: marker.ProducerID}
@@ -57,13 +56,13 @@ func (c *conn) handleWriteTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMark
 
 // A transactionAborter aborts transactions for one request.
 type transactionAborter struct {
-	listener     *Listener
-	transactions func() (map[int64]txn.Info, error) // by the producer ID of their batches
+	listener *Listener
+	listed   map[partition.PartitionID]map[int64]txn.Info // see transactionsOfIssuer
 }
 
 // abort aborts the transaction in which writer has written to a partition, and returns an error code.
 func (a transactionAborter) abort(ctx context.Context, writer txn.Identity, id partition.ID) int16 {
-	all, err := a.transactions()
+	all, err := a.transactionsOfIssuer(ctx, writer.ID)
 	if err != nil {
 		return errcode.RequestTimedOut
 	}
@@ -85,14 +84,29 @@ func (a transactionAborter) abort(ctx context.Context, writer txn.Identity, id p
 	return 0
 }
 
-// transactionsByWriter returns the latest transaction of each transactional ID.
-func (l *Listener) transactionsByWriter(ctx context.Context) (map[int64]txn.Info, error) {
-	all, err := l.router.Transactions(ctx, txn.ListRequest{})
+// transactionsOfIssuer returns the latest transactions of the coordinator that has issued a producer ID, by the
+// producer ID of their batches. It asks no other coordinator, because that may be unavailable.
+func (a transactionAborter) transactionsOfIssuer(ctx context.Context, producerID int64) (map[int64]txn.Info, error) {
+	t, err := a.listener.router.Find(ctx, topics.Offsets)
+	if errors.Is(err, partition.UnknownTopic) {
+		return nil, nil // no transactional ID has been used yet
+	} else if err != nil {
+		return nil, err
+	}
+	p := txn.PartitionOfProducer(producerID, len(t.Partitions))
+	if byWriter, ok := a.listed[p]; ok {
+		return byWriter, nil
+	}
+	all, err := a.listener.router.TransactionsIn(ctx, txn.ListRequest{Partition: p})
+	if err != nil {
+		return nil, err
+	}
 	byWriter := make(map[int64]txn.Info, len(all))
 	for _, info := range all {
 		if info.Serial > 0 {
 			byWriter[info.Writer.ID] = info
 		}
 	}
-	return byWriter, err
+	a.listed[p] = byWriter
+	return byWriter, nil
 }
