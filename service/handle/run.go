@@ -96,18 +96,20 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 		} else {
 			err = prepareGroup(ctx, renamer)
 		}
-		if ctx.Err() != nil {
+		stopping := ctx.Err() != nil // read once, so that a stop never turns the cause of a pause into a failure
+		if stopping {
 			return nil
 		}
 		if err == nil {
 			prepared = true
 			err = runGroupMember(ctx, client, cfg, fn, isolationLock, activity, pause)
+			stopping = ctx.Err() != nil
 		}
 		switch err = pause.grants.Explain(err); {
 		case errors.Is(err, errNewForwardTopic):
 		case errors.Is(err, errRejoin):
 			sleep.For(ctx, waitLogRetryDelay)
-		case ctx.Err() == nil && pause.pausesFor(err):
+		case !stopping && pause.pausesFor(err):
 			prepared = false // the brokers may remove the topics of a group without members
 			sleep.For(ctx, pauseRetryDelay)
 		default:
