@@ -33,19 +33,20 @@ func pollAndRenew(ctx context.Context, worker *kgo.Client, encode func(*kgo.Reco
 	for rec := range worker.PollFetches(ctx).RecordsAll() {
 		if time.Until(rec.AcquisitionDeadline()) < 5*time.Second { // it was fetched ahead, and another worker may have it
 			rec.Ack(kgo.AckRelease)
-			continue
-		}
-		done := make(chan kgo.AckStatus)
-		go func() { done <- encode(rec) }() // AckAccept, AckRelease or AckReject
-		for running := true; running; {
-			rec.Ack(kgo.AckRenew)
-			select {
-			case status := <-done:
-				rec.Ack(status)
-				running = false
-			case <-time.After(10 * time.Second):
+		} else {
+			done := make(chan kgo.AckStatus)
+			go func() { done <- encode(rec) }() // AckAccept, AckRelease or AckReject
+			for running := true; running; {
+				rec.Ack(kgo.AckRenew)
+				select {
+				case status := <-done:
+					rec.Ack(status)
+					running = false
+				case <-time.After(10 * time.Second):
+				}
 			}
 		}
+		_ = worker.FlushAcks(ctx) // or one expired lock would fail the other acknowledgements of its request
 	}
 }
 
@@ -68,6 +69,13 @@ func TestManualsWorkerRunsEachSlowJobOnce(t *testing.T) {
 			require.NotContains(t, logged, "ended with their session")
 		})
 	}
+}
+
+// A second record in the poll stands for one that the client has fetched ahead. Its lock expires during the first job.
+func TestManualsWorkerKeepsItsResultWhenALaterLockExpires(t *testing.T) {
+	q := slowQueue{job: 95 * time.Second, lock: 30 * time.Second, poll: pollAndRenew}
+	runs, _ := q.run(t, 2, append(slowJobOptions(), kgo.ShareMaxRecords(2)))
+	require.Equal(t, map[string]int{"0": 1, "1": 1}, runs)
 }
 
 func TestListenerLogsLockThatEndsWithAnIdleConnection(t *testing.T) {
@@ -109,7 +117,7 @@ func (q slowQueue) run(t *testing.T, n int, options []kgo.Opt) (runs map[string]
 		}
 		for polls, finished := 0, false; !finished; polls++ {
 			require.Less(t, polls, 20*n, "the group does not finish")
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), q.job+time.Minute)
 			q.poll(ctx, worker, encode)
 			cancel()
 			info, err := cluster.Client().Group("video").Info(t.Context())
