@@ -48,6 +48,9 @@ func (c *Client) Transactions(ctx context.Context) ([]TransactionInfo, error) {
 		all = append(all, c.transactionInfo(in))
 	}
 	slices.SortStableFunc(all, func(a, b TransactionInfo) int { return cmp.Compare(b.Age, a.Age) })
+	if err != nil && len(all) > 0 {
+		err = fmt.Errorf("the list is incomplete: %w", err)
+	}
 	return all, cluster.WrapError("list transactions", err)
 }
 
@@ -92,7 +95,11 @@ func (c *Client) transactionInfo(in txn.Info) TransactionInfo {
 // It returns nil if the ID's latest transaction has been aborted already. If that has committed, even
 // during the call, or the ID is unknown, the error matches [ErrNoOpenTransaction].
 func (c *Client) AbortTransaction(ctx context.Context, id string) error {
-	return cluster.WrapError(fmt.Sprintf("abort transaction %.64q", id), c.abortTransaction(ctx, id))
+	err := c.abortTransaction(ctx, id)
+	if errors.Is(err, context.DeadlineExceeded) && !c.router.CoordinatorAvailable(id) {
+		err = fmt.Errorf("its coordinator is unavailable; see samsa status: %w", err)
+	}
+	return cluster.WrapError(fmt.Sprintf("abort transaction %.64q", id), err)
 }
 
 func (c *Client) abortTransaction(ctx context.Context, id string) error {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -92,6 +93,7 @@ func (r *Router) Transactions(ctx context.Context, req txn.ListRequest) ([]txn.I
 		req.Partition = p
 		var some []txn.Info
 		if some, err = r.TransactionsIn(ctx, req); err != nil {
+			err = fmt.Errorf("coordinator of %s/%d: %w", control.OffsetsTopic, p, err)
 			break
 		}
 		all = append(all, some...)

@@ -364,7 +364,12 @@ func TestOfflineCoordinatorsDoNotStopGeneratedIDsOrTheirListing(t *testing.T) {
 			defer cancel()
 			listed, err := f.client.Transactions(ctx)
 			require.ErrorIs(f, err, context.DeadlineExceeded)
+			require.ErrorContains(f, err, "the list is incomplete: coordinator of __consumer_offsets/0")
 			require.Len(f, listed, 1)
+
+			ctx, cancel = context.WithTimeout(f.Context(), time.Second)
+			defer cancel()
+			require.ErrorContains(f, f.client.AbortTransaction(ctx, "billing"), "its coordinator is unavailable")
 			return f.client.AbortTransaction(f.Context(), listed[0].ID)
 		}), samsa.ErrAborted)
 		require.Len(f, f.offsets("near", 0), len(transactors))
