@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.2
-	github.com/samsalog/samsa v0.0.0-20261231104333-6356ab807337
+	github.com/samsalog/samsa v0.0.0-20261231154553-ada55511adf6
 	github.com/stretchr/testify v1.12.1
 )
 
