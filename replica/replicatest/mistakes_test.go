@@ -27,7 +27,7 @@ var injectedBugs = []overlay.Bug{
 		"	switch in.Answer.Code {\n	case partition.OK:\n",
 		"\tif f.lastEpoch < f.state.Epoch && f.highWatermark < f.logEnd {\n\t\treturn f.truncate(now, f.highWatermark, in.Answer)\n\t}\n\tswitch in.Answer.Code {\n\tcase partition.OK:\n")},
 	// The leader compares only offsets, and misses a follower whose last epoch it does not have.
-	{Name: "KIP-279", Seed: 44, Edits: overlay.Replace("replica/leader_fetch.go",
+	{Name: "KIP-279", Seed: 1181, Edits: overlay.Replace("replica/leader_fetch.go",
 		"case in.LogEpoch < last || in.LogEnd < fetch:", "case in.LogEnd < fetch:")},
 	// A follower accepts a response to a fetch from another leader epoch.
 	{Name: "KIP-320", Test: "FollowerIgnoresResponsesFromOldEpochs", Edits: overlay.Replace("replica/follower_fetch.go",
@@ -46,11 +46,11 @@ var injectedBugs = []overlay.Bug{
 	{Name: "KAFKA-10706", Seed: 6, Edits: overlay.Replace("replica/follower_fetch.go",
 		"	out := Output{Truncate: &offset, ", "\tif offset == f.logEnd {\n\t\treturn Output{Delay: f.backOff(now)}\n\t}\n\tout := Output{Truncate: &offset, ")},
 	// The leader counts the offset of a diverging fetch as an ack.
-	{Name: "KAFKA-13141", Seed: 20, Edits: overlay.Replace("replica/leader_fetch.go",
+	{Name: "KAFKA-13141", Seed: 30, Edits: overlay.Replace("replica/leader_fetch.go",
 		"		return v\n	}\n	v.Read = ",
 		"\t\tif v.Diverging {\n\t\t\tp.recordAck(now, min(in.Partition.Fetch, in.Partition.Ack, l.logEnd), l.logEnd)\n\t\t}\n\t\treturn v\n\t}\n\tv.Read = ")},
 	// A follower takes the high watermark from a diverging response before it has truncated.
-	{Name: "KAFKA-14704", Seed: 8, Edits: overlay.Replace("replica/follower_fetch.go",
+	{Name: "KAFKA-14704", Seed: 27, Edits: overlay.Replace("replica/follower_fetch.go",
 		"	if in.Answer.Diverging {\n",
 		"\tif high := min(in.Answer.HighWatermark, f.logEnd); in.Answer.Diverging && high > f.highWatermark {\n\t\tf.highWatermark = high\n\t\treturn Output{Delay: f.backOff(now)}\n\t}\n\tif in.Answer.Diverging {\n")},
 	// A follower that resets its log leaves its high watermark below the new log start.
@@ -62,25 +62,25 @@ var injectedBugs = []overlay.Bug{
 	{Name: "KIP-497", Seed: 1, Edits: overlay.Replace("replica/progress.go",
 		"return p.inISR || p.inProposedISR", "return p.inISR")},
 	// Neither the leader nor the controller checks the broker epoch of a new ISR member.
-	{Name: "KIP-903", Seed: 253, Edits: slices.Concat(
+	{Name: "KIP-903", Seed: 278, Edits: slices.Concat(
 		overlay.Replace("partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"),
 		overlay.Replace("replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "),
 		ignoreFollowerBrokerEpochEdits,
 	)},
 	// The leader proposes a follower with the broker epoch from the metadata instead of the one
 	// from its fetch.
-	{Name: "KAFKA-15221", Seed: 108, Edits: slices.Concat(
+	{Name: "KAFKA-15221", Seed: 123, Edits: slices.Concat(
 		overlay.Replace("replica/progress.go", "partition.Member{ID: p.id, Epoch: p.brokerEpoch}", "partition.Member{ID: p.id, Epoch: p.registeredBrokerEpoch}"),
 		ignoreFollowerBrokerEpochEdits,
 	)},
 	// The high watermark advances although the ISR is smaller than MinISR.
-	{Name: "KIP-966", Seed: 5, Edits: overlay.Replace("replica/leader.go",
+	{Name: "KIP-966", Seed: 6, Edits: overlay.Replace("replica/leader.go",
 		"return len(l.state.ISR) >= l.effectiveMinISR() && ", "return true || ")},
 	// A change of MinISR does not clear the ELR.
 	{Name: "KAFKA-16540", Seed: 60, Test: "ChangingMinISRClearsELR", Edits: overlay.Replace("partition/elect.go",
 		"	next.ELR = nil\n	if len(s.ISR) >= s.effectiveMinISR(minISR) {", "	if len(s.ISR) >= s.effectiveMinISR(minISR) {")},
 	// A fenced broker can be elected.
-	{Name: "KAFKA-19522", Seed: 533, Edits: slices.Concat(
+	{Name: "KAFKA-19522", Seed: 2023, Edits: slices.Concat(
 		overlay.Replace("partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case !ok || b.Epoch != m.Epoch:"),
 		overlay.Replace("partition/elect.go", "slices.Contains(candidates, id) && active(id)", "slices.Contains(candidates, id)"),
 	)},
@@ -88,29 +88,29 @@ var injectedBugs = []overlay.Bug{
 	{Name: "KAFKA-16541", Seed: 1, Edits: overlay.Replace("replica/replicatest/broker.go",
 		"	p, err := openBrokerProcess(b)\n", "	b.disk.Lie(\"leader-epoch*\")\n	p, err := openBrokerProcess(b)\n")},
 	// A follower continues its log although the leader has removed tombstones that it has not seen.
-	{Name: "Redpanda 2026-06", Seed: 1, Edits: overlay.Replace("replica/assignment.go",
+	{Name: "Redpanda 2026-06", Seed: 7, Edits: overlay.Replace("replica/assignment.go",
 		"return from < removed && seen < removed", "return false")},
 	// The leader accepts a fetch that a newer one has overtaken.
-	{Name: "stale ack", Seed: 253, Test: "LeaderIgnoresReorderedAcks", Edits: overlay.Replace("replica/progress.go",
+	{Name: "stale ack", Seed: 341, Test: "LeaderIgnoresReorderedAcks", Edits: overlay.Replace("replica/progress.go",
 		"return !p.hasFetched || broker > p.brokerEpoch", "return true || broker > p.brokerEpoch")},
 	// An ISR change is applied although a new member has since been fenced or has registered again.
-	{Name: "fence races ISR", Seed: 56, Test: "MetadataRejectsISRChangeWithStaleBrokerEpoch", Edits: slices.Concat(
+	{Name: "fence races ISR", Seed: 511, Test: "MetadataRejectsISRChangeWithStaleBrokerEpoch", Edits: slices.Concat(
 		overlay.Replace("partition/apply.go", "case !ok || b.Epoch != m.Epoch || b.Fenced:", "case false && ok && b.Fenced:"),
 		overlay.Replace("replica/control/alter_partition.go", "return b.Epoch == m.Epoch || ", "return true || "),
 	)},
 	// A truncation is not synced, so a power failure can undo it.
-	{Name: "cut comes back", Seed: 39, Edits: slices.Concat(
+	{Name: "cut comes back", Seed: 43, Edits: slices.Concat(
 		overlay.Replace("replica/replicatest/replica_host.go", "	c.model.truncatingTo = &truncateTo\n", "	c.model.truncatingTo = &truncateTo\n	stopLying[c] = c.p.broker.disk.Lie(\"\")\n"),
 		overlay.Replace("replica/replicatest/replica_host.go", "	c.resetting = false\n", "	c.resetting = false\n	if end := stopLying[c]; end != nil {\n		end()\n		delete(stopLying, c)\n	}\n"),
 	)},
 	// A restarted broker does not detect or report the loss of flushed records.
-	{Name: "flushed end unknown", Seed: 4, Edits: slices.Concat(
+	{Name: "flushed end unknown", Seed: 5, Edits: slices.Concat(
 		overlay.Replace("replica/assignment.go", "return lost || !clean", "return !clean"),
 		overlay.Replace("replica/replicatest/process.go", "	var err error\n	p.dir, err = datadir.Open", "	p.resetFlushedCheckpoints()\n	var err error\n	p.dir, err = datadir.Open"),
 	)},
 	// Every unclean shutdown makes replicas suspect, and the controller never elects among suspect
 	// replicas.
-	{Name: "all stop at once", Seed: 1, Edits: slices.Concat(
+	{Name: "all stop at once", Seed: 2, Edits: slices.Concat(
 		overlay.Replace("replica/control/unclean_recovery.go", "	damaged := slices.ContainsFunc(rec.candidates", "	if true {\n		return partition.NoBroker, false\n	}\n	damaged := slices.ContainsFunc(rec.candidates"),
 		overlay.Replace("replica/control/broker.go", "!clean && topic.Config.Durability != partition.Synced", "!clean"),
 		overlay.Replace("replica/control/broker.go", "topic, _ := p.controller.table.TopicByID(id.Topic)\n\t\tif wiped", "if wiped"),
@@ -135,7 +135,7 @@ var injectedBugs = []overlay.Bug{
 		overlay.Replace("replica/roles/log_end.go", "c.Behind.Load() || c.Health.Damage() != nil", "c.Health.Damage() != nil"),
 	)},
 	// A newly created replica is never labelled as behind.
-	{Name: "new copy counts as complete", Seed: 29, Edits: overlay.Replace("replica/datadir/replica.go",
+	{Name: "new copy counts as complete", Seed: 144, Edits: overlay.Replace("replica/datadir/replica.go",
 		"Behind: !d.newReplicaIsComplete(a.State)", "Behind: false")},
 	// The replacement of a discarded replica is not labelled as behind.
 	{Name: "discarded copy speaks", Test: "DiscardedReplicaIsReportedAsDamagedInElections", Edits: overlay.Replace("replica/datadir/replica.go",
@@ -144,19 +144,19 @@ var injectedBugs = []overlay.Bug{
 	{Name: "missing copy is not suspect", Seed: 1, Edits: overlay.Replace("replica/datadir/dir.go",
 		"Suspect: true, Missing: true", "Missing: true")},
 	// A damaged replica is discarded before it has left the ISR and the ELR.
-	{Name: "discard first", Seed: 4, Edits: overlay.Replace("replica/discard.go",
+	{Name: "discard first", Seed: 39, Edits: overlay.Replace("replica/discard.go",
 		"st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, false\n	lastRoleEpoch = log.NoEpoch")},
 	// A damaged replica is discarded without waiting for a new leader epoch.
-	{Name: "discard within the epoch", Seed: 37, Edits: slices.Concat(
+	{Name: "discard within the epoch", Seed: 283, Edits: slices.Concat(
 		overlay.Replace("replica/discard.go", "st, complete := a.State, a.InISROrELR(self)", "st, complete := a.State, a.InISROrELR(self)\n	lastRoleEpoch = log.NoEpoch"),
 		overlay.Replace("replica/control/discard.go", "case s.Epoch > r.req.Epoch && ", "case "),
 		overlay.Replace("partition/elect.go", "discards := len(c.Discard) > 0", "discards := false"),
 	)},
 	// A replica of a compacted topic is not rebuilt after a lossy election.
-	{Name: "old copies stay", Seed: 298, Edits: overlay.Replace("replica/discard.go",
+	{Name: "old copies stay", Seed: 1491, Edits: overlay.Replace("replica/discard.go",
 		"return a.Registered && since < a.State.LossyEpoch && !a.InISROrELR(self)", "return false")},
 	// The controller elects from the ELR without comparing log ends.
-	{Name: "old directory leads", Seed: 81, Edits: overlay.Replace("replica/control/elr.go",
+	{Name: "old directory leads", Seed: 120, Edits: overlay.Replace("replica/control/elr.go",
 		"return fromELR && ", "return false && fromELR && ")},
 	// A follower treats records as committed although a lossy election has abandoned them.
 	{Name: "watermark outlives a loss", Seed: 34, Edits: overlay.Replace("replica/local/high_watermark.go",
@@ -168,17 +168,17 @@ var injectedBugs = []overlay.Bug{
 	{Name: "no producer is known", Seed: 4, Edits: overlay.Replace("replica/local/append.go",
 		"	if known {\n", "	if known = false; known {\n")},
 	// The log accepts any first sequence number from an unknown producer.
-	{Name: "KAFKA-15591", Seed: 5, Edits: overlay.Replace("log/producer_state.go",
+	{Name: "KAFKA-15591", Seed: 24, Edits: overlay.Replace("log/producer_state.go",
 		"	case b.BaseSequence() == 0:\n", "	case true:\n")},
 	// A retried batch is acknowledged before the original is committed.
 	{Name: "repetition acknowledged too early", Seed: 4, Edits: overlay.Replace("replica/local/append.go",
 		"End: first + log.Offset(b.Count()), Known: true", "End: 0, Known: true")},
 	// Only one recent batch per producer is restored from a producer snapshot.
-	{Name: "snapshot without the last batches", Seed: 15, Edits: overlay.Replace("log/producer_snapshot.go",
+	{Name: "snapshot without the last batches", Seed: 27, Edits: overlay.Replace("log/producer_snapshot.go",
 		"\treturn decodeProducerSnapshot(b, at)\n}\n", "\tt, err := decodeProducerSnapshot(b, at)\n\tif err == nil {\n\t\tfor i := range t.entries {\n\t\t\tt.entries[i].batchCount = min(t.entries[i].batchCount, 1)\n\t\t}\n\t}\n\treturn t, err\n}\n")},
 	// A producer resends a batch under a new identity although an earlier attempt may have been
 	// written.
-	{Name: "librdkafka#4953", Seed: 1454, Edits: overlay.Replace("partition/window/window.go",
+	{Name: "librdkafka#4953", Seed: 1738, Edits: overlay.Replace("partition/window/window.go",
 		"case f.mayHaveBeenWritten, w.transactional:", "case w.transactional:")},
 	// A voter with a replaced disk keeps its raft identity.
 	{Name: "wiped voter keeps its name", Seed: 10, Edits: slices.Concat(
@@ -194,32 +194,32 @@ var injectedBugs = []overlay.Bug{
 	{Name: "removal misses the learner", Seed: 10, Edits: overlay.Replace("replica/quorum/conf_change.go",
 		"findMember(ms.members(), c.Remove)", "findMember(ms.voters, c.Remove)")},
 	// A learner that has lost its disk is removed before its successor is added.
-	{Name: "learner has no successor", Seed: 16, Edits: overlay.Replace("replica/quorum/replacement.go",
+	{Name: "learner has no successor", Seed: 33, Edits: overlay.Replace("replica/quorum/replacement.go",
 		" && v.membership.contains(registeredMember(b))", "")},
 	// The leader gives a vote to any process that claims a voter's ID.
-	{Name: "duplicate takes the vote", Seed: 5, Edits: overlay.Replace("replica/quorum/conf_change.go",
+	{Name: "duplicate takes the vote", Seed: 11, Edits: overlay.Replace("replica/quorum/conf_change.go",
 		"	if c, ok := view.nextAutomaticChange(); ok {\n",
 		"\tfor _, m := range e.status.Strangers {\n\t\tview.brokers = append(slices.Clip(view.brokers), partition.Broker{ID: m.ID, Directory: m.Directory, Addr: m.Addr})\n\t}\n"+
 			"\tif c, ok := view.nextAutomaticChange(); ok {\n")},
 	// Leader balancing undoes an operator's transfer.
-	{Name: "balancing ignores pins", Seed: 11, Edits: overlay.Replace("replica/control/balance.go",
+	{Name: "balancing ignores pins", Seed: 30, Edits: overlay.Replace("replica/control/balance.go",
 		"desired := c.table.DesiredLeader(id)", "desired := s.Replicas[0]")},
 	// A log's journal entries stay valid when it is truncated or compacted, so replay restores them.
-	{Name: "journal outlives a cut", Seed: 200, Flags: "-journal", Edits: slices.Concat(
+	{Name: "journal outlives a cut", Seed: 250, Flags: "-journal", Edits: slices.Concat(
 		overlay.Replace("log/journal.go", "	l.checkpoint.membership = journal.Membership{}\n", ""),
 		overlay.Replace("log/journal.go", "	m.Leave()\n", ""),
 	)},
 	// A generation of the journal is reused before the segments are synced.
-	{Name: "journal reused early", Seed: 6, Flags: "-journal", Edits: overlay.Replace("internal/journal/checkpoint.go",
+	{Name: "journal reused early", Seed: 19, Flags: "-journal", Edits: overlay.Replace("internal/journal/checkpoint.go",
 		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil")},
 	// A conditional batch is appended although the log has passed its offset.
 	{Name: "append behind a rival", Rules: "I41", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/local/produce.go",
 		"*p.ExpectedEnd != c.Log.End()", "*p.ExpectedEnd > c.Log.End()")},
 	// The outcome of a conditional append rests on records whose commit has failed.
-	{Name: "uncommitted conflict", Rules: "I42", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
+	{Name: "uncommitted conflict", Rules: "I42", Seed: 2, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
 		"code = partition.NotAvailable", "code = partition.OK")},
 	// A conditional batch whose commit has timed out is reported as not written.
-	{Name: "doubt reported as refusal", Rules: "I16", Seed: 6, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
+	{Name: "doubt reported as refusal", Rules: "I16", Seed: 18, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
 		"code != partition.OK && !a.appended()", "code != partition.OK")},
 	// The retry of a stored conditional batch is reported as a conflict.
 	{Name: "retry conflicts with itself", Rules: "I42", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/internal/conditional/conditional.go",
@@ -242,7 +242,7 @@ var injectedBugs = []overlay.Bug{
 		overlay.Replace("replica/control/survivors.go", "len(intact.candidates) < minSurvivors", "len(intact.candidates) < 1"),
 	)},
 	// A readmitted replica wins by the epoch of a record that it wrote as a deposed leader.
-	{Name: "highest epoch wins among survivors", Rules: "I2", Seed: 18, Flags: "-blackouts", Edits: overlay.Replace("replica/control/log_comparison.go",
+	{Name: "highest epoch wins among survivors", Rules: "I2", Seed: 92, Flags: "-blackouts", Edits: overlay.Replace("replica/control/log_comparison.go",
 		"if member == nil || ", "if true || member == nil || ")},
 	// A leader proposes a follower whose label still says that it is behind.
 	{Name: "joins before its label", Rules: "I47", Seed: 8, Edits: overlay.Replace("replica/isr.go", "if p.labelledBehind {", "if false {")},
