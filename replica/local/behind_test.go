@@ -194,6 +194,16 @@ func TestLogResetWinsOverConcurrentClearBehind(t *testing.T) {
 	}
 }
 
+func TestClearBehindKeepsTheEpochOfTheLastReset(t *testing.T) {
+	r := newRebuiltReplica(t, partition.Synced)
+	r.follow(4)
+	r.resetLog()
+	r.fetch(replica.FetchAnswer{Start: 7, End: 7, CaughtUp: true}, nil)
+	require.NoError(t, r.ClearBehind())
+	require.False(t, r.storedLabel().Behind)
+	require.Equal(t, log.Epoch(4), r.storedLabel().Since)
+}
+
 // A failed write may have replaced the label all the same.
 func TestReplicaIsBehindAfterFailedReset(t *testing.T) {
 	r := newRebuiltReplica(t, partition.Synced)

@@ -31,6 +31,20 @@ func TestOnlyInitialVotersAreFounders(t *testing.T) {
 	}
 }
 
+func TestFounderJoinsOnlyOnceBothFilesAreWritten(t *testing.T) {
+	for _, name := range []string{foundedFileName, stateFileName} {
+		r := newEngineSim(t, 1, 1)
+		h := r.brokers[0]
+		end := h.disk.Inject(logtest.Fault{Op: logtest.Create, Name: name + "*", Every: 1, Err: syscall.ENOSPC})
+		r.startAll()
+		r.advanceTime(2 * maxRetryBackoff)
+		require.Equal(t, Forming, h.engine.Status().Role, name)
+		require.False(t, h.engine.IsFounder(), name)
+		end()
+		require.True(t, r.awaitLeader(time.Minute).engine.IsFounder(), name)
+	}
+}
+
 func TestFounderMustMatchClusterAndRelease(t *testing.T) {
 	r := newEngineSim(t, 1, 1)
 	r.startAll()
