@@ -175,6 +175,9 @@ func (l *Log) readFromDisk(r *diskRead, into []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.firstBatchPos < 0 && r.maxBytes <= BatchOverhead {
+		l.seekToSingleBatch(r, file, size)
+	}
 	if r.firstBatchPos < 0 {
 		if err := l.seekToBatch(r, file, size); err != nil {
 			return nil, err
