@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -153,6 +154,11 @@ func authorizeFindTime(_ context.Context, a *authorizer, req partition.FindTimeR
 
 func authorizeFindMaxTime(ctx context.Context, a *authorizer, req partition.FindMaxTimeRequest) authorizationDecision[partition.FindTimeResponse] {
 	return authorizeFindTime(ctx, a, partition.FindTimeRequest{ID: req.ID})
+}
+
+func authorizeKeyLookup(_ context.Context, a *authorizer, req keylookup.Request) authorizationDecision[keylookup.Response] {
+	code, _ := a.checkPermissionByTopicID(opRead, req.ID.Topic)
+	return allowOrReject(code, keylookup.Response{Code: code})
 }
 
 func authorizeDeleteBefore(_ context.Context, a *authorizer, req partition.DeleteBeforeRequest) authorizationDecision[partition.DeleteBeforeResponse] {

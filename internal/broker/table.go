@@ -30,6 +30,7 @@ func (s *Server) allRoutes() []requestRoute {
 		newRoute(protocol.PartitionInfo, authorizePartitionInfo, node.HandleInfo).withSecondCheck(),
 		newRoute(protocol.FindTime, authorizeFindTime, node.HandleFindTime).withSecondCheck(),
 		newRoute(protocol.FindMaxTime, authorizeFindMaxTime, node.HandleFindMaxTime).withSecondCheck(),
+		newRoute(protocol.LookUpKeys, authorizeKeyLookup, node.HandleKeyLookup).withSecondCheck(),
 		newRoute(protocol.DeleteBefore, authorizeDeleteBefore, node.HandleDeleteBefore),
 		newRouteWithData(protocol.Repair, authorizeRepair, s.handleRepair),
 

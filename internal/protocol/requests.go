@@ -5,6 +5,7 @@ import (
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/upgrade"
 	"github.com/samsalog/samsa/internal/classic"
+	"github.com/samsalog/samsa/internal/keylookup"
 	"github.com/samsalog/samsa/internal/repair"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/txn"
@@ -49,6 +50,8 @@ var (
 	FindTime = declareMethod(41, "FindTime", partition.DecodeFindTimeRequest, partition.DecodeFindTimeResponse)
 	// FindMaxTime returns the offset of the record with the greatest timestamp.
 	FindMaxTime = declareMethod(63, "FindMaxTime", partition.DecodeFindMaxTimeRequest, partition.DecodeFindTimeResponse)
+	// LookUpKeys returns the latest committed records of some keys. It is bulk traffic, although they travel in the head.
+	LookUpKeys = declareMethod(88, "LookUpKeys", keylookup.DecodeRequest, keylookup.DecodeResponse).markCarriesBatches()
 	// DeleteBefore deletes the records below an offset.
 	DeleteBefore = declareMethod(42, "DeleteBefore", partition.DecodeDeleteBeforeRequest, partition.DecodeDeleteBeforeResponse)
 	// Repair lists the damaged ranges of a sole replica, or replaces one by the batches in the request's Frame.Data.

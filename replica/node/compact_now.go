@@ -43,6 +43,7 @@ func (r *Replica) compactNow(ctx context.Context, p retention.Policy, upTo log.O
 		UpTo: min(upTo, r.StableOffset()), MinLag: max(p.MinCompactionLag-after, 0), TombstoneAge: p.TombstoneRetention,
 		MinDirty: math.SmallestNonzeroFloat64,
 	}
+	r.updateKeyIndexBeforeCompaction(ctx)
 	// The first pass starts the retention period of tombstones, and the second removes the expired ones.
 	for _, ahead := range []time.Duration{0, max(after-p.MinCompactionLag, 0)} {
 		for more := true; more; {

@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/busy"
 	"github.com/samsalog/samsa/internal/base/sysmem"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/keyindex"
 	"github.com/samsalog/samsa/replica/quorum"
 )
 
@@ -42,7 +43,8 @@ type sharedNodeState struct {
 	processSlack func() time.Duration // busy.Slack, except in tests
 	busyPeers    busy.Peers[partition.BrokerID]
 
-	logSearches chan struct{} // semaphore; see beginLogSearch
+	logSearches    chan struct{} // semaphore; see beginLogSearch
+	keyIndexBudget *keyindex.Budget
 
 	timekeeper *timekeeper
 	groups     groupPositions
@@ -54,6 +56,7 @@ func newSharedNodeState(cfg *Config, flushEveryAppend bool) *sharedNodeState {
 	c := &sharedNodeState{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), flushEveryAppend: flushEveryAppend, diskStalled: newWaitableFlag()}
 	c.tickers, c.processSlack = newTickers(cfg), busy.Slack
 	c.logSearches = make(chan struct{}, maxLogSearches/sysmem.BudgetDivisor(sysmem.Available()))
+	c.keyIndexBudget = keyindex.NewBudget()
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	return c
 }

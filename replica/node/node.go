@@ -280,6 +280,7 @@ func (n *Node) closeLogs() error {
 		errs = append(errs, n.timekeeper.close())
 	}
 	forEachConcurrently(len(all), func(i int) {
+		all[i].closeKeyIndex()
 		if errs[i] = all[i].Log.Close(); errs[i] == nil && !n.failed.Load() {
 			errs[i] = all[i].saveRecordArrivalTimes(true)
 		}

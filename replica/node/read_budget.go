@@ -25,16 +25,16 @@ const (
 
 // beginLogSearch waits for a turn to search a log, and returns false if ctx is done first. A search has a small
 // response, but it reads whole batches, however large.
-func (n *Node) beginLogSearch(ctx context.Context) bool {
+func (c *sharedNodeState) beginLogSearch(ctx context.Context) bool {
 	select {
-	case n.logSearches <- struct{}{}:
+	case c.logSearches <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (n *Node) endLogSearch() { <-n.logSearches }
+func (c *sharedNodeState) endLogSearch() { <-c.logSearches }
 
 // newConsumerFetch is newActiveFetch for a response that is charged to reservation, which may be nil.
 func (n *Node) newConsumerFetch(request replica.Serving, parts int, reservation *fetchbudget.Reservation) *activeFetch {

@@ -85,5 +85,9 @@ func (r *Replica) patch(ctx context.Context, req repair.Request, batches []byte)
 		return fmt.Errorf("offsets %d to %d: %w", req.Damage.First, req.Damage.Next-1, err)
 	}
 	r.env.logger.Warn("damaged records replaced from a backup", "partition", r.name(), "from", req.Damage.First, "to", req.Damage.Next)
+	if k := r.keyIndexer.Load(); k != nil { // the backup may lack some records
+		_ = k.index.Discard(r.ctx, errors.New("records were replaced from a backup")) // after a failure, a lookup notices their absence
+		k.requestUpdate()
+	}
 	return nil
 }

@@ -46,6 +46,9 @@ type Replica struct {
 
 	rewrite rewriteState
 
+	keyIndexer   atomic.Pointer[keyIndexer] // nil until the replica needs a key index
+	keyIndexerMu sync.Mutex                 // orders its creation and its end
+
 	mu            sync.Mutex // guards opQueue and processingOps; held only briefly
 	opQueue       []queuedOp
 	processingOps bool
@@ -189,6 +192,7 @@ func (r *Replica) wakeWaitersAfterOp() {
 		r.completeDeleteWaiters()
 	}
 	r.WakeDelayedFetches()
+	r.keyIndexer.Load().requestUpdateIfDue()
 	if r.Leader != nil && !r.tickScheduled.Load() && r.Leader.NeedsTick() {
 		r.scheduleTick()
 	}

@@ -37,7 +37,8 @@ func (h replicaCallbacks) Resets(newLogStart log.Offset) {
 }
 
 // Wrote logs a failed write, at a limited rate.
-func (h replicaCallbacks) Wrote(_ []byte, err error) {
+func (h replicaCallbacks) Wrote(batches []byte, err error) {
+	h.replica.keyIndexer.Load().noteAppend(len(batches))
 	if err != nil && shouldLogAgain(&h.replica.writeErrorLoggedAt) {
 		h.replica.env.logger.Warn("write refused", "partition", h.replica.name(), "error", err)
 	}
@@ -168,6 +169,7 @@ func (h replicaCallbacks) Leads() { h.replica.leadingSince.Store(new(time.Now())
 // Appended counts a batch that the leader has appended.
 func (h replicaCallbacks) Appended(b log.Batch, _ local.Appended) {
 	h.replica.appendedBytes += int64(len(b))
+	h.replica.keyIndexer.Load().noteAppend(len(b))
 	if !b.Control() {
 		h.replica.env.workers.counters.addAppendedBatch(h.replica.Topic.Name, b)
 	}

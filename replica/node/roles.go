@@ -169,6 +169,7 @@ func (h roleCallbacks) Quit(c *local.Replica) {
 		r.clearRole()
 	})
 	r.cancel()
+	r.closeKeyIndex()
 	r.compactLock <- struct{}{}          // never released, so that no further compaction starts
 	r.arrivalTimesFileLock <- struct{}{} // waits for a write in progress; later ones see Lost
 	<-r.arrivalTimesFileLock

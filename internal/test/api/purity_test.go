@@ -19,7 +19,7 @@ var pathsAllowedToDoIO = []string{
 	"internal/base/busy", "internal/base/chans", "internal/base/fetchbudget", "internal/base/idle", "internal/base/osfile", "internal/base/parallel", "internal/sleep", "internal/base/sysmem", "internal/base/wallclock", // so that pure code cannot import them
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"service/internal/keystate",
-	"replica/internal/bitflip", "replica/internal/diskspace",
+	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/pause", "service/internal/rename",
 	"service/internal/process/barrier.go", "service/internal/process/progress.go", "service/internal/process/trim.go",
 	"service/jobs",

@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+)
+
+// HighWatermark, as the MinOffset of a [KeyQuery], selects everything that was committed before the call.
+const HighWatermark = keylookup.HighWatermark
+
+// maxLookupKeyBytes limits the keys of one request, except for the first.
+const maxLookupKeyBytes = 256 << 10
+
+// A KeyQuery asks for the latest committed records of any number of keys in one partition.
+type KeyQuery struct {
+	Keys [][]byte
+	// MinOffset is the offset below which the result must reflect all records. It may reflect later ones too.
+	MinOffset log.Offset
+	CountKeys bool
+}
+
+// A KeyResult is the response to a [KeyQuery].
+type KeyResult struct {
+	// Records has the record of each key. Its Offset is -1 if there is none, and its Value is nil then and for a
+	// tombstone. It may alias a larger response.
+	Records  []log.Record
+	LiveKeys int64 // the number of keys with a value, if the query has CountKeys
+}
+
+// HasKeyIndex reports whether the cluster serves [Router.LookUpKeys], according to the client's metadata.
+func (r *Router) HasKeyIndex() bool { return r.MetadataLevel() >= partition.LevelOfKeyIndex }
+
+// LookUpKeys reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
+// the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange].
+func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, q KeyQuery) (KeyResult, error) {
+	result := KeyResult{Records: make([]log.Record, len(q.Keys))}
+	pending := make([]int, len(q.Keys))
+	for i := range pending {
+		pending[i] = i
+	}
+	req := keylookup.Request{ID: id, MinOffset: q.MinOffset, CountKeys: q.CountKeys}
+	for limit := keylookup.MaxKeys; len(pending) > 0 || req.CountKeys; req.CountKeys = false {
+		req.Keys = keysOfNextRequest(q.Keys, pending[:min(len(pending), limit)])
+		resp, err := r.sendKeyLookup(ctx, topic, req)
+		if err != nil {
+			return KeyResult{}, err
+		}
+		if req.CountKeys {
+			result.LiveKeys = resp.LiveKeys
+		}
+		resolved := len(req.Keys)
+		for i, rec := range slices.Backward(resp.Records) {
+			if rec == nil { // moves behind the resolved ones
+				resolved--
+				pending[resolved] = pending[i]
+				continue
+			}
+			result.Records[pending[i]] = *rec
+			result.Records[pending[i]].Key = req.Keys[i]
+		}
+		pending = pending[resolved:]
+		limit = min(2*resolved+1, keylookup.MaxKeys) // large records must not have most keys searched again and again
+	}
+	return result, nil
+}
+
+// keysOfNextRequest returns the keys with the given indexes, as far as they fit into a request.
+func keysOfNextRequest(all [][]byte, indexes []int) (keys [][]byte) {
+	size := 0
+	for _, i := range indexes {
+		if size += len(all[i]); size > maxLookupKeyBytes && len(keys) > 0 {
+			break
+		}
+		keys = append(keys, all[i])
+	}
+	return keys
+}
+
+// sendKeyLookup retries a request until the partition's leader has served it.
+func (r *Router) sendKeyLookup(ctx context.Context, topic string, req keylookup.Request) (resp keylookup.Response, err error) {
+	var timer AttemptTimer
+	err = r.AskLeader(ctx, topic, req.ID.Partition, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
+		if found != req.ID {
+			return partition.TopicDeleted, nil
+		}
+		if t, exists := r.View.TopicByID(req.ID.Topic); exists && !t.Config.Compact {
+			return partition.InvalidTopic, nil
+		}
+		ctx, stop := timer.Start(ctx)
+		defer stop()
+		resp, err = invoke(ctx, r, protocol.LookUpKeys, leader, req, r.sameLeader(req.ID, leader))
+		if err == nil && resp.Code == partition.OK && len(resp.Records) != len(req.Keys) {
+			err = fmt.Errorf("broker %d has returned %d records for %d keys", leader, len(resp.Records), len(req.Keys))
+		}
+		return resp.Code, err
+	})
+	return resp, err
+}

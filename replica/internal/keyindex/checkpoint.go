@@ -1,0 +1,41 @@
+package keyindex
+
+import "github.com/samsalog/samsa/log"
+
+// A checkpoint says how far the index has read, and identifies the log that it has read.
+type checkpoint struct {
+	start, end log.Offset // the index covers these offsets
+
+	high  log.Offset // a high watermark that covers the markers of all transactions below end
+	epoch log.Epoch  // the leader epoch of the offset before high
+
+	removedBelow log.Offset // the log's RemovedBelow after the last read
+
+	last          entry // of the last record with a key; zero if there is none
+	lastTimestamp int64
+}
+
+// emptyCheckpoint returns the checkpoint from which l is indexed anew.
+func emptyCheckpoint(l *log.Log) checkpoint {
+	start := l.FirstUndeletedOffset()
+	return checkpoint{start: start, end: start, high: start, epoch: log.NoEpoch, removedBelow: l.RemovedBelow()}
+}
+
+// sharesHistory implements rule K3.
+func (c *checkpoint) sharesHistory(l *log.Log) bool {
+	if c.start != l.FirstUndeletedOffset() {
+		return false
+	}
+	epoch, exists := l.EpochAt(c.high - 1)
+	return c.high == c.start || exists && epoch == c.epoch
+}
+
+// missesTombstones implements rule K4, given the log's current RemovedBelow.
+func (c *checkpoint) missesTombstones(removedBelow log.Offset) bool {
+	return removedBelow > max(c.end, c.removedBelow)
+}
+
+// holds reports whether the index can continue from c.
+func (c *checkpoint) holds(l *log.Log) bool {
+	return c.sharesHistory(l) && !c.missesTombstones(l.RemovedBelow())
+}

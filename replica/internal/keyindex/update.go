@@ -1,0 +1,198 @@
+package keyindex
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/samsalog/samsa/log"
+)
+
+const (
+	// readBytes is the size of one read of the log. Lookups wait for at most one.
+	readBytes = 128 << 10
+
+	flushTempName = "flush.tmp"
+)
+
+// Update indexes the log up to its current stable offset, and writes and merges runs as necessary. Afterwards the runs
+// cover all full segments below that offset, so call it before a compaction: see rule K4.
+//
+// An error that matches [log.ErrFailed] comes from a sync. After any other, Update can be called again.
+func (x *Index) Update(ctx context.Context) error {
+	return x.updateLock.run(ctx, func() error {
+		goal := x.stableOffset(x.cfg.HighWatermark())
+		for done := false; !done; {
+			err := x.cfg.Budget.updates.run(ctx, func() (err error) {
+				done, err = x.updateOnce(ctx, goal)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// updateOnce does one read or one merge. The merge comes first, because each run slows down the next flush.
+func (x *Index) updateOnce(ctx context.Context, goal log.Offset) (done bool, _ error) {
+	var m merge
+	err := x.withLock(ctx, func() error {
+		if m = x.planMerge(); m.inputs != nil {
+			return nil
+		}
+		if len(x.recent) >= x.cfg.Budget.entriesPerIndex() {
+			return x.flush()
+		}
+		if x.checkpoint.end < goal {
+			if progressed, err := x.readNext(); progressed || err != nil {
+				return err
+			}
+		}
+		if saved := x.savedEnd(); saved < x.checkpoint.end && (saved < x.cfg.Log.ActiveSegmentBase() || x.unsavedBytes >= x.cfg.Budget.unsavedBytesPerIndex()) {
+			return x.flush()
+		}
+		done = true
+		return nil
+	})
+	if m.inputs != nil {
+		err = x.merge(ctx, m)
+	}
+	return done, err
+}
+
+func (x *Index) stableOffset(high log.Offset) log.Offset { return min(x.cfg.Log.Stable(high), high) }
+
+// readNext adds the next batches of the log to the index (rule K1). It returns false if there are none.
+func (x *Index) readNext() (progressed bool, _ error) {
+	l, next := x.cfg.Log, x.checkpoint
+	high := x.cfg.HighWatermark()
+	if high > next.high {
+		next.high = high
+		next.epoch, _ = l.EpochAt(high - 1)
+	}
+	batches, err := readVisible(l, next.end, x.stableOffset(high), readBytes)
+	// A follower's log can change during the read.
+	next.removedBelow = l.RemovedBelow()
+	if !x.checkpoint.sharesHistory(l) || x.checkpoint.missesTombstones(next.removedBelow) {
+		x.discardStale()
+		return true, nil
+	}
+	if err != nil || len(batches) == 0 || !next.sharesHistory(l) {
+		return false, err
+	}
+	entries, err := x.entriesOf(batches, &next)
+	if err != nil {
+		return false, err
+	}
+	for _, e := range entries {
+		x.recent[e.hash] = e.location
+	}
+	x.checkpoint = next
+	x.unsavedBytes += int64(len(batches))
+	return true, nil
+}
+
+// entriesOf returns an entry for each record with a key from c.end on, and advances c past the batches.
+func (x *Index) entriesOf(batches []byte, c *checkpoint) (entries []entry, err error) {
+	for len(batches) > 0 {
+		var b log.Batch
+		if b, batches, err = log.SplitBatch(batches); err != nil {
+			return nil, &LogError{c.end, err}
+		}
+		var rec log.Record
+		records := b.Reader()
+		for records.Next(&rec) {
+			if rec.Key != nil && rec.Offset >= c.end {
+				c.last, c.lastTimestamp = entry{x.salt.hash(rec.Key), locationOf(&rec)}, rec.Timestamp
+				entries = append(entries, c.last)
+			}
+		}
+		if err := records.Err(); err != nil {
+			return nil, &LogError{c.end, err}
+		}
+		c.end = b.Next()
+	}
+	return entries, nil
+}
+
+// flush writes the entries in memory as a run. It does not sync the file, which a power failure can thus damage.
+func (x *Index) flush() error {
+	entries := x.sortedRecentEntries()
+	liveKeys, err := x.countLiveKeys(entries)
+	if err != nil {
+		return err
+	}
+	r := &run{salt: x.salt, base: x.savedEnd(), checkpoint: x.checkpoint, liveKeys: liveKeys}
+	w, err := x.createRun(flushTempName, r, int64(len(entries)))
+	if err != nil {
+		return err
+	}
+	defer w.release()
+	for _, e := range entries {
+		if err := w.add(e); err != nil {
+			return err
+		}
+	}
+	if err := w.finish(false); err != nil {
+		return err
+	}
+	if err := w.publish(); err != nil {
+		return err
+	}
+	x.continueAfter(append(x.runs, r))
+	return nil
+}
+
+func (x *Index) sortedRecentEntries() []entry {
+	entries := make([]entry, 0, len(x.recent))
+	for h, l := range x.recent {
+		entries = append(entries, entry{h, l})
+	}
+	slices.SortFunc(entries, compareHashes)
+	return entries
+}
+
+// countLiveKeys returns the number of keys with a value, given the result of sortedRecentEntries.
+func (x *Index) countLiveKeys(recent []entry) (count int64, _ error) {
+	if n := len(x.runs); n > 0 {
+		count = x.runs[n-1].liveKeys
+	}
+	previous := make([]entry, len(recent))
+	for i, e := range recent {
+		previous[i].hash = e.hash
+	}
+	if err := x.searchRuns(previous); err != nil {
+		return 0, err
+	}
+	for i, e := range recent {
+		if previous[i].location.hasValue() {
+			count--
+		}
+		if e.location.hasValue() {
+			count++
+		}
+	}
+	return count, nil
+}
+
+// maxReadAttempts limits the reads of a batch that compaction keeps replacing before its verdict is looked up.
+const maxReadAttempts = 3
+
+// readVisible is like [log.Log.Read], but replaces markers and aborted batches with batches without records.
+func readVisible(l *log.Log, from, upTo log.Offset, maxBytes int) ([]byte, error) {
+	for range maxReadAttempts {
+		stored, err := l.Read(from, upTo, maxBytes)
+		if errors.Is(err, log.ErrOutOfRange) { // the log has changed since the checkpoint was validated
+			break
+		}
+		if err != nil {
+			return nil, &LogError{from, err}
+		}
+		if visible := l.HideAbortedAndMarkers(stored); len(visible) > 0 || len(stored) == 0 {
+			return visible, nil
+		}
+	}
+	return nil, ErrBehind
+}

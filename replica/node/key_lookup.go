@@ -1,0 +1,116 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/base/fetchbudget"
+	"github.com/samsalog/samsa/internal/keylookup"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/keyindex"
+	"github.com/samsalog/samsa/replica/local"
+)
+
+const (
+	// maxLookupBytes limits the records of a lookup's response, except for the first.
+	maxLookupBytes = 1 << 20
+	// maxLookupWait limits the wait for an open transaction or for the index. The client then retries, perhaps at
+	// another leader.
+	maxLookupWait = 5 * time.Second
+)
+
+// HandleKeyLookup returns the latest committed records of some keys in a compacted partition that this broker leads.
+func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylookup.Response {
+	r, role, code := n.servingReplica(ctx, req.ID, log.NoEpoch)
+	if code != partition.OK {
+		return keylookup.Response{Code: code}
+	}
+	topic, _ := n.TopicByID(req.ID.Topic)
+	if !topic.Config.Compact || n.MetadataLevel() < partition.LevelOfKeyIndex {
+		return keylookup.Response{Code: partition.NotAvailable} // the client has checked both, perhaps in newer metadata
+	}
+	if code := r.awaitStable(ctx, role, req.MinOffset); code != partition.OK {
+		return keylookup.Response{Code: code}
+	}
+	reservation := fetchbudget.FromContext(ctx)
+	q := keyindex.Query{Keys: req.Keys, CountKeys: req.CountKeys, MaxBytes: int(reservation.LimitBytes(maxLookupBytes)), Meter: reservation}
+	result, err := r.lookUpKeys(ctx, q)
+	for turn := 0; err == nil && reservation.Denied() && !hasStoredRecords(result); turn++ {
+		if turn == maxTurns || !reservation.Await(ctx) {
+			return keylookup.Response{Code: partition.NotAvailable}
+		}
+		result, err = r.lookUpKeys(ctx, q)
+	}
+	logErr, logFailed := errors.AsType[*keyindex.LogError](err)
+	switch {
+	case r.Role() != role: // as a follower, the replica may have truncated its log
+		return keylookup.Response{Code: partition.NotLeader}
+	case logFailed:
+		return keylookup.Response{Code: r.ReadFault(logErr.Offset, logErr.Err)}
+	case err != nil: // the background update reports persistent failures
+		return keylookup.Response{Code: partition.NotAvailable}
+	}
+	return keylookup.Response{LiveKeys: result.LiveKeys, Records: result.Records}
+}
+
+func hasStoredRecords(result keyindex.Result) bool {
+	return slices.ContainsFunc(result.Records, func(rec *log.Record) bool { return rec != nil && rec.Offset >= 0 })
+}
+
+// awaitStable waits until this leader knows the high watermark, and all records below minOffset are stable.
+func (r *Replica) awaitStable(ctx context.Context, role *local.Role, minOffset log.Offset) partition.Code {
+	if minOffset > r.Log.End() && r.Role() == role {
+		return partition.OutOfRange
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxLookupWait)
+	defer cancel()
+	leader := LeaderLog{replica: r, epoch: role.Epoch}
+	err := leader.wait(ctx, role.Begin, true)
+	if minOffset == keylookup.HighWatermark {
+		minOffset = r.HighWatermark()
+	}
+	if err == nil {
+		err = leader.wait(ctx, minOffset, false)
+	}
+	if err != nil {
+		return partition.NotAvailable
+	}
+	return partition.OK
+}
+
+// lookUpKeys tries again after a background update if the index is behind.
+func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (keyindex.Result, error) {
+	k := r.ensureKeyIndex()
+	if k == nil {
+		return keyindex.Result{}, log.ErrClosed
+	}
+	result, err := k.lookUp(ctx, q)
+	if err == nil || ctx.Err() != nil {
+		return result, err
+	}
+	updated := k.requestUpdate()
+	if !errors.Is(err, keyindex.ErrBehind) {
+		return result, err
+	}
+	timeout := time.NewTimer(maxLookupWait)
+	defer timeout.Stop()
+	select {
+	case <-updated:
+		return k.lookUp(ctx, q)
+	case <-timeout.C:
+	case <-ctx.Done():
+	}
+	return result, err
+}
+
+// lookUp takes a turn, because it reads whole batches.
+func (k *keyIndexer) lookUp(ctx context.Context, q keyindex.Query) (keyindex.Result, error) {
+	if !k.replica.env.beginLogSearch(ctx) {
+		return keyindex.Result{}, context.Cause(ctx)
+	}
+	defer k.replica.env.endLogSearch()
+	return k.index.Lookup(ctx, q)
+}
