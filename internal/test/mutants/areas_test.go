@@ -21,6 +21,11 @@ type area struct {
 
 var areas = []area{
 	{
+		name:  "keyindex",
+		files: []string{"replica/internal/keyindex/*.go"},
+		tests: []string{"replica/internal/keyindex"},
+	},
+	{
 		name:  "joins",
 		files: []string{"replica/local/behind.go", "replica/quorum/founded.go"},
 		tests: []string{"replica/local", "replica/quorum -test.run=Found"},

@@ -92,6 +92,8 @@ func (x *Index) hasLastRecord(r *run) (bool, error) {
 	switch {
 	case log.Unreadable(err): // lookups of other keys can still be served
 		return true, nil
+	case errors.Is(err, ErrBehind): // it was committed when it was indexed
+		return false, nil
 	case err != nil:
 		return false, err
 	case rec == nil:
