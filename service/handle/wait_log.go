@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/logread"
 )
 
 const (
@@ -33,6 +34,7 @@ type waitLog struct {
 	producer *samsa.Producer
 	topic    string
 	id       partition.ID
+	payloads *logread.ReadAhead
 }
 
 // newWaitLogProducer returns the producer for wait logs. It never gives up on a record, because a
@@ -58,6 +60,7 @@ func (w *waitLogOpener) findWaitLog(ctx context.Context, source samsa.TopicParti
 	if t, _ := l.router.View.TopicByID(l.id.Topic); t.Config.Retention != 0 && (!t.Config.Compact || t.Config.CompactAndDelete) {
 		return nil, errBadWaitTopic
 	}
+	l.payloads = logread.NewReadAhead(logread.Reader{Router: l.router, Topic: l.topic, ID: l.id})
 	return l, nil
 }
 
@@ -168,52 +171,25 @@ func (l *waitLog) search(ctx context.Context, s *backlog.Search, from samsa.Offs
 	return nil
 }
 
-// maxBytesPerLoad is the size of the payloads after which waitLog.read starts no further fetch.
+// maxBytesPerLoad is the size of the payloads after which waitLog.read returns.
 const maxBytesPerLoad = 4 << 20
 
 // read returns the payloads for the first jobs of a plan. A payload is nil if the log no longer has it.
-func (l *waitLog) read(ctx context.Context, plan []*backlog.Job) ([]*backlog.Payload, error) {
-	payloads, wanted := make([]*backlog.Payload, len(plan)), make(map[samsa.Offset]int, len(plan))
+func (l *waitLog) read(ctx context.Context, plan []*backlog.Job) (payloads []*backlog.Payload, err error) {
+	offsets := make([]samsa.Offset, len(plan))
 	for i, j := range plan {
-		wanted[j.At] = i
+		offsets[i] = j.At
 	}
-	bytes := 0
-	for i, j := range plan {
-		if payloads[i] != nil {
-			continue
+	for i, bytes := 0, 0; i < len(plan) && bytes < maxBytesPerLoad; i++ {
+		rec, err := l.payloads.Read(ctx, offsets[i], func() []samsa.Offset { return offsets[i+1:] })
+		if err != nil && !errors.Is(err, logread.ErrCompacted) {
+			return payloads, err
 		}
-		if bytes >= maxBytesPerLoad {
-			return payloads[:i], nil
-		}
-		err := l.fetch(ctx, j.At, func(at samsa.Offset, key, value []byte) {
-			if k, ok := wanted[at]; ok && k >= i && payloads[k] == nil {
-				// The clone keeps the payload from pinning its batch.
-				if p, err := backlog.ParsePayload(key, append([]byte(nil), value...)); err == nil {
-					payloads[k], bytes = &p, bytes+len(value)
-				}
-			}
-		})
-		if err != nil {
-			return payloads[:i], err
+		payloads = append(payloads, nil)
+		if p, err := backlog.ParsePayload(rec.Key, rec.Value); err == nil {
+			payloads[i] = &p
+			bytes += len(rec.Value)
 		}
 	}
 	return payloads, nil
-}
-
-// fetch passes the entries of the first batch that reaches the offset from to visit.
-func (l *waitLog) fetch(ctx context.Context, from samsa.Offset, visit func(at samsa.Offset, key, value []byte)) error {
-	batches, err := l.router.FetchBatches(ctx, l.topic, l.id, from, 1)
-	for err == nil && len(batches) == 0 { // a new leader may not know its high watermark yet
-		batches, err = l.router.FetchBatches(ctx, l.topic, l.id, from, 1)
-	}
-	if err != nil {
-		return err
-	}
-	for rec, err := range batches[0].Records() {
-		if err != nil {
-			return err
-		}
-		visit(rec.Offset, rec.Key, rec.Value)
-	}
-	return nil
 }

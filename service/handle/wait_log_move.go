@@ -50,6 +50,7 @@ func (m *waitLogMover) moveWaitingRecords(s *partitionState, now time.Time, thor
 	}
 	if s.window.WantsLoad(now, scarce) {
 		plan := s.window.PlanLoad(now)
+		s.wait.log.payloads.Expect(func(n int) []samsa.Offset { return backlog.Upcoming(s.wait.index, plan, now.UnixMilli(), n) })
 		m.background.Go(func() { m.load(s, plan) })
 	}
 	if s.wait.index.ScanNeeded() {
@@ -152,6 +153,9 @@ func (m *waitLogMover) load(s *partitionState, plan []*backlog.Job) {
 		return
 	}
 	m.memory.add(s, s.window.Load(time.Now(), plan, read))
+	if at, ok := s.wait.index.NextPlanAt(); !ok || at > time.Now().UnixMilli() {
+		s.wait.log.payloads.Release()
+	}
 	m.dispatcher.resumePartition(s)
 }
 

@@ -289,6 +289,7 @@ func (w *waitLogOpener) attachWaitLog(s *partitionState, o *openedWaitLog) {
 func (w *waitLogOpener) closeWaitLog(s *partitionState) {
 	if s.wait.index != nil {
 		s.wait.index.Close()
+		s.wait.log.payloads.Release()
 	}
 	s.wait.cancel()
 }

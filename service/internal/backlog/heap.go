@@ -1,6 +1,9 @@
 package backlog
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // A minHeap is a binary heap of values. Unlike container/heap, it does not allocate for each one.
 type minHeap[T interface{ Before(T) bool }] []T
@@ -53,3 +56,27 @@ func (h minHeap[T]) siftDown(i int) {
 		h[i], h[child] = h[child], h[i]
 	}
 }
+
+// ascending returns an iterator over the values of h in order. It leaves h unchanged.
+func ascending[T interface{ Before(T) bool }](h minHeap[T]) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		var frontier minHeap[heapNode[T]]
+		if len(h) > 0 {
+			frontier.push(heapNode[T]{h[0], 0})
+		}
+		for len(frontier) > 0 && yield(frontier[0].value) {
+			left := 2*frontier.pop().position + 1
+			for child := left; child < min(left+2, len(h)); child++ {
+				frontier.push(heapNode[T]{h[child], child})
+			}
+		}
+	}
+}
+
+type heapNode[T interface{ Before(T) bool }] struct {
+	value    T
+	position int
+}
+
+// Before orders nodes by their values.
+func (n heapNode[T]) Before(other heapNode[T]) bool { return n.value.Before(other.value) }

@@ -1,5 +1,11 @@
 package backlog
 
+import (
+	"slices"
+
+	"github.com/samsalog/samsa"
+)
+
 // maxFollowersPerKey is the number of jobs that one plan loads behind the first job of a key.
 const maxFollowersPerKey = 63
 
@@ -26,6 +32,41 @@ func (x *Index) Plan(now int64, n, followers int) (plan []*Job) {
 		}
 	}
 	return plan
+}
+
+// Upcoming returns the offsets of up to n payloads that are likely to be loaded soon: those of the plan in
+// progress, of the other jobs that are due, and of the jobs that wait behind them.
+func Upcoming(x *Index, plan []*Job, now int64, n int) (offsets []samsa.Offset) {
+	jobs := slices.Concat(plan, x.ready[:min(len(x.ready), n)])
+	for j := range ascending(x.timers) {
+		if j.retryAt > now || len(jobs) >= n {
+			break
+		}
+		jobs = append(jobs, j)
+	}
+	var scheduled []samsa.Offset
+	for j := range ascending(x.schedule.heap) {
+		if j.due > now || len(scheduled) >= max(n-len(jobs), n/2) { // plans take both kinds alike
+			break
+		}
+		scheduled = append(scheduled, j.at)
+	}
+	jobs = jobs[:min(len(jobs), n-len(scheduled))]
+	for _, j := range jobs {
+		offsets = append(offsets, j.At)
+	}
+	offsets = append(offsets, scheduled...)
+	for _, j := range jobs {
+		if x.queues.front(j.key) != j {
+			continue
+		}
+		for k, taken := j.next, 0; k != j && taken < maxFollowersPerKey && len(offsets) < n; k, taken = k.next, taken+1 {
+			if !k.is(pending) { // otherwise it is in the plan
+				offsets = append(offsets, k.At)
+			}
+		}
+	}
+	return offsets
 }
 
 // advance makes the jobs ready whose time has come, until there are n of each kind.

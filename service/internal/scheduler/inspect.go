@@ -11,6 +11,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -64,7 +65,7 @@ func VisitFirst(ctx context.Context, client *samsa.Client, topic string, limit i
 		return err
 	}
 	from, known := max(s.start, s.checkpoint.RoundStart), s.checkpoint.Upcoming
-	ids, _ := namesOf(topic).lookUp(s.table.router)
+	ids, _ := namesOf(topic).lookUp(s.table.Router)
 	if copied := s.checkpoint.Commands.Topic != ids.commands; copied || limit > jobtable.MaxUpcoming { // a copy has other offsets
 		from, known = s.start, nil
 	}
@@ -77,7 +78,7 @@ func VisitFirst(ctx context.Context, client *samsa.Client, topic string, limit i
 	if err := s.visit(ctx, known, add); err != nil {
 		return err
 	}
-	if err := s.table.scan(ctx, from, s.end, add); err != nil {
+	if err := s.table.Scan(ctx, from, s.end, add); err != nil {
 		return err
 	}
 	return s.visit(ctx, index.Upcoming(limit), func(rec *log.Record) {
@@ -94,7 +95,7 @@ func Get(ctx context.Context, client *samsa.Client, topic, id string) (job Job, 
 		return Job{}, false, err
 	}
 	key := jobtable.KeyOf(id)
-	rec, err := s.table.latest(ctx, s.start, s.end, key[:])
+	rec, err := s.table.Latest(ctx, s.start, s.end, key[:])
 	if err != nil {
 		return Job{}, false, err
 	}
@@ -105,7 +106,7 @@ func Get(ctx context.Context, client *samsa.Client, topic, id string) (job Job, 
 // A snapshot is a table as of its latest checkpoint. It is empty if the topic has never had a job.
 type snapshot struct {
 	topic      string
-	table      *logReader
+	table      *logread.Reader
 	start, end samsa.Offset
 	checkpoint jobtable.Checkpoint
 }
@@ -118,8 +119,8 @@ func openSnapshot(ctx context.Context, router *cluster.Router, n names) (s snaps
 	if err != nil {
 		return s, err
 	}
-	s = snapshot{topic: n.topic, table: &logReader{router: router, topic: n.table, id: id}, start: info.Start}
-	rec, err := s.table.latest(ctx, info.Start, info.Stable(), []byte(jobtable.CheckpointKey))
+	s = snapshot{topic: n.topic, table: &logread.Reader{Router: router, Topic: n.table, ID: id}, start: info.Start}
+	rec, err := s.table.Latest(ctx, info.Start, info.Stable(), []byte(jobtable.CheckpointKey))
 	if err == nil && rec.Value != nil {
 		s.end = rec.Offset
 		s.checkpoint, err = jobtable.DecodeCheckpoint(rec.Value)
@@ -130,9 +131,9 @@ func openSnapshot(ctx context.Context, router *cluster.Router, n names) (s snaps
 // visit reads the records at sorted offsets. It skips those that have been overwritten and compacted since.
 func (s snapshot) visit(ctx context.Context, offsets []samsa.Offset, do func(*log.Record)) error {
 	for _, offset := range offsets {
-		if rec, err := s.table.recordAt(ctx, offset); err == nil {
+		if rec, err := s.table.RecordAt(ctx, offset); err == nil {
 			do(&rec)
-		} else if !errors.Is(err, errCompacted) {
+		} else if !errors.Is(err, logread.ErrCompacted) {
 			return err
 		}
 	}

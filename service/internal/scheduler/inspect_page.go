@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -37,15 +39,34 @@ func VisitAfter(ctx context.Context, client *samsa.Client, topic string, after O
 	for more := s.checkpoint.Pending > 0; err == nil && more && after != lastOrder; {
 		var found []scannedJob
 		found, after, err = s.scanAfter(ctx, after)
-		for i := 0; err == nil && more && i < len(found); i++ {
-			err = s.visit(ctx, []samsa.Offset{found[i].offset}, func(rec *log.Record) {
-				if job, ok := s.jobOf(rec); ok {
-					more = visit(job)
-				}
-			})
+		if err == nil {
+			more, err = s.visitInOrder(ctx, found, visit)
 		}
 	}
 	return err
+}
+
+// visitInOrder reads jobs until visit returns false. It skips those that have been overwritten and compacted since.
+func (s snapshot) visitInOrder(ctx context.Context, jobs []scannedJob, visit func(Job) bool) (more bool, err error) {
+	table := logread.NewReadAhead(*s.table)
+	defer table.Release()
+	upcoming := func(n int) (offsets []samsa.Offset) {
+		for _, j := range jobs[:min(n, len(jobs))] {
+			offsets = append(offsets, j.offset)
+		}
+		return offsets
+	}
+	for ; len(jobs) > 0; jobs = jobs[1:] {
+		table.Expect(upcoming)
+		rec, err := table.Read(ctx, jobs[0].offset, func() []samsa.Offset { return upcoming(lookahead) })
+		if err != nil && !errors.Is(err, logread.ErrCompacted) {
+			return false, err
+		}
+		if job, ok := s.jobOf(&rec); ok && !visit(job) {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 type scannedJob struct {
@@ -60,7 +81,7 @@ func (s snapshot) scanAfter(ctx context.Context, after Order) (found []scannedJo
 	sorted := func() []scannedJob {
 		return slices.SortedFunc(maps.Values(jobs), func(a, b scannedJob) int { return a.compare(b.Order) })
 	}
-	err = s.table.scan(ctx, s.start, s.end, func(rec *log.Record) {
+	err = s.table.Scan(ctx, s.start, s.end, func(rec *log.Record) {
 		if !jobtable.IsEntry(rec.Key) {
 			return
 		}

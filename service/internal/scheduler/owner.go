@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -52,6 +53,7 @@ type owner struct {
 	pausedUntil time.Time
 	recheckAt   time.Time // zero unless the commands end with an open transaction
 	trimmer     trimmer
+	readAhead   *logread.ReadAhead // of the jobs that are due
 }
 
 // own loads the table, and runs rounds until one fails or ctx ends.
@@ -60,6 +62,8 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 	if err := c.service.awaitClock(ctx); err != nil {
 		return err
 	}
+	o.readAhead = logread.NewReadAhead(*o.tableReader())
+	defer o.readAhead.Release()
 	cfg := samsa.ProducerConfig{BatchBytes: batchBytes, BufferBytes: maxBatchBytes}
 	if o.producer, err = c.service.client.NewProducer(cfg); err != nil {
 		return err
@@ -140,7 +144,7 @@ func (o *owner) replay(ctx context.Context) error {
 	now := o.service.now().UnixMilli()
 	var malformed problems
 	defer malformed.log(o.logger, o.table)
-	for rec, err := range o.tableReader().fetch(ctx, &o.nextEntry, scanBytes) {
+	for rec, err := range o.tableReader().Fetch(ctx, &o.nextEntry, logread.ScanBytes) {
 		switch {
 		case err != nil:
 			return err
@@ -156,8 +160,8 @@ func (o *owner) replay(ctx context.Context) error {
 	return nil
 }
 
-func (o *owner) tableReader() *logReader {
-	return &logReader{router: o.router, topic: o.table, id: partition.ID{Topic: o.ids.table}}
+func (o *owner) tableReader() *logread.Reader {
+	return &logread.Reader{Router: o.router, Topic: o.table, ID: partition.ID{Topic: o.ids.table}}
 }
 
 // pauseReason returns why no job can be delivered now, or "".

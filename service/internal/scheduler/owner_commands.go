@@ -8,6 +8,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -23,8 +24,8 @@ func fingerprintOf(rec *log.Record) int64 {
 
 func isTakeoverMark(rec *log.Record) bool { return rec.Value == nil && string(rec.Key) == takeoverKey }
 
-func (o *owner) commandReader() *logReader {
-	return &logReader{router: o.router, topic: o.commands, id: partition.ID{Topic: o.ids.commands}}
+func (o *owner) commandReader() *logread.Reader {
+	return &logread.Reader{Router: o.router, Topic: o.commands, ID: partition.ID{Topic: o.ids.commands}}
 }
 
 // adoptCommandLog moves the cursor to a command topic that is new, restored or copied. It continues after
@@ -44,8 +45,8 @@ func (o *owner) adoptCommandLog(ctx context.Context, committed samsa.Offset) err
 		return err
 	}
 	reader := o.commandReader()
-	return reader.scan(ctx, info.Start, end, func(rec *log.Record) {
-		if o.cursor.Epoch = max(o.cursor.Epoch, reader.epoch); fingerprintOf(rec) == o.cursor.Last {
+	return reader.Scan(ctx, info.Start, end, func(rec *log.Record) {
+		if o.cursor.Epoch = max(o.cursor.Epoch, reader.Epoch); fingerprintOf(rec) == o.cursor.Last {
 			o.cursor.Next = rec.Offset + 1
 		}
 	})
@@ -64,12 +65,12 @@ func (o *owner) rewindIfTruncated(ctx context.Context, info partition.InfoRespon
 	}
 	end = min(end, o.cursor.Next)
 	reader, next, last := o.commandReader(), end, int64(0)
-	err = reader.scan(ctx, info.Start, end, func(rec *log.Record) {
+	err = reader.Scan(ctx, info.Start, end, func(rec *log.Record) {
 		switch fingerprint := fingerprintOf(rec); {
 		case fingerprint == o.cursor.Last: // the log is whole up to here, whatever its epochs are
 			next, last = end, fingerprint
 		case isTakeoverMark(rec):
-		case reader.epoch > o.cursor.Epoch:
+		case reader.Epoch > o.cursor.Epoch:
 			next = min(next, rec.Offset)
 		default:
 			last = fingerprint

@@ -13,11 +13,15 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
 // maxAttempts limits the repetitions of an aborted transaction, which spare the owner a reload.
 const maxAttempts = 3
+
+// lookahead is the number of jobs or commands among which a read of the table chooses its concurrent fetches.
+const lookahead = 512
 
 // finishTimeout is how long a transaction may continue after its owner was asked to stop.
 const finishTimeout = 2 * time.Second
@@ -31,7 +35,7 @@ type barrier struct {
 
 // runRound runs one round, and reports whether it has applied all commands.
 func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
-	r := &jobtable.Round{Index: &o.index, Host: roundHost{ctx, o, o.tableReader()}, Now: o.service.now().UnixMilli()}
+	r := &jobtable.Round{Index: &o.index, Now: o.service.now().UnixMilli()}
 	if r.Paused, err = o.pauseReason(ctx); err != nil {
 		return false, err
 	}
@@ -62,9 +66,12 @@ func (o *owner) runRound(ctx context.Context) (caughtUp bool, err error) {
 	r.Now = o.service.now().UnixMilli() // the reads may have waited
 	if b := o.barrier; b != nil && o.cursor.Next >= b.end {
 		o.barrier = nil
-		if err := r.DeliverDue(b.time); err != nil {
+		if err := o.deliverDue(ctx, r, b.time); err != nil {
 			return false, err
 		}
+	}
+	if due, ok := o.index.FirstDue(); !ok || due > r.Now || r.Paused != "" {
+		o.readAhead.Release()
 	}
 	r.Expire()
 	o.service.ids.setOwned(o.topic, o.index.Len())
@@ -81,28 +88,81 @@ func (o *owner) applyCommands(ctx context.Context, r *jobtable.Round, end samsa.
 	if o.cursor.Next >= end {
 		return nil
 	}
+	commands, next, err := o.fetchCommands(ctx)
+	if err != nil {
+		return err
+	}
+	loadedBy := func(n int) (offsets []samsa.Offset) {
+		for _, c := range commands[:min(len(commands), n)] {
+			if offset, ok := o.index.LoadedBy(c.Command); ok {
+				offsets = append(offsets, offset)
+			}
+		}
+		return offsets
+	}
+	table := logread.NewReadAhead(*o.tableReader())
+	defer table.Release()
+	table.Expect(loadedBy)
+	r.Host = roundHost{ctx, o, table, func() []samsa.Offset { return loadedBy(lookahead) }}
 	var malformed problems
 	defer malformed.log(o.logger, o.commands)
-	reader := o.commandReader()
-	limit := o.maxCommandBytes(o.router)
-	for rec, err := range reader.fetch(ctx, &o.cursor.Next, scanBytes) {
-		if err != nil || r.Full() {
-			return err
+	for ; len(commands) > 0; commands = commands[1:] {
+		c := &commands[0]
+		if r.Full() {
+			next = c.offset
+			break
 		}
-		o.mustCommit, o.cursor.Epoch = true, max(o.cursor.Epoch, reader.epoch)
-		if isTakeoverMark(rec) {
+		o.mustCommit, o.cursor.Epoch = true, max(o.cursor.Epoch, c.epoch)
+		if c.isMark {
 			continue
 		}
-		o.cursor.Last = fingerprintOf(rec)
-		c, err := jobtable.DecodeCommand(rec.Value)
-		if err = cmp.Or(err, checkSize(rec.Value, limit)); err != nil {
-			malformed.add(rec.Offset, err)
-			r.Refuse(c, err.Error())
-		} else if err := r.Apply(c); err != nil {
+		o.cursor.Last = c.fingerprint
+		if c.invalid != nil {
+			malformed.add(c.offset, c.invalid)
+			r.Refuse(c.Command, c.invalid.Error())
+		} else if err := r.Apply(c.Command); err != nil {
 			return err
 		}
 	}
+	o.cursor.Next = next
 	return nil
+}
+
+// A storedCommand is a record of the command topic.
+type storedCommand struct {
+	jobtable.Command
+	offset      samsa.Offset
+	epoch       log.Epoch
+	fingerprint int64
+	isMark      bool // of a takeover
+	invalid     error
+}
+
+// fetchCommands returns the commands of one fetch at the cursor, and the offset after them.
+func (o *owner) fetchCommands(ctx context.Context) (commands []storedCommand, next samsa.Offset, err error) {
+	reader, limit := o.commandReader(), o.maxCommandBytes(o.router)
+	next = o.cursor.Next
+	for rec, err := range reader.Fetch(ctx, &next, logread.ScanBytes) {
+		if err != nil || len(commands) == jobtable.MaxCommands {
+			return commands, next, err
+		}
+		c, err := jobtable.DecodeCommand(rec.Value)
+		commands = append(commands, storedCommand{
+			Command: c, offset: rec.Offset, epoch: reader.Epoch, fingerprint: fingerprintOf(rec),
+			isMark: isTakeoverMark(rec), invalid: cmp.Or(err, checkSize(rec.Value, limit)),
+		})
+	}
+	return commands, next, nil
+}
+
+// deliverDue adds the jobs that are due at a time to the round.
+func (o *owner) deliverDue(ctx context.Context, r *jobtable.Round, at int64) error {
+	due := func(n int) []samsa.Offset { return o.index.Due(at, n) }
+	if r.Paused == "" {
+		o.readAhead.Expect(due)
+	}
+	r.Host = roundHost{ctx, o, o.readAhead, func() []samsa.Offset { return due(lookahead) }}
+	return r.DeliverDue(at)
 }
 
 // commit stores the round, and replays it.
@@ -183,15 +243,16 @@ func (o *owner) transact(ctx context.Context, recs []samsa.Record, position sams
 	}
 }
 
-// A roundHost implements [jobtable.Host].
+// A roundHost implements [jobtable.Host] for one stage of a round.
 type roundHost struct {
-	ctx   context.Context
-	owner *owner
-	table *logReader
+	ctx       context.Context
+	owner     *owner
+	table     *logread.ReadAhead
+	following func() []samsa.Offset // the next calls of Load
 }
 
 func (h roundHost) Load(offset samsa.Offset) (jobtable.Entry, error) {
-	rec, err := h.table.recordAt(h.ctx, offset)
+	rec, err := h.table.Read(h.ctx, offset, h.following)
 	if err != nil {
 		return jobtable.Entry{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/service/internal/logread"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -145,9 +146,9 @@ func (s *Service) readResults(r *resultReader) error {
 		return err
 	}
 	close(r.positioned)
-	table := logReader{router: s.router, topic: r.table, id: id}
+	table := logread.Reader{Router: s.router, Topic: r.table, ID: id}
 	for next := info.Stable(); ; {
-		for rec, err := range table.fetch(r.ctx, &next, scanBytes) {
+		for rec, err := range table.Fetch(r.ctx, &next, logread.ScanBytes) {
 			if err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package jobtable
 import (
 	"container/heap"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/samsalog/samsa/log"
@@ -64,9 +65,15 @@ func (x *Index) FirstExpiry() (at int64, ok bool) { return x.finished.first() }
 // Upcoming returns the sorted offsets of the n jobs that are due first, except for those that the current
 // round has changed.
 func (x *Index) Upcoming(n int) []log.Offset {
-	var offsets []log.Offset
+	offsets := x.Due(math.MaxInt64, n)
+	slices.Sort(offsets)
+	return offsets
+}
+
+// Due is like [Index.Upcoming] for the jobs that are due at a time, and returns them in the order of delivery.
+func (x *Index) Due(at int64, n int) (offsets []log.Offset) {
 	next := frontier{slices.Clone(x.pending[:min(1, len(x.pending))])}
-	for ; n > 0 && next.Len() > 0; n-- {
+	for ; n > 0 && next.hasDue(at); n-- {
 		it := next.queue[0]
 		heap.Pop(&next)
 		if it.offset != unwritten {
@@ -77,8 +84,19 @@ func (x *Index) Upcoming(n int) []log.Offset {
 			heap.Push(&next, x.pending[child])
 		}
 	}
-	slices.Sort(offsets)
 	return offsets
+}
+
+// LoadedBy returns the offset of the entry that a command would load, if it cancels or reschedules a pending job.
+func (x *Index) LoadedBy(c Command) (offset log.Offset, ok bool) {
+	if c.Op != Cancel && c.Op != Reschedule {
+		return 0, false
+	}
+	it := x.items[KeyOf(c.ID)]
+	if it == nil || it.state != Pending || it.offset == unwritten {
+		return 0, false
+	}
+	return it.offset, true
 }
 
 func (x *Index) set(key Key, h Head, offset log.Offset) {

@@ -2,6 +2,7 @@ package jobtable
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -13,6 +14,8 @@ const (
 	stageBytes = 1 << 20
 	// stepBytes is charged for each step, in addition to its payload.
 	stepBytes = 256
+	// MaxCommands is the highest number of commands that fit in a round.
+	MaxCommands = stageBytes / stepBytes
 
 	// maxClockSkew is how long an immediate job may wait in order to keep its place among equal due times.
 	maxClockSkew = time.Second
@@ -38,6 +41,17 @@ type Write struct {
 	Entry *Entry
 }
 
+// compareWrites puts pending jobs in the order of their due times. A batch then has jobs that are delivered at
+// about the same time, and one fetch serves them all.
+func compareWrites(a, b Write) int { return cmp.Compare(a.dueTime(), b.dueTime()) }
+
+func (w Write) dueTime() int64 {
+	if w.Entry == nil || w.Entry.State != Pending {
+		return -1
+	}
+	return w.Entry.At
+}
+
 // A Round builds one transaction. It changes Index at once, so if the transaction does not commit, the
 // index must be discarded. Otherwise its records must be replayed before the next round.
 type Round struct {
@@ -49,7 +63,7 @@ type Round struct {
 
 	Deliveries []Entry
 	Rejected   []Entry  // the jobs whose delivery has failed for the first time
-	Writes     []Write  // one per key
+	Writes     []Write  // one per key; Checkpoint sorts them
 	Repeats    []string // the IDs of the jobs that were dropped
 
 	DiscardedRepeats []string // those of Repeats whose first job a group has discarded
@@ -238,6 +252,7 @@ func (r *Round) Expire() {
 // Checkpoint ends the round. The caller adds the positions in the two topics.
 func (r *Round) Checkpoint() Checkpoint {
 	x := r.Index
+	slices.SortStableFunc(r.Writes, compareWrites)
 	for i, key := range r.queued {
 		if it := x.items[key]; it == nil || it.state != Pending || it.at > r.Now+maxClockSkew.Milliseconds() {
 			r.results[i].Outcome = Done

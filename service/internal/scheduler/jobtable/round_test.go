@@ -201,3 +201,10 @@ func TestRoundFreesDiscardedJobOfDeletedTopic(t *testing.T) {
 	require.NoError(t, r.Apply(command(Send, "a2", 0)))
 	require.Len(t, r.Deliveries, 1)
 }
+
+func TestRoundWritesJobsInOrderOfDueTime(t *testing.T) {
+	f := fakeTable{t: t, maxIDs: 9}
+	f.round(1, command(Send, "a", 30), command(Send, "b", 10), command(Send, "c", 0), command(Send, "d", 20))
+	require.Equal(t, []log.Offset{1, 2, 3}, f.index.Due(30, 9))
+	require.Equal(t, []log.Offset{1, 2}, f.index.Due(29, 9))
+}
