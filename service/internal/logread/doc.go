@@ -2,5 +2,5 @@
 // index of offsets in memory.
 //
 // A [Reader] reads in sequence, or a single record. A [ReadAhead] reads many records in another order than that
-// of the log.
+// of the log. A [Tail] and [AwaitRecords] let the next owner of a partition build its index in advance.
 package logread

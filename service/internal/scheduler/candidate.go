@@ -32,7 +32,8 @@ var (
 	errNoGrant       = errors.New(`delivering them needs the grant "schedule"`)
 )
 
-// A candidate is a member of one topic's scheduler group. It runs an owner while it has the partition.
+// A candidate is a member of one topic's scheduler group. It runs an owner while it has the partition, and a
+// standby otherwise.
 type candidate struct {
 	names
 	service       *Service
@@ -157,12 +158,19 @@ func (c *candidate) join(ids topicIDs) error {
 	defer fail(nil)
 	goroutines.Go(func() { fail(c.watchTopics(ctx, ids)) })
 
+	var currentStandby atomic.Pointer[standby] // nil while there is an owner
+	currentStandby.Store(c.startStandby(ctx, ids))
+	defer func() { currentStandby.Swap(nil).stop() }()
+	c.awaitStandby(ctx, currentStandby.Load())
+
 	var consumer *samsa.Consumer
 	var current tenure
 	start := func() {
 		c.activity.set(working)
+		standby := currentStandby.Swap(nil)
+		standby.stop()
 		current.start(ctx, func(ctx context.Context) {
-			if err := c.own(ctx, consumer, ids); ctx.Err() == nil {
+			if err := c.own(ctx, consumer, ids, standby); ctx.Err() == nil {
 				fail(err)
 			}
 		})
@@ -172,6 +180,7 @@ func (c *candidate) join(ids topicIDs) error {
 	stop := func() {
 		current.stop()
 		c.activity.set("")
+		currentStandby.Swap(c.startStandby(ctx, ids)).stop()
 	}
 	consumer, err := unexported.NewConsumer(c.service.client, samsa.ConsumerConfig{
 		Group: c.group, Topics: []string{c.commands}, Manual: true, SessionTimeout: sessionTimeout, Client: "job scheduler",
@@ -219,7 +228,7 @@ func (c *candidate) watchTopics(ctx context.Context, ids topicIDs) error {
 	}
 }
 
-// A tenure is the goroutine of an owner. Its methods are safe for concurrent use.
+// A tenure is the goroutine of an owner or a standby. Its methods are safe for concurrent use.
 type tenure struct {
 	mu      sync.Mutex
 	cancel  context.CancelFunc

@@ -12,6 +12,9 @@
 // An owner that fails discards its index and leaves the group. Recovery is therefore the same as a takeover,
 // and another candidate gets its turn.
 //
+// The other candidates are standbys: they follow the table, and have its index too. A takeover then reads only
+// the latest records. If a standby's index may be wrong, the new owner reads the whole table instead.
+//
 // Any candidate can come to own all its topics. So each advertises a limit in its member ID, and a topic gets
 // a new job only while each of its candidates has space for the IDs of all that candidate's topics.
 //

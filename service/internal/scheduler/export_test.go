@@ -18,5 +18,5 @@ func List(ctx context.Context, client *samsa.Client, topic string, limit int) (j
 func (s *Service) RunZombie(ctx context.Context, topic string, consumer *samsa.Consumer) error {
 	c := newCandidate(s, namesOf(topic))
 	ids, _ := c.lookUp(s.router)
-	return c.own(ctx, consumer, ids)
+	return c.own(ctx, consumer, ids, nil)
 }

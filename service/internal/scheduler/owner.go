@@ -43,10 +43,9 @@ type owner struct {
 	producer   *samsa.Producer // for writes outside transactions, and for validation
 	transactor *samsa.Transactor
 
-	index       jobtable.Index
+	tableState
 	nextEntry   samsa.Offset // the index reflects the table below this offset
 	cursor      jobtable.Cursor
-	checkpoint  jobtable.Checkpoint // the latest in the table
 	target      jobtable.Target
 	mustCommit  bool // even if the round changes no entry
 	barrier     *barrier
@@ -56,8 +55,8 @@ type owner struct {
 	readAhead   *logread.ReadAhead // of the jobs that are due
 }
 
-// own loads the table, and runs rounds until one fails or ctx ends.
-func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topicIDs) (err error) {
+// own loads the table, and runs rounds until one fails or ctx ends. The standby must have been stopped, and may be nil.
+func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topicIDs, standby *standby) (err error) {
 	o := &owner{candidate: c, ids: ids, router: c.service.router}
 	if err := c.service.awaitClock(ctx); err != nil {
 		return err
@@ -79,7 +78,7 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 	if err := o.transactor.Init(ctx); err != nil { // without the permission, it must not keep the partition
 		return err
 	}
-	if err := o.takeOver(ctx, consumer); err != nil {
+	if err := o.takeOver(ctx, consumer, standby); err != nil {
 		return err
 	}
 	c.owning.Store(true)
@@ -102,7 +101,7 @@ func (c *candidate) own(ctx context.Context, consumer *samsa.Consumer, ids topic
 }
 
 // takeOver loads the table and finds the next command.
-func (o *owner) takeOver(ctx context.Context, consumer *samsa.Consumer) error {
+func (o *owner) takeOver(ctx context.Context, consumer *samsa.Consumer, standby *standby) error {
 	// This waits for a predecessor's transaction that has the offset. No other can still commit.
 	positions, err := consumer.Committed(ctx, samsa.TopicPartition{Topic: o.commands})
 	if err != nil {
@@ -112,15 +111,8 @@ func (o *owner) takeOver(ctx context.Context, consumer *samsa.Consumer) error {
 	if err != nil {
 		return err
 	}
-	_, table, err := o.router.LeaderInfo(ctx, o.table, 0)
-	if err != nil {
+	if err := o.loadTable(ctx, standby, end+1); err != nil {
 		return err
-	}
-	o.nextEntry = table.Start
-	for o.nextEntry <= end {
-		if err := o.replay(ctx); err != nil {
-			return err
-		}
 	}
 	committed := positions[0]
 	o.cursor = o.checkpoint.Commands
@@ -131,6 +123,20 @@ func (o *owner) takeOver(ctx context.Context, consumer *samsa.Consumer) error {
 	}
 	o.mustCommit = true
 	return o.adoptCommandLog(ctx, committed.Offset)
+}
+
+// loadTable replays the table up to end, or only the part that the standby lacks.
+func (o *owner) loadTable(ctx context.Context, standby *standby, end samsa.Offset) error {
+	if state, malformed, ok := standby.finish(ctx, end); ok {
+		o.tableState, o.nextEntry = state, end
+		malformed.log(o.logger, o.table)
+		return nil
+	}
+	_, table, err := o.router.LeaderInfo(ctx, o.table, 0)
+	for o.nextEntry = table.Start; err == nil && o.nextEntry < end; {
+		err = o.replay(ctx)
+	}
+	return err
 }
 
 // markEnd returns the end of a log by writing to it, because a deposed leader may report an old one.
@@ -145,17 +151,10 @@ func (o *owner) replay(ctx context.Context) error {
 	var malformed problems
 	defer malformed.log(o.logger, o.table)
 	for rec, err := range o.tableReader().Fetch(ctx, &o.nextEntry, logread.ScanBytes) {
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case jobtable.IsEntry(rec.Key):
-			malformed.add(rec.Offset, o.index.Replay(now, rec.Offset, jobtable.Key(rec.Key), rec.Value))
-		case string(rec.Key) == jobtable.CheckpointKey:
-			checkpoint, err := jobtable.DecodeCheckpoint(rec.Value)
-			if malformed.add(rec.Offset, err); err == nil {
-				o.checkpoint = checkpoint
-			}
 		}
+		malformed.add(rec.Offset, o.apply(now, rec))
 	}
 	return nil
 }

@@ -24,7 +24,9 @@ type Service struct {
 	logger    *slog.Logger
 	producer  *samsa.Producer
 	ids       *meter
-	joinDelay time.Duration // before a candidate first joins its group
+	joinDelay time.Duration // before a candidate first joins its group; positive only for a temporary service
+
+	standbyIDs atomic.Int64 // in the indexes of its standbys
 
 	ctx         context.Context // ends when the service or its client is closed
 	cancel      context.CancelFunc
@@ -81,6 +83,9 @@ func (s *Service) Close() error {
 	s.goroutines.Wait()
 	return s.producer.Close()
 }
+
+// isTemporary reports whether the service exists for a single call.
+func (s *Service) isTemporary() bool { return s.joinDelay > 0 }
 
 // now returns the machine's time, unless the peers of an embedded broker disagree with that.
 func (s *Service) now() time.Time {
