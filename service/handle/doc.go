@@ -146,7 +146,7 @@ package handle
 //   - When a partition may start records and commit: lifecycle.go, commit_gate.go
 //   - Committing the output of Send: outbox.go, outbox_commit.go
 //   - State per key: state_layout.go, outbox_state.go
-//   - Records that wait for a retry: wait_log_open.go, window/store.go, and package service/internal/backlog
+//   - Records that wait for a retry: wait_log_open.go, wait_log_standby.go, window/store.go, and package service/internal/backlog
 //   - Waiting instead of becoming a dead letter: hold.go, type_fingerprint.go
 //   - Why a handler pauses: pause.go, denial.go, rename.go
 //   - The sizes of buffers: memory_share.go

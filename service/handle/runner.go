@@ -32,6 +32,7 @@ type runner struct {
 	maintainer      *maintainer
 	inspector       *inspector
 	jobController   *jobController
+	standby         *waitLogStandby
 	stateKeeper     *stateKeeper // nil unless the handler has state
 }
 
@@ -59,9 +60,11 @@ func newRunner(m *member, res resources) *runner {
 		member: m, mu: mu, partitions: partitions, dispatcher: dispatcher,
 		commitLock: make(chan struct{}, 1), timeout: baseCommitTimeout,
 	}
+	jobBudget := newJobBudget()
+	standby := newWaitLogStandby(m, mu, partitions, share, jobBudget)
 	opener := &waitLogOpener{
-		member: m, mu: mu, backoff: backoff, dispatcher: dispatcher, committer: committer,
-		producer: res.waitLogProducer, share: share, jobBudget: newJobBudget(), warnedAt: make(map[[2]string]time.Time),
+		member: m, mu: mu, backoff: backoff, dispatcher: dispatcher, committer: committer, standby: standby,
+		producer: res.waitLogProducer, share: share, jobBudget: jobBudget, warnedAt: make(map[[2]string]time.Time),
 	}
 	mover := &waitLogMover{member: m, mu: mu, memory: memory, dispatcher: dispatcher, opener: opener}
 	outbox := &outbox{
@@ -109,7 +112,7 @@ func newRunner(m *member, res resources) *runner {
 
 	return &runner{
 		member: m, stateKeeper: stateKeeper, poller: poller, assignment: assignment, dispatcher: dispatcher, committer: committer,
-		outputCommitter: outputCommitter, maintainer: maintainer, inspector: inspector, jobController: jobController,
+		outputCommitter: outputCommitter, maintainer: maintainer, inspector: inspector, jobController: jobController, standby: standby,
 	}
 }
 
@@ -127,7 +130,10 @@ func (r *runner) run(ctx context.Context, cancelHandlers context.CancelFunc) err
 		maintenance.Go(func() { r.stateKeeper.run(loopCtx) })
 		maintenance.Go(func() { r.stateKeeper.meterKeys(loopCtx) })
 	}
+	maintenance.Go(r.standby.run)
+	r.standby.awaitLoaded()
 	err := r.poller.run()
+	r.standby.stop()
 
 	if ctx.Err() != nil { // a member that only rejoins must not keep its partitions waiting for that long
 		r.dispatcher.useStopGrace()

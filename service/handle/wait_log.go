@@ -141,15 +141,30 @@ func (l *waitLog) replay(ctx context.Context, r *backlog.Replay, end samsa.Offse
 			malformed++
 		}
 	}
+	return malformed, l.replayAgain(ctx, r, start, end)
+}
+
+// replayMirror is like replay, but reads only the entries that a mirror lacks. f may be nil.
+func (l *waitLog) replayMirror(ctx context.Context, f *followedLog, r *backlog.Replay, end samsa.Offset) (malformed int, err error) {
+	start, ok := f.finish(ctx, end)
+	if !ok {
+		return l.replay(ctx, r, end)
+	}
+	f.mirror.MoveTo(r, start)
+	return f.malformed, l.replayAgain(ctx, r, start, end)
+}
+
+// replayAgain makes the second pass of a replay of the entries in [start, end).
+func (l *waitLog) replayAgain(ctx context.Context, r *backlog.Replay, start, end samsa.Offset) error {
 	if from, to := backlog.SecondPass(r); max(from, start) < min(to, end) {
 		for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, max(from, start), min(to, end)) {
 			if err != nil {
-				return 0, err
+				return err
 			}
 			backlog.Reapply(r, rec.Offset, rec.Key, rec.Value)
 		}
 	}
-	return malformed, nil
+	return nil
 }
 
 // search applies the entries from an offset on to s.

@@ -32,9 +32,10 @@ const (
 type waitLogOpener struct {
 	*member
 	mu         *monitor
-	backoff    *backoffPolicy // paces the last attempts of jobs
-	dispatcher *dispatcher    // pauses a partition during its replay
-	committer  *committer     // proves ownership, and commits the takeover
+	backoff    *backoffPolicy  // paces the last attempts of jobs
+	dispatcher *dispatcher     // pauses a partition during its replay
+	committer  *committer      // proves ownership, and commits the takeover
+	standby    *waitLogStandby // has read most of a log before its takeover
 
 	producer   *samsa.Producer
 	share      memoryShare
@@ -230,6 +231,7 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 	if err != nil {
 		return nil, err
 	}
+	followed := w.standby.take(log.id) // first, so that it does not read beyond the end
 	written := w.warnIfWriteBlocks(s, log)
 	o.checkpoint.Replayed, err = log.end(s.wait.ctx)
 	written()
@@ -242,7 +244,7 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: start, Unfinished: c.Unfinished,
 	}, w.jobBudget)
 	w.mu.Unlock()
-	malformed, err := log.replay(s.wait.ctx, o.replay, o.checkpoint.Replayed)
+	malformed, err := log.replayMirror(s.wait.ctx, followed, o.replay, o.checkpoint.Replayed)
 	if err != nil {
 		return nil, err
 	}
@@ -292,6 +294,7 @@ func (w *waitLogOpener) closeWaitLog(s *partitionState) {
 		s.wait.log.payloads.Release()
 	}
 	s.wait.cancel()
+	w.standby.wake()
 }
 
 // divideJobBudget sizes the budget for the member's partitions. The caller must hold the monitor.

@@ -65,3 +65,50 @@ func TestWaitLogLoadsOverdueRetriesAsFastInAnyOrder(t *testing.T) {
 	}
 	require.Less(t, drain(617), 3*drain(1)/2)
 }
+
+// longestWait sends a record every 100 ms for some time, and returns the longest time until one was finished.
+func (f *fixture) longestWait(finished *atomic.Int64, d time.Duration) (longest time.Duration) {
+	p, err := f.cluster.Broker(1).Client().NewProducer(samsa.ProducerConfig{})
+	require.NoError(f, err)
+	defer p.Close()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		want := finished.Load() + 4
+		_, err := p.SendAll(f.Context(), []samsa.Record{keyed("a", ""), keyed("b", ""), keyed("c", ""), keyed("d", "")})
+		require.NoError(f, err)
+		longest = max(longest, timeUntil(finished, want))
+	}
+	return longest
+}
+
+// startWithWaitingRecords starts a member on the broker's own client, which faults of the network do not affect,
+// and lets n records wait for a time.
+func (f *fixture) startWithWaitingRecords(finished *atomic.Int64, n int, wait time.Duration) (stop func() error) {
+	f.produceWaiting(n, func(int) time.Time { return time.Now().Add(wait) })
+	f.client = f.cluster.Broker(1).Client()
+	stop = f.startHandlers(mailGroupConfig("orders"), waitingHandler(finished))
+	f.client = f.cluster.Client()
+	time.Sleep(2 * time.Minute)
+	return stop
+}
+
+func TestWaitLogIsReadBeforeItsPartitionMoves(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		const n = 3000
+		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 2))
+		var finished atomic.Int64
+		stopOld := f.startWithWaitingRecords(&finished, n, time.Hour)
+		f.cluster.BandwidthAll(2e6) // each partition's log takes 3 s
+		f.startHandlers(mailGroupConfig("orders"), waitingHandler(&finished))
+		require.Less(f, f.longestWait(&finished, 12*time.Second), 1500*time.Millisecond)
+		require.NoError(f, f.cluster.WaitAssigned(f.Context(), "mail", 2))
+
+		time.Sleep(40 * time.Minute) // longer than a mirror is valid without an update
+		require.NoError(f, stopOld())
+		require.Less(f, f.longestWait(&finished, time.Second), 1500*time.Millisecond)
+
+		f.cluster.Heal()
+		finished.Store(0)
+		time.Sleep(time.Hour)
+		require.EqualValues(f, n, finished.Load())
+	})
+}

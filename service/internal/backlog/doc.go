@@ -8,7 +8,8 @@
 // [Payload] and the state of its attempts, and tombstones remove both when it is finished.
 //
 // An [Index] holds a few dozen bytes for each job, and decides which jobs to load next. A [Replay]
-// builds it from the log. [Cancel] and [Expedite] change single jobs, and a [Survey] lists them for others.
+// builds it from the log, or from the [Mirror] that a member has kept before it became the owner.
+// [Cancel] and [Expedite] change single jobs, and a [Survey] lists them for others.
 //
 // # Ownership
 //

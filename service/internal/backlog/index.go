@@ -63,7 +63,7 @@ func (x *Index) Add(now int64, at samsa.Offset, p *Payload) *Job {
 		x.chargeSchedule()
 		return nil
 	}
-	j := newJob(at, p, now)
+	j := newJob(at, p, KeyOf(p.Record.Key), now)
 	x.checkpoint.StoredBefore = p.Source + 1
 	x.register(j)
 	return j

@@ -75,12 +75,12 @@ func (j *Job) setState(s State) {
 	j.attempts, j.retryAt = uint16(min(s.Attempts, math.MaxUint16)), s.RetryAt
 }
 
-func newJob(at samsa.Offset, p *Payload, now int64) *Job {
+func newJob(at samsa.Offset, p *Payload, key Key, now int64) *Job {
 	sent := p.Record.Time.UnixMilli()
 	if sent <= 0 || sent > now {
 		sent = now
 	}
-	j := &Job{At: at, Source: p.Source, key: KeyOf(p.Record.Key), since: uint32(sent / 1000)}
+	j := &Job{At: at, Source: p.Source, key: key, since: uint32(sent / 1000)}
 	j.setState(p.State)
 	return j
 }

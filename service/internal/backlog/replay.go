@@ -110,7 +110,7 @@ func (r *Replay) ApplyTimed(at samsa.Offset, writtenAt int64, key, value []byte,
 		p, _, err := parsePayloadWithoutHeaders(key, value)
 		if err == nil {
 			p.State = r.plausibleState(p.State, writtenAt)
-			r.addPayload(at, &p)
+			r.addPayload(at, &p, KeyOf(p.Record.Key))
 		}
 		return err
 	}
@@ -131,7 +131,7 @@ func (r *Replay) ApplyTimed(at samsa.Offset, writtenAt int64, key, value []byte,
 	return nil
 }
 
-func (r *Replay) addPayload(at samsa.Offset, p *Payload) {
+func (r *Replay) addPayload(at samsa.Offset, p *Payload, key Key) {
 	v := r.verdict(at, p)
 	if v == rescue && len(r.rescued) < maxRescued {
 		r.rescued[at] = p.Source
@@ -141,9 +141,9 @@ func (r *Replay) addPayload(at samsa.Offset, p *Payload) {
 	case v == discard || v == orphan:
 		r.rejected.add(rejectedJob{p.ID, at, v == orphan})
 	case p.Due == 0:
-		r.ordered.add(newJob(at, p, r.now))
+		r.ordered.add(newJob(at, p, key, r.now))
 	case order.less(r.horizon):
-		r.scheduled.add(scheduledJob{order, KeyOf(p.Record.Key)})
+		r.scheduled.add(scheduledJob{order, key})
 		r.trimScheduled()
 	default:
 		r.beyond++
