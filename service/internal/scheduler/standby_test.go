@@ -87,22 +87,24 @@ func TestStandbyThatMissedTombstoneIsNotTrusted(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.client = f.cluster.Broker(1).Client()
 		f.restartWithLimit(0)
-		req := request("a", time.Minute)
+		f.send("kept", 30*day) // so that the start of the table stays
+		req := request("a", 30*day)
 		req.Window = time.Minute
 		f.NoError(f.service.Send(f.ctx, req))
 		f.NoError(f.client.AlterTopic(f.ctx, samsa.TopicConfig{Name: tableTopic, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: time.Minute}))
 		handOver := f.addStandby(f.cluster.Client(), 0)
 		time.Sleep(10 * time.Second)
 		f.cluster.Cut(0, 1)
-		for len(readAll(f.t, f.client, tableTopic)) > 1 { // the checkpoint
+		_, err := f.service.Cancel(f.ctx, topic, "a")
+		f.NoError(err)
+		for len(readAll(f.t, f.client, tableTopic)) > 2 { // the other job and the checkpoint
 			time.Sleep(10 * time.Minute)
 		}
 		f.cluster.Heal()
 		time.Sleep(time.Minute)
 		handOver()
 		f.send("a", 0)
-		f.requireValues(topic, "a", "a")
-		f.Equal(0, f.count())
+		f.requireValues(topic, "a")
 	})
 }
 
