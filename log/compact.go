@@ -38,8 +38,17 @@ type CompactConfig struct {
 	// Zero means 0.5.
 	MinDirty float64
 
+	// MinFreed is the fraction of a segment that must be removable for the pass to rewrite it. Once
+	// the pass has deferred a segment, it keeps all later tombstones, and CleanTo does not pass that
+	// segment. So run a pass without MinFreed from time to time.
+	//
+	// Zero means that a segment is rewritten if anything in it changes.
+	MinFreed float64
+
 	// Memory limits the size in bytes of the pass's key map, whose entries take 24 bytes each. If
-	// the map fills up, the pass ends at that offset and the next pass continues from there.
+	// the map fills up, the pass continues with a temporary file of up to 24 bytes per record, and
+	// needs another quarter of Memory and one bit per record. If the disk has no space for that
+	// file, the pass ends where the map filled up, and the next pass continues from there.
 	//
 	// Zero means 16 MiB, enough for about 500,000 keys. The minimum is 48, enough for one key.
 	Memory int
@@ -89,7 +98,7 @@ type Compaction struct {
 	// CleanTo is the offset below which the pass has seen every key. Among the records below it,
 	// only the newest one of each key remains.
 	CleanTo Offset
-	// More is true if the key map or the disk filled up, and another pass should run immediately.
+	// More is true if the pass has left work for another one, which should run immediately.
 	More bool
 }
 
@@ -98,9 +107,10 @@ type Compaction struct {
 var errSegmentChanged = errors.New("log: cut or compacted while it was read")
 
 // Compact runs one compaction pass over the full segments below cfg.UpTo, if enough of them is
-// uncompacted or a tombstone has expired. It keeps the newest record of each key and removes
-// expired tombstones. Records keep their offsets, and batches without records cover the removed
-// ranges. After a crash, each segment is either unchanged or completely compacted.
+// uncompacted. It keeps the newest record of each key and removes expired tombstones. If too little
+// is uncompacted, it only removes the expired tombstones. Records keep their offsets, and batches
+// without records cover the removed ranges. After a crash, each segment is either unchanged or
+// completely compacted.
 //
 // Compact removes aborted records, turns committed ones into ordinary records, and removes
 // markers as it does tombstones.
@@ -117,7 +127,13 @@ func (l *Log) Compact(ctx context.Context, now time.Time, cfg CompactConfig) (Co
 	p.bounds, p.truncationCount = l.bounds, l.truncationCount()
 	p.cfg.UpTo = min(cfg.UpTo, l.Stable(cfg.UpTo))
 	l.releaseMaintenanceLock()
+	withoutSpill := p
+	withoutSpill.mustNotSpill = true
 	err := p.run()
+	if NoRoom(err) && p.mapOverflowed { // the temporary file did not fit, or took the space for a segment
+		p = withoutSpill
+		err = p.run()
+	}
 	if errors.Is(err, errSegmentChanged) {
 		err = nil
 	}
@@ -129,52 +145,104 @@ type compactionPass struct {
 	log             *Log
 	ctx             context.Context
 	cfg             CompactConfig
+	policy          compactionPolicy
 	now             int64
 	bounds          logBounds // as of the start of the pass
 	truncationCount int
-	redundant       redundantMarkers
-	skipped         *FullError // why a segment was left as it is; nil if none was
-	result          Compaction
+	onlyExpires     bool // the pass removes expired tombstones, and ignores the uncompacted records
+	mustNotSpill    bool
+
+	mapOverflowed bool
+	spill         *keySpill // nil unless the keys are in a temporary file
+	redundant     redundantMarkers
+	skipped       *FullError           // why a segment did not fit; nil if all did
+	deferred      *compactionCandidate // the first segment that was not worth rewriting, if any
+	total         compactionStats
+	result        Compaction
 
 	deleted deletedPrefix // set only by [Log.Reclaim]
 }
 
-func (p *compactionPass) run() error {
-	policy := compactionPolicy{
+func (p *compactionPass) run() (err error) {
+	p.policy = compactionPolicy{
 		segmentBytes: p.log.segmentBytes.Load(), minLagMillis: p.cfg.MinLag.Milliseconds(), minDirtyRatio: p.cfg.MinDirty,
-		mayMerge: p.cfg.MayMergeSegments,
+		minFreedRatio: p.cfg.MinFreed, mayMerge: p.cfg.MayMergeSegments,
 	}
 	segments, described, err := p.listSegments()
 	if err != nil {
 		return err
 	}
-	chosen := policy.compactableSegments(described, p.cfg.UpTo, p.now)
-	if !policy.shouldCompact(chosen, p.bounds.compactedBelow, p.bounds.nextDeleteHorizon, p.now) {
+	chosen := p.policy.compactableSegments(described, p.cfg.UpTo, p.now)
+	if p.result.Ran = p.chooseScope(chosen); !p.result.Ran {
 		return nil
 	}
-	p.result.Ran = true
 	segments = segments[:len(chosen)]
+	defer func() {
+		if p.spill != nil {
+			err = errors.Join(err, p.log.removeKeySpill(p.spill))
+		}
+	}()
 	keys, err := p.buildKeyOffsetMap(segments, chosen)
 	if err != nil {
 		return err
 	}
 	c := compactionParams{
-		keyOffsets: keys, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
+		keyOffsets: keys, spill: p.spill, now: p.now, tombstoneRetentionMillis: p.cfg.TombstoneAge.Milliseconds(), maxDecompressedBytes: MaxInflatedBytes,
 		isLastBatchOfProducer: p.log.producers.isLastBatchOfProducer, isAborted: p.isAborted, redundantMarkers: p.redundant,
 	}
-	total := compactionStats{nextDeleteHorizon: noDeleteHorizon}
-	for _, g := range policy.groupSegmentsForMerge(chosen, keys.endOffset) {
-		group := segments[:len(g)]
-		segments = segments[len(g):]
-		if err := p.compactWithinSpace(c, group, g, &total); err != nil {
+	p.total.nextDeleteHorizon = noDeleteHorizon
+	for _, g := range p.policy.groupSegmentsForMerge(chosen, keys.endOffset) {
+		if err := p.compactGroup(c, segments[:len(g)], g); err != nil {
 			return err
 		}
+		segments = segments[len(g):]
 	}
 	if p.skipped != nil {
-		return p.endIncomplete(total)
+		return p.endIncomplete()
 	}
-	p.setResult(total, keys.endOffset)
-	return p.saveProgress(keys.endOffset, total.nextDeleteHorizon)
+	return p.finish(keys.endOffset)
+}
+
+// chooseScope decides whether the pass covers the uncompacted records or only expired tombstones. It returns
+// false if neither is due.
+func (p *compactionPass) chooseScope(chosen []compactionCandidate) bool {
+	hints := &p.log.compactionHints
+	if hints.truncationCount != p.truncationCount {
+		*hints = compactionHints{truncationCount: p.truncationCount}
+	}
+	dirtyFrom := p.bounds.compactedBelow
+	if p.cfg.MinFreed > 0 { // the pass would defer the same segments again
+		dirtyFrom = max(dirtyFrom, hints.examinedBelow)
+	}
+	if !p.policy.shouldCompact(chosen, dirtyFrom, p.bounds.nextDeleteHorizon, p.now) {
+		return false
+	}
+	p.onlyExpires = !p.policy.shouldCompact(chosen, dirtyFrom, noDeleteHorizon, p.now)
+	if !p.onlyExpires || hints.deleteHorizons == nil {
+		hints.deleteHorizons = map[compactionCandidate]int64{}
+	}
+	if p.onlyExpires {
+		p.policy.minFreedRatio = 0
+	}
+	return true
+}
+
+// finish ends a pass that has examined all records below end.
+func (p *compactionPass) finish(end Offset) error {
+	compactedBelow, horizon := end, p.total.nextDeleteHorizon
+	if p.deferred != nil {
+		compactedBelow = max(p.bounds.compactedBelow, p.deferred.baseOffset)
+		horizon = min(horizon, p.bounds.nextDeleteHorizon) // the pass has kept expired tombstones too
+		p.result.More = horizon <= p.now
+	}
+	p.setResult(compactedBelow)
+	if err := p.saveProgress(compactedBelow, horizon); err != nil {
+		return err
+	}
+	if !p.onlyExpires {
+		p.log.compactionHints.examinedBelow = end
+	}
+	return nil
 }
 
 // isAborted reports whether the records of b, which lies below the stable offset, must be removed
@@ -187,7 +255,8 @@ func (p *compactionPass) isAborted(b Batch) (bool, error) {
 	return v != verdictVisible, nil
 }
 
-func (p *compactionPass) setResult(s compactionStats, end Offset) {
+func (p *compactionPass) setResult(end Offset) {
+	s := p.total
 	p.result.RecordsIn, p.result.RecordsOut = s.recordsIn, s.recordsOut
 	p.result.BytesIn, p.result.BytesOut = s.bytesIn, s.bytesOut
 	p.result.Tombstones, p.result.CleanTo = s.tombstonesRemoved, end
@@ -233,47 +302,96 @@ func (p *compactionPass) listSegments() ([]*segment, []compactionCandidate, erro
 	return segments, described, nil
 }
 
-// buildKeyOffsetMap reads the keys of the uncompacted part of the chosen segments, until the map is
-// full.
+// buildKeyOffsetMap reads the keys of the uncompacted part of the chosen segments. If they do not fit
+// into the map, it sets p.spill, or else stops where the map is full.
 func (p *compactionPass) buildKeyOffsetMap(segments []*segment, chosen []compactionCandidate) (*keyOffsetMap, error) {
 	// After a restore, most offsets have no record, so the size is a second limit. If compression beats
-	// this ratio, the map fills up and another pass follows.
+	// this ratio, the map fills up early.
 	const maxRecordsPerByte = 4
-	first, size := max(p.bounds.compactedBelow, segments[0].baseOffset), int64(0)
-	for _, c := range chosen {
-		size += c.size
+	first := max(p.bounds.compactedBelow, segments[0].baseOffset)
+	end := min(chosen[len(chosen)-1].endOffset, first+Offset(maxRecordsPerByte*totalSize(chosen)))
+	if p.onlyExpires {
+		end = first
 	}
-	keys := newKeyOffsetMap(p.cfg.Memory, first, min(chosen[len(chosen)-1].endOffset, first+Offset(maxRecordsPerByte*size)))
+	keys := newKeyOffsetMap(p.cfg.Memory, first, end)
 	keys.decompressionBudget = p.log.cfg.Memory.decompressionBudget
+	if p.onlyExpires {
+		return keys, nil
+	}
+	err := p.addKeys(keys, segments, chosen, func() error { return errEndOfScan })
+	if p.mapOverflowed = errors.Is(err, errEndOfScan); !p.mapOverflowed {
+		return keys, err
+	}
+	if p.mustNotSpill {
+		p.result.More = keys.endOffset > keys.startOffset
+		p.policy.minFreedRatio = 0 // the next pass must start further on
+		return keys, nil
+	}
+	return keys, p.spillKeys(keys, segments, chosen)
+}
+
+// spillKeys starts over, and writes the keys of all chosen segments to a temporary file. That includes the
+// compacted segments, because the map cannot hold the keys that supersede their records.
+func (p *compactionPass) spillKeys(keys *keyOffsetMap, segments []*segment, chosen []compactionCandidate) (err error) {
+	if p.spill, err = p.log.createKeySpill(keys); err != nil {
+		return err
+	}
+	keys.clear()
+	keys.startOffset, keys.endOffset = segments[0].baseOffset, segments[0].baseOffset
+	p.redundant = redundantMarkers{}
+	if err := p.addKeys(keys, segments, chosen, p.spill.writeRun); err != nil {
+		return err
+	}
+	if err := p.spill.writeRun(); err != nil {
+		return err
+	}
+	return p.spill.markSuperseded(func() error { return p.throttle(0) })
+}
+
+// addKeys adds the keys from keys.endOffset on. Whenever the map is full, it calls onFull, which must empty
+// the map or return an error.
+func (p *compactionPass) addKeys(keys *keyOffsetMap, segments []*segment, chosen []compactionCandidate, onFull func() error) error {
+	add := func(b Batch) error {
+		if b.Next() <= keys.endOffset {
+			return nil
+		}
+		if p.cfg.DropRedundantMarkers && b.Next() > p.bounds.compactedBelow {
+			p.redundant.add(b)
+		}
+		aborted, err := p.isAborted(b)
+		if err != nil {
+			return err
+		}
+		if aborted {
+			keys.endOffset = b.Next()
+			return nil
+		}
+		for {
+			if full, err := keys.addBatch(b, MaxInflatedBytes); err != nil || !full {
+				return err
+			}
+			if err := onFull(); err != nil {
+				return err
+			}
+		}
+	}
 	for i, s := range segments {
 		if chosen[i].endOffset <= keys.endOffset {
 			continue
 		}
-		full := false
-		err := p.forEachBatch(s, func(b Batch) error {
-			if b.Next() <= keys.endOffset || full {
-				return nil
-			}
-			if p.cfg.DropRedundantMarkers {
-				p.redundant.add(b)
-			}
-			aborted, err := p.isAborted(b)
-			if aborted {
-				keys.endOffset = b.Next()
-			} else if err == nil {
-				full, err = keys.addBatch(b, MaxInflatedBytes)
-			}
+		if err := p.forEachBatch(s, add); err != nil && !p.isDeletedMeanwhile(s, chosen[i], err) {
 			return err
-		})
-		if err != nil {
-			return nil, err
 		}
-		if full {
-			p.result.More = keys.endOffset > keys.startOffset
-			break
-		}
+		keys.endOffset = chosen[i].endOffset
 	}
-	return keys, nil
+	return nil
+}
+
+// isDeletedMeanwhile reports whether err only means that retention has removed a segment. The pass then
+// continues without it, because in a large log every pass may last longer than the oldest segment.
+func (p *compactionPass) isDeletedMeanwhile(s *segment, described compactionCandidate, err error) bool {
+	removed := errors.Is(err, errSegmentChanged) || p.log.isConcurrentRemovalError(s, err)
+	return removed && described.endOffset <= p.log.Start() && p.log.truncationCount() == p.truncationCount
 }
 
 // forEachBatch calls each for every batch of a segment, throttling as it goes. A batch is valid
@@ -323,7 +441,7 @@ func (p *compactionPass) throttle(bytes int) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
-	return p.cfg.Throttle(p.ctx, bytes)
+	return p.cfg.Throttle(p.ctx, bytes+p.spill.takeUnthrottledBytes())
 }
 
 // A compactionCandidate describes a segment to the compactionPolicy.
@@ -338,6 +456,7 @@ type compactionPolicy struct {
 	segmentBytes  int64   // maximum size of a merged segment
 	minLagMillis  int64   // minimum age of a compactable record, in milliseconds
 	minDirtyRatio float64 // minimum fraction of uncompacted bytes
+	minFreedRatio float64 // minimum fraction of a segment that a rewrite must free
 
 	mayMerge func(end, otherEnd Offset) bool // nil means always
 }

@@ -49,8 +49,7 @@ func newKeyOffsetMap(limit int, start, upTo Offset) *keyOffsetMap {
 }
 
 // addBatch adds the keys of b, which must contain m.endOffset, and advances m.endOffset past it. If
-// the map fills up, full is true and m.endOffset stops at the first record that did not fit. The
-// pass then compacts up to there, and the next pass continues.
+// the map fills up, full is true and m.endOffset stops at the first record that did not fit.
 //
 // b must not be aborted. limit is its maximum decompressed size.
 func (m *keyOffsetMap) addBatch(b Batch, limit int) (full bool, err error) {
@@ -106,6 +105,12 @@ func (m *keyOffsetMap) put(key []byte, off Offset) bool {
 	*e = keyOffsetEntry{hash: hash, lastOffsetPlusOne: off + 1}
 	m.keyCount++
 	return true
+}
+
+// clear removes all keys, and keeps the range of offsets.
+func (m *keyOffsetMap) clear() {
+	clear(m.entries)
+	m.keyCount = 0
 }
 
 // lastOffsetOf returns the last offset of key in the range.

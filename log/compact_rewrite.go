@@ -14,8 +14,8 @@ import (
 // Compaction keeps the last record of each key (KIP-534), at its original offset. A pass has three
 // steps:
 //
-//  1. It builds a [keyOffsetMap] of the uncompacted part of the log.
-//  2. It rewrites everything from the start of the log to the end of that map, one group of
+//  1. It builds a [keyOffsetMap] of the uncompacted part of the log, or a [keySpill] if that is too large.
+//  2. It compacts everything from the start of the log to the end of that map, one group of
 //     segments at a time, oldest first. Each group durably replaces its originals before the next
 //     one does, so a tombstone is removed only after the earlier records that it deletes.
 //  3. It records the end of the map, where the next pass begins.
@@ -34,7 +34,8 @@ import (
 // [gapFillerBatch] covers its offsets.
 type compactionParams struct {
 	keyOffsets *keyOffsetMap
-	now        int64 // milliseconds since the Unix epoch
+	spill      *keySpill // if not nil, keyOffsets holds only the keys of one of its runs at a time
+	now        int64     // milliseconds since the Unix epoch
 
 	// tombstoneRetentionMillis is how long a tombstone is kept after the first pass over it, in
 	// milliseconds.
@@ -54,7 +55,7 @@ type compactionParams struct {
 	// copyOnly is set for [Log.Reclaim], which changes no batch that it reads.
 	copyOnly bool
 
-	// keepTombstones means that no tombstone or marker expires or gets a delete horizon.
+	// keepTombstones means that no tombstone or marker is removed or gets a delete horizon.
 	keepTombstones bool
 
 	// maxDecompressedBytes is the maximum decompressed size of a batch's records. Rewriting never
@@ -295,15 +296,20 @@ type filteredRecords struct {
 // filterBatch drops the superseded records and expired tombstones of b.
 func (r *batchCompactor) filterBatch(b Batch, records []byte) (filteredRecords, error) {
 	s := filteredRecords{}
-	expired := r.deleteHorizonPassed(b) && !r.keepTombstones
+	expired := r.deleteHorizonPassed(b)
 	kept, copied := r.keptRecordsBuf[:0], 0 // records[:copied] has been dropped or appended to kept
 	for h, err := range scanRecordMetadata(b, records) {
 		if err != nil {
 			return filteredRecords{}, err
 		}
-		drop := h.tombstone && expired && r.isOnlyRecordOfKey(h)
+		if err := r.spill.loadRunOf(h.offset); err != nil {
+			return filteredRecords{}, err
+		}
+		drop := false
 		switch {
-		case drop:
+		case h.tombstone && r.keepTombstones:
+		case h.tombstone && expired && r.isOnlyRecordOfKey(h):
+			drop = true
 			r.stats.tombstonesRemoved++
 			r.stats.tombstonesRemovedBelow = max(r.stats.tombstonesRemovedBelow, h.offset+1)
 		case r.isSuperseded(h):

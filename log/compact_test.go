@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -99,7 +100,7 @@ func (k *keyedLog) readRecordsFrom(from log.Offset) (all []log.Record) {
 // checkAgainstWrittenRecords compares the log with the records that were written, and returns how
 // many remain. Every record must be unchanged, and the newest record of each key and all records
 // without a key must be present. If a tombstone has been removed, so must the records that it
-// deleted.
+// deleted. No record may be superseded by one below the compacted offset.
 func (k *keyedLog) checkAgainstWrittenRecords() (remaining int) {
 	got := k.readRecordsFrom(k.Start())
 	newest := map[string]log.Record{}
@@ -113,7 +114,18 @@ func (k *keyedLog) checkAgainstWrittenRecords() (remaining int) {
 		require.Equal(k.t, k.writtenRecords[r.Offset], r)
 		seen[r.Offset] = true
 	}
+	surviving := map[string]log.Offset{} // the oldest record of each key
 	for _, r := range k.writtenRecords[k.Start():] {
+		older, ok := surviving[string(r.Key)]
+		switch {
+		case r.Key == nil:
+		case ok && r.Offset < k.CompactedBelow():
+			require.Failf(k.t, "not compacted", "record %d survives record %d", older, r.Offset)
+		case ok && r.Value == nil:
+			require.True(k.t, seen[r.Offset], "record %d survives tombstone %d", older, r.Offset)
+		case !ok && seen[r.Offset]:
+			surviving[string(r.Key)] = r.Offset
+		}
 		last := newest[string(r.Key)]
 		switch {
 		case r.Key == nil:
@@ -210,30 +222,30 @@ func TestCompactRespectsConfiguredLimits(t *testing.T) {
 	require.False(t, run(log.CompactConfig{UpTo: half, MinDirty: 0.1}).Ran, "nothing is dirty")
 
 	c = run(log.CompactConfig{UpTo: k.End(), Memory: 24 * 8})
-	require.True(t, c.More, "memory for six keys")
-	for range 200 {
-		if c = run(log.CompactConfig{UpTo: k.End(), Memory: 24 * 8, MinDirty: 1e-9}); !c.Ran {
-			break
-		}
-	}
-	require.False(t, c.Ran, "repeated passes finish")
+	require.Equal(t, k.ActiveSegmentBase(), c.CleanTo, "one pass suffices with memory for six keys")
+	require.False(t, c.More)
+	require.False(t, run(log.CompactConfig{UpTo: k.End(), Memory: 24 * 8, MinDirty: 1e-9}).Ran)
 	k.checkAgainstWrittenRecords()
 }
 
-// A pass advances by at least one key, however small its memory limit is.
+// A pass advances by at least one key, however small its memory limit is, and without space for its keys.
 func TestCompactMakesProgressWithMinimalMemory(t *testing.T) {
-	k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 4)
+	d := logtest.NewDisk(log.NewMemFS())
+	d.Inject(logtest.Fault{Op: logtest.Write, Name: spillFile, Every: 1, Err: syscall.ENOSPC})
+	k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), 4)
 	k.appendRandomBatches(30)
 	cleaned := log.Offset(0)
 	for {
-		c, err := k.Compact(t.Context(), time.UnixMilli(k.lastTimestamp), log.CompactConfig{UpTo: k.End(), Memory: 1, MinDirty: 1e-9})
+		c, err := k.Compact(t.Context(), time.UnixMilli(k.lastTimestamp), log.CompactConfig{UpTo: k.End(), Memory: 1, MinDirty: 1e-9, MinFreed: 0.9})
 		require.NoError(t, err)
-		if !c.Ran {
+		require.Empty(t, listFiles(t, d, ".cleaned"))
+		if !c.More {
 			break
 		}
 		require.Greater(t, c.CleanTo, cleaned)
 		cleaned = c.CleanTo
 	}
+	require.GreaterOrEqual(t, cleaned, k.ActiveSegmentBase()-4, "only the last pass may defer a segment")
 	k.checkAgainstWrittenRecords()
 }
 
@@ -270,7 +282,13 @@ func TestCompactStopsOnThrottleErrorOrCancellation(t *testing.T) {
 
 func TestCompactSurvivesCrashAtEveryDiskMutation(t *testing.T) {
 	sample.SkipInPlainRun(t)
-	cfg := log.CompactConfig{TombstoneAge: time.Second}
+	t.Run("keys in memory", func(t *testing.T) { crashAtEveryMutation(t, log.CompactConfig{TombstoneAge: time.Second}) })
+	t.Run("keys on disk and deferred segments", func(t *testing.T) {
+		crashAtEveryMutation(t, log.CompactConfig{TombstoneAge: time.Second, Memory: 24 * 16, MinFreed: 0.6})
+	})
+}
+
+func crashAtEveryMutation(t *testing.T, cfg log.CompactConfig) {
 	base := logtest.NewDisk(log.NewMemFS())
 	written := newKeyedLog(t, openLog(t, base, "d", compactTestConfig), 1)
 	written.appendRandomBatches(60)

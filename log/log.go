@@ -151,6 +151,8 @@ type Log struct {
 	bounds                 logBounds  // contents of the bounds file
 	segmentsPendingRemoval []*segment // removed from the log, but not yet from disk
 
+	compactionHints compactionHints // owned by the caller of Compact
+
 	producers               *producerTable
 	producerSnapshotOffsets []Offset // offsets of the producer snapshots on disk
 	syncedSnapshotOffset    Offset   // newest snapshot known to be durable, or -1

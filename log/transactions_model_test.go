@@ -211,6 +211,7 @@ func (m *changelogModel) follow() {
 func (m *changelogModel) compact(r *changelogReplica) error {
 	cfg := log.CompactConfig{UpTo: min(m.high, r.End()), TombstoneAge: time.Hour, MinDirty: 0.01, Memory: 48 + m.rng.Intn(300)}
 	cfg.DropRedundantMarkers = len(m.history)%2 == 0
+	cfg.MinFreed = float64(len(m.history)%3) * 0.3
 	_, err := r.Compact(context.Background(), m.now, cfg)
 	return err
 }
