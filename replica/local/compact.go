@@ -10,8 +10,8 @@ import (
 
 // PrepareCompaction returns the configuration of the replica's next compaction. If a record has
 // waited as long as the topic allows, or if force is set, the compaction runs however few records
-// are new, and the active segment is rolled first if it must be included. PrepareCompaction runs
-// off the owner goroutine.
+// are new and however little it frees, and the active segment is rolled first if it must be included.
+// PrepareCompaction runs off the owner goroutine.
 func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig {
 	if !c.retention.storageTimesLoaded.Load() {
 		return log.CompactConfig{} // the metadata may be out of date
@@ -42,6 +42,9 @@ func (c *Replica) PrepareCompaction(now time.Time, force bool) log.CompactConfig
 
 	if force || overdue {
 		cfg.MinDirty = math.SmallestNonzeroFloat64
+	} else {
+		size, _ := c.Log.Size() // the compaction reports an unreadable segment
+		cfg.MinFreed = p.MinFreed(size)
 	}
 	if p.SegmentMergeWindow != retention.Never {
 		cfg.MayMergeSegments = c.segmentsExpireTogether

@@ -217,6 +217,32 @@ func TestCompactionHonoursLagsAndTombstoneRetention(t *testing.T) {
 	})
 }
 
+func TestSegmentThatFreesLittleIsCompactedAtTheDeadline(t *testing.T) {
+	topic := samsa.TopicConfig{Compact: true, SegmentBytes: 1 << 20, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: time.Minute}
+	withRetentionFixture(t, 1, topic, func(t *testing.T, l *retentionFixture) {
+		large := strings.Repeat(".", 100<<10)
+		l.sendKeyValue("deleted key", "secret")
+		for i := range 45 {
+			l.sendKeyValue(fmt.Sprint(i), large)
+		}
+		time.Sleep(20 * time.Second)
+		l.sendKeyValue("deleted key", "")
+		for minute := range 10 {
+			for range 25 {
+				l.sendKeyValue("busy", numberedValue(minute)+large)
+			}
+			time.Sleep(time.Minute)
+			if minute == 6 {
+				require.Zero(t, l.countBrokersStoring(numberedValue(0)))
+				require.Equal(t, 1, l.countBrokersStoring("secret"))
+			}
+		}
+		require.Zero(t, l.countBrokersStoring("secret"))
+		time.Sleep(2 * time.Minute)
+		require.Zero(t, l.countBrokersStoring("deleted key"))
+	})
+}
+
 func TestReplicaThatCatchesUpCompactsOnTime(t *testing.T) {
 	const lag = 30 * time.Minute
 	withRetentionFixture(t, 3, samsa.TopicConfig{Compact: true, MaxCompactionLag: lag}, func(t *testing.T, l *retentionFixture) {

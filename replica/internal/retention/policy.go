@@ -84,6 +84,16 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 	}
 }
 
+// MinFreed returns the fraction of a segment that a compaction before the deadline must free to rewrite it, in
+// a log of the given size. Deferring a segment also defers the later tombstones, so it needs a deadline, and does
+// not pay in a small log.
+func (p *Policy) MinFreed(logBytes int64) float64 {
+	if p.CompactAfter == Never || logBytes < 4<<20 {
+		return 0
+	}
+	return 0.2
+}
+
 // SizeLimit returns MaxBytes for a log that ends with the given bytes of uncommitted records. Those may
 // still be truncated, so they must not displace committed ones.
 func (p *Policy) SizeLimit(uncommitted int64) int64 {

@@ -99,3 +99,8 @@ func TestUnlimitedMinCompactionLagDoesNotRollAtEveryCleanup(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactionDefersSegmentsOnlyInLargeLogWithDeadline(t *testing.T) {
+	daily, unlimited := PolicyOf(partition.TopicConfig{Compact: true}), PolicyOf(partition.TopicConfig{Compact: true, MaxCompactionLag: -1})
+	require.Equal(t, []float64{0, 0.2, 0}, []float64{daily.MinFreed(4<<20 - 1), daily.MinFreed(4 << 20), unlimited.MinFreed(4 << 20)})
+}
