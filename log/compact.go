@@ -38,9 +38,10 @@ type CompactConfig struct {
 	// Zero means 0.5.
 	MinDirty float64
 
-	// MinFreed is the fraction of a segment that must be removable for the pass to rewrite it. Once
-	// the pass has deferred a segment, it keeps all later tombstones, and CleanTo does not pass that
-	// segment. So run a pass without MinFreed from time to time.
+	// MinFreed is the fraction of a segment that must be removable for the pass to rewrite it,
+	// unless it has transactional records. Once the pass has deferred a segment, it keeps all later
+	// tombstones, and CleanTo does not pass that segment. So run a pass without MinFreed from time
+	// to time.
 	//
 	// Zero means that a segment is rewritten if anything in it changes.
 	MinFreed float64

@@ -149,6 +149,17 @@ func TestCompactThrottlesAllItsReadsAndWrites(t *testing.T) {
 	require.Less(t, largest, 1100<<10)
 }
 
+func TestCompactReadsSegmentWithMuchToFreeAboutTwice(t *testing.T) {
+	l := newTableLog(t, 4<<20)
+	for range 10 {
+		l.put(0, 400)
+	}
+	l.roll()
+	c := l.pass(0, log.CompactConfig{MinFreed: 0.2})
+	require.Less(t, int64(l.meter.read), c.BytesIn*5/2)
+	require.Zero(t, l.meter.spilled, "the keys fit into the default memory")
+}
+
 func TestCompactDefersSegmentThatFreesLittle(t *testing.T) {
 	l := newTableLog(t, tableSegmentBytes)
 	l.put(0, 20)
@@ -188,6 +199,17 @@ func TestCompactKeepsSupersededTombstoneAfterDeferredSegment(t *testing.T) {
 	l.roll()
 	l.pass(0, log.CompactConfig{MinFreed: 0.2})
 	require.Equal(t, []bool{true, false, true}, []bool{l.has(0), l.has(38), l.has(39)})
+}
+
+func TestCompactDoesNotDeferTransactions(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 19)
+	appendAll(t, l.Log, transactionalBatch(1, 0, "committed"), commitMarker(1))
+	l.roll()
+	require.Equal(t, l.End(), l.pass(0, log.CompactConfig{MinFreed: 0.2}).CleanTo)
+	data, err := l.Read(19, 20, 1)
+	require.NoError(t, err)
+	require.False(t, log.Batch(data).Transactional())
 }
 
 func TestTombstoneExpiresOnTimeBehindDeferredSegment(t *testing.T) {
@@ -284,24 +306,75 @@ func TestCompactedOffsetStaysAtSegmentEdgeWhileSegmentIsDeferred(t *testing.T) {
 	}
 }
 
-func TestCompactContinuesWhenRetentionRemovesItsSegments(t *testing.T) {
-	for deleteAt, calls := 1, 1; deleteAt <= calls; deleteAt++ {
-		k := newKeyedLog(t, openLog(t, log.NewMemFS(), "d", compactTestConfig), 1)
-		for range 8 {
-			k.appendRandomBatches(2)
-			require.NoError(t, k.Roll())
+// atEachThrottleCall runs a pass over six small segments with the same keys, once for each of its calls to
+// Throttle, in which it calls interfere.
+func atEachThrottleCall(t *testing.T, interfere func(*tableLog) error, check func(*tableLog, log.Compaction, error)) {
+	for at := 1; ; at++ {
+		l, calls := newTableLog(t, tableSegmentBytes), 0
+		for range 6 {
+			l.put(0, 5)
+			l.roll()
 		}
-		start := k.Segments()[3].Base
-		calls = 0
-		c, err := k.compact(0, log.CompactConfig{Memory: 24 * 8, Throttle: func(context.Context, int) error {
-			if calls++; calls == deleteAt {
-				return k.DeleteBefore(start)
+		c, err := l.compact(0, log.CompactConfig{Memory: 24 * 4, Throttle: func(context.Context, int) error {
+			if calls++; calls == at {
+				return interfere(l)
 			}
 			return nil
 		}})
+		if calls < at {
+			return
+		}
+		check(l, c, err)
+	}
+}
+
+func TestCompactContinuesWhenRetentionRemovesItsSegments(t *testing.T) {
+	for _, start := range []log.Offset{5, 10, 20, 25} {
+		atEachThrottleCall(t, func(l *tableLog) error { return l.DeleteBefore(start) }, func(l *tableLog, c log.Compaction, err error) {
+			require.NoError(t, err)
+			require.Equal(t, l.End(), c.CleanTo)
+			require.Equal(t, 5, l.checkAgainstWrittenRecords())
+		})
+	}
+}
+
+func TestCompactReportsOtherErrorsWhileRetentionRemovesItsSegments(t *testing.T) {
+	stopped := errors.New("stopped")
+	atEachThrottleCall(t, func(l *tableLog) error { return errors.Join(l.DeleteBefore(10), stopped) }, func(_ *tableLog, _ log.Compaction, err error) {
+		require.ErrorIs(t, err, stopped)
+	})
+}
+
+func TestCompactStopsWhenLogIsTruncated(t *testing.T) {
+	atEachThrottleCall(t, func(l *tableLog) error { return l.Truncate(29) }, func(l *tableLog, _ log.Compaction, err error) {
 		require.NoError(t, err)
-		require.Equal(t, k.End(), c.CleanTo, "call %d", deleteAt)
-		k.checkAgainstWrittenRecords()
+		require.Zero(t, l.CompactedBelow())
+		require.Empty(t, listFiles(t, l.disk, ".cleaned"))
+	})
+}
+
+func TestCompactThatRewritesNothingSavesNoProgressAfterTruncation(t *testing.T) {
+	l, calls := newTableLog(t, tableSegmentBytes), 0
+	l.put(0, 5)
+	l.roll()
+	l.pass(0, log.CompactConfig{Throttle: func(context.Context, int) error {
+		if calls++; calls == 2 { // after the keys have been read, and the segment has been tried
+			return l.Truncate(2)
+		}
+		return nil
+	}})
+	require.Equal(t, 2, calls)
+	require.Zero(t, l.CompactedBelow())
+}
+
+func TestCompactOfManyKeysDropsRedundantMarkersOnlyOnRequest(t *testing.T) {
+	for drop, want := range map[bool]int64{false: 14, true: 13} {
+		l := newTableLog(t, tableSegmentBytes)
+		appendAll(t, l.Log, abortMarker(1), commitMarker(1))
+		l.put(0, 10)
+		appendAll(t, l.Log, commitMarker(1), abortMarker(1))
+		l.roll()
+		require.Equal(t, want, l.pass(0, log.CompactConfig{Memory: 24 * 4, DropRedundantMarkers: drop}).RecordsOut)
 	}
 }
 

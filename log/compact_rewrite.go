@@ -69,6 +69,7 @@ type compactionStats struct {
 	bytesIn, bytesOut     int64
 
 	outputDiffers     bool  // the output differs from the input
+	resolvedBatches   int64 // transactional batches that were removed or became ordinary ones
 	tombstonesRemoved int64 // removed because their horizon has passed
 
 	// tombstonesRemovedBelow is the offset after the last removed tombstone or marker, or 0.
@@ -91,6 +92,7 @@ func (s *compactionStats) add(o compactionStats) {
 	s.bytesIn += o.bytesIn
 	s.bytesOut += o.bytesOut
 	s.outputDiffers = s.outputDiffers || o.outputDiffers
+	s.resolvedBatches += o.resolvedBatches
 	s.tombstonesRemoved += o.tombstonesRemoved
 	s.tombstonesRemovedBelow = max(s.tombstonesRemovedBelow, o.tombstonesRemovedBelow)
 	s.nextDeleteHorizon = min(s.nextDeleteHorizon, o.nextDeleteHorizon)
@@ -144,6 +146,7 @@ func (r *batchCompactor) compactBatch(dst []byte, b Batch) ([]byte, error) {
 	case b.Control():
 		return r.compactControlBatch(dst, b)
 	case b.Transactional() && r.isAborted != nil:
+		r.stats.resolvedBatches++
 		if aborted, err := r.isAborted(b); err != nil {
 			return dst, err
 		} else if aborted {

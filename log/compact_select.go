@@ -8,10 +8,9 @@ import (
 // A pass writes only where it gains something. It tries each segment without writing, leaves it alone if
 // nothing would change, and defers it if less than [CompactConfig].MinFreed would be freed.
 //
-// A deferred segment may hold records that a later tombstone deletes, or that a later marker decides. So the
-// rest of the pass leaves those alone, and the compacted offset does not move past the segment. The stored
-// bounds thus mean the same as after an interrupted pass: the records that supersede the deferred ones still
-// count as uncompacted.
+// A deferred segment may hold records that a later tombstone deletes. So the rest of the pass leaves tombstones
+// and markers alone, and the compacted offset does not move past the segment. The stored bounds thus mean the
+// same as after an interrupted pass: the records that supersede the deferred ones still count as uncompacted.
 
 // compactionHints holds the findings of earlier passes. They only avoid work, so they are not stored.
 type compactionHints struct {
@@ -132,7 +131,12 @@ func (p *compactionPass) dryRun(c compactionParams, s *segment, size int64, enou
 }
 
 // isWorthRewriting reports whether the changes in stats justify rewriting a segment of the given size.
+// Transactions are always resolved in the order of their offsets, because a backup concludes from a
+// transactional batch that no later one has been compacted.
 func (p compactionPolicy) isWorthRewriting(stats compactionStats, size int64) bool {
+	if stats.resolvedBatches > 0 {
+		return true
+	}
 	return stats.outputDiffers && (p.minFreedRatio <= 0 || float64(stats.bytesIn-stats.bytesOut) >= p.minFreedRatio*float64(size))
 }
 

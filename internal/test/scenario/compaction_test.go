@@ -218,7 +218,7 @@ func TestCompactionHonoursLagsAndTombstoneRetention(t *testing.T) {
 }
 
 func TestSegmentThatFreesLittleIsCompactedAtTheDeadline(t *testing.T) {
-	topic := samsa.TopicConfig{Compact: true, SegmentBytes: 1 << 20, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: time.Minute}
+	topic := samsa.TopicConfig{Compact: true, SegmentBytes: 1 << 20, MaxCompactionLag: 10 * time.Minute, TombstoneRetention: 10 * time.Minute}
 	withRetentionFixture(t, 1, topic, func(t *testing.T, l *retentionFixture) {
 		large := strings.Repeat(".", 100<<10)
 		l.sendKeyValue("deleted key", "secret")
@@ -238,7 +238,7 @@ func TestSegmentThatFreesLittleIsCompactedAtTheDeadline(t *testing.T) {
 			}
 		}
 		require.Zero(t, l.countBrokersStoring("secret"))
-		time.Sleep(2 * time.Minute)
+		time.Sleep(11 * time.Minute)
 		require.Zero(t, l.countBrokersStoring("deleted key"))
 	})
 }

@@ -85,10 +85,10 @@ func (p *Policy) setCompactionLimits(t partition.TopicConfig) {
 }
 
 // MinFreed returns the fraction of a segment that a compaction before the deadline must free to rewrite it, in
-// a log of the given size. Deferring a segment also defers the later tombstones, so it needs a deadline, and does
-// not pay in a small log.
+// a log of the given size. Deferring a segment also keeps the later tombstones until the deadline, which must
+// at most double their lifetime. It does not pay in a small log.
 func (p *Policy) MinFreed(logBytes int64) float64 {
-	if p.CompactAfter == Never || logBytes < 4<<20 {
+	if p.CompactAfter == Never || p.CompactAfter-p.MinCompactionLag > p.TombstoneRetention || logBytes < 4<<20 {
 		return 0
 	}
 	return 0.2

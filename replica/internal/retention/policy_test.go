@@ -101,6 +101,19 @@ func TestUnlimitedMinCompactionLagDoesNotRollAtEveryCleanup(t *testing.T) {
 }
 
 func TestCompactionDefersSegmentsOnlyInLargeLogWithDeadline(t *testing.T) {
-	daily, unlimited := PolicyOf(partition.TopicConfig{Compact: true}), PolicyOf(partition.TopicConfig{Compact: true, MaxCompactionLag: -1})
-	require.Equal(t, []float64{0, 0.2, 0}, []float64{daily.MinFreed(4<<20 - 1), daily.MinFreed(4 << 20), unlimited.MinFreed(4 << 20)})
+	for _, test := range []struct {
+		topic partition.TopicConfig
+		bytes int64
+		want  float64
+	}{
+		{partition.TopicConfig{}, 4 << 20, 0.2},
+		{partition.TopicConfig{}, 4<<20 - 1, 0},
+		{partition.TopicConfig{MinCompactionLag: 48 * time.Hour}, 4 << 20, 0.2},
+		{partition.TopicConfig{MaxCompactionLag: -1, TombstoneRetention: -1}, 4 << 20, 0},
+		{partition.TopicConfig{TombstoneRetention: time.Hour}, 4 << 20, 0},
+	} {
+		test.topic.Compact = true
+		p := PolicyOf(test.topic)
+		require.Equal(t, test.want, p.MinFreed(test.bytes), "%+v", test)
+	}
 }
