@@ -6,7 +6,10 @@ type Budget struct {
 	MaxScheduled int // limit of the other scheduled jobs in memory, which take 24 bytes each
 	Partitions   int // number of partitions that share MaxScheduled
 
+	ReserveExhausted bool // MaxJobs holds even while jobs have a [Shortage]
+
 	jobs, scheduled int // in use
+	refused         int // the jobs that have a Shortage
 }
 
 // NewBudget returns a budget of about 100 MiB for ordered and due jobs, and 32 MiB for scheduled ones.
@@ -14,6 +17,9 @@ func NewBudget() *Budget { return &Budget{MaxJobs: 1_200_000, MaxScheduled: 1_40
 
 // Used returns the number of jobs that the indexes hold.
 func (b *Budget) Used() int { return b.jobs + b.scheduled }
+
+// Excess returns the number of jobs beyond MaxJobs.
+func (b *Budget) Excess() int { return max(b.jobs-b.MaxJobs, 0) }
 
 func (b *Budget) fairShare() int { return max(b.MaxScheduled/max(b.Partitions, 1), 4) }
 
@@ -39,7 +45,11 @@ func (x *Index) chargeSchedule() {
 func (x *Index) HalfFull() bool { return x.budget.jobs >= x.budget.MaxJobs/2 }
 
 // Full reports whether the index may get no more ordered or due jobs. Every partition may have a
-// thousandth of the budget, so that one cannot stop all others.
+// thousandth of the budget, so that one cannot stop all others. While jobs wait at a limit, all may also use the
+// reserve.
 func (x *Index) Full() bool {
+	if x.budget.refused > 0 && !x.budget.ReserveExhausted {
+		return false
+	}
 	return x.budget.jobs >= x.budget.MaxJobs && x.jobs > x.budget.MaxJobs/1000
 }

@@ -52,5 +52,8 @@ func (x *Index) FollowClock(now int64) {
 	}
 	shift(&x.lastRetryAt)
 	shift(&x.ration.fullAt)
+	for i := range x.shortages {
+		shift(&x.shortages[i].fullAt)
+	}
 	x.timers.init() // the lower bound may have created ties
 }

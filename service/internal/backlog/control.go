@@ -132,13 +132,13 @@ func (x *Index) findOrdered(source samsa.Offset) *Job {
 	return x.ordered.jobs[i]
 }
 
-// unlist removes a job from timers, lastAttempts or ready, and reports whether it was in one of them.
+// unlist removes a job from timers, lastAttempts, shortages or ready, and reports whether it was in one of them.
 func (x *Index) unlist(j *Job) bool {
 	if i := slices.Index(x.timers, j); i >= 0 {
 		x.timers.remove(i)
 		return true
 	}
-	for _, q := range []*jobQueue{&x.lastAttempts, &x.ready} {
+	for _, q := range []*jobQueue{&x.lastAttempts, &x.shortages[0].jobs, &x.shortages[1].jobs, &x.ready} {
 		if i := slices.Index(*q, j); i >= 0 {
 			*q = slices.Delete(*q, i, i+1)
 			return true

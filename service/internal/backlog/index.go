@@ -19,6 +19,7 @@ type Index struct {
 	end         samsa.Offset // no payload that the index knows of is at or after this offset
 	jobs        int          // unfinished Job values
 	retrying    int          // those that have been attempted
+	refused     int          // those that have a Shortage
 	lastRetryAt int64
 	now         int64 // see FollowClock
 
@@ -29,8 +30,9 @@ type Index struct {
 
 	// The first job of each queue is in one of these, unless the caller has yet to call Wake for its
 	// key. So are the jobs without a key. A job that is no longer first is skipped when its turn comes.
-	timers       minHeap[*Job] // its retry is not due
-	lastAttempts jobQueue      // it needs a token
+	timers       minHeap[*Job]    // its retry is not due
+	lastAttempts jobQueue         // it needs a token
+	shortages    [2]shortageQueue // it waits at a limit, and needs a token
 	ready        jobQueue
 	ration       lastAttemptRation
 	newestIsNext bool // see nextLastAttempt
@@ -50,6 +52,7 @@ func (x *Index) StoredBefore() samsa.Offset { return x.checkpoint.StoredBefore }
 // Close returns the memory of the index to its budget.
 func (x *Index) Close() {
 	x.budget.jobs -= x.jobs
+	x.budget.refused -= x.refused
 	x.charge(0)
 	x.budget = new(Budget) // attempts that are still running may finish their jobs
 }
@@ -112,6 +115,7 @@ func (x *Index) Finish(entries []samsa.Record, j *Job, id ID, succeeded bool) []
 	if succeeded && j.is(holdsToken) {
 		x.ration.refund(2)
 	}
+	x.SetShortage(j, NoShortage)
 	j.flags |= finished
 	x.countRetrying(j, -1)
 	x.budget.jobs--

@@ -37,13 +37,14 @@ type Job struct {
 	since    uint32 // when the record was sent or became due, in Unix seconds
 	attempts uint16
 	flags    jobFlags
+	shortage Shortage
 }
 
 type jobFlags uint8
 
 const (
 	hasState   jobFlags = 1 << iota // the log has a state entry
-	pending                         // the job is in Index.timers, ready or lastAttempts, or in a plan
+	pending                         // the job is in Index.timers, ready, lastAttempts or shortages, or in a plan
 	holdsToken                      // the job has taken a token for its last attempt
 	finished
 	held // see SetHeld

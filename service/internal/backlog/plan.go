@@ -72,12 +72,17 @@ func Upcoming(x *Index, plan []*Job, now int64, n int) (offsets []samsa.Offset) 
 // advance makes the jobs ready whose time has come, until there are n of each kind.
 func (x *Index) advance(now int64, n int) {
 	for i := 0; i < n && len(x.timers) > 0 && x.timers[0].retryAt <= now; i++ {
-		if j := x.timers.pop(); j.attempts > 0 && int(j.attempts) == x.maxAttempts-1 && !j.is(holdsToken) {
+		switch j := x.timers.pop(); {
+		case j.attempts > 0 && int(j.attempts) == x.maxAttempts-1 && !j.is(holdsToken):
 			x.lastAttempts = append(x.lastAttempts, j)
-		} else {
+		case j.shortage != NoShortage:
+			q := x.queueFor(j.shortage)
+			q.jobs = append(q.jobs, j)
+		default:
 			x.ready = append(x.ready, j)
 		}
 	}
+	x.releaseProbes(now, n)
 	for i := 0; i < n && len(x.lastAttempts) > 0 && x.ration.availableAt() <= now; i++ {
 		j := x.nextLastAttempt()
 		j.flags |= holdsToken
@@ -142,13 +147,20 @@ func (x *Index) NextPlanAt() (at int64, ok bool) {
 // NextRetry returns the job that is loaded next and from when, disregarding the scheduled jobs that
 // are still to be taken. It returns nil if there is none.
 func (x *Index) NextRetry() (j *Job, at int64) {
-	switch {
-	case len(x.ready) > 0:
+	if len(x.ready) > 0 {
 		return x.ready[0], 0
-	case len(x.lastAttempts) > 0 && (len(x.timers) == 0 || x.ration.availableAt() < x.timers[0].retryAt):
-		return x.lastAttempts[0], x.ration.availableAt()
-	case len(x.timers) > 0:
-		return x.timers[0], x.timers[0].retryAt
 	}
-	return nil, 0
+	if len(x.timers) > 0 {
+		j, at = x.timers[0], x.timers[0].retryAt
+	}
+	consider := func(q jobQueue, availableAt int64) {
+		if len(q) > 0 && (j == nil || availableAt < at) {
+			j, at = q[0], availableAt
+		}
+	}
+	consider(x.lastAttempts, x.ration.availableAt())
+	for i := range x.shortages {
+		consider(x.shortages[i].jobs, x.shortages[i].availableAt())
+	}
+	return j, at
 }
