@@ -245,6 +245,7 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 	counted := outcomePostponed
 	s.failures.lastError = cmp.Or(res.errText, s.failures.lastError)
 	s.failures.open.update(it, &res)
+	it.Shortage = res.shortage()
 	writeFailures := s.failures.deadLetterWrites[it]
 	delete(s.failures.deadLetterWrites, it)
 	switch {

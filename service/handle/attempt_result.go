@@ -17,6 +17,7 @@ type attemptResult struct {
 	reportable       bool          // the failure is trouble, unlike Later without an error
 	deadLetterReason Reason        // why the failure is permanent; empty if a retry may succeed
 	postponed        bool          // the attempt does not count toward Config.Attempts
+	refusedByLimit   bool          // it is postponed until there is space for a key or a job
 	sharedWithBatch  bool          // another record of the batch may have caused the failure
 	retryDelay       time.Duration // delay before the next attempt
 	output           *outputChunk  // what a successful handler has passed to Send; nil for a batch
@@ -50,6 +51,7 @@ func resultOf(err error) attemptResult {
 		res.postponed = true
 		res.retryDelay = postponed.wait
 		res.reportable = postponed.err != nil
+		res.refusedByLimit = errors.Is(postponed.err, samsa.ErrLimitExceeded)
 	}
 	return res
 }

@@ -75,6 +75,10 @@ func Permanent(err error) error {
 // Later returns an error that makes [Run] retry the record after d. The current attempt does not
 // count toward Config.Attempts, so a record can be postponed indefinitely. Meanwhile it blocks
 // later records with the same key. The err argument may be nil.
+//
+// If err matches [samsa.ErrLimitExceeded], the record waits for space that later records may free. So that those are
+// still read, the handlers of a process may then use another quarter of its memory for waiting records. A partition
+// retries about 5 such records per second, and more as they succeed.
 func Later(d time.Duration, err error) error { return &postponedError{d, err} }
 
 // A permanentError turns a record into a dead letter without further attempts.

@@ -36,6 +36,7 @@ func (m *waitLogMover) moveWaitingRecords(s *partitionState, now time.Time, thor
 	if s.isRestoring() || s.wait.ctx.Err() != nil {
 		return
 	}
+	m.opener.updateReserve()
 	scarce := m.memory.isScarce(s)
 	s.window.SetIdleWorkers(m.dispatcher.hasIdleWorker())
 	if thorough || s.window.MayHaveStalled(now, scarce) {

@@ -43,6 +43,7 @@ type waitLogOpener struct {
 
 	// The monitor guards these.
 	jobBudget *backlog.Budget
+	reserve   jobReserve
 	warnedAt  map[[2]string]time.Time // time of the last warning by source topic and message
 }
 
@@ -293,6 +294,7 @@ func (w *waitLogOpener) closeWaitLog(s *partitionState) {
 		s.wait.index.Close()
 		s.wait.log.payloads.Release()
 	}
+	w.updateReserve()
 	s.wait.cancel()
 	w.standby.wake()
 }
@@ -309,6 +311,7 @@ func (w *waitLogOpener) divideJobBudget(assigned []samsa.TopicPartition) {
 	full, budget := newJobBudget(), w.jobBudget
 	budget.Partitions = len(assigned)
 	budget.MaxJobs, budget.MaxScheduled = w.share.ofInheritable(full.MaxJobs, len(assigned), all), w.share.of(full.MaxScheduled)
+	w.reserve.owned, w.reserve.all = len(assigned), all
 }
 
 // awaitExit waits for the opener's goroutines. All partitions must have been dropped.
