@@ -40,7 +40,8 @@ import (
 //   - while the record waits for a build that can decode it; see [MaxOutage].
 //
 // The inputs are those of all running instances, whatever their build. A timer is a job, and counts toward
-// [Config.MaxJobIDs].
+// [Config.MaxJobIDs], but a key that has a timer does not wait for that limit. Records that wait for it, or for
+// [Config.MaxStateKeys], hold only their own keys, until their index takes a quarter of the memory.
 //
 // # Groups and topics
 //

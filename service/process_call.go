@@ -13,6 +13,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/denial"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/process"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -219,7 +220,7 @@ func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, m
 		}
 		if err == nil {
 			id, due := process.JobID(string(rec.Key), alarm.Name), time.UnixMilli(max(alarm.Wake, 1))
-			err = c.alarms.send(ctx, c.app, scheduler.Request{Record: rec, ID: id, Due: due, Replace: true, Window: c.alarms.IDWindow})
+			err = c.sendJob(ctx, scheduler.Request{Record: rec, ID: id, Due: due, Replace: true, Window: c.alarms.IDWindow})
 		}
 		if err != nil {
 			return err
@@ -229,6 +230,26 @@ func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, m
 		c.key.Timers = []byte(process.NoTimers)
 	}
 	return nil
+}
+
+// sendJob adds the job of a timer to the transaction. MaxJobIDs does not hold back a key that has a timer, because the
+// jobs of the waiting keys, such as their expiry, could occupy all IDs. Such a key has at most one job per name.
+func (c *processCall) sendJob(ctx context.Context, req scheduler.Request) error {
+	if len(c.key.Timers) == 0 || string(c.key.Timers) == process.NoTimers {
+		return c.alarms.send(ctx, c.app, req)
+	}
+	if err := c.alarms.ensure(ctx, c.app, usedToSchedule); err != nil {
+		return denial.Explain(err, samsa.MaySchedule, req.Record.Topic)
+	}
+	s, err := c.app.scheduler(ctx)
+	var command samsa.Record
+	if err == nil {
+		command, err = s.UnlimitedCommand(ctx, req)
+	}
+	if err == nil {
+		err = c.app.send(ctx, command)
+	}
+	return wrapJobError("send", req.Record.Topic, req.ID, err)
 }
 
 // collectHeaders returns the headers that middleware gives a record. Any other change would lose the timer.
