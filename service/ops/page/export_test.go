@@ -19,3 +19,6 @@ func RouteParams() (params []string) {
 	}
 	return params
 }
+
+// LimitIndexedLetters sets the number of dead letters that a new page indexes.
+func LimitIndexedLetters(h http.Handler, n int) { h.(*server).letters.capacity = n }

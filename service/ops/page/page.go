@@ -76,6 +76,7 @@ func New(cfg Config) http.Handler {
 	p := &server{Config: cfg, templates: parseTemplates(), snapshots: snapshotCache{client: cfg.Client, hideRecords: cfg.HideRecords}}
 	p.jobCounts = newQueryCache(maxCachedJobCounts, p.queryJobCounts)
 	p.jobLists = newQueryCache(maxCachedJobLists, p.queryJobList)
+	p.letters = newLetterIndexes(cfg.Client)
 	return p
 }
 
@@ -85,6 +86,7 @@ type server struct {
 	snapshots snapshotCache
 	jobCounts *queryCache[string, jobs.Counts] // by group
 	jobLists  *queryCache[jobQuery, jobList]
+	letters   *letterIndexes
 }
 
 // A view is the input of a page template.
@@ -106,7 +108,7 @@ type view struct {
 // These timeouts limit how long a request waits for the cluster.
 const (
 	requestTimeout     = 8 * time.Second
-	deadLettersTimeout = 30 * time.Second // longer, because each request reads all dead letters
+	deadLettersTimeout = 30 * time.Second // longer, because the first request reads all dead letters
 	jobActionTimeout   = 30 * time.Second // a handler may have to search its wait topic
 )
 
