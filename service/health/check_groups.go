@@ -299,18 +299,11 @@ func (c *collector) countDeadLetters(ctx context.Context, g *Group) error {
 	case t.Records < 0:
 		return fmt.Errorf("the end of topic %s is unknown", t.Config.Name)
 	}
-	count, bytes := 0, 0
-	for letter, err := range handle.NewestLetters(ctx, c.client, g.Name) {
-		if err != nil && count == 0 {
-			return err
-		}
-		if g.MoreDeadLetters = err != nil || count == maxDeadLettersCounted || bytes > maxDeadLetterBytes; g.MoreDeadLetters {
-			break
-		}
-		count, bytes = count+1, bytes+len(letter.Record.Value)
+	n, err := c.countLetters(ctx, g.Name, t)
+	if err == nil {
+		g.DeadLetters, g.MoreDeadLetters = n.letters, n.more
 	}
-	g.DeadLetters = count
-	return nil
+	return err
 }
 
 // mayBeHidden reports whether a topic that the snapshot lacks may exist nonetheless.
