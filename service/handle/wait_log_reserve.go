@@ -29,7 +29,7 @@ type jobReserve struct {
 // monitor.
 func (w *waitLogOpener) updateReserve() {
 	r, b := &w.reserve, w.jobBudget
-	excess := int64(b.Excess())
+	excess := int64(backlog.Excess(b))
 	if r.owned > 0 && r.all > r.owned {
 		excess = excess * int64(r.all) / int64(r.owned)
 	}
@@ -38,7 +38,7 @@ func (w *waitLogOpener) updateReserve() {
 		r.charged = excess
 	}
 	total := reservedJobs.Load()
-	b.ReserveExhausted = total > 0 && total >= reserveSize(w.share.available)
+	backlog.SetReserveExhausted(b, total > 0 && total >= reserveSize(w.share.available))
 }
 
 // shortage returns why a limit has postponed the attempt, if it has.

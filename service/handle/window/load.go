@@ -89,7 +89,7 @@ func (w *Window) addLoaded(now time.Time, j *backlog.Job, id backlog.ID, it *Ite
 	it.init(now, id.Source)
 	it.job, it.owner, it.loaded, it.failedAttempts = j, id.Owner, true, j.State().Attempts
 	it.Held = backlog.IsHeld(j)
-	it.Shortage = j.Shortage()
+	it.Shortage = backlog.ShortageOf(j)
 	if retryAt := j.State().RetryAt; retryAt != 0 {
 		it.nextAttemptAt = time.UnixMilli(retryAt)
 	}

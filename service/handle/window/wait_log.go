@@ -141,7 +141,7 @@ func (w *Window) saveState(it *Item) {
 func (w *Window) writeState(it *Item) {
 	l := &w.waitLog
 	backlog.SetHeld(it.job, it.Held)
-	l.index.SetShortage(it.job, it.Shortage)
+	backlog.SetShortage(l.index, it.job, it.Shortage)
 	l.entries = append(l.entries, backlog.WithError(l.index.Update(it.job, it.jobID(), it.state()), it.LastError))
 	l.queued++
 }

@@ -6,7 +6,7 @@ type Budget struct {
 	MaxScheduled int // limit of the other scheduled jobs in memory, which take 24 bytes each
 	Partitions   int // number of partitions that share MaxScheduled
 
-	ReserveExhausted bool // MaxJobs holds even while jobs have a [Shortage]
+	reserveExhausted bool
 
 	jobs, scheduled int // in use
 	refused         int // the jobs that have a Shortage
@@ -19,7 +19,10 @@ func NewBudget() *Budget { return &Budget{MaxJobs: 1_200_000, MaxScheduled: 1_40
 func (b *Budget) Used() int { return b.jobs + b.scheduled }
 
 // Excess returns the number of jobs beyond MaxJobs.
-func (b *Budget) Excess() int { return max(b.jobs-b.MaxJobs, 0) }
+func Excess(b *Budget) int { return max(b.jobs-b.MaxJobs, 0) }
+
+// SetReserveExhausted sets whether MaxJobs holds even while jobs have a [Shortage].
+func SetReserveExhausted(b *Budget, exhausted bool) { b.reserveExhausted = exhausted }
 
 func (b *Budget) fairShare() int { return max(b.MaxScheduled/max(b.Partitions, 1), 4) }
 
@@ -48,7 +51,7 @@ func (x *Index) HalfFull() bool { return x.budget.jobs >= x.budget.MaxJobs/2 }
 // thousandth of the budget, so that one cannot stop all others. While jobs wait at a limit, all may also use the
 // reserve.
 func (x *Index) Full() bool {
-	if x.budget.refused > 0 && !x.budget.ReserveExhausted {
+	if x.budget.refused > 0 && !x.budget.reserveExhausted {
 		return false
 	}
 	return x.budget.jobs >= x.budget.MaxJobs && x.jobs > x.budget.MaxJobs/1000

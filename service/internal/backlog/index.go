@@ -115,7 +115,7 @@ func (x *Index) Finish(entries []samsa.Record, j *Job, id ID, succeeded bool) []
 	if succeeded && j.is(holdsToken) {
 		x.ration.refund(2)
 	}
-	x.SetShortage(j, NoShortage)
+	SetShortage(x, j, NoShortage)
 	j.flags |= finished
 	x.countRetrying(j, -1)
 	x.budget.jobs--

@@ -30,11 +30,11 @@ func (q *shortageQueue) availableAt() int64 { return q.fullAt - (probeBurst-1)*p
 
 func (x *Index) queueFor(s Shortage) *shortageQueue { return &x.shortages[s-1] }
 
-// Shortage returns the value of [Index.SetShortage].
-func (j *Job) Shortage() Shortage { return j.shortage }
+// ShortageOf returns the value of [SetShortage].
+func ShortageOf(j *Job) Shortage { return j.shortage }
 
 // SetShortage sets the shortage of a job that is in memory.
-func (x *Index) SetShortage(j *Job, s Shortage) {
+func SetShortage(x *Index, j *Job, s Shortage) {
 	if j.shortage == s {
 		return
 	}

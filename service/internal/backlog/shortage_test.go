@@ -12,7 +12,7 @@ import (
 func addRefused(x *Index, n int, s Shortage) {
 	for range n {
 		j := x.Add(1, x.end, &Payload{ID: ID{1, x.end}, State: State{RetryAt: 1}})
-		x.SetShortage(j, s)
+		SetShortage(x, j, s)
 		x.PushBack(j)
 	}
 }
@@ -28,10 +28,10 @@ func TestIndexExceedsBudgetOnlyWhileJobsWaitAtALimit(t *testing.T) {
 	require.True(t, x.Full())
 	addRefused(other, 1, ShortageNewKey)
 	require.False(t, x.Full())
-	require.Equal(t, 3, budget.Excess())
-	budget.ReserveExhausted = true
+	require.Equal(t, 3, Excess(budget))
+	SetReserveExhausted(budget, true)
 	require.True(t, x.Full())
-	budget.ReserveExhausted = false
+	SetReserveExhausted(budget, false)
 	other.Close()
 	require.True(t, x.Full())
 }
@@ -47,7 +47,7 @@ func TestRetriesAtALimitAreRationedUntilTheySucceed(t *testing.T) {
 	addRefused(x, 1, ShortageOther)
 	plan := x.Plan(now, jobs, 0)
 	require.Len(t, plan, 1)
-	require.Equal(t, ShortageOther, plan[0].Shortage(), "it does not queue behind the new keys")
+	require.Equal(t, ShortageOther, ShortageOf(plan[0]), "it does not queue behind the new keys")
 
 	for want := 1; want < probeBurst; want *= 2 {
 		plan = x.Plan(at, jobs, 0)
