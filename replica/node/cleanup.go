@@ -134,7 +134,7 @@ func (r *Replica) saveRecordArrivalTimes(closing bool) error {
 // and followers adopt that offset.
 func (j *logMaintainer) runRetentionLoop() {
 	j.runCleanupLoop(j.tickers.retention, j.initialCleanup.retentionDone, func() {
-		j.indexStateTopics(j.allReplicas()...)
+		j.ensureKeyIndexes(j.allReplicas()...)
 		diskLow := sync.OnceValue(func() bool { return j.diskSpace.Shortage() > 0 })
 		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
 			now := time.Now()
@@ -224,7 +224,7 @@ func (j *logMaintainer) compactLog(r *Replica, force bool) {
 		return
 	}
 	cfg := r.PrepareCompaction(time.Now(), force)
-	j.indexStateTopics(r)
+	j.ensureKeyIndexes(r)
 	r.updateKeyIndexBeforeCompaction(r.ctx)
 	cfg.DropRedundantMarkers = j.cfg.InMemory // a day's markers may not fit
 	cfg.UseReservedDiskSpace = true

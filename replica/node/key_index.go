@@ -15,7 +15,8 @@ import (
 )
 
 // Every replica of a state topic keeps its key index close to the end of its log, so that a new leader can serve
-// lookups at once. Any other compacted replica gets an index only when it is asked for a key.
+// lookups at once. So does that of a large dead-letter topic, whose writers look up IDs. Any other compacted replica
+// gets an index only when it is asked for a key.
 
 const (
 	// An index is updated after this many bytes or records. Lookups read the rest themselves.
@@ -40,8 +41,8 @@ type keyIndexer struct {
 	next    chan struct{} // closed once an update that starts from now on has ended; nil if none is requested
 }
 
-// indexStateTopics gives those replicas an index that belong to state topics, once the metadata level allows that.
-func (j *logMaintainer) indexStateTopics(replicas ...*Replica) {
+// ensureKeyIndexes gives an index to those replicas that can expect lookups, once the metadata level allows that.
+func (j *logMaintainer) ensureKeyIndexes(replicas ...*Replica) {
 	if j.MetadataLevel() < partition.LevelOfKeyIndex {
 		return
 	}
@@ -53,7 +54,8 @@ func (j *logMaintainer) indexStateTopics(replicas ...*Replica) {
 		if !ok || !topic.Compact {
 			continue
 		}
-		if _, hasOwner := j.Topic(topics.StateOwnerTopic(topic.Name)); hasOwner {
+		_, isState := j.Topic(topics.StateOwnerTopic(topic.Name))
+		if _, role := topics.ParseName(topic.Name); isState || role == topics.DeadLetters && r.Log.End() > keyIndexUpdateOffsets {
 			r.ensureKeyIndex()
 		}
 	}

@@ -7,8 +7,11 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/topics/deadletter"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 )
 
 // idIndexRebuildInterval is how long a deadLetterIDIndex is used before it is rebuilt. Rebuilding
@@ -18,6 +21,9 @@ const idIndexRebuildInterval = 24 * time.Hour
 // maxIndexedDeadLetters is the full size of a deadLetterIDIndex, about 36 MiB; see memoryShare.
 const maxIndexedDeadLetters = 1_000_000
 
+// maxScannedDeadLetters is the most records that a deadLetterIDIndex reads to catch up, if it can look up IDs instead.
+const maxScannedDeadLetters = 2000
+
 // A deadLetterIDIndex prevents the dead letters of two different records from getting the same ID.
 // Offsets repeat when a topic is recreated or truncated, and since the ID is the key in a compacted
 // topic, one dead letter would overwrite the other.
@@ -25,7 +31,11 @@ const maxIndexedDeadLetters = 1_000_000
 // The index reads the whole dead-letter topic on first use, and only new records after that. It
 // ignores tombstones, so that repeating a Drop cannot delete a newer dead letter. Once it is full, each
 // further dead letter gets the variant of its record, because its plain ID may be taken.
+//
+// If the topic is large and the brokers have an index by key, it looks up the IDs in question instead.
 type deadLetterIDIndex struct {
+	router    *cluster.Router
+	topic     string
 	partition *samsa.Partition
 	capacity  func() int
 
@@ -37,8 +47,9 @@ type deadLetterIDIndex struct {
 }
 
 func newDeadLetterIDIndex(client *samsa.Client, group string, share memoryShare) *deadLetterIDIndex {
+	topic := topics.DeadLetterTopic(group)
 	return &deadLetterIDIndex{
-		partition: client.Topic(topics.DeadLetterTopic(group)).Partition(0), lock: make(chan struct{}, 1),
+		router: unexported.Router(client), topic: topic, partition: client.Topic(topic).Partition(0), lock: make(chan struct{}, 1),
 		capacity: func() int { return share.of(maxIndexedDeadLetters) },
 	}
 }
@@ -55,15 +66,20 @@ func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) erro
 	own := l.stored().Fingerprint()
 	variant := *l
 	variant.Variant = deadletter.VariantOf(own)
-	switch err := x.indexNewDeadLetters(ctx); {
-	case errors.Is(err, samsa.ErrDenied), errors.Is(err, samsa.ErrCorrupt): // the topic is unreadable, so the plain ID may be taken
+	switch mayBeTaken, err := x.refresh(ctx, l, &variant); {
+	case isUnreadable(err): // the plain ID may be taken
 		*l = variant
 	case err != nil:
 		return err
-	case x.fingerprintByIDHash[hashID(variant.ID())] == own, x.full && x.fingerprintByIDHash[hashID(l.ID())] != own:
+	case x.fingerprintByIDHash[hashID(variant.ID())] == own, mayBeTaken && x.fingerprintByIDHash[hashID(l.ID())] != own:
 		*l = variant
 	}
 	for {
+		if l.Variant != 0 && l.Variant != deadletter.VariantOf(own) { // refresh has not covered it
+			if _, err := x.refresh(ctx, l, l); err != nil && !isUnreadable(err) {
+				return err
+			}
+		}
 		id := hashID(l.ID())
 		if holder, ok := x.fingerprintByIDHash[id]; !ok || holder == own {
 			x.add(id, own)
@@ -74,29 +90,65 @@ func (x *deadLetterIDIndex) reserveUniqueID(ctx context.Context, l *Letter) erro
 	}
 }
 
-// indexNewDeadLetters indexes the dead letters written since the last call. It keeps its progress
-// after an error.
-func (x *deadLetterIDIndex) indexNewDeadLetters(ctx context.Context) error {
+func isUnreadable(err error) bool {
+	return errors.Is(err, samsa.ErrDenied) || errors.Is(err, samsa.ErrCorrupt)
+}
+
+// refresh makes the index current for the IDs of two dead letters. It reports whether the plain ID may have a holder
+// that the index does not know.
+func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter) (mayBeTaken bool, _ error) {
 	if time.Since(x.builtAt) > idIndexRebuildInterval {
 		x.reset()
 	}
 	info, err := awaitHighWatermark(ctx, x.partition)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if info.HighWatermark < x.nextOffset { // the topic was recreated
 		x.reset()
 	}
+	t, _ := x.router.View.Topic(x.topic)
+	if info.HighWatermark-x.nextOffset > maxScannedDeadLetters && t.Config.Compact && x.router.HasKeyIndex() {
+		return x.lookUpIDs(ctx, t.ID, plain.ID(), variant.ID())
+	}
+	err = x.indexNewDeadLetters(ctx, info)
+	return x.full, err
+}
+
+// lookUpIDs indexes the dead letters with these IDs. It reports whether the plain one has a tombstone, which does
+// not say whose it was.
+func (x *deadLetterIDIndex) lookUpIDs(ctx context.Context, topic partition.UUID, plain, variant string) (plainIsDeleted bool, _ error) {
+	query := cluster.KeyQuery{Keys: [][]byte{[]byte(plain), []byte(variant)}, MinOffset: cluster.HighWatermark}
+	found, err := x.router.LookUpKeys(ctx, x.topic, partition.ID{Topic: topic}, query)
+	if err != nil {
+		return false, err
+	}
+	if x.full {
+		x.reset()
+	}
+	for _, rec := range found.Records {
+		x.addRecord(samsa.Record{Key: rec.Key, Value: rec.Value, Headers: rec.Headers})
+	}
+	return found.Records[0].Offset >= 0 && found.Records[0].Value == nil, nil
+}
+
+// indexNewDeadLetters indexes the dead letters written since the last call. It keeps its progress
+// after an error.
+func (x *deadLetterIDIndex) indexNewDeadLetters(ctx context.Context, info samsa.PartitionInfo) error {
 	for rec, err := range x.partition.Range(ctx, max(x.nextOffset, info.Start), info.HighWatermark) {
 		if err != nil {
 			return err
 		}
-		if l, ok := decodeDeadLetter(rec); ok {
-			x.add(hashID(string(rec.Key)), l.stored().Fingerprint())
-		}
+		x.addRecord(rec)
 		x.nextOffset = rec.Offset + 1
 	}
 	return nil
+}
+
+func (x *deadLetterIDIndex) addRecord(rec samsa.Record) {
+	if l, ok := decodeDeadLetter(rec); ok {
+		x.add(hashID(string(rec.Key)), l.stored().Fingerprint())
+	}
 }
 
 // add indexes an ID, unless it is new and the index is full.
