@@ -88,7 +88,9 @@ type Config struct {
 	// MaxStateKeys is the default of [handle.Config.MaxStateKeys], which limits the keys of all the App's
 	// states together.
 	//
-	// Zero means one per 256 bytes of the memory available to the process. A negative value means no limit.
+	// Zero sets a limit only where keys take memory: on Apache Kafka, until the upgrade of a cluster is finalized,
+	// and for a state whose [State.Table] is open. It is then one key per 256 bytes of the memory available to the
+	// process. A negative value means no limit.
 	MaxStateKeys int
 
 	// HandlerOptions apply to all handlers, processes and cron jobs, before their own options.

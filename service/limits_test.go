@@ -16,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
+	"github.com/samsalog/samsa/service/internal/statetest"
 )
 
 var (
@@ -41,15 +42,21 @@ func (f *appFixture) nearLimit() (messages []string) {
 
 func TestServiceLimitsFollowTheAvailableMemory(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(512 << 20))
-	synctest.Test(t, func(t *testing.T) {
-		f := openFixture(t, Config{})
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) {
+		f := openFixture(t, Config{Client: samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Dir: dir}).Client()})
 		HandleState(f.App, "keep", singleInbox, lastValues, keepValue)
 		defer f.goRun()()
 		require.NoError(t, singleInbox.Send(t.Context(), f.App, "a", ID("a")))
 		require.Empty(t, f.nearLimit())
 		f.requireGet("metrics", http.StatusOK, `samsa_service_limit_max{limit="job_ids"} 1048576`)
-		f.requireGet("metrics", http.StatusOK, `samsa_service_limit_max{limit="state_keys"} 2097152`)
 		f.requireGet("metrics", http.StatusOK, `samsa_service_limit_used{limit="state_keys"} 1`+"\n")
+		if dir == "" { // with the index, keys take memory only in a table
+			f.requireGet("metrics", http.StatusOK, `samsa_service_limit_max{limit="state_keys"} 1000000000000000`)
+			_, err := lastValues.Table(t.Context(), f.App)
+			require.NoError(t, err)
+			require.Empty(t, f.nearLimit())
+		}
+		f.requireGet("metrics", http.StatusOK, `samsa_service_limit_max{limit="state_keys"} 2097152`)
 	})
 }
 
@@ -103,6 +110,8 @@ func TestTableOfAStateCountsByItsSize(t *testing.T) {
 		f := openFixture(t, Config{MaxStateKeys: 100})
 		HandleState(f.App, "keep", singleInbox, lastValues, keepValue)
 		defer f.goRun()()
+		_, err := lastValues.Table(t.Context(), f.App)
+		require.NoError(t, err)
 		large := strings.Repeat("x", 3200)
 		for _, key := range []string{large, "small"} {
 			require.NoError(t, singleInbox.Send(t.Context(), f.App, key))

@@ -1,23 +1,21 @@
 package service
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
-	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/jsoncodec"
-	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/denial"
 	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
-// A State declares a value per key, which one handler updates and anyone can read as a table. It is a
+// A State declares a value per key, which one handler updates and anyone can read. It is a
 // plain value that any number of Apps can share.
 type State[S any] struct {
 	// Codec names the compacted topic that stores the values, and converts them. The topic gets the
@@ -99,7 +97,31 @@ func (a *App) declareState(name string, h stateHandler) error {
 	return nil
 }
 
-type stateTableKey[S any] struct{ name string }
+type (
+	stateTableKey[S any] struct{ name string }
+	stateReaderKey       struct{ name string }
+)
+
+// prepareStateForReading creates the topic of a state that the App updates, if its handlers have not run yet.
+func (a *App) prepareStateForReading(ctx context.Context, name string) error {
+	a.mu.Lock()
+	h, handled := a.states[name]
+	a.mu.Unlock()
+	a.need(samsa.Grant{May: samsa.MayConsume, Name: name})
+	if handled {
+		if err := a.ensure(ctx, h.input); err != nil {
+			return err
+		}
+	}
+	return stateReadError(name, keystate.CreateForReader(ctx, a.client, name, h.input.name))
+}
+
+func stateReadError(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("service: state %q: %w", name, denial.Explain(err, samsa.MayConsume, name))
+}
 
 // Table returns a table with the committed values of all keys, which it keeps in memory. It follows the
 // handlers closely; call [samsa.Table.Sync] if it must be current. All calls return the same table, which
@@ -107,30 +129,24 @@ type stateTableKey[S any] struct{ name string }
 // There it returns [samsa.ErrUnknownTopic] until the handlers have first run.
 //
 // The table's callers share its values, and must not modify them. It needs about 220 bytes per key, besides
-// the key and the value, and the value's encoding if S has pointers, slices or maps. In an App with handlers
-// that have state, each 64 bytes count as a key toward [Config.MaxStateKeys].
+// the key and the value. In an App with handlers that have state, each 64 bytes count as a key toward
+// [Config.MaxStateKeys], whose default applies to a state while its table is open. If MaxStateKeys is zero and
+// the state already has more keys than that default, the error matches [samsa.ErrLimitExceeded].
 func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 	name := s.Codec.Name
 	var stopCounting func()
 	return resource(ctx, a, stateTableKey[S]{name}, func(ctx context.Context) (*samsa.Table[S], error) {
-		a.mu.Lock()
-		h, handled := a.states[name]
-		a.mu.Unlock()
-		a.need(samsa.Grant{May: samsa.MayConsume, Name: name})
-		if handled {
-			if err := a.ensure(ctx, h.input); err != nil {
-				return nil, err
+		if err := a.prepareStateForReading(ctx, name); err != nil {
+			return nil, err
+		}
+		if a.deployment.maxStateKeys == 0 {
+			if err := keystate.CheckTableFits(ctx, a.client, name); err != nil {
+				return nil, stateReadError(name, err)
 			}
-		}
-		if err := keystate.CreateForReader(ctx, a.client, name, h.input.name); err != nil {
-			return nil, fmt.Errorf("service: state %q: %w", name, denial.Explain(err, samsa.MayConsume, name))
-		}
-		if hasReferences(reflect.TypeFor[S]()) {
-			ctx = context.WithValue(ctx, cluster.KeepEncodedKey{}, true) // for Get
 		}
 		table, err := s.Codec.OpenTable(ctx, a.client)
 		if err == nil {
-			stopCounting = keystate.CountTable(a.client, unexported.Table(table).Bytes)
+			stopCounting = keystate.CountTable(a.client, name, unexported.Table(table).Bytes)
 		}
 		return table, denial.Explain(err, samsa.MayConsume, name)
 	}, func(table *samsa.Table[S]) error {
@@ -139,45 +155,53 @@ func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 	})
 }
 
-// Get returns the latest committed value of a key, and whether it has one. It syncs [State.Table] first,
-// which takes a request. For frequent reads that may be slightly stale, use that table directly. Before
-// the handlers have first run, no key has a value.
+// Get returns the latest committed value of a key, and whether it has one. It takes one request, and keeps
+// nothing in memory. Like [State.Table], it works before [App.Run], and in an App that does not update the
+// state. Before the handlers have first run, no key has a value. With the context of a handler, Get first
+// waits until the changes of earlier calls are committed.
 //
-// Each call returns its own copy of the value, which the caller may modify.
+// Each call returns its own copy of the value, which the caller may modify. If the value cannot be decoded,
+// the error is a [*samsa.DecodeError].
+//
+// On Apache Kafka, and until the upgrade of a cluster is finalized, the brokers cannot look up keys. Get then
+// reads the key's whole partition once, and again after its leader has changed. It keeps up to 60 bytes for
+// each key there, which counts as another key toward [Config.MaxStateKeys].
 func (s State[S]) Get(ctx context.Context, a *App, key string) (value S, ok bool, err error) {
-	table, err := s.Table(ctx, a)
-	if errors.Is(err, keystate.ErrNotCreated) {
-		return value, false, nil
-	} else if err != nil {
+	codec := s.Codec
+	if codec.Decode == nil {
+		return value, false, stateReadError(codec.Name, errors.New("TypedTopic.Decode is nil; set it, or use JSONState"))
+	}
+	rec, err := a.readState(ctx, codec.Name, key)
+	if err != nil || rec.Value == nil {
 		return value, false, err
 	}
-	if err := table.Sync(ctx); err != nil {
-		return value, false, err
+	codec.Decode = func(b []byte) (_ S, err error) {
+		defer callback.Recover("TypedTopic.Decode", &err)
+		return s.Codec.Decode(b)
 	}
-	if !hasReferences(reflect.TypeFor[S]()) {
-		return table.Get(key)
-	}
-	encoded, ok, err := unexported.Table(table).Encoded(key)
-	if ok && err == nil {
-		value, err = s.Codec.Decode(bytes.Clone(encoded)) // the value may point into it
-	}
-	return value, ok, err
+	m, err := codec.Message(rec)
+	return m.Value, true, err
 }
 
-// hasReferences reports whether copies of a value can share mutable memory.
-func hasReferences(t reflect.Type) bool {
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer:
-		return true
-	case reflect.Array:
-		return hasReferences(t.Elem())
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if hasReferences(f.Type) {
-				return t != reflect.TypeFor[time.Time]() // its location is immutable
-			}
+// readState returns the latest committed record of a key. Its Value is nil if the key has none.
+func (a *App) readState(ctx context.Context, name, key string) (samsa.Record, error) {
+	reader, err := resource(ctx, a, stateReaderKey{name}, func(ctx context.Context) (*keystate.Reader, error) {
+		if err := a.prepareStateForReading(ctx, name); err != nil {
+			return nil, err
 		}
-	default:
+		return keystate.NewReader(a.client, name), nil
+	}, (*keystate.Reader).Close)
+	if errors.Is(err, keystate.ErrNotCreated) {
+		return samsa.Record{}, nil
+	} else if err != nil {
+		return samsa.Record{}, err
 	}
-	return false
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(a.lifetime, cancel)()
+	rec, err := reader.Get(ctx, key)
+	if err != nil && a.lifetime.Err() != nil {
+		return samsa.Record{}, errStopped
+	}
+	return rec, stateReadError(name, err)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
+	"github.com/samsalog/samsa/service/internal/statetest"
 )
 
 var (
@@ -94,5 +95,29 @@ func TestHandleStateRejectsSecondHandlerOfAState(t *testing.T) {
 		service.HandleState(app, "audit", soldItems, soldCounts, countSold)
 		require.ErrorContains(t, app.Run(t.Context()), `state "counts" is already updated by group "statistics"`)
 		require.NotContains(t, c.Client().Topics(), "counts")
+	})
+}
+
+func TestStateGetInAHandlerSeesEarlierCalls(t *testing.T) {
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Dir: dir})
+		app := openStateApp(t, c)
+		service.HandleState(app, "statistics", soldItems, soldCounts, func(ctx context.Context, item string, count *int) error {
+			committed, _, err := soldCounts.Get(ctx, app, item)
+			*count = committed + 1
+			return err
+		})
+		for range 5 {
+			require.NoError(t, soldItems.Send(t.Context(), app, "tea"))
+		}
+		_, found, err := soldCounts.Get(t.Context(), app, "tea")
+		require.NoError(t, err)
+		require.False(t, found)
+
+		c.Go(t, app.Run)
+		c.WaitIdle(t)
+		count, _, err := soldCounts.Get(t.Context(), app, "tea")
+		require.NoError(t, err)
+		require.Equal(t, 5, count)
 	})
 }

@@ -4,18 +4,16 @@ import (
 	"context"
 	"io"
 	"math/big"
-	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/statetest"
 )
 
 // commands has the key before the colon, and an instruction for the handler after it.
@@ -142,12 +140,15 @@ func TestStateNoticesAChangeInPlace(t *testing.T) {
 }
 
 func TestStateGetReturnsACopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := samsatest.Setup(t)
-		runBuild(t, c, JSONState[int]("totals"), func(_ context.Context, s string, n *int) error { *n = len(s); return nil }, "ann", "bo")
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Dir: dir})
+		runBuild(t, c, JSONState[int]("totals"), func(_ context.Context, s string, n *int) error { *n = len(s); return nil }, "ann", "bo", "carl")
 		state := State[[]byte]{Codec: samsa.TypedTopic[[]byte]{Name: "totals", Decode: func(b []byte) ([]byte, error) {
 			if string(b) == "2" {
 				return nil, errNilFunction
+			}
+			if string(b) == "4" {
+				panic("bad value")
 			}
 			return b, nil
 		}}}
@@ -164,20 +165,13 @@ func TestStateGetReturnsACopy(t *testing.T) {
 		require.False(t, ok)
 		_, _, err = state.Get(t.Context(), f.App, "bo")
 		require.ErrorAs(t, err, new(*samsa.DecodeError))
+		_, _, err = state.Get(t.Context(), f.App, "carl")
+		require.ErrorAs(t, err, new(*samsa.DecodeError))
 
-		table, err := state.Table(t.Context(), f.App)
-		require.NoError(t, err)
-		require.EqualValues(t, 2*220+2*len("ann3bo2"), unexported.Table(table).Bytes(), "the kept encodings count")
+		require.NoError(t, f.Close())
+		_, _, err = state.Get(t.Context(), f.App, "ann")
+		require.ErrorIs(t, err, samsa.ErrClosed)
 	})
-}
-
-func TestHasReferences(t *testing.T) {
-	for _, value := range []any{new(1), []int{}, map[int]int{}, [1]any{}, big.Int{}} {
-		require.True(t, hasReferences(reflect.TypeOf(value)), "%T", value)
-	}
-	for _, value := range []any{1, "", [1]int{}, newerTotals{}, struct{ At time.Time }{}} {
-		require.False(t, hasReferences(reflect.TypeOf(value)), "%T", value)
-	}
 }
 
 func TestHandleStateWarnsOnceIfTheSenderUsesAnotherKey(t *testing.T) {

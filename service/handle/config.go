@@ -106,7 +106,9 @@ type Config struct {
 	// whole, because a member can inherit all its partitions. While any member of the group is at its limit,
 	// records that would add a key wait. Existing keys always load, and can be updated and deleted.
 	//
-	// Zero means one per 256 bytes of the memory available to the process. A negative value means no limit.
+	// Zero sets a limit only where keys take memory: on Apache Kafka, until the upgrade of a cluster is finalized,
+	// and for a state whose service.State.Table is open. It is then one key per 256 bytes of the memory available
+	// to the process. A negative value means no limit.
 	MaxStateKeys int
 
 	// MaxOutage is how long a record waits for an outage or a deploy to end: for that long, it does not

@@ -31,22 +31,25 @@ type fixture struct {
 }
 
 func withFixture(t *testing.T, test func(*fixture)) {
-	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t}
-		var err error
-		f.cluster, err = samsatest.New(t.Context(), samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
-			_, all := f.deniedOperations.Load(string(r.Operation))
-			if _, one := f.deniedOperations.Load(string(r.Operation) + " " + r.Topic); one || all {
-				return errors.New("not allowed")
-			}
-			return nil
-		}}})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, f.cluster.Close()) })
-		f.client = f.cluster.Client()
-		f.createTopics(samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "refunds"})
-		test(f)
-	})
+	synctest.Test(t, func(t *testing.T) { test(newFixture(t, "")) })
+}
+
+// newFixture keeps the data in memory if dir is empty.
+func newFixture(t *testing.T, dir string) *fixture {
+	f := &fixture{T: t}
+	var err error
+	f.cluster, err = samsatest.New(t.Context(), samsatest.Config{Brokers: 1, Dir: dir, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
+		_, all := f.deniedOperations.Load(string(r.Operation))
+		if _, one := f.deniedOperations.Load(string(r.Operation) + " " + r.Topic); one || all {
+			return errors.New("not allowed")
+		}
+		return nil
+	}}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, f.cluster.Close()) })
+	f.client = f.cluster.Client()
+	f.createTopics(samsa.TopicConfig{Name: "orders"}, samsa.TopicConfig{Name: "refunds"})
+	return f
 }
 
 func (f *fixture) createTopics(topics ...samsa.TopicConfig) {

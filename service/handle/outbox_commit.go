@@ -115,7 +115,7 @@ func (c *outputCommitter) replaceTransactor(timeout time.Duration) error {
 	c.closeTransactor()
 	producer := samsa.ProducerConfig{Partitioner: samsa.Manual, DeliveryTimeout: 2 * maxTransactionTimeout} // the context of each call ends first
 	if c.layout != nil {
-		producer.BatchBytes, producer.BufferBytes = stateBatchBytes, maxBatchBytes // it also writes dead letters
+		producer.BatchBytes, producer.BufferBytes = c.layout.batchBytes(), maxBatchBytes // it also writes dead letters
 	}
 	next, err := c.client.NewTransactor(samsa.TransactorConfig{Consumer: c.consumer, ManualOffsets: true, Timeout: timeout, Producer: producer})
 	if err == nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
 // A changed value is output of its key's home partition, so the rules of the outbox cover state:
@@ -16,8 +17,14 @@ import (
 //   - No later result in that partition is committed before it, even one that has only read the value.
 //   - If it is discarded, the partition is dropped, and with it the store.
 
-// stateBatchBytes keeps batches small, because a cache miss fetches the whole batch of its value.
-const stateBatchBytes = 32 << 10
+// batchBytes keeps the batches of a transaction small, because a cache miss reads the whole batch of its value.
+// With the index, misses are the rule for a large state.
+func (l *stateLayout) batchBytes() int {
+	if l.Indexed {
+		return 8 << 10
+	}
+	return 32 << 10
+}
 
 var noOutput = new(outputChunk)
 
@@ -48,20 +55,25 @@ func (o *outbox) acceptResult(s *partitionState, res *attemptResult, now time.Ti
 		return false
 	}
 	if call.changed {
-		o.updates++
-		if growth := home.state.store.Put(call.key, &call.record); growth != 0 {
-			o.bytes += growth
-			o.barrier.add([]samsa.Record{{Topic: o.layout.State}})
-		}
+		o.putState(home, call.key, call.previous, &call.record)
 	}
 	if call.receipt != "" {
-		o.addAddressed(samsa.Record{Topic: o.layout.State, Partition: home.tp.Partition, Key: home.state.store.AddReceipt(now, call.receipt)})
+		key := home.state.store.AddReceipt(now, call.receipt)
+		o.putState(home, key, keystate.Version{}, &samsa.Record{Topic: o.layout.State, Partition: home.tp.Partition, Offset: -1, Key: []byte(key)})
 	}
 	o.addAddressed(call.letters...)
 	if o.isBacklogged() {
 		o.urgent.fire()
 	}
 	return true
+}
+
+func (o *outbox) putState(home *partitionState, key string, previous keystate.Version, rec *samsa.Record) {
+	o.updates++
+	if growth := home.state.store.Put(key, previous, rec); growth != 0 {
+		o.bytes += growth
+		o.barrier.add([]samsa.Record{{Topic: o.layout.State}})
+	}
 }
 
 func (o *outbox) addAddressed(recs ...samsa.Record) {

@@ -50,10 +50,13 @@ import (
 //
 // # Memory and writes
 //
-// A member reads its partitions of the state when it takes them over, after their open transactions
-// have ended. It indexes all their keys, in up to 60 bytes each. At [Config.MaxStateKeys], records that
-// would add one wait without using up attempts, with a WARN. It caches up to 32 MiB of values, and fetches
-// others on demand. Uncommitted values count toward the pending output.
+// A member caches up to 32 MiB of values, and looks up the others at the brokers, for many records at once. It
+// needs no memory per key, and takes a partition over as soon as its open transactions have ended. Uncommitted
+// values count toward the pending output. At [Config.MaxStateKeys], records that would add a key wait without
+// using up attempts, with a WARN.
+//
+// On Apache Kafka, and until the upgrade of a cluster is finalized, the brokers cannot look up keys. A member then
+// reads each partition of the state that it takes over, and indexes its keys in up to 60 bytes each.
 //
 // A value is not written if its encoding is the same before and after the call, even if the stored one
 // differs. If a write drops a field of a stored JSON value, RunState logs a WARN, once per field. To keep

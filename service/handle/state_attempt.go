@@ -27,14 +27,16 @@ type stateCallKey struct{}
 type stateCall struct {
 	context.Context
 	workers *workers
+	source  *partitionState // has the record
 	home    *partitionState // has the key's store; nil if the record is not handled here
 	key     string
 
-	record  samsa.Record // the key's value before the call, or after it if changed is set
-	changed bool
-	shared  keystate.Call
-	receipt string         // identifies a dead letter that was sent back
-	letters []samsa.Record // for the dead-letter and forward topics, with their partitions
+	record   samsa.Record // the key's value before the call, or after it if changed is set
+	changed  bool
+	previous keystate.Version // of record, before the call
+	shared   keystate.Call
+	receipt  string         // identifies a dead letter that was sent back
+	letters  []samsa.Record // for the dead-letter and forward topics, with their partitions
 }
 
 func (c *stateCall) Value(key any) any {
@@ -49,7 +51,7 @@ func (c *stateCall) Value(key any) any {
 
 // runStateAttempt is runAttempt for RunState.
 func (w *workers) runStateAttempt(s *partitionState, it *window.Item) (next attempt) {
-	call := &stateCall{Context: s.ctx, workers: w, key: it.Key()}
+	call := &stateCall{Context: s.ctx, workers: w, source: s, key: it.Key()}
 	finish := func(res attemptResult) attempt {
 		res.state = call
 		return w.finishAttempt(s, it, res)
@@ -104,6 +106,9 @@ func (c *stateCall) prepare(s *partitionState, it *window.Item) (res attemptResu
 	case c.home.ctx.Err() != nil: // its store may be closed
 		return resultNotStarted, true
 	case err != nil:
+		if errors.Is(err, keystate.ErrStale) {
+			w.abort(fmt.Errorf("%w: %w", errRejoin, err))
+		}
 		return resultOf(Later(stateRetryDelay, fmt.Errorf("state of key %.100q: %w", c.key, err))), true
 	case repeated:
 		return attemptResult{}, true
@@ -132,8 +137,8 @@ func (c *stateCall) acknowledgeLetter(it *window.Item) (repeated bool, err error
 	}
 	l := Letter{Record: it.Record, Returns: it.Returns - 1}
 	c.receipt = fmt.Sprintf("%s/%x", l.ID(), l.stored().Fingerprint())
-	if c.home.state.store.HasReceipt(c.receipt) {
-		return true, nil
+	if repeated, err := c.hasReceipt(); repeated || err != nil {
+		return repeated, err
 	}
 	ctx, cancel := context.WithTimeout(c, deadLetterWriteTimeout)
 	defer cancel()
@@ -146,23 +151,30 @@ func (c *stateCall) acknowledgeLetter(it *window.Item) (repeated bool, err error
 	return false, nil
 }
 
+func (c *stateCall) hasReceipt() (bool, error) {
+	ctx, cancel := context.WithTimeout(c, stateFetchTimeout)
+	defer cancel()
+	return c.workers.layout.HasReceipt(ctx, c.home.state.store, c.home.tp.Partition, c.receipt, c.upcomingKeys)
+}
+
 // read sets c.record, from the state topic if the value is not in memory.
 func (c *stateCall) read() (err error) {
 	store := c.home.state.store
 	var cached bool
-	if c.record, cached = store.Get(c.key); cached {
-		return nil
+	if c.record, cached = store.Get(c.key); !cached {
+		ctx, cancel := context.WithTimeout(c, stateFetchTimeout)
+		defer cancel()
+		c.record, err = c.workers.layout.Read(ctx, store, c.home.tp.Partition, c.key, c.upcomingKeys)
 	}
-	ctx, cancel := context.WithTimeout(c, stateFetchTimeout)
-	defer cancel()
-	c.record, err = c.workers.layout.Fetch(ctx, c.home.tp.Partition, c.key, c.record.Offset)
-	switch {
-	case err == nil:
-		store.Fill(c.record)
-	case errors.Is(err, keystate.ErrStale) && c.home.ctx.Err() == nil:
-		c.workers.abort(fmt.Errorf("%w: %w", errRejoin, err))
-	}
+	c.previous = keystate.VersionOf(&c.record)
 	return err
+}
+
+// upcomingKeys returns the keys that the record's partition is about to read. It acquires the monitor.
+func (c *stateCall) upcomingKeys() (keys []string) {
+	c.workers.mu.Lock()
+	defer c.workers.mu.Unlock()
+	return c.source.window.RunnableKeys()
 }
 
 // update sets the key's new value, or deletes the key if value is nil. It fails if the value could not be

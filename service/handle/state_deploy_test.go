@@ -26,7 +26,7 @@ func (f *fixture) requireBalance(n int) {
 }
 
 func TestRollingDeployAddsAndRemovesState(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 6))
 		var withoutState atomic.Int64
 		startPlain := func() func() {
@@ -62,7 +62,7 @@ func TestRollingDeployAddsAndRemovesState(t *testing.T) {
 }
 
 func TestStateStaysBalancedAfterPartitionsAreAdded(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 4))
 		f.startTotals()
 		f.startTotals()

@@ -1,10 +1,14 @@
 package handle
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/samsalog/samsa/service/internal/keystate"
+)
 
 // DisableStateCache makes RunState fetch every committed value, until the test ends.
 func DisableStateCache(t *testing.T) {
-	before := stateCacheBytes
-	t.Cleanup(func() { stateCacheBytes = before })
-	stateCacheBytes = 0
+	before := keystate.CacheBytes
+	t.Cleanup(func() { keystate.CacheBytes = before })
+	keystate.CacheBytes = 0
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/statetest"
 )
 
 var (
@@ -20,6 +22,11 @@ var (
 )
 
 const statePaused = "state not usable; its handlers are paused"
+
+// withStateFixtures runs a test with and without the brokers' index by key.
+func withStateFixtures(t *testing.T, test func(*fixture)) {
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) { test(newFixture(t, dir)) })
+}
 
 func addAmount(_ context.Context, amount int, total *int) error {
 	*total += amount

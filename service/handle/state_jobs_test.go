@@ -18,7 +18,7 @@ import (
 
 func TestSustainedHotKeyKeepsItsOrderAndRate(t *testing.T) {
 	const records, perRecord = 4000, 10 * time.Millisecond
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		var recs []samsa.Record
 		for n := range records {
 			recs = append(recs, keyed("a", strconv.Itoa(n)))
@@ -46,7 +46,7 @@ func TestSustainedHotKeyKeepsItsOrderAndRate(t *testing.T) {
 func TestCanceledJobsLeaveNoTraceInState(t *testing.T) {
 	for _, state := range []jobs.State{jobs.Running, jobs.Retrying} {
 		for _, forwarded := range []bool{false, true} {
-			withFixture(t, func(f *fixture) {
+			withStateFixtures(t, func(f *fixture) {
 				require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 2))
 				stop := startState(f, handle.Config{Timeout: time.Hour}, totalsState, func(ctx context.Context, n int, total *int) error {
 					if *total += n; n == 10 && state == jobs.Retrying {

@@ -17,9 +17,6 @@ import (
 	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
-// stateCacheBytes is the full size of the cache of values; see memoryShare. Tests replace it.
-var stateCacheBytes = 32 << 20
-
 // peerPollInterval is the minimum time between two requests for the other members' usage of keys.
 const peerPollInterval = time.Second
 
@@ -52,11 +49,11 @@ func newStateKeeper(m *member, mu *monitor, partitions partitionMap, d *dispatch
 	if m.layout == nil {
 		return nil
 	}
-	share, cacheBytes := newMemoryShare(&activeStates), stateCacheBytes
+	share, cacheBytes := newMemoryShare(&activeStates), keystate.CacheBytes
 	cache := keystate.NewCache(func() int { return share.of(cacheBytes) })
 	return &stateKeeper{
 		member: m, mu: mu, partitions: partitions, dispatcher: d, outputCommitter: c,
-		producer: producer, cache: cache, limit: keystate.NewLimit(m.client, cache, m.layout.State, m.layout.Partitions, m.cfg.MaxStateKeys), trigger: newTrigger(),
+		producer: producer, cache: cache, limit: m.layout.NewLimit(cache, m.cfg.MaxStateKeys), trigger: newTrigger(),
 	}
 }
 
@@ -153,16 +150,16 @@ func (k *stateKeeper) describeMembers(ctx context.Context) (unable []string, err
 }
 
 // run admits partitions after each change of the assignment, until ctx is done. It makes the member
-// rejoin if the topics change.
+// rejoin if the topics change, or the brokers begin to serve lookups by key.
 func (k *stateKeeper) run(ctx context.Context) {
 	var loads sync.WaitGroup
 	defer loads.Wait()
-	view, backoff := unexported.Router(k.client).View, minStateBackoff
+	router, backoff := unexported.Router(k.client), minStateBackoff
 	var retry <-chan time.Time
 	for k.readCtx.Err() == nil {
-		_, changed := view.Changed()
-		if !k.layout.isCurrent(view) {
-			k.abort(fmt.Errorf("%w: the topics of the state have changed", errRejoin))
+		_, changed := router.View.Changed()
+		if !k.layout.isCurrent(router) {
+			k.abort(fmt.Errorf("%w: the topics of the state, or the metadata level, have changed", errRejoin))
 			return
 		}
 		select {

@@ -42,12 +42,12 @@ type stateLayout struct {
 }
 
 // isCurrent reports whether the layout still matches the metadata.
-func (l *stateLayout) isCurrent(view cluster.View) bool {
+func (l *stateLayout) isCurrent(router *cluster.Router) bool {
 	unchanged := func(t partition.Topic) bool {
-		now, _ := view.TopicByID(t.ID)
+		now, _ := router.View.TopicByID(t.ID)
 		return len(now.Partitions) == len(t.Partitions)
 	}
-	return l.Check() == nil && unchanged(l.InputTopic()) && unchanged(l.forward)
+	return l.Check() == nil && unchanged(l.InputTopic()) && unchanged(l.forward) && l.Indexed == router.HasKeyIndex()
 }
 
 // homeOf returns the partition of the input whose keys may be handled in tp, if there is one.

@@ -7,7 +7,7 @@ import (
 )
 
 func TestStateReportsALoadThatWaitsForATransaction(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		stop := f.startTotals()
 		f.produce(keyed("a", "1"))
 		f.requireState(map[string]int{"a": 1})

@@ -18,7 +18,7 @@ import (
 )
 
 func TestStateWritesOnlyTheLastValueAndOnlyChanges(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		end := func() samsa.Offset {
 			_, end, err := f.client.Topic("totals").Partition(0).Bounds(f.Context())
 			require.NoError(f, err)
@@ -51,7 +51,7 @@ func TestStateWritesOnlyTheLastValueAndOnlyChanges(t *testing.T) {
 }
 
 func TestHotKeyDelaysTransactionsButNotShutdown(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		f.produce(slices.Repeat([]samsa.Record{keyed("a", "1")}, 3000)...)
 		disk, done := f.cluster.Disk(f.cluster.Brokers()[0]), make(chan struct{})
 		disk.Delay(100 * time.Microsecond)
@@ -90,7 +90,7 @@ func TestStateOfFailedAttemptLeavesNoTrace(t *testing.T) {
 	}
 	cfg := handle.Config{Timeout: time.Second}
 	t.Run("map", func(t *testing.T) {
-		withFixture(t, func(f *fixture) {
+		withStateFixtures(t, func(f *fixture) {
 			state := samsa.JSON[map[string][]int]("totals")
 			f.produce(keyed("a", "1"), keyed("a", "2"))
 			startState(f, cfg, state, func(ctx context.Context, n int, seen *map[string][]int) error {
@@ -105,7 +105,7 @@ func TestStateOfFailedAttemptLeavesNoTrace(t *testing.T) {
 		})
 	})
 	t.Run("codec that does not copy", func(t *testing.T) {
-		withFixture(t, func(f *fixture) {
+		withStateFixtures(t, func(f *fixture) {
 			same := func(b []byte) ([]byte, error) { return b, nil }
 			state := samsa.TypedTopic[[]byte]{Name: "totals", Encode: same, Decode: same}
 			f.produce(keyed("a", "1"), keyed("a", "1"), keyed("a", "1"))
@@ -123,7 +123,7 @@ func TestStateOfFailedAttemptLeavesNoTrace(t *testing.T) {
 }
 
 func TestDeleteStateRemovesTheKey(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		require.ErrorContains(f, handle.DeleteState(f.Context()), "needs the context of a handler with state")
 		contexts := make(chan context.Context, 2)
 		stop := startState(f, handle.Config{}, totalsState, func(ctx context.Context, n int, total *int) error {
@@ -149,7 +149,7 @@ func TestDeleteStateRemovesTheKey(t *testing.T) {
 func TestStateIsReadBehindAnOpenTransaction(t *testing.T) {
 	handle.DisableStateCache(t)
 	for _, newOwner := range []bool{false, true} {
-		withFixture(t, func(f *fixture) {
+		withStateFixtures(t, func(f *fixture) {
 			stop := f.startTotals()
 			time.Sleep(time.Second)
 			f.holdTransactionOpen(50 * time.Second)
@@ -166,7 +166,7 @@ func TestStateIsReadBehindAnOpenTransaction(t *testing.T) {
 }
 
 func TestStateIsExactForKeysInAnyPartition(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 3))
 		for range 2 {
 			startState(f, handle.Config{}, totalsState, func(ctx context.Context, n int, total *int) error {
@@ -185,7 +185,7 @@ func TestStateIsExactForKeysInAnyPartition(t *testing.T) {
 
 func TestStateForwardsToHomeWithoutRecords(t *testing.T) {
 	for _, start := range []samsa.Start{samsa.StartEarliest, samsa.StartLatest, samsa.StartAt(time.Unix(1, 0))} {
-		withFixture(t, func(f *fixture) {
+		withStateFixtures(t, func(f *fixture) {
 			require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 2))
 			startState(f, handle.Config{Consumer: samsa.ConsumerConfig{Start: start}}, totalsState, addAmount)
 			time.Sleep(5 * time.Second)
@@ -204,7 +204,7 @@ func TestStateForwardsToHomeWithoutRecords(t *testing.T) {
 
 func TestStateCountsDeadLetterOnce(t *testing.T) {
 	for _, partitions := range []int{1, 4} {
-		withFixture(t, func(f *fixture) {
+		withStateFixtures(t, func(f *fixture) {
 			require.NoError(f, f.client.AddPartitions(f.Context(), "orders", partitions))
 			stop := startState(f, handle.Config{Attempts: 1}, totalsState, func(context.Context, int, *int) error { return errors.New("failed") })
 			f.produce(keyed("a", "1"), keyed("b", "1"), keyed("c", "1"))
@@ -231,7 +231,7 @@ func TestStateCountsDeadLetterOnce(t *testing.T) {
 }
 
 func TestStateDiscardsDeadLetterWithItsTransaction(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		stop := startState(f, handle.Config{}, totalsState, func(context.Context, int, *int) error {
 			f.deniedOperations.Store(string(samsa.OpTransact), true)
 			return handle.Permanent(errors.New("failed"))
@@ -248,7 +248,7 @@ func TestStateDiscardsDeadLetterWithItsTransaction(t *testing.T) {
 }
 
 func TestStateFailsOnlyTheRecordsThatCannotHaveIt(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		state := samsa.JSON[string]("totals")
 		f.createTopics(samsa.TopicConfig{Name: "totals", Compact: true, MaxBatchBytes: 1000})
 		f.produce(samsa.Record{Topic: "totals", Key: []byte("bad"), Value: []byte("{")})
@@ -279,7 +279,7 @@ func TestStateFailsOnlyTheRecordsThatCannotHaveIt(t *testing.T) {
 
 func TestStateReadsEvictedValuesAndPostponesKeysOverTheLimit(t *testing.T) {
 	handle.DisableStateCache(t)
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		f.createTopics(fastCompactionTopicConfig("totals"))
 		startState(f, handle.Config{Attempts: 1, MaxStateKeys: 2}, totalsState, func(ctx context.Context, n int, total *int) error {
 			if *total += n; n < 0 {
@@ -308,7 +308,7 @@ func TestStateReadsEvictedValuesAndPostponesKeysOverTheLimit(t *testing.T) {
 }
 
 func TestStateIsDiscardedWithTheOutput(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withStateFixtures(t, func(f *fixture) {
 		var calls atomic.Int32
 		startState(f, handle.Config{}, totalsState, func(ctx context.Context, n int, total *int) error {
 			if *total += n; calls.Add(1) == 1 {

@@ -103,7 +103,7 @@ var reverts = []overlay.Bug{
 	{Name: "the ID of a delivered job is forgotten", Rules: "jobs",
 		Edits: overlay.Replace("service/internal/scheduler/jobtable/round.go", "(state == Pending || state == Delivered)", "state == Pending")},
 	{Name: "a new owner starts without the state", Rules: "state",
-		Edits: overlay.Replace("service/internal/keystate/read.go", "barrier.Offset+1", "min(barrier.Offset, 0)")},
+		Edits: overlay.Replace("service/internal/keystate/read.go", "counted.LiveKeys", "0*counted.LiveKeys")},
 	{Name: "a slot that passes during a stop is dropped", Rules: "cron",
 		Edits: overlay.Replace("service/internal/cron/planner.go", "last.Schedule != p.schedule.text && !hasSlot(last.Schedule, covered, p.started)", "true")},
 }
@@ -116,8 +116,6 @@ var deployReverts = []overlay.Bug{
 		Edits: overlay.Replace("internal/base/jsoncodec/marshal.go", "; missesMarshaler(v, 0) {", "; false && missesMarshaler(v, 0) {")},
 	{Name: "deploys: an older build erases newer fields", Rules: "state", Flags: searchDeploys,
 		Edits: overlay.Replace("service/handle/state_value.go", "if c.Merge != nil {", "if false {")},
-	{Name: "deploys: Get returns a shared value", Rules: "state", Flags: searchDeploys,
-		Edits: overlay.Replace("service/state.go", "if !hasReferences(reflect.TypeFor[S]()) {", "if true {")},
 	{Name: "deploys: a new format becomes dead letters in a rolling deploy", Rules: "letters", Flags: searchDeploys,
 		Edits: overlay.Replace("service/handle/hold.go", "case w.mayBeInDeploy(s, it):", "case false:")},
 	{Name: "deploys: another service's new format becomes dead letters", Rules: "letters", Flags: searchDeploys,

@@ -20,7 +20,8 @@ type Names struct{ Group, Input, State string }
 // A Binding is the exclusive right of a group to update a state topic. It is immutable.
 type Binding struct {
 	Names
-	Partitions int // the number of home partitions
+	Partitions int  // the number of home partitions
+	Indexed    bool // its stores rely on the brokers' index by key
 
 	client              *samsa.Client
 	router              *cluster.Router
@@ -34,6 +35,7 @@ func Bind(ctx context.Context, client *samsa.Client, names Names) (_ *Binding, e
 	if err := b.router.Sync(ctx); err != nil {
 		return nil, err
 	}
+	b.Indexed = b.router.HasKeyIndex()
 	if b.input, err = b.router.Find(ctx, b.Input); err != nil {
 		return nil, err
 	}

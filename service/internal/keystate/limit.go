@@ -1,6 +1,7 @@
 package keystate
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -8,17 +9,25 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/sysmem"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/limits"
+	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
-// keysInProcess counts the keys in all stores, which may belong to different clients.
+// maxIndexedKeys stands in for the default limit while keys take no memory. No state reaches it. It is reported
+// as a limit because health checks of all releases omit the usage of a member without one, and is small enough
+// for their arithmetic.
+const maxIndexedKeys = 1e15
+
+// keysInProcess counts the keys in all stores without an index, which may belong to different clients.
 var keysInProcess atomic.Int64
 
 // A part is a state or a table that counts toward the limits of a client's handlers. Its functions must not
 // block.
 type part struct {
 	state   string // empty for a table
+	tableOf string // the state whose values a table holds; empty if it holds only offsets
 	keys    func() int64
 	grown   func() // any state of the client is about to get a key
 	changed func() // the client's total has changed
@@ -53,14 +62,47 @@ func register(client *samsa.Client, p *part) (unregister func()) {
 	}
 }
 
-// CountTable counts the memory of a table toward the limits of a client's handlers, until stop is called.
-func CountTable(client *samsa.Client, bytes func() int64) (stop func()) {
-	return register(client, &part{keys: func() int64 { return bytes() / limits.StateKeyBytes }, grown: func() {}, changed: func() {}})
+// CountTable counts the memory of a state's table toward the limits of a client's handlers, until stop is called.
+func CountTable(client *samsa.Client, state string, bytes func() int64) (stop func()) {
+	stop = register(client, &part{tableOf: state, keys: func() int64 { return bytes() / limits.StateKeyBytes }, grown: func() {}, changed: func() {}})
+	for _, p := range partsOf(client) { // the state may have a lower limit now
+		p.changed()
+	}
+	return stop
+}
+
+// CheckTableFits returns an error if a state has outgrown the default limit, which only the index permits. Its
+// table would then need about all the memory of the process, even for the smallest values.
+func CheckTableFits(ctx context.Context, client *samsa.Client, state string) error {
+	return checkKeyCount(ctx, client, state, limits.StateKeys.Resolve(0, sysmem.Available()))
+}
+
+func checkKeyCount(ctx context.Context, client *samsa.Client, state string, maxKeys int64) (err error) {
+	b := &Binding{Names: Names{State: state}, router: unexported.Router(client)}
+	if b.state, err = b.router.Find(ctx, state); err != nil || !b.router.HasKeyIndex() || !b.state.Config.Compact {
+		return err
+	}
+	var keys int64
+	for p := range b.state.Partitions {
+		counted, err := b.lookUp(ctx, samsa.PartitionID(p), cluster.KeyQuery{CountKeys: true})
+		if err != nil {
+			return err
+		}
+		keys += counted.LiveKeys
+	}
+	if keys <= maxKeys {
+		return nil
+	}
+	return limits.Exceeded(fmt.Sprintf("a table of its %d keys does not fit in memory, which allows for %d; read single keys with Get, give this instance more memory, or set its %s",
+		keys, maxKeys, limits.StateKeys.Setting))
 }
 
 // A Limit decides whether a member may add a key to its state. Any member can inherit all partitions, so
 // each counts the keys of the whole state, together with the other states and tables of its client. A key is
 // added only while all members have space. A Limit is safe for concurrent use.
+//
+// The default limit stands for memory. With the index, it therefore applies only while the client has a table of
+// the state, and ignores the keys of other states.
 type Limit struct {
 	state      string
 	client     *samsa.Client
@@ -68,18 +110,26 @@ type Limit struct {
 	partitions int64 // of the state
 	max        int64
 	isDefault  bool // max stands for the memory, so it covers the whole process
+	indexed    bool // the keys of stores take no memory
 
 	peers    atomic.Pointer[[]diagnostics.KeyUsage]
 	reported atomic.Int64 // the latest total that Report has returned
 }
 
-// NewLimit returns the limit for a member's cache. maxKeys is handle.Config.MaxStateKeys.
+// NewLimit returns the limit for a cache of stores without an index.
 func NewLimit(client *samsa.Client, cache *Cache, state string, partitions, maxKeys int) *Limit {
 	l := &Limit{
 		state: state, client: client, cache: cache, partitions: int64(partitions),
 		max: limits.StateKeys.Resolve(maxKeys, sysmem.Available()), isDefault: maxKeys == 0,
 	}
 	l.SetPeers(nil)
+	return l
+}
+
+// NewLimit returns the limit for a cache of the binding's stores. maxKeys is handle.Config.MaxStateKeys.
+func (b *Binding) NewLimit(cache *Cache, maxKeys int) *Limit {
+	l := NewLimit(b.client, cache, b.State, b.Partitions, maxKeys)
+	l.indexed = b.Indexed
 	return l
 }
 
@@ -111,7 +161,12 @@ func (l *Limit) usage() diagnostics.KeyUsage {
 	u := l.stateUsage()
 	u.Used = u.Keys
 	all := partsOf(l.client)
+	onlyTablesLimited := l.isDefault && l.indexed
+	hasTable := slices.ContainsFunc(all, func(p *part) bool { return p.tableOf == l.state })
 	for i, p := range all {
+		if p.state != "" && onlyTablesLimited && hasTable {
+			continue
+		}
 		// Several members of one group may share the client, and each counts the whole state.
 		if p.state == "" || p.state != l.state && !slices.ContainsFunc(all[:i], func(q *part) bool { return q.state == p.state }) {
 			u.Used += p.keys()
@@ -120,7 +175,10 @@ func (l *Limit) usage() diagnostics.KeyUsage {
 	if l.isDefault {
 		u.Used = max(u.Used, keysInProcess.Load())
 	}
-	if l.max != limits.Unlimited {
+	switch {
+	case onlyTablesLimited && !hasTable:
+		u.Max = maxIndexedKeys
+	case l.max != limits.Unlimited:
 		u.Max = l.max
 	}
 	return u

@@ -26,7 +26,7 @@ func TestLimitCountsThePartitionsThatAMemberCouldInherit(t *testing.T) {
 	l := NewLimit(new(samsa.Client), cache, "a", 6, 30)
 	first, second := loadKeys(t, cache, 5), loadKeys(t, cache, 4)
 	require.NoError(t, l.Admit())
-	second.Put("new", &samsa.Record{Value: []byte("1"), Offset: -1})
+	second.Put("new", Version{}, &samsa.Record{Value: []byte("1"), Offset: -1})
 	require.ErrorIs(t, l.Admit(), samsa.ErrLimitExceeded)
 	require.Equal(t, diagnostics.KeyUsage{Keys: 30, Sampled: true, Used: 30, Max: 30}, l.Report())
 
@@ -56,13 +56,13 @@ func TestLimitCoversAllStatesAndTablesOfAClient(t *testing.T) {
 	loadKeys(t, caches[0], 4)
 	loadKeys(t, caches[1], 4)
 	require.NoError(t, active.Admit())
-	stopCounting := CountTable(client, func() int64 { return 128 })
+	stopCounting := CountTable(client, "a", func() int64 { return 128 })
 	require.ErrorContains(t, active.Admit(), "this instance counts 10 keys")
 	active.Report()
 	active.Report()
-	require.Equal(t, []int{2, 1}, []int{polls, reports})
+	require.Equal(t, []int{2, 2}, []int{polls, reports})
 	stopCounting()
-	require.Equal(t, 2, reports)
+	require.Equal(t, 3, reports)
 	require.NoError(t, active.Admit())
 	for _, stop := range stops {
 		stop()
@@ -86,4 +86,31 @@ func TestStoreShrinksItsIndexAfterDeletions(t *testing.T) {
 	}
 	require.Len(t, s.offsets, 10)
 	require.Equal(t, 499, s.peak)
+}
+
+func TestDefaultLimitWithIndexAppliesOnlyToAStateWithATable(t *testing.T) {
+	client := new(samsa.Client)
+	newLimit := func(state string, keys int64, maxKeys int) *Limit {
+		cache := NewCache(noValues)
+		t.Cleanup(cache.newIndexedStore(0, keys).Close)
+		l := (&Binding{Names: Names{State: state}, Partitions: 1, Indexed: true, client: client}).NewLimit(cache, maxKeys)
+		t.Cleanup(l.Register(func() {}, func() {}))
+		return l
+	}
+	const many = 1 << 40
+	large, small := newLimit("large", many, 0), newLimit("small", 5, 0)
+	require.NoError(t, large.Admit())
+	require.Equal(t, diagnostics.KeyUsage{Keys: many, Sampled: true, Used: many + 5, Max: maxIndexedKeys}, large.Report())
+	require.ErrorIs(t, newLimit("explicit", 0, 100).Admit(), samsa.ErrLimitExceeded)
+
+	tableBytes := int64(640)
+	defer CountTable(client, "small", func() int64 { return tableBytes })()
+	require.NoError(t, small.Admit())
+	require.EqualValues(t, 15, small.Report().Used)
+	tableBytes = 64 * small.max
+	require.ErrorIs(t, small.Admit(), samsa.ErrLimitExceeded)
+	require.NoError(t, large.Admit())
+
+	large.SetPeers([]diagnostics.KeyUsage{{Max: 1000}}) // a member of an earlier release, which would load all keys
+	require.ErrorIs(t, large.Admit(), samsa.ErrLimitExceeded)
 }

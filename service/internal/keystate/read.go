@@ -4,23 +4,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/handle/window"
 )
 
 // ErrStale means that a store no longer matches its topic, and must be loaded again.
-var ErrStale = errors.New("the state topic was changed by another writer")
+var ErrStale = errors.New("the state topic has lost records, or was changed by another writer")
 
-// Load reads a partition into a new store. The caller must have fetched the group's commit for that
+// Load returns a new store for a partition. The caller must have fetched the group's commit for that
 // partition of the input: the former owner's last transaction is then decided, or can only abort. The
 // producer must have the Manual partitioner.
 //
 // The end of the partition is found with a write, because a deposed leader could report an outdated one.
-// Reading up to there waits for all open transactions, behind which committed values may lie.
+// Counting or reading up to there waits for all open transactions, behind which committed values may lie (K1).
 func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cache, p samsa.PartitionID) (*Store, error) {
-	if retention := b.state.Config.TombstoneRetention; retention > 0 { // a slower load could read a value and miss its tombstone
+	if retention := b.state.Config.TombstoneRetention; retention > 0 && !b.Indexed { // a slower scan could read a value and miss its tombstone
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, retention)
 		defer cancel()
@@ -28,6 +33,13 @@ func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cac
 	barrier, err := producer.Send(ctx, samsa.Record{Topic: b.State, Partition: p, Key: []byte(barrierKey)})
 	if err != nil {
 		return nil, err
+	}
+	if b.Indexed {
+		counted, err := b.lookUp(ctx, p, cluster.KeyQuery{MinOffset: barrier.Offset + 1, CountKeys: true})
+		if err != nil {
+			return nil, err
+		}
+		return cache.newIndexedStore(barrier.Offset, counted.LiveKeys), nil
 	}
 	s, now := cache.NewStore(), time.Now()
 	if err := b.scan(ctx, b.state, p, barrier.Offset+1, func(rec samsa.Record) { s.Apply(now, rec) }); err != nil {
@@ -57,8 +69,95 @@ func (b *Binding) scan(ctx context.Context, t partition.Topic, p samsa.Partition
 	return nil
 }
 
-// Fetch reads a record that [Store.Get] did not have in memory.
-func (b *Binding) Fetch(ctx context.Context, p samsa.PartitionID, key string, at samsa.Offset) (samsa.Record, error) {
+// Read returns the latest record of a key that [Store.Get] did not have in memory. s is the store of partition
+// p. If a lookup is needed, upcoming is called for the keys that the caller will read next, which share it.
+func (b *Binding) Read(ctx context.Context, s *Store, p samsa.PartitionID, key string, upcoming func() []string) (samsa.Record, error) {
+	if s.index == nil {
+		return b.readAtOffset(ctx, s, p, key)
+	}
+	rec, m := s.getOrAddMiss(key)
+	if m == nil {
+		return rec, nil
+	}
+	select {
+	case <-ctx.Done():
+		return samsa.Record{}, ctx.Err()
+	case <-m.resolved:
+	case s.index.lookupLock <- struct{}{}:
+		if !chans.IsClosed(m.resolved) {
+			b.resolveMisses(ctx, s, p, upcoming())
+		}
+		<-s.index.lookupLock
+	}
+	return m.record, m.err
+}
+
+// resolveMisses runs one lookup for all misses of a store. The caller must hold its lookupLock.
+func (b *Binding) resolveMisses(ctx context.Context, s *Store, p samsa.PartitionID, upcoming []string) {
+	upcoming = slices.DeleteFunc(upcoming, func(key string) bool { return b.Home([]byte(key)) != p })
+	misses, minOffset := s.beginLookup(upcoming)
+	query := cluster.KeyQuery{Keys: make([][]byte, len(misses)), MinOffset: minOffset}
+	for i, m := range misses {
+		query.Keys[i] = []byte(m.key)
+	}
+	result, err := b.lookUp(ctx, p, query)
+	if err != nil {
+		s.failLookup(misses, err)
+		return
+	}
+	recs := make([]samsa.Record, len(misses))
+	for i, found := range result.Records {
+		recs[i] = b.recordOf(p, query.Keys[i], found)
+	}
+	s.completeLookup(misses, recs)
+}
+
+func (b *Binding) lookUp(ctx context.Context, p samsa.PartitionID, q cluster.KeyQuery) (cluster.KeyResult, error) {
+	result, err := b.router.LookUpKeys(ctx, b.State, partition.ID{Topic: b.state.ID, Partition: p}, q)
+	if errors.Is(err, samsa.ErrOutOfRange) {
+		err = fmt.Errorf("%w: %w", ErrStale, err)
+	}
+	return result, err
+}
+
+// recordOf copies the record of a key out of a response (K6). The result has no Key if there is no record.
+func (b *Binding) recordOf(p samsa.PartitionID, key []byte, found log.Record) samsa.Record {
+	if found.Offset < 0 {
+		return samsa.Record{Offset: -1}
+	}
+	rec := samsa.Record{
+		Topic: b.State, Partition: p, Offset: found.Offset, Time: time.UnixMilli(found.Timestamp),
+		Key: key, Value: found.Value, Headers: found.Headers,
+	}
+	window.CopyRecordData(&rec)
+	return rec
+}
+
+// HasReceipt reports whether a dead letter has been handled recently (K5). The arguments are like those of
+// [Binding.Read].
+func (b *Binding) HasReceipt(ctx context.Context, s *Store, p samsa.PartitionID, id string, upcoming func() []string) (bool, error) {
+	if s.index == nil {
+		return s.remembersReceipt(id), nil
+	}
+	rec, err := b.Read(ctx, s, p, receiptPrefix+id, upcoming)
+	return rec.Key != nil, err
+}
+
+// readAtOffset is [Binding.Read] for a store without an index.
+func (b *Binding) readAtOffset(ctx context.Context, s *Store, p samsa.PartitionID, key string) (samsa.Record, error) {
+	rec, ok := s.Get(key)
+	if ok {
+		return rec, nil
+	}
+	rec, err := b.fetch(ctx, p, key, rec.Offset)
+	if err == nil {
+		s.Fill(rec)
+	}
+	return rec, err
+}
+
+// fetch reads the record of a key at an offset. It fails with [ErrStale] if that is no longer there.
+func (b *Binding) fetch(ctx context.Context, p samsa.PartitionID, key string, at samsa.Offset) (samsa.Record, error) {
 	for {
 		batches, err := b.router.FetchBatches(ctx, b.State, partition.ID{Topic: b.state.ID, Partition: p}, at, 1)
 		switch {
@@ -70,8 +169,11 @@ func (b *Binding) Fetch(ctx context.Context, p samsa.PartitionID, key string, at
 			continue
 		}
 		for rec, err := range batches[0].Records() {
-			if err != nil || rec.Offset == at && string(rec.Key) == key {
-				return samsa.Record{Topic: b.State, Partition: p, Offset: at, Key: rec.Key, Value: rec.Value, Headers: rec.Headers}, err
+			if err != nil {
+				return samsa.Record{}, err
+			}
+			if rec.Offset == at && string(rec.Key) == key {
+				return b.recordOf(p, rec.Key, rec), nil
 			}
 		}
 		return samsa.Record{}, ErrStale

@@ -24,10 +24,10 @@ func TestFetchFindsARecordInsideABatch(t *testing.T) {
 		})
 		require.NoError(t, err)
 
-		rec, err := b.Fetch(ctx, 0, "b", 1)
+		rec, err := b.fetch(ctx, 0, "b", 1)
 		require.NoError(t, err)
 		require.Equal(t, "2", string(rec.Value))
-		_, err = b.Fetch(ctx, 0, "a", 1)
+		_, err = b.fetch(ctx, 0, "a", 1)
 		require.ErrorIs(t, err, ErrStale)
 	})
 }

@@ -20,6 +20,9 @@ const (
 	receiptLifetime = partition.DefaultTombstoneRetention
 )
 
+// CacheBytes is the size of a member's cache if it has ample memory. Tests replace it.
+var CacheBytes = 32 << 20
+
 // A Cache holds the most recently used values of a member's stores, and counts their keys.
 type Cache struct {
 	maxBytes func() int // of committed values; the outbox limits the uncommitted ones
@@ -50,7 +53,8 @@ func (c *Cache) hash(key string) keyHash {
 	return keyHash{maphash.String(c.seeds[0], key), maphash.String(c.seeds[1], key)}
 }
 
-// An entry is the latest record of a key. It is evictable unless it is dirty or in a transaction.
+// An entry is the latest record of a key. It is evictable unless it is dirty or in a transaction. If the key is
+// known to have no record, the record's Key is nil.
 type entry struct {
 	store   *Store
 	hash    keyHash
@@ -72,7 +76,7 @@ func (c *Cache) pin(e *entry) {
 
 func (c *Cache) unpin(e *entry) {
 	c.bytes, e.element = c.bytes+e.size(), c.evictable.PushFront(e)
-	if e.record.Value == nil { // the index alone says that a key has no value
+	if e.record.Value == nil && e.store.knowsAllKeys() {
 		c.evict(e)
 	}
 	for c.bytes > c.maxBytes() {
@@ -84,6 +88,9 @@ func (c *Cache) unpin(e *entry) {
 func (c *Cache) evict(e *entry) {
 	c.pin(e)
 	delete(e.store.entries, e.hash)
+	if index := e.store.index; index != nil {
+		index.leaveCache(e.hash, VersionOf(&e.record))
+	}
 }
 
 // A Store is one partition of a state topic as its owner sees it, including the uncommitted values. It
@@ -92,39 +99,56 @@ func (c *Cache) evict(e *entry) {
 // A store cannot roll back. If a transaction is given up, close the store and load a new one.
 type Store struct {
 	cache   *Cache
-	offsets map[keyHash]samsa.Offset // of each key that has a value; nil once the store is closed
-	entries map[keyHash]*entry
+	entries map[keyHash]*entry // nil once the store is closed
 	dirty   []*entry
 	writing []*entry // in the current transaction
+	keys    int64    // that have a value
 	loaded  bool
-	peak    int // of len(offsets), since the map was allocated
 
+	index *indexState // nil unless the store relies on the brokers' index; constant
+
+	// Only a store without an index uses these.
+	offsets               map[keyHash]samsa.Offset // of each key that has a value
+	peak                  int                      // of len(offsets), since the map was allocated
 	receipts, oldReceipts map[keyHash]bool
 	receiptsSince         time.Time
 }
 
-// NewStore returns an empty store.
+// NewStore returns an empty store without an index.
 func (c *Cache) NewStore() *Store {
 	return &Store{cache: c, offsets: make(map[keyHash]samsa.Offset), entries: make(map[keyHash]*entry)}
 }
 
 // Get returns the latest record of a key, whose data the caller must not modify. Its Value is nil if the
-// key has none. If ok is false, only its Offset is known: read the record and pass it to [Store.Fill].
+// key has none. If ok is false, the record must be read from the topic. A store without an index then
+// returns its Offset.
 func (s *Store) Get(key string) (rec samsa.Record, ok bool) {
 	hash := s.cache.hash(key)
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
+	return s.get(key, hash)
+}
+
+func (s *Store) get(key string, hash keyHash) (rec samsa.Record, ok bool) {
 	if e := s.entries[hash]; e != nil {
 		if e.element != nil {
 			s.cache.evictable.MoveToFront(e.element)
 		}
 		return e.record, true
 	}
+	if s.index != nil {
+		return samsa.Record{Offset: -1}, s.entries == nil || s.knowsAllKeys() && !IsReserved(key)
+	}
 	offset, exists := s.offsets[hash]
 	return samsa.Record{Offset: offset}, !exists
 }
 
-// Apply copies the next record of the topic into a store that is being loaded.
+// knowsAllKeys reports whether the store can recognize a key without a value, even if that has no entry (K4).
+func (s *Store) knowsAllKeys() bool {
+	return s.index == nil || s.index.uncachedKeys == 0 && s.index.uncachedChecksum == 0
+}
+
+// Apply copies the next record of the topic into a store without an index.
 func (s *Store) Apply(now time.Time, rec samsa.Record) {
 	key := string(rec.Key)
 	if id, ok := strings.CutPrefix(key, receiptPrefix); ok {
@@ -135,31 +159,36 @@ func (s *Store) Apply(now time.Time, rec samsa.Record) {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	if rec.Key != nil {
-		e := s.pinnedEntry(key)
+		e := s.pinnedEntry(s.cache.hash(key))
 		s.set(e, &rec)
 		s.cache.unpin(e)
 	}
 }
 
-// Fill copies a record into the cache, unless its key has changed since [Store.Get].
+// Fill adds a record to the cache of a store without an index, unless its key has changed since [Store.Get]. It
+// retains the record's data.
 func (s *Store) Fill(rec samsa.Record) {
-	key := string(rec.Key)
-	window.CopyRecordData(&rec)
+	hash := s.cache.hash(string(rec.Key))
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
-	if at, ok := s.offsets[s.cache.hash(key)]; ok && at == rec.Offset {
-		e := s.pinnedEntry(key)
+	if at, ok := s.offsets[hash]; ok && at == rec.Offset {
+		e := s.pinnedEntry(hash)
 		e.record = rec
 		s.cache.unpin(e)
 	}
 }
 
 // Put sets the uncommitted record of a key, and retains its data. It returns the number of bytes by which
-// the next transaction grows. The record's Offset must be -1, and the store must be open.
-func (s *Store) Put(key string, rec *samsa.Record) (growth int) {
+// the next transaction grows. The record's Offset must be -1, and the store must be open. previous describes
+// the record that it replaces, which may have left the cache since the caller has read it.
+func (s *Store) Put(key string, previous Version, rec *samsa.Record) (growth int) {
+	hash := s.cache.hash(key)
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
-	e := s.pinnedEntry(key)
+	if s.index != nil {
+		s.prepareIndexedPut(hash, previous, rec)
+	}
+	e := s.pinnedEntry(hash)
 	if e.dirty {
 		growth = -e.size()
 	} else {
@@ -169,8 +198,7 @@ func (s *Store) Put(key string, rec *samsa.Record) (growth int) {
 	return growth + e.size()
 }
 
-func (s *Store) pinnedEntry(key string) *entry {
-	hash := s.cache.hash(key)
+func (s *Store) pinnedEntry(hash keyHash) *entry {
 	e := s.entries[hash]
 	if e == nil {
 		e = &entry{store: s, hash: hash}
@@ -181,25 +209,30 @@ func (s *Store) pinnedEntry(key string) *entry {
 }
 
 func (s *Store) set(e *entry, rec *samsa.Record) {
-	before := len(s.offsets)
-	if e.record = *rec; rec.Value == nil {
+	if e.record = *rec; s.index != nil {
+		return
+	}
+	if rec.Value == nil {
 		delete(s.offsets, e.hash)
 	} else {
 		s.offsets[e.hash] = rec.Offset
 	}
-	s.count(len(s.offsets) - before)
+	s.count(int64(len(s.offsets)) - s.keys)
 	if s.peak = max(s.peak, len(s.offsets)); s.peak > 1024 && len(s.offsets) < s.peak/4 { // a map does not shrink by itself
 		s.offsets, s.peak = maps.Collect(maps.All(s.offsets)), len(s.offsets)
 	}
 }
 
-func (s *Store) count(keys int) {
+func (s *Store) count(keys int64) {
 	if keys == 0 {
 		return
 	}
-	keysInProcess.Add(int64(keys))
-	if s.cache.keys += int64(keys); s.loaded {
-		s.cache.loadedKeys += int64(keys)
+	s.keys += keys
+	if s.index == nil {
+		keysInProcess.Add(keys)
+	}
+	if s.cache.keys += keys; s.loaded {
+		s.cache.loadedKeys += keys
 	}
 }
 
@@ -208,7 +241,7 @@ func (s *Store) finishLoad() {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	s.loaded = true
-	s.cache.loadedKeys += int64(len(s.offsets))
+	s.cache.loadedKeys += s.keys
 	s.cache.loadedStores++
 }
 
@@ -238,20 +271,23 @@ func (s *Store) CompleteWrite(recs []samsa.Record) (rest []samsa.Record) {
 	return rest
 }
 
-// AddReceipt records that a dead letter has been handled. It returns the key of the tombstone that
-// informs the next owner.
-func (s *Store) AddReceipt(now time.Time, id string) (key []byte) {
+// AddReceipt records that a dead letter has been handled. It returns the key of the receipt's tombstone, which
+// an owner must pass to [Store.Put].
+func (s *Store) AddReceipt(now time.Time, id string) (key string) {
+	if s.index != nil {
+		return receiptPrefix + id
+	}
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	if s.receipts == nil || now.Sub(s.receiptsSince) > receiptLifetime {
 		s.receipts, s.oldReceipts, s.receiptsSince = make(map[keyHash]bool), s.receipts, now
 	}
 	s.receipts[s.cache.hash(id)] = true
-	return []byte(receiptPrefix + id)
+	return receiptPrefix + id
 }
 
-// HasReceipt reports whether a dead letter has been handled recently.
-func (s *Store) HasReceipt(id string) bool {
+// remembersReceipt reports whether a store without an index has a recent receipt.
+func (s *Store) remembersReceipt(id string) bool {
 	hash := s.cache.hash(id)
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
@@ -265,7 +301,12 @@ func (s *Store) Close() {
 	for _, e := range s.entries {
 		s.cache.pin(e)
 	}
-	if s.count(-len(s.offsets)); s.loaded {
+	if s.index != nil {
+		for _, m := range s.index.misses {
+			s.index.resolve(m, samsa.Record{}, samsa.ErrClosed)
+		}
+	}
+	if s.count(-s.keys); s.loaded {
 		s.loaded = false
 		s.cache.loadedStores--
 	}

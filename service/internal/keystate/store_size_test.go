@@ -11,5 +11,5 @@ import (
 func TestPutChargesForKeyAndValue(t *testing.T) {
 	store := NewCache(noValues).NewStore()
 	defer store.Close()
-	require.Equal(t, entryOverheadBytes+8, store.Put("key", &samsa.Record{Key: []byte("key"), Value: []byte("value"), Offset: -1}))
+	require.Equal(t, entryOverheadBytes+8, store.Put("key", Version{}, &samsa.Record{Key: []byte("key"), Value: []byte("value"), Offset: -1}))
 }

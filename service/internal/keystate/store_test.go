@@ -33,7 +33,7 @@ func TestStoreAgreesWithAMap(t *testing.T) {
 				if n > 2 {
 					rec.Value = []byte(strconv.Itoa(step))
 				}
-				store.Put(key, &rec)
+				store.Put(key, Version{}, &rec)
 				apply(rec)
 			case n < 20:
 				for i := range writing {
@@ -88,5 +88,5 @@ func TestStoreForgetsOldReceipts(t *testing.T) {
 		now = now.Add(receiptLifetime + 1)
 		store.AddReceipt(now, id)
 	}
-	require.Equal(t, []bool{false, true, true}, []bool{store.HasReceipt("a"), store.HasReceipt("b"), store.HasReceipt("c")})
+	require.Equal(t, []bool{false, true, true}, []bool{store.remembersReceipt("a"), store.remembersReceipt("b"), store.remembersReceipt("c")})
 }

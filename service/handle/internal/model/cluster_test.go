@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -19,24 +20,41 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/statetest"
 	"github.com/samsalog/samsa/transport"
 )
 
 func TestMain(m *testing.M) { sample.RunOnOneThread(m) }
 
-const (
-	brokerAddr     = "broker"
-	sessionTimeout = 6 * time.Second
+const sessionTimeout = 6 * time.Second
+
+// A topology describes the brokers of a cluster.
+type topology struct {
+	brokers int
+	old     bool // the metadata level is too low for the index by key
+}
+
+var (
+	oneBroker    = topology{brokers: 1}
+	oneOldBroker = topology{brokers: 1, old: true}
+	threeBrokers = topology{brokers: 3}
 )
+
+// A machine runs one broker.
+type machine struct {
+	samsa.Voter
+	disk   *logtest.Disk
+	broker *samsa.Broker
+}
 
 var errLost = errors.New("connection lost")
 
-// A cluster is one broker with the topics "in" and "out", and the members of the group "g".
+// A cluster has brokers with the topics "in" and "out", and the members of the group "g".
 type cluster struct {
 	t          *testing.T
 	network    *transport.Network
-	disk       *logtest.Disk
-	broker     *samsa.Broker
+	machines   []*machine
+	broker     *samsa.Broker // of the first machine
 	restarts   atomic.Int32
 	denyOutput atomic.Bool
 	members    []*member
@@ -44,15 +62,33 @@ type cluster struct {
 }
 
 func withCluster(t *testing.T, partitions int, test func(*cluster)) {
+	withClusterOf(t, oneBroker, partitions, test)
+}
+
+func withClusterOf(t *testing.T, brokers topology, partitions int, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, network: transport.NewNetwork(), disk: logtest.NewDisk(log.NewMemFS())}
-		c.open()
+		c := &cluster{t: t, network: transport.NewNetwork()}
+		for id := range samsa.BrokerID(brokers.brokers) {
+			files := log.NewMemFS()
+			if brokers.old {
+				statetest.WriteOldBroker(t, files, "samsa")
+			}
+			c.machines = append(c.machines, &machine{Voter: samsa.Voter{ID: id + 1, Addr: fmt.Sprint("broker-", id+1)}, disk: logtest.NewDisk(files)})
+		}
+		for _, m := range c.machines {
+			c.open(m)
+		}
+		for _, m := range c.machines {
+			require.NoError(t, m.broker.Ready(t.Context()))
+		}
 		defer func() {
 			for _, m := range c.members {
 				m.kill()
 			}
 			c.background.Wait()
-			require.NoError(t, c.broker.Close())
+			for _, m := range c.machines {
+				require.NoError(t, m.broker.Close())
+			}
 		}()
 		for _, name := range []string{"in", "out"} {
 			require.NoError(t, c.broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: name, Partitions: partitions}))
@@ -61,28 +97,41 @@ func withCluster(t *testing.T, partitions int, test func(*cluster)) {
 	})
 }
 
-func (c *cluster) open() {
-	var err error
-	c.broker, err = samsa.Open(c.t.Context(), samsa.Config{
-		Addr: brokerAddr, Transport: c.network, FS: c.disk, HeartbeatInterval: time.Minute, SessionTimeout: time.Hour,
+func (c *cluster) open(m *machine) {
+	cfg := samsa.Config{
+		ID: m.ID, Addr: m.Addr, Transport: c.network, FS: m.disk, HeartbeatInterval: time.Minute, SessionTimeout: time.Hour,
 		Authorize: func(r samsa.Request) error {
 			if r.Operation == samsa.OpWrite && r.Topic == "out" && c.denyOutput.Load() {
 				return errors.New("not now")
 			}
 			return nil
 		},
-	})
+	}
+	if len(c.machines) > 1 {
+		cfg.HeartbeatInterval, cfg.SessionTimeout = 0, 0 // the defaults, so that leaders fail over
+		for _, voter := range c.machines {
+			cfg.Voters = append(cfg.Voters, voter.Voter)
+		}
+	}
+	var err error
+	m.broker, err = samsa.Open(c.t.Context(), cfg)
 	require.NoError(c.t, err)
+	c.broker = c.machines[0].broker
 }
 
-func (c *cluster) crashBroker() {
+// crashBroker cuts the power of a machine. If there are others, it stays down until they have taken over.
+func (c *cluster) crashBroker(m *machine) {
 	c.restarts.Add(1)
-	c.network.Detach(brokerAddr)
-	c.disk.Fail(errLost)
-	_ = c.broker.Close() // fails with the disk
-	require.NoError(c.t, c.disk.PowerFail(nil))
-	c.disk.Revive()
-	c.open()
+	c.network.Detach(transport.Addr(m.Addr))
+	m.disk.Fail(errLost)
+	_ = m.broker.Close() // fails with the disk
+	require.NoError(c.t, m.disk.PowerFail(nil))
+	m.disk.Revive()
+	if len(c.machines) > 1 {
+		time.Sleep(5 * time.Second)
+	}
+	c.open(m)
+	require.NoError(c.t, m.broker.Ready(c.t.Context()))
 }
 
 func (c *cluster) produce(recs ...samsa.Record) {
@@ -120,7 +169,7 @@ type member struct {
 // start starts a member. intercept may be nil.
 func (c *cluster) start(intercept interceptor, run func(context.Context, *samsa.Client, handle.Config) error) *member {
 	m := &member{cluster: c, done: make(chan struct{})}
-	client, err := samsa.Dial(c.t.Context(), samsa.DialConfig{Transport: m, Addrs: []string{brokerAddr}})
+	client, err := samsa.Dial(c.t.Context(), samsa.DialConfig{Transport: m, Addrs: []string{c.machines[0].Addr}})
 	require.NoError(c.t, err)
 	m.setInterceptor(intercept)
 	var ctx context.Context

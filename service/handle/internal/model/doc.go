@@ -1,7 +1,7 @@
 // Package model tests that the output of handlers becomes visible exactly once (I25). It has only tests.
 //
 // A group of single and batch handlers works on records that succeed, fail for a while, wait long, are
-// scheduled, or never succeed. Meanwhile members are killed, stopped and cut off, the broker crashes or
+// scheduled, or never succeed. Meanwhile members are killed, stopped and cut off, a broker crashes or
 // denies writes, and requests are lost and arrive late. The rules are:
 //
 //	once     each record that has output has that of exactly one handler call
@@ -9,6 +9,7 @@
 //	torn     the output of a call is visible completely or not at all
 //	order    the output for a key has the order of its records, except for scheduled ones
 //	exact    with state, each record changes its key's value once, and its output agrees with that value
+//	read     a reader of one key gets its latest committed value
 //	stalled  after the faults, the group handles all records
 //
 // The seed fixes the records and the faults, but not the order of goroutines. Some races are too rare for

@@ -15,6 +15,12 @@ func replace(file, old, replacement string) []overlay.Edit {
 	return overlay.Replace("service/handle/"+file, old, replacement)
 }
 
+func replaceInState(file, old, replacement string) []overlay.Edit {
+	return overlay.Replace("service/internal/keystate/"+file, old, replacement)
+}
+
+const searchState = "-test.run=^TestStateModel$"
+
 // mistakes holds bugs in package handle, and in the code that it relies on.
 var mistakes = []overlay.Bug{
 	{Name: "an ordinary commit passes uncommitted output", Rules: "once",
@@ -53,12 +59,32 @@ var mistakes = []overlay.Bug{
 		Edits: replace("wait_log_follow.go", "f.tail.Read(ctx, end, 0, f.apply) == nil && ", "")},
 	{Name: "a mirror ignores tombstones", Rules: "once order",
 		Edits: overlay.Replace("service/internal/backlog/mirror.go", "m.jobs.remove(e.At)", "")},
-	{Name: "a commit overwrites a later value in memory", Rules: "exact", Flags: "-test.run=^TestStateModel$",
-		Edits: overlay.Replace("service/internal/keystate/store.go", "if !e.dirty {", "if true {")},
-	{Name: "a key is handled outside its home partition", Rules: "exact", Flags: "-test.run=^TestStateModel$",
+	{Name: "a commit overwrites a later value in memory", Rules: "exact", Flags: searchState,
+		Edits: replaceInState("store.go", "if !e.dirty {", "if true {")},
+	{Name: "a key is handled outside its home partition", Rules: "exact", Flags: searchState,
 		Edits: replace("state_attempt.go", "!ok || home.Partition != number", "!ok")},
 	{Name: "a new owner reads the state only up to the end that a leader reports", Rules: "exact", Test: "StaleLeader",
-		Edits: overlay.Replace("service/internal/keystate/read.go", "barrier.Offset+1", "min(barrier.Offset, -1)")},
+		Edits: replaceInState("read.go", "barrier.Offset+1", "min(barrier.Offset, -1)")},
+	{Name: "K1: a new owner counts the keys before its barrier is stable", Rules: "exact", Test: "UnstableCommits",
+		Edits: replaceInState("read.go", "MinOffset: barrier.Offset + 1, ", "")},
+	{Name: "K2: a lookup has no minimum offset", Rules: "exact", Test: "UnstableCommits",
+		Edits: replaceInState("read.go", "MinOffset: minOffset", "MinOffset: 0 * minOffset")},
+	{Name: "K2: a lookup waits only for the barrier", Rules: "exact", Test: "UnstableCommits",
+		Edits: replaceInState("store_index.go", "x.minOffset = max(x.minOffset, v.offset+1)", "")},
+	{Name: "K3: a response is discarded only while the write is cached", Rules: "exact", Test: "LateLookup",
+		Edits: replaceInState("store_index.go", "if x.resolve(m, e.record, nil) {", "if x.resolve(m, e.record, nil); s.entries != nil && s.entries[m.hash] == nil {")},
+	{Name: "K4: inherited keys are taken for absent", Rules: "exact", Flags: searchState,
+		Edits: replaceInState("store.go", "s.index.uncachedKeys == 0 && ", "")},
+	{Name: "K4: a receipt is taken for absent while all values are cached", Rules: "exact", Flags: searchState,
+		Edits: replaceInState("store.go", " && !IsReserved(key)", "")},
+	{Name: "K5: a tombstone is taken for the absence of a receipt", Rules: "exact", Flags: searchState,
+		Edits: replaceInState("read.go", "return rec.Key != nil, err", "return rec.Value != nil, err")},
+	{Name: "K6: a lookup drops the headers", Rules: "exact", Flags: searchState,
+		Edits: replaceInState("read.go", " Headers: found.Headers,", "")},
+	{Name: "K7: a reader routes by the topic's partition count", Rules: "read", Flags: searchState,
+		Edits: replaceInState("reader.go", "next.partitions = c.Partitions", "next.partitions = len(b.state.Partitions)")},
+	{Name: "a reader has no minimum offset", Rules: "read", Test: "UnstableCommits",
+		Edits: replaceInState("reader.go", ", MinOffset: cluster.HighWatermark", ", MinOffset: 0 * cluster.HighWatermark")},
 }
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }

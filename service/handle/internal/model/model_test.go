@@ -157,9 +157,12 @@ var writeKinds = []transport.Kind{
 	protocol.Produce.Kind, protocol.Commit.Kind, protocol.InitTransactions.Kind, protocol.CommitInTransaction.Kind, protocol.EndTransaction.Kind,
 }
 
-// flakyNetwork slows down all writes of a member, and loses or delays some.
+// flakyNetwork slows down all writes of a member, and loses or delays some. It also delays the responses to lookups.
 func (m *model) flakyNetwork() interceptor {
 	return func(ctx context.Context, kind transport.Kind, call request) (transport.Frame, error) {
+		if kind == protocol.LookUpKeys.Kind && !m.calm.Load() {
+			defer time.Sleep(rand.N(600 * time.Millisecond))
+		}
 		if m.calm.Load() || !slices.Contains(writeKinds, kind) {
 			return call(ctx)
 		}
@@ -242,7 +245,7 @@ func (m *model) injectFault() {
 		}
 		m.denyOutput.Store(false)
 	case 9:
-		m.crashBroker()
+		m.crashBroker(m.machines[i%len(m.machines)])
 	}
 }
 

@@ -15,16 +15,19 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
 // histories holds the numbers of each key's records, in the order in which they took effect.
 var histories = samsa.JSON[[]int]("histories")
 
 // TestStateModel runs the records and faults of TestModel against handlers with state. Records also arrive
-// in random partitions, the input grows, and dead letters are sent back, some of them twice.
+// in random partitions, the input and the state grow, and dead letters are sent back, some of them twice. The
+// seed also chooses the brokers, and a cache for no, a few or all values.
 func TestStateModel(t *testing.T) {
 	sample.Seeds(t, 0, sample.Of(20), func(t *testing.T, seed uint64) {
-		withCluster(t, 3-int(seed%3), func(c *cluster) {
+		setCacheBytes(t, []int{1500, 0, 4000, 2500, 1 << 20}[seed%5])
+		withClusterOf(t, []topology{oneBroker, threeBrokers, oneBroker, oneOldBroker}[seed%4], 3-int(seed%3), func(c *cluster) {
 			(&model{cluster: c, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), hasState: true}).runWithState()
 		})
 	})
@@ -45,6 +48,14 @@ func (m *model) runWithState() {
 			require.NoError(m.t, client.AddPartitions(m.t.Context(), "in", len(client.Topic("in").Partitions())+1))
 		case 1, 2, 3:
 			m.sendBack()
+		case 4:
+			if n := len(client.Topic(histories.Name).Partitions()); n > 0 {
+				require.NoError(m.t, client.AddPartitions(m.t.Context(), histories.Name, n+1))
+			}
+		case 5:
+			if len(m.machines) > 1 {
+				m.crashBroker(m.machines[m.rand.IntN(len(m.machines))])
+			}
 		}
 	}
 	m.calm.Store(true)
@@ -82,7 +93,7 @@ func (m *model) sendBack() {
 }
 
 // handleWithState changes the value before it knows its result. Its output has the length of the history
-// that it has read. A dead input fails only half of its attempts, so a repetition may succeed.
+// that it has read, and its timers have a byte per record. A dead input fails only half of its attempts, so a repetition may succeed.
 func (m *model) handleWithState(ctx context.Context, n int, history *[]int) error {
 	m.mu.Lock()
 	in := m.inputs[n]
@@ -92,7 +103,12 @@ func (m *model) handleWithState(ctx context.Context, n int, history *[]int) erro
 			return err
 		}
 	}
+	call := ctx.Value(keystate.CallKey{}).(*keystate.Call)
+	if len(call.Timers) != len(*history) {
+		m.t.Errorf("seed %d violates exact: the timers reflect %d records, and the value %d", m.seed, len(call.Timers), len(*history))
+	}
 	*history = append(*history, n)
+	call.Timers = make([]byte, len(*history))
 	if time.Sleep(rand.N(150 * time.Millisecond)); rand.N(200) == 0 && !m.calm.Load() {
 		time.Sleep(rand.N(4 * time.Second)) // ignores its context for longer than Grace
 	}
@@ -111,9 +127,16 @@ func (m *model) checkState() {
 	table, err := histories.OpenTable(m.t.Context(), m.broker.Client())
 	require.NoError(m.t, err)
 	defer table.Close()
+	reader := keystate.NewReader(m.broker.Client(), histories.Name)
+	defer reader.Close()
 	effects, outputs := make(map[int][]int), make(map[int][]int) // positions in the history, by record
 	for e, err := range table.All() {
 		require.NoError(m.t, err)
+		rec, err := reader.Get(m.t.Context(), e.Key)
+		require.NoError(m.t, err)
+		read, err := histories.Message(rec)
+		require.NoError(m.t, err)
+		m.require(slices.Equal(read.Value, e.Value), "read", "key %q has %v, but a reader gets %v", e.Key, e.Value, read.Value)
 		for i, n := range e.Value {
 			effects[n] = append(effects[n], i)
 		}

@@ -1,0 +1,191 @@
+package keystate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A Reader reads single keys of a state, whoever updates it. It needs only the permission to read the state
+// topic. It is safe for concurrent use.
+type Reader struct {
+	client           *samsa.Client
+	router           *cluster.Router
+	state, ownerName string
+
+	route        atomic.Pointer[route] // the latest one that cannot change
+	scans        *partitionScans       // used where the brokers have no index
+	stopCounting func()
+}
+
+// A route is the partition count of the claim that holds for certain topics.
+type route struct {
+	topics     topicIDs
+	partitions int // 0 if it is unknown
+}
+
+// topicIDs identifies a state topic and its owner topic. A restore into another cluster keeps their IDs.
+type topicIDs struct{ cluster, state, owner partition.UUID }
+
+// NewReader returns a reader, which the caller must close.
+func NewReader(client *samsa.Client, state string) *Reader {
+	r := &Reader{client: client, router: unexported.Router(client), state: state, ownerName: topics.StateOwnerTopic(state), scans: newPartitionScans()}
+	r.stopCounting = register(client, &part{keys: r.scans.keys, grown: func() {}, changed: func() {}})
+	return r
+}
+
+// Close releases the reader's memory. It always returns nil.
+func (r *Reader) Close() error {
+	r.scans.close()
+	r.stopCounting()
+	return nil
+}
+
+// Get returns a copy of the latest record of a key that was committed before the call, or of a later one. Its
+// Value is nil if the key has none.
+func (r *Reader) Get(ctx context.Context, key string) (samsa.Record, error) {
+	if err := cluster.AwaitBufferedOutput(ctx, r.state); err != nil {
+		return samsa.Record{}, err
+	}
+	rec, err := r.read(ctx, key)
+	for repaired := true; repaired && errors.Is(err, samsa.ErrCorrupt); {
+		repaired = unexported.Client(r.client).Backups.RepairTopic(ctx, r.state)
+		rec, err = r.read(ctx, key) // in any case, because a running backup may have been quicker
+	}
+	return rec, err
+}
+
+func (r *Reader) read(ctx context.Context, key string) (samsa.Record, error) {
+	for mustSync := !r.hasCurrentRoute(); ; mustSync = true {
+		b, err := r.bind(ctx, mustSync)
+		if err != nil || IsReserved(key) {
+			return samsa.Record{}, err
+		}
+		rec, err := r.readHomes(ctx, b, key)
+		mayBeReplaced := errors.Is(err, samsa.ErrUnknownTopic) && (!mustSync || !r.exists(b.state))
+		if !mayBeReplaced {
+			return rec, err
+		}
+	}
+}
+
+func (r *Reader) exists(t partition.Topic) bool {
+	_, ok := r.router.View.TopicByID(t.ID)
+	return ok
+}
+
+// hasCurrentRoute reports whether a read can do without a request for the metadata. If the state topic has just
+// been replaced, its leader says so.
+func (r *Reader) hasCurrentRoute() bool {
+	state, _ := r.router.View.Topic(r.state)
+	owner, _ := r.router.View.Topic(r.ownerName)
+	cached := r.route.Load()
+	return cached != nil && cached.partitions > 0 && cached.topics == topicIDs{r.router.View.Cluster(), state.ID, owner.ID} &&
+		r.router.HasKeyIndex() && r.router.View.InTouch()
+}
+
+// bind returns a binding for reads. Its Partitions is 0 if no claim applies.
+func (r *Reader) bind(ctx context.Context, mustSync bool) (_ *Binding, err error) {
+	if mustSync {
+		if err := r.router.Sync(ctx); err != nil {
+			return nil, err
+		}
+		if err := r.router.WaitUntil(ctx, func() bool { return !r.router.AwaitsRestore(r.state) }); err != nil {
+			return nil, fmt.Errorf("the cluster was replaced, and the topic has not been restored: %w", err)
+		}
+	}
+	b := &Binding{Names: Names{State: r.state}, Indexed: r.router.HasKeyIndex(), client: r.client, router: r.router}
+	clusterID := r.router.View.Cluster()
+	if b.state, err = r.router.Find(ctx, r.state); err != nil {
+		return nil, err
+	}
+	if settingsKnown := b.state.Config.MaxBatchBytes != 0; settingsKnown && !b.state.Config.Compact {
+		return nil, fmt.Errorf("%w: the topic is not compacted, so retention would delete its values; set TopicConfig.Compact", samsa.ErrInvalidTopic)
+	}
+	var visible bool
+	if b.owner, visible = r.router.View.Topic(r.ownerName); visible {
+		b.Partitions, err = r.claimedPartitions(ctx, b, topicIDs{clusterID, b.state.ID, b.owner.ID})
+	}
+	return b, err
+}
+
+// claimedPartitions returns the partition count of the claim, or 0 if none applies or may be read (K7).
+func (r *Reader) claimedPartitions(ctx context.Context, b *Binding, ids topicIDs) (int, error) {
+	if cached := r.route.Load(); cached != nil && cached.topics == ids {
+		return cached.partitions, nil
+	}
+	next := &route{topics: ids}
+	switch c, _, err := b.readOwnerTopic(ctx, -1); {
+	case errors.Is(err, samsa.ErrDenied):
+	case errors.Is(err, samsa.ErrUnknownTopic):
+		return 0, nil
+	case err != nil:
+		return 0, err
+	case c == nil || c.OwnerID != ids.owner.String(): // the handlers will write a claim, perhaps with another count
+		return 0, nil
+	case c.StateID == ids.state.String():
+		next.partitions = c.Partitions
+	}
+	r.route.Store(next)
+	return next.partitions, nil
+}
+
+// readHomes returns the record of a key from its home or, without a claim, the newest one from all possible homes.
+func (r *Reader) readHomes(ctx context.Context, b *Binding, key string) (samsa.Record, error) {
+	if b.Partitions > 0 {
+		return r.readPartition(ctx, b, b.Home([]byte(key)), key)
+	}
+	homes := possibleHomes(b.state, []byte(key))
+	recs, errs := make([]samsa.Record, len(homes)), make([]error, len(homes))
+	var reads sync.WaitGroup
+	for i, p := range homes {
+		reads.Go(func() { recs[i], errs[i] = r.readPartition(ctx, b, p, key) })
+	}
+	reads.Wait()
+	return newestRecord(recs), cmp.Or(errs...)
+}
+
+// possibleHomes returns the partitions of a key for all partition counts up to the topic's, beginning with that.
+func possibleHomes(state partition.Topic, key []byte) (homes []samsa.PartitionID) {
+	for n := len(state.Partitions); n > 0; n-- {
+		if p, _ := state.Config.KeyHash.Partition(key, n); !slices.Contains(homes, p) {
+			homes = append(homes, p)
+		}
+	}
+	return homes
+}
+
+// newestRecord chooses among the records from possibleHomes. Handlers keep a value in only one of them, but other
+// writers may not. As in a table, a tombstone in a partition that the key has left only cleans up there.
+func newestRecord(recs []samsa.Record) samsa.Record {
+	newest := recs[0]
+	for _, rec := range recs[1:] {
+		if rec.Value != nil && (newest.Key == nil || rec.Time.After(newest.Time)) {
+			newest = rec
+		}
+	}
+	return newest
+}
+
+func (r *Reader) readPartition(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (samsa.Record, error) {
+	if !b.Indexed {
+		return r.scans.read(ctx, b, p, key)
+	}
+	r.scans.dropAll()
+	query := cluster.KeyQuery{Keys: [][]byte{[]byte(key)}, MinOffset: cluster.HighWatermark}
+	result, err := b.lookUp(ctx, p, query)
+	if err != nil {
+		return samsa.Record{}, err
+	}
+	return b.recordOf(p, query.Keys[0], result.Records[0]), nil
+}

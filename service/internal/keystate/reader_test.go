@@ -1,0 +1,174 @@
+package keystate
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/internal/statetest"
+)
+
+// A readerFixture has the state "totals", whose input "orders" has three partitions.
+type readerFixture struct {
+	*testing.T
+	cluster   *samsatest.Cluster
+	client    *samsa.Client
+	binding   *Binding
+	reader    *Reader
+	hideClaim atomic.Bool
+}
+
+var readerKeys = []string{"", "a", "b", "c", "d", "e", "f", "g", "h"}
+
+func newReaderFixture(t *testing.T, dir string) *readerFixture {
+	f := &readerFixture{T: t}
+	authorize := func(r samsa.Request) error {
+		if f.hideClaim.Load() && r.Topic == topics.StateOwnerTopic("totals") {
+			return errors.New("not allowed")
+		}
+		return nil
+	}
+	f.cluster = samsatest.SetupConfig(t, samsatest.Config{
+		Brokers: 1, Dir: dir, Broker: samsa.Config{Authorize: authorize}, Topics: []samsa.TopicConfig{{Name: "orders", Partitions: 3}},
+	})
+	f.client = f.cluster.Client()
+	f.bind()
+	require.Equal(t, dir == "", f.binding.Indexed)
+	client, err := f.cluster.Dial(t.Context())
+	require.NoError(t, err)
+	f.reader = NewReader(client, "totals")
+	t.Cleanup(func() { require.NoError(t, errors.Join(f.reader.Close(), client.Close())) })
+	return f
+}
+
+func withReader(t *testing.T, test func(*readerFixture)) {
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) { test(newReaderFixture(t, dir)) })
+}
+
+func (f *readerFixture) bind() {
+	var err error
+	f.binding, err = Bind(f.Context(), f.client, Names{Group: "mail", Input: "orders", State: "totals"})
+	require.NoError(f, err)
+}
+
+// write gives keys a value in their homes.
+func (f *readerFixture) write(value []byte, keys ...string) {
+	producer, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(f, err)
+	var recs []samsa.Record
+	for _, key := range keys {
+		recs = append(recs, samsa.Record{Topic: "totals", Partition: f.binding.Home([]byte(key)), Key: []byte(key), Value: value})
+	}
+	_, err = producer.SendAll(f.Context(), recs)
+	require.NoError(f, errors.Join(err, producer.Close()))
+}
+
+func (f *readerFixture) requireValue(want []byte, keys ...string) {
+	f.Helper()
+	for _, key := range keys {
+		rec, err := f.reader.Get(f.Context(), key)
+		require.NoError(f, err)
+		require.Equal(f, want, rec.Value, "key %q", key)
+	}
+}
+
+func TestReaderFindsKeysAfterTheStateHasGrown(t *testing.T) {
+	for _, hideClaim := range []bool{false, true} {
+		withReader(t, func(f *readerFixture) {
+			require.NoError(f, f.client.AddPartitions(f.Context(), "totals", 7))
+			f.hideClaim.Store(hideClaim)
+			for _, value := range [][]byte{nil, []byte("1"), {}, nil, []byte("2")} {
+				f.write(value, readerKeys...)
+				f.requireValue(value, readerKeys...)
+			}
+			f.write([]byte("1"), barrierKey)
+			f.requireValue(nil, barrierKey, "unknown")
+		})
+	}
+}
+
+func TestReaderFollowsANewClaim(t *testing.T) {
+	withReader(t, func(f *readerFixture) {
+		f.write([]byte("1"), readerKeys...)
+		f.requireValue([]byte("1"), readerKeys...)
+		require.NoError(f, f.client.DeleteTopic(f.Context(), topics.StateOwnerTopic("totals")))
+		f.requireValue([]byte("1"), readerKeys...)
+		require.NoError(f, f.client.DeleteTopic(f.Context(), "totals"))
+		_, err := f.reader.Get(f.Context(), "a")
+		require.ErrorIs(f, err, samsa.ErrUnknownTopic)
+
+		require.NoError(f, f.client.AddPartitions(f.Context(), "orders", 5))
+		f.bind()
+		f.requireValue(nil, readerKeys...)
+		f.write([]byte("2"), readerKeys...)
+		f.requireValue([]byte("2"), readerKeys...)
+
+		require.NoError(f, f.client.DeleteTopic(f.Context(), "totals"))
+		require.NoError(f, f.client.CreateTopic(f.Context(), samsa.TopicConfig{Name: "totals"}))
+		_, err = f.reader.Get(f.Context(), "a")
+		require.ErrorIs(f, err, samsa.ErrInvalidTopic)
+	})
+}
+
+func TestReaderForgetsAKeyWhoseTombstoneItHasMissed(t *testing.T) {
+	withReader(t, func(f *readerFixture) {
+		f.write([]byte("1"), readerKeys...)
+		f.requireValue([]byte("1"), readerKeys...)
+		f.write(nil, "a")
+		f.cluster.RunCleanup(f.T, "totals", time.Hour)
+		f.write([]byte("2"), readerKeys[2:]...)
+		f.cluster.RunCleanup(f.T, "totals", 48*time.Hour)
+		f.requireValue(nil, "a")
+		f.requireValue([]byte("2"), readerKeys[2:]...)
+	})
+}
+
+func TestReaderWithoutIndexKeepsOnlyOffsetsUntilTheUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReaderFixture(t, statetest.OldClusterDir(t))
+		keys, value := make([]string, 200), make([]byte, 300)
+		for i := range keys {
+			keys[i] = fmt.Sprint(i)
+		}
+		f.write(value, keys...)
+		f.requireValue(value, keys[:20]...)
+		limit := NewLimit(f.reader.client, NewCache(noValues), "other", 1, 1)
+		require.EqualValues(t, len(keys), limit.Report().Used)
+		for _, scan := range f.reader.scans.byPartition {
+			require.Empty(t, scan.store.entries)
+		}
+
+		require.NoError(t, f.client.FinalizeUpgrade(t.Context()))
+		f.requireValue(value, keys[:20]...)
+		require.Zero(t, limit.Report().Used)
+	})
+}
+
+func TestTableIsRefusedForMoreKeysThanTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReaderFixture(t, "")
+		f.write([]byte("1"), readerKeys...)
+		f.write(nil, "a")
+		require.NoError(t, checkKeyCount(t.Context(), f.client, "totals", 8))
+		require.ErrorIs(t, checkKeyCount(t.Context(), f.client, "totals", 7), samsa.ErrLimitExceeded)
+	})
+}
+
+func TestNewestRecordIgnoresTombstonesInFormerPartitions(t *testing.T) {
+	at := func(seconds int64, value []byte) samsa.Record {
+		return samsa.Record{Key: []byte("a"), Value: value, Time: time.Unix(seconds, 0)}
+	}
+	one, two := []byte("1"), []byte("2")
+	require.Equal(t, one, newestRecord([]samsa.Record{{}, at(1, one), at(2, nil)}).Value)
+	require.Equal(t, two, newestRecord([]samsa.Record{at(1, one), at(2, two), {}}).Value)
+	require.Equal(t, two, newestRecord([]samsa.Record{at(1, nil), at(2, two)}).Value)
+	require.Nil(t, newestRecord([]samsa.Record{at(2, nil), at(1, one)}).Value)
+}

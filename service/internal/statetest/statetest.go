@@ -1,0 +1,58 @@
+// Package statetest lets tests of state run on a cluster whose brokers have no index by key.
+package statetest
+
+import (
+	"archive/zip"
+	"bytes"
+	_ "embed"
+	"io/fs"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+)
+
+// oldBroker is the directory of a new cluster with one broker at metadata level 12, from the start of a synctest
+// bubble.
+//
+//go:embed testdata/level-12.zip
+var oldBroker []byte
+
+// WriteOldBroker writes the directory of broker 1 at "broker-1", without topics. Its cluster stays below
+// partition.LevelOfKeyIndex for a week, unless the upgrade is finalized.
+func WriteOldBroker(t testing.TB, disk log.FS, dir string) {
+	archive, err := zip.NewReader(bytes.NewReader(oldBroker), int64(len(oldBroker)))
+	require.NoError(t, err)
+	for _, file := range archive.File {
+		content, err := fs.ReadFile(archive, file.Name)
+		require.NoError(t, err)
+		name := filepath.Join(dir, file.Name)
+		require.NoError(t, disk.MkdirAll(filepath.Dir(name)))
+		out, err := disk.Create(name)
+		require.NoError(t, err)
+		_, err = out.WriteAt(content, 0)
+		require.NoError(t, err)
+		require.NoError(t, out.Close())
+	}
+}
+
+// OldClusterDir returns a samsatest.Config.Dir with the broker of [WriteOldBroker].
+func OldClusterDir(t testing.TB) string {
+	dir := t.TempDir()
+	WriteOldBroker(t, log.OS(), filepath.Join(dir, "1"))
+	return dir
+}
+
+// WithAndWithoutIndex runs a test in two synctest bubbles. dir is the samsatest.Config.Dir for one broker: first
+// empty, for a new cluster, and then that of [OldClusterDir].
+func WithAndWithoutIndex(t *testing.T, test func(t *testing.T, dir string)) {
+	t.Run("with index", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, "") })
+	})
+	t.Run("without index", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, OldClusterDir(t)) })
+	})
+}
