@@ -219,3 +219,32 @@ func TestReaderTakesOneRequestPerKey(t *testing.T) {
 		}
 	})
 }
+
+func TestNewOwnerFindsAReceiptInAStateWithoutValues(t *testing.T) {
+	withCluster(t, 1, func(c *cluster) {
+		var calls atomic.Int32
+		run := func(ctx context.Context, client *samsa.Client, cfg handle.Config) error {
+			return handle.RunState(ctx, client, cfg, samsa.JSON[string]("in"), tallies, func(context.Context, string, *tally) error {
+				if calls.Add(1) == 1 {
+					return handle.Permanent(errLost)
+				}
+				return nil
+			})
+		}
+		m := c.start(nil, run)
+		time.Sleep(5 * time.Second)
+		c.count("a", "")
+		var letters []handle.Letter
+		for l, err := range handle.Letters(c.t.Context(), c.broker.Client(), "g") {
+			require.NoError(c.t, err)
+			letters = append(letters, l)
+		}
+		for range 2 {
+			require.NoError(c.t, handle.SendBack(c.t.Context(), c.broker.Client(), "g", letters...))
+			time.Sleep(20 * time.Second)
+			m.stop()
+			m = c.start(nil, run)
+		}
+		require.EqualValues(c.t, 2, calls.Load(), "violates exact:")
+	})
+}

@@ -47,6 +47,6 @@ func TestStateIsNotLoadedFromStaleLeader(t *testing.T) {
 		require.NoError(c.t, err)
 		total, _, err := table.Get("a")
 		require.NoError(c.t, err)
-		require.Equal(c.t, 2, total, "violates exact")
+		require.Equal(c.t, 2, total, "violates exact:")
 	})
 }
