@@ -150,10 +150,13 @@ func (k *stateKeeper) describeMembers(ctx context.Context) (unable []string, err
 }
 
 // run admits partitions after each change of the assignment, until ctx is done. It makes the member
-// rejoin if the topics change, or the brokers begin to serve lookups by key.
+// rejoin if the topics change.
 func (k *stateKeeper) run(ctx context.Context) {
 	var loads sync.WaitGroup
 	defer loads.Wait()
+	switchCtx, cancelSwitch := context.WithCancel(ctx)
+	defer cancelSwitch()
+	loads.Go(func() { k.rejoinOnceIndexed(switchCtx) })
 	router, backoff := unexported.Router(k.client), minStateBackoff
 	var retry <-chan time.Time
 	for k.readCtx.Err() == nil {
@@ -183,6 +186,17 @@ func (k *stateKeeper) run(ctx context.Context) {
 			k.tickers.diagnosticsChanged()
 		}
 		retry, backoff = time.After(backoff), min(2*backoff, maxStateBackoff)
+	}
+}
+
+// rejoinOnceIndexed moves a member that has loaded its keys to the brokers' index, after an upgrade. It keeps
+// working while they build that.
+func (k *stateKeeper) rejoinOnceIndexed(ctx context.Context) {
+	if k.layout.Indexed {
+		return
+	}
+	if k.layout.AwaitIndex(ctx); ctx.Err() == nil && unexported.Router(k.client).HasKeyIndex() {
+		k.abort(fmt.Errorf("%w: the brokers now serve lookups by key", errRejoin))
 	}
 }
 

@@ -15,17 +15,17 @@
 // Where the brokers have an index by key, a store holds only a bounded cache and the number of its keys. A
 // wrong response to a cache miss would reset a total or lose an update, so these rules apply:
 //
-//	K1  A new owner writes a barrier, and counts the keys once all records up to it are stable.
-//	K2  A lookup waits for the barrier, and for each write of the owner that has left the cache. A write
+//	V1  A new owner writes a barrier, and counts the keys once all records up to it are stable.
+//	V2  A lookup waits for the barrier, and for each write of the owner that has left the cache. A write
 //	    stays in the cache until it is committed.
-//	K3  The response for a key is discarded if the owner has written that key since the request, even if
+//	V3  The response for a key is discarded if the owner has written that key since the request, even if
 //	    the write has left the cache again.
-//	K4  An uncached key is taken for absent without a lookup only while the cache holds every key that has
+//	V4  An uncached key is taken for absent without a lookup only while the cache holds every key that has
 //	    a value. That never applies to a receipt, which has no value.
-//	K5  A receipt exists if its key has any record. It is written and cached like a value, so K2 and K3
+//	V5  A receipt exists if its key has any record. It is written and cached like a value, so V2 and V3
 //	    cover it.
-//	K6  A record is cached with its headers, which hold the timers of its key.
-//	K7  A reader finds a key's home from the partition count of the claim, and uses that claim only for the
+//	V6  A record is cached with its headers, which hold the timers of its key.
+//	V7  A reader finds a key's home from the partition count of the claim, and uses that claim only for the
 //	    topics that it names. Otherwise it asks all possible homes.
 //
 // On Apache Kafka and below [partition.LevelOfKeyIndex], owners and readers scan a partition instead, and keep

@@ -23,7 +23,7 @@ var ErrStale = errors.New("the state topic has lost records, or was changed by a
 // producer must have the Manual partitioner.
 //
 // The end of the partition is found with a write, because a deposed leader could report an outdated one.
-// Counting or reading up to there waits for all open transactions, behind which committed values may lie (K1).
+// Counting or reading up to there waits for all open transactions, behind which committed values may lie (V1).
 func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cache, p samsa.PartitionID) (*Store, error) {
 	if retention := b.state.Config.TombstoneRetention; retention > 0 && !b.Indexed { // a slower scan could read a value and miss its tombstone
 		var cancel context.CancelFunc
@@ -48,6 +48,14 @@ func (b *Binding) Load(ctx context.Context, producer *samsa.Producer, cache *Cac
 	}
 	s.finishLoad()
 	return s, nil
+}
+
+// AwaitIndex returns once the leaders of all home partitions have an index by key, or cannot be asked for it.
+func (b *Binding) AwaitIndex(ctx context.Context) {
+	err := b.router.WaitUntil(ctx, b.router.HasKeyIndex)
+	for p := 0; p < b.Partitions && err == nil; p++ {
+		_, err = b.lookUp(ctx, samsa.PartitionID(p), cluster.KeyQuery{CountKeys: true})
+	}
 }
 
 // scan visits the committed records of a partition below end, or all of them if end is -1.
@@ -120,7 +128,7 @@ func (b *Binding) lookUp(ctx context.Context, p samsa.PartitionID, q cluster.Key
 	return result, err
 }
 
-// recordOf copies the record of a key out of a response (K6). The result has no Key if there is no record.
+// recordOf copies the record of a key out of a response (V6). The result has no Key if there is no record.
 func (b *Binding) recordOf(p samsa.PartitionID, key []byte, found log.Record) samsa.Record {
 	if found.Offset < 0 {
 		return samsa.Record{Offset: -1}
@@ -133,7 +141,7 @@ func (b *Binding) recordOf(p samsa.PartitionID, key []byte, found log.Record) sa
 	return rec
 }
 
-// HasReceipt reports whether a dead letter has been handled recently (K5). The arguments are like those of
+// HasReceipt reports whether a dead letter has been handled recently (V5). The arguments are like those of
 // [Binding.Read].
 func (b *Binding) HasReceipt(ctx context.Context, s *Store, p samsa.PartitionID, id string, upcoming func() []string) (bool, error) {
 	if s.index == nil {

@@ -119,7 +119,7 @@ func (r *Reader) bind(ctx context.Context, mustSync bool) (_ *Binding, err error
 	return b, err
 }
 
-// claimedPartitions returns the partition count of the claim, or 0 if none applies or may be read (K7).
+// claimedPartitions returns the partition count of the claim, or 0 if none applies or may be read (V7).
 func (r *Reader) claimedPartitions(ctx context.Context, b *Binding, ids topicIDs) (int, error) {
 	if cached := r.route.Load(); cached != nil && cached.topics == ids {
 		return cached.partitions, nil

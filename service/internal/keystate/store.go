@@ -143,7 +143,7 @@ func (s *Store) get(key string, hash keyHash) (rec samsa.Record, ok bool) {
 	return samsa.Record{Offset: offset}, !exists
 }
 
-// knowsAllKeys reports whether the store can recognize a key without a value, even if that has no entry (K4).
+// knowsAllKeys reports whether the store can recognize a key without a value, even if that has no entry (V4).
 func (s *Store) knowsAllKeys() bool {
 	return s.index == nil || s.index.uncachedKeys == 0 && s.index.uncachedChecksum == 0
 }

@@ -33,7 +33,7 @@ func (v Version) keys() int64 {
 type indexState struct {
 	lookupLock chan struct{} // held during a lookup, so that the misses of that time share the next one
 	barrier    samsa.Offset
-	minOffset  samsa.Offset // of the next lookup (K2)
+	minOffset  samsa.Offset // of the next lookup (V2)
 
 	// These describe the keys that have a value but no entry. The checksum combines the hashes of those that were
 	// written after the barrier. Without it, a key from another writer could pass for the last uncached one.
@@ -98,7 +98,7 @@ func (x *indexState) resolve(m *miss, rec samsa.Record, err error) (wasPending b
 	return true
 }
 
-// prepareIndexedPut counts a write, and ends the miss of its key, whose response would be outdated (K3).
+// prepareIndexedPut counts a write, and ends the miss of its key, whose response would be outdated (V3).
 func (s *Store) prepareIndexedPut(hash keyHash, previous Version, rec *samsa.Record) {
 	s.count(VersionOf(rec).keys() - previous.keys())
 	if s.entries[hash] == nil {
