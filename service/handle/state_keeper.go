@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/testhook"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -49,7 +50,7 @@ func newStateKeeper(m *member, mu *monitor, partitions partitionMap, d *dispatch
 	if m.layout == nil {
 		return nil
 	}
-	share, cacheBytes := newMemoryShare(&activeStates), keystate.CacheBytes
+	share, cacheBytes := newMemoryShare(&activeStates), cmp.Or(testhook.StateCacheBytes, keystate.CacheBytes)
 	cache := keystate.NewCache(func() int { return share.of(cacheBytes) })
 	return &stateKeeper{
 		member: m, mu: mu, partitions: partitions, dispatcher: d, outputCommitter: c,
