@@ -68,6 +68,7 @@ type bank struct {
 	running     sync.WaitGroup
 	lastAttempt atomic.Int64
 	closing     atomic.Bool
+	lookedUp    map[move]bool // the results of auditRegister, which owns the map until it is stopped
 
 	mu        sync.Mutex
 	committed map[int64]bool // the reported outcomes, by attempt
@@ -91,7 +92,7 @@ func (b *bank) report(attempt int64, committed bool) {
 }
 
 func run(t *testing.T, seed uint64, faults int, p program) {
-	b := &bank{cluster: startCluster(t, seed), program: p, committed: map[int64]bool{}}
+	b := &bank{cluster: startCluster(t, seed), program: p, committed: map[int64]bool{}, lookedUp: map[move]bool{}}
 	defer b.close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 	defer cancel()
@@ -101,6 +102,7 @@ func run(t *testing.T, seed uint64, faults int, p program) {
 	defer b.client.Close()
 	b.mint(ctx)
 	stopAudit := b.audit(ctx)
+	stopLookups := b.auditRegister(ctx)
 	for i := range b.processes {
 		b.startWorker(ctx, i)
 	}
@@ -119,6 +121,7 @@ func run(t *testing.T, seed uint64, faults int, p program) {
 	}
 	b.running.Wait()
 	time.Sleep(15 * time.Second) // longer than any transaction's timeout
+	stopLookups()
 	stopAudit()
 	b.check(ctx)
 }
@@ -129,6 +132,9 @@ func (b *bank) mint(ctx context.Context) {
 	}
 	producer, err := b.client.NewProducer(samsa.ProducerConfig{})
 	require.NoError(b.t, err)
+	if b.hasRegister() {
+		b.createRegister(ctx, producer)
+	}
 	for coin := range coins {
 		producer.SendAsync(ctx, move{coin: coin}.record(accounts[0], fmt.Sprint(coin)), nil)
 	}

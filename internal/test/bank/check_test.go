@@ -56,6 +56,9 @@ func (b *bank) check(ctx context.Context) {
 		}
 	}
 	b.checkLedger(b.readAll(ctx, ledgerTopic), moves)
+	if b.hasRegister() {
+		b.checkRegister(ctx, moves)
+	}
 	aborts := 0
 	for attempt, committed := range b.committed {
 		switch {

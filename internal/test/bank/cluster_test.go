@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	mathrand "math/rand"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/test/indexfault"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/transport"
@@ -59,6 +61,8 @@ type cluster struct {
 	brokers []*samsa.Broker
 	flaky   atomic.Bool // requests of transactions are lost and delayed
 	late    sync.WaitGroup
+
+	indexFaults indexfault.Injector
 }
 
 var errKilled = errors.New("killed")
@@ -68,6 +72,7 @@ func startCluster(t *testing.T, seed uint64) *cluster {
 	for i := range c.brokers {
 		c.voters = append(c.voters, samsa.Voter{ID: samsa.BrokerID(i + 1), Addr: fmt.Sprint("broker", i+1)})
 		c.disks = append(c.disks, logtest.NewDisk(log.NewMemFS()))
+		c.indexFaults.Watch(c.disks[i])
 	}
 	for i := range c.brokers {
 		c.start(i)
@@ -79,10 +84,13 @@ func (c *cluster) addr(i int) transport.Addr { return transport.Addr(c.voters[i]
 
 func (c *cluster) start(i int) {
 	c.disks[i].Revive()
+	if c.dice.intN(2) == 0 {
+		c.damageIndex(i)
+	}
 	c.disks[i].Delay(time.Millisecond)
 	var err error
 	c.brokers[i], err = samsa.Open(c.t.Context(), samsa.Config{
-		ID: c.voters[i].ID, Addr: c.voters[i].Addr, Voters: c.voters, Transport: &link{cluster: c}, FS: c.disks[i], Logger: slog.New(orphanDetector{slog.DiscardHandler, c}),
+		ID: c.voters[i].ID, Addr: c.voters[i].Addr, Voters: c.voters, Transport: &link{cluster: c}, FS: c.disks[i], Logger: c.indexFaults.Logger(orphanDetector{slog.DiscardHandler, c}),
 	})
 	require.NoError(c.t, err)
 }
@@ -95,9 +103,17 @@ func (c *cluster) kill(power bool, victims ...int) {
 	for _, i := range victims {
 		_ = c.brokers[i].Close() // fails with the disk
 		if power {
-			require.NoError(c.t, c.disks[i].PowerFail(nil))
+			require.NoError(c.t, c.disks[i].PowerFail(c.tornWrites()))
 		}
 	}
+}
+
+// tornWrites returns the source that selects the unsynced data that survives a power cut, or nil if none does.
+func (c *cluster) tornWrites() *mathrand.Rand {
+	if !c.hasRegister() {
+		return nil
+	}
+	return mathrand.New(mathrand.NewSource(int64(c.dice.intN(1 << 30))))
 }
 
 func (c *cluster) isolate(i int) {

@@ -12,6 +12,9 @@
 //	aborted   a move that was reported as failed is not visible, and no reader has ever seen it (I22)
 //	stalled   after the faults, all coins reach a vault, and no transaction stays open (I23)
 //	orphan    no broker has to abort a transaction whose marker it never got (I23)
+//	lookup    a lookup by key returns a committed move of the coin, and none before a move that was already visible
+//
+// With odd seeds, each move also updates a state topic with small segments, whose index files get damaged.
 //
 // The seed fixes the faults, but not the order of goroutines.
 //

@@ -44,11 +44,15 @@ func (b *bank) moveOn(rec samsa.Record, attempt int64) []samsa.Record {
 	if b.closing.Load() {
 		to = vaultTopic
 	}
-	return []samsa.Record{
+	recs := []samsa.Record{
 		m.record(ledgerTopic, "debit "+rec.Topic),
 		m.record(to, fmt.Sprint(m.coin)),
 		m.record(ledgerTopic, "credit "+to),
 	}
+	if b.hasRegister() {
+		recs = append(recs, m.registerEntry())
+	}
+	return recs
 }
 
 // A worker is one process that moves coins.
