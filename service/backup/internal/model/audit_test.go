@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/backup"
@@ -76,6 +77,9 @@ func (w *world) checkDrill(p point, s *site, changed []backup.RestoredTopic) {
 		if c.point == p.Number {
 			w.compare(c, got, p.lastKept.at)
 		}
+	}
+	if w.tableIsState() && slices.Contains(client.Topics(), tableTopic) { // it may have been renamed
+		w.check("lookup", w.checkLookup(client, tableTopic, got.topics[tableTopic].log(0)))
 	}
 	if err := w.checkTellers(client); err != nil {
 		w.check("sum", fmt.Errorf("point %d, as of %v: %w", p.Number, w.clock(p.Time), err))

@@ -10,6 +10,7 @@
 //
 //	records   each topic and log is as it was at some time while the point was made
 //	table     so is the newest value of each key in a compacted log
+//	lookup    with odd seeds, lookups by key agree with that log, under traffic and after a restore, although index files get damaged
 //	bank      a group's commit is such a value too, and each transfer below it has been booked
 //	sum       each transaction is there entirely, with its commit, or not at all, so all balances sum to 0
 //	jobs      each record of a handler ends as handled or as a dead letter

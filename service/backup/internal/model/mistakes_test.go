@@ -71,6 +71,8 @@ var mistakes = []overlay.Bug{
 		Edits: replace("restore_plan.go", "raise(cmp.Or(p.head.point, p.point))", "if false { @ }")},
 	{Name: "a restore releases its topics before the adoption", Rules: "result owner", Seed: 1, Flags: "-steps=loss,loss",
 		Edits: replace("restore_load.go", "return p.adopt(", "_ = p.router.FinishRestore(ctx, p.mark); @")},
+	{Name: "the key index ignores checksums", Rules: "lookup", Seed: 1, Flags: "-steps=traffic,broker,traffic",
+		Edits: overlay.Replace("replica/internal/keyindex/run_reader.go", "number != r.verified &&", "false &&")},
 }
 
 func TestMistakesApplyToTheSource(t *testing.T) { mistakeSuite.CheckEdits(t) }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/sample"
+	"github.com/samsalog/samsa/internal/test/indexfault"
 	"github.com/samsalog/samsa/service/backup"
 )
 
@@ -90,13 +91,16 @@ type world struct {
 	serial   int      // makes each value unique
 	repaired sync.Map // the jobs that have been sent back
 
+	indexFaults indexfault.Injector
+	indexNoise  *rand.Rand // like noise, for the lookups and the faults of key indexes
+
 	background sync.WaitGroup
 	sites      []*site
 }
 
 func live(t *testing.T, seed uint64, names string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
-	w := &world{t: t, ctx: ctx, seed: seed, rng: newRand(seed, 1), noise: newRand(seed, 2), began: time.Now(), peaks: make(map[logID][]peak)}
+	w := &world{t: t, ctx: ctx, seed: seed, rng: newRand(seed, 1), noise: newRand(seed, 2), indexNoise: newRand(seed, 3), began: time.Now(), peaks: make(map[logID][]peak)}
 	defer func() {
 		cancel()
 		w.hook.Store(nil)
@@ -121,6 +125,9 @@ func live(t *testing.T, seed uint64, names string) {
 	w.settle()
 	w.crash()
 	w.audit()
+	if w.tableIsState() {
+		t.Log(&w.indexFaults)
+	}
 }
 
 func (w *world) chooseSteps(names string) (chosen []step) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/backup"
@@ -40,6 +41,9 @@ func (w *world) found(brokers int) {
 		w.createTopic(name)
 	}
 	w.must(w.client.CreateTopic(w.ctx, samsa.TopicConfig{Name: doneTopic}))
+	if w.tableIsState() {
+		w.must(w.client.CreateTopic(w.ctx, samsa.TopicConfig{Name: topics.StateOwnerTopic(tableTopic)}))
+	}
 	w.book()
 	w.startWriters()
 	w.startHandler()

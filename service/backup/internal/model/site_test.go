@@ -3,6 +3,7 @@ package model
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -66,8 +67,13 @@ func (s *site) swapBroker(id samsa.BrokerID, b *samsa.Broker) *samsa.Broker {
 
 func (s *site) start(id samsa.BrokerID) error {
 	s.disks[id-1].Revive()
+	s.w.indexFaults.Watch(s.disks[id-1])
+	if s.w.indexNoise.IntN(2) == 0 {
+		s.damageIndex(id)
+	}
 	b, err := samsa.Open(s.w.ctx, samsa.Config{
 		ID: id, Dir: dataDir, FS: s.disks[id-1], Addr: string(s.addr(id)), Transport: s.network, Voters: s.voters, HeartbeatInterval: time.Second,
+		Logger: s.w.indexFaults.Logger(slog.DiscardHandler),
 	})
 	s.swapBroker(id, b)
 	return err

@@ -175,6 +175,7 @@ func (w *world) compact(after time.Duration) bool {
 // traffic makes random changes for some time.
 func (w *world) traffic(d time.Duration) {
 	for deadline := time.Now().Add(d); time.Now().Before(deadline); time.Sleep(upTo(w.noise, w.cfg.Interval/2)) {
+		w.stressIndex()
 		rng := w.noise
 		p := rng.IntN(len(w.history.current().topics[eventsTopic].logs))
 		key := fmt.Sprint("key-", rng.IntN(8))
