@@ -40,13 +40,14 @@ import (
 // version-7-stopped with an explicit placement of partition 0 of "rides". Version 17 is version-7-stopped
 // with samplePermissions. Version 18 is version-7-stopped plus the topic "ledger", which has a committed
 // transaction, an open one that its coordinator does not know, and then an ordinary record. Version 19 is
-// version-7-stopped plus the share group "mail", which a test of package internal/kafka continues.
+// version-7-stopped plus the share group "mail", which a test of package internal/kafka continues. Version 21 is
+// version-7-stopped plus the state topic "totals", whose key index covers all but its last ten records.
 //
 // Every later release must open them. Each new format version adds two directories.
 func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 	files, err := filepath.Glob("testdata/stored/*.zip")
 	require.NoError(t, err)
-	require.Len(t, files, 26)
+	require.Len(t, files, 28)
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -89,6 +90,9 @@ func TestDirectoriesOfEarlierReleasesOpen(t *testing.T) {
 						got, err := rangeOffsets(ctx, broker.Client().Topic("ledger").Partition(0), 0, -1)
 						require.NoError(t, err)
 						require.Equal(t, []samsa.Offset{0, 3}, got)
+					}
+					if strings.Contains(file, "version-21") {
+						requireStoredKeyIndex(ctx, t, broker.Client(), disk)
 					}
 					require.NoError(t, broker.Shutdown(ctx))
 				}
@@ -196,6 +200,18 @@ func requireStoredTransactions(ctx context.Context, t *testing.T, client *samsa.
 		require.NoError(t, client.AbortTransaction(ctx, "teller"))
 		check(false, 2, 7)
 	}
+}
+
+// requireStoredKeyIndex requires that lookups use the index as it was stored.
+func requireStoredKeyIndex(ctx context.Context, t *testing.T, client *samsa.Client, disk log.FS) {
+	t.Helper()
+	id, err := unexported.Router(client).ResolvePartition(ctx, "totals", 0)
+	require.NoError(t, err)
+	k := &keyedTopic{t: t, ctx: ctx, name: "totals", client: client, id: id}
+	k.requireValues(0, 10, nil)
+	k.requireValues(10, 90, hundredBytes)
+	require.Equal(t, 90, k.requireValues(90, 100, []byte("latest")))
+	require.Equal(t, []string{filepath.Join("samsa", "totals-0", "keys", "00000000000000000000-00000000000000000830.keys")}, k.indexFiles(disk), "a rebuilt index would end later")
 }
 
 // unzipToMemFS returns an in-memory file system that holds the files of a zip archive, in the
