@@ -12,6 +12,8 @@
 // timers, a second process with a dialed client, and a continuous backup.
 // When all disks are lost, the model rolls back to the restored records, and the simulation continues.
 //
+// With odd seeds, the states have a tiny cache and small segments, and the files of their key indexes get damaged.
+//
 // TestDeploys is a smaller simulation of two services, each in two builds with different types, which are
 // started, deployed and rolled back in random order.
 //

@@ -15,7 +15,7 @@ import (
 // deployService is the first operation of a simulation. It creates the cluster and starts the service.
 func (sim *simulation) deployService() {
 	var err error
-	sim.cluster, err = samsatest.New(sim.brokerContext(), samsatest.Config{Brokers: sim.brokers, Broker: sim.config, Logger: sim.logger(), Timeout: 2 * progressLimit})
+	sim.cluster, err = samsatest.New(sim.brokerContext(), samsatest.Config{Brokers: sim.brokers, Broker: sim.config, Logger: sim.clusterLogger(), Timeout: 2 * progressLimit})
 	sim.must(err)
 	sim.must(sim.cluster.Client().Close()) // this client is unused, and its polls are expensive
 	for _, cfg := range topicConfigs {
@@ -25,6 +25,7 @@ func (sim *simulation) deployService() {
 	sim.startService()
 	sim.must(sim.client.CreateTopic(sim.ctx, samsa.TopicConfig{Name: bookmarks}))
 	sim.commitBookmark()
+	sim.beginIndexStress()
 	sim.startWorkers()
 	sim.sleep(10 * time.Second)
 }
@@ -102,6 +103,7 @@ func (sim *simulation) workingMachines() []samsa.BrokerID {
 func (sim *simulation) openBrokers() {
 	for _, id := range sim.workingMachines() {
 		if sim.cluster.Broker(id) == nil {
+			sim.damageIndex(id)
 			sim.must(sim.cluster.Restart(sim.brokerContext(), id))
 		}
 	}

@@ -104,6 +104,8 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("service/internal/scheduler/jobtable/round.go", "(state == Pending || state == Delivered)", "state == Pending")},
 	{Name: "a new owner starts without the state", Rules: "state",
 		Edits: overlay.Replace("service/internal/keystate/read.go", "counted.LiveKeys", "0*counted.LiveKeys")},
+	{Name: "the key index ignores checksums", Rules: "state", Seed: 3,
+		Edits: overlay.Replace("replica/internal/keyindex/run_reader.go", "number != r.verified &&", "false &&")},
 	{Name: "a slot that passes during a stop is dropped", Rules: "cron",
 		Edits: overlay.Replace("service/internal/cron/planner.go", "last.Schedule != p.schedule.text && !hasSlot(last.Schedule, covered, p.started)", "true")},
 }

@@ -67,6 +67,7 @@ type simulation struct {
 	futureTimes bool           // a broker has stored times from the future, so a stop ages records by a day at most
 	lostMachine samsa.BrokerID // the broker that cannot be started, or 0
 	tempTopics  int            // number of temporary topics created so far
+	indexStress *indexStress   // nil for most tests and half of the seeds of TestLife
 
 	usedEnds []samsa.PartitionEnd // the ends at which appendConditionally has stored a record
 	unrouted []string             // the records that the pattern's group has yet to receive
@@ -129,6 +130,7 @@ func runSimulation(t *testing.T, p deploymentProfile, seed uint64, operate func(
 	sim := newSimulation(t, p, seed)
 	defer sim.close()
 	defer sim.reportResult()
+	sim.indexStress = newIndexStress(t, seed)
 	sim.runStep((*simulation).deployService)
 	for range p.steps {
 		sim.runStep(operate)
@@ -148,6 +150,7 @@ func (sim *simulation) runStep(do func(*simulation)) {
 	defer cancel()
 	sim.ctx, sim.rng = ctx, rand.New(rand.NewPCG(sim.seed, sim.step))
 	do(sim)
+	sim.stressIndexes()
 	sim.checkInvariants()
 }
 
@@ -157,6 +160,9 @@ func (sim *simulation) reportResult() {
 		sim.withLock(func() {
 			sim.t.Logf("%s: %.0f days, %d records", sim.name, time.Since(sim.startedAt).Hours()/24, len(sim.records))
 		})
+		if sim.indexStress != nil {
+			sim.t.Log(&sim.indexStress.Injector)
+		}
 	}
 }
 
