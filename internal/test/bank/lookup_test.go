@@ -113,6 +113,8 @@ func (b *bank) checkRegister(ctx context.Context, committed map[move]int) {
 			return
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
 	latest, err := b.lookUpRegister(ctx)
 	if err != nil {
 		b.violates("lookup", "%v", err)

@@ -1,8 +1,10 @@
 package model
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
@@ -13,7 +15,7 @@ import (
 // The traffic then looks up its keys, and damages index files.
 func (w *world) tableIsState() bool { return w.seed%2 == 1 }
 
-// damageIndex may damage an index file of a broker, which is running or stopped.
+// damageIndex damages an index file of a broker, which is running or stopped, if it has any.
 func (s *site) damageIndex(id samsa.BrokerID) {
 	if w := s.w; w.tableIsState() {
 		if description := w.indexFaults.Damage(s.disks[id-1], dataDir, w.indexNoise); description != "" {
@@ -35,8 +37,10 @@ func (w *world) stressIndex() {
 
 // checkLookup verifies that a lookup of all keys of a log returns their latest records.
 func (w *world) checkLookup(client *samsa.Client, topic string, l logState) error {
+	ctx, cancel := context.WithTimeout(w.ctx, 5*time.Minute)
+	defer cancel()
 	r := unexported.Router(client)
-	id, err := r.ResolvePartition(w.ctx, topic, 0)
+	id, err := r.ResolvePartition(ctx, topic, 0)
 	if err != nil {
 		return err
 	}
@@ -49,7 +53,7 @@ func (w *world) checkLookup(client *samsa.Client, topic string, l logState) erro
 	for _, key := range slices.Compact(keys) {
 		q.Keys = append(q.Keys, []byte(key))
 	}
-	result, err := r.LookUpKeys(w.ctx, topic, id, q)
+	result, err := r.LookUpKeys(ctx, topic, id, q)
 	if err != nil {
 		return err
 	}
