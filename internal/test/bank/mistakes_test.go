@@ -29,7 +29,7 @@ var mistakes = []overlay.Bug{
 		Edits: overlay.Replace("internal/txn/coordinator.go", "case Decided:\n\t\tc.sendMarkers()", "case Decided:\n\t\tc.phase = Idle")},
 	{Name: "the key index sees aborted records and markers", Rules: "lookup", Seed: 1,
 		Edits: overlay.Replace("replica/internal/keyindex/update.go", "l.HideAbortedAndMarkers(stored)", "stored")},
-	{Name: "the key index ignores checksums", Rules: "lookup", Seed: 1,
+	{Name: "the key index ignores checksums", Rules: "lookup", Seed: 3,
 		Edits: overlay.Replace("replica/internal/keyindex/run_reader.go", "number != r.verified &&", "false &&")},
 }
 
