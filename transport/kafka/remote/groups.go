@@ -253,6 +253,9 @@ func (l *clusterConn) sendOffsetFetch(ctx context.Context, r offsets.FetchReques
 		return offsets.FetchResponse{}, errMismatchedResponse
 	}
 	result := offsets.FetchResponse{Code: toSamsaErrorCode(resp.Groups[0].ErrorCode)}
+	if result.Code == partition.UnknownGroup && r.Member == "" { // like Samsa, most brokers answer that it has no offsets
+		result.Code = partition.OK
+	}
 	found := make(map[partition.ID]offsets.Commit)
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {

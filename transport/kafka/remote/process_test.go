@@ -14,7 +14,7 @@ import (
 	"github.com/samsalog/samsa/service/handle"
 )
 
-func TestProcessWorksOnKafka(t *testing.T) {
+func TestProcessWorksOnVirtualKafka(t *testing.T) {
 	inVirtualTime(t, 1, func(ctx context.Context, t *testing.T, v *virtualKafka) { testProcess(ctx, t, v.dial()) })
 }
 
