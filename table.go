@@ -1,7 +1,6 @@
 package samsa
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,27 +51,10 @@ import (
 type Table[T any] struct {
 	name  string
 	inner *table.Table
-
-	keepsEncoded bool // see cluster.KeepEncodedKey
 }
 
 func (t *Table[T]) internals() cluster.TableInternals {
-	return cluster.TableInternals{Bytes: t.memoryBytes, Encoded: t.getEncoded}
-}
-
-func (t *Table[T]) memoryBytes() int64 {
-	if t.keepsEncoded {
-		return t.inner.Bytes() + t.inner.EncodedBytes()
-	}
-	return t.inner.Bytes()
-}
-
-func (t *Table[T]) getEncoded(key string) (value []byte, ok bool, err error) {
-	d, ok, err := t.inner.Get(key)
-	if err != nil || d.Encoded == nil {
-		return nil, ok, cmp.Or(t.wrapError(err), d.Err)
-	}
-	return *d.Encoded, true, nil
+	return cluster.TableInternals{Bytes: t.inner.Bytes}
 }
 
 // A TableEntry is a key of a [Table] with its value.
@@ -90,7 +72,7 @@ type TableEntry[T any] struct {
 // matches [ErrInvalidTopic]. Before it fails with [ErrCorrupt], OpenTable tries to repair the topic from the
 // archives for which the client has called backup.Recover or backup.Run.
 func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T], error) {
-	out := &Table[T]{name: t.Name, keepsEncoded: ctx.Value(cluster.KeepEncodedKey{}) != nil}
+	out := &Table[T]{name: t.Name}
 	if t.Decode == nil {
 		return nil, out.wrapError(errors.New("TypedTopic.Decode is nil; set it, or use JSON"))
 	}
@@ -102,11 +84,7 @@ func (t TypedTopic[T]) OpenTable(ctx context.Context, client *Client) (*Table[T]
 	open := func() (err error) {
 		out.inner, err = table.Open(ctx, client.router, t.Name, func(r *consume.Record) table.Value {
 			m, err := t.Message(fromConsumedRecord(r))
-			d := table.Value{Decoded: m.Value, Err: err}
-			if out.keepsEncoded && err == nil {
-				d.Encoded = new(r.Value) // the table's own copy
-			}
-			return d
+			return table.Value{Decoded: m.Value, Err: err}
 		})
 		return out.wrapError(err)
 	}

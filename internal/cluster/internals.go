@@ -70,14 +70,7 @@ type AuthorizeFunc = func(peer transport.Peer, operation, topic, group string) e
 type TableInternals struct {
 	// Bytes estimates the table's memory, which counts toward the limit on state.
 	Bytes func() int64
-
-	// Encoded is like Table.Get, but returns the value as it is stored, which the caller must not modify.
-	// The table must have been opened with [KeepEncodedKey].
-	Encoded func(key string) (value []byte, ok bool, err error)
 }
-
-// KeepEncodedKey is a context key. With any value, it makes OpenTable keep each value's encoding too.
-type KeepEncodedKey struct{}
 
 // HandlerClientKey is the context key of the *samsa.Client on which a handler runs.
 type HandlerClientKey struct{}

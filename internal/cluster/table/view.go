@@ -17,7 +17,6 @@ import (
 type Value struct {
 	Decoded any
 	Err     error
-	Encoded *[]byte // nil if Err is set, or the table does not keep it
 }
 
 // An Entry is a key with its value, or the deletion of a key.
@@ -53,13 +52,6 @@ func (v *view) Bytes() int64 {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.bytes
-}
-
-// EncodedBytes returns the size of the keys and the encoded values.
-func (v *view) EncodedBytes() int64 {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	return v.bytes - entryOverheadBytes*int64(len(v.entries))
 }
 
 // A status describes what a view reflects. It is replaced as a whole.
