@@ -25,10 +25,10 @@ func TestMetadataLevelOnlyIncreases(t *testing.T) {
 // The error for metadata of an unsupported level tells the operator to start a newer release.
 func TestDecodeRejectsNewerMetadataLevel(t *testing.T) {
 	entry := EncodeRecords([]Record{SetLevel{Level: NewestLevel + 1}})
-	require.Equal(t, "01"+"01"+"08"+"0000000d", hex.EncodeToString(entry))
+	require.Equal(t, "01"+"01"+"08"+"0000000e", hex.EncodeToString(entry))
 	_, err := DecodeRecords(entry)
 	require.ErrorIs(t, err, Unsupported)
-	require.ErrorContains(t, err, "has level 13, and this release reads up to level 12; start a newer release")
+	require.ErrorContains(t, err, "has level 14, and this release reads up to level 13; start a newer release")
 
 	table := NewTable()
 	table.Apply(1, []Record{SetLevel{Level: NewestLevel + 1}})

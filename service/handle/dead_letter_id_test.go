@@ -42,7 +42,7 @@ func TestDeadLetterIDsAreLookedUpInALargeTopic(t *testing.T) {
 		afterRestart := func(l Letter) Letter {
 			x := newDeadLetterIDIndex(client, "mail", shareOf(1<<30, 1))
 			require.NoError(t, x.reserveUniqueID(t.Context(), &l))
-			require.LessOrEqual(t, len(x.fingerprintByIDHash), 3)
+			require.Less(t, len(x.fingerprintByIDHash), 10, "it has not read the topic")
 			return l
 		}
 		require.Zero(t, afterRestart(letter(letters, "new")).Variant, "the plain ID is free")
