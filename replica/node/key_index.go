@@ -176,7 +176,7 @@ func (k *keyIndexer) reportFailure(err error, backoff time.Duration) {
 	case errors.Is(err, log.ErrFailed):
 		r.env.stopOnDiskFailure(err)
 	case logFailed && log.Unreadable(err):
-		r.ReadFault(logErr.Offset, logErr.Err)
+		_ = r.ReadFault(logErr.Offset, logErr.Err) // has the replica repaired
 	case backoff > time.Second:
 		r.env.logger.Warn("key index update failed; tried again", "partition", r.name(), "error", err)
 	}
