@@ -301,7 +301,7 @@ func (c *collector) countDeadLetters(ctx context.Context, g *Group) error {
 	}
 	n, err := c.countLetters(ctx, g.Name, t)
 	if err == nil {
-		g.DeadLetters, g.MoreDeadLetters = n.letters, n.more
+		g.DeadLetters, g.MoreDeadLetters = n.Letters, n.More
 	}
 	return err
 }

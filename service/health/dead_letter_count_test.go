@@ -12,9 +12,10 @@ import (
 	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
+	"github.com/samsalog/samsa/service/jobs"
 )
 
-func TestCheckCountsDeadLettersAgainOnlyAfterAChange(t *testing.T) {
+func TestDeadLettersAreCountedAgainOnlyAfterAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int64
 		dead := topics.DeadLetters.Settings(topics.DeadLetterTopic("mail"))
@@ -38,6 +39,11 @@ func TestCheckCountsDeadLettersAgainOnlyAfterAChange(t *testing.T) {
 			for _, changed := range []bool{true, false} {
 				reads.Store(0)
 				require.Equal(t, n, health.Check(t.Context(), health.Config{Client: client}).Groups[0].DeadLetters)
+				require.Equal(t, changed, reads.Swap(0) > 0)
+
+				counts, err := jobs.Count(t.Context(), client, "mail")
+				require.NoError(t, err)
+				require.Equal(t, n, counts.Dead)
 				require.Equal(t, changed, reads.Load() > 0)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
+	"github.com/samsalog/samsa/service/internal/lettercount"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
@@ -45,14 +46,30 @@ func (g *groupView) scanDead(ctx context.Context, matches func(*samsa.Record) bo
 	return nil
 }
 
+var deadCounts lettercount.Memo
+
 func (g *groupView) countDead(ctx context.Context, n *Counts) error {
-	bytes := 0
-	return g.scanDead(ctx, func(*samsa.Record) bool { return true }, func(_ ref, l handle.Letter) bool {
-		if n.MoreDead = n.Dead == maxDeadCounted || bytes > maxPageBytes; !n.MoreDead {
-			n.Dead, bytes = n.Dead+1, bytes+recordBytes(&l.Record)
-		}
-		return !n.MoreDead
+	name := topics.DeadLetterTopic(g.name)
+	topic, ok := g.lookUp(ctx, name)
+	if !ok {
+		return nil
+	}
+	start, end, err := g.bounds(ctx, name, 0)
+	if err != nil {
+		return err
+	}
+	count, err := deadCounts.Get(g.client, topic, start, end, func() (c lettercount.Count, complete bool, err error) {
+		bytes := 0
+		err = g.scanDead(ctx, func(*samsa.Record) bool { return true }, func(_ ref, l handle.Letter) bool {
+			if c.More = c.Letters == maxDeadCounted || bytes > maxPageBytes; !c.More {
+				c.Letters, bytes = c.Letters+1, bytes+recordBytes(&l.Record)
+			}
+			return !c.More
+		})
+		return c, err == nil, err
 	})
+	n.Dead, n.MoreDead = count.Letters, count.More
+	return err
 }
 
 func (g *groupView) listDead(ctx context.Context, sel *selection) error {

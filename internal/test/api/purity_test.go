@@ -20,7 +20,7 @@ var pathsAllowedToDoIO = []string{
 	"partition/produce", "replica/node", "replica/datadir", "replica/local", "replica/roles", "replica/quorum", "group/consume",
 	"service/internal/keystate",
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
-	"service/internal/scheduler", "service/internal/logread", "service/internal/pause", "service/internal/rename",
+	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
 	"service/internal/process/barrier.go", "service/internal/process/progress.go", "service/internal/process/trim.go",
 	"service/jobs",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",

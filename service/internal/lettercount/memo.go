@@ -1,0 +1,71 @@
+// Package lettercount remembers the counts of dead letters. A count reads thousands of them, and past all deleted
+// ones that await compaction, so it is repeated only if their topic has changed.
+package lettercount
+
+import (
+	"sync"
+	"weak"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/partition"
+)
+
+const maxTopics = 10_000
+
+// A Count is the number of a group's dead letters, up to the caller's limit.
+type Count struct {
+	Letters int
+	More    bool // the count has stopped early
+}
+
+// A Memo has the latest count of each dead-letter topic. The zero value is ready for concurrent use.
+type Memo struct {
+	mu     sync.Mutex
+	latest map[key]entry
+}
+
+// A key includes the client, because another one may not be allowed to read the topic.
+type key struct {
+	client weak.Pointer[samsa.Client]
+	topic  partition.UUID
+}
+
+type entry struct {
+	extent extent
+	count  Count
+}
+
+type extent struct {
+	epoch      samsa.Epoch
+	start, end samsa.Offset
+}
+
+// Get returns the count of a topic whose log has the given bounds. It calls read unless it has one for them, and keeps
+// the result if that is complete.
+func (m *Memo) Get(client *samsa.Client, t partition.Topic, start, end samsa.Offset, read func() (_ Count, complete bool, _ error)) (Count, error) {
+	if len(t.Partitions) == 0 {
+		count, _, err := read()
+		return count, err
+	}
+	k, current := key{weak.Make(client), t.ID}, extent{t.Partitions[0].Epoch, start, end}
+	m.mu.Lock()
+	known, ok := m.latest[k]
+	m.mu.Unlock()
+	if ok && known.extent == current {
+		return known.count, nil
+	}
+	count, complete, err := read()
+	if complete {
+		m.put(k, entry{current, count})
+	}
+	return count, err
+}
+
+func (m *Memo) put(k key, e entry) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.latest == nil || len(m.latest) == maxTopics {
+		m.latest = make(map[key]entry)
+	}
+	m.latest[k] = e
+}
