@@ -203,5 +203,8 @@ func (a *App) readState(ctx context.Context, name, key string) (samsa.Record, er
 	if err != nil && a.lifetime.Err() != nil {
 		return samsa.Record{}, errStopped
 	}
+	if errors.Is(err, samsa.ErrUnknownTopic) && errors.Is(keystate.CreateForReader(ctx, a.client, name, ""), keystate.ErrNotCreated) {
+		return samsa.Record{}, nil // the state starts over
+	}
 	return rec, stateReadError(name, err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
@@ -119,5 +120,28 @@ func TestStateGetInAHandlerSeesEarlierCalls(t *testing.T) {
 		count, _, err := soldCounts.Get(t.Context(), app, "tea")
 		require.NoError(t, err)
 		require.Equal(t, 5, count)
+	})
+}
+
+func TestStateGetFindsNoValueWhileTheStateStartsOver(t *testing.T) {
+	statetest.WithAndWithoutIndex(t, func(t *testing.T, dir string) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Dir: dir})
+		app, reader := openStateApp(t, c), openStateApp(t, c)
+		service.HandleState(app, "statistics", soldItems, soldCounts, countSold)
+		require.NoError(t, soldItems.Send(t.Context(), app, "tea"))
+		stop := c.Go(t, app.Run)
+		c.WaitIdle(t)
+		stop()
+		_, found, err := soldCounts.Get(t.Context(), reader, "tea")
+		require.NoError(t, err)
+		require.True(t, found)
+
+		require.NoError(t, c.Client().DeleteTopic(t.Context(), "counts"))
+		_, _, err = soldCounts.Get(t.Context(), reader, "tea")
+		require.ErrorIs(t, err, samsa.ErrUnknownTopic, "the values may have been deleted by mistake")
+		require.NoError(t, c.Client().DeleteTopic(t.Context(), topics.StateOwnerTopic("counts")))
+		_, found, err = soldCounts.Get(t.Context(), reader, "tea")
+		require.NoError(t, err)
+		require.False(t, found)
 	})
 }
