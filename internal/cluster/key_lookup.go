@@ -37,7 +37,8 @@ type KeyResult struct {
 func (r *Router) HasKeyIndex() bool { return r.MetadataLevel() >= partition.LevelOfKeyIndex }
 
 // LookUpKeys reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
-// the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange].
+// the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange]. If the leader
+// lacks both the index and the space for it, the error matches [partition.DiskFull].
 func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, q KeyQuery) (KeyResult, error) {
 	result := KeyResult{Records: make([]log.Record, len(q.Keys))}
 	pending := make([]int, len(q.Keys))
@@ -98,7 +99,13 @@ func (r *Router) sendKeyLookup(ctx context.Context, topic string, req keylookup.
 		if err == nil && resp.Code == partition.OK && len(resp.Records) != len(req.Keys) {
 			err = fmt.Errorf("broker %d has returned %d records for %d keys", leader, len(resp.Records), len(req.Keys))
 		}
+		if err == nil && resp.Code == partition.DiskFull { // it may last for hours, so the caller must learn of it
+			return partition.OK, nil
+		}
 		return resp.Code, err
 	})
+	if err == nil && resp.Code == partition.DiskFull {
+		err = WrapError(formatPartitionName(topic, req.ID.Partition), fmt.Errorf("its leader has no space to build the index by key: %w", resp.Code))
+	}
 	return resp, err
 }

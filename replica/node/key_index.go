@@ -24,7 +24,7 @@ const (
 	keyIndexUpdateOffsets = 4096
 
 	minKeyIndexBackoff = 100 * time.Millisecond
-	maxKeyIndexBackoff = time.Minute
+	maxKeyIndexBackoff = 10 * time.Second
 )
 
 // A keyIndexer updates the key index of a replica in the background.
@@ -168,7 +168,7 @@ func (k *keyIndexer) serveRequests() {
 	}
 }
 
-// reportFailure logs a failed update if it has persisted for about a second.
+// reportFailure logs a series of failed updates once, when it has lasted for over a second.
 func (k *keyIndexer) reportFailure(err error, backoff time.Duration) {
 	r := k.replica
 	logErr, logFailed := errors.AsType[*keyindex.LogError](err)
@@ -177,7 +177,7 @@ func (k *keyIndexer) reportFailure(err error, backoff time.Duration) {
 		r.env.stopOnDiskFailure(err)
 	case logFailed && log.Unreadable(err):
 		_ = r.ReadFault(logErr.Offset, logErr.Err) // has the replica repaired
-	case backoff > time.Second:
+	case backoff > time.Second && backoff <= 2*time.Second:
 		r.env.logger.Warn("key index update failed; tried again", "partition", r.name(), "error", err)
 	}
 }

@@ -50,6 +50,8 @@ func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylo
 		return keylookup.Response{Code: partition.NotLeader}
 	case logFailed:
 		return keylookup.Response{Code: r.ReadFault(logErr.Offset, logErr.Err)}
+	case log.NoRoom(err):
+		return keylookup.Response{Code: partition.DiskFull}
 	case err != nil: // the background update reports persistent failures
 		return keylookup.Response{Code: partition.NotAvailable}
 	}

@@ -231,6 +231,25 @@ func TestKeyIndexIsRebuiltAfterDamageButNotAfterCompaction(t *testing.T) {
 	})
 }
 
+func TestKeyLookupNamesAFullDiskThatPreventsTheIndex(t *testing.T) {
+	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
+		// Among this many indexes, each keeps too few entries in memory for all keys.
+		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "other", Compact: true, Partitions: 128}))
+		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: topics.StateOwnerTopic("other")}))
+		k := newKeyedTopic(ctx, t, c.Client(), "totals", false)
+		k.write(0, 4000, hundredBytes)
+		time.Sleep(11 * time.Second)
+		c.Disk(1).Limit(c.Disk(1).Used())
+		began := time.Now()
+		_, err := k.lookUp(ctx, 0, 1, 0)
+		require.ErrorIs(t, err, partition.DiskFull)
+		require.Less(t, time.Since(began), time.Second)
+
+		c.Disk(1).Limit(1 << 40)
+		require.Equal(t, 4000, k.requireValues(0, 4000, hundredBytes))
+	})
+}
+
 func TestKeyIndexWaitsForItsMetadataLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, disk := t.Context(), unzipToMemFS(t, "testdata/stored/version-17-stopped.zip")

@@ -119,17 +119,16 @@ func (x *Index) entriesOf(batches []byte, c *checkpoint) (entries []entry, err e
 
 // flush writes the entries in memory as a run. It does not sync the file, which a power failure can thus damage.
 func (x *Index) flush() error {
-	entries := x.sortedRecentEntries()
-	liveKeys, err := x.countLiveKeys(entries)
-	if err != nil {
-		return err
-	}
-	r := &run{salt: x.salt, base: x.savedEnd(), checkpoint: x.checkpoint, liveKeys: liveKeys}
-	w, err := x.createRun(flushTempName, r, int64(len(entries)))
+	r := &run{salt: x.salt, base: x.savedEnd(), checkpoint: x.checkpoint}
+	w, err := x.createRun(flushTempName, r, int64(len(x.recent))) // first, so that a retry on a full disk costs nothing
 	if err != nil {
 		return err
 	}
 	defer w.release()
+	entries := x.sortedRecentEntries()
+	if r.liveKeys, err = x.countLiveKeys(entries); err != nil {
+		return err
+	}
 	for _, e := range entries {
 		if err := w.add(e); err != nil {
 			return err
