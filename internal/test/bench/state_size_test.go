@@ -39,7 +39,9 @@ var stateSizes = flag.String("keys", "1e4", "the numbers of keys of BenchmarkLar
 //	get-heap-KB    the growth of the live heap through one State.Get
 //	restart-MB     read from the disk until a new record of each partition is handled
 //	crash-MB       the same after a kill that follows those updates
-//	update-KB      read from the disk per update of a random key, including compaction and scrubbing
+//	update-KB      read from the disk per update of a random key, for its value and the index
+//	cleanup-KB     read meanwhile by compaction and scrubbing. They work off the initial writes at a fixed rate, so
+//	               this depends on the time that the updates take
 //	peak-rss-MiB   of the process, from the first write to the last update
 //
 // go test ./internal/test/bench -run - -bench 'LargeState$' -benchtime 1x -timeout 1h -keys 1e5,1e6,1e7
@@ -76,9 +78,11 @@ func measureLargeState(b *testing.B, keys, batchBytes int) {
 	require.True(b, ok)
 	b.ReportMetric(float64(liveHeapBytes()-heap)/1e3, "get-heap-KB")
 
-	updates, before := min(keys, 50_000), s.bytesRead.Load()
+	updates, before, cleanupBefore := min(keys, 50_000), s.bytesRead.Load(), s.cleanupBytesRead.Load()
 	s.update(updates, func(int) int { return rand.N(keys) })
-	b.ReportMetric(float64(s.bytesRead.Load()-before)/1e3/float64(updates), "update-KB")
+	cleanup := s.cleanupBytesRead.Load() - cleanupBefore
+	b.ReportMetric(float64(s.bytesRead.Load()-before-cleanup)/1e3/float64(updates), "update-KB")
+	b.ReportMetric(float64(cleanup)/1e3/float64(updates), "cleanup-KB")
 
 	s.instances[1].killed.Store(true)
 	_ = s.stop(1)
@@ -164,6 +168,7 @@ type statefulService struct {
 	sent                        int64
 	handled                     atomic.Int64
 	bytesRead, bytesTransferred atomic.Int64
+	cleanupBytesRead            atomic.Int64 // the part of bytesRead in reads that only compaction and scrubbing make
 }
 
 // A serviceInstance is also the file system and the transport of its broker.
@@ -310,9 +315,14 @@ type instanceFile struct {
 	in *serviceInstance
 }
 
+const largestIndexRead = 128 << 10
+
 func (f instanceFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
 	f.in.service.bytesRead.Add(int64(n))
+	if n > largestIndexRead {
+		f.in.service.cleanupBytesRead.Add(int64(n))
+	}
 	return n, err
 }
 
