@@ -275,7 +275,7 @@ func (k *stateKeeper) load(s *partitionState) {
 		}
 	}
 	defer time.AfterFunc(maxCommitHoldTime, func() {
-		report(errors.New("it is large, unavailable, or has an open transaction"))
+		report(errors.New("it is large, unavailable, on a full disk, or has an open transaction"))
 	}).Stop()
 	for backoff := minStateBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxStateBackoff) {
 		store, err := k.layout.Load(ctx, k.producer, k.cache, s.tp.Partition)

@@ -18,7 +18,7 @@ func TestStateReportsALoadThatWaitsForATransaction(t *testing.T) {
 		f.produce(keyed("a", "2"))
 		time.Sleep(55 * time.Second)
 		synctest.Wait()
-		f.requireLogged(1, "load partition 0: it is large, unavailable, or has an open transaction")
+		f.requireLogged(1, "load partition 0: it is large, unavailable, on a full disk, or has an open transaction")
 
 		time.Sleep(time.Minute)
 		f.requireState(map[string]int{"a": 3})
