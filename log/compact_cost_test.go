@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand"
 	"path/filepath"
 	"strings"
@@ -443,6 +444,7 @@ func TestCompactionOfManyKeysMatchesWrittenRecords(t *testing.T) {
 func runRandomCompactions(t *testing.T, seed int64) {
 	d, rng := logtest.NewDisk(log.NewMemFS()), rand.New(rand.NewSource(seed))
 	k := newKeyedLog(t, openLog(t, d, "d", compactTestConfig), seed)
+	k.defersSegments = true
 	keys, now := 10+rng.Intn(200), int64(0)
 	for range 25 {
 		k.appendRandomBatches(rng.Intn(4))
@@ -475,4 +477,10 @@ func runRandomCompactions(t *testing.T, seed int64) {
 		require.Empty(t, listFiles(t, d, ".cleaned"))
 		k.checkAgainstWrittenRecords()
 	}
+	require.NoError(t, k.Roll())
+	_, err := k.compact(now, log.CompactConfig{TombstoneAge: time.Second, MinDirty: math.SmallestNonzeroFloat64})
+	require.NoError(t, err)
+	k.defersSegments = false // a complete pass leaves nothing that is superseded
+	require.Equal(t, k.End(), k.CompactedBelow())
+	k.checkAgainstWrittenRecords()
 }

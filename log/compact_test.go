@@ -28,6 +28,10 @@ type keyedLog struct {
 	rng            *rand.Rand
 	writtenRecords []log.Record // indexed by offset
 	lastTimestamp  int64        // timestamp of the latest record
+
+	// defersSegments is set if passes use MinFreed. They can remove a value while an older one of its key is deferred.
+	// A later pass that ends before the key's newest record then has no evidence against the older one.
+	defersSegments bool
 }
 
 func newKeyedLog(t require.TestingT, l *log.Log, seed int64) *keyedLog {
@@ -119,6 +123,7 @@ func (k *keyedLog) checkAgainstWrittenRecords() (remaining int) {
 		older, ok := surviving[string(r.Key)]
 		switch {
 		case r.Key == nil:
+		case ok && k.defersSegments && r.Value != nil && !seen[r.Offset] && newest[string(r.Key)].Offset >= k.CompactedBelow():
 		case ok && r.Offset < k.CompactedBelow():
 			require.Failf(k.t, "not compacted", "record %d survives record %d", older, r.Offset)
 		case ok && r.Value == nil:
