@@ -54,7 +54,7 @@ func TestDocumentedCommitsAreAncestorsOfHEAD(t *testing.T) {
 	commits := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`).FindAllString(readPages(t)[filepath.Join(root, "docs", "formats.md")], -1)
 	require.NotEmpty(t, commits)
 	for _, commit := range commits {
-		if !inHistory(commit) {
+		if isOffset := len(commit) == 20 && strings.Trim(commit, "0123456789") == ""; !isOffset && !inHistory(commit) {
 			t.Errorf("docs/formats.md names commit %s, which is not an ancestor of HEAD", commit)
 		}
 	}
