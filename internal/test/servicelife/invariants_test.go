@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing/synctest"
 	"time"
@@ -176,6 +177,9 @@ func checkFileCounts(m *model, s *clusterSnapshot) error {
 		partition, _, _ := strings.Cut(dir.name, "~") // the directory of a recreated topic may have a suffix
 		if strings.HasPrefix(partition, tasks.Codec.Name+"-") {
 			segments[dir] = taskSegments
+		}
+		if m.hasSmallStateSegments && slices.ContainsFunc(smallStateTopics, func(t samsa.TopicConfig) bool { return strings.HasPrefix(partition, t.Name+"-") }) {
+			segments[dir] = smallStateSegments
 		}
 		if limit := fixed + perSegment*(segments[dir]+emptied[partition]+m.restores); len(names) > limit && s.cleanupDone {
 			return fmt.Errorf("%q of broker %d has more than %d files: %v", dir.name, dir.broker, limit, names)

@@ -17,6 +17,10 @@ type indexStress struct {
 	rng *rand.Rand // separate, so that a seed has the same operations with and without the stress
 }
 
+// smallStateSegments is the number of segments of 1 KiB that the live values of a partition may fill beyond the fixed
+// allowance of files. They have no marker by which to count them.
+const smallStateSegments = 4
+
 var smallStateTopics = []samsa.TopicConfig{
 	{Name: taskCounts.Codec.Name, Partitions: tasks.Settings.Partitions, Compact: true, SegmentBytes: 1 << 10},
 	{Name: offerStates.Codec.Name, Partitions: 6, Compact: true, SegmentBytes: 1 << 10},

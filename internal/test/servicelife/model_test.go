@@ -25,6 +25,8 @@ const (
 // A model tracks the expected state of every record that the service has sent. It is guarded by
 // mu, which the caller of its methods must hold; see withLock.
 type model struct {
+	hasSmallStateSegments bool // the states are those of smallStateTopics
+
 	mu           sync.Mutex
 	startedAt    time.Time
 	topics       map[string]*topic // the current topic with each name

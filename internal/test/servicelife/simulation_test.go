@@ -131,6 +131,7 @@ func runSimulation(t *testing.T, p deploymentProfile, seed uint64, operate func(
 	defer sim.close()
 	defer sim.reportResult()
 	sim.indexStress = newIndexStress(t, seed)
+	sim.hasSmallStateSegments = sim.indexStress != nil
 	sim.runStep((*simulation).deployService)
 	for range p.steps {
 		sim.runStep(operate)
