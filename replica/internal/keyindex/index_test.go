@@ -446,3 +446,74 @@ func FuzzRunFile(f *testing.F) {
 		}
 	})
 }
+
+func TestUpdateNoticesATruncationDuringItsRead(t *testing.T) {
+	r := newReplica(t, 100, largeSegments)
+	r.write(put("lost", "1"))
+	r.update()
+	r.write(put("also lost", "1"))
+	calls := 0
+	r.beforeRead = func() {
+		if calls++; calls == 2 { // the checkpoint has just been validated
+			r.truncate(0)
+			r.write(put("a", "1"))
+			r.write(put("b", "1"))
+		}
+	}
+	r.update()
+	require.Equal(t, log.Offset(2), r.index.checkpoint.end)
+	r.requireValues("a", "1", "b", "1", "lost", "absent")
+	require.Empty(t, r.discards, "no run was discarded")
+}
+
+func TestLoadKeepsARunWithoutKeysAndRemovesTemporaryFiles(t *testing.T) {
+	r := newReplica(t, 100, largeSegments)
+	r.write(log.Record{Value: []byte("no key")})
+	r.save()
+	f, err := r.disk.Create(filepath.Join(testIndexDir, mergeTempName))
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+	r.restart()
+	require.Zero(t, r.liveKeys())
+	require.Len(t, r.indexFiles(), 1)
+	require.Empty(t, r.discards)
+}
+
+func TestRunIsWrittenInPiecesAfterItsSpaceWasChecked(t *testing.T) {
+	const keys = 3 * sequentialBlocks * entriesPerHome
+	r := newReplica(t, 2*keys, largeSegments)
+	r.fill(0, keys, keys, "v")
+	var checked int64
+	r.index.cfg.CheckSpace = func(bytes int64) error {
+		checked += bytes
+		return nil
+	}
+	writes := 0
+	r.disk.Before(func(op logtest.Op, name string) {
+		if op == logtest.Write && filepath.Base(name) == flushTempName {
+			writes++
+		}
+	})
+	r.save()
+	require.Equal(t, 5, writes, "three full buffers, the rest and the header")
+	require.InEpsilon(t, r.sizeOf(r.indexFiles()[0]), checked, 0.05)
+}
+
+func TestDecodeHeaderRejectsImpossibleSizes(t *testing.T) {
+	decode := func(r run) error {
+		r.end = 1
+		_, err := decodeHeader(r.encodeHeader(), 3*blockSize)
+		return err
+	}
+	require.NoError(t, decode(run{homes: 2, blocks: 2}))
+	for _, r := range []run{{blocks: 2}, {homes: 3, blocks: 2}, {homes: 1, blocks: 1}, {homes: 2, blocks: 2, entries: -1}, {homes: 2, blocks: 2, entries: 43}} {
+		require.Error(t, decode(r), "%+v", r)
+	}
+}
+
+func TestCopyOfARecordSharesNoMemory(t *testing.T) {
+	batch := []byte("abc")
+	c := copyWithoutKey(&log.Record{Value: batch[:1], Headers: []log.Header{{Value: batch[1:2]}, {Value: batch[2:]}}})
+	clear(batch)
+	require.Equal(t, "abc", string(c.Value)+string(c.Headers[0].Value)+string(c.Headers[1].Value))
+}
