@@ -14,6 +14,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/denial"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/process"
 	"github.com/samsalog/samsa/service/internal/scheduler"
@@ -79,6 +80,7 @@ type processCall struct {
 	attempt int
 	value   any // *S
 	key     *keystate.Call
+	worker  diagnostics.Call
 
 	mu       sync.Mutex
 	timers   process.Timers
@@ -114,6 +116,7 @@ func (p *processPlan) handle(ctx context.Context, value any) (err error) {
 	c := &processCall{Context: ctx, processPlan: p, value: value}
 	defer c.end()
 	c.key, _ = ctx.Value(keystate.CallKey{}).(*keystate.Call)
+	c.worker, _ = ctx.Value(diagnostics.CallKey{}).(diagnostics.Call)
 	if c.timers, err = process.ParseTimers(c.key.Timers); err != nil {
 		return fmt.Errorf("the stored timers of the key are malformed: %w; stop the handlers, and overwrite its value", err)
 	}
@@ -134,6 +137,7 @@ func (p *processPlan) handle(ctx context.Context, value any) (err error) {
 	case input == nil:
 		return fmt.Errorf("%w for topic %q; add it to process %q with service.On", handle.ErrNoRoute, source.Topic, p.name)
 	default:
+		c.worker.EnterRoute(diagnostics.RouteIDOf(source.Topic))
 		return input.apply(c, rec)
 	}
 }
@@ -175,6 +179,7 @@ func (c *processCall) ring(rec samsa.Record) error {
 	case c.functions[name] == nil:
 		return fmt.Errorf("%w for timer %q; add it to process %q with OnTimer", handle.ErrNoRoute, name, c.name)
 	}
+	c.worker.EnterRoute(diagnostics.RouteIDOf("timer " + name)) // no topic has a space
 	return c.run(c, name, c.functions[name])
 }
 

@@ -111,8 +111,12 @@ var (
 )
 
 func openScript(t *testing.T, c *samsatest.Cluster, timers ...string) *scriptApp {
-	s := &scriptApp{appFixture: openFixture(t, Config{Client: c.Client()}), cluster: c, began: time.Now()}
-	s.process = NewProcess(s.App, "script", scriptCounts)
+	return registerScript(openFixture(t, Config{Client: c.Client()}), c, timers)
+}
+
+func registerScript(f *appFixture, c *samsatest.Cluster, timers []string, options ...HandlerOption) *scriptApp {
+	s := &scriptApp{appFixture: f, cluster: c, began: time.Now()}
+	s.process = NewProcess(s.App, "script", scriptCounts, options...)
 	On(s.process, scriptCommands, func(command string) string { return strings.Fields(command)[0] }, s.execute)
 	for _, name := range timers {
 		s.process.OnTimer(name, func(ctx context.Context, key string, _ *int) error {

@@ -43,10 +43,7 @@ type workers struct {
 	failureLog             logLimiter
 	peers                  peerTypes
 
-	// These concern the handler's calls in any partition, and are guarded by the monitor.
-	lastSuccessAt      time.Time
-	lastRecoveryAt     time.Time // of a success after most of a record's attempts had failed
-	lastFirstFailureAt time.Time // of a record's first attempt; set only with Config.MaxOutage
+	outages evidenceByRoute // guarded by the monitor; used only with Config.MaxOutage
 }
 
 // A failureState describes the failed attempts of one partition.
@@ -164,8 +161,11 @@ func (w *workers) callHandler(parent context.Context, s *partitionState, it *win
 	if w.cfg.Timeout != 0 {
 		interruptOf(it).attach(new(cancel))
 	}
-	ctx := &attemptContext{Context: limited, rec: &it.Record, attempt: it.Attempt, committer: w.outputCommitter}
+	contexts := &callContexts{parent: routeContext{Context: limited}}
+	ctx := &contexts.handler
+	*ctx = attemptContext{Context: &contexts.parent, rec: &it.Record, attempt: it.Attempt, committer: w.outputCommitter}
 	defer func() {
+		it.Route = contexts.parent.route()
 		output := ctx.output.end()
 		if p := recover(); p != nil {
 			err := fmt.Errorf("panic: %v", p)

@@ -89,8 +89,8 @@ func mismatchDelay(waited time.Duration, open int) time.Duration {
 	return max(min(max(waited/8, minMismatchDelay), maxMismatchDelay), min(time.Duration(open)*mismatchDelayPerRecord, maxBacklogDelay))
 }
 
-// holdForOutage holds a record after its last attempt, unless another one has succeeded since the
-// attempt before, and there is no sign of an outage that comes and goes.
+// holdForOutage holds a record after its last attempt, unless another one of its route has succeeded
+// since the attempt before, and there is no sign of an outage that comes and goes.
 func (w *workers) holdForOutage(s *partitionState, it *window.Item, res attemptResult, isLast bool) attemptResult {
 	var previousDelay time.Duration
 	if isLast && it.Attempt > 1 {
@@ -101,17 +101,16 @@ func (w *workers) holdForOutage(s *partitionState, it *window.Item, res attemptR
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	since := s.window.OutageStart(now, w.lastSuccessAt)
+	evidence := w.outages.of(it.Route)
+	since := s.window.RouteOutageStart(it.Route, now, evidence.lastSuccessAt)
 	if it.Held {
 		previousDelay = delay
 	}
 	isRetry := it.Held || it.Attempt > 1
 	if !isRetry {
-		w.lastFirstFailureAt = now
+		evidence.lastFirstFailureAt = now
 	}
-	sincePrevious := func(t time.Time) bool { return t.Truncate(time.Millisecond).After(it.StartedAt().Add(-previousDelay)) }
-	unstable := sincePrevious(w.lastRecoveryAt) || w.lastFirstFailureAt.After(w.lastSuccessAt)
-	othersSucceed := isRetry && !unstable && sincePrevious(w.lastSuccessAt)
+	othersSucceed := isRetry && evidence.worksSince(it.StartedAt().Add(-previousDelay))
 	it.Held = isLast && !othersSucceed && now.Sub(waitStart(&it.Record, since, now)) < w.cfg.MaxOutage
 	if !it.Held {
 		return res
@@ -121,10 +120,12 @@ func (w *workers) holdForOutage(s *partitionState, it *window.Item, res attemptR
 
 // recordSuccess stores the evidence for holdForOutage. The caller must hold the monitor.
 func (w *workers) recordSuccess(it *window.Item, now time.Time) {
-	w.lastSuccessAt = now
-	if it.Held || it.Attempt > max(w.cfg.Attempts/2, 1) {
-		w.lastRecoveryAt = now
+	if w.cfg.MaxOutage == 0 {
+		return
 	}
+	isRecovery := it.Held || it.Attempt > max(w.cfg.Attempts/2, 1)
+	w.outages.of(it.Route).recordSuccess(now, isRecovery)
+	w.outages.of(diagnostics.AnyRoute).recordSuccess(now, isRecovery)
 }
 
 // waitStart returns when a record began to wait, given when its partition did.

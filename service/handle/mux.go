@@ -9,6 +9,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 // ErrNoRoute is returned by [Mux.Handle] for a record that no route matches.
@@ -33,8 +34,11 @@ type Route struct {
 }
 
 // A Mux passes each record to the most specific route that matches it. It is safe for concurrent use.
+//
+// Each route has its own outages: its records wait for [Config.MaxOutage] even if other routes succeed.
 type Mux struct {
-	routes []Route // each comes before all routes that are more general
+	routes []Route               // each comes before all routes that are more general
+	ids    []diagnostics.RouteID // of routes
 }
 
 // NewMux returns a mux with the given routes, whose order does not matter. One route is more specific
@@ -59,7 +63,11 @@ func NewMux(routes ...Route) (*Mux, error) {
 	if err != nil {
 		return nil, fmt.Errorf("handle: bad routes: %w", err)
 	}
-	return &Mux{routes}, nil
+	m := &Mux{routes: routes}
+	for _, r := range routes {
+		m.ids = append(m.ids, diagnostics.RouteIDOf(r.Topic+"\x00"+r.Header+"\x00"+r.Value))
+	}
+	return m, nil
 }
 
 // Handle is a [Func] that calls the Func of the record's route.
@@ -72,10 +80,14 @@ func (m *Mux) Handle(ctx context.Context, rec samsa.Record) error {
 		d.addRoutes(m.routes)
 		return nil
 	}
-	for _, r := range m.routes {
-		if r.matches(&rec) {
-			return r.Func(ctx, rec)
+	for i, r := range m.routes {
+		if !r.matches(&rec) {
+			continue
 		}
+		if call, ok := ctx.Value(diagnostics.CallKey{}).(*routeContext); ok {
+			call.EnterRoute(m.ids[i])
+		}
+		return r.Func(ctx, rec)
 	}
 	subject := fmt.Sprintf("topic %q", rec.Topic)
 	var described []string

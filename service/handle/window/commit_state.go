@@ -105,7 +105,7 @@ func (s commitState) encode(from samsa.Offset) string {
 	if len(text) <= maxMetadataBytes {
 		return string(text)
 	}
-	if s.waitStarts == (waitStarts{}) {
+	if s.waitStarts.isZero() {
 		return ""
 	}
 	s.waitStarts = waitStarts{} // the next owner then lets the records wait longer

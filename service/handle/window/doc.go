@@ -21,7 +21,7 @@
 //     have caused the crashes run one at a time, and each attempt is committed before it starts.
 //   - After a record has exhausted its attempts, later records with its key get one attempt each
 //     until one of them succeeds. This rule applies only once another record of the partition has
-//     succeeded in the meantime.
+//     succeeded in the meantime, in the route that failed.
 //   - The commit metadata also says since when records have been waiting for an outage or a deploy to
 //     end, so that the limit of such a wait holds across owners.
 //

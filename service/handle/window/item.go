@@ -7,10 +7,11 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 // An Item is one unfinished record in memory. The caller sets Record, Returns, Bytes, NotBefore,
-// Unbatched, Held, Shortage, LastError and Scope; the window sets the other fields.
+// Unbatched, Held, Shortage, Route, LastError and Scope; the window sets the other fields.
 type Item struct {
 	Record    samsa.Record // the record as it is passed to the handler
 	Returns   int          // number of times the record was requeued from the dead-letter topic
@@ -20,7 +21,8 @@ type Item struct {
 	Unbatched bool         // its next attempts must not share a handler call with other records
 	Held      bool         // its last attempt has failed during an outage, and is to be repeated
 
-	Shortage backlog.Shortage // why a limit has refused its latest attempt
+	Shortage backlog.Shortage    // why a limit has refused its latest attempt
+	Route    diagnostics.RouteID // of its latest call
 
 	NotBefore time.Time // when a scheduled record is due; cleared when it joins the queue of its key
 	LastError string    // of the latest failed attempt; it is stored with the state of a job

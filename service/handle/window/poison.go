@@ -6,6 +6,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/diagnostics"
 )
 
 const (
@@ -86,38 +87,49 @@ func (w *Window) SetAttemptCountsOnCrash(it *Item, counts bool) {
 	w.positionVersion++
 }
 
-// failingKeys tracks the keys whose latest record exhausted its attempts. It maps each key to the
-// number of records that had succeeded at that time.
+// failingKeys tracks the keys whose latest record exhausted its attempts.
 type failingKeys struct {
-	successCount          int
-	successCountAtFailure map[string]int
+	failures  map[string]keyFailure
+	successes map[diagnostics.RouteID]int // counted only while there are failures
+}
+
+type keyFailure struct {
+	route     diagnostics.RouteID
+	successes int // of the route, at the time of the failure
 }
 
 func (s *failingKeys) recordSuccess(it *Item) {
-	s.successCount++
-	delete(s.successCountAtFailure, string(it.Record.Key))
+	if len(s.failures) == 0 {
+		return
+	}
+	s.successes[diagnostics.AnyRoute]++
+	if it.Route != diagnostics.AnyRoute {
+		s.successes[it.Route]++
+	}
+	delete(s.failures, string(it.Record.Key))
 }
 
 // ClearKeyFailure restores the full number of attempts for the records of a key. Call it after a
 // requeued dead letter with that key has been handled.
 func (w *Window) ClearKeyFailure(key []byte) {
-	delete(w.failingKeys.successCountAtFailure, string(key))
+	delete(w.failingKeys.failures, string(key))
 }
 
 func (s *failingKeys) markFailing(it *Item) {
 	if it.Record.Key == nil {
 		return
 	}
-	if s.successCountAtFailure == nil || len(s.successCountAtFailure) >= maxFailingKeys {
-		s.successCountAtFailure = make(map[string]int)
+	if s.failures == nil || len(s.failures) >= maxFailingKeys {
+		s.failures = make(map[string]keyFailure)
+		s.successes = make(map[diagnostics.RouteID]int)
 	}
-	s.successCountAtFailure[string(it.Record.Key)] = s.successCount
+	s.failures[string(it.Record.Key)] = keyFailure{it.Route, s.successes[it.Route]}
 }
 
 // limitsToOneAttempt reports whether a record gets only one attempt because its key is failing. If
-// no other record has succeeded since the key failed, the cause is probably a general outage, and
-// the limit does not apply.
+// no other record has succeeded in the route since the key failed there, the cause is probably an
+// outage, and the limit does not apply.
 func (s *failingKeys) limitsToOneAttempt(it *Item) bool {
-	before, ok := s.successCountAtFailure[string(it.Record.Key)]
-	return ok && it.Record.Key != nil && s.successCount > before
+	failure, ok := s.failures[string(it.Record.Key)]
+	return ok && it.Record.Key != nil && s.successes[failure.route] > failure.successes
 }

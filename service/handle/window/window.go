@@ -257,7 +257,8 @@ func (w *Window) AttemptsExhausted(it *Item) bool {
 // Handled completes a record whose attempt has succeeded.
 func (w *Window) Handled(now time.Time, it *Item) {
 	w.failingKeys.recordSuccess(it)
-	w.outage, w.waitStarts.outage = outageThrottle{}, 0
+	w.outage = outageThrottle{}
+	w.waitStarts.endOutage(it.Route)
 	w.completeRecord(now, it, true)
 }
 
