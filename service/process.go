@@ -235,8 +235,9 @@ func (p *Process[S]) OnTimer(name string, fn func(ctx context.Context, key strin
 	}
 }
 
-// ExpireAfter deletes a key once the time d has passed since its last call, and since its last timer was due. If that has
-// become a dead letter, the key stays for 30 days more. Like a timer, the deletion never overtakes a record.
+// ExpireAfter deletes a key once the time d has passed since its last call, and since its last timer was due. If a timer
+// or a record of an existing key becomes a dead letter, the key stays for 30 days more, unless that is sent back and
+// succeeds. Like a timer, the deletion never overtakes a record.
 //
 // It applies to the keys that get a call in this build. A longer time also spares those
 // that an earlier build would have deleted.

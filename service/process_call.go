@@ -35,7 +35,8 @@ func SetTimer(ctx context.Context, name string, d time.Duration) error {
 }
 
 // SetTimerAt is like [SetTimer] for a point in time. If that has passed, the timer fires as soon as the process has handled
-// the present backlog of its inputs. Setting a timer to the time that it has costs nothing.
+// the present backlog of its inputs. Setting a timer to the time that it has costs nothing until it is due, and
+// then about one job per minute.
 func SetTimerAt(ctx context.Context, name string, due time.Time) error {
 	return changeTimer(ctx, "SetTimerAt", name, func(c *processCall) error { return c.setTimer(name, due) })
 }
@@ -137,9 +138,22 @@ func (p *processPlan) handle(ctx context.Context, value any) (err error) {
 	case input == nil:
 		return fmt.Errorf("%w for topic %q; add it to process %q with service.On", handle.ErrNoRoute, source.Topic, p.name)
 	default:
-		c.worker.EnterRoute(diagnostics.RouteIDOf(source.Topic))
-		return input.apply(c, rec)
+		return c.apply(input, rec)
 	}
+}
+
+// apply handles the copy of an input's record.
+func (c *processCall) apply(input *processInput, rec samsa.Record) error {
+	c.worker.EnterRoute(diagnostics.RouteIDOf(c.record.Topic))
+	c.timers.ResolveDeadLetter(rec.Offset)
+	if err := input.apply(c, rec); err != nil {
+		return err
+	}
+	if c.worker.WasSentBack() && !c.key.Stored && c.idleTime > 0 {
+		c.app.logger.Warn("dead letter applied to a key without a value; the key may have expired", "process", c.name,
+			"key", fmt.Sprintf("%.100s", rec.Key), "remedy", "check the key's value, and correct it through an input of the process")
+	}
+	return nil
 }
 
 // isOverwritten reports whether another program has written the key's value. A process always stores its timers with it.
@@ -224,7 +238,7 @@ func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, m
 			rec.Headers, err = collectHeaders(ctx, middleware, rec)
 		}
 		if err == nil {
-			id, due := process.JobID(string(rec.Key), alarm.Name), time.UnixMilli(max(alarm.Wake, 1))
+			id, due := c.timers.JobID(string(rec.Key), alarm), time.UnixMilli(max(alarm.Wake, 1))
 			err = c.sendJob(ctx, scheduler.Request{Record: rec, ID: id, Due: due, Replace: true, Window: c.alarms.IDWindow})
 		}
 		if err != nil {
@@ -238,7 +252,7 @@ func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, m
 }
 
 // sendJob adds the job of a timer to the transaction. MaxJobIDs does not hold back a key that has a timer, because the
-// jobs of the waiting keys, such as their expiry, could occupy all IDs. Such a key has at most one job per name.
+// jobs of the waiting keys, such as their expiry, could occupy all IDs. Such a key has at most one job and one probe per name.
 func (c *processCall) sendJob(ctx context.Context, req scheduler.Request) error {
 	if len(c.key.Timers) == 0 || string(c.key.Timers) == process.NoTimers {
 		return c.alarms.send(ctx, c.app, req)

@@ -161,7 +161,7 @@ func (w *workers) callHandler(parent context.Context, s *partitionState, it *win
 	if w.cfg.Timeout != 0 {
 		interruptOf(it).attach(new(cancel))
 	}
-	contexts := &callContexts{parent: routeContext{Context: limited}}
+	contexts := &callContexts{parent: routeContext{Context: limited, sentBack: it.Returns > 0}}
 	ctx := &contexts.handler
 	*ctx = attemptContext{Context: &contexts.parent, rec: &it.Record, attempt: it.Attempt, committer: w.outputCommitter}
 	defer func() {

@@ -13,6 +13,7 @@ import (
 type routeContext struct {
 	context.Context
 	first, last atomic.Uint32
+	sentBack    bool
 }
 
 func (c *routeContext) Value(key any) any {
@@ -26,6 +27,8 @@ func (c *routeContext) EnterRoute(id diagnostics.RouteID) {
 	c.first.CompareAndSwap(uint32(diagnostics.AnyRoute), uint32(id))
 	c.last.Store(uint32(id))
 }
+
+func (c *routeContext) WasSentBack() bool { return c.sentBack }
 
 // route returns the route that has handled the record, or AnyRoute if the call has entered none.
 func (c *routeContext) route() diagnostics.RouteID {

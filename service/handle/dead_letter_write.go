@@ -35,7 +35,7 @@ func (w *deadLetterWriter) write(handlerCtx context.Context, l *Letter, call *st
 		}
 	}
 	if err == nil && call != nil {
-		err = call.addLetter(topic, 0, l)
+		err = call.addDeadLetter(topic, l)
 	} else if err == nil {
 		err = w.appendTo(handlerCtx, topic, l)
 	}

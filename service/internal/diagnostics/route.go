@@ -29,4 +29,7 @@ type CallKey struct{}
 type Call interface {
 	// EnterRoute attributes the result of the call to a route.
 	EnterRoute(RouteID)
+
+	// WasSentBack reports whether the record has been a dead letter.
+	WasSentBack() bool
 }

@@ -38,3 +38,8 @@ func WithTimers(headers []samsa.Header, timers []byte) []samsa.Header {
 	}
 	return append(slices.Clip(headers), samsa.Header{Key: timersHeader, Value: timers})
 }
+
+// WithoutTimers is the inverse of [WithTimers].
+func WithoutTimers(headers []samsa.Header) []samsa.Header {
+	return slices.DeleteFunc(slices.Clone(headers), func(h samsa.Header) bool { return h.Key == timersHeader })
+}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/samsalog/samsa"
 )
 
 // Expiry is the name of the timer that deletes an idle key.
@@ -16,11 +18,15 @@ const Expiry = ""
 // another command.
 const releaseThreshold = 10 * time.Minute
 
-// maxDeferrals ends the wait for an earlier timer, which may have become a dead letter.
+// maxDeferrals ends the wait for an earlier timer, whose job may have been canceled.
 const maxDeferrals = 16
 
-// deadTimerGrace is how much longer an idle key stays if it still has a timer, so that its dead letter can be sent back.
-const deadTimerGrace = 30 * 24 * time.Hour
+// deadLetterGrace is how much longer an idle key stays if it has a dead letter, so that the record
+// can be sent back. A timer that is still set by then counts as one.
+const deadLetterGrace = 30 * 24 * time.Hour
+
+// probeInterval is the time after which a probe may be repeated, because it can be canceled too.
+const probeInterval = time.Minute
 
 // A Timer is a pending timer of one key. Times are in Unix milliseconds.
 type Timer struct {
@@ -34,6 +40,18 @@ type Timer struct {
 	Idle int64 `json:"idle,omitempty"` // for Expiry, the idle time that Due includes
 
 	Deferrals int `json:"deferrals,omitempty"` // how often it has let an earlier timer go first
+
+	Dead bool `json:"dead,omitempty"` // its job has become a dead letter
+
+	// Probe is the due time of a second job, which is sent if an overdue timer is set again. The first
+	// job may then be in a backlog, or an operator may have canceled it. The probe follows it through
+	// the inbox, so if the timer still waits for that job when the probe arrives, it needs a new one.
+	Probe int64 `json:"probe,omitempty"`
+
+	// DeadLetters has, for Expiry, the inbox offsets of the inputs' records that are dead letters.
+	DeadLetters []samsa.Offset `json:"dead_letters,omitempty"`
+
+	setByCall bool
 }
 
 // An Alarm identifies one job of a timer.
@@ -65,8 +83,9 @@ func Millis(t time.Time) int64 { return max(t.Add(time.Millisecond-1).UnixMilli(
 
 // Timers tracks the changes of a key's timers during one call. It uses no I/O, clock or lock.
 type Timers struct {
-	scheduled []Timer // the stored timers whose jobs are still to come
-	current   []Timer
+	scheduled   []Timer // the stored timers whose jobs are still to come
+	current     []Timer
+	deadLetters []samsa.Offset // stored with the Expiry, which each call replaces
 }
 
 // NoTimers is stored with a value that has no timers, so that it differs from one that another program has written.
@@ -78,7 +97,21 @@ func ParseTimers(stored []byte) (t Timers, err error) {
 		err = json.Unmarshal(stored, &t.scheduled)
 		t.current = slices.Clone(t.scheduled)
 	}
+	if expiry := find(t.current, Expiry); expiry != nil {
+		t.deadLetters = expiry.DeadLetters
+	}
 	return t, err
+}
+
+func (t *Timers) encode() []byte {
+	if len(t.current) == 0 {
+		return nil
+	}
+	if expiry := find(t.current, Expiry); expiry != nil {
+		expiry.DeadLetters = t.deadLetters
+	}
+	encoded, _ := json.Marshal(t.current) // these types cannot fail
+	return encoded
 }
 
 func named(name string) func(Timer) bool { return func(t Timer) bool { return t.Name == name } }
@@ -92,6 +125,7 @@ func find(timers []Timer, name string) *Timer {
 
 // Set adds or moves a timer.
 func (t *Timers) Set(timer Timer) {
+	timer.setByCall = true
 	if old := find(t.current, timer.Name); old != nil {
 		*old = timer
 	} else {
@@ -132,17 +166,20 @@ const (
 // not expire. It replaces the one with which an Expiry was set.
 func (t *Timers) Ring(a Alarm, delivered, idle int64) Effect {
 	timer := find(t.current, a.Name)
-	if timer == nil || timer.Wake != a.Wake {
+	if timer == nil || (timer.Wake != a.Wake && !t.isProbe(a)) {
 		return Outdated
 	}
 	t.scheduled = slices.DeleteFunc(t.scheduled, named(a.Name))
+	if t.isProbe(a) {
+		return Postponed
+	}
 	if a.Name == Expiry {
 		if idle == 0 {
 			t.Clear(Expiry)
 			return Postponed
 		}
-		if len(t.current) > 1 {
-			idle += deadTimerGrace.Milliseconds()
+		if len(t.current) > 1 || len(t.deadLetters) > 0 {
+			idle += deadLetterGrace.Milliseconds()
 		}
 		timer.Due, timer.Idle = timer.Due-timer.Idle+idle, idle
 	}
@@ -150,7 +187,9 @@ func (t *Timers) Ring(a Alarm, delivered, idle int64) Effect {
 		return Postponed
 	}
 	// The jobs of postponed timers are not in the order of their due times.
-	precedes := func(other Timer) bool { return other.Name != Expiry && other.Due < timer.Due && other.Due <= delivered }
+	precedes := func(other Timer) bool {
+		return other.Name != Expiry && !other.Dead && other.Due < timer.Due && other.Due <= delivered
+	}
 	if a.Name != Expiry && timer.Deferrals < maxDeferrals && slices.ContainsFunc(t.current, precedes) {
 		timer.Deferrals++
 		return Postponed
@@ -163,11 +202,8 @@ func (t *Timers) Ring(a Alarm, delivered, idle int64) Effect {
 func (t *Timers) Commit(now int64) (encoded []byte, jobs []Alarm) {
 	for i := range t.current {
 		timer := &t.current[i]
-		// A job that is overdue may have become a dead letter, so a moved timer does not rely on it.
-		if old := find(t.scheduled, timer.Name); old != nil && (old.Due == timer.Due || now < old.Wake && old.Wake <= timer.Due) {
-			timer.Wake = old.Wake
-		} else {
-			timer.Wake, jobs = timer.Due, append(jobs, Alarm{timer.Name, timer.Due})
+		if wake, needed := timer.schedule(find(t.scheduled, timer.Name), now); needed {
+			jobs = append(jobs, Alarm{timer.Name, wake})
 		}
 	}
 	for _, old := range t.scheduled {
@@ -175,8 +211,45 @@ func (t *Timers) Commit(now int64) (encoded []byte, jobs []Alarm) {
 			jobs = append(jobs, Alarm{Name: old.Name})
 		}
 	}
-	if len(t.current) > 0 {
-		encoded, _ = json.Marshal(t.current) // strings and integers cannot fail
+	return t.encode(), jobs
+}
+
+// schedule decides which jobs the timer relies on, and returns the due time of a new one if it needs
+// that. old is the stored timer, or nil if there is none or this call has consumed its job.
+func (t *Timer) schedule(old *Timer, now int64) (wake int64, needed bool) {
+	switch {
+	case old == nil:
+	case !t.setByCall:
+		return 0, false
+	case old.Dead:
+	case now < old.Wake && old.Wake <= t.Due:
+		t.Wake = old.Wake
+		return 0, false
+	case old.Due == t.Due: // a new job for each record of a backlog would be too costly
+		t.Wake = old.Wake
+		if old.Probe != 0 && now < old.Probe+probeInterval.Milliseconds() {
+			t.Probe = old.Probe
+			return 0, false
+		}
+		t.Probe = max(now, t.Wake+1)
+		return t.Probe, true
 	}
-	return encoded, jobs
+	t.Wake = t.Due
+	t.Dead = false
+	t.Probe = 0
+	return t.Wake, true
+}
+
+func (t *Timers) isProbe(a Alarm) bool {
+	timer := find(t.current, a.Name)
+	return timer != nil && timer.Probe != 0 && timer.Probe == a.Wake
+}
+
+// JobID returns the ID for a job that [Timers.Commit] has returned. A probe has its own, so that it
+// does not replace the job that it follows.
+func (t *Timers) JobID(key string, a Alarm) string {
+	if t.isProbe(a) {
+		return "%probe/" + JobID(key, a.Name) // no escaped name begins like this
+	}
+	return JobID(key, a.Name)
 }

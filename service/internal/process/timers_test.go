@@ -19,10 +19,11 @@ const hour = int64(time.Hour / time.Millisecond)
 func TestCommitSendsAJobUnlessAnEarlierOneWillWakeTheTimer(t *testing.T) {
 	const stored = `[{"name":"a","due":300,"wake":200}]`
 	for name, c := range map[string]struct {
-		now, due, wake int64
+		now, due, wake, probe int64
 	}{
 		"unchanged":               {now: 100, due: 300, wake: 200},
-		"unchanged and overdue":   {now: 400, due: 300, wake: 200},
+		"unchanged and overdue":   {now: 400, due: 300, wake: 200, probe: 400},
+		"unchanged and just due":  {now: 200, due: 300, wake: 200, probe: 201},
 		"postponed":               {now: 199, due: 500, wake: 200},
 		"moved to its job":        {now: 100, due: 200, wake: 200},
 		"moved before its job":    {now: 100, due: 199, wake: 199},
@@ -34,9 +35,38 @@ func TestCommitSendsAJobUnlessAnEarlierOneWillWakeTheTimer(t *testing.T) {
 		encoded, jobs := timers.Commit(c.now)
 		timers, err = ParseTimers(encoded)
 		require.NoError(t, err)
-		require.Equal(t, []Timer{{Name: "a", Due: c.due, Wake: c.wake}}, timers.current, name)
-		require.Equal(t, c.wake != 200, len(jobs) == 1, name)
+		require.Equal(t, []Timer{{Name: "a", Due: c.due, Wake: c.wake, Probe: c.probe}}, timers.current, name)
+		require.Equal(t, c.wake != 200 || c.probe != 0, len(jobs) == 1, name)
 	}
+}
+
+func TestProbeRenewsTheJobOfAnOverdueTimer(t *testing.T) {
+	stored := []byte(`[{"name":"a","due":100,"wake":100}]`)
+	call := func(now int64, change func(*Timers)) (ids []string) {
+		timers, err := ParseTimers(stored)
+		require.NoError(t, err)
+		change(&timers)
+		var jobs []Alarm
+		stored, jobs = timers.Commit(now)
+		for _, job := range jobs {
+			ids = append(ids, timers.JobID("k", job))
+		}
+		return ids
+	}
+	set := func(timers *Timers) { timers.Set(Timer{Name: "a", Due: 100}) }
+	ring := func(wake int64, want Effect) func(*Timers) {
+		return func(timers *Timers) { require.Equal(t, want, timers.Ring(Alarm{"a", wake}, hour, 0)) }
+	}
+	repeatAt := 200 + probeInterval.Milliseconds()
+
+	require.Empty(t, call(200, func(*Timers) {}), "the call has not set the timer")
+	require.Equal(t, []string{"%probe/a/k"}, call(200, set))
+	require.Empty(t, call(repeatAt-1, set))
+	require.Empty(t, call(repeatAt-1, set))
+	require.Equal(t, []string{"%probe/a/k"}, call(repeatAt, set))
+	require.Empty(t, call(hour, ring(200, Outdated)))
+	require.Equal(t, []string{"a/k"}, call(hour, ring(repeatAt, Postponed)))
+	require.JSONEq(t, `[{"name":"a","due":100,"wake":100}]`, string(stored))
 }
 
 func TestCommitReleasesOnlyTheDistantJobOfAClearedTimer(t *testing.T) {
@@ -63,8 +93,8 @@ func TestRing(t *testing.T) {
 		"replaced job":        {Alarm{"a", 300}, 300, 100, Outdated, nil, 2},
 		"before the due time": {Alarm{"a", 200}, 299, 100, Postponed, []Alarm{{"a", 300}}, 2},
 		"delivered late":      {Alarm{"a", 200}, 300, 100, Fired, nil, 1},
-		"longer idle time":    {Alarm{Expiry, 300}, 300, 150, Postponed, []Alarm{{Expiry, 350 + deadTimerGrace.Milliseconds()}}, 2},
-		"after the grace":     {Alarm{Expiry, 300}, 300 + deadTimerGrace.Milliseconds(), 100, Fired, nil, 1},
+		"longer idle time":    {Alarm{Expiry, 300}, 300, 150, Postponed, []Alarm{{Expiry, 350 + deadLetterGrace.Milliseconds()}}, 2},
+		"after the grace":     {Alarm{Expiry, 300}, 300 + deadLetterGrace.Milliseconds(), 100, Fired, nil, 1},
 		"no idle time":        {Alarm{Expiry, 300}, 300, 0, Postponed, nil, 1},
 	} {
 		timers, err := ParseTimers([]byte(stored))
@@ -86,7 +116,7 @@ func TestTimerWaitsOnlyAWhileForAnEarlierOne(t *testing.T) {
 	}
 }
 
-// The model's scheduler replaces pending jobs by name, and its inbox delays the delivered ones.
+// The model's scheduler replaces pending jobs by ID, and its inbox delays the delivered ones.
 func TestTimersFireOnceInOrderAndNotEarly(t *testing.T) {
 	type delivery struct {
 		Alarm
@@ -104,7 +134,7 @@ func TestTimersFireOnceInOrderAndNotEarly(t *testing.T) {
 			var jobs []Alarm
 			stored, jobs = timers.Commit(now)
 			for _, job := range jobs {
-				pending[job.Name] = job
+				pending[timers.JobID("k", job)] = job
 			}
 		}
 		const steps = 300
@@ -135,9 +165,9 @@ func TestTimersFireOnceInOrderAndNotEarly(t *testing.T) {
 				for _, job := range slices.SortedFunc(maps.Values(pending), func(a, b Alarm) int { return cmp.Or(cmp.Compare(a.Wake, b.Wake), cmp.Compare(a.Name, b.Name)) }) {
 					if job.Wake <= now {
 						inbox = append(inbox, delivery{job, now})
-						delete(pending, job.Name)
 					}
 				}
+				maps.DeleteFunc(pending, func(_ string, job Alarm) bool { return job.Wake <= now })
 			}
 		}
 		require.Empty(t, due)
