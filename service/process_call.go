@@ -20,7 +20,10 @@ import (
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
-const maxTimerNameBytes = 100
+const (
+	maxTimerNameBytes = 100
+	timerJobsTimeout  = time.Minute // for adding the jobs of one call to its transaction
+)
 
 func isTimerName(name string) bool {
 	return name != process.Expiry && len(name) <= maxTimerNameBytes && utf8.ValidString(name)
@@ -232,6 +235,11 @@ func (c *processCall) finish(ctx context.Context) error {
 // storeTimers attaches the timers to the key's value, and sends their jobs with the given headers and middleware.
 func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, middleware []SendMiddleware) error {
 	encoded, jobs := c.timers.Commit(c.app.now().UnixMilli())
+	if len(jobs) > 0 {
+		var release func()
+		ctx, release = c.withOwnTimeout(ctx)
+		defer release()
+	}
 	for _, alarm := range jobs {
 		rec, err := c.alarms.Codec.Record(c.record.Key, process.Job{Alarm: alarm, State: c.stateName})
 		if rec.Headers = headers; err == nil && alarm.Name != process.Expiry && alarm.Wake != 0 { // a function will get it
@@ -249,6 +257,25 @@ func (c *processCall) storeTimers(ctx context.Context, headers []samsa.Header, m
 		c.key.Timers = []byte(process.NoTimers)
 	}
 	return nil
+}
+
+// withOwnTimeout returns a context with the values of ctx, but without its deadline. The function
+// may have succeeded after that, and a failure now would repeat its work. A later cancellation of
+// the call, as in a shutdown, still applies.
+func (c *processCall) withOwnTimeout(ctx context.Context) (_ context.Context, release func()) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timerJobsTimeout)
+	if c.Err() != nil {
+		return ctx, cancel
+	}
+	stop := context.AfterFunc(c, func() {
+		if errors.Is(c.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // sendJob adds the job of a timer to the transaction. MaxJobIDs does not hold back a key that has a timer, because the
