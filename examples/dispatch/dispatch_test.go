@@ -76,6 +76,21 @@ func TestRideThatWasAcceptedDuringAnOutageIsNotCanceled(t *testing.T) {
 	})
 }
 
+func TestRepeatedRequestDecidesARideOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		deploy(t, c, registerMatching)
+		accepted, lonely := events.Request{Ride: "accepted"}, events.Request{Ride: "lonely"}
+		samsatest.SeedKeyed(t, c, events.Accepted, events.Acceptance{Ride: "accepted", Driver: "first"})
+		for range 2 {
+			samsatest.SeedKeyed(t, c, events.Requested, accepted, lonely)
+			c.Advance(t, 2*timeout)
+		}
+		want := []events.Decision{{Request: accepted, Driver: "first"}, {Request: lonely}}
+		require.ElementsMatch(t, want, samsatest.CollectKeyed(t, c, events.Decided, 0))
+	})
+}
+
 func TestWindowIsWholeAfterAnOutageAndALateRideAddsACount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)

@@ -24,7 +24,11 @@ func Register(app *service.App, timeout time.Duration) {
 	}
 	rides := service.NewProcess(app, "matching", service.StructState[ride]("matching.rides"))
 	service.On(rides, events.Requested, events.Request.RideID, func(ctx context.Context, request events.Request, r *ride) error {
-		if r.Request = request; r.Driver != "" {
+		if r.Ride != "" {
+			return nil // a repeated request
+		}
+		r.Request = request
+		if r.Driver != "" {
 			return decide(ctx, r)
 		}
 		return service.SetTimer(ctx, "no driver", timeout)
