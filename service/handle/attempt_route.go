@@ -32,7 +32,7 @@ func (c *routeContext) WasSentBack() bool { return c.sentBack }
 
 // route returns the route that has handled the record, or AnyRoute if the call has entered none.
 func (c *routeContext) route() diagnostics.RouteID {
-	return diagnostics.RouteID(c.first.Load()).Nested(diagnostics.RouteID(c.last.Load()))
+	return diagnostics.NestedRouteID(diagnostics.RouteID(c.first.Load()), diagnostics.RouteID(c.last.Load()))
 }
 
 // callContexts holds the contexts of a call with one record in a single allocation.

@@ -114,6 +114,7 @@ type Config struct {
 	// MaxOutage is how long a record waits for an outage or a deploy to end: for that long, it does not
 	// become a dead letter while no other record succeeds, or because it is well-formed but does not fit
 	// the handler's type. See "Outages" and "Changing a type" in the package documentation.
+	// With a [Mux], only the successes of the record's own route count.
 	//
 	// Zero means that last attempts always count, and that a record which does not fit waits only while the
 	// group has a member with a different type, for at most an hour.

@@ -13,12 +13,12 @@ const AnyRoute RouteID = 0
 // RouteIDOf returns the ID of the route with a name.
 func RouteIDOf(name string) RouteID { return max(RouteID(xxhash.Sum64String(name)), 1) }
 
-// Nested returns the ID of a route that a call has reached through r.
-func (r RouteID) Nested(inner RouteID) RouteID {
-	if inner == r {
-		return r
+// NestedRouteID returns the ID of a route that a call has reached through another.
+func NestedRouteID(outer, inner RouteID) RouteID {
+	if inner == outer {
+		return outer
 	}
-	return max(31*r+inner, 1)
+	return max(31*outer+inner, 1)
 }
 
 // CallKey is the context key of the [Call] of a handler. A batch has none.
