@@ -48,10 +48,15 @@ type Timer struct {
 	// the inbox, so if the timer still waits for that job when the probe arrives, it needs a new one.
 	Probe int64 `json:"probe,omitempty"`
 
+	setByCall bool
+}
+
+// A storedTimer is an element of the encoded timers.
+type storedTimer struct {
+	Timer
+
 	// DeadLetters has, for Expiry, the inbox offsets of the inputs' records that are dead letters.
 	DeadLetters []samsa.Offset `json:"dead_letters,omitempty"`
-
-	setByCall bool
 }
 
 // An Alarm identifies one job of a timer.
@@ -93,13 +98,17 @@ const NoTimers = "[]"
 
 // ParseTimers returns the timers that [Timers.Commit] has encoded.
 func ParseTimers(stored []byte) (t Timers, err error) {
-	if len(stored) > 0 && string(stored) != NoTimers {
-		err = json.Unmarshal(stored, &t.scheduled)
-		t.current = slices.Clone(t.scheduled)
+	if len(stored) == 0 || string(stored) == NoTimers {
+		return t, nil
 	}
-	if expiry := find(t.current, Expiry); expiry != nil {
-		t.deadLetters = expiry.DeadLetters
+	var list []storedTimer
+	err = json.Unmarshal(stored, &list)
+	t.scheduled = make([]Timer, len(list))
+	for i, timer := range list {
+		t.scheduled[i] = timer.Timer
+		t.deadLetters = append(t.deadLetters, timer.DeadLetters...)
 	}
+	t.current = slices.Clone(t.scheduled)
 	return t, err
 }
 
@@ -107,10 +116,14 @@ func (t *Timers) encode() []byte {
 	if len(t.current) == 0 {
 		return nil
 	}
-	if expiry := find(t.current, Expiry); expiry != nil {
-		expiry.DeadLetters = t.deadLetters
+	list := make([]storedTimer, len(t.current))
+	for i, timer := range t.current {
+		list[i].Timer = timer
+		if timer.Name == Expiry {
+			list[i].DeadLetters = t.deadLetters
+		}
 	}
-	encoded, _ := json.Marshal(t.current) // these types cannot fail
+	encoded, _ := json.Marshal(list) // these types cannot fail
 	return encoded
 }
 
