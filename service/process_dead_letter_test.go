@@ -157,3 +157,28 @@ func TestRejectedUpdateKeepsTheStoredValueFromExpiring(t *testing.T) {
 		require.Equal(t, "x", text)
 	})
 }
+
+func TestValueAtTheSizeLimitDoesNotBlockADeadLetterOfItsProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		f := openFixture(t, Config{Client: c.Client()})
+		p := NewProcess(f.App, "p", JSONState[string]("texts"), func(c *handle.Config) {
+			c.Attempts = -1
+			c.Backoff = func(int) time.Duration { return time.Millisecond }
+		})
+		On(p, inbox, nil, func(ctx context.Context, _ string, text *string) error {
+			if *text != "" {
+				return handle.Permanent(errPlanned)
+			}
+			_, attempt := handle.Current(ctx)
+			*text = strings.Repeat("x", 1<<20-16*attempt) // shrinks until it just fits
+			return nil
+		})
+		p.ExpireAfter(time.Hour)
+		c.Go(t, f.Run)
+		samsatest.SeedKeyed(t, c, inbox, "k", "k")
+		c.WaitIdle(t)
+		require.Contains(t, f.logged(), "keep less in the value")
+		require.Equal(t, []string{errPlanned.Error()}, f.deadLetterErrors("p"))
+	})
+}
