@@ -43,10 +43,14 @@ type TypedTopic[T any] struct {
 // Unlike [json.Marshal], it calls a MarshalJSON or MarshalText method with a pointer receiver anywhere in
 // the value, if the type has the matching unmarshaler. The exception is a method that a struct inherits
 // from an embedded field, and that would drop its other fields.
+//
+// If T cannot be read back as it was written, as with a field of type error or a struct without
+// exported fields, each App, handler or client that uses it logs one warning. If a value is encoded
+// before any of them has, as by [TypedTopic.Record], the warning goes to [log/slog.Default].
 func JSON[T any](name string) TypedTopic[T] {
 	return TypedTopic[T]{
 		Name: name, ContentType: "application/json",
-		Encode: func(v T) ([]byte, error) { return jsoncodec.Marshal(v) },
+		Encode: jsoncodec.Encoder[T](name),
 		Decode: func(b []byte) (v T, err error) { err = json.Unmarshal(b, &v); return v, err },
 	}
 }
@@ -83,6 +87,9 @@ func (t TypedTopic[T]) SendAt(ctx context.Context, p *Producer, key []byte, valu
 }
 
 func (t TypedTopic[T]) send(ctx context.Context, p *Producer, key []byte, value T, headers []Header) (Record, error) {
+	if w := jsoncodec.WarningOf(t.Encode); w != nil && p != nil {
+		w.LogOnce(p.client.router.Context(), p.client.router.Logger, t.Name)
+	}
 	rec, err := t.Record(key, value)
 	if err != nil {
 		return Record{}, err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/host"
 	"github.com/samsalog/samsa/internal/topics"
@@ -25,6 +26,8 @@ type declaration struct {
 	settings    samsa.TopicConfig
 	contentType string
 	idWindow    time.Duration
+
+	typeWarning *jsoncodec.Warning // usually nil; the uses may differ in their types
 }
 
 type declaredTopic struct {
@@ -32,10 +35,13 @@ type declaredTopic struct {
 	commandTopic string // of its jobs; the name is costly to compute
 	ensured      atomic.Bool
 	use          atomic.Uint32 // the highest topicUse
+
+	successorWarnedAt atomic.Pointer[time.Time]
 }
 
-// declare records a declaration, unless it is invalid or conflicts with an earlier one. It does no I/O.
+// declare records a declaration, unless it is invalid or conflicts with an earlier one. It makes no request.
 func (a *App) declare(d declaration) (*declaredTopic, error) {
+	a.warnOfType(d.name, d.typeWarning)
 	d.settings.Name = cmp.Or(d.settings.Name, d.name)
 	entry, ok := a.topics.Load(d.name)
 	if !ok {
@@ -57,6 +63,13 @@ func (a *App) declare(d declaration) (*declaredTopic, error) {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%w: two declarations of %q differ in %s; declare it once, and share the variable", samsa.ErrInvalidTopic, d.name, field)
+}
+
+// warnOfType logs w once, unless it is nil.
+func (a *App) warnOfType(topic string, w *jsoncodec.Warning) {
+	if w != nil {
+		w.LogOnce(unexported.Router(a.client).Context(), a.logger, topic)
+	}
 }
 
 func (d declaration) validate() error {

@@ -55,6 +55,7 @@ func JSONState[S any](name string) State[S] { return State[S]{Codec: samsa.JSON[
 // A state belongs to one group and one topic. If it has another, Run fails. To rename the group, set
 // [handle.Config.FormerGroup] in an option.
 func HandleState[T, S any](a *App, group string, topic Topic[T], state State[S], fn func(context.Context, T, *S) error, options ...HandlerOption) {
+	a.warnOfType(state.Codec.Name, jsoncodec.WarningOf(state.Codec.Encode))
 	err := topic.declare(a)
 	if fn == nil {
 		err = errNilFunction

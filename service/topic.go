@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -40,7 +41,7 @@ type Topic[T any] struct {
 	IDWindow time.Duration
 }
 
-// JSON declares a topic whose values are encoded as JSON. key may be nil.
+// JSON declares a topic whose values are encoded as JSON; see [samsa.JSON]. key may be nil.
 func JSON[T any](name string, key func(T) string) Topic[T] {
 	return Topic[T]{Codec: samsa.JSON[T](name), Key: key}
 }
@@ -72,7 +73,7 @@ func (t Topic[T]) Record(value T) (samsa.Record, error) {
 // [samsa.ErrClosed]. A handler of another client cannot include the record in its transaction, so each of
 // its attempts sends the record at once.
 func (t Topic[T]) Send(ctx context.Context, a *App, value T, options ...SendOption) error {
-	req, err := t.request(value, options)
+	req, err := t.request(a, value, options)
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (t Topic[T]) send(ctx context.Context, a *App, req scheduler.Request) error
 //
 // The only option that it supports is [Header]. With any other, the error matches [samsa.ErrUnsupported].
 func (t Topic[T]) SendVia(ctx context.Context, a *App, value T, store func(context.Context, samsa.Record) error, options ...SendOption) error {
-	req, err := t.request(value, options)
+	req, err := t.request(a, value, options)
 	switch {
 	case err != nil:
 		return err
@@ -127,7 +128,8 @@ func (t Topic[T]) SendVia(ctx context.Context, a *App, value T, store func(conte
 }
 
 // request returns the record of a value, with the effects of the options.
-func (t Topic[T]) request(value T, options []SendOption) (scheduler.Request, error) {
+func (t Topic[T]) request(a *App, value T, options []SendOption) (scheduler.Request, error) {
+	a.warnOfType(t.Codec.Name, jsoncodec.WarningOf(t.Codec.Encode)) // or Encode would use the default logger
 	rec, err := t.Record(value)
 	if req := (scheduler.Request{Record: rec, Window: t.IDWindow}); err != nil || len(options) == 0 {
 		return req, err
@@ -167,7 +169,10 @@ func (t Topic[T]) Create(ctx context.Context, a *App) error {
 }
 
 func (t Topic[T]) declaration() declaration {
-	return declaration{name: t.Codec.Name, settings: t.Settings, contentType: t.Codec.ContentType, idWindow: t.IDWindow}
+	return declaration{
+		name: t.Codec.Name, settings: t.Settings, contentType: t.Codec.ContentType, idWindow: t.IDWindow,
+		typeWarning: jsoncodec.WarningOf(t.Codec.Encode),
+	}
 }
 
 // declare makes Run create the topic before it starts the handlers.

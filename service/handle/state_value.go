@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 
 	"github.com/samsalog/samsa"
@@ -18,6 +19,7 @@ const maxDroppedFields = 100
 // A stateCodec converts the values of a state for the calls of one RunState. It is safe for concurrent use.
 type stateCodec[S any] struct {
 	samsa.TypedTopic[S]
+	readsBack bool // each new value is decoded before it is stored
 
 	mu            sync.Mutex
 	droppedFields map[string]bool // those that have been logged
@@ -26,7 +28,11 @@ type stateCodec[S any] struct {
 // withState decodes the value for each call, so that a failed one leaves no trace in maps or slices.
 func withState[T, S any](state samsa.TypedTopic[S], fn func(context.Context, T, *S) error) func(context.Context, T) error {
 	codec := &stateCodec[S]{TypedTopic: state, droppedFields: make(map[string]bool)}
+	mayBeJSON := state.ContentType == "" || strings.Contains(state.ContentType, "json")
+	codec.readsBack = mayBeJSON && jsoncodec.MayBeUnreadable(reflect.TypeFor[S]())
+	warning := jsoncodec.WarningOf(state.Encode)
 	return func(ctx context.Context, in T) error {
+		warnOfType(ctx, state.Name, warning)
 		call, _ := ctx.Value(stateCallKey{}).(*stateCall)
 		stored := call.record
 		stored.Value = bytes.Clone(stored.Value) // the decoded value may point into it
@@ -73,7 +79,11 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 		return err
 	case before != nil && bytes.Equal(rec.Value, before):
 		return call.update(stored, rec.Headers) // only if the timers have changed
-	case bytes.Equal(stored, before): // the codec has ignored nothing
+	}
+	if err := c.checkReadable(rec.Value); err != nil {
+		return fmt.Errorf("state of key %.100q: %w", call.key, err)
+	}
+	if bytes.Equal(stored, before) { // the codec has ignored nothing
 		return call.update(rec.Value, rec.Headers)
 	}
 	if c.Merge != nil {
@@ -88,6 +98,18 @@ func (c *stateCodec[S]) write(call *stateCall, before []byte, value S) error {
 	}
 	for _, field := range jsoncodec.Dropped(reflect.TypeFor[S](), stored, before, rec.Value) {
 		c.warnOfDroppedField(call, field)
+	}
+	return nil
+}
+
+// checkReadable rejects a value that would fail all later records of its key.
+func (c *stateCodec[S]) checkReadable(encoded []byte) error {
+	if !c.readsBack {
+		return nil
+	}
+	if _, err := c.Decode(encoded); err != nil {
+		return fmt.Errorf("the new value is not stored, because it cannot be decoded: %w; change the value, or type %v",
+			err, reflect.TypeFor[S]())
 	}
 	return nil
 }
