@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/service/handle"
@@ -19,7 +21,11 @@ type SendMiddleware func(ctx context.Context, rec samsa.Record, next func(contex
 
 // A HandlerMiddleware runs around each call of a function that is registered with [Handle], [HandleState], [On],
 // [Process.OnTimer] or [App.Cron]. Its result counts as that of the call. It must pass next a context that derives
-// from ctx, or next fails, and call it at most once. A record that cannot be decoded causes no call.
+// from ctx, or next fails. A record that cannot be decoded causes no call.
+//
+// A further call of next waits for the previous one. It runs the function again only if that has failed
+// without changing its state or timers, and without sending a record. Otherwise it returns the
+// function's error again, so that the usual retry applies, or nil with a warning after a success.
 type HandlerMiddleware func(ctx context.Context, call Call, next func(context.Context) error) error
 
 // A Call describes one call of a handler.
@@ -38,7 +44,21 @@ type Call struct {
 // A middlewareChain is immutable, so that sends need no lock.
 type middlewareChain struct {
 	sends    []SendMiddleware
-	handlers []HandlerMiddleware
+	handlers *handlerChain // nil without middleware
+}
+
+// A handlerChain is the middleware of an App's handlers, outermost first.
+type handlerChain struct {
+	middleware []HandlerMiddleware
+	logger     *slog.Logger
+	warned     sync.Once
+}
+
+func (c *handlerChain) warnOfRepeat(group string) {
+	c.warned.Do(func() {
+		c.logger.Warn("middleware calls next after a success; the handler does not run again",
+			"group", group, "remedy", "call next again only after it has returned an error")
+	})
 }
 
 // UseForSends adds middleware for all later sends, inside any that was added before. Records that are passed to
@@ -50,7 +70,13 @@ func (a *App) UseForSends(m SendMiddleware) {
 // UseForHandlers adds middleware for all handlers, inside any that was added before. It also applies to those that
 // are already registered. If [App.Run] has been called already, Run fails.
 func (a *App) UseForHandlers(m HandlerMiddleware) {
-	a.addMiddleware(m == nil, func(c *middlewareChain) { c.handlers = append(slices.Clip(c.handlers), m) })
+	a.addMiddleware(m == nil, func(c *middlewareChain) {
+		var outer []HandlerMiddleware
+		if c.handlers != nil {
+			outer = slices.Clip(c.handlers.middleware)
+		}
+		c.handlers = &handlerChain{middleware: append(outer, m), logger: a.logger}
+	})
 }
 
 func (a *App) addMiddleware(isNil bool, add func(*middlewareChain)) {
@@ -82,16 +108,24 @@ func sendThrough(ctx context.Context, middleware []SendMiddleware, rec samsa.Rec
 	})
 }
 
-// callThrough calls fn inside middleware.
-func callThrough(ctx context.Context, middleware []HandlerMiddleware, call Call, fn func(context.Context) error) error {
-	if len(middleware) == 0 {
+// callThrough calls fn inside the middleware of chain, which may be nil.
+func callThrough(ctx context.Context, chain *handlerChain, call Call, fn func(context.Context) error) error {
+	if chain == nil {
 		return fn(ctx)
 	}
-	return middleware[0](ctx, call, func(ctx context.Context) error {
+	return callNext(ctx, chain.middleware, newRepeatGuard(chain, call, fn))
+}
+
+// callNext calls the guarded function inside the remaining middleware.
+func callNext(ctx context.Context, middleware []HandlerMiddleware, guard *repeatGuard) error {
+	if len(middleware) == 0 {
+		return guard.run(ctx)
+	}
+	return middleware[0](ctx, guard.call, func(ctx context.Context) error {
 		if _, attempt := handle.Current(ctx); attempt == 0 { // the handler's sends would bypass its transaction
 			return errors.New("service: middleware has passed next an unrelated context; derive it from the one that the middleware gets")
 		}
-		return callThrough(ctx, middleware[1:], call, fn)
+		return callNext(ctx, middleware[1:], guard)
 	})
 }
 
@@ -101,4 +135,4 @@ func (a *App) callHandler(ctx context.Context, call Call, fn func(context.Contex
 	return callThrough(ctx, a.middleware.Load().handlers, call, fn)
 }
 
-func (a *App) hasHandlerMiddleware() bool { return len(a.middleware.Load().handlers) > 0 }
+func (a *App) hasHandlerMiddleware() bool { return a.middleware.Load().handlers != nil }

@@ -37,16 +37,24 @@ type stateCall struct {
 	shared   keystate.Call
 	receipt  string         // identifies a dead letter that was sent back
 	letters  []samsa.Record // for the dead-letter and forward topics, with their partitions
+
+	value any // the *S that the handler gets
+	codec valueComparer
 }
 
 func (c *stateCall) Value(key any) any {
 	switch key.(type) {
-	case stateCallKey:
+	case stateCallKey, keystate.ChangeKey:
 		return c
 	case keystate.CallKey:
 		return &c.shared
 	}
 	return c.Context.Value(key)
+}
+
+// HasChanged implements [keystate.HasChanged].
+func (c *stateCall) HasChanged() bool {
+	return c.shared.Deleted.Load() || c.codec.differs(c.record, c.value)
 }
 
 // runStateAttempt is runAttempt for RunState.

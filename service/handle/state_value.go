@@ -35,12 +35,12 @@ func withState[T, S any](state samsa.TypedTopic[S], fn func(context.Context, T, 
 		warnOfType(ctx, state.Name, warning)
 		call, _ := ctx.Value(stateCallKey{}).(*stateCall)
 		stored := call.record
-		stored.Value = bytes.Clone(stored.Value) // the decoded value may point into it
-		m, err := state.Message(stored)
+		value, before, err := codec.load(stored)
 		if err != nil {
 			return fmt.Errorf("state of key %.100q: %w; deploy a codec that reads it, or stop the handlers and overwrite it", call.key, err)
 		}
-		value, before := new(m.Value), codec.reencode(call.record.Value, m.Value)
+		call.value = value
+		call.codec = codec
 		call.shared.Stored, call.shared.Timers = stored.Value != nil, keystate.TimersOf(&stored)
 		if original := call.record.Value; !bytes.Equal(original, before) {
 			call.shared.HasUnknown = func() bool { return len(jsoncodec.Dropped(reflect.TypeFor[S](), original, before, before)) > 0 }
@@ -53,6 +53,29 @@ func withState[T, S any](state samsa.TypedTopic[S], fn func(context.Context, T, 
 		}
 		return codec.write(call, before, *value)
 	}
+}
+
+// load returns a new copy of a stored value, and the result of reencode for it.
+func (c *stateCodec[S]) load(stored samsa.Record) (value *S, encoded []byte, err error) {
+	original := stored.Value
+	stored.Value = bytes.Clone(original) // the decoded value may point into it
+	m, err := c.Message(stored)
+	if err != nil {
+		return nil, nil, err
+	}
+	return new(m.Value), c.reencode(original, m.Value), nil
+}
+
+// A valueComparer is a stateCodec of any type.
+type valueComparer interface {
+	// differs reports whether value has been modified since it was loaded from stored, even in a field
+	// that is not encoded.
+	differs(stored samsa.Record, value any) bool
+}
+
+func (c *stateCodec[S]) differs(stored samsa.Record, value any) bool {
+	original, _, err := c.load(stored)
+	return err != nil || !reflect.DeepEqual(original, value)
 }
 
 // reencode returns this build's encoding of a value that was decoded from stored, or nil if there is none.
