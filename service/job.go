@@ -90,6 +90,8 @@ func Header(key, value string) SendOption {
 // delivery, or the topic is recreated. Canceling the delivered job or dropping its dead letter frees it only if no
 // other group reads the topic. Otherwise a repeat is dropped with a warning, and needs [Replace].
 //
+// A job that sends its successor under its own ID needs Replace too. Without it, the App logs a warning.
+//
 // An empty ID counts as none: a job with a due time then gets a unique one, which is remembered for a
 // minute, and any other record is sent directly.
 func ID(id string) SendOption { return func(o *jobOptions) { o.request.ID = id } }
@@ -148,6 +150,7 @@ func (a *App) submitJob(ctx context.Context, req scheduler.Request) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfDroppedSuccessor(ctx, req)
 	if !a.inHandler(ctx) {
 		return s.Send(ctx, req)
 	}
