@@ -13,7 +13,8 @@ import (
 )
 
 // Instrument traces all sends and handlers of an App, and reports its [HandlerMetrics] while it runs. It uses the global
-// tracer and meter providers. Call it once, before [service.App.Run].
+// tracer and meter providers, and the global propagator in addition to W3C Trace Context. Call it once,
+// before [service.App.Run].
 //
 // A trace continues through jobs, retries, dead letters that are sent back, the timers of a process and an outbox. The
 // spans are:
@@ -25,6 +26,9 @@ import (
 //
 // A send in a handler or to an outbox ends when the record has joined the transaction, which may still fail. A timer that
 // is postponed stays in the trace that has first set it.
+//
+// After ten successive timers or jobs, the next one starts a new trace with a link to its sender, so
+// that one which recurs does not grow a trace forever. The entry "samsa" of the tracestate counts them.
 func Instrument(app *service.App) {
 	app.UseForSends(traceSend)
 	app.UseForHandlers(traceCall)
@@ -58,11 +62,11 @@ func traceCall(ctx context.Context, call service.Call, next func(context.Context
 		rec.Topic = call.Group
 	default:
 		attrs = append(attrs, partitionOffsetAttributes(rec)...)
-		if id := new(headerCarrier(rec.Headers)).Get("samsa-job-id"); id != "" {
+		if id := jobID(rec); id != "" {
 			attrs = append(attrs, semconv.MessagingMessageID(id))
 		}
 	}
 	// Otherwise all records without a trace would join that of the context of Run.
 	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
-	return process(ctx, rec, []attribute.KeyValue{groupAttribute(call.Group)}, attrs, next)
+	return process(ctx, rec, call.Timer != "", []attribute.KeyValue{groupAttribute(call.Group)}, attrs, next)
 }

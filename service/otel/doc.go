@@ -20,6 +20,8 @@
 //	send orders       from the call of Send until the record is acknowledged
 //	process orders    one span for each attempt of the handler
 //
+// The global propagator of go.opentelemetry.io/otel adds its own headers, such as baggage.
+//
 // To propagate traces when you send or receive records in other ways, use [Inject] and [Extract].
 //
 // # Naming

@@ -20,7 +20,7 @@ var _ = func(
 	ctx context.Context, client *samsa.Client, producer *samsa.Producer, order []byte, thank handle.Func, cfg handle.Config,
 	meter metric.Meter, app *service.App,
 ) {
-	otel.Instrument(app) // before Run; uses the global tracer and meter providers
+	otel.Instrument(app) // before Run; uses the global providers and propagator
 	var stats handle.Stats
 	rec, err := otel.Send(ctx, producer, samsa.Record{Topic: "orders", Value: order})
 	_ = err

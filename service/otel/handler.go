@@ -28,7 +28,8 @@ func (panicError) Error() string     { return "the handler panicked" }
 func (panicError) ErrorType() string { return "panic" }
 
 // Handler wraps fn so that each attempt runs in its own span. The span is a child of the span that
-// sent the record, and is available from the context passed to fn.
+// sent the record, and is available from the context passed to fn. A long chain of jobs is split into
+// several traces, as with [Instrument].
 //
 // If fn returns an error, including one from [handle.Later], the span is marked as failed and its
 // error.type attribute names the error's type. If fn panics, error.type is "panic".
@@ -38,16 +39,19 @@ func Handler(fn handle.Func) handle.Func {
 		if _, attempt := handle.Current(ctx); attempt > 0 {
 			attrs = append(attrs, attemptKey.Int(attempt))
 		}
-		return process(ctx, rec, nil, attrs, func(ctx context.Context) error { return fn(ctx, rec) })
+		return process(ctx, rec, false, nil, attrs, func(ctx context.Context) error { return fn(ctx, rec) })
 	}
 }
 
 // process calls fn in a span that continues the trace of rec. shared are the attributes of both the span and the duration.
-func process(ctx context.Context, rec samsa.Record, shared, attrs []attribute.KeyValue, fn func(context.Context) error) (err error) {
+func process(ctx context.Context, rec samsa.Record, isTimer bool, shared, attrs []attribute.KeyValue, fn func(context.Context) error) (err error) {
 	opts := []trace.SpanStartOption{trace.WithAttributes(shared...), trace.WithAttributes(attrs...)}
 	ctx = Extract(ctx, rec)
 	if sender := trace.LinkFromContext(ctx); sender.SpanContext.IsValid() {
 		opts = append(opts, trace.WithLinks(sender))
+	}
+	if isTimer || jobID(rec) != "" {
+		ctx = extendChain(ctx)
 	}
 	ctx, span := startSpan(ctx, trace.SpanKindConsumer, "process", rec, opts...)
 	defer span.End() // also records a panic as a span event
