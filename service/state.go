@@ -207,5 +207,5 @@ func (a *App) readState(ctx context.Context, name, key string) (samsa.Record, er
 	if errors.Is(err, samsa.ErrUnknownTopic) && errors.Is(keystate.CreateForReader(ctx, a.client, name, ""), keystate.ErrNotCreated) {
 		return samsa.Record{}, nil // the state starts over
 	}
-	return rec, stateReadError(name, err)
+	return rec, stateReadError(name, unexported.Router(a.client).ExplainTimeout(err, name))
 }

@@ -131,6 +131,24 @@ func (tx *Tx) checkStall() {
 	}
 }
 
+// describeStall names a partition that the transaction waits for, preferably an unavailable one. It
+// returns "" if no request is pending.
+func (tx *Tx) describeStall() (cause string) {
+	router := tx.t.cfg.Router
+	for id, p := range tx.pollPartitions() {
+		topic, exists := router.View.TopicByID(id.Topic)
+		if !exists || !p.pending() {
+			continue
+		}
+		if outage := router.DescribeOutage(topic, id.Partition); outage != "" {
+			return outage
+		}
+		code := cmp.Or(p.code, partition.TimedOut)
+		cause = fmt.Sprintf("the last request for %s/%d failed: %s", topic.Config.Name, id.Partition, code.Error())
+	}
+	return cause
+}
+
 // abortEarly releases the readers, as the coordinator does at a timeout. The transaction keeps waiting for its
 // requests, so that a caller that retries does not fill the healthy partitions with aborted records.
 func (tx *Tx) abortEarly(reason error, unjoined *[]txn.Participant) {

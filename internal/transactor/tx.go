@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
@@ -66,6 +67,7 @@ func (tx *Tx) call(do func()) error {
 	err := context.Cause(tx.ctx)
 	if err != nil {
 		tx.overrun.sawFailure.Store(true)
+		err = tx.explainTimeout(err) // samsa.Transactor.Do returns its function's error unchanged
 	}
 	return err
 }
@@ -85,12 +87,18 @@ func (tx *Tx) fail(err error) {
 	}
 }
 
-// explainTimeout adds to the expiry of a context why a record was still unsent, such as a full disk. It must
-// follow discard. The result matches only what err does, because the abort settles the record's outcome.
+// explainTimeout adds to a timeout why a request was still pending, such as a full disk. The result
+// matches only what err does, because the abort settles the record's outcome.
 func (tx *Tx) explainTimeout(err error) error {
-	if refusal := tx.lastRefusal.Load(); refusal != nil && errors.Is(err, context.DeadlineExceeded) {
+	if !cluster.IsUnexplainedTimeout(err) {
+		return err
+	}
+	if refusal := tx.lastRefusal.Load(); refusal != nil {
 		code, _ := errors.AsType[partition.Code](refusal)
 		return fmt.Errorf("%w; the last response for %s/%d was: %s", err, refusal.Topic, refusal.Partition, code.Error())
+	}
+	if cause := tx.describeStall(); cause != "" {
+		return fmt.Errorf("%w; %s", err, cause)
 	}
 	return err
 }

@@ -2,6 +2,8 @@ package handle
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/samsalog/samsa"
 )
@@ -62,5 +64,19 @@ func (o *outbox) AwaitCommit(ctx context.Context, topic string) error {
 	case <-done:
 	case <-ctx.Done():
 	}
-	return ctx.Err()
+	return o.explainTimeout(ctx.Err())
+}
+
+// explainTimeout adds to the expiry of a context why the output is not committed. The result matches
+// only what err does, because the waiting handler has not caused that failure. It acquires the monitor.
+func (o *outbox) explainTimeout(err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.lastErr == nil {
+		return err
+	}
+	return fmt.Errorf("%w; the output of earlier calls is not committed: %s", err, o.lastErr.Error())
 }

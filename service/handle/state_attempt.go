@@ -117,6 +117,7 @@ func (c *stateCall) prepare(s *partitionState, it *window.Item) (res attemptResu
 		if errors.Is(err, keystate.ErrStale) {
 			w.abort(fmt.Errorf("%w: %w", errRejoin, err))
 		}
+		err = unexported.Router(w.client).ExplainTimeout(err, w.layout.State)
 		return resultOf(Later(stateRetryDelay, fmt.Errorf("state of key %.100q: %w", c.key, err))), true
 	case repeated:
 		return attemptResult{}, true

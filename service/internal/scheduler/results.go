@@ -55,7 +55,7 @@ func (s *Service) roundTrip(ctx context.Context, c *candidate, command jobtable.
 	}
 	if err != nil {
 		s.removeWaiter(r, w)
-		return response{}, err
+		return response{}, s.router.ExplainTimeout(err, c.commands, c.table)
 	}
 	err = r.await(ctx, w.done)
 	switch resp := s.removeWaiter(r, w); resp.result.Outcome {
