@@ -88,7 +88,8 @@ type processInput struct {
 // NewProcess registers a process. Its name is that of its main group, and must be unique in the cluster.
 //
 // The options apply to the calls of its functions, except that Consumer.Start applies to the inputs. Neither a process
-// nor its state can be renamed, and the state cannot come from [HandleState].
+// nor its state can be renamed, and the state cannot come from [HandleState]. If a handler has had the name, the
+// process continues with its progress once that has stopped and finished its jobs, and so does the handler after a rollback.
 //
 // If the name or the state is taken, the process has no input, or [App.Run] has been called already, Run fails.
 func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOption) *Process[S] {
@@ -105,6 +106,8 @@ func NewProcess[S any](a *App, name string, state State[S], options ...HandlerOp
 	cfg.Consumer.Start = samsa.StartEarliest
 	inbox := samsa.TypedTopic[struct{}]{Name: p.inbox.name, Decode: func([]byte) (struct{}, error) { return struct{}{}, nil }}
 	a.registerGroup(name, func(ctx context.Context) error {
+		ctx, cancel := p.mainContext(ctx)
+		defer cancel()
 		ctx = context.WithValue(ctx, diagnostics.RoutesKey{}, p.describeRoutes())
 		return handle.RunState(ctx, a.client, cfg, inbox, state.Codec, func(ctx context.Context, _ struct{}, value *S) error { return p.handle(ctx, value) })
 	})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
 )
@@ -68,39 +67,5 @@ func TestTimerOfAnotherStateBecomesADeadLetter(t *testing.T) {
 		c.Seed(t, topics.TimerTopic("script"), samsatest.Record{Key: "foreign", Value: strings.Replace(job, "counts", "other", 1)})
 		c.Advance(t, time.Second)
 		require.Contains(t, fmt.Sprint(s.deadLetterErrors("script")), `the timer is in state "other"`)
-	})
-}
-
-func TestProcessPausesWhileItIsBehindAHandlerWithItsName(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := samsatest.Setup(t)
-		var decided []string
-		for _, id := range []string{"first deploy", "after a rollback"} {
-			old := openFixture(t, Config{Client: c.Client()})
-			Handle(old.App, "matching", requests, func(context.Context, rideRequest) error { return nil })
-			stop := c.Go(t, old.Run)
-			old.request("handled")
-			c.WaitIdle(t)
-			stop()
-			var ends []samsa.Position
-			for n, p := range c.Client().Topic("requests").Partitions() {
-				_, end, err := p.Bounds(t.Context())
-				require.NoError(t, err)
-				ends = append(ends, samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "requests", Partition: samsa.PartitionID(n)}, Offset: end.Offset, Epoch: -1})
-			}
-
-			m := openMatching(t, c.Client())
-			stop = c.Go(t, m.Run)
-			m.request(id)
-			time.Sleep(noDriverTimeout + time.Minute)
-			m.requireDecisions(decided...)
-			require.Contains(t, m.logged(), "samsa group reset matching.inputs requests -to TIME")
-
-			require.NoError(t, c.Client().Group("matching.inputs").Commit(t.Context(), ends...))
-			time.Sleep(noDriverTimeout + time.Minute)
-			decided = append(decided, id+" canceled")
-			m.requireDecisions(decided...)
-			stop()
-		}
 	})
 }

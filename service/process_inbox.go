@@ -11,11 +11,9 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/callback"
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
-	"github.com/samsalog/samsa/service/internal/pause"
 	"github.com/samsalog/samsa/service/internal/process"
 )
 
@@ -46,10 +44,7 @@ func (p *processPlan) registerHelpers(main handle.Config) {
 			return err
 		}
 		inputs.Topics = mux.Topics()
-		if !p.awaitInputProgress(ctx) {
-			return nil
-		}
-		return handle.Run(ctx, a.client, inputs, mux.Handle)
+		return handle.Run(p.withDescriptor(ctx), a.client, inputs, mux.Handle)
 	})
 
 	timers := cfg
@@ -66,23 +61,6 @@ func (p *processPlan) registerHelpers(main handle.Config) {
 		p.trimmer.Run(ctx)
 		return nil
 	})
-}
-
-// awaitInputProgress pauses the input group while it would apply records twice. It returns false if ctx ends first.
-func (p *processPlan) awaitInputProgress(ctx context.Context) bool {
-	paused := &pause.Reporter{Client: p.app.client, Logger: p.app.logger, Group: topics.InputGroup(p.name)}
-	defer paused.Clear()
-	for {
-		switch err := process.CheckInputGroup(ctx, p.app.client, p.name, slices.Collect(maps.Keys(p.inputs))); {
-		case errors.Is(err, process.ErrProgressLost), errors.Is(err, process.ErrFormerHandler):
-			paused.Report(err)
-		case errors.Is(err, samsa.ErrDenied), !pause.IsObstacle(err): // handle.Run reports any error
-			return true
-		}
-		if !sleep.For(ctx, inboxRetryDelay) {
-			return false
-		}
-	}
 }
 
 // forwardInput copies the handled record to the inbox. A nil keyOf keeps its key.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -46,6 +47,9 @@ func showGroup(f *flagSet) func(*invocation) error {
 			if err != nil {
 				return err
 			}
+			info.Partitions = slices.DeleteFunc(info.Partitions, func(p samsa.GroupPartition) bool {
+				return deploy.IsRetired(p.Metadata) // another group has the progress
+			})
 			lags, err := handle.LagOf(c.ctx, c.client, info)
 			if err != nil && *maxAge > 0 {
 				return err

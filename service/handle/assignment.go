@@ -42,10 +42,13 @@ func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 	}
 	if err == nil && slices.ContainsFunc(positions, func(p samsa.Position) bool { return p.Offset < 0 }) {
 		err = cmp.Or(a.checkStateProgress(a.readCtx, positions...), a.checkNotRenamed(a.readCtx))
-		if errors.Is(err, errRejoin) {
-			for _, tp := range tps { // otherwise the consumer may commit its Start, which would pass for progress
-				_ = a.consumer.Seek(tp, 0) // fails only if the partition is being lost
-			}
+	}
+	if err == nil {
+		err = a.checkHandover(positions)
+	}
+	if errors.Is(err, errRejoin) {
+		for _, tp := range tps { // otherwise the consumer may commit its Start, which would pass for progress
+			_ = a.consumer.Seek(tp, 0) // fails only if the partition is being lost
 		}
 	}
 	if err != nil {
@@ -54,6 +57,7 @@ func (a *assignment) onAssigned(tps []samsa.TopicPartition) {
 		}
 		return
 	}
+	a.descriptor.compare(a.member, positions)
 	existing := a.client.Topics()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,6 +90,8 @@ func (a *assignment) takeOver(pos samsa.Position, existing []string) *partitionS
 		// Force a commit. Without one, the partition would show no lag while the group has no
 		// members.
 		a.addPartition(start).commits.forceCommit()
+	case a.descriptor.attach(pos) != pos:
+		a.addPartition(pos).commits.forceCommit()
 	default:
 		a.addPartition(pos)
 	}

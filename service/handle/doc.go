@@ -53,6 +53,7 @@
 // An attempt that does not count is repeated after the same delay, but at least 10 s, until the record has
 // waited for MaxOutage. A bad record among good ones thus becomes a dead letter as usual, and one that is
 // alone after MaxOutage. Only the results of the same call of Run count, in any of its partitions.
+// With a [Mux], only those of the record's own route count.
 // With Attempts 1, the attempt is always repeated once. [Permanent] errors never wait.
 //
 // A record's wait begins at its timestamp or due time, or at the partition's first such failure if that is
@@ -148,5 +149,5 @@ package handle
 //   - State per key: state_layout.go, outbox_state.go
 //   - Records that wait for a retry: wait_log_open.go, wait_log_standby.go, window/store.go, and package service/internal/backlog
 //   - Waiting instead of becoming a dead letter: hold.go, type_fingerprint.go
-//   - Why a handler pauses: pause.go, denial.go, rename.go
+//   - Why a handler pauses: pause.go, denial.go, rename.go, handover.go
 //   - The sizes of buffers: memory_share.go

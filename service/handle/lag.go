@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/service/handle/window"
 )
 
@@ -35,7 +36,9 @@ type Lag struct {
 // A scheduled record in a wait topic counts from when it is due. Those of a partition that no handler
 // has found due yet, because none is running or free, count as one record.
 func LagOf(ctx context.Context, client *samsa.Client, info samsa.GroupInfo) ([]Lag, error) {
-	parts := slices.Clone(info.Partitions)
+	parts := slices.DeleteFunc(slices.Clone(info.Partitions), func(p samsa.GroupPartition) bool {
+		return deploy.IsRetired(p.Metadata) // another group has the progress
+	})
 	slices.SortStableFunc(parts, func(a, b samsa.GroupPartition) int { return cmp.Compare(a.Topic, b.Topic) })
 	var all []Lag
 	jobAges := make(map[string]time.Duration) // by topic; Retention does not cap them

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/service/internal/handover"
 	"github.com/samsalog/samsa/service/internal/scheduler"
 )
 
@@ -21,8 +22,10 @@ type member struct {
 	readCtx    context.Context         // canceled with the context of Run, or by abort
 	abort      context.CancelCauseFunc // stops the runner with an error
 	handlerCtx context.Context         // parent of all handler contexts
+	handover   *handover.Guard         // only for onAssigned
 
 	// These are safe for concurrent use.
+	descriptor       descriptorKeeper
 	sendOrder        scheduler.SendOrder
 	deadLetterDenial atomic.Pointer[error] // nil again once a dead letter has been written
 }

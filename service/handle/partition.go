@@ -21,6 +21,7 @@ func (m partitionMap) list() []*partitionState { return slices.Collect(maps.Valu
 type partitionState struct {
 	tp                   samsa.TopicPartition
 	isRequeueTopic       bool
+	descriptor           *descriptorKeeper
 	takenOverAt          time.Time       // zero if the group had no position
 	counters             *topicCounters  // nil if Config.Stats is nil
 	ctx                  context.Context // context of this partition's handlers
@@ -49,6 +50,7 @@ func newPartitionState(m *member, pos samsa.Position, isRequeueTopic bool) *part
 	s := &partitionState{
 		tp:             pos.TopicPartition,
 		isRequeueTopic: isRequeueTopic,
+		descriptor:     &m.descriptor,
 		window:         window.New(pos, m.cfg.Attempts),
 		commits:        commitGate{committedOffset: pos.Offset},
 		wait:           waitLogState{takeover: window.ParseCommit(pos)},
@@ -70,5 +72,9 @@ func (s *partitionState) canStartAttempts() bool {
 }
 
 func (s *partitionState) snapshot(now time.Time) snapshot {
-	return snapshot{position: s.window.Position(now), version: s.window.Version(), written: s.window.PendingWrites()}
+	pos := s.window.Position(now)
+	if s.isRequeueTopic {
+		pos = s.descriptor.attach(pos)
+	}
+	return snapshot{position: pos, version: s.window.Version(), written: s.window.PendingWrites()}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -21,17 +22,9 @@ import (
 const (
 	// renameStepTimeout also limits the age of the positions that a step commits.
 	renameStepTimeout = 30 * time.Second
-	maxRenameBackoff  = 2 * time.Second
-	// deployDuration is how long the former group's members may run before the wait for them is a problem.
-	deployDuration = 5 * time.Minute
 	// rollbackDelay is how long a group must be without members before a rollback takes its progress. The group
 	// may just have been renamed, and be about to start.
 	rollbackDelay = 10 * time.Second
-)
-
-var (
-	errRecentlyRunning = errors.New("waiting for it to stay without members")
-	errHolderPaused    = errors.New("it is paused")
 )
 
 // A renamer keeps handlers out of their group while another group has their progress, and then moves that. The
@@ -49,32 +42,20 @@ type renamer struct {
 
 // await returns nil once the handlers may join their group.
 func (r *renamer) await(ctx context.Context) error {
-	began, announced := time.Now(), false
-	r.lastRunning = began
-	for backoff := minStateBackoff; ; backoff = min(2*backoff, maxRenameBackoff) {
+	wait := newDeployWait(&r.pause.Reporter, "handlers wait for the rename of their group")
+	r.lastRunning = wait.began
+	for {
 		holder, err := r.step(ctx)
 		switch {
-		case err == nil && announced:
+		case err == nil && wait.announced:
 			r.pause.Clear()
 			return nil
 		case err == nil, errors.Is(err, samsa.ErrClosed), ctx.Err() != nil:
 			return cmp.Or(ctx.Err(), err)
 		}
-		waits := errors.Is(err, rename.ErrHasMembers) || errors.Is(err, errRecentlyRunning)
 		err = r.pause.grants.Explain(fmt.Errorf("group %q cannot take over from group %q yet: %w", r.Group, cmp.Or(holder, r.cfg.FormerGroup), err))
-		if !announced {
-			r.cfg.Logger.Info("handlers wait for the rename of their group", "group", r.Group, "reason", err)
-			announced = true
-		}
-		delay := backoff
-		switch {
-		case errors.Is(err, rename.ErrUnfinished), errors.Is(err, rename.ErrNameReserved), errors.Is(err, errHolderPaused), isRefusal(err), keystate.NeedsOperator(err):
-			r.pause.Report(err)
-			delay = pauseRetryDelay
-		case time.Since(began) >= deployDuration, !waits && time.Since(began) >= renameStepTimeout:
-			r.pause.Warn(err)
-		default:
-			r.pause.Clear()
+		delay, isProblem := wait.report(err)
+		if !isProblem {
 			err = nil
 		}
 		r.mark(ctx, err, holder)
@@ -148,25 +129,19 @@ func (r *renamer) checkStopped(ctx context.Context, group string) error {
 	router := unexported.Router(r.Client)
 	if err := router.Sync(ctx); err != nil {
 		return err
-	} else if topics.IsPaused(router.View, group) { // under the new name, the handlers would run
-		return fmt.Errorf("%w; run `samsa group resume %s`", errHolderPaused, group)
 	}
-	for _, err := range NewestLetters(ctx, r.Client, group) {
-		if err == nil {
-			return fmt.Errorf("%w; see `samsa dead list %s`, and drop the dead letters or handle them under that name", rename.ErrUnfinished, group)
-		} else if !errors.Is(err, errHandlersNeverRan) {
-			return err
-		}
+	change := r.ChangeFrom(group)
+	change.Rollback = group != r.cfg.FormerGroup
+	change.Running = status.Members > 0
+	change.JustStopped = change.Rollback && time.Since(r.lastRunning) < rollbackDelay
+	if topics.IsPaused(router.View, group) { // under the new name, the handlers would run
+		change.Work = deploy.HeldRecords
+	} else if found, err := hasDeadLetter(ctx, r.Client, group, func(Letter) bool { return true }); err != nil {
+		return err
+	} else if found {
+		change.Work = deploy.DeadLetters
 	}
-	switch {
-	case status.Members > 0 && group == r.cfg.FormerGroup:
-		return fmt.Errorf("%w; if they belong to another service, remove FormerGroup", rename.ErrHasMembers)
-	case status.Members > 0:
-		return fmt.Errorf("%w; unless this is a rollback, choose another name", rename.ErrHasMembers)
-	case group != r.cfg.FormerGroup && time.Since(r.lastRunning) < rollbackDelay:
-		return errRecentlyRunning
-	}
-	return nil
+	return change.Check()
 }
 
 // warnIfFormerGroupIgnored explains why Config.FormerGroup has had no effect. It must follow await.

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/internal/diagnostics"
+	"github.com/samsalog/samsa/service/internal/handover"
 	"github.com/samsalog/samsa/service/internal/rename"
 )
 
@@ -90,11 +91,15 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 	pause := newPauseReporter(ctx, client, cfg, fn.state)
 	defer pause.Clear()
 	renamer := &renamer{Handlers: rename.Handlers{Client: client, Group: cfg.Group, Topics: cfg.Topics}, cfg: cfg, state: fn.state, pause: pause}
+	guard := newHandoverGuard(client, cfg, describe(ctx, cfg, fn.state))
 	for prepared := false; ; {
 		if prepared {
 			err = renamer.await(ctx)
 		} else {
 			err = prepareGroup(ctx, renamer)
+		}
+		if err == nil {
+			err = awaitHandover(ctx, guard)
 		}
 		stopping := ctx.Err() != nil // read once, so that a stop never turns the cause of a pause into a failure
 		if stopping {
@@ -102,7 +107,7 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 		}
 		if err == nil {
 			prepared = true
-			err = runGroupMember(ctx, client, cfg, fn, isolationLock, activity, pause)
+			err = runGroupMember(ctx, client, cfg, fn, isolationLock, activity, pause, guard)
 			stopping = ctx.Err() != nil
 		}
 		switch err = pause.grants.Explain(err); {
@@ -137,7 +142,7 @@ func prepareGroup(ctx context.Context, r *renamer) error {
 // runGroupMember joins the group and handles records until ctx is done, an error occurs, or the
 // member must rejoin (errRejoin).
 func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn handlers, isolationLock *handlerIsolationLock, activity *activityReporter,
-	pause *pauseReporter,
+	pause *pauseReporter, guard *handover.Guard,
 ) (err error) {
 	var layout *stateLayout
 	if fn.state != nil {
@@ -150,6 +155,8 @@ func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn ha
 	readCtx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	m := &member{cfg: cfg, client: client, layout: layout, tickers: newTickers(cfg.Consumer.CommitInterval), readCtx: readCtx, abort: abort, handlerCtx: handlerCtx}
+	m.handover = guard
+	m.descriptor.own = guard.Self
 
 	res := resources{handlers: fn.withDenialsPostponed(), isolationLock: isolationLock, requeueTopics: requeueTopics(client, cfg)}
 	var r *runner

@@ -48,6 +48,7 @@ func withOpener(t *testing.T, test func(*openerFixture)) {
 		defer f.cluster.Close()
 
 		m := &member{cfg: cfg, client: f.cluster.Client(), tickers: newTickers(time.Second), handlerCtx: ctx}
+		m.handover = newHandoverGuard(m.client, cfg, describe(ctx, cfg, nil))
 		m.readCtx, m.abort = context.WithCancelCause(ctx)
 		producer, err := newWaitLogProducer(m.client)
 		require.NoError(t, err)

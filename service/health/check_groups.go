@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
@@ -138,7 +139,7 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 	committedAt := make(map[samsa.TopicPartition]time.Time)
 	for _, answer := range in.Commits {
 		tp, ok := c.resolve(answer.ID)
-		if !ok {
+		if !ok || deploy.IsRetired(answer.Commit.Metadata) {
 			continue
 		}
 		if paused, isMark := rename.ParseMark(answer.Commit.Metadata); isMark {

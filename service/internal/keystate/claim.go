@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 )
 
@@ -50,20 +51,25 @@ func nextClaim(current *claim, record []byte) *claim {
 // check returns an error unless the claim lets the handlers use the topics with the given IDs. stateID
 // is empty if the state topic does not exist.
 func (c *claim) check(n Names, stateID, ownerID string) error {
-	owner := topics.StateOwnerTopic(n.State)
-	switch {
-	case c.Input != n.Input:
-		return fmt.Errorf("%w: topic %q holds the state of group %q for topic %q; give each group and input its own state, or stop that group and delete topic %q to continue the values with the new input",
-			ErrForeignClaim, n.State, c.Group, c.Input, owner)
-	case c.Group != n.Group:
-		return fmt.Errorf("%w: topic %q holds the state of group %q; give each group its own state or, to rename the group, set handle.Config.FormerGroup to %[3]q",
-			ErrForeignClaim, n.State, c.Group)
-	case stateID == "" || stateID != c.StateID && ownerID == c.OwnerID:
-		if isProcess(n) {
-			return fmt.Errorf("%w, so the values and timers of %q are gone; %s", ErrDeleted, n.State, startOver(n))
-		}
-		return fmt.Errorf("%w, so the values of %q no longer match the progress of group %q; restore the whole service from a backup, or compute them again, which repeats the output: delete topic %[2]q if it exists, reset the group to the start, and then delete topic %[4]q",
-			ErrDeleted, n.State, n.Group, owner)
+	if err := c.checkOwner(n); err != nil {
+		return err
 	}
-	return nil
+	recreated := stateID != c.StateID && ownerID == c.OwnerID
+	switch {
+	case stateID != "" && !recreated:
+		return nil
+	case isProcess(n):
+		return fmt.Errorf("%w, so the values and timers of %q are gone; %s", ErrDeleted, n.State, deploy.StartOver(n.descriptor()))
+	}
+	return fmt.Errorf("%w, so the values of %q no longer match the progress of group %q; restore the whole service from a backup, or compute them again, which repeats the output: delete topic %[2]q if it exists, reset the group to the start, and then delete topic %[4]q",
+		ErrDeleted, n.State, n.Group, topics.StateOwnerTopic(n.State))
+}
+
+// checkOwner returns [ErrForeignClaim] if the claim is that of other handlers.
+func (c *claim) checkOwner(n Names) error {
+	if c.Group == n.Group && c.Input == n.Input {
+		return nil
+	}
+	change := deploy.Change{Former: c.descriptor(), Current: n.descriptor(), Claim: deploy.SameState}
+	return fmt.Errorf("%w: %w", ErrForeignClaim, change.Check())
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/gaps"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -18,6 +19,7 @@ type Status struct {
 	Members int
 	Sources []string // the topics in which it has commits, except for its requeue topics
 	Pending bool     // it has a pending mark
+	Retired []string // the topic of each retired commit
 }
 
 // StatusOf describes a group.
@@ -42,6 +44,9 @@ func StatusOf(ctx context.Context, client *samsa.Client, group string) (s Status
 			}
 			t, known = router.View.TopicByID(c.ID.Topic)
 			synced = true
+		}
+		if known && deploy.IsRetired(c.Commit.Metadata) {
+			s.Retired = append(s.Retired, t.Config.Name)
 		}
 		switch owner, role := topics.ParseName(t.Config.Name); {
 		case owner == group && role.OfHandlers():

@@ -1,0 +1,93 @@
+package rename
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/handle/window"
+)
+
+// FinalCommits returns a stopped group's commits in its sources. If it has unfinished jobs, which those
+// do not reflect, it returns a topic that holds one instead.
+func FinalCommits(ctx context.Context, client *samsa.Client, group string, sources []string) (final []window.Commit, jobTopic string, _ error) {
+	requeues := []string{topics.RequeueTopic(group)}
+	for _, source := range sources {
+		requeues = append(requeues, topics.ForwardTopic(group, source))
+	}
+	commits, err := StableCommits(ctx, client, group, slices.Concat(sources, requeues)...)
+	if err != nil || !slices.ContainsFunc(commits, func(c window.Commit) bool { return c.Offset >= 0 }) {
+		return nil, "", err // another member has deleted the group
+	}
+	for _, c := range commits {
+		switch _, ok := c.ForAnotherGroup(); {
+		case !ok:
+			return nil, topics.WaitTopic(group, c.Topic), nil
+		case slices.Contains(requeues, c.Topic):
+			if found, err := HasUnfinished(ctx, client, c, func(samsa.Record) bool { return true }); err != nil {
+				return nil, "", err
+			} else if found {
+				return nil, c.Topic, nil
+			}
+		case c.Offset >= 0:
+			final = append(final, c)
+		}
+	}
+	return final, "", nil
+}
+
+// HasUnfinished reports whether the partition of c has an unfinished record for which counts is true.
+func HasUnfinished(ctx context.Context, client *samsa.Client, c window.Commit, counts func(samsa.Record) bool) (bool, error) {
+	part := client.Topic(c.Topic).Partition(c.Partition)
+	start, end, err := part.Bounds(ctx)
+	if err != nil {
+		return false, err
+	}
+	from := min(max(start, c.ResumeOffset()), end.Offset)
+	for rec, err := range part.Range(ctx, from, -1) {
+		if err != nil {
+			return false, err
+		}
+		if c.Unfinished(rec.Offset) && counts(rec) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// StableCommits returns a group's commit, or offset -1, for each partition of the topics that exist. It
+// fails while a transaction may still change one.
+func StableCommits(ctx context.Context, client *samsa.Client, group string, names ...string) ([]window.Commit, error) {
+	router := unexported.Router(client)
+	if err := router.Sync(ctx); err != nil {
+		return nil, err
+	}
+	topicOf := make(map[partition.ID]string)
+	for _, name := range names {
+		if err := router.ReadDenial(ctx, name); err != nil {
+			return nil, err
+		}
+		t, _ := router.View.Topic(name)
+		for p := range t.Partitions {
+			topicOf[partition.ID{Topic: t.ID, Partition: samsa.PartitionID(p)}] = name
+		}
+	}
+	answers, err := cluster.StableOffsets(ctx, router, group, slices.Collect(maps.Keys(topicOf)))
+	if err != nil {
+		return nil, err
+	}
+	var commits []window.Commit
+	for _, a := range answers {
+		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topicOf[a.ID], Partition: a.ID.Partition}, Offset: -1}
+		if a.Found {
+			pos.Offset, pos.Metadata = a.Commit.Offset, a.Commit.Metadata
+		}
+		commits = append(commits, window.ParseCommit(pos))
+	}
+	return commits, nil
+}
