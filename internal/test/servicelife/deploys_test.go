@@ -2,6 +2,7 @@ package servicelife
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -23,6 +24,8 @@ const (
 	// settleTime covers the longest default backoff, and the rebalances before and after it.
 	settleTime = 12 * time.Minute
 )
+
+var onlyChanges = flag.Bool("only-changes", false, "let TestDeploys skip its two services")
 
 // A deploySimulation starts, deploys and rolls back two services in random order, on one broker. Nobody
 // repairs anything until the end, when the records that a rollback has made unreadable are sent back.
@@ -77,6 +80,10 @@ func runDeploys(t *testing.T, seed uint64, steps int) {
 			_ = in.Close()
 		}
 	}()
+	if *onlyChanges {
+		d.applyChanges(steps / 4)
+		return
+	}
 	for step := range steps {
 		d.rng = rand.New(rand.NewPCG(seed, uint64(step)))
 		d.sleep(time.Second)
@@ -84,6 +91,7 @@ func runDeploys(t *testing.T, seed uint64, steps int) {
 		d.checkSafety()
 	}
 	d.finish()
+	d.applyChanges(steps / 4)
 	t.Logf("%v, %d instances, %d purchases", time.Since(d.startedAt).Round(time.Minute), d.started, len(d.purchases))
 }
 

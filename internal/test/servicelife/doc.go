@@ -15,7 +15,8 @@
 // With odd seeds, the states have a tiny cache and small segments, and the files of their key indexes get damaged.
 //
 // TestDeploys is a smaller simulation of two services, each in two builds with different types, which are
-// started, deployed and rolled back in random order.
+// started, deployed and rolled back in random order. It then draws changes from the table of package deploy,
+// follows their remedies as they are logged, and lets one name change its kind at random.
 //
 //	go test ./internal/test/servicelife                              # one short simulation per profile
 //	SAMSA_SEEDS=12 go test ./internal/test/servicelife -run Life     # full-length simulations

@@ -10,7 +10,7 @@ import (
 
 var tryReverts = flag.Bool("reverts", false, "build the test with each fix reverted, and require a violation")
 
-var revertSuite = overlay.Suite{Bugs: slices.Concat(reverts, deployReverts), Search: "-test.run=^TestLife$", Seeds: 30}
+var revertSuite = overlay.Suite{Bugs: slices.Concat(reverts, deployReverts, changeReverts), Search: "-test.run=^TestLife$", Seeds: 30}
 
 // reverts reintroduces bugs that have been fixed.
 var reverts = []overlay.Bug{
@@ -110,7 +110,11 @@ var reverts = []overlay.Bug{
 		Edits: overlay.Replace("service/internal/cron/planner.go", "last.Schedule != p.schedule.text && !hasSlot(last.Schedule, covered, p.started)", "true")},
 }
 
-const searchDeploys = "-test.run=^TestDeploys$"
+const (
+	searchDeploys = "-test.run=^TestDeploys$"
+	searchChanges = searchDeploys + " -only-changes"
+	changeRules   = "totals remedy visibility"
+)
 
 // deployReverts reintroduces bugs that need a second service or a second build.
 var deployReverts = []overlay.Bug{
@@ -134,6 +138,38 @@ var deployReverts = []overlay.Bug{
 		Edits: overlay.Replace("service/job_order.go", "if rec.Key == nil ||", "if true ||")},
 	{Name: "deploys: a renamed group starts over", Rules: "rename", Flags: searchDeploys,
 		Edits: overlay.Replace("service/internal/rename/find.go", "if err != nil || own.HasOwnProgress() {", "if true {")},
+}
+
+// changeReverts removes the guards for a name that changes its kind, state or inputs.
+var changeReverts = []overlay.Bug{
+	{Name: "changes: a rollback from a process ignores its progress", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/handover.go", "return hasInbox || g.foundRetired ||", "return false && hasInbox ||")},
+	{Name: "changes: both kinds run at once", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/plan.go", "return !soleOwner &&", "return false && !soleOwner &&")},
+	{Name: "changes: an assignment is not checked", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/handle/assignment.go", "err = a.checkHandover(positions)", "")},
+	{Name: "changes: a move drops the holes of a commit", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/handover.go", "positions = append(positions, pos)", "pos.Metadata = \"\"\npositions = append(positions, pos)")},
+	{Name: "changes: a move leaves dead letters", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/work.go", "return deploy.DeadLetters, s.group, nil", "")},
+	{Name: "changes: a move leaves retries", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/work.go", "return deploy.Jobs, s.group, nil", "")},
+	{Name: "changes: a move leaves the inbox", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/work.go", "return deploy.Inbox, name, nil", "")},
+	{Name: "changes: a move leaves timers", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/work.go", "g.hasTimers(ctx); !found ||", "g.hasTimers(ctx); true || !found ||")},
+	{Name: "changes: moved commits are not retired", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/handover.go", "g.retireCommits(ctx, s.retire)", "")},
+	{Name: "changes: a move overrides a reset", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/plan.go", "case ours.timestamp > theirs.timestamp:", "case false:")},
+	{Name: "changes: a build with a foreign state takes the progress", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/handover/handover.go", "if !s.allowsStart() && g.Self.State", "if false && g.Self.State")},
+	{Name: "changes: a rename copies retired commits", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/rename/move.go", "change.Progress = deploy.Elsewhere", "")},
+	{Name: "changes: a process gets the remedy of a handler", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/internal/keystate/deploy.go", "if isProcess(n) {", "if false {")},
+	{Name: "changes: no descriptor is stored", Rules: changeRules, Flags: searchChanges,
+		Edits: overlay.Replace("service/handle/descriptor.go", "pos.Metadata = *metadata", "")},
 }
 
 func TestRevertsApplyToTheSource(t *testing.T) { revertSuite.CheckEdits(t) }
