@@ -42,6 +42,9 @@ func (r *relay) route(ctx context.Context, row *row, batch int64, spread int) (s
 		return rec, r.validate(ctx, &rec)
 	}
 	identified := from.Add(rec)
+	if row.pinned { // consumers may skip it, but not a record that copies its headers
+		identified = origin.Seal(identified)
+	}
 	err = r.validate(ctx, &identified)
 	if errors.Is(err, samsa.ErrTooLarge) { // Add accepts records up to the topic's limit
 		return rec, r.validate(ctx, &rec)

@@ -20,6 +20,9 @@ const (
 	// roundKey is the header with the round. A first publication does not have it.
 	roundKey = "samsa-outbox-round"
 
+	// checksumKey is the header with a checksum of the key and the value. It is optional.
+	checksumKey = "samsa-outbox-sum"
+
 	base = 36
 )
 
@@ -58,24 +61,44 @@ func (o Origin) Add(rec samsa.Record) samsa.Record {
 	return rec
 }
 
+// Seal returns rec with a header that invalidates its origin in a record with another key or value.
+func Seal(rec samsa.Record) samsa.Record {
+	rec.Headers = append(slices.Clip(rec.Headers), samsa.Header{Key: checksumKey, Value: []byte(checksum(&rec))})
+	return rec
+}
+
+func checksum(rec *samsa.Record) string {
+	sum := crc32.Update(uint32(len(rec.Key)), crc32.IEEETable, rec.Key)
+	sum = crc32.Update(sum, crc32.IEEETable, rec.Value)
+	return strconv.FormatUint(uint64(sum), base)
+}
+
 // Remove deletes the headers of an origin, in place.
 func Remove(rec *samsa.Record) {
-	rec.Headers = slices.DeleteFunc(rec.Headers, func(h samsa.Header) bool { return h.Key == idKey || h.Key == roundKey })
+	rec.Headers = slices.DeleteFunc(rec.Headers, func(h samsa.Header) bool {
+		return h.Key == idKey || h.Key == roundKey || h.Key == checksumKey
+	})
 }
 
 // Of returns the origin of rec. It returns false if the headers are missing or malformed, or have been
-// copied from a record of another topic or partition.
+// copied from a record of another topic or partition, or from a sealed one with other content.
 func Of(rec *samsa.Record) (Origin, bool) {
 	id, round := "", "0"
+	var sum string
 	for _, h := range rec.Headers {
 		switch h.Key {
 		case idKey:
 			id = string(h.Value)
 		case roundKey:
 			round = string(h.Value)
+		case checksumKey:
+			sum = string(h.Value)
 		}
 	}
 	if strings.Count(id, ".") != 3 {
+		return Origin{}, false
+	}
+	if round != "0" && sum != "" && sum != checksum(rec) {
 		return Origin{}, false
 	}
 	var numbers [5]int64
