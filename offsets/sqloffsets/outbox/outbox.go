@@ -78,6 +78,7 @@ type Outbox struct {
 	db       *sql.DB
 	cfg      Config
 	dialect  atomic.Pointer[dialect] // nil until it has been detected
+	table    atomic.Pointer[string]  // the qualified name of samsa_outbox; nil until it is known
 	producer *samsa.Producer         // only validates records; nil without a client
 	added    chan struct{}           // capacity 1; tells the relay that a commit is near
 	settings sqlitecheck.Checker

@@ -20,7 +20,10 @@ const (
 	maxInsertBytes = 1 << 20
 )
 
-const insertInto = "INSERT INTO samsa_outbox (outbox, nonce, added_ms, topic, part, key_hash, record)"
+const (
+	insertColumns = " (outbox, nonce, added_ms, topic, part, key_hash, record)"
+	insertInto    = "INSERT INTO samsa_outbox" + insertColumns
+)
 
 // noTime is the stored timestamp of a record whose Time is zero.
 const noTime = math.MinInt64
@@ -109,7 +112,7 @@ func (o *Outbox) insertRows(ctx context.Context, tx *sql.Tx, rows []row) error {
 			n++
 		}
 		values := strings.Repeat(", (?, ?, ?, ?, ?, ?, ?)", n)[1:]
-		_, err = tx.ExecContext(ctx, d.rewrite(insertInto+" VALUES"+values), args...)
+		_, err = tx.ExecContext(ctx, "INSERT INTO "+o.locateTable(ctx, d)+insertColumns+" VALUES"+d.rewrite(values), args...)
 		rows = rows[n:]
 	}
 	return err

@@ -13,6 +13,9 @@ import (
 // statementTimeout limits each statement of a relay, which would otherwise hang on a dead connection.
 const statementTimeout = 30 * time.Second
 
+// locateTimeout limits the wait of Add for a second connection.
+const locateTimeout = 5 * time.Second
+
 // A dialect holds the SQL that differs between databases.
 type dialect struct {
 	id, name, bytes string // column types
@@ -127,6 +130,33 @@ func (o *Outbox) detectDialect(ctx context.Context, q sqlkind.Querier) (*dialect
 	return d, nil
 }
 
+// locateTable returns a name of samsa_outbox that holds even if the application has changed the
+// search_path of its transaction. The first lookup needs a connection besides the caller's, so the
+// name stays unqualified until the pool has one.
+func (o *Outbox) locateTable(ctx context.Context, d *dialect) string {
+	const unqualified = "samsa_outbox"
+	if d != &postgres {
+		return unqualified
+	}
+	if name := o.table.Load(); name != nil {
+		return *name
+	}
+	if pool := o.db.Stats(); pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections {
+		return unqualified
+	}
+	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
+	defer cancel()
+	tables, err := sqlkind.Locate(ctx, o.db, sqlkind.Postgres, unqualified)
+	if err != nil {
+		return unqualified
+	}
+	name := tables.Rewrite("{samsa_outbox}")
+	if name != unqualified { // otherwise the table is missing
+		o.table.Store(&name)
+	}
+	return name
+}
+
 // Schema returns the statements of [Outbox.CreateTables] for the outbox's database, so that you can add
 // them to your migrations.
 func (o *Outbox) Schema(ctx context.Context) (string, error) {
@@ -144,6 +174,7 @@ func (o *Outbox) CreateTables(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("outbox: %w", err)
 	}
+	defer o.locateTable(ctx, d) // for Add
 	for _, statement := range d.schema() {
 		if _, err = o.db.ExecContext(ctx, statement); err != nil { // PostgreSQL fails if another process wins the race
 			_, err = o.db.ExecContext(ctx, statement)
