@@ -172,7 +172,7 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 	}
 	if len(recs) > 0 {
 		if err := process(tx, recs); err != nil {
-			return false, err
+			return false, o.undoEarlyCommit(ctx, tx, updates, err)
 		}
 	}
 	err = tx.Commit()
