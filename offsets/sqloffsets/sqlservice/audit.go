@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -64,7 +63,7 @@ func (h *handler) reportUnapplied(ctx context.Context, l *ledger.Ledger, c *cens
 	}
 	after := make(map[string]samsa.Offset)
 	for p, committed := range c.committed {
-		t, _ := cluster.Of(h.client).Router.View.Topic(p.Topic)
+		t, _ := routerOf(h.client).View.Topic(p.Topic)
 		stored := samsa.StoredPartition{Topic: p.Topic, TopicID: t.ID.String(), Partition: p.Partition}
 		key, log, rows := fmt.Sprintf("%s/%d", stored.TopicID, p.Partition), logs.open(ctx, stored), ranges[stored]
 		for at := before[key]; at < min(committed, log.end) && log.err == nil; {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
-	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 )
 
@@ -48,7 +47,7 @@ func (r *logReader) open(ctx context.Context, p samsa.StoredPartition) *cursor {
 	r.cursors[p] = c
 	start, end, err := c.part.Bounds(ctx)
 	if c.deleted = isGone(err) || err == nil && end.TopicID != p.TopicID; !c.deleted {
-		view := cluster.Of(r.client).Router.View
+		view := routerOf(r.client).View
 		t, _ := view.Topic(p.Topic)
 		_, c.role = topics.Classify(t.Config, func(name string) bool { _, exists := view.Topic(name); return exists })
 		c.start, c.end, c.compacted, c.err = start, end.Offset, t.EverCompacted(), err

@@ -51,16 +51,16 @@ CREATE TABLE IF NOT EXISTS samsa_applied_groups (
 `
 
 const (
-	insertRangeSQL = `INSERT INTO samsa_applied (ledger, topic, part, topic_id, first_offset, last_offset, min_time_ms, max_time_ms)
+	insertRangeSQL = `INSERT INTO {samsa_applied} (ledger, topic, part, topic_id, first_offset, last_offset, min_time_ms, max_time_ms)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?)`
-	insertSequenceSQL = `INSERT INTO samsa_applied_outbox (ledger, topic, part, topic_id, first_offset, last_offset, outbox, first_seq, last_seq)
+	insertSequenceSQL = `INSERT INTO {samsa_applied_outbox} (ledger, topic, part, topic_id, first_offset, last_offset, outbox, first_seq, last_seq)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 	// The limits keep a lookup from scanning all later rows. Rows overlap only if offsets have been reused.
-	countRangesSQL = `SELECT count(*) FROM (SELECT first_offset, min_time_ms FROM samsa_applied
+	countRangesSQL = `SELECT count(*) FROM (SELECT first_offset, min_time_ms FROM {samsa_applied}
 		WHERE ledger = ? AND topic = ? AND part = ? AND topic_id = ? AND last_offset >= ? AND max_time_ms >= ? ORDER BY last_offset LIMIT 8) later
 		WHERE first_offset <= ? AND min_time_ms <= ?`
-	countSequencesSQL = `SELECT count(*) FROM (SELECT first_seq, last_seq FROM samsa_applied_outbox
+	countSequencesSQL = `SELECT count(*) FROM (SELECT first_seq, last_seq FROM {samsa_applied_outbox}
 		WHERE ledger = ? AND topic = ? AND part = ? AND outbox = ? AND last_seq >= ? ORDER BY last_seq LIMIT 2) later
 		WHERE first_seq <= ? AND last_seq <= ?`
 
@@ -69,7 +69,7 @@ const (
 
 // A Ledger is the applied records of one group. It is safe for concurrent use.
 type Ledger struct {
-	Kind sqlkind.Kind
+	*sqlkind.Tables
 
 	db          *sql.DB
 	group, name string
@@ -82,25 +82,42 @@ func Open(ctx context.Context, db *sql.DB, group, formerGroup string) (*Ledger, 
 	if err != nil {
 		return nil, err
 	}
-	l := &Ledger{Kind: kind, db: db, group: group, name: group}
-	readName := func(group string) error {
-		return db.QueryRowContext(ctx, l.rewrite(`SELECT ledger FROM samsa_applied_groups WHERE grp = ?`), group).Scan(&l.name)
+	l := &Ledger{db: db, group: group, name: group}
+	if err := l.locate(ctx, kind); err != nil {
+		return nil, err
 	}
-	if err = readName(group); err == nil {
+	err = l.readName(ctx, group)
+	switch {
+	case err == nil && l.Readable:
 		return l, nil
-	} else if !errors.Is(err, sql.ErrNoRows) {
+	case sqlkind.IsOutOfConnections(err):
+		return nil, err
+	case err != nil && !errors.Is(err, sql.ErrNoRows):
 		if err := createTables(ctx, db); err != nil {
 			return nil, fmt.Errorf("create the tables of sqlservice.Schema: %w", err)
 		}
 	}
-	if err := readName(formerGroup); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := l.locate(ctx, kind); err != nil { // the tables may be new
 		return nil, err
 	}
-	_, insertErr := db.ExecContext(ctx, l.rewrite(`INSERT INTO samsa_applied_groups (grp, ledger, audited) VALUES (?, ?, '{}')`), group, l.name)
-	if err := readName(group); err != nil { // another instance may have been first
+	if err := l.readName(ctx, formerGroup); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return nil, err
+	}
+	_, insertErr := db.ExecContext(ctx, l.Rewrite(`INSERT INTO {samsa_applied_groups} (grp, ledger, audited) VALUES (?, ?, '{}')`), group, l.name)
+	if err := l.readName(ctx, group); err != nil { // another instance may have been first
 		return nil, errors.Join(insertErr, err)
 	}
 	return l, nil
+}
+
+func (l *Ledger) locate(ctx context.Context, kind sqlkind.Kind) (err error) {
+	l.Tables, err = sqlkind.Locate(ctx, l.db, kind, "samsa_applied_groups", "samsa_applied", "samsa_applied_outbox")
+	return err
+}
+
+func (l *Ledger) readName(ctx context.Context, group string) error {
+	const query = `SELECT ledger FROM {samsa_applied_groups} WHERE grp = ?`
+	return l.db.QueryRowContext(ctx, l.Rewrite(query), group).Scan(&l.name)
 }
 
 func createTables(ctx context.Context, db *sql.DB) error {
@@ -112,13 +129,6 @@ func createTables(ctx context.Context, db *sql.DB) error {
 		}
 	}
 	return nil
-}
-
-func (l *Ledger) rewrite(statement string) string {
-	if l.Kind == sqlkind.Postgres {
-		return sqlkind.NumberPlaceholders(statement)
-	}
-	return statement
 }
 
 // An Entry identifies a record.
@@ -142,45 +152,38 @@ func EntryOf(rec *samsa.Record, topicID string) Entry {
 // AtOffsetOnly returns e without its identity in an outbox.
 func (e Entry) AtOffsetOnly() Entry { return Entry{Range: e.Range} }
 
+// AsRepeat returns e as if its outbox had published it again, so that it matches every range that
+// contains its sequence.
+func (e Entry) AsRepeat() Entry {
+	e.repeated = true
+	return e
+}
+
 // Matches counts the rows that contain a record.
 type Matches struct{ ByOffset, BySequence int }
 
 // Find looks up a record.
 func (l *Ledger) Find(ctx context.Context, q sqlkind.Querier, e Entry) (m Matches, err error) {
-	err = q.QueryRowContext(ctx, l.rewrite(countRangesSQL), l.name, e.Topic, e.Partition, e.TopicID, e.First, e.MinTime, e.First, e.MinTime).Scan(&m.ByOffset)
+	err = q.QueryRowContext(ctx, l.Rewrite(countRangesSQL), l.name, e.Topic, e.Partition, e.TopicID, e.First, e.MinTime, e.First, e.MinTime).Scan(&m.ByOffset)
 	if s := e.sequence; s != nil && err == nil {
 		// A first publication is never inside a range, unless the application has copied the headers of a record.
 		limit := s.lastSeq
 		if e.repeated {
 			limit = maxSequence
 		}
-		err = q.QueryRowContext(ctx, l.rewrite(countSequencesSQL), l.name, e.Topic, e.Partition, s.outbox, s.lastSeq, s.lastSeq, limit).Scan(&m.BySequence)
+		err = q.QueryRowContext(ctx, l.Rewrite(countSequencesSQL), l.name, e.Topic, e.Partition, s.outbox, s.lastSeq, s.lastSeq, limit).Scan(&m.BySequence)
 	}
 	return m, err
 }
 
-// Insert adds a record. If another transaction has inserted it too, Insert waits for that one, and fails if it
-// commits. It reads nothing, which would fix MySQL's snapshot before the application has taken its locks.
-func (l *Ledger) Insert(ctx context.Context, tx *sql.Tx, e Entry) error {
-	_, err := tx.ExecContext(ctx, l.rewrite(insertRangeSQL), e.columns(l.name)...)
-	if e.sequence != nil && err == nil {
-		_, err = tx.ExecContext(ctx, l.rewrite(insertSequenceSQL), e.sequence.columns(l.name)...)
-	}
-	return err
-}
-
-// Verify fails unless the rows of [Ledger.Insert] are the only ones that contain the record. The primary key does
-// not ensure that: another transaction's row may have been merged into a range since the caller's [Ledger.Find].
-func (l *Ledger) Verify(ctx context.Context, tx *sql.Tx, e Entry) error {
-	switch m, err := l.Find(ctx, tx, e); {
-	case errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil, err == nil && m.ByOffset == 0:
-		return errors.New("the transaction has ended early; return the errors of its statements, and do not call Commit or Rollback")
-	case err != nil:
-		return err
-	case m.ByOffset > 1 || m.BySequence > 1:
-		return errors.New("another instance has applied the record")
-	}
-	return nil
+// OffsetOfSequence returns the offset at which the sequence of e was applied, or -1 if a merge has
+// discarded that.
+func (l *Ledger) OffsetOfSequence(ctx context.Context, e Entry) (at samsa.Offset, err error) {
+	const query = `SELECT coalesce(max(last_offset), -1) FROM {samsa_applied_outbox}
+		WHERE ledger = ? AND topic = ? AND part = ? AND outbox = ? AND last_seq = ?`
+	s := e.sequence
+	err = l.db.QueryRowContext(ctx, l.Rewrite(query), l.name, s.Topic, s.Partition, s.outbox, s.lastSeq).Scan(&at)
+	return at, err
 }
 
 // TopicIDAt returns the ID that a topic had when a record was written, judging by the timestamps of the applied
@@ -192,7 +195,7 @@ func (l *Ledger) TopicIDAt(ctx context.Context, rec *samsa.Record, except string
 		if found == "" || since <= rec.Time.UnixMilli() {
 			found = id
 		}
-	}, `SELECT topic_id, min(min_time_ms) FROM samsa_applied WHERE ledger = ? AND topic = ? AND part = ? AND topic_id <> ?
+	}, `SELECT topic_id, min(min_time_ms) FROM {samsa_applied} WHERE ledger = ? AND topic = ? AND part = ? AND topic_id <> ?
 		GROUP BY topic_id ORDER BY 2, 1`, l.name, rec.Topic, rec.Partition, except)
 	return found, err
 }
@@ -200,7 +203,7 @@ func (l *Ledger) TopicIDAt(ctx context.Context, rec *samsa.Record, except string
 // Audited returns the value of the latest [Ledger.SetAudited].
 func (l *Ledger) Audited(ctx context.Context) (offsets map[string]samsa.Offset, err error) {
 	var text []byte
-	if err = l.db.QueryRowContext(ctx, l.rewrite(`SELECT audited FROM samsa_applied_groups WHERE grp = ?`), l.group).Scan(&text); err == nil {
+	if err = l.db.QueryRowContext(ctx, l.Rewrite(`SELECT audited FROM {samsa_applied_groups} WHERE grp = ?`), l.group).Scan(&text); err == nil {
 		err = json.Unmarshal(text, &offsets)
 	}
 	return offsets, err
@@ -210,14 +213,14 @@ func (l *Ledger) Audited(ctx context.Context) (offsets map[string]samsa.Offset, 
 func (l *Ledger) SetAudited(ctx context.Context, offsets map[string]samsa.Offset) error {
 	text, err := json.Marshal(offsets)
 	if err == nil {
-		_, err = l.db.ExecContext(ctx, l.rewrite(`UPDATE samsa_applied_groups SET audited = ? WHERE grp = ?`), string(text), l.group)
+		_, err = l.db.ExecContext(ctx, l.Rewrite(`UPDATE {samsa_applied_groups} SET audited = ? WHERE grp = ?`), string(text), l.group)
 	}
 	return err
 }
 
 // scan calls visit after it has read each row of a query into columns.
 func (l *Ledger) scan(ctx context.Context, columns []any, visit func(), query string, args ...any) error {
-	rows, err := l.db.QueryContext(ctx, l.rewrite(query), args...)
+	rows, err := l.db.QueryContext(ctx, l.Rewrite(query), args...)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
 // maxMergedRows limits one transaction, which holds up the handlers on SQLite.
@@ -46,7 +47,7 @@ func (l *Ledger) Ranges(ctx context.Context) (map[samsa.StoredPartition][]Range,
 	var r Range
 	return all, l.scan(ctx, []any{&r.Topic, &r.Partition, &r.TopicID, &r.First, &r.Last, &r.MinTime, &r.MaxTime},
 		func() { all[r.StoredPartition] = append(all[r.StoredPartition], r) },
-		`SELECT topic, part, topic_id, first_offset, last_offset, min_time_ms, max_time_ms FROM samsa_applied WHERE ledger = ? ORDER BY first_offset, max_time_ms`, l.name)
+		`SELECT topic, part, topic_id, first_offset, last_offset, min_time_ms, max_time_ms FROM {samsa_applied} WHERE ledger = ? ORDER BY first_offset, max_time_ms`, l.name)
 }
 
 // Merge joins the results of [Ledger.Ranges] that are adjacent, or separated by a gap for which isEmpty reports that
@@ -62,7 +63,7 @@ func (l *Ledger) Merge(ctx context.Context, all map[samsa.StoredPartition][]Rang
 				r.Last, r.MinTime, r.MaxTime = next.Last, min(r.MinTime, next.MinTime), max(r.MaxTime, next.MaxTime)
 			}
 			err := l.replace(ctx, len(run), insertRangeSQL, r.columns(l.name),
-				`DELETE FROM samsa_applied WHERE ledger = ? AND topic = ? AND part = ? AND topic_id = ? AND last_offset BETWEEN ? AND ? AND first_offset BETWEEN ? AND ?`,
+				l.deleteFrom("{samsa_applied}")+` WHERE ledger = ? AND topic = ? AND part = ? AND topic_id = ? AND last_offset BETWEEN ? AND ? AND first_offset BETWEEN ? AND ?`,
 				l.name, p.Topic, p.Partition, p.TopicID, r.First, r.Last, r.First, run[len(run)-1].First)
 			if err != nil {
 				return err
@@ -79,7 +80,7 @@ func (l *Ledger) mergeSequences(ctx context.Context, applied map[samsa.StoredPar
 	var rows []sequenceRange
 	var s sequenceRange
 	err := l.scan(ctx, []any{&s.Topic, &s.Partition, &s.TopicID, &s.first, &s.last, &s.outbox, &s.firstSeq, &s.lastSeq}, func() { rows = append(rows, s) },
-		`SELECT topic, part, topic_id, first_offset, last_offset, outbox, first_seq, last_seq FROM samsa_applied_outbox
+		`SELECT topic, part, topic_id, first_offset, last_offset, outbox, first_seq, last_seq FROM {samsa_applied_outbox}
 		WHERE ledger = ? ORDER BY topic, part, outbox, last_seq`, l.name)
 	if err != nil {
 		return err
@@ -92,7 +93,7 @@ func (l *Ledger) mergeSequences(ctx context.Context, applied map[samsa.StoredPar
 		s = run[0]
 		s.last, s.lastSeq = run[len(run)-1].last, run[len(run)-1].lastSeq
 		err := l.replace(ctx, len(run), insertSequenceSQL, s.columns(l.name),
-			`DELETE FROM samsa_applied_outbox WHERE ledger = ? AND topic = ? AND part = ? AND outbox = ? AND last_seq BETWEEN ? AND ? AND first_seq >= ?`,
+			l.deleteFrom("{samsa_applied_outbox}")+` WHERE ledger = ? AND topic = ? AND part = ? AND outbox = ? AND last_seq BETWEEN ? AND ? AND first_seq >= ?`,
 			l.name, s.Topic, s.Partition, s.outbox, s.firstSeq, s.lastSeq, s.firstSeq)
 		if err != nil {
 			return err
@@ -113,6 +114,15 @@ func runs[R any](rows []R, canJoin func(a, b R) bool) (all [][]R) {
 	return all
 }
 
+// deleteFrom begins a statement that deletes a range of the primary key. MySQL would scan a small
+// table, and so wait for the claims of running calls.
+func (l *Ledger) deleteFrom(table string) string {
+	if l.Kind == sqlkind.MySQL {
+		return "DELETE " + table + " FROM " + table + " FORCE INDEX (PRIMARY)"
+	}
+	return "DELETE FROM " + table
+}
+
 // replace deletes n rows, and inserts their union. It does nothing if another instance has changed them.
 func (l *Ledger) replace(ctx context.Context, n int, insert string, union []any, deletion string, args ...any) error {
 	if n == 1 {
@@ -123,14 +133,14 @@ func (l *Ledger) replace(ctx context.Context, n int, insert string, union []any,
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // a no-op after Commit
-	result, err := tx.ExecContext(ctx, l.rewrite(deletion), args...)
+	result, err := tx.ExecContext(ctx, l.Rewrite(deletion), args...)
 	if err != nil {
 		return err
 	}
 	if deleted, err := result.RowsAffected(); err != nil || deleted != int64(n) {
 		return err
 	}
-	if _, err := tx.ExecContext(ctx, l.rewrite(insert), union...); err != nil {
+	if _, err := tx.ExecContext(ctx, l.Rewrite(insert), union...); err != nil {
 		return err
 	}
 	return tx.Commit()

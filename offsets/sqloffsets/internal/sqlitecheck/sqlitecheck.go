@@ -1,5 +1,5 @@
-// Package sqlitecheck detects the SQLite settings with which Samsa's background writes make the
-// application's transactions fail.
+// Package sqlitecheck keeps Samsa's background writes to SQLite from making the application's
+// transactions fail. It checks the settings, and paces the writes.
 //
 // A deferred transaction that has read cannot write once another connection has written. It fails at
 // once, whatever the busy timeout. An immediate transaction takes the write lock first, and waits for it.

@@ -1,0 +1,61 @@
+package sqlservice
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
+	"github.com/samsalog/samsa/service"
+)
+
+// A database is the state that the handlers of one App and one *sql.DB share.
+type database struct {
+	db *sql.DB
+
+	// writer is held during each call on SQLite, whose writers would otherwise poll for its lock,
+	// and starve each other.
+	writer chan struct{}
+	pacer  sqlitecheck.Pacer
+}
+
+type databaseKey struct {
+	app *service.App
+	db  *sql.DB
+}
+
+var databases sync.Map // of *database by databaseKey, until the App's client is closed
+
+func databaseOf(app *service.App, db *sql.DB) *database {
+	key := databaseKey{app, db}
+	d, loaded := databases.LoadOrStore(key, &database{db: db, writer: make(chan struct{}, 1)})
+	if !loaded {
+		context.AfterFunc(routerOf(app.Client()).Context(), func() { databases.Delete(key) })
+	}
+	return d.(*database)
+}
+
+func routerOf(client *samsa.Client) *cluster.Router { return cluster.Of(client).Router }
+
+// becomeWriter waits for the turn to write to SQLite. Like a transaction, the turn ends with ctx,
+// even if the call ignores that.
+func (d *database) becomeWriter(ctx context.Context) (release func(), err error) {
+	select {
+	case d.writer <- struct{}{}:
+	case <-ctx.Done():
+		return nil, errNoTurn
+	}
+	d.pacer.Wait(ctx, d.db)
+	end := func() {
+		d.pacer.Done()
+		<-d.writer
+	}
+	stop := context.AfterFunc(ctx, end)
+	return func() {
+		if stop() {
+			end()
+		}
+	}, nil
+}
