@@ -31,7 +31,7 @@ type Config struct {
 	Timeout time.Duration
 
 	// StallAfter is how long a group may leave a record waiting, without making progress, before it
-	// counts as stalled.
+	// counts as stalled. It also limits the age of the unpublished rows of an outbox.
 	//
 	// Zero means 5 minutes.
 	StallAfter time.Duration
@@ -58,7 +58,7 @@ const (
 // sends a few requests to each broker, and one for each group and for each partition in which a
 // transaction is open or a group lags behind one. It reads a few records for each group that lags or
 // has dead letters, and for each partition that may have a gap. It also reads the handler topics of
-// deleted groups and sources. It changes nothing.
+// deleted groups and sources, and counts the rows of [Report.Outboxes]. It changes nothing.
 //
 // It counts up to 1,000 dead letters of a group, or 4 MiB of them. To find gaps, it reads about two
 // batches for each lag above 100,000, and for each partition that has more offsets than bytes, or
@@ -83,6 +83,8 @@ func Check(ctx context.Context, cfg Config) Report {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c := collector{snapshot: &s, client: cfg.Client, router: unexported.Router(cfg.Client), timeout: timeout}
+	var databases sync.WaitGroup
+	databases.Go(func() { c.collectOutboxes(ctx) })
 	c.syncMetadata(ctx)
 	c.underACLs = c.router.Image().ACLsEnforced
 	c.expectsDenials = c.underACLs && c.router.ServesApp()
@@ -99,6 +101,7 @@ func Check(ctx context.Context, cfg Config) Report {
 		c.collectStates(ctx)
 		c.collectLeftovers(ctx)
 	}
+	databases.Wait()
 	return evaluate(s)
 }
 

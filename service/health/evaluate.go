@@ -27,6 +27,7 @@ func evaluate(s snapshot) Report {
 	for _, j := range s.schedulers {
 		s.evaluateJobs(j)
 	}
+	s.evaluateOutboxes()
 	s.evaluateStates()
 	s.evaluateServiceLimits()
 	s.evaluateMinISR()

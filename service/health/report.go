@@ -32,6 +32,10 @@ type Report struct {
 	// ServiceLimits has the usage of "job_ids" and "state_keys", each in the running instance that is nearest
 	// to its limit. A name is absent if no instance uses it with a limit.
 	ServiceLimits []samsa.LimitStatus `json:",omitempty"`
+
+	// Outboxes has the SQL outboxes that use the client, and any other that has unpublished rows in
+	// their databases or in those of the client's SQL handlers. It is sorted by name.
+	Outboxes []Outbox `json:",omitempty"`
 }
 
 // Healthy reports whether no problem is [Degraded] or worse. If it is false, samsa status exits

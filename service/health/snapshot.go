@@ -28,6 +28,7 @@ type snapshot struct {
 	states      []keyState
 
 	declaredCompacted []string // by the Apps on the client
+	outboxErrs        []error  // by probe; nil for a success
 
 	expectsDenials bool            // the client is an App's, which has only its grants
 	deniedGroups   map[string]bool // those whose Error is an expected denial

@@ -85,6 +85,7 @@ func (m metricsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var out promWriter
 	out.writeHealthMetrics(report)
 	out.writeBackupMetrics(report.Backups)
+	out.writeOutboxMetrics(report.Outboxes)
 	out.writeTransactionMetrics(report)
 	out.writeServiceLimitMetrics(report.ServiceLimits)
 	out.writeClusterMetrics(info)
@@ -136,6 +137,17 @@ func (w *promWriter) writeBackupMetrics(backups []health.Backup) {
 	}
 	w.writeMetric("samsa_backup_age_seconds", metricTypeGauge, "Time since an archive last held everything.", ages)
 	w.writeMetric("samsa_backup_stale", metricTypeGauge, "1 if a continuous backup is failing, is behind or has stopped, 0 if not.", stale)
+}
+
+func (w *promWriter) writeOutboxMetrics(outboxes []health.Outbox) {
+	var rows, ages []metricSample
+	for _, o := range outboxes {
+		labels := []string{"outbox", o.Name}
+		rows = append(rows, metricSample{float64(o.Rows), labels})
+		ages = append(ages, metricSample{o.Age.Seconds(), labels})
+	}
+	w.writeMetric("samsa_outbox_unpublished_rows", metricTypeGauge, "Rows of a SQL outbox that wait for its relay.", rows)
+	w.writeMetric("samsa_outbox_oldest_seconds", metricTypeGauge, "Age of the oldest such row, or 0.", ages)
 }
 
 func (w *promWriter) writeTransactionMetrics(r health.Report) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Backlog returns the number of unpublished rows, and the time since the oldest was added. Raise an
-// alert if that time grows: no relay is working, or a row cannot be published. Once a relay has noticed a
+// Backlog returns the number of unpublished rows, and the time since the oldest was added. If that
+// time grows, no relay is working, or a row cannot be published. Once a relay has noticed a
 // restore, the rows that it must publish again count too, from the time of their latest publication.
 func (o *Outbox) Backlog(ctx context.Context) (rows int64, age time.Duration, err error) {
 	// The queue is read first, because a relay may move the rows of a plan from there to the missing ones.

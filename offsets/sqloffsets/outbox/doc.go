@@ -52,8 +52,9 @@
 // A record returns to its partition, and has the same header "samsa-outbox-id" each time. Package
 // sqloffsets uses that to skip the records that it had processed before the loss.
 //
-// Only a record that also has the header "samsa-outbox-round" can be a repeat. If you send a consumed
-// record to its own topic again, remove both headers. Package sqloffsets may process a repeat if its
+// Only a record that also has the header "samsa-outbox-round" can be a repeat. The header
+// "samsa-outbox-sum" ties it to its key and value, so remove the headers only if you send it to its
+// own topic again unchanged. Package sqloffsets may process a repeat if its
 // topic or partition is younger than the backup point and still missing when the relay reaches it, or
 // if the record is within about 100 bytes of its topic's size limit, and so is published without the
 // headers.

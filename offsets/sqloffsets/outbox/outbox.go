@@ -25,7 +25,7 @@ type Config struct {
 	Name string
 
 	// Client is the cluster to publish to. Relay requires it. Without it, Add cannot check records
-	// against their topics.
+	// against their topics. The health checks and metrics of the client include the backlog.
 	Client *samsa.Client
 
 	// Producer configures how records are sent, as in [samsa.TransactorConfig]. The default of its
@@ -107,6 +107,7 @@ func New(db *sql.DB, cfg Config) (*Outbox, error) {
 		if o.producer, err = cfg.Client.NewProducer(cfg.Producer); err != nil {
 			return nil, fmt.Errorf("outbox: %w", err)
 		}
+		o.monitor()
 	}
 	return o, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/queues"
 	"github.com/samsalog/samsa/partition/produce"
 )
 
@@ -29,7 +30,7 @@ const (
 // A row that cannot be published stays in the table, and holds back the later rows of its key, or of its
 // topic if that is missing or not writable, or if 100 keys are held already. Relay logs an ERROR with the
 // row's ID, goes on with the other rows, and tries again about every 30 s. Remove the cause, or delete
-// the row.
+// the row. Relay also warns of any other outbox in the database that has rows and no relay.
 //
 // Relay creates the topic "<Name>.outbox-receipts" for the first rows that it publishes, with the highest
 // MinISR of their topics. If the client may not, create it in advance, compacted and with one partition.
@@ -41,9 +42,13 @@ func (o *Outbox) Relay(ctx context.Context) error {
 	if o.cfg.Client == nil {
 		return errors.New("outbox: Relay needs Config.Client")
 	}
+	defer o.reportLeftovers(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(o.router().Context(), cancel)()
+	watching.Go(func() { queues.Watch(running, o.db, o.cfg.Logger) })
 	r := &relay{Outbox: o, lease: newLease(o), limit: maxBatchRows}
 	for {
 		err := r.runTerm(running)

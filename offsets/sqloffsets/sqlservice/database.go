@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"sync"
+	"sync/atomic"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/queues"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/service"
 )
@@ -19,6 +21,8 @@ type database struct {
 	// and starve each other.
 	writer chan struct{}
 	pacer  sqlitecheck.Pacer
+
+	watched atomic.Bool // a handler runs watchOutboxes
 }
 
 type databaseKey struct {
@@ -38,6 +42,15 @@ func databaseOf(app *service.App, db *sql.DB) *database {
 }
 
 func routerOf(client *samsa.Client) *cluster.Router { return cluster.Of(client).Router }
+
+// watchOutboxes reports the rows of outboxes that a deploy has removed, until ctx ends. All calls
+// but the first return at once.
+func (d *database) watchOutboxes(ctx context.Context, app *service.App) {
+	if !d.watched.Swap(true) {
+		queues.Monitor(routerOf(app.Client()), d.db)
+		queues.Watch(ctx, d.db, app.Logger())
+	}
+}
 
 // becomeWriter waits for the turn to write to SQLite. Like a transaction, the turn ends with ctx,
 // even if the call ignores that.

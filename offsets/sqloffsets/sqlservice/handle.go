@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/samsalog/samsa"
@@ -49,7 +50,12 @@ func Handle[T any](app *service.App, group string, topic service.Topic[T], db *s
 		return
 	}
 	service.Handle(app, group, topic, call, append(slices.Clip(options), func(cfg *handle.Config) { h.cfg = *cfg })...)
-	app.Go(group+" in SQL", h.maintain)
+	app.Go(group+" in SQL", func(ctx context.Context) error {
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		watching.Go(func() { h.shared.watchOutboxes(ctx, app) })
+		return h.maintain(ctx)
+	})
 }
 
 // A handler applies the records of one group.
