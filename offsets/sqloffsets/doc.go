@@ -49,7 +49,8 @@
 // locks or leases.
 //
 // An outbox publishes records again after a restore of the cluster, at new offsets. To recognize them, the
-// table has one more row per group, partition and outbox, in which the column part is negative.
+// table has one more row per group, partition and outbox, in which the column part is negative. If the
+// group has had a SQL handler, there are up to two more such rows per partition.
 //
 // Leave these rows out of your own queries. To process records again, reset only the ordinary rows. The
 // column topic of the extra rows holds state, and is updated too.
@@ -60,6 +61,9 @@
 //
 // The package uses only database/sql, and works with any driver whose placeholders are $1 or ?. It
 // is tested with PostgreSQL, MariaDB and SQLite.
+//
+// On MySQL, keep statements that commit implicitly, such as CREATE TABLE, out of the transaction. Do
+// moves the offset back if your function then fails, but cannot after a crash or a cancellation.
 //
 // Open SQLite with "_txlock=immediate" and a busy timeout. Otherwise your transactions that read and
 // then write fail if this package has written in between. The consumer logs a warning if either is missing.

@@ -5,12 +5,16 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
 // ErrMovedBack means that a stored offset has decreased or disappeared, for example because the
@@ -25,6 +29,11 @@ type Offsets struct {
 	db       *sql.DB
 	group    string
 	settings sqlitecheck.Checker
+	pacer    sqlitecheck.Pacer
+
+	detectedKind atomic.Int32 // a sqlkind.Kind
+	handler      handover.Cache[handlerState]
+	skipLogger   atomic.Pointer[slog.Logger] // the consumer's, until logSkipped has used it
 
 	mu                       sync.Mutex                             // guards the fields below
 	nextOffsets              map[samsa.StoredPartition]samsa.Offset // stored offsets, as last read or written by this Offsets
@@ -57,9 +66,10 @@ func New(db *sql.DB, group string) *Offsets {
 // Pass the records of a partition in order. An omitted record counts as processed as soon as a
 // later one has been processed.
 //
-// If the record has already been processed, for example by another consumer, Do returns nil without
-// calling process. That includes a record that an outbox has published again after a restore. After
-// a conflict with another consumer, Do may call process again in a new transaction.
+// If the record has already been processed, for example by another consumer or by a SQL handler of
+// the group, Do returns nil without calling process. That includes a record that an outbox has
+// published again after a restore. After a conflict with another consumer, Do may call process
+// again in a new transaction.
 func (o *Offsets) Do(ctx context.Context, rec samsa.Record, process func(tx *sql.Tx) error) error {
 	return o.DoAll(ctx, []samsa.Record{rec}, func(tx *sql.Tx, _ []samsa.Record) error { return process(tx) })
 }
@@ -138,6 +148,14 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 	if outdated || err != nil {
 		return false, err
 	}
+	if o.kind() == sqlkind.SQLite {
+		o.pacer.Wait(ctx, o.db)
+		defer o.pacer.Done()
+	}
+	plan, err := o.planHandover(ctx, updates, recs)
+	if err != nil {
+		return false, fmt.Errorf("sqloffsets: read the progress of a SQL handler: %w", err)
+	}
 	tx, err := o.db.BeginTx(ctx, nil)
 	if err != nil {
 		return false, fmt.Errorf("sqloffsets: %w", err)
@@ -170,16 +188,27 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 		}
 		return false, fmt.Errorf("sqloffsets: store the progress of an outbox: %w", err)
 	}
+	if len(plan.unapplied) < len(recs) {
+		o.logSkipped()
+	}
+	recs = append(recs[:0], plan.unapplied...) // process may modify its argument
 	if len(recs) > 0 {
 		if err := process(tx, recs); err != nil {
 			return false, o.undoEarlyCommit(ctx, tx, updates, err)
 		}
 	}
-	err = tx.Commit()
+	err = plan.finish(ctx, tx)
+	if errors.Is(err, errHandlerWasFirst) {
+		return false, nil
+	}
+	if err == nil {
+		err = tx.Commit()
+	}
 	if err == nil {
 		o.cacheUpdates(updates, progress)
 		return true, nil
 	}
+	_ = tx.Rollback()
 	// The commit may have succeeded and only its response been lost. In that case the rows have
 	// advanced.
 	if advanced, refreshErr := o.refreshOffsets(ctx, updates); refreshErr == nil && advanced {

@@ -57,11 +57,16 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 	}
 	if logger := callback.Logger(ctx); logger != nil {
 		o.settings.Check(ctx, o.db, logger)
+		o.skipLogger.Store(logger)
 	}
 	rows, err := o.readOffsets(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if err := o.detectKind(ctx); err != nil {
+		return nil, err
+	}
+	defer o.handler.Clear() // the previous owner of the partitions may have been a handler
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	list := make([]samsa.Offset, len(partitions))

@@ -15,6 +15,8 @@ import (
 
 // handle applies the record of ctx, unless the ledger has it.
 func (h *handler) handle(ctx context.Context, fn txFunc) error {
+	h.running.Add(1)
+	defer h.running.Add(-1)
 	rec, _ := handle.Current(ctx)
 	l, err := h.openLedger(ctx)
 	if err != nil {
@@ -39,7 +41,7 @@ func (h *handler) handle(ctx context.Context, fn txFunc) error {
 		result.called = true
 		result.fnErr = fn(context.WithValue(ctx, cluster.OutputRefusalKey{}, errSend), tx)
 		return result.fnErr
-	})
+	}, before.fenceLoop)
 	if result.txErr == nil {
 		return nil
 	}
@@ -108,12 +110,13 @@ func (h *handler) markApplied(ctx context.Context, l *ledger.Ledger, entry ledge
 func (h *handler) ledgerError(ctx context.Context, err error) error {
 	if ctx.Err() == nil && !isConflict(err) && !sqlkind.IsOutOfConnections(err) {
 		h.ledger.Store(nil)
+		h.loop.Clear()
 	}
 	return wrapError(err)
 }
 
-// apply calls fn in a transaction that adds a record to the ledger.
-func (h *handler) apply(ctx context.Context, l *ledger.Ledger, entry ledger.Entry, fn func(*sql.Tx) error) error {
+// apply calls fn in a transaction that adds a record to the ledger. The checks precede its commit.
+func (h *handler) apply(ctx context.Context, l *ledger.Ledger, entry ledger.Entry, fn func(*sql.Tx) error, checks ...txFunc) error {
 	tx, err := h.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -127,6 +130,11 @@ func (h *handler) apply(ctx context.Context, l *ledger.Ledger, entry ledger.Entr
 	}
 	if err := l.Finish(ctx, tx, entry); err != nil {
 		return err
+	}
+	for _, check := range checks {
+		if err := check(ctx, tx); err != nil {
+			return err
+		}
 	}
 	defer h.inserted.Store(true)
 	return tx.Commit()

@@ -61,12 +61,20 @@ func (h *handler) reportUnapplied(ctx context.Context, l *ledger.Ledger, c *cens
 		h.ledger.Store(nil)
 		return err
 	}
+	loop, err := h.loopOffsets(ctx, l)
+	if err != nil {
+		return err
+	}
 	after := make(map[string]samsa.Offset)
 	for p, committed := range c.committed {
 		t, _ := routerOf(h.client).View.Topic(p.Topic)
 		stored := samsa.StoredPartition{Topic: p.Topic, TopicID: t.ID.String(), Partition: p.Partition}
 		key, log, rows := fmt.Sprintf("%s/%d", stored.TopicID, p.Partition), logs.open(ctx, stored), ranges[stored]
-		for at := before[key]; at < min(committed, log.end) && log.err == nil; {
+		pos, err := loop.Read(ctx, stored)
+		if err != nil {
+			return err
+		}
+		for at := max(before[key], pos.Next); at < min(committed, log.end) && log.err == nil; {
 			if len(rows) > 0 && rows[0].First <= at {
 				at, rows = max(at, rows[0].Last+1), rows[1:]
 			} else if next := log.next(ctx, at); next > at {

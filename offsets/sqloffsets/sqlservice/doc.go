@@ -9,7 +9,8 @@
 //		return sqlservice.Add(ctx, tx, events, receipts, Receipt{Account: p.Account})
 //	})
 //
-// Both create their tables, and support the databases of package outbox. On SQLite, a handler makes one call at a time.
+// Both create their tables, and support the databases of package outbox. On SQLite, the handlers
+// of an App make one call at a time.
 //
 // # Repeats
 //
@@ -27,8 +28,8 @@
 //     distinguishes a new record from the lost one.
 //   - A dead letter does not store its topic's ID. If the topic has been recreated and no longer has the record, the
 //     timestamp decides to which one it belongs.
-//   - The table lacks the records that the group has handled before it used Handle. They cause one WARN per partition, and a
-//     reset to before that deploy applies them again.
+//   - The table lacks the records that a plain handler or consumer of the group has handled. They cause one WARN per
+//     partition, and a reset to before them applies them again. Those of a sqloffsets loop count as applied.
 //   - A renamed group shares its rows with the former name, so do not give that to another handler of the same topic
 //     and database.
 //

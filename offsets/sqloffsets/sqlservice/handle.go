@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/service"
@@ -69,6 +70,10 @@ type handler struct {
 	turn   chan struct{}                 // held while the ledger is opened
 	ledger atomic.Pointer[ledger.Ledger] // nil until it is open, and after a failure, whose cause may be a missing table
 
+	loop    handover.Cache[*handover.Offsets]
+	hasLoop atomic.Bool // the latest value of loop is not nil
+
+	running  atomic.Int64 // calls
 	inserted atomic.Bool  // there are rows to merge
 	skipped  atomic.Int64 // repeats that have not been logged
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/origin"
 )
@@ -19,10 +20,20 @@ type lookup struct {
 	applied   bool // the record has taken effect, possibly at another offset
 	hasOffset bool // the ledger has its offset
 	copied    bool // another record has the same outbox headers, so entry omits them
+
+	rival *handover.Offsets // of a loop that has yet to reach the record, if any
 }
 
 // lookUp identifies a record, and finds out whether it has been applied.
 func (h *handler) lookUp(ctx context.Context, l *ledger.Ledger, rec *samsa.Record) (lookup, error) {
+	found, err := h.lookUpInLedger(ctx, l, rec)
+	if err != nil || found.applied {
+		return found, err
+	}
+	return h.lookUpInLoop(ctx, l, rec, found)
+}
+
+func (h *handler) lookUpInLedger(ctx context.Context, l *ledger.Ledger, rec *samsa.Record) (lookup, error) {
 	topicID, err := h.topicIDOf(ctx, l, rec)
 	if err != nil {
 		return lookup{}, err

@@ -23,6 +23,7 @@ const (
 // maintain keeps the ledger small until ctx ends. Every instance runs it, and no record depends on it.
 func (h *handler) maintain(ctx context.Context) error {
 	defer h.logSkipped()
+	defer h.advanceLoopAtStop(ctx)
 	var occupied map[ledger.Gap]bool
 	for nextAudit := time.Now(); sleep.For(ctx, mergeInterval); {
 		h.logSkipped()
@@ -30,7 +31,8 @@ func (h *handler) maintain(ctx context.Context) error {
 		var err error
 		auditing := !time.Now().Before(nextAudit)
 		if h.inserted.Swap(false) {
-			if occupied, err = h.merge(limited, occupied); err != nil {
+			occupied, err = h.merge(limited, occupied)
+			if err != nil || h.advanceLoop(limited) != nil {
 				h.inserted.Store(true)
 			}
 		}
@@ -70,17 +72,22 @@ func (h *handler) merge(ctx context.Context, known map[ledger.Gap]bool) (occupie
 	occupied = make(map[ledger.Gap]bool)
 	logs := logReader{client: h.client}
 	err = l.Merge(ctx, ranges, func(g ledger.Gap) bool {
-		if !known[g] && g.To-g.From < maxMarkerGap {
-			// If the log has both neighbours, neither retention nor a restore has removed a record between them.
-			c := logs.open(ctx, g.StoredPartition)
-			if !c.compacted && c.next(ctx, g.From-1) == g.From-1 && c.next(ctx, g.From) == g.To && c.err == nil && g.To < c.end {
-				return true
-			} else if c.err != nil {
-				return false
-			}
+		if !known[g] && isUnused(ctx, &logs, g) {
+			return true
 		}
-		occupied[g] = true
+		c := logs.cursors[g.StoredPartition]
+		occupied[g] = known[g] || c == nil || c.err == nil
 		return false
 	})
 	return occupied, errors.Join(err, logs.err())
+}
+
+// isUnused reports whether a gap has never had a record. It returns false after an error of logs.
+func isUnused(ctx context.Context, logs *logReader, g ledger.Gap) bool {
+	if g.To-g.From < maxMarkerGap {
+		// If the log has both neighbours, neither retention nor a restore has removed a record between them.
+		c := logs.open(ctx, g.StoredPartition)
+		return !c.compacted && c.next(ctx, g.From-1) == g.From-1 && c.next(ctx, g.From) == g.To && c.err == nil && g.To < c.end
+	}
+	return false
 }

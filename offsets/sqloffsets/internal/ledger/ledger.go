@@ -88,7 +88,7 @@ func Open(ctx context.Context, db *sql.DB, group, formerGroup string) (*Ledger, 
 	}
 	err = l.readName(ctx, group)
 	switch {
-	case err == nil && l.Readable:
+	case err == nil && l.Readable: // otherwise another instance has just created the tables
 		return l, nil
 	case sqlkind.IsOutOfConnections(err):
 		return nil, err
