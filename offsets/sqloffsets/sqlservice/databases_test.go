@@ -26,13 +26,29 @@ func TestOnDatabase(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := start(t)
+			if name != "SQLite" { // first, while no other connection is about to close
+				t.Run("exhausted connections", func(t *testing.T) { testExhaustedConnections(newSite(t, db.DB), db) })
+			}
 			t.Run("rival owners", func(t *testing.T) { testRivalOwners(newSite(t, db.DB)) })
 			t.Run("ledger", func(t *testing.T) { testLedger(newSite(t, db.DB)) })
 			t.Run("chain", func(t *testing.T) { testChain(newSite(t, db.DB), db.DB) })
+			t.Run("rival loop", func(t *testing.T) { testRivalLoop(newSite(t, db.DB)) })
+			t.Run("explicit commit", func(t *testing.T) { testEarlyCommit(newSite(t, db.DB), (*sql.Tx).Commit) })
+			t.Run("other outboxes", func(t *testing.T) { testBacklogsOfOtherOutboxes(newSite(t, db.DB)) })
 			if name != "SQLite" { // it has one writer at a time
+				t.Run("loop overtakes a call", func(t *testing.T) { testLoopOvertakesACall(newSite(t, db.DB)) })
+				t.Run("handler overtakes a loop", func(t *testing.T) { testHandlerOvertakesALoop(newSite(t, db.DB)) })
+				t.Run("merge during a call", func(t *testing.T) { testMergeDuringACall(newSite(t, db.DB)) })
 				t.Run("deadlock", func(t *testing.T) { testDeadlock(newSite(t, db.DB)) })
 			}
+			if name == "MariaDB" {
+				t.Run("implicit commit", func(t *testing.T) { testEarlyCommit(newSite(t, db.DB), commitImplicitly) })
+				t.Run("crash after an implicit commit", func(t *testing.T) { testCrashAfterImplicitCommit(newSite(t, db.DB)) })
+				t.Run("implicit commit in a loop", func(t *testing.T) { testImplicitCommitInALoop(newSite(t, db.DB)) })
+			}
 			if name == "PostgreSQL" {
+				t.Run("search path", func(t *testing.T) { testSearchPath(newSite(t, db.DB)) })
+				t.Run("least privileges", func(t *testing.T) { testLeastPrivileges(newSite(t, db.DB), db) })
 				serializable, err := sql.Open(db.DriverName, db.Source+" default_transaction_isolation=serializable")
 				require.NoError(t, err)
 				defer func() { _ = serializable.Close() }()

@@ -54,7 +54,7 @@ type site struct {
 
 func newSite(t *testing.T, db *sql.DB) *site {
 	s := &site{T: t, ctx: t.Context(), db: db, network: transport.NewNetwork()}
-	for _, table := range []string{"booked", "samsa_applied", "samsa_applied_outbox", "samsa_applied_groups", "samsa_outbox", "samsa_outbox_relay"} {
+	for _, table := range []string{"booked", "samsa_applied", "samsa_applied_outbox", "samsa_applied_groups", "samsa_outbox", "samsa_outbox_relay", "samsa_offsets"} {
 		s.exec("DROP TABLE IF EXISTS " + table)
 	}
 	s.exec("CREATE TABLE booked (id integer NOT NULL)")
