@@ -357,6 +357,10 @@ func (w *waitLogOpener) warnAboutWaitLog(s *partitionState, msg string, err erro
 	}
 	w.mu.Unlock()
 	if due {
-		w.cfg.Logger.Warn(msg, "group", w.cfg.Group, "topic", s.tp.Topic, "wait_topic", topics.WaitTopic(w.cfg.Group, s.tp.Topic), "error", err)
+		waitTopic := topics.WaitTopic(w.cfg.Group, s.tp.Topic)
+		if err != nil {
+			err = unexported.Router(w.client).ExplainTimeout(err, waitTopic)
+		}
+		w.cfg.Logger.Warn(msg, "group", w.cfg.Group, "topic", s.tp.Topic, "wait_topic", waitTopic, "error", err)
 	}
 }
