@@ -21,6 +21,11 @@ type area struct {
 
 var areas = []area{
 	{
+		name:  "handover",
+		files: []string{"service/internal/handover/*.go", "service/internal/rename/commits.go"},
+		tests: []string{"service/internal/handover", "service -test.run=Handover|HandlerAndProcess|HandlerFinds|ProcessPauses", "internal/test/servicelife -test.run=TestChanges"},
+	},
+	{
 		name:  "keyindex",
 		files: []string{"replica/internal/keyindex/*.go"},
 		tests: []string{"replica/internal/keyindex"},

@@ -27,9 +27,9 @@ var changes = map[string]func(*lineage){
 	"state of another kind": func(l *lineage) {
 		first, second := l.inAnyOrder(l.stateful(), l.process())
 		l.run(first)
-		l.run(second.withState(first.state))
-		l.run(first) // the failed build has taken nothing
-		l.checkTotals()
+		l.launch(second.withState(first.state))
+		l.sleep(handoverTime)
+		l.requireRule("state of another kind") // before the deploy stops the build that works
 		l.run(second.withState(first.state))
 	},
 	"state of another input": func(l *lineage) {
