@@ -21,10 +21,12 @@ var pathsAllowedToDoIO = []string{
 	"service/internal/keystate",
 	"replica/internal/bitflip", "replica/internal/diskspace", "replica/internal/keyindex",
 	"service/internal/scheduler", "service/internal/lettercount", "service/internal/logread", "service/internal/pause", "service/internal/rename",
-	"service/internal/process/barrier.go", "service/internal/process/progress.go", "service/internal/process/trim.go",
+	"service/internal/process/barrier.go", "service/internal/process/trim.go",
+	"service/internal/handover/handover.go", "service/internal/handover/survey.go", "service/internal/handover/work.go",
 	"service/jobs",
 	"offsets/store.go", "offsets/sqloffsets", "offsets/sqloffsets/billing", "offsets/sqloffsets/outbox", "offsets/sqloffsets/internal/sqlitecheck", "offsets/sqloffsets/internal/origin",
 	"offsets/sqloffsets/sqlservice", "offsets/sqloffsets/internal/ledger", "offsets/sqloffsets/internal/sqlkind",
+	"offsets/sqloffsets/internal/handover", "offsets/sqloffsets/internal/queues",
 	"group/service.go", "group/service_host.go", "group/service_idle.go", "group/service_parking.go", "group/service_share.go", "group/service_transactions.go",
 	"service", "service/backup", "service/backup/s3", "service/backup/s3/cmd/samsa-s3", "service/handle", "service/health", "service/ops", "service/ops/page", "service/otel", "service/watermill",
 }

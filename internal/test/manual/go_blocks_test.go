@@ -158,7 +158,7 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 		files[path] = file
 	}
 	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	for _, dir := range []string{"internal/origin", "internal/sqlitecheck", "internal/sqlkind", "internal/ledger", "", "outbox", "sqlservice"} {
+	for _, dir := range []string{"internal/origin", "internal/sqlitecheck", "internal/sqlkind", "internal/ledger", "internal/handover", "internal/queues", "", "outbox", "sqlservice"} {
 		compiled = withSource(t, fset, compiled, strings.TrimSuffix("offsets/sqloffsets/"+dir, "/"))
 	}
 	return compiled
