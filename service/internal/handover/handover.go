@@ -187,6 +187,7 @@ func (g *Guard) copyCommits(ctx context.Context, s survey) error {
 		if !ok { // findWork has seen no jobs
 			return errCommitsChanged
 		}
+		pos.Epoch = c.Epoch // without one, it would pass for a reset
 		positions = append(positions, pos)
 	}
 	from := g.former().ProgressGroup()

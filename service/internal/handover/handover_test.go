@@ -3,6 +3,7 @@ package handover
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,7 @@ type guardFixture struct {
 	*Guard
 	t            *testing.T
 	cluster      *samsatest.Cluster
+	lettersIn    string // the group that has a dead letter
 	duringSearch func() // runs once, in the next search for work
 }
 
@@ -33,12 +35,12 @@ func withGuard(t *testing.T, test func(*testing.T, *guardFixture)) {
 			Logger: slog.New(slog.DiscardHandler),
 			Self:   deploy.Descriptor{Name: "billing", Kind: deploy.Handler, Inputs: []string{"orders"}},
 			Group:  "billing",
-			HasDeadLetter: func(context.Context, string, []string) (bool, error) {
+			HasDeadLetter: func(_ context.Context, group string, _ []string) (bool, error) {
 				if do := f.duringSearch; do != nil {
 					f.duringSearch = nil
 					do()
 				}
-				return false, nil
+				return group == f.lettersIn, nil
 			},
 		}
 		f.create("orders", topics.InboxTopic("billing"))
@@ -163,9 +165,99 @@ func TestGuardFindsATimerThatNoSchedulerHasRead(t *testing.T) {
 		require.False(t, send(`{"name":"","wake":1}`), "an expiry")
 		require.False(t, send(`{"name":"remind"}`), "a cleared timer")
 		require.True(t, send(`{"name":"remind","wake":1}`))
+		process := *f.Guard
+		process.Self.Kind = deploy.Process
+		work, _, err := process.findWork(t.Context(), f.Self.Inputs)
+		require.NoError(t, err)
+		require.Empty(t, work, "its own timers do not hold up a process")
 
 		f.commit("billing", 5)
 		require.NoError(t, f.Step(t.Context()), "a reset wins")
 		require.Empty(t, f.committed("billing.inputs").Metadata, "the commits of unfinished work stay visible")
+	})
+}
+
+func TestGuardReportsDeadLettersWhileTheOtherSideRuns(t *testing.T) {
+	withGuard(t, func(_ *testing.T, f *guardFixture) {
+		f.join("billing.inputs", "orders")
+		f.lettersIn = "billing"
+		f.requireRule("former kind has dead letters")
+	})
+}
+
+func TestGuardSeesTheSubscriptionsOfAllMembers(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.create("refunds")
+		f.join("billing.inputs", "orders")
+		f.join("billing.inputs", "refunds")
+		s, err := f.readSide(t.Context(), "billing.inputs")
+		require.NoError(t, err)
+		require.ElementsMatch(t, []string{"orders", "refunds"}, s.subscribed)
+	})
+}
+
+func TestGuardFindsDeadLettersThatWereSentBack(t *testing.T) {
+	inbox := topics.InboxTopic("billing")
+	for _, topic := range []string{"billing.again", "billing.inputs.again", topics.ForwardTopic("billing", inbox), topics.ForwardTopic("billing.inputs", "orders")} {
+		withGuard(t, func(t *testing.T, f *guardFixture) {
+			f.create(topic)
+			f.cluster.Seed(t, topic, samsatest.Record{Value: "letter"})
+			require.NoError(t, f.Client.Group("billing").Reset(t.Context(), samsa.StartEarliest, inbox))
+			work, _, err := f.findWork(t.Context(), []string{"refunds", "orders"})
+			require.NoError(t, err)
+			require.Equal(t, deploy.Jobs, work, topic)
+		})
+	}
+}
+
+func TestGuardChecksAndMovesExactlyItsInputs(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.Self.Inputs = []string{"orders", "billing.**"}
+		others := []string{"billing.eu", "billing.inputs.again", "refunds"}
+		f.create(others...)
+		require.NoError(t, f.Client.Group("billing.inputs").Reset(t.Context(), samsa.StartEarliest, others...))
+		s, err := f.survey(t.Context())
+		require.NoError(t, err)
+		for i := range s.copy {
+			outdated := slices.Clone(s.copy)
+			outdated[i].Offset++
+			require.ErrorIs(t, f.checkStable(t.Context(), outdated), errCommitsChanged)
+		}
+		f.awaitDelay()
+		require.NoError(t, f.Step(t.Context()))
+		moved, _, err := rename.FinalCommits(t.Context(), f.Client, "billing", others)
+		require.NoError(t, err)
+		require.Len(t, moved, 1)
+		require.Equal(t, "billing.eu", moved[0].Topic)
+	})
+}
+
+func TestGuardNamesTheGroupWhoseProgressIsLost(t *testing.T) {
+	const problem = `group "billing.inputs" was deleted`
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		require.NoError(t, f.Client.Group("billing.inputs").Delete(t.Context()))
+		f.cluster.Seed(t, topics.InboxTopic("billing"), samsatest.Record{Value: "copy"})
+		require.NoError(t, f.Step(t.Context()), "a new handler has lost nothing")
+
+		pos := samsa.Position{TopicPartition: orders, Metadata: deploy.Retire("")}
+		require.NoError(t, f.Client.Group("billing").Commit(t.Context(), pos))
+		require.ErrorContains(t, f.Step(t.Context()), problem)
+
+		f.Self.Kind = deploy.Process
+		require.NoError(t, f.Step(t.Context()), "the main group still handles the inbox")
+		f.Group = "billing.inputs"
+		require.ErrorContains(t, f.Step(t.Context()), problem)
+	})
+}
+
+func TestGuardSendsNoRequestForANameWithoutAProcess(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		require.NoError(t, f.Client.DeleteTopic(t.Context(), topics.InboxTopic("billing")))
+		require.NoError(t, f.Client.Close())
+		require.NoError(t, f.Step(t.Context()))
+		require.NoError(t, f.CheckAssignment(t.Context(), nil))
+
+		_, _, err := rename.FinalCommits(t.Context(), f.Client, "billing", nil)
+		require.ErrorIs(t, err, samsa.ErrClosed)
 	})
 }

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,4 +99,28 @@ func TestIsBehindComparesTheFinishedRecords(t *testing.T) {
 	require.False(t, isBehind(commitWithHoles(9, 3, 7), theirs))
 	require.True(t, isBehind(commitWithHoles(2), theirs))
 	require.True(t, isBehind(commitWithHoles(9, 4, 7), theirs))
+}
+
+func TestPlanCoversEveryPartition(t *testing.T) {
+	own, other := sideWith(nil), sideWith(nil, "owned*")
+	var inputs []string
+	add := func(topic string, ours, theirs []commit) {
+		inputs = append(inputs, topic)
+		tp := samsa.TopicPartition{Topic: topic}
+		for s, commits := range map[*side][]commit{&own: ours, &other: theirs} {
+			for _, c := range commits {
+				c.TopicPartition = tp
+				s.commits[tp] = c
+			}
+		}
+	}
+	for _, n := range strings.Split("0123456789", "") {
+		add("owned"+n, live(5, 1), retired(5))
+		add("moved"+n, nil, live(5, 1))
+		add("lost"+n, retired(5), nil)
+	}
+	p := newPlan(inputs, own, other)
+	require.False(t, p.running)
+	require.Len(t, p.copy, 10)
+	require.Len(t, p.topics, 10)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -42,9 +43,9 @@ func (g *Guard) survey(ctx context.Context) (s survey, err error) {
 
 // readSide describes a group. One that the client may not describe counts as empty, so that neither
 // kind needs a grant of the other. A retired commit then causes a pause.
-func (g *Guard) readSide(ctx context.Context, group string) (side, error) {
+func (g *Guard) readSide(ctx context.Context, name string) (side, error) {
 	router := unexported.Router(g.Client)
-	info, err := router.DescribeGroup(ctx, group)
+	info, err := router.DescribeGroup(ctx, name)
 	switch {
 	case errors.Is(err, samsa.ErrUnknownGroup):
 		return side{}, nil
@@ -59,9 +60,8 @@ func (g *Guard) readSide(ctx context.Context, group string) (side, error) {
 	}
 	for _, c := range info.Commits {
 		t, known := router.View.TopicByID(c.ID.Topic)
-		owner, role := topics.ParseName(t.Config.Name)
-		isOwnTopic := owner == group && (role.OfHandlers() || role.OfProcess()) // which a pattern may match
-		if !known || isOwnTopic || !topics.MatchAny(g.Self.Inputs, t.Config.Name) {
+		isInput := known && topics.MatchAny(g.Self.Inputs, t.Config.Name)
+		if !isInput || group.IsRequeueTopic(name, t.Config.Name) { // a pattern may match those
 			continue
 		}
 		tp := samsa.TopicPartition{Topic: t.Config.Name, Partition: c.ID.Partition}
