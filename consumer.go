@@ -130,7 +130,7 @@ type ConsumerConfig struct {
 
 	// ExternalOffsets makes the group continue from offsets in the application's own database. It
 	// requires Group. A partition that has no offset there begins at Start, regardless of the
-	// group's committed offsets, which then serve only to report the lag. The module
+	// group's committed offsets, which then serve to report the lag and to detect stale offsets. The module
 	// offsets/sqloffsets implements it for SQL databases.
 	//
 	// By default, the group continues from its committed offsets.

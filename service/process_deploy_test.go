@@ -11,9 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/health"
+	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
@@ -92,14 +94,17 @@ func TestHandoverNamesTheGrantsOfTheFormerKind(t *testing.T) {
 }
 
 func TestHandlerFindsATimerOnItsWayToTheProcess(t *testing.T) {
-	for _, heldBy := range []string{"script.timers", "script"} {
+	for _, heldBy := range []string{"script.inputs", "script.timers", "script"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := samsatest.Setup(t)
 			s := openScript(t, c, "x")
 			stop := c.Go(t, s.Run)
 			s.run("k set x 1m")
 			require.NoError(t, jobs.Pause(t.Context(), c.Client(), heldBy))
-			time.Sleep(2 * time.Minute)
+			if heldBy == "script.inputs" { // the timer waits for this record
+				require.NoError(t, scriptCommands.Send(t.Context(), s.App, "k count"))
+			}
+			time.Sleep(10 * time.Minute)
 			stop()
 			require.NoError(t, jobs.Resume(t.Context(), c.Client(), heldBy))
 
@@ -155,5 +160,38 @@ func TestMembersWithDifferentTopicsAreNoChange(t *testing.T) {
 		for _, f := range all {
 			require.NotContains(t, f.logged(), "input removed")
 		}
+	})
+}
+
+func TestHandlerFindsATimerBehindManyExpiries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.Setup(t)
+		s := openScript(t, c, "x")
+		s.process.ExpireAfter(time.Hour)
+		stop := c.Go(t, s.Run)
+		s.run("k set x 48h")
+		s.run(numbered("%d count", jobtable.MaxUpcoming)...)
+		stop()
+
+		f := openFixture(t, Config{Client: c.Client()})
+		Handle(f.App, "script", scriptCommands, ignoreValue)
+		defer c.Go(t, f.Run)()
+		time.Sleep(10 * time.Second)
+		require.Contains(t, f.logged(), "has pending timers")
+	})
+}
+
+func TestPlainConsumerWarnsOfARetiredCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := openFixture(t, Config{})
+		f.sendToInbox("a")
+		pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "inbox"}, Metadata: deploy.Retire("")}
+		require.NoError(t, f.Client().Group("relay").Commit(t.Context(), pos))
+		consumer, err := f.Client().NewConsumer(samsa.ConsumerConfig{Group: "relay", Topics: []string{"inbox"}})
+		require.NoError(t, err)
+		defer consumer.Close()
+		_, err = consumer.Poll(t.Context(), 1)
+		require.NoError(t, err)
+		require.Contains(t, f.logged(), "repeats the records of a process")
 	})
 }

@@ -101,7 +101,7 @@ func (c *Consumer) recordExternalStoreSuccess() {
 
 // readExternalOffsets reads the partitions' offsets from the application's database, and reports
 // whether it succeeded.
-func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpoch) bool {
+func (c *Consumer) readExternalOffsets(parts []*partitionState, commits []callback.Commit, into []offsetEpoch) bool {
 	names := make([]StoredPartition, len(parts))
 	for i, p := range parts {
 		names[i] = p.storedPartition()
@@ -109,6 +109,7 @@ func (c *Consumer) readExternalOffsets(parts []*partitionState, into []offsetEpo
 	var next []log.Offset
 	err := c.callWithTimeout(c.ctx, &c.timeouts.external, "read of external offsets", func(ctx context.Context) (err error) {
 		defer callback.Recover("ExternalOffsets.Next", &err)
+		ctx = callback.WithCommits(ctx, commits)
 		next, err = c.cfg.External.Next(callback.WithLogger(ctx, c.cfg.Logger), c.cfg.Group, names)
 		return err
 	})

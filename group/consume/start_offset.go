@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/offsets"
 	"github.com/samsalog/samsa/partition"
@@ -67,11 +68,12 @@ func (c *Consumer) tryResolveStartOffsets(parts []*partitionState) bool {
 		committed[i] = unknownOffset
 	}
 	younger := make([]bool, len(parts))
-	if c.membership.session != nil && !c.fetchCommittedOffsets(parts, committed, younger) {
+	byMembers := make([]callback.Commit, len(parts))
+	if c.membership.session != nil && !c.fetchCommittedOffsets(parts, committed, byMembers, younger) {
 		return false
 	}
 	external := c.cfg.External != nil
-	if external && !c.readExternalOffsets(parts, committed) {
+	if external && !c.readExternalOffsets(parts, byMembers, committed) {
 		return false
 	}
 	allResolved := true
@@ -144,7 +146,7 @@ func (c *Consumer) commitStartOffsets(starts []pendingCommit) bool {
 
 // fetchCommittedOffsets fetches the group's committed offsets, and which of the partitions are
 // younger than the group. It reports whether it succeeded.
-func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetEpoch, younger []bool) bool {
+func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetEpoch, byMembers []callback.Commit, younger []bool) bool {
 	req := offsets.FetchRequest{Group: c.cfg.Group, Member: c.cfg.Member, Partitions: make([]partition.ID, len(parts))}
 	for i, p := range parts {
 		req.Partitions[i] = p.id
@@ -173,6 +175,7 @@ func (c *Consumer) fetchCommittedOffsets(parts []*partitionState, into []offsetE
 	for i, a := range resp.Partitions {
 		if a.Found && a.ID == parts[i].id {
 			into[i] = offsetEpoch{a.Commit.Offset, max(a.Commit.Epoch, log.NoEpoch)}
+			byMembers[i] = c.inspectCommit(parts[i], a.Commit)
 		}
 		younger[i] = a.Younger
 	}

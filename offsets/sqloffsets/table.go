@@ -66,7 +66,10 @@ func (o *Offsets) Next(ctx context.Context, group string, partitions []samsa.Sto
 	if err := o.detectKind(ctx); err != nil {
 		return nil, err
 	}
-	defer o.handler.Clear() // the previous owner of the partitions may have been a handler
+	o.handler.Clear() // the previous owner of the partitions may have been a handler
+	if err := o.checkCommits(ctx, partitions, rows); err != nil {
+		return nil, err
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	list := make([]samsa.Offset, len(partitions))

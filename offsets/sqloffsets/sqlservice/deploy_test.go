@@ -56,6 +56,12 @@ func (s *site) deploy(kind string) *instance {
 			_, err := s.db.ExecContext(ctx, "INSERT INTO booked VALUES (?)", p.ID)
 			return err
 		})
+	case "process":
+		p := service.NewProcess(in.App, "billing", service.JSONState[int]("accounts"))
+		service.On(p, payments, func(payment) string { return "all" }, func(ctx context.Context, p payment, _ *int) error {
+			_, err := s.db.ExecContext(ctx, "INSERT INTO booked VALUES (?)", p.ID)
+			return err
+		})
 	default:
 		in.Sends(payments)
 		in.Go("loop", func(ctx context.Context) error {

@@ -1,0 +1,32 @@
+package consume
+
+import (
+	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/deploy"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+)
+
+// inspectCommit warns if a plain consumer starts at a commit that a process has taken over. For a
+// consumer with [ExternalOffsets], it returns the commit, unless that is a reset.
+func (c *Consumer) inspectCommit(p *partitionState, commit offsets.Commit) callback.Commit {
+	if c.cfg.External == nil {
+		if deploy.IsRetired(commit.Metadata) && !c.cfg.servesHandlers() {
+			c.cfg.Logger.Warn("consumer repeats the records of a process with its group's name",
+				"topic", p.name.Topic, "partition", p.name.Partition, "offset", commit.Offset,
+				"remedy", "stop the consumers, and reset the group to the time at which the process stopped")
+		}
+		return callback.Commit{}
+	}
+	result := callback.Commit{Offset: int64(commit.Offset), Metadata: commit.Metadata}
+	if commit.Metadata != "" {
+		return result
+	}
+	if commit.Epoch == log.NoEpoch {
+		return callback.Commit{}
+	}
+	requeue, _ := c.cluster.Topics([]string{topics.RequeueTopic(c.cfg.Group)})
+	result.MayBeExternal = requeue[0].Partitions == 0
+	return result
+}

@@ -1,0 +1,27 @@
+package callback
+
+import "context"
+
+// A Commit is the offset that a member of a group has committed for a partition, or the zero value
+// if there is none.
+type Commit struct {
+	Offset   int64
+	Metadata string
+
+	// MayBeExternal means that the commit has no metadata, and that the group has had no handlers. It
+	// is then a plain consumer's, or that of a consumer with ExternalOffsets of release 0.2.0.
+	MayBeExternal bool
+}
+
+type commitsKey struct{}
+
+// WithCommits passes the commits of the partitions to a method of ExternalOffsets, in their order.
+func WithCommits(ctx context.Context, commits []Commit) context.Context {
+	return context.WithValue(ctx, commitsKey{}, commits)
+}
+
+// Commits returns the commits of [WithCommits], or nil.
+func Commits(ctx context.Context) []Commit {
+	commits, _ := ctx.Value(commitsKey{}).([]Commit)
+	return commits
+}

@@ -1,0 +1,144 @@
+package sqlservice
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
+	"github.com/samsalog/samsa/service"
+)
+
+var updateRemedy = regexp.MustCompile("`(UPDATE samsa_offsets [^`]+)`")
+
+// deployWithRemedies runs a build for some payments, and executes the statement that it asks for.
+func (s *site) deployWithRemedies(kind string, ids ...int) (neededRemedy bool) {
+	earlier := len(s.log.String())
+	in := s.deploy(kind)
+	s.pay(in, ids...)
+	time.Sleep(time.Minute)
+	remedy := updateRemedy.FindStringSubmatch(s.log.String()[earlier:])
+	if remedy != nil {
+		s.exec(remedy[1])
+	}
+	s.payAndStop(in)
+	return remedy != nil
+}
+
+func TestEveryDeployAndItsRollbackBookOnce(t *testing.T) {
+	kinds := []string{"loop", "SQL handler", "plain handler"}
+	for _, from := range kinds {
+		for _, to := range kinds {
+			t.Run(from+" to "+to, func(t *testing.T) {
+				inVirtualTime(t, func(s *site) {
+					previous := ""
+					for i, kind := range []string{from, to, from, to} {
+						stale := previous == "plain handler" && kind == "loop"
+						if stale && i == 1 {
+							s.beginLoopAt(2)
+							stale = false
+						}
+						require.Equal(s, stale, s.deployWithRemedies(kind, 2*i+1, 2*i+2), "%s", &s.log)
+						require.Equal(s, upTo(2*i+2), s.booked())
+						previous = kind
+					}
+					require.NotContains(s, s.log.String(), "committed offset ignored")
+				})
+			})
+		}
+	}
+}
+
+func TestLoopWaitsUntilAPlainHandlerIsDrained(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("loop"), 1)
+		in := s.open()
+		service.Handle(in.App, "billing", payments, func(ctx context.Context, p payment) error {
+			if p.ID == 2 {
+				return sqltest.ErrFault
+			}
+			_, err := s.db.ExecContext(ctx, "INSERT INTO booked VALUES (?)", p.ID)
+			return err
+		})
+		s.payAndStop(in.run(), 2, 3)
+		require.False(s, s.deployWithRemedies("loop", 4))
+		require.Contains(s, s.log.String(), "let that handler finish its records")
+		s.payAndStop(s.deploy("plain handler"))
+		require.True(s, s.deployWithRemedies("loop", 5), "%s", &s.log)
+		require.Equal(s, upTo(5), s.booked())
+	})
+}
+
+func TestLoopCatchesUpARestoredDatabase(t *testing.T) {
+	for _, kind := range []string{"loop", "plain handler"} {
+		inVirtualTime(t, func(s *site) {
+			s.payAndStop(s.deploy("loop"), 1)
+			s.payAndStop(s.deploy(kind), 2, 3)
+			s.exec("DELETE FROM booked WHERE id > 1")
+			s.exec("UPDATE samsa_offsets SET next = 1")
+			s.payAndStop(s.deploy("loop"))
+			needsReset := strings.Contains(s.log.String(), "`samsa group reset billing payments/0 -to 1`")
+			require.Equal(s, kind == "plain handler", needsReset)
+			if needsReset {
+				at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "payments"}, Offset: 1}
+				require.NoError(s, s.client.Group("billing").Commit(s.ctx, at))
+				s.payAndStop(s.deploy("loop"))
+			}
+			require.Equal(s, upTo(3), s.booked())
+		})
+	}
+}
+
+func TestLoopIgnoresAResetOfItsGroup(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("loop"), 1)
+		s.pay(s.open(), 2)
+		require.NoError(s, s.client.Group("billing").Reset(s.ctx, samsa.StartLatest, "payments"))
+		s.deploy("loop")
+		s.requireBookedSoon(1, 2)
+	})
+}
+
+func TestLoopWithoutARowWarnsOfCommittedOffsets(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("plain handler"), 1)
+		s.exec("DELETE FROM booked")
+		s.deploy("loop")
+		s.requireBookedSoon(1)
+		require.Contains(s, s.log.String(), "committed offset ignored")
+	})
+}
+
+func TestEachKindContinuesAfterAProcess(t *testing.T) {
+	for _, kind := range []string{"loop", "SQL handler"} {
+		inVirtualTime(t, func(s *site) {
+			s.payAndStop(s.deploy(kind), 1)
+			s.payAndStop(s.deploy("process"), 2)
+			if kind == "loop" {
+				s.payAndStop(s.deploy(kind))
+				require.Contains(s, s.log.String(), "first deploy a plain handler")
+				s.payAndStop(s.deploy("plain handler"))
+			}
+			s.deployWithRemedies(kind, 3)
+			require.Equal(s, upTo(3), s.booked(), "%s", &s.log)
+		})
+	}
+}
+
+// A loop of release 0.2.0 commits without metadata, also past the records for which it has not called Do.
+func TestLoopOnlyWarnsOfACommitThatMayBeItsOwn(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("loop"), 1)
+		s.pay(s.open(), 2)
+		at := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "payments"}, Offset: 2}
+		require.NoError(s, s.client.Group("billing").Commit(s.ctx, at))
+		s.deploy("loop")
+		s.requireBookedSoon(1, 2)
+		require.Contains(s, s.log.String(), "committed offset ignored")
+	})
+}
