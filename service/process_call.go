@@ -154,7 +154,7 @@ func (c *processCall) apply(input *processInput, rec samsa.Record) error {
 	}
 	if c.worker.WasSentBack() && !c.key.Stored && c.idleTime > 0 {
 		c.app.logger.Warn("dead letter applied to a key without a value; the key may have expired", "process", c.name,
-			"key", fmt.Sprintf("%.100s", rec.Key), "remedy", "check the key's value, and correct it through an input of the process")
+			"key", fmt.Sprintf("%.100s", rec.Key), "remedy", "unless this is the key's first record, check its value, and correct it through an input of the process")
 	}
 	return nil
 }
@@ -187,6 +187,10 @@ func (c *processCall) ring(rec samsa.Record) error {
 	case effect == process.Outdated && cmp.Or(alarm.Value.State, c.stateName) != c.stateName:
 		return handle.Permanent(fmt.Errorf("the timer is in state %q, but this program runs process %q with state %q; give each process its own name",
 			alarm.Value.State, c.name, c.stateName))
+	case effect == process.Outdated && c.worker.WasSentBack() && !c.key.Stored:
+		c.app.logger.Warn("timer that was sent back does not fire; its key was deleted or has expired", "process", c.name,
+			"timer", name, "key", fmt.Sprintf("%.100s", rec.Key), "remedy", "if it is still needed, set it again through an input of the process")
+		return nil
 	case effect == process.Outdated:
 		return nil
 	case effect == process.Postponed:

@@ -137,6 +137,19 @@ func TestDeadLetterThatOutlivesItsExpiredKeyIsAppliedWithAWarning(t *testing.T) 
 	})
 }
 
+func TestDeadTimerThatOutlivesItsKeyIsDroppedWithAWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScript(t, samsatest.Setup(t))
+		s.process.OnTimer("x", func(context.Context, string, *int) error { return handle.Permanent(errPlanned) })
+		s.cluster.Go(t, s.Run)
+		s.run("k set x 1m")
+		s.cluster.Advance(t, 2*time.Minute)
+		s.run("k delete")
+		s.changeFirstJob(jobs.Dead, jobs.RunNow)
+		require.Contains(t, s.logged(), "timer that was sent back does not fire")
+	})
+}
+
 func TestRejectedUpdateKeepsTheStoredValueFromExpiring(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.Setup(t)
