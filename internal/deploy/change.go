@@ -15,13 +15,14 @@ type Change struct {
 	Claim    Claim
 	Progress Progress
 	Topics   []string // the inputs to which Progress applies
+	Skips    bool     // a reset of Current has passed records that Former has not finished
 	Rollback bool     // Former has another name, which Current does not declare
 
 	Running     bool // Former has members
 	JustStopped bool // Former may be about to start again
 
 	Work  Work   // that Former has not finished
-	Group string // has the Work
+	Group string // has the Work, or the progress that is Renamed or Lost
 }
 
 // A Claim relates the claim on a state to a change.
@@ -44,6 +45,7 @@ const (
 	Overtaken                      // both have, and Former has passed those of Current
 	WithFormer                     // only Former has
 	Elsewhere                      // Former has passed them on to a process
+	Renamed                        // Former has passed them on to another name
 	Lost                           // the group that had them is gone
 )
 
@@ -134,6 +136,13 @@ func (c Change) verdict(r rule) *Verdict {
 func (c Change) isRename() bool { return c.Former.Name != c.Current.Name }
 
 func (c Change) involvesProcess() bool { return c.Former.Kind == Process || c.Current.Kind == Process }
+
+func (c Change) leavesState() bool { return c.Former.State != "" && c.Former.State != c.Current.State }
+
+// hasSuccessorState is false for another kind, which could not have used the former state.
+func (c Change) hasSuccessorState() bool {
+	return c.Current.State != "" && c.Current.Kind == c.Former.Kind
+}
 
 func (c Change) removedInputs() []string { return Uncovered(c.Former.Inputs, c.Current.Inputs) }
 

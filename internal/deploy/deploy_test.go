@@ -59,6 +59,7 @@ func TestWarningsOfADeployAndItsRollback(t *testing.T) {
 		{Descriptor{Inputs: []string{"a.b"}}, Descriptor{Inputs: []string{"a.*"}}, "", "input removed"},
 		{Descriptor{State: "a"}, Descriptor{State: "a", Expiry: 1}, "expiry added", ""},
 		{Descriptor{State: "a", Expiry: 1}, Descriptor{State: "a", Expiry: 2}, "", ""},
+		{Descriptor{Kind: Handler, State: "a"}, Descriptor{Kind: Process, State: "b"}, "state removed", "state removed"},
 		{Descriptor{Kind: Handler}, Descriptor{Kind: Process, State: "a", Expiry: 1}, "", "state removed"},
 	} {
 		require.Equal(t, c.deploy, warnings(c.first, c.second), "%+v", c)

@@ -26,6 +26,9 @@ type Descriptor struct {
 	Inputs []string      `json:"inputs,omitempty"` // sorted names or patterns
 	State  string        `json:"state,omitempty"`
 	Expiry time.Duration `json:"expiry_ns,omitempty"` // of idle keys
+
+	// Pause is the encoded report of a later build that waits outside the group, and so has no heartbeat.
+	Pause string `json:"pause,omitempty"`
 }
 
 // ProcessKey is the context key with which a process passes its Descriptor to its groups.

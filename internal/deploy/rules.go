@@ -103,6 +103,20 @@ var rules = []rule{
 
 	// So do a handler and a process with the same name.
 	{
+		name:    "former handler renamed",
+		applies: func(c Change) bool { return c.Progress == Renamed },
+		action:  Pause,
+		problem: `handler "{name}" was renamed to "{group}", which has its progress`,
+		remedy:  `first deploy the handler under the name "{name}", which takes the progress back`,
+	},
+	{
+		name:    "former handler paused",
+		applies: func(c Change) bool { return c.Progress.Moves() && c.Work == HeldRecords },
+		action:  Pause,
+		problem: `process "{name}" does not take over while its group is paused`,
+		remedy:  "run `samsa group resume {name}`",
+	},
+	{
 		name:    "progress lost",
 		applies: func(c Change) bool { return c.Progress == Lost },
 		action:  Pause,
@@ -168,6 +182,13 @@ var rules = []rule{
 		remedy:  `unless that is intended, stop the {kind} and reset the group`,
 	},
 	{
+		name:    "reset ahead of the former kind",
+		applies: func(c Change) bool { return c.Skips },
+		action:  Warn,
+		problem: `group "{progress group}" was reset beyond the offsets of the former {former kind}, so any records in between stay unhandled`,
+		remedy:  `unless that is intended, stop the {kind}, and reset the group to the time at which the {former kind} stopped`,
+	},
+	{
 		name:    "offsets overtaken",
 		applies: func(c Change) bool { return c.Progress == Overtaken },
 		action:  Warn,
@@ -186,7 +207,7 @@ var rules = []rule{
 	{
 		name: "state renamed",
 		applies: func(c Change) bool {
-			return c.Former.State != "" && c.Current.State != "" && c.Former.State != c.Current.State
+			return c.leavesState() && c.hasSuccessorState()
 		},
 		action:  Warn,
 		problem: `the group continues with state "{state}", but has applied its previous records to state "{former state}"`,
@@ -194,10 +215,10 @@ var rules = []rule{
 	},
 	{
 		name:    "state removed",
-		applies: func(c Change) bool { return c.Former.State != "" && c.Current.State == "" },
+		applies: func(c Change) bool { return c.leavesState() && !c.hasSuccessorState() },
 		action:  Warn,
 		problem: `the group no longer updates state "{former state}", whose values will lack all records from now on`,
-		remedy:  `unless that is intended, use the former state again`,
+		remedy:  `unless that is intended, roll the deploy back`,
 	},
 	{
 		name:    "input removed",

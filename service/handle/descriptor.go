@@ -47,7 +47,7 @@ func (k *descriptorKeeper) compare(m *member, positions []samsa.Position) {
 	former, ok := deploy.Parse(k.own.Name, stored.Metadata)
 	if !ok {
 		former = k.own
-		if m.layout != nil && stored.Offset >= 0 { // the group may come from release 0.5.0
+		if m.layout != nil && k.own.Kind == deploy.Handler && stored.Offset >= 0 { // the group may come from release 0.5.0
 			former.State = m.layout.FormerState(m.readCtx)
 		}
 	}

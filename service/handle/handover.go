@@ -49,7 +49,7 @@ func hasDeadLetter(ctx context.Context, client *samsa.Client, group string, coun
 
 // awaitHandover returns nil once no handler or process with the same name has the group's progress.
 func awaitHandover(ctx context.Context, guard *handover.Guard) error {
-	paused := &pause.Reporter{Client: guard.Client, Logger: guard.Logger, Group: guard.Group, Stateless: guard.Self.State == ""}
+	paused := &pause.Reporter{Client: guard.Client, Logger: guard.Logger, Group: guard.Group, Stateless: guard.Group == guard.Self.Name}
 	defer paused.Clear()
 	wait := newDeployWait(paused, "handlers wait for the former build")
 	for {
@@ -63,7 +63,10 @@ func awaitHandover(ctx context.Context, guard *handover.Guard) error {
 		case !pause.IsObstacle(err), errors.Is(err, keystate.ErrForeignClaim):
 			return fmt.Errorf("handle: group %q: %w", guard.Group, err)
 		}
-		delay, _ := wait.report(err)
+		delay, isProblem := wait.report(err)
+		if isProblem {
+			guard.StorePause(ctx, err)
+		}
 		interval := max(handoverPollInterval, 10*time.Since(began)) // a costly step is repeated less often
 		sleep.For(ctx, min(delay, interval))
 	}

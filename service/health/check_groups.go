@@ -142,10 +142,14 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 		if !ok || deploy.IsRetired(answer.Commit.Metadata) {
 			continue
 		}
-		if paused, isMark := rename.ParseMark(answer.Commit.Metadata); isMark {
-			if at := answer.Commit.Timestamp; len(in.Members) == 0 && (at <= 0 || c.Time.Sub(time.UnixMilli(at)) < rename.MarkLifetime) {
-				report.Merge(paused)
-			}
+		paused, isMark := rename.ParseMark(answer.Commit.Metadata)
+		if descriptor, ok := deploy.Parse(name, answer.Commit.Metadata); ok {
+			paused = diagnostics.Parse(descriptor.Pause)
+		}
+		if at := answer.Commit.Timestamp; len(in.Members) == 0 && (at <= 0 || c.Time.Sub(time.UnixMilli(at)) < rename.MarkLifetime) {
+			report.Merge(paused)
+		}
+		if isMark {
 			continue
 		}
 		partitions[tp] = samsa.GroupPartition{TopicPartition: tp, Committed: answer.Commit.Offset, Metadata: answer.Commit.Metadata}

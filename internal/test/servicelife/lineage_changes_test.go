@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/jobs"
 )
 
@@ -48,6 +50,11 @@ var changes = map[string]func(*lineage){
 		l.run(l.process().withState(l.name + "-renamed"))
 	},
 	"process without its state": func(l *lineage) {
+		l.run(l.process())
+		l.run(l.handler())
+		l.run(l.process().withState(l.name + "-renamed"))
+		l.run(l.handler()) // the paused build has taken nothing
+		l.checkTotals()
 		l.run(l.process())
 		l.run(l.process().withState(l.name + "-renamed"))
 	},
@@ -93,6 +100,29 @@ var changes = map[string]func(*lineage){
 			l.run(next)
 			l.operate()
 		}
+	},
+	"former handler renamed": func(l *lineage) {
+		if l.oneIn(2) {
+			l.run(l.process())
+		}
+		l.run(l.anyHandler())
+		l.run(l.renamed(l.current()))
+		l.run(l.process())
+	},
+	"former handler paused": func(l *lineage) {
+		l.run(l.anyHandler())
+		l.must(jobs.Pause(l.ctx, l.client, l.name))
+		l.run(l.process())
+		l.requirePauseInHealth("samsa group resume")
+	},
+	"reset ahead of the former kind": func(l *lineage) {
+		first, second := l.inAnyOrder(l.handler(), l.process())
+		l.run(first)
+		l.stopAll(false)
+		l.order(plainOrder, 1)
+		l.expected[len(l.expected)-1] = 0
+		l.reset(second.progressGroup(), samsa.StartLatest)
+		l.run(second)
 	},
 	"former kind has dead letters": func(l *lineage) {
 		first, second := l.inAnyOrder(l.anyHandler(), l.process())
@@ -276,6 +306,16 @@ func (l *lineage) requireRule(rule string) {
 	l.require(logged, "visibility", "no instance has logged the change %q", rule)
 }
 
+// requirePauseInHealth uses another client than the instances do, like the command.
+func (l *lineage) requirePauseInHealth(remedy string) {
+	l.sleep(orderDelay)
+	problems := health.Check(l.ctx, health.Config{Client: l.client}).Problems
+	found := slices.ContainsFunc(problems, func(p health.Problem) bool {
+		return p.Kind == health.PausedHandler && p.Group == l.name && strings.Contains(p.Message, remedy)
+	})
+	l.require(found, "visibility", "health lacks %q: %v", remedy, problems)
+}
+
 // leave runs a build, and stops it with one unfinished order.
 func (l *lineage) leave(b build, mode orderMode) {
 	l.run(b)
@@ -288,6 +328,7 @@ func (l *lineage) rollBackWithTimer() {
 	l.leave(l.process(), timedOrder)
 	timed := len(l.expected) - 1
 	l.run(l.anyHandler())
+	l.requirePauseInHealth("samsa group pause")
 	l.operate()
 	l.expected[timed] = 0
 	l.checkTotals()

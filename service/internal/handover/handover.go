@@ -12,7 +12,6 @@ import (
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
-	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
 // commitTimeout limits the age of the positions that a move commits.
@@ -44,6 +43,8 @@ type Guard struct {
 	foundRetired bool      // an assignment has had a retired commit
 	waiting      bool      // the other side has had members or the progress, since the last start
 	emptySince   time.Time // when the wait first found that side without members, or zero
+	storedPause  string
+	storedAt     time.Time // of storedPause
 }
 
 // former returns the descriptor of the other side, as far as it is known.
@@ -114,57 +115,6 @@ func (g *Guard) Step(ctx context.Context) error {
 	}
 	change.LogWarnings(g.Logger)
 	return nil
-}
-
-// describeChange collects the facts for the table.
-func (g *Guard) describeChange(ctx context.Context, s survey) (c deploy.Change, err error) {
-	c = deploy.Change{Former: g.former(), Current: g.Self, Progress: s.progress, Topics: s.topics, Running: s.running}
-	if !s.allowsStart() && g.Self.State != "" { // a build that cannot run must not take the progress
-		names := keystate.Names{Group: g.Self.Name, Input: g.Self.Sources()[0], State: g.Self.State}
-		if err := keystate.CheckOwner(ctx, g.Client, names); err != nil {
-			return c, err
-		}
-	}
-	if lost, err := g.hasLostInputGroup(ctx, s); err != nil || lost {
-		c.Progress = deploy.Lost
-		c.Topics = g.Self.Inputs
-		c.Group = g.Self.ProgressGroup()
-		return c, err
-	}
-	if c.Progress == deploy.Lost {
-		c.Group = c.Former.ProgressGroup()
-		return c, nil
-	}
-	moves := c.Progress.Moves()
-	if moves && slices.Contains(s.own.subscribed, topics.InboxTopic(g.Self.Name)) {
-		c.Running = true
-	}
-	g.waiting = g.waiting || c.Running || moves
-	c.JustStopped = g.waiting && g.emptyFor(c.Running) < takeoverDelays[g.Self.Kind]
-	switch {
-	case moves && (c.Running || c.JustStopped): // reported while the former build can still take them back
-		c.Work, c.Group, err = g.findDeadLetters(ctx, s.inputs)
-	case moves:
-		c.Work, c.Group, err = g.findWork(ctx, s.inputs)
-	case len(s.retire) > 0 && s.other.members == 0:
-		c.Work, c.Group, _ = g.findWork(ctx, s.inputs) // only for a warning, so it needs no permission
-	}
-	if errors.Is(err, samsa.ErrDenied) {
-		err = fmt.Errorf("%w; keep the grants of the former %s until the %s has taken over", err, c.Former.Kind, c.Current.Kind)
-	}
-	return c, err
-}
-
-// emptyFor returns how long the other side has been seen without members.
-func (g *Guard) emptyFor(running bool) time.Duration {
-	if running {
-		g.emptySince = time.Time{}
-		return 0
-	}
-	if g.emptySince.IsZero() {
-		g.emptySince = time.Now()
-	}
-	return time.Since(g.emptySince)
 }
 
 // copyCommits is the first step of H3.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -260,4 +261,26 @@ func TestGuardSendsNoRequestForANameWithoutAProcess(t *testing.T) {
 		_, _, err := rename.FinalCommits(t.Context(), f.Client, "billing", nil)
 		require.ErrorIs(t, err, samsa.ErrClosed)
 	})
+}
+
+func TestStoredPauseKeepsTheProgressInTheRequeueTopic(t *testing.T) {
+	descriptor := deploy.Descriptor{Kind: deploy.Process, State: "totals"}.Encode()
+	for _, c := range []struct {
+		offset   samsa.Offset
+		metadata string
+		stores   bool
+	}{{0, "", true}, {3, descriptor, true}, {3, "", false}, {0, commitWithHoles(3, 0).Metadata, false}} {
+		withGuard(t, func(t *testing.T, f *guardFixture) {
+			f.create("billing.again")
+			f.commit("billing", 1)
+			pos := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: "billing.again"}, Offset: c.offset, Metadata: c.metadata}
+			require.NoError(t, f.Client.Group("billing").Commit(t.Context(), pos))
+			f.StorePause(t.Context(), errNotOwner)
+			commits, err := rename.StableCommits(t.Context(), f.Client, "billing", pos.Topic)
+			require.NoError(t, err)
+			require.Equal(t, c.offset, commits[0].Offset)
+			require.Contains(t, commits[0].Metadata, strings.TrimSuffix(c.metadata, "}"))
+			require.Equal(t, c.stores, strings.Contains(commits[0].Metadata, errNotOwner.Error()))
+		})
+	}
 }

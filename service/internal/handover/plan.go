@@ -17,6 +17,9 @@ type commit struct {
 	timestamp     int64 // zero on Apache Kafka
 }
 
+// isReset reports whether an operator has made the commit.
+func (c commit) isReset() bool { return c.Epoch < 0 && c.Metadata == "" }
+
 // A side is the group in which a handler or a process commits its positions in the inputs.
 type side struct {
 	exists     bool
@@ -40,6 +43,7 @@ func (s side) liveTopics() map[string]bool {
 type plan struct {
 	progress deploy.Progress // the highest of all partitions
 	topics   []string        // the sorted inputs with that progress
+	skips    bool            // a reset has passed records that the other side has not finished
 	running  bool            // the other side may be handling an input
 	copy     []commit        // of the other side
 	retire   []commit        // of the other side
@@ -79,6 +83,7 @@ func newPlan(inputs []string, own, other side) (p plan) {
 		progress := deploy.WithFormer
 		if found && !ours.retired {
 			progress = compare(ours, theirs)
+			p.skips = p.skips || (ours.isReset() && !progress.Moves() && isBehind(theirs.Commit, ours.Commit))
 		}
 		p.record(progress, tp.Topic)
 		if progress.Moves() {
@@ -100,7 +105,7 @@ func compare(ours, theirs commit) deploy.Progress {
 	return deploy.Overtaken
 }
 
-// isBehind reports whether theirs has passed a record that ours has yet to read.
+// isBehind reports whether theirs has finished a record that ours has not.
 func isBehind(ours, theirs window.Commit) (behind bool) {
 	unread := ours.VisitOpen(func(offset samsa.Offset, _ backlog.State) {
 		behind = behind || !theirs.Unfinished(offset)

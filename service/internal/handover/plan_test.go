@@ -124,3 +124,16 @@ func TestPlanCoversEveryPartition(t *testing.T) {
 	require.Len(t, p.copy, 10)
 	require.Len(t, p.topics, 10)
 }
+
+func TestPlanReportsSkippedRecordsOnlyAfterAReset(t *testing.T) {
+	skips := func(offset samsa.Offset, epoch samsa.Epoch, metadata string) bool {
+		own := live(offset, 2)
+		own[0].Epoch = epoch
+		own[0].Metadata = metadata
+		return newPlan(nil, sideWith(own), sideWith(live(5, 1))).skips
+	}
+	require.True(t, skips(6, -1, ""))
+	require.False(t, skips(5, -1, ""))
+	require.False(t, skips(6, 0, ""))
+	require.False(t, skips(6, -1, "h1"))
+}
