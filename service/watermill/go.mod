@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.2
-	github.com/samsalog/samsa v0.0.0-20261231154553-ada55511adf6
+	github.com/samsalog/samsa v0.0.0-20261231233316-a67aa48ac415
 	github.com/stretchr/testify v1.12.1
 )
 
