@@ -186,7 +186,7 @@ var rules = []rule{
 		applies: func(c Change) bool { return c.Skips },
 		action:  Warn,
 		problem: `group "{progress group}" was reset beyond the offsets of the former {former kind}, so any records in between stay unhandled`,
-		remedy:  `unless that is intended, stop the {kind}, and reset the group to the time at which the {former kind} stopped`,
+		remedy:  `unless that is intended, stop the {kind}, and reset the group to the time at which the {former kind} stopped, which also repeats the records that it has handled since`,
 	},
 	{
 		name:    "offsets overtaken",
@@ -218,7 +218,7 @@ var rules = []rule{
 		applies: func(c Change) bool { return c.leavesState() && !c.hasSuccessorState() },
 		action:  Warn,
 		problem: `the group no longer updates state "{former state}", whose values will lack all records from now on`,
-		remedy:  `unless that is intended, roll the deploy back`,
+		remedy:  `unless that is intended, return to the previous build`,
 	},
 	{
 		name:    "input removed",

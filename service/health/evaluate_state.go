@@ -22,7 +22,7 @@ func (s *snapshot) evaluateStates() {
 	for _, group := range slices.Sorted(maps.Keys(s.diagnostics)) {
 		verified := slices.ContainsFunc(s.states, func(state keyState) bool { return state.names.Group == group && keystate.NeedsOperator(state.err) })
 		switch report := s.diagnostics[group]; {
-		case report.Paused == "", verified && !active[group]: // the loop below has the same cause
+		case report.Paused == "", verified && !active[group] && !report.Stateless: // the loop below has the same cause
 		case report.Stateless:
 			s.add(Problem{
 				Kind: PausedHandler, Group: group, Remedy: s.remedyUnlessDiskFull(remedy),
@@ -37,6 +37,8 @@ func (s *snapshot) evaluateStates() {
 		case state.err == nil:
 		case errors.Is(state.err, keystate.ErrProgressLost) && active[state.names.Group]:
 			// Their first commit may be in flight. Otherwise they are about to leave.
+		case errors.Is(state.err, keystate.ErrProgressLost) && s.diagnostics[state.names.Group].Stateless:
+			// A takeover is paused, and its remedy may bring the progress back.
 		case keystate.NeedsOperator(state.err):
 			s.addPausedState(state.names.Group, state.err.Error(),
 				fmt.Sprintf("%s If the state is no longer used, run `samsa topic delete %s`.", remedy, shellWord(state.ownerTopic)))

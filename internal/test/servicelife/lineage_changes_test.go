@@ -108,6 +108,7 @@ var changes = map[string]func(*lineage){
 		l.run(l.anyHandler())
 		l.run(l.renamed(l.current()))
 		l.run(l.process())
+		l.requirePauseInHealth("first deploy the handler")
 	},
 	"former handler paused": func(l *lineage) {
 		l.run(l.anyHandler())
