@@ -15,6 +15,12 @@ import (
 
 var errHandlerPanicked = errors.New("the handler panicked")
 
+// An errorWithEffects comes from a SQL handler whose failed call could not be rolled back.
+type errorWithEffects interface {
+	error
+	CallHadEffects()
+}
+
 // A repeatGuard lets a handler's function take effect once per attempt, however often middleware
 // calls next. All those calls share the attempt's state, timers and output.
 type repeatGuard struct {
@@ -42,12 +48,13 @@ func newRepeatGuard(chain *handlerChain, call Call, fn func(context.Context) err
 func (g *repeatGuard) run(ctx context.Context) error {
 	g.acquire()
 	defer g.release()
+	_, committed := errors.AsType[errorWithEffects](g.err)
 	switch {
 	case !g.called:
 	case g.err == nil:
 		g.chain.warnOfRepeat(g.call.Group)
 		return nil
-	case g.hadEffects || keystate.HasChanged(ctx):
+	case g.hadEffects || committed || keystate.HasChanged(ctx):
 		return fmt.Errorf("%w (middleware cannot repeat a call that has changed state or sent a record)", g.err)
 	}
 	before := effectsOf(ctx)

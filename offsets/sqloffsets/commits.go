@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/samsalog/samsa"
@@ -22,6 +23,7 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 	}
 	var errs []error
 	for i, p := range partitions {
+		o.passed.Delete(p)
 		next, stored := rows[rowKeyOf(p)]
 		if deploy.IsRetired(commits[i].Metadata) {
 			return fmt.Errorf("sqloffsets: process %q has taken over the progress in %v, so the stored offsets would repeat its records; "+
@@ -35,12 +37,9 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 			return fmt.Errorf("sqloffsets: read the progress of a SQL handler: %w", err)
 		}
 		switch {
-		case h.ledger != nil: // its last records may be dead letters, so only warn
-			end, err := h.ledger.End(ctx, o.db, p)
-			if err != nil {
-				return fmt.Errorf("sqloffsets: read the progress of a SQL handler: %w", err)
-			}
-			next = max(next, end)
+		case h.ledger != nil: // only the records themselves show whether the ledger lacks any
+			o.passed.Store(p, passedOffset{samsa.Offset(commits[i].Offset), callback.Logger(ctx)})
+			continue
 		case stored && !commits[i].MayBeExternal:
 			errs = append(errs, o.staleOffsetError(p, next, commits[i]))
 			continue
@@ -53,6 +52,48 @@ func (o *Offsets) checkCommits(ctx context.Context, partitions []samsa.StoredPar
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// A passedOffset is the commit that the loop has found in a group with a SQL handler's ledger.
+type passedOffset struct {
+	offset samsa.Offset
+	logger *slog.Logger
+}
+
+func (o *Offsets) passedIn(p samsa.StoredPartition) passedOffset {
+	value, _ := o.passed.Load(p)
+	passed, _ := value.(passedOffset)
+	return passed
+}
+
+// handlerStart returns the offset at which a SQL handler has begun in a partition, or 0. The group has
+// finished the earlier records without the ledger, so a loop without a row must not repeat them.
+func (o *Offsets) handlerStart(ctx context.Context, p samsa.StoredPartition) (samsa.Offset, error) {
+	passed := o.passedIn(p).offset
+	if passed == 0 {
+		return 0, nil
+	}
+	h, err := o.findHandler(ctx)
+	if err != nil || h.ledger == nil {
+		return 0, err
+	}
+	start, err := h.ledger.Start(ctx, p)
+	return min(start, passed), err
+}
+
+// warnOfPassedRecords logs each partition's first record that the loop applies although a handler has
+// passed it. The ledger does not say whether that is a dead letter or a repeat.
+func (o *Offsets) warnOfPassedRecords(unapplied []samsa.Record) {
+	for i := range unapplied {
+		p := unapplied[i].StoredPartition()
+		if passed := o.passedIn(p); unapplied[i].Offset < passed.offset {
+			o.passed.Delete(p)
+			passed.logger.Warn("loop processes records that its group has passed without a SQL transaction",
+				"topic", p.Topic, "partition", p.Partition, "first_offset", unapplied[i].Offset, "committed", passed.offset,
+				"remedy", "none for dead letters or a restored database; if a plain handler has handled them, "+
+					"or they were skipped on purpose, stop the group, undo their effects, and raise the offset in samsa_offsets")
+		}
+	}
 }
 
 // isAhead reports whether a member without ExternalOffsets may have processed a record from next on.

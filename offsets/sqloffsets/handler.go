@@ -97,6 +97,7 @@ func (o *Offsets) planHandover(ctx context.Context, updates []offsetUpdate, recs
 		plan.after[u.partition] = pos
 	}
 	plan.unapplied, err = plan.dropApplied(ctx, o.db, recs)
+	o.warnOfPassedRecords(plan.unapplied)
 	return plan, err
 }
 

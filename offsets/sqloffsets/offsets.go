@@ -33,6 +33,7 @@ type Offsets struct {
 
 	detectedKind atomic.Int32 // a sqlkind.Kind
 	handler      handover.Cache[handlerState]
+	passed       sync.Map                    // of passedOffset, by samsa.StoredPartition
 	skipLogger   atomic.Pointer[slog.Logger] // the consumer's, until logSkipped has used it
 
 	mu                       sync.Mutex                             // guards the fields below

@@ -97,6 +97,13 @@ func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartiti
 	if _, err := o.Next(ctx, group, nil); err != nil {
 		return 0, err
 	}
+	start, err := o.handlerStart(ctx, p)
+	if err != nil {
+		return 0, fmt.Errorf("sqloffsets: read the progress of a SQL handler: %w", err)
+	}
+	if start > 0 {
+		first = max(first, start)
+	}
 	_, insertErr := o.db.ExecContext(ctx, o.rewritePlaceholders(insertOffsetSQL), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {

@@ -84,9 +84,15 @@ func (h *handler) partlyApplied(rec *samsa.Record, cause error, remedy string) e
 	h.cfg.Logger.Error("call failed after an early commit", "group", h.cfg.Group,
 		"topic", rec.Topic, "partition", rec.Partition, "offset", rec.Offset, "error", cause,
 		"remedy", "remove Commit and implicit commits, such as MySQL's CREATE TABLE, from the handler")
-	return handle.Permanent(fmt.Errorf("sqlservice: the record is partly applied, "+
-		"because of an explicit or implicit commit; %s: %w", remedy, cause))
+	return handle.Permanent(committedError{fmt.Errorf("sqlservice: the record is partly applied, "+
+		"because of an explicit or implicit commit; %s: %w", remedy, cause)})
 }
+
+// A committedError keeps the App's middleware from repeating a call.
+type committedError struct{ error }
+
+func (e committedError) Unwrap() error { return e.error }
+func (committedError) CallHadEffects() {}
 
 // skip counts a record that has been applied before.
 func (h *handler) skip(ctx context.Context, l *ledger.Ledger, found lookup) error {

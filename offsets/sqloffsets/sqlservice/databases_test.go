@@ -43,6 +43,7 @@ func TestOnDatabase(t *testing.T) {
 			}
 			if name == "MariaDB" {
 				t.Run("implicit commit", func(t *testing.T) { testEarlyCommit(newSite(t, db.DB), commitImplicitly) })
+				t.Run("implicit commit in middleware", func(t *testing.T) { testImplicitCommitInRetryMiddleware(newSite(t, db.DB)) })
 				t.Run("crash after an implicit commit", func(t *testing.T) { testCrashAfterImplicitCommit(newSite(t, db.DB)) })
 				t.Run("implicit commit in a loop", func(t *testing.T) { testImplicitCommitInALoop(newSite(t, db.DB)) })
 			}

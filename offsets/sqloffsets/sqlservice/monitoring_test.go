@@ -15,7 +15,7 @@ import (
 
 const stalledOutboxes = `samsa_health_problems{kind="stalled_outbox",severity="warning"} `
 
-var abandonedEvent = regexp.MustCompile(`unpublished rows and no relay".* name=(\w+)`)
+var abandonedEvent = regexp.MustCompile(`unpublished rows and no relay".* abandoned_outbox=(\w+)`)
 
 func (in *instance) metrics() string {
 	response := httptest.NewRecorder()

@@ -2,6 +2,7 @@ package sqlservice
 
 import (
 	"context"
+	"database/sql"
 	"regexp"
 	"strings"
 	"testing"
@@ -140,5 +141,31 @@ func TestLoopOnlyWarnsOfACommitThatMayBeItsOwn(t *testing.T) {
 		s.deploy("loop")
 		s.requireBookedSoon(1, 2)
 		require.Contains(s, s.log.String(), "committed offset ignored")
+	})
+}
+
+const passedEvent = "loop processes records that its group has passed"
+
+func TestNewLoopSkipsTheRecordsBeforeASQLHandler(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.deploy("plain handler"), 1)
+		s.payAndStop(s.start("billing", func(ctx context.Context, tx *sql.Tx, p payment) error {
+			if p.ID == 2 { // a retry, which precedes the ledger's first row
+				return sqltest.ErrFault
+			}
+			return book(ctx, tx, p)
+		}), 2, 3)
+		s.payAndStop(s.deploy("loop"), 4)
+		require.Equal(s, upTo(4), s.booked())
+		require.NotContains(s, s.log.String(), passedEvent)
+	})
+}
+
+func TestLoopWarnsOfRecordsThatTheLedgerLacks(t *testing.T) {
+	inVirtualTime(t, func(s *site) {
+		s.payAndStop(s.start("billing", rejecting(2)), 1, 2, 3)
+		s.payAndStop(s.deploy("loop"), 4)
+		require.Equal(s, upTo(4), s.booked())
+		require.Regexp(s, passedEvent+".* first_offset=1 ", s.log.String())
 	})
 }

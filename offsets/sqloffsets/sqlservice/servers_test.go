@@ -14,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqltest"
+	"github.com/samsalog/samsa/service"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/health"
 )
@@ -45,6 +46,21 @@ func testEarlyCommit(s *site, commit func(*sql.Tx) error) {
 func commitImplicitly(tx *sql.Tx) error {
 	_, err := tx.Exec(implicitCommit)
 	return err
+}
+
+func testImplicitCommitInRetryMiddleware(s *site) {
+	in := s.open()
+	in.UseForHandlers(func(ctx context.Context, _ service.Call, next func(context.Context) error) error {
+		_ = next(ctx)
+		return next(ctx)
+	})
+	Handle(in.App, "billing", payments, s.db, func(ctx context.Context, tx *sql.Tx, p payment) error {
+		return errors.Join(book(ctx, tx, p), commitImplicitly(tx), sqltest.ErrFault)
+	})
+	s.pay(in.run(), 1)
+	s.awaitResults(in, 1)
+	require.Equal(s, []int{1}, s.booked())
+	require.Len(s, s.letters("billing"), 1)
 }
 
 func testCrashAfterImplicitCommit(s *site) {

@@ -26,6 +26,14 @@ func OpenExisting(ctx context.Context, db *sql.DB, kind sqlkind.Kind, group stri
 	return l, nil
 }
 
+// Start returns the offset of the first applied record of a partition, or 0 if there is none.
+func (l *Ledger) Start(ctx context.Context, p samsa.StoredPartition) (start samsa.Offset, err error) {
+	const query = `SELECT coalesce(min(first_offset), 0) FROM {samsa_applied}
+		WHERE ledger = ? AND topic = ? AND part = ? AND topic_id = ?`
+	err = l.db.QueryRowContext(ctx, l.Rewrite(query), l.name, p.Topic, p.Partition, p.TopicID).Scan(&start)
+	return start, err
+}
+
 // End returns the offset after the last applied record of a partition, or 0 if there is none.
 func (l *Ledger) End(ctx context.Context, q sqlkind.Querier, p samsa.StoredPartition) (end samsa.Offset, err error) {
 	const query = `SELECT coalesce(max(last_offset) + 1, 0) FROM {samsa_applied}

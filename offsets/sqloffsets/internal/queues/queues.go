@@ -60,7 +60,7 @@ func Watch(ctx context.Context, db *sql.DB, logger *slog.Logger) {
 			abandoned := seen && previous == q.renewals && q.Age >= watchInterval
 			if abandoned && time.Since(warned[q.Name]) >= warnInterval {
 				warned[q.Name] = time.Now()
-				logger.Warn("outbox has unpublished rows and no relay", "name", q.Name, "rows", q.Rows,
+				logger.Warn("outbox has unpublished rows and no relay", "abandoned_outbox", q.Name, "rows", q.Rows,
 					"age", q.Age, "remedy", "run an outbox with that Name until its Backlog is zero")
 			}
 		}
