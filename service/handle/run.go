@@ -101,13 +101,17 @@ func run(ctx context.Context, client *samsa.Client, cfg Config, fn handlers) err
 		if err == nil {
 			err = awaitHandover(ctx, guard)
 		}
+		prepared = prepared || err == nil
+		var layout *stateLayout
+		if err == nil && fn.state != nil {
+			layout, err = fn.state.await(ctx, client, pause)
+		}
 		stopping := ctx.Err() != nil // read once, so that a stop never turns the cause of a pause into a failure
 		if stopping {
 			return nil
 		}
 		if err == nil {
-			prepared = true
-			err = runGroupMember(ctx, client, cfg, fn, isolationLock, activity, pause, guard)
+			err = runGroupMember(ctx, client, cfg, fn, isolationLock, activity, pause, guard, layout)
 			stopping = ctx.Err() != nil
 		}
 		switch err = pause.grants.Explain(err); {
@@ -142,14 +146,8 @@ func prepareGroup(ctx context.Context, r *renamer) error {
 // runGroupMember joins the group and handles records until ctx is done, an error occurs, or the
 // member must rejoin (errRejoin).
 func runGroupMember(ctx context.Context, client *samsa.Client, cfg Config, fn handlers, isolationLock *handlerIsolationLock, activity *activityReporter,
-	pause *pauseReporter, guard *handover.Guard,
+	pause *pauseReporter, guard *handover.Guard, layout *stateLayout,
 ) (err error) {
-	var layout *stateLayout
-	if fn.state != nil {
-		if layout, err = fn.state.await(ctx, client, pause); layout == nil {
-			return err
-		}
-	}
 	handlerCtx, cancelHandlers := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelHandlers()
 	readCtx, abort := context.WithCancelCause(ctx)
