@@ -16,14 +16,17 @@ const moduleRoot = "../../.."
 type area struct {
 	name  string
 	files []string // glob patterns
-	tests []string // a package, optionally followed by a flag; the most direct ones come first
+	// critical has the patterns of the files that delete records, move progress, order jobs or
+	// timers, or change voters. They belong to the area even if files omits them.
+	critical []string
+	tests    []string // a package, optionally followed by -test.run; the most direct ones come first
 }
 
 var areas = []area{
 	{
-		name:  "handover",
-		files: []string{"service/internal/handover/*.go", "service/internal/rename/commits.go"},
-		tests: []string{"service/internal/handover", "service -test.run=Handover|HandlerAndProcess|HandlerFinds|ProcessPauses", "internal/test/servicelife -test.run=TestChanges"},
+		name:     "handover",
+		critical: []string{"service/internal/handover/*.go"},
+		tests:    []string{"service/internal/handover", "service -test.run=Handover|HandlerAndProcess|HandlerFinds|ProcessPauses", "internal/test/servicelife -test.run=TestChanges"},
 	},
 	{
 		name:  "keyindex",
@@ -36,16 +39,18 @@ var areas = []area{
 		tests: []string{"replica/local", "replica/quorum -test.run=Found"},
 	},
 	{
-		name:  "share",
-		files: []string{"internal/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
+		name:     "share",
+		files:    []string{"internal/share/*.go", "internal/broker/sharegroup/*.go", "group/*share.go", "internal/kafka/*share*.go"},
+		critical: []string{"internal/share/partition.go", "internal/share/position.go", "internal/share/delivery.go"},
 		tests: []string{
 			"internal/share", "internal/kafka/sharetest", "internal/kafka -test.run=Share", "transport/kafka/internal/differential -test.run=Share|UserWith",
 		},
 	},
 	{
-		name:  "process",
-		files: []string{"service/process*.go", "service/middleware.go", "service/grants.go", "service/internal/process/*.go"},
-		tests: []string{"service/internal/process", "service -test.run=Process|Timer|Expir|Middleware|Grants|Declar|WithoutKey|OnlyNewerFields|DefaultOptions"},
+		name:     "process",
+		files:    []string{"service/process*.go", "service/middleware.go", "service/grants.go", "service/internal/process/*.go"},
+		critical: []string{"service/internal/process/timers.go", "service/internal/process/trim.go", "service/internal/process/barrier.go"},
+		tests:    []string{"service/internal/process", "service -test.run=Process|Timer|Expir|Middleware|Grants|Declar|WithoutKey|OnlyNewerFields|DefaultOptions"},
 	},
 	{
 		name:  "explore",
@@ -53,22 +58,30 @@ var areas = []area{
 		tests: []string{"samsatest -test.run=Plan|Sample|Pairs|NamesOf|Crash|Scale|CallIs|Deployment|Explore"},
 	},
 	{
-		name:  "journal",
-		files: []string{"internal/journal/*.go", "log/journal*.go"},
-		tests: []string{"internal/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
+		name:     "journal",
+		files:    []string{"internal/journal/*.go", "log/journal*.go"},
+		critical: []string{"internal/journal/checkpoint.go", "internal/journal/replay.go"},
+		tests:    []string{"internal/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
 	},
 	{
-		name:  "retention",
-		files: []string{"replica/internal/retention/*.go", "replica/local/arrivals.go", "replica/local/retention.go"},
+		name: "retention",
+		critical: []string{
+			"replica/internal/retention/*.go", "replica/local/arrivals.go", "replica/local/retention.go", "replica/local/clock.go",
+			"replica/node/delete_records.go",
+		},
 		tests: []string{
-			"replica/internal/retention", "replica/local", "replica/node -test.run=Retention|DeleteBefore",
+			"replica/internal/retention", "replica/local", "replica/node",
 			"internal/test/scenario -test.run=Retention|Expires|DeleteBefore|LowTraffic|^TestUpgrade",
 		},
 	},
 	{
-		name:  "replay",
-		files: []string{"service/internal/backlog/replay.go", "service/internal/backlog/checkpoint.go", "service/handle/wait_log_open.go"},
-		tests: []string{"service/internal/backlog", "service/handle -test.run=WaitLog", "service/handle/window", "service/handle -test.run=."},
+		name: "replay",
+		critical: []string{
+			"service/internal/backlog/replay*.go", "service/internal/backlog/checkpoint.go", "service/internal/backlog/plan.go",
+			"service/internal/backlog/schedule.go", "service/internal/backlog/heap.go", "service/internal/backlog/index.go",
+			"service/handle/wait_log_open.go",
+		},
+		tests: []string{"service/internal/backlog", "service/handle/window", "service/handle"},
 	},
 	{
 		name:  "pause",
@@ -78,12 +91,16 @@ var areas = []area{
 	{
 		name:  "resize",
 		files: []string{"internal/broker/resize/*.go"},
-		tests: []string{"internal/broker/resize", "internal/test/scenario -test.run=Resize"},
+		critical: []string{
+			"internal/broker/resize/voters.go", "internal/broker/resize/steps.go", "internal/broker/resize/executor.go",
+			"internal/broker/resize/layout.go", "internal/broker/resize/replacement.go", "internal/broker/resize/substitution.go",
+		},
+		tests: []string{"internal/broker/resize", "internal/test/scenario -test.run=Resize|LostBroker"},
 	},
 	{
-		name:  "pruning",
-		files: []string{"service/backup/upkeep.go"},
-		tests: []string{"service/backup -test.run=Prun|Upkeep", "service/backup -test.run=."},
+		name:     "pruning",
+		critical: []string{"service/backup/upkeep.go", "service/backup/internal/archive/upkeep.go", "service/backup/internal/archive/partition.go"},
+		tests:    []string{"service/backup/internal/archive", "service/backup"},
 	},
 	{
 		name:  "coordinator",
@@ -101,6 +118,11 @@ var areas = []area{
 	{
 		name:  "scheduler",
 		files: []string{"service/internal/scheduler/*.go", "service/internal/scheduler/jobtable/*.go"},
+		critical: []string{
+			"service/internal/scheduler/owner.go", "service/internal/scheduler/owner_round.go", "service/internal/scheduler/discard.go",
+			"service/internal/scheduler/send_order.go", "service/internal/scheduler/jobtable/checkpoint.go",
+			"service/internal/scheduler/jobtable/index.go", "service/internal/scheduler/jobtable/round.go",
+		},
 		tests: []string{
 			"service/internal/scheduler/jobtable", "service/internal/scheduler",
 			"service -test.run=^TestJobs|Job$|TheJobs|TheID|ItsID|IDs$|^TestID|^TestRepeats|EmptyID|PlainOutput", "service/jobs",
@@ -115,9 +137,10 @@ var areas = []area{
 		},
 	},
 	{
-		name:  "cron",
-		files: []string{"service/internal/cron/*.go", "service/cron*.go", "service/jobs/cron.go"},
-		tests: []string{"service/internal/cron", "service -test.run=Cron|PackageOf"},
+		name:     "cron",
+		files:    []string{"service/internal/cron/*.go", "service/cron*.go", "service/jobs/cron.go"},
+		critical: []string{"service/internal/cron/planner.go", "service/internal/cron/retry.go", "service/cron_enqueuer.go"},
+		tests:    []string{"service/internal/cron", "service -test.run=Cron|PackageOf"},
 	},
 	{
 		name:  "flow",
@@ -136,9 +159,9 @@ var areas = []area{
 		},
 	},
 	{
-		name:  "leftovers",
-		files: []string{"internal/broker/leftover/*.go", "internal/topics/leftover.go"},
-		tests: []string{"internal/topics", "internal/broker/leftover", "internal/test/leftover"},
+		name:     "leftovers",
+		critical: []string{"internal/broker/leftover/*.go", "internal/topics/leftover.go"},
+		tests:    []string{"internal/topics", "internal/broker/leftover", "internal/test/leftover"},
 	},
 	{
 		name:  "acl",
@@ -159,24 +182,107 @@ var areas = []area{
 			"replica/control -test.run=Limit", "internal/test/scenario -test.run=Limit|GroupUsage|MakeSpace",
 		},
 	},
+	{
+		name:     "truncation",
+		critical: []string{"log/retain.go", "log/truncate.go", "log/reclaim.go", "log/bounds.go", "log/epochs.go", "log/recover.go"},
+		tests:    []string{"log"},
+	},
+	{
+		name:     "compaction",
+		critical: []string{"log/compact*.go", "replica/local/compact.go"},
+		tests:    []string{"log", "replica/local", "replica/node"},
+	},
+	{
+		name:     "watermark",
+		critical: []string{"replica/leader.go", "replica/follower.go", "replica/isr.go", "replica/discard.go", "replica/local/high_watermark.go"},
+		tests:    []string{"replica", "replica/local", "replica/node", "replica/replicatest"},
+	},
+	{
+		name: "voters",
+		critical: []string{
+			"replica/quorum/conf_change.go", "replica/quorum/membership.go", "replica/quorum/replacement.go", "replica/node/controller_voters.go",
+		},
+		tests: []string{"replica/quorum", "replica/node"},
+	},
+	{
+		name: "commits",
+		critical: []string{
+			"group/commit.go", "group/expire.go", "group/consume/commit.go", "group/consume/progress.go", "group/consume/position.go",
+			"group/consume/start_offset.go", "group/consume/truncation.go",
+		},
+		tests: []string{"group/consume", "group"},
+	},
+	{
+		name: "window",
+		critical: []string{
+			"service/handle/window/window.go", "service/handle/window/commit_state.go", "service/handle/window/position.go",
+			"service/handle/window/schedule.go", "service/handle/window/wait_log.go", "service/handle/window/wait_start.go",
+		},
+		tests: []string{"service/handle/window", "service/handle"},
+	},
+	{
+		name:     "hold",
+		critical: []string{"service/handle/hold.go", "service/handle/commit.go", "service/handle/maintenance.go", "service/handle/truncation.go"},
+		tests:    []string{"service/handle"},
+	},
+	{
+		name:     "rename",
+		critical: []string{"service/internal/rename/*.go", "service/handle/rename.go"},
+		tests:    []string{"service/internal/rename", "service/handle -test.run=Renam|Former", "service -test.run=Renam|Former|Handover"},
+	},
+	{
+		name: "ledger",
+		critical: []string{
+			"offsets/sqloffsets/internal/ledger/*.go", "offsets/sqloffsets/progress.go", "offsets/sqloffsets/outbox/expire.go",
+			"offsets/sqloffsets/outbox/kept.go",
+		},
+		tests: []string{"offsets/sqloffsets", "offsets/sqloffsets/outbox", "offsets/sqloffsets/sqlservice"},
+	},
+	{
+		name:     "jsoncodec",
+		critical: []string{"internal/base/jsoncodec/*.go"},
+		tests:    []string{"internal/base/jsoncodec"},
+	},
+	{
+		name:     "fetchbudget",
+		critical: []string{"internal/base/fetchbudget/*.go"},
+		tests:    []string{"internal/base/fetchbudget"},
+	},
+	{
+		name:     "spare",
+		critical: []string{"internal/transactor/spare_id.go"},
+		tests:    []string{"internal/transactor", "internal/test/scenario -test.run=Transact"},
+	},
 }
 
 // mutants returns all mutants of the area.
-func (a area) mutants(t *testing.T) (all []mutant) {
-	for _, pattern := range a.files {
-		paths, err := filepath.Glob(filepath.Join(moduleRoot, pattern))
+func (a area) mutants(t *testing.T) []mutant {
+	return mutateFiles(t, slices.Concat(a.files, a.critical))
+}
+
+// criticalMutants returns the mutants of which none may survive.
+func (a area) criticalMutants(t *testing.T) []mutant {
+	return slices.DeleteFunc(mutateFiles(t, a.critical), func(m mutant) bool { return !m.comparison })
+}
+
+func mutateFiles(t *testing.T, patterns []string) (all []mutant) {
+	var paths []string
+	for _, pattern := range patterns {
+		matches, err := filepath.Glob(filepath.Join(moduleRoot, pattern))
 		require.NoError(t, err)
-		require.NotEmpty(t, paths, "no file matches %s", pattern)
-		for _, path := range paths {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
-			}
-			text, err := os.ReadFile(path)
-			require.NoError(t, err)
-			mutants, err := mutate(strings.TrimPrefix(filepath.ToSlash(path), moduleRoot+"/"), string(text))
-			require.NoError(t, err)
-			all = append(all, mutants...)
+		require.NotEmpty(t, matches, "no file matches %s", pattern)
+		paths = append(paths, matches...)
+	}
+	slices.Sort(paths)
+	for _, path := range slices.Compact(paths) {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
 		}
+		text, err := os.ReadFile(path)
+		require.NoError(t, err)
+		mutants, err := mutate(strings.TrimPrefix(filepath.ToSlash(path), moduleRoot+"/"), string(text))
+		require.NoError(t, err)
+		all = append(all, mutants...)
 	}
 	return all
 }
@@ -196,7 +302,7 @@ func (a area) equivalent(t *testing.T) (ids []string) {
 func TestEquivalentMutantsStillExist(t *testing.T) {
 	for _, a := range areas {
 		mutants := a.mutants(t)
-		t.Logf("%s has %d mutants", a.name, len(mutants))
+		t.Logf("%s has %d mutants, of which %d are critical", a.name, len(mutants), len(a.criticalMutants(t)))
 		for _, id := range a.equivalent(t) {
 			if !slices.ContainsFunc(mutants, func(m mutant) bool { return m.id == id }) {
 				t.Errorf("the code of mutant %s has changed; remove it from testdata/equivalent/%s.txt", id, a.name)

@@ -23,6 +23,12 @@ type mutant struct {
 	fn     string
 	change string
 	edit   overlay.Edit
+
+	// comparison is set if the mutant changes a comparison, a comparator, min or max.
+	comparison  bool
+	replacement string
+	from, to    int // the range of edit.Old that is replaced
+	body        int // the offset of the function's statements in edit.Old
 }
 
 func (m mutant) String() string {
@@ -35,7 +41,8 @@ var (
 		token.EQL: {"!="}, token.NEQ: {"=="}, token.LAND: {"||"}, token.LOR: {"&&"},
 		token.ADD: {"-"}, token.SUB: {"+"}, token.MUL: {"/"}, token.QUO: {"*"},
 	}
-	wordSwaps = map[string]string{"true": "false", "false": "true", "min": "max", "max": "min", "break": "continue", "continue": "break"}
+	wordSwaps = map[string]string{"true": "false", "false": "true", "break": "continue", "continue": "break"}
+	opposites = map[string]string{"min": "max", "max": "min", "Before": "After", "After": "Before"}
 	// skippedCalls are left alone, with their arguments. They log, format messages or allocate, or
 	// any test would notice their absence.
 	skippedCalls = []string{"Debug", "Info", "Warn", "Error", "Errorf", "panic", "make", "Lock", "Unlock", "RLock", "RUnlock", "unlock"}
@@ -67,13 +74,19 @@ type mutator struct {
 func (m *mutator) visit(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.CallExpr:
+		m.changeMinMax(n)
+		m.reverseComparator(n)
 		return !isSkippedCall(n)
 	case *ast.BinaryExpr:
 		if isErrorCheck(n) {
 			return false
 		}
+		add := m.add
+		if n.Op.Precedence() == token.EQL.Precedence() {
+			add = m.addComparison
+		}
 		for _, op := range operatorSwaps[n.Op] {
-			m.add(n, "("+m.textOf(n.X)+") "+op+" ("+m.textOf(n.Y)+")", n.Op.String()+" to "+op+" in "+m.textOf(n))
+			add(n, "("+m.textOf(n.X)+") "+op+" ("+m.textOf(n.Y)+")", n.Op.String()+" to "+op+" in "+m.textOf(n))
 		}
 	case *ast.Ident, *ast.BranchStmt:
 		if word := wordSwaps[m.textOf(n)]; word != "" {
@@ -95,6 +108,42 @@ func (m *mutator) visit(n ast.Node) bool {
 	return true
 }
 
+// changeMinMax swaps min and max, and drops each argument. To keep the result's type and the use of
+// all variables, min(a, b) without b is written as max(a, min(a, b)).
+func (m *mutator) changeMinMax(call *ast.CallExpr) {
+	name := m.textOf(call.Fun)
+	if name != "min" && name != "max" {
+		return
+	}
+	opposite := opposites[name]
+	m.addComparison(call, opposite+m.between(call.Lparen, call.End()), name+" to "+opposite)
+	for _, dropped := range call.Args {
+		var kept []string
+		for _, arg := range call.Args {
+			if arg != dropped {
+				kept = append(kept, m.textOf(arg))
+			}
+		}
+		replacement := fmt.Sprintf("%s(%s(%s), %s)", opposite, name, strings.Join(kept, ", "), m.textOf(call))
+		m.addComparison(call, replacement, "drop "+m.textOf(dropped)+" from "+m.textOf(call))
+	}
+}
+
+// reverseComparator negates the result of Compare, and swaps the methods Before and After.
+func (m *mutator) reverseComparator(call *ast.CallExpr) {
+	method, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok || m.textOf(method) == "time.After" {
+		return
+	}
+	change := "reverse " + m.textOf(call)
+	switch name := method.Sel.Name; name {
+	case "Compare":
+		m.addComparison(call, "(-"+m.textOf(call)+")", change)
+	case "Before", "After":
+		m.addComparison(call, m.textOf(method.X)+"."+opposites[name]+m.between(call.Lparen, call.End()), change)
+	}
+}
+
 func (m *mutator) deleteEach(statements []ast.Stmt) {
 	for _, s := range statements {
 		var deletable bool
@@ -110,6 +159,11 @@ func (m *mutator) deleteEach(statements []ast.Stmt) {
 			m.add(s, "if false { "+m.textOf(s)+" }", "delete "+m.textOf(s)) // its variables stay in use
 		}
 	}
+}
+
+func (m *mutator) addComparison(n ast.Node, replacement, change string) {
+	m.add(n, replacement, change)
+	m.mutants[len(m.mutants)-1].comparison = true
 }
 
 func (m *mutator) add(n ast.Node, replacement, change string) {
@@ -128,6 +182,11 @@ func (m *mutator) add(n ast.Node, replacement, change string) {
 		fn:     fn,
 		change: change,
 		edit:   overlay.Edit{File: m.file, Old: m.textOf(m.fn), New: m.between(m.fn.Pos(), n.Pos()) + replacement + m.between(n.End(), m.fn.End())},
+
+		replacement: replacement,
+		from:        int(n.Pos() - m.fn.Pos()),
+		to:          int(n.End() - m.fn.Pos()),
+		body:        int(m.fn.Body.Lbrace-m.fn.Pos()) + 1,
 	})
 }
 
@@ -148,7 +207,7 @@ func isSkippedCall(e ast.Expr) bool {
 func isErrorCheck(e ast.Expr) bool { return types.ExprString(e) == "err != nil" }
 
 func TestMutateChangesOneThingAtATime(t *testing.T) {
-	const fn = `func f() { mu.Lock(); for range xs { if a < b { n++ } }; if err != nil { log.Warn("", n+1) }; v := min(a, b) }`
+	const fn = `func f() { mu.Lock(); for range xs { if a < b { n++ } }; if err != nil { log.Warn("", n+1) }; v := min(x, y); w := f(t.After(u), cmp.Compare(p, q)) }`
 	mutants, err := mutate("f.go", "package p\n"+fn)
 	require.NoError(t, err)
 	changes := [][2]string{
@@ -158,6 +217,10 @@ func TestMutateChangesOneThingAtATime(t *testing.T) {
 		{"a < b", "((a) >= (b))"},
 		{"n++", "if false { n++ }"},
 		{"min", "max"},
+		{"min(x, y)", "max(min(y), min(x, y))"},
+		{"min(x, y)", "max(min(x), min(x, y))"},
+		{"After", "Before"},
+		{"cmp.Compare(p, q)", "(-cmp.Compare(p, q))"},
 	}
 	require.Len(t, mutants, len(changes))
 

@@ -14,12 +14,26 @@ import (
 	"strings"
 )
 
-// selectorFile declares the selected bug in each package that has planted bugs.
+// selectorFile declares the selected bug in each package that has planted bugs. An edit may also
+// call plantedProbe, which returns the original value, and prints "probe N" when it first differs
+// from the changed one. It does not allocate, because some tests count allocations.
 const selectorFile = `package %s
 
-import "os"
+import (
+	"os"
+	"sync/atomic"
+)
 
 var plantedBug = os.Getenv(%q)
+
+var plantedProbeFired [1 << 16]atomic.Bool
+
+func plantedProbe[T comparable](n int, original, changed T) T {
+	if original != changed && !plantedProbeFired[n].Swap(true) {
+		println("probe", n)
+	}
+	return original
+}
 `
 
 // plant returns the texts of all files that the edits change. Each function that a bug changes gets
