@@ -3,9 +3,14 @@
 //
 //	SAMSA_FIRST_SEED=1 go test ./internal/test/mutants -run Sample -mutants=100 -timeout 1h -v
 //
-// Nine in ten of the mutants that change behaviour must be caught. Give a survivor a small, direct
-// test, or delete the needless code. If it cannot change behaviour, copy its line of the report to
-// the area's file in testdata/equivalent, below a comment that gives the reason. -only runs it again.
+// Nine in ten of the mutants that change behaviour must be caught. In an area's critical files, all
+// mutants of comparisons, min and max must be:
+//
+//	go test ./internal/test/mutants -run Critical -critical -timeout 3h -v
+//
+// Give a survivor a small, direct test, or delete the needless code. If it cannot change behaviour,
+// copy its line of the report to the area's file in testdata/equivalent, below a comment that gives
+// the reason. -only runs it again.
 //
 // A mutant's name and rank do not depend on other functions, so a seed keeps most of its sample
 // while the code changes. The sample is divided equally among the areas.
