@@ -72,3 +72,28 @@ func TestEpochCacheIsNotModifiedInPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestDecodeEpochsRequiresStrictlyIncreasingEntries(t *testing.T) {
+	for name, tt := range map[string]struct {
+		epochs epochCache
+		want   error
+	}{
+		"no entries":        {nil, nil},
+		"adjacent entries":  {epochCache{{0, 0}, {1, 1}}, nil},
+		"a repeated epoch":  {epochCache{{1, 0}, {1, 5}}, ErrCorrupt},
+		"a repeated offset": {epochCache{{1, 5}, {2, 5}}, ErrCorrupt},
+	} {
+		_, err := decodeEpochs(tt.epochs.encode())
+		require.ErrorIs(t, err, tt.want, name)
+	}
+}
+
+func TestEpochFillersCoverExactlyTheRequestedOffsets(t *testing.T) {
+	const longestBatch = 1 << 31
+	epochs := epochCache{{1, 0}, {2, 10}, {3, 20}}
+	var got [][2]Offset
+	for _, b := range epochs.fillers(15, 21+longestBatch) {
+		got = append(got, [2]Offset{b.First(), b.Next()})
+	}
+	require.Equal(t, [][2]Offset{{15, 20}, {20, 20 + longestBatch}, {20 + longestBatch, 21 + longestBatch}}, got)
+}

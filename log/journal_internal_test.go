@@ -91,3 +91,14 @@ func TestLogThatLeftJournalKeepsNoStagedBatches(t *testing.T) {
 	l.journal.stage(l.activeSegment, 0, []byte("a"), 0, keepAssignedEpochs)
 	require.Nil(t, l.journal.takeStaged())
 }
+
+func TestOpenReportsCorruptBatchBetweenFlushedEndAndJournalEntries(t *testing.T) {
+	l := openJournalMember(t)
+	lagging := l.checkpoint.lastSlot
+	lagging.flushedEnd = 0
+	require.NoError(t, l.checkpoint.write(lagging))
+	_, err := l.activeSegment.file.WriteAt([]byte("damage"), BatchOverhead) // the first batch is not in the journal
+	require.NoError(t, err)
+	_, _, err = Open(l.fsys, l.dir, Config{})
+	require.ErrorIs(t, err, ErrCorrupt)
+}

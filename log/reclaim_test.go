@@ -2,7 +2,9 @@ package log_test
 
 import (
 	"math/rand"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,7 +20,7 @@ func TestStartForSizeKeepsAtLeastTheLimit(t *testing.T) {
 	for _, tt := range []struct {
 		bytes      int64
 		upTo, want log.Offset
-	}{{1, 100, 98}, {3 * batch, 100, 94}, {3*batch + 1, 100, 92}, {1, 41, 40}, {48 * batch, 100, 10}, {60 * batch, 100, 10}} {
+	}{{1, 100, 98}, {3 * batch, 100, 94}, {3*batch + 1, 100, 92}, {1, 41, 40}, {1, 40, 40}, {48 * batch, 100, 10}, {60 * batch, 100, 10}} {
 		got, err := l.StartForSize(tt.bytes, tt.upTo)
 		require.NoError(t, err)
 		require.Equal(t, tt.want, got, "%+v", tt)
@@ -103,5 +105,63 @@ func TestReclaimIgnoresDamageInDeletedBatchesAndKeepsTheirEpochs(t *testing.T) {
 
 		l = shutDownAndReopen(t, d, l, how, log.Config{})
 		require.Equal(t, want, readValues(t, l, 72), "the seek checks the offsets and epochs of the fillers")
+	}
+}
+
+func TestStartForSizeReadsNothingUnlessPartOfOldestSegmentIsExcess(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 3, 2)
+	reads := countCallsOnFiles(d, logtest.Read, "")
+	for _, batches := range []int64{5, 2} {
+		start, err := l.StartForSize(batches*appendedBatchSize, 10)
+		require.NoError(t, err)
+		require.Zero(t, start, "keeping %d batches", batches)
+		require.Zero(t, *reads, "keeping %d batches", batches)
+	}
+}
+
+func TestStartForSizeReportsDamageOnlyInExcessBatches(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 3)
+	require.NoError(t, d.FlipBit(segmentFileAt(0), 2*appendedBatchSize-2, 0)) // in the second batch
+	start, err := l.StartForSize(2*appendedBatchSize, 6)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, start)
+	_, err = l.StartForSize(appendedBatchSize, 6)
+	require.ErrorIs(t, err, log.ErrCorrupt)
+}
+
+func TestSizeFromRemovedOffsetCountsWholeLog(t *testing.T) {
+	_, l := logWithSegmentsOf(t, 1, 2)
+	require.NoError(t, l.DeleteBefore(2))
+	size, err := l.SizeFrom(0)
+	require.NoError(t, err)
+	require.Equal(t, 2*appendedBatchSize, size)
+}
+
+func TestSizeFromIsNotNegativeIfLogIsRewrittenMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, l := logWithSegmentsOf(t, 1, 1, 1)
+		l = shutDownAndReopen(t, d, l, "closed", log.Config{})
+		release := d.Hold(logtest.Open, "*2.log") // after the first segment has been measured
+		var size int64
+		var err error
+		go func() { size, err = l.SizeFrom(1) }()
+		synctest.Wait()
+		require.NoError(t, l.Truncate(0))
+		appendValues(t, l, 0, strings.Repeat("x", 1000), "y")
+		release()
+		synctest.Wait()
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, size, int64(0))
+	})
+}
+
+func TestReclaimableIsZeroIfNoneOrAllOfSegmentIsDeleted(t *testing.T) {
+	_, l := logWithSegmentsOf(t, 3)
+	for _, start := range []log.Offset{0, 6} {
+		require.NoError(t, l.DeleteBefore(start))
+		freed, written, err := l.Reclaimable()
+		require.NoError(t, err)
+		require.Zero(t, freed, "start %d", start)
+		require.Zero(t, written, "start %d", start)
 	}
 }

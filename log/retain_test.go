@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,36 @@ func appendBatches(t testing.TB, l *log.Log, batches int) {
 		_, err := l.Append(max(log.Epoch(i/20), l.LastEpoch()), batchWithTimestamps(int64(1000+10*i), int64(1005+10*i)))
 		require.NoError(t, err)
 	}
+}
+
+// appendedBatchSize is the size of a batch of appendBatches.
+var appendedBatchSize = int64(len(batchWithTimestamps(1000, 1005)))
+
+// logWithSegmentsOf returns an unflushed log in "d" with one segment for each count of batches.
+// Its clock stands still.
+func logWithSegmentsOf(t *testing.T, batches ...int) (*logtest.Disk, *log.Log) {
+	d := logtest.NewDisk(log.NewMemFS())
+	l := openLog(t, d, "d", log.Config{Now: tickingClock(0)})
+	for _, n := range batches {
+		require.NoError(t, l.Roll())
+		appendBatches(t, l, n)
+	}
+	return d, l
+}
+
+func segmentFileAt(base log.Offset) string {
+	return filepath.Join("d", fmt.Sprintf("%020d.log", base))
+}
+
+// countCallsOnFiles counts the following calls of ops on the names that have the given suffix.
+func countCallsOnFiles(d *logtest.Disk, ops logtest.Op, suffix string) *int {
+	var calls int
+	d.Before(func(op logtest.Op, name string) {
+		if op&ops != 0 && strings.HasSuffix(name, suffix) {
+			calls++
+		}
+	})
+	return &calls
 }
 
 // listFiles returns the names in directory "d" that have the given suffix.
@@ -462,4 +493,119 @@ func TestCloseSegmentRollsAtTheNextAppend(t *testing.T) {
 	appendBatches(t, l, 1)
 	require.Len(t, l.Segments(), 2)
 	require.EqualValues(t, 2, l.ActiveSegmentBase())
+}
+
+func TestRollOnNextAppendIgnoresEmptySegment(t *testing.T) {
+	_, l := logWithSegmentsOf(t, 1, 0)
+	l.RollOnNextAppend(2)
+	appendBatches(t, l, 2)
+	require.Len(t, l.Segments(), 2)
+}
+
+func TestExpiredAppliesLimitsExactly(t *testing.T) {
+	_, l := logWithSegmentsOf(t, 1, 2)
+	now := time.UnixMilli(2005) // a second after the last record of the first segment
+	for keep, want := range map[log.Retention]log.Offset{
+		{Age: time.Second}:                    0,
+		{Age: time.Second - time.Millisecond}: 2,
+		{Bytes: 2*appendedBatchSize + 1}:      0,
+		{Bytes: 2 * appendedBatchSize}:        2,
+	} {
+		start, _, err := l.Expired(now, keep, 6)
+		require.NoError(t, err)
+		require.Equal(t, want, start, "%+v", keep)
+	}
+}
+
+func TestSegmentWithoutSealExpiresByAge(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 1, 2)
+	require.NoError(t, l.Close())
+	require.NoError(t, d.Remove("d/00000000000000000000.sum"))
+	l = openLog(t, d, "d", log.Config{})
+	start, _, err := l.Expired(time.UnixMilli(2006), log.Retention{Age: time.Second}, 6)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, start)
+}
+
+func TestUnopenedSegmentHasSizeZero(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 1, 1)
+	l = shutDownAndReopen(t, d, l, "closed", log.Config{})
+	require.Equal(t, []log.SegmentInfo{{Base: 0}, {Base: 2, Size: appendedBatchSize}}, l.Segments())
+	require.NoError(t, l.Close())
+	size, err := l.Size()
+	require.NoError(t, err)
+	require.Equal(t, appendedBatchSize, size, "a closed log opens no segment")
+}
+
+func TestFullyDeletedActiveSegmentIsRemovedAfterRoll(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 3)
+	require.NoError(t, l.DeleteBefore(6))
+	_, roll, err := l.Expired(time.UnixMilli(0), log.Retention{}, 6)
+	require.NoError(t, err)
+	require.True(t, roll, "even without a limit")
+	require.NoError(t, l.Roll())
+	require.NoError(t, l.DeleteBefore(0))
+	require.EqualValues(t, 6, l.Start(), "deleted records do not return")
+	require.Equal(t, []string{"00000000000000000006.log"}, listFiles(t, d, ".log"))
+}
+
+func TestDeletionInsideFirstBatchWritesOnlyForExactOffset(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 3)
+	before := d.Mutations()
+	require.NoError(t, l.DeleteBefore(1))
+	require.Equal(t, before, d.Mutations())
+
+	require.NoError(t, l.DeleteRecordsBefore(1))
+	require.EqualValues(t, 1, l.FirstUndeletedOffset())
+
+	calls := countCallsOnFiles(d, logtest.Read|logtest.Mutate, "")
+	require.NoError(t, l.DeleteRecordsBefore(1))
+	require.Zero(t, *calls, "a repeated deletion does no I/O")
+}
+
+func TestDeleteBeforeNeverLowersFirstUndeletedOffset(t *testing.T) {
+	d, l := logWithSegmentsOf(t)
+	appendAll(t, l, batchOf("a"), batchOf("b", "c", "d"))
+	require.NoError(t, l.Close())
+	writeBoundsFile(t, d, 0, 2)
+	l = openLog(t, d, "d", log.Config{})
+	require.NoError(t, l.DeleteBefore(3))
+	require.EqualValues(t, 1, l.Start())
+	require.EqualValues(t, 2, l.FirstUndeletedOffset())
+}
+
+func TestDeleteBeforeReadsNothingAfterWaitingForSameDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, l := logWithSegmentsOf(t, 3)
+		release := d.Hold(logtest.Sync, "")
+		done := make(chan error, 2)
+		for range 2 {
+			go func() { done <- l.DeleteBefore(2) }()
+			synctest.Wait()
+		}
+		reads := countCallsOnFiles(d, logtest.Read, ".log")
+		release()
+		require.NoError(t, <-done)
+		require.NoError(t, <-done)
+		require.Zero(t, *reads)
+	})
+}
+
+func TestOldestSelectsWholeSegmentsBelowUpTo(t *testing.T) {
+	for name, tt := range map[string]struct {
+		segments []int
+		upTo     log.Offset
+		bytes    int64
+		want     log.Excess
+	}{
+		"nothing to free":               {[]int{1, 1}, 4, 0, log.Excess{}},
+		"one byte":                      {[]int{1, 1}, 4, 1, log.Excess{Below: 2}},
+		"upTo inside the first segment": {[]int{1, 1}, 1, 1000, log.Excess{}},
+		"upTo at the end of a segment":  {[]int{1, 1}, 2, 1000, log.Excess{Below: 2}},
+		"the active segment":            {[]int{1, 1}, 4, 1000, log.Excess{Below: 4, Roll: true}},
+		"an empty active segment":       {[]int{1, 0}, 2, 1000, log.Excess{Below: 2}},
+	} {
+		_, l := logWithSegmentsOf(t, tt.segments...)
+		require.Equal(t, []log.Excess{tt.want}, log.Oldest([]*log.Log{l}, []log.Offset{tt.upTo}, tt.bytes), name)
+	}
 }

@@ -1,8 +1,10 @@
 package log_test
 
 import (
+	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -36,4 +38,40 @@ func TestRecordsSavedToFileSurviveLogTruncation(t *testing.T) {
 		next = b.Next()
 	}
 	require.Equal(t, end, next)
+}
+
+func TestSaveTailToFileFromDeletedOffsetBeginsAtStart(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 3)
+	require.NoError(t, l.DeleteBefore(2))
+	path, err := l.SaveTailToFile(0)
+	require.NoError(t, err)
+	require.Equal(t, 2*appendedBatchSize, fileSize(t, d, filepath.Base(path)))
+}
+
+func TestSaveTailToFileKeepsDiskReserveFree(t *testing.T) {
+	const reserve = 1000
+	d, l := logWithSegmentsOf(t, 3)
+	l = shutDownAndReopen(t, d, l, "closed", log.Config{Space: log.NewSpace(d, "d", reserve)})
+	d.Limit(d.Used() + reserve)
+	_, err := l.SaveTailToFile(0)
+	require.ErrorIs(t, err, log.ErrFull)
+}
+
+func TestTruncateDoesNotExcuseSequenceGaps(t *testing.T) {
+	_, l := logWithSegmentsOf(t)
+	appendAll(t, l, idempotentBatch(0), idempotentBatch(1))
+	require.NoError(t, l.Truncate(1))
+	require.False(t, l.MayHaveForgotten(idempotentBatch(5), time.Time{}))
+}
+
+func TestTruncateDoesNotLeakFileOfLastReadSegment(t *testing.T) {
+	d, l := logWithSegmentsOf(t, 1, 1, 2)
+	l = shutDownAndReopen(t, d, l, "closed", log.Config{})
+	_, err := l.Read(0, 2, 1)
+	require.NoError(t, err)
+	require.NoError(t, l.Truncate(6))
+	require.Contains(t, d.Handles(), segmentFileAt(0))
+	_, err = l.Read(2, 4, 1)
+	require.NoError(t, err)
+	require.NotContains(t, d.Handles(), segmentFileAt(0))
 }
