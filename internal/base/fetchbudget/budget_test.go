@@ -226,3 +226,47 @@ func TestRandomReadersFinishWithinTheBudget(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitersOfOneClientAreServedInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(limit)
+		holder := hold(t, b, limit)
+		client := b.NewClient(func() {})
+		first := await(t, client.NewReservation(), limit)
+		second := await(t, client.NewReservation(), limit)
+		holder.Release()
+		require.True(t, <-first)
+		require.False(t, <-second)
+	})
+}
+
+func TestOversizedTurnAdmitsLargerBatchThanWasDenied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(limit)
+		holder := hold(t, b, limit)
+		r := newReservation(b)
+		turn := await(t, r, 5*mib)
+		holder.Release()
+		require.True(t, <-turn)
+		require.True(t, r.Charge(6*mib))
+		require.Equal(t, 6*mib, r.ChargedBytes())
+	})
+}
+
+func TestSmallResponseStaysFreeWhileItIsSent(t *testing.T) {
+	b := New(limit)
+	r := hold(t, b, FreeBytes)
+	r.StartSending(FreeBytes)
+	require.Zero(t, b.queues[ordinary].reservedBytes)
+	require.Zero(t, r.sendingSince, "the stall timeout does not apply")
+}
+
+func TestOnlyProxyReservationIsProxy(t *testing.T) {
+	client := New(limit).NewClient(func() {})
+	require.True(t, client.NewProxyReservation().IsProxy())
+	require.False(t, client.NewReservation().IsProxy())
+
+	var unlimited *Client
+	require.Nil(t, unlimited.NewProxyReservation())
+	require.False(t, unlimited.NewProxyReservation().IsProxy())
+}
