@@ -168,6 +168,7 @@ type (
 		One      zeroAtOne         `json:",omitzero"`
 		Reporter zeroReporter      `json:",omitzero"`
 		Number   int               `json:",string"`
+		Ratio    float64           `json:",string"`
 		Text     string            `json:",string"`
 		Pointer  *bool             `json:",string"`
 		Nested   *map[string]int   `json:"nested"`
@@ -209,6 +210,16 @@ func TestMarshalReportsErrorsAndCycles(t *testing.T) {
 	cycle["a"], cycle["b"] = cycle, cycle
 	_, err := Marshal(cycle)
 	require.ErrorContains(t, err, "cycle")
+}
+
+func TestTraversalAssumesCycleOnlyBeyondMaxDepth(t *testing.T) {
+	v := reflect.ValueOf(1)
+	require.False(t, missesMarshaler(v, maxDepth))
+	require.True(t, missesMarshaler(v, maxDepth+1))
+	_, err := encode(v, maxDepth)
+	require.NoError(t, err)
+	_, err = encode(v, maxDepth+1)
+	require.ErrorIs(t, err, errTooDeep)
 }
 
 func BenchmarkMarshal(b *testing.B) {

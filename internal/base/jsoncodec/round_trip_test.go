@@ -92,6 +92,13 @@ func TestPredictRoundTripNamesTheFieldsThatAreLost(t *testing.T) {
 	}
 }
 
+func TestPredictRoundTripReportsTaggedEmbeddedPointerToUnexportedType(t *testing.T) {
+	type order struct {
+		*item `json:"item"`
+	}
+	require.True(t, MayBeUnreadable(reflect.TypeOf(order{item: nil})))
+}
+
 func TestPredictRoundTripAcceptsCommonTypes(t *testing.T) {
 	type cached struct {
 		sync.RWMutex
@@ -103,6 +110,7 @@ func TestPredictRoundTripAcceptsCommonTypes(t *testing.T) {
 	plain := []any{
 		"", []byte{}, struct{}{}, map[int]struct{}{}, &cached{cache: nil}, time.Time{}, &time.Time{}, time.Second,
 		json.RawMessage{}, json.Number(""), sql.NullTime{}, sql.Null[int]{}, url.URL{}, struct{ A, B item }{},
+		map[uintptr]int{}, struct{ marker struct{} }{marker: struct{}{}},
 	}
 	for _, value := range plain {
 		require.False(t, MayBeUnreadable(reflect.TypeOf(value)), "%T", value)

@@ -71,3 +71,11 @@ func TestDroppedNamesTheMembersThatTheTypeLoses(t *testing.T) {
 	}
 	require.Nil(t, Dropped(typ, []byte(`{"Tips":5}`), []byte(`{}`), []byte("\x08\x01")))
 }
+
+func TestDroppedHidesMapKeysInsideLists(t *testing.T) {
+	stored := []byte(`[{"ann":{"Tax":2}}]`)
+	reencoded := []byte(`[{"ann":{"Price":0}}]`)
+	for _, value := range []any{[]map[string]item{}, [1]map[string]item{}} {
+		require.Equal(t, []string{"*.*.Tax"}, Dropped(reflect.TypeOf(value), stored, reencoded, reencoded), "%T", value)
+	}
+}
