@@ -25,6 +25,7 @@ func TestProgressSkipsOnlyRepublishedRecordsThatWereProcessed(t *testing.T) {
 		"copy of an original":     {{2, 0, "a", 12, false}, {3, 1, "a", 20, true}},
 		"copy of a republication": {{4, 1, "a", 20, false}, {4, 1, "a", 21, false}, {2, 2, "a", 30, true}, {4, 1, "a", 31, false}},
 		"rewound":                 {{2, 0, "a", 10, false}, {3, 1, "a", 20, false}},
+		"rewound by one record":   {{3, 1, "a", 20, true}, {3, 1, "a", 20, false}, {2, 2, "a", 30, false}},
 		"topic created again":     {{2, 1, "b", 0, true}, {3, 1, "b", 1, true}, {4, 1, "b", 2, false}},
 		"topic deleted unread":    {{5, 0, "b", 0, false}, {4, 1, "a", 20, false}},
 	} {
