@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/service/internal/keystate"
 	"github.com/samsalog/samsa/service/internal/rename"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
@@ -24,13 +26,20 @@ type guardFixture struct {
 	*Guard
 	t            *testing.T
 	cluster      *samsatest.Cluster
-	lettersIn    string // the group that has a dead letter
-	duringSearch func() // runs once, in the next search for work
+	lettersIn    string                                    // the group that has a dead letter
+	duringSearch func()                                    // runs once, in the next search for work
+	authorize    atomic.Pointer[func(samsa.Request) error] // nil allows all requests
 }
 
 func withGuard(t *testing.T, test func(*testing.T, *guardFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &guardFixture{t: t, cluster: samsatest.Start(t, 1)}
+		f := &guardFixture{t: t}
+		f.cluster = samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: func(r samsa.Request) error {
+			if authorize := f.authorize.Load(); authorize != nil {
+				return (*authorize)(r)
+			}
+			return nil
+		}}})
 		f.Guard = &Guard{
 			Client: f.cluster.Client(),
 			Logger: slog.New(slog.DiscardHandler),
@@ -49,6 +58,19 @@ func withGuard(t *testing.T, test func(*testing.T, *guardFixture)) {
 		f.commit("billing.inputs", 5)
 		test(t, f)
 	})
+}
+
+func (f *guardFixture) onRequest(authorize func(samsa.Request) error) { f.authorize.Store(&authorize) }
+
+// becomeProcess turns the guard into that of the input group of process "billing".
+func (f *guardFixture) becomeProcess() {
+	f.Self.Kind = deploy.Process
+	f.Group = "billing.inputs"
+}
+
+func (f *guardFixture) pause(group string) {
+	cfg := samsa.TopicConfig{Name: topics.ControlTopic(group), Retention: topics.PausedRetention}
+	require.NoError(f.t, f.Client.CreateTopic(f.t.Context(), cfg))
 }
 
 func (f *guardFixture) create(names ...string) {
@@ -283,4 +305,116 @@ func TestStoredPauseKeepsTheProgressInTheRequeueTopic(t *testing.T) {
 			require.Equal(t, c.stores, strings.Contains(commits[0].Metadata, errNotOwner.Error()))
 		})
 	}
+}
+
+func TestStorePauseRepeatsACauseOncePerInterval(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.create("billing.again")
+		stores := func(cause error) bool {
+			require.NoError(t, f.Client.Group("billing").Reset(t.Context(), samsa.StartEarliest, "billing.again"))
+			f.StorePause(t.Context(), cause)
+			commits, err := rename.StableCommits(t.Context(), f.Client, "billing", "billing.again")
+			require.NoError(t, err)
+			return strings.Contains(commits[0].Metadata, cause.Error())
+		}
+		require.True(t, stores(errNotOwner))
+		time.Sleep(rename.MarkInterval - 1)
+		require.False(t, stores(errNotOwner))
+		time.Sleep(1)
+		require.True(t, stores(errNotOwner))
+		require.True(t, stores(errCommitsChanged), "a new cause does not wait")
+	})
+}
+
+func TestGuardRefusesAnAssignmentIfTheOtherSideCommitsDuringTheCheck(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.commit("billing", 5)
+		require.NoError(t, f.CheckAssignment(t.Context(), nil))
+
+		other := f.cluster.Broker(1).Client().Group("billing.inputs")
+		f.onRequest(func(r samsa.Request) error {
+			if r.Group == "billing" { // the guard has read the other side
+				return other.Commit(t.Context(), samsa.Position{TopicPartition: orders, Offset: 7})
+			}
+			return nil
+		})
+		require.ErrorIs(t, f.CheckAssignment(t.Context(), nil), errCommitsChanged)
+	})
+}
+
+func TestGuardNeedsNothingOfTheOtherSideAfterAMove(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.awaitDelay()
+		require.NoError(t, f.Step(t.Context()))
+
+		f.duringSearch = func() { t.Error("the guard searches for work again") }
+		f.onRequest(func(r samsa.Request) error {
+			if r.Group == "billing.inputs" {
+				return samsa.ErrDenied
+			}
+			return nil
+		})
+		require.NoError(t, f.Step(t.Context()))
+	})
+}
+
+func TestOnlyAProcessWaitsWhileItsNameIsPaused(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.pause("billing")
+		f.awaitDelay()
+		require.NoError(t, f.Step(t.Context()))
+		f.becomeProcess()
+		f.requireRule("former handler paused")
+	})
+}
+
+func TestOnlyAReturningProcessWarnsOfItsPausedGroups(t *testing.T) {
+	const remedy = "samsa group resume billing.timers"
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		var log strings.Builder
+		f.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		f.pause("billing.timers")
+		f.awaitDelay()
+		require.NoError(t, f.Step(t.Context()))
+		require.NotContains(t, log.String(), remedy)
+
+		f.becomeProcess()
+		f.requireRule("former build may restart")
+		time.Sleep(takeoverDelays[deploy.Process])
+		require.NoError(t, f.Step(t.Context()))
+		require.Contains(t, log.String(), remedy)
+	})
+}
+
+func TestGuardChecksTheStateBeforeAMove(t *testing.T) {
+	owner := topics.StateOwnerTopic("totals")
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.Self.State = "totals"
+		f.awaitDelay()
+		require.NotContains(t, f.Client.Topics(), owner, "a handler claims its state only after the move")
+
+		process := *f.Guard
+		process.Self.Kind = deploy.Process
+		require.NoError(t, process.checkState(t.Context()))
+		require.Contains(t, f.Client.Topics(), owner)
+
+		require.ErrorIs(t, f.Step(t.Context()), keystate.ErrForeignClaim)
+		require.EqualValues(t, -1, f.committed("billing").Offset)
+	})
+}
+
+func TestProcessWithoutProgressWaitsForItsRenamedHandler(t *testing.T) {
+	withGuard(t, func(t *testing.T, f *guardFixture) {
+		f.awaitDelay()
+		require.NoError(t, f.Step(t.Context()))
+		f.create("invoices.again")
+		require.NoError(t, f.Client.CreateTopic(t.Context(), samsa.TopicConfig{Name: "billing.dead", Compact: true}))
+		invoices := rename.Handlers{Client: f.Client, Group: "invoices", Topics: f.Self.Inputs}
+		require.NoError(t, invoices.MoveFrom(t.Context(), "billing"))
+
+		f.becomeProcess()
+		f.requireRule("former handler renamed")
+		f.commit("billing.inputs", 7)
+		require.NoError(t, f.Step(t.Context()), "a reset wins")
+	})
 }
