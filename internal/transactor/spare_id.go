@@ -43,20 +43,33 @@ func (s *spareID) noteCommit(took time.Duration) { s.markersDueAt = time.Now().A
 // alternateID continues with the spare ID if the present one would have to wait. It never blocks.
 func (t *Transactor) alternateID() {
 	s := &t.spare
-	if t.cfg.Group == "" || t.needsInit || !t.defersJoins() || len(t.unmarked) == 0 || !time.Now().Before(s.markersDueAt) {
+	if !t.offsetsWouldWait(time.Now()) || !t.defersJoins() {
 		s.busyTransactions = 0
 		return
 	}
 	s.busyTransactions++
 	s.collectInit()
 	switch {
-	case s.ready && time.Since(s.lastUsed) < t.maxIdleTime():
+	case s.usable(time.Now(), t.maxIdleTime()):
 		next := s.pooledID
 		s.pooledID, s.markersDueAt = t.presentID(), time.Time{}
 		t.resumeID(next)
-	case s.busyTransactions >= minBusyTransactions && s.initialized == nil && time.Now().After(s.retryAt):
+	case s.initIsDue(time.Now()):
 		t.startSpareInit()
 	}
+}
+
+// offsetsWouldWait reports whether the next transaction's offsets would wait for the markers of the latest commit.
+func (t *Transactor) offsetsWouldWait(now time.Time) bool {
+	return t.cfg.Group != "" && !t.needsInit && len(t.unmarked) > 0 && now.Before(t.spare.markersDueAt)
+}
+
+func (s *spareID) usable(now time.Time, maxIdle time.Duration) bool {
+	return s.ready && now.Sub(s.lastUsed) < maxIdle
+}
+
+func (s *spareID) initIsDue(now time.Time) bool {
+	return s.busyTransactions >= minBusyTransactions && s.initialized == nil && now.After(s.retryAt)
 }
 
 func (t *Transactor) startSpareInit() {
@@ -68,17 +81,23 @@ func (t *Transactor) startSpareInit() {
 			s.init.Name = cluster.NewTransactionalID(t.cfg.Group)
 		}
 	}
-	req, result := s.init, make(chan spareInit, 1)
-	req.Previous = s.identity
-	s.ready = false
-	s.initialized = result
-	s.retryAt = time.Now().Add(spareRetryInterval)
+	req, result := s.beginInit(time.Now())
 	go func() {
 		ctx, cancel := context.WithTimeout(t.ctx, markerTimeout)
 		defer cancel()
 		resp, err := t.cfg.Router.InitTransactions(ctx, req)
 		result <- spareInit{resp, err, time.Now()}
 	}()
+}
+
+// beginInit returns the request to send, and the channel for its result.
+func (s *spareID) beginInit(now time.Time) (txn.InitRequest, chan<- spareInit) {
+	s.ready = false
+	s.initialized = make(chan spareInit, 1)
+	s.retryAt = now.Add(spareRetryInterval)
+	req := s.init
+	req.Previous = s.identity
+	return req, s.initialized
 }
 
 // collectInit applies the result of an Init, if one has arrived.
