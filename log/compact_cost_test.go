@@ -150,6 +150,44 @@ func TestCompactThrottlesAllItsReadsAndWrites(t *testing.T) {
 	require.Less(t, largest, 1100<<10)
 }
 
+func TestCompactThrottlesAsSoonAsBufferIsFull(t *testing.T) {
+	const bufferSize = 256 << 10
+	overhead := len(keyedBatch("a", make([]byte, bufferSize))) - bufferSize
+	l := newTableLog(t, 8*bufferSize)
+	for _, key := range []string{"a", "b", "b"} {
+		appendAll(t, l.Log, keyedBatch(key, make([]byte, bufferSize-overhead)))
+	}
+	l.roll()
+	largest := 0
+	l.pass(0, log.CompactConfig{Throttle: func(_ context.Context, bytes int) error {
+		largest = max(largest, bytes)
+		return nil
+	}})
+	require.Equal(t, log.BatchOverhead+bufferSize, largest, "a filler and one batch")
+}
+
+func TestCompactReadsKeysOnlyFromUncompactedSegments(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 15)
+	l.roll()
+	l.pass(0, log.CompactConfig{})
+	l.put(15, 35)
+	l.roll()
+	l.pass(0, log.CompactConfig{})
+	segments := l.Segments()
+	require.EqualValues(t, segments[0].Size+2*segments[1].Size, l.meter.read)
+}
+
+func TestCompactedRecordsDoNotCountAsDirtyAfterReopening(t *testing.T) {
+	l, cfg := newTableLog(t, tableSegmentBytes), log.CompactConfig{MinFreed: 0.2}
+	l.put(0, 2)
+	l.roll()
+	require.True(t, l.pass(0, cfg).Ran)
+	require.NoError(t, l.Close())
+	l.Log = openLog(t, l.disk, "d", log.Config{})
+	require.False(t, l.pass(0, cfg).Ran)
+}
+
 func TestCompactReadsSegmentWithMuchToFreeAboutTwice(t *testing.T) {
 	l := newTableLog(t, 4<<20)
 	for range 10 {
@@ -211,6 +249,19 @@ func TestCompactDoesNotDeferTransactions(t *testing.T) {
 	data, err := l.Read(19, 20, 1)
 	require.NoError(t, err)
 	require.False(t, log.Batch(data).Transactional())
+}
+
+func TestCompactSchedulesExpiryOfTombstoneBeforeDeferredSegment(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 2)
+	l.appendRecord("0", "")
+	l.roll()
+	l.put(20, 40) // this segment loses one key
+	l.roll()
+	l.put(39, 59)
+	l.roll()
+	require.EqualValues(t, 3, l.pass(0, log.CompactConfig{MinFreed: 0.2, TombstoneAge: time.Second}).CleanTo)
+	require.Equal(t, time.UnixMilli(1000), l.NextTombstoneExpiry())
 }
 
 func TestTombstoneExpiresOnTimeBehindDeferredSegment(t *testing.T) {
@@ -377,6 +428,17 @@ func TestCompactOfManyKeysDropsRedundantMarkersOnlyOnRequest(t *testing.T) {
 		l.roll()
 		require.Equal(t, want, l.pass(0, log.CompactConfig{Memory: 24 * 4, DropRedundantMarkers: drop}).RecordsOut)
 	}
+}
+
+func TestCompactOfManyKeysFindsRedundantMarkersOnlyAmongNewRecords(t *testing.T) {
+	l, cfg := newTableLog(t, tableSegmentBytes), log.CompactConfig{Memory: 24 * 4, DropRedundantMarkers: true}
+	appendAll(t, l.Log, commitMarker(1))
+	l.roll()
+	l.pass(0, cfg)
+	l.put(0, 10)
+	appendAll(t, l.Log, commitMarker(1))
+	l.roll()
+	require.EqualValues(t, 12, l.pass(0, cfg).RecordsOut)
 }
 
 func TestCompactRemovesNoLiveRecordIfItsTemporaryFileIsDamaged(t *testing.T) {

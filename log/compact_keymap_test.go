@@ -54,6 +54,7 @@ func TestCompactionOffsetMapAllocatesNoMoreThanOffsetRangeNeeds(t *testing.T) {
 	}
 	require.Empty(t, newKeyOffsetMap(1<<20, 50, 40).entries[2:])
 	require.Len(t, newKeyOffsetMap(10*keyOffsetEntrySize, 0, 1<<62).entries, 10)
+	require.Len(t, newKeyOffsetMap(10*keyOffsetEntrySize, 0, 9).entries, 10, "the limit includes the free slots")
 }
 
 func TestCompactionOffsetMapComparesWholeKeyHash(t *testing.T) {
@@ -136,6 +137,8 @@ func TestCompactionOffsetMapAdvancesEndOffsetWithEachBatch(t *testing.T) {
 	require.ErrorIs(t, err, ErrCorrupt, "gap")
 	_, err = m.addBatch(keyedBatch(8, 1, 0, "a=5"), 1<<20)
 	require.ErrorIs(t, err, ErrCorrupt, "a batch that was already added")
+	_, err = m.addBatch(keyedBatch(9, 1, 0, "a=5"), 1<<20)
+	require.ErrorIs(t, err, ErrCorrupt, "a batch that ends where the map does")
 	damaged := keyedBatch(10, 1, 0, "a=5")
 	damaged[BatchOverhead+5] ^= 1
 	_, err = m.addBatch(damaged, 1<<20)

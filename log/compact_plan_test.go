@@ -93,3 +93,31 @@ func TestCompactionMergesAdjacentSegmentsUpToSegmentSize(t *testing.T) {
 		require.True(t, slices.Equal(c.segments[:len(all)], all), name)
 	}
 }
+
+func TestSegmentIsRewrittenIfItFreesAtLeastMinFreed(t *testing.T) {
+	p := compactionPolicy{minFreedRatio: 0.25}
+	require.True(t, p.isWorthRewriting(compactionStats{outputDiffers: true, bytesIn: 100, bytesOut: 75}, 100))
+	require.False(t, p.isWorthRewriting(compactionStats{outputDiffers: true, bytesIn: 100, bytesOut: 76}, 100))
+}
+
+func TestCompactionSplitsGroupAtDominantSegment(t *testing.T) {
+	for name, c := range map[string]struct {
+		sizes []int64
+		want  int
+	}{
+		"a sixteenth of the segment size": {[]int64{100, 1}, 0},
+		"more than a sixteenth":           {[]int64{101, 1}, 1},
+		"neighbours of half its size":     {[]int64{50, 200, 50}, 0},
+		"smaller neighbours":              {[]int64{50, 201, 50}, 1},
+		"its predecessors stay together":  {[]int64{1, 1, 1, 200}, 3},
+	} {
+		var group []compactionCandidate
+		for i, size := range c.sizes {
+			group = append(group, compactionCandidate{baseOffset: Offset(i), endOffset: Offset(i + 1), size: size})
+		}
+		p := compactionPass{log: &Log{}, policy: compactionPolicy{segmentBytes: 1600}}
+		require.Equal(t, c.want, p.splitIndex(group), name)
+		p.deferred = &compactionCandidate{}
+		require.Equal(t, c.want, p.splitIndex(group), "%s, after a deferred segment", name)
+	}
+}

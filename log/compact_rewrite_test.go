@@ -216,6 +216,7 @@ func TestOnlyEmptyBatchesLeftByCompactionCanBeSplit(t *testing.T) {
 		"from is after the batch":  {b, 12},
 		"batch with records":       {keyedBatch(7, 3, 10, "a=1", "b=2"), 8},
 		"batch with a producer ID": {withProducer(newGapFillerBatch(7, 11, 3), 4, 0, 9), 9},
+		"batch with producer ID 0": {withProducer(newGapFillerBatch(7, 11, 3), 0, 0, 9), 9},
 		"control batch":            {withAttrs(newGapFillerBatch(7, 11, 3), batchheader.AttrControl), 9},
 	} {
 		_, ok := c.b.Rest(c.from)
@@ -299,6 +300,39 @@ func TestCompactionKeepsLastBatchOfActiveProducer(t *testing.T) {
 		require.Equal(t, []string{"0-2 e1:", "3-4 e1: 4/b=2", "5-5 e1:", "6-6 e1: 6/a=4"}, formatBatches(t, later))
 		require.True(t, stats.outputDiffers)
 	}
+}
+
+func TestCompactionKeepsLastBatchOfProducerZero(t *testing.T) {
+	in := []Batch{withProducer(keyedBatch(0, 1, 10, "a=1"), 0, 2, 30), keyedBatch(1, 1, 10, "a=2")}
+	out, _ := compactOnce(t, in, 0, compactionParams{isLastBatchOfProducer: func(Batch) bool { return true }})
+	require.Zero(t, out[0].ProducerID())
+	require.EqualValues(t, 30, out[0].BaseSequence())
+}
+
+func TestCompactedBatchHasMaximumTimestampOfSurvivingRecords(t *testing.T) {
+	var b Builder
+	b.Append(90, []byte("a"), []byte("superseded"), nil)
+	b.Append(10, []byte("a"), []byte("1"), nil)
+	b.Append(30, []byte("b"), []byte("1"), nil)
+	b.Append(20, []byte("c"), []byte("1"), nil)
+	out, _ := compactOnce(t, []Batch{b.Build()}, 0, compactionParams{})
+	require.EqualValues(t, 30, out[0].MaxTimestamp())
+}
+
+func TestCompactionLeavesFirstBatchAfterKeyMapUnchanged(t *testing.T) {
+	for name, b := range map[string]Batch{
+		"tombstone":     keyedBatch(3, 1, 10, "a"),
+		"transactional": withAttrs(keyedBatch(3, 1, 10, "a=1"), batchheader.AttrTransactional),
+		"marker":        markerAt(3, Marker{ProducerID: 7, Serial: 1}, 10),
+	} {
+		out, _ := compactOnce(t, []Batch{b}, 0, compactionParams{keyOffsets: newKeyOffsetMap(1<<10, 3, 3)})
+		require.Equal(t, []Batch{b}, out, name)
+	}
+}
+
+func TestCheckKeysRejectsRecordWithoutKey(t *testing.T) {
+	require.NoError(t, keyedBatch(0, 1, 10, "a=1", "b").CheckKeys())
+	require.ErrorIs(t, keyedBatch(0, 1, 10, "a=1", "=2").CheckKeys(), ErrCorrupt)
 }
 
 func TestCompactionReportsChangeWhenItEmptiesBatch(t *testing.T) {
@@ -558,4 +592,19 @@ func TestDeleteHorizonSaturatesOnOverflow(t *testing.T) {
 	require.Equal(t, noDeleteHorizon, Batch(out).BaseTimestamp())
 	require.EqualValues(t, int64(math.MinInt64/2+1), Batch(out).MaxTimestamp())
 	require.Equal(t, decodeRecords(t, b), decodeRecords(t, Batch(out)))
+}
+
+func TestDeleteHorizonMayPrecedeUnixEpoch(t *testing.T) {
+	out, _ := compactOnce(t, []Batch{keyedBatch(0, 1, 10, "a")}, 0, compactionParams{now: -5000})
+	require.EqualValues(t, -5000+testTombstoneAge, out[0].BaseTimestamp())
+}
+
+func TestCompactionReportsEarliestDeleteHorizon(t *testing.T) {
+	in := []Batch{
+		withAttrs(keyedBatch(0, 1, 7000, "a"), batchheader.AttrDeleteHorizon),
+		withAttrs(keyedBatch(1, 1, 6000, "b"), batchheader.AttrDeleteHorizon),
+		withAttrs(keyedBatch(2, 1, 8000, "c"), batchheader.AttrDeleteHorizon),
+	}
+	_, stats := compactOnce(t, in, 0, compactionParams{now: 5000})
+	require.EqualValues(t, 6000, stats.nextDeleteHorizon)
 }

@@ -233,6 +233,25 @@ func TestCompactRespectsConfiguredLimits(t *testing.T) {
 	k.checkAgainstWrittenRecords()
 }
 
+func TestCompactIgnoresDeletedSegmentAboveUpTo(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 2)
+	require.NoError(t, l.DeleteBefore(2))
+	l.roll()
+	c, err := l.Compact(t.Context(), time.UnixMilli(0), log.CompactConfig{UpTo: 1})
+	require.NoError(t, err)
+	require.False(t, c.Ran)
+}
+
+func TestCompactStopsBeforeSegmentWithOpenTransaction(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 2)
+	l.roll()
+	appendAll(t, l.Log, transactionalBatch(1, 0, "open"))
+	l.roll()
+	require.EqualValues(t, 2, l.pass(0, log.CompactConfig{}).CleanTo)
+}
+
 // A pass advances by at least one key, however small its memory limit is, and without space for its keys.
 func TestCompactMakesProgressWithMinimalMemory(t *testing.T) {
 	d := logtest.NewDisk(log.NewMemFS())
@@ -519,6 +538,17 @@ func TestPassThatRemovesNothingMakesItsRecordsDurable(t *testing.T) {
 
 	require.NoError(t, d.PowerFail(nil))
 	require.GreaterOrEqual(t, openLog(t, d, "d", cfg).End(), pass.CleanTo)
+}
+
+func TestPassThatRemovesNothingDoesNotFlushIfItsRecordsAreDurable(t *testing.T) {
+	l := newTableLog(t, tableSegmentBytes)
+	l.put(0, 2)
+	l.roll()
+	_, err := l.Flush()
+	require.NoError(t, err)
+	l.put(2, 3)
+	require.EqualValues(t, 2, l.pass(0, log.CompactConfig{}).CleanTo)
+	require.EqualValues(t, 2, l.Flushed())
 }
 
 func TestCompactAllocatesLittleForAGap(t *testing.T) {
