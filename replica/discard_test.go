@@ -78,6 +78,13 @@ func TestReplicaCreatedBeforeUncleanElectionIsOutdated(t *testing.T) {
 	}
 }
 
+func TestSinceIsLaterOfLeaderEpochAndLossyEpoch(t *testing.T) {
+	for epoch, want := range map[log.Epoch]log.Epoch{3: 4, 5: 5} {
+		a := Assignment{State: &partition.State{Epoch: epoch, LossyEpoch: 4}}
+		require.Equal(t, want, a.Since())
+	}
+}
+
 func TestJoiningISRClearsRebuiltFlagAndAdoptsUncleanElectionEpoch(t *testing.T) {
 	for _, tt := range []struct {
 		name      string

@@ -190,6 +190,42 @@ func TestFollowerBuildsFetchRequest(t *testing.T) {
 	require.False(t, ok, "a fenced epoch never resumes")
 }
 
+// Each case starts with the log [2, 10), which is flushed up to 9, and a high watermark of 6.
+func TestFollowerReportsOffsetsWithinItsLog(t *testing.T) {
+	type offsets struct{ start, high, ack, removed log.Offset }
+	for _, tt := range []struct {
+		name   string
+		change func(*FollowerConfig)
+		in     []Input
+		want   offsets
+	}{
+		{"initial flushed offset above the end", func(c *FollowerConfig) { c.Flushed = 11 }, nil, offsets{2, 6, 10, 0}},
+		{"initial high watermark above the end", func(c *FollowerConfig) { c.HighWatermark = 11 }, nil, offsets{2, 10, 9, 0}},
+		{"initial high watermark below the start", func(c *FollowerConfig) { c.HighWatermark = 1 }, nil, offsets{2, 2, 9, 0}},
+		{"partial flush", func(c *FollowerConfig) { c.Flushed = 7 }, []Input{Flushed{8}}, offsets{2, 6, 8, 0}},
+		{"out-of-order flush", nil, []Input{Flushed{8}}, offsets{2, 6, 9, 0}},
+		{"trim below the high watermark", nil, []Input{LogTrimmed{Start: 4}}, offsets{4, 6, 9, 0}},
+		{"trim above the high watermark", nil, []Input{LogTrimmed{Start: 8}}, offsets{8, 8, 9, 0}},
+		{"trim above the end", nil, []Input{LogTrimmed{Start: 11}}, offsets{10, 10, 9, 0}},
+		{"out-of-order trim", nil, []Input{LogTrimmed{Start: 1}}, offsets{2, 6, 9, 0}},
+		{"compaction after a deletion", nil, []Input{LogTrimmed{Below: 3}, LogTrimmed{Removed: 5}}, offsets{3, 6, 9, 5}},
+		{"out-of-order compaction", nil, []Input{LogTrimmed{Removed: 5}, LogTrimmed{Removed: 4}}, offsets{2, 6, 9, 5}},
+		{"write with a flushed offset above the end", nil, []Input{LogWritten{Start: 2, End: 7, Flushed: 9}}, offsets{2, 6, 7, 0}},
+		{"write with a start above the high watermark", nil, []Input{LogWritten{Start: 8, End: 12, Flushed: 9}}, offsets{8, 8, 9, 0}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := newTestFollower(tt.change)
+			for _, in := range tt.in {
+				f.Step(testStartTime, in)
+			}
+			require.NoError(t, f.Check())
+			p, ok := f.Request(testStartTime, 0, 1)
+			require.True(t, ok)
+			require.Equal(t, tt.want, offsets{p.Start, p.HighWatermark, p.Ack, p.Removed})
+		})
+	}
+}
+
 // Two fetches request the same records, and the response to the later one arrives first.
 func TestFollowerAcceptsOnlyResponseToLatestRequest(t *testing.T) {
 	f := newTestFollower(nil)
@@ -270,6 +306,20 @@ func TestTruncationLowersFlushedOffset(t *testing.T) {
 	p, ok := f.Request(testStartTime, 0, 1)
 	require.True(t, ok)
 	require.Equal(t, FetchPartition{ID: testPartitionID, Epoch: 5, Fetch: 7, LastEpoch: 3, Ack: 7, Start: 2, MaxBytes: 1, HighWatermark: 6}, p)
+}
+
+func TestFollowerAcksRecordsThatAWriteHasFlushed(t *testing.T) {
+	f := newTestFollower(nil)
+	f.Request(testStartTime, 0, 1) // acks 9
+	require.True(t, f.Step(testStartTime, LogWritten{Start: 2, End: 13, Flushed: 10, LastEpoch: 5}).Ack)
+}
+
+func TestFollowerAcksOffsetsAgainAfterTruncation(t *testing.T) {
+	f := newTestFollower(nil)
+	f.Request(testStartTime, 0, 1) // acks 9
+	f.Step(testStartTime, LogWritten{Start: 2, End: 7, Flushed: 7, LastEpoch: 4})
+	f.Step(testStartTime, LogWritten{Start: 2, End: 8, Flushed: 7, LastEpoch: 5})
+	require.True(t, f.Step(testStartTime, Flushed{8}).Ack)
 }
 
 func TestFollowerResetsLogOnlyAfterLeavingISR(t *testing.T) {

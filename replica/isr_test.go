@@ -72,6 +72,10 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 		isr:  brokerIDs{1},
 		in:   []any{appendAndFlush(10), 11 * s, metadataChange(leaderState(13, two, nil)), Tick{}},
 	}, {
+		name: "an ISR below MinISR does not shrink",
+		isr:  two,
+		in:   []any{MetadataChanged{State: leaderState(12, two, nil), MinISR: 3, Peers: testPeers()}, 11 * s, Tick{}},
+	}, {
 		name: "a follower that has caught up joins",
 		isr:  two,
 		in:   joining,
@@ -84,6 +88,11 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 		name: "a follower at a new leader's outdated high watermark does not join (KAFKA-7128)",
 		isr:  two,
 		in:   []any{fetchAckedUpTo(3, 1, 4)}, // broker 2 has not fetched, so the high watermark has not advanced
+	}, {
+		name: "a follower whose ack has fallen below the start of the epoch does not join",
+		isr:  two,
+		in: []any{metadataChange(leaderState(12, two, nil), Peer{2, 7, true}, Peer{3, 7, false}),
+			fetchAckedUpTo(3, 1, 5), fetchAckedUpTo(3, 2, 4), metadataChange(leaderState(12, two, nil))},
 	}, {
 		name: "unflushed records do not count for joining",
 		isr:  two,
@@ -120,6 +129,15 @@ func TestLeaderProposesISRChanges(t *testing.T) {
 		isr:  brokerIDs{1},
 		in:   []any{fetchAckedUpTo(2, 1, 5), fetchAckedUpTo(3, 1, 5), ProposalResult{12, partition.OK, leaderState(13, two, nil)}},
 		want: modifiedCopy(*join, func(m *AlterISR) { m.PartitionEpoch = 13 }).ptr(),
+	}, {
+		name: "a success without a new partition epoch allows the next proposal",
+		isr:  two,
+		in:   append(joining[:2:2], ProposalResult{12, partition.OK, leaderState(12, two, nil)}),
+		want: join,
+	}, {
+		name: "metadata without a new partition epoch allows no second proposal",
+		isr:  two,
+		in:   append(joining[:2:2], metadataChange(leaderState(12, two, nil))),
 	}, {
 		name: "a lost proposal is resent unchanged",
 		isr:  two,

@@ -123,6 +123,19 @@ func TestHighWatermarkAdvancesToLowestAckInISR(t *testing.T) {
 		in:   []any{appendAndFlush(10), Flushed{6}, fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 1, 10)},
 		want: 10,
 	}, {
+		name: "flush beyond the log end does not cover later appends",
+		in:   []any{Appended{6}, Flushed{10}, Appended{10}, fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 1, 10)},
+		want: 6,
+	}, {
+		name:   "initial flushed offset beyond the log end does not cover later appends",
+		change: func(c *LeaderConfig) { c.End, c.Flushed = 6, 10 },
+		in:     []any{Appended{10}, fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 1, 10)},
+		want:   6,
+	}, {
+		name: "out-of-order appends do not lower the log end",
+		in:   []any{appendAndFlush(10), Appended{6}, fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 1, 10)},
+		want: 10,
+	}, {
 		name: "repeated fetch is ignored",
 		in:   []any{appendAndFlush(10), fetchAckedUpTo(2, 1, 10), fetchAckedUpTo(3, 2, 6), fetchAckedUpTo(3, 2, 8)},
 		want: 6,
@@ -308,6 +321,23 @@ func TestLogStartNeverPassesHighWatermark(t *testing.T) {
 	require.Equal(t, log.Offset(4), runLeader(t, l, modifiedCopy(fetchAckedUpTo(2, 3, 6), begun)).Fetch.Start)
 	out := runLeader(t, l, fetchAckedUpTo(3, 3, 6), modifiedCopy(fetchAckedUpTo(2, 4, 6), begun))
 	require.Equal(t, log.Offset(5), out.Fetch.Start, "the log start advances before LogTrimmed is stepped")
+}
+
+func TestLeaderReportsDeletedRecordsAndRemovedTombstones(t *testing.T) {
+	for _, tt := range []struct {
+		name           string
+		in             []Input
+		start, removed log.Offset
+	}{
+		{"both offsets advance", []Input{LogTrimmed{Below: 3, Removed: 5}}, 3, 5},
+		{"neither decreases", []Input{LogTrimmed{Below: 3, Removed: 5}, LogTrimmed{Below: 2, Removed: 4}}, 3, 5},
+		{"followers delete only committed records", []Input{LogTrimmed{Below: 8}}, 6, 0},
+	} {
+		l := newTestLeader(nil)
+		got := runLeader(t, l, appendAndFlush(10), fetchAckedUpTo(3, 1, 6), tt.in, fetchAckedUpTo(2, 1, 10)).Fetch
+		require.Equal(t, tt.start, got.Start, tt.name)
+		require.Equal(t, tt.removed, got.Removed, tt.name)
+	}
 }
 
 func TestLeaderTrustsHighWatermarkFromEpochStartAndEnforcesMinISR(t *testing.T) {
