@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/cryptotest"
 	"time"
@@ -272,4 +273,32 @@ func TestStoragePersistsCommitOfConfChange(t *testing.T) {
 	require.EqualValues(t, 2, s.state.Commit, "the commit must be persisted before the next entry is acknowledged")
 	require.NoError(t, s.save(hardState(1, 1, 4), nil))
 	require.EqualValues(t, 2, s.state.Commit)
+}
+
+// numberedMembers returns members with the IDs 1 to n.
+func numberedMembers(n byte) (members []Member) {
+	for i := range n {
+		members = append(members, Member{ID: partition.BrokerID(i + 1), Directory: testDirectoryID(i + 1), Addr: "a"})
+	}
+	return members
+}
+
+func TestMembershipAdmitsAtMostMaxVoters(t *testing.T) {
+	all := numberedMembers(maxVoters + 1)
+	full, err := membership{voters: all[2:]}.apply(confChange{confChangeAddLearner, all[1]})
+	require.NoError(t, err)
+	_, err = full.apply(confChange{confChangeAddLearner, all[0]})
+	require.ErrorContains(t, err, "voters and learners already")
+}
+
+func TestMemberAddressMayHaveTheMaximumLength(t *testing.T) {
+	m := Member{ID: 1, Directory: testDirectoryID(1), Addr: strings.Repeat("a", maxAddrLen)}
+	require.NoError(t, m.validate())
+	m.Addr += "a"
+	require.Error(t, m.validate())
+}
+
+func TestVotersAreSortedByIDAndThenByDirectory(t *testing.T) {
+	members := []Member{{2, partition.UUID{2}, "c"}, {1, partition.UUID{3}, "a"}, {2, partition.UUID{1}, "b"}}
+	require.Equal(t, []Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 2, Addr: "c"}}, votersSortedByID(members))
 }
