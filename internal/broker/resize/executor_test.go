@@ -261,3 +261,23 @@ func TestExecutorUnregistersDrainedBrokersThatStayDown(t *testing.T) {
 		require.Equal(t, []string{"unregister 2"}, roundWithDown(2, 3, 4, 5), "members of the quorum stay")
 	})
 }
+
+// A brokerListCounter counts the calls of Brokers, which copies all registrations.
+type brokerListCounter struct {
+	brokerNode
+	calls int
+}
+
+func (c *brokerListCounter) Brokers() []partition.Broker {
+	c.calls++
+	return c.brokerNode.Brokers()
+}
+
+func TestIdleExecutorListsNoBrokersUnlessOneIsDrained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &brokerListCounter{brokerNode: newFakeBroker(t, fixture{phase: partition.ResizeDone})}
+		e := Executor{Node: node}
+		require.False(t, e.round(t.Context(), quorum.Status{}))
+		require.Zero(t, node.calls)
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 )
@@ -67,6 +68,7 @@ func TestReplacementChoosesASuitableBroker(t *testing.T) {
 		"just fits":  {reports(5, func() diskUsage { return diskUsage{free: 200, total: 1000} }), 5, 5, ""},
 		"too small":  {reports(5, func() diskUsage { return diskUsage{free: 199, total: 1000} }), 4, 5, ""},
 		"large disk": {reports(5, func() diskUsage { return diskUsage{free: 2 << 30, total: 1 << 40} }), 5, 5, ""},
+		"no total":   {reports(5, func() diskUsage { return diskUsage{free: 110, total: -1} }), 4, 5, ""},
 		"in memory":  {reports(5, func() diskUsage { return diskUsage{free: -1, inMemory: true} }), 4, 4, ""},
 		"voter only": {func(m *lossModel) { m.voterOnly = ids{5}; m.kill(5); m.start(5) }, 4, 5, ""},
 		"restarting": {func(m *lossModel) { m.kill(5) }, 3, 3, "no other broker can take it"},
@@ -228,4 +230,54 @@ func TestReplacementLeavesSpaceForTheReserve(t *testing.T) {
 		replicas, _ := m.load()
 		require.Equal(t, want, replicas[4], "compact: %t", compact)
 	}
+}
+
+func TestReserveForCompactionIsBounded(t *testing.T) {
+	require.EqualValues(t, 64<<20, reserveFor(1<<40))
+}
+
+func TestReplicaThatIsLargerThanItsLeaderFreesNoSpace(t *testing.T) {
+	id := idOf("a", 0)
+	r := replacement{used: usage{1: {replicas: sizes{id: 10}}, 2: {replicas: sizes{id: 30}}}}
+	require.Zero(t, r.bytesToCopy(id, &partition.State{Leader: 1}, 2))
+}
+
+func TestReplacementBeginsAtItsMetadataLevel(t *testing.T) {
+	stepsAt := func(level int32, lost ids) Steps {
+		im := fixture{phase: partition.ResizeDone, down: lost}.image()
+		im.Level = level
+		c, err := newCluster(im)
+		require.NoError(t, err)
+		return replacementSteps(c, census{lost: lost}, nil)
+	}
+	require.Zero(t, stepsAt(partition.LevelOfReplacement-1, nil))
+	require.Empty(t, stepsAt(partition.LevelOfReplacement-1, ids{3}).Requests)
+	require.Len(t, stepsAt(partition.LevelOfReplacement, ids{3}).Requests, 1)
+}
+
+func TestReplacementRemovesNoVoterIfOnlyHalfOfTheOthersRun(t *testing.T) {
+	r := replacement{Cluster: fixture{down: ids{2}}.cluster(t)}
+	require.False(t, r.isSafeVoterChange(VoterChange{Remove: 3}))
+	require.True(t, r.isSafeVoterChange(VoterChange{Remove: 2}))
+}
+
+// replacedPartitions returns the partitions that one round reassigns if the brokers that are down
+// are lost.
+func (f fixture) replacedPartitions(t *testing.T) (replaced []partition.PartitionID) {
+	f.phase = partition.ResizeDone
+	for _, req := range replacementSteps(f.cluster(t), census{lost: f.down}, nil).Requests {
+		replaced = append(replaced, req.(control.ReplaceReplicas).ID.Partition)
+	}
+	return replaced
+}
+
+func TestReplacementBeginsWithTheFewestInSyncReplicas(t *testing.T) {
+	f := fixture{down: ids{4}, topics: oneTopic(3, 2, on(1, 2, 4).inSync(1, 2), on(1, 2, 4).inSync(1))}
+	require.Equal(t, []partition.PartitionID{1, 0}, f.replacedPartitions(t))
+}
+
+func TestReplacementUndoesMovesToALostBrokerWithoutLimit(t *testing.T) {
+	moving := topicsByName{topics.Offsets: topicOf(3, 2, on(1, 2, 3).movingTo(1, 2, 4).times(maxMoves+1)...)}
+	require.Len(t, fixture{down: ids{4}, topics: moving}.replacedPartitions(t), maxMoves+1)
+	require.Empty(t, fixture{down: ids{5}, full: ids{4}, topics: moving}.replacedPartitions(t), "the loss does not affect them")
 }

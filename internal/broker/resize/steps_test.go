@@ -124,6 +124,10 @@ func TestVoterChangesKeepTheMajority(t *testing.T) {
 	})
 }
 
+func TestResizeFormsNoQuorumAboveMaxVoters(t *testing.T) {
+	require.Len(t, chooseVoters(fixture{goal: ids{1, 2, 3, 4, 5, 6, 7}}.cluster(t)), maxVoters)
+}
+
 func TestLeadershipReturnsToPreferredLeadersAtTheEnd(t *testing.T) {
 	displaced := on(1, 2, 3).inSync(2, 1, 3)
 	checkSteps(t, partition.ResizeRunning, []stepCase{
@@ -180,6 +184,7 @@ func TestCancellationRevertsMovesAndThenMinISR(t *testing.T) {
 		}}, "revert a/1, revert b/0"},
 		{"a move from exactly MinISR replicas", fixture{topics: oneTopic(2, 2, on(1, 2).movingTo(1, 2, 3))}, "revert a/0"},
 		{"not one from fewer", fixture{topics: oneTopic(3, 2, on(1).movingTo(1, 2, 3))}, "finish"},
+		{"unless it adds no replica", fixture{topics: oneTopic(3, 3, on(1, 2).movingTo(2, 1))}, "revert a/0"},
 		{"not one whose new replica is needed", fixture{topics: oneTopic(3, 2, moving.inSync(1, 4))}, "finish"},
 		{"not one that is returning already", fixture{topics: oneTopic(3, 2, healthy.movingTo(1, 2, 3))}, "finish"},
 		{"each MinISR but those of internal topics", fixture{topics: topicsByName{
