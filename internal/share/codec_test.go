@@ -91,6 +91,8 @@ func TestParsePosition(t *testing.T) {
 		{offset: 7}, {offset: 8}, {offset: 19, earlier: 9}, {offset: 20, earlier: 9, failure: Rejected}, {offset: 21, earlier: 9, failure: OutOfDeliveries},
 	}}, p)
 	require.EqualValues(t, 4, p.Unfinished(8))
+	p, _ = ParsePosition(7, positionPrefix+";7;.9223372036854775800")
+	require.Equal(t, Position{end: math.MaxInt64}, p)
 	for _, fields := range []string{"", ";8;a.", ";7;a.;", ";7;k", ";7;U", ";7;a3901", ";7;a3899.a", ";7;.9223372036854775801", ";7;.99999999999999999999"} {
 		p, _ := ParsePosition(7, positionPrefix+fields)
 		require.Equal(t, Position{end: 7}, p, "%q repeats records, and skips none", fields)

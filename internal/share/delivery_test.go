@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/limits"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -78,6 +79,7 @@ func TestLeaseEnds(t *testing.T) {
 		"not in the same session": {request(FetchRequest{Holder: Holder{Member: "a"}, Partitions: added}), ""},
 		"not for another member":  {request(FetchRequest{Holder: Holder{Member: "b", Session: 1}, Partitions: added}), ""},
 		"undelivered":             {request(FetchRequest{Holder: Holder{Member: "a", Serial: 3}, Undelivered: 1}), "0-1#1"},
+		"the last undelivered":    {request(FetchRequest{Holder: Holder{Member: "a", Serial: 1}, Undelivered: 1}), "0-1#1"},
 		"not if it was delivered": {request(FetchRequest{Holder: Holder{Member: "a", Serial: 3}, Undelivered: 2}), ""},
 		"with a failover":         {func(f *fixture) { f.failOver(len(f.written)) }, "0-1#1"},
 	} {
@@ -225,4 +227,72 @@ func TestMembersSurviveFailoverAndFollowTheirTopics(t *testing.T) {
 	members, _ := f.Usage()
 	require.Zero(t, members)
 	require.Zero(t, f.Wake(), "an idle group needs no timer")
+}
+
+func TestInitializeSetsOnlyTheFirstPositionOfAnAssignedPartition(t *testing.T) {
+	f := newFixture(t)
+	added := partition.ID{Topic: jobs.Topic, Partition: 1}
+	require.Zero(t, f.Initialize(added, Start{Configured: 3}))
+	require.Equal(t, Unassigned, f.Cursor(added).State)
+
+	f.heartbeat("a", Join, 2, "jobs")
+	f.refusal = partition.TooManyOffsets
+	require.Equal(t, f.refusal, f.Initialize(added, Start{Configured: 4}))
+	require.Equal(t, Uninitialized, f.Cursor(added).State)
+
+	f.refusal = partition.OK
+	require.Zero(t, f.Initialize(added, Start{Configured: 5}))
+	require.Zero(t, f.Initialize(added, Start{Configured: 6}))
+	require.Equal(t, Cursor{State: Readable, From: 5, End: 5}, f.Cursor(added))
+}
+
+// A reservationCounter sums the weights that a group requests.
+type reservationCounter struct {
+	Host
+	weight int64
+}
+
+func (c *reservationCounter) Reserve(kind limits.Kind, weight int64) partition.Code {
+	c.weight += weight
+	return c.Host.Reserve(kind, weight)
+}
+
+func TestAcquireReservesMemoryOnlyForRecordsThatItCanAdd(t *testing.T) {
+	weightOf := func(records int) int64 { return 1 + limits.Offsets.Weight(records*unfinishedRecordBytes) }
+	for offered, want := range map[log.Offset]int64{guaranteedRecords: 0, 100: weightOf(100), 100_000: weightOf(maxStateBytes)} {
+		f := newFixture(t)
+		reserved := &reservationCounter{Host: f}
+		f.host = reserved
+		f.fetch("a", plenty, 0, offered)
+		require.Equal(t, want, reserved.weight, "%d records", offered)
+		f.Acquire(f.now, f.holder("a"), jobs, Offer{}, new(plenty))
+		require.Equal(t, want, reserved.weight, "an empty offer needs no memory")
+	}
+}
+
+func TestFinishDeadLettersFinishesOnlyStoredFailures(t *testing.T) {
+	f := newFixture(t)
+	f.fetch("a", plenty, 0, 5)
+	require.Empty(t, f.DeadLetterPartitions())
+	require.Zero(t, f.acknowledge("a", ack(0, 4, Reject, Reject, Renew, Reject, Reject)))
+	require.Equal(t, []partition.ID{jobs}, f.DeadLetterPartitions())
+	f.FinishDeadLetters(jobs, []DeadLetter{{Offset: 0}, {Offset: 2}, {Offset: 3}})
+	require.Equal(t, "samsa.share.1;;1;Aa.A", f.stored)
+}
+
+func TestSkipDeletedWritesOnlyIfItSkipsARecord(t *testing.T) {
+	f := newFixture(t)
+	f.fetch("a", plenty, 0, 2)
+	writes := f.Writes()
+	require.Zero(t, f.SkipDeleted(jobs, 2), "both records are leased")
+	require.Equal(t, writes, f.Writes())
+	require.EqualValues(t, 1, f.SkipDeleted(jobs, 3))
+	require.Equal(t, "samsa.share.1;;0;a2.", f.stored)
+}
+
+func TestTruncationNeverAdvancesThePosition(t *testing.T) {
+	f := newFixture(t)
+	f.fetch("a", plenty, 0, 4)
+	f.Truncate(jobs, f.Cursor(jobs), 9, 1)
+	require.Equal(t, Cursor{State: Readable, From: 4, End: 4, Epoch: 1}, f.Cursor(jobs))
 }
