@@ -1,6 +1,7 @@
 package group
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -104,4 +105,13 @@ func TestCommitModeSelectsPermittedPartitions(t *testing.T) {
 			require.Equal(t, c.stored, stored)
 		})
 	}
+}
+
+func TestCommitMetadataMayHaveTheMaximumLength(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	longest := strings.Repeat("x", offsets.MaxMetadata)
+	s.step(Commit{Token: 1, Request: offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: []offsets.PartitionCommit{
+		{ID: partitionID(1, 0), Metadata: longest}, {ID: partitionID(1, 1), Metadata: longest + "x"},
+	}}})
+	require.Equal(t, "ok, "+formatCode(partition.Malformed), s.response(1))
 }

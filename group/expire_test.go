@@ -96,3 +96,43 @@ func TestOffsetFetchFlagsPartitionsCreatedAfterGroup(t *testing.T) {
 	require.False(t, fetch(partitionID(1, 2)).Partitions[0].Younger, "it has a commit")
 	require.True(t, fetch(partitionID(1, 2), partitionID(1, 3)).Partitions[1].Younger)
 }
+
+func TestCommitToAnEmptyGroupGetsTheWholeRetention(t *testing.T) {
+	for _, reload := range []bool{false, true} {
+		s := newCoordinatorDriver(t)
+		s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, RetentionMs: day.Milliseconds()})
+		s.commit("x", 1, "a0")
+		s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave})
+		s.advanceClock(time.Hour)
+		s.commit("", offsets.NoMember, "b0")
+		if reload {
+			s.reloadCoordinator()
+		}
+		s.advanceClock(day - 1)
+		require.Equal(t, []partition.UUID{{2}}, s.coordinator.Committed(), "reload: %t", reload)
+		s.advanceClock(1)
+		require.True(t, s.coordinator.Gone(), "reload: %t", reload)
+	}
+}
+
+func TestLatestJoinSetsTheRetention(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	for _, retention := range []time.Duration{day, 7 * day} {
+		s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Topics: []string{"a"}, RetentionMs: retention.Milliseconds()})
+		s.heartbeatRoundTrip(HeartbeatRequest{Member: "x", Epoch: Leave})
+		require.Equal(t, retention, s.nextTickAt.Sub(s.now))
+	}
+	s.advanceClock(7 * day)
+	require.True(t, s.coordinator.Gone(), "a group without commits expires too")
+}
+
+func TestGroupThatWasNeverJoinedDeletesOnlyItsGroupRecord(t *testing.T) {
+	s := newCoordinatorDriver(t)
+	s.records = []Record{GroupRecord{Began: 7, RetentionMs: day.Milliseconds()}}
+	s.reloadCoordinator()
+	require.Zero(t, s.nextTickAt, "a group that is gone needs no timer")
+	for range 2 {
+		s.deleteCommits("", offsets.NoMember, "")
+		require.Equal(t, []Record{GroupRecord{Gone: true}}, s.records[1:])
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
 
@@ -167,4 +169,125 @@ func TestCommitOfEarlierRecordDoesNotRewindOffset(t *testing.T) {
 			}
 		}
 	})
+}
+
+// newUnstartedConsumer returns a consumer that holds n partitions without a position. They are
+// paused, so it sends only the requests that the test causes.
+func newUnstartedConsumer(t *testing.T, cfg Config, cluster Cluster, n int) *Consumer {
+	c, err := New(cfg, cluster)
+	require.NoError(t, err)
+	t.Cleanup(c.stop)
+	for i := range n {
+		p := &partitionState{name: testTopicPartition(i), id: testPartitionID(i), paused: true}
+		p.progress.committed = unknownOffset
+		c.partitions = append(c.partitions, p)
+	}
+	return c
+}
+
+// A cannedCoordinator gives the same response to all commits, and to all fetches of offsets.
+type cannedCoordinator struct {
+	*fakeCluster
+	commit offsets.CommitResponse
+	fetch  offsets.FetchResponse
+	err    error
+}
+
+func (c cannedCoordinator) Commit(context.Context, offsets.CommitRequest) (offsets.CommitResponse, error) {
+	return c.commit, c.err
+}
+
+func (c cannedCoordinator) FetchOffsets(context.Context, offsets.FetchRequest) (offsets.FetchResponse, error) {
+	return c.fetch, c.err
+}
+
+func TestCommitSendsTheHighestRecordOfEachPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster()
+		c := newUnstartedConsumer(t, manualCommitConfig(), f, 2)
+		for _, p := range c.partitions {
+			p.resetPosition(offsetEpoch{0, 1})
+			p.progress.markDelivered(9, 1)
+		}
+		record := func(n partition.PartitionID, offset log.Offset, epoch log.Epoch) Record {
+			return Record{Topic: "a", Partition: n, Epoch: epoch, Record: log.Record{Offset: offset}}
+		}
+		require.NoError(t, c.Commit(t.Context(), record(0, 2, 1), record(1, 7, 1), record(0, 4, 1), record(0, 4, log.NoEpoch), record(1, 6, 1)))
+		want := []offsets.PartitionCommit{{ID: testPartitionID(0), Offset: 5, Epoch: 1}, {ID: testPartitionID(1), Offset: 8, Epoch: 1}}
+		require.Equal(t, want, f.commitRequests[0].Partitions)
+	})
+}
+
+func TestFailedCommitReportsItsCauseAndTheStoredOffsets(t *testing.T) {
+	each := func(codes ...partition.Code) offsets.CommitResponse { return offsets.CommitResponse{Partitions: codes} }
+	none := []log.Offset{-1, -1}
+	for _, tt := range []struct {
+		name      string
+		response  offsets.CommitResponse
+		err, want error
+		unknown   bool
+		committed []log.Offset
+	}{
+		{"the first partition fails", each(partition.StaleMember, partition.OK), nil, partition.StaleMember, false, []log.Offset{-1, 5}},
+		{"the first error counts", each(partition.StaleMember, partition.Malformed), nil, partition.StaleMember, false, none},
+		{"unless a limit is exceeded", each(partition.StaleMember, partition.TooManyOffsets), nil, partition.TooManyOffsets, false, none},
+		{"one partition is denied", each(partition.OK, partition.Denied), partition.Denied, partition.Denied, false, []log.Offset{5, -1}},
+		{"the group is denied", each(), partition.Denied, partition.Denied, false, none},
+		{"a partition is missing", each(partition.OK), nil, errResponseMismatch, true, none},
+		{"the member is fenced", offsets.CommitResponse{Code: partition.FencedMember}, nil, partition.FencedMember, false, none},
+		{"the coordinator has moved", offsets.CommitResponse{Code: partition.NotCoordinator}, nil, partition.NotCoordinator, true, none},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newUnstartedConsumer(t, groupConfig(), cannedCoordinator{commit: tt.response, err: tt.err}, 2)
+				for _, p := range c.partitions {
+					p.resetPosition(offsetEpoch{5, 1})
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				err := c.Commit(ctx)
+				require.ErrorIs(t, err, tt.want)
+				require.Equal(t, tt.unknown, errors.Is(err, ErrOutcomeUnknown))
+				for i, p := range c.partitions {
+					require.Equal(t, tt.committed[i], p.progress.committed.offset, p.name)
+				}
+			})
+		})
+	}
+}
+
+func TestOffsetRequestsAreRetriedWithBoundedExponentialBackoff(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *Consumer) error{
+		"CommitAt": func(ctx context.Context, c *Consumer) error {
+			return c.CommitAt(ctx, Position{Place: testTopicPartition(0)})
+		},
+		"Committed": func(ctx context.Context, c *Consumer) error {
+			_, err := c.Committed(ctx)
+			return err
+		},
+		"SeekTime": func(ctx context.Context, c *Consumer) error { return c.SeekTime(ctx, 0) },
+		"start offsets": func(_ context.Context, c *Consumer) error {
+			c.resolveStartOffsets()
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				wantMs := []int64{0, 5, 10, 20, 40, 80, 160, 250, 250}
+				var delaysMs []int64
+				previous := time.Now()
+				f := newFakeCluster()
+				f.injectFault = func(string) (partition.Code, error) {
+					delaysMs = append(delaysMs, time.Since(previous).Milliseconds())
+					previous = time.Now()
+					if len(delaysMs) < len(wantMs) {
+						return partition.OK, errors.New("link is down")
+					}
+					return partition.OK, nil
+				}
+				require.NoError(t, call(t.Context(), newUnstartedConsumer(t, manualCommitConfig(), f, 1)))
+				require.Equal(t, wantMs, delaysMs)
+			})
+		})
+	}
 }

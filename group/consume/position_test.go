@@ -115,3 +115,29 @@ func TestCommittedOffsetLookupRetriesUntilCoordinatorResponds(t *testing.T) {
 		require.Error(t, err)
 	})
 }
+
+func TestPositionMetadataMayHaveTheMaximumLength(t *testing.T) {
+	require.NoError(t, Position{Metadata: strings.Repeat("x", offsets.MaxMetadata)}.validate())
+}
+
+// fetchedCommit returns a response with a commit for partition 0.
+func fetchedCommit(offset log.Offset, epoch log.Epoch) offsets.FetchResponse {
+	commit := offsets.Commit{Offset: offset, Epoch: epoch}
+	return offsets.FetchResponse{Partitions: []offsets.FetchAnswer{{ID: testPartitionID(0), Found: true, Commit: commit}}}
+}
+
+func TestFetchPositionsValidatesTheResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fetch := func(resp offsets.FetchResponse) ([]Position, error) {
+			c := newUnstartedConsumer(t, groupConfig(), cannedCoordinator{fetch: resp}, 1)
+			return c.fetchPositions(t.Context(), c.Assigned())
+		}
+		_, err := fetch(offsets.FetchResponse{Code: partition.ReplicaDamaged})
+		require.ErrorIs(t, err, partition.ReplicaDamaged)
+		_, err = fetch(offsets.FetchResponse{})
+		require.ErrorIs(t, err, errResponseMismatch)
+		positions, err := fetch(fetchedCommit(7, log.NoEpoch-1))
+		require.NoError(t, err)
+		require.Equal(t, []Position{{testTopicPartition(0), 7, log.NoEpoch, ""}}, positions, "a reserved epoch is hidden")
+	})
+}

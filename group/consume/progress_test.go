@@ -61,3 +61,77 @@ func TestCommittableOffsetFollowsProcessedRecords(t *testing.T) {
 		})
 	}
 }
+
+// deliveredRange returns a progress that has delivered the offsets in [from, to), in epoch 1.
+func deliveredRange(from, to log.Offset) *offsetProgress {
+	p := &offsetProgress{committed: unknownOffset}
+	p.reset(offsetEpoch{from, 1})
+	for offset := from; offset < to; offset++ {
+		p.markDelivered(offset, 1)
+	}
+	return p
+}
+
+func TestOffsetZeroNeedsACommit(t *testing.T) {
+	_, needed := deliveredRange(0, 0).uncommittedPosition()
+	require.True(t, needed)
+}
+
+func TestCommitAdvancesTheRewindTargetOnlyOverDeliveredRecords(t *testing.T) {
+	for committed, want := range map[log.Offset]offsetEpoch{9: {10, 1}, 10: {10, 1}, 11: {11, 2}, 12: {12, 2}, 13: {10, 1}} {
+		p := deliveredRange(10, 12)
+		p.markCommitted(offsetEpoch{committed, 2})
+		require.Equal(t, want, p.rewindTarget, "commit at %d", committed)
+	}
+}
+
+func TestOnlyDeliveredRecordsCountAsUncommitted(t *testing.T) {
+	p := deliveredRange(10, 11)
+	require.True(t, p.hasUncommittedRecords())
+	p.rewindUnprocessed()
+	require.False(t, p.hasUncommittedRecords(), "the delivery is undone")
+	_, moved := p.rewindUnprocessed()
+	require.False(t, moved, "nothing is left to undo")
+
+	p = deliveredRange(10, 10)
+	p.skipTo(offsetEpoch{15, 1})
+	require.False(t, p.hasUncommittedRecords(), "skipped offsets have no records")
+}
+
+func TestProgressKnowsWhichRecordsWereDelivered(t *testing.T) {
+	p := deliveredRange(10, 13)
+	delivered := func() (all []log.Offset) {
+		for offset := range log.Offset(20) {
+			if p.wasDelivered(offsetEpoch{offset + 1, 1}) {
+				all = append(all, offset)
+			}
+		}
+		return all
+	}
+	p.rewindUnprocessed()
+	p.markDelivered(10, 1)
+	require.Equal(t, []log.Offset{10, 11, 12}, delivered(), "the application may still hold the records of an earlier loop")
+	p.skipTo(offsetEpoch{15, 1})
+	p.rewindTo(offsetEpoch{15, 1})
+	require.Equal(t, []log.Offset{10, 11, 12}, delivered(), "a rewind adds none")
+	p.rewindTo(offsetEpoch{11, 1})
+	require.Equal(t, []log.Offset{10}, delivered())
+	p.rewindTo(offsetEpoch{5, 1})
+	p.markDelivered(5, 1)
+	require.Equal(t, []log.Offset{5}, delivered(), "a rewind may go below the last reset")
+}
+
+func TestProgressChangesAnEpochOnlyTogetherWithItsOffset(t *testing.T) {
+	original, sameOffset := offsetEpoch{12, 1}, offsetEpoch{12, 2}
+	p := deliveredRange(10, 12)
+	p.skipTo(sameOffset)
+	require.Equal(t, original, p.delivered)
+
+	p.rewindUnprocessed()
+	p.markProcessedUpTo(original)
+	p.markProcessedUpTo(sameOffset)
+	p.skipTo(sameOffset)
+	p.markDeliveredAsProcessed()
+	require.Equal(t, original, p.explicitlyProcessed)
+	require.Equal(t, original, p.processed)
+}

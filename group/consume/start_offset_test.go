@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/offsets"
+	"github.com/samsalog/samsa/partition"
 	"github.com/stretchr/testify/require"
 )
 
@@ -153,4 +155,51 @@ func TestStaleLeaderResponseCausesNoOffsetReset(t *testing.T) {
 		}
 		require.Equal(t, []log.Offset{0, 1, 2, 3}, got)
 	})
+}
+
+func TestLatestConsumerStartsOnlyAtAConfirmedCommit(t *testing.T) {
+	noCommit := offsets.FetchResponse{Partitions: make([]offsets.FetchAnswer, 1)}
+	stored := offsets.CommitResponse{Partitions: []partition.Code{partition.OK}}
+	fenced := offsets.CommitResponse{Code: partition.FencedMember}
+	loading := offsets.FetchResponse{Code: partition.CoordinatorLoading, Partitions: noCommit.Partitions}
+	for _, tt := range []struct {
+		name        string
+		coordinator cannedCoordinator
+		want        offsetEpoch
+	}{
+		{"a commit at offset 0", cannedCoordinator{fetch: fetchedCommit(0, 3), commit: stored}, offsetEpoch{0, 3}},
+		{"a commit with a reserved epoch", cannedCoordinator{fetch: fetchedCommit(7, log.NoEpoch-1), commit: stored}, offsetEpoch{7, log.NoEpoch}},
+		{"the end is committed", cannedCoordinator{fetch: noCommit, commit: stored}, offsetEpoch{10, log.NoEpoch}},
+		{"the end cannot be committed", cannedCoordinator{fetch: noCommit, commit: fenced}, unknownOffset},
+		{"the coordinator is loading", cannedCoordinator{fetch: loading, commit: stored}, unknownOffset},
+		{"the response lacks the partition", cannedCoordinator{commit: stored}, unknownOffset},
+		{"the group is denied", cannedCoordinator{err: partition.Denied}, unknownOffset},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tt.coordinator.fakeCluster = newFakeCluster()
+				tt.coordinator.appendRecords(testPartitionID(0), 10)
+				cfg := groupConfig()
+				cfg.Start = Latest
+				c := newUnstartedConsumer(t, cfg, tt.coordinator, 1)
+				p := c.partitions[0]
+
+				resolved := c.tryResolveStartOffsets(c.partitions)
+				require.Equal(t, tt.want != unknownOffset, resolved)
+				require.Equal(t, resolved, p.hasPosition)
+				require.Equal(t, tt.coordinator.err, c.pendingErr)
+				if resolved {
+					require.Equal(t, tt.want, offsetEpoch{p.nextOffset, p.validEpoch})
+				}
+			})
+		})
+	}
+}
+
+func TestUnreadablePartitionIsReportedByName(t *testing.T) {
+	c := newUnstartedConsumer(t, groupConfig(), newFakeCluster(), 3)
+	c.reportUnreadablePartition(testPartitionID(1), partition.NotLeader)
+	require.NoError(t, c.pendingErr)
+	c.reportUnreadablePartition(testPartitionID(1), partition.ReplicaDamaged)
+	require.Equal(t, &Error{testTopicPartition(1), partition.ReplicaDamaged}, c.pendingErr)
 }
