@@ -190,12 +190,12 @@ var areas = []area{
 	{
 		name:     "compaction",
 		critical: []string{"log/compact*.go", "replica/local/compact.go"},
-		tests:    []string{"log", "replica/local", "replica/node"},
+		tests:    []string{"log", "replica/local"},
 	},
 	{
 		name:     "watermark",
 		critical: []string{"replica/leader.go", "replica/follower.go", "replica/isr.go", "replica/discard.go", "replica/local/high_watermark.go"},
-		tests:    []string{"replica", "replica/local", "replica/node", "replica/replicatest"},
+		tests:    []string{"replica", "replica/local"},
 	},
 	{
 		name: "voters",
@@ -236,7 +236,10 @@ var areas = []area{
 			"offsets/sqloffsets/internal/ledger/*.go", "offsets/sqloffsets/progress.go", "offsets/sqloffsets/outbox/expire.go",
 			"offsets/sqloffsets/outbox/kept.go",
 		},
-		tests: []string{"offsets/sqloffsets", "offsets/sqloffsets/outbox", "offsets/sqloffsets/sqlservice"},
+		tests: []string{
+			"offsets/sqloffsets/internal/ledger", "offsets/sqloffsets -test.run=Progress",
+			"offsets/sqloffsets/outbox -test.run=TestExpire|MayKeep|KeptRows|AccessDenied",
+		},
 	},
 	{
 		name:     "jsoncodec",
@@ -251,7 +254,7 @@ var areas = []area{
 	{
 		name:     "spare",
 		critical: []string{"internal/transactor/spare_id.go"},
-		tests:    []string{"internal/transactor", "internal/test/scenario -test.run=Transact"},
+		tests:    []string{"internal/transactor", "internal/test/scenario -test.run=BusyTransactor"},
 	},
 }
 

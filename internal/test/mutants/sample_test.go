@@ -137,7 +137,7 @@ func (a area) build(t *testing.T, candidates []mutant, size int) (sample []mutan
 			}
 		}
 		require.NoError(t, err)
-		suites = append(suites, &suite{binary: binary, pattern: cmp.Or(pattern, "."), probes: len(sample)})
+		suites = append(suites, &suite{binary: binary, pattern: pattern, probes: len(sample)})
 	}
 	return sample, suites
 }

@@ -19,7 +19,7 @@ import (
 // A suite is a selection of one package's tests.
 type suite struct {
 	binary  overlay.Binary
-	pattern string // of the tests' names
+	pattern string // of the tests' names; empty selects those of a plain run
 	probes  int    // the index of the bug that [probes] returned
 
 	once  sync.Once
@@ -53,7 +53,7 @@ func (s *suite) probeTests(t *testing.T) error {
 	if err != nil {
 		return err
 	}
-	list, err := s.binary.Command(overlay.NoBug, "-test.list="+s.pattern).Output()
+	list, err := s.binary.Command(overlay.NoBug, "-test.list="+cmp.Or(s.pattern, ".")).Output()
 	if err != nil {
 		return err
 	}
@@ -128,10 +128,16 @@ type result struct {
 
 func (s *suite) run(t *testing.T, bug int, names string, cpuLimit time.Duration) result {
 	const memoryLimitKiB = 4 << 20
-	cmd := s.binary.Command(bug, "-test.run=^("+names+")$", "-test.failfast", "-test.timeout=2m")
+	selection := "-test.run=^(" + names + ")$"
+	if s.pattern == "" {
+		selection = "-" + selection // sample.SkipInPlainRun ignores this spelling, so slow tests stay skipped
+	}
+	cmd := s.binary.Command(bug, selection, "-test.failfast", "-test.timeout=2m")
 	limit := fmt.Sprintf(`ulimit -t %.0f && ulimit -d %d && exec "$0" "$@"`, cpuLimit.Seconds(), memoryLimitKiB)
 	cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", limit}, cmd.Args...)
 	cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "SAMSA_TESTS=", "TMPDIR="+t.TempDir())
+	// A mutant must get the same inputs as the probes, and leave no file in the source tree.
+	cmd.Env = append(cmd.Env, "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
 	output, err := cmd.CombinedOutput()
 	require.NotNil(t, cmd.ProcessState, "the tests did not start: %v", err)
 	return result{string(output), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err}
