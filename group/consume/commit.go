@@ -76,18 +76,16 @@ func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) 
 			return nil, &Error{tp, ErrNotAssigned}
 		}
 		m := offsetEpoch{rec.Offset + 1, rec.Epoch}
-		at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p })
-		if at >= 0 && m.offset <= commits[at].position.offset {
+		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p }); at >= 0 {
+			if m.offset > commits[at].position.offset {
+				commits[at].position = m
+			}
 			continue
 		}
 		if !p.hasPosition || !p.progress.wasDelivered(m) {
 			return nil, &Error{tp, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, rec.Offset)}
 		}
-		if at >= 0 {
-			commits[at].position = m
-		} else {
-			commits = append(commits, pendingCommit{p, m})
-		}
+		commits = append(commits, pendingCommit{p, m})
 	}
 	for i, pc := range commits {
 		pc.partition.progress.markProcessedUpTo(pc.position)

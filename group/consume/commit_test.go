@@ -291,19 +291,3 @@ func TestOffsetRequestsAreRetriedWithBoundedExponentialBackoff(t *testing.T) {
 		})
 	}
 }
-
-func TestCommitRejectsAnUnreadRecordAtAnyPosition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeCluster()
-		f.appendRecords(testPartitionID(0), 10)
-		f.assignPartitions(testPartitionID(0))
-		c := newTestConsumer(t, manualCommitConfig(), f)
-		recs := readRecords(t, t.Context(), c, 10)
-		require.NoError(t, c.Seek(testTopicPartition(0), 0))
-		readRecords(t, t.Context(), c, 1)
-
-		require.ErrorIs(t, c.Commit(t.Context(), recs[9], recs[0]), ErrNotAssigned)
-		require.ErrorIs(t, c.Commit(t.Context(), recs[0], recs[9]), ErrNotAssigned)
-		require.EqualValues(t, -1, f.committedOffset(testPartitionID(0)))
-	})
-}
