@@ -226,14 +226,15 @@ func (c *Consumer) handleCommitResponse(commitErr *CommitError, commits []pendin
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.noteProgress()
+	commitErr.Err = nil // of an earlier attempt
 	for i, pc := range commits {
 		if codes[i] == partition.OK {
 			pc.partition.progress.markCommitted(pc.position)
-		} else if commitErr.Err == nil || len(commits) == 1 || codes[i].Is(partition.LimitExceeded) {
+		} else if commitErr.Err == nil || codes[i].Is(partition.LimitExceeded) {
 			commitErr.Err = &Error{pc.partition.name, codes[i]}
 		}
 	}
-	if slices.IndexFunc(codes, func(code partition.Code) bool { return code != partition.OK }) < 0 {
+	if commitErr.Err == nil {
 		return nil
 	}
 	return commitErr

@@ -291,3 +291,16 @@ func TestOffsetRequestsAreRetriedWithBoundedExponentialBackoff(t *testing.T) {
 		})
 	}
 }
+
+func TestRetriedCommitReportsTheErrorOfItsLastAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newUnstartedConsumer(t, groupConfig(), newFakeCluster(), 2)
+		commitErr := &CommitError{}
+		require.True(t, commitErr.recordAttempt(partition.NotCoordinator, nil))
+
+		commits := []pendingCommit{{partition: c.partitions[0]}, {partition: c.partitions[1]}}
+		err := c.handleCommitResponse(commitErr, commits, []partition.Code{partition.OK, partition.StaleMember})
+		require.ErrorIs(t, err, partition.StaleMember)
+		require.ErrorIs(t, err, ErrOutcomeUnknown, "the first attempt may have succeeded")
+	})
+}
