@@ -223,3 +223,26 @@ func TestFollowerIgnoresStorageTimesOfRecordsThatItFailsToAppend(t *testing.T) {
 	f.replicate(atSecond(9), storedBetween(1, 2))
 	require.Equal(t, []int64{9}, f.storageTimes())
 }
+
+func TestFollowerIgnoresStorageTimesOfALeaderWhoseClockIsBehind(t *testing.T) {
+	for lag, want := range map[time.Duration][]int64{
+		retention.ClockTolerance:                    {1, 2},
+		retention.ClockTolerance + time.Millisecond: {0, 0},
+	} {
+		f := newRetentionFixture(t)
+		f.follow(testNow)
+		response := storedBetween(1, 2)
+		response.LeaderTime = testNow.Add(-lag).UnixMilli()
+		f.replicate(testNow, response)
+		require.Equal(t, want, f.storageTimes(), "a lag of %v", lag)
+	}
+}
+
+func TestStorageTimesDoNotGoBackWithAStaleTimeline(t *testing.T) {
+	f := newRetentionFixture(t, 1)
+	c := f.lead(atSecond(900))
+	attachTimeline(c, atSecond(1))
+	f.appendBatch(1)
+	c.TrackRecordStorageTimes(atSecond(1))
+	require.Equal(t, []int64{900, 900}, f.storageTimes())
+}

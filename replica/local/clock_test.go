@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/internal/retention"
 )
 
 func TestFutureTimestampDelaysCleanupOnlyAsLongAsTheTopicAllows(t *testing.T) {
@@ -27,5 +28,120 @@ func TestFutureTimestampDelaysCleanupOnlyAsLongAsTheTopicAllows(t *testing.T) {
 		require.Equal(t, test.want, c.PrepareCompaction(stored.Add(test.age), false).UpTo, "%+v", test)
 		c.Retain(stored.Add(test.age), partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: test.ahead})
 		require.Equal(t, test.want, c.Log.Start(), "%+v", test)
+	}
+}
+
+// A timelineHost has a timeline that only the test advances, and one group.
+type timelineHost struct {
+	Host
+	steadyClock
+	line     retention.Timeline
+	position log.Offset // of the group
+	polls    int        // of that position
+}
+
+// attachTimeline gives the replica a timeline that starts at now.
+func attachTimeline(c *Replica, now time.Time) *timelineHost {
+	h := &timelineHost{Host: c.host, line: retention.NewTimeline(now)}
+	c.host = h
+	return h
+}
+
+func (h *timelineHost) Timeline(time.Time) retention.Timeline  { return h.line }
+func (h *timelineHost) ObserveStorageTime(_, stored time.Time) { h.line.Observe(stored) }
+
+func (h *timelineHost) KeepUnread(from, to log.Offset) log.Offset {
+	h.polls++
+	return min(max(from, h.position), to)
+}
+
+func (h *timelineHost) run(d time.Duration)  { h.line.Advance(d, h.line.Wall.Add(d)) }
+func (h *timelineHost) stop(d time.Duration) { h.line.Resume(h.line.Wall.Add(d)) }
+
+func TestTimestampsAgeByRunningTimeUnlessTheTopicAllowsDistantOnes(t *testing.T) {
+	for ahead, want := range map[time.Duration]log.Offset{partition.MaxAhead: 1, partition.MaxAhead + 1: 0} {
+		c := newRetentionFixture(t, 1).lead(testNow)
+		h := attachTimeline(c, testNow)
+		h.line.Advance(0, testNow.Add(-24*time.Hour))
+		h.run(90 * time.Minute)
+		c.Retain(h.line.Wall, partition.TopicConfig{Retention: time.Hour, MaxTimestampAhead: ahead})
+		require.Equal(t, want, c.Log.Start(), "up to %v ahead", ahead)
+	}
+}
+
+// Of five records, offset 0 expires before a stop, 1 to 3 expire during it, and 4 after it.
+func TestRetainSparesUnreadRecordsThatExpiredDuringAStop(t *testing.T) {
+	for _, test := range []struct {
+		name                          string
+		deleted, position, high, want log.Offset
+		polls                         int
+	}{
+		{name: "all are unread", high: 5, want: 1, polls: 1},
+		{name: "some are unread", position: 3, high: 5, want: 3, polls: 1},
+		{name: "only a later one is unread", position: 4, high: 5, want: 5, polls: 1},
+		{name: "some are uncommitted", position: 3, high: 2, want: 2, polls: 1},
+		{name: "all are deleted", deleted: 4, high: 5, want: 5},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := newRetentionFixture(t, 1)
+			c := f.lead(testNow)
+			h := attachTimeline(c, testNow)
+			h.position = test.position
+			for range 4 {
+				h.run(10 * time.Minute)
+				require.NoError(t, c.Log.Roll())
+				f.appendBatch(1)
+				c.TrackRecordStorageTimes(h.line.Wall)
+			}
+			h.run(25 * time.Minute)
+			h.stop(30 * time.Minute)
+			h.run(3 * time.Hour)
+			c.High.Store(int64(test.high))
+			require.NoError(t, c.Trim(test.deleted))
+
+			c.Retain(h.line.Wall, hourlyTopic)
+			require.Equal(t, test.want, c.Log.Start())
+			require.Equal(t, test.polls, h.polls)
+		})
+	}
+}
+
+func TestTombstoneTimeSparesUnreadTombstonesThatExpiredDuringAStop(t *testing.T) {
+	const age, beforeStop = time.Hour, 10 * time.Minute
+	for _, test := range []struct {
+		name     string
+		stop     time.Duration
+		position log.Offset
+		spared   bool
+	}{
+		{name: "unread", stop: 2 * age, spared: true},
+		{name: "read", stop: 2 * age, position: 1},
+		{name: "expired after the stop", stop: age / 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newRetentionFixture(t).lead(testNow)
+			var b log.Builder
+			b.Append(testNow.UnixMilli(), []byte("key"), nil, nil)
+			_, err := c.Log.Append(1, b.Build())
+			require.NoError(t, err)
+			require.NoError(t, c.Log.Roll())
+			cfg := log.CompactConfig{UpTo: 1, TombstoneAge: age}
+			_, err = c.Log.Compact(t.Context(), testNow, cfg)
+			require.NoError(t, err)
+			require.Equal(t, testNow.Add(age), c.Log.NextTombstoneExpiry())
+
+			h := attachTimeline(c, testNow)
+			h.position = test.position
+			h.run(beforeStop)
+			h.stop(test.stop)
+			h.run(age)
+			now := h.line.Wall
+			want := now
+			if test.spared {
+				want = testNow.Add(beforeStop)
+			}
+			require.Equal(t, want, c.TombstoneTime(now, &cfg))
+			require.Equal(t, now.Add(age), want.Add(cfg.TombstoneAge), "the expiry of a new tombstone")
+		})
 	}
 }

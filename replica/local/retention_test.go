@@ -113,6 +113,7 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 		{name: "only the timestamps have expired", topic: hourlyTopic, age: time.Hour - 1, want: []log.Offset{0, 1, 2}},
 		{name: "expired", topic: hourlyTopic, age: time.Hour, want: []log.Offset{3}},
 		{name: "expired but uncommitted", topic: hourlyTopic, age: time.Hour, uncommitted: 2, want: []log.Offset{1, 2}},
+		{name: "long expired but uncommitted", topic: hourlyTopic, age: 9 * time.Hour, uncommitted: 2, want: []log.Offset{1, 2}},
 		{name: "too large", topic: bySize, want: []log.Offset{2}},
 		{name: "too large but uncommitted", topic: bySize, uncommitted: 2, want: []log.Offset{0, 1, 2}},
 		{name: "too large without the uncommitted", topic: bySize, uncommitted: 1, want: []log.Offset{1, 2}},
@@ -133,6 +134,17 @@ func TestRetainDeletesCommittedSegmentsBeyondTheLimits(t *testing.T) {
 	}
 }
 
+func TestRetainIgnoresFutureTimestampsOnlyOfRecordsPastTheAllowance(t *testing.T) {
+	f, stored := newRetentionFixture(t, 1), testNow.Add(-24*time.Hour)
+	c := f.lead(stored)
+	require.NoError(t, c.Log.Roll())
+	f.appendBatch(1)
+	c.TrackRecordStorageTimes(stored.Add(time.Minute))
+	c.High.Store(2)
+	c.Retain(stored.Add(hourlyTopic.Retention+partition.MaxAhead), hourlyTopic)
+	require.Equal(t, []log.Offset{1}, f.segmentBases())
+}
+
 func TestRetainRemovesActiveSegmentWhoseRecordsAreDeleted(t *testing.T) {
 	f := newRetentionFixture(t, 2)
 	c := f.lead(testNow)
@@ -144,24 +156,49 @@ func TestRetainRemovesActiveSegmentWhoseRecordsAreDeleted(t *testing.T) {
 	require.Empty(t, f.takeCalls(), "an empty segment is not rolled")
 }
 
+// reopenWithUnreadableSegments makes each attempt to examine a closed segment fail.
+func (f *retentionFixture) reopenWithUnreadableSegments() {
+	c := f.replica
+	require.NoError(f.t, c.Log.Close())
+	reopened, _, err := log.Open(f.disk, c.Path, log.Config{})
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { _ = reopened.Close() })
+	c.Log = reopened
+	f.disk.Inject(logtest.Fault{Op: logtest.Open, Every: 1, Err: syscall.EMFILE})
+}
+
 func TestRetentionReadsSegmentsOnlyIfSomeMayHaveExpired(t *testing.T) {
 	f := newRetentionFixture(t, 1)
 	f.replica.SetMetadataLevel(currentLevel, true)
 	c := f.lead(testNow)
 	require.NoError(t, c.Log.Roll())
 	f.appendBatch(1)
-	require.NoError(t, c.Log.Close())
-	reopened, _, err := log.Open(f.disk, c.Path, log.Config{})
-	require.NoError(t, err)
-	defer reopened.Close()
-	c.Log = reopened
-	f.disk.Inject(logtest.Fault{Op: logtest.Open, Every: 1, Err: syscall.EMFILE})
+	f.reopenWithUnreadableSegments()
 
 	c.Retain(testNow, hourlyTopic)
 	require.False(t, c.DeleteExpiredPreUpgradeSegments(testNow, hourlyTopic))
 	require.Empty(t, f.takeCalls())
 	c.Retain(testNow.Add(2*time.Hour), hourlyTopic)
 	require.Equal(t, []string{"retention failed"}, f.takeCalls())
+	c.Retain(testNow.Add(time.Hour), hourlyTopic)
+	require.Equal(t, []string{"retention failed"}, f.takeCalls(), "one attempt within the timestamp allowance too")
+
+	c.High.Store(0)
+	c.Retain(testNow.Add(2*time.Hour), hourlyTopic)
+	require.Empty(t, f.takeCalls(), "uncommitted records cannot expire")
+}
+
+func TestRetentionReadsNoSegmentsOnceTheExpiredOnesAreDeleted(t *testing.T) {
+	f := newRetentionFixture(t, 1)
+	c := f.lead(testNow)
+	for range 2 {
+		require.NoError(t, c.Log.Roll())
+		f.appendBatch(1)
+	}
+	require.NoError(t, c.Log.DeleteBefore(1))
+	f.reopenWithUnreadableSegments()
+	c.Retain(testNow.Add(time.Hour), hourlyTopic)
+	require.Empty(t, f.takeCalls())
 }
 
 func TestFullPreUpgradeSegmentsCanExpireByTimestamp(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
+	"github.com/samsalog/samsa/replica/local"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -54,6 +55,32 @@ func newClusterWithThreeRecords(t *testing.T) (*testCluster, partition.ID, *Node
 		require.Equal(t, partition.OK, n.Produce(t.Context(), acksAllRequest(ids[0]), newBatch(1, 10)).Code)
 	}
 	return c, ids[0], n
+}
+
+func TestRecordDeletionAcceptsOffsetsFromZeroToTheHighWatermark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ids := newIdleCluster(t, 3, 1)
+		n := c.leaderNode(ids[0])
+		for before, want := range map[log.Offset]partition.Code{
+			-2: partition.OutOfRange,
+			-1: partition.OK,
+			0:  partition.OK,
+			1:  partition.OutOfRange,
+		} {
+			resp := n.HandleDeleteBefore(t.Context(), partition.DeleteBeforeRequest{ID: ids[0], Before: before})
+			require.Equal(t, want, resp.Code, "before %d in an empty log", before)
+		}
+	})
+}
+
+func TestAwaitStableOffsetNeedsLeadershipOnlyToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, id, n := newClusterWithThreeRecords(t)
+		r := n.replica(id)
+		former := &local.Role{Epoch: r.Role().Epoch - 1}
+		require.True(t, r.awaitStableOffset(t.Context(), former, 3))
+		require.False(t, r.awaitStableOffset(t.Context(), former, 4))
+	})
 }
 
 // A request that is waiting for unresponsive followers fails after CallTimeout, or when the leader

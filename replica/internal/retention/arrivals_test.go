@@ -104,6 +104,37 @@ func TestRecordHasTheAgeOfTheFirstBoundAboveIt(t *testing.T) {
 	}
 }
 
+func TestRecordsAgedDuringAGapEndWithASegment(t *testing.T) {
+	a := threeBounds()
+	gap := Gap{From: Steady(time.UnixMilli(1100)), To: Steady(time.UnixMilli(1200))}
+	for base, want := range map[log.Offset]log.Offset{19: 30, 20: 20, 21: 21} {
+		from, to := a.AgedDuring(gap, time.Second, []log.SegmentInfo{{Base: 0}, {Base: base}})
+		require.EqualValues(t, 10, from)
+		require.Equal(t, want, to, "last segment at %d", base)
+	}
+}
+
+func TestLatestAndNextAgingAcceptTimesOutOfOrder(t *testing.T) {
+	a := RecordStorageTimes{bounds: []StorageTimeBound{{10, 1, 200}, {20, 1, 300}, {30, 1, 100}}}
+	require.Equal(t, time.UnixMilli(300), a.Latest())
+	for now, want := range map[int64]int64{1099: 1100, 1100: 1200, 1200: 1300} {
+		require.Equal(t, time.UnixMilli(want), a.NextAging(time.UnixMilli(now), time.Second), "at %d", now)
+	}
+	require.Zero(t, a.NextAging(time.UnixMilli(1300), time.Second))
+	require.Zero(t, a.NextAging(time.UnixMilli(0), Never))
+}
+
+func TestRedateRaisesOnlyTheStorageTimesInItsRange(t *testing.T) {
+	a := threeBounds()
+	require.False(t, a.Redate(time.UnixMilli(0), time.UnixMilli(100)))
+	require.Equal(t, threeBounds(), a)
+
+	a.PreUpgradeRecords = a.bounds[1]
+	require.True(t, a.Redate(time.UnixMilli(200), time.UnixMilli(250)))
+	require.Equal(t, []StorageTimeBound{{10, 1, 100}, {20, 2, 250}, {30, 3, 300}}, a.bounds)
+	require.Equal(t, a.bounds[1], a.PreUpgradeRecords)
+}
+
 func TestAdoptFromLeaderKeepsOnlyTheTightestBounds(t *testing.T) {
 	for _, c := range []struct {
 		adopted StorageTimeBound

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -80,6 +81,10 @@ func TestCleanupScheduleFollowsTheTightestLimit(t *testing.T) {
 		{compacted(time.Hour, 0), schedule{roll: "7h59m45s", compact: "22h35m30s", save: "1h0m0s"}},
 		{compacted(time.Hour, 2*time.Hour), schedule{roll: "19m45s", compact: "1h53m30s", save: "4m56.25s"}},
 		{compacted(time.Second, 2*time.Second), schedule{roll: "0s", compact: "1s", save: "0s"}},
+		{
+			partition.TopicConfig{Compact: true, MinCompactionLag: time.Hour, CompactAndDelete: true, Retention: time.Hour},
+			schedule{roll: "1m45s", merge: "36s", compact: "22h35m30s", save: "26.25s"},
+		},
 		{compacted(time.Hour, -1), schedule{save: "1h0m0s"}},
 	} {
 		p := PolicyOf(c.topic)
@@ -111,9 +116,16 @@ func TestCompactionDefersSegmentsOnlyInLargeLogWithDeadline(t *testing.T) {
 		{partition.TopicConfig{MinCompactionLag: 48 * time.Hour}, 4 << 20, 0.2},
 		{partition.TopicConfig{MaxCompactionLag: -1, TombstoneRetention: -1}, 4 << 20, 0},
 		{partition.TopicConfig{TombstoneRetention: time.Hour}, 4 << 20, 0},
+		{partition.TopicConfig{MaxCompactionLag: time.Hour, TombstoneRetention: 53*time.Minute + 30*time.Second}, 4 << 20, 0.2},
 	} {
 		test.topic.Compact = true
 		p := PolicyOf(test.topic)
 		require.Equal(t, test.want, p.MinFreed(test.bytes), "%+v", test)
 	}
+}
+
+func TestSizeLimitAddsUncommittedBytesWithoutOverflow(t *testing.T) {
+	p := Policy{MaxBytes: math.MaxInt64 - 2}
+	require.Equal(t, int64(math.MaxInt64-1), p.SizeLimit(1))
+	require.Equal(t, int64(math.MaxInt64), p.SizeLimit(3))
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/internal/base/storedtime"
 )
 
 const (
@@ -67,7 +69,9 @@ func TestTimelineModel(t *testing.T) {
 
 func TestTimelineCreditsStopsWhileTheClockIsBehind(t *testing.T) {
 	behind := restarted(t, NewTimeline(timelineStart), timelineStart.Add(-2*oneDecade))
-	for stop, want := range map[time.Duration]time.Duration{-time.Hour: 0, time.Hour: time.Hour, 30 * oneDay: oneDay, oneDecade: 0} {
+	for stop, want := range map[time.Duration]time.Duration{
+		-time.Hour: 0, time.Hour: time.Hour, 30 * oneDay: oneDay, storedtime.MaxPlausibleStop: oneDay, oneDecade: 0,
+	} {
 		require.Equal(t, want, restarted(t, behind, behind.Wall.Add(stop)).Age(behind.Latest), "a stop of %v", stop)
 	}
 }
@@ -119,6 +123,122 @@ func TestTimelineAgesAnObservedFutureTimeByRunningTime(t *testing.T) {
 	require.Equal(t, 65*time.Minute, line.Age(future).Round(time.Second), "running time that a crash has lost")
 }
 
+// steppedTimeline returns a new timeline whose clock has just made a step.
+func steppedTimeline(step time.Duration) Timeline {
+	line := NewTimeline(timelineStart)
+	line.Advance(0, timelineStart.Add(step))
+	return line
+}
+
+func TestTimelineDistrustsImplausibleStops(t *testing.T) {
+	const year = storedtime.MaxPlausibleStop
+	for _, test := range []struct {
+		name                   string
+		step, stop, distrusted time.Duration
+	}{
+		{"longest plausible stop", 0, year, 0},
+		{"longer stop", 0, year + 1, year + 1},
+		{"back within the tolerance", 0, -ClockTolerance, 0},
+		{"back beyond the tolerance", 0, -ClockTolerance - 1, -ClockTolerance - 1},
+		{"back within the tolerance after a step", time.Hour, -ClockTolerance, time.Hour},
+		{"undoes part of a step", 3 * time.Hour, -time.Hour, 2 * time.Hour},
+		{"undoes a step within the tolerance", time.Hour, -time.Hour - ClockTolerance, 0},
+		{"forward after a step forward", time.Hour, time.Hour, time.Hour},
+		{"forward after a step back", -time.Hour, time.Hour, 0},
+	} {
+		line := steppedTimeline(test.step)
+		line.Resume(line.Wall.Add(test.stop))
+		require.Equal(t, test.distrusted, line.Wall.Sub(line.WithoutRecentSteps()), test.name)
+	}
+}
+
+func TestTimelineIgnoresJumpsWithinTheTolerance(t *testing.T) {
+	for name, jump := range map[string]func(*Timeline, time.Time){
+		"stop": (*Timeline).Resume,
+		"step": func(line *Timeline, to time.Time) { line.Advance(0, to) },
+	} {
+		line := NewTimeline(timelineStart)
+		jump(&line, line.Wall.Add(ClockTolerance))
+		require.Equal(t, Timeline{Reading: Steady(timelineStart).Add(ClockTolerance)}, line, name)
+
+		jump(&line, line.Wall.Add(ClockTolerance+1))
+		require.Len(t, line.Gaps, 1, name)
+		require.Equal(t, line.Wall, line.Since, name)
+	}
+}
+
+func TestTimelineTrustsAStepAfterTheGracePeriod(t *testing.T) {
+	line := steppedTimeline(time.Hour)
+	line.Resume(line.Wall.Add(-time.Second))
+	require.Equal(t, GracePeriod, line.UntilTrusted(), "a stop never prolongs the period")
+
+	line.Advance(GracePeriod-1, line.Wall.Add(GracePeriod-1))
+	require.Equal(t, line.Wall.Add(-time.Hour), line.Trusted)
+	require.Len(t, line.Gaps, 1)
+
+	line.Advance(1, line.Wall.Add(1))
+	require.Equal(t, line.Wall, line.Trusted)
+	require.Empty(t, line.Gaps)
+}
+
+func TestTimelineAddsUpTwoSteps(t *testing.T) {
+	const apart = 2 * gapMergeWindow
+	for _, test := range []struct {
+		name                     string
+		first, second            time.Duration
+		distrusted, untilTrusted time.Duration
+		gaps                     int
+	}{
+		{"equal step", time.Hour, time.Hour, 2 * time.Hour, GracePeriod - apart, 2},
+		{"larger step", time.Hour, time.Hour + 1, 2*time.Hour + 1, GracePeriod, 2},
+		{"partly undone", 3 * time.Hour, -time.Hour, 2 * time.Hour, GracePeriod - apart, 1},
+		{"undone within the tolerance", time.Hour, ClockTolerance - time.Hour, 0, 0, 1},
+		{"step back is corrected", -time.Hour, time.Hour, 0, 0, 0},
+		{"step back is partly corrected", -2 * time.Hour, time.Hour, 0, 0, 0},
+	} {
+		line := steppedTimeline(test.first)
+		require.Equal(t, test.second, line.Advance(apart, line.Wall.Add(apart+test.second)), test.name)
+		require.Equal(t, test.distrusted, line.Wall.Sub(line.Trusted), test.name)
+		require.Equal(t, test.untilTrusted, line.UntilTrusted(), test.name)
+		require.Len(t, line.Gaps, test.gaps, test.name)
+	}
+}
+
+func TestTimelineMergesGapsWithinTheWindow(t *testing.T) {
+	for apart, want := range map[time.Duration]int{gapMergeWindow: 1, gapMergeWindow + 1: 2} {
+		line := steppedTimeline(oneDay)
+		line.Advance(apart, line.Wall.Add(oneDay))
+		require.Len(t, line.Gaps, want, "%v apart", apart)
+		require.Equal(t, timelineStart, line.Gaps[0].From.Wall)
+	}
+}
+
+func TestTimelineRedatesRecordsOnlyAfterAStepInTheBootWindow(t *testing.T) {
+	synchronized := timelineStart.Add(oneDecade)
+	line := NewTimeline(timelineStart)
+	line.Advance(bootWindow-1, synchronized)
+	require.Equal(t, timelineStart, line.RedateFrom)
+	require.Equal(t, synchronized, line.RedateTo)
+
+	line = NewTimeline(timelineStart)
+	line.Advance(bootWindow, synchronized)
+	require.Zero(t, line.RedateTo)
+}
+
+func TestTimelineCountsAnObservedLeadAsRunningTimeUpToTheSaveInterval(t *testing.T) {
+	for lead, want := range map[time.Duration]time.Duration{
+		ClockTolerance:           0,
+		ClockTolerance + 1:       ClockTolerance + 1,
+		TimelineSaveInterval:     TimelineSaveInterval,
+		TimelineSaveInterval + 1: 0,
+	} {
+		line := steppedTimeline(-oneDecade)
+		stored := line.Latest
+		line.Observe(stored.Add(lead))
+		require.Equal(t, want, line.Age(stored), "a lead of %v", lead)
+	}
+}
+
 func TestStorageTimesKeepTheirAgeBetweenBrokers(t *testing.T) {
 	right := Steady(timelineStart).Add(oneDay)
 	onceAhead := restarted(t, NewTimeline(timelineStart.Add(oneDecade)), timelineStart).Add(oneDay)
@@ -142,6 +262,8 @@ func TestCorrectionFollowsTheMedian(t *testing.T) {
 		"outvoted":              {[]time.Duration{oneDay, oneDay}, 0, oneDay},
 		"the only peer jumped":  {[]time.Duration{-oneDecade}, 0, 0},
 		"jumped, unlike a peer": {[]time.Duration{-oneDecade}, -oneDecade, -oneDecade},
+		"at the tolerance":      {[]time.Duration{ClockTolerance, ClockTolerance}, 0, 0},
+		"the earlier of equals": {[]time.Duration{2 * oneDay}, oneDay, 0},
 	} {
 		require.Equal(t, test.want, Correction(test.peers, test.expected), name)
 	}
