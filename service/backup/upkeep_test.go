@@ -214,6 +214,18 @@ func TestPruningResumesAfterAFailedDeletion(t *testing.T) {
 	})
 }
 
+func TestPruningChecksTheStoreOnlyAfterDeletingAPoint(t *testing.T) {
+	runUpkeepTest(t, func(f *upkeepFixture) {
+		f.add(pointSpec{}, pointSpec{})
+		_, err := backup.RunUpkeep(f.ctx, f.client, versionedStore{f.store}, upkeepKeep, 0)
+		require.ErrorContains(f, err, "it keeps versions")
+		f.requireKept(2, nil)
+
+		_, err = backup.RunUpkeep(f.ctx, f.client, versionedStore{f.store}, upkeepKeep, 0)
+		require.NoError(f, err)
+	})
+}
+
 func failReads(object string) func(op, name string) error {
 	return func(op, name string) error {
 		if op == "read" && name == object {

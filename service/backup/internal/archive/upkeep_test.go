@@ -48,6 +48,46 @@ func TestRewritesJoinChosenNeighborsUpToLimit(t *testing.T) {
 	require.Equal(t, []Rewrite{{Range{5, 18}, maxRewriteBytes}, {Range{20, 28}, maxRewriteBytes / 2}, {Range{40, 58}, maxRewriteBytes}}, got)
 }
 
+func TestRewritesMergeOnlyLongRunsOfSmallExtents(t *testing.T) {
+	const n = mergeCount
+	run := slices.Repeat([]int32{1}, n)
+	for name, test := range map[string]struct {
+		sizes []int32
+		want  []Rewrite
+	}{
+		"too few":                    {run[1:], nil},
+		"just enough":                {run, []Rewrite{{Range{0, n}, n}}},
+		"first as large as the rest": {slices.Concat([]int32{n}, run), []Rewrite{{Range{0, n + 1}, 2 * n}}},
+		"first larger than the rest": {slices.Concat([]int32{n + 1}, run), []Rewrite{{Range{1, n + 1}, n}}},
+		"large extent between runs": {
+			slices.Concat(run, []int32{smallExtentBytes}, run),
+			[]Rewrite{{Range{0, n}, n}, {Range{n + 1, 2*n + 1}, n}},
+		},
+	} {
+		var p Partition
+		for i, size := range test.sizes {
+			p.Extents = append(p.Extents, Extent{First: log.Offset(i), Next: log.Offset(i + 1), Size: size})
+		}
+		require.Equal(t, test.want, p.Rewrites(func(Extent) bool { return false }, true), name)
+	}
+}
+
+func TestChainIsDueAfterAPeriodOrAtItsMaximumLength(t *testing.T) {
+	start := time.UnixMilli(1_800_000_000_000)
+	h := Header{Base: 1, Number: maxChainLength - 1, BaseTime: start}
+	for keep, period := range map[time.Duration]time.Duration{
+		time.Nanosecond: time.Millisecond,
+		8 * time.Minute: time.Minute,
+		24 * time.Hour:  time.Hour,
+	} {
+		require.False(t, h.ChainIsDue(start.Add(period-1), keep), "keep %v", keep)
+		require.True(t, h.ChainIsDue(start.Add(period), keep), "keep %v", keep)
+		require.True(t, h.ChainIsDue(start.Add(-period), keep), "keep %v", keep)
+	}
+	h.Number++
+	require.True(t, h.ChainIsDue(start, time.Hour))
+}
+
 func TestOldestKept(t *testing.T) {
 	const keep, day = 7 * 24 * time.Hour, 24 * time.Hour
 	now := time.UnixMilli(1_800_000_000_000)
@@ -65,6 +105,8 @@ func TestOldestKept(t *testing.T) {
 		"no point is complete":           {[]Header{full(1, 30*day, 0), full(5, 20*day, 0)}, 5},
 		"a clock was far behind":         {[]Header{full(1, 3*day, 1), full(5, 9000*day, 5), full(9, day, 9)}, 0},
 		"a clock was far ahead":          {[]Header{full(1, 9*day, 1), full(5, -900*day, 5), full(9, 8*day, 9)}, 9},
+		"a clock was ahead by keep":      {[]Header{full(1, 9*day, 1), full(5, -keep, 5), full(9, keep, 9)}, 9},
+		"a clock was ahead by less":      {[]Header{full(1, 9*day, 1), full(5, 1-keep, 5), full(9, keep, 9)}, 1},
 		"the clock is now far behind":    {[]Header{full(1, -900*day, 1), full(5, -901*day, 5)}, 0},
 		"the complete point's base lost": {[]Header{full(9, 10*day, 7)}, 0},
 	} {
@@ -101,4 +143,10 @@ func TestEachTaskIsDueOncePerKeep(t *testing.T) {
 		require.Equal(t, 1, n)
 	}
 	require.Less(t, busiest, 30)
+}
+
+func TestTaskIsDueEveryMillisecondIfKeepIsShorter(t *testing.T) {
+	at := time.UnixMilli(1_800_000_000_000)
+	require.False(t, Due(7, at, at, time.Microsecond))
+	require.True(t, Due(7, at, at.Add(time.Millisecond), time.Microsecond))
 }
