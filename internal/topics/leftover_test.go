@@ -36,6 +36,21 @@ func TestInventoryFindsLeftovers(t *testing.T) {
 	require.Equal(t, [][]string{forwarded, {wait}, shared}, names(inventory("b").OfStoppedGroup("g", []string{"g.again", forward})))
 }
 
+func TestInventoryOmitsTopicsWhoseGroupNameMayBeShortened(t *testing.T) {
+	long := strings.Repeat("g", maxNameBytes-len(deadLetterSuffix))
+	for name, want := range map[string][]string{
+		WaitTopic(long, "a"):  nil,
+		ControlTopic(long):    nil,
+		CronTopic(long):       nil,
+		DeadLetterTopic(long): {long},
+		ControlTopic("g"):     {"g"},
+		CronTopic("g"):        {"g"},
+	} {
+		topic := partition.Topic{Config: partition.TopicConfig{Name: name, MaxBatchBytes: HandlerBatchBytes}}
+		require.Equal(t, want, NewInventory([]partition.Topic{topic}).Groups(), name)
+	}
+}
+
 func TestSignatureIsStableAndBoundToTheName(t *testing.T) {
 	c := Sign(partition.TopicConfig{Name: "123456789"}) // the check value of CRC-32 is 0xCBF43926
 	require.EqualValues(t, 64<<20+0x43927, c.SegmentBytes)

@@ -20,3 +20,9 @@ func TestLedgerCountsEachObjectAndMarksChanges(t *testing.T) {
 	l.forget("a")
 	require.True(t, l.dirty)
 }
+
+func TestLedgerWaitsForTheObjectThatIsDueFirst(t *testing.T) {
+	l := ledger{period: time.Hour, entries: map[string]entry{"old": {version: 1, unused: 50 * time.Minute}}}
+	_, wait := l.record(0, census{map[string]uint64{"old": 1, "new": 1}, coversAll})
+	require.Equal(t, 10*time.Minute, wait)
+}

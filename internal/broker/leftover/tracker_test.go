@@ -3,6 +3,7 @@ package leftover
 import (
 	"log/slog"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/log/logtest"
 )
 
 // The model uses an object, suspends and restarts its broker, and takes its coordinator away. The object
@@ -86,4 +88,43 @@ func TestTrackerRequestsACensusOnlyToCountOrToSave(t *testing.T) {
 		require.Equal(t, start.Add(2*time.Hour), nextCensus(65*time.Minute, nil), "the ledger is saved then")
 		require.Zero(t, nextCensus(2*time.Hour, nil))
 	})
+}
+
+func TestTrackerTicksTwentyTimesPerPeriodWithinLimits(t *testing.T) {
+	for period, want := range map[time.Duration]time.Duration{
+		time.Second: time.Second,
+		time.Minute: 3 * time.Second,
+		time.Hour:   maxTickInterval,
+	} {
+		require.Equal(t, want, newTracker(newHost(t), groupsFile, period).interval, "a period of %v", period)
+	}
+}
+
+func TestTrackerKeepsTheCountOfADueObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracker(newHost(t), groupsFile, time.Hour)
+		defer tr.ticker.Stop()
+		tr.entries = map[string]entry{"g": {version: 1, unused: time.Hour}}
+		for range 2 {
+			time.Sleep(time.Hour)
+			due, err := tr.update(time.Now(), census{map[string]uint64{"g": 1}, coversAll})
+			require.NoError(t, err)
+			require.Equal(t, []string{"g"}, due)
+			require.Equal(t, time.Hour, tr.entries["g"].unused)
+		}
+	})
+}
+
+func TestTrackerRetriesASaveAfterAFullDisk(t *testing.T) {
+	host := newHost(t)
+	disk := logtest.NewDisk(log.NewMemFS())
+	require.NoError(t, disk.MkdirAll(host.Dir))
+	host.FS = disk
+	tr := newTracker(host, groupsFile, time.Hour)
+	tr.forget("g")
+	disk.FailNth(logtest.Create, 1, syscall.ENOSPC)
+	require.NoError(t, tr.save(), "a full disk has not failed")
+	require.True(t, tr.dirty)
+	require.NoError(t, tr.save())
+	require.False(t, tr.dirty)
 }

@@ -39,11 +39,21 @@ func TestOccupiedIgnoresAppliedJobCommands(t *testing.T) {
 	withService(t, samsa.Config{}, func(t *testing.T, s *service) {
 		name := topics.JobCommandTopic("orders")
 		s.createWith(samsa.TopicConfig{Name: name}, samsa.Record{Value: []byte("a")}, samsa.Record{Value: []byte("b")})
-		for _, applied := range []samsa.Offset{1, 2} {
+		for _, applied := range []samsa.Offset{1, 2, 3} {
 			commit := samsa.Position{TopicPartition: samsa.TopicPartition{Topic: name}, Offset: applied, Epoch: -1}
 			require.NoError(t, s.Group(topics.SchedulerGroup("orders")).Commit(t.Context(), commit))
 			require.Equal(t, applied < 2, s.isOccupied(name), "%d commands are applied", applied)
 		}
+	})
+}
+
+func TestOccupiedIgnoresDeletedJobCommandsWithoutACommit(t *testing.T) {
+	withService(t, samsa.Config{}, func(t *testing.T, s *service) {
+		name := topics.JobCommandTopic("orders")
+		s.createWith(samsa.TopicConfig{Name: name}, samsa.Record{Value: []byte("a")})
+		_, err := s.Topic(name).Partition(0).DeleteBefore(t.Context(), 1)
+		require.NoError(t, err)
+		require.False(t, s.isOccupied(name))
 	})
 }
 
