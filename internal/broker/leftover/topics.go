@@ -167,7 +167,12 @@ func (r *TopicRemover) findAll(ctx context.Context) (map[string]topics.Leftover,
 // process tries to remove a leftover that is due, and returns the time until the next attempt.
 func (r *TopicRemover) process(ctx context.Context, l topics.Leftover) time.Duration {
 	logger := r.tracker.Logger.With("group", l.Group, "topics", l.Names())
-	if left, err := rollbackTimeLeft(ctx, r.router, l); err == nil && left > 0 { // removeIfEmpty meets the same error
+	left, err := rollbackTimeLeft(ctx, r.router, l)
+	if err != nil {
+		logger.Debug("removal of leftover topics failed", "error", err)
+		return gracePeriod
+	}
+	if left > 0 {
 		return left
 	}
 	switch occupied, err := r.removeIfEmpty(ctx, l); {

@@ -177,3 +177,18 @@ func TestRemoverKeepsTheRecordOfARenameForAWeek(t *testing.T) {
 		require.Empty(t, f.Topics())
 	})
 }
+
+// The outage outlasts the timeout of one request, but not of two.
+func TestRemoverKeepsTheRecordOfARenameThatItFailsToRead(t *testing.T) {
+	withRemover(t, 1, func(t *testing.T, f *removerFixture) {
+		f.createLeftover("renamed.dead", endRecordWith(topics.RenamedToHeader))
+		f.sleepUntil(firstDue - 10*time.Second)
+		require.NoError(t, f.cluster.Kill(1))
+		f.sleepUntil(firstDue + 70*time.Second)
+		require.NoError(t, f.cluster.Restart(t.Context(), 1))
+		f.sleepUntil(day)
+		require.Equal(t, []string{"renamed.dead"}, f.Topics())
+		f.sleepUntil(topics.RenameRetention + 2*time.Minute)
+		require.Empty(t, f.Topics())
+	})
+}
