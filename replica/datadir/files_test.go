@@ -63,6 +63,7 @@ func TestDirectoryIdentityIsPermanent(t *testing.T) {
 	require.Equal(t, first, again)
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 8, partition.UUID{3})
 	require.ErrorContains(t, err, "is broker 7's, not broker 8's")
+	require.ErrorContains(t, err, "start this one with ID 7")
 	require.NoError(t, log.WriteFile(fsys, "a/b/data/broker", brokerIdentityMagic, fileVersion+1, nil))
 	_, err = loadOrCreateIdentity(fsys, "a/b/data", 7, partition.UUID{2})
 	require.ErrorIs(t, err, log.ErrNewer)

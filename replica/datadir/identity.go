@@ -62,7 +62,7 @@ func loadOrCreateIdentity(fsys log.FS, dir string, self partition.BrokerID, fres
 	case !found:
 		return fresh, writeSmallFile(fsys, encodeIdentity(dir, self, fresh))
 	case owner != self:
-		return partition.UUID{}, fmt.Errorf("directory %s is broker %d's, not broker %d's; give each broker its own", dir, owner, self)
+		return partition.UUID{}, fmt.Errorf("directory %s is broker %d's, not broker %d's; give each broker its own, or start this one with ID %d", dir, owner, self, owner)
 	}
 	return directory, nil
 }

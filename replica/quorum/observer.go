@@ -3,9 +3,10 @@ package quorum
 import (
 	"slices"
 
+	"go.etcd.io/raft/v3"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"go.etcd.io/raft/v3"
 )
 
 // A broker that is not a member follows the committed entries as an observer. It fetches from one
@@ -254,13 +255,15 @@ func (e *Engine) becomeMember(initial initialCluster) {
 	e.joinCluster()
 }
 
+const removedProblem = "this broker was removed from the quorum; it needs a connection to the remaining voters"
+
 // handleRemovalFromQuorum reacts to an update which shows that this broker is no longer a member.
 // It may learn this no other way, because the leader stops replicating to a removed member. The
 // broker continues as an observer.
 func (e *Engine) handleRemovalFromQuorum(u observerUpdate) {
 	e.cfg.Logger.Warn("vote removed", "cluster", u.Cluster.String(), "broker", e.cfg.Self)
 	e.removedFromQuorum = true
-	e.status.Role, e.status.Problem = Stranger, "this broker was removed from the quorum"
+	e.status.Role, e.status.Problem = Stranger, removedProblem
 	e.updateStatusFrom(u)
 }
 

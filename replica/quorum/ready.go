@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/samsalog/samsa/log"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/samsalog/samsa/log"
 )
 
 // Work performs the next unit of pending work: it writes and syncs, sends messages, and applies
@@ -223,7 +224,7 @@ func (e *Engine) afterConfChange() {
 		return
 	}
 	if !e.isReplayingHistory() {
-		e.status.Problem = "this broker was removed from the quorum"
+		e.status.Problem = removedProblem
 		e.startObserving()
 	}
 }

@@ -34,6 +34,8 @@ func (s *store) requestError(op, name string, err error) error {
 		err = fmt.Errorf("create the bucket, or check its name (%s: %w)", resp.Code, err)
 	case resp.Code != "":
 		err = fmt.Errorf("%s: %w", resp.Code, err)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		err = fmt.Errorf("%w; for a server without TLS, begin the endpoint with http://", err)
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist): // about a file with credentials, not the object
 		err = errors.New(err.Error())
 	}

@@ -15,14 +15,16 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa/service/backup"
 	"github.com/samsalog/samsa/service/backup/s3"
 	"github.com/samsalog/samsa/service/backup/s3/internal/weedtest"
 	"github.com/samsalog/samsa/service/backup/storetest"
-	"github.com/stretchr/testify/require"
 )
 
 func TestMain(m *testing.M) { weedtest.Main(m) }
@@ -100,6 +102,12 @@ func TestStoreVerifiesCertificate(t *testing.T) {
 	cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 	cfg.TLS.RootCAs.AddCert(server.Certificate())
 	require.NoError(t, open(t, cfg).Create(t.Context(), "points/1", []byte("x")))
+}
+
+func TestStoreReportsServerWithoutTLS(t *testing.T) {
+	endpoint := strings.TrimPrefix(serve(t, http.NotFound), "http://")
+	store := open(t, s3.Config{Endpoint: endpoint, Bucket: "backups", AccessKey: "key", SecretKey: "secret"})
+	requireAllCallsFail(t, store, "begin the endpoint with http://")
 }
 
 func TestStoreReportsWrongPassword(t *testing.T) {
