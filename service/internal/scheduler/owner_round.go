@@ -92,14 +92,7 @@ func (o *owner) applyCommands(ctx context.Context, r *jobtable.Round, end samsa.
 	if err != nil {
 		return err
 	}
-	loadedBy := func(n int) (offsets []samsa.Offset) {
-		for _, c := range commands[:min(len(commands), n)] {
-			if offset, ok := o.index.LoadedBy(c.Command); ok {
-				offsets = append(offsets, offset)
-			}
-		}
-		return offsets
-	}
+	loadedBy := func(n int) []samsa.Offset { return o.offsetsLoadedBy(commands, n) }
 	table := logread.NewReadAhead(*o.tableReader())
 	defer table.Release()
 	table.Expect(loadedBy)
@@ -126,6 +119,16 @@ func (o *owner) applyCommands(ctx context.Context, r *jobtable.Round, end samsa.
 	}
 	o.cursor.Next = next
 	return nil
+}
+
+// offsetsLoadedBy returns the offsets of the entries that the first n commands would load.
+func (o *owner) offsetsLoadedBy(commands []storedCommand, n int) (offsets []samsa.Offset) {
+	for _, c := range commands[:min(len(commands), n)] {
+		if offset, ok := o.index.LoadedBy(c.Command); ok {
+			offsets = append(offsets, offset)
+		}
+	}
+	return offsets
 }
 
 // A storedCommand is a record of the command topic.

@@ -43,8 +43,20 @@ func TestSendOrderForgetsOnlyEndedCalls(t *testing.T) {
 	o.addToCall(running, "commands", []byte("b"))
 	for range 100 {
 		o.addToCall(&fakeCall{ended: true}, "commands", []byte("c"))
+		require.LessOrEqual(t, len(o.calls), 2, "twice the running calls")
 	}
-	require.Less(t, len(o.calls), 5)
 	require.True(t, o.isInCall(running, "commands", []byte("a")))
 	require.False(t, o.isInCall(running, "commands", []byte("c")))
+}
+
+func TestSendOrderIgnoresAnOutdatedConfirmation(t *testing.T) {
+	var o SendOrder
+	key := []byte("a")
+	confirmEarlier := o.undelivered("commands", key)
+	c := jobtable.Command{Op: jobtable.Send, ID: "id", Immediate: true, Payload: jobtable.Payload{Key: key}}
+	o.Accept([]samsa.Record{{Topic: "commands", Value: c.Encode()}})
+	confirmLater := o.undelivered("commands", key)
+	confirmLater()
+	confirmEarlier()
+	require.Nil(t, o.undelivered("commands", key))
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/stretchr/testify/require"
@@ -95,6 +96,10 @@ func TestRoundAppliesCommandsAndTimers(t *testing.T) {
 		{"reschedule", rounds{1: {send("a1", 10)}, 2: {command(Reschedule, "a", 20)}, 10: nil, 20: nil}, []Outcome{Done, Done}, []string{"a1@20"}},
 		{"reschedule canceled", rounds{1: {send("a", 10), cancel, command(Reschedule, "a", 20)}}, []Outcome{Done, Done, Unknown}, nil},
 		{"equal times", rounds{1: {send("c", 9)}, 2: {send("a", 9)}, 9: {immediate(send("b", 9))}}, []Outcome{Done, Done, Done}, []string{"c@9", "a@9", "b@9"}},
+		{
+			"equal times around a cancellation", rounds{1: {send("a", 9), send("b", 9)}, 2: {cancel}, 3: {send("c", 9)}, 9: nil},
+			[]Outcome{Done, Done, Done, Done}, []string{"b@9", "c@9"},
+		},
 		{"sender's clock is ahead", rounds{1: {send("a", 9), immediate(send("b", 9)), immediate(send("c", 1e9))}, 9: nil}, []Outcome{Done, Queued, Done}, []string{"c@1", "a@9", "b@9"}},
 		{
 			"limit", rounds{1: {send("a", 0), send("b", 0), send("c", 0), send("d", 0), command(Replace, "a", 0), unawaited(send("e", 0))}},
@@ -207,4 +212,54 @@ func TestRoundWritesJobsInOrderOfDueTime(t *testing.T) {
 	f.round(1, command(Send, "a", 30), command(Send, "b", 10), command(Send, "c", 0), command(Send, "d", 20))
 	require.Equal(t, []log.Offset{1, 2, 3}, f.index.Due(30, 9))
 	require.Equal(t, []log.Offset{1, 2}, f.index.Due(29, 9))
+}
+
+func TestRoundIsFullAfterMaxCommands(t *testing.T) {
+	var r Round
+	for range MaxCommands {
+		require.False(t, r.Full())
+		r.Refuse(Command{}, "malformed")
+	}
+	require.True(t, r.Full())
+}
+
+func TestRoundDeliversOnlyJobsThatAreDueAtTheBarrierAndNow(t *testing.T) {
+	for _, c := range []struct{ barrier, now int64 }{{10, 11}, {11, 10}} {
+		f := fakeTable{t: t, maxIDs: 9}
+		f.round(1, command(Send, "a", 10), command(Send, "b", 11))
+		r := Round{Index: &f.index, Host: &f, Now: c.now}
+		require.NoError(t, r.DeliverDue(c.barrier))
+		require.Len(t, r.Deliveries, 1, c)
+	}
+}
+
+func TestRoundQueuesAnImmediateJobForAtMostMaxClockSkew(t *testing.T) {
+	limit := 1 + maxClockSkew.Milliseconds()
+	for _, op := range []Op{Replace, Reschedule} {
+		for due, want := range map[int64]Outcome{limit: Queued, limit + 1: Done} {
+			f := fakeTable{t: t, maxIDs: 9}
+			f.round(1, command(Send, "a", 9))
+			c := f.round(1, immediate(command(op, "a", due)))
+			require.Equal(t, want, c.Results[0].Outcome, "op %d, due %d", op, due)
+			require.Equal(t, want == Done, len(f.delivered) == 1, "op %d, due %d", op, due)
+		}
+	}
+}
+
+func TestRoundRetriesARejectedJobWithBackoff(t *testing.T) {
+	for failures, delay := range map[int32]time.Duration{0: time.Minute, 2: 4 * time.Minute, 100: time.Hour} {
+		r := Round{Index: new(Index)}
+		r.deliverOrRetry(KeyOf("a"), Entry{Head: Head{Failures: failures}}, "too large")
+		require.Equal(t, delay.Milliseconds(), r.Checkpoint().FirstDue, failures)
+		require.Equal(t, failures == 0, len(r.Rejected) == 1, "only the first failure is reported")
+	}
+}
+
+func TestRoundEndsTheLongestWindowAtMaxTime(t *testing.T) {
+	f := fakeTable{t: t, maxIDs: 1}
+	c := command(Send, "a", 0)
+	c.Window = MaxTime
+	f.round(1, c)
+	at, _ := f.index.FirstExpiry()
+	require.Equal(t, int64(MaxTime), at)
 }
