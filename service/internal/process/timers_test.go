@@ -116,6 +116,25 @@ func TestTimerWaitsOnlyAWhileForAnEarlierOne(t *testing.T) {
 	}
 }
 
+// The time of a delivery precedes that of its job if the scheduler's clock is behind the sender's.
+func TestEarlyAlarmWaitsOnlyForTimersThatAreDueAtItsDelivery(t *testing.T) {
+	for delivered, want := range map[int64]Effect{99: Fired, 100: Postponed} {
+		timers, err := ParseTimers([]byte(`[{"name":"a","due":100,"wake":100},{"name":"b","due":200,"wake":200}]`))
+		require.NoError(t, err)
+		require.Equal(t, want, timers.Ring(Alarm{"b", 200}, delivered, 0), delivered)
+	}
+}
+
+func TestExpiryFollowsTheCallAndAllTimers(t *testing.T) {
+	for now, want := range map[int64]int64{100: 310, 400: 410} {
+		var timers Timers
+		timers.Set(Timer{Name: "a", Due: 300})
+		timers.Set(Timer{Name: "b", Due: 200})
+		timers.ExpireAfter(now, 10)
+		require.Equal(t, want, find(timers.current, Expiry).Due, now)
+	}
+}
+
 // The model's scheduler replaces pending jobs by ID, and its inbox delays the delivered ones.
 func TestTimersFireOnceInOrderAndNotEarly(t *testing.T) {
 	type delivery struct {
@@ -178,6 +197,8 @@ func TestTimersFireOnceInOrderAndNotEarly(t *testing.T) {
 func TestJobIDIsUniqueAndShort(t *testing.T) {
 	require.Equal(t, "no driver/ride-1", JobID("ride-1", "no driver"))
 	require.NotEqual(t, JobID("b/c", "a"), JobID("c", "a/b"))
+	require.Len(t, JobID(strings.Repeat("k", 126), "a"), 128)
+	require.Len(t, JobID(strings.Repeat("k", 127), "a"), 64)
 	long := strings.Repeat("k", 2000)
 	require.Len(t, JobID(long, "a"), 64)
 	require.NotEqual(t, JobID(long, "a"), JobID(long, "b"))
