@@ -227,13 +227,18 @@ func (e *cronEnqueuer) lastEntryIn(ctx context.Context, p *samsa.Partition, star
 func (e *cronEnqueuer) sleepUntil(ctx context.Context, planned, wake time.Time) {
 	defer e.idleUntil.Store(nil)
 	for now := e.now(); now.Before(wake) && !now.Before(planned) && ctx.Err() == nil; now = e.now() {
-		wait := wake.Sub(now)
-		if idle.HasMonotonicReading(time.Now()) { // the clock of a synctest bubble has no steps
-			wait = min(wait, cronClockInterval)
-		}
+		wait := limitCronSleep(time.Now(), wake.Sub(now))
 		e.idleUntil.Store(new(time.Now().Add(wait)))
 		sleep.For(ctx, wait)
 	}
+}
+
+// limitCronSleep returns the part of a wait that may pass before the clock must be read again.
+func limitCronSleep(now time.Time, wait time.Duration) time.Duration {
+	if !idle.HasMonotonicReading(now) { // the clock of a synctest bubble has no steps
+		return wait
+	}
+	return min(wait, cronClockInterval)
 }
 
 // awaitAttempt reports whether this instance's handler has returned within the timeout.

@@ -115,3 +115,26 @@ func TestPlannerRepeatsNoSlotWithinMaxSkewOfASecondRewind(t *testing.T) {
 	last.Rewind.Via = via.Add(time.Second)
 	require.NotNil(t, p.Plan(hour(0), last).Append)
 }
+
+func TestPlannerCountsFromItsStartUnlessTheClockHasGoneBack(t *testing.T) {
+	p := NewPlanner(mustParse(t, "@hourly"), hour(5))
+	require.Equal(t, hour(5), p.Plan(hour(7), Entry{}).Append.Time)
+	require.Equal(t, hour(3), p.Plan(hour(3), Entry{}).Append.Time)
+}
+
+func TestPlannerRewindsOnlyBeyondMaxSkew(t *testing.T) {
+	last := Entry{Time: hour(0).Add(maxSkew), Schedule: "@hourly"}
+	p := NewPlanner(mustParse(t, last.Schedule), hour(-1))
+	require.False(t, p.Plan(hour(0), last).Rewound)
+	require.True(t, p.Plan(hour(0).Add(-1), last).Rewound)
+}
+
+func TestPlannerRepeatsNoSlotWithinMaxSkewOfARewind(t *testing.T) {
+	from := hour(0).Add(maxSkew)
+	last := Entry{Time: hour(-1), Schedule: "@hourly", Rewind: Rewind{From: from, To: hour(-1)}}
+	p := NewPlanner(mustParse(t, last.Schedule), hour(-1))
+	require.WithinDuration(t, from.Add(time.Hour), p.Plan(hour(0), last).Wake, 0)
+
+	last.Rewind.From = from.Add(1)
+	require.NotNil(t, p.Plan(hour(0), last).Append)
+}
