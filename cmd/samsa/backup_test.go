@@ -217,6 +217,7 @@ func TestBackupRestoreLetsAnApplicationStartDespiteADamagedArchive(t *testing.T)
 		require.Equal(t, 3, code)
 		require.Contains(t, out, `"Damage":[{"Object":"`+object)
 		require.Regexp(t, "samsa backup restore backups "+remedy+" .* 1 record\n.* restore backups -partial .* 2 records\n", stderr)
+		require.Contains(t, stderr, "if the cluster still has its data, do not restore")
 		s.requireExit(1, object, "backup restore backups -dir data -adopt")
 		s.requireExit(0, "orders/0 has lost the offsets from 1 up to 2", "backup restore backups -dir trial -adopt=false -partial")
 
