@@ -16,7 +16,7 @@ var (
 	// probePattern matches the line that a probe prints.
 	probePattern = regexp.MustCompile(`(?m)probe (\d+)$`)
 	// sideEffectPattern recognizes the usual expressions that cannot be evaluated twice.
-	sideEffectPattern = regexp.MustCompile(`<-|\.(Add\(-?1\)|Swap\()|\)\) [!=]= \(nil\)|rand\.`)
+	sideEffectPattern = regexp.MustCompile(`<-|\.(Add\(-?1\)|Swap\(|(Ui|I)nt\d+\(\))|\)\) [!=]= \(nil\)|rand\.`)
 )
 
 // probes returns a variant of the code that behaves as the original, and prints the index of each
