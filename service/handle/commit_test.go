@@ -2,6 +2,7 @@ package handle
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -57,4 +58,71 @@ func TestCommitDropsLostPartitions(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 0, got[0].Offset)
 	require.NotEmpty(t, got[0].Metadata)
+}
+
+// addUnassigned adds a partition that has a position to commit, but that the consumer does not own.
+func (f *openerFixture) addUnassigned(topic string, p samsa.PartitionID) *partitionState {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := f.assignment.addPartition(samsa.Position{TopicPartition: samsa.TopicPartition{Topic: topic, Partition: p}})
+	s.commits.forceCommit()
+	return s
+}
+
+func TestCommitTimeoutDoublesUpToRebalanceTimeoutUntilSuccess(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		for _, want := range []time.Duration{20 * time.Second, 40 * time.Second, time.Minute} {
+			f.addUnassigned("cars", 0)
+			require.Error(f, f.committer.commitPositions(f.Context()))
+			require.Equal(f, want, f.committer.timeout)
+		}
+		f.assign(ordersPosition(0)).commits.forceCommit()
+		require.NoError(f, f.committer.commitPositions(f.Context()))
+		require.Equal(f, baseCommitTimeout, f.committer.timeout)
+	})
+}
+
+func TestPendingCommitsAreSortedByTopicAndPartition(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		states := []*partitionState{f.addUnassigned("b", 0), f.addUnassigned("a", 1), f.addUnassigned("a", 0)}
+		pending, err := f.committer.pendingCommits(states)
+		require.NoError(f, err)
+		var got []samsa.TopicPartition
+		for _, d := range pending {
+			got = append(got, d.partition.tp)
+		}
+		require.Equal(f, []samsa.TopicPartition{{Topic: "a"}, {Topic: "a", Partition: 1}, {Topic: "b"}}, got)
+	})
+}
+
+func TestCommitterLogsFailureOfPeriodicCommit(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		f.cfg.Logger = slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		f.addUnassigned("cars", 0)
+		ctx, cancel := context.WithTimeout(f.Context(), 3*time.Second)
+		defer cancel()
+		f.committer.run(ctx)
+		f.requireLogged("commit failed.*cars")
+	})
+}
+
+func TestCommitKeepsOwnedPartitionThatPrecedesLostOne(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		kept := f.assign(ordersPosition(3))
+		kept.commits.forceCommit()
+		lost := f.addUnassigned("refunds", 0)
+		require.ErrorIs(f, f.committer.commitPositions(f.Context()), samsa.ErrNotAssigned)
+		require.True(f, lost.isGone())
+		require.False(f, kept.isGone())
+		require.EqualValues(f, 3, f.committed().Offset)
+	})
+}
+
+func TestCommitPassesOffsetsThatTheConsumerHasSkipped(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		f.assign(ordersPosition(3))
+		require.NoError(f, f.consumer.Seek(ordersPartition, 7))
+		require.NoError(f, f.committer.commitPositions(f.Context()))
+		require.EqualValues(f, 7, f.committed().Offset)
+	})
 }
