@@ -221,7 +221,7 @@ func (w *waitLogOpener) openWhileRunning(s *partitionState) {
 // openWaitLog replays a wait log for an owner that has found the commit c.
 func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Commit) (*openedWaitLog, error) {
 	o := &openedWaitLog{log: log, policy: backlog.Policy{MaxAttempts: w.cfg.Attempts}}
-	o.checkpoint = backlog.Checkpoint{Log: backlog.Fingerprint(log.id.Topic), Owner: backlog.Owner(max(rand.Uint64(), 1))}
+	o.checkpoint = backlog.Checkpoint{Log: backlog.Fingerprint(log.id.Topic), Owner: backlog.Owner(rand.Uint64() | 1)}
 	if c.Checkpoint != nil {
 		o.checkpoint.StoredBefore, o.checkpoint.RationFullAt = c.Checkpoint.StoredBefore, c.Checkpoint.RationFullAt
 	}
