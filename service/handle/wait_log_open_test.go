@@ -13,6 +13,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service/internal/backlog"
+	"github.com/samsalog/samsa/service/internal/keystate"
 )
 
 func TestWaitLogRefusalsAreErrorsThatNeedAnOperator(t *testing.T) {
@@ -80,6 +81,51 @@ func TestWaitLogRestoreReportsExpiredRecordsThatHaveNoJob(t *testing.T) {
 		f.requireLogged(`open records expired.* offsets=\[5\]`)
 		require.Equal(f, 2, f.committed().Checkpoint.Waiting)
 	})
+}
+
+func TestWaitLogRestoreResumesAfterRescuedRecord(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		commit := f.previousCommit()
+		f.store(f.job(5).Entry())
+		f.expireOrdersBefore(6)
+		require.NoError(f, f.consumer.Pause(ordersPartition)) // or it would skip the expired record itself
+		s := f.assign(commit)
+		s.phase = replaying
+		require.NoError(f, f.restore(s))
+		f.requirePartition(s, running, 6)
+		f.requireLogged()
+	})
+}
+
+func TestWaitLogDeletionCausesRejoinIfStateCannotBeChecked(t *testing.T) {
+	withOpener(t, func(f *openerFixture) {
+		s := f.assign(f.previousCommit())
+		f.deleteLog()
+		client, err := f.cluster.Dial(f.Context())
+		require.NoError(f, err)
+		binding, err := keystate.Bind(f.Context(), client, keystate.Names{Group: "mail", Input: "orders", State: "totals"})
+		require.NoError(f, err)
+		require.NoError(f, client.Close())
+		f.layout = &stateLayout{Binding: binding}
+
+		require.ErrorIs(f, f.restore(s), errRejoin)
+		require.ErrorIs(f, context.Cause(f.readCtx), errRejoin)
+	})
+}
+
+func TestWaitLogRefusalPausesStateOnlyIfJobsAreWaiting(t *testing.T) {
+	for waiting, want := range []error{nil, samsa.ErrDenied} {
+		withOpener(t, func(f *openerFixture) {
+			s := f.assign(f.previousCommit())
+			s.phase = replaying
+			s.wait.takeover.Checkpoint.Waiting = waiting
+			m := &member{cfg: f.cfg, tickers: f.tickers, layout: &stateLayout{Binding: new(keystate.Binding)}}
+			s.state.keeper = &stateKeeper{member: m, mu: f.mu}
+			f.denyWrites.Store(true)
+			require.ErrorIs(f, f.restore(s), want)
+			require.ErrorIs(f, s.state.startErr, want)
+		})
+	}
 }
 
 func TestWaitLogRestoreKeepsPartitionPausedUntilRetrySucceeds(t *testing.T) {
@@ -319,8 +365,9 @@ func TestWaitLogWarningIsRepeatedDailyPerTopic(t *testing.T) {
 		f.requireLogged("denied.* topic=orders", "slow.* topic=orders", "denied.* topic=refunds")
 
 		time.Sleep(24 * time.Hour)
+		warn("returns", 0, "denied")
 		warn("orders", 0, "denied")
-		f.requireLogged()
+		f.requireLogged("denied.* topic=returns")
 		time.Sleep(time.Second)
 		warn("orders", 0, "denied")
 		f.requireLogged("denied")

@@ -34,3 +34,31 @@ func TestSecondPassRecoversExpeditedJobsBeyondHorizon(t *testing.T) {
 	require.Equal(t, 3, x.Checkpoint().Waiting)
 	require.Equal(t, append([]samsa.Offset{ordered, trimmed, skipped}, indexed[:3]...), drain(x))
 }
+
+func TestSecondPassSpansAllUnindexedJobs(t *testing.T) {
+	f := newReplayFixture(t, 4)
+	for at := samsa.Offset(10); at < 100; at++ {
+		f.keepUnindexed(at, State{})
+		from, to := SecondPass(f.Replay)
+		require.Equal(t, []samsa.Offset{10, at + 1}, []samsa.Offset{from, to})
+	}
+}
+
+func TestSecondPassRecoversOnlyValidJobsThatAreNotDue(t *testing.T) {
+	for name, tc := range map[string]struct {
+		payload Payload
+		want    int
+	}{
+		"kept":      {Payload{ID: keptID, Due: 11}, 1},
+		"rescued":   {Payload{ID: rescuedID, Due: 11}, 1},
+		"discarded": {Payload{ID: discardedID, Due: 11}, 0},
+		"due":       {Payload{ID: keptID, Due: 10}, 0},
+	} {
+		f := newReplayFixture(t, 4)
+		f.now = 10
+		f.keepUnindexed(0, State{})
+		e := tc.payload.Entry()
+		Reapply(f.Replay, 0, e.Key, e.Value)
+		require.Len(t, drain(f.index()), tc.want, name)
+	}
+}
