@@ -124,3 +124,19 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestCommitStateMayFillMetadataExactly(t *testing.T) {
+	s := commitState{nextOffset: 4000}
+	for offset := range samsa.Offset(3066) {
+		s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{offset: offset})
+	}
+	require.Len(t, s.encode(0), maxMetadataBytes)
+	s.unfinishedRecords = append(s.unfinishedRecords, unfinishedRecord{offset: 3066})
+	require.Empty(t, s.encode(0))
+}
+
+func TestCommitStateThatListsUnreadRecordIsRejected(t *testing.T) {
+	s := commitState{nextOffset: 9, unfinishedRecords: []unfinishedRecord{{offset: 9}}}
+	_, ok := decodeCommitState(s.encode(5), 5)
+	require.False(t, ok)
+}

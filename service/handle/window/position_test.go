@@ -41,3 +41,16 @@ func TestLongPositionNeverForgetsFinishedRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestPositionListsRetryOfJobForOwnerWithoutWaitLog(t *testing.T) {
+	c := ParseCommit(windowWithStoredRetry().Position(now)).WithoutWaitLog()
+	require.Equal(t, []unfinishedRecord{{0, 1, now.Add(10 * time.Minute)}}, c.state.unfinishedRecords)
+}
+
+func TestPositionListsAllJobsOrNone(t *testing.T) {
+	for _, jobs := range []samsa.Offset{2, maxListedJobs, maxListedJobs + 1} {
+		c := ParseCommit(windowWithJobs(0, jobs).Position(now))
+		require.Equal(t, jobs > 2, c.NeedsWaitLog(), "%d jobs", jobs)
+		require.True(t, c.WithoutWaitLog().Unfinished(jobs-1), "%d jobs", jobs)
+	}
+}

@@ -20,8 +20,8 @@ func (l *readyList) append(it *Item) {
 	l.tail = it
 }
 
-// insertByOffset inserts it before the first record with a higher offset, or appends it if the last
-// record has a lower one.
+// insertByOffset inserts it before the first record with an equal or higher offset, or appends it if
+// the last record has a lower one.
 func (l *readyList) insertByOffset(it *Item) {
 	if l.head == nil || l.tail.offset < it.offset {
 		l.append(it)

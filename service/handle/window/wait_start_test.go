@@ -130,3 +130,9 @@ func TestWaitStartsStoreOnlyTheLatestRoutes(t *testing.T) {
 	}
 	require.Equal(t, s.routes[1:], parseWaitStarts(s.encode()).routes)
 }
+
+func TestWaitStartIsKeptIfClockBeginsAtUnixEpoch(t *testing.T) {
+	w := newWindow()
+	w.MismatchStart(time.Unix(0, 0))
+	require.Equal(t, time.Unix(1, 0), w.MismatchStart(time.Unix(60, 0)))
+}

@@ -250,3 +250,67 @@ func TestAddedRecordIsCopiedOutOfItsBatch(t *testing.T) {
 	clear(batch)
 	require.Equal(t, samsa.Record{Key: []byte{}, Value: []byte("v"), Headers: []samsa.Header{{Key: "nil"}}}, w.Start(now).Record)
 }
+
+// windowInheritingUpTo5 returns a window whose previous owner has read the records below 5, the last
+// of them in epoch 2, and has left record 0 unfinished.
+func windowInheritingUpTo5() *Window {
+	s := commitState{nextOffset: 5, unfinishedRecords: []unfinishedRecord{{offset: 0}}}
+	return New(samsa.Position{Epoch: 2, Metadata: s.encode(0)}, 3)
+}
+
+func TestPositionHasEpochOfLastRecordThatAnyOwnerHasRead(t *testing.T) {
+	for _, tc := range []struct {
+		offset                      samsa.Offset
+		epoch, afterTake, afterSkip samsa.Epoch
+	}{
+		{offset: 4, epoch: 1, afterTake: 2, afterSkip: 2},
+		{offset: 4, epoch: 3, afterTake: 3, afterSkip: 2},
+		{offset: 5, epoch: 1, afterTake: 1, afterSkip: 2},
+		{offset: 5, epoch: 3, afterTake: 3, afterSkip: 3},
+	} {
+		w := windowInheritingUpTo5()
+		w.Take(now, tc.offset, tc.epoch, new(Item))
+		require.Equal(t, tc.afterTake, w.Position(now).Epoch, "%+v", tc)
+
+		w = windowInheritingUpTo5()
+		w.SkipTo(tc.offset, tc.epoch)
+		require.Equal(t, tc.afterSkip, w.Position(now).Epoch, "%+v", tc)
+	}
+}
+
+func TestSkipToPresentOffsetNeedsNoCommit(t *testing.T) {
+	w := New(samsa.Position{Offset: 5}, 3)
+	version := w.Version()
+	w.SkipTo(5, 0)
+	require.Equal(t, version, w.Version())
+}
+
+func TestOnlyRecordsNearTheCommitAreCrashSuspects(t *testing.T) {
+	crashed := commitState{uncleanTakeovers: crashesBeforeIsolation}
+	for offset, want := range map[samsa.Offset]bool{Limit - 1: true, Limit: false} {
+		w := New(samsa.Position{Metadata: crashed.encode(0)}, 3)
+		w.Take(now, offset, 0, new(Item))
+		require.Equal(t, want, w.Start(now).Alone, "offset %d", offset)
+	}
+}
+
+func TestRetryOfJobIsStoredUnlessItsAttemptWasOnlyInterrupted(t *testing.T) {
+	for name, tc := range map[string]struct {
+		retry     func(*Window, time.Time, *Item, time.Duration)
+		wait      time.Duration
+		lastError string
+		stored    bool
+	}{
+		"interrupted":             {(*Window).Postponed, 0, "", false},
+		"postponed with a delay":  {(*Window).Postponed, time.Second, "", true},
+		"postponed with an error": {(*Window).Postponed, 0, "busy", true},
+		"failed":                  {(*Window).Failed, 0, "", true},
+	} {
+		w := windowWithJobs(0, 1)
+		loadFirstJob(w)
+		it := w.Start(now)
+		it.LastError = tc.lastError
+		tc.retry(w, now, it, tc.wait)
+		require.Equal(t, tc.stored, w.PendingWrites() != nil, name)
+	}
+}
