@@ -176,7 +176,7 @@ func (p Program) verdict(ctx context.Context, store backup.Store, archive string
 	}
 	lines = append(lines, partial, "to replace a lost cluster, add -adopt, and -dir for a single stopped broker")
 	if len(v.Damage) > 0 {
-		lines = append(lines, "but if the cluster still has its data, do not restore: its backup copies damaged records again once it finds them, and looks for missing objects at each start and hourly")
+		lines = slices.Insert(lines, 0, "if the cluster still has its data, do not restore: restart its backup, which replaces missing objects, and verify again")
 	}
 	return cli.ProblemFoundError(strings.Join(lines, "\n"))
 }
