@@ -75,3 +75,12 @@ func TestTruncateDoesNotLeakFileOfLastReadSegment(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, d.Handles(), segmentFileAt(0))
 }
+
+func TestTruncateDoesNotCountUnsyncedRecordsAsFlushed(t *testing.T) {
+	_, l := logWithSegmentsOf(t, 1)
+	_, err := l.Flush()
+	require.NoError(t, err)
+	appendBatches(t, l, 2)
+	require.NoError(t, l.Truncate(4))
+	require.EqualValues(t, 2, l.Flushed())
+}
