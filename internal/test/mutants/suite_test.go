@@ -101,9 +101,17 @@ func (s *suite) catch(t *testing.T, mutant int, tests []probedTest) string {
 			names = append(names, test.name)
 			cpuLimit += 3 * test.cpuTime
 		}
-		if r := s.run(t, mutant, strings.Join(names, "|"), cpuLimit); r.err != nil {
-			return cmp.Or(failurePattern.FindString(r.output), r.err.Error())
+		selection := strings.Join(names, "|")
+		r := s.run(t, mutant, selection, cpuLimit)
+		if r.err == nil {
+			continue
 		}
+		cause := cmp.Or(failurePattern.FindString(r.output), r.err.Error())
+		if !strings.HasPrefix(cause, "--- FAIL") {
+			control := s.run(t, overlay.NoBug, selection, cpuLimit)
+			require.NoError(t, control.err, "the tests exceed a limit without a mutant too:\n%.2000s", control.output)
+		}
+		return cause
 	}
 	return ""
 }
