@@ -199,6 +199,7 @@ func (m *InfoRequest) Encode(w *wire.Writer) {
 	if m.Producers != 0 {
 		w.Field(4, func(w *wire.Writer) { w.Int32(m.Producers) })
 	}
+	encodeFlagField(w, 5, m.Confirm)
 }
 
 // DecodeInfoRequest is the inverse of Encode.
@@ -215,6 +216,8 @@ func DecodeInfoRequest(b []byte) (InfoRequest, error) {
 			m.FindNext, m.From = true, log.Offset(r.Int64())
 		case 4:
 			m.Producers = r.Int32()
+		case 5:
+			m.Confirm = r.Bool()
 		}
 	})
 	return m, err

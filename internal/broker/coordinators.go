@@ -52,7 +52,7 @@ type Coordinators struct {
 
 // A coordinator is the service of one partition during one leader epoch.
 type coordinator struct {
-	epoch   log.Epoch
+	log     *node.LeaderLog
 	cancel  context.CancelFunc
 	service *group.Service
 
@@ -97,7 +97,7 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
 	config.Transactions = transactionPeers{c.peers, c, id.Partition}
-	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel}
+	k := &coordinator{log: leaderLog, cancel: cancel}
 	k.service = group.NewService(config, leaderLog, shareMetadata{groupMetadata{c.metadata, c.meter}, c, k})
 	k.service.OnEmptyGroup(c.onEmptyGroup)
 	c.services[id.Partition] = k
@@ -142,11 +142,19 @@ func (c *Coordinators) IsCoordinatorFor(name string) bool {
 // serviceForGroup returns the service that coordinates a group or a transactional ID, or
 // c.notCoordinatorService.
 func (c *Coordinators) serviceForGroup(name string) *group.Service {
+	if k := c.coordinatorOf(name); k != nil {
+		return k.service
+	}
+	return c.notCoordinatorService
+}
+
+// coordinatorOf returns the coordinator of a group or a transactional ID, or nil if that is another broker.
+func (c *Coordinators) coordinatorOf(name string) *coordinator {
 	t, ok := c.metadata.Topic(control.OffsetsTopic)
 	if !ok {
-		return c.notCoordinatorService
+		return nil
 	}
-	return c.serviceForPartition(group.PartitionOf(name, len(t.Partitions)))
+	return c.activeCoordinator(group.PartitionOf(name, len(t.Partitions)))
 }
 
 // serviceForPartition returns the service of a partition of the offsets topic, or
@@ -165,7 +173,7 @@ func (c *Coordinators) activeCoordinator(n partition.PartitionID) *coordinator {
 	if k := c.services[n]; k != nil && c.metadata.InTouch() {
 		return k
 	}
-	return nil // a partitioned broker may have been replaced, and must not extend members' leases
+	return nil // a broker without a lease has probably been replaced, so its clients must look elsewhere
 }
 
 func (c *Coordinators) activeServices() []*group.Service {
@@ -180,12 +188,24 @@ func (c *Coordinators) activeServices() []*group.Service {
 
 // Heartbeat handles the heartbeat of a group member.
 func (c *Coordinators) Heartbeat(ctx context.Context, req group.HeartbeatRequest) group.HeartbeatResponse {
-	return c.serviceForGroup(req.Group).Heartbeat(ctx, req)
+	if req.Epoch < group.Join { // a member that leaves gets no lease
+		return c.serviceForGroup(req.Group).Heartbeat(ctx, req)
+	}
+	refusal := group.HeartbeatResponse{Code: partition.NotCoordinator}
+	return serveConfirmed(ctx, c.coordinatorOf(req.Group), refusal, func(s *group.Service) group.HeartbeatResponse {
+		return s.Heartbeat(ctx, req)
+	})
 }
 
 // Classic handles the request of a Kafka client of the classic protocol.
 func (c *Coordinators) Classic(ctx context.Context, req classic.Request) classic.Response {
-	return c.serviceForGroup(req.Group).Classic(ctx, req)
+	if req.Op == classic.Leave || req.Op == classic.Commit {
+		return c.serviceForGroup(req.Group).Classic(ctx, req)
+	}
+	refusal := classic.Response{Code: partition.NotCoordinator}
+	return serveConfirmed(ctx, c.coordinatorOf(req.Group), refusal, func(s *group.Service) classic.Response {
+		return s.Classic(ctx, req)
+	})
 }
 
 // Commit commits offsets for a group.
@@ -200,17 +220,26 @@ func (c *Coordinators) CommitRestored(ctx context.Context, req offsets.RestoreRe
 
 // Fetch returns the committed offsets of a group.
 func (c *Coordinators) Fetch(ctx context.Context, req offsets.FetchRequest) offsets.FetchResponse {
-	return c.serviceForGroup(req.Group).Fetch(ctx, req)
+	refusal := offsets.FetchResponse{Code: partition.NotCoordinator}
+	return serveConfirmed(ctx, c.coordinatorOf(req.Group), refusal, func(s *group.Service) offsets.FetchResponse {
+		return s.Fetch(ctx, req)
+	})
 }
 
 // Describe returns the state of a group.
 func (c *Coordinators) Describe(ctx context.Context, req group.DescribeRequest) group.DescribeResponse {
-	return c.serviceForGroup(req.Group).Describe(ctx, req.Group)
+	refusal := group.DescribeResponse{Code: partition.NotCoordinator}
+	return serveConfirmed(ctx, c.coordinatorOf(req.Group), refusal, func(s *group.Service) group.DescribeResponse {
+		return s.Describe(ctx, req.Group)
+	})
 }
 
 // List returns the groups in one partition of the offsets topic.
 func (c *Coordinators) List(ctx context.Context, req group.ListRequest) group.ListResponse {
-	return c.serviceForPartition(req.Partition).List(ctx)
+	refusal := group.ListResponse{Code: partition.NotCoordinator}
+	return serveConfirmed(ctx, c.activeCoordinator(req.Partition), refusal, func(s *group.Service) group.ListResponse {
+		return s.List(ctx)
+	})
 }
 
 // groupMetadata adapts a [MetadataSource] to [group.Metadata].

@@ -3,10 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/samsalog/samsa/group"
 	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/internal/share"
-	"github.com/samsalog/samsa/replica/control"
 )
 
 // ShareGroup handles a heartbeat or an admin request of a share group.
@@ -21,8 +19,7 @@ func (c *Coordinators) ShareFetch(ctx context.Context, req share.FetchRequest, _
 
 // shareStepper returns the coordinator of a share group, or nil if that is another broker.
 func (c *Coordinators) shareStepper(name string) optional.ShareStepper {
-	t, exists := c.metadata.Topic(control.OffsetsTopic)
-	if k := c.activeCoordinator(group.PartitionOf(name, len(t.Partitions))); exists && k != nil {
+	if k := c.coordinatorOf(name); k != nil {
 		return k.stepShareGroup
 	}
 	return nil

@@ -20,10 +20,15 @@ const noControllerMessage = "no controller has answered"
 // the client knows no controller or its view is stale. Without a controller, no partition can get a
 // new leader.
 func (r *Router) annotateControllerTimeout(err error) error {
-	if r.ctx.Err() != nil || r.View.Controller() != partition.NoBroker && r.View.InTouch() {
+	if r.ctx.Err() != nil || r.knowsController() {
 		return err
 	}
 	return fmt.Errorf("%s: %w", noControllerMessage, err)
+}
+
+// knowsController reports whether the view is receiving updates, and names a controller.
+func (r *Router) knowsController() bool {
+	return r.View.Controller() != partition.NoBroker && r.View.InTouch()
 }
 
 // invokeController sends one request to the controller. It fails at once if none is known, and is

@@ -133,7 +133,11 @@ func (r *Router) Info(ctx context.Context, from partition.BrokerID, req partitio
 	ctx, cancel := context.WithTimeoutCause(ctx, lostRequestTimeout, errRequestLost)
 	defer cancel()
 	st, _ := r.routingState(req.ID)
-	return invoke(ctx, r, protocol.PartitionInfo, from, req, r.sameLeader(req.ID, st.Leader))
+	resp, err := invoke(ctx, r, protocol.PartitionInfo, from, req, r.sameLeader(req.ID, st.Leader))
+	if err == nil && resp.Code == partition.OK && resp.Epoch < st.Epoch && !r.IsKafka() {
+		resp.Code = partition.NotLeader // another broker may have led in between
+	}
+	return resp, err
 }
 
 // FindTime implements [consume.Cluster].
@@ -154,27 +158,6 @@ func (r *Router) FindMaxTime(ctx context.Context, from partition.BrokerID, req p
 // DeleteBefore asks a partition's leader to delete the records below an offset.
 func (r *Router) DeleteBefore(ctx context.Context, from partition.BrokerID, req partition.DeleteBeforeRequest) (partition.DeleteBeforeResponse, error) {
 	return invoke(ctx, r, protocol.DeleteBefore, from, req, r.sameLeader(req.ID, from))
-}
-
-// Bounds returns the ID, the log start offset and the high watermark of a partition. It waits for a
-// leader.
-func (r *Router) Bounds(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, start, end log.Offset, err error) {
-	id, info, err := r.LeaderInfo(ctx, topic, p)
-	return id, info.Start, info.HighWatermark, err
-}
-
-// LeaderInfo returns the ID and all offsets of a partition. It waits for a leader, and for any
-// [BufferedOutput] of ctx.
-func (r *Router) LeaderInfo(ctx context.Context, topic string, p partition.PartitionID) (id partition.ID, info partition.InfoResponse, err error) {
-	if err := AwaitBufferedOutput(ctx, topic); err != nil {
-		return id, info, err
-	}
-	err = r.AskLeader(ctx, topic, p, func(found partition.ID, leader partition.BrokerID) (_ partition.Code, err error) {
-		id = found
-		info, err = r.Info(ctx, leader, partition.InfoRequest{ID: id})
-		return info.Code, err
-	})
-	return id, info, err
 }
 
 // ResolvePartition returns the ID of a topic's partition. Like [Router.Find], it syncs with the

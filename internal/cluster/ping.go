@@ -41,7 +41,7 @@ const pingTimeout = time.Second
 // has a controller, UnreachableBrokers returns nil at once. Otherwise it pings every unfenced
 // broker, for up to 1 s.
 func (r *Router) UnreachableBrokers() map[partition.BrokerID]bool {
-	if r.View.Controller() != partition.NoBroker && r.View.InTouch() || r.ctx.Err() != nil {
+	if r.knowsController() || r.ctx.Err() != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, pingTimeout)

@@ -36,7 +36,7 @@ func (r *Router) Range(ctx context.Context, topic string, p partition.PartitionI
 func (s Scanner) Range(ctx context.Context, topic string, p partition.PartitionID, from, to log.Offset) iter.Seq2[consume.Record, error] {
 	return func(yield func(consume.Record, error) bool) {
 		from, to := from, to // copies, because the iterator may be used more than once
-		id, info, err := s.Router.LeaderInfo(ctx, topic, p)
+		id, info, err := s.Router.infoForRange(ctx, topic, p, to)
 		start, end := info.Start, info.HighWatermark
 		if to == -1 {
 			to = end

@@ -22,7 +22,7 @@ func (r *Router) IsUnused(ctx context.Context, t partition.Topic) (bool, error) 
 		}
 	}
 	for _, p := range slices.Concat(led, offline) {
-		id, info, err := r.LeaderInfo(ctx, t.Config.Name, p)
+		id, info, err := r.LatestInfo(ctx, t.Config.Name, p)
 		if err != nil || id.Topic != t.ID || info.End != 0 {
 			return false, err
 		}

@@ -233,7 +233,12 @@ func (d *controllerRunner) parkHeartbeat(ctx context.Context, broker partition.M
 	if !parked {
 		return
 	}
-	idle.Park(ctx, func() context.Context { return d.ctx }).Wait(ctx, elected)
+	unchanged := func() context.Context { return d.ctx }
+	if broker.ID != d.self {
+		// A broker whose disk hangs would not notice that the metadata has replaced it as a leader.
+		unchanged = d.heartbeat.Load().WhileParked
+	}
+	idle.Park(ctx, unchanged).Wait(ctx, elected)
 	d.stepController(func(now time.Time) control.Output {
 		d.controller.ResumeSession(now, broker)
 		return control.Output{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/control"
 	"github.com/samsalog/samsa/transport/wire"
@@ -34,11 +35,26 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 		return err
 	}
 	resp := callLocalController(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
-	if resp.Code == partition.OK && !resp.Fenced {
-		d.delayHeartbeatResponse(ctx, req)
+	if resp.Code == partition.OK && !resp.Fenced && !d.holdAcceptedHeartbeat(ctx, req) {
+		resp = control.HeartbeatResponse{Code: partition.NotController}
 	}
 	resp.Encode(w)
 	return nil
+}
+
+// holdAcceptedHeartbeat delays the response to a heartbeat, and reports whether it may renew the sender's lease.
+// The controller's own heartbeats arrive even while it is cut off, so they count only if the voters confirm it.
+func (d *controllerRunner) holdAcceptedHeartbeat(ctx context.Context, req control.HeartbeatRequest) bool {
+	if req.Broker != d.self || len(d.quorum.Status().Voters) == 1 {
+		d.delayHeartbeatResponse(ctx, req)
+		return true
+	}
+	if !idle.IsUndisturbed(d.peers) {
+		idle.PollOf(ctx).Resume() // a parked heartbeat would renew the lease for as long as it lasts
+	}
+	isConfirmed := d.confirmTerm()
+	d.delayHeartbeatResponse(ctx, req)
+	return isConfirmed(ctx)
 }
 
 // serveControllerRequest decodes a request, passes it to the local controller and encodes the

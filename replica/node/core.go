@@ -46,6 +46,7 @@ type sharedNodeState struct {
 	logSearches    chan struct{} // semaphore; see beginLogSearch
 	keyIndexBudget *keyindex.Budget
 
+	pollQueues pollQueues
 	timekeeper *timekeeper
 	groups     groupPositions
 

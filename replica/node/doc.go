@@ -48,6 +48,7 @@
 //   - Appends, and conditional appends: produce.go, produce_if.go
 //   - Fetch sessions of consumers: read_session.go
 //   - Probes before a reassignment: confirm_replicas.go
+//   - Confirming a leader before a read: confirm_leader.go, peer_poller.go
 //   - The rate limit for moving replicas: copy_rate.go
 //   - Retention and compaction: cleanup.go
 //   - Lookups by key: key_lookup.go, key_index.go

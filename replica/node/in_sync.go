@@ -52,7 +52,7 @@ func (n *Node) checkSyncState() syncState {
 // to become a voter, or its ID is a voter's but its directory is not. A broker that was removed
 // from the quorum, or never was in it, lacks nothing.
 func lacksVote(s quorum.Status) bool {
-	if s.Role == quorum.Follower || s.Role == quorum.Candidate || s.Role == quorum.Leader {
+	if isVoter(s) {
 		return false
 	}
 	return s.Role == quorum.Learner || slices.ContainsFunc(s.Voters, func(v quorum.Voter) bool { return v.ID == s.Self })

@@ -32,6 +32,11 @@ func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylo
 	if !topic.Config.Compact || n.MetadataLevel() < partition.LevelOfKeyIndex {
 		return keylookup.Response{Code: partition.NotAvailable} // the client has checked both, perhaps in newer metadata
 	}
+	if req.MinOffset == keylookup.HighWatermark { // any other is that of the caller's own write
+		if code := r.confirmLeader(ctx, role); code != partition.OK {
+			return keylookup.Response{Code: code}
+		}
+	}
 	if code := r.awaitStable(ctx, role, req.MinOffset); code != partition.OK {
 		return keylookup.Response{Code: code}
 	}

@@ -266,12 +266,12 @@ func (m *brokerMembership) renewLease(sent time.Time) {
 
 // InTouch reports whether this broker holds a lease, which means that the controller has heard from
 // it within SessionTimeout. The broker measures from when it sent a heartbeat, and the controller
-// from when it received it. A broker that is cut off therefore loses its lease before another
-// broker takes over its partitions.
+// from when it received it. A broker that is cut off therefore loses its lease before its session
+// expires.
 //
-// Appends do not need the lease, because a leader commits nothing without its ISR, but responses
-// served from memory do. InTouch is also false while the disk is unresponsive, because the broker
-// may then miss metadata updates.
+// A leader can also be replaced within its session, so the lease proves no leadership: see
+// [LeaderLog.Confirm]. InTouch is also false while the disk is unresponsive, because the broker may
+// then miss metadata updates.
 func (m *brokerMembership) InTouch() bool {
 	return m.holdsLease() && !m.diskStalled.isSet()
 }

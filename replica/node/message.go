@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/replica/internal/leadership"
 	"github.com/samsalog/samsa/replica/local"
 	"github.com/samsalog/samsa/replica/roles"
 	"github.com/samsalog/samsa/transport/wire"
@@ -81,6 +82,11 @@ func (n *Node) Handle(ctx context.Context, m Message) (Message, error) {
 }
 
 func (n *Node) handleLogEnds(head []byte, w *wire.Writer) error {
+	if poll, isPoll := leadership.DecodePoll(head); isPoll {
+		resp := n.answerPoll(poll)
+		resp.Encode(w)
+		return nil
+	}
 	req, err := control.DecodeLogEndsRequest(head)
 	if err != nil {
 		return err

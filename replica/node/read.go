@@ -69,6 +69,9 @@ func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, unc
 // the local replica whether or not the broker is the leader.
 func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partition.InfoResponse {
 	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
+	if code == partition.OK && req.Confirm {
+		code = r.confirmLeader(ctx, role)
+	}
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.InfoResponse{Code: code, Epoch: epoch, Leader: leader, Damage: n.describeReplicaDamage(req.ID)}
 	if own := n.replica(req.ID); req.Size && own != nil {
@@ -243,8 +246,8 @@ func (n *Node) produceError(id partition.ID, code partition.Code) partition.Prod
 	return partition.ProduceResponse{Code: code, Epoch: epoch, Leader: leader}
 }
 
-func (n *Node) leaderOf(id partition.ID) (log.Epoch, partition.BrokerID) {
-	if st, ok := n.State(id); ok {
+func (p *metadataCache) leaderOf(id partition.ID) (log.Epoch, partition.BrokerID) {
+	if st, ok := p.State(id); ok {
 		return st.Epoch, st.Leader
 	}
 	return log.NoEpoch, partition.NoBroker

@@ -34,6 +34,8 @@ type Replica struct {
 	tickScheduled  atomic.Bool  // the replica is in the node's replicaTickQueue
 	trimInProgress atomic.Bool  // a worker is deleting the records below the leader's log start
 
+	proposedPartitionEpoch atomic.Int64 // the partition epoch after the latest ISR proposal, if that is accepted
+
 	cleanupLackedSpaceAt atomic.Pointer[time.Time] // nil if it never has
 	leadingSince         atomic.Pointer[time.Time] // the start of the latest role as the leader
 

@@ -95,6 +95,7 @@ func (h replicaCallbacks) Trimmed(log.Offset) {
 // leader state machine.
 func (h replicaCallbacks) Propose(alter replica.AlterISR) {
 	r := h.replica
+	r.proposedPartitionEpoch.Store(int64(alter.PartitionEpoch) + 1)
 	r.env.workers.Go(func() {
 		resp, err := callControllerAndAwaitCommit(r.env.membership, newMessage(KindAlterISR, &alter), replica.DecodeAlterISRAnswer)
 		if err != nil {

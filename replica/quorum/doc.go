@@ -93,5 +93,6 @@
 //
 //   - Rewriting a damaged log: log_rewrite.go
 //   - Recovery from a lost quorum: recovery.go, succession.go
+//   - What a voter reports to confirm a leader's read: commit_bound.go
 //   - Stopping the ticks of an idle quorum: quiescence.go
 package quorum

@@ -44,6 +44,9 @@ type Engine struct {
 	founder    atomic.Bool   // see IsFounder
 	moved      atomic.Bool   // see HasMoved
 
+	commitBound atomic.Pointer[commitBound] // nil until this broker is a member
+	ledTerm     log.Epoch                   // the last term in which Status.Leading was set, or 0
+
 	status                   Status
 	membership               membership        // as of the entry at appliedIndex
 	membersByRaftID          map[uint64]Member // all members, with configured addresses overriding stored ones

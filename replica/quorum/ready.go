@@ -52,6 +52,7 @@ func (e *Engine) Work() (worked bool, err error) {
 // entries, send the messages that depend on them, apply the committed entries, and notify the
 // callers that wait for those entries.
 func (e *Engine) handleReady(rd raft.Ready) {
+	e.publishCommitBound(rd)
 	early, afterWrite := e.splitMessagesAroundDiskWrite(rd)
 	e.sendRaftMessages(early)
 	if len(rd.Entries) > 0 && rd.Entries[0].GetIndex() <= e.storage.lastIndex() {

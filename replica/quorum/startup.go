@@ -3,6 +3,8 @@ package quorum
 import (
 	"fmt"
 
+	"go.etcd.io/raft/v3"
+
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -74,6 +76,7 @@ func (e *Engine) joinCluster() {
 	e.status.Role, e.status.Problem = e.effectiveRole(Follower), ""
 	e.status.Leader, e.status.LeaderAddr = partition.NoBroker, ""
 	e.host.Wake(-1)
+	e.publishCommitBound(raft.Ready{})
 	e.startRaft()
 	e.campaignIfSoleVoter = e.membership.isSoleVoter(e.self) // a sole voter need not wait for an election timeout
 }

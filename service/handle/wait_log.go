@@ -127,11 +127,11 @@ func (l *waitLog) end(ctx context.Context) (samsa.Offset, error) {
 func (l *waitLog) replay(ctx context.Context, r *backlog.Replay, end samsa.Offset) (malformed int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
-	_, start, _, err := l.router.Bounds(ctx, l.topic, l.id.Partition)
+	_, info, err := l.router.LeaderInfo(ctx, l.topic, l.id.Partition)
 	if err != nil {
 		return 0, err
 	}
-	for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, start, end) {
+	for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, info.Start, end) {
 		switch {
 		case err != nil:
 			return 0, err
@@ -141,7 +141,7 @@ func (l *waitLog) replay(ctx context.Context, r *backlog.Replay, end samsa.Offse
 			malformed++
 		}
 	}
-	return malformed, l.replayAgain(ctx, r, start, end)
+	return malformed, l.replayAgain(ctx, r, info.Start, end)
 }
 
 // replayMirror is like replay, but reads only the entries that a mirror lacks. f may be nil.
@@ -173,11 +173,11 @@ func (l *waitLog) search(ctx context.Context, s *backlog.Search, from samsa.Offs
 	if err != nil {
 		return err
 	}
-	_, start, _, err := l.router.Bounds(ctx, l.topic, l.id.Partition)
+	_, info, err := l.router.LeaderInfo(ctx, l.topic, l.id.Partition)
 	if err != nil {
 		return err
 	}
-	for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, max(from, start), end) {
+	for rec, err := range l.router.Range(ctx, l.topic, l.id.Partition, max(from, info.Start), end) {
 		if err != nil {
 			return err
 		}

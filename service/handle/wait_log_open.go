@@ -228,7 +228,7 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 	if w.cfg.Attempts > 1 {
 		o.policy.LastBackoff = w.backoff.delay(w.cfg.Attempts - 1)
 	}
-	source, start, _, err := log.router.Bounds(s.wait.ctx, s.tp.Topic, s.tp.Partition)
+	source, info, err := log.router.LeaderInfo(s.wait.ctx, s.tp.Topic, s.tp.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -242,7 +242,7 @@ func (w *waitLogOpener) openWaitLog(s *partitionState, log *waitLog, c window.Co
 	o.topicID = source.Topic
 	w.mu.Lock()
 	o.replay = backlog.NewReplay(time.Now().UnixMilli(), backlog.Takeover{
-		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: start, Unfinished: c.Unfinished,
+		Checkpoint: c.Checkpoint, TopicID: o.topicID, SourceStart: info.Start, Unfinished: c.Unfinished,
 	}, w.jobBudget)
 	w.mu.Unlock()
 	malformed, err := log.replayMirror(s.wait.ctx, followed, o.replay, o.checkpoint.Replayed)

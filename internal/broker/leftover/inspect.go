@@ -57,7 +57,7 @@ func Occupied(ctx context.Context, router *cluster.Router, l topics.Leftover) (s
 }
 
 func isEmpty(ctx context.Context, router *cluster.Router, topic partition.TopicConfig, p partition.PartitionID) (bool, error) {
-	id, info, err := router.LeaderInfo(ctx, topic.Name, p)
+	id, info, err := router.LatestInfo(ctx, topic.Name, p)
 	if err != nil || info.Stable() < info.End {
 		return false, err
 	}

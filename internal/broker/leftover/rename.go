@@ -18,7 +18,7 @@ func rollbackTimeLeft(ctx context.Context, router *cluster.Router, l topics.Left
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, info, err := router.LeaderInfo(ctx, topic, 0)
+	_, info, err := router.LatestInfo(ctx, topic, 0)
 	if err != nil || info.HighWatermark <= info.Start {
 		return 0, err
 	}

@@ -26,7 +26,7 @@
 //	    cover it.
 //	V6  A record is cached with its headers, which hold the timers of its key.
 //	V7  A reader finds a key's home from the partition count of the claim, and uses that claim only for the
-//	    topics that it names. Otherwise it asks all possible homes.
+//	    topics that it names. Otherwise it asks all partitions.
 //
 // On Apache Kafka and below [partition.LevelOfKeyIndex], owners and readers scan a partition instead, and keep
 // the offset of each key.

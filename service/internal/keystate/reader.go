@@ -1,20 +1,24 @@
 package keystate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/cluster/table"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
+
+// maxConcurrentReads limits the requests of one read that asks all partitions.
+const maxConcurrentReads = 64
 
 // A Reader reads single keys of a state, whoever updates it. It needs only the permission to read the state
 // topic. It is safe for concurrent use.
@@ -71,7 +75,7 @@ func (r *Reader) read(ctx context.Context, key string) (samsa.Record, error) {
 		if err != nil || IsReserved(key) {
 			return samsa.Record{}, err
 		}
-		rec, err := r.readHomes(ctx, b, key)
+		rec, err := r.readKey(ctx, b, key)
 		mayBeReplaced := errors.Is(err, samsa.ErrUnknownTopic) && (!mustSync || !r.exists(b.state))
 		if !mayBeReplaced {
 			return rec, err
@@ -140,41 +144,35 @@ func (r *Reader) claimedPartitions(ctx context.Context, b *Binding, ids topicIDs
 	return next.partitions, nil
 }
 
-// readHomes returns the record of a key from its home or, without a claim, the newest one from all possible homes.
-func (r *Reader) readHomes(ctx context.Context, b *Binding, key string) (samsa.Record, error) {
+// readKey returns the record of a key from its home. Without a claim, the topic's writers may use any partitioner, so
+// it asks all partitions, and chooses as a table does (V7).
+func (r *Reader) readKey(ctx context.Context, b *Binding, key string) (samsa.Record, error) {
 	if b.Partitions > 0 {
 		return r.readPartition(ctx, b, b.Home([]byte(key)), key)
 	}
-	homes := possibleHomes(b.state, []byte(key))
-	recs, errs := make([]samsa.Record, len(homes)), make([]error, len(homes))
-	var reads sync.WaitGroup
-	for i, p := range homes {
-		reads.Go(func() { recs[i], errs[i] = r.readPartition(ctx, b, p, key) })
+	recs := make([]samsa.Record, len(b.state.Partitions))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(maxConcurrentReads)
+	for p := range recs {
+		reads.Go(func() (err error) {
+			recs[p], err = r.readPartition(ctx, b, samsa.PartitionID(p), key)
+			return err
+		})
 	}
-	reads.Wait()
-	return newestRecord(recs), cmp.Or(errs...)
-}
-
-// possibleHomes returns the partitions of a key for all partition counts up to the topic's, beginning with that.
-func possibleHomes(state partition.Topic, key []byte) (homes []samsa.PartitionID) {
-	for n := len(state.Partitions); n > 0; n-- {
-		if p, _ := state.Config.KeyHash.Partition(key, n); !slices.Contains(homes, p) {
-			homes = append(homes, p)
+	if err := reads.Wait(); err != nil {
+		return samsa.Record{}, err
+	}
+	latest := make([]log.Record, len(recs))
+	for p, rec := range recs {
+		latest[p].Offset = -1
+		if rec.Key != nil {
+			latest[p] = log.Record{Offset: rec.Offset, Timestamp: rec.Time.UnixMilli(), Value: rec.Value}
 		}
 	}
-	return homes
-}
-
-// newestRecord chooses among the records from possibleHomes. Handlers keep a value in only one of them, but other
-// writers may not. As in a table, a tombstone in a partition that the key has left only cleans up there.
-func newestRecord(recs []samsa.Record) samsa.Record {
-	newest := recs[0]
-	for _, rec := range recs[1:] {
-		if rec.Value != nil && (newest.Key == nil || rec.Time.After(newest.Time)) {
-			newest = rec
-		}
+	if p := table.Choose(r.router, b.state, key, latest); p >= 0 {
+		return recs[p], nil
 	}
-	return newest
+	return samsa.Record{}, nil
 }
 
 func (r *Reader) readPartition(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (samsa.Record, error) {

@@ -92,7 +92,7 @@ type location struct {
 // locate reads a partition up to its high watermark, and returns the location of a key.
 func (s *partitionScans) locate(ctx context.Context, b *Binding, p samsa.PartitionID, key string) (location, error) {
 	clusterID := b.router.View.Cluster()
-	id, info, err := b.router.LeaderInfo(ctx, b.State, p)
+	id, info, err := b.router.LatestInfo(ctx, b.State, p)
 	if err != nil {
 		return location{}, err
 	}

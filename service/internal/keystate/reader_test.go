@@ -162,13 +162,67 @@ func TestTableIsRefusedForMoreKeysThanTheLimit(t *testing.T) {
 	})
 }
 
-func TestNewestRecordIgnoresTombstonesInFormerPartitions(t *testing.T) {
-	at := func(seconds int64, value []byte) samsa.Record {
-		return samsa.Record{Key: []byte("a"), Value: value, Time: time.Unix(seconds, 0)}
+// Each pair of partitions gets an older value and a newer value or tombstone, as from writers with any partitioners.
+func TestReaderWithoutClaimAgreesWithTable(t *testing.T) {
+	for _, grown := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const partitions = 6
+			ctx, client := t.Context(), samsatest.Setup(t).Client()
+			cfg := samsa.TopicConfig{Name: "prices", Partitions: partitions, Compact: true}
+			if grown {
+				cfg.Partitions = partitions / 2
+			}
+			require.NoError(t, client.CreateTopic(ctx, cfg))
+			if grown {
+				require.NoError(t, client.AddPartitions(ctx, "prices", partitions))
+			}
+			var recs []samsa.Record
+			var keys []string
+			for older := range samsa.PartitionID(partitions) {
+				for newer := range samsa.PartitionID(partitions) {
+					for _, value := range [][]byte{nil, []byte("2")} {
+						key := fmt.Sprint(older, newer, value)
+						keys = append(keys, key)
+						recs = append(recs,
+							samsa.Record{Topic: "prices", Partition: older, Key: []byte(key), Value: []byte("1"), Time: time.Now().Add(-time.Second)},
+							samsa.Record{Topic: "prices", Partition: newer, Key: []byte(key), Value: value})
+					}
+				}
+			}
+			producer, err := client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+			require.NoError(t, err)
+			_, err = producer.SendAll(ctx, recs)
+			require.NoError(t, errors.Join(err, producer.Close()))
+
+			table, err := samsa.JSON[int]("prices").OpenTable(ctx, client)
+			require.NoError(t, err)
+			reader := NewReader(client, "prices")
+			for _, key := range keys {
+				var want []byte
+				value, found, err := table.Get(key)
+				require.NoError(t, err)
+				if found {
+					want = fmt.Append(nil, value)
+				}
+				rec, err := reader.Get(ctx, key)
+				require.NoError(t, err)
+				require.Equal(t, want, rec.Value, "key %q", key)
+			}
+			require.NoError(t, errors.Join(reader.Close(), table.Close()))
+		})
 	}
-	one, two := []byte("1"), []byte("2")
-	require.Equal(t, one, newestRecord([]samsa.Record{{}, at(1, one), at(2, nil)}).Value)
-	require.Equal(t, two, newestRecord([]samsa.Record{at(1, one), at(2, two), {}}).Value)
-	require.Equal(t, two, newestRecord([]samsa.Record{at(1, nil), at(2, two)}).Value)
-	require.Nil(t, newestRecord([]samsa.Record{at(2, nil), at(1, one)}).Value)
+}
+
+func TestReaderWithoutClaimFindsAKeyInAnyPartition(t *testing.T) {
+	withReader(t, func(f *readerFixture) {
+		require.NoError(f, f.client.DeleteTopic(f.Context(), topics.StateOwnerTopic("totals")))
+		producer, err := f.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+		require.NoError(f, err)
+		for _, key := range readerKeys {
+			_, err = producer.Send(f.Context(), samsa.Record{Topic: "totals", Partition: 2, Key: []byte(key), Value: []byte("1")})
+			require.NoError(f, err)
+		}
+		require.NoError(f, producer.Close())
+		f.requireValue([]byte("1"), readerKeys...)
+	})
 }

@@ -115,7 +115,7 @@ func openSnapshot(ctx context.Context, router *cluster.Router, n names) (s snaps
 	if used, err := n.isUsed(ctx, router); !used {
 		return s, err
 	}
-	id, info, err := router.LeaderInfo(ctx, n.table, 0)
+	id, info, err := router.LatestInfo(ctx, n.table, 0)
 	if err != nil {
 		return s, err
 	}
