@@ -31,7 +31,8 @@ type (
 // Bounds returns the offset of the oldest retained record, and the end of the committed records.
 // Read that range with [Partition.Range], and pass end to [Producer.SendIf]. The last record that
 // you read is no substitute for end, because retention and compaction may have removed later ones,
-// and transactions use offsets for their markers. Bounds waits for a leader.
+// and transactions use offsets for their markers. Bounds waits for a leader. While the client can reach
+// no controller, end may be outdated.
 func (p *Partition) Bounds(ctx context.Context) (start Offset, end PartitionEnd, err error) {
 	id, start, offset, err := p.topic.router.Bounds(ctx, p.topic.name, p.id)
 	if err != nil {

@@ -270,7 +270,8 @@ func convertRecords(all iter.Seq2[consume.Record, error]) iter.Seq2[Record, erro
 // iteration.
 //
 // Range does wait for the transactions that are open in the range, so it misses no record that was
-// committed before the call. To avoid that, let it end at PartitionInfo.Stable.
+// committed before the call. To avoid that, let it end at PartitionInfo.Stable. While the client can
+// reach no controller, Range may get an outdated end from a leader that has been replaced.
 //
 // If part of the range has been deleted or not been written yet, the error matches [ErrOutOfRange].
 // If ctx ends first, the iterator yields an error that matches the context's. Range waits for a

@@ -58,9 +58,9 @@
 // If a member's lease expires while it is processing a record, the record may be processed twice.
 // The member's commit is rejected.
 //
-// A coordinator may have been replaced without knowing it. Such a coordinator can extend a lease,
-// but cannot assign or revoke a partition. The owner of a [Service] must therefore stop it once the
-// broker has been out of contact with the controller for a member's session timeout.
+// A coordinator may have been replaced without knowing it. Such a coordinator cannot assign or revoke
+// a partition, but it can extend a lease and return old offsets. The owner of a [Service] must
+// therefore pass on those responses only after confirming that it still led when the request arrived.
 //
 // # Epochs
 //

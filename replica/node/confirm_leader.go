@@ -159,14 +159,16 @@ func (c *sharedNodeState) confirmTerm() (wait func(context.Context) bool) {
 			if leadership.IsTermConfirmed(status, reports) {
 				return true
 			}
+			current, quorumChanged := c.quorum.Watch()
+			if !current.Leading || current.Term != status.Term {
+				return false
+			}
 			select {
 			case <-polls.arrived:
+			case <-quorumChanged:
 			case <-time.After(pollRetryDelay):
 				polls.poll(voters)
 			case <-ctx.Done():
-				return false
-			}
-			if current := c.quorum.Status(); !current.Leading || current.Term != status.Term {
 				return false
 			}
 		}

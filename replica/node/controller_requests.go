@@ -36,6 +36,9 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 	}
 	resp := callLocalController(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
 	if resp.Code == partition.OK && !resp.Fenced && !d.holdAcceptedHeartbeat(ctx, req) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx) // a refusal would delay the heartbeat that replaces this one
+		}
 		resp = control.HeartbeatResponse{Code: partition.NotController}
 	}
 	resp.Encode(w)
@@ -45,7 +48,7 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 // holdAcceptedHeartbeat delays the response to a heartbeat, and reports whether it may renew the sender's lease.
 // The controller's own heartbeats arrive even while it is cut off, so they count only if the voters confirm it.
 func (d *controllerRunner) holdAcceptedHeartbeat(ctx context.Context, req control.HeartbeatRequest) bool {
-	if req.Broker != d.self || len(d.quorum.Status().Voters) == 1 {
+	if req.Broker != d.self || len(d.quorum.Status().Voters) <= 1 {
 		d.delayHeartbeatResponse(ctx, req)
 		return true
 	}

@@ -1,0 +1,95 @@
+package leadership
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/replica/control"
+	"github.com/samsalog/samsa/transport/wire"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
+)
+
+var (
+	poll     = Poll{Broker: 2, Epoch: 3, Partitions: []partition.ID{{Topic: partition.UUID{4}, Partition: 5}, {}}}
+	response = Response{Broker: 2, Epoch: 3, Vote: Vote{IsVoter: true, Term: 6, LastEntry: 7}, LeaderEpochs: []log.Epoch{8, log.NoEpoch}}
+	messages = []wiretest.Message{wiretest.Of("Poll", poll, decodePollOrFail), wiretest.Of("Response", response, DecodeResponse)}
+)
+
+func decodePollOrFail(head []byte) (Poll, error) {
+	if m, isPoll := DecodePoll(head); isPoll {
+		return m, nil
+	}
+	return Poll{}, errors.New("not a poll")
+}
+
+func encode(m interface{ Encode(*wire.Writer) }) []byte {
+	var w wire.Writer
+	m.Encode(&w)
+	return w.Bytes()
+}
+
+func TestMessagesRoundTrip(t *testing.T) {
+	for i, want := range []any{poll, response} {
+		got, err := messages[i].Decode(messages[i].Bytes)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestMessagesStayCompatible(t *testing.T) {
+	wiretest.StayCompatible(t, "testdata/messages.txt", messages...)
+}
+
+func TestRequestForLogEndsIsNoPoll(t *testing.T) {
+	for _, ids := range [][]partition.ID{nil, poll.Partitions} {
+		_, isPoll := DecodePoll(encode(&control.LogEndsRequest{Broker: 2, Epoch: 3, IDs: ids}))
+		require.False(t, isPoll)
+	}
+}
+
+func TestEarlierReleaseRespondsWithLegacyReports(t *testing.T) {
+	req, err := control.DecodeLogEndsRequest(encode(&poll))
+	require.NoError(t, err)
+	reportsOfEpoch := func(epoch partition.BrokerEpoch) ([]Report, error) {
+		resp, err := DecodeResponse(encode(new(req.Answer(2, epoch, nil))))
+		require.NoError(t, err)
+		return resp.Reports(poll)
+	}
+	reports, err := reportsOfEpoch(3)
+	require.NoError(t, err)
+	require.Equal(t, []Report{{From: 2, Legacy: true}, {From: 2, Legacy: true}}, reports)
+	_, err = reportsOfEpoch(4)
+	require.ErrorIs(t, err, partition.StaleBroker)
+}
+
+func TestResponseCountsOnlyForItsPoll(t *testing.T) {
+	reports, err := response.Reports(poll)
+	require.NoError(t, err)
+	require.Equal(t, []Report{{From: 2, LeaderEpoch: 8, Vote: response.Vote}, {From: 2, LeaderEpoch: log.NoEpoch, Vote: response.Vote}}, reports)
+	for _, other := range []Poll{{1, 3, poll.Partitions}, {2, 4, poll.Partitions}, {2, 3, poll.Partitions[:1]}} {
+		_, err := response.Reports(other)
+		require.Error(t, err)
+	}
+}
+
+func FuzzMessages(f *testing.F) {
+	for _, m := range messages {
+		f.Add(m.Bytes)
+	}
+	f.Fuzz(func(t *testing.T, head []byte) {
+		if m, isPoll := DecodePoll(head); isPoll {
+			again, _ := DecodePoll(encode(&m))
+			require.Equal(t, m, again)
+		}
+		if m, err := DecodeResponse(head); err == nil {
+			_, _ = m.Reports(poll)
+			again, err := DecodeResponse(encode(&m))
+			require.NoError(t, err)
+			require.Equal(t, m, again)
+		}
+	})
+}
