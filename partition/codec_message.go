@@ -199,7 +199,7 @@ func (m *InfoRequest) Encode(w *wire.Writer) {
 	if m.Producers != 0 {
 		w.Field(4, func(w *wire.Writer) { w.Int32(m.Producers) })
 	}
-	encodeFlagField(w, 5, m.Confirm)
+	// Field 5 belongs to InfoRequest in package internal/protocol.
 }
 
 // DecodeInfoRequest is the inverse of Encode.
@@ -216,8 +216,6 @@ func DecodeInfoRequest(b []byte) (InfoRequest, error) {
 			m.FindNext, m.From = true, log.Offset(r.Int64())
 		case 4:
 			m.Producers = r.Int32()
-		case 5:
-			m.Confirm = r.Bool()
 		}
 	})
 	return m, err

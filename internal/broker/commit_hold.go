@@ -29,7 +29,7 @@ func (c *Coordinators) HoldCommits(ctx context.Context, req txn.HoldRequest) txn
 	c.mu.Lock()
 	k := c.services[req.Partition]
 	c.mu.Unlock()
-	if k == nil || k.log.Epoch() != req.Epoch {
+	if k == nil || k.epoch != req.Epoch {
 		return txn.HoldResponse{Code: partition.NotCoordinator}
 	}
 	return k.service.HoldCommits(ctx, req)

@@ -4,8 +4,25 @@ import (
 	"context"
 
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
+
+// This file has the reads that a replaced leader must not serve. Lookups by key are confirmed in package node.
+
+func (s *Server) handleInfo(ctx context.Context, req protocol.InfoRequest) partition.InfoResponse {
+	confirmation := partition.OK
+	if req.Confirm {
+		wait := s.cfg.Node.ConfirmLeader(ctx, req.ID, log.NoEpoch)
+		confirmation = wait()
+	}
+	resp := s.cfg.Node.HandleInfo(ctx, req.InfoRequest)
+	if resp.Code == partition.OK {
+		resp.Code = confirmation
+	}
+	return resp
+}
 
 // serveConfirmed serves a request that a coordinator may answer from memory. It returns the response only once the
 // coordinator is confirmed not to have been replaced before the request arrived, and otherwise notCoordinator. k is
@@ -17,9 +34,9 @@ func serveConfirmed[R any](ctx context.Context, k *coordinator, notCoordinator R
 	if k == nil {
 		return notCoordinator
 	}
-	awaitConfirmation := k.log.Confirm()
+	awaitConfirmation := k.confirmLeader(ctx)
 	resp := serve(k.service)
-	if awaitConfirmation(ctx) != partition.OK {
+	if awaitConfirmation() != partition.OK {
 		return notCoordinator
 	}
 	return resp

@@ -21,12 +21,13 @@ import (
 )
 
 // MetadataSource is the broker metadata that the group coordinators read. CreatedAt is documented
-// at [group.Metadata], RestoreMark at [node.Node], and the other methods at cluster.View.
+// at [group.Metadata], RestoreMark and ConfirmLeader at [node.Node], and the others at cluster.View.
 type MetadataSource interface {
 	Topic(name string) (partition.Topic, bool)
 	Brokers() []partition.Broker
 	CreatedAt(id partition.ID) (log.Offset, bool)
 	RestoreMark(topic partition.UUID) (mark string, exists bool)
+	ConfirmLeader(ctx context.Context, id partition.ID, epoch log.Epoch) (wait func() partition.Code)
 	InTouch() bool
 	WhileIdle() context.Context
 	Changed() (log.Offset, <-chan struct{})
@@ -52,10 +53,11 @@ type Coordinators struct {
 
 // A coordinator is the service of one partition during one leader epoch.
 type coordinator struct {
-	log     *node.LeaderLog
+	epoch   log.Epoch
 	cancel  context.CancelFunc
 	service *group.Service
 
+	confirmLeader  func(context.Context) (wait func() partition.Code)
 	stepShareGroup optional.ShareStepper
 }
 
@@ -97,7 +99,8 @@ func (c *Coordinators) RoleChanged(id partition.ID, topic string, leaderLog *nod
 	config := c.config
 	config.Logger = config.Logger.With("partition", fmt.Sprintf("%s-%d", topic, id.Partition))
 	config.Transactions = transactionPeers{c.peers, c, id.Partition}
-	k := &coordinator{log: leaderLog, cancel: cancel}
+	k := &coordinator{epoch: leaderLog.Epoch(), cancel: cancel}
+	k.confirmLeader = func(ctx context.Context) func() partition.Code { return c.metadata.ConfirmLeader(ctx, id, k.epoch) }
 	k.service = group.NewService(config, leaderLog, shareMetadata{groupMetadata{c.metadata, c.meter}, c, k})
 	k.service.OnEmptyGroup(c.onEmptyGroup)
 	c.services[id.Partition] = k

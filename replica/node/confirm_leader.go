@@ -10,7 +10,7 @@ import (
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/internal/leadership"
-	"github.com/samsalog/samsa/replica/local"
+	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // This file confirms that a leader or the controller has not been replaced; see package leadership.
@@ -73,31 +73,26 @@ func (p *pollSet) results() (reports []leadership.Report, hasFailed bool) {
 	return p.reports, p.hasFailed
 }
 
-// Confirm begins to confirm that no other leader has replaced this one. The returned function waits for the
-// result. If that is OK, no record had been committed at the call of Confirm that this leader lacks.
-func (l *LeaderLog) Confirm() (wait func(context.Context) partition.Code) {
-	view, leads := l.leadershipView()
-	if !leads {
-		return func(context.Context) partition.Code { return partition.NotLeader }
+// ConfirmLeader begins to confirm that this broker leads a partition, and has not been replaced. epoch may be
+// NoEpoch. The returned function waits for the result, or until ctx ends. If that is OK, this leader has all records
+// that were committed before the call of ConfirmLeader.
+func (n *Node) ConfirmLeader(ctx context.Context, id partition.ID, epoch log.Epoch) (wait func() partition.Code) {
+	r, role, code := n.leaderReplica(ctx, id, epoch)
+	if code != partition.OK {
+		return func() partition.Code { return code }
 	}
-	if len(view.State.Replicas) == 1 {
-		return func(context.Context) partition.Code { return partition.OK }
+	leader := &LeaderLog{replica: r, epoch: role.Epoch}
+	view, leads := leader.leadershipView()
+	if leads && len(view.State.Replicas) == 1 {
+		return func() partition.Code { return partition.OK }
 	}
-	node := l.replica.env.sharedNodeState
-	polls := node.newPollSet(l.replica.ID)
+	polls := n.newPollSet(id)
 	successors := view.Successors()
 	polls.poll(successors)
-	if slices.ContainsFunc(successors, node.isFenced) {
-		polls.poll(leadership.VoterIDs(view.Quorum))
+	if slices.ContainsFunc(successors, n.isFenced) {
+		polls.poll(view.Voters)
 	}
-	return func(ctx context.Context) partition.Code { return l.awaitConfirmation(ctx, polls) }
-}
-
-// confirmLeader is [LeaderLog.Confirm] for a caller that has nothing else to do meanwhile.
-func (r *Replica) confirmLeader(ctx context.Context, role *local.Role) partition.Code {
-	leader := LeaderLog{replica: r, epoch: role.Epoch}
-	wait := leader.Confirm()
-	return wait(ctx)
+	return func() partition.Code { return leader.awaitConfirmation(ctx, polls) }
 }
 
 func (l *LeaderLog) awaitConfirmation(ctx context.Context, polls *pollSet) partition.Code {
@@ -118,13 +113,13 @@ func (l *LeaderLog) awaitConfirmation(ctx context.Context, polls *pollSet) parti
 			return partition.NotAvailable
 		case hasFailed && !reactedToFailure:
 			reactedToFailure = true
-			polls.poll(leadership.VoterIDs(view.Quorum))
+			polls.poll(view.Voters)
 		}
 		select {
 		case <-polls.arrived:
 		case <-metadataChanged:
 		case <-retry.C:
-			polls.poll(slices.Concat(view.Successors(), leadership.VoterIDs(view.Quorum)))
+			polls.poll(slices.Concat(view.Successors(), view.Voters))
 		case <-ctx.Done():
 		}
 	}
@@ -133,7 +128,8 @@ func (l *LeaderLog) awaitConfirmation(ctx context.Context, polls *pollSet) parti
 // leadershipView reports false if the broker's own metadata has ended the leader's epoch.
 func (l *LeaderLog) leadershipView() (view leadership.View, leads bool) {
 	node := l.replica.env.sharedNodeState
-	view.Quorum = node.quorum.Status()
+	status := node.quorum.Status() // first, so that the table includes status.Applied
+	view = leadership.View{Voters: voterIDs(status), Applied: status.Applied, Commit: status.Commit}
 	view.TableOffset, _ = node.Changed()
 	state, exists := node.State(l.replica.ID)
 	view.State = state
@@ -150,13 +146,13 @@ func (p *metadataCache) isFenced(id partition.BrokerID) bool {
 // reports the result, or false if its context ends first.
 func (c *sharedNodeState) confirmTerm() (wait func(context.Context) bool) {
 	status := c.quorum.Status()
-	voters := leadership.VoterIDs(status)
+	voters := voterIDs(status)
 	polls := c.newPollSet(partition.ID{})
 	polls.poll(voters)
 	return func(ctx context.Context) bool {
 		for {
 			reports, _ := polls.results()
-			if leadership.IsTermConfirmed(status, reports) {
+			if status.Leading && leadership.IsTermConfirmed(status.Term, voters, reports) {
 				return true
 			}
 			current, quorumChanged := c.quorum.Watch()
@@ -173,4 +169,12 @@ func (c *sharedNodeState) confirmTerm() (wait func(context.Context) bool) {
 			}
 		}
 	}
+}
+
+func voterIDs(status quorum.Status) []partition.BrokerID {
+	ids := make([]partition.BrokerID, len(status.Voters))
+	for i, voter := range status.Voters {
+		ids[i] = voter.ID
+	}
+	return ids
 }

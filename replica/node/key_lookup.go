@@ -33,7 +33,8 @@ func (n *Node) HandleKeyLookup(ctx context.Context, req keylookup.Request) keylo
 		return keylookup.Response{Code: partition.NotAvailable} // the client has checked both, perhaps in newer metadata
 	}
 	if req.MinOffset == keylookup.HighWatermark { // any other is that of the caller's own write
-		if code := r.confirmLeader(ctx, role); code != partition.OK {
+		wait := n.ConfirmLeader(ctx, req.ID, role.Epoch)
+		if code := wait(); code != partition.OK {
 			return keylookup.Response{Code: code}
 		}
 	}

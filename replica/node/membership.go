@@ -270,7 +270,7 @@ func (m *brokerMembership) renewLease(sent time.Time) {
 // expires.
 //
 // A leader can also be replaced within its session, so the lease proves no leadership: see
-// [LeaderLog.Confirm]. InTouch is also false while the disk is unresponsive, because the broker may
+// [Node.ConfirmLeader]. InTouch is also false while the disk is unresponsive, because the broker may
 // then miss metadata updates.
 func (m *brokerMembership) InTouch() bool {
 	return m.holdsLease() && !m.diskStalled.isSet()

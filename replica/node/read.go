@@ -69,9 +69,6 @@ func (n *Node) validateRead(ctx context.Context, p *partition.ReadPartition, unc
 // the local replica whether or not the broker is the leader.
 func (n *Node) HandleInfo(ctx context.Context, req partition.InfoRequest) partition.InfoResponse {
 	r, role, code := n.leaderReplica(ctx, req.ID, log.NoEpoch)
-	if code == partition.OK && req.Confirm {
-		code = r.confirmLeader(ctx, role)
-	}
 	epoch, leader := n.leaderOf(req.ID)
 	resp := partition.InfoResponse{Code: code, Epoch: epoch, Leader: leader, Damage: n.describeReplicaDamage(req.ID)}
 	if own := n.replica(req.ID); req.Size && own != nil {

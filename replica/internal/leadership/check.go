@@ -5,7 +5,6 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 // A Report is what one broker has responded to a poll, about one partition.
@@ -20,14 +19,17 @@ type Report struct {
 type Vote struct {
 	IsVoter   bool
 	Term      log.Epoch  // the latest term that it has seen
-	LastEntry log.Offset // the last entry that may be committed with its help; see [quorum.Quorum.CommitBound]
+	LastEntry log.Offset // the last entry that may be committed with its help; see CommitBound in package quorum
 }
 
 // A View is what a leader knows when it evaluates the reports.
 type View struct {
-	Quorum      quorum.Status   // read before the other fields, so that they include Quorum.Applied
-	TableOffset log.Offset      // the last applied entry that had records
-	State       partition.State // names this broker as the leader
+	Voters      []partition.BrokerID
+	Commit      log.Offset // the last metadata entry that is known to be committed
+	Applied     log.Offset // the last applied entry
+	TableOffset log.Offset // the last applied entry that had records
+
+	State       partition.State // as of Applied or later; names this broker as the leader
 	ProposedISR bool            // the leader has proposed an ISR that State may lack
 }
 
@@ -60,28 +62,25 @@ func (v *View) isConfirmedBySuccessors(reports []Report) bool {
 }
 
 func (v *View) isConfirmedByVoters(reports []Report) bool {
-	if v.Quorum.Commit > v.Quorum.Applied {
-		return false // Quorum.Voters may be newer than State
+	if v.Commit > v.Applied {
+		return false // Voters may be newer than State
 	}
-	voters := VoterIDs(v.Quorum)
-	confirmations := countBrokers(voters, reports, func(r Report) bool {
-		return r.Vote.IsVoter && r.Vote.LastEntry <= v.Quorum.Applied
+	confirmations := countBrokers(v.Voters, reports, func(r Report) bool {
+		return r.Vote.IsVoter && r.Vote.LastEntry <= v.Applied
 	})
-	if v.TableOffset < v.Quorum.Applied {
+	if v.TableOffset < v.Applied {
 		// The last entry may have changed the voters, and the former ones may have committed its successor.
-		return 2*confirmations > len(voters)
+		return 2*confirmations > len(v.Voters)
 	}
-	return overlapsEveryMajority(confirmations, len(voters))
+	return overlapsEveryMajority(confirmations, len(v.Voters))
 }
 
-// IsTermConfirmed reports whether no other controller had acted when the polls were sent (L4). status is
-// that of the controller.
-func IsTermConfirmed(status quorum.Status, reports []Report) bool {
-	voters := VoterIDs(status)
+// IsTermConfirmed reports whether no controller of a later term had acted when the polls were sent (L4).
+func IsTermConfirmed(term log.Epoch, voters []partition.BrokerID, reports []Report) bool {
 	confirmations := countBrokers(voters, reports, func(r Report) bool {
-		return r.Vote.IsVoter && r.Vote.Term <= status.Term
+		return r.Vote.IsVoter && r.Vote.Term <= term
 	})
-	return status.Leading && overlapsEveryMajority(confirmations, len(voters))
+	return overlapsEveryMajority(confirmations, len(voters))
 }
 
 // overlapsEveryMajority reports whether the voters outside a group of that size are no majority.
@@ -96,13 +95,4 @@ func countBrokers(brokers []partition.BrokerID, reports []Report, confirms func(
 		}
 	}
 	return count
-}
-
-// VoterIDs returns the brokers that have a vote.
-func VoterIDs(status quorum.Status) []partition.BrokerID {
-	ids := make([]partition.BrokerID, len(status.Voters))
-	for i, voter := range status.Voters {
-		ids[i] = voter.ID
-	}
-	return ids
 }

@@ -7,23 +7,17 @@ import (
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
-	"github.com/samsalog/samsa/replica/quorum"
 )
 
 func brokers(ids ...partition.BrokerID) []partition.BrokerID { return ids }
-
-func voters(ids ...partition.BrokerID) (list []quorum.Voter) {
-	for _, id := range ids {
-		list = append(list, quorum.Voter{ID: id})
-	}
-	return list
-}
 
 // newView returns the view of broker 1, which leads in epoch 5 and has applied entry 40. Brokers 2 and 3 are in sync,
 // broker 4 is not, and brokers 7 to 9 vote.
 func newView() View {
 	return View{
-		Quorum:      quorum.Status{Voters: voters(7, 8, 9), Applied: 40, Commit: 40},
+		Voters:      brokers(7, 8, 9),
+		Commit:      40,
+		Applied:     40,
 		TableOffset: 40,
 		State:       partition.State{Leader: 1, Epoch: 5, Replicas: brokers(1, 2, 3, 4), ISR: brokers(1, 2, 3)},
 	}
@@ -61,14 +55,14 @@ func TestViewEvaluatesReports(t *testing.T) {
 		{name: "L3: a voter has a later entry", reports: []Report{voterAt(7, 40), voterAt(8, 41)}},
 		{name: "L3: that entry was replaced", reports: []Report{voterAt(7, 40), voterAt(8, 41), voterAt(8, 40)}, confirmed: true},
 		{name: "L3: a voter has lost its directory", reports: []Report{voterAt(7, 40), replicaAt(8, 5)}},
-		{name: "L3: the leader has entries to apply", edit: func(v *View) { v.Quorum.Commit = 41 }, reports: []Report{voterAt(7, 40), voterAt(8, 40)}},
-		{name: "L3: half of the voters", edit: func(v *View) { v.Quorum.Voters = voters(1, 7) }, reports: []Report{voterAt(1, 40)}, confirmed: true},
+		{name: "L3: the leader has entries to apply", edit: func(v *View) { v.Commit = 41 }, reports: []Report{voterAt(7, 40), voterAt(8, 40)}},
+		{name: "L3: half of the voters", edit: func(v *View) { v.Voters = brokers(1, 7) }, reports: []Report{voterAt(1, 40)}, confirmed: true},
 		{name: "L3: half of the voters, which may just have changed", reports: []Report{voterAt(1, 40)}, edit: func(v *View) {
-			v.Quorum.Voters = voters(1, 7)
+			v.Voters = brokers(1, 7)
 			v.TableOffset = 39
 		}},
 		{name: "L3: a majority of those", edit: func(v *View) { v.TableOffset = 39 }, reports: []Report{voterAt(7, 40), voterAt(8, 40)}, confirmed: true},
-		{name: "L3: no voters are known", edit: func(v *View) { v.Quorum.Voters = nil }},
+		{name: "L3: no voters are known", edit: func(v *View) { v.Voters = nil }},
 		{name: "L5: an old follower", reports: []Report{replicaAt(2, 5), {From: 3, Legacy: true}}, confirmed: true},
 		{name: "L5: an old voter", reports: []Report{voterAt(7, 40), {From: 8, Legacy: true}}, confirmed: true},
 	} {
@@ -87,12 +81,10 @@ func TestTermNeedsAVoterOfEveryMajority(t *testing.T) {
 	inTerm := func(id partition.BrokerID, term log.Epoch) Report {
 		return Report{From: id, Vote: Vote{IsVoter: true, Term: term}}
 	}
-	status := quorum.Status{Voters: voters(1, 2, 3), Term: 7, Leading: true}
-	require.True(t, IsTermConfirmed(status, []Report{inTerm(1, 7), inTerm(2, 7)}))
-	require.True(t, IsTermConfirmed(status, []Report{inTerm(1, 7), inTerm(2, 6)}))
-	require.False(t, IsTermConfirmed(status, []Report{inTerm(1, 7)}))
-	require.False(t, IsTermConfirmed(status, []Report{inTerm(1, 7), inTerm(2, 8)}))
-	require.False(t, IsTermConfirmed(status, []Report{inTerm(1, 7), {From: 2}}))
-	status.Leading = false
-	require.False(t, IsTermConfirmed(status, []Report{inTerm(1, 7), inTerm(2, 7)}))
+	voters := brokers(1, 2, 3)
+	require.True(t, IsTermConfirmed(7, voters, []Report{inTerm(1, 7), inTerm(2, 7)}))
+	require.True(t, IsTermConfirmed(7, voters, []Report{inTerm(1, 7), inTerm(2, 6)}))
+	require.False(t, IsTermConfirmed(7, voters, []Report{inTerm(1, 7)}))
+	require.False(t, IsTermConfirmed(7, voters, []Report{inTerm(1, 7), inTerm(2, 8)}))
+	require.False(t, IsTermConfirmed(7, voters, []Report{inTerm(1, 7), {From: 2}}))
 }

@@ -14,15 +14,15 @@ func replace(file, old, replacement string) []overlay.Edit {
 	return overlay.Replace("../../../"+file, old, replacement)
 }
 
-var unconfirmedCoordinator = replace("internal/broker/confirmed_read.go", "awaitConfirmation(ctx) != partition.OK", "false && @")
+var unconfirmedCoordinator = replace("internal/broker/confirmed_read.go", "awaitConfirmation() != partition.OK", "false && @")
 
 var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLinearizable$", Seeds: 60, Bugs: []overlay.Bug{
 	{Name: "a lookup by key is not confirmed", Rules: registerGet, Seed: 1,
 		Edits: replace("replica/node/key_lookup.go", "req.MinOffset == keylookup.HighWatermark { // any", "false { // any")},
 	{Name: "a lease counts as a confirmation", Rules: registerGet, Seed: 1,
-		Edits: replace("replica/node/confirm_leader.go", "len(view.State.Replicas) == 1", "@ || l.replica.env.membership.InTouch()")},
+		Edits: replace("replica/node/confirm_leader.go", "len(view.State.Replicas) == 1", "@ || n.InTouch()")},
 	{Name: "offsets of a partition are not confirmed", Rules: registerLatestInfo, Seed: 1,
-		Edits: replace("replica/node/read.go", "code == partition.OK && req.Confirm", "false")},
+		Edits: replace("internal/broker/confirmed_read.go", "if req.Confirm {", "if false {")},
 	{Name: "a job lookup asks for no confirmation", Rules: registerJobs, Seed: 1,
 		Edits: replace("service/internal/scheduler/inspect.go", "router.LatestInfo(", "router.LeaderInfo(")},
 	{Name: "a client accepts offsets from an earlier epoch", Rules: registerSync, Seed: 1,
