@@ -299,6 +299,9 @@ func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 // Commit commits the given records, and all earlier records in their partitions, and waits for the
 // commit to complete. Without arguments, it commits all processed records. If the error matches
 // [ErrOutcomeUnknown], the commit may or may not have taken effect.
+//
+// The consumer must have read the highest given record of each partition since it was assigned that
+// partition. Otherwise Commit commits nothing, and the error matches [ErrNotAssigned].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	in := make([]consume.Record, len(recs))
 	for i, r := range recs {

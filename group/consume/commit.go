@@ -62,30 +62,30 @@ func (c *Consumer) commitRecords(ctx context.Context, recs []Record) error {
 	})
 }
 
-// markRecordsProcessed marks records as processed and returns the positions to commit. If any
-// record is invalid, it changes nothing.
+// markRecordsProcessed marks records as processed and returns the positions to commit. The highest
+// record of each partition determines its position, so that one must have been delivered. If the
+// records are rejected, it changes nothing.
 func (c *Consumer) markRecordsProcessed(recs []Record) ([]pendingCommit, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var commits []pendingCommit
 	for i := range recs {
 		rec := &recs[i]
-		tp := TopicPartition{rec.Topic, rec.Partition}
 		p := c.partitionOf(rec)
 		if p == nil {
-			return nil, &Error{tp, ErrNotAssigned}
+			return nil, &Error{TopicPartition{rec.Topic, rec.Partition}, ErrNotAssigned}
 		}
 		m := offsetEpoch{rec.Offset + 1, rec.Epoch}
-		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p }); at >= 0 {
-			if m.offset > commits[at].position.offset {
-				commits[at].position = m
-			}
-			continue
+		if at := slices.IndexFunc(commits, func(pc pendingCommit) bool { return pc.partition == p }); at < 0 {
+			commits = append(commits, pendingCommit{p, m})
+		} else if rec.Offset > commits[at].position.offset-1 { // m.offset may have overflowed
+			commits[at].position = m
 		}
-		if !p.hasPosition || !p.progress.wasDelivered(m) {
-			return nil, &Error{tp, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, rec.Offset)}
+	}
+	for _, pc := range commits {
+		if p := pc.partition; !p.hasPosition || !p.progress.wasDelivered(pc.position) {
+			return nil, &Error{p.name, fmt.Errorf("%w: the record at offset %d has not been read since the partition was assigned", ErrNotAssigned, pc.position.offset-1)}
 		}
-		commits = append(commits, pendingCommit{p, m})
 	}
 	for i, pc := range commits {
 		pc.partition.progress.markProcessedUpTo(pc.position)

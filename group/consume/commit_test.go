@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -216,6 +217,46 @@ func TestCommitSendsTheHighestRecordOfEachPartition(t *testing.T) {
 		want := []offsets.PartitionCommit{{ID: testPartitionID(0), Offset: 5, Epoch: 1}, {ID: testPartitionID(1), Offset: 8, Epoch: 1}}
 		require.Equal(t, want, f.commitRequests[0].Partitions)
 	})
+}
+
+func TestCommitValidatesTheHighestRecordOfEachPartition(t *testing.T) {
+	record := func(n partition.PartitionID, offset log.Offset) Record {
+		return Record{Topic: "a", Partition: n, Epoch: 1, Record: log.Record{Offset: offset}}
+	}
+	for name, tt := range map[string]struct {
+		recs     []Record // offsets 5 to 9 have been delivered
+		rejected bool
+	}{
+		"unread record last":           {[]Record{record(0, 9), record(0, 10)}, true},
+		"unread record first":          {[]Record{record(0, 10), record(0, 9)}, true},
+		"unread record in the middle":  {[]Record{record(0, 5), record(0, 10), record(0, 6)}, true},
+		"in the second partition":      {[]Record{record(0, 9), record(1, 9), record(1, 10)}, true},
+		"largest offset":               {[]Record{record(0, 9), record(0, math.MaxInt64), record(0, 8)}, true},
+		"only earlier assignment":      {[]Record{record(0, 3), record(0, 4)}, true},
+		"earlier assignment, and read": {[]Record{record(0, 4), record(0, 9)}, false},
+		"read, and earlier assignment": {[]Record{record(0, 9), record(0, 4)}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeCluster()
+				c := newUnstartedConsumer(t, manualCommitConfig(), f, 2)
+				for _, p := range c.partitions {
+					p.resetPosition(offsetEpoch{5, 1})
+					p.progress.markDelivered(9, 1)
+				}
+				before := c.Processed()
+				err := c.Commit(t.Context(), tt.recs...)
+				if tt.rejected {
+					require.ErrorIs(t, err, ErrNotAssigned)
+					require.Empty(t, f.commitRequests)
+					require.Equal(t, before, c.Processed(), "a later commit would store these positions")
+					return
+				}
+				require.NoError(t, err)
+				require.EqualValues(t, 10, f.committedOffset(testPartitionID(0)))
+			})
+		})
+	}
 }
 
 func TestFailedCommitReportsItsCauseAndTheStoredOffsets(t *testing.T) {
