@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,11 +93,12 @@ func TestDropFreesIDOnlyForTheOnlyReader(t *testing.T) {
 		acls   []samsa.ACL
 		reason string // empty if the ID is freed
 	}{
-		"group of another topic":       {stoppedHandlers("other"), []samsa.ACL{cluster, groups}, ""},
-		"stopped before the first job": {stoppedHandlers("inbox"), []samsa.ACL{cluster, groups}, "billing.* also reads"},
-		"member without a commit":      {uncommitted, []samsa.ACL{cluster, groups}, "billing.* also reads"},
-		"hidden group":                 {stoppedHandlers("inbox"), nil, "Describe on the cluster"},
-		"group that is only listed":    {stoppedHandlers("inbox"), []samsa.ACL{cluster}, "Describe on group"},
+		"group of another topic":        {stoppedHandlers("other"), []samsa.ACL{cluster, groups}, ""},
+		"stopped before the first job":  {stoppedHandlers("inbox"), []samsa.ACL{cluster, groups}, "billing.* also reads"},
+		"member without a commit":       {uncommitted, []samsa.ACL{cluster, groups}, "billing.* also reads"},
+		"hidden group":                  {stoppedHandlers("inbox"), nil, "another group also reads"},
+		"hidden group of another topic": {stoppedHandlers("other"), nil, ""},
+		"group that is only listed":     {stoppedHandlers("inbox"), []samsa.ACL{cluster}, "another group also reads"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -120,6 +122,9 @@ func TestDropFreesIDOnlyForTheOnlyReader(t *testing.T) {
 					require.NoError(t, handle.Drop(callback.WithLogger(ctx, f.logger), ann, "mail", letter))
 				}
 				err = inbox.Send(ctx, f.App, "job", ID("a"), RejectRepeat())
+				if !slices.Contains(tt.acls, groups) {
+					require.NotContains(t, f.logged(), "billing")
+				}
 				if tt.reason == "" {
 					require.NoError(t, err)
 					require.NotContains(t, f.logged(), "discarded job")
@@ -129,6 +134,42 @@ func TestDropFreesIDOnlyForTheOnlyReader(t *testing.T) {
 					time.Sleep(time.Second) // the owner logs after its commit
 					require.Contains(t, f.logged(), droppedRepeatWarning)
 				}
+				require.NoError(t, stop())
+			})
+		})
+	}
+}
+
+func TestAppWithItsOwnGrantsFreesTheIDOfADiscardedJob(t *testing.T) {
+	for name, failure := range map[string]error{"dead letter": handle.Permanent(errors.New("no")), "retry": handle.Later(time.Hour, nil)} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, c := t.Context(), samsatest.Start(t, 3)
+				client, err := c.DialAs(ctx, "shop")
+				require.NoError(t, err)
+				f := openFixture(t, Config{Client: client})
+				var handled atomic.Int32
+				Handle(f.App, "mail", inbox, func(_ context.Context, job string) error {
+					if job == "wrong" {
+						return failure
+					}
+					handled.Add(1)
+					return nil
+				})
+				f.Schedules(inbox)
+				admin := c.Broker(1).Client()
+				require.NoError(t, admin.Grant(ctx, f.Grants("shop")...))
+				require.NoError(t, admin.EnforceACLs(ctx, true))
+				stop := f.goRun()
+				require.NoError(t, inbox.Send(ctx, f.App, "wrong", ID("a")))
+				time.Sleep(10 * time.Second)
+
+				_, err = jobs.Cancel(callback.WithLogger(ctx, f.logger), client, "mail", jobs.ByID("inbox", "a"))
+				require.NoError(t, err)
+				require.NoError(t, inbox.Send(ctx, f.App, "corrected", ID("a")))
+				time.Sleep(10 * time.Second)
+				require.EqualValues(t, 1, handled.Load())
+				require.NotContains(t, f.logged(), "discarded job")
 				require.NoError(t, stop())
 			})
 		})

@@ -47,6 +47,7 @@ func (op operation) public() string {
 // topicResolver is the part of [LocalMetadataView] that an authorizer uses. Most requests identify
 // a topic by ID, while permissions refer to its name.
 type topicResolver interface {
+	Topic(name string) (partition.Topic, bool)
 	TopicByID(id partition.UUID) (partition.Topic, bool)
 	Controller() partition.BrokerID
 	ACLs() (policy *acl.Policy, caughtUp bool)

@@ -94,7 +94,7 @@ func aclRules(rides, jobs partition.ID) []aclRule {
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: commits}, onGroup(acl.Read), onRides(acl.Read)),
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: deletions}, onGroup(acl.Delete)),
 		rule("Commit", &offsets.CommitRequest{Group: "g", MemberEpoch: offsets.NoMember, Partitions: deletions, Mode: offsets.DeleteUnsubscribed}, onGroup(acl.Delete), onRides(acl.Read)),
-		rule("FetchOffsets DescribeGroup", nil, onGroup(acl.Describe)),
+		rule("FetchOffsets DescribeGroup FindOtherReaders", nil, onGroup(acl.Describe)),
 		rule("FetchOffsets", &offsets.FetchRequest{Group: "g", Partitions: []partition.ID{rides}}, onGroup(acl.Describe), onRides(acl.Describe)),
 
 		rule("InitTransactions EndTransaction", nil, transact),

@@ -19,6 +19,8 @@ func (m *laggingMetadata) TopicByID(partition.UUID) (partition.Topic, bool) {
 	return partition.Topic{Config: partition.TopicConfig{Name: "rides"}}, m.caughtUp
 }
 
+func (*laggingMetadata) Topic(string) (partition.Topic, bool) { return partition.Topic{}, false }
+
 func (*laggingMetadata) Controller() partition.BrokerID { return 2 }
 
 func (*laggingMetadata) ACLs() (*acl.Policy, bool) { return nil, true }

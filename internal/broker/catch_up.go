@@ -20,7 +20,7 @@ func redirectCode(kind transport.Kind) partition.Code {
 		return partition.NotLeader
 	case protocol.GroupHeartbeat.Kind, protocol.ClassicGroup.Kind, protocol.Commit.Kind, protocol.FetchOffsets.Kind,
 		protocol.ShareGroup.Kind, protocol.ShareFetch.Kind,
-		protocol.DescribeGroup.Kind, protocol.ListGroups.Kind, protocol.CommitRestored.Kind, protocol.HoldCommits.Kind,
+		protocol.DescribeGroup.Kind, protocol.ListGroups.Kind, protocol.FindOtherReaders.Kind, protocol.CommitRestored.Kind, protocol.HoldCommits.Kind,
 		protocol.InitTransactions.Kind, protocol.JoinTransaction.Kind, protocol.CommitInTransaction.Kind,
 		protocol.EndTransaction.Kind, protocol.ListTransactions.Kind, protocol.AbortTransaction.Kind:
 		return partition.NotCoordinator

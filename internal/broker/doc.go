@@ -14,6 +14,7 @@
 //   - Authorization policies: policy.go
 //   - The ACL that each request needs: authorizer_acl.go
 //   - Resources that ACLs hide from responses: listings.go
+//   - Whether a group is a topic's only reader: other_readers.go
 //   - Requests relayed for another principal: envelope.go
 //   - Calls that return while the disk hangs: detach.go
 //   - The warning of a listed voter without a vote: listed_voter.go

@@ -174,6 +174,10 @@ func authorizationCases(rides, fares partition.ID) []authorizationCase {
 		{"ElectUnclean", 48, &partition.ElectRequest{ID: rides}, on("rides", "", samsa.OpOperate), changeDenied, 0},
 		{"ChangeVoters", 49, &partition.VoterRequest{Add: 2}, on("", "", samsa.OpOperate), changeDenied, 0},
 		{"ListGroups", 50, &group.ListRequest{}, on("", "", samsa.OpDescribe), &group.ListResponse{Code: denied}, 0},
+		{
+			"FindOtherReaders", 89, &protocol.OtherReadersRequest{Group: "g", Topics: []string{"rides"}},
+			on("", "g", samsa.OpDescribe, samsa.OpJoin), &protocol.OtherReadersResponse{Code: denied}, 0,
+		},
 		{"SyncMetadata", 51, nil, nil, nil, 0},
 		{"Ping", 52, nil, nil, nil, 0},
 		{"ReadSession", 53, &partition.SessionRequest{Partitions: reads}, readChecks, &session, 4},
@@ -366,5 +370,16 @@ func TestChangeOfUnknownTopicIsRejectedWithoutQuorum(t *testing.T) {
 		resp, _, err := b.call(t, "", protocol.DeleteTopic.RequestFrame(partition.DeleteTopicRequest{Topic: partition.UUID{1}}))
 		require.NoError(t, err)
 		require.Equal(t, encode(&partition.ChangeResponse{Code: partition.NotController}), resp.Head)
+	})
+}
+
+// A broker that only votes has no Config.Authorize, and would name any group.
+func TestOnlyTheCoordinatorFindsOtherReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := openBroker(t) // it coordinates no group until the offsets topic exists
+		b.allow = func(samsa.Request) bool { return true }
+		resp, _, err := b.call(t, "", protocol.FindOtherReaders.RequestFrame(protocol.OtherReadersRequest{Group: "g", Topics: []string{"rides"}}))
+		require.NoError(t, err)
+		require.Equal(t, encode(&protocol.OtherReadersResponse{Code: partition.NotCoordinator}), resp.Head)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/group"
-	"github.com/samsalog/samsa/internal/acl"
 	"github.com/samsalog/samsa/internal/base/parallel"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/partition"
@@ -55,18 +54,4 @@ func (r *Router) topicsOf(info group.Info) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// CheckNoGroupHidden returns a denial if the ACLs may keep groups out of the client's listings, which brokers
-// shorten without an error. It also makes the view current.
-func (r *Router) CheckNoGroupHidden(ctx context.Context) error {
-	if _, err := r.syncAndRequire(ctx, acl.Describe, acl.ClusterResource); err != nil || !r.IsKafka() {
-		return err
-	}
-	// The adapter does not check that permission. Only an ACL for all groups covers a random name.
-	_, err := r.DescribeGroup(ctx, NewUUID().String())
-	if errors.Is(err, partition.UnknownGroup) {
-		return nil
-	}
-	return err
 }

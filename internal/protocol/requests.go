@@ -76,6 +76,8 @@ var (
 	DescribeGroup = declareMethod(40, "DescribeGroup", group.DecodeDescribeRequest, group.DecodeDescribeResponse)
 	// ListGroups returns the groups stored in one partition of the offsets topic.
 	ListGroups = declareMethod(50, "ListGroups", group.DecodeListRequest, group.DecodeListResponse)
+	// FindOtherReaders reports whether any other group reads some topics, even one that the client may not describe.
+	FindOtherReaders = declareMethod(89, "FindOtherReaders", decodeOtherReadersRequest, decodeOtherReadersResponse)
 )
 
 // Requests to the controller.

@@ -14,9 +14,9 @@ import (
 // Cancel removes a job, and lets the next record of its key proceed. ref is a Job.Name or a Job.Ref, or comes
 // from [ByID]. If inTime is true, the job was not running, and will never start again, whatever crashes.
 //
-// Cancel frees the job's ID, unless the job has entered a topic that another group reads, or the client cannot
-// list and describe all groups. The ID then stays in use until its IDWindow ends, so that no group handles the job
-// twice, and Cancel warns the client's logger. service.Replace sends such a job again, to all groups.
+// Cancel frees the job's ID, unless the job has entered a topic that another group reads, or that cannot be
+// ruled out, as while a coordinator is unavailable. The ID then stays in use until its IDWindow ends, so that no group
+// handles the job twice, and Cancel warns the client's logger. service.Replace sends such a job again, to all groups.
 //
 // If the job is running, Cancel discards its output and state, and prevents retries. It also ends the
 // handler's context if that has a Timeout, as it does by default in an App, or belongs to a batch. inTime is

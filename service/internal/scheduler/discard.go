@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/service/internal/scheduler/jobtable"
 )
 
@@ -70,13 +70,10 @@ func (d *discarder) discard(ctx context.Context, recs []samsa.Record) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	subscriptions, listErr := d.listSubscriptions(ctx)
+	reasons := d.checkOnlyReader(ctx, all)
 	var commands []samsa.Record
-	for _, jobs := range all {
-		reason := listErr
-		if reason == nil {
-			reason = d.checkOnlyReader(ctx, jobs.topic, subscriptions)
-		}
+	for i, jobs := range all {
+		reason := reasons[i]
 		if reason != nil {
 			d.keptID = true
 			d.logger.Warn("IDs of discarded jobs stay in use until their IDWindow ends", "group", d.group, "topic", jobs.topic,
@@ -125,37 +122,29 @@ func (d *discarder) findJobs(ctx context.Context, recs []samsa.Record) (all []di
 	return all, nil
 }
 
-func (d *discarder) listSubscriptions(ctx context.Context) (all []cluster.Subscription, err error) {
+// checkOnlyReader returns an error for each topic, unless it is certain that no other group reads it.
+func (d *discarder) checkOnlyReader(ctx context.Context, all []discardedJobs) []error {
 	ctx, cancel := context.WithTimeout(ctx, readerCheckTimeout)
 	defer cancel()
-	if err = d.router.CheckNoGroupHidden(ctx); err == nil {
-		all, err = d.router.Subscriptions(ctx)
+	topics := make([]string, len(all))
+	for i, jobs := range all {
+		topics[i] = jobs.topic
 	}
-	if err != nil {
-		return nil, fmt.Errorf("other groups may read the topic, and cannot be listed: %w", err)
-	}
-	return all, nil
-}
-
-// checkOnlyReader returns an error unless it is certain that no other group reads a topic.
-func (d *discarder) checkOnlyReader(ctx context.Context, topic string, subscriptions []cluster.Subscription) error {
-	var unknown error
-	if _, err := d.router.Find(ctx, topic); !errors.Is(err, samsa.ErrUnknownTopic) {
-		unknown = err // subscriptions omit a hidden topic
-	}
-	for _, s := range subscriptions {
-		if s.Group == d.group {
-			continue
+	readers, err := d.router.FindOtherReaders(ctx, d.group, topics)
+	reasons := make([]error, len(all))
+	for i := range reasons {
+		switch {
+		case err != nil:
+			reasons[i] = fmt.Errorf("other groups may read the topic, and cannot be listed: %w", err)
+		case readers[i].Code != partition.OK:
+			reasons[i] = fmt.Errorf("other groups may read the topic: %w", readers[i].Code)
+		case readers[i].Group != "":
+			reasons[i] = fmt.Errorf("group %q also reads the topic, and would get a repeat too", readers[i].Group)
+		case readers[i].Found:
+			reasons[i] = errors.New("another group also reads the topic, and would get a repeat too")
 		}
-		if slices.Contains(s.Topics, topic) {
-			return fmt.Errorf("group %q also reads the topic, and would get a repeat too", s.Group)
-		}
-		unknown = cmp.Or(unknown, s.Err)
 	}
-	if unknown != nil {
-		return fmt.Errorf("other groups may read the topic: %w", unknown)
-	}
-	return nil
+	return reasons
 }
 
 func (d *discarder) commandFor(n names, rec samsa.Record, free bool) (samsa.Record, error) {

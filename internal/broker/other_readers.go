@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/partition"
+)
+
+// A client may free the ID of a job that a group has discarded only if no other group reads the job's topic. The
+// broker decides that with its own permissions, and reveals no more than the client needs for it.
+
+// otherReadersTimeout limits how long a request waits for the controller and the other coordinators.
+const otherReadersTimeout = 10 * time.Second
+
+// handleOtherReaders returns only a code for a failure, because the text may name a hidden group.
+func (s *Server) handleOtherReaders(ctx context.Context, req protocol.OtherReadersRequest) protocol.OtherReadersResponse {
+	if !s.cfg.Groups.IsCoordinatorFor(req.Group) { // a broker that only votes lacks the application's Config.Authorize
+		return protocol.OtherReadersResponse{Code: partition.NotCoordinator}
+	}
+	ctx, cancel := context.WithTimeout(ctx, otherReadersTimeout)
+	defer cancel()
+	readers, err := s.cfg.Groups.peers.ListOtherReaders(ctx, req)
+	switch {
+	case errors.Is(err, partition.ReplicaDamaged):
+		return protocol.OtherReadersResponse{Code: partition.ReplicaDamaged}
+	case err != nil:
+		return protocol.OtherReadersResponse{Code: partition.NotAvailable}
+	}
+	return protocol.OtherReadersResponse{Readers: readers}
+}
+
+// authorizeOtherReaders requires that the client knows the group already, or else it could test whether a guessed
+// name is that of a topic's reader. A client that drops dead letters knows it from their topic, and needs no
+// permission on the group. [filterOtherReaders] checks the topics.
+func authorizeOtherReaders(_ context.Context, a *authorizer, req protocol.OtherReadersRequest) authorizationDecision[protocol.OtherReadersResponse] {
+	if mayDropDeadLetters(*a, req.Group) {
+		return authorizationDecision[protocol.OtherReadersResponse]{allowed: true}
+	}
+	code, _ := a.checkPermission(opDescribe, "", req.Group)
+	return allowOrReject(code, protocol.OtherReadersResponse{Code: code})
+}
+
+// mayDropDeadLetters takes a copy of the authorizer, because its denial would reveal that the topic exists.
+func mayDropDeadLetters(a authorizer, group string) bool {
+	name := topics.DeadLetterTopic(group)
+	if _, exists := a.metadata.Topic(name); !exists {
+		return false
+	}
+	code, _ := a.checkPermission(opWrite, name, "")
+	return code == partition.OK
+}
+
+// filterOtherReaders keeps the results for the topics whose job IDs the client may free. It keeps a reader's
+// name only if the client could also get that subscription from the group's description.
+func filterOtherReaders(a *authorizer, req protocol.OtherReadersRequest, resp protocol.OtherReadersResponse, _ [][]byte) (protocol.OtherReadersResponse, [][]byte) {
+	for i := range resp.Readers {
+		reader, topic := &resp.Readers[i], req.Topics[i]
+		if code, _ := a.checkPermission(opWrite, topics.JobCommandTopic(topic), ""); code != partition.OK {
+			*reader = protocol.OtherReader{Code: code}
+		}
+		if !reader.Found {
+			continue
+		}
+		if code, _ := a.checkPermission(opDescribe, "", reader.Group); code != partition.OK || a.hidesTopic(topic) {
+			reader.Group = ""
+		}
+	}
+	return resp, nil
+}

@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
+)
+
+// FindOtherReaders reports for each topic whether a group other than the given one reads it.
+//
+// That group's coordinator decides, because the ACLs may hide groups from the client. Apache Kafka and
+// earlier releases cannot do so. There the client decides, and needs the permission to describe all groups.
+func (r *Router) FindOtherReaders(ctx context.Context, group string, topics []string) ([]protocol.OtherReader, error) {
+	req := protocol.OtherReadersRequest{Group: group, Topics: topics}
+	if !r.IsKafka() {
+		if readers, err := r.requestOtherReaders(ctx, req); !errors.Is(err, transport.ErrUnknownKind) {
+			return readers, err
+		}
+	}
+	readers, err := r.ListOtherReaders(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for i, topic := range topics {
+		switch _, err := r.Find(ctx, topic); {
+		case errors.Is(err, partition.Denied): // subscriptions omit a hidden topic
+			readers[i].Code = partition.Denied
+		case err != nil && !errors.Is(err, partition.UnknownTopic):
+			return nil, err
+		}
+	}
+	return readers, nil
+}
+
+func (r *Router) requestOtherReaders(ctx context.Context, req protocol.OtherReadersRequest) ([]protocol.OtherReader, error) {
+	var resp protocol.OtherReadersResponse
+	policy := RetryPolicy{Terminal: []error{partition.ReplicaDamaged, transport.ErrUnknownKind}}
+	last, stopped := r.RetryCoordinator(ctx, policy, func(ctx context.Context) (_ partition.Code, err error) {
+		resp, err = invokeCoordinator(ctx, r, protocol.FindOtherReaders, req.Group, req)
+		return resp.Code, err
+	})
+	switch {
+	case stopped != nil:
+		return nil, r.annotateControllerTimeout(stopped)
+	case last != nil:
+		return nil, last
+	case len(resp.Readers) != len(req.Topics):
+		return nil, fmt.Errorf("the coordinator returned %d results for %d topics", len(resp.Readers), len(req.Topics))
+	}
+	return resp.Readers, nil
+}
+
+// ListOtherReaders finds the other readers among this client's [Router.Subscriptions]. It fails unless it can
+// describe every other group. The result is valid only for the topics that the client may describe.
+func (r *Router) ListOtherReaders(ctx context.Context, req protocol.OtherReadersRequest) ([]protocol.OtherReader, error) {
+	if err := r.checkNoGroupHidden(ctx); err != nil {
+		return nil, err
+	}
+	subscriptions, err := r.Subscriptions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byTopic := make(map[string]protocol.OtherReader)
+	for _, s := range subscriptions {
+		if s.Group == req.Group {
+			continue
+		}
+		if s.Err != nil {
+			return nil, s.Err
+		}
+		for _, topic := range s.Topics {
+			if !byTopic[topic].Found {
+				byTopic[topic] = protocol.OtherReader{Found: true, Group: s.Group}
+			}
+		}
+	}
+	readers := make([]protocol.OtherReader, len(req.Topics))
+	for i, topic := range req.Topics {
+		readers[i] = byTopic[topic]
+	}
+	return readers, nil
+}
+
+// checkNoGroupHidden returns a denial if the ACLs may keep groups out of the client's listings, which brokers
+// shorten without an error. It also makes the view current.
+func (r *Router) checkNoGroupHidden(ctx context.Context) error {
+	if _, err := r.syncAndRequire(ctx, acl.Describe, acl.ClusterResource); err != nil || !r.IsKafka() {
+		return err
+	}
+	// The adapter does not check that permission. Only an ACL for all groups covers a random name.
+	_, err := r.DescribeGroup(ctx, NewUUID().String())
+	if errors.Is(err, partition.UnknownGroup) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,25 @@
+package protocol
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire/wiretest"
+)
+
+func TestOtherReadersMessagesStayCompatible(t *testing.T) {
+	req := OtherReadersRequest{Group: "g", Topics: []string{"a", "b", "c"}}
+	resp := OtherReadersResponse{Readers: []OtherReader{{Found: true, Group: "h"}, {Code: partition.Denied}, {}}}
+	request := wiretest.Of("OtherReadersRequest", req, decodeOtherReadersRequest)
+	response := wiretest.Of("OtherReadersResponse", resp, decodeOtherReadersResponse)
+	wiretest.StayCompatible(t, "testdata/other_readers.txt", request, response)
+
+	gotReq, err := decodeOtherReadersRequest(request.Bytes)
+	require.NoError(t, err)
+	require.Equal(t, req, gotReq)
+	gotResp, err := decodeOtherReadersResponse(response.Bytes)
+	require.NoError(t, err)
+	require.Equal(t, resp, gotResp)
+}

@@ -1,0 +1,180 @@
+package permissions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/samsatest"
+	"github.com/samsalog/samsa/transport"
+)
+
+var (
+	noReader     = protocol.OtherReader{}
+	hiddenReader = protocol.OtherReader{Found: true}
+	deniedTopic  = protocol.OtherReader{Code: partition.Denied}
+)
+
+func (f *fixture) allowFreeingIDs(topic string) {
+	f.grant(onTopic(samsa.ACLWrite, topic), onTopic(samsa.ACLWrite, topics.JobCommandTopic(topic)))
+}
+
+func addReader(t *testing.T, admin *samsa.Client, group, topic string) {
+	t.Helper()
+	require.NoError(t, admin.Group(group).Reset(t.Context(), samsa.StartEarliest, topic))
+}
+
+// findOtherReaders returns the readers other than the group "mail".
+func findOtherReaders(t *testing.T, client *samsa.Client, names ...string) ([]protocol.OtherReader, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	return unexported.Router(client).FindOtherReaders(ctx, "mail", names)
+}
+
+func requireOtherReader(t *testing.T, client *samsa.Client, topic string, want protocol.OtherReader) {
+	t.Helper()
+	readers, err := findOtherReaders(t, client, topic)
+	require.NoError(t, err)
+	require.Equal(t, []protocol.OtherReader{want}, readers)
+}
+
+func TestOtherReadersIncludeTheHiddenGroupsOfAllCoordinators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{Brokers: 3})
+		f.grant(onGroup(samsa.ACLRead, "mail"))
+		f.allowFreeingIDs("rides")
+		addReader(t, f.root, "mail", "rides")
+		addReader(t, f.root, "payroll", "wages")
+		for i := range 12 {
+			requireOtherReader(t, f.alice, "rides", noReader)
+			hidden := fmt.Sprint("hidden-", i)
+			addReader(t, f.root, hidden, "rides")
+			requireOtherReader(t, f.alice, "rides", hiddenReader)
+			require.NoError(t, f.root.Group(hidden).Delete(f.ctx))
+		}
+	})
+}
+
+func TestOtherReadersAreUnknownWhileACoordinatorIsUnavailable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, samsatest.Config{Brokers: 3})
+		f.grant(onGroup(samsa.ACLRead, "mail"))
+		f.allowFreeingIDs("rides")
+		addReader(t, f.root, "payroll", "wages")
+		for _, id := range f.Brokers() {
+			time.Sleep(time.Minute)
+			requireOtherReader(t, f.alice, "rides", noReader)
+			f.Pause(id)
+			_, err := findOtherReaders(t, f.alice, "rides")
+			f.Resume(id)
+			require.ErrorIs(t, err, context.DeadlineExceeded, "broker %d", id)
+		}
+	})
+}
+
+func TestOtherReadersRevealOnlyPermittedTopicsAndGroups(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		addReader(t, f.root, "payroll", "wages")
+		addReader(t, f.root, "payroll", "rides")
+		f.grant(onGroup(samsa.ACLRead, "mail"))
+		f.allowFreeingIDs("rides")
+		readers, err := findOtherReaders(t, f.alice, "wages", "rides", "missing")
+		require.NoError(t, err)
+		require.Equal(t, []protocol.OtherReader{deniedTopic, hiddenReader, deniedTopic}, readers)
+
+		f.grant(onGroup(samsa.ACLDescribe, "payroll"))
+		requireOtherReader(t, f.alice, "rides", protocol.OtherReader{Found: true, Group: "payroll"})
+
+		hideTopic := onTopic(samsa.ACLDescribe, "rides")
+		hideTopic.Deny = true
+		f.grant(hideTopic)
+		requireOtherReader(t, f.alice, "rides", hiddenReader)
+	})
+}
+
+func TestOtherReadersNeedAPermissionOnTheGroupOrItsDeadLetters(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		addReader(t, f.root, "mail", "rides")
+		mayDrop := onTopic(samsa.ACLWrite, "mail.dead")
+		f.grant(mayDrop)
+		f.allowFreeingIDs("rides")
+		_, err := findOtherReaders(t, f.alice, "rides")
+		f.requireDenied(err, onGroup(samsa.ACLDescribe, "mail"))
+
+		require.NoError(t, f.root.CreateTopic(f.ctx, samsa.TopicConfig{Name: "mail.dead"}))
+		requireOtherReader(t, f.alice, "rides", noReader)
+
+		f.revoke(mayDrop)
+		_, err = findOtherReaders(t, f.alice, "rides")
+		f.requireDenied(err, onGroup(samsa.ACLDescribe, "mail"))
+	})
+}
+
+func TestOtherReadersRespectAuthorize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authorize := func(r samsa.Request) error {
+			if r.Group == "mail" || strings.HasPrefix(r.Topic, "rides") || r.Peer.Name != "alice" {
+				return nil
+			}
+			return errors.New("no rights")
+		}
+		c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Broker: samsa.Config{Authorize: authorize}, Topics: []samsa.TopicConfig{{Name: "rides"}}})
+		alice, err := c.DialAs(t.Context(), "alice")
+		require.NoError(t, err)
+		requireOtherReader(t, alice, "rides", noReader)
+		addReader(t, c.Client(), "payroll", "rides")
+		requireOtherReader(t, alice, "rides", hiddenReader)
+		requireOtherReader(t, alice, "wages", deniedTopic)
+	})
+}
+
+// A transportWithoutOtherReaders makes its broker reject FindOtherReaders, as an earlier release does.
+type transportWithoutOtherReaders struct{ transport.Transport }
+
+func (w transportWithoutOtherReaders) Join(addr transport.Addr, handler transport.Handler) (transport.Node, error) {
+	return w.Transport.Join(addr, func(ctx context.Context, from transport.Addr, req transport.Frame) (transport.Frame, error) {
+		if req.Kind == protocol.FindOtherReaders.Kind {
+			return transport.Frame{}, transport.ErrUnknownKind
+		}
+		return handler(ctx, from, req)
+	})
+}
+
+func TestOtherReadersOnAnEarlierReleaseNeedAllGroupsToBeVisible(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, network := t.Context(), transport.NewNetwork()
+		b, err := samsa.Open(ctx, samsa.Config{Addr: "a", Transport: transportWithoutOtherReaders{network}, RequireACLs: true})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = b.Close() })
+		admin, client := b.Client(), dialAnonymously(t, network)
+		allowDescribe := func(resource samsa.ResourceType, name string) {
+			require.NoError(t, admin.CreateACLs(ctx, samsa.ACL{Principal: "ANONYMOUS", Operation: samsa.ACLDescribe, Resource: resource, Name: name}))
+		}
+		require.NoError(t, admin.CreateTopic(ctx, samsa.TopicConfig{Name: "rides"}))
+		addReader(t, admin, "mail", "rides")
+		addReader(t, admin, "payroll", "rides")
+
+		_, err = findOtherReaders(t, client, "rides")
+		require.ErrorContains(t, err, "Describe on the cluster")
+		allowDescribe(samsa.ResourceCluster, "kafka-cluster")
+		_, err = findOtherReaders(t, client, "rides")
+		require.ErrorContains(t, err, "Describe on group")
+		allowDescribe(samsa.ResourceGroup, "*")
+		requireOtherReader(t, client, "rides", deniedTopic)
+		allowDescribe(samsa.ResourceTopic, "rides")
+		requireOtherReader(t, client, "rides", protocol.OtherReader{Found: true, Group: "payroll"})
+		require.NoError(t, admin.Group("payroll").Delete(ctx))
+		requireOtherReader(t, client, "rides", noReader)
+	})
+}
