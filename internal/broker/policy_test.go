@@ -377,6 +377,7 @@ func TestChangeOfUnknownTopicIsRejectedWithoutQuorum(t *testing.T) {
 func TestOnlyTheCoordinatorFindsOtherReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openBroker(t) // it coordinates no group until the offsets topic exists
+		b.createTopic(t, "rides")
 		b.allow = func(samsa.Request) bool { return true }
 		resp, _, err := b.call(t, "", protocol.FindOtherReaders.RequestFrame(protocol.OtherReadersRequest{Group: "g", Topics: []string{"rides"}}))
 		require.NoError(t, err)
