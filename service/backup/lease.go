@@ -50,7 +50,7 @@ type leaseKeeper struct {
 	binding    uint64        // the number of the last lease that isObsolete has found to be in force
 	validUntil time.Time     // no challenge can expire before this time
 	probed     bool
-	joined     bool // a lease may list the writer
+	joined     bool // a lease may list the writer, or will once its broker is no longer fenced
 }
 
 // newLeaseKeeper returns a keeper that holds no lease unless the caller sets claim.Writer.
@@ -117,6 +117,7 @@ func (k *leaseKeeper) advance(ctx context.Context, contend bool) (archive.Action
 		k.validUntil = time.Time{}
 		if action == archive.Proceed && k.claim.Writer != 0 {
 			k.validUntil = began.Add(k.claim.Term - k.poll)
+			k.joined = true
 		}
 		if next.Number == 0 || action != archive.Renew && !contend {
 			return action, nil
@@ -135,7 +136,9 @@ func (k *leaseKeeper) step(ctx context.Context) (action archive.Action, next arc
 	k.lease = l
 	writers := l.Writers
 	k.writers.Store(&writers)
-	k.claim.Self.Incarnation = newestBroker(k.client.Router.View.Brokers()).Incarnation
+	brokers := k.client.Router.View.Brokers()
+	k.claim.Self.Incarnation = newestBroker(brokers).Incarnation
+	k.claim.Fenced = fencedIncarnations(brokers)
 	if l.Number == 0 && k.claim.Writer == 0 || k.claim.Holds(time.Now(), l) {
 		return archive.Proceed, next, nil
 	}
@@ -192,6 +195,7 @@ func (k *leaseKeeper) identify(ctx context.Context) error {
 	newest := newestBroker(image.Brokers)
 	c.Self.Cluster, c.Self.Incarnation, c.Self.Offset = image.Cluster, newest.Incarnation, image.Offset
 	c.RegisteredAt, c.Predecessors = log.Offset(newest.Epoch), image.Predecessors
+	c.Fenced = fencedIncarnations(image.Brokers)
 	return nil
 }
 
@@ -203,6 +207,15 @@ func newestBroker(brokers []partition.Broker) (newest partition.Broker) {
 		}
 	}
 	return newest
+}
+
+func fencedIncarnations(brokers []partition.Broker) (fenced []partition.UUID) {
+	for _, b := range brokers {
+		if b.Fenced {
+			fenced = append(fenced, b.Incarnation)
+		}
+	}
+	return fenced
 }
 
 // isObsolete reports whether the points overrule the lease of another cluster. That happens because neither
@@ -228,20 +241,24 @@ func (k *leaseKeeper) isObsolete(ctx context.Context, l archive.Lease) (bool, er
 	return false, nil
 }
 
-// respond renews the lease when it is challenged or a broker has restarted, until ctx ends. It runs beside
-// the writer, whose points may be slow or rare.
+// respond renews the lease when it is challenged, or a broker has restarted, been fenced or returned, until
+// ctx ends. It runs beside the writer, whose points may be slow or rare.
 func (k *leaseKeeper) respond(ctx context.Context) {
 	r := k.client.Router
 	for ctx.Err() == nil && r.Context().Err() == nil {
 		epoch := newestBroker(r.View.Brokers()).Epoch
-		restarted := func() bool { return newestBroker(r.View.Brokers()).Epoch != epoch }
+		fenced := fencedIncarnations(r.View.Brokers())
+		brokersChanged := func() bool {
+			brokers := r.View.Brokers()
+			return newestBroker(brokers).Epoch != epoch || !slices.Equal(fencedIncarnations(brokers), fenced)
+		}
 		unchanged, stop := whileStoreUnchanged(ctx, k.store)
 		settled := k.check(ctx)
 		waitCtx, cancel := context.WithTimeout(ctx, k.poll)
-		_ = r.WaitUntil(waitCtx, restarted)
+		_ = r.WaitUntil(waitCtx, brokersChanged)
 		cancel()
 		if settled && unchanged != nil {
-			_ = r.WaitUntil(unchanged, restarted)
+			_ = r.WaitUntil(unchanged, brokersChanged)
 		}
 		stop()
 	}

@@ -82,6 +82,9 @@ func openWriter(client *samsa.Client, store Store, cfg Config) (*writer, error) 
 	cfg.Interval, cfg.Keep, cfg.Logger = cmp.Or(cfg.Interval, defaultInterval), cmp.Or(cfg.Keep, defaultKeep), cmp.Or(cfg.Logger, r.Logger)
 	w, internals := newWriter(r, store, cfg), unexported.Client(client)
 	w.backups, w.lease = internals.Backups, newLeaseKeeper(internals, store, cfg)
+	if internals.Home.Broker != 0 {
+		w.id = archive.EmbeddedWriter(internals.Home.Incarnation, w.id)
+	}
 	return w, nil
 }
 

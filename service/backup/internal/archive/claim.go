@@ -23,7 +23,7 @@ const (
 	Proceed        Action = iota // the cluster may write the archive
 	Wait                         // for the response to a challenge
 	Yield                        // the owner is running
-	Renew                        // add the writer to the lease, or respond to a challenge
+	Renew                        // update the lease's writers, or respond to a challenge
 	ChallengeOwner               // ask whether the owner is running
 	Expire                       // the owner has not responded
 )
@@ -36,6 +36,7 @@ type Claim struct {
 	Self         Instance
 	RegisteredAt log.Offset       // the metadata offset of Self.Incarnation
 	Predecessors []partition.UUID // see [partition.Image]
+	Fenced       []partition.UUID // the incarnations of the fenced brokers
 
 	seen         uint64 // the number of the lease in the last step
 	seenAt       time.Time
@@ -48,10 +49,28 @@ func (c *Claim) HasID(id partition.UUID) bool {
 	return id == c.Self.Cluster || slices.Contains(c.Predecessors, id)
 }
 
-// Holds reports whether l is the writer's lease, and needs no renewal. Unlike Step, it accepts an outdated Self.
+// Holds reports whether l is the writer's lease, and needs no renewal. Unlike Step, it accepts an outdated Self
+// and Fenced.
 func (c *Claim) Holds(now time.Time, l Lease) bool {
-	return c.Writer != 0 && l.Number == c.seen && c.isCurrent(l) && !c.contestIsOver(now, l) &&
-		(slices.Contains(l.Writers, c.Writer) || len(l.Writers) == maxWriters)
+	return c.Writer != 0 && l.Number == c.seen && c.isCurrent(l) && !c.contestIsOver(now, l) && slices.Equal(l.Writers, c.wantedWriters(l))
+}
+
+// wantedWriters returns the writers that the cluster's current lease should list. It adds the claim's own if
+// there is space. It omits those of fenced brokers, which may never return to release the lease, unless that
+// would release it. A fenced writer that still runs computes the same list, so it does not undo its removal.
+func (c *Claim) wantedWriters(l Lease) []uint64 {
+	writers := l.Writers
+	if !slices.Contains(writers, c.Writer) {
+		writers = slices.Concat([]uint64{c.Writer}, writers)
+	}
+	if live := slices.DeleteFunc(slices.Clone(writers), c.isFenced); len(live) > 0 {
+		writers = live
+	}
+	return writers[max(len(writers)-maxWriters, 0):]
+}
+
+func (c *Claim) isFenced(writer uint64) bool {
+	return slices.ContainsFunc(c.Fenced, func(incarnation partition.UUID) bool { return EmbeddedWriter(incarnation, writer) == writer })
 }
 
 func (c *Claim) isCurrent(l Lease) bool {
@@ -62,9 +81,9 @@ func (c *Claim) contestIsOver(now time.Time, l Lease) bool {
 	return l.Contested && now.Sub(c.seenAt) >= contestedFor
 }
 
-// Step returns the next action for the newest lease. Self must have been confirmed with the controller
-// after l was read. A renewal is therefore at least as recent as the challenge before it, and a writer
-// whose cluster is gone renews nothing.
+// Step returns the next action for the newest lease. Self and Fenced must have been confirmed with the
+// controller after l was read. A renewal is therefore at least as recent as the challenge before it, and a
+// writer whose cluster is gone renews nothing.
 func (c *Claim) Step(now time.Time, l Lease) (Action, Lease) {
 	if l.Number != c.seen {
 		c.seen, c.seenAt = l.Number, now
@@ -80,7 +99,7 @@ func (c *Claim) Step(now time.Time, l Lease) (Action, Lease) {
 	next.Contested = l.Challenge == ByOtherCluster || l.Contested && !c.contestIsOver(now, l)
 	// Any other renewal drops the other writers, which may have crashed. Those that run add themselves again.
 	if c.isCurrent(l) && len(l.Writers) > 0 && !c.contestIsOver(now, l) {
-		next.Writers, next.Term = append(next.Writers, l.Writers...), max(c.Term, l.Term)
+		next.Writers, next.Term = c.wantedWriters(l), max(c.Term, l.Term)
 	}
 	return Renew, next
 }

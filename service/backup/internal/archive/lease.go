@@ -3,6 +3,7 @@ package archive
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/samsalog/samsa/log"
@@ -33,6 +34,13 @@ type Instance struct {
 	Directory uint64
 }
 
+// EmbeddedWriter returns the ID of a writer that runs in the process of a broker. Its high half is a hash of the
+// broker's incarnation, and its low half is that of random. The IDs of dialled writers, and all those of
+// releases up to 0.6.0, are entirely random, so they match no broker.
+func EmbeddedWriter(incarnation partition.UUID, random uint64) uint64 {
+	return Checksum(incarnation[:])&^math.MaxUint32 | random&math.MaxUint32
+}
+
 // A Challenge is a request that the owner of an archive show that it is running.
 type Challenge uint8
 
@@ -48,7 +56,7 @@ const (
 type Lease struct {
 	Number    uint64
 	Owner     Instance      // zero if the lease is missing or damaged
-	Writers   []uint64      // the owner's writers that have not stopped cleanly
+	Writers   []uint64      // the owner's writers that may be running; see [EmbeddedWriter]
 	Renewal   uint64        // the number of the last lease with which a writer has shown that it is running
 	Term      time.Duration // the time within which a running writer responds to a challenge
 	Challenge Challenge

@@ -94,3 +94,61 @@ func TestLeaseIsContestedForAnHour(t *testing.T) {
 		s.now = s.now.Add(30 * time.Minute)
 	}
 }
+
+// embeddedClaims returns a store whose lease lists a writer in each of three brokers.
+func embeddedClaims() (s *leaseStore, claims []*Claim, incarnations []partition.UUID) {
+	s = &leaseStore{}
+	for i := range byte(3) {
+		incarnation := partition.UUID{10 + i}
+		c := &Claim{Writer: EmbeddedWriter(incarnation, 7), Term: time.Minute, Self: leaseOwner}
+		s.advance(c)
+		claims = append(claims, c)
+		incarnations = append(incarnations, incarnation)
+	}
+	return s, claims, incarnations
+}
+
+func TestEmbeddedWriterIsStable(t *testing.T) {
+	require.Equal(t, uint64(0x6c1cff0455667788), EmbeddedWriter(partition.UUID{1}, 0x1122334455667788))
+}
+
+func TestClaimRemovesOnlyWritersOfFencedBrokers(t *testing.T) {
+	s, claims, incarnations := embeddedClaims()
+	unknown := &Claim{Writer: 7, Term: time.Minute, Self: leaseOwner} // dialled, or of an earlier release
+	s.advance(unknown)
+	claims[0].Fenced = incarnations[2:]
+	require.Equal(t, Proceed, s.advance(claims[0]))
+	require.ElementsMatch(t, []uint64{claims[0].Writer, claims[1].Writer, unknown.Writer}, s.Writers)
+}
+
+func TestFencedWriterStaysOutOfLeaseUnlessItIsTheLast(t *testing.T) {
+	s, claims, incarnations := embeddedClaims()
+	for _, c := range claims {
+		c.Fenced = incarnations[1:]
+		require.Equal(t, Proceed, s.advance(c))
+		require.Equal(t, []uint64{claims[0].Writer}, s.Writers)
+	}
+	s.Lease, _ = s.Without(claims[0].Writer)
+	require.Equal(t, Proceed, s.advance(claims[1]))
+	require.Equal(t, []uint64{claims[1].Writer}, s.Writers)
+}
+
+func TestCopyCannotRemoveWritersThatItSeesAsFenced(t *testing.T) {
+	s, claims, incarnations := embeddedClaims()
+	writers := s.Writers
+	clone := &Claim{Writer: 9, Term: time.Minute, RegisteredAt: leaseOwner.Offset + 1, Fenced: incarnations}
+	clone.Self = Instance{Cluster: leaseOwner.Cluster, Incarnation: partition.UUID{4}}
+	require.Equal(t, Wait, s.advance(clone))
+	require.Equal(t, writers, s.Writers)
+	require.Equal(t, Proceed, s.advance(claims[0]))
+	require.Equal(t, Yield, s.advance(clone))
+}
+
+func TestWriterProceedsWithoutJoiningFullLease(t *testing.T) {
+	s := &leaseStore{}
+	for writer := range uint64(maxWriters + 1) {
+		require.Equal(t, Proceed, s.advance(&Claim{Writer: writer + 1, Term: time.Minute, Self: leaseOwner}))
+	}
+	require.Len(t, s.Writers, maxWriters)
+	require.EqualValues(t, maxWriters, s.Number)
+}
