@@ -4,8 +4,8 @@
 //	_, err := backup.Recover(ctx, client, store) // at each start, before topics are created
 //	go backup.Run(ctx, client, store, backup.Config{})
 //
-// The archive is a sequence of points, and each of them can be restored. [Run] adds one every 10
-// seconds unless nothing has changed. A restore keeps offsets, topic IDs, ACLs, configurations and the
+// The archive is a sequence of points. [Run] adds one every 10 seconds unless nothing has changed, and
+// [Verify] checks that they can be restored. A restore keeps offsets, topic IDs, ACLs, configurations and the
 // positions of groups, with the retries, scheduled records and dead letters of package handle. It works
 // into a cluster of any size, and never overwrites a topic.
 //

@@ -19,6 +19,7 @@ type Point struct {
 	Cluster string // the ID of the cluster
 	// Partial means that the point lacks records, because it only saves the progress of a long copy, or
 	// because a partition or a coordinator was unavailable. It may have a part of a transaction.
+	// It describes the point as it was made. Only [Verify] checks that its records are still stored.
 	Partial bool
 
 	Topics, Groups int

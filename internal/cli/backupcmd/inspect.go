@@ -21,8 +21,8 @@ const (
 func (p Program) listCommand() Command {
 	return Command{
 		Name: "list", Summary: "list the newest points of an archive",
-		Details: `Each complete point can be restored. A partial one was made during a long copy, or while a partition was offline. The
-exit code is 3 if a listed point is damaged.`,
+		Details: `It reads only the points' headers, and does not check their data: use verify for that. A point was complete when it was
+made, or partial during a long copy or while a partition was offline. The exit code is 3 if a listed header is damaged.`,
 		Examples: []string{"backups", "backups -all"},
 		DefineFlags: func(f cli.Flags) Action {
 			openStore := p.defineStoreFlags(f)
@@ -70,8 +70,12 @@ func (p Program) list(ctx context.Context, con *cli.Console, store backup.Store,
 	if more && con.CanClearScreen {
 		con.PrintInfo("-all also lists the older points")
 	}
+	verifyHint := p.commandLine("verify", cli.QuoteForShell(archive)) + " names the newest point that can be restored"
+	if con.CanClearScreen {
+		con.PrintInfo("the points' data was not checked; %s", verifyHint)
+	}
 	if err == nil && len(damage) > 0 {
-		damage = append(damage[:min(len(damage), maxListedDamage)], p.commandLine("verify", cli.QuoteForShell(archive))+" names the newest point that can be restored")
+		damage = append(damage[:min(len(damage), maxListedDamage)], verifyHint)
 		return cli.ProblemFoundError(strings.Join(damage, "\n"))
 	}
 	return err

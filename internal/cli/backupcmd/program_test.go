@@ -10,8 +10,32 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
 	"github.com/samsalog/samsa/service/backup"
+	"github.com/samsalog/samsa/service/backup/storetest"
 	"github.com/stretchr/testify/require"
 )
+
+func TestListSaysThatItChecksNoDataExceptToScripts(t *testing.T) {
+	broker, err := samsa.Open(t.Context(), samsa.Config{})
+	require.NoError(t, err)
+	defer broker.Close()
+	require.NoError(t, broker.Client().CreateTopic(t.Context(), samsa.TopicConfig{Name: "orders"}))
+	store := storetest.Memory()
+	_, err = backup.Once(t.Context(), broker.Client(), store, backup.Config{})
+	require.NoError(t, err)
+	program := Program{Name: "other", Store: func(cli.Flags) func(string) (backup.Store, error) {
+		return func(string) (backup.Store, error) { return store, nil }
+	}}
+	run := func(line string, terminal bool) string {
+		var out strings.Builder
+		con := cli.Console{Out: &out, Err: &out, CanClearScreen: terminal}
+		require.Zero(t, program.Run(t.Context(), flag.NewFlagSet("", flag.ContinueOnError), strings.Fields(line), con), out.String())
+		return out.String()
+	}
+	require.Contains(t, run("list -h", false), "does not check their data: use verify")
+	require.Regexp(t, `\nthe points' data was not checked; other .*verify nightly names`, run("list nightly", true))
+	require.Regexp(t, `^POINT .*\n1 .* complete .*\n$`, run("list nightly", false))
+	require.Regexp(t, `^\{.*\}\n$`, run("list nightly -json", true))
+}
 
 func TestProgramUsesItsOwnStoreAndSource(t *testing.T) {
 	broker, err := samsa.Open(t.Context(), samsa.Config{})
