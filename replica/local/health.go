@@ -1,10 +1,10 @@
 package local
 
 import (
-	"errors"
 	"sync/atomic"
 
 	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/replica/internal/scrub"
 )
 
 // A Health tracks whether a replica's log is damaged on disk. Its methods may be called
@@ -70,23 +70,6 @@ func (h *Health) MarkDamagePersisted() { h.damage.Load().persisted = true }
 // read, and verified whether that clears a replica that was marked damaged. Scrub runs off the
 // owner goroutine.
 func (c *Replica) Scrub(buf []byte, pause func() error) (whole, verified bool, err error) {
-	before := c.Health.Faults()
-	for at := c.Log.Start(); ; {
-		next, err := c.Log.Scrub(at, buf)
-		switch {
-		case errors.Is(err, log.ErrOutOfRange) && at < c.Log.Start():
-			next = c.Log.Start() // retention has deleted these records in the meantime
-		case log.Unreadable(err):
-			c.host.Damaged(err)
-			return false, false, nil
-		case err != nil:
-			return false, false, err
-		case next == at:
-			return true, c.Health.MarkVerified(before), nil
-		}
-		at = next
-		if err := pause(); err != nil {
-			return false, false, err
-		}
-	}
+	target := scrub.Replica{Log: c.Log, Health: &c.Health, Damaged: c.host.Damaged}
+	return target.Scrub(0, buf, func(log.Offset) error { return pause() })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/times"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -254,6 +255,14 @@ func (j *logMaintainer) throttleCompaction(ctx context.Context, bytes int) error
 		return ctx.Err()
 	}
 	return j.throttle(ctx, bytes, compactionBytesPerSecond)
+}
+
+// throttle sleeps for the time that bytes take at rate bytes per second.
+func (j *logMaintainer) throttle(ctx context.Context, bytes, rate int) error {
+	if !sleep.For(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 // handleCleanupError handles an error in one step of log maintenance. An error that has failed the

@@ -55,6 +55,7 @@
 //   - The reserve for a full disk: disk_reserve.go
 //   - Wrong clocks: timekeeper.go
 //   - Repair of a sole replica: repair_rewrite.go (from memory), repair_bitflip.go (from a checksum)
+//   - Scrubbing of logs: scrub_logs.go
 //   - Repair of the directory's small files: scrub_files.go
 //   - Restoring topics: restore.go
 //   - Timers of an idle broker: idle.go

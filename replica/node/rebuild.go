@@ -1,12 +1,8 @@
 package node
 
 import (
-	"context"
-	"errors"
 	"log/slog"
-	"time"
 
-	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -79,46 +75,4 @@ func (m *brokerMembership) takeRebuildRetries() []partition.ID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.status.TakeDiscardRetries()
-}
-
-// A broker periodically reads all of its logs (scrubbing). That finds damage while another broker
-// still has the records, and before a consumer needs them.
-const (
-	firstScrubDelay     = 10 * time.Second // from the broker's start to the first pass
-	scrubInterval       = 24 * time.Hour   // from the end of one pass to the next
-	scrubBytesPerSecond = 8 << 20          // bytes per second, across all partitions
-	scrubReadBytes      = 256 << 10        // size of one read
-)
-
-func (j *logMaintainer) runScrubLoop() {
-	wait := firstScrubDelay
-	for sleep.For(j.ctx, wait) {
-		buf := make([]byte, scrubReadBytes)
-		for _, r := range j.allReplicas() {
-			j.scrubLog(r, buf)
-		}
-		if wait == scrubInterval {
-			j.tailCache.Clear() // or the heap of a quiet broker would grow for years, with records that nobody reads again
-		}
-		wait = scrubInterval
-	}
-}
-
-// scrubLog reads and verifies the flushed part of one replica's log.
-func (j *logMaintainer) scrubLog(r *Replica, buf []byte) {
-	_, intact, err := r.Scrub(buf, func() error { return j.throttle(r.ctx, len(buf), scrubBytesPerSecond) })
-	switch {
-	case intact:
-		r.env.roles.markDirty(r.ID)
-	case err != nil && r.ctx.Err() == nil && !errors.Is(err, log.ErrClosed) && !errors.Is(err, log.ErrOutOfRange):
-		j.logger.Warn("scrub failed", "partition", r.name(), "error", err)
-	}
-}
-
-// throttle sleeps for the time that bytes take at rate bytes per second.
-func (j *logMaintainer) throttle(ctx context.Context, bytes, rate int) error {
-	if !sleep.For(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)) {
-		return ctx.Err()
-	}
-	return nil
 }

@@ -685,7 +685,8 @@ func TestLogScrubDoesNotClearCorruptionFoundConcurrently(t *testing.T) {
 		require.NotNil(t, r.Health.Damage())
 
 		w.corruptSegment(1, 0) // restores the bit, as if the read error had been transient
-		w.node(1).newLogMaintainer().scrubLog(r, make([]byte, scrubReadBytes))
+		scrubber := logScrubber{logMaintainer: w.node(1).newLogMaintainer()}
+		scrubber.runPass()
 		w.waitFor("the damage to be cleared", func() bool { return r.Health.Damage() == nil })
 	})
 }
