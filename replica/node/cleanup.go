@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,7 @@ type logMaintainer struct {
 	diskSpace      *log.Space
 	tailCache      *log.Memory
 	initialCleanup *initialCleanup
+	startCount     uint64 // of the directory
 }
 
 // initialCleanup tracks the first round of retention and compaction in a process.
@@ -169,7 +171,7 @@ func (j *logMaintainer) runCompactionLoop() {
 			j.reclaimObsoleteRecords(0) // otherwise only produce requests do this, and a broker that only follows gets none
 			j.tickers.compaction.Request()
 		}
-		j.forEachReplica(func(r *Replica, topic partition.TopicConfig) {
+		j.forEachOf(j.compactionOrder(), func(r *Replica, topic partition.TopicConfig) {
 			if topic.Compact {
 				r.TrackRecordStorageTimes(time.Now()) // the retention loop may be later, and requests no tick of this one
 				j.compactLog(r, false)
@@ -178,6 +180,17 @@ func (j *logMaintainer) runCompactionLoop() {
 		j.reclaimSegmentsIfDiskLow()
 		j.compactEarlyIfDiskLow()
 	})
+}
+
+// compactionOrder returns the replicas of compacted topics. Each start begins with the next one, so that a
+// compaction that outlasts every run of the program does not starve the replicas after it.
+func (j *logMaintainer) compactionOrder() []*Replica {
+	compacted := slices.DeleteFunc(j.allReplicas(), func(r *Replica) bool {
+		topic, ok := j.cleanupConfig(r.ID.Topic)
+		return !ok || !topic.Compact
+	})
+	first := (j.startCount - 1) % uint64(max(len(compacted), 1))
+	return slices.Concat(compacted[first:], compacted[:first])
 }
 
 // runCleanupLoop calls do for each round of cleanup, and closes firstPassDone after the first.
@@ -204,7 +217,11 @@ func (j *logMaintainer) runCleanupLoop(ticker *idle.Ticker, firstPassDone chan s
 
 // forEachReplica calls visit for each replica in service, with its topic's current cleanupConfig.
 func (j *logMaintainer) forEachReplica(visit func(*Replica, partition.TopicConfig)) {
-	for _, r := range j.allReplicas() {
+	j.forEachOf(j.allReplicas(), visit)
+}
+
+func (j *logMaintainer) forEachOf(replicas []*Replica, visit func(*Replica, partition.TopicConfig)) {
+	for _, r := range replicas {
 		if j.ctx.Err() != nil {
 			return
 		}

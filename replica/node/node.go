@@ -249,7 +249,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) newLogMaintainer() *logMaintainer {
-	return &logMaintainer{n.sharedNodeState, n.allReplicas, n.diskSpace, n.tailCache, n.initialCleanup}
+	return &logMaintainer{n.sharedNodeState, n.allReplicas, n.diskSpace, n.tailCache, n.initialCleanup, n.dir.Life()}
 }
 
 // Close flushes and closes all logs, and unlocks the directory. It writes the clean-shutdown marker
