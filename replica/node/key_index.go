@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
@@ -35,6 +36,8 @@ type keyIndexer struct {
 	// Only the replica's owner may access these. They describe the time of its last request for an update.
 	highAtRequest     log.Offset
 	bytesSinceRequest int
+
+	requested chan struct{} // signals each new next to a worker that waits for disk space
 
 	mu      sync.Mutex
 	running bool
@@ -73,6 +76,7 @@ func (r *Replica) ensureKeyIndex() *keyIndexer {
 	}
 	k := &keyIndexer{replica: r, bytesSinceRequest: keyIndexUpdateBytes} // a follower does not know the high watermark yet
 	k.highAtRequest = r.HighWatermark()
+	k.requested = make(chan struct{}, 1)
 	k.index = keyindex.New(keyindex.Config{
 		FS: r.env.cfg.FS, LogDir: r.Path, Log: r.Log, Budget: r.env.keyIndexBudget,
 		HighWatermark: r.HighWatermark,
@@ -135,6 +139,7 @@ func (k *keyIndexer) requestUpdate() <-chan struct{} {
 	defer k.mu.Unlock()
 	if k.next == nil {
 		k.next = make(chan struct{})
+		chans.Notify(k.requested)
 	}
 	if !k.running {
 		k.running = true
@@ -162,10 +167,56 @@ func (k *keyIndexer) serveRequests() {
 			continue
 		}
 		k.reportFailure(err, backoff)
-		sleep.For(k.replica.ctx, backoff)
+		if log.NoRoom(err) {
+			k.advanceFor(backoff)
+		} else {
+			sleep.For(k.replica.ctx, backoff)
+		}
 		backoff = min(2*backoff, maxKeyIndexBackoff)
 		k.requestUpdate()
 	}
+}
+
+// advanceFor serves requests for some time, without retrying the runs that did not fit on the disk.
+func (k *keyIndexer) advanceFor(d time.Duration) {
+	timeout := time.NewTimer(d)
+	defer timeout.Stop()
+	for {
+		select {
+		case <-k.requested:
+		case <-timeout.C:
+			return
+		case <-k.replica.ctx.Done():
+			return
+		}
+		k.mu.Lock()
+		done := k.next
+		k.next = nil
+		k.mu.Unlock()
+		if done != nil {
+			err := k.index.Advance(k.replica.ctx)
+			close(done)
+			k.reportFailure(err, 0)
+		}
+	}
+}
+
+// lookUpOrScan scans the log if the index has no space to catch up. A scan that takes longer than maxLookupWait
+// continues with the client's next request.
+func (k *keyIndexer) lookUpOrScan(ctx context.Context, q keyindex.Query) (keyindex.Result, error) {
+	result, err := k.lookUp(ctx, q)
+	if !errors.Is(err, keyindex.ErrMustScan) {
+		return result, err
+	}
+	k.requestUpdate() // it is retried until there is space
+	scanCtx, cancel := context.WithTimeout(ctx, maxLookupWait)
+	defer cancel()
+	for errors.Is(err, keyindex.ErrMustScan) {
+		if err = k.index.Scan(scanCtx, q); err == nil {
+			result, err = k.lookUp(ctx, q)
+		}
+	}
+	return result, err
 }
 
 // reportFailure logs a series of failed updates once, when it has lasted for over a second.
@@ -189,7 +240,10 @@ func (r *Replica) updateKeyIndexBeforeCompaction(ctx context.Context) {
 	if k == nil {
 		return
 	}
-	if err := k.index.Update(ctx); errors.Is(err, log.ErrFailed) {
+	switch err := k.index.Update(ctx); {
+	case errors.Is(err, log.ErrFailed):
 		r.env.stopOnDiskFailure(err)
+	case log.NoRoom(err):
+		k.requestUpdate() // it is retried until there is space
 	}
 }

@@ -95,7 +95,7 @@ func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (keyindex.Re
 	if k == nil {
 		return keyindex.Result{}, log.ErrClosed
 	}
-	result, err := k.lookUp(ctx, q)
+	result, err := k.lookUpOrScan(ctx, q)
 	if err == nil || ctx.Err() != nil {
 		return result, err
 	}
@@ -107,7 +107,7 @@ func (r *Replica) lookUpKeys(ctx context.Context, q keyindex.Query) (keyindex.Re
 	defer timeout.Stop()
 	select {
 	case <-updated:
-		return k.lookUp(ctx, q)
+		return k.lookUpOrScan(ctx, q)
 	case <-timeout.C:
 	case <-ctx.Done():
 	}

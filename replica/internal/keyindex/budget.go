@@ -16,6 +16,7 @@ const (
 	maxUnsavedBytes    = 2 << 20
 
 	maxConcurrentUpdates = 4
+	maxConcurrentScans   = 4
 )
 
 // A Budget divides memory among the indexes of a broker, and limits their concurrent background work, which
@@ -25,17 +26,24 @@ type Budget struct {
 
 	indexes atomic.Int64
 	updates semaphore
+	scans   semaphore // held for one read, so that the partitions take turns
 }
 
 // NewBudget returns a budget with the default sizes.
 func NewBudget() *Budget {
-	return &Budget{entries: sharedEntries, minEntries: minEntries, updates: make(semaphore, maxConcurrentUpdates)}
+	return &Budget{
+		entries: sharedEntries, minEntries: minEntries,
+		updates: make(semaphore, maxConcurrentUpdates), scans: make(semaphore, maxConcurrentScans),
+	}
 }
 
 // entriesPerIndex returns the number of entries in memory at which an index writes a run.
 func (b *Budget) entriesPerIndex() int {
 	return int(max(b.entries/max(b.indexes.Load(), 1), b.minEntries))
 }
+
+// maxEntriesPerIndex returns the number of entries in memory at which an index must write a run before it reads on.
+func (b *Budget) maxEntriesPerIndex() int { return 2 * b.entriesPerIndex() }
 
 // unsavedBytesPerIndex returns the size of the batches read since the last run at which an index writes another.
 func (b *Budget) unsavedBytesPerIndex() int64 {

@@ -18,6 +18,11 @@
 //	K6  Every block of a run is verified when it is read.
 //	K7  Runs from an earlier process are used only if the log still has their last record. Leader epochs alone can
 //	    repeat after a directory was replaced by an old copy.
+//	K8  A run that does not fit on the disk delays only the runs that are at least as large, until the next Update.
+//	K9  No lookup needs a write. If the entries in memory can be neither saved nor increased, the rest of the log is
+//	    scanned for the requested keys. A scan continues one checkpoint of the index, and K1 to K5 apply to it too.
+//	K10 The keys in that rest are counted in several passes, which must all end with the same record. Otherwise their
+//	    number is unknown.
 //
 // If a rule shows that a part of the index is stale or damaged, that part is discarded and rebuilt from the log.
 //

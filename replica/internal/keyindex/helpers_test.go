@@ -37,6 +37,7 @@ type replica struct {
 	high         atomic.Int64
 	now          time.Time
 	spaceErr     error
+	space        *indexSpace // nil if it is unlimited
 	discards     []log.Offset
 
 	beforeRead func() // called whenever the index asks for the high watermark; may be nil
@@ -46,7 +47,7 @@ type replica struct {
 func newReplica(t *testing.T, entriesInMemory, segmentBytes int64) *replica {
 	r := &replica{T: t, disk: logtest.NewDisk(log.NewMemFS()), segmentBytes: segmentBytes, budget: NewBudget(), now: time.Unix(1e9, 0)}
 	r.budget.entries, r.budget.minEntries = entriesInMemory, 1
-	r.fs = &countingFS{FS: r.disk}
+	r.fs = &countingFS{FS: limitedFS{r.disk, r}}
 	r.openLog()
 	r.openIndex()
 	return r
@@ -67,7 +68,7 @@ func (r *replica) openIndex() {
 			}
 			return r.highWatermark()
 		},
-		CheckSpace: func(int64) error { return r.spaceErr },
+		CheckSpace: r.checkSpace,
 		Discarded:  func(from log.Offset, _ error) { r.discards = append(r.discards, from) },
 	})
 }
@@ -164,16 +165,20 @@ func queryOf(keys ...string) Query {
 	return q
 }
 
-// lookUp updates the index when it is behind, as a broker does.
+// lookUp updates the index or scans the log as the index requires, as a broker does.
 func (r *replica) lookUp(q Query) Result {
 	for range 10 {
 		result, err := r.index.Lookup(r.Context(), q)
 		if err == nil {
 			return result
 		}
+		if errors.Is(err, ErrMustScan) {
+			r.scan(r.Context(), q)
+			continue
+		}
 		require.ErrorIs(r, err, ErrBehind)
 		if err := r.index.Update(r.Context()); !errors.Is(err, ErrBehind) {
-			require.NoError(r, err)
+			r.requireNoErrorButSpace(err)
 		}
 	}
 	r.Fatalf("violates liveness: the index stays at %+v, with %d runs, after discards from %v", r.index.checkpoint, len(r.index.runs), r.discards)

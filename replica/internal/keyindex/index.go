@@ -48,6 +48,7 @@ type Index struct {
 	dir string
 
 	updateLock semaphore // held by Update, before lock
+	scanLock   semaphore // held by Scan for one read, before lock
 	lock       semaphore // guards the fields below and the names in dir
 
 	loaded, closed bool
@@ -56,12 +57,20 @@ type Index struct {
 	recent         map[hash]location // the entries after the last run
 	unsavedBytes   int64             // of the batches after the last run
 	checkpoint     checkpoint        // of the runs and recent together
+	shortage       shortage
+
+	// These continue checkpoint, and are dropped when it changes (rule K9).
+	keyScans  []*scan // oldest first
+	countScan *scan   // may be nil
 }
 
 // New returns the index of a log. It reads its files on first use.
 func New(cfg Config) *Index {
 	cfg.Budget.indexes.Add(1)
-	return &Index{cfg: cfg, dir: filepath.Join(cfg.LogDir, DirName), updateLock: make(semaphore, 1), lock: make(semaphore, 1)}
+	return &Index{
+		cfg: cfg, dir: filepath.Join(cfg.LogDir, DirName),
+		updateLock: make(semaphore, 1), scanLock: make(semaphore, 1), lock: make(semaphore, 1),
+	}
 }
 
 // Close waits for the calls that may write files, so cancel their contexts first. Later calls fail with
@@ -74,6 +83,7 @@ func (x *Index) Close() {
 				x.cfg.Budget.indexes.Add(-1)
 			}
 			x.closed, x.runs, x.recent = true, nil, nil
+			x.dropScans()
 			return nil
 		})
 	})
@@ -143,6 +153,7 @@ func (x *Index) continueAfter(runs []*run) {
 	x.runs = runs
 	x.recent = make(map[hash]location)
 	x.unsavedBytes = 0
+	x.dropScans()
 	if n := len(runs); n > 0 {
 		x.salt, x.checkpoint = runs[n-1].salt, runs[n-1].checkpoint
 		return

@@ -38,7 +38,7 @@ type Result struct {
 }
 
 // Lookup returns a result that reflects at least all records below the current stable offset. It fails with
-// [ErrBehind] instead of reading much of the log.
+// [ErrBehind] or [ErrMustScan] instead of reading much of the log.
 //
 // Only a leader whose high watermark has reached its own epoch knows that offset. The caller must check afterwards that
 // the replica still leads, because a follower may have truncated the log.
@@ -69,16 +69,21 @@ func (l *lookup) attempt(ctx context.Context) (result Result, err error) {
 	var usedSalt salt
 	caughtUp := false
 	err = x.withLock(ctx, func() (err error) {
-		if err := x.catchUp(); err != nil {
+		var rest unindexed
+		if err = x.catchUp(&x.checkpoint, x.readNextWithinBudget); log.NoRoom(err) {
+			rest, err = x.scanResult(l.Query)
+		}
+		if err != nil {
 			return err
 		}
 		caughtUp, usedSalt = true, x.salt
 		if l.CountKeys {
-			if result.LiveKeys, err = x.countLiveKeys(x.sortedRecentEntries()); err != nil {
+			if result.LiveKeys, err = x.countLiveKeys(sortedEntries(x.recent)); err != nil {
 				return err
 			}
+			result.LiveKeys += rest.changeOfLiveKeys
 		}
-		locations, err = x.locate(l.Keys)
+		locations, err = x.locate(l.Keys, rest.locations)
 		return err
 	})
 	if caughtUp && errors.Is(err, ErrBehind) { // a damaged run was discarded
@@ -100,17 +105,11 @@ func (l *lookup) attempt(ctx context.Context) (result Result, err error) {
 	return result, err
 }
 
-// catchUp implements rule K2. It leaves the writing of runs to Update, unless that is far behind, so that a full disk
-// does not stop lookups.
-func (x *Index) catchUp() error {
+// catchUp implements rule K2 for the index or a scan, whose checkpoint c is advanced by readNext.
+func (x *Index) catchUp(c *checkpoint, readNext func() (progressed bool, _ error)) error {
 	goal := x.stableOffset(x.cfg.HighWatermark())
-	for reads := 0; x.checkpoint.end < goal; reads++ {
-		if len(x.recent) >= 2*x.cfg.Budget.entriesPerIndex() {
-			if err := x.flush(); err != nil {
-				return err
-			}
-		}
-		if progressed, err := x.readNext(); err != nil {
+	for reads := 0; c.end < goal; reads++ {
+		if progressed, err := readNext(); err != nil {
 			return err
 		} else if !progressed || reads == maxCatchUpReads {
 			return ErrBehind
@@ -121,13 +120,23 @@ func (x *Index) catchUp() error {
 	return nil
 }
 
-// locate returns the location of each key.
-func (x *Index) locate(keys [][]byte) ([]location, error) {
+// readNextWithinBudget leaves the writing of runs to Update, unless that is far behind.
+func (x *Index) readNextWithinBudget() (progressed bool, _ error) {
+	if len(x.recent) >= x.cfg.Budget.maxEntriesPerIndex() {
+		if err := x.flush(); err != nil {
+			return false, err
+		}
+	}
+	return x.readNext()
+}
+
+// locate returns the location of each key. scanned has those after the checkpoint, and may be nil.
+func (x *Index) locate(keys [][]byte, scanned map[hash]location) ([]location, error) {
 	hashes := make([]hash, len(keys))
 	entries := make([]entry, len(keys))
 	for i, key := range keys {
 		hashes[i] = x.salt.hash(key)
-		entries[i] = entry{hashes[i], x.recent[hashes[i]]}
+		entries[i] = entry{hashes[i], cmp.Or(scanned[hashes[i]], x.recent[hashes[i]])}
 	}
 	slices.SortFunc(entries, compareHashes)
 	if err := x.searchRuns(entries); err != nil {

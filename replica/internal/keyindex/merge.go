@@ -27,29 +27,33 @@ type merge struct {
 	dropsTombstones bool
 }
 
-// planMerge starts at the oldest run that is too small.
+// planMerge starts at the oldest run that is too small, among the merges that may fit on the disk.
 func (x *Index) planMerge() (m merge) {
 	var later int64
 	for i := len(x.runs) - 2; i >= 0; i-- {
 		later += x.runs[i+1].entries
-		if x.runs[i].entries <= sizeRatio*later {
-			m = merge{inputs: x.runs[i:min(i+maxMergeInputs, len(x.runs))], dropsTombstones: i == 0}
+		inputs := x.runs[i:min(i+maxMergeInputs, len(x.runs))]
+		if x.runs[i].entries <= sizeRatio*later && !x.shortage.excludes(totalEntries(inputs)) {
+			m = merge{inputs: inputs, dropsTombstones: i == 0}
 		}
 	}
 	m.inputs = slices.Clone(m.inputs)
 	return m
 }
 
+func totalEntries(runs []*run) (total int64) {
+	for _, r := range runs {
+		total += r.entries
+	}
+	return total
+}
+
 // merge holds the lock only to replace the inputs, so lookups continue meanwhile. The result is durable before they
 // are removed. Otherwise a power failure could have the whole log read again.
 func (x *Index) merge(ctx context.Context, m merge) error {
 	first, last := m.inputs[0], m.inputs[len(m.inputs)-1]
-	var maxEntries int64
-	for _, r := range m.inputs {
-		maxEntries += r.entries
-	}
 	merged := &run{salt: last.salt, base: first.base, checkpoint: last.checkpoint, liveKeys: last.liveKeys}
-	w, err := x.createRun(mergeTempName, merged, maxEntries)
+	w, err := x.createRun(mergeTempName, merged, totalEntries(m.inputs))
 	if err != nil {
 		return err
 	}

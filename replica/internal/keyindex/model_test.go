@@ -1,10 +1,12 @@
 package keyindex
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand"
 	"reflect"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/cryptotest"
@@ -20,14 +22,31 @@ import (
 // with a scan of the log.
 func TestModelLookupsAgreeWithTheLog(t *testing.T) {
 	sample.Seeds(t, 1, sample.Of(400), func(t *testing.T, seed uint64) {
-		cryptotest.SetGlobalRandom(t, seed) // the salts decide which entries a flipped bit hits
-		rng := rand.New(rand.NewSource(int64(seed)))
-		m := &model{replica: newReplica(t, 1+rng.Int63n(24), 256<<rng.Intn(5)), rng: rng, keys: 4 << rng.Intn(6), lossy: seed%3 == 0}
+		m := newModel(t, seed)
 		for range 150 {
 			m.step()
 		}
 		m.checkLookup()
 	})
+}
+
+// This model also takes disk space from the index, and gives it back.
+func TestModelLookupsSurviveAFullDisk(t *testing.T) {
+	sample.Seeds(t, 1, sample.Of(200), func(t *testing.T, seed uint64) {
+		m := newModel(t, seed)
+		m.budget.entries = 1 + m.budget.entries/3
+		for range 150 {
+			m.stepOnFullDisk()
+		}
+		m.checkLookup()
+		m.freeDisk()
+	})
+}
+
+func newModel(t *testing.T, seed uint64) *model {
+	cryptotest.SetGlobalRandom(t, seed) // the salts decide which entries a flipped bit hits
+	rng := rand.New(rand.NewSource(int64(seed)))
+	return &model{replica: newReplica(t, 1+rng.Int63n(24), 256<<rng.Intn(5)), rng: rng, keys: 4 << rng.Intn(6), lossy: seed%3 == 0}
 }
 
 type model struct {
@@ -71,11 +90,88 @@ func (m *model) step() {
 	}
 }
 
-// update tolerates the discovery of damage.
-func (m *model) update() {
-	for err := ErrBehind; err != nil; err = m.index.Update(m.Context()) {
-		require.ErrorIs(m, err, ErrBehind)
+func (m *model) stepOnFullDisk() {
+	switch n := m.rng.Intn(100); {
+	case n < 6:
+		m.space = &indexSpace{bytes: m.rng.Int63n(2) * m.rng.Int63n(12*blockSize), reported: m.rng.Intn(2) == 0}
+	case n < 7:
+		m.freeDisk()
+	case n < 12:
+		m.checkUpdateOnFullDisk()
+	case n < 20:
+		m.abandonScan()
+	case n < 35 && !m.countMayBeStale:
+		m.checkQuery(m.frequentQuery())
+	case n < 60:
+		m.changeLog()
+	default:
+		m.step()
 	}
+	m.checkMemoryOfScans()
+}
+
+// frequentQuery returns one of a few queries, so that their scans are used again after the log has changed.
+func (m *model) frequentQuery() Query {
+	q := queryOf(numberedKey(0), numberedKey(1+m.rng.Intn(3)))
+	q.CountKeys = m.rng.Intn(2) == 0
+	return q
+}
+
+// freeDisk requires that one update then does all the work that was put off.
+func (m *model) freeDisk() {
+	m.space = nil
+	m.update()
+	x := m.index
+	if x.checkpoint.end < x.stableOffset(m.highWatermark()) || len(x.recent) >= m.budget.entriesPerIndex() || x.shortage.err != nil || x.planMerge().inputs != nil {
+		m.Fatalf("violates recovery: the index stays at %+v, with %d runs", x.checkpoint, len(x.runs))
+	}
+}
+
+// checkUpdateOnFullDisk requires that only a flush that does not fit stops an update, and that nothing is repeated.
+func (m *model) checkUpdateOnFullDisk() {
+	m.update()
+	x := m.index
+	if x.checkpoint.end < x.stableOffset(m.highWatermark()) && !x.shortage.excludes(int64(len(x.recent))) {
+		m.Fatalf("violates progress: the index stays at %+v, although its %d entries may fit", x.checkpoint, len(x.recent))
+	}
+	for _, path := range m.indexFiles() {
+		if !strings.HasSuffix(path, runSuffix) && m.space != nil {
+			m.Fatalf("violates space: %s remains", path)
+		}
+	}
+	before := m.disk.Mutations()
+	m.requireNoErrorButSpace(x.Advance(m.Context()))
+	if m.disk.Mutations() != before {
+		m.Fatalf("violates backoff: a run that did not fit was attempted again")
+	}
+}
+
+// abandonScan leaves a scan unfinished, as a request does that times out.
+func (m *model) abandonScan() {
+	q := m.frequentQuery()
+	if _, err := m.index.Lookup(m.Context(), q); !errors.Is(err, ErrMustScan) {
+		return
+	}
+	ctx, cancel := context.WithCancel(m.Context())
+	defer cancel()
+	defer m.onceDuringReads(cancel)()
+	m.scan(ctx, q)
+}
+
+func (m *model) checkMemoryOfScans() {
+	x := m.index
+	if len(x.keyScans) > maxKeyScans || x.countScan != nil && len(x.countScan.locations) > m.budget.entriesPerIndex() {
+		m.Fatalf("violates memory: %d scans for keys, and the count is %+v", len(x.keyScans), x.countScan)
+	}
+}
+
+// update tolerates the discovery of damage, and a full disk.
+func (m *model) update() {
+	err := ErrBehind
+	for errors.Is(err, ErrBehind) {
+		err = m.index.Update(m.Context())
+	}
+	m.requireNoErrorButSpace(err)
 }
 
 func (m *model) changeLog() {
@@ -240,7 +336,6 @@ func (m *model) allows(s snapshot, key []byte, got *log.Record) bool {
 	return reflect.DeepEqual(want, *got)
 }
 
-// checkLookup requires a result that was right before or after a concurrent write and compaction.
 func (m *model) checkLookup() {
 	q := queryOf("never written")
 	for i := range m.keys {
@@ -248,16 +343,21 @@ func (m *model) checkLookup() {
 			q.Keys = append(q.Keys, []byte(numberedKey(i)))
 		}
 	}
-	before := m.scanLog()
 	if m.countMayBeStale {
 		m.lookUp(q)
-	} else if got := m.liveKeys(); got != before.liveKeys() {
-		m.Fatalf("violates count: %d live keys, want %d", got, before.liveKeys())
+	} else if got, want := m.liveKeys(), m.scanLog().liveKeys(); got != want {
+		m.Fatalf("violates count: %d live keys, want %d", got, want)
 	}
 	if m.rng.Intn(2) == 0 { // the lookup has to read the log again
 		m.restart()
 		m.damageIndexFile()
 	}
+	m.checkQuery(q)
+}
+
+// checkQuery requires a result that was right before or after a concurrent write and compaction.
+func (m *model) checkQuery(q Query) {
+	before := m.scanLog()
 	stop := m.onceDuringReads(func() {
 		m.write(m.randomRecords()...)
 		m.compactAndNoteRemovals()
@@ -265,6 +365,9 @@ func (m *model) checkLookup() {
 	result := m.lookUp(q)
 	stop()
 	after := m.scanLog()
+	if got := result.LiveKeys; q.CountKeys && !m.countMayBeStale && got != before.liveKeys() && got != after.liveKeys() {
+		m.Fatalf("violates count: %d live keys, want %d or %d", got, before.liveKeys(), after.liveKeys())
+	}
 	for i, key := range q.Keys {
 		if got := result.Records[i]; !m.allows(before, key, got) && !m.allows(after, key, got) {
 			m.Fatalf("violates lookup: key %s has %+v, want %+v or %+v", key, *got, before[string(key)], after[string(key)])

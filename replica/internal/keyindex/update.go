@@ -18,8 +18,21 @@ const (
 // Update indexes the log up to its current stable offset, and writes and merges runs as necessary. Afterwards the runs
 // cover all full segments below that offset, so call it before a compaction: see rule K4.
 //
+// If a run does not fit on the disk, Update does all other work first, and its error then satisfies [log.NoRoom].
 // An error that matches [log.ErrFailed] comes from a sync. After any other, Update can be called again.
 func (x *Index) Update(ctx context.Context) error {
+	err := x.lock.run(ctx, func() error {
+		x.shortage = shortage{}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return x.Advance(ctx)
+}
+
+// Advance is like [Index.Update], but does not retry the runs that did not fit (rule K8). So it needs no backoff.
+func (x *Index) Advance(ctx context.Context) error {
 	return x.updateLock.run(ctx, func() error {
 		goal := x.stableOffset(x.cfg.HighWatermark())
 		for done := false; !done; {
@@ -43,7 +56,9 @@ func (x *Index) updateOnce(ctx context.Context, goal log.Offset) (done bool, _ e
 			return nil
 		}
 		if len(x.recent) >= x.cfg.Budget.entriesPerIndex() {
-			return x.flush()
+			if err := x.flush(); !log.NoRoom(err) || len(x.recent) >= x.cfg.Budget.maxEntriesPerIndex() {
+				return err
+			}
 		}
 		if x.checkpoint.end < goal {
 			if progressed, err := x.readNext(); progressed || err != nil {
@@ -54,19 +69,53 @@ func (x *Index) updateOnce(ctx context.Context, goal log.Offset) (done bool, _ e
 			return x.flush()
 		}
 		done = true
+		return x.shortage.err
+	})
+	if m.inputs == nil {
+		return done, err
+	}
+	mergeErr := x.merge(ctx, m)
+	if !log.NoRoom(mergeErr) {
+		return false, mergeErr
+	}
+	return false, x.lock.run(ctx, func() error {
+		x.shortage.note(totalEntries(m.inputs), mergeErr)
 		return nil
 	})
-	if m.inputs != nil {
-		err = x.merge(ctx, m)
-	}
-	return done, err
 }
 
 func (x *Index) stableOffset(high log.Offset) log.Offset { return min(x.cfg.Log.Stable(high), high) }
 
-// readNext adds the next batches of the log to the index (rule K1). It returns false if there are none.
+// readNext adds the next batches of the log to the index. It returns false if there are none.
 func (x *Index) readNext() (progressed bool, _ error) {
-	l, next := x.cfg.Log, x.checkpoint
+	e, err := x.readAfter(x.checkpoint, x.salt)
+	if errors.Is(err, errLogChanged) {
+		x.discardStale()
+		return true, nil
+	}
+	if err != nil || e.bytes == 0 {
+		return false, err
+	}
+	for _, added := range e.entries {
+		x.recent[added.hash] = added.location
+	}
+	x.checkpoint = e.checkpoint
+	x.unsavedBytes += int64(e.bytes)
+	x.dropScans()
+	return true, nil
+}
+
+// An extension is the result of one read of the log.
+type extension struct {
+	checkpoint checkpoint // after the read
+	entries    []entry    // in order of offset
+	bytes      int        // of the batches; 0 if there were none
+}
+
+// readAfter reads the batches that follow a checkpoint (rule K1). It fails with errLogChanged if the checkpoint no
+// longer holds. It needs no lock.
+func (x *Index) readAfter(from checkpoint, s salt) (extension, error) {
+	l, next := x.cfg.Log, from
 	high := x.cfg.HighWatermark()
 	if high > next.high {
 		next.high = high
@@ -75,27 +124,18 @@ func (x *Index) readNext() (progressed bool, _ error) {
 	batches, err := readVisible(l, next.end, x.stableOffset(high), readBytes)
 	// A follower's log can change during the read.
 	next.removedBelow = l.RemovedBelow()
-	if !x.checkpoint.sharesHistory(l) || x.checkpoint.missesTombstones(next.removedBelow) {
-		x.discardStale()
-		return true, nil
+	if !from.sharesHistory(l) || from.missesTombstones(next.removedBelow) {
+		return extension{}, errLogChanged
 	}
 	if err != nil || len(batches) == 0 || !next.sharesHistory(l) {
-		return false, err
+		return extension{checkpoint: from}, err
 	}
-	entries, err := x.entriesOf(batches, &next)
-	if err != nil {
-		return false, err
-	}
-	for _, e := range entries {
-		x.recent[e.hash] = e.location
-	}
-	x.checkpoint = next
-	x.unsavedBytes += int64(len(batches))
-	return true, nil
+	entries, err := entriesOf(batches, s, &next)
+	return extension{checkpoint: next, entries: entries, bytes: len(batches)}, err
 }
 
 // entriesOf returns an entry for each record with a key from c.end on, and advances c past the batches.
-func (x *Index) entriesOf(batches []byte, c *checkpoint) (entries []entry, err error) {
+func entriesOf(batches []byte, s salt, c *checkpoint) (entries []entry, err error) {
 	for len(batches) > 0 {
 		var b log.Batch
 		if b, batches, err = log.SplitBatch(batches); err != nil {
@@ -105,7 +145,7 @@ func (x *Index) entriesOf(batches []byte, c *checkpoint) (entries []entry, err e
 		records := b.Reader()
 		for records.Next(&rec) {
 			if rec.Key != nil && rec.Offset >= c.end {
-				c.last, c.lastTimestamp = entry{x.salt.hash(rec.Key), locationOf(&rec)}, rec.Timestamp
+				c.last, c.lastTimestamp = entry{s.hash(rec.Key), locationOf(&rec)}, rec.Timestamp
 				entries = append(entries, c.last)
 			}
 		}
@@ -117,15 +157,28 @@ func (x *Index) entriesOf(batches []byte, c *checkpoint) (entries []entry, err e
 	return entries, nil
 }
 
-// flush writes the entries in memory as a run. It does not sync the file, which a power failure can thus damage.
+// flush saves the entries in memory, unless they are known not to fit.
 func (x *Index) flush() error {
+	entries := int64(len(x.recent))
+	if x.shortage.excludes(entries) {
+		return x.shortage.err
+	}
+	err := x.writeRecent()
+	if log.NoRoom(err) {
+		x.shortage.note(entries, err)
+	}
+	return err
+}
+
+// writeRecent writes the entries in memory as a run. It does not sync the file, which a power failure can thus damage.
+func (x *Index) writeRecent() error {
 	r := &run{salt: x.salt, base: x.savedEnd(), checkpoint: x.checkpoint}
 	w, err := x.createRun(flushTempName, r, int64(len(x.recent))) // first, so that a retry on a full disk costs nothing
 	if err != nil {
 		return err
 	}
 	defer w.release()
-	entries := x.sortedRecentEntries()
+	entries := sortedEntries(x.recent)
 	if r.liveKeys, err = x.countLiveKeys(entries); err != nil {
 		return err
 	}
@@ -144,16 +197,16 @@ func (x *Index) flush() error {
 	return nil
 }
 
-func (x *Index) sortedRecentEntries() []entry {
-	entries := make([]entry, 0, len(x.recent))
-	for h, l := range x.recent {
+func sortedEntries(locations map[hash]location) []entry {
+	entries := make([]entry, 0, len(locations))
+	for h, l := range locations {
 		entries = append(entries, entry{h, l})
 	}
 	slices.SortFunc(entries, compareHashes)
 	return entries
 }
 
-// countLiveKeys returns the number of keys with a value, given the result of sortedRecentEntries.
+// countLiveKeys returns the number of keys with a value, given the sorted entries in memory.
 func (x *Index) countLiveKeys(recent []entry) (count int64, _ error) {
 	if n := len(x.runs); n > 0 {
 		count = x.runs[n-1].liveKeys
@@ -165,15 +218,20 @@ func (x *Index) countLiveKeys(recent []entry) (count int64, _ error) {
 	if err := x.searchRuns(previous); err != nil {
 		return 0, err
 	}
-	for i, e := range recent {
+	return count + changeOfLiveKeys(previous, recent), nil
+}
+
+// changeOfLiveKeys returns the number of values that are gained if each previous entry is replaced by the later one.
+func changeOfLiveKeys(previous, later []entry) (change int64) {
+	for i, e := range later {
 		if previous[i].location.hasValue() {
-			count--
+			change--
 		}
 		if e.location.hasValue() {
-			count++
+			change++
 		}
 	}
-	return count, nil
+	return change
 }
 
 // maxReadAttempts limits the reads of a batch that compaction keeps replacing before its verdict is looked up.
