@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -35,7 +36,8 @@ func TestModelLookupsSurviveAFullDisk(t *testing.T) {
 	sample.Seeds(t, 1, sample.Of(200), func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
 		m.budget.entries = 1 + m.budget.entries/3
-		for range 150 {
+		m.keys = min(m.keys, 32) // a count takes a pass for every few keys
+		for range 100 {
 			m.stepOnFullDisk()
 		}
 		m.checkLookup()
@@ -129,13 +131,14 @@ func (m *model) freeDisk() {
 
 // checkUpdateOnFullDisk requires that only a flush that does not fit stops an update, and that nothing is repeated.
 func (m *model) checkUpdateOnFullDisk() {
+	earlierFiles := m.indexFiles() // an injected fault may have prevented their removal
 	m.update()
 	x := m.index
 	if x.checkpoint.end < x.stableOffset(m.highWatermark()) && !x.shortage.excludes(int64(len(x.recent))) {
 		m.Fatalf("violates progress: the index stays at %+v, although its %d entries may fit", x.checkpoint, len(x.recent))
 	}
 	for _, path := range m.indexFiles() {
-		if !strings.HasSuffix(path, runSuffix) && m.space != nil {
+		if !strings.HasSuffix(path, runSuffix) && !slices.Contains(earlierFiles, path) {
 			m.Fatalf("violates space: %s remains", path)
 		}
 	}

@@ -27,15 +27,13 @@ func (x *Index) createRun(tempName string, r *run, maxEntries int64) (*runWriter
 	rand.Read(id[:])
 	r.id = int64(binary.BigEndian.Uint64(id[:]))
 	r.homes = homesFor(maxEntries)
-	path := filepath.Join(x.dir, tempName)
 	if err := x.cfg.CheckSpace(r.homes * blockSize); err != nil {
-		_ = x.cfg.FS.Remove(path) // in case an earlier attempt could not remove it
 		return nil, err
 	}
 	if err := x.cfg.FS.MkdirAll(x.dir); err != nil {
 		return nil, err
 	}
-	w := &runWriter{fsys: x.cfg.FS, path: path, run: r}
+	w := &runWriter{fsys: x.cfg.FS, path: filepath.Join(x.dir, tempName), run: r}
 	w.buf = make([]byte, 0, min(r.homes, sequentialBlocks)*blockSize)
 	var err error
 	if w.file, err = w.fsys.Create(w.path); err != nil {
@@ -122,7 +120,7 @@ func (w *runWriter) publish() error {
 	return err
 }
 
-// release removes the file unless it was published. After a failure, the next attempt or process does so.
+// release removes the file unless it was published. After a failure, forgetShortage or the next process does so.
 func (w *runWriter) release() {
 	if w.file != nil {
 		_ = w.file.Close()

@@ -21,9 +21,11 @@ const (
 // If a run does not fit on the disk, Update does all other work first, and its error then satisfies [log.NoRoom].
 // An error that matches [log.ErrFailed] comes from a sync. After any other, Update can be called again.
 func (x *Index) Update(ctx context.Context) error {
-	err := x.lock.run(ctx, func() error {
-		x.shortage = shortage{}
-		return nil
+	err := x.updateLock.run(ctx, func() error {
+		return x.lock.run(ctx, func() error {
+			x.forgetShortage()
+			return nil
+		})
 	})
 	if err != nil {
 		return err
