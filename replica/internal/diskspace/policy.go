@@ -60,6 +60,8 @@ func ShouldReclaim(freed, written int64, full bool) bool {
 func shareOf(path string, recovering bool) float64 {
 	ext := filepath.Ext(path)
 	switch depth := strings.Count(path, string(filepath.Separator)); {
+	case depth == 2 && filepath.Base(filepath.Dir(path)) == keyIndexDir: // lookups work without the index
+		return 0
 	case recovering:
 		return 1
 	case depth == 0 && (ext == ".0" || ext == ".1"): // without the journal, logs sync their own segments

@@ -10,6 +10,9 @@ import (
 // labelFile is the first file in a new replica's directory. See package datadir.
 const labelFile = "partition"
 
+// keyIndexDir is the directory of a replica's index by key. See package keyindex.
+const keyIndexDir = "keys"
+
 // retry handles the result of a call that adds n bytes to the named file. If the disk is full, it
 // repeats the call with the file's share of the reserve.
 func (r *Reserve) retry(err error, name string, n int, call func() error) error {

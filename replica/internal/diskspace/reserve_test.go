@@ -44,6 +44,7 @@ func TestReserveLendsEachFileItsShare(t *testing.T) {
 		"d/__cluster/quorum-log/0.log": MinReserve * 3 / 4,
 		"d/new-0/partition.tmp":        0,
 		"d/old-0/0.log":                0,
+		"d/old-0/keys/merge.tmp":       0,
 		"d/__journal.7.1":              0,
 	} {
 		r, disk := newReserve(t)
