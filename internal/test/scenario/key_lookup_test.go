@@ -231,7 +231,7 @@ func TestKeyIndexIsRebuiltAfterDamageButNotAfterCompaction(t *testing.T) {
 	})
 }
 
-func TestKeyLookupNamesAFullDiskThatPreventsTheIndex(t *testing.T) {
+func TestKeyLookupScansWhileAFullDiskPreventsTheIndex(t *testing.T) {
 	withCluster(t, 1, func(ctx context.Context, t *testing.T, c *samsatest.Cluster) {
 		// Among this many indexes, each keeps too few entries in memory for all keys.
 		require.NoError(t, c.Client().CreateTopic(ctx, samsa.TopicConfig{Name: "other", Compact: true, Partitions: 128}))
@@ -241,11 +241,13 @@ func TestKeyLookupNamesAFullDiskThatPreventsTheIndex(t *testing.T) {
 		time.Sleep(11 * time.Second)
 		c.Disk(1).Limit(c.Disk(1).Used())
 		began := time.Now()
-		_, err := k.lookUp(ctx, 0, 1, 0)
-		require.ErrorIs(t, err, partition.DiskFull)
+		require.Equal(t, 4000, k.requireValues(0, 4000, hundredBytes))
 		require.Less(t, time.Since(began), time.Second)
+		require.Empty(t, k.indexFiles(c.Disk(1)))
 
 		c.Disk(1).Limit(1 << 40)
+		time.Sleep(11 * time.Second)
+		require.NotEmpty(t, k.indexFiles(c.Disk(1)), "without any write or lookup")
 		require.Equal(t, 4000, k.requireValues(0, 4000, hundredBytes))
 	})
 }
