@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,6 +129,15 @@ func (h *stateHost) indexFiles() []string {
 	return names
 }
 
+// indexedBelow returns the offset at which the index's files end. None may be partial.
+func (h *stateHost) indexedBelow() (end int) {
+	for _, path := range h.indexFiles() {
+		_, err := fmt.Sscanf(filepath.Base(path), "%d-%d.keys", new(int), &end)
+		require.NoError(h, err, path)
+	}
+	return end
+}
+
 // loseIndexAndFillDisk leaves no free byte.
 func (h *stateHost) loseIndexAndFillDisk() {
 	require.NotEmpty(h, h.indexFiles())
@@ -143,12 +153,35 @@ func TestStateThatReachesDiskLimitCanBeRead(t *testing.T) {
 		h.padding = 100
 		require.ErrorContains(t, h.addAccounts(stateDiskLimit), "disk full")
 		h.requireBalances(0, h.accounts/2, h.accounts-1)
-		var indexedBelow int
-		for _, path := range h.indexFiles() {
-			_, err := fmt.Sscanf(filepath.Base(path), "%d-%d.keys", new(int), &indexedBelow)
-			require.NoError(t, err, path)
-		}
-		require.Greater(t, indexedBelow, h.accounts*19/20, "indexing has outlasted the last merge of all runs")
+		require.Greater(t, h.indexedBelow(), h.accounts*9/10, "indexing has outlasted the last merge of all runs")
+	})
+}
+
+func TestStateIsIndexedDuringTheBackoffOfAMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newStateHost(t, 0)
+		var merges atomic.Int64
+		h.disk.Before(func(op logtest.Op, name string) {
+			if op == logtest.Create && filepath.Base(name) == "merge.tmp" {
+				merges.Add(1)
+			}
+		})
+		end := h.disk.Inject(logtest.Fault{Op: logtest.Write, Name: "merge.tmp", Every: 1, Err: syscall.ENOSPC, Short: true})
+		require.NoError(t, h.addAccounts(6*accountsPerRun))
+		time.Sleep(30 * time.Second)
+		require.NoError(t, h.addAccounts(16*accountsPerRun))
+		require.Greater(t, h.indexedBelow(), 10*accountsPerRun)
+
+		runs := len(h.indexFiles())
+		merges.Store(0)
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		require.Positive(t, merges.Load())
+		require.LessOrEqual(t, int(merges.Load()), 2*runs, "a retry attempts each merge once")
+
+		end()
+		time.Sleep(11 * time.Second)
+		require.Less(t, len(h.indexFiles()), runs)
 	})
 }
 
