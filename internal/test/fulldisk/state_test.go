@@ -214,8 +214,10 @@ func TestSlowScanOutlastsRequestsAndDelaysNoOtherPartition(t *testing.T) {
 		h := newStateHost(t, 0)
 		require.NoError(t, h.addAccounts(12*accountsPerRun))
 		h.stop()
+		h.start(nil) // so that no records are cached
+		// Only now, because the first index of a start has all the memory, and might need no scan.
 		h.loseIndexAndFillDisk()
-		h.start(nil)
+		h.requireBalances(0)
 		h.disk.Before(func(op logtest.Op, name string) {
 			if op == logtest.Read && strings.Contains(name, "balances-0") {
 				time.Sleep(2 * time.Second)
