@@ -38,7 +38,7 @@ func (r *Router) HasKeyIndex() bool { return r.MetadataLevel() >= partition.Leve
 
 // LookUpKeys reads a compacted partition by key. It waits for a leader, for the transactions below q.MinOffset and for
 // the leader's index. If the log ends below q.MinOffset, the error matches [partition.OutOfRange]. If the leader
-// lacks both the index and the space for it, the error matches [partition.DiskFull].
+// has no space for the index, and the keys change while it counts them, the error matches [partition.DiskFull].
 func (r *Router) LookUpKeys(ctx context.Context, topic string, id partition.ID, q KeyQuery) (KeyResult, error) {
 	result := KeyResult{Records: make([]log.Record, len(q.Keys))}
 	pending := make([]int, len(q.Keys))

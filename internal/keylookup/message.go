@@ -51,7 +51,7 @@ func DecodeRequest(head []byte) (Request, error) {
 // A Response answers a [Request].
 type Response struct {
 	// Code is OutOfRange if MinOffset is beyond the end of the log, and NotAvailable while MinOffset is not stable or
-	// the index is incomplete. It is DiskFull if there is no space to complete it.
+	// the index is incomplete. It is DiskFull if the keys have changed while they were counted without space for it.
 	Code     partition.Code
 	LiveKeys int64 // the number of keys with a value, if the request has CountKeys
 

@@ -30,8 +30,11 @@ const (
 	registerDescribe    = "DescribeGroup"
 	registerFetch       = "FetchOffsets"
 	registerJobs        = "Jobs"
-	registerMemberLease = "memberLease" // the number of assignments; a member reads its own with each record
+	registerMemberLease = "memberLease" // of each partition; a member reads its assignment's number with each record
 )
+
+// idleGroup shares its coordinator with no other group. A replaced coordinator stops responding once it has written.
+const idleGroup = "reports"
 
 const (
 	faultsPerSeed = 4
@@ -145,18 +148,18 @@ func (w *workload) writeOffsets() {
 	topic, _ := router.View.Topic("orders")
 	w.keepWriting(func(value int) error {
 		id := partition.ID{Topic: topic.ID, Partition: samsa.PartitionID(value)}
-		return router.CommitFor(w.ctx, "billing", []offsets.PartitionCommit{{ID: id, Offset: 1}})
+		return router.CommitFor(w.ctx, idleGroup, []offsets.PartitionCommit{{ID: id, Offset: 1}})
 	}, registerDescribe, registerFetch)
 }
 
 func (w *workload) readOffsets(client *samsa.Client) {
 	router := unexported.Router(client)
 	w.keepReading(registerDescribe, func(ctx context.Context) (int, error) {
-		info, err := router.DescribeGroup(ctx, "billing")
+		info, err := router.DescribeGroup(ctx, idleGroup)
 		return len(info.Commits), err
 	})
 	w.keepReading(registerFetch, func(ctx context.Context) (int, error) {
-		resp, err := router.FetchOffsets(ctx, offsets.FetchRequest{Group: "billing", MemberEpoch: offsets.NoMember})
+		resp, err := router.FetchOffsets(ctx, offsets.FetchRequest{Group: idleGroup, MemberEpoch: offsets.NoMember})
 		return len(resp.Partitions), errors.Join(err, resp.Code.Err())
 	})
 }
@@ -188,36 +191,42 @@ func countJobs(ctx context.Context, client *samsa.Client) (int, error) {
 	return len(page.Jobs), err
 }
 
+func memberLeaseOf(p samsa.PartitionID) string { return fmt.Sprint(registerMemberLease, " ", p) }
+
 // consumeSlowly runs a member that has enough records in its buffer to go on while it is cut off.
 func (w *workload) consumeSlowly(client *samsa.Client, assignments *atomic.Int64) {
-	var own atomic.Int64
+	own := make([]atomic.Int64, len(w.brokers))
 	consumer, err := client.NewConsumer(samsa.ConsumerConfig{
-		Group: "workers", Topics: []string{"tasks"}, Manual: true, SessionTimeout: 2 * time.Second,
+		Group: "workers", Topics: []string{"tasks"}, Manual: true, SessionTimeout: time.Second,
 		OnAssigned: func(assigned []samsa.TopicPartition) {
-			if len(assigned) > 0 {
-				own.Store(assignments.Add(1))
-				w.history.write(registerMemberLease, int(own.Load()), func() bool { return true })
+			for _, tp := range assigned {
+				number := assignments.Add(1)
+				own[tp.Partition].Store(number)
+				w.history.write(memberLeaseOf(tp.Partition), int(number), func() bool { return true })
 			}
 		},
 	})
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { _ = consumer.Close() })
-	w.keepReading(registerMemberLease, func(ctx context.Context) (int, error) {
-		recs, err := consumer.Poll(ctx, 1)
-		if len(recs) == 0 {
-			return 0, errors.Join(err, errors.New("no record"))
+	w.running.Go(func() {
+		for ; w.ctx.Err() == nil; time.Sleep(readPause / 3) {
+			call := w.history.tick()
+			if recs, _ := consumer.Poll(w.ctx, 1); len(recs) > 0 {
+				p := recs[0].Partition
+				w.history.addRead(memberLeaseOf(p), call, int(own[p].Load()))
+			}
 		}
-		return int(own.Load()), nil
 	})
 }
 
+// fillTasks creates a partition for each member.
 func (w *workload) fillTasks() {
-	require.NoError(w.t, w.writer.CreateTopic(w.ctx, samsa.TopicConfig{Name: "tasks", Partitions: 1}))
-	producer, err := w.writer.NewProducer(samsa.ProducerConfig{})
+	require.NoError(w.t, w.writer.CreateTopic(w.ctx, samsa.TopicConfig{Name: "tasks", Partitions: len(w.brokers)}))
+	producer, err := w.writer.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
 	require.NoError(w.t, err)
-	recs := make([]samsa.Record, 1000)
+	recs := make([]samsa.Record, 1000*len(w.brokers))
 	for i := range recs {
-		recs[i].Topic = "tasks"
+		recs[i] = samsa.Record{Topic: "tasks", Partition: samsa.PartitionID(i % len(w.brokers))}
 	}
 	_, err = producer.SendAll(w.ctx, recs)
 	require.NoError(w.t, errors.Join(err, producer.Close()))
@@ -263,6 +272,6 @@ func TestLatestReadsAreLinearizable(t *testing.T) {
 		for _, register := range []string{registerGet, registerSync, registerLatestInfo, registerDescribe, registerFetch, registerJobs} {
 			require.Greater(t, history.valuesRead(register), 2, "values that %s has returned", register)
 		}
-		require.Positive(t, history.valuesRead(registerMemberLease))
+		require.Positive(t, history.valuesRead(memberLeaseOf(0)))
 	})
 }

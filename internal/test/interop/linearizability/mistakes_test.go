@@ -31,7 +31,7 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLineariza
 	{Name: "committed offsets are not confirmed", Rules: registerFetch, Seed: 1, Edits: unconfirmedCoordinator},
 	{Name: "a member's heartbeat is not confirmed", Rules: registerMemberLease, Seed: 1,
 		Edits: replace("internal/broker/coordinators.go", "req.Epoch < group.Join", "true")},
-	{Name: "L4: a controller renews its own lease", Rules: "brokerLease", Seed: 1,
+	{Name: "L4: a controller renews its own lease", Rules: "brokerLease", Seed: 7,
 		Edits: replace("replica/node/controller_requests.go", "req.Broker != d.self ||", "true ||")},
 }}
 

@@ -60,8 +60,13 @@ func (h *registerHistory) write(register string, value int, do func() bool) bool
 func (h *registerHistory) read(register string, do func() (value int, ok bool)) {
 	call := h.tick()
 	if value, ok := do(); ok {
-		h.add(register, porcupine.Operation{Input: registerOperation{value: value}, Call: call, Return: h.tick()})
+		h.addRead(register, call, value)
 	}
+}
+
+// addRead records a read that began at the tick call, and returns now.
+func (h *registerHistory) addRead(register string, call int64, value int) {
+	h.add(register, porcupine.Operation{Input: registerOperation{value: value}, Call: call, Return: h.tick()})
 }
 
 // violations returns the registers whose operations are not linearizable. Recording must have ended.
