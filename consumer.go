@@ -301,7 +301,7 @@ func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 // [ErrOutcomeUnknown], the commit may or may not have taken effect.
 //
 // The consumer must have read the highest given record of each partition since it was assigned that
-// partition. Otherwise Commit commits nothing, and the error matches [ErrNotAssigned].
+// partition, or last moved in it with Seek. Otherwise Commit commits nothing, and the error matches [ErrNotAssigned].
 func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 	in := make([]consume.Record, len(recs))
 	for i, r := range recs {

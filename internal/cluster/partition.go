@@ -137,11 +137,7 @@ func (r *Router) requestInfo(ctx context.Context, from partition.BrokerID, req p
 	ctx, cancel := context.WithTimeoutCause(ctx, lostRequestTimeout, errRequestLost)
 	defer cancel()
 	st, _ := r.routingState(req.ID)
-	resp, err := invoke(ctx, r, protocol.LeaderInfo, from, req, r.sameLeader(req.ID, st.Leader))
-	if err == nil && resp.Code == partition.OK && resp.Epoch < st.Epoch && !r.IsKafka() {
-		resp.Code = partition.NotLeader // another broker may have led in between
-	}
-	return resp, err
+	return invoke(ctx, r, protocol.LeaderInfo, from, req, r.sameLeader(req.ID, st.Leader))
 }
 
 // FindTime implements [consume.Cluster].

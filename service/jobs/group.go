@@ -200,7 +200,7 @@ func (g *groupView) bounds(ctx context.Context, topic string, p samsa.PartitionI
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, info, err := g.router.LatestInfo(ctx, topic, p)
+	_, info, err := g.router.LeaderInfo(ctx, topic, p)
 	return info.Start, max(info.Stable(), info.Start), err
 }
 

@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"flag"
+	"slices"
 	"testing"
 
 	"github.com/samsalog/samsa/internal/test/overlay"
@@ -23,15 +24,17 @@ var mistakeSuite = overlay.Suite{Search: "-test.run=^TestLatestReadsAreLineariza
 		Edits: replace("replica/node/confirm_leader.go", "len(view.State.Replicas) == 1", "@ || n.InTouch()")},
 	{Name: "offsets of a partition are not confirmed", Rules: registerLatestInfo, Seed: 1,
 		Edits: replace("internal/broker/confirmed_read.go", "if req.Confirm {", "if false {")},
-	{Name: "a job lookup asks for no confirmation", Rules: registerJobs, Seed: 1,
-		Edits: replace("service/internal/scheduler/inspect.go", "router.LatestInfo(", "router.LeaderInfo(")},
-	{Name: "a client accepts offsets from an earlier epoch", Rules: registerSync, Seed: 1,
-		Edits: replace("internal/cluster/partition.go", "resp.Epoch < st.Epoch", "false")},
-	{Name: "a group's description is not confirmed", Rules: registerDescribe, Seed: 1, Edits: unconfirmedCoordinator},
-	{Name: "committed offsets are not confirmed", Rules: registerFetch, Seed: 1, Edits: unconfirmedCoordinator},
-	{Name: "a member's heartbeat is not confirmed", Rules: registerMemberLease, Seed: 1,
+	{Name: "a job lookup neither syncs the metadata nor is confirmed", Rules: registerJobs, Seed: 13,
+		Edits: slices.Concat(
+			replace("service/internal/scheduler/inspect.go", ".LatestInfo(", ".LeaderInfo("),
+			replace("service/jobs/group.go", "g.router.Sync(syncCtx)", "syncCtx.Err()"))},
+	{Name: "Table.Sync does not sync the metadata", Rules: registerSync, Seed: 1,
+		Edits: replace("internal/cluster/table/table.go", "err := t.syncMetadata(ctx)\n\tif err == nil", "err := ctx.Err()\n\tif err == nil")},
+	{Name: "a group's description is not confirmed", Rules: registerDescribe, Seed: 3, Edits: unconfirmedCoordinator},
+	{Name: "committed offsets are not confirmed", Rules: registerFetch, Seed: 3, Edits: unconfirmedCoordinator},
+	{Name: "a member's heartbeat is not confirmed", Rules: registerMemberLease, Seed: 3,
 		Edits: replace("internal/broker/coordinators.go", "req.Epoch < group.Join", "true")},
-	{Name: "L4: a controller renews its own lease", Rules: "brokerLease", Seed: 7,
+	{Name: "L4: a controller renews its own lease", Rules: "brokerLease", Seed: 5,
 		Edits: replace("replica/node/controller_requests.go", "req.Broker != d.self ||", "true ||")},
 }}
 

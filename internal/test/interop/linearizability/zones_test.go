@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica/node"
@@ -27,8 +28,9 @@ type site struct {
 	network *transport.Network
 	brokers []*samsa.Broker // the one with ID n is at n-1
 
-	cutOff atomic.Int32 // the broker whose zone is cut off, or 0
-	stuck  atomic.Int32 // the broker that gets no metadata, or 0
+	cutOff  atomic.Int32 // the broker whose zone is cut off, or 0
+	stuck   atomic.Int32 // the broker that gets no metadata, or 0
+	refused atomic.Int32 // the broker that refuses the calls of zone 0 and of opaque brokers, or 0
 }
 
 func addrOf(id samsa.BrokerID) transport.Addr { return transport.Addr(fmt.Sprint("broker-", id)) }
@@ -37,6 +39,7 @@ func addrOf(id samsa.BrokerID) transport.Addr { return transport.Addr(fmt.Sprint
 func newSite(t *testing.T, brokers int, opaque bool) *site {
 	s := &site{t: t, network: transport.NewNetwork()}
 	cfg := samsa.Config{Transport: s.network, Logger: quiet}
+	cfg.ReplicaLag = 300 * time.Millisecond // a successor then commits while its predecessor still has a lease
 	if opaque {
 		cfg.Transport = zoneTransport{site: s}
 	}
@@ -89,6 +92,9 @@ type zoneNode struct {
 }
 
 func (n zoneNode) Call(ctx context.Context, to transport.Addr, req transport.Frame) (transport.Frame, error) {
+	if n.zone == 0 && to == addrOf(samsa.BrokerID(n.site.refused.Load())) {
+		return transport.Frame{}, transport.ErrRefused
+	}
 	if !n.isSeparatedFrom(to) {
 		if resp, err := n.Node.Call(ctx, to, req); !n.isSeparatedFrom(to) {
 			return resp, err
@@ -119,17 +125,23 @@ func (s *site) isLost(from, to transport.Addr, f transport.Frame) bool {
 func (s *site) heal() {
 	s.cutOff.Store(0)
 	s.stuck.Store(0)
+	s.refused.Store(0)
 	s.network.Lose(nil)
 }
 
 // transferAll asks the controller, through the broker via, to give a broker all partitions that it can lead.
 func (s *site) transferAll(via, to samsa.BrokerID) {
+	s.transfer(via, to, func(string) bool { return true })
+}
+
+// transfer is like transferAll for the selected topics.
+func (s *site) transfer(via, to samsa.BrokerID, selects func(topic string) bool) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
 	defer cancel()
 	client := s.client(via)
 	for _, topic := range unexported.Router(client).View.Topics() {
 		for p, state := range topic.Partitions {
-			if state.Leader != to {
+			if state.Leader != to && selects(topic.Config.Name) {
 				_ = client.TransferLeader(ctx, topic.Config.Name, samsa.PartitionID(p), to) // fails unless it is in the ISR
 			}
 		}
@@ -144,6 +156,9 @@ func (s *site) injectFault(rng *rand.Rand, h *registerHistory) {
 	}
 	other := s.otherThan(victim)
 	s.transferAll(other, victim)
+	if rng.IntN(2) == 0 { // some reads ask a coordinator first, and would otherwise fail there
+		s.transfer(other, other, topics.IsInternal)
+	}
 	time.Sleep(time.Duration(3000+rng.IntN(3000)) * time.Millisecond)
 	hold := time.Duration(6000+rng.IntN(4000)) * time.Millisecond
 	switch rng.IntN(5) {
@@ -161,13 +176,14 @@ func (s *site) injectFault(rng *rand.Rand, h *registerHistory) {
 		s.network.Lose(s.isLost)
 		s.transferAll(other, other)
 		time.Sleep(hold)
-	case 3: // it leads again, but in a later epoch than it knows
-		s.stuck.Store(int32(victim))
+	case 3: // its links break, so that it is fenced at once
+		s.refused.Store(int32(victim))
+		s.cutOff.Store(int32(victim))
 		s.network.Lose(s.isLost)
-		s.transferAll(other, other)
-		time.Sleep(time.Second)
-		s.transferAll(other, victim)
-		time.Sleep(hold / 2)
+		for id := range samsa.BrokerID(len(s.brokers)) {
+			s.network.Break(addrOf(victim), addrOf(id+1))
+		}
+		time.Sleep(hold)
 	case 4:
 		s.network.Pause(addrOf(victim))
 		time.Sleep(hold)
