@@ -181,7 +181,7 @@ func TestReaderWithoutClaimAgreesWithTable(t *testing.T) {
 			for older := range samsa.PartitionID(partitions) {
 				for newer := range samsa.PartitionID(partitions) {
 					for _, value := range [][]byte{nil, []byte("2")} {
-						key := fmt.Sprint(older, newer, value)
+						key := fmt.Sprintf("%d-%d-%s", older, newer, value)
 						keys = append(keys, key)
 						recs = append(recs,
 							samsa.Record{Topic: "prices", Partition: older, Key: []byte(key), Value: []byte("1"), Time: time.Now().Add(-time.Second)},
