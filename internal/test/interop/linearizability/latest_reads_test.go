@@ -70,7 +70,8 @@ func (w *workload) keepWriting(attempt func(value int) error, registers ...strin
 		for value := 1; w.ctx.Err() == nil; value++ {
 			do := func() bool {
 				for attempt(value) != nil {
-					if time.Sleep(readPause); w.ctx.Err() != nil {
+					time.Sleep(readPause)
+					if w.ctx.Err() != nil {
 						return false
 					}
 				}
