@@ -65,6 +65,7 @@ func (m *FetchRequest) encodeThrottled(w *wire.Writer) {
 	}
 }
 
+// decodeOptionalField skips field 3, the padding of a probe; see package internal/connectivity.
 func (m *FetchRequest) decodeOptionalField(field int, r *wire.Reader) {
 	switch field {
 	case 1:

@@ -13,7 +13,8 @@ import (
 //
 // A broker can be in sync although nobody can connect to it, because a follower only dials out. As
 // a leader it would stop all writes. So the controller first sends it a request, an empty one for
-// log ends, and moves partitions only when the response arrives.
+// log ends, and moves partitions only when the response arrives. Nor does it move a partition while
+// one of its replicas reports the desired leader as unreachable.
 type leaderBalancer struct {
 	eligibleSince map[partition.ID]time.Time       // partitions whose desired leader could take over, and since when
 	probedAt      map[partition.BrokerID]time.Time // brokers with a reachability probe in flight
@@ -54,7 +55,7 @@ func (p *metadataPlan) balanceLeader(id partition.ID, s *partition.State) {
 	desired := c.table.DesiredLeader(id)
 	switch {
 	case c.cfg.BalanceDelay <= 0, s.Leader == desired, s.Leader == partition.NoBroker, s.Target != nil,
-		!slices.Contains(s.ISR, desired), !p.isActiveWithDiskSpace(desired):
+		!slices.Contains(s.ISR, desired), !p.isActiveWithDiskSpace(desired), len(c.links.UnableToReach(desired, s.Replicas)) > 0:
 		b.forget(id)
 	case b.approved[id]:
 		b.forget(id)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/upgrade"
+	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -71,6 +72,9 @@ type Controller struct {
 	cfg   Config
 	table *partition.Table
 
+	self      partition.BrokerID
+	termStart time.Time
+
 	leading           bool
 	term              log.Epoch     // the current or most recent term as leader
 	needsReevaluation bool          // forces planning even if no request or partition is waiting
@@ -88,6 +92,7 @@ type Controller struct {
 	deletionsToConfirm map[partition.BrokerID]partition.ConfirmDeletions // for the next entry
 
 	partitionLimits map[partition.BrokerID]int64 // from the heartbeats of this term
+	links           connectivity.Graph           // likewise, for the brokers that have a session
 
 	parkedSessions map[partition.Member]int // the calls of ParkSession that are in force; it outlives a term
 
@@ -142,6 +147,7 @@ func (c *Controller) resetTermState() {
 	c.survivingLeaders = make(map[partition.BrokerID]bool)
 	c.deletionsToConfirm = make(map[partition.BrokerID]partition.ConfirmDeletions)
 	c.partitionLimits = make(map[partition.BrokerID]int64)
+	c.links = make(connectivity.Graph)
 	c.balancer = newLeaderBalancer()
 	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
 	c.controlledShutdowns = make(map[partition.BrokerID]shutdownProgress)
@@ -203,6 +209,8 @@ func (c *Controller) Step(now time.Time, in Input) Output {
 func (c *Controller) becomeLeader(now time.Time, in Lead, out *Output) {
 	c.resetTermState()
 	c.leading, c.needsReevaluation, c.term = true, true, in.Term
+	c.self = in.Self
+	c.termStart = now
 	c.bootstrapping = len(c.table.Brokers()) == 0
 	for _, b := range c.table.Brokers() {
 		c.updateBrokerSession(now, b.ID)
@@ -306,6 +314,7 @@ func (c *Controller) updateBrokerSession(now time.Time, id partition.BrokerID) {
 		delete(c.lastHeartbeat, id)
 		delete(c.appliedOffsets, id)
 		delete(c.controlledShutdowns, id)
+		c.recordLinks(id, nil)
 		return
 	}
 	if _, ok := c.lastHeartbeat[id]; !ok {
@@ -326,6 +335,7 @@ func (c *Controller) recordHeartbeat(now time.Time, in *HeartbeatRequest) {
 		c.lastHeartbeat[in.Broker] = now
 		c.appliedOffsets[in.Broker] = in.Applied
 		c.recordSurvivingLeader(in.Broker)
+		c.recordLinks(in.Broker, in.Links)
 	}
 }
 

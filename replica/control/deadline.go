@@ -37,11 +37,11 @@ func (c *Controller) sessionEnd(b partition.Broker) (time.Time, bool) {
 }
 
 // ParkSession keeps a broker's session alive without heartbeats, while the caller knows by other means
-// that the broker is running. It returns false if the broker has no session, or is about to lose it.
-// Otherwise the caller must call [Controller.ResumeSession], even in a later term.
+// that the broker is running. It returns false if the broker has no session or is about to lose it,
+// and during a survey of the links. Otherwise the caller must call [Controller.ResumeSession], even in a later term.
 func (c *Controller) ParkSession(broker partition.Member) bool {
 	_, doomed := c.brokersToFence[broker.ID]
-	if !c.hasSession(broker) || doomed {
+	if !c.hasSession(broker) || doomed || c.links.NeedsSurvey() {
 		return false
 	}
 	c.parkedSessions[broker]++

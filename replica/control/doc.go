@@ -90,8 +90,9 @@
 //	    committed since the last lossy election (C15). If it was the last member, C3
 //	    queries all replicas.
 //	C21 Leadership returns to a partition's desired leader once that replica has been in sync
-//	    for Config.BalanceDelay, and its broker has responded to a request. The desired leader
-//	    is the one that an operator last transferred the partition to, or else the first replica.
+//	    for Config.BalanceDelay, with no replica reporting it as unreachable, and its broker has
+//	    responded to a request. The desired leader is the one that an operator last transferred
+//	    the partition to, or else the first replica.
 //	C22 A broker that is drained, or that a running resize leaves out, gets no new replicas and
 //	    counts towards no default. During a resize, only its own steps reassign partitions or
 //	    change the MinISR of a user's topic. It ends only when the brokers left out have no replicas.
@@ -116,12 +117,18 @@
 //	C30 In a Synced topic, a replica that may have missed commits (C12, C25) is preferred to an intact
 //	    member of LastKnownELR only if its log is known to continue the member's. If the log ends
 //	    cannot tell, it does not count for C24.
+//	C31 If so many replicas report a leader as unreachable that fewer than MinISR remain, a member of
+//	    the ISR that MinISR replicas can reach is elected, even against a pin. Without such a member
+//	    the leader stays. Package internal/connectivity defines the reports.
+//	C32 A controller that too few voters can reach steps down, if a majority can reach another
+//	    voter. Here a voter without a report counts as able to.
 //
 // # Source files
 //
 //   - Processing of requests: controller.go, request.go
 //   - Registration of brokers: broker.go
 //   - Returning leadership to the desired leader: balance.go
+//   - Leaders that other brokers cannot reach: connectivity.go
 //   - Elections after the loss of a machine: survivors.go, log_comparison.go
 //   - The goal of a resize: resize.go
 //   - The limit on partitions: limits.go

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
@@ -60,6 +61,9 @@ type (
 		// Founder means that the broker was among the cluster's initial voters, and supported Level
 		// already then (rule C18). It need not be set once the cluster has reached Level.
 		Founder bool
+
+		// Links is the result of the broker's probes (rule C31). It is nil while nothing is probed.
+		Links *connectivity.Report
 	}
 
 	// HeartbeatResponse is the response to a HeartbeatRequest. With UnknownBroker or StaleBroker,
@@ -70,6 +74,7 @@ type (
 		Fenced     bool
 		Offset     log.Offset         // offset of the newest metadata entry
 		Controller partition.BrokerID // as in RegisterResponse
+		Survey     bool               // the broker should probe its links to all other brokers
 	}
 
 	// LogEndsRequest asks one incarnation of a broker for the log ends of some partitions.
@@ -197,6 +202,9 @@ func (m *HeartbeatRequest) Encode(w *wire.Writer) {
 	if m.Founder {
 		w.Field(5, func(w *wire.Writer) { w.Bool(m.Founder) })
 	}
+	if m.Links != nil {
+		w.Field(6, m.Links.Encode)
+	}
 }
 
 // DecodeHeartbeatRequest is the inverse of [HeartbeatRequest.Encode].
@@ -222,6 +230,8 @@ func DecodeHeartbeatRequest(b []byte) (HeartbeatRequest, error) {
 			m.LevelAge = time.Duration(r.Int64())
 		case 5:
 			m.Founder = r.Bool()
+		case 6:
+			m.Links = connectivity.DecodeReport(r)
 		}
 	})
 	return m, err
@@ -233,6 +243,9 @@ func (m *HeartbeatResponse) Encode(w *wire.Writer) {
 	w.Bool(m.Fenced)
 	w.Int64(int64(m.Offset))
 	w.Int32(int32(m.Controller))
+	if m.Survey {
+		w.Field(1, func(w *wire.Writer) { w.Bool(m.Survey) })
+	}
 }
 
 // DecodeHeartbeatResponse is the inverse of [HeartbeatResponse.Encode].
@@ -244,7 +257,12 @@ func DecodeHeartbeatResponse(b []byte) (HeartbeatResponse, error) {
 		Offset:     log.Offset(r.Int64()),
 		Controller: partition.BrokerID(r.Int32()),
 	}
-	return m, r.Rest(nil)
+	err := r.Rest(func(field int, r *wire.Reader) {
+		if field == 1 {
+			m.Survey = r.Bool()
+		}
+	})
+	return m, err
 }
 
 // Encode appends the request to w.

@@ -103,6 +103,9 @@ const (
 	// SurvivorElection means that Broker had the most complete of at least two intact logs after a power
 	// failure, and was elected although another replica is absent or damaged.
 	SurvivorElection
+	// LeaderCutOff means that Broker was replaced as the partition's leader, because too few replicas could
+	// fetch from it.
+	LeaderCutOff
 )
 
 // eventNames holds the human-readable name of each kind.
@@ -129,6 +132,7 @@ var eventNames = map[EventKind]string{
 
 	ReplicaIncomplete: "replica lacks committed records and may not lead",
 	SurvivorElection:  "election among surviving replicas",
+	LeaderCutOff:      "leader replaced; its followers cannot fetch from it",
 }
 
 // String returns a human-readable name for the kind.

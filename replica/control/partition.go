@@ -29,7 +29,11 @@ func (p *metadataPlan) reconcileDirtyPartitions() {
 			continue // it becomes dirty again when the entry is applied or dropped
 		}
 		if s, ok := p.controller.table.Partition(id); ok {
-			if p.reconcilePartition(id, s); !p.changesPartition(id) {
+			p.reconcilePartition(id, s)
+			if !p.changesPartition(id) {
+				p.replaceCutOffLeader(id, s)
+			}
+			if !p.changesPartition(id) {
 				p.balanceLeader(id, s)
 			}
 		} else {

@@ -19,6 +19,7 @@ var eventLogLevels = map[control.EventKind]slog.Level{
 	control.ReplicaDiscarded: slog.LevelWarn,
 	control.BalancedElection: slog.LevelWarn,
 	control.SurvivorElection: slog.LevelWarn,
+	control.LeaderCutOff:     slog.LevelWarn,
 	control.UncleanElection:  slog.LevelError,
 }
 
@@ -32,7 +33,7 @@ func (d *controllerRunner) logEvent(e control.Event) {
 	case e.Partition == (partition.ID{}):
 		d.logger.Log(d.ctx, level, "broker "+e.Kind.String(), "broker", e.Broker, "epoch", e.Epoch)
 		return
-	case e.Kind == control.ReplicaIncomplete:
+	case e.Kind == control.ReplicaIncomplete, e.Kind == control.LeaderCutOff:
 		topic, _ := d.TopicByID(e.Partition.Topic)
 		d.logger.Warn(e.Kind.String(), "broker", e.Broker, "partition", partitionDirName(topic.Config.Name, e.Partition.Partition))
 		return

@@ -35,6 +35,10 @@ func (d *controllerRunner) handleHeartbeat(ctx context.Context, head []byte, w *
 		return err
 	}
 	resp := callLocalController(ctx, d, control.HeartbeatResponse{Code: partition.NotController}, req)
+	if resp.Survey {
+		d.resumeHeartbeat() // that of this broker may be parked, and the others' end with it
+		d.stepDownIfCutOff(ctx)
+	}
 	if resp.Code == partition.OK && !resp.Fenced && !d.holdAcceptedHeartbeat(ctx, req) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx) // a refusal would delay the heartbeat that replaces this one

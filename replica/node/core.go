@@ -46,6 +46,7 @@ type sharedNodeState struct {
 	logSearches    chan struct{} // semaphore; see beginLogSearch
 	keyIndexBudget *keyindex.Budget
 
+	links      *linkMonitor
 	pollQueues pollQueues
 	timekeeper *timekeeper
 	groups     groupPositions
@@ -57,6 +58,7 @@ func newSharedNodeState(cfg *Config, flushEveryAppend bool) *sharedNodeState {
 	c := &sharedNodeState{metadataCache: newMetadataCache(), cfg: cfg, self: cfg.Self, logger: cfg.Logger, workers: new(workerGroup), flushEveryAppend: flushEveryAppend, diskStalled: newWaitableFlag()}
 	c.tickers, c.processSlack = newTickers(cfg), busy.Slack
 	c.logSearches = make(chan struct{}, maxLogSearches/sysmem.BudgetDivisor(sysmem.Available()))
+	c.links = newLinkMonitor(cfg)
 	c.keyIndexBudget = keyindex.NewBudget()
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	return c

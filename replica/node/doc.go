@@ -49,6 +49,7 @@
 //   - Fetch sessions of consumers: read_session.go
 //   - Probes before a reassignment: confirm_replicas.go
 //   - Confirming a leader before a read: confirm_leader.go, peer_poller.go
+//   - Probes of the links to other brokers: links.go
 //   - The rate limit for moving replicas: copy_rate.go
 //   - Retention and compaction: cleanup.go
 //   - Lookups by key: key_lookup.go, key_index.go

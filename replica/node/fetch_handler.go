@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/chans"
 	"github.com/samsalog/samsa/internal/base/fetchbudget"
 	"github.com/samsalog/samsa/internal/base/idle"
+	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/internal/identity"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
@@ -34,6 +35,9 @@ func (n *Node) handleFetch(ctx context.Context, m Message) (Message, error) {
 		return Message{}, err
 	}
 	data := n.serveFetch(ctx, &x.req, &x.resp)
+	if len(x.req.Partitions) == 0 && !x.req.Cold {
+		data = connectivity.Echo(m.Head)
+	}
 	w := x.encodeBuffer.Writer()
 	x.resp.Encode(&w)
 	return Message{Kind: m.Kind, Head: x.encodeBuffer.Take(&w), Data: data}, nil

@@ -265,6 +265,7 @@ func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took t
 	for _, d := range data {
 		size += len(d)
 	}
+	f.recordTransfer(f.leader, size)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	slow := f.adaptiveLimits.Slow()
@@ -279,17 +280,21 @@ func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took t
 // mean that the fetch was too large. The ping also shows that the late fetch response is no longer
 // using the connection's bandwidth.
 func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
+	if errors.Is(err, ErrUnreachable) {
+		f.resetLimits() // the leader may come back on a different link
+	}
 	c := &f.loops[kind]
 	f.mu.Lock()
-	if errors.Is(err, ErrUnreachable) {
-		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
-	}
+	failed := !c.interrupted && err != errNothingToFetch
 	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
 	if timedOut {
 		c.renewContext(f.ctx)
 	}
 	ctx := c.ctx
 	f.mu.Unlock()
+	if failed {
+		f.suspectLink(f.leader)
+	}
 	if !timedOut || !f.pingLeader(ctx) {
 		return
 	}
@@ -304,6 +309,20 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
 		f.logger.Warn("fetch timed out; the next ones ask for less", "broker", f.leader,
 			"bytes", f.adaptiveLimits.Bytes(), "limit", f.adaptiveLimits.Limit())
 	}
+}
+
+// resetLimits forgets that the link was slow.
+func (f *fetcher) resetLimits() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout)
+}
+
+// extraTimeout returns how much longer than usual a fetch may take on this link.
+func (f *fetcher) extraTimeout() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.adaptiveLimits.Limit() - f.cfg.CallTimeout
 }
 
 // minPingInterval spaces out the pings if the transport reports timeouts without waiting.

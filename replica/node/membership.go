@@ -29,6 +29,8 @@ type brokerMembership struct {
 
 	leaseExpiry atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
 
+	isCutOffFromMetadata bool // see updateLinks; used only by the heartbeat loop
+
 	// metadataCache.mu guards the fields below.
 	status                  *member.Member
 	controllerCommitTimeout pace.Pace          // adaptive timeout for callControllerAndAwaitCommit
@@ -192,7 +194,8 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	req.DeletedThrough = m.roles.dirtyPartitions.DeletedThrough()
 	req.MaxPartitions, req.LevelAge = m.cfg.MaxPartitions, m.upgradeTimer.progress().Age
 	m.mu.Unlock()
-	req.WantFence = m.roles.reconciler.MustStayFenced()
+	req.WantFence = m.roles.reconciler.MustStayFenced() || m.isCutOffFromMetadata
+	req.Links = m.links.report()
 	req.Founder = m.MetadataLevel() < partition.NewestLevel && isFounder(m.quorum)
 	sent := time.Now()
 	got, err := m.callController(poll, newMessage(KindHeartbeat, &req))
@@ -208,6 +211,9 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 		return false, err
 	}
 	if accepted = resp.Code == partition.OK; accepted {
+		m.updateLinks(resp)
+	}
+	if accepted && !m.isCutOffFromMetadata {
 		m.renewLease(sent)
 	}
 	m.mu.Lock()

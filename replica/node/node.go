@@ -222,6 +222,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(n.runRoleUpdateLoop)
 	loops.Go(n.runHeartbeatLoop)
 	loops.Go(n.runSlackAnnouncements)
+	loops.Go(n.runProbeLoop)
 	loops.Go(n.runController)
 	loops.Go(n.runPeriodicTasks)
 	j := n.newLogMaintainer()

@@ -94,5 +94,6 @@
 //   - Rewriting a damaged log: log_rewrite.go
 //   - Recovery from a lost quorum: recovery.go, succession.go
 //   - What a voter reports to confirm a leader's read: commit_bound.go
+//   - Replacing a leader whose entries do not arrive: step_down.go
 //   - Stopping the ticks of an idle quorum: quiescence.go
 package quorum

@@ -53,6 +53,7 @@ type Engine struct {
 	recentPeers              map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
 	helloBackoff             time.Duration     // delay until the next round of hellos
 	ticks                    int
+	silentUntilTick          int               // see StepDown
 	leaderlessTicks          int               // ticks since this member last knew a leader
 	campaignIfSoleVoter      bool              // once all stored entries are applied, campaign if there is no other voter
 	campaignScheduled        bool              // the wake timer is set for a campaign to replace a dead leader

@@ -123,6 +123,9 @@ func (e *Engine) splitMessagesAroundDiskWrite(rd raft.Ready) (early, afterWrite 
 // sendRaftMessages passes messages to the host. If the host drops one, raft is notified as it would
 // be of a loss in the network.
 func (e *Engine) sendRaftMessages(messages []*pb.Message) {
+	if e.isSilent() {
+		return
+	}
 	for _, m := range messages {
 		data, err := proto.Marshal(m)
 		if err != nil {

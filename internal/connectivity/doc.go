@@ -1,0 +1,27 @@
+// Package connectivity finds the brokers that are running, but from which other brokers cannot replicate. It does
+// no I/O and reads no clock.
+//
+// Heartbeats do not reveal such a broker, because it sends them itself and they are small. Its name may not
+// resolve, or its links may drop large packets. So each broker has a [Monitor], which probes its links to other
+// brokers once something has failed. Heartbeats carry each monitor's [Report] to the controller, which decides by
+// the [Graph] of all reports. A healthy cluster sends no probes.
+//
+// A link leads from the broker that fetches to the broker that responds.
+//
+//	N1  A link is suspect from a failed fetch or probe until a probe succeeds. It is probed meanwhile. While any
+//	    link is suspect, the controller asks all brokers to probe all their links (a survey).
+//	N2  A probe is a fetch without partitions, padded in both directions to more than a packet. It takes the
+//	    path of real fetches, and needs no disk. A large fetch response counts as a successful probe.
+//	N3  A broker is unreachable once at least two probes in a row have failed, over twice the probe timeout.
+//	    A dead broker is therefore fenced first.
+//	N4  A broker is reachable if a probe has succeeded more recently than any verdict of N3 could form, and none
+//	    has failed for as long as such a verdict can be outdated. Faults that begin or end on several links at
+//	    once thus never make one link look better than another.
+//	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable. A
+//	    missing report, as from release 0.6.0, counts in its favour.
+//	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.
+//	N7  A broker that lacks committed metadata while the controller is unreachable asks to be fenced, and does
+//	    not renew its lease. It would otherwise miss its own replacement, and mislead its clients.
+//
+// Rules C31 and C32 of package control apply N5 and N6. Probes affect only who leads, never what is committed.
+package connectivity

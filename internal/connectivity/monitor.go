@@ -1,0 +1,220 @@
+package connectivity
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/partition"
+)
+
+// minFailures keeps a probe that has timed out while its own process was suspended from deciding anything.
+const minFailures = 2
+
+// A Monitor tracks the links from one broker to the others. It is not safe for concurrent use.
+type Monitor struct {
+	self        partition.BrokerID
+	timeout     time.Duration
+	links       map[partition.BrokerID]*link
+	surveyUntil time.Time
+}
+
+// A link is the state of the path to one other broker.
+type link struct {
+	epoch partition.BrokerEpoch // of the incarnation that is probed; 0 while the broker is fenced
+
+	// suspect outlasts the fencing and the restart of the other broker, which rarely fix a network. The
+	// balancer would otherwise return leadership to it before anybody had probed it again.
+	suspect     bool
+	unreachable bool
+
+	probing      bool
+	sendsJumbo   bool // the next probe is the second of a pair
+	lastProbe    time.Time
+	failures     int // since lastSuccess
+	failingSince time.Time
+	lastFailure  time.Time
+	lastSuccess  time.Time
+}
+
+// NewMonitor returns the monitor of broker self. timeout is that of a probe, and must not be shorter than the
+// session timeout.
+func NewMonitor(self partition.BrokerID, timeout time.Duration) *Monitor {
+	return &Monitor{self: self, timeout: timeout, links: make(map[partition.BrokerID]*link)}
+}
+
+func (m *Monitor) link(to partition.BrokerID) *link {
+	if m.links[to] == nil {
+		m.links[to] = new(link)
+	}
+	return m.links[to]
+}
+
+// Suspect records that a request to a broker has failed.
+func (m *Monitor) Suspect(to partition.BrokerID) {
+	if to != m.self && to != partition.NoBroker {
+		m.link(to).suspect = true
+	}
+}
+
+// Survey records that the controller has asked for probes of all links. The request expires unless it is repeated.
+func (m *Monitor) Survey(now time.Time) { m.surveyUntil = now.Add(m.timeout) }
+
+// RecordTransfer records that a fetch has returned that many bytes. It reports whether the broker was unreachable.
+func (m *Monitor) RecordTransfer(now time.Time, from partition.BrokerID, bytes int) (recovered bool) {
+	l := m.links[from]
+	return l != nil && bytes >= JumboProbeBytes && l.recordSuccess(now)
+}
+
+// StartProbes returns the probes to send now, and when to call it again. The caller must pass the result of each
+// probe to [Monitor.EndProbe]. If next is zero, only another input or a change of brokers makes a probe due.
+func (m *Monitor) StartProbes(now time.Time, brokers []partition.Broker) (probes []Probe, next time.Time) {
+	m.updateBrokers(brokers)
+	for _, to := range slices.Sorted(maps.Keys(m.links)) {
+		l := m.links[to]
+		due, wanted := m.nextProbeTime(now, l)
+		switch {
+		case !wanted:
+		case !now.Before(due):
+			probes = append(probes, m.startProbe(now, to, l))
+		case next.IsZero() || due.Before(next):
+			next = due
+		}
+	}
+	return probes, next
+}
+
+// updateBrokers discards the results that concern a fenced broker or an earlier incarnation.
+func (m *Monitor) updateBrokers(brokers []partition.Broker) {
+	maps.DeleteFunc(m.links, func(id partition.BrokerID, _ *link) bool {
+		return !slices.ContainsFunc(brokers, func(b partition.Broker) bool { return b.ID == id })
+	})
+	for _, b := range brokers {
+		if b.ID == m.self {
+			continue
+		}
+		epoch := b.Epoch
+		if b.Fenced {
+			epoch = 0
+		}
+		if l := m.link(b.ID); l.epoch != epoch {
+			*l = link{epoch: epoch, suspect: l.suspect}
+		}
+	}
+}
+
+func (m *Monitor) nextProbeTime(now time.Time, l *link) (due time.Time, wanted bool) {
+	switch {
+	case l.epoch == 0 || l.probing:
+		return time.Time{}, false
+	case l.sendsJumbo:
+		return now, true
+	case l.suspect:
+		return l.lastProbe.Add(m.timeout / 3), true
+	}
+	return l.lastProbe.Add(m.timeout), now.Before(m.surveyUntil)
+}
+
+func (m *Monitor) startProbe(now time.Time, to partition.BrokerID, l *link) Probe {
+	p := Probe{To: to, Bytes: probeBytes, Timeout: m.timeout, MayQueue: !l.unreachable, epoch: l.epoch, sent: now}
+	if l.sendsJumbo {
+		p.Bytes = JumboProbeBytes
+	}
+	l.probing = true
+	l.sendsJumbo = false
+	l.lastProbe = now
+	return p
+}
+
+// A Change is the effect of a probe on its link.
+type Change uint8
+
+// The effects of a probe.
+const (
+	Unchanged Change = iota
+	BecameUnreachable
+	Recovered
+)
+
+// EndProbe records the result of a probe. slack is the time by which busy processes extend timeouts.
+func (m *Monitor) EndProbe(now time.Time, p Probe, succeeded bool, slack time.Duration) Change {
+	l := m.links[p.To]
+	if l == nil || l.epoch != p.epoch || !l.lastProbe.Equal(p.sent) {
+		return Unchanged
+	}
+	l.probing = false
+	switch {
+	case succeeded && p.Bytes == probeBytes && now.Sub(p.sent) < m.timeout/jumboSpeedMargin:
+		l.sendsJumbo = true
+	case succeeded:
+		if l.recordSuccess(now) {
+			return Recovered
+		}
+	case l.lastSuccess.After(p.sent): // records have arrived meanwhile
+	default:
+		l.recordFailure(now, p.sent)
+		if !l.unreachable && l.failures >= minFailures && now.Sub(l.failingSince) >= m.verdictDelay()+slack {
+			l.unreachable = true
+			return BecameUnreachable
+		}
+	}
+	return Unchanged
+}
+
+func (m *Monitor) verdictDelay() time.Duration { return 2 * m.timeout }
+
+func (l *link) recordSuccess(now time.Time) (recovered bool) {
+	recovered = l.unreachable
+	l.suspect = false
+	l.unreachable = false
+	l.failures = 0
+	l.lastSuccess = now
+	return recovered
+}
+
+func (l *link) recordFailure(now, sent time.Time) {
+	if l.failures == 0 {
+		l.failingSince = sent
+	}
+	l.suspect = true
+	l.failures++
+	l.lastFailure = now
+}
+
+// Report returns the state of the links, or nil if there is nothing to report.
+func (m *Monitor) Report(now time.Time) *Report {
+	var r Report
+	for _, to := range slices.Sorted(maps.Keys(m.links)) {
+		l := m.links[to]
+		if l.epoch == 0 {
+			continue
+		}
+		r.HasSuspects = r.HasSuspects || l.suspect
+		switch {
+		case l.unreachable:
+			r.Unreachable = append(r.Unreachable, to)
+		case m.isReachable(now, l):
+			r.Reachable = append(r.Reachable, to)
+		}
+	}
+	if !r.HasSuspects && len(r.Reachable) == 0 {
+		return nil
+	}
+	return &r
+}
+
+// isReachable implements N4. A success lasts for one and a half intervals of a survey.
+func (m *Monitor) isReachable(now time.Time, l *link) bool {
+	return now.Before(l.lastSuccess.Add(m.timeout*3/2)) && !now.Before(l.lastFailure.Add(m.verdictDelay()))
+}
+
+// MissesMetadata is called when a heartbeat's response names an entry that this broker has yet to apply. It reports
+// whether rule N7 applies. The controller holds the response for a while unless the broker is fenced, so only then
+// is it normal to be behind.
+func (m *Monitor) MissesMetadata(controller partition.BrokerID, isFenced bool) bool {
+	if !isFenced {
+		m.Suspect(controller)
+	}
+	l := m.links[controller]
+	return l != nil && l.unreachable
+}

@@ -1,0 +1,49 @@
+package connectivity
+
+import (
+	"slices"
+
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport/wire"
+)
+
+const maxReportedBrokers = 1 << 16
+
+// A Report is what one broker knows about its links. A broker that is in neither list has not been probed lately,
+// or with mixed results. A Report is immutable, and nil is the empty one.
+type Report struct {
+	Reachable   []partition.BrokerID // by N4, in ascending order
+	Unreachable []partition.BrokerID // by N3, in ascending order
+	HasSuspects bool                 // a link needs a survey (N1)
+}
+
+// Reaches reports whether a broker is known to be reachable.
+func (r *Report) Reaches(id partition.BrokerID) bool {
+	return r != nil && slices.Contains(r.Reachable, id)
+}
+
+// CannotReach reports whether a broker is known to be unreachable.
+func (r *Report) CannotReach(id partition.BrokerID) bool {
+	return r != nil && slices.Contains(r.Unreachable, id)
+}
+
+// Encode appends r, which must not be nil, to w.
+func (r *Report) Encode(w *wire.Writer) {
+	for _, list := range [][]partition.BrokerID{r.Reachable, r.Unreachable} {
+		w.Count(len(list))
+		for _, id := range list {
+			w.Int32(int32(id))
+		}
+	}
+	w.Bool(r.HasSuspects)
+}
+
+// DecodeReport is the inverse of [Report.Encode].
+func DecodeReport(r *wire.Reader) *Report {
+	readID := func() partition.BrokerID { return partition.BrokerID(r.Int32()) }
+	return &Report{
+		Reachable:   wire.List(r, maxReportedBrokers, 4, readID),
+		Unreachable: wire.List(r, maxReportedBrokers, 4, readID),
+		HasSuspects: r.Bool(),
+	}
+}

@@ -1,0 +1,71 @@
+package control
+
+import (
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/connectivity"
+	"github.com/samsalog/samsa/partition"
+)
+
+// This file replaces leaders and controllers that other brokers cannot reach (rules C31 and C32).
+
+// minTermSessions is how many session timeouts a term must have lasted before its controller steps down. The voters
+// that seem to be better off may be dead, and each attempt leaves the cluster without a controller for a while.
+const minTermSessions = 5
+
+// recordLinks stores a broker's report, which may be nil.
+func (c *Controller) recordLinks(id partition.BrokerID, report *connectivity.Report) {
+	if c.links.Update(id, report) {
+		c.markAllPartitionsDirty()
+	}
+}
+
+// replaceCutOffLeader elects another member of the ISR if too few replicas can fetch from the leader, and enough
+// can fetch from that member. The entry must not change the partition otherwise.
+func (p *metadataPlan) replaceCutOffLeader(id partition.ID, s *partition.State) {
+	table, links := p.controller.table, p.controller.links
+	if !links.HasFaults() || s.Leader == partition.NoBroker {
+		return
+	}
+	replicas := slices.DeleteFunc(connectivity.UsableReplicas(s, table.Broker), func(b partition.BrokerID) bool {
+		return b != s.Leader && !p.isBrokerActive(b) // the entry may fence it
+	})
+	required := min(p.minISR(id), len(s.Replicas))
+	if !links.IsCutOff(s.Leader, replicas, required) {
+		return
+	}
+	candidates := filterBrokers(replicas, func(b partition.BrokerID) bool {
+		return b != s.Leader && slices.Contains(s.ISR, b) && p.isActiveWithDiskSpace(b)
+	})
+	successor := links.Successor(candidates, replicas, required)
+	if successor == partition.NoBroker {
+		return
+	}
+	// The successor would otherwise wait for these members until they had lagged for long enough.
+	unable := links.UnableToReach(successor, s.ISR)
+	isr := filterBrokers(s.ISR, func(b partition.BrokerID) bool { return !slices.Contains(unable, b) })
+	p.planPartitionChange(id, s, partition.Change{ISR: isr, Prefer: successor})
+	p.addEvent(Event{Kind: LeaderCutOff, Broker: s.Leader, Partition: id})
+}
+
+// ShouldStepDown reports whether too few voters can reach this controller to commit a large entry, while another
+// voter may do better (rule C32). If so, the host makes the quorum elect another leader.
+//
+// A voter without a report counts as reaching all others, because it may be fenced or unregistered for the very
+// reason that this controller cannot commit.
+func (c *Controller) ShouldStepDown(now time.Time, voters []partition.BrokerID) bool {
+	if !c.links.HasFaults() || now.Sub(c.termStart) < minTermSessions*c.cfg.Session {
+		return false
+	}
+	majority := len(voters)/2 + 1
+	active := filterBrokers(voters, func(b partition.BrokerID) bool { return b == c.self || c.isBrokerActive(b) })
+	others := filterBrokers(voters, func(b partition.BrokerID) bool { return b != c.self })
+	mayBeElected := func(candidate partition.BrokerID) bool {
+		supporters := filterBrokers(others, func(b partition.BrokerID) bool {
+			return b == candidate || c.links[b] == nil || c.links[b].Reaches(candidate)
+		})
+		return len(supporters) >= majority
+	}
+	return c.links.IsCutOff(c.self, active, majority) && slices.ContainsFunc(others, mayBeElected)
+}
