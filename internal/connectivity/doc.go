@@ -20,8 +20,9 @@
 //	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable. A
 //	    missing report, as from release 0.6.0, counts in its favour.
 //	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.
-//	N7  A broker that lacks committed metadata while the controller is unreachable asks to be fenced, and does
-//	    not renew its lease. It would otherwise miss its own replacement, and mislead its clients.
+//	N7  A broker that has not received committed metadata for a probe timeout, while the controller is
+//	    unreachable, asks to be fenced and does not renew its lease. It would otherwise miss its own
+//	    replacement, and mislead its clients.
 //
 // Rules C31 and C32 of package control apply N5 and N6. Probes affect only who leads, never what is committed.
 package connectivity

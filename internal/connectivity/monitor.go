@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -17,6 +18,9 @@ type Monitor struct {
 	timeout     time.Duration
 	links       map[partition.BrokerID]*link
 	surveyUntil time.Time
+
+	metadata    MetadataProgress // from the latest heartbeat
+	behindSince time.Time        // since when the metadata has been behind without advancing; zero if it is current
 }
 
 // A link is the state of the path to one other broker.
@@ -208,13 +212,33 @@ func (m *Monitor) isReachable(now time.Time, l *link) bool {
 	return now.Before(l.lastSuccess.Add(m.timeout*3/2)) && !now.Before(l.lastFailure.Add(m.verdictDelay()))
 }
 
-// MissesMetadata is called when a heartbeat's response names an entry that this broker has yet to apply. It reports
-// whether rule N7 applies. The controller holds the response for a while unless the broker is fenced, so only then
-// is it normal to be behind.
-func (m *Monitor) MissesMetadata(controller partition.BrokerID, isFenced bool) bool {
-	if !isFenced {
-		m.Suspect(controller)
+// A MetadataProgress is what a broker learns about its metadata from a heartbeat that the controller has accepted.
+type MetadataProgress struct {
+	Controller partition.BrokerID
+	Applied    log.Offset // by this broker
+	Committed  log.Offset // when the controller received the heartbeat
+	IsFenced   bool
+}
+
+// RecordMetadataProgress makes the link to the controller suspect if this broker is behind. The controller holds
+// the response to an unfenced broker for long enough that it should not be.
+func (m *Monitor) RecordMetadataProgress(now time.Time, p MetadataProgress) {
+	isBehind := p.Applied < p.Committed
+	if isBehind && !p.IsFenced {
+		m.Suspect(p.Controller)
 	}
+	switch {
+	case !isBehind:
+		m.behindSince = time.Time{}
+	case m.behindSince.IsZero() || p.Controller != m.metadata.Controller || p.Applied != m.metadata.Applied:
+		m.behindSince = now
+	}
+	m.metadata = p
+}
+
+// MissesMetadata reports whether rule N7 applies to this broker under the given controller.
+func (m *Monitor) MissesMetadata(now time.Time, controller partition.BrokerID) bool {
 	l := m.links[controller]
-	return l != nil && l.unreachable
+	isStuck := !m.behindSince.IsZero() && now.Sub(m.behindSince) >= m.timeout
+	return isStuck && controller == m.metadata.Controller && l != nil && l.unreachable
 }

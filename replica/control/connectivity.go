@@ -42,9 +42,8 @@ func (p *metadataPlan) replaceCutOffLeader(id partition.ID, s *partition.State) 
 	if successor == partition.NoBroker {
 		return
 	}
-	// The successor would otherwise wait for these members until they had lagged for long enough.
-	unable := links.UnableToReach(successor, s.ISR)
-	isr := filterBrokers(s.ISR, func(b partition.BrokerID) bool { return !slices.Contains(unable, b) })
+	// The successor would wait for any other member until that had lagged for long enough.
+	isr := filterBrokers(s.ISR, func(b partition.BrokerID) bool { return b == successor || links[b].Reaches(successor) })
 	p.planPartitionChange(id, s, partition.Change{ISR: isr, Prefer: successor})
 	p.addEvent(Event{Kind: LeaderCutOff, Broker: s.Leader, Partition: id})
 }

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
+	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/connectivity"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
@@ -65,20 +67,28 @@ func (c *sharedNodeState) logLinkRecovery(to partition.BrokerID) {
 	c.logger.Info("broker is reachable again", "broker", to)
 }
 
-// updateLinks passes an accepted heartbeat's response to the monitor, and applies rule N7.
-func (m *brokerMembership) updateLinks(resp control.HeartbeatResponse) {
-	applied, _ := m.Changed()
-	isBehind := applied < resp.Offset
-	controller := m.quorum.Status().Leader
-	m.isCutOffFromMetadata = false
+// recordHeartbeatResponse passes the response to an accepted heartbeat to the monitor.
+func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse) {
+	now := time.Now()
+	progress := connectivity.MetadataProgress{Controller: c.quorum.Status().Leader, Committed: resp.Offset, IsFenced: resp.Fenced}
+	progress.Applied, _ = c.Changed()
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	c.links.monitor.RecordMetadataProgress(now, progress)
 	if resp.Survey {
-		m.links.update(func(monitor *connectivity.Monitor) { monitor.Survey(time.Now()) })
+		c.links.monitor.Survey(now)
 	}
-	if isBehind {
-		m.links.update(func(monitor *connectivity.Monitor) {
-			m.isCutOffFromMetadata = monitor.MissesMetadata(controller, resp.Fenced)
-		})
+	if resp.Survey || progress.Applied < progress.Committed {
+		chans.Notify(c.links.changed)
 	}
+}
+
+// missesMetadata reports whether this broker must ask to be fenced (rule N7).
+func (c *sharedNodeState) missesMetadata() bool {
+	controller := c.quorum.Status().Leader
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	return c.links.monitor.MissesMetadata(time.Now(), controller)
 }
 
 // runProbeLoop sends the probes that are due, until the node stops. It has no timer while all links work.
@@ -119,11 +129,9 @@ func (n *Node) startProbes() time.Time {
 
 func (n *Node) probe(p connectivity.Probe) {
 	fetcher := n.replicaEnv.fetchers.forLeader(p.To)
-	timeout := p.Timeout + n.slack()
-	if p.MayQueue {
-		timeout += fetcher.extraTimeout()
-	}
-	err := n.sendProbe(p, timeout)
+	ctx, cancel := n.probeContext(p, fetcher.extraTimeout())
+	defer cancel()
+	err := n.sendProbe(ctx, p)
 	if n.ctx.Err() != nil {
 		return
 	}
@@ -145,9 +153,26 @@ func (n *Node) probe(p connectivity.Probe) {
 	}
 }
 
-func (n *Node) sendProbe(p connectivity.Probe, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(n.ctx, timeout)
-	defer cancel()
+// probeContext returns the context for a probe's call. On a slow link, the probe may wait behind a fetch for
+// queueing longer than usual. But a fetch's timeout also grows on a link that loses it. A transport that detects
+// silence tells the two apart by itself. With any other, the probe is lost once a later ping has overtaken it.
+func (n *Node) probeContext(p connectivity.Probe, queueing time.Duration) (context.Context, context.CancelFunc) {
+	timeout := p.Timeout + n.slack()
+	if !p.MayQueue || queueing == 0 {
+		return context.WithTimeout(n.ctx, timeout)
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, timeout+queueing)
+	if idle.SilenceLimitOf(n.peers) == 0 {
+		n.workers.Go(func() {
+			if sleep.For(ctx, timeout) && n.ping(ctx, p.To, queueing) == nil {
+				cancel()
+			}
+		})
+	}
+	return ctx, cancel
+}
+
+func (n *Node) sendProbe(ctx context.Context, p connectivity.Probe) error {
 	w := wire.NewWriter(nil)
 	req := replica.FetchRequest{From: n.self, BrokerEpoch: n.Epoch()}
 	req.Encode(w)

@@ -29,8 +29,6 @@ type brokerMembership struct {
 
 	leaseExpiry atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
 
-	isCutOffFromMetadata bool // see updateLinks; used only by the heartbeat loop
-
 	// metadataCache.mu guards the fields below.
 	status                  *member.Member
 	controllerCommitTimeout pace.Pace          // adaptive timeout for callControllerAndAwaitCommit
@@ -194,7 +192,7 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	req.DeletedThrough = m.roles.dirtyPartitions.DeletedThrough()
 	req.MaxPartitions, req.LevelAge = m.cfg.MaxPartitions, m.upgradeTimer.progress().Age
 	m.mu.Unlock()
-	req.WantFence = m.roles.reconciler.MustStayFenced() || m.isCutOffFromMetadata
+	req.WantFence = m.roles.reconciler.MustStayFenced() || m.missesMetadata()
 	req.Links = m.links.report()
 	req.Founder = m.MetadataLevel() < partition.NewestLevel && isFounder(m.quorum)
 	sent := time.Now()
@@ -211,9 +209,9 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 		return false, err
 	}
 	if accepted = resp.Code == partition.OK; accepted {
-		m.updateLinks(resp)
+		m.recordHeartbeatResponse(resp)
 	}
-	if accepted && !m.isCutOffFromMetadata {
+	if accepted && !m.missesMetadata() {
 		m.renewLease(sent)
 	}
 	m.mu.Lock()
