@@ -27,7 +27,8 @@ func (s *Server) handleMetadataSync(ctx context.Context, _ protocol.SyncRequest)
 	return partition.ChangeResponse{Offset: offset, Cluster: s.metadataView.Cluster()}
 }
 
-func (s *Server) handlePing(context.Context, protocol.PingRequest) protocol.PingResponse {
+func (s *Server) handlePing(_ context.Context, req protocol.PingRequest) protocol.PingResponse {
+	s.cfg.Node.ProbeBroker(req.Suspect)
 	return protocol.PingResponse{Listening: s.router.HasOpenListener()}
 }
 

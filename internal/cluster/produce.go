@@ -93,7 +93,7 @@ func (r *Router) sendBatch(ctx context.Context, st partition.State, req partitio
 	req.Encode(w)
 	m.data[0] = batch
 	f := transport.Frame{Kind: protocol.Produce.Kind, Head: w.Bytes(), Data: m.data[:], Bulk: protocol.Produce.CarriesBatches}
-	if f, err = r.call(ctx, st.Leader, f, r.sameLeaderEpoch(req.ID, st)); err != nil {
+	if f, err = r.callLeaderWithBatch(ctx, req.ID, st, f); err != nil {
 		return resp, err
 	}
 	if resp, err = protocol.Produce.DecodeResponse(f.Head); err != nil {

@@ -54,9 +54,10 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 		return resp, fmt.Errorf("no leader: %w: %w", produce.ErrNotSent, err)
 	}
 	req.Epoch = st.Epoch
-	f, stillLeader := protocol.ProduceIf.RequestFrame(req), r.sameLeaderEpoch(req.ID, st)
+	f := protocol.ProduceIf.RequestFrame(req)
 	f.Data = [][]byte{batch}
-	if f, err = r.call(ctx, st.Leader, f, stillLeader); err == nil {
+	f, err = r.callLeaderWithBatch(ctx, req.ID, st, f)
+	if err == nil {
 		resp, err = protocol.ProduceIf.DecodeResponse(f.Head)
 	}
 	switch {
@@ -74,7 +75,7 @@ func (r *Router) ProduceIf(ctx context.Context, req partition.ProduceIfRequest, 
 	r.awaitLeaderEpoch(ctx, req.ID, resp.Code, resp.Epoch)
 	// A deposed leader lacks the records of its successor, which may end at the expected offset.
 	// Leader epochs only increase, so if this one is current now, it was when the broker responded.
-	if resp.Outcome == partition.AppendAhead && !r.confirmWithController(ctx, stillLeader) {
+	if resp.Outcome == partition.AppendAhead && !r.confirmWithController(ctx, r.sameLeaderEpoch(req.ID, st)) {
 		return partition.ProduceIfResponse{ProduceResponse: partition.ProduceResponse{Code: partition.NotLeader}}, nil
 	}
 	return resp, nil

@@ -69,6 +69,8 @@ type Router struct {
 
 	acls atomic.Pointer[fetchedACLs] // only for a dialled client
 
+	lastSuspicion atomic.Pointer[time.Time] // see reportSuspect
+
 	usableIDs usableIDs   // see IsForeignID
 	servesApp atomic.Bool // see MarkApp
 

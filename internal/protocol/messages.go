@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport/wire"
 )
 
@@ -37,14 +38,35 @@ func decodeSyncRequest(head []byte) (m SyncRequest, err error) {
 	return m, err
 }
 
-// PingRequest is the request of [Ping]. It has no fields.
-type PingRequest struct{}
+// PingRequest is the request of [Ping].
+type PingRequest struct {
+	// Suspect is a leader that does not respond to the client's batches, or NoBroker. The receiver probes it.
+	Suspect partition.BrokerID
+}
 
-// Encode writes nothing.
-func (*PingRequest) Encode(*wire.Writer) {}
+// pingSuspectFieldTag is the tag of PingRequest.Suspect on the wire.
+const pingSuspectFieldTag = 1
+
+// Encode appends m to w.
+func (m *PingRequest) Encode(w *wire.Writer) {
+	if m.Suspect != partition.NoBroker {
+		w.Field(pingSuspectFieldTag, func(w *wire.Writer) { w.Int32(int32(m.Suspect)) })
+	}
+}
 
 // decodePingRequest accepts any head.
-func decodePingRequest([]byte) (PingRequest, error) { return PingRequest{}, nil }
+func decodePingRequest(head []byte) (PingRequest, error) {
+	var m PingRequest
+	err := wire.NewReader(head).Rest(func(field int, r *wire.Reader) {
+		if field == pingSuspectFieldTag {
+			m.Suspect = partition.BrokerID(r.Int32())
+		}
+	})
+	if err != nil {
+		m = PingRequest{}
+	}
+	return m, nil
+}
 
 // PingResponse is the response of [Ping].
 type PingResponse struct {

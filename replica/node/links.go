@@ -50,6 +50,21 @@ func (c *sharedNodeState) suspectLink(to partition.BrokerID) {
 	c.links.update(func(m *connectivity.Monitor) { m.Suspect(to) })
 }
 
+// ProbeBroker checks in the background whether this broker could fetch from another. It ignores an unknown ID.
+func (n *Node) ProbeBroker(id partition.BrokerID) {
+	if _, registered := n.Broker(id); registered {
+		n.suspectLink(id)
+	}
+}
+
+// UnreachableBrokers returns the running brokers from which this one cannot fetch, in ascending order.
+func (n *Node) UnreachableBrokers() []partition.BrokerID {
+	if report := n.links.report(); report != nil {
+		return report.Unreachable
+	}
+	return nil
+}
+
 // recordTransfer counts a large fetch response as a successful probe.
 func (c *sharedNodeState) recordTransfer(from partition.BrokerID, bytes int) {
 	if bytes < connectivity.JumboProbeBytes {

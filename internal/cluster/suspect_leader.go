@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/transport"
+)
+
+// If a leader's host drops large packets, batches never arrive. Its followers then have nothing to fetch, and so
+// no reason to probe it (rule N1 of package connectivity). The client therefore asks one of them to. The client's
+// word decides nothing, because the fault may be its own.
+
+const (
+	// singlePacketBytes is the size of a batch that passes any link together with its headers.
+	singlePacketBytes = 1000
+
+	suspicionDelay       = time.Second     // for which a batch must be without a response
+	minSuspicionInterval = 5 * time.Second // slow acknowledgements are normal on a slow disk or link
+)
+
+// callLeaderWithBatch is [Router.call] for a request with one batch.
+func (r *Router) callLeaderWithBatch(ctx context.Context, id partition.ID, st partition.State, f transport.Frame) (transport.Frame, error) {
+	stillLeader := r.sameLeaderEpoch(id, st)
+	if len(f.Data[0]) <= singlePacketBytes || len(st.ISR) < 2 {
+		return r.call(ctx, st.Leader, f, stillLeader)
+	}
+	leader, isr := st.Leader, st.ISR
+	overdue := time.AfterFunc(suspicionDelay, func() { r.reportSuspect(leader, isr) })
+	got, err := r.call(ctx, leader, f, stillLeader)
+	if err == nil || ctx.Err() != nil || errors.Is(err, transport.ErrGone) || !stillLeader() {
+		overdue.Stop()
+	}
+	return got, err
+}
+
+// reportSuspect asks another member of the ISR to probe the leader.
+func (r *Router) reportSuspect(leader partition.BrokerID, isr []partition.BrokerID) {
+	now, last := time.Now(), r.lastSuspicion.Load()
+	if last != nil && now.Sub(*last) < minSuspicionInterval || !r.lastSuspicion.CompareAndSwap(last, &now) {
+		return
+	}
+	follower := isr[slices.IndexFunc(isr, func(id partition.BrokerID) bool { return id != leader })]
+	ctx, cancel := context.WithTimeout(r.ctx, pingTimeout)
+	defer cancel()
+	ping := protocol.Ping.RequestFrame(protocol.PingRequest{Suspect: leader})
+	_, _ = r.call(ctx, follower, ping, func() bool { return true }) // the batch's next attempt repeats it
+}
