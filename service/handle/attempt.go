@@ -44,6 +44,7 @@ type workers struct {
 	peers                  peerTypes
 
 	outages evidenceByRoute // guarded by the monitor; used only with Config.MaxOutage
+	streaks failureStreaks
 }
 
 // A failureState describes the failed attempts of one partition.
@@ -245,6 +246,9 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 	counted := outcomePostponed
 	s.failures.lastError = cmp.Or(res.errText, s.failures.lastError)
 	s.failures.open.update(it, &res)
+	if res.reportable {
+		w.streaks.recordFailure(it.Route, now)
+	}
 	it.Shortage = res.shortage()
 	writeFailures := s.failures.deadLetterWrites[it]
 	delete(s.failures.deadLetterWrites, it)
@@ -253,6 +257,7 @@ func (w *workers) applyResult(s *partitionState, it *window.Item, res attemptRes
 		s.window.Handled(now, it)
 		if !res.forwardedToOtherMember && !res.skipped {
 			w.recordSuccess(it, now)
+			w.streaks.recordSuccess(it.Route)
 		}
 		if s.isRequeueTopic {
 			if source := w.partitions[samsa.TopicPartition{Topic: it.Record.Topic, Partition: it.Record.Partition}]; source != nil {

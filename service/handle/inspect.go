@@ -20,6 +20,7 @@ type inspector struct {
 	dispatcher *dispatcher
 	outbox     *outbox
 	keeper     *stateKeeper // nil unless the handler has state
+	streaks    failureStreaks
 }
 
 // addGauges adds the runner's current numbers of running handlers, unfinished records and paused
@@ -101,7 +102,20 @@ func (in *inspector) pauseCause() error {
 func (in *inspector) heartbeatDiagnostics() string {
 	report := in.diagnose()
 	report.Keys = in.keeper.keyUsage()
-	return report.EncodeWith(in.jobActivity())
+	activity := in.jobActivity()
+	activity.FailingFor = in.failingFor(report.Failure.Attempt > 0)
+	return report.EncodeWith(activity)
+}
+
+// failingFor returns for how long a route has failed on every record, or 0.
+func (in *inspector) failingFor(retrying bool) time.Duration {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	age := in.streaks.longest(time.Now(), retrying)
+	if age > 0 {
+		in.tickers.diagnosticsChanged() // the streak grows or expires as time passes
+	}
+	return age
 }
 
 func (in *inspector) jobActivity() *diagnostics.Activity {

@@ -75,13 +75,14 @@ func newRunner(m *member, res resources) *runner {
 		member: m, committer: committer, outbox: outbox, trigger: outputTrigger,
 		validator: res.deadLetterProducer, transactorRequests: make(chan chan error), transactorReady: make(chan struct{}),
 	}
+	streaks := make(failureStreaks)
 	workers := &workers{
 		member: m, mu: mu, partitions: partitions, backoff: backoff, deadLetters: deadLetters, requeuer: requeuer, memory: memory,
 		dispatcher: dispatcher, committer: committer, outbox: outbox, outputCommitter: outputCommitter,
-		handlers: res.handlers, isolationLock: res.isolationLock,
+		handlers: res.handlers, isolationLock: res.isolationLock, streaks: streaks,
 	}
 	stateKeeper := newStateKeeper(m, mu, partitions, dispatcher, outputCommitter, res.waitLogProducer)
-	inspector := &inspector{member: m, mu: mu, partitions: partitions, dispatcher: dispatcher, outbox: outbox, keeper: stateKeeper}
+	inspector := &inspector{member: m, mu: mu, partitions: partitions, dispatcher: dispatcher, outbox: outbox, keeper: stateKeeper, streaks: streaks}
 	maintainer := &maintainer{
 		member: m, mu: mu, partitions: partitions, requeuer: requeuer, dispatcher: dispatcher, mover: mover, inspector: inspector,
 		trigger: newTrigger(),

@@ -128,6 +128,7 @@ func (c *collector) describeGroup(ctx context.Context, name string) (Group, []ba
 			report.Merge(diagnostics.Parse(m.Diagnostics))
 			if activity := diagnostics.ParseActivity(m.Diagnostics); activity != nil {
 				g.Outputs = append(g.Outputs, activity.Outputs...) // see resolveOutputs
+				g.FailingFor = max(g.FailingFor, activity.FailingFor)
 			}
 		}
 		member := c.memberInfo(m)

@@ -87,7 +87,9 @@ func (s *snapshot) evaluateGroups() {
 		if _, ok := topics.ParseSchedulerGroup(g.Name); ok { // see evaluateJobs
 			continue
 		}
-		if !g.Paused { // see evaluatePauses
+		if g.Paused { // see evaluatePauses
+			g.FailingFor = 0
+		} else {
 			s.evaluateProgress(g)
 		}
 		s.evaluateCommits(g)

@@ -169,6 +169,11 @@ type Group struct {
 	Stalled    bool      // the report has a problem of kind StalledGroup for this group
 	Paused     bool      `json:",omitempty"` // by jobs.Pause
 
+	// FailingFor is the time for which a handler, or one route of a mux or a process, has failed on every record
+	// in one member. It is 0 until the failures span a minute, while the group is paused, and on Apache Kafka.
+	// It affects no problem's severity.
+	FailingFor time.Duration `json:",omitempty"`
+
 	DeadLetters     int  // -1 if unknown
 	MoreDeadLetters bool // counting stopped early, so DeadLetters is a lower bound
 

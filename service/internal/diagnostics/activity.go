@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
@@ -17,6 +18,9 @@ type Activity struct {
 	Attempts []Attempt   `json:"attempts,omitempty"`
 	Errors   []LastError `json:"errors,omitempty"`
 	Outputs  []string    `json:"outputs,omitempty"` // the OutputDigest of each topic that the member has written
+
+	// FailingFor is the time for which a route has failed on every record. It is 0 during the first minute.
+	FailingFor time.Duration `json:"failing_ns,omitempty"`
 
 	// These count the elements that did not fit.
 	MoreAttempts int `json:"more_attempts,omitempty"`
@@ -82,13 +86,16 @@ func (a *Activity) Partition(p Position) samsa.TopicPartition {
 // shortened returns a without a quarter of its errors, or else of its attempts, or else of its outputs.
 func (a *Activity) shortened() *Activity {
 	if len(a.Attempts)+len(a.Errors) == 0 {
-		return &Activity{Outputs: a.Outputs[:len(a.Outputs)*3/4], MoreAttempts: a.MoreAttempts, MoreErrors: a.MoreErrors}
+		return &Activity{Outputs: a.Outputs[:len(a.Outputs)*3/4], FailingFor: a.FailingFor, MoreAttempts: a.MoreAttempts, MoreErrors: a.MoreErrors}
 	}
 	attempts, errors := a.Attempts, a.Errors[:len(a.Errors)*3/4]
 	if len(a.Errors) == 0 {
 		attempts = attempts[:len(attempts)*3/4]
 	}
-	short := &Activity{Outputs: a.Outputs, MoreAttempts: a.MoreAttempts + len(a.Attempts) - len(attempts), MoreErrors: a.MoreErrors + len(a.Errors) - len(errors)}
+	short := &Activity{
+		Outputs: a.Outputs, FailingFor: a.FailingFor,
+		MoreAttempts: a.MoreAttempts + len(a.Attempts) - len(attempts), MoreErrors: a.MoreErrors + len(a.Errors) - len(errors),
+	}
 	for _, attempt := range attempts {
 		short.AddAttempt(Record{a.Topics[attempt.Topic], attempt.Partition, attempt.Offset}, attempt)
 	}
