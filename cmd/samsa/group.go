@@ -10,12 +10,14 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/deploy"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/handle/window"
+	"github.com/samsalog/samsa/service/health"
 )
 
 // groupInfo returns the state of a group, or an error if the group does not exist.
@@ -54,7 +56,14 @@ func showGroup(f *flagSet) func(*invocation) error {
 			if err != nil && *maxAge > 0 {
 				return err
 			}
-			counted := c.countLags(info)
+			report := c.checkHealthForGroup(info)
+			if err := c.printFailingHandlers(report, info.Name, topics.InputGroup(info.Name), topics.TimerGroup(info.Name)); err != nil {
+				return err
+			}
+			counted := c.countLags(info, report)
+			if state := triage.States(report)[info.Name]; state != "" {
+				info.Status += ", " + string(state)
+			}
 			for i, p := range info.Partitions {
 				_, info.Partitions[i].Lag = window.Lag(p)
 			}
@@ -69,14 +78,25 @@ func showGroup(f *flagSet) func(*invocation) error {
 	}
 }
 
+// checkHealthForGroup returns as much of a report as a person's view of a group needs. It is empty for a script.
+func (c *invocation) checkHealthForGroup(info samsa.GroupInfo) health.Report {
+	runsHandlers := len(info.Members) > 0 && slices.Contains(c.client.Topics(), topics.DeadLetterTopic(info.Name))
+	if !c.printsForPerson() || !runsHandlers && !slices.ContainsFunc(info.Partitions, mayCountMarkers) {
+		return health.Report{}
+	}
+	return c.checkHealth(!runsHandlers)
+}
+
+func mayCountMarkers(p samsa.GroupPartition) bool { return p.Lag > 1 }
+
 // countLags formats the lags that may include transaction markers. It returns none for a script, which
 // expects plain numbers.
-func (c *invocation) countLags(info samsa.GroupInfo) map[samsa.TopicPartition]string {
-	behind := slices.DeleteFunc(slices.Clone(info.Partitions), func(p samsa.GroupPartition) bool { return p.Lag <= 1 })
+func (c *invocation) countLags(info samsa.GroupInfo, report health.Report) map[samsa.TopicPartition]string {
+	behind := slices.DeleteFunc(slices.Clone(info.Partitions), func(p samsa.GroupPartition) bool { return !mayCountMarkers(p) })
 	if len(behind) == 0 || !c.printsForPerson() {
 		return nil
 	}
-	counter := recordcount.New(c.client, c.checkHealth(true), nil)
+	counter := recordcount.New(c.client, report, nil)
 	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
 	defer cancel()
 	counted := make(map[samsa.TopicPartition]string)

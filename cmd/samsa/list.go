@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
@@ -75,12 +76,22 @@ func listGroups(f *flagSet) func(*invocation) error {
 		if topicExists := memberOf(c.client.Topics()); !*all {
 			names = slices.DeleteFunc(names, func(name string) bool { return topics.ParentOfGroup(name, topicExists) != "" })
 		}
+		if err := c.printFailingHandlers(report, names...); err != nil {
+			return err
+		}
+		handlers := triage.States(report)
+		isFailing := func(name string) bool { return handlers[name] == triage.Failing }
+		failing := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isFailing(name) })
+		names = append(failing, slices.DeleteFunc(names, isFailing)...)
 		return cli.PrintList(&c.Console, names, []any{"GROUP", "STATE", "MEMBERS", "LAG", "OLDEST", "DEAD LETTERS"}, func(name string) []any {
 			g := groups[name]
 			if g.Status == "" {
 				return []any{name, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell, cli.UnknownCell}
 			}
 			state, age, dead := g.Status, "-", formatCount(int64(g.DeadLetters))
+			if handlers[name] != "" {
+				state += ", " + string(handlers[name])
+			}
 			if g.Stalled {
 				state += ", stalled"
 			}

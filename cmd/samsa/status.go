@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cli"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -77,7 +78,7 @@ func (c *invocation) printStatus(report health.Report, failOn health.Severity) e
 	}
 	table := status.writeScriptTable
 	if c.printsForPerson() {
-		table = status.writeReport
+		table = func(row func(...any)) { status.writeReport(triage.Problems(report), row) }
 	}
 	if err := c.PrintJSONOrTable(status, table); err != nil {
 		return err
@@ -126,8 +127,25 @@ func (s statusJSON) findings() (lines []string) {
 	return lines
 }
 
-// writeReport writes the whole status for a person.
-func (s statusJSON) writeReport(row func(...any)) {
+// writeReport writes the whole status for a person. It begins with the problems if a handler is failing,
+// because the brokers then look healthy.
+func (s statusJSON) writeReport(problems []triage.Problem, row func(...any)) {
+	if slices.ContainsFunc(problems, triage.Problem.IsFailing) {
+		writeProblems(problems, row)
+		row()
+		s.writeCluster(row)
+		return
+	}
+	s.writeCluster(row)
+	row()
+	if len(problems) == 0 {
+		row("No problems.")
+	}
+	writeProblems(problems, row)
+}
+
+// writeCluster writes the brokers, the tolerance, the backups and the resize for a person.
+func (s statusJSON) writeCluster(row func(...any)) {
 	row("BROKER", "ADDRESS", "STATE", "LEADS", "REPLICAS", "VOTE", "DISK")
 	for i, b := range s.Brokers {
 		state := formatBrokerState(b, s.Controller)
@@ -151,14 +169,6 @@ func (s statusJSON) writeReport(row func(...any)) {
 		for _, obstacle := range s.Resize.Waiting {
 			row("  waiting: " + cli.ReferToCommands(obstacle))
 		}
-	}
-	row()
-	if len(s.Problems) == 0 {
-		row("No problems.")
-	}
-	for _, p := range s.Problems {
-		row(strings.ToUpper(p.Severity.String()), cli.ReferToCommands(p.Message))
-		row("", p.Remedy)
 	}
 }
 

@@ -70,6 +70,7 @@ func (p *server) flowView(_ context.Context, s *snapshot, r request) (view, erro
 			selected[i], d.Unconnected = false, append(d.Unconnected, n.Name)
 		}
 	}
+	sortByRank(d.Groups, func(n flowNode) int { return failingFirst(n.isFailing()) })
 	d.UnconnectedCount, d.Unconnected = len(d.Unconnected), d.Unconnected[:min(len(d.Unconnected), maxUnconnectedRows)]
 	if !d.Focused {
 		seeds = nil

@@ -44,7 +44,8 @@ type flowEdge struct {
 	Returns bool
 }
 
-// newFlowDiagrams lays out the selected nodes, with the largest part first. degrees has the number of edges of each node.
+// newFlowDiagrams lays out the selected nodes, with the parts that have a failing handler first, and then the largest.
+// degrees has the number of edges of each node.
 func newFlowDiagrams(f *flowGraph, selected []bool, inFocus, degrees []int) (all []flowDiagram) {
 	var nodes []int
 	for i := range f.nodes {
@@ -62,6 +63,7 @@ func newFlowDiagrams(f *flowGraph, selected []bool, inFocus, degrees []int) (all
 		all = append(all, newFlowDiagram(shown.Subgraph(component), boxes))
 	}
 	slices.SortStableFunc(all, func(a, b flowDiagram) int { return len(b.Nodes) - len(a.Nodes) })
+	sortByRank(all, func(d flowDiagram) int { return failingFirst(slices.ContainsFunc(d.Nodes, flowBox.isFailing)) })
 	return all
 }
 

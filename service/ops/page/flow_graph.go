@@ -70,6 +70,16 @@ func newFlowGraph(s *snapshot) *flowGraph {
 	return f
 }
 
+func (n flowNode) isFailing() bool { return n.Topic == nil && n.rank == rankFailing }
+
+// failingFirst ranks a node or a diagram by whether it has a failing handler.
+func failingFirst(isFailing bool) int {
+	if isFailing {
+		return 0
+	}
+	return 1
+}
+
 func (f *flowGraph) addGroup(node int, g groupRow) {
 	n := &f.nodes[node]
 	n.IsProcess, n.rank = n.IsProcess || g.Name != n.Name, min(n.rank, groupRank(g))

@@ -76,9 +76,10 @@ func (s support) withTopic(t topicRow) support {
 	return s
 }
 
-// isAffectedBy reports whether a problem concerns one of the supporting topics, or the scheduler.
+// isAffectedBy reports whether a problem concerns one of the supporting topics or groups.
 func (s support) isAffectedBy(p health.Problem) bool {
 	return s.Scheduler != nil && concernsGroup(p, s.Scheduler.Name) ||
+		slices.ContainsFunc(s.Groups, func(g *groupRow) bool { return concernsGroup(p, g.Name) }) ||
 		slices.ContainsFunc(s.Topics, func(t topicRow) bool { return concernsTopic(p, t.Config.Name) })
 }
 

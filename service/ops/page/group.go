@@ -54,7 +54,7 @@ func (p *server) groupView(ctx context.Context, s *snapshot, r request) (view, e
 		}
 	}
 	g := groupPageData{groupRow: row, Process: s.processOf(name), Chart: newChart("Lag in records", row.lag)}
-	g.Problems = newProblemList(s.Problems, func(p health.Problem) bool { return concernsGroup(p, name) || row.Support.isAffectedBy(p) })
+	g.Problems = newProblemList(s.Report, func(p health.Problem) bool { return concernsGroup(p, name) || row.Support.isAffectedBy(p) })
 	g.Cron, g.CronRequested = p.withStoredSchedule(ctx, name, row.Cron()), r.Get("outcome") == string(RunCron)
 	tabs := ""
 	if s.hasHandlers(name) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/service/health"
 	"github.com/samsalog/samsa/service/jobs"
 )
@@ -37,10 +38,14 @@ func withoutContents(rec samsa.Record) samsa.Record {
 // because their wording may change.
 func hideHandlerErrors(problems []health.Problem) {
 	for i, p := range problems {
-		if p.Kind == health.FailingHandler || p.Kind == health.RetryingGroup {
-			problems[i].Message = fmt.Sprintf("The handlers of group %s are retrying records.", p.Group)
-			problems[i].Remedy = "This page hides their errors. Find them in the program's log, or with `samsa status`."
+		if !triage.IsRetry(p.Kind) {
+			continue
 		}
+		problems[i].Message = fmt.Sprintf("The handlers of group %s are retrying records.", p.Group)
+		if p.Kind == health.WaitingRecords {
+			problems[i].Message += " Those will become dead letters unless an outage or a deploy ends."
+		}
+		problems[i].Remedy = "This page hides their errors. Find them in the program's log, or with `samsa status`."
 	}
 }
 

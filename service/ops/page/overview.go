@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/service/health"
@@ -63,7 +64,7 @@ func (p *server) overviewView(ctx context.Context, s *snapshot, r request) (view
 	q := r.query
 	o := overviewPageData{
 		Cluster: s.Cluster, Tolerance: s.Tolerance, Resize: s.resize, ResizeErr: s.resizeErr, GroupsErr: s.GroupsError,
-		Problems: newProblemList(s.Problems, func(health.Problem) bool { return true }),
+		Problems: newProblemList(s.Report, func(health.Problem) bool { return true }),
 		Filter:   strings.TrimSpace(q.Get("find")), TableState: make(map[string]string),
 	}
 	o.Transactions, o.TransactionCount = newTransactionRows(s.Report), len(s.Transactions)
@@ -140,12 +141,22 @@ func topicRank(t topicRow) int {
 	return rank
 }
 
+// These are the ranks of groups, most urgent first.
+const (
+	rankFailing = iota
+	rankStalled
+	rankDeadLetters
+	rankOrdinary
+)
+
 func groupRank(g groupRow) int {
 	switch {
+	case g.HandlerState == triage.Failing:
+		return rankFailing
 	case g.Stalled, g.Support.Problem.Badge.Tone == toneBad:
-		return 0
+		return rankStalled
 	case g.DeadLetters > 0:
-		return 1
+		return rankDeadLetters
 	}
-	return 2
+	return rankOrdinary
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/service/health"
 )
 
@@ -41,14 +42,14 @@ func severityTone(s health.Severity) tone {
 // A problemList is the data of the "problems" template.
 type problemList struct {
 	Total            int
-	Shown, Collapsed []problemRow // worst first
+	Shown, Collapsed []problemRow // most urgent first
 	Omitted          int
 }
 
 type problemRow struct {
 	health.Problem
 	Badge       badge
-	Headline    string // Message up to its first colon
+	Headline    string // usually Message up to and including its first colon
 	Details     string // the rest of Message
 	RemedyParts []remedyPart
 	Topics      []string // the first few topics of Partitions, except internal ones
@@ -58,10 +59,10 @@ type problemRow struct {
 type remedyPart struct{ Text, Command string }
 
 // newProblemList returns the problems for which keep returns true.
-func newProblemList(all []health.Problem, keep func(health.Problem) bool) problemList {
+func newProblemList(r health.Report, keep func(health.Problem) bool) problemList {
 	var l problemList
-	for _, p := range all {
-		if !keep(p) {
+	for _, p := range triage.Problems(r) {
+		if !keep(p.Problem) {
 			continue
 		}
 		switch l.Total++; {
@@ -76,11 +77,25 @@ func newProblemList(all []health.Problem, keep func(health.Problem) bool) proble
 	return l
 }
 
-func newProblemRow(p health.Problem) problemRow {
-	row := problemRow{Problem: p, Badge: badge{p.Severity.String(), severityTone(p.Severity)}}
-	row.Headline, row.Details, _ = strings.Cut(p.Message, ": ")
-	if before, quoted, ok := strings.Cut(p.Message, ` "`); ok && strings.Count(row.Headline, `"`) == 1 { // the colon is part of a quoted error
-		row.Headline, row.Details = before, `"`+quoted
+// splitMessage divides a message after its first colon.
+func splitMessage(message string) (headline, details string) {
+	headline, details, _ = strings.Cut(message, ": ")
+	if before, quoted, ok := strings.Cut(message, ` "`); ok && strings.Count(headline, `"`) == 1 { // the colon is part of a quoted error
+		headline, details = before, `"`+quoted
+	}
+	if details != "" {
+		headline += ":"
+	}
+	return headline, details
+}
+
+func newProblemRow(p triage.Problem) problemRow {
+	row := problemRow{Problem: p.Problem, Badge: badge{p.Label(), severityTone(p.Severity)}}
+	if p.IsFailing() {
+		row.Badge.Tone = toneBad
+		row.Headline, row.Details = p.Headline(), p.Message
+	} else {
+		row.Headline, row.Details = splitMessage(p.Message)
 	}
 	for rest := p.Remedy; rest != ""; {
 		var part remedyPart

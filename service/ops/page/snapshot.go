@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cli/triage"
 	"github.com/samsalog/samsa/internal/gaps/recordcount"
 	"github.com/samsalog/samsa/internal/share"
 	"github.com/samsalog/samsa/internal/topics"
@@ -44,6 +45,7 @@ type topicRow struct {
 
 type groupRow struct {
 	*health.Group
+	HandlerState  triage.State
 	TotalLag      recordcount.Count
 	Support       support
 	SchedulerOf   string     // the topic into which the group is folded, if any
@@ -120,9 +122,11 @@ func (s *snapshot) addTopics(ctx context.Context, previous *snapshot) {
 }
 
 func (s *snapshot) addGroups(ctx context.Context, previous *snapshot) {
+	states := triage.States(s.Report)
 	for i := range s.Groups {
 		before, _ := previous.group(s.Groups[i].Name)
 		row := newGroupRow(ctx, s.counter, &s.Groups[i])
+		row.HandlerState = states[row.Name]
 		if len(row.Members) == 0 && before.Group != nil { // a group that stops keeps its place in the flow
 			row.Outputs = before.Outputs
 		}
@@ -182,10 +186,14 @@ func (g groupRow) Trend() trend { return g.lag.trend() }
 // Badge returns the group's state in a word.
 func (g groupRow) Badge() badge {
 	switch {
+	case g.HandlerState == triage.Failing:
+		return badge{string(g.HandlerState), toneBad}
 	case g.Stalled:
 		return badge{"stalled", toneBad}
 	case g.Paused:
 		return badge{"paused", toneWarn}
+	case g.HandlerState == triage.Retrying:
+		return badge{string(g.HandlerState), toneWarn}
 	case g.Status == "":
 		return badge{"unknown", toneWarn}
 	case g.Status == "stable":
