@@ -125,4 +125,5 @@ var fieldOfFlag = map[string]string{
 	"listen": "Listen", "certs": "Certs", "broker-name": "BrokerName", "insecure": "Insecure", "shutdown-timeout": "ShutdownTimeout",
 	"id": "Broker.ID", "advertise": "Broker.Addr", "voters": "Broker.Voters", "voter-only": "Broker.VoterOnly",
 	"disk-bytes": "Broker.DiskLimit", "memory-bytes": "Broker.MemoryLimit", "shutdown-delay": "ShutdownDelay",
+	"founding-delay": "Broker.FoundingDelay",
 }

@@ -31,6 +31,7 @@ type deployment struct {
 	hosts     []string // Config.Hosts
 	settings  host.Settings
 	variables []host.Variable
+	hasEnv    bool // Config.Env is set, although it may have none of Samsa's variables
 
 	maxJobIDs, maxStateKeys int
 }
@@ -48,6 +49,7 @@ func newDeployment(cfg Config) (*deployment, error) {
 		}
 	}
 	d.hosts = slices.Clone(cfg.Hosts)
+	d.hasEnv = cfg.Env != nil
 	d.DefineFlags(d.settings)
 	d.settings.IntVar(&d.maxJobIDs, "max-job-ids", cfg.MaxJobIDs, "")
 	d.settings.IntVar(&d.maxStateKeys, "max-state-keys", cfg.MaxStateKeys, "")
@@ -95,7 +97,7 @@ func (d *deployment) chooseMode(cfg Config) error {
 	}
 	switch hasStorage := b.Dir != "" || b.FS != nil || b.MemoryLimit != 0 || d.variable("memory-bytes") != ""; {
 	case !hasStorage && d.variable("addr") == "":
-		return errors.New("the App has nowhere to store records; set -dir, or Config.Client or SAMSA_ADDR to use a cluster, or -memory-bytes to lose them at each stop")
+		return d.noStorageError()
 	case !hasStorage:
 		d.mode = modeDial
 	case b.Transport != nil:
@@ -104,6 +106,14 @@ func (d *deployment) chooseMode(cfg Config) error {
 		d.mode = modeTCP
 	}
 	return nil
+}
+
+func (d *deployment) noStorageError() error {
+	const format = "the App has nowhere to store records; set -dir, or %s to use a cluster, or -memory-bytes to lose them at each stop"
+	if d.hasEnv {
+		return fmt.Errorf(format, "Config.Client or SAMSA_ADDR")
+	}
+	return fmt.Errorf(format+". The App reads variables such as SAMSA_DIR only if Config.Env is set, as to os.Environ()", "Config.Client")
 }
 
 func (d *deployment) clearBackup() {
@@ -232,16 +242,35 @@ func (d *deployment) completeDial() (err error) {
 	return nil
 }
 
-// explain rewrites an error of package host, which names flags. It names the variables if the App has any,
-// and otherwise the fields of Config.
+// explain rewrites an error of package host, which names flags, or of the broker, which names its own fields.
 func (d *deployment) explain(err error) error {
-	return d.settings.Rename(err, func(flag string) string {
-		if field := fieldOfFlag[flag]; field != "" && len(d.variables) == 0 {
-			return "Config." + field
+	return d.settings.Rename(d.fieldNamer().RenameFields(err), d.nameOfSetting)
+}
+
+// fieldNamer names the App's settings for the engine's fields. The fields of a transport keep their names if
+// the program has configured it.
+func (d *deployment) fieldNamer() host.SettingNamer {
+	return func(flag string) string {
+		ownsTransport := d.mode == modeTCP || d.mode == modeDial
+		if d.settings[flag] == nil || !ownsTransport && (flag == "certs" || flag == "broker-name") {
+			return ""
 		}
-		if flag == "certs" && d.mode == modeDial && d.variable("certs") == "" {
-			flag = "tls"
-		}
+		return d.nameOfSetting(flag)
+	}
+}
+
+// nameOfSetting returns the variable of a flag if the App has variables and would apply that one, and otherwise its
+// field of Config.
+func (d *deployment) nameOfSetting(flag string) string {
+	isApplied := len(d.variables) > 0 && d.whyIgnored(host.Variable{Flag: flag}) == ""
+	field := fieldOfFlag[flag]
+	switch {
+	case isApplied && flag == "certs" && d.mode == modeDial && d.variable("certs") == "":
+		return host.VariableOfFlag("tls")
+	case isApplied:
 		return host.VariableOfFlag(flag)
-	})
+	case field != "":
+		return "Config." + field
+	}
+	return host.VariableOfFlag(flag) + " in Config.Env"
 }

@@ -76,10 +76,11 @@ func defaultLogger(client *samsa.Client) *slog.Logger {
 
 func (a *App) openInstance(ctx context.Context, client *samsa.Client) (_ *host.Instance, err error) {
 	d := a.deployment
-	d.Broker.Logger = cmp.Or(d.Broker.Logger, slog.New(newQuietHandler(a.logger.Handler())))
-	cfg := host.Config{Options: &d.Options, Store: d.store, Logger: a.logger, SharedClient: true}
+	namer := d.fieldNamer()
+	d.Broker.Logger = namer.Logger(cmp.Or(d.Broker.Logger, slog.New(newQuietHandler(a.logger.Handler()))))
+	cfg := host.Config{Options: &d.Options, Store: d.store, Logger: namer.Logger(a.logger), SharedClient: true}
 	if d.mode == modeDial {
-		if client, err = a.dial(ctx); err != nil {
+		if client, err = a.dial(ctx, cfg.Logger); err != nil {
 			return nil, err
 		}
 	}
@@ -115,17 +116,17 @@ func openBroker(ctx context.Context, cfg host.Config) (*host.Instance, error) {
 	return in, err
 }
 
-func (a *App) dial(ctx context.Context) (client *samsa.Client, err error) {
+func (a *App) dial(ctx context.Context, logger *slog.Logger) (client *samsa.Client, err error) {
 	d := a.deployment
 	transport, err := d.Transport(nil, d.Broker.Logger)
 	if err != nil {
 		return nil, err
 	}
-	a.logger.Info("connecting to the cluster in SAMSA_ADDR", "addrs", d.addrs)
+	logger.Info("connecting to the cluster in SAMSA_ADDR", "addrs", d.addrs)
 	err = host.Await(ctx, func(ctx context.Context) (err error) {
 		client, err = samsa.Dial(ctx, samsa.DialConfig{Addrs: d.addrs, Transport: transport, Logger: d.Broker.Logger})
 		return err
-	}, func(reason string) { a.logger.Warn("cluster not reached yet", "problem", reason) })
+	}, func(reason string) { logger.Warn("cluster not reached yet", "problem", reason) })
 	return client, err
 }
 

@@ -120,7 +120,7 @@ func (a *App) stopInstance(limit context.Context) {
 	err := a.closeInstance(limit)
 	switch {
 	case a.broker != nil && a.broker.Err() != nil:
-		a.fail("broker", a.broker.Err())
+		a.fail("broker", a.deployment.explain(a.broker.Err()))
 	case closedEarly && !a.disconnected.Load():
 		a.fail("client", fmt.Errorf("%w before the App stopped; close it or its broker only afterwards", samsa.ErrClosed))
 	}

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -38,11 +37,14 @@ func serveBroker(f *flagSet) func(*invocation) error {
 			c.warnOfMistakenVariable(f, v)
 		}
 		if err = s.complete(); err == nil {
-			err = s.run(c)
+			err = flagNamer.RenameFields(s.run(c))
 		}
 		return nameVariables(err, applied)
 	}
 }
+
+// flagNamer makes the engine's messages recommend flags instead of fields.
+var flagNamer = host.SettingNamer(func(flag string) string { return "-" + flag })
 
 // A server is a broker with the ports around it.
 type server struct {
@@ -57,7 +59,7 @@ type server struct {
 // run starts the server, and stops it when c is interrupted or a part fails. The options must be
 // complete.
 func (s *server) run(c *invocation) error {
-	s.logger = s.newLogger(c)
+	s.logger = flagNamer.Logger(s.newLogger(c))
 	if err := s.loadCredentials(); err != nil {
 		return err
 	}
@@ -185,7 +187,7 @@ func (s *server) openBroker() (err error) {
 	cfg := host.Config{Options: &s.Options, Store: s.store, Logger: s.logger, Explain: backupcmd.Explain}
 	// An interrupt takes effect once the broker is open, so that it leaves a clean directory.
 	if s.instance, err = host.Open(context.Background(), cfg, s.brokerConfig(), s.Native.Listener); err != nil {
-		return errors.New(strings.ReplaceAll(err.Error(), "Config.BrokerName", "-broker-name"))
+		return errors.New(err.Error()) // the causes must not choose the exit code
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (s *Server) handleInitTransactions(ctx context.Context, req txn.InitRequest
 	if timeout > limit {
 		return txn.InitResponse{
 			Code: partition.InvalidTransactionTimeout,
-			Text: fmt.Sprintf("%v exceeds the limit of %v; lower it, or raise the brokers' Config.MaxTransactionTimeout", timeout, limit),
+			Text: fmt.Sprintf("%v exceeds the limit of %v; lower it, or raise the brokers' Config.MaxTransactionTimeout (-max-transaction-timeout)", timeout, limit),
 		}
 	}
 	enabling, cancel := context.WithTimeout(ctx, txn.MaxWait)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
@@ -17,12 +18,20 @@ func (in *Instance) recoverFromBackup(ctx context.Context) error {
 	in.cfg.Logger.Info("checking the backup", "archive", in.cfg.Store.String())
 	report, err := backup.Recover(ctx, in.Client, in.cfg.Store)
 	if err != nil && ctx.Err() == nil {
-		return in.cfg.Explain(err)
+		return in.cfg.Explain(referToRestore(err))
 	}
 	if p := report.Point; err == nil && p.Number != 0 {
 		in.cfg.Logger.Info("recovered from the backup", "point", p.Number, "point_time", p.Time, "topics", len(report.Topics), "groups", len(report.Groups))
 	}
 	return nil
+}
+
+// referToRestore says where the options that an error recommends belong, because a recovery has none.
+func referToRestore(err error) error {
+	if !strings.Contains(err.Error(), "RestoreConfig.") {
+		return err
+	}
+	return fmt.Errorf("%w. A start has no such options; call backup.Restore with them first", err)
 }
 
 type runningBackup struct {

@@ -11,8 +11,8 @@ type ServiceLimit struct {
 
 // The limits of services. At its default, each index takes up to a quarter of the memory.
 var (
-	JobIDs    = ServiceLimit{"job_ids", "service.Config.MaxJobIDs (SAMSA_MAX_JOB_IDS)", 512}
-	StateKeys = ServiceLimit{"state_keys", "Config.MaxStateKeys (SAMSA_MAX_STATE_KEYS)", 4 * StateKeyBytes}
+	JobIDs    = ServiceLimit{"job_ids", "service.Config.MaxJobIDs (or SAMSA_MAX_JOB_IDS in its Env)", 512}
+	StateKeys = ServiceLimit{"state_keys", "Config.MaxStateKeys (or SAMSA_MAX_STATE_KEYS in an App's Env)", 4 * StateKeyBytes}
 )
 
 // StateKeyBytes is the memory that counts as one key of a state.

@@ -103,6 +103,6 @@ func (p *plan) warnAboutPartialPoints() {
 		logger.Warn("records of partial points restored; groups repeat their work since the complete point")
 	} else {
 		logger.Warn("records of partial points not restored", "partitions", len(p.omitted), "reason", p.obstacle,
-			"remedy", "until the partial point expires, read them with backup.Records, or restore with -point and -partial")
+			"remedy", "until the partial point expires, read them with backup.Records, or run samsa backup restore with -point and -partial")
 	}
 }

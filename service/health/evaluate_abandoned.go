@@ -10,7 +10,7 @@ var abandonedGroupProblems = []struct {
 	kind              Kind
 	predicate, remedy string
 }{
-	{StalledGroup, "are stalled", "Start their consumers. If they are no longer used, not even as a FormerGroup, run `samsa group delete GROUP`, or set Config.GroupExpiry on the brokers."},
+	{StalledGroup, "are stalled", "Start their consumers. If they are no longer used, not even as a FormerGroup, run `samsa group delete GROUP`, or set Config.GroupExpiry (-group-expiry) on the brokers."},
 	{DeadLetters, "have dead letters", "Find the cause with `samsa dead list GROUP`, then use `samsa dead send-back` or `samsa dead drop`."},
 	{MinISRMismatch, "have handler topics with another MinISR than their sources", "Start their handlers, which log the remedy, or run `samsa group delete GROUP`."},
 }

@@ -72,9 +72,9 @@ func (s *snapshot) evaluateDisk(b Broker) {
 	const keepLess = "keep fewer records per partition with `samsa topic alter TOPIC -retention-bytes SIZE`. " +
 		"Lower SIZE further if that frees too little within a minute: the broker may need space for a copy of the records that stay. " +
 		"It does not apply to topics that are only compacted."
-	space, remedy := "disk", "Enlarge the disk, delete other files, lower Config.DiskHeadroom or raise Config.DiskLimit if it is set, or "+keepLess
+	space, remedy := "disk", "Enlarge the disk, delete other files, lower Config.DiskHeadroom (-disk-headroom-bytes) or raise Config.DiskLimit (-disk-bytes) if it is set, or "+keepLess
 	if b.Status != nil && b.Status.InMemory {
-		space, remedy = "memory", "Raise Config.MemoryLimit, or "+keepLess
+		space, remedy = "memory", "Raise Config.MemoryLimit (-memory-bytes), or "+keepLess
 	}
 	switch {
 	case isDiskHung(b):

@@ -9,7 +9,7 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 )
 
-const deleteGroupsRemedy = "delete unused groups with `samsa group delete 'PREFIX**'` or Config.GroupExpiry"
+const deleteGroupsRemedy = "delete unused groups with `samsa group delete 'PREFIX**'` or Config.GroupExpiry (-group-expiry)"
 
 var limitTexts = []struct {
 	kind            limits.Kind

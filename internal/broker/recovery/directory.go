@@ -37,7 +37,7 @@ func openDirectory(fsys log.FS, path string) (*directory, error) {
 	if ok, err := datadir.IsBrokerDir(fsys, path); err != nil {
 		return nil, err
 	} else if !ok {
-		return nil, fmt.Errorf("%s is not a broker's data directory: it has no file \"broker\"; give the Config.Dir of a surviving broker", path)
+		return nil, fmt.Errorf("%s is not a broker's data directory: it has no file \"broker\"; give that of a surviving broker", path)
 	}
 	unlock, err := log.LockDir(fsys, path)
 	if errors.Is(err, log.ErrLocked) {

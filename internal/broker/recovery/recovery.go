@@ -39,7 +39,7 @@ type recovery struct {
 // withRecovery locks the directories, plans the recovery, and calls do before it unlocks them.
 func withRecovery(ctx context.Context, cfg Config, do func(*recovery) error) (plan Plan, err error) {
 	if len(cfg.Dirs) == 0 {
-		return Plan{}, errors.New("no directory is given; give the Config.Dir of a surviving voter")
+		return Plan{}, errors.New("no directory is given; give the data directory of a surviving voter")
 	}
 	if cfg.FS == nil {
 		cfg.FS = log.OS()
