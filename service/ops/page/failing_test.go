@@ -73,6 +73,7 @@ func TestFailingHandlerComesFirstInEveryView(t *testing.T) {
 			_, firstBox, _ := strings.Cut(flow, `<g class="node group`)
 			require.Regexp(s, `^( focus)? bad" data-key="group crm"`, firstBox, link)
 			require.Contains(s, flow, ">failing</text>", link)
+			require.Contains(s, flow, "<title>group crm: failing</title>", link)
 			require.Regexp(s, `^crm failing`, flowRows(flow)[0], link)
 		}
 
