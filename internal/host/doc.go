@@ -3,6 +3,7 @@
 // its recovery, backup and shutdown, and the [Probes].
 //
 // Its errors name the flags of samsa serve. [Settings.Rename] rewrites them for a program without flags.
+// A [SettingNamer] does the same for the fields that the engine's errors and log messages recommend.
 //
 // visitor_pages.go applies a visitor's ACLs to the page of samsa serve.
 package host
