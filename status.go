@@ -46,6 +46,11 @@ type BrokerStatus struct {
 	Backups []BackupStatus `json:",omitempty"` // sorted by archive
 
 	Limits []LimitStatus `json:",omitempty"` // empty for an earlier release
+
+	// Unreachable lists the brokers that are running, but from which this one cannot fetch records, for
+	// example because their names do not resolve or a link drops large packets. Links are tested only
+	// once something has failed.
+	Unreachable []BrokerID `json:",omitempty"`
 }
 
 // BackupStatus summarizes what the writers of one archive have reported. See package service/backup.
@@ -101,7 +106,7 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 		ID: id, Epoch: int64(resp.Epoch), Voting: resp.Voting, QuorumProblem: resp.QuorumProblem, Learners: resp.Learners, MetadataDamage: resp.MetadataDamage,
 		InMemory: resp.InMemory, DiskFree: resp.FreeBytes, DiskTotal: resp.TotalBytes, DiskWait: time.Duration(resp.DiskWaitMs) * time.Millisecond,
 		Replicas: make([]ReplicaStatus, 0, len(resp.Replicas)), HiddenReplicas: int(resp.Hidden),
-		Uptime: time.Duration(resp.UptimeMs) * time.Millisecond, Limits: limitStatuses(resp.Limits),
+		Uptime: time.Duration(resp.UptimeMs) * time.Millisecond, Limits: limitStatuses(resp.Limits), Unreachable: resp.Unreachable,
 	}
 	for _, b := range resp.Backups {
 		s.Backups = append(s.Backups, BackupStatus{

@@ -24,6 +24,8 @@
 //	N7  A broker that has not received committed metadata for a probe timeout, while the controller is
 //	    unreachable, asks to be fenced and does not renew its lease. It would otherwise miss its own
 //	    replacement, and mislead its clients.
+//	N8  A replica that is outside the ISR and not needed for MinISR does not fetch from an unreachable leader.
+//	    It could rejoin while the records are small, and the next large one would then wait for it.
 //
 // Rules C31 and C32 of package control apply N5 and N6. Probes affect only who leads, never what is committed.
 package connectivity

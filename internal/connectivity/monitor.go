@@ -238,7 +238,16 @@ func (m *Monitor) RecordMetadataProgress(now time.Time, p MetadataProgress) {
 
 // MissesMetadata reports whether rule N7 applies to this broker under the given controller.
 func (m *Monitor) MissesMetadata(now time.Time, controller partition.BrokerID) bool {
-	l := m.links[controller]
 	isStuck := !m.behindSince.IsZero() && now.Sub(m.behindSince) >= m.timeout
-	return isStuck && controller == m.metadata.Controller && l != nil && l.unreachable
+	return isStuck && controller == m.metadata.Controller && m.isUnreachable(controller)
+}
+
+// PausesFetching reports whether rule N8 applies to this broker's replica of a partition.
+func (m *Monitor) PausesFetching(s *partition.State) bool {
+	hasMinISR := len(s.ELR) == 0 && len(s.LastKnownELR) == 0
+	return hasMinISR && !slices.Contains(s.ISR, m.self) && m.isUnreachable(s.Leader)
+}
+
+func (m *Monitor) isUnreachable(id partition.BrokerID) bool {
+	return m.links[id] != nil && m.links[id].unreachable
 }

@@ -45,6 +45,7 @@ type BrokerStatusResponse struct {
 
 	MetadataDamage string // empty if none is known
 	Limits         []limits.Status
+	Unreachable    []partition.BrokerID // the running brokers from which this one cannot fetch
 }
 
 // These are the tags of the optional fields of a BrokerStatusResponse.
@@ -54,6 +55,7 @@ const (
 	statusTransactionsFieldTag = 3
 	statusDamageFieldTag       = 7
 	statusLimitsFieldTag       = 8
+	statusUnreachableFieldTag  = 9
 )
 
 // ReplicaStatus describes one replica in a [BrokerStatusResponse].
@@ -123,6 +125,14 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 			}
 		})
 	}
+	if len(m.Unreachable) > 0 {
+		w.Field(statusUnreachableFieldTag, func(w *wire.Writer) {
+			w.Count(len(m.Unreachable))
+			for _, id := range m.Unreachable {
+				w.Int32(int32(id))
+			}
+		})
+	}
 }
 
 func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
@@ -151,6 +161,8 @@ func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
 			m.Limits = wire.List(content, unlimited, 1+2*8, func() limits.Status {
 				return limits.Status{Name: content.String(unlimited), Used: content.Int64(), Max: content.Int64()}
 			})
+		case statusUnreachableFieldTag:
+			m.Unreachable = wire.List(content, unlimited, 4, func() partition.BrokerID { return partition.BrokerID(content.Int32()) })
 		case statusBackupsFieldTag:
 			m.Backups = readBackupStatuses(content)
 		case statusTransactionsFieldTag:

@@ -182,11 +182,14 @@ func (o *buildFetchRequestOp) run(now time.Time, a *replica.FetchRoundPartition[
 
 func (o *buildFetchRequestOp) perform(r *Replica, now time.Time) {
 	a := o.fetchPartition
-	if r.isInitialCopy() {
+	switch {
+	case r.pausesFetching():
+		a.Wants, a.Cools = false, false
+	case r.isInitialCopy():
 		r.nextThrottledFetch(now, o.leader, o.maxBytes, a)
-		return
+	default:
+		a.Part, a.Wants, a.Cools = r.NextFetch(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 	}
-	a.Part, a.Wants, a.Cools = r.NextFetch(now, o.leader, a.Sequence, o.maxBytes, a.Start)
 }
 
 // applyFetchResponseOp passes the leader's response to a follower replica. It can be reused once it

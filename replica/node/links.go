@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -96,6 +97,16 @@ func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse
 	if resp.Survey || progress.Applied < progress.Committed {
 		chans.Notify(c.links.changed)
 	}
+}
+
+// pausesFetching reports whether the replica must not fetch now (rule N8). The caller must own the replica.
+func (r *Replica) pausesFetching() bool {
+	if r.Follower == nil || slices.Contains(r.State.ISR, r.env.self) {
+		return false // without the lock, which all fetchers share
+	}
+	r.env.links.mu.Lock()
+	defer r.env.links.mu.Unlock()
+	return r.env.links.monitor.PausesFetching(r.State)
 }
 
 // missesMetadata reports whether this broker must ask to be fenced (rule N7).

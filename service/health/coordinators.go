@@ -23,7 +23,7 @@ func (c *collector) collectCorruptCoordinators(ctx context.Context) {
 			continue
 		}
 		if _, err := c.router.GroupNamesIn(ctx, []samsa.PartitionID{p.ID}); errors.Is(err, samsa.ErrCorrupt) {
-			c.corruptCoordinators.add(tp, nil)
+			c.corruptCoordinators.add(tp, &p, nil)
 		}
 	}
 }

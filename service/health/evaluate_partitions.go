@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/connectivity"
 )
 
 // repairRemedy says what to do about a partition without an intact replica. The restore comes first,
@@ -28,22 +29,30 @@ func (s *snapshot) repairRemedy() string {
 // A partitionSet collects the partitions that have the same trouble.
 type partitionSet struct {
 	partitions []samsa.TopicPartition
-	missing    map[samsa.BrokerID]bool // the brokers whose replicas are not in sync
+	missing    map[samsa.BrokerID]bool             // the brokers whose replicas are not in sync
+	followers  map[samsa.BrokerID][]samsa.BrokerID // by leader
 }
 
-func (set *partitionSet) add(tp samsa.TopicPartition, missing []samsa.BrokerID) {
+func (set *partitionSet) add(tp samsa.TopicPartition, p *Partition, missing []samsa.BrokerID) {
 	set.partitions = append(set.partitions, tp)
 	if set.missing == nil {
 		set.missing = make(map[samsa.BrokerID]bool)
+		set.followers = make(map[samsa.BrokerID][]samsa.BrokerID)
 	}
 	for _, id := range missing {
 		set.missing[id] = true
+	}
+	for _, id := range p.Replicas {
+		if id != p.Leader && !slices.Contains(set.followers[p.Leader], id) {
+			set.followers[p.Leader] = append(set.followers[p.Leader], id)
+		}
 	}
 }
 
 // evaluatePartitions reports each unhealthy partition once, under its worst trouble.
 func (s *snapshot) evaluatePartitions() {
-	var corrupt, offline, belowMinISR, underReplicated partitionSet
+	var corrupt, offline, belowMinISR, cutOff, underReplicated partitionSet
+	links := s.linkGraph()
 	var single []samsa.TopicPartition
 	for i := range s.Topics {
 		t := &s.Topics[i]
@@ -52,13 +61,15 @@ func (s *snapshot) evaluatePartitions() {
 			tp, missing := samsa.TopicPartition{Topic: t.Config.Name, Partition: p.ID}, s.outOfSync(p)
 			switch {
 			case !s.isLive(p.Leader) && s.isDamagedEverywhere(tp, p):
-				corrupt.add(tp, missing)
+				corrupt.add(tp, p, missing)
 			case !s.isLive(p.Leader):
-				offline.add(tp, missing)
+				offline.add(tp, p, missing)
 			case countFunc(p.ISR, s.isLive) < p.MinISR:
-				belowMinISR.add(tp, missing)
+				belowMinISR.add(tp, p, missing)
+			case s.isCutOff(links, p):
+				cutOff.add(tp, p, missing)
 			case len(missing) > 0:
-				underReplicated.add(tp, missing)
+				underReplicated.add(tp, p, missing)
 			}
 			if len(p.Replicas) == 1 {
 				single = append(single, tp)
@@ -68,8 +79,10 @@ func (s *snapshot) evaluatePartitions() {
 	s.addPartitions(Offline, corrupt, "No leader, because every replica is corrupt,", s.repairRemedy())
 	s.addPartitions(Offline, offline, "No leader, so no reads or writes,", s.catchUpRemedy(offline)+
 		" If the complete replicas are lost for good, `samsa partition elect-unclean TOPIC/N` elects an incomplete one, which loses records.")
-	s.addPartitions(BelowMinISR, belowMinISR, "Writes fail, because fewer than MinISR replicas are in sync,", s.catchUpRemedy(belowMinISR))
-	s.addPartitions(UnderReplicated, underReplicated, "A replica is not in sync", s.catchUpRemedy(underReplicated))
+	s.addPartitions(BelowMinISR, belowMinISR, "Writes fail, because fewer than MinISR replicas are in sync,", s.rejoinRemedy(links, belowMinISR))
+	s.addPartitions(LeaderCutOff, cutOff, "Writes cannot commit, because too few replicas can fetch from the leader,",
+		s.describeBrokenLinks(links, cutOff)+" "+linkRemedy)
+	s.addPartitions(UnderReplicated, underReplicated, "A replica is not in sync", s.rejoinRemedy(links, underReplicated))
 	s.evaluateSingleReplicas(single)
 }
 
@@ -93,6 +106,15 @@ func (s *snapshot) addPartitions(kind Kind, set partitionSet, trouble, remedy st
 		message := fmt.Sprintf("%s in %s: %s.", trouble, plural(n, "partition"), formatPartitions(set.partitions))
 		s.add(Problem{Kind: kind, Partitions: set.partitions, Message: message, Remedy: remedy})
 	}
+}
+
+// rejoinRemedy is catchUpRemedy for partitions with a leader, where waiting does not help if a link is broken.
+func (s *snapshot) rejoinRemedy(links connectivity.Graph, set partitionSet) string {
+	broken := s.describeBrokenLinks(links, set)
+	if broken == "" {
+		return s.catchUpRemedy(set)
+	}
+	return broken + " " + linkRemedy + " " + s.catchUpRemedy(set)
 }
 
 // catchUpRemedy says how to get the missing replicas back in sync.

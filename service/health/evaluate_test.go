@@ -106,6 +106,27 @@ func TestEvaluateCluster(t *testing.T) {
 			want: []Kind{BelowMinISR, BrokerDown, BrokerDown}, unhealthy: true, mention: "Start brokers 2,3.",
 		},
 		{
+			name: "followers cannot reach the leader", size: 3,
+			change: func(s *snapshot) {
+				s.orders().ISR = ids{1, 2}
+				s.broker(2).Status.Unreachable = ids{1}
+				s.broker(3).Status.Unreachable = ids{1}
+			},
+			want: []Kind{LeaderCutOff}, unhealthy: true, disks: 1, mention: "Brokers 2,3 cannot fetch from broker 1.", reason: "orders/0 cannot commit",
+		},
+		{
+			name: "one follower cannot reach the leader", size: 3,
+			change: func(s *snapshot) {
+				s.orders().ISR = ids{1, 2}
+				s.broker(3).Status.Unreachable = ids{1}
+			},
+			want: []Kind{UnderReplicated}, unhealthy: true, disks: 1, mention: "Broker 3 cannot fetch from broker 1.", reason: "orders/0 has 2",
+		},
+		{
+			name: "only the leader cannot reach the others", size: 3, brokers: 1, disks: 2,
+			change: func(s *snapshot) { s.broker(1).Status.Unreachable = ids{2, 3} },
+		},
+		{
 			name: "no controller to fence a silent leader", size: 3,
 			change: func(s *snapshot) { s.Cluster.Controller, s.broker(1).Silent, s.broker(2).Silent = 0, true, true },
 			want:   []Kind{NoController, Offline, BrokerDown, BrokerDown}, unhealthy: true, mention: "samsa recover", reason: "no controller",

@@ -83,6 +83,7 @@ const (
 	NoController        Kind = "no_controller"        // a majority of the voters is down or unreachable
 	Offline             Kind = "offline"              // partitions have no leader
 	BelowMinISR         Kind = "below_min_isr"        // partitions reject writes with AcksAll
+	LeaderCutOff        Kind = "leader_cut_off"       // partitions cannot commit, because too few replicas can fetch from their leaders
 	UnfinishedRestore   Kind = "unfinished_restore"   // topics are unavailable until their restore from a backup has finished
 	Damaged             Kind = "damaged"              // a broker has corrupt replicas or metadata files
 	LostVote            Kind = "lost_vote"            // a running voter has no vote, usually after the loss of its directory
@@ -124,7 +125,7 @@ var kindsBySeverity = []struct {
 	severity Severity
 	kinds    []Kind
 }{
-	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, UnfinishedRestore, DiskHung, DiskFull}},
+	{Critical, []Kind{NoLiveBroker, NoController, Offline, BelowMinISR, LeaderCutOff, UnfinishedRestore, DiskHung, DiskFull}},
 	{Degraded, []Kind{Damaged, LostVote, UnderReplicated}},
 	{Warning, []Kind{BrokerDown, DiskLow, NearLimit, CertificateExpiring, StaleBackup, BlockingTransaction, PausedState, PausedHandler, PauseExpiring, PauseIgnored, StalledGroup, StalledOutbox, OverdueJobs, CronConflict, WaitingRecords, CommitBeyondEnd, HungHandler, DeadLetters, NotCompacted, Unchecked}},
 	{Advice, []Kind{PausedGroup, RetryingGroup, FailingHandler, SlowHandler, MinISRMismatch, LeftoverTopics, SingleReplica, FewVoters}},

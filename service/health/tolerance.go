@@ -37,6 +37,7 @@ func (s *snapshot) tolerance() Tolerance {
 		})
 		disks.lower(votes-1, func() string { return fmt.Sprintf("The metadata is on %s.", plural(votes, "working voter")) })
 	}
+	links := s.linkGraph()
 	for i := range s.Topics {
 		t := &s.Topics[i]
 		for j := range t.Partitions {
@@ -48,6 +49,9 @@ func (s *snapshot) tolerance() Tolerance {
 			}
 			brokers.lower(inSync-p.MinISR, func() string { return fmt.Sprintf("%s, and writes need %d.", describe(), p.MinISR) })
 			disks.lower(inSync-1, func() string { return describe() + "." })
+			if s.isCutOff(links, p) {
+				brokers.lower(-1, func() string { return fmt.Sprintf("Partition %s cannot commit.", formatPartition(tp)) })
+			}
 		}
 	}
 	for _, l := range []*limit{&brokers, &disks} {

@@ -129,6 +129,7 @@ func (p topicProblem) orWorse(other topicProblem) topicProblem {
 var topicProblemLabels = map[health.Kind]struct{ text, hint string }{
 	health.Offline:             {"offline", "No leader. Start the brokers of the affected partitions."},
 	health.BelowMinISR:         {"writes fail", "Fewer than MinISR replicas are in sync."},
+	health.LeaderCutOff:        {"writes wait", "Too few replicas can fetch from the leader."},
 	health.UnfinishedRestore:   {"restoring", "Clients wait until the restore from a backup has finished."},
 	health.Damaged:             {"damaged", "A replica is corrupt."},
 	health.UnderReplicated:     {"not in sync", "A replica is missing records, or its broker is down."},

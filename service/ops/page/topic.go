@@ -51,8 +51,9 @@ func (p *server) topicView(ctx context.Context, s *snapshot, r request) (view, e
 	t := topicPageData{topicRow: row, Chart: newChart("Records per second", row.rate)}
 	t.Problems = newProblemList(s.Report, func(p health.Problem) bool { return concernsTopic(p, name) || row.Support.isAffectedBy(p) })
 	damage := damageByPartition(s.Brokers, name)
+	cutOff := cutOffPartitions(s.Report.Problems, name)
 	for i, part := range row.Partitions {
-		problem := partitionProblem(part, damage[part.ID])
+		problem := partitionProblem(part, cutOff[part.ID], damage[part.ID])
 		t.HasProblems = t.HasProblems || problem != ""
 		t.PartitionRows = append(t.PartitionRows, partitionRow{part, row.partitionRates[i], problem})
 	}
@@ -125,12 +126,27 @@ func damageByPartition(brokers []health.Broker, topic string) map[samsa.Partitio
 	return damage
 }
 
+// cutOffPartitions returns the partitions of a topic that cannot commit because of broken links.
+func cutOffPartitions(problems []health.Problem, topic string) map[samsa.PartitionID]bool {
+	cutOff := make(map[samsa.PartitionID]bool)
+	for _, problem := range problems {
+		for _, tp := range problem.Partitions {
+			if problem.Kind == health.LeaderCutOff && tp.Topic == topic {
+				cutOff[tp.Partition] = true
+			}
+		}
+	}
+	return cutOff
+}
+
 // partitionProblem describes the problems of a partition, or returns "" if it is healthy.
-func partitionProblem(p health.Partition, damage []string) string {
+func partitionProblem(p health.Partition, isCutOff bool, damage []string) string {
 	var all []string
 	switch {
 	case p.Leader == 0 && len(p.Replicas) > 0:
 		all = append(all, "no leader")
+	case isCutOff:
+		all = append(all, "too few replicas can fetch from the leader")
 	case p.HighWatermark < 0:
 		all = append(all, "the leader does not respond")
 	case slices.ContainsFunc(p.Replicas, func(id samsa.BrokerID) bool { return !slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id) }):

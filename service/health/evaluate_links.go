@@ -1,0 +1,65 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/connectivity"
+)
+
+const linkRemedy = "Check that the brokers' addresses resolve, and the firewalls and the MTU between them. " +
+	"Their logs have the error, under \"fetches from it fail\"."
+
+// linkGraph returns the broken links that the brokers report. A broker's status may be lost on the very links
+// that are broken, so without it, those that lead to the broker are taken to fail in both directions.
+func (s *snapshot) linkGraph() connectivity.Graph {
+	graph := make(connectivity.Graph)
+	for _, b := range s.Brokers {
+		if b.Status != nil {
+			graph[b.ID] = &connectivity.Report{Unreachable: b.Status.Unreachable}
+		}
+	}
+	for _, b := range s.Brokers {
+		if b.Status == nil {
+			graph[b.ID] = &connectivity.Report{Unreachable: s.reportersOf(b.ID)}
+		}
+	}
+	return graph
+}
+
+// reportersOf returns the brokers whose status lists a broker as unreachable.
+func (s *snapshot) reportersOf(id samsa.BrokerID) (reporters []samsa.BrokerID) {
+	for _, b := range s.Brokers {
+		if b.Status != nil && slices.Contains(b.Status.Unreachable, id) {
+			reporters = append(reporters, b.ID)
+		}
+	}
+	return reporters
+}
+
+// isCutOff reports whether broken links leave the leader of p with too few replicas to commit.
+func (s *snapshot) isCutOff(links connectivity.Graph, p *Partition) bool {
+	return links.HasFaults() && links.IsCutOff(p.Leader, s.liveBrokers(p.Replicas), p.MinISR)
+}
+
+func (s *snapshot) liveBrokers(ids []samsa.BrokerID) []samsa.BrokerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id samsa.BrokerID) bool { return !s.isLive(id) })
+}
+
+// describeBrokenLinks returns a sentence about the followers that cannot reach their leaders in set, or "".
+func (s *snapshot) describeBrokenLinks(links connectivity.Graph, set partitionSet) string {
+	var clauses []string
+	for _, leader := range s.Brokers {
+		followers := slices.Sorted(slices.Values(links.UnableToReach(leader.ID, s.liveBrokers(set.followers[leader.ID]))))
+		if len(followers) > 0 {
+			clauses = append(clauses, fmt.Sprintf("%s cannot fetch from broker %d", nameBrokers(followers), leader.ID))
+		}
+	}
+	if len(clauses) == 0 {
+		return ""
+	}
+	text := strings.Join(clauses, ", and ")
+	return strings.ToUpper(text[:1]) + text[1:] + "."
+}
