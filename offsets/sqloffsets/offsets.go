@@ -1,6 +1,7 @@
 package sqloffsets
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/handover"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlitecheck"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
@@ -157,32 +159,13 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 	if err != nil {
 		return false, fmt.Errorf("sqloffsets: read the progress of a SQL handler: %w", err)
 	}
-	tx, err := o.db.BeginTx(ctx, nil)
-	if err != nil {
-		return false, fmt.Errorf("sqloffsets: %w", err)
+	tx, err := o.beginTransaction(ctx, updates)
+	if tx == nil {
+		return false, err
 	}
-	defer func() { _ = tx.Rollback() }() // a no-op after Commit
-	for _, u := range updates {
-		updated, err := o.applyUpdate(ctx, tx, u)
-		if updated {
-			continue
-		}
-		_ = tx.Rollback()
-		// Some databases report a conflict as an error. Reread the rows to find out whether it was
-		// one.
-		advanced, refreshErr := o.refreshOffsets(ctx, updates)
-		switch {
-		case errors.Is(refreshErr, ErrMovedBack), refreshErr != nil && err == nil:
-			return false, refreshErr
-		case advanced:
-			return false, nil
-		case err == nil:
-			err = errNotUpdated
-		}
-		return false, fmt.Errorf("sqloffsets: offset of %v: %w", u.partition, err)
-	}
-	if err := o.storeProgress(ctx, tx, progress); err != nil {
-		_ = tx.Rollback()
+	defer func() { tx.End(err) }()
+	if err := o.storeProgress(ctx, tx.Tx, progress); err != nil {
+		tx.End(err)
 		outdated, refreshErr := o.refreshProgress(ctx, progress)
 		if outdated || refreshErr != nil {
 			return false, refreshErr
@@ -194,11 +177,11 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 	}
 	recs = append(recs[:0], plan.unapplied...) // process may modify its argument
 	if len(recs) > 0 {
-		if err := process(tx, recs); err != nil {
-			return false, o.undoEarlyCommit(ctx, tx, updates, err)
+		if err := process(tx.Tx, recs); err != nil {
+			return false, o.undoEarlyCommit(ctx, tx.Tx, updates, err)
 		}
 	}
-	err = plan.finish(ctx, tx)
+	err = plan.finish(ctx, tx.Tx)
 	if errors.Is(err, errHandlerWasFirst) {
 		return false, nil
 	}
@@ -209,13 +192,49 @@ func (o *Offsets) runTransaction(ctx context.Context, updates []offsetUpdate, re
 		o.cacheUpdates(updates, progress)
 		return true, nil
 	}
-	_ = tx.Rollback()
+	tx.End(err)
 	// The commit may have succeeded and only its response been lost. In that case the rows have
 	// advanced.
 	if advanced, refreshErr := o.refreshOffsets(ctx, updates); refreshErr == nil && advanced {
 		return false, nil
 	}
 	return false, fmt.Errorf("sqloffsets: commit: %w", err)
+}
+
+// beginTransaction returns a transaction that has applied the updates. If it returns neither that nor
+// an error, the cached rows were outdated.
+func (o *Offsets) beginTransaction(ctx context.Context, updates []offsetUpdate) (*sqlconn.Tx, error) {
+	begun := false
+	tx, err := sqlconn.Begin(ctx, o.db, func(tx *sql.Tx) error {
+		begun = true
+		return o.applyUpdates(ctx, tx, updates)
+	})
+	if err == nil {
+		return tx, nil
+	}
+	if !begun || sqlconn.IsWithoutPrimary(err) { // the rows of a former primary would seem to have moved back
+		return nil, fmt.Errorf("sqloffsets: %w", err)
+	}
+	// Some databases report a conflict as an error. Reread the rows to find out whether it was one.
+	advanced, refreshErr := o.refreshOffsets(ctx, updates)
+	switch {
+	case errors.Is(refreshErr, ErrMovedBack), refreshErr != nil && errors.Is(err, errNotUpdated):
+		return nil, refreshErr
+	case advanced:
+		return nil, nil
+	}
+	return nil, fmt.Errorf("sqloffsets: %w", err)
+}
+
+// applyUpdates fails with errNotUpdated if a row does not have the expected offset.
+func (o *Offsets) applyUpdates(ctx context.Context, tx *sql.Tx, updates []offsetUpdate) error {
+	for _, u := range updates {
+		updated, err := o.applyUpdate(ctx, tx, u)
+		if !updated {
+			return fmt.Errorf("offset of %v: %w", u.partition, cmp.Or(err, errNotUpdated))
+		}
+	}
+	return nil
 }
 
 // cacheUpdates records committed updates in o.nextOffsets and o.progress.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 )
 
 // Schema is the statement that creates the table samsa_offsets if it does not exist. Run it with
@@ -35,7 +36,7 @@ const (
 // CreateTable creates the table samsa_offsets if it does not exist. Several processes may call it
 // concurrently.
 func (o *Offsets) CreateTable(ctx context.Context) error {
-	_, err := o.db.ExecContext(ctx, Schema)
+	_, err := sqlconn.Exec(ctx, o.db, Schema)
 	if err == nil {
 		return nil
 	}
@@ -104,7 +105,7 @@ func (o *Offsets) Begin(ctx context.Context, group string, p samsa.StoredPartiti
 	if start > 0 {
 		first = max(first, start)
 	}
-	_, insertErr := o.db.ExecContext(ctx, o.rewritePlaceholders(insertOffsetSQL), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
+	_, insertErr := sqlconn.Exec(ctx, o.db, o.rewritePlaceholders(insertOffsetSQL), group, p.Topic, p.TopicID, int64(p.Partition), int64(first))
 	got, err := o.Next(ctx, group, []samsa.StoredPartition{p})
 	switch {
 	case err != nil:

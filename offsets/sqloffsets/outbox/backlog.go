@@ -17,7 +17,7 @@ func (o *Outbox) Backlog(ctx context.Context) (rows int64, age time.Duration, er
 	if err != nil {
 		return 0, 0, err
 	}
-	plans, err := o.findPlanRow(ctx)
+	plans, err := o.findPlanRow(ctx, anyServer)
 	if err != nil {
 		return 0, 0, fmt.Errorf("outbox: %w", err)
 	}
@@ -34,7 +34,7 @@ func (o *Outbox) Backlog(ctx context.Context) (rows int64, age time.Duration, er
 
 func (o *Outbox) countRows(ctx context.Context, condition string, args ...any) (rows int64, age time.Duration, err error) {
 	var oldest sql.NullInt64
-	if err := o.queryRow(ctx, "SELECT count(*), min(added_ms) FROM samsa_outbox WHERE "+condition, args, &rows, &oldest); err != nil {
+	if err := o.queryRow(ctx, anyServer, "SELECT count(*), min(added_ms) FROM samsa_outbox WHERE "+condition, args, &rows, &oldest); err != nil {
 		return 0, 0, fmt.Errorf("outbox: read table samsa_outbox: %w", err)
 	}
 	if oldest.Valid {

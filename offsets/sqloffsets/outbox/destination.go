@@ -34,7 +34,7 @@ func (o *Outbox) destinationRow() string { return o.cfg.Name + "/destination" }
 // loadDestination returns zero if the outbox's instance has never stored a position.
 func (r *relay) loadDestination(ctx context.Context) (d destination, err error) {
 	var ids string
-	err = r.queryRow(ctx, `SELECT holder FROM samsa_outbox_relay WHERE outbox = ? AND instance = ?`, []any{r.destinationRow(), r.instance}, &ids)
+	err = r.queryRow(ctx, primary, `SELECT holder FROM samsa_outbox_relay WHERE outbox = ? AND instance = ?`, []any{r.destinationRow(), r.instance}, &ids)
 	if errors.Is(err, sql.ErrNoRows) {
 		return d, nil
 	}

@@ -64,7 +64,7 @@ func (l *lease) acquire(ctx context.Context) (instance string, err error) {
 // read returns the outbox's row, and inserts it if there is none.
 func (l *lease) read(ctx context.Context) (row leaseRow, err error) {
 	query := func() error {
-		return l.queryRow(ctx, `SELECT instance, holder, renewals FROM samsa_outbox_relay WHERE outbox = ?`, []any{l.cfg.Name}, &row.instance, &row.holder, &row.renewals)
+		return l.queryRow(ctx, primary, `SELECT instance, holder, renewals FROM samsa_outbox_relay WHERE outbox = ?`, []any{l.cfg.Name}, &row.instance, &row.holder, &row.renewals)
 	}
 	if err := query(); !errors.Is(err, sql.ErrNoRows) {
 		return row, err

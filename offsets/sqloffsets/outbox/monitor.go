@@ -28,11 +28,20 @@ func (o *Outbox) probe(ctx context.Context) ([]cluster.OutboxBacklog, error) {
 	rows, age, err := o.Backlog(ctx)
 	switch {
 	case err == nil:
-		return []cluster.OutboxBacklog{{Name: o.cfg.Name, Rows: rows, Age: age}}, nil
+		return []cluster.OutboxBacklog{{Name: o.cfg.Name, Rows: rows, Age: age}}, o.readOnlyError()
 	case strings.HasSuffix(err.Error(), "sql: database is closed"): // the outbox is out of use
 		return nil, nil
 	}
 	return nil, fmt.Errorf("%s: %w", o.cfg.Name, err)
+}
+
+// readOnlyError reports that the relay finds no primary. The backlog then comes from a replica or a
+// former primary, and may be outdated.
+func (o *Outbox) readOnlyError() error {
+	if err := o.readOnly.Load(); err != nil {
+		return fmt.Errorf("%s: %w", o.cfg.Name, *err)
+	}
+	return nil
 }
 
 // reportLeftovers warns if a relay that has stopped leaves rows, and no other has the lease. The

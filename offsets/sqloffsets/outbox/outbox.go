@@ -82,6 +82,8 @@ type Outbox struct {
 	producer *samsa.Producer         // only validates records; nil without a client
 	added    chan struct{}           // capacity 1; tells the relay that a commit is near
 	settings sqlitecheck.Checker
+
+	readOnly atomic.Pointer[error] // nil unless the latest statement of a running relay has found no primary
 }
 
 // New returns an outbox. It accesses neither the database nor the cluster. Create it once: it holds

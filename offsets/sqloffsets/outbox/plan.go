@@ -70,13 +70,13 @@ func hashOf(text string) int64 {
 func (o *Outbox) planLabel() string { return o.cfg.Name + "/plan/0" }
 
 // findPlanRow returns at most one row. Rival relays may each have inserted one, and all use the oldest.
-func (o *Outbox) findPlanRow(ctx context.Context) ([]row, error) {
-	return o.queryRows(ctx, rowQuery{first: o.planLabel(), last: o.planLabel(), limit: 1})
+func (o *Outbox) findPlanRow(ctx context.Context, from server) ([]row, error) {
+	return o.queryRows(ctx, rowQuery{first: o.planLabel(), last: o.planLabel(), limit: 1, from: from})
 }
 
 // loadPlan sets r.plan. A relay that keeps no rows deletes the plan instead.
 func (r *relay) loadPlan(ctx context.Context) error {
-	rows, err := r.findPlanRow(ctx)
+	rows, err := r.findPlanRow(ctx, primary)
 	switch {
 	case err != nil || len(rows) == 0:
 	case r.keeping:
@@ -100,7 +100,7 @@ func (r *relay) storePlan(ctx context.Context) error {
 		if _, err := r.exec(ctx, insert, r.planLabel(), rand.Int64(), time.Now().UnixMilli(), new(plan).encode()); err != nil {
 			return fmt.Errorf("insert into table samsa_outbox: %w", err)
 		}
-		rows, err := r.findPlanRow(ctx)
+		rows, err := r.findPlanRow(ctx, primary)
 		if err != nil {
 			return err
 		}

@@ -43,6 +43,7 @@ func (o *Outbox) Relay(ctx context.Context) error {
 		return errors.New("outbox: Relay needs Config.Client")
 	}
 	defer o.reportLeftovers(ctx)
+	defer o.readOnly.Store(nil)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	running, cancel := context.WithCancel(ctx)

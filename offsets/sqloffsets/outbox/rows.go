@@ -137,6 +137,7 @@ type rowQuery struct {
 	limit          int
 	newestFirst    bool
 	withoutRecords bool
+	from           server
 }
 
 func (q *rowQuery) sql(d *dialect) string {
@@ -153,18 +154,18 @@ func (q *rowQuery) sql(d *dialect) string {
 
 // queryRows returns no more rows after maxBatchBytes.
 func (o *Outbox) queryRows(ctx context.Context, q rowQuery) (rows []row, err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("read table samsa_outbox: %w", err)
-		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
-	defer cancel()
-	d, err := o.detectDialect(ctx, o.db)
+	err = o.read(ctx, q.from, func(ctx context.Context, conn *sql.Conn, d *dialect) error {
+		rows, err = q.run(ctx, conn, d)
+		return err
+	})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read table samsa_outbox: %w", err)
 	}
-	result, err := o.db.QueryContext(ctx, q.sql(d), append([]any{q.first, q.last}, q.args...)...)
+	return rows, nil
+}
+
+func (q *rowQuery) run(ctx context.Context, conn *sql.Conn, d *dialect) (rows []row, err error) {
+	result, err := conn.QueryContext(ctx, q.sql(d), append([]any{q.first, q.last}, q.args...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
@@ -22,18 +23,25 @@ type dialect struct {
 	numbered        bool   // placeholders are $1, $2 instead of ?
 
 	deleteByID, updateByID string // the beginnings of the statements that use matchRows
+
+	primaryCheck string // changes and locks no row, and fails on a read-only connection; empty without replicas
 }
+
+// lockNoRows is not an empty UPDATE, which MariaDB would write to its binary log.
+const lockNoRows = "SELECT 1 FROM samsa_outbox_relay WHERE 1 = 0 FOR UPDATE"
 
 var (
 	postgres = dialect{
 		id: "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", name: "varchar(249)", bytes: "bytea",
 		numbered:   true,
 		deleteByID: "DELETE FROM samsa_outbox", updateByID: "UPDATE samsa_outbox",
+		primaryCheck: lockNoRows,
 	}
 	mysql = dialect{
 		id: "bigint AUTO_INCREMENT PRIMARY KEY", name: "varbinary(249)", bytes: "longblob",
 		// A scan of a small table would wait for the rows of open transactions.
 		deleteByID: "DELETE samsa_outbox FROM samsa_outbox FORCE INDEX (PRIMARY)", updateByID: "UPDATE samsa_outbox FORCE INDEX (PRIMARY)",
+		primaryCheck: lockNoRows,
 	}
 	sqlite = dialect{
 		id: "integer PRIMARY KEY", name: "varchar(249)", bytes: "blob",
@@ -176,37 +184,12 @@ func (o *Outbox) CreateTables(ctx context.Context) error {
 	}
 	defer o.locateTable(ctx, d) // for Add
 	for _, statement := range d.schema() {
-		if _, err = o.db.ExecContext(ctx, statement); err != nil { // PostgreSQL fails if another process wins the race
-			_, err = o.db.ExecContext(ctx, statement)
+		if _, err = sqlconn.Exec(ctx, o.db, statement); err != nil { // PostgreSQL fails if another process wins the race
+			_, err = sqlconn.Exec(ctx, o.db, statement)
 		}
 		if err != nil {
 			return fmt.Errorf("outbox: create tables: %w", err)
 		}
 	}
 	return nil
-}
-
-// exec runs a statement, and returns the number of rows that it has changed.
-func (o *Outbox) exec(ctx context.Context, statement string, args ...any) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
-	defer cancel()
-	d, err := o.detectDialect(ctx, o.db)
-	if err != nil {
-		return 0, err
-	}
-	result, err := o.db.ExecContext(ctx, d.rewrite(statement), args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
-}
-
-func (o *Outbox) queryRow(ctx context.Context, query string, args []any, into ...any) error {
-	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
-	defer cancel()
-	d, err := o.detectDialect(ctx, o.db)
-	if err != nil {
-		return err
-	}
-	return o.db.QueryRowContext(ctx, d.rewrite(query), args...).Scan(into...)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/ledger"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -58,6 +59,10 @@ type callResult struct {
 // resolveFailure finds out whether a failed transaction has had any effect, and returns the result
 // of the attempt.
 func (h *handler) resolveFailure(ctx context.Context, l *ledger.Ledger, rec *samsa.Record, before lookup, r callResult) error {
+	noPrimary := sqlconn.IsWithoutPrimary(r.txErr)
+	if noPrimary && !r.called {
+		return wrapError(r.txErr)
+	}
 	// If these queries fail, the next attempt repeats them.
 	committedEarly, _ := l.RemoveClaim(ctx, before.entry)
 	after, _ := h.lookUp(ctx, l, rec)
@@ -70,7 +75,7 @@ func (h *handler) resolveFailure(ctx context.Context, l *ledger.Ledger, rec *sam
 		return h.markApplied(ctx, l, before.entry)
 	case committedEarly:
 		return h.partlyApplied(rec, cmp.Or(r.fnErr, errInterrupted), "undo its effects before you send it back")
-	case r.fnErr != nil:
+	case r.fnErr != nil && !noPrimary:
 		return r.fnErr
 	case after.copied && !before.copied: // a concurrent record has the same headers
 		return handle.Later(0, nil)
@@ -114,7 +119,7 @@ func (h *handler) markApplied(ctx context.Context, l *ledger.Ledger, entry ledge
 
 // ledgerError wraps an error of the ledger. If a table may be missing, the next call reopens it.
 func (h *handler) ledgerError(ctx context.Context, err error) error {
-	if ctx.Err() == nil && !isConflict(err) && !sqlkind.IsOutOfConnections(err) {
+	if ctx.Err() == nil && !isConflict(err) && !sqlkind.IsOutOfConnections(err) && !sqlconn.IsWithoutPrimary(err) {
 		h.ledger.Store(nil)
 		h.loop.Clear()
 	}
@@ -122,23 +127,20 @@ func (h *handler) ledgerError(ctx context.Context, err error) error {
 }
 
 // apply calls fn in a transaction that adds a record to the ledger. The checks precede its commit.
-func (h *handler) apply(ctx context.Context, l *ledger.Ledger, entry ledger.Entry, fn func(*sql.Tx) error, checks ...txFunc) error {
-	tx, err := h.db.BeginTx(ctx, nil)
+func (h *handler) apply(ctx context.Context, l *ledger.Ledger, entry ledger.Entry, fn func(*sql.Tx) error, checks ...txFunc) (err error) {
+	tx, err := sqlconn.Begin(ctx, h.db, func(tx *sql.Tx) error { return l.Begin(ctx, tx, entry) })
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // a no-op after Commit
-	if err := l.Begin(ctx, tx, entry); err != nil {
+	defer func() { err = tx.EndAndDiagnose(err, l.EmptyWrite()) }()
+	if err := fn(tx.Tx); err != nil {
 		return err
 	}
-	if err := fn(tx); err != nil {
-		return err
-	}
-	if err := l.Finish(ctx, tx, entry); err != nil {
+	if err := l.Finish(ctx, tx.Tx, entry); err != nil {
 		return err
 	}
 	for _, check := range checks {
-		if err := check(ctx, tx); err != nil {
+		if err := check(ctx, tx.Tx); err != nil {
 			return err
 		}
 	}

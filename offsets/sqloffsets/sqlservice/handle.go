@@ -32,8 +32,8 @@ var errSend = fmt.Errorf("sqlservice: %w: a SQL handler cannot send, because a c
 // a dead letter at once.
 //
 // The Timeout begins when fn is called. A deadlock, a serialization failure, a locked SQLite
-// database and a lack of connections use up no attempt. Any other error of the database is an
-// ordinary failed attempt; see [service.MaxOutage].
+// database, a lack of connections and a read-only server use up no attempt. Any other error of the
+// database is an ordinary failed attempt; see [service.MaxOutage].
 //
 // To send records, call [Add]. With the context of fn, [service.Topic.Send] and [handle.Send] fail with
 // [samsa.ErrUnsupported].
@@ -43,7 +43,7 @@ func Handle[T any](app *service.App, group string, topic service.Topic[T], db *s
 	if fn != nil {
 		call = func(ctx context.Context, value T) error {
 			withValue := func(ctx context.Context, tx *sql.Tx) error { return fn(ctx, tx, value) }
-			return postponeIfBusy(ctx, excludeQueueTime(ctx, withValue, h.handle))
+			return postponeIfTransient(ctx, excludeQueueTime(ctx, withValue, h.handle))
 		}
 	}
 	if db == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 	"github.com/samsalog/samsa/service/handle"
 )
@@ -67,8 +68,9 @@ func excludeQueueTime(ctx context.Context, fn txFunc, handleRecord func(context.
 	return err
 }
 
-// postponeIfBusy keeps the competition for the database from using up a record's attempts.
-func postponeIfBusy(ctx context.Context, err error) error {
+// postponeIfTransient keeps a failover, or the competition for the database, from using up a record's
+// attempts.
+func postponeIfTransient(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -80,6 +82,9 @@ func postponeIfBusy(ctx context.Context, err error) error {
 		sleep.For(ctx, rand.N(maxConnectionDelay)) // a free worker would connect again at once
 		return handle.Later(0, fmt.Errorf("the database has no free connection; limit each "+
 			"instance's pool with db.SetMaxOpenConns, lower Workers, or raise max_connections: %w", err))
+	case sqlconn.IsWithoutPrimary(err):
+		sleep.For(ctx, rand.N(maxConnectionDelay))
+		return handle.Later(0, err)
 	case isConflict(err):
 		return handle.Later(time.Millisecond+rand.N(maxConflictDelay), err)
 	}

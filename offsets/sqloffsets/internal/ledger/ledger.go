@@ -16,6 +16,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/origin"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
@@ -103,7 +104,7 @@ func Open(ctx context.Context, db *sql.DB, group, formerGroup string) (*Ledger, 
 	if err := l.readName(ctx, formerGroup); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return nil, err
 	}
-	_, insertErr := db.ExecContext(ctx, l.Rewrite(`INSERT INTO {samsa_applied_groups} (grp, ledger, audited) VALUES (?, ?, '{}')`), group, l.name)
+	_, insertErr := sqlconn.Exec(ctx, db, l.Rewrite(`INSERT INTO {samsa_applied_groups} (grp, ledger, audited) VALUES (?, ?, '{}')`), group, l.name)
 	if err := l.readName(ctx, group); err != nil { // another instance may have been first
 		return nil, errors.Join(insertErr, err)
 	}
@@ -122,8 +123,8 @@ func (l *Ledger) readName(ctx context.Context, group string) error {
 
 func createTables(ctx context.Context, db *sql.DB) error {
 	for statement := range strings.SplitSeq(strings.TrimSuffix(Schema, ";\n"), ";\n") {
-		if _, err := db.ExecContext(ctx, statement); err != nil { // PostgreSQL fails if another process wins the race
-			if _, err = db.ExecContext(ctx, statement); err != nil {
+		if _, err := sqlconn.Exec(ctx, db, statement); err != nil { // PostgreSQL fails if another process wins the race
+			if _, err = sqlconn.Exec(ctx, db, statement); err != nil {
 				return err
 			}
 		}
@@ -213,7 +214,7 @@ func (l *Ledger) Audited(ctx context.Context) (offsets map[string]samsa.Offset, 
 func (l *Ledger) SetAudited(ctx context.Context, offsets map[string]samsa.Offset) error {
 	text, err := json.Marshal(offsets)
 	if err == nil {
-		_, err = l.db.ExecContext(ctx, l.Rewrite(`UPDATE {samsa_applied_groups} SET audited = ? WHERE grp = ?`), string(text), l.group)
+		_, err = sqlconn.Exec(ctx, l.db, l.Rewrite(`UPDATE {samsa_applied_groups} SET audited = ? WHERE grp = ?`), string(text), l.group)
 	}
 	return err
 }

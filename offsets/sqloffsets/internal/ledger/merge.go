@@ -2,9 +2,11 @@ package ledger
 
 import (
 	"context"
+	"database/sql"
 	"sort"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
@@ -124,19 +126,19 @@ func (l *Ledger) deleteFrom(table string) string {
 }
 
 // replace deletes n rows, and inserts their union. It does nothing if another instance has changed them.
-func (l *Ledger) replace(ctx context.Context, n int, insert string, union []any, deletion string, args ...any) error {
+func (l *Ledger) replace(ctx context.Context, n int, insert string, union []any, deletion string, args ...any) (err error) {
 	if n == 1 {
 		return nil
 	}
-	tx, err := l.db.BeginTx(ctx, nil)
+	var result sql.Result
+	tx, err := sqlconn.Begin(ctx, l.db, func(tx *sql.Tx) (err error) {
+		result, err = tx.ExecContext(ctx, l.Rewrite(deletion), args...)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // a no-op after Commit
-	result, err := tx.ExecContext(ctx, l.Rewrite(deletion), args...)
-	if err != nil {
-		return err
-	}
+	defer func() { tx.End(err) }()
 	if deleted, err := result.RowsAffected(); err != nil || deleted != int64(n) {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlconn"
 	"github.com/samsalog/samsa/offsets/sqloffsets/internal/sqlkind"
 )
 
@@ -29,7 +30,7 @@ const (
 var errEndedEarly = errors.New("the transaction has ended early; " +
 	"return the errors of its statements, and do not call Commit or Rollback")
 
-// An executor is a *sql.DB or a *sql.Tx.
+// An executor is a *sql.Conn or a *sql.Tx.
 type executor interface {
 	ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error)
 }
@@ -60,12 +61,19 @@ func (l *Ledger) Finish(ctx context.Context, tx *sql.Tx, e Entry) error {
 
 // RemoveClaim deletes the claim of a transaction that has committed between Begin and Finish, and
 // reports whether there was one.
-func (l *Ledger) RemoveClaim(ctx context.Context, e Entry) (bool, error) {
+func (l *Ledger) RemoveClaim(ctx context.Context, e Entry) (removed bool, err error) {
 	if l.Kind != sqlkind.MySQL {
 		return false, nil
 	}
-	return l.changeClaim(ctx, l.db, deleteClaimSQL, e)
+	err = sqlconn.Use(ctx, l.db, func(conn *sql.Conn) error {
+		removed, err = l.changeClaim(ctx, conn, deleteClaimSQL, e)
+		return err
+	})
+	return removed, err
 }
+
+// EmptyWrite returns a statement that changes nothing, and fails on a read-only connection.
+func (l *Ledger) EmptyWrite() string { return l.Rewrite("DELETE FROM {samsa_applied} WHERE 1 = 0") }
 
 func (l *Ledger) replaceClaim(ctx context.Context, tx *sql.Tx, e Entry) error {
 	if l.Kind != sqlkind.MySQL {

@@ -12,10 +12,38 @@ func IsConflict(err error) bool {
 		hasText(err, "Error 1213 (40001)", "Error 1020 (HY000)", "database is locked")
 }
 
-// IsOutOfConnections reports whether the server has refused a connection because it, the database
-// or the user has too many.
+// IsOutOfConnections reports whether the server or PgBouncer has refused a connection because it,
+// the database or the user has too many.
 func IsOutOfConnections(err error) bool {
-	return hasState(err, "53300") || hasText(err, "Error 1040", "'max_user_connections'")
+	if hasState(err, "08P01") { // PgBouncer has one state for all its errors
+		return hasText(err, pgBouncerLimits...)
+	}
+	return hasState(err, "53300") ||
+		hasText(err, "Error 1040", "'max_user_connections'", "'max_connections_per_hour'")
+}
+
+var pgBouncerLimits = []string{
+	"max_client_conn", "max_db_client_connections", "max_user_client_connections",
+	"query_wait_timeout", // no connection to the server has become free
+
+	// PgBouncer may forward the server's refusal without its state.
+	"too many clients", "too many connections", "remaining connection slots",
+}
+
+// IsReadOnly reports whether a write was refused because the server, the session or the transaction
+// is read-only.
+func IsReadOnly(err error) bool {
+	if hasText(err, "Error 1290") { // it names the option that prevents the statement
+		return hasText(err, "--read-only", "--super-read-only")
+	}
+	return hasState(err, "25006") || hasText(err, "Error 1792", "Error 1836", "Error 1874")
+}
+
+// IsRejectedAsReadOnly reports whether pgx has closed a new connection, because its
+// target_session_attrs require the primary.
+func IsRejectedAsReadOnly(err error) bool {
+	return hasText(err, "ValidateConnect failed: read only connection",
+		"ValidateConnect failed: server is in standby mode")
 }
 
 // IsUnknownSavepoint recognizes that error of MySQL.
