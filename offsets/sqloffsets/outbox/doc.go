@@ -81,6 +81,7 @@
 //
 // The package supports PostgreSQL, MySQL, MariaDB and SQLite through database/sql, and is tested
 // with all but MySQL. Connect it to the primary, with an isolation level of at least READ COMMITTED.
+// The relay removes read-only connections from the pool, so it follows a failover.
 //
 // Open SQLite with "_txlock=immediate" and a busy timeout. Otherwise your transactions that read and
 // then write fail if the relay has written in between. Relay logs a warning if either is missing.
