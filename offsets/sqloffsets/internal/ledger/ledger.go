@@ -87,7 +87,7 @@ func Open(ctx context.Context, db *sql.DB, group, formerGroup string) (*Ledger, 
 	if err := l.locate(ctx, kind); err != nil {
 		return nil, err
 	}
-	err = l.readName(ctx, group)
+	err = l.readName(ctx, db, group)
 	switch {
 	case err == nil && l.Readable: // otherwise another instance has just created the tables
 		return l, nil
@@ -101,14 +101,23 @@ func Open(ctx context.Context, db *sql.DB, group, formerGroup string) (*Ledger, 
 	if err := l.locate(ctx, kind); err != nil { // the tables may be new
 		return nil, err
 	}
-	if err := l.readName(ctx, formerGroup); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := sqlconn.Use(ctx, db, func(conn *sql.Conn) error { return l.register(ctx, conn, formerGroup) }); err != nil {
 		return nil, err
 	}
-	_, insertErr := sqlconn.Exec(ctx, db, l.Rewrite(`INSERT INTO {samsa_applied_groups} (grp, ledger, audited) VALUES (?, ?, '{}')`), group, l.name)
-	if err := l.readName(ctx, group); err != nil { // another instance may have been first
-		return nil, errors.Join(insertErr, err)
-	}
 	return l, nil
+}
+
+// register inserts the row of the group. It needs one connection, because another might reach a
+// former primary, which lacks the row.
+func (l *Ledger) register(ctx context.Context, conn *sql.Conn, formerGroup string) error {
+	if err := l.readName(ctx, conn, formerGroup); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	_, insertErr := conn.ExecContext(ctx, l.Rewrite(`INSERT INTO {samsa_applied_groups} (grp, ledger, audited) VALUES (?, ?, '{}')`), l.group, l.name)
+	if err := l.readName(ctx, conn, l.group); err != nil { // another instance may have been first
+		return errors.Join(insertErr, err)
+	}
+	return nil
 }
 
 func (l *Ledger) locate(ctx context.Context, kind sqlkind.Kind) (err error) {
@@ -116,9 +125,9 @@ func (l *Ledger) locate(ctx context.Context, kind sqlkind.Kind) (err error) {
 	return err
 }
 
-func (l *Ledger) readName(ctx context.Context, group string) error {
+func (l *Ledger) readName(ctx context.Context, q sqlkind.Querier, group string) error {
 	const query = `SELECT ledger FROM {samsa_applied_groups} WHERE grp = ?`
-	return l.db.QueryRowContext(ctx, l.Rewrite(query), group).Scan(&l.name)
+	return q.QueryRowContext(ctx, l.Rewrite(query), group).Scan(&l.name)
 }
 
 func createTables(ctx context.Context, db *sql.DB) error {

@@ -17,7 +17,7 @@ func OpenExisting(ctx context.Context, db *sql.DB, kind sqlkind.Kind, group stri
 	if err := l.locate(ctx, kind); err != nil || !l.Readable {
 		return nil, err
 	}
-	switch err := l.readName(ctx, group); {
+	switch err := l.readName(ctx, db, group); {
 	case errors.Is(err, sql.ErrNoRows):
 		return nil, nil
 	case err != nil:

@@ -25,7 +25,7 @@ func IsWithoutPrimary(err error) bool {
 }
 
 // Use calls fn with a connection. If that is read-only or broken, Use evicts it, and calls fn again
-// with another one. So fn may write only in its last statement.
+// with another one. So fn must be safe to repeat after any statement that fails.
 func Use(ctx context.Context, db *sql.DB, fn func(*sql.Conn) error) error {
 	return retry(db, func() (err error) {
 		conn, err := db.Conn(ctx)
