@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -35,25 +36,56 @@ func findProgram(name string) string {
 // Postgres starts a server that listens only on a Unix socket in a temporary directory.
 func Postgres(t testing.TB) Database {
 	t.Helper()
+	db, _ := startPostgres(t, initPostgres(t))
+	return db
+}
+
+// initPostgres returns a directory whose subdirectory "data" has a new database.
+func initPostgres(t testing.TB) (dir string) {
+	t.Helper()
 	if findProgram("initdb") == "" {
 		if os.Getenv("CI") != "" {
 			t.Fatal("PostgreSQL is not installed")
 		}
 		t.Skip("PostgreSQL is not installed")
 	}
-	dir, err := os.MkdirTemp("", "pg") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
+	dir = serverDir(t)
+	runCommand(t, dir, findProgram("initdb"), "--auth=trust", "--username=samsa", "--no-sync", "data")
+	return dir
+}
+
+func startPostgres(t testing.TB, dir string) (db Database, stop func()) {
+	t.Helper()
+	server := serverCommand(t, dir, findProgram("postgres"), "-D", "data", "-k", dir, "-h", "", "-F")
+	stop = startServer(t, server, syscall.SIGINT)
+	return connect(t, "pgx", "host="+dir+" user=samsa dbname=postgres"), stop
+}
+
+func serverDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "sql") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	data := filepath.Join(dir, "data")
-	runCommand(t, dir, findProgram("initdb"), "--auth=trust", "--username=samsa", "--no-sync", data)
-	server := serverCommand(t, dir, findProgram("postgres"), "-D", data, "-k", dir, "-h", "", "-F")
+	return dir
+}
+
+// startServer runs a server until stop is called, or the test ends.
+func startServer(t testing.TB, server *exec.Cmd, stopSignal os.Signal) (stop func()) {
+	t.Helper()
 	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Signal(syscall.SIGINT)
+	stop = sync.OnceFunc(func() {
+		_ = server.Process.Signal(stopSignal)
 		_ = server.Wait()
 	})
-	db := open(t, "pgx", "host="+dir+" user=samsa dbname=postgres")
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	t.Cleanup(stop)
+	return stop
+}
+
+// connect opens a database, and waits until its server responds.
+func connect(t testing.TB, driver, source string) Database {
+	t.Helper()
+	db := open(t, driver, source)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for db.PingContext(ctx) != nil {
 		require.NoError(t, ctx.Err(), "the server does not respond")
@@ -91,28 +123,26 @@ func serverCommand(t testing.TB, dir, name string, args ...string) *exec.Cmd {
 // MariaDB starts a server that listens only on a Unix socket in a temporary directory.
 func MariaDB(t testing.TB) Database {
 	t.Helper()
+	dir := serverDir(t)
+	runCommand(t, dir, "mkdir", "samsa") // in MariaDB, creating a directory creates a database
+	startServer(t, mariaDBCommand(t, dir, "--skip-grant-tables"), os.Kill)
+	return connectToMariaDB(t, dir, "root")
+}
+
+func mariaDBCommand(t testing.TB, dir string, options ...string) *exec.Cmd {
+	t.Helper()
 	daemon := cmp.Or(findProgram("mariadbd"), findProgram("/usr/sbin/mariadbd"))
 	if daemon == "" {
 		t.Skip("MariaDB is not installed")
 	}
-	dir, err := os.MkdirTemp("", "maria") //nolint:usetesting // the path of t.TempDir is too long for a Unix socket
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	runCommand(t, dir, "mkdir", "samsa") // in MariaDB, creating a directory creates a database
-	socket := filepath.Join(dir, "socket")
-	server := serverCommand(t, dir, daemon, "--no-defaults", "--datadir="+dir, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
-		"--skip-grant-tables", "--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=0", "--innodb-log-file-size=8M")
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
-	db := open(t, "mysql", "root@unix("+socket+")/samsa")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for db.PingContext(ctx) != nil {
-		require.NoError(t, ctx.Err(), "the server does not respond")
-		time.Sleep(20 * time.Millisecond)
+	common := []string{
+		"--no-defaults", "--datadir=" + dir, "--tmpdir=" + dir, "--socket=" + filepath.Join(dir, "socket"), "--skip-networking",
+		"--character-set-server=utf8mb4", "--innodb-flush-log-at-trx-commit=0", "--innodb-log-file-size=8M",
 	}
-	return db
+	return serverCommand(t, dir, daemon, append(common, options...)...)
+}
+
+func connectToMariaDB(t testing.TB, dir, userName string) Database {
+	t.Helper()
+	return connect(t, "mysql", userName+"@unix("+filepath.Join(dir, "socket")+")/samsa")
 }
