@@ -21,9 +21,8 @@
 //	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable. A
 //	    missing report, as from release 0.6.0, counts in its favour.
 //	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.
-//	N7  A broker that has not received committed metadata for a probe timeout, while the controller is
-//	    unreachable, asks to be fenced and does not renew its lease. It would otherwise miss its own
-//	    replacement, and mislead its clients.
+//	N7  A broker whose metadata is behind and does not advance, while the controller is unreachable, asks to be
+//	    fenced and gives up its lease. It would otherwise miss its own replacement, and mislead its clients.
 //	N8  A replica that is outside the ISR and not needed for MinISR does not fetch from an unreachable leader.
 //	    It could rejoin while the records are small, and the next large one would then wait for it.
 //

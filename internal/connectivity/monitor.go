@@ -114,7 +114,7 @@ func (m *Monitor) nextProbeTime(now time.Time, l *link) (due time.Time, wanted b
 	case l.sendsJumbo:
 		return now, true
 	case l.suspect:
-		return l.lastProbe.Add(m.timeout / 3), true
+		return l.lastProbe.Add(m.retryInterval()), true
 	}
 	return l.lastProbe.Add(m.timeout), now.Before(m.surveyUntil)
 }
@@ -164,6 +164,8 @@ func (m *Monitor) EndProbe(now time.Time, p Probe, succeeded bool, slack time.Du
 	}
 	return Unchanged
 }
+
+func (m *Monitor) retryInterval() time.Duration { return m.timeout / 3 }
 
 func (m *Monitor) verdictDelay() time.Duration { return 2 * m.timeout }
 
@@ -238,7 +240,7 @@ func (m *Monitor) RecordMetadataProgress(now time.Time, p MetadataProgress) {
 
 // MissesMetadata reports whether rule N7 applies to this broker under the given controller.
 func (m *Monitor) MissesMetadata(now time.Time, controller partition.BrokerID) bool {
-	isStuck := !m.behindSince.IsZero() && now.Sub(m.behindSince) >= m.timeout
+	isStuck := !m.behindSince.IsZero() && now.Sub(m.behindSince) >= m.retryInterval()
 	return isStuck && controller == m.metadata.Controller && m.isUnreachable(controller)
 }
 

@@ -115,7 +115,7 @@ func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
 	require.EqualValues(t, 1, k.partitionState(id).Leader)
 	require.EqualValues(t, 2, k.partitionState(id).Epoch)
 
-	k.runBalancer(testBalanceDelay + time.Second)
+	k.runBalancer(2 * testBalanceDelay)
 	require.EqualValues(t, 3, k.partitionState(id).Leader)
 }
 

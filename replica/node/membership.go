@@ -27,7 +27,7 @@ type brokerMembership struct {
 
 	upgradeTimer *upgradeTimer
 
-	leaseExpiry atomic.Pointer[time.Time] // when the lease expires; nil before the controller's first response
+	leaseExpiry atomic.Pointer[time.Time] // when the lease expires; nil without one
 
 	// metadataCache.mu guards the fields below.
 	status                  *member.Member
@@ -211,7 +211,9 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	if accepted = resp.Code == partition.OK; accepted {
 		m.recordHeartbeatResponse(resp)
 	}
-	if accepted && !m.missesMetadata() {
+	if m.missesMetadata() {
+		m.leaseExpiry.Store(nil)
+	} else if accepted {
 		m.renewLease(sent)
 	}
 	m.mu.Lock()
