@@ -97,6 +97,7 @@ var (
 	_ consume.Cluster                       = (*Router)(nil)
 	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
 	_ optional.TopicConfigCache             = (*Router)(nil)
+	_ optional.PartitionAvailability        = (*Router)(nil)
 	_ optional.LinkedCluster                = (*Router)(nil)
 	_ optional.ReadPermissions              = (*Router)(nil)
 	_ idle.SilenceDetector                  = (*Router)(nil)

@@ -168,21 +168,3 @@ func (r *Router) CoordinatorPartition(name string) partition.ID {
 func (r *Router) CoordinatorAvailable(name string) bool {
 	return r.PartitionAvailable(r.CoordinatorPartition(name))
 }
-
-// PartitionAvailable reports whether, by the client's view, a partition exists and can commit a record.
-func (r *Router) PartitionAvailable(id partition.ID) bool {
-	t, _ := r.View.TopicByID(id.Topic)
-	st, ok := r.View.State(id)
-	return ok && st.Leader != partition.NoBroker && len(st.ISR) >= r.MinISR(t, id.Partition)
-}
-
-func (r *Router) partitionsByAvailability(t partition.Topic) (available, unavailable []partition.PartitionID) {
-	for p := range partition.PartitionID(len(t.Partitions)) {
-		if r.PartitionAvailable(partition.ID{Topic: t.ID, Partition: p}) {
-			available = append(available, p)
-		} else {
-			unavailable = append(unavailable, p)
-		}
-	}
-	return available, unavailable
-}

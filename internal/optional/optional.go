@@ -30,6 +30,12 @@ type TopicConfigCache interface {
 	CachedTopicConfig(id partition.UUID) (partition.TopicConfig, bool)
 }
 
+// PartitionAvailability is a [MetadataCache] that knows the leader and the ISR of each partition.
+type PartitionAvailability interface {
+	// AcceptsRecords reports whether the metadata lets a partition acknowledge a record, without waiting.
+	AcceptsRecords(id partition.ID, acks partition.Acks) bool
+}
+
 // MeteredMetadata is a group.Metadata whose broker limits the state of its coordinators.
 type MeteredMetadata interface {
 	Meter() *limits.Meter

@@ -61,6 +61,7 @@ type Config struct {
 
 	// Partitioner chooses a record's partition. Records that it leaves unassigned go to one
 	// "sticky" partition until that partition's batch is full or dispatched, and then to the next.
+	// Partitions that the metadata shows as unavailable are skipped, unless all are.
 	//
 	// Nil means partition.ByKey, which uses the topic's KeyHash.
 	Partitioner partition.Partitioner

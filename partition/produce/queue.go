@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/samsalog/samsa/internal/base/chans"
@@ -21,6 +22,8 @@ type partitionQueue struct {
 	producer *Producer
 	topic    *topic
 	id       partition.ID
+
+	skippedBySticky atomic.Bool // the partition was unavailable at the topic's last refresh
 
 	mu                        sync.Mutex // guards the fields below; never held while blocking
 	hasSender                 bool

@@ -64,6 +64,23 @@ func (t *topic) advanceStickyPartition(from partition.PartitionID) {
 	t.stickyPartition.CompareAndSwap(int32(from), int32(next))
 }
 
+// availableStickyPartition returns the sticky partition, after it has moved that past unavailable
+// partitions. If all are unavailable, none is skipped.
+func (t *topic) availableStickyPartition(queues []*partitionQueue) partition.PartitionID {
+	sticky := t.stickyPartition.Load()
+	first := min(int(sticky), len(queues)-1) // t may have more partitions than queues by now
+	if !queues[first].skippedBySticky.Load() {
+		return partition.PartitionID(first)
+	}
+	for i := 1; i < len(queues); i++ {
+		if next := (first + i) % len(queues); !queues[next].skippedBySticky.Load() {
+			t.stickyPartition.CompareAndSwap(sticky, int32(next))
+			return partition.PartitionID(next)
+		}
+	}
+	return partition.PartitionID(first)
+}
+
 // maxRecordSize returns the size of the largest record that the topic accepts.
 func (t *topic) maxRecordSize() int {
 	if t.limitUnknown.Load() {
@@ -109,7 +126,7 @@ func (p *Producer) pickQueue(t *topic, queues []*partitionQueue, rec *Record) (_
 		}
 	}
 	if !decided {
-		part = partition.PartitionID(min(int(t.stickyPartition.Load()), len(queues)-1)) // t may have more partitions than queues by now
+		part = t.availableStickyPartition(queues)
 	}
 	if part < 0 || int(part) >= len(queues) {
 		return nil, false, &Error{Topic: rec.Topic, Partition: part,
@@ -154,6 +171,9 @@ func (t *topic) applyMetadata(p *Producer, found Topic) {
 	t.maxBatchBytes.Store(int64(cmp.Or(max(found.MaxBatchBytes, 0), 1<<20)))
 	t.limitUnknown.Store(found.MaxBatchBytes < 0)
 	t.addQueues(p, found.Partitions)
+	for _, q := range *t.queues.Load() {
+		q.skippedBySticky.Store(q.isUnavailableInMetadata())
+	}
 }
 
 func (p *Producer) newTopic(name string, found Topic) *topic {

@@ -267,7 +267,9 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 	if c.outbox.isDiscarded(t) {
 		return errOutputDiscarded
 	}
-	if err := assignPartitions(t.records, unexported.Router(c.client).View.Topic, rand.Int()); err != nil {
+	router, turn := unexported.Router(c.client), rand.Int()
+	forKeyless := func(topic partition.Topic) samsa.PartitionID { return router.PartitionForKeyless(topic, turn) }
+	if err := assignPartitions(t.records, router.View.Topic, forKeyless); err != nil {
 		return err
 	}
 	if err := tx.Send(t.records...); err != nil {
@@ -294,8 +296,8 @@ func (c *outputCommitter) write(tx *samsa.Tx, t *transaction) error {
 }
 
 // assignPartitions does the work of samsa.ByKey, which the transactor cannot use because tombstones name
-// their partitions. The records of a topic that have no key go to one partition, which turn selects.
-func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), turn int) error {
+// their partitions. The records of a topic that have no key go to one partition, which forKeyless selects.
+func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Topic, bool), forKeyless func(partition.Topic) samsa.PartitionID) error {
 	var topic partition.Topic
 	for i := range recs {
 		rec := &recs[i]
@@ -306,7 +308,7 @@ func assignPartitions(recs []samsa.Record, findTopic func(string) (partition.Top
 		}
 		var keyed bool
 		if rec.Partition, keyed = topic.Config.KeyHash.Partition(rec.Key, len(topic.Partitions)); !keyed {
-			rec.Partition = samsa.PartitionID(turn % len(topic.Partitions))
+			rec.Partition = forKeyless(topic)
 		}
 	}
 	return nil

@@ -58,9 +58,10 @@ func TestAssignPartitionsFollowsEachTopic(t *testing.T) {
 	byXXHash, _ := samsa.XXHash64.Partition(key, 100)
 	byMurmur2, _ := samsa.Murmur2.Partition(key, 7)
 	recs := []samsa.Record{{Topic: "xxhash", Key: key}, {Topic: "murmur2", Key: key}, {Topic: "murmur2"}, {Topic: "xxhash"}}
-	require.NoError(t, assignPartitions(recs, find, 10))
+	forKeyless := func(topic partition.Topic) samsa.PartitionID { return samsa.PartitionID(10 % len(topic.Partitions)) }
+	require.NoError(t, assignPartitions(recs, find, forKeyless))
 	for i, want := range []samsa.PartitionID{byXXHash, byMurmur2, 3, 10} {
 		require.Equal(t, want, recs[i].Partition)
 	}
-	require.ErrorIs(t, assignPartitions([]samsa.Record{{Topic: "xxhash"}, {Topic: "deleted"}}, find, 0), samsa.ErrUnknownTopic)
+	require.ErrorIs(t, assignPartitions([]samsa.Record{{Topic: "xxhash"}, {Topic: "deleted"}}, find, forKeyless), samsa.ErrUnknownTopic)
 }

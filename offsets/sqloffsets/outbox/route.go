@@ -13,7 +13,7 @@ import (
 
 // route returns the record of a row, ready to be sent, and stores its partition in the row. The relay
 // chooses partitions itself, because consumers recognize a repeat only in the partition of the original.
-// The records that the partitioner leaves unassigned go to partition spread, modulo their number.
+// The records that the partitioner leaves unassigned go to an available partition, which spread selects.
 //
 // A new row becomes part of batch. A kept row that cannot return to its partition is no longer pinned.
 func (r *relay) route(ctx context.Context, row *row, batch int64, spread int) (samsa.Record, error) {
@@ -65,7 +65,7 @@ func (o *Outbox) choosePartition(rec *samsa.Record, topic *partition.Topic, spre
 	}
 	switch {
 	case !chosen:
-		return samsa.PartitionID(spread % partitions), nil
+		return o.router().PartitionForKeyless(*topic, spread), nil
 	case part < 0 || int(part) >= partitions:
 		return 0, fmt.Errorf("%w: %d; the topic has %d partitions", samsa.ErrUnknownPartition, part, partitions)
 	}
