@@ -18,6 +18,7 @@ type sendAttempt struct {
 	resultClass window.Verdict
 	resp        partition.ProduceResponse
 	timedOut    bool // the attempt or the leader's wait for the ISR timed out
+	failedEarly bool // the leader was unreachable or responded with an error, before any timeout
 }
 
 // A pipelinedAttempt is the first attempt of a batch that is sent while older batches are in
@@ -49,6 +50,7 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 	}
 	a.resp = resp
 	a.timedOut = resp.Code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
+	a.failedEarly = !a.timedOut && took < a.timeout && (errors.Is(err, ErrNotSent) || resp.Code != partition.OK)
 	a.resultClass = verdict
 	if a.resultClass == window.Written {
 		q.recordAck(ended, b, took)

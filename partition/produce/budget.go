@@ -14,6 +14,9 @@ const (
 	// callbackStallTimeout is the time after which a callback that has not returned is assumed to
 	// be blocked on the budget.
 	callbackStallTimeout = 50 * time.Millisecond
+
+	// idleHeadroomDivisor gives the fraction of the limit by which idle partitions may exceed it.
+	idleHeadroomDivisor = 8
 )
 
 // A memoryBudget accounts for the bytes in the producer's buffer. Callers that find too little free
@@ -22,6 +25,11 @@ const (
 // Queued records must also arrive within their delivery timeout, so the pending bytes are capped
 // by an adaptive limit. The limit grows with each batch that is delivered promptly, up to the
 // capacity, and halves when records time out in the queue.
+//
+// The limit protects a slow link, so it must not let one partition block the others. The bytes of
+// unavailable partitions count only against the capacity or, on a link that is known to be slow,
+// against a second limit of the same size. A partition whose leader is silent cannot be told from a slow
+// link, so a partition with nothing pending may overtake other waiters, and exceed the limit slightly.
 //
 // A callback may send records, and holds up its partition until it returns. It must not wait for
 // space, because the records that would free it may be queued behind the callback. The budget cannot
@@ -34,6 +42,8 @@ type memoryBudget struct {
 	mu                      sync.Mutex // guards the fields below
 	pendingBytesLimit       int        // current limit on pending bytes; at most capacity
 	freeBytes               int        // unused part of the limit; negative if the limit is exceeded
+	unavailableBytes        int        // pending for unavailable partitions, and not deducted from freeBytes
+	isLinkSlow              bool       // according to the latest written batch
 	limitLastHalvedAt       time.Time  // when the limit was last halved
 	activeCallbacks         int        // number of senders that are running callbacks
 	extraBytesForCallbacks  int        // bytes by which the limit may be exceeded while callbacks run
@@ -46,29 +56,38 @@ func newMemoryBudget(capacity int) *memoryBudget {
 	return &memoryBudget{capacity: capacity, pendingBytesLimit: window, freeBytes: window}
 }
 
+// A budgetAccount is one partition's part of a [memoryBudget], whose mutex guards it.
+type budgetAccount struct {
+	pendingBytes  int
+	isUnavailable bool // until a batch is written, or nothing is pending
+}
+
 // A budgetWaiter is a caller that is waiting for buffer space.
 type budgetWaiter struct {
+	account     *budgetAccount
 	wantedBytes int
 	granted     chan struct{}
 }
 
 // reserve charges n bytes, which must not exceed the capacity, and blocks until they are available.
 // It fails with the error of ctx, or with ErrClosed once closed is closed.
-func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, n int) error {
+func (b *memoryBudget) reserve(ctx context.Context, closed <-chan struct{}, a *budgetAccount, n int) error {
 	b.mu.Lock()
-	if len(b.waiters) == 0 && b.hasSpaceFor(n) || b.activeCallbacks > 0 && b.freeBytes+b.extraBytesForCallbacks >= n && b.pendingBytesLimit-b.freeBytes+n <= b.capacity {
-		b.freeBytes -= n
+	isAdmitted := len(b.waiters) == 0 && b.fitsLimit(a, n) || b.activeCallbacks > 0 && b.freeBytesFor(a)+b.extraBytesForCallbacks >= n
+	if isAdmitted && b.fitsCapacity(n) {
+		b.charge(a, n)
 		b.mu.Unlock()
 		return nil
 	}
-	return b.waitForSpace(ctx, closed, n)
+	return b.waitForSpace(ctx, closed, a, n)
 }
 
 // waitForSpace queues the caller until n bytes are available. The caller holds mu, and waitForSpace
 // releases it.
-func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{}, n int) error {
-	c := &budgetWaiter{wantedBytes: n, granted: make(chan struct{})}
+func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{}, a *budgetAccount, n int) error {
+	c := &budgetWaiter{account: a, wantedBytes: n, granted: make(chan struct{})}
 	b.waiters = append(b.waiters, c)
+	b.grantWaiters() // c may overtake the others
 	rounds := b.finishedCallbackBatches
 	var stallTimer *time.Timer
 	var stalled <-chan time.Time // nil if the caller cannot be a callback
@@ -100,7 +119,7 @@ func (b *memoryBudget) waitForSpace(ctx context.Context, closed <-chan struct{},
 	if i := slices.Index(b.waiters, c); i >= 0 {
 		b.waiters = slices.Delete(b.waiters, i, i+1)
 	} else {
-		b.freeBytes += n // granted in the meantime, but no longer needed
+		b.charge(a, -n) // granted in the meantime, but no longer needed
 	}
 	b.grantWaiters() // the next waiter may need fewer bytes
 	return err
@@ -116,11 +135,11 @@ func (b *memoryBudget) grantIfCallbacksStalled(c *budgetWaiter, rounds *int) boo
 	if i < 0 {
 		return true // granted in the meantime
 	}
-	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || b.pendingBytesLimit-b.freeBytes+c.wantedBytes > b.capacity {
+	if b.activeCallbacks == 0 || b.finishedCallbackBatches != *rounds || !b.fitsCapacity(c.wantedBytes) {
 		*rounds = b.finishedCallbackBatches
 		return false
 	}
-	b.freeBytes -= c.wantedBytes
+	b.charge(c.account, c.wantedBytes)
 	b.extraBytesForCallbacks += b.pendingBytesLimit // the callback may send more
 	b.waiters = slices.Delete(b.waiters, i, i+1)
 	return true
@@ -144,19 +163,84 @@ func (b *memoryBudget) runCallbacks(n int, callbacks func()) {
 	b.mu.Unlock()
 }
 
-// hasSpaceFor reports whether n bytes can be reserved. A record larger than the limit fits only
-// when nothing else is pending. The caller holds mu.
-func (b *memoryBudget) hasSpaceFor(n int) bool {
-	return b.freeBytes >= n || b.freeBytes == b.pendingBytesLimit
+// pendingBytes returns the size of all reservations. The caller holds mu.
+func (b *memoryBudget) pendingBytes() int {
+	return b.pendingBytesLimit - b.freeBytes + b.unavailableBytes
 }
 
-// release returns n bytes to the budget. If they were delivered promptly, the limit also grows by
-// n.
-func (b *memoryBudget) release(n int, prompt bool) {
+// fitsCapacity reports whether the buffer can hold n more bytes. The caller holds mu.
+func (b *memoryBudget) fitsCapacity(n int) bool { return b.pendingBytes()+n <= b.capacity }
+
+// freeBytesFor returns the unused part of the limit that applies to an account. The caller holds mu.
+func (b *memoryBudget) freeBytesFor(a *budgetAccount) int {
+	switch {
+	case !a.isUnavailable:
+		return b.freeBytes
+	case b.isLinkSlow:
+		return b.pendingBytesLimit - b.unavailableBytes
+	}
+	return b.capacity - b.unavailableBytes
+}
+
+// fitsLimit reports whether an account's limit allows n more bytes. A record larger than the limit
+// fits only when nothing else counts against it. The caller holds mu.
+func (b *memoryBudget) fitsLimit(a *budgetAccount, n int) bool {
+	free := b.freeBytesFor(a)
+	return free >= n || !a.isUnavailable && free == b.pendingBytesLimit
+}
+
+// fitsIdleHeadroom reports whether an account is idle, and may exceed the limit with n bytes. The
+// caller holds mu.
+func (b *memoryBudget) fitsIdleHeadroom(a *budgetAccount, n int) bool {
+	return a.pendingBytes == 0 && b.freeBytes+b.pendingBytesLimit/idleHeadroomDivisor >= n
+}
+
+// charge adds n bytes, which may be negative, to an account. The caller holds mu.
+func (b *memoryBudget) charge(a *budgetAccount, n int) {
+	a.pendingBytes += n
+	if a.isUnavailable {
+		b.unavailableBytes += n
+	} else {
+		b.freeBytes -= n
+	}
+	if a.pendingBytes == 0 {
+		a.isUnavailable = false // no attempt would notice the end of the outage
+	}
+}
+
+// setUnavailable moves an account's bytes to the matching total. The caller holds mu.
+func (b *memoryBudget) setUnavailable(a *budgetAccount, isUnavailable bool) {
+	n := a.pendingBytes
+	b.charge(a, -n)
+	a.isUnavailable = isUnavailable
+	b.charge(a, n)
+}
+
+// markUnavailable stops counting an account's bytes against the limit of the available partitions.
+func (b *memoryBudget) markUnavailable(a *budgetAccount) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.freeBytes += n
-	if prompt {
+	b.setUnavailable(a, true)
+	b.grantWaiters()
+}
+
+// release returns n bytes that were not written.
+func (b *memoryBudget) release(a *budgetAccount, n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.charge(a, -n)
+	b.grantWaiters()
+}
+
+// releaseWritten returns the n bytes of a written batch, whose partition is therefore available. Unless
+// the batch was late, the limit grows by n.
+func (b *memoryBudget) releaseWritten(a *budgetAccount, n int, speed deliverySpeed) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.setUnavailable(a, false)
+	b.charge(a, -n)
+	b.isLinkSlow = speed != deliveryFast
+	if speed != deliveryLate {
 		more := min(n, b.capacity-b.pendingBytesLimit)
 		b.pendingBytesLimit += more
 		b.freeBytes += more
@@ -168,7 +252,7 @@ func (b *memoryBudget) release(n int, prompt bool) {
 func (b *memoryBudget) hasNoReservations() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.freeBytes == b.pendingBytesLimit
+	return b.pendingBytes() == 0
 }
 
 // halvePendingBytesLimit halves the limit after a record that was queued at time since has timed
@@ -187,11 +271,34 @@ func (b *memoryBudget) halvePendingBytesLimit(since time.Time) bool {
 	return true
 }
 
-// grantWaiters serves waiters in order for as long as the first one fits. The caller holds mu.
+// grantWaiters serves the waiters that fit, in order. No waiter overtakes one that waits for capacity,
+// and the limit of the available partitions delays no unavailable one, nor the reverse. The caller
+// holds mu.
 func (b *memoryBudget) grantWaiters() {
-	for len(b.waiters) > 0 && b.hasSpaceFor(b.waiters[0].wantedBytes) {
-		b.freeBytes -= b.waiters[0].wantedBytes
-		close(b.waiters[0].granted)
-		b.waiters = slices.Delete(b.waiters, 0, 1)
+	var blocked *budgetWaiter // the first that waits for the limit of the available partitions
+	for i := 0; i < len(b.waiters) && b.fitsCapacity(b.waiters[i].wantedBytes); {
+		w := b.waiters[i]
+		if b.mayGrant(w, blocked) {
+			b.charge(w.account, w.wantedBytes)
+			close(w.granted)
+			b.waiters = slices.Delete(b.waiters, i, i+1)
+			continue
+		}
+		if blocked == nil && !w.account.isUnavailable {
+			blocked = w
+		}
+		i++
 	}
+}
+
+// mayGrant reports whether the limits admit w, which is behind blocked unless that is nil. Overtaking
+// ends once the partition of blocked is idle, so that a large record does not starve. The caller holds mu.
+func (b *memoryBudget) mayGrant(w, blocked *budgetWaiter) bool {
+	switch {
+	case w.account.isUnavailable:
+		return b.fitsLimit(w.account, w.wantedBytes)
+	case blocked == nil:
+		return b.fitsLimit(w.account, w.wantedBytes) || b.fitsIdleHeadroom(w.account, w.wantedBytes)
+	}
+	return blocked.account.pendingBytes > 0 && b.fitsIdleHeadroom(w.account, w.wantedBytes)
 }

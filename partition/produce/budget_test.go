@@ -15,24 +15,25 @@ import (
 // so that other callers cannot queue more than a slow link delivers in time.
 func TestCallbacksMayExceedBufferLimitOnlyByTheirBatchSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		a := new(budgetAccount)
 		b := newMemoryBudget(32 << 20)
-		require.NoError(t, b.reserve(t.Context(), nil, initialPendingBytesLimit))
+		require.NoError(t, b.reserve(t.Context(), nil, a, initialPendingBytesLimit))
 		var taken atomic.Int64
 		var others sync.WaitGroup
 		b.runCallbacks(1000, func() {
 			for range 20 {
 				others.Go(func() {
-					require.NoError(t, b.reserve(t.Context(), nil, 100))
+					require.NoError(t, b.reserve(t.Context(), nil, a, 100))
 					taken.Add(100)
 				})
 				synctest.Wait()
 			}
 		})
 		require.EqualValues(t, 1000, taken.Load())
-		b.release(initialPendingBytesLimit, false)
+		b.release(a, initialPendingBytesLimit)
 		others.Wait()
 		require.EqualValues(t, 2000, taken.Load())
-		b.release(int(taken.Load()), false)
+		b.release(a, int(taken.Load()))
 		require.True(t, b.hasNoReservations())
 	})
 }
@@ -41,12 +42,13 @@ func TestCallbacksMayExceedBufferLimitOnlyByTheirBatchSize(t *testing.T) {
 // deadlock.
 func TestCallbackThatSendsManyRecordsDoesNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		a := new(budgetAccount)
 		b := newMemoryBudget(8 * initialPendingBytesLimit)
-		require.NoError(t, b.reserve(t.Context(), nil, initialPendingBytesLimit))
+		require.NoError(t, b.reserve(t.Context(), nil, a, initialPendingBytesLimit))
 		began := time.Now()
 		b.runCallbacks(1, func() {
 			for range 7 << 10 {
-				require.NoError(t, b.reserve(t.Context(), nil, 1<<10))
+				require.NoError(t, b.reserve(t.Context(), nil, a, 1<<10))
 			}
 		})
 		require.Less(t, time.Since(began), time.Second)
@@ -57,10 +59,11 @@ func TestCallbackThatSendsManyRecordsDoesNotDeadlock(t *testing.T) {
 
 func TestPendingBytesLimitGrowsOnDeliveryAndHalvesOnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		a := new(budgetAccount)
 		b := newMemoryBudget(4 << 20)
 		require.Equal(t, 1<<20, b.freeBytes, "initial window")
-		require.NoError(t, b.reserve(t.Context(), nil, 3<<20), "a record larger than the window fits if nothing else is pending")
-		b.release(3<<20, true)
+		require.NoError(t, b.reserve(t.Context(), nil, a, 3<<20), "a record larger than the window fits if nothing else is pending")
+		b.releaseWritten(a, 3<<20, deliveryPrompt)
 		require.Equal(t, 4<<20, b.freeBytes, "the window is capped at the capacity")
 
 		begun := time.Now()
@@ -78,13 +81,14 @@ func TestPendingBytesLimitGrowsOnDeliveryAndHalvesOnTimeout(t *testing.T) {
 
 func TestMemoryBudgetServesNextWaiterAfterCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		a := new(budgetAccount)
 		b := newMemoryBudget(10)
-		require.NoError(t, b.reserve(t.Context(), nil, 6))
+		require.NoError(t, b.reserve(t.Context(), nil, a, 6))
 		ctx, cancel := context.WithCancel(t.Context())
 		var waiters sync.WaitGroup
-		waiters.Go(func() { require.ErrorIs(t, b.reserve(ctx, nil, 8), context.Canceled) })
+		waiters.Go(func() { require.ErrorIs(t, b.reserve(ctx, nil, a, 8), context.Canceled) })
 		synctest.Wait()
-		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, 3)) })
+		waiters.Go(func() { require.NoError(t, b.reserve(t.Context(), nil, a, 3)) })
 		synctest.Wait()
 		require.Equal(t, 4, b.freeBytes, "a later waiter must not overtake the first")
 		cancel()

@@ -55,10 +55,24 @@ func (q *partitionQueue) recordAck(now time.Time, b *batch, took time.Duration) 
 	q.canPipeline = !q.sizeAndTimeoutTuner.Slow() && 4*window.Limit*took <= q.sizeAndTimeoutTuner.Limit()
 }
 
-// deliveredPromptly reports whether a batch of the given age used only a small part of its delivery
-// timeout. If so, up to twice as many records queued behind it will also arrive in time.
-func (q *partitionQueue) deliveredPromptly(age time.Duration) bool {
-	return age <= q.producer.cfg.DeliveryTimeout/6
+// A deliverySpeed classifies a written batch by the part of its delivery timeout that it has used.
+type deliverySpeed int
+
+const (
+	deliveryFast   deliverySpeed = iota // nothing suggests a slow link
+	deliveryPrompt                      // up to twice as many queued records would also arrive in time
+	deliveryLate
+)
+
+// deliverySpeedOf classifies a batch that was written at the given age.
+func (q *partitionQueue) deliverySpeedOf(age time.Duration) deliverySpeed {
+	switch cfg := &q.producer.cfg; {
+	case age > cfg.DeliveryTimeout/6:
+		return deliveryLate
+	case age > cfg.Linger+cfg.DeliveryTimeout/30:
+		return deliveryPrompt
+	}
+	return deliveryFast
 }
 
 // recordQueueTimeout handles a batch that timed out before its first attempt. If earlier batches

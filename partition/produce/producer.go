@@ -98,7 +98,7 @@ func (p *Producer) Send(ctx context.Context, rec *Record, done Receiver) {
 	}
 	var res enqueueResult
 	if err := q.add(ctx, rec, size, done, false, &res); err != nil {
-		p.memoryBudget.release(size, false)
+		p.memoryBudget.release(&q.account, size)
 		q.failRecordsInSendOrder(q.wrapError(err), 1, done)
 		return
 	}
@@ -150,7 +150,7 @@ func (p *Producer) SendSync(ctx context.Context, rec *Record) (RecordMetadata, e
 	defer p.syncCalls.Add(-1)
 	var res enqueueResult
 	if err := q.add(ctx, rec, size, c, p.cfg.Linger == 0 && !p.expectsBurst(), &res); err != nil {
-		p.memoryBudget.release(size, false)
+		p.memoryBudget.release(&q.account, size)
 		return unsent, q.countRejectedRecords(1, err)
 	}
 	if res.batchToPipeline != nil {
@@ -239,7 +239,7 @@ func (p *Producer) validateAndReserveMemory(ctx context.Context, q *partitionQue
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	return n, p.memoryBudget.reserve(ctx, p.ctx.Done(), n)
+	return n, p.memoryBudget.reserve(ctx, p.ctx.Done(), &q.account, n)
 }
 
 // validateRecord rejects a record that exceeds the buffer or that the leader would reject. n is the

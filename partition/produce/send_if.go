@@ -141,7 +141,7 @@ func (q *partitionQueue) sendConditionalBatch(ctx context.Context, send *conditi
 	size, err := p.validateAndReserveAll(ctx, q, recs)
 	if err == nil {
 		if err = q.addConditionalBatch(ctx, send, inDoubt, recs, size, receiver, &res); err != nil {
-			p.memoryBudget.release(size, false)
+			p.memoryBudget.release(&q.account, size)
 		}
 	}
 	if err != nil {

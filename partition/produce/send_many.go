@@ -33,13 +33,13 @@ func (p *Producer) SendMany(ctx context.Context, recs []Record, done func(i, n i
 			i++
 			continue
 		}
-		err := p.memoryBudget.reserve(ctx, p.ctx.Done(), total)
+		err := p.memoryBudget.reserve(ctx, p.ctx.Done(), &q.account, total)
 		if err == nil {
 			var res enqueueResult
 			var size int
 			n, size, err = q.addConsecutiveRecords(ctx, recs[i:i+n], func(n int) Receiver { return receiverFor(i, n) }, &res)
 			if size < total {
-				p.memoryBudget.release(total-size, false) // the remaining records did not fit into the batch
+				p.memoryBudget.release(&q.account, total-size) // the remaining records did not fit into the batch
 			}
 			q.startSends(&res)
 		}

@@ -25,7 +25,7 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record, done Receive
 	}
 	var res enqueueResult
 	if err := q.addAllToOneBatch(ctx, recs, total, done, &res); err != nil {
-		p.memoryBudget.release(total, false)
+		p.memoryBudget.release(&q.account, total)
 		return q.countRejectedRecords(len(recs), err)
 	}
 	q.startSends(&res)
@@ -47,7 +47,7 @@ func (p *Producer) validateAndReserveAll(ctx context.Context, q *partitionQueue,
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	return total, p.memoryBudget.reserve(ctx, p.ctx.Done(), total)
+	return total, p.memoryBudget.reserve(ctx, p.ctx.Done(), &q.account, total)
 }
 
 // addAllToOneBatch appends validated records to one batch.

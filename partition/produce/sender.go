@@ -97,8 +97,12 @@ func (q *partitionQueue) deliverBatch(b *batch) batchOutcome {
 		out = q.sendWithRetries(b)
 	}
 	now := q.producer.clock.now()
-	prompt := q.deliveredPromptly(q.countResults(now, b, out))
-	q.producer.memoryBudget.release(b.reservedBytes, out.err == nil && prompt) // before the callbacks, which may send more records
+	age := q.countResults(now, b, out)
+	if out.err == nil && b.sendableRecordCount() > 0 { // before the callbacks, which may send more records
+		q.producer.memoryBudget.releaseWritten(&q.account, b.reservedBytes, q.deliverySpeedOf(age))
+	} else {
+		q.producer.memoryBudget.release(&q.account, b.reservedBytes)
+	}
 	q.producer.memoryBudget.runCallbacks(b.reservedBytes, func() { q.notifyBatch(b, out) })
 	q.completeBatch(b, out.err == nil)
 	q.producer.recycleBatch(b, b.retry.transportMayHoldBytes)
@@ -115,6 +119,7 @@ func (q *partitionQueue) sendWithRetries(b *batch) batchOutcome {
 		}
 	}
 	timeout := q.attemptTimeout(b)
+	var refusals refusalStreak
 	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		now := q.producer.clock.now()
 		if reason := q.abandonReason(now, b); reason != nil {
@@ -123,11 +128,15 @@ func (q *partitionQueue) sendWithRetries(b *batch) batchOutcome {
 			}
 			return q.failedOutcome(b, reason)
 		}
+		if refusals.showsOutage(now) || q.isUnavailableInMetadata() {
+			q.producer.memoryBudget.markUnavailable(&q.account)
+		}
 		a := sendAttempt{timeout: min(timeout, b.deadline.Sub(now))}
 		q.runSendAttempt(&q.attemptContexts, b, &a)
 		if a.resultClass != window.Retry {
 			return q.finalOutcome(b, &a)
 		}
+		refusals.record(now, &a)
 		if a.timedOut && !b.allRecordsCanceled() { // a local broker reports a canceled wait as a timeout
 			q.recordAttemptTimeout(b, a.timeout)
 			timeout = max(timeout, min(2*timeout, pace.Longest))

@@ -77,7 +77,7 @@ func (p *Producer) Counts() *Counts { return p.cfg.Counts }
 func (p *Producer) Buffered() int {
 	p.memoryBudget.mu.Lock()
 	defer p.memoryBudget.mu.Unlock()
-	return p.memoryBudget.pendingBytesLimit - p.memoryBudget.freeBytes
+	return p.memoryBudget.pendingBytes()
 }
 
 // countResults adds the records of b to the statistics, and returns the age of the batch.
