@@ -15,7 +15,7 @@ import (
 
 // This file confirms that a leader or the controller has not been replaced; see package leadership.
 
-// pollRetryDelay is how long a confirmation waits for the possible successors before it also polls the voters, and
+// pollRetryDelay is how long a confirmation waits for its first polls before it polls all successors and voters, and
 // the pause between two polls of one broker.
 const pollRetryDelay = 20 * time.Millisecond
 
@@ -25,15 +25,53 @@ type pollSet struct {
 	id      partition.ID  // zero for the controller's term
 	arrived chan struct{} // signaled after each result
 
-	mu        sync.Mutex // guards the fields below
-	pending   []partition.BrokerID
+	// Only the confirmation's own goroutine uses these two fields.
+	first      []partition.BrokerID // the brokers whose reports are expected to suffice
+	hasWidened bool
+
+	mu       sync.Mutex // guards the fields below
+	pending  []partition.BrokerID
+	received pollResults
+}
+
+// pollResults holds the outcomes of the polls that have ended.
+type pollResults struct {
 	reports   []leadership.Report
 	hasFailed bool // a poll has failed
 }
 
+func (r pollResults) include(id partition.BrokerID) bool {
+	return slices.ContainsFunc(r.reports, func(report leadership.Report) bool { return report.From == id })
+}
+
+func (r pollResults) includeAll(brokers []partition.BrokerID) bool {
+	return !slices.ContainsFunc(brokers, func(id partition.BrokerID) bool { return !r.include(id) })
+}
+
 func (c *sharedNodeState) newPollSet(id partition.ID) *pollSet {
 	own := leadership.Report{From: c.self, LeaderEpoch: log.NoEpoch, Vote: c.ownVote()}
-	return &pollSet{node: c, id: id, arrived: make(chan struct{}, 1), reports: []leadership.Report{own}}
+	return &pollSet{node: c, id: id, arrived: make(chan struct{}, 1), received: pollResults{reports: []leadership.Report{own}}}
+}
+
+// begin polls the first brokers. Unless there are none, it also polls the candidates whose latency is outdated.
+func (p *pollSet) begin(first, candidates []partition.BrokerID) {
+	p.first = first
+	if len(first) == 0 {
+		return
+	}
+	p.poll(slices.DeleteFunc(slices.Clone(candidates), func(id partition.BrokerID) bool {
+		return !slices.Contains(first, id) && !p.node.pollQueues.latencies.isOutdated(id)
+	}))
+}
+
+// widen polls the other candidates, once, if the first polls have ended or one has failed. The caller has found
+// the results insufficient.
+func (p *pollSet) widen(results pollResults, candidates []partition.BrokerID) {
+	if p.hasWidened || !results.hasFailed && !results.includeAll(p.first) {
+		return
+	}
+	p.hasWidened = true
+	p.poll(slices.DeleteFunc(slices.Clone(candidates), results.include))
 }
 
 // poll requests a report from each of the other brokers, unless one is pending.
@@ -59,18 +97,18 @@ func (p *pollSet) receive(result pollResult) {
 	p.mu.Lock()
 	p.pending = slices.DeleteFunc(p.pending, func(id partition.BrokerID) bool { return id == result.report.From })
 	if result.err == nil {
-		p.reports = append(p.reports, result.report)
+		p.received.reports = append(p.received.reports, result.report)
 	} else {
-		p.hasFailed = true
+		p.received.hasFailed = true
 	}
 	p.mu.Unlock()
 	chans.Notify(p.arrived)
 }
 
-func (p *pollSet) results() (reports []leadership.Report, hasFailed bool) {
+func (p *pollSet) results() pollResults {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.reports, p.hasFailed
+	return p.received
 }
 
 // ConfirmLeader begins to confirm that this broker leads a partition, and has not been replaced. epoch may be
@@ -87,11 +125,7 @@ func (n *Node) ConfirmLeader(ctx context.Context, id partition.ID, epoch log.Epo
 		return func() partition.Code { return partition.OK }
 	}
 	polls := n.newPollSet(id)
-	successors := view.Successors()
-	polls.poll(successors)
-	if slices.ContainsFunc(successors, n.isFenced) {
-		polls.poll(view.Voters)
-	}
+	polls.begin(view.FirstPolls(n.expectedPollLatency), view.Candidates())
 	return func() partition.Code { return leader.awaitConfirmation(ctx, polls) }
 }
 
@@ -100,26 +134,24 @@ func (l *LeaderLog) awaitConfirmation(ctx context.Context, polls *pollSet) parti
 	deadline := time.Now().Add(node.callTimeout())
 	retry := time.NewTicker(pollRetryDelay)
 	defer retry.Stop()
-	for reactedToFailure := false; ; {
+	for {
 		_, metadataChanged := node.Changed()
-		reports, hasFailed := polls.results()
+		results := polls.results()
 		view, leads := l.leadershipView()
 		switch {
-		case !leads || view.IsDeposed(reports):
+		case !leads || view.IsDeposed(results.reports):
 			return partition.NotLeader
-		case view.IsConfirmed(reports):
+		case view.IsConfirmed(results.reports):
 			return partition.OK
 		case ctx.Err() != nil || node.ctx.Err() != nil || time.Now().After(deadline):
 			return partition.NotAvailable
-		case hasFailed && !reactedToFailure:
-			reactedToFailure = true
-			polls.poll(view.Voters)
 		}
+		polls.widen(results, view.Candidates())
 		select {
 		case <-polls.arrived:
 		case <-metadataChanged:
 		case <-retry.C:
-			polls.poll(slices.Concat(view.Successors(), view.Voters))
+			polls.poll(view.Candidates())
 		case <-ctx.Done():
 		}
 	}
@@ -137,9 +169,11 @@ func (l *LeaderLog) leadershipView() (view leadership.View, leads bool) {
 	return view, exists && state.Leader == node.self && state.Epoch == l.epoch
 }
 
-func (p *metadataCache) isFenced(id partition.BrokerID) bool {
-	b, registered := p.Broker(id)
-	return !registered || b.Fenced
+func (c *sharedNodeState) expectedPollLatency(id partition.BrokerID) time.Duration {
+	if b, registered := c.Broker(id); !registered || b.Fenced {
+		return unreachableLatency
+	}
+	return c.pollQueues.latencies.expected(id)
 }
 
 // confirmTerm begins to confirm that no other controller has replaced this one (L4). The returned function
@@ -148,17 +182,18 @@ func (c *sharedNodeState) confirmTerm() (wait func(context.Context) bool) {
 	status := c.quorum.Status()
 	voters := voterIDs(status)
 	polls := c.newPollSet(partition.ID{})
-	polls.poll(voters)
+	polls.begin(leadership.NearestVoters(c.self, voters, c.expectedPollLatency), voters)
 	return func(ctx context.Context) bool {
 		for {
-			reports, _ := polls.results()
-			if status.Leading && leadership.IsTermConfirmed(status.Term, voters, reports) {
+			results := polls.results()
+			if status.Leading && leadership.IsTermConfirmed(status.Term, voters, results.reports) {
 				return true
 			}
 			current, quorumChanged := c.quorum.Watch()
 			if !current.Leading || current.Term != status.Term {
 				return false
 			}
+			polls.widen(results, voters)
 			select {
 			case <-polls.arrived:
 			case <-quorumChanged:

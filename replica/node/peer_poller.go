@@ -20,6 +20,8 @@ type pollResult struct {
 
 // pollQueues holds the callers that wait for the next poll of each broker. It is safe for concurrent use.
 type pollQueues struct {
+	latencies peerLatencies
+
 	mu sync.Mutex
 	// byBroker has an entry, perhaps an empty one, while a goroutine polls that broker.
 	byBroker map[partition.BrokerID]pollWaiters
@@ -75,7 +77,9 @@ func (c *sharedNodeState) pollForWaiters(to partition.BrokerID, waiters pollWait
 	for id := range waiters {
 		poll.Partitions = append(poll.Partitions, id)
 	}
+	endMeasurement := c.pollQueues.latencies.measure(to)
 	reports, err := c.sendPoll(poll)
+	endMeasurement(err)
 	for i, id := range poll.Partitions {
 		result := pollResult{report: leadership.Report{From: to}, err: err}
 		if err == nil {

@@ -207,6 +207,92 @@ func TestConcurrentLookupsSharePolls(t *testing.T) {
 	})
 }
 
+// countPolls gives each link a round trip of 1 ms, and counts the polls from then on.
+func (c *readCluster) countPolls() (count func() int) {
+	var frames atomic.Int32
+	for from := range c.brokers {
+		for to := range c.brokers {
+			if from != to {
+				c.network.Delay(readClusterAddr(from), readClusterAddr(to), 500*time.Microsecond)
+			}
+		}
+	}
+	c.network.Lose(func(_, _ transport.Addr, f transport.Frame) bool {
+		if f.Kind == transport.Kind(node.KindLogEnds) {
+			frames.Add(1)
+		}
+		return false
+	})
+	return func() int { return int(frames.Load()) / 2 } // a request and a response
+}
+
+// countSlowReads reads n times, 10 ms apart, and counts the reads that take more than a round trip of 1 ms.
+func (c *readCluster) countSlowReads(n int) (slow int) {
+	for range n {
+		began := time.Now()
+		_, err := c.get(50 * time.Millisecond)
+		require.NoError(c.t, err)
+		if time.Since(began) > time.Millisecond {
+			slow++
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return slow
+}
+
+func TestLookupPollsOneOfTwoPeers(t *testing.T) {
+	withReadCluster(t, 3, func(t *testing.T, c *readCluster) {
+		c.lead(c.controller()%3 + 1)
+		polls := c.countPolls()
+		require.Zero(t, c.countSlowReads(100))
+		require.InDelta(t, 105, polls(), 5, "one for each read, and a few for the controller's lease")
+	})
+}
+
+func TestControllerPollsOneOfTwoVotersForItsLease(t *testing.T) {
+	withReadCluster(t, 3, func(t *testing.T, c *readCluster) {
+		polls := c.countPolls()
+		time.Sleep(time.Minute)
+		require.InDelta(t, 125, polls(), 15, "one for each of two heartbeats per second, and a few to measure the other voter")
+	})
+}
+
+func TestFaultyPeerDelaysAtMostOneLookup(t *testing.T) {
+	for name, breakLink := range map[string]func(n *transport.Network, from, to transport.Addr){
+		"silent": (*transport.Network).Cut,
+		"slow":   func(n *transport.Network, from, to transport.Addr) { n.Delay(from, to, 10*time.Millisecond) },
+	} {
+		for peer := range samsa.BrokerID(2) {
+			t.Run(fmt.Sprint(name, " ", peer), func(t *testing.T) {
+				withReadCluster(t, 3, func(t *testing.T, c *readCluster) {
+					leader := c.controller()%3 + 1
+					c.lead(leader)
+					c.countPolls()
+					require.Zero(t, c.countSlowReads(5))
+					breakLink(c.network, readClusterAddr(leader), readClusterAddr((leader+peer)%3+1))
+					require.LessOrEqual(t, c.countSlowReads(100), 1)
+				})
+			})
+		}
+	}
+}
+
+func TestLookupReturnsToAPeerThatIsFastAgain(t *testing.T) {
+	withReadCluster(t, 3, func(t *testing.T, c *readCluster) {
+		leader := c.controller()%3 + 1
+		c.lead(leader)
+		from, near, far := readClusterAddr(leader), readClusterAddr(leader%3+1), readClusterAddr(c.controller())
+		c.network.Delay(from, far, 5*time.Millisecond)
+		c.network.Delay(from, near, 10*time.Millisecond)
+		c.countSlowReads(10)
+		require.Equal(t, 10, c.countSlowReads(10))
+
+		c.network.Delay(from, near, 0)
+		c.countSlowReads(1000)
+		require.Zero(t, c.countSlowReads(100))
+	})
+}
+
 func TestCutOffControllerLosesItsLeaseWithinOneSession(t *testing.T) {
 	withReadCluster(t, 3, func(t *testing.T, c *readCluster) {
 		time.Sleep(time.Minute)

@@ -17,6 +17,8 @@
 //	L5  A broker of release 0.6.0 or earlier reports nothing, and its response counts as a confirmation.
 //	    Otherwise an upgrade would stall reads.
 //
+// The leader first polls only the cheapest set of brokers that can satisfy a rule, and the others if that fails.
+//
 // An unclean election and a recovery from a lost quorum are outside these rules. So is a topic that is deleted
 // while all of its ISR is cut off.
 package leadership
