@@ -36,7 +36,7 @@ type ProducerConfig struct {
 	// BufferBytes limits the total size of the records that are waiting to be sent or acknowledged.
 	// When the buffer is full, sends block until space is free or their context ends. Over a slow
 	// connection the producer may buffer less, so that the records still arrive within
-	// DeliveryTimeout.
+	// DeliveryTimeout. An unavailable partition blocks the others only once it has filled the buffer.
 	//
 	// The default is 32 MiB.
 	BufferBytes int
