@@ -110,6 +110,7 @@ func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
 		3: linkReport(brokerIDs(1, 2), nil),
 	}
 	k.runWithLinks(time.Minute, links)
+	k.mustAlterISR(k.newAlterISRRequest(id, 1, 2, 3))
 	k.stepController(Lead{Term: 1})
 	k.runWithLinks(time.Hour, links)
 	require.EqualValues(t, 1, k.partitionState(id).Leader)
