@@ -218,7 +218,8 @@ type Config struct {
 	// ReplicaLag is how long an in-sync replica may leave records unfetched before its leader
 	// removes it from the ISR. Until then, writes with [AcksAll] wait for that replica. Once a
 	// replica has fetched a record, it may take ten times as long to fsync it, to allow for a slow
-	// disk.
+	// disk. A leader from which too few replicas can fetch is replaced after twice the longer of
+	// ReplicaLag and SessionTimeout, and a few seconds.
 	//
 	// The default is SessionTimeout.
 	ReplicaLag time.Duration

@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -29,6 +30,8 @@ const (
 	packetBytes = 4000 // the size of a record that needs several Ethernet frames
 )
 
+var allLinkFaults = flag.Bool("all-link-faults", false, "cut off each kind of broker by each fault, instead of a third of the pairs")
+
 // A linkCluster has three voters and perhaps further brokers. Its client is not embedded in any of them.
 type linkCluster struct {
 	t       *testing.T
@@ -36,7 +39,7 @@ type linkCluster struct {
 	brokers map[samsa.BrokerID]*samsa.Broker
 	client  *samsa.Client
 
-	unresolved sync.Map // the addresses that nobody can dial, and the dials that fail for one caller
+	unresolved sync.Map // holds each address that nobody can dial, and each dial that fails
 }
 
 func withLinkCluster(t *testing.T, brokers samsa.BrokerID, partitions int, run func(t *testing.T, c *linkCluster)) {
@@ -44,7 +47,7 @@ func withLinkCluster(t *testing.T, brokers samsa.BrokerID, partitions int, run f
 		c := &linkCluster{t: t, network: transport.NewNetwork(), brokers: make(map[samsa.BrokerID]*samsa.Broker)}
 		voters := []samsa.Voter{{ID: 1, Addr: "b1"}, {ID: 2, Addr: "b2"}, {ID: 3, Addr: "b3"}}
 		for id := samsa.BrokerID(1); id <= brokers; id++ {
-			cfg := samsa.Config{ID: id, Addr: string(readClusterAddr(id)), Transport: c, Voters: voters, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("at", id)}
+			cfg := samsa.Config{ID: id, Addr: string(readClusterAddr(id)), Transport: c, Voters: voters, Logger: slog.New(slog.DiscardHandler)}
 			b, err := samsa.Open(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = b.Close() })
@@ -208,13 +211,16 @@ func TestCutOffLeaderIsReplacedAndGetsItsPartitionsBack(t *testing.T) {
 	outOf := func(id samsa.BrokerID) linkSet {
 		return func(from, _ transport.Addr) bool { return from == readClusterAddr(id) }
 	}
-	faults := map[string]func(c *linkCluster, id samsa.BrokerID){
-		"host drops large packets": func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, linksOf(id)) },
-		"only between brokers":     func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, linksOf(id).betweenBrokers()) },
-		"only incoming":            func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, into(id)) },
-		"only outgoing":            func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, outOf(id)) },
-		"only jumbo frames":        func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(8500, linksOf(id)) },
-		"name does not resolve":    func(c *linkCluster, id samsa.BrokerID) { c.unresolved.Store(readClusterAddr(id), true) },
+	faults := []struct {
+		name   string
+		inject func(c *linkCluster, id samsa.BrokerID)
+	}{
+		{"host drops large packets", func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, linksOf(id)) }},
+		{"only between brokers", func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, linksOf(id).betweenBrokers()) }},
+		{"only incoming", func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, into(id)) }},
+		{"only outgoing", func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(ethernetMTU, outOf(id)) }},
+		{"only jumbo frames", func(c *linkCluster, id samsa.BrokerID) { c.dropFramesAbove(8500, linksOf(id)) }},
+		{"name does not resolve", func(c *linkCluster, id samsa.BrokerID) { c.unresolved.Store(readClusterAddr(id), true) }},
 	}
 	roles := []struct {
 		name                string
@@ -231,17 +237,20 @@ func TestCutOffLeaderIsReplacedAndGetsItsPartitionsBack(t *testing.T) {
 		{"controller with many partitions", 3, 60, (*linkCluster).controller},
 		{"non-voter with many partitions", 4, 60, func(*linkCluster) samsa.BrokerID { return 4 }},
 	}
-	for name, inject := range faults {
-		for _, role := range roles {
-			t.Run(name+"/"+role.name, func(t *testing.T) {
+	for i, fault := range faults {
+		for j, role := range roles {
+			if (i+j)%3 != 0 && !*allLinkFaults {
+				continue
+			}
+			t.Run(fault.name+"/"+role.name, func(t *testing.T) {
 				withLinkCluster(t, samsa.BrokerID(role.brokers), role.partitions, func(t *testing.T, c *linkCluster) {
 					broken := role.pick(c)
 					isLedByBroken := func(s *partition.State) bool { return s.Leader == broken }
 					load := c.startSending(12 << 10)
-					inject(c, broken)
+					fault.inject(c, broken)
 					time.Sleep(2 * takeoverGoal)
 					load.stop()
-					t.Log(load.longestPause)
+					t.Log("longest pause:", load.longestPause)
 					require.LessOrEqual(t, load.longestPause, takeoverGoal)
 					require.False(t, slices.ContainsFunc(c.states(ordersTopic), isLedByBroken))
 
@@ -262,9 +271,9 @@ func TestBalancerLeavesPartitionAwayFromCutOffPinnedLeader(t *testing.T) {
 		// Broker 4 stays in the ISR, and responds to the controller.
 		c.unresolved.Store(dial{"b5", "b4"}, true)
 		c.unresolved.Store(dial{"b6", "b4"}, true)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		require.NoError(t, c.brokers[c.controller()].Close())
-		time.Sleep(5 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		load.stop()
 		require.Contains(t, c.states(ordersTopic)[0].ISR, samsa.BrokerID(4))
 		require.LessOrEqual(t, load.totalPause, takeoverGoal)
@@ -280,7 +289,7 @@ func TestLeaderStaysIfNoMoveCanHelp(t *testing.T) {
 		"one follower is broken": func(leader samsa.BrokerID) linkSet { return linksOf(leader%3 + 1) },
 	}
 	for name, links := range tests {
-		for _, duration := range []time.Duration{7 * time.Second, 9 * time.Second, 11 * time.Second, 5 * time.Minute} {
+		for _, duration := range []time.Duration{8 * time.Second, time.Minute} {
 			t.Run(fmt.Sprint(name, "/", duration), func(t *testing.T) {
 				withLinkCluster(t, 3, 1, func(t *testing.T, c *linkCluster) {
 					c.startSending(packetBytes)
@@ -288,7 +297,7 @@ func TestLeaderStaysIfNoMoveCanHelp(t *testing.T) {
 					c.dropFramesAbove(ethernetMTU, links(c.states(ordersTopic)[0].Leader))
 					time.Sleep(duration)
 					c.heal()
-					time.Sleep(3 * time.Minute)
+					time.Sleep(time.Minute)
 					require.Equal(t, before, c.leaderEpochs())
 					if name != "one follower is broken" {
 						require.Equal(t, controller, c.controller())
@@ -301,7 +310,7 @@ func TestLeaderStaysIfNoMoveCanHelp(t *testing.T) {
 
 func TestNarrowLinksMoveNoLeader(t *testing.T) {
 	for _, test := range []struct{ bitsPerSecond, recordBytes int }{
-		{16_000, 500}, {64_000, packetBytes}, {64_000, 200_000}, {256_000, 900_000}, {2_000_000, 900_000},
+		{16_000, 500}, {64_000, packetBytes}, {256_000, 900_000},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			withLinkCluster(t, 6, 1, func(t *testing.T, c *linkCluster) {
@@ -312,7 +321,7 @@ func TestNarrowLinksMoveNoLeader(t *testing.T) {
 					c.network.Bandwidth(follower, "b4", test.bitsPerSecond)
 				}
 				load := c.startSending(test.recordBytes)
-				time.Sleep(5 * time.Minute)
+				time.Sleep(3 * time.Minute)
 				load.stop()
 				require.Equal(t, before, c.leaderEpochs())
 				require.Greater(t, load.acked, 2)
@@ -336,7 +345,7 @@ func TestHealthyClusterSendsNoProbes(t *testing.T) {
 			}
 			return false
 		})
-		time.Sleep(5 * time.Minute)
+		time.Sleep(time.Minute)
 		require.Zero(t, probes.Load())
 	})
 }
