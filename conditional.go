@@ -78,7 +78,7 @@ func (p *Producer) SendIf(ctx context.Context, end PartitionEnd, recs []Record) 
 	}
 	first, err := p.inner.SendIf(ctx, end, in)
 	if err != nil {
-		return nil, wrapSendError(err)
+		return nil, p.explainSendError(ctx, err)
 	}
 	for i := range sent {
 		sent[i].setPosition(first, i)

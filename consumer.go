@@ -207,9 +207,10 @@ type ConsumerConfig struct {
 // A Consumer reads records. Only one [Consumer.Records] loop or [Consumer.Poll] call may run at a
 // time. All other methods are safe for concurrent use.
 type Consumer struct {
-	client *Client
-	group  string
-	inner  *consume.Consumer
+	client  *Client
+	group   string
+	inner   *consume.Consumer
+	outages *cluster.OutageWatch
 }
 
 // NewConsumer returns a new consumer. It joins its group when the first Records loop or Poll call
@@ -244,12 +245,24 @@ func (c *Client) newConsumer(cfg ConsumerConfig, memberSuffix string) (*Consumer
 		return nil, fmt.Errorf("samsa: %w", err)
 	}
 	out := &Consumer{client: c, group: cfg.Group, inner: inner}
+	subscribed := subscribedTopics(cfg)
+	out.outages = c.router.WatchOutages(func() cluster.Dependencies { return out.readDependencies(subscribed) })
 	if err := registerForClose(c, c.consumers, out); err != nil {
+		out.outages.Stop()
 		_ = inner.Close(context.Background()) // it has not started, so this cannot fail
 		return nil, err
 	}
-	c.router.WarnIfTopicsMissing(subscribedTopics(cfg)...)
+	c.router.WarnIfTopicsMissing(subscribed...)
 	return out, nil
+}
+
+// readDependencies returns the parts of the cluster that the consumer needs to deliver records.
+func (c *Consumer) readDependencies(subscribed []string) cluster.Dependencies {
+	lacksTopic := slices.ContainsFunc(subscribed, func(name string) bool {
+		_, exists := c.client.router.View.Topic(name)
+		return !exists
+	})
+	return cluster.Dependencies{Controller: lacksTopic, Partitions: c.inner.Assigned(), Coordinator: c.group, Idle: true}
 }
 
 // subscribedTopics returns the topics that the configuration names.
@@ -272,7 +285,7 @@ func subscribedTopics(cfg ConsumerConfig) []string {
 //
 // When ctx ends, the iterator commits the processed records, within 5 s, and stops without an
 // error. If it yields an error, the record is zero and the iteration is over. Transient failures
-// are retried and never reported. If another loop is already running, the error is [ErrInUse].
+// are retried, and only logged if they last. If another loop is already running, the error is [ErrInUse].
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for rec, err := range c.inner.Each(ctx) {
@@ -288,11 +301,14 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 }
 
 // Poll waits until records are available, and returns between 1 and max of them. Calling Poll marks
-// the records of the previous call as processed. If ctx ends first, Poll returns the context's
-// error. To bound memory use, it stops adding records once their decompressed batches and headers
-// reach 8 MiB.
+// the records of the previous call as processed. If ctx ends first, the error matches the
+// context's, and after a deadline it names any outage that holds up the consumer. To bound memory use,
+// Poll stops adding records once their decompressed batches and headers reach 8 MiB.
 func (c *Consumer) Poll(ctx context.Context, max int) ([]Record, error) {
 	recs, err := consume.Poll(ctx, c.inner, max, fromConsumedRecord)
+	if errors.Is(err, context.DeadlineExceeded) { // a cancellation is how a busy caller interrupts a poll, and must stay cheap
+		err = c.outages.Explain(ctx, err)
+	}
 	return recs, c.wrapError(err)
 }
 
@@ -308,7 +324,7 @@ func (c *Consumer) Commit(ctx context.Context, recs ...Record) error {
 		in[i].Topic, in[i].TopicID, in[i].Partition = r.Topic, r.topicID, r.Partition
 		in[i].Epoch, in[i].Offset = r.Epoch, r.Offset
 	}
-	return c.wrapError(c.inner.Commit(ctx, in...))
+	return c.wrapCoordinatorError(ctx, c.inner.Commit(ctx, in...))
 }
 
 // Seek sets the next offset to read in a partition, which must be assigned to this consumer.
@@ -320,7 +336,11 @@ func (c *Consumer) Seek(p TopicPartition, offset Offset) error {
 // end if there is no such record. It waits for the partitions' leaders. If ctx ends first, some of
 // the partitions may already have been moved.
 func (c *Consumer) SeekTime(ctx context.Context, t time.Time) error {
-	return c.wrapError(c.inner.SeekTime(ctx, unixMillis(t)))
+	err := c.inner.SeekTime(ctx, unixMillis(t))
+	if failed, ok := errors.AsType[*consume.Error](err); ok {
+		err = c.client.router.Explain(ctx, err, cluster.OnPartition(failed.Place.Topic, failed.Place.Partition))
+	}
+	return c.wrapError(err)
 }
 
 // Pause stops delivering records from the given partitions until they are resumed or revoked.
@@ -355,6 +375,7 @@ func (c *Consumer) Close() error {
 // group's coordinator has too few replicas to commit, as happens when this broker is the last of
 // its cluster to stop.
 func (c *Consumer) close(ctx context.Context) error {
+	c.outages.Stop()
 	timeout := time.Minute // longer than the inner consumer's own timeout
 	if c.client.router.OffsetCommitsBlocked(c.group) {
 		timeout = time.Second
@@ -362,7 +383,7 @@ func (c *Consumer) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(c.client.router.Context(), cancel)()
-	return c.inner.Close(ctx)
+	return c.client.router.Explain(ctx, c.inner.Close(ctx), cluster.OnCoordinator(c.group))
 }
 
 // closeAndLog closes the consumer on behalf of its closing client. It logs any error, because there
@@ -371,6 +392,11 @@ func (c *Consumer) closeAndLog(ctx context.Context) {
 	if err := c.close(ctx); err != nil && c.client.router.Context().Err() == nil {
 		c.client.router.Logger.Warn("consumer closed without leaving its group", "error", err)
 	}
+}
+
+// wrapCoordinatorError is wrapError for a call that waits for the group's coordinator.
+func (c *Consumer) wrapCoordinatorError(ctx context.Context, err error) error {
+	return c.wrapError(c.client.router.Explain(ctx, err, cluster.OnCoordinator(c.group)))
 }
 
 func (c *Consumer) wrapError(err error) error {
@@ -419,7 +445,7 @@ func (c *Consumer) Committed(ctx context.Context, ps ...TopicPartition) ([]Posit
 	for i, p := range got {
 		out[i] = Position{TopicPartition(p.Place), p.Offset, p.Epoch, p.Metadata}
 	}
-	return out, c.wrapError(err)
+	return out, c.wrapCoordinatorError(ctx, err)
 }
 
 // Processed returns the positions that an automatic commit would store now, without metadata. Each
@@ -440,5 +466,5 @@ func (c *Consumer) Processed() []Position {
 // partition starts there. CommitAt requires ConsumerConfig.Manual. The errors are the same as for
 // [Consumer.Commit].
 func (c *Consumer) CommitAt(ctx context.Context, ps ...Position) error {
-	return c.wrapError(c.inner.CommitAt(ctx, toConsumePositions(ps)...))
+	return c.wrapCoordinatorError(ctx, c.inner.CommitAt(ctx, toConsumePositions(ps)...))
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // These are the errors that an application may need to handle. Test for them with [errors.Is].
-// Transient failures, such as a change of leader, are retried internally and not reported.
+// Transient failures, such as a change of leader, are retried internally. If a call gives up
+// meanwhile, its error names the outage, but only in its text.
 var (
 	// ErrOutcomeUnknown means that a record was sent but no final response arrived. The record may
 	// be in the log, or may still get there. Send it again only if a duplicate is acceptable. After

@@ -78,16 +78,18 @@ type ProducerConfig struct {
 // [ErrUnknownTopic], even if the topic has been recreated.
 type Producer struct {
 	client *Client
+	router *cluster.ProducerRouter
 	inner  *produce.Producer
 }
 
 // NewProducer returns a new producer. Close it when you no longer need it.
 func (c *Client) NewProducer(cfg ProducerConfig) (*Producer, error) {
-	p, err := c.newInnerProducer(cfg, c.router)
+	router := c.router.ForProducer()
+	p, err := c.newInnerProducer(cfg, router)
 	if err != nil {
 		return nil, err
 	}
-	out := &Producer{client: c, inner: p}
+	out := &Producer{client: c, router: router, inner: p}
 	if err := registerForClose(c, c.producers, out); err != nil {
 		return nil, err
 	}
@@ -126,7 +128,7 @@ func (p *Producer) Send(ctx context.Context, rec Record) (Record, error) {
 	in := rec.toProducerRecord()
 	result, err := p.inner.SendSync(ctx, &in)
 	if err != nil {
-		return Record{}, wrapSendError(err)
+		return Record{}, p.explainSendError(ctx, err)
 	}
 	rec.setPosition(result, 0)
 	rec.Time = time.UnixMilli(result.Timestamp)
@@ -153,9 +155,20 @@ func (p *Producer) SendAsync(ctx context.Context, rec Record, done func(Record, 
 	in := rec.toProducerRecord()
 	var to produce.Receiver
 	if done != nil {
-		to = sendCallbackAdapter(done)
+		to = p.receiverFor(ctx, done)
 	}
 	p.inner.Send(ctx, &in, to)
+}
+
+// receiverFor adapts the callback of SendAsync. Naming the cause of a timeout costs an allocation for each
+// record, so only a context with a deadline gets that. A delivery timeout includes the last attempt's error anyway.
+func (p *Producer) receiverFor(ctx context.Context, done func(Record, error)) produce.Receiver {
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		return sendCallbackAdapter(done)
+	}
+	return produce.ReceiverFunc(func(sent produce.RecordMetadata, err error) {
+		sendCallbackAdapter(done).Receive(sent, p.router.ExplainSend(ctx, err))
+	})
 }
 
 // A sendCallbackAdapter adapts the callback of SendAsync to [produce.Receiver].
@@ -211,7 +224,7 @@ func (p *Producer) SendAll(ctx context.Context, recs []Record) ([]Record, error)
 			in[i], sent[at+i].Time = recs[at+i].toProducerRecord(), time.Time{}
 		}
 		p.inner.SendMany(ctx, in, func(i, n int, first produce.RecordMetadata, err error) {
-			err = wrapSendError(err)
+			err = p.explainSendError(ctx, err)
 			for k := range n {
 				sent[at+i+k].setPosition(first, k)
 				all.Errs[at+i+k] = err
@@ -266,7 +279,7 @@ func (p *Producer) SendTogether(ctx context.Context, recs []Record) ([]Record, e
 		err = <-result
 	}
 	if err != nil {
-		return nil, wrapSendError(err)
+		return nil, p.explainSendError(ctx, err)
 	}
 	return sent, nil
 }
@@ -287,6 +300,7 @@ func setTimes(recs []Record, timestamp int64) {
 func (p *Producer) Flush(ctx context.Context) error {
 	dropped := p.inner.WatchFailuresWithoutCallback()
 	err := p.inner.Flush(ctx)
+	err = p.router.ExplainFlush(ctx, err)
 	return cluster.WrapError("flush", errors.Join(dropped(), err))
 }
 
@@ -308,4 +322,9 @@ func wrapSendError(err error) error {
 		return fmt.Errorf("samsa: %w: %w", err, ErrClosed)
 	}
 	return fmt.Errorf("samsa: %w", err)
+}
+
+// explainSendError is wrapSendError with the cause for which the send has given up.
+func (p *Producer) explainSendError(ctx context.Context, err error) error {
+	return wrapSendError(p.router.ExplainSend(ctx, err))
 }

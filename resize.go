@@ -157,7 +157,7 @@ func (c *Client) CancelResize(ctx context.Context) error {
 	if err := resize.Send(ctx, c.router, op, partition.ResizeRequest{Cancel: true}); err != nil {
 		return err
 	}
-	return cluster.WrapError(op, c.router.WaitUntil(ctx, func() bool { return c.router.Resize().Phase != partition.ResizeCancelling }))
+	return cluster.WrapError(op, c.router.Await(ctx, cluster.OnController(), func() bool { return c.router.Resize().Phase != partition.ResizeCancelling }))
 }
 
 // ResizeStatus returns the state of the resize in progress, according to the client's metadata. It

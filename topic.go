@@ -233,7 +233,7 @@ func (p *Partition) AwaitReassigned(ctx context.Context) error {
 	if err != nil {
 		return cluster.WrapError(op, err)
 	}
-	return cluster.WrapError(op, p.topic.router.WaitUntil(ctx, func() bool {
+	return cluster.WrapError(op, p.topic.router.Await(ctx, cluster.OnPartition(p.topic.name, p.id), func() bool {
 		st, ok := p.topic.router.View.State(id)
 		return !ok || st.Target == nil
 	}))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/txn"
 	"github.com/samsalog/samsa/partition"
 )
@@ -43,6 +44,7 @@ func (c *Client) Transactions(ctx context.Context) ([]TransactionInfo, error) {
 	if err == nil && slices.ContainsFunc(listed, c.writesToUnknownTopic) { // it is either too new for the view, or deleted
 		err = c.router.Sync(ctx)
 	}
+	err = c.router.Explain(ctx, err, cluster.OnTopics(topics.Offsets))
 	var all []TransactionInfo
 	for _, in := range listed {
 		all = append(all, c.transactionInfo(in))
@@ -96,6 +98,7 @@ func (c *Client) transactionInfo(in txn.Info) TransactionInfo {
 // during the call, or the ID is unknown, the error matches [ErrNoOpenTransaction].
 func (c *Client) AbortTransaction(ctx context.Context, id string) error {
 	err := c.abortTransaction(ctx, id)
+	err = c.router.Explain(ctx, err, cluster.OnCoordinator(id))
 	if errors.Is(err, context.DeadlineExceeded) && !c.router.CoordinatorAvailable(id) {
 		err = fmt.Errorf("its coordinator is unavailable; see samsa status: %w", err)
 	}

@@ -111,7 +111,10 @@ func (a *App) ensureDeclared(ctx context.Context, t *declaredTopic) error {
 		withdraw()
 		return nil
 	})
-	return err
+	if err != nil {
+		return unexported.Router(a.client).Explain(ctx, err, cluster.OnTopics(t.name))
+	}
+	return nil
 }
 
 // ensureDeclaredTopics ensures all topics concurrently. An error fails the App, unless ctx has ended.

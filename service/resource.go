@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/unexported"
 )
 
 // A lazyResource is one attempt to open a resource. Its fields are valid once opened is closed.
@@ -33,7 +35,7 @@ func resource[T any](ctx context.Context, a *App, key any, open func(context.Con
 	}
 	a.mu.Unlock()
 	if err := await(ctx, r.opened); err != nil {
-		return value, err
+		return value, unexported.Router(a.client).Explain(ctx, err, cluster.OnController())
 	}
 	value, _ = r.value.(T)
 	return value, r.err

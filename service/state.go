@@ -9,6 +9,7 @@ import (
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/jsoncodec"
 	"github.com/samsalog/samsa/internal/callback"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle"
 	"github.com/samsalog/samsa/service/internal/denial"
@@ -136,7 +137,7 @@ func stateReadError(name string, err error) error {
 func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 	name := s.Codec.Name
 	var stopCounting func()
-	return resource(ctx, a, stateTableKey[S]{name}, func(ctx context.Context) (*samsa.Table[S], error) {
+	table, err := resource(ctx, a, stateTableKey[S]{name}, func(ctx context.Context) (*samsa.Table[S], error) {
 		if err := a.prepareStateForReading(ctx, name); err != nil {
 			return nil, err
 		}
@@ -154,6 +155,7 @@ func (s State[S]) Table(ctx context.Context, a *App) (*samsa.Table[S], error) {
 		stopCounting()
 		return table.Close()
 	})
+	return table, unexported.Router(a.client).Explain(ctx, err, cluster.OnTopics(name))
 }
 
 // Get returns the latest committed value of a key, and whether it has one. It takes one request, and keeps
@@ -198,7 +200,7 @@ func (a *App) readState(ctx context.Context, name, key string) (samsa.Record, er
 	if errors.Is(err, keystate.ErrNotCreated) {
 		return samsa.Record{}, nil
 	} else if err != nil {
-		return samsa.Record{}, err
+		return samsa.Record{}, unexported.Router(a.client).Explain(ctx, err, cluster.OnTopics(name))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -210,5 +212,5 @@ func (a *App) readState(ctx context.Context, name, key string) (samsa.Record, er
 	if errors.Is(err, samsa.ErrUnknownTopic) && errors.Is(keystate.CreateForReader(ctx, a.client, name, ""), keystate.ErrNotCreated) {
 		return samsa.Record{}, nil // the state starts over
 	}
-	return rec, stateReadError(name, unexported.Router(a.client).ExplainTimeout(err, name))
+	return rec, stateReadError(name, unexported.Router(a.client).Explain(ctx, err, cluster.OnTopics(name)))
 }

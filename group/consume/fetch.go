@@ -417,9 +417,12 @@ func (c *Consumer) adaptFetchLimits(f *fetchRequest, data [][]byte, now time.Tim
 		l.Arrived(bytes, took)
 	case f.canceledByConsumer || c.ctx.Err() != nil:
 	case f.timedOut:
+		wasLongest := l.Limit() >= pace.Longest
 		l.TimedOut()
-		c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", took,
-			"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.Limit())
+		if !wasLongest { // otherwise the warnings would go on for the whole outage
+			c.cfg.Logger.Warn("fetch timed out", "broker", f.broker, "waited", took,
+				"next_bytes", l.Bytes(), "next_limit", c.cfg.MaxWait+l.Limit())
+		}
 	default:
 		c.cfg.Logger.Debug("fetch failed", "broker", f.broker, "error", err)
 	}

@@ -27,6 +27,7 @@ type membership struct {
 	heartbeatResumed       <-chan struct{}           // replaces nextTickAt while that is parked, and is nil otherwise
 	diagnosedHeartbeat     atomic.Pointer[idle.Poll] // that heartbeat, until its diagnostics are outdated
 	deferredJoin           *group.HeartbeatRequest   // join held back until the loop body returns; see sendHeartbeat
+	warnedLimit            time.Duration             // the longest heartbeat timeout that was logged since the last response
 	sessionEnded           bool                      // the session has ended
 	done                   chan struct{}             // closed when the session ends
 	generation             int                       // incremented whenever all partitions are lost
@@ -70,7 +71,11 @@ func (c *Consumer) stepGroupSession(in group.SessionInput) {
 	if ids := out.Assigned; len(ids) > 0 {
 		c.enqueueRebalanceJob(func(generation int) { c.assignPartitions(generation, ids) })
 	}
-	if out.Late > 0 && m.deferredJoin == nil {
+	if _, answered := in.(group.Answered); answered {
+		m.warnedLimit = 0
+	}
+	if out.Late > m.warnedLimit && m.deferredJoin == nil {
+		m.warnedLimit = out.Late
 		c.cfg.Logger.Warn("heartbeat timed out", "next_limit", out.Late)
 	}
 	if out.Send != nil {

@@ -40,7 +40,9 @@ func (c *Consumer) callWithTimeout(ctx context.Context, timeout *adaptiveTimeout
 		timeout.Arrived(pace.OneBatch, took)
 	case took >= limit && ctx.Err() == nil && timeout.Limit() == limit: // unless a concurrent call has already raised it
 		timeout.TimedOut()
-		c.cfg.Logger.Warn(name+" timed out", "limit", limit, "next_limit", timeout.Limit())
+		if limit < pace.Longest { // otherwise the warnings would go on for the whole outage
+			c.cfg.Logger.Warn(name+" timed out", "limit", limit, "next_limit", timeout.Limit())
+		}
 	}
 	return err
 }

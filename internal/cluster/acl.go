@@ -55,7 +55,7 @@ func (r *Router) localPolicy(ctx context.Context, v localPolicyView) (*acl.Polic
 	if caughtUp {
 		return policy, nil
 	}
-	err := r.WaitUntil(ctx, func() bool {
+	err := r.Await(ctx, OnController(), func() bool {
 		policy, caughtUp = v.ACLs()
 		return caughtUp
 	})
@@ -117,7 +117,7 @@ func (r *Router) fetchACLs(ctx context.Context) (*fetchedACLs, error) {
 			}
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return nil, fmt.Errorf("no broker has returned the ACLs: %w", err)
+			return nil, fmt.Errorf("no broker has returned the ACLs: %w", r.Explain(ctx, err, OnController()))
 		}
 	}
 }

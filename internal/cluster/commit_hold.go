@@ -11,7 +11,7 @@ import (
 // HoldCommits sends a [txn.HoldRequest] to the leader of id, a partition of the offsets topic, with the
 // leader epoch of the router's view. It retries transient errors.
 func (r *Router) HoldCommits(ctx context.Context, id partition.ID, sender uint64, hold bool) (resp txn.HoldResponse, err error) {
-	err = r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
+	err = r.askCoordinator(ctx, r.onPartitionID(id), func(ctx context.Context) (partition.Code, error) {
 		st, err := r.awaitLeader(ctx, id)
 		if err != nil {
 			return partition.OK, err

@@ -57,7 +57,8 @@ func SendAdminRequest[Req any](ctx context.Context, r *Router, op string, m *adm
 }
 
 // retryAdminRequest is [SendAdminRequest] without the prefix in its error.
-func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[Req], build func(seen log.Offset) Req, alsoRetry []partition.Code) (partition.ChangeResponse, error) {
+func retryAdminRequest[Req any](ctx context.Context, r *Router, m *adminMethod[Req], build func(seen log.Offset) Req, alsoRetry []partition.Code) (_ partition.ChangeResponse, err error) {
+	defer func() { err = r.Explain(ctx, err, OnController()) }()
 	var waitReason error
 	var timer AttemptTimer
 	for {

@@ -33,6 +33,7 @@ func (r *Router) ElectUnclean(ctx context.Context, topic string, p partition.Par
 			return fmt.Sprintf("broker %d leads: %s", st.Leader, control.NoElectionText), nil
 		}
 		if err := r.Pause(ctx, changed); err != nil {
+			err = r.Explain(ctx, err, OnPartition(topic, p))
 			return "", fmt.Errorf("samsa: %s %.300s/%d: broker %d is the leader, but does not respond: %w", verb, topic, p, st.Leader, err)
 		}
 	}

@@ -60,7 +60,7 @@ func (r *Router) DescribeGroup(ctx context.Context, name string) (group.Info, er
 		return group.Info{}, err
 	}
 	var resp group.DescribeResponse
-	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (_ partition.Code, err error) {
+	err := r.askCoordinator(ctx, OnCoordinator(name), func(ctx context.Context) (_ partition.Code, err error) {
 		resp, err = r.describeGroupOnce(ctx, name)
 		return resp.Code, err
 	})
@@ -74,7 +74,7 @@ func (r *Router) CommitFor(ctx context.Context, name string, ps []offsets.Partit
 		return err
 	}
 	req := offsets.CommitRequest{Group: name, MemberEpoch: offsets.NoMember, Partitions: ps}
-	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
+	err := r.askCoordinator(ctx, OnCoordinator(name), func(ctx context.Context) (partition.Code, error) {
 		resp, err := r.Commit(ctx, req)
 		for _, code := range resp.Partitions {
 			resp.Code = max(resp.Code, code)
@@ -125,7 +125,7 @@ func (r *Router) Evict(ctx context.Context, name, member string) error {
 		return fmt.Errorf("%w %.64q; the group has %s", partition.UnknownMember, member, cmp.Or(formatMembers(info), "none"))
 	}
 	req := group.HeartbeatRequest{Group: name, Member: member, Epoch: group.Leave, Sequence: math.MaxInt64}
-	err = r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
+	err = r.askCoordinator(ctx, OnCoordinator(name), func(ctx context.Context) (partition.Code, error) {
 		resp, err := r.Heartbeat(ctx, req)
 		return resp.Code, err
 	})

@@ -46,7 +46,7 @@ func (r *Router) requestOtherReaders(ctx context.Context, req protocol.OtherRead
 	})
 	switch {
 	case stopped != nil:
-		return nil, r.annotateControllerTimeout(stopped)
+		return nil, r.Explain(ctx, r.annotateControllerTimeout(stopped), OnCoordinator(req.Group))
 	case last != nil:
 		return nil, last
 	case len(resp.Readers) != len(req.Topics):

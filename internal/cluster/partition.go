@@ -80,6 +80,11 @@ func (r *Router) awaitLeaderEpoch(ctx context.Context, id partition.ID, code par
 // PollPartition calls attempt with the current state of a partition until attempt returns true.
 // Between attempts it waits as [Router.Pause] does.
 func (r *Router) PollPartition(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.State) (done bool)) error {
+	return r.pollPartition(ctx, topic, p, new(lastAttempt), attempt)
+}
+
+// pollPartition is [Router.PollPartition] for an attempt that records its results in last.
+func (r *Router) pollPartition(ctx context.Context, topic string, p partition.PartitionID, last *lastAttempt, attempt func(partition.ID, partition.State) (done bool)) error {
 	op := formatPartitionName(topic, p)
 	id, err := r.ResolvePartition(ctx, topic, p)
 	if err != nil {
@@ -95,7 +100,8 @@ func (r *Router) PollPartition(ctx context.Context, topic string, p partition.Pa
 			return nil
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return WrapError(op, r.annotateRestoreTimeout(id.Topic, r.annotateControllerTimeout(err)))
+			err = r.annotateRestoreTimeout(id.Topic, r.annotateControllerTimeout(err))
+			return WrapError(op, r.explainRetries(ctx, err, OnPartition(topic, p), *last))
 		}
 	}
 }
@@ -104,12 +110,14 @@ func (r *Router) PollPartition(ctx context.Context, topic string, p partition.Pa
 // succeeds or returns a code that is not retriable.
 func (r *Router) AskLeader(ctx context.Context, topic string, p partition.PartitionID, attempt func(partition.ID, partition.BrokerID) (partition.Code, error)) error {
 	var finalErr error
-	err := r.PollPartition(ctx, topic, p, func(id partition.ID, st partition.State) (done bool) {
+	var last lastAttempt
+	err := r.pollPartition(ctx, topic, p, &last, func(id partition.ID, st partition.State) (done bool) {
 		to := targetBroker(&st)
 		if _, registered := r.View.Broker(to); !registered {
 			return false
 		}
 		code, err := attempt(id, to)
+		last.record(ctx, code, err)
 		if errors.Is(err, partition.Denied) {
 			finalErr = WrapError(formatPartitionName(topic, p), err)
 			return true

@@ -59,7 +59,8 @@ type remoteMetadataView struct {
 	logger         *slog.Logger
 
 	snapshot        atomic.Pointer[metadataSnapshot]
-	disconnected    atomic.Bool // true while no broker that knows a controller responds
+	disconnected    atomic.Bool           // true while no broker that knows a controller responds
+	pollFailure     atomic.Pointer[error] // see connectionFailure
 	lastPoll        *idle.Poll
 	pollTimeout     time.Duration // for the next poll, in addition to its long-poll time
 	unansweredPolls int           // polls since the last response from a broker of the known cluster
@@ -132,10 +133,18 @@ func isRetriableDialError(err error) bool {
 
 // runPollLoop keeps the metadata current until ctx is done.
 func (v *remoteMetadataView) runPollLoop(ctx context.Context) {
-	failures := 0
+	failures := 0    // since the last successful poll
+	unreachable := 0 // since the last response
 	for i := 0; ctx.Err() == nil; {
 		addrs := v.pollAddrs()
 		err := v.pollMetadata(ctx, addrs[i%len(addrs)], metadataMaxWait)
+		unreachable++
+		if err == nil || errors.Is(err, errStaleBrokerMetadata) {
+			unreachable = 0
+			v.pollFailure.Store(nil)
+		} else if unreachable >= len(addrs) && i%len(addrs) == 0 { // always the same address, so that the text is stable
+			v.pollFailure.Store(new(err))
+		}
 		if err == nil {
 			failures = 0
 			v.disconnected.Store(false)
@@ -156,6 +165,14 @@ func (v *remoteMetadataView) runPollLoop(ctx context.Context) {
 		}
 		timer.Stop()
 	}
+}
+
+// connectionFailure returns the error of a metadata poll while no broker responds, and otherwise nil.
+func (v *remoteMetadataView) connectionFailure() error {
+	if err := v.pollFailure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // pollAddrs returns the addresses to poll: unfenced brokers first, then fenced ones and the

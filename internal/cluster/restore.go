@@ -106,9 +106,9 @@ func (r *Router) load(ctx context.Context, req partition.LoadRequest, batches []
 			}
 		}
 		if cause := r.pauseFor(ctx, backoff, changed); errors.Is(err, cause) {
-			return 0, r.annotateControllerTimeout(err)
+			return 0, r.Explain(ctx, r.annotateControllerTimeout(err), r.onPartitionID(req.ID))
 		} else if cause != nil {
-			return 0, fmt.Errorf("%w: %w", err, cause)
+			return 0, r.Explain(ctx, fmt.Errorf("%w: %w", err, cause), r.onPartitionID(req.ID))
 		}
 	}
 }
@@ -187,7 +187,7 @@ func (r *Router) RestoreGroup(ctx context.Context, groupName, mark string, began
 // commitRestored sends one request until the coordinator's response is final.
 func (r *Router) commitRestored(ctx context.Context, req offsets.RestoreRequest) error {
 	var final error
-	err := r.retryUnlessDamaged(ctx, func(ctx context.Context) (partition.Code, error) {
+	err := r.askCoordinator(ctx, OnCoordinator(req.Group), func(ctx context.Context) (partition.Code, error) {
 		for _, p := range req.Partitions {
 			if final = r.checkPartitionExists(ctx, p.ID); final != nil {
 				return partition.OK, nil

@@ -105,6 +105,17 @@ func (r *Router) RelayToCoordinator(ctx context.Context, timeout time.Duration, 
 	return code
 }
 
+// askCoordinator is [Router.retryUnlessDamaged] with the cause in the error of a call that gives up.
+func (r *Router) askCoordinator(ctx context.Context, deps Dependencies, attempt Attempt) error {
+	var last lastAttempt
+	err := r.retryUnlessDamaged(ctx, func(attemptCtx context.Context) (partition.Code, error) {
+		code, err := attempt(attemptCtx)
+		last.record(ctx, code, err)
+		return code, err
+	})
+	return r.explainRetries(ctx, err, deps, last)
+}
+
 // retryUnlessDamaged retries attempt until ctx ends, unless the coordinator's partition of the offsets
 // topic is damaged.
 func (r *Router) retryUnlessDamaged(ctx context.Context, attempt Attempt) error {

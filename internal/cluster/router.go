@@ -76,6 +76,9 @@ type Router struct {
 
 	writeHolds atomic.Pointer[[]*writeHold] // replaced under mu; see HoldWrites
 
+	reachability reachability
+	outageLog    outageLog
+
 	mu           sync.Mutex // guards the fields below
 	callContexts span.Stock
 	// callsInFlight holds the calls in flight. Each function reports whether the call's target is
@@ -156,6 +159,7 @@ func (r *Router) cancelStaleCalls() {
 			return
 		}
 		r.mu.Unlock()
+		r.scheduleOutageCheck()
 		select {
 		case <-changed:
 		case <-r.ctx.Done():
@@ -176,7 +180,7 @@ func invoke[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Re
 
 // invokeForData is like [invoke], but also returns the record batches of the response.
 func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Method[Req, Resp], to partition.BrokerID, req Req, stillTarget func() bool) (resp Resp, data [][]byte, err error) {
-	f, err := r.call(ctx, to, m.RequestFrame(req), stillTarget)
+	f, err := r.callWithMaxWait(ctx, to, m.RequestFrame(req), maxWaitOf(&req), stillTarget)
 	if err != nil {
 		return resp, nil, err
 	}
@@ -185,9 +189,14 @@ func invokeForData[Req, Resp any](ctx context.Context, r *Router, m *protocol.Me
 }
 
 // call sends one frame to one broker. The call is cancelled once stillTarget returns false.
-func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, stillTarget func() bool) (got transport.Frame, err error) {
+func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Frame, stillTarget func() bool) (transport.Frame, error) {
+	return r.callWithMaxWait(ctx, to, f, 0, stillTarget)
+}
+
+// callWithMaxWait is [Router.call] for a request that lets the broker delay its response by maxWait.
+func (r *Router) callWithMaxWait(ctx context.Context, to partition.BrokerID, f transport.Frame, maxWait time.Duration, stillTarget func() bool) (got transport.Frame, err error) {
 	err = r.trackCall(ctx, to, stillTarget, func(ctx context.Context, b partition.Broker) (err error) {
-		got, err = r.callBroker(ctx, b, f)
+		got, err = r.callAndObserve(ctx, b, f, maxWait)
 		if errors.Is(err, transport.ErrClosed) {
 			r.cancel() // the client's own transport node is closed, so no broker can be reached again
 		}
@@ -195,6 +204,20 @@ func (r *Router) call(ctx context.Context, to partition.BrokerID, f transport.Fr
 	})
 	if err == nil && got.Kind != f.Kind {
 		err = fmt.Errorf("samsa: broker %d answered kind %d with kind %d", to, f.Kind, got.Kind)
+	}
+	return got, err
+}
+
+// callAndObserve sends a frame, and records what its outcome says about the broker's reachability.
+func (r *Router) callAndObserve(ctx context.Context, b partition.Broker, f transport.Frame, maxWait time.Duration) (transport.Frame, error) {
+	if b.ID == r.LocalBroker {
+		return r.callBroker(ctx, b, f)
+	}
+	number := r.reachability.begin(b.ID, pendingRequest{sent: time.Now(), maxWait: maxWait, poll: idle.PollOf(ctx)})
+	got, err := r.callBroker(ctx, b, f)
+	suspect := r.reachability.end(b.ID, number, time.Now(), err, ctx.Err() != nil)
+	if suspect {
+		r.scheduleOutageCheck()
 	}
 	return got, err
 }

@@ -161,6 +161,9 @@ func (s Scanner) Records(ctx context.Context, topic string, p partition.Partitio
 			cancel()
 			_ = c.Close(ended)
 		})()
+		deps := OnPartition(topic, p)
+		deps.Idle = true
+		defer r.WatchOutages(func() Dependencies { return deps }).Stop()
 		for rec, err := range c.Records(ctx) {
 			if errors.Is(err, consume.ErrClosed) {
 				err = ErrClosed // the consumer was closed because the router was

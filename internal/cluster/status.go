@@ -21,7 +21,7 @@ func (r *Router) BrokerStatus(ctx context.Context, id partition.BrokerID) (proto
 	case errors.Is(err, transport.ErrUnknownKind):
 		return resp, fmt.Errorf("%w: the broker runs an older release, or is not a Samsa broker", partition.Unsupported)
 	case err != nil:
-		return resp, err
+		return resp, r.Explain(ctx, err, Dependencies{Broker: id})
 	}
 	return resp, resp.Code.Err()
 }

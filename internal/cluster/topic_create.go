@@ -34,7 +34,8 @@ func createTopicMethod(req partition.CreateTopicRequest) *protocol.Method[partit
 
 // createTopic sends req until the controller decides. If exclusive is set, it fails with TopicExists
 // even if the existing topic has the requested configuration.
-func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest, exclusive bool) error {
+func (r *Router) createTopic(ctx context.Context, req partition.CreateTopicRequest, exclusive bool) (err error) {
+	defer func() { err = r.Explain(ctx, err, OnController()) }()
 	cfg, method := req.Config, createTopicMethod(req)
 	op, waitReason := fmt.Sprintf("create topic %q", cfg.Name), noControllerMessage+": "
 	if !topics.IsInternal(cfg.Name) {
@@ -100,7 +101,8 @@ func (r *Router) AwaitLeaders(ctx context.Context, id partition.UUID, offset log
 	if deleted {
 		return partition.TopicDeleted
 	}
-	return err
+	t, _ := r.View.TopicByID(id)
+	return r.Explain(ctx, err, OnTopics(t.Config.Name))
 }
 
 // CreateUserTopic is [Router.CreateTopic] for applications. It validates the name, and if the topic
@@ -189,7 +191,7 @@ func (r *Router) awaitLeadersServing(ctx context.Context, name string) error {
 			return WrapError(op, err)
 		}
 		if err := r.Pause(ctx, changed); err != nil {
-			return WrapError(op, r.annotateControllerTimeout(err))
+			return WrapError(op, r.Explain(ctx, r.annotateControllerTimeout(err), OnTopics(name)))
 		}
 	}
 }

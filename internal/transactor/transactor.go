@@ -106,7 +106,8 @@ func (t *Transactor) exclusively(ctx context.Context, do func(context.Context) e
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.ctx, func() { cancel(errClosed) })()
-	return do(ctx)
+	err := do(ctx)
+	return t.cfg.Router.Explain(ctx, err, cluster.OnCoordinator(t.cfg.Init.Name))
 }
 
 // Init makes the transactor the owner of its transactional ID, unless it already is.

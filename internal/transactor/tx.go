@@ -100,7 +100,7 @@ func (tx *Tx) explainTimeout(err error) error {
 	if cause := tx.describeStall(); cause != "" {
 		return fmt.Errorf("%w; %s", err, cause)
 	}
-	return err
+	return tx.t.cfg.Router.Explain(tx.ctx, err, cluster.OnCoordinator(tx.name))
 }
 
 // Send queues records. It blocks while the producer's buffer is full.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
 	"github.com/samsalog/samsa/service/handle/window"
@@ -117,7 +118,7 @@ func (c *stateCall) prepare(s *partitionState, it *window.Item) (res attemptResu
 		if errors.Is(err, keystate.ErrStale) {
 			w.abort(fmt.Errorf("%w: %w", errRejoin, err))
 		}
-		err = unexported.Router(w.client).ExplainTimeout(err, w.layout.State)
+		err = unexported.Router(w.client).Explain(c.home.ctx, err, cluster.OnTopics(w.layout.State))
 		return resultOf(Later(stateRetryDelay, fmt.Errorf("state of key %.100q: %w", c.key, err))), true
 	case repeated:
 		return attemptResult{}, true

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -359,7 +360,7 @@ func (w *waitLogOpener) warnAboutWaitLog(s *partitionState, msg string, err erro
 	if due {
 		waitTopic := topics.WaitTopic(w.cfg.Group, s.tp.Topic)
 		if err != nil {
-			err = unexported.Router(w.client).ExplainTimeout(err, waitTopic)
+			err = unexported.Router(w.client).Explain(s.wait.ctx, err, cluster.OnTopics(waitTopic))
 		}
 		w.cfg.Logger.Warn(msg, "group", w.cfg.Group, "topic", s.tp.Topic, "wait_topic", waitTopic, "error", err)
 	}

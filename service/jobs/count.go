@@ -26,7 +26,7 @@ func Count(ctx context.Context, client *samsa.Client, group string) (n Counts, e
 	}
 	g.tolerate(g.countDead(ctx, &n))
 	if err := ctx.Err(); err != nil {
-		return Counts{}, wrapError(group, err)
+		return Counts{}, wrapError(group, g.explainReadTimeout(ctx, err))
 	}
 	n.Incomplete = g.incomplete
 	return n, nil

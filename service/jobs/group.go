@@ -11,6 +11,7 @@ import (
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/group"
+	"github.com/samsalog/samsa/group/consume"
 	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/unexported"
@@ -37,6 +38,7 @@ type groupView struct {
 	sources         []*source // sorted
 	unlistedRunning int       // the running jobs that did not fit in their members' heartbeats
 
+	lookedUp   []string // the existing topics that lookUp has returned
 	incomplete []string
 	readErr    error // the first error that has hidden jobs
 }
@@ -189,7 +191,28 @@ func (g *groupView) lookUp(ctx context.Context, name string) (partition.Topic, b
 		defer cancel()
 		g.tolerate(g.router.ReadDenial(ctx, name))
 	}
-	return g.router.View.Topic(name)
+	t, exists := g.router.View.Topic(name)
+	if exists {
+		g.lookedUp = append(g.lookedUp, name)
+	}
+	return t, exists
+}
+
+// explainReadTimeout adds to err the outage that may have kept a call from reading the group's jobs.
+func (g *groupView) explainReadTimeout(ctx context.Context, err error) error {
+	deps := cluster.OnTopics(g.lookedUp...)
+	for _, s := range g.sources {
+		deps.Partitions = append(deps.Partitions, consume.TopicPartition(s.TopicPartition))
+		if s.hasWaitLog {
+			deps.Partitions = append(deps.Partitions, consume.TopicPartition{Topic: topics.WaitTopic(g.name, s.Topic), Partition: s.Partition})
+		}
+	}
+	return g.router.Explain(ctx, err, deps)
+}
+
+// explainExchangeTimeout adds to err the outage that may have kept a call from reaching the group's members.
+func (g *groupView) explainExchangeTimeout(ctx context.Context, err error) error {
+	return g.router.Explain(ctx, err, cluster.Dependencies{Topics: []string{topics.ControlTopic(g.name)}, Coordinator: g.name})
 }
 
 // bounds returns the offsets of a partition that can be read without waiting.

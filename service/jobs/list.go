@@ -38,7 +38,7 @@ func List(ctx context.Context, client *samsa.Client, group string, q Query) (Pag
 	}
 	g.tolerate(g.listDead(ctx, sel))
 	if err := ctx.Err(); err != nil {
-		return Page{}, wrapError(group, err)
+		return Page{}, wrapError(group, g.explainReadTimeout(ctx, err))
 	}
 	page := sel.page()
 	page.Incomplete = g.incomplete

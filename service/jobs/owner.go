@@ -55,7 +55,7 @@ func (g *groupView) changeAtOwner(ctx context.Context, action control.Kind, r re
 		next, err := describe(ctx, g.client, g.name)
 		if ctx.Err() != nil {
 			return false, fmt.Errorf("nothing has changed, because the partition's owner is busy, has crashed, or may not use topic %q: %w",
-				topics.ControlTopic(g.name), ctx.Err())
+				topics.ControlTopic(g.name), g.explainExchangeTimeout(ctx, ctx.Err()))
 		} else if err != nil {
 			return false, err
 		}
@@ -114,7 +114,7 @@ func (g *groupView) roundTrip(ctx context.Context, producer *samsa.Producer, req
 			return resp, err
 		}
 	}
-	return control.Message{}, cmp.Or(ctx.Err(), samsa.ErrClosed)
+	return control.Message{}, g.explainExchangeTimeout(ctx, cmp.Or(ctx.Err(), samsa.ErrClosed))
 }
 
 // createControlTopic creates the group's control topic if it does not exist, with the replication of its

@@ -158,7 +158,7 @@ func (g *groupView) confirmPause(ctx context.Context) error {
 			sleep.For(ctx, ownerRetryDelay)
 		}
 		if ctx.Err() != nil && (err != nil || len(pending) > 0) {
-			return fmt.Errorf("%s: %w", c.describeWait(previous), ctx.Err())
+			return fmt.Errorf("%s: %w", c.describeWait(previous), c.explainExchangeTimeout(ctx, ctx.Err()))
 		}
 	}
 	return err

@@ -147,7 +147,8 @@ func Await(ctx context.Context, r *cluster.Router, req partition.ResizeRequest, 
 		}
 		if ctx.Err() != nil {
 			p, _ := Observe(ctx, r)
-			return fmt.Errorf("%s: %w", strings.Join(append([]string{"the resize continues in the cluster"}, p.Waiting...), "; "), context.Cause(ctx))
+			err := r.Explain(ctx, context.Cause(ctx), cluster.OnController())
+			return fmt.Errorf("%s: %w", strings.Join(append([]string{"the resize continues in the cluster"}, p.Waiting...), "; "), err)
 		}
 	}
 }

@@ -46,6 +46,7 @@ func Open(ctx context.Context, router *cluster.Router, name string, decode func(
 	go func() {
 		defer close(t.stopped)
 		defer unregister()
+		defer router.WatchOutages(t.dependencies).Stop()
 		f := fetcher{router: router, name: name, clock: &t.clock, state: newState(decodeUnlessClosed), view: t.view, streams: make(map[streamID]*stream), done: make(chan *fetch)}
 		f.run(runCtx)
 		t.publish(nil, status{err: cluster.ErrClosed})
@@ -55,6 +56,10 @@ func Open(ctx context.Context, router *cluster.Router, name string, decode func(
 		return nil, err
 	}
 	return t, nil
+}
+
+func (t *Table) dependencies() cluster.Dependencies {
+	return cluster.Dependencies{Topics: []string{t.name}, Idle: true}
 }
 
 // Close stops the table, and waits for its goroutines.
@@ -212,7 +217,7 @@ func (t *Table) await(ctx context.Context, clusterID, topic partition.UUID, stop
 		case <-s.changed:
 		case <-metadataChanged:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return t.router.Explain(ctx, context.Cause(ctx), t.dependencies())
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/service/internal/logread"
@@ -55,9 +56,10 @@ func (s *Service) roundTrip(ctx context.Context, c *candidate, command jobtable.
 	}
 	if err != nil {
 		s.removeWaiter(r, w)
-		return response{}, s.router.ExplainTimeout(err, c.commands, c.table)
+		return response{}, s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
 	}
 	err = r.await(ctx, w.done)
+	err = s.router.Explain(ctx, err, cluster.OnTopics(c.commands, c.table))
 	switch resp := s.removeWaiter(r, w); resp.result.Outcome {
 	case jobtable.Queued:
 		return resp, fmt.Errorf("%w: the job is stored, but still waits for earlier ones: %w", samsa.ErrOutcomeUnknown, err)

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/log"
+	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/partition/produce"
+)
+
+// A ProducerRouter is the Router of one producer. It knows which partitions that producer waits for.
+type ProducerRouter struct {
+	*Router
+
+	mu             sync.Mutex
+	unacknowledged map[partition.ID]struct{} // the partitions whose latest request is in flight or may be retried
+}
+
+// ForProducer returns the cluster for a new producer.
+func (r *Router) ForProducer() *ProducerRouter {
+	return &ProducerRouter{Router: r, unacknowledged: make(map[partition.ID]struct{})}
+}
+
+// Produce implements [produce.Cluster].
+func (r *ProducerRouter) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
+	r.mu.Lock()
+	r.unacknowledged[req.ID] = struct{}{}
+	r.mu.Unlock()
+	resp, err := r.Router.Produce(ctx, req, batch)
+	if err == nil && !resp.Code.Retriable() {
+		r.mu.Lock()
+		delete(r.unacknowledged, req.ID)
+		r.mu.Unlock()
+	}
+	return resp, err
+}
+
+// ExplainSend is [Router.Explain] for the error of a send.
+func (r *ProducerRouter) ExplainSend(ctx context.Context, err error) error {
+	if !HasGivenUp(ctx, err) {
+		return err
+	}
+	failed, ok := errors.AsType[*produce.Error](err)
+	if !ok {
+		return r.Explain(ctx, err, r.pendingPartitions())
+	}
+	own := OnPartition(failed.Topic, failed.Partition)
+	if _, found := r.firstOutage(own); found || failed.Unknown {
+		return r.Explain(ctx, err, own)
+	}
+	return r.Explain(ctx, err, r.pendingPartitions()) // their records may have filled the buffer
+}
+
+// ExplainFlush is [Router.Explain] for a call that waits for all of the producer's records.
+func (r *ProducerRouter) ExplainFlush(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	return r.Explain(ctx, err, r.pendingPartitions())
+}
+
+func (r *ProducerRouter) pendingPartitions() (deps Dependencies) {
+	r.mu.Lock()
+	ids := slices.Collect(maps.Keys(r.unacknowledged))
+	r.mu.Unlock()
+	for _, id := range ids {
+		if t, exists := r.View.TopicByID(id.Topic); exists {
+			deps.Partitions = append(deps.Partitions, consume.TopicPartition{Topic: t.Config.Name, Partition: id.Partition})
+		}
+	}
+	slices.SortFunc(deps.Partitions, func(a, b consume.TopicPartition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return deps
+}
