@@ -79,7 +79,11 @@ func (p *brokerProcess) Registration(id partition.BrokerID) (partition.Broker, l
 
 // IsConnectedVoter implements [identity.Receiver].
 func (p *brokerProcess) IsConnectedVoter() bool {
-	st := p.quorumEngine.Status()
-	votes := st.Role == quorum.Follower || st.Role == quorum.Candidate || st.Role == quorum.Leader
-	return votes && st.Leader != partition.NoBroker && p.w.now < p.leaseExpiry
+	return p.isVoter() && p.quorumEngine.Status().Leader != partition.NoBroker && p.w.now < p.leaseExpiry
+}
+
+// isVoter reports whether the process takes part in the quorum's elections.
+func (p *brokerProcess) isVoter() bool {
+	role := p.quorumEngine.Status().Role
+	return role == quorum.Follower || role == quorum.Candidate || role == quorum.Leader
 }

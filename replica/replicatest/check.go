@@ -19,6 +19,7 @@ type invariantChecker struct {
 	w                       *World
 	counts                  Counts
 	conditionalCounts       conditionalCounts
+	linkCounts              linkCounts
 	survivorElections       int
 	quorumEntries           [][]byte                                   // committed quorum entries; the first has index 1
 	metadataHashes          []uint64                                   // hash of the metadata table after each entry; 0 if not computed
@@ -143,6 +144,7 @@ func (o *invariantChecker) applyEntry(index log.Offset, data []byte) {
 				o.w.reportViolation("I2", "broker %d is elected for %s, and is fenced", st.Leader, p.name)
 			}
 			o.checkElection(id, p, old, st, active)
+			o.noteElection(id, p, st)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package replicatest
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -50,6 +51,7 @@ type client struct {
 	id                    int
 	rng                   *rand.Rand
 	idempotent            bool // retries batches under a producer ID; otherwise each batch is sent once
+	trustsLeases          bool // uses the oldest metadata that a broker with a lease has, instead of a random broker's
 	streams               map[partition.ID]*producerStream
 	batchesAfterFaultsEnd map[partition.ID]*sentBatch // the batch sent to each partition after faults have ended
 	batchesSent           int
@@ -84,19 +86,30 @@ func (w *World) startWorkload() {
 	if w.conditionalRequests {
 		w.startConditionalWriters()
 	}
+	if w.linkFaults != nil {
+		w.linkFaults.start()
+	}
 	if w.idOffset == 0 {
 		w.faults.scheduleNextFault()
 	}
 }
 
+// newClient returns the cluster's client with the given index.
+func (w *World) newClient(n int) *client {
+	return &client{
+		w: w, id: n + 1 + w.idOffset, rng: w.newStream(100 + n),
+		streams: make(map[partition.ID]*producerStream), batchesAfterFaultsEnd: make(map[partition.ID]*sentBatch),
+	}
+}
+
 func (w *World) startClients() {
 	for n := range 1 + w.rng.IntN(3) {
-		c := &client{
-			w: w, id: n + 1 + w.idOffset, rng: w.newStream(100 + n),
-			streams: make(map[partition.ID]*producerStream), batchesAfterFaultsEnd: make(map[partition.ID]*sentBatch),
-		}
+		c := w.newClient(n)
 		c.idempotent = w.rng.IntN(4) > 0
 		c.produceInterval = []time.Duration{5, 20, 20, 80}[w.rng.IntN(4)] * time.Millisecond
+		if w.linkFaults != nil { // the run lasts for many timeouts
+			c.produceInterval *= 5
+		}
 		if w.transactions != nil { // most events should go to transactions
 			if c.produceInterval *= 5; n > 0 {
 				break
@@ -155,6 +168,9 @@ func (w *World) createTopic(t partition.TopicConfig) {
 // metadata may be stale.
 func (c *client) lookupLeader(id partition.ID) (partition.BrokerID, log.Epoch) {
 	b := c.w.brokers[c.rng.IntN(len(c.w.brokers))]
+	if c.trustsLeases {
+		b = cmp.Or(c.w.stalestLeaseHolder(), b)
+	}
 	if b.p == nil {
 		return partition.NoBroker, log.NoEpoch
 	}
@@ -211,8 +227,17 @@ func (c *client) produceRandomBatch(s *producerStream) *sentBatch {
 	return sent
 }
 
-// buildRandomBatch returns a batch of one to three records.
+// buildRandomBatch returns a batch of one to three records. Some are too large for the broken links.
 func (c *client) buildRandomBatch(p *partitionModel, transactional bool) (*sentBatch, *log.Builder) {
+	padding := c.w.network.brokenLinks.largestLimit()
+	if padding > 0 && c.rng.IntN(4) > 0 {
+		padding = 0
+	}
+	return c.buildBatch(p, transactional, padding)
+}
+
+// buildBatch is like buildRandomBatch, and adds padding bytes to the first record.
+func (c *client) buildBatch(p *partitionModel, transactional bool, padding int) (*sentBatch, *log.Builder) {
 	w := c.w
 	var b log.Builder
 	b.Reset(make([]byte, 0, 256))
@@ -228,6 +253,9 @@ func (c *client) buildRandomBatch(p *partitionModel, transactional bool) (*sentB
 			if c.rng.IntN(3) == 0 && (w.transactions == nil || w.transactions.tombstones) {
 				value, headers = nil, []log.Header{{Key: "name", Value: value}}
 			}
+		}
+		if i == 0 && padding > 0 {
+			headers = append(headers, log.Header{Key: "padding", Value: make([]byte, padding)})
 		}
 		b.Append(w.clock().Add(w.faults.clientClockSkew).UnixMilli(), []byte{c.randomKey()}, value, headers)
 	}

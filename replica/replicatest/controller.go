@@ -91,6 +91,9 @@ func (p *brokerProcess) Report(e control.Event) {
 	if e.Kind == control.ReplicaIncomplete {
 		p.w.checker.checkIncompleteReplicaReport(e.Broker, e.Partition)
 	}
+	if e.Kind == control.LeaderCutOff {
+		p.w.checker.onLeaderReplaced(p, e.Partition, e.Broker)
+	}
 }
 
 // Probe implements [control.Host].

@@ -28,6 +28,10 @@ func (w *World) endFaultsAndVerifyRecovery() {
 	for _, c := range clusters {
 		c.endFaults()
 	}
+	if len(w.network.brokenLinks) > 0 {
+		w.verifyLivenessWithBrokenLinks()
+		w.linkFaults.heal()
+	}
 	recovered := slices.DeleteFunc(clusters, func(c *World) bool { return !c.verifyRecovery() })
 	for _, c := range recovered {
 		c.stopAllBrokers()
@@ -140,6 +144,17 @@ func (w *World) runUntil(rule string, unmet func() string) bool {
 		w.reportViolation(rule, "%s", unmet())
 	}
 	return false
+}
+
+// runFor runs the events of a period. If they are too many, that violates rule.
+func (w *World) runFor(rule string, period time.Duration) {
+	elapsed := false
+	w.schedule(period, nil, noPrecondition, "elapsed", func() { elapsed = true })
+	for maxEvents := w.eventsRun + maxConvergenceEvents; !elapsed && w.runNextEvent(); {
+		if w.eventsRun >= maxEvents {
+			w.reportViolation(rule, "no virtual time passes")
+		}
+	}
 }
 
 // describeUnconvergedState describes one way in which the cluster has not recovered yet, or returns

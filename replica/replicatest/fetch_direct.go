@@ -18,7 +18,8 @@ func (w *World) canBypassNetwork(a, b *simBroker) bool {
 	l := &w.network
 	return w.opt.Seed%2 == 1 && l.lossRate == 0 && l.delayRate == 0 && a.p != nil && b.p != nil &&
 		a.blockedUntil(needsResponsiveDisk) <= w.now && b.blockedUntil(needsResponsiveDisk) <= w.now &&
-		!l.isBlocked(a.id, b.id) && !l.isBlocked(b.id, a.id) && l.activeStall(a.id, b.id) == nil && l.activeStall(b.id, a.id) == nil
+		!l.isBlocked(a.id, b.id) && !l.isBlocked(b.id, a.id) && l.activeStall(a.id, b.id) == nil && l.activeStall(b.id, a.id) == nil &&
+		l.brokenLinks.canCall(a.id, b.id) && l.brokenLinks.canCall(b.id, a.id)
 }
 
 // deliverBypassingNetwork passes the response straight to the follower and, if possible, delivers

@@ -9,20 +9,20 @@ import (
 	"github.com/samsalog/samsa/replica/local"
 )
 
-// admitFetch serves a fetch if it has the follower's registered broker epoch.
-func (p *brokerProcess) admitFetch(follower *brokerProcess, req replica.FetchRequest, respond func(*fetchResult)) {
+// admitFetch calls serve if a fetch has the follower's registered broker epoch, and otherwise rejects it.
+func (p *brokerProcess) admitFetch(follower *brokerProcess, req replica.FetchRequest, needs eventPrecondition, respond func(any), serve func()) {
 	check := func() identity.Verdict {
 		registered, applied := p.Registration(req.From)
 		return identity.CheckFetch(req.BrokerEpoch, registered, applied)
 	}
-	p.awaitVerdict(needsResponsiveDisk, check, func(v identity.Verdict) func() {
+	p.awaitVerdict(needs, check, func(v identity.Verdict) func() {
 		if v != identity.Admitted {
 			return func() { respond(&fetchResult{resp: replica.FetchResponse{Code: partition.StaleBroker}}) }
 		}
 		if !p.checkFetchAdmission(follower, &req) {
 			return func() {}
 		}
-		return func() { p.serveFetch(req, respond) }
+		return serve
 	})
 }
 

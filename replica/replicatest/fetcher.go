@@ -68,16 +68,24 @@ func (a *fetchResult) partitionBatches(i int) []byte {
 	return a.data[i]
 }
 
+func (a *fetchResult) dataBytes() (n int) {
+	for _, batches := range a.data {
+		n += len(batches)
+	}
+	return n
+}
+
 // sendFetch sends one fetch request. done receives nil if the call fails or the response has a
 // top-level error.
 func (f *fetcher) sendFetch(req replica.FetchRequest, timeout time.Duration, done func(*fetchResult)) *rpcCall {
 	serve := func(q *brokerProcess, respond func(any)) {
-		q.admitFetch(f.p, req, func(a *fetchResult) { respond(a) })
+		q.admitFetch(f.p, req, needsResponsiveDisk, respond, func() { q.serveFetch(req, func(a *fetchResult) { respond(a) }) })
 	}
 	ended := func(v any, err error) {
 		a, ok := v.(*fetchResult)
 		if err != nil || !ok || a.resp.Err() != nil {
 			a = nil
+			f.p.links.suspect(f.leader)
 		}
 		done(a)
 	}
@@ -188,6 +196,7 @@ func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 // updates.
 func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchResult) {
 	now := f.p.w.clock()
+	f.p.links.recordTransfer(f.leader, got.dataBytes())
 	actions := f.scheduler.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]

@@ -101,6 +101,7 @@ func (p *brokerProcess) sendHeartbeat() {
 	req := p.membership.Heartbeat(p.metadata.Offset())
 	req.DeletedThrough = p.dirtyPartitions.DeletedThrough()
 	req.WantFence = p.roles.MustStayFenced() && p.broker.addr != duplicateAddr // a duplicate stores no replicas
+	p.links.addReport(&req)
 	req.Founder = p.quorumEngine.IsFounder()
 	if req.DeletedThrough > 0 && p.broker.addr == duplicateAddr {
 		p.w.noteDeletionsConfirmedByDuplicate(p)
@@ -108,7 +109,11 @@ func (p *brokerProcess) sendHeartbeat() {
 	sentAt := p.w.now
 	p.registerOrHeartbeatCall = p.callController("heartbeat", heartbeatInterval+requestTimeout, func(q *brokerProcess, respond func(any)) {
 		q.serveControllerRequest(req, func(v any) {
-			if resp, ok := v.(control.HeartbeatResponse); ok && resp.Code == partition.OK && !resp.Fenced {
+			resp, ok := v.(control.HeartbeatResponse)
+			if resp.Survey {
+				q.stepDownIfCutOff()
+			}
+			if ok && resp.Code == partition.OK && !resp.Fenced {
 				q.delayHeartbeatResponse(p.id, func() { respond(v) })
 				return
 			}
@@ -121,6 +126,9 @@ func (p *brokerProcess) sendHeartbeat() {
 			return
 		}
 		if resp.Code == partition.OK {
+			p.links.onHeartbeatAccepted(resp)
+		}
+		if resp.Code == partition.OK && !p.links.missesMetadata() {
 			p.leaseExpiry = sentAt + sessionTimeout
 		}
 		switch p.membership.Answered(resp) {

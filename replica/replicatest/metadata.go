@@ -45,6 +45,7 @@ func (p *brokerProcess) Apply(index log.Offset, data []byte) {
 		p.heartbeatNow()
 	}
 	p.scheduleRoleUpdate()
+	p.links.onMetadataChange()
 	p.applyControllerOutput(out)
 }
 
@@ -78,6 +79,7 @@ func (p *brokerProcess) Restore(index log.Offset, state []byte) error {
 	}
 	p.dirtyPartitions.Restored(copies)
 	p.scheduleRoleUpdate()
+	p.links.onMetadataChange()
 	return nil
 }
 

@@ -197,6 +197,7 @@ type partitionModel struct {
 	lastCommittedIndexByStream     map[*producerStream]int // indexInStream of each stream's last committed batch
 	idleUntil                      time.Duration           // end of the current idle period
 	busyUntil                      time.Duration           // end of the busy period that follows it
+	lastFutileElection             time.Duration           // see noteElection
 	compacted                      bool                    // the topic is compacted
 	latestOffsetByKey              map[string]log.Offset   // offset of each key's latest committed record
 	keysUncertainAfterDataLoss     map[string]bool         // keys whose latest record a lossy election abandoned or restored

@@ -20,6 +20,8 @@ type network struct {
 
 	linkStalls []*linkStall // indexed by linkIndex
 	staleNames []staleName
+
+	brokenLinks brokenLinks
 }
 
 func newNetwork(n int) network {
@@ -64,6 +66,7 @@ type rpcCall struct {
 	stamp           identity.Stamp
 	to              *simBroker // the machine that the call reaches; nil if there is none
 	traceLabel      string
+	requestBytes    int  // 0 for a request that no limit on the size affects
 	neverDuplicated bool // set for clients, whose transport never resends a request by itself
 	done            func(response any, err error)
 	finished        bool
@@ -105,16 +108,27 @@ func (w *World) originOf(from *simBroker) *brokerProcess {
 
 // sendRequestTo is like sendRequest, for an address that comes from the quorum.
 func (w *World) sendRequestTo(from *simBroker, to destination, label string, needs eventPrecondition, timeout time.Duration, serve func(p *brokerProcess, respond func(any)), done func(any, error)) *rpcCall {
-	c := &rpcCall{w: w, from: from, origin: w.originOf(from), destination: to, traceLabel: label, neverDuplicated: from == nil, done: done}
+	c := w.newCall(from, to, label, done)
+	c.start(needs, timeout, serve)
+	return c
+}
+
+func (w *World) newCall(from *simBroker, to destination, label string, done func(any, error)) *rpcCall {
+	return &rpcCall{w: w, from: from, origin: w.originOf(from), destination: to, traceLabel: label, neverDuplicated: from == nil, done: done}
+}
+
+// start sends the request; see sendRequest.
+func (c *rpcCall) start(needs eventPrecondition, timeout time.Duration, serve func(p *brokerProcess, respond func(any))) {
+	w, from := c.w, c.from
 	if from != nil {
 		if from.p == nil { // the process has exited earlier in this event
-			return c
+			return
 		}
 		c.fromIncarnation = from.incarnation
 	}
-	if to.addr == "" {
+	if c.destination.addr == "" {
 		c.finishLater(0, errNoAddress)
-		return c
+		return
 	}
 	c.checkDestination()
 	c.stamp = c.newStamp()
@@ -127,7 +141,6 @@ func (w *World) sendRequestTo(from *simBroker, to destination, label string, nee
 		c.send(needs, serve)
 	}
 	w.scheduleCancelable(&c.finished, timeout, from, c.senderPrecondition(), "timeout", func() { c.finish(nil, errTimeout) })
-	return c
 }
 
 // quorumMessageDelay returns the extra delay of a quorum message to a broker that receives metadata
@@ -152,10 +165,20 @@ func (c *rpcCall) send(needs eventPrecondition, serve func(p *brokerProcess, res
 		return
 	}
 	delay := w.messageDelay() + c.quorumMessageDelay(to)
+	fault := w.network.brokenLinks[brokerPair{c.sender(), to.id}]
+	if fault.failsFast {
+		c.finishLater(delay, errUnresolved)
+	}
+	if fault.undialable {
+		return
+	}
 	if to.p == nil {
 		if to.refusesConns {
 			c.finishLater(delay, errConnRefused)
 		}
+		return
+	}
+	if c.losesLargeMessage(c.sender(), to.id, c.requestBytes) {
 		return
 	}
 	w.deliverMessage(messageRoute{c.from, c.fromIncarnation, to}, delay, needs, c.traceLabel, func() {
@@ -173,6 +196,9 @@ func (c *rpcCall) respondWith(v any, err error) {
 		return
 	}
 	if c.from != nil && c.from.incarnation != c.fromIncarnation {
+		return
+	}
+	if c.losesLargeMessage(c.to.id, c.sender(), responseBytes(v)) {
 		return
 	}
 	w.deliverMessage(messageRoute{c.to, c.to.incarnation, c.from}, w.messageDelay()+c.quorumMessageDelay(c.from), c.senderPrecondition(), "answer", func() { c.finish(v, err) })

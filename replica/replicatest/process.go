@@ -37,6 +37,7 @@ type brokerProcess struct {
 	addresses   *identity.AddressBook
 	invitations invitationModel
 	leaseExpiry time.Duration
+	links       *linkMonitor
 
 	quorumEngine *quorum.Engine
 	quorum       quorumState
@@ -44,6 +45,7 @@ type brokerProcess struct {
 	metadata         *partition.Table
 	lastAppliedIndex log.Offset // index of the last applied quorum entry
 	controller       *control.Controller
+	lastProposalAt   time.Duration                // when the controller last proposed an entry
 	deferredRequests []*deferredControllerRequest // requests that this process is holding as the controller
 
 	replicas                []*simReplica // sorted by partition ID
@@ -69,6 +71,7 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 		quorum: quorumState{proposalCallbacks: make(map[quorum.Token]func(error))},
 	}
 	p.invitations = newInvitationModel(w.now)
+	p.links = newLinkMonitor(p)
 	p.tailCache = log.NewMemory(32 << 10)
 	p.diskSpace = log.NewSpace(p.fs, dataDir, reservedDiskBytes)
 	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters), BalanceDelay: w.config.balanceDelay, SurvivorDelay: w.config.survivorDelay}, p.metadata)

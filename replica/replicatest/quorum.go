@@ -76,7 +76,7 @@ func (p *brokerProcess) Send(m quorum.Message) bool {
 	data := m.Bytes()
 	to := destination{id: m.To, addr: m.Addr, isInvitation: bytes.HasPrefix(data, invitationPrefix)}
 	requestNamesLeader, responseNamesLeader := p.namesLeader(data), false
-	p.w.sendRequestTo(p.broker, to, "quorum", needsResponsiveDisk, requestTimeout, func(q *brokerProcess, respond func(any)) {
+	serve := func(q *brokerProcess, respond func(any)) {
 		if requestNamesLeader && q.w == p.w {
 			q.invitations.heardOfLeaderAt = q.w.now
 		}
@@ -86,7 +86,8 @@ func (p *brokerProcess) Send(m quorum.Message) bool {
 				respond(b)
 			}
 		})
-	}, func(v any, err error) {
+	}
+	call := p.w.newCall(p.broker, to, "quorum", func(v any, err error) {
 		b, _ := v.([]byte)
 		if err == nil && responseNamesLeader {
 			p.invitations.heardOfLeaderAt = p.w.now
@@ -100,6 +101,8 @@ func (p *brokerProcess) Send(m quorum.Message) bool {
 			p.runQuorumEngine(func() { p.quorumEngine.Answered(m, b, err) })
 		})
 	})
+	call.requestBytes = len(data)
+	call.start(needsResponsiveDisk, requestTimeout, serve)
 	return true
 }
 
@@ -124,6 +127,7 @@ func (p *brokerProcess) Wake(after time.Duration) {
 
 // Propose implements [control.Host].
 func (p *brokerProcess) Propose(term log.Epoch, data []byte) {
+	p.lastProposalAt = p.w.now
 	dropped := func() { p.stepController(control.Dropped{Term: term}) }
 	p.w.schedule(randomDuration(p.w.rng, 0, 200*time.Microsecond), p.broker, needsResponsiveDisk, "propose", func() {
 		p.runQuorumEngine(func() {

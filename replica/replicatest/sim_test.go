@@ -21,6 +21,7 @@ var (
 	conditionalFlag  = flag.Bool("conditional", false, "play every seed with conditional requests, and none without")
 	blackoutsFlag    = flag.Bool("blackouts", false, "play every seed with blackouts, and none without")
 	addressesFlag    = flag.Bool("addresses", false, "play every seed with misdirected calls and a move or a second cluster, and none without")
+	linksFlag        = flag.Bool("links", false, "play every seed with half-broken links, and none without")
 	eventsFlag       = flag.Int("events", 5000, "events of a seed before its faults end")
 	timeLimitFlag    = flag.Duration("limit", 0, "play no further seed once this time has passed; 0 is no limit")
 )
@@ -110,16 +111,8 @@ var regressionSeeds = []struct {
 	{580236271, 5000, "an observer update erased the leader of a new voter, which then never found the controller"},
 }
 
-// runSeed runs one seed, and also seeds the global randomness that raft uses. Tests that call it
-// therefore cannot be parallel.
-func runSeed(t *testing.T, opt Options) Result {
-	t.Helper()
-	cryptotest.SetGlobalRandom(t, opt.Seed)
-	return Run(opt)
-}
-
-// A simulator runs seeds with or without conditional requests, blackouts and address faults, which
-// [Options] does not offer.
+// A simulator runs seeds with or without conditional requests, blackouts, address faults and link
+// faults, which [Options] does not offer.
 type simulator struct {
 	conditional bool
 	counts      conditionalCounts // sum over all runs
@@ -129,23 +122,32 @@ type simulator struct {
 
 	addresses      bool
 	identityCounts identityCounts // sum over all runs
+
+	links      bool
+	linkCounts linkCounts // sum over all runs
+
+	unmonitored bool // no seed monitors its links, which keeps the runs of the large seeds that tests name
 }
 
 func simulatorFromFlags() simulator {
-	return simulator{conditional: *conditionalFlag, blackouts: *blackoutsFlag, addresses: *addressesFlag}
+	return simulator{conditional: *conditionalFlag, blackouts: *blackoutsFlag, addresses: *addressesFlag, links: *linksFlag}
 }
 
-// run is like runSeed.
+// run runs one seed, and also seeds the global randomness that raft uses. Tests that call it
+// therefore cannot be parallel.
 func (s *simulator) run(t *testing.T, opt Options) Result {
 	t.Helper()
-	if !s.conditional && !s.blackouts && !s.addresses {
-		return runSeed(t, opt)
+	if s.links && (s.addresses || s.blackouts) {
+		t.Fatal("-links cannot be combined with -addresses or -blackouts")
 	}
 	if s.conditional && opt.Transactions {
 		t.Fatal("-conditional and -transactions cannot be combined")
 	}
 	cryptotest.SetGlobalRandom(t, opt.Seed)
 	w := newWorld(opt)
+	if s.unmonitored {
+		w.config.monitorsLinks = false
+	}
 	if s.conditional {
 		w.enableConditionalRequests()
 	}
@@ -155,7 +157,11 @@ func (s *simulator) run(t *testing.T, opt Options) Result {
 	if s.addresses {
 		w.enableAddressFaults()
 	}
+	if s.links {
+		w.enableLinkFaults()
+	}
 	w.run()
+	s.linkCounts.add(w.checker.linkCounts)
 	s.identityCounts.add(w.identityCounts)
 	s.survivorElections += w.checker.survivorElections
 	s.counts.add(w.checker.conditionalCounts)
@@ -165,7 +171,7 @@ func (s *simulator) run(t *testing.T, opt Options) Result {
 // TestSimulatedClusterKeepsInvariantsUnderFaults runs the regression seeds and a range of other
 // seeds, none of which may violate an invariant. Every twentieth seed of the range runs twice and
 // must produce the same trace. Three in four use the journal. One in five also runs with
-// transactions, and one in ten each with conditional requests, blackouts and address faults.
+// transactions, and one in ten each with conditional requests, blackouts, address faults and link faults.
 func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	sim := simulatorFromFlags()
 	first, n := sample.SeedRange(t, 1, defaultSeeds)
@@ -183,9 +189,10 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 	if !sample.HasSeedCount() { // a plain run plays only the newest ones
 		regressions = regressions[len(regressions)-sample.Of(len(regressions)):]
 	}
-	if *transactionsFlag || *conditionalFlag || *blackoutsFlag || *addressesFlag {
+	if *transactionsFlag || *conditionalFlag || *blackoutsFlag || *addressesFlag || *linksFlag {
 		regressions = nil
 	}
+	sim.unmonitored = true
 	for _, s := range regressions {
 		opt := Options{Seed: s.seed, Events: s.events}
 		if r := sim.run(t, opt); r.Err != nil {
@@ -202,7 +209,7 @@ func TestSimulatedClusterKeepsInvariantsUnderFaults(t *testing.T) {
 // not flushed it.
 func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
 	opt := Options{Seed: 2828671190, Events: 20000, Transactions: true}
-	var sim simulator
+	sim := simulator{unmonitored: true}
 	if r := sim.run(t, opt); r.Err != nil {
 		sim.reportFailure(t, opt, r)
 	}
@@ -212,7 +219,7 @@ func TestUncleanLeaderMayUseAnUnflushedMarker(t *testing.T) {
 // it to discard its log.
 func TestUncleanLeaderKeepsTheLogThatItReported(t *testing.T) {
 	opt := Options{Seed: 1573774531, Events: 5000, Journal: true}
-	var sim simulator
+	sim := simulator{unmonitored: true}
 	if r := sim.run(t, opt); r.Err != nil {
 		sim.reportFailure(t, opt, r)
 	}
@@ -222,7 +229,7 @@ func TestUncleanLeaderKeepsTheLogThatItReported(t *testing.T) {
 // the client repeats its End.
 func TestLateJoinMayHideTheVerdictFromV1Client(t *testing.T) {
 	opt := Options{Seed: 708952555, Events: 5000, Journal: true, Transactions: true}
-	var sim simulator
+	sim := simulator{unmonitored: true}
 	if r := sim.run(t, opt); r.Err != nil {
 		sim.reportFailure(t, opt, r)
 	}
@@ -233,6 +240,7 @@ func runSeedRange(t *testing.T, first, n uint64) {
 	var total Counts
 	plain, conditional, blackouts := &simulator{}, &simulator{conditional: true}, &simulator{blackouts: true}
 	addresses, withAddresses := &simulator{addresses: true}, 0
+	links, withLinks := &simulator{links: true}, 0
 	played, withTransactions, withConditions, withBlackouts, sum := 0, 0, 0, 0, 0
 	play := func(sim *simulator, opt Options) {
 		r := sim.run(t, opt)
@@ -250,12 +258,13 @@ func runSeedRange(t *testing.T, first, n uint64) {
 		withConditions += boolToInt(sim.conditional)
 		withBlackouts += boolToInt(sim.blackouts)
 		withAddresses += boolToInt(sim.addresses)
+		withLinks += boolToInt(sim.links)
 		sum += r.Events
 		total.add(r.Counts)
 	}
 	for seed := first; seed < first+n && (*timeLimitFlag == 0 || time.Since(started) < *timeLimitFlag); seed++ {
 		opt := Options{Seed: seed, Events: *eventsFlag, Journal: seed%4 != 2}
-		allKinds := !*transactionsFlag && !*conditionalFlag && !*blackoutsFlag && !*addressesFlag
+		allKinds := !*transactionsFlag && !*conditionalFlag && !*blackoutsFlag && !*addressesFlag && !*linksFlag
 		if allKinds {
 			play(plain, opt)
 		}
@@ -269,6 +278,11 @@ func runSeedRange(t *testing.T, first, n uint64) {
 			opt := opt
 			opt.Transactions = seed%7 == 0
 			play(addresses, opt)
+		}
+		if *linksFlag || (allKinds && seed%10 == 7) {
+			opt := opt
+			opt.Transactions = seed%7 == 0
+			play(links, opt)
 		}
 		if *transactionsFlag || allKinds && seed%5 == 0 {
 			opt.Transactions = true
@@ -284,6 +298,12 @@ func runSeedRange(t *testing.T, first, n uint64) {
 	if withAddresses > 100 && (min(a.moves, a.unrelatedClusters, a.rejected, a.declinedInvitations) == 0 || 4*a.copies < withAddresses) {
 		t.Error("the runs with address faults exercised too little")
 	}
+	l := links.linkCounts
+	t.Logf("%d runs with link faults: %+v", withLinks, l)
+	if withLinks > 200 && !l.coversAllRules(withLinks) {
+		t.Error("the runs with link faults exercised too little")
+	}
+	t.Logf("the plain runs: %+v", plain.linkCounts)
 	c := conditional.counts
 	t.Logf("%d runs with conditional requests: %+v", withConditions, c)
 	if withConditions > 100 && min(slices.Min(c.outcomes[:]), c.retriesRecognized, c.removalsAdmitted, c.removalsRefused) == 0 {
@@ -293,7 +313,7 @@ func runSeedRange(t *testing.T, first, n uint64) {
 		t.Errorf("the %d runs with transactions exercised too little: %+v", withTransactions, total)
 	}
 	t.Logf("%d runs, %d with transactions, %d events, %.0f a second: %+v", played, withTransactions, sum, float64(sum)/time.Since(started).Seconds(), total)
-	if played > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.RunsEndedEarly > played ||
+	if played-withLinks > 100 && (total.Acked < 20*played || total.Epochs < played || total.Crashes < played || 10*total.RunsEndedEarly > played ||
 		10*total.Promotions < played || total.VoterRequests == 0 || total.Takeovers == 0) {
 		t.Errorf("the seeds exercised too little: %+v", total)
 	}
@@ -317,6 +337,25 @@ func (c *identityCounts) add(o identityCounts) {
 	for g, n := range o.unprotected {
 		c.unprotected[g] += n
 	}
+}
+
+func (c *linkCounts) add(o linkCounts) {
+	c.probes += o.probes
+	c.replacedLeaders += o.replacedLeaders
+	c.stepDowns += o.stepDowns
+	c.cutOffBrokers += o.cutOffBrokers
+	c.livePartitions += o.livePartitions
+	c.excusedPartitions += o.excusedPartitions
+	c.lostProbes += o.lostProbes
+	c.lostFetchResponses += o.lostFetchResponses
+	c.lostQuorumMessages += o.lostQuorumMessages
+}
+
+// coversAllRules reports whether that many runs have applied rules C31, C32 and N7, have lost each kind of large
+// message, and have mostly been bound by I54.
+func (c *linkCounts) coversAllRules(runs int) bool {
+	return 10*c.replacedLeaders >= runs && 2*c.livePartitions >= runs &&
+		min(c.stepDowns, c.cutOffBrokers, c.lostProbes, c.lostFetchResponses, c.lostQuorumMessages) > 0
 }
 
 func (c *Counts) add(o Counts) {
@@ -360,8 +399,8 @@ func (s *simulator) reportFailure(t *testing.T, opt Options, r Result) {
 			fmt.Fprintf(&b, "  %v\n", f)
 		}
 	}
-	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nreplay: SAMSA_FIRST_SEED=%d go test -C replica/replicatest -run SimulatedCluster -events=%d -journal=%t -transactions=%t -conditional=%t -blackouts=%t -addresses=%t -story",
-		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions, s.conditional, s.blackouts, s.addresses)
+	t.Errorf("seed %d breaks %v\nafter shrinking it breaks %v, with these faults:\n%send of that trace:\n%s\nreplay: SAMSA_FIRST_SEED=%d go test -C replica/replicatest -run SimulatedCluster -events=%d -journal=%t -transactions=%t -conditional=%t -blackouts=%t -addresses=%t -links=%t -story",
+		opt.Seed, first, r.Err, b.String(), strings.Join(r.Trace[max(0, len(r.Trace)-40):], "\n"), opt.Seed, opt.Events, opt.Journal, opt.Transactions, s.conditional, s.blackouts, s.addresses, s.links)
 }
 
 var hashFileFlag = flag.String("hashes", "", "write the trace hash of each seed to this file")

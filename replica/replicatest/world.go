@@ -105,13 +105,14 @@ type World struct {
 
 	transactions        *transactionWorkload // nil without Options.Transactions
 	conditionalRequests bool                 // see enableConditionalRequests
+	linkFaults          *linkFaultInjector   // nil without enableLinkFaults
+	minFaultDuration    time.Duration        // the faults do not end before this time
 
 	// These are set only with enableAddressFaults.
-	minFaultDuration time.Duration // the faults do not end before this time
-	addrSuffix       string        // of the voters' addresses, in a cluster that has moved or is a copy
-	other            *World        // the other cluster of the run, or nil
-	idOffset         int           // secondClusterOffset in the second cluster
-	copyPlan         *copyPlan     // nil unless this cluster is a copy of the other
+	addrSuffix string    // of the voters' addresses, in a cluster that has moved or is a copy
+	other      *World    // the other cluster of the run, or nil
+	idOffset   int       // secondClusterOffset in the second cluster
+	copyPlan   *copyPlan // nil unless this cluster is a copy of the other
 }
 
 // A timeline is the state that the clusters of one run share.
@@ -144,6 +145,7 @@ type clusterConfig struct {
 	balanceDelay        time.Duration // the controller's BalanceDelay; 0 turns leader balancing off
 	survivorDelay       time.Duration // the controller's SurvivorDelay; see enableBlackouts
 	earlierRelease      bool          // brokers and clients neither send nor check stamps, and withhold no addresses
+	monitorsLinks       bool          // brokers run the monitor of package connectivity
 }
 
 var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -172,8 +174,11 @@ func (m traceEntry) String() string {
 	return fmt.Sprintf("%12v  broker %d  %-18s %d %d", m.at, m.broker, m.label, m.a, m.b)
 }
 
-// hasRemoteFollowers reports whether brokers fetch as between processes. The small seeds never do, because tests name them.
-func (w *World) hasRemoteFollowers() bool { return w.opt.Seed >= 1_000_000 && w.opt.Seed%4 < 2 }
+// firstLargeSeed is the first seed with the later additions to the simulator. Tests name the small ones, whose runs must not change.
+const firstLargeSeed = 1_000_000
+
+// hasRemoteFollowers reports whether brokers fetch as between processes.
+func (w *World) hasRemoteFollowers() bool { return w.opt.Seed >= firstLargeSeed && w.opt.Seed%4 < 2 }
 
 // Run simulates one seed to its end, or to the first invariant violation.
 func Run(opt Options) Result {
@@ -190,6 +195,7 @@ func newWorld(opt Options) *World {
 	w.seedRandomness()
 	n := 3 + pickWeighted(w.rng, 5, 3, 2) // number of brokers
 	w.config = randomClusterConfig(w.rng, n)
+	w.config.monitorsLinks = opt.Seed >= firstLargeSeed
 	if opt.Transactions {
 		w.transactions = newTransactionWorkload(w, w.newStream(5))
 	}
@@ -331,7 +337,7 @@ func (w *World) reportViolation(rule, format string, args ...any) {
 
 // A Violation is the error for a broken invariant.
 type Violation struct {
-	Rule string // "I1" to "I53", or another rule listed in the package comment
+	Rule string // "I1" to "I55", or another rule listed in the package comment
 	Text string
 }
 
