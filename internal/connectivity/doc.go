@@ -15,9 +15,9 @@
 //	    path of real fetches, and needs no disk. A large fetch response counts as a successful probe.
 //	N3  A broker is unreachable once at least two probes in a row have failed, over twice the probe timeout.
 //	    A dead broker is therefore fenced first.
-//	N4  A broker is reachable if a probe has succeeded more recently than any verdict of N3 could form, and none
-//	    has failed for as long as such a verdict can be outdated. Faults that begin or end on several links at
-//	    once thus never make one link look better than another.
+//	N4  A broker is reachable if a probe has succeeded more recently than any verdict of N3 could form, and
+//	    probes have succeeded without a gap for as long as such a verdict can be outdated. Faults that begin or
+//	    end on several links at once thus never make one link look better than another.
 //	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable. A
 //	    missing report, as from release 0.6.0, counts in its favour.
 //	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.

@@ -37,8 +37,8 @@ type link struct {
 	lastProbe    time.Time
 	failures     int // since lastSuccess
 	failingSince time.Time
-	lastFailure  time.Time
 	lastSuccess  time.Time
+	trustedFrom  time.Time // no earlier does a success make the broker reachable (N4)
 }
 
 // NewMonitor returns the monitor of broker self. timeout is that of a probe, and must not be shorter than the
@@ -67,7 +67,7 @@ func (m *Monitor) Survey(now time.Time) { m.surveyUntil = now.Add(m.timeout) }
 // RecordTransfer records that a fetch has returned that many bytes. It reports whether the broker was unreachable.
 func (m *Monitor) RecordTransfer(now time.Time, from partition.BrokerID, bytes int) (recovered bool) {
 	l := m.links[from]
-	return l != nil && bytes >= JumboProbeBytes && l.recordSuccess(now)
+	return l != nil && bytes >= JumboProbeBytes && m.recordSuccess(now, l)
 }
 
 // StartProbes returns the probes to send now, and when to call it again. The caller must pass the result of each
@@ -151,12 +151,12 @@ func (m *Monitor) EndProbe(now time.Time, p Probe, succeeded bool, slack time.Du
 	case succeeded && p.Bytes == probeBytes && now.Sub(p.sent) < m.timeout/jumboSpeedMargin:
 		l.sendsJumbo = true
 	case succeeded:
-		if l.recordSuccess(now) {
+		if m.recordSuccess(now, l) {
 			return Recovered
 		}
 	case l.lastSuccess.After(p.sent): // records have arrived meanwhile
 	default:
-		l.recordFailure(now, p.sent)
+		m.recordFailure(now, p.sent, l)
 		if !l.unreachable && l.failures >= minFailures && now.Sub(l.failingSince) >= m.verdictDelay()+slack {
 			l.unreachable = true
 			return BecameUnreachable
@@ -169,7 +169,14 @@ func (m *Monitor) retryInterval() time.Duration { return m.timeout / 3 }
 
 func (m *Monitor) verdictDelay() time.Duration { return 2 * m.timeout }
 
-func (l *link) recordSuccess(now time.Time) (recovered bool) {
+// successLifetime is one and a half intervals of a survey.
+func (m *Monitor) successLifetime() time.Duration { return m.timeout * 3 / 2 }
+
+func (m *Monitor) recordSuccess(now time.Time, l *link) (recovered bool) {
+	// While the link was not probed, it may have shared a fault whose verdicts other brokers still report.
+	if end := now.Add(m.successLifetime()); now.Sub(l.lastSuccess) >= m.successLifetime() && end.After(l.trustedFrom) {
+		l.trustedFrom = end
+	}
 	recovered = l.unreachable
 	l.suspect = false
 	l.unreachable = false
@@ -178,13 +185,13 @@ func (l *link) recordSuccess(now time.Time) (recovered bool) {
 	return recovered
 }
 
-func (l *link) recordFailure(now, sent time.Time) {
+func (m *Monitor) recordFailure(now, sent time.Time, l *link) {
 	if l.failures == 0 {
 		l.failingSince = sent
 	}
 	l.suspect = true
 	l.failures++
-	l.lastFailure = now
+	l.trustedFrom = now.Add(m.verdictDelay())
 }
 
 // Report returns the state of the links, or nil if there is nothing to report.
@@ -209,9 +216,9 @@ func (m *Monitor) Report(now time.Time) *Report {
 	return &r
 }
 
-// isReachable implements N4. A success lasts for one and a half intervals of a survey.
+// isReachable implements N4.
 func (m *Monitor) isReachable(now time.Time, l *link) bool {
-	return now.Before(l.lastSuccess.Add(m.timeout*3/2)) && !now.Before(l.lastFailure.Add(m.verdictDelay()))
+	return now.Before(l.lastSuccess.Add(m.successLifetime())) && !now.Before(l.trustedFrom)
 }
 
 // A MetadataProgress is what a broker learns about its metadata from a heartbeat that the controller has accepted.
