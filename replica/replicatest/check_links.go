@@ -13,7 +13,7 @@ type linkCounts struct {
 	probes            int
 	replacedLeaders   int // by rule C31
 	stepDowns         int // by rule C32
-	cutOffBrokers     int // by rule N7
+	cutOffBrokers     int // heartbeats by which an unfenced broker has applied rule N7
 	livePartitions    int // partitions that had to commit with broken links (I54), and did
 	excusedPartitions int // partitions that did not meet the precondition of I54
 

@@ -183,6 +183,17 @@
 //	    without a leader, or as a voter with an empty disk. A copy stops inviting a broker that
 //	    keeps declining.
 //
+// Half-broken links, with the test flag -links (check_links.go):
+//
+//	I54 If a majority of the voters and MinISR replicas, one of them in the ISR, can all reach each
+//	    other, the partition commits again within 20 probe timeouts. It then goes on for 5 without a
+//	    long pause, and without the election of a leader that too few replicas can reach. One
+//	    controller serves all partitions, so while it can reach a majority of the voters, only the
+//	    replicas that can reach it count.
+//	I55 Rule C31 replaces a leader only if too few replicas can reach it, and enough can reach its
+//	    successor. Rules C32 and N7 affect only a broker with a broken link. A link's state counts for
+//	    3 probe timeouts after its end. Slow disks, slow links and idleness thus move no leader.
+//
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.
 //
@@ -248,6 +259,17 @@
 // A second cluster has its own clients and checker, and must keep all invariants. Some requests are
 // known to be admitted by the wrong cluster. The type gap lists those cases, which the simulator
 // counts and drops.
+//
+// # Link faults
+//
+// The large seeds run the monitor of package connectivity (links.go). With the test flag -links all
+// seeds do, and links between brokers break in up to three episodes (faults_links.go). Calls fail in one
+// direction while the responses to the opposite calls pass, or messages above a size are lost
+// (network_links.go). Two brokers can reach each other if neither fault affects their link.
+//
+// The last episode outlasts all other faults. A producer then checks I54 with batches that exceed every
+// limit, and with the oldest metadata of any broker that has a lease. Some seeds have no other faults, and
+// some have only slowness. I55 is checked in those, because other faults also make probes fail.
 //
 // # Faults
 //

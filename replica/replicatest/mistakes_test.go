@@ -291,6 +291,24 @@ var injectedBugs = []overlay.Bug{
 	// A broker that has stayed put during a move follows no invitation (rule A7).
 	{Name: "no invitation is followed", Rules: "I15", Seed: 15, Flags: "-addresses", Edits: overlay.Replace("replica/quorum/invitation.go",
 		"case e.observer.ticksWithoutLeader >= delay:", "case delay < 0:")},
+	// A leader that its followers cannot reach keeps its partitions (rule C31).
+	{Name: "cut-off leader stays", Rules: "I54", Seed: 1, Flags: "-links", Edits: overlay.Replace("replica/control/partition.go",
+		"p.replaceCutOffLeader(id, s)", "")},
+	// The balancer returns a partition to a leader that its followers cannot reach (rule C21).
+	{Name: "balancing ignores links", Rules: "I54", Seed: 1, Flags: "-links", Edits: overlay.Replace("replica/control/balance.go",
+		"len(c.links.UnableToReach(desired, s.Replicas)) > 0", "false")},
+	// A controller whose entries reach too few voters keeps its role (rule C32).
+	{Name: "cut-off controller stays", Rules: "I54", Seed: 293, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
+		"return c.links.IsCutOff(c.self, ", "return false && c.links.IsCutOff(c.self, ")},
+	// A broker that receives no metadata stays unfenced, and keeps its lease (rule N7).
+	{Name: "lease without metadata", Rules: "I54", Seed: 33, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
+		"return isStuck && ", "return false && isStuck && ")},
+	// A cut-off leader is replaced by one that is no better off (rule N6).
+	{Name: "any successor will do", Rules: "I55", Seed: 4, Flags: "-links", Edits: overlay.Replace("internal/connectivity/graph.go",
+		"partition.NoBroker, required-1", "partition.NoBroker, 0")},
+	// A link counts as working from its first successful probe, while other verdicts are outdated (rule N4).
+	{Name: "first success is trusted", Rules: "I55", Seed: 4, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
+		" && !now.Before(l.trustedFrom)", "")},
 }
 
 // ignoreFollowerBrokerEpochEdits makes the leader ignore the broker epoch in fetch requests, as

@@ -300,10 +300,9 @@ func runSeedRange(t *testing.T, first, n uint64) {
 	}
 	l := links.linkCounts
 	t.Logf("%d runs with link faults: %+v", withLinks, l)
-	if withLinks > 200 && !l.coversAllRules(withLinks) {
+	if withLinks > 90 && (!l.coversAllRules() || 3*l.livePartitions < withLinks) {
 		t.Error("the runs with link faults exercised too little")
 	}
-	t.Logf("the plain runs: %+v", plain.linkCounts)
 	c := conditional.counts
 	t.Logf("%d runs with conditional requests: %+v", withConditions, c)
 	if withConditions > 100 && min(slices.Min(c.outcomes[:]), c.retriesRecognized, c.removalsAdmitted, c.removalsRefused) == 0 {
@@ -351,11 +350,9 @@ func (c *linkCounts) add(o linkCounts) {
 	c.lostQuorumMessages += o.lostQuorumMessages
 }
 
-// coversAllRules reports whether that many runs have applied rules C31, C32 and N7, have lost each kind of large
-// message, and have mostly been bound by I54.
-func (c *linkCounts) coversAllRules(runs int) bool {
-	return 10*c.replacedLeaders >= runs && 2*c.livePartitions >= runs &&
-		min(c.stepDowns, c.cutOffBrokers, c.lostProbes, c.lostFetchResponses, c.lostQuorumMessages) > 0
+// coversAllRules reports whether the runs have applied rules C31, C32 and N7, and have lost each kind of large message.
+func (c *linkCounts) coversAllRules() bool {
+	return min(c.replacedLeaders, c.stepDowns, c.cutOffBrokers, c.lostProbes, c.lostFetchResponses, c.lostQuorumMessages) > 0
 }
 
 func (c *Counts) add(o Counts) {

@@ -1,0 +1,22 @@
+package replicatest
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A plain run has few seeds with link faults, so these stand for the rules that such runs must reach.
+func TestSimulatedLinkFaultsReachEveryRule(t *testing.T) {
+	sim := simulator{links: true}
+	for _, seed := range []uint64{1, 33, 293} {
+		require.NoError(t, sim.run(t, Options{Seed: seed}).Err, "seed %d", seed)
+	}
+	require.True(t, sim.linkCounts.coversAllRules(), "%+v", sim.linkCounts)
+	require.Positive(t, sim.linkCounts.livePartitions)
+}
+
+func TestOnlyLargeSeedsMonitorLinksByDefault(t *testing.T) {
+	require.False(t, newWorld(Options{Seed: firstLargeSeed - 1}).config.monitorsLinks)
+	require.True(t, newWorld(Options{Seed: firstLargeSeed}).config.monitorsLinks)
+}
