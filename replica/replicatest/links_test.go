@@ -20,3 +20,10 @@ func TestOnlyLargeSeedsMonitorLinksByDefault(t *testing.T) {
 	require.False(t, newWorld(Options{Seed: firstLargeSeed - 1}).config.monitorsLinks)
 	require.True(t, newWorld(Options{Seed: firstLargeSeed}).config.monitorsLinks)
 }
+
+// In this run, all links recover at once. Some were not probed during the fault, and must not look better than
+// those whose verdicts are outdated.
+func TestSimulatedLeaderStaysWhenAllLinksRecover(t *testing.T) {
+	sim := simulator{links: true}
+	require.NoError(t, sim.run(t, Options{Seed: 5001179, Journal: true}).Err)
+}
