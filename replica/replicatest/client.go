@@ -65,7 +65,7 @@ type consumer struct {
 	id             partition.ID
 	partition      *partitionModel
 	nextOffset     log.Offset
-	leaderEpoch    log.Epoch // epoch of the leader that last returned records
+	leaderEpoch    log.Epoch // epoch of the leader that last advanced nextOffset
 	historyVersion int
 }
 
@@ -352,12 +352,13 @@ func (r *consumer) read() {
 
 // handleOutOfRange handles an OutOfRange response. It is legitimate if the records at the
 // consumer's position have been deleted, or if it comes from an older leader than the one that last
-// returned records, whose log may be shorter (I18, I19).
+// advanced that position, whose log may be shorter (I18, I19).
 func (r *consumer) handleOutOfRange(a partition.ReadAnswer) {
 	p := r.partition
 	switch {
 	case r.nextOffset < a.Start && a.Start <= p.logStart:
 		r.nextOffset = a.Start
+		r.leaderEpoch = max(r.leaderEpoch, a.Epoch)
 	case r.nextOffset < a.Start:
 		r.client.w.reportViolation("I19", "a reader of %s at %d is told that it begins at %d; it begins at %d", p.name, r.nextOffset, a.Start, p.logStart)
 	case a.Epoch >= r.leaderEpoch:
