@@ -166,6 +166,10 @@ func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 	}
 	for i := range r.Asks {
 		a := &r.Asks[i]
+		if f.p.links.pausesFetching(a.Copy) {
+			a.Wants, a.Cools = false, false
+			continue
+		}
 		a.Part, a.Wants, a.Cools = a.Copy.NextFetch(a.Copy.now(), f.leader, a.Sequence, r.MaxBytes, a.Start)
 	}
 	loop := &f.loops[kind]

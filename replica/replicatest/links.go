@@ -85,6 +85,11 @@ func (l *linkMonitor) missesMetadata() bool {
 	return l != nil && l.monitor.MissesMetadata(l.p.w.clock(), l.p.quorumEngine.Status().Leader)
 }
 
+// pausesFetching reports whether a replica must not fetch now (rule N8).
+func (l *linkMonitor) pausesFetching(c *simReplica) bool {
+	return l != nil && c.Follower != nil && l.monitor.PausesFetching(c.State)
+}
+
 // startProbes sends the probes that are due, and sets a timer for the next.
 func (l *linkMonitor) startProbes() {
 	p := l.p
