@@ -295,7 +295,7 @@ var injectedBugs = []overlay.Bug{
 	{Name: "cut-off leader stays", Rules: "I54", Seed: 1, Flags: "-links", Edits: overlay.Replace("replica/control/partition.go",
 		"p.replaceCutOffLeader(id, s)", "")},
 	// The balancer returns a partition to a leader that its followers cannot reach (rule C21).
-	{Name: "balancing ignores links", Rules: "I54", Seed: 1, Flags: "-links", Edits: overlay.Replace("replica/control/balance.go",
+	{Name: "balancing ignores links", Rules: "I54", Seed: 101, Flags: "-links", Edits: overlay.Replace("replica/control/balance.go",
 		"len(c.links.UnableToReach(desired, s.Replicas)) > 0", "false")},
 	// A controller whose entries reach too few voters keeps its role (rule C32).
 	{Name: "cut-off controller stays", Rules: "I54", Seed: 293, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
