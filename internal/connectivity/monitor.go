@@ -98,7 +98,7 @@ func (m *Monitor) updateBrokers(brokers []partition.Broker) {
 			continue
 		}
 		epoch := b.Epoch
-		if b.Fenced {
+		if b.Fenced && b.ID != m.metadata.Controller { // N7 needs a verdict even if outdated metadata shows it as fenced
 			epoch = 0
 		}
 		if l := m.link(b.ID); l.epoch != epoch {

@@ -21,6 +21,12 @@ func TestOnlyLargeSeedsMonitorLinksByDefault(t *testing.T) {
 	require.True(t, newWorld(Options{Seed: firstLargeSeed}).config.monitorsLinks)
 }
 
+// In this run, a broker's metadata stops at a time when the controller's broker was fenced.
+func TestSimulatedBrokerProbesControllerThatSeemsFenced(t *testing.T) {
+	sim := simulator{links: true}
+	require.NoError(t, sim.run(t, Options{Seed: 8000085, Journal: true}).Err)
+}
+
 // In this run, all links recover at once. Some were not probed during the fault, and must not look better than
 // those whose verdicts are outdated.
 func TestSimulatedLeaderStaysWhenAllLinksRecover(t *testing.T) {
