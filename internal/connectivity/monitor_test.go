@@ -129,9 +129,11 @@ func TestMonitorToleratesSlowness(t *testing.T) {
 	t.Run("a narrow link gets no jumbo probe", func(t *testing.T) {
 		h := newHarness()
 		h.paths[2] = func(p Probe) (time.Duration, bool) { return time.Second, p.Bytes == probeBytes }
-		h.Suspect(2)
-		h.run(time.Second)
-		require.Equal(t, &Report{Reachable: ids{2}}, h.Report(h.now))
+		for range 2 {
+			h.Survey(h.now)
+			h.run(timeout)
+		}
+		require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now))
 	})
 	t.Run("one probe of a suspended process", func(t *testing.T) {
 		h := newHarness()

@@ -10,6 +10,7 @@ import (
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/internal/sleep"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/replica"
 	"github.com/samsalog/samsa/replica/control"
@@ -83,11 +84,19 @@ func (c *sharedNodeState) logLinkRecovery(to partition.BrokerID) {
 	c.logger.Info("broker is reachable again", "broker", to)
 }
 
+// An observingQuorum is a [Quorum] that can fetch committed entries from any of several voters.
+type observingQuorum interface{ ExpectEntry(index log.Offset) }
+
+var _ observingQuorum = (*quorum.Quorum)(nil)
+
 // recordHeartbeatResponse passes the response to an accepted heartbeat to the monitor.
 func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse) {
 	now := time.Now()
 	progress := connectivity.MetadataProgress{Controller: c.quorum.Status().Leader, Committed: resp.Offset, IsFenced: resp.Fenced}
 	progress.Applied, _ = c.Changed()
+	if q, ok := c.quorum.(observingQuorum); ok && progress.Applied < progress.Committed {
+		q.ExpectEntry(progress.Committed)
+	}
 	c.links.mu.Lock()
 	defer c.links.mu.Unlock()
 	c.links.monitor.RecordMetadataProgress(now, progress)

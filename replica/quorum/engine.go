@@ -53,7 +53,9 @@ type Engine struct {
 	recentPeers              map[uint64]Member // senders of raft messages by raft ID, with their latest addresses
 	helloBackoff             time.Duration     // delay until the next round of hellos
 	ticks                    int
-	silentUntilTick          int               // see StepDown
+	silentUntilTick          int // see StepDown
+	commitStall              commitStall
+	expectedIndex            atomic.Uint64     // see ExpectEntry
 	leaderlessTicks          int               // ticks since this member last knew a leader
 	campaignIfSoleVoter      bool              // once all stored entries are applied, campaign if there is no other voter
 	campaignScheduled        bool              // the wake timer is set for a campaign to replace a dead leader
@@ -189,6 +191,7 @@ func (e *Engine) Tick() {
 	e.inviteAbsentFounder()
 	e.warnIfConfiguredToFoundCluster()
 	e.countLeaderlessTick()
+	e.stepDownIfCommitsStall()
 	e.proposeAutomaticConfChange()
 }
 

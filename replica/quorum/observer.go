@@ -25,6 +25,8 @@ type observer struct {
 	voterAddressHints        []Voter // voters' addresses learned from a non-member or an invitation
 	voterHintsCommitIndex    uint64  // commit index at which hints were current
 
+	indexAtLastPoll uint64 // of the last applied entry
+
 	followsLeader      bool // the latest update has named a leader, and no fetch has failed since
 	hasSeenLeader      bool // followsLeader has been true
 	ticksWithoutLeader int  // since it last was
@@ -69,15 +71,17 @@ func (e *Engine) refreshFetchSources() {
 }
 
 // pollFetchSource sends a fetch, first switching to the next source if the current one has been
-// unresponsive since the last poll.
+// unresponsive since the last poll, or has withheld an expected entry.
 func (e *Engine) pollFetchSource() {
 	o := e.observer
 	if o == nil {
 		return
 	}
-	if !o.fetchSourceHealthy {
+	isStuck := e.stateMachineIndex < e.expectedIndex.Load() && e.stateMachineIndex == o.indexAtLastPoll && e.snapshotDownload == nil
+	if !o.fetchSourceHealthy || isStuck {
 		e.rotateFetchSource()
 	}
+	o.indexAtLastPoll = e.stateMachineIndex
 	o.fetchSourceHealthy = false
 	e.host.Wake(observerPollTicks * e.cfg.Tick)
 	if e.isConfiguredVoter() && e.raftNode == nil {
@@ -85,6 +89,13 @@ func (e *Engine) pollFetchSource() {
 	}
 	e.sendFetch()
 }
+
+// ExpectEntry notifies an observer that an entry is committed. A voter that gets the leader's heartbeats but not
+// its entries looks like a good source, so the observer would otherwise stay with it. Any goroutine may call it.
+func (e *Engine) ExpectEntry(index log.Offset) { e.expectedIndex.Store(uint64(max(index, 0))) }
+
+// ExpectEntry calls [Engine.ExpectEntry].
+func (q *Quorum) ExpectEntry(index log.Offset) { q.runner.engine.ExpectEntry(index) }
 
 func (e *Engine) sendFetch() {
 	o := e.observer

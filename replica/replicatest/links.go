@@ -75,6 +75,9 @@ func (l *linkMonitor) onHeartbeatAccepted(resp control.HeartbeatResponse) {
 	if resp.Survey {
 		l.monitor.Survey(p.w.clock())
 	}
+	if progress.Applied < progress.Committed {
+		p.quorumEngine.ExpectEntry(progress.Committed)
+	}
 	if resp.Survey || progress.Applied < progress.Committed {
 		l.startProbes()
 	}

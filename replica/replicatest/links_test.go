@@ -33,3 +33,19 @@ func TestSimulatedLeaderStaysWhenAllLinksRecover(t *testing.T) {
 	sim := simulator{links: true}
 	require.NoError(t, sim.run(t, Options{Seed: 5001179, Journal: true}).Err)
 }
+
+// In these runs, an observer fetches from a voter that gets the leader's heartbeats, but no entries.
+func TestSimulatedObserverLeavesStaleVoter(t *testing.T) {
+	sim := simulator{links: true}
+	for _, seed := range []uint64{6000551, 6000819} {
+		require.NoError(t, sim.run(t, Options{Seed: seed, Journal: true}).Err, "seed %d", seed)
+	}
+}
+
+// In these runs, a leader's entries are too large for its links before any broker can report that.
+func TestSimulatedVoterStepsDownIfItsEntriesAreLost(t *testing.T) {
+	sim := simulator{links: true}
+	for _, seed := range []uint64{6000369, 6000540, 8000277, 8000388} {
+		require.NoError(t, sim.run(t, Options{Seed: seed, Journal: true, Transactions: seed%7 == 0}).Err, "seed %d", seed)
+	}
+}
