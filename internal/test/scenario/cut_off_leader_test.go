@@ -62,7 +62,7 @@ func withLinkCluster(t *testing.T, brokers samsa.BrokerID, partitions int, run f
 		t.Cleanup(func() { _ = c.client.Close() })
 		t.Cleanup(c.heal)
 		require.NoError(t, c.client.CreateTopic(t.Context(), samsa.TopicConfig{Name: ordersTopic, Partitions: partitions}))
-		time.Sleep(20 * time.Second) // a new controller does not step down
+		time.Sleep(40 * time.Second) // for the balancer, and because a new controller does not step down
 		run(t, c)
 	})
 }
@@ -247,6 +247,7 @@ func TestCutOffLeaderIsReplacedAndGetsItsPartitionsBack(t *testing.T) {
 					broken := role.pick(c)
 					isLedByBroken := func(s *partition.State) bool { return s.Leader == broken }
 					load := c.startSending(12 << 10)
+					require.True(t, slices.ContainsFunc(c.states(ordersTopic), isLedByBroken))
 					fault.inject(c, broken)
 					time.Sleep(2 * takeoverGoal)
 					load.stop()
