@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -162,6 +163,8 @@ func (n *Node) startProbes() time.Time {
 	return next
 }
 
+var errProbeOvertaken = errors.New("pings get a response, but larger messages do not")
+
 func (n *Node) probe(p connectivity.Probe) {
 	fetcher := n.replicaEnv.fetchers.forLeader(p.To)
 	ctx, cancel := n.probeContext(p, fetcher.extraTimeout())
@@ -169,6 +172,9 @@ func (n *Node) probe(p connectivity.Probe) {
 	err := n.sendProbe(ctx, p)
 	if n.ctx.Err() != nil {
 		return
+	}
+	if errors.Is(err, context.Canceled) { // see probeContext
+		err = errProbeOvertaken
 	}
 	slack := n.slack()
 	var change connectivity.Change
