@@ -36,7 +36,8 @@ type ProducerConfig struct {
 	// BufferBytes limits the total size of the records that are waiting to be sent or acknowledged.
 	// When the buffer is full, sends block until space is free or their context ends. Over a slow
 	// connection the producer may buffer less, so that the records still arrive within
-	// DeliveryTimeout. An unavailable partition blocks the others only once it has filled the buffer.
+	// DeliveryTimeout. A partition that has no leader, is below MinISR or refuses its batches blocks
+	// the others only once it has filled the buffer. A silent leader counts as a slow connection.
 	//
 	// The default is 32 MiB.
 	BufferBytes int

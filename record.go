@@ -111,7 +111,7 @@ const (
 
 // These are the built-in partitioners. ByKey sends records with equal keys to the same partition.
 // Records without a key fill a batch for one partition, then a batch for the next, and skip
-// unavailable partitions. Manual sends each record to its Record.Partition.
+// those without a leader or, with AcksAll, below MinISR. Manual sends each record to its Record.Partition.
 //
 // A producer hashes keys with the topic's KeyHash. A direct call of ByKey.Partition does not know
 // the topic and always uses [XXHash64], so to compute a key's partition, call

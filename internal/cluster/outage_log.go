@@ -137,7 +137,7 @@ func (r *Router) logOutageChanges(current map[partition.BrokerID]outage, now tim
 		}
 		l.warned[id] = true
 		o := current[id]
-		r.Logger.Warn("consumers cannot reach a broker; they keep trying", "broker", id, "address", o.broker.Addr, "error", o.text)
+		r.Logger.Warn("consumers wait for a broker; they keep trying", "broker", id, "address", o.broker.Addr, "error", o.text)
 	}
 	l.firstSeen = firstSeen
 }

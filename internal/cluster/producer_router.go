@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -51,7 +52,11 @@ func (r *ProducerRouter) ExplainSend(ctx context.Context, err error) error {
 		return r.Explain(ctx, err, r.pendingPartitions())
 	}
 	own := OnPartition(failed.Topic, failed.Partition)
-	if _, found := r.firstOutage(own); found || failed.Unknown {
+	_, found := r.firstOutage(own)
+	switch {
+	case !found && errors.Is(err, partition.TimedOut):
+		return fmt.Errorf("%w; the leader waits for its in-sync replicas, which may be slow or unable to reach it", err)
+	case found || failed.Unknown:
 		return r.Explain(ctx, err, own)
 	}
 	return r.Explain(ctx, err, r.pendingPartitions()) // their records may have filled the buffer

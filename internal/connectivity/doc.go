@@ -11,8 +11,8 @@
 //	N1  A link is suspect from a failed fetch or probe, or a client's complaint, until a probe succeeds. It is
 //	    probed meanwhile. While any link is suspect, the controller asks all brokers to probe all their links
 //	    (a survey).
-//	N2  A probe is a fetch without partitions, padded in both directions to more than a packet. It takes the
-//	    path of real fetches, and needs no disk. A large fetch response counts as a successful probe.
+//	N2  A probe is a fetch without partitions, padded in both directions to more than a packet. It needs no
+//	    disk, and blocks no real fetch if it is lost. A large fetch response counts as a successful probe.
 //	N3  A broker is unreachable once at least two probes in a row have failed, over twice the probe timeout.
 //	    A dead broker is therefore fenced first.
 //	N4  A broker is reachable if a probe has succeeded more recently than any verdict of N3 could form, and
@@ -21,8 +21,9 @@
 //	N5  A leader is cut off if too few of its replicas remain without those that report it as unreachable. A
 //	    missing report, as from release 0.6.0, counts in its favour.
 //	N6  A successor needs enough replicas that report it as reachable. A missing report counts against it.
-//	N7  A broker whose metadata is behind and does not advance, while the controller is unreachable, asks to be
-//	    fenced and gives up its lease. It would otherwise miss its own replacement, and mislead its clients.
+//	N7  A broker whose metadata is behind and does not advance, while the controller is unreachable, gives up its
+//	    lease, so that it misleads no client. It may not know its roles, so it counts as cut off where it leads,
+//	    and as absent elsewhere. It is not fenced, which would take partitions offline that it serves alone.
 //	N8  A replica that is outside the ISR and not needed for MinISR does not fetch from an unreachable leader.
 //	    It could rejoin while the records are small, and the next large one would then wait for it.
 //

@@ -9,8 +9,7 @@ import (
 // A Graph holds the latest report of each broker that has one.
 type Graph map[partition.BrokerID]*Report
 
-// Update stores the report of a broker. It returns true if [Graph.IsCutOff] or [Graph.Successor] may now have
-// another result.
+// Update stores the report of a broker. It returns true if a decision about a leader may now have another result.
 func (g Graph) Update(from partition.BrokerID, r *Report) (changed bool) {
 	var before, after Report
 	if g[from] != nil {
@@ -21,7 +20,13 @@ func (g Graph) Update(from partition.BrokerID, r *Report) (changed bool) {
 		after = *r
 		g[from] = r
 	}
-	return !slices.Equal(before.Unreachable, after.Unreachable) || g.HasFaults() && !slices.Equal(before.Reachable, after.Reachable)
+	faultsChanged := !slices.Equal(before.Unreachable, after.Unreachable) || before.MissesMetadata != after.MissesMetadata
+	return faultsChanged || g.HasFaults() && !slices.Equal(before.Reachable, after.Reachable)
+}
+
+// MissesMetadata reports whether a broker would not learn of a new role (N7).
+func (g Graph) MissesMetadata(id partition.BrokerID) bool {
+	return g[id] != nil && g[id].MissesMetadata
 }
 
 // NeedsSurvey reports whether any link is suspect (N1).

@@ -194,9 +194,9 @@ func (m *Monitor) recordFailure(now, sent time.Time, l *link) {
 	l.trustedFrom = now.Add(m.verdictDelay())
 }
 
-// Report returns the state of the links, or nil if there is nothing to report.
-func (m *Monitor) Report(now time.Time) *Report {
-	var r Report
+// Report returns the state of the links for the given controller, or nil if there is nothing to report.
+func (m *Monitor) Report(now time.Time, controller partition.BrokerID) *Report {
+	r := Report{MissesMetadata: m.MissesMetadata(now, controller)}
 	for _, to := range slices.Sorted(maps.Keys(m.links)) {
 		l := m.links[to]
 		if l.epoch == 0 {

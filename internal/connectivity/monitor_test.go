@@ -95,13 +95,13 @@ func TestMonitorIsIdleUntilSomethingFails(t *testing.T) {
 	h.Suspect(9)
 	h.run(time.Minute)
 	require.Empty(t, h.sent)
-	require.Nil(t, h.Report(h.now))
+	require.Nil(t, h.Report(h.now, 3))
 
 	h.Suspect(2)
-	require.True(t, h.Report(h.now).HasSuspects)
+	require.True(t, h.Report(h.now, 3).HasSuspects)
 	h.run(time.Minute)
 	require.Len(t, h.sent, 2)
-	require.Nil(t, h.Report(h.now))
+	require.Nil(t, h.Report(h.now, 3))
 	_, next := h.StartProbes(h.now, h.brokers)
 	require.Zero(t, next)
 }
@@ -113,9 +113,9 @@ func TestMonitorFindsBrokerUnreachableAfterTwoTimeouts(t *testing.T) {
 			h.paths[2] = broken
 			h.Suspect(2)
 			h.run(2*timeout - 100*time.Millisecond)
-			require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now))
+			require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now, 3))
 			h.run(100 * time.Millisecond)
-			require.Equal(t, &Report{Unreachable: ids{2}, HasSuspects: true}, h.Report(h.now))
+			require.Equal(t, &Report{Unreachable: ids{2}, HasSuspects: true}, h.Report(h.now, 3))
 
 			h.run(time.Hour)
 			h.paths[2] = working
@@ -133,7 +133,7 @@ func TestMonitorToleratesSlowness(t *testing.T) {
 			h.Survey(h.now)
 			h.run(timeout)
 		}
-		require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now))
+		require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now, 3))
 	})
 	t.Run("one probe of a suspended process", func(t *testing.T) {
 		h := newHarness()
@@ -180,7 +180,7 @@ func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
 				surveyFor := func(d time.Duration) {
 					for end := h.now.Add(d); h.now.Before(end); h.run(step) {
 						h.Survey(h.now)
-						r := h.Report(h.now)
+						r := h.Report(h.now, 3)
 						require.False(t, r.CannotReach(2) && r.Reaches(3) || r.CannotReach(3) && r.Reaches(2), "phase %v, duration %v", phase, duration)
 					}
 				}
@@ -190,7 +190,7 @@ func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
 				surveyFor(duration)
 				h.paths = map[partition.BrokerID]path{2: working, 3: working}
 				surveyFor(4 * timeout)
-				require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now))
+				require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now, 3))
 			}
 		}
 	}
@@ -203,13 +203,13 @@ func TestRestartedBrokerIsProbedAnew(t *testing.T) {
 	h.sent = nil
 	h.run(time.Minute)
 	require.Empty(t, h.sent)
-	require.Nil(t, h.Report(h.now))
+	require.Nil(t, h.Report(h.now, 3))
 
 	h.brokers[1] = partition.Broker{ID: 2, Epoch: 20}
 	h.run(timeout)
-	require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now))
+	require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now, 3))
 	h.run(timeout)
-	require.True(t, h.Report(h.now).CannotReach(2))
+	require.True(t, h.Report(h.now, 3).CannotReach(2))
 }
 
 func TestMissesMetadataOnlyIfStuckBehindUnreachableController(t *testing.T) {
@@ -235,6 +235,7 @@ func TestMissesMetadataOnlyIfStuckBehindUnreachableController(t *testing.T) {
 			require.False(t, h.MissesMetadata(h.now, 3), "the verdict concerns one controller")
 			h.RecordMetadataProgress(h.now, test.later)
 			require.Equal(t, test.want, h.MissesMetadata(h.now, test.later.Controller))
+			require.Equal(t, test.want, h.Report(h.now, test.later.Controller).MissesMetadata)
 		})
 	}
 }

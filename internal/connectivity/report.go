@@ -15,6 +15,8 @@ type Report struct {
 	Reachable   []partition.BrokerID // by N4, in ascending order
 	Unreachable []partition.BrokerID // by N3, in ascending order
 	HasSuspects bool                 // a link needs a survey (N1)
+
+	MissesMetadata bool // by N7
 }
 
 // Reaches reports whether a broker is known to be reachable.
@@ -36,14 +38,16 @@ func (r *Report) Encode(w *wire.Writer) {
 		}
 	}
 	w.Bool(r.HasSuspects)
+	w.Bool(r.MissesMetadata)
 }
 
 // DecodeReport is the inverse of [Report.Encode].
 func DecodeReport(r *wire.Reader) *Report {
 	readID := func() partition.BrokerID { return partition.BrokerID(r.Int32()) }
 	return &Report{
-		Reachable:   wire.List(r, maxReportedBrokers, 4, readID),
-		Unreachable: wire.List(r, maxReportedBrokers, 4, readID),
-		HasSuspects: r.Bool(),
+		Reachable:      wire.List(r, maxReportedBrokers, 4, readID),
+		Unreachable:    wire.List(r, maxReportedBrokers, 4, readID),
+		HasSuspects:    r.Bool(),
+		MissesMetadata: r.Bool(),
 	}
 }

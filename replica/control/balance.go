@@ -55,7 +55,7 @@ func (p *metadataPlan) balanceLeader(id partition.ID, s *partition.State) {
 	desired := c.table.DesiredLeader(id)
 	switch {
 	case c.cfg.BalanceDelay <= 0, s.Leader == desired, s.Leader == partition.NoBroker, s.Target != nil,
-		!slices.Contains(s.ISR, desired), !p.isActiveWithDiskSpace(desired), len(c.links.UnableToReach(desired, s.Replicas)) > 0:
+		!slices.Contains(s.ISR, desired), !p.isActiveWithDiskSpace(desired), !c.hasWorkingLinks(desired, s):
 		b.forget(id)
 	case b.approved[id]:
 		b.forget(id)

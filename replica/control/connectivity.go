@@ -29,12 +29,13 @@ func (p *metadataPlan) replaceCutOffLeader(id partition.ID, s *partition.State) 
 		return
 	}
 	replicas := slices.DeleteFunc(connectivity.UsableReplicas(s, table.Broker), func(b partition.BrokerID) bool {
-		return b != s.Leader && !p.isBrokerActive(b) // the entry may fence it
+		return b != s.Leader && (!p.isBrokerActive(b) || links.MissesMetadata(b)) // the entry may fence it
 	})
 	required := min(p.minISR(id), len(s.Replicas))
-	if !links.IsCutOff(s.Leader, replicas, required) {
+	if !links.IsCutOff(s.Leader, replicas, required) && !links.MissesMetadata(s.Leader) {
 		return
 	}
+	replicas = slices.DeleteFunc(replicas, links.MissesMetadata)
 	candidates := filterBrokers(replicas, func(b partition.BrokerID) bool {
 		return b != s.Leader && slices.Contains(s.ISR, b) && p.isActiveWithDiskSpace(b)
 	})
@@ -43,9 +44,16 @@ func (p *metadataPlan) replaceCutOffLeader(id partition.ID, s *partition.State) 
 		return
 	}
 	// The successor would wait for any other member until that had lagged for long enough.
-	isr := filterBrokers(s.ISR, func(b partition.BrokerID) bool { return b == successor || links[b].Reaches(successor) })
+	isr := filterBrokers(s.ISR, func(b partition.BrokerID) bool {
+		return b == successor || slices.Contains(replicas, b) && links[b].Reaches(successor)
+	})
 	p.planPartitionChange(id, s, partition.Change{ISR: isr, Prefer: successor})
 	p.addEvent(Event{Kind: LeaderCutOff, Broker: s.Leader, Partition: id})
+}
+
+// hasWorkingLinks reports whether nothing is known against a broker as the leader of a partition (rule C21).
+func (c *Controller) hasWorkingLinks(id partition.BrokerID, s *partition.State) bool {
+	return len(c.links.UnableToReach(id, s.Replicas)) == 0 && !c.links.MissesMetadata(id)
 }
 
 // ShouldStepDown reports whether too few voters can reach this controller to commit a large entry, while another

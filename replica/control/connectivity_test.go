@@ -31,6 +31,13 @@ func nobodyCanDial() connectivity.Graph {
 	return links
 }
 
+// withoutMetadata is the report of a broker that reaches all other replicas, but not the controller.
+func withoutMetadata() *connectivity.Report {
+	r := linkReport(brokerIDs(1, 2, 3), brokerIDs(4))
+	r.MissesMetadata = true
+	return r
+}
+
 // runWithLinks is like runBalancer, with the given reports in the heartbeats.
 func (k *cluster) runWithLinks(d time.Duration, links connectivity.Graph) {
 	for end := k.now.Add(d); k.now.Before(end); {
@@ -70,6 +77,11 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 			name: "the better connected member wins", links: with(nobodyCanDial(), 1, linkReport(brokerIDs(3), brokerIDs(2))),
 			wantLeader: 3, wantISR: brokerIDs(1, 2, 3),
 		},
+		{
+			name: "the leader misses metadata", wantLeader: 2, wantISR: brokerIDs(2, 3),
+			links: connectivity.Graph{1: withoutMetadata(), 2: linkReport(brokerIDs(1, 3), nil), 3: linkReport(brokerIDs(1, 2), nil)},
+		},
+		{name: "a follower misses metadata", links: with(hostIsBroken(), 2, withoutMetadata()), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
 		{name: "one follower remains", links: with(hostIsBroken(), 3, linkReport(brokerIDs(1, 2), nil)), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
 		{name: "a follower of an earlier release", links: with(hostIsBroken(), 3, nil), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
 		{
@@ -164,7 +176,7 @@ func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 }
 
 func TestHeartbeatCarriesLinks(t *testing.T) {
-	req := HeartbeatRequest{Broker: 1, Links: linkReport(brokerIDs(2, 4), brokerIDs(3))}
+	req := HeartbeatRequest{Broker: 1, Links: withoutMetadata()}
 	w := wire.NewWriter(nil)
 	req.Encode(w)
 	decodedRequest, err := DecodeHeartbeatRequest(w.Bytes())

@@ -42,10 +42,12 @@ func (l *linkMonitor) update(do func(*connectivity.Monitor)) {
 	chans.Notify(l.changed)
 }
 
-func (l *linkMonitor) report() *connectivity.Report {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.monitor.Report(time.Now())
+// linkReport returns the state of the links for the current controller, or nil.
+func (c *sharedNodeState) linkReport() *connectivity.Report {
+	controller := c.quorum.Status().Leader
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	return c.links.monitor.Report(time.Now(), controller)
 }
 
 // suspectLink starts to probe a broker to which a request has failed.
@@ -62,7 +64,7 @@ func (n *Node) ProbeBroker(id partition.BrokerID) {
 
 // UnreachableBrokers returns the running brokers from which this one cannot fetch, in ascending order.
 func (n *Node) UnreachableBrokers() []partition.BrokerID {
-	if report := n.links.report(); report != nil {
+	if report := n.linkReport(); report != nil {
 		return report.Unreachable
 	}
 	return nil
@@ -119,7 +121,7 @@ func (r *Replica) pausesFetching() bool {
 	return r.env.links.monitor.PausesFetching(r.State)
 }
 
-// missesMetadata reports whether this broker must ask to be fenced (rule N7).
+// missesMetadata reports whether this broker must give up its lease (rule N7).
 func (c *sharedNodeState) missesMetadata() bool {
 	controller := c.quorum.Status().Leader
 	c.links.mu.Lock()
@@ -218,7 +220,7 @@ func (n *Node) sendProbe(ctx context.Context, p connectivity.Probe) error {
 	req := replica.FetchRequest{From: n.self, BrokerEpoch: n.Epoch()}
 	req.Encode(w)
 	p.Pad(w)
-	got, err := n.callBroker(ctx, p.To, Message{Kind: KindFetch, Head: w.Bytes()})
+	got, err := n.callBroker(idle.WithProbe(ctx), p.To, Message{Kind: KindFetch, Head: w.Bytes()})
 	if err != nil {
 		return err
 	}

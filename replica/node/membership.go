@@ -192,8 +192,8 @@ func (m *brokerMembership) sendHeartbeat() (bool, error) {
 	req.DeletedThrough = m.roles.dirtyPartitions.DeletedThrough()
 	req.MaxPartitions, req.LevelAge = m.cfg.MaxPartitions, m.upgradeTimer.progress().Age
 	m.mu.Unlock()
-	req.WantFence = m.roles.reconciler.MustStayFenced() || m.missesMetadata()
-	req.Links = m.links.report()
+	req.WantFence = m.roles.reconciler.MustStayFenced()
+	req.Links = m.linkReport()
 	req.Founder = m.MetadataLevel() < partition.NewestLevel && isFounder(m.quorum)
 	sent := time.Now()
 	got, err := m.callController(poll, newMessage(KindHeartbeat, &req))

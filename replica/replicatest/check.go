@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
@@ -20,6 +21,7 @@ type invariantChecker struct {
 	counts                  Counts
 	conditionalCounts       conditionalCounts
 	linkCounts              linkCounts
+	missedMetadataAt        map[partition.BrokerID]time.Duration // each broker's latest report by rule N7
 	survivorElections       int
 	quorumEntries           [][]byte                                   // committed quorum entries; the first has index 1
 	metadataHashes          []uint64                                   // hash of the metadata table after each entry; 0 if not computed

@@ -38,6 +38,9 @@ func (o *invariantChecker) onLeaderReplaced(controller *brokerProcess, id partit
 	if !ok || !w.knowsAllLinkFaults() {
 		return
 	}
+	if at, reported := o.missedMetadataAt[old]; reported && controller.lastProposalAt-at <= maxReportAge {
+		return // onCutOffFromMetadata has checked that
+	}
 	required := min(table.MinISR(id), len(st.Replicas))
 	unfenced := slices.DeleteFunc(slices.Clone(st.Replicas), func(b partition.BrokerID) bool {
 		registered, _ := table.Broker(b)
@@ -63,7 +66,11 @@ func (o *invariantChecker) onCutOffFromMetadata(p *brokerProcess) {
 		return
 	}
 	o.linkCounts.cutOffBrokers++
-	o.requireBrokenLink(p, "asks to be fenced")
+	if o.missedMetadataAt == nil {
+		o.missedMetadataAt = make(map[partition.BrokerID]time.Duration)
+	}
+	o.missedMetadataAt[p.id] = o.w.now
+	o.requireBrokenLink(p, "reports that it misses metadata")
 }
 
 // requireBrokenLink checks that a broker acts on its links only if one of them is broken (I55).

@@ -191,8 +191,8 @@
 //	    controller serves all partitions, so while it can reach a majority of the voters, only the
 //	    replicas that can reach it count.
 //	I55 Rule C31 replaces a leader only if too few replicas can reach it, and enough can reach its
-//	    successor. Rules C32 and N7 affect only a broker with a broken link. A link's state counts for
-//	    3 probe timeouts after its end. Slow disks, slow links and idleness thus move no leader.
+//	    successor, or by rule N7. That and C32 affect only a broker with a broken link. A link's state counts
+//	    for 3 probe timeouts after its end. Slow disks, slow links and idleness thus move no leader.
 //
 // I25 says that a consumer's input counts once in a transaction's output. It needs groups, so tests
 // with whole brokers check it. The simulation in package group uses I26 to I29.

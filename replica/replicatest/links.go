@@ -55,9 +55,8 @@ func (l *linkMonitor) addReport(req *control.HeartbeatRequest) {
 	if l == nil {
 		return
 	}
-	req.Links = l.monitor.Report(l.p.w.clock())
+	req.Links = l.monitor.Report(l.p.w.clock(), l.p.quorumEngine.Status().Leader)
 	if l.missesMetadata() {
-		req.WantFence = true
 		l.p.w.checker.onCutOffFromMetadata(l.p)
 	}
 }
@@ -83,7 +82,7 @@ func (l *linkMonitor) onHeartbeatAccepted(resp control.HeartbeatResponse) {
 	}
 }
 
-// missesMetadata reports whether the broker must ask to be fenced (rule N7).
+// missesMetadata reports whether the broker must give up its lease (rule N7).
 func (l *linkMonitor) missesMetadata() bool {
 	return l != nil && l.monitor.MissesMetadata(l.p.w.clock(), l.p.quorumEngine.Status().Leader)
 }

@@ -296,11 +296,11 @@ var injectedBugs = []overlay.Bug{
 		"p.replaceCutOffLeader(id, s)", "")},
 	// The balancer returns a partition to a leader that its followers cannot reach (rule C21).
 	{Name: "balancing ignores links", Rules: "I54", Seed: 101, Flags: "-links", Edits: overlay.Replace("replica/control/balance.go",
-		"len(c.links.UnableToReach(desired, s.Replicas)) > 0", "false")},
+		"!c.hasWorkingLinks(desired, s)", "false")},
 	// A controller whose entries reach too few voters keeps its role (rule C32).
 	{Name: "cut-off controller stays", Rules: "I54", Seed: 293, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
 		"return c.links.IsCutOff(c.self, ", "return false && c.links.IsCutOff(c.self, ")},
-	// A broker that receives no metadata stays unfenced, and keeps its lease (rule N7).
+	// A broker that receives no metadata keeps its partitions and its lease (rule N7).
 	{Name: "lease without metadata", Rules: "I54", Seed: 33, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
 		"return isStuck && ", "return false && isStuck && ")},
 	// A cut-off leader is replaced by one that is no better off (rule N6).

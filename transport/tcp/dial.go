@@ -19,6 +19,14 @@ type connKey struct {
 	overflowIndex int // above 0 for overflow connections, used when the lower indexes have maxCallsPerConn in flight
 }
 
+const (
+	// probeConnIndex is the overflowIndex of the connection for probes, which must not block the calls that work.
+	probeConnIndex = -1
+
+	// probeConnLifetime is short, so that probes also fail if only new connections do.
+	probeConnLifetime = time.Second
+)
+
 // A connDialState holds the current connection for a connKey, and the state needed to redial it. It
 // is guarded by node.mu.
 //

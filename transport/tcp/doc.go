@@ -19,7 +19,8 @@
 // A node dials each node that it calls, and multiplexes concurrent requests and their responses
 // over the connection. Requests that are marked [transport.Frame.Bulk] or are larger than 1 MiB use
 // two separate connections, one for writing records and one for reading them. Heartbeats therefore
-// never wait behind records, and reads never wait behind writes.
+// never wait behind records, and reads never wait behind writes. A broker that suspects a link
+// tests it on a further connection.
 //
 // If a connection breaks, the next call dials again. After three consecutive failed dials the node
 // backs off exponentially, from about 10 ms to about 250 ms. During a backoff, calls fail

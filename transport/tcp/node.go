@@ -106,10 +106,16 @@ func (n *node) call(ctx context.Context, to transport.Addr, req transport.Frame)
 		return transport.Frame{}, fmt.Errorf("%w: %w", transport.ErrRefused, err)
 	}
 	key := connKey{addr: to, class: trafficClassOf(req)}
+	if key.class == classBulkRead && idle.IsProbe(ctx) {
+		key.overflowIndex = probeConnIndex
+	}
 	for tries := 0; tries < 3; {
 		o, err := n.getOrDialConn(ctx, key)
 		if err != nil {
 			return transport.Frame{}, err
+		}
+		if key.overflowIndex == probeConnIndex {
+			o.expireBy(time.Now().Add(probeConnLifetime))
 		}
 		resp, err := o.call(ctx, n.ctx.Done(), req)
 		switch err {

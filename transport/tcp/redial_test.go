@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/transport"
 )
 
@@ -67,5 +68,29 @@ func TestRedialForgetsLastWorkingAddress(t *testing.T) {
 		f.set(dialConditions{lookupErr: errServerFailure})
 		transport.Redial(f.client, peerName)
 		require.ErrorIs(t, f.call(classUrgent), errServerFailure)
+	})
+}
+
+func TestProbeUsesShortLivedConnectionOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDialFixture(t, Config{})
+		probe := func() {
+			_, err := f.client.Call(idle.WithProbe(t.Context()), peerName, transport.Frame{Bulk: true})
+			require.NoError(t, err)
+		}
+		requireDials := func(n int) {
+			targets, _ := f.takeDials()
+			require.Len(t, targets, n)
+		}
+		require.NoError(t, f.call(classBulkRead))
+		probe()
+		probe()
+		requireDials(2)
+
+		time.Sleep(probeConnLifetime)
+		require.NoError(t, f.call(classBulkRead))
+		requireDials(0)
+		probe()
+		requireDials(1)
 	})
 }

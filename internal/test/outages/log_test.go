@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	warning  = `level=WARN msg="consumers cannot reach a broker; they keep trying"`
+	warning  = `level=WARN msg="consumers wait for a broker; they keep trying"`
 	recovery = `level=INFO msg="consumers no longer wait for a broker"`
 )
 
