@@ -79,7 +79,7 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 		},
 		{
 			name: "the leader misses metadata", wantLeader: 2, wantISR: brokerIDs(2, 3),
-			links: connectivity.Graph{1: withoutMetadata(), 2: linkReport(brokerIDs(1, 3), nil), 3: linkReport(brokerIDs(1, 2), nil)},
+			links: connectivity.Graph{1: withoutMetadata(), 2: linkReport(brokerIDs(1), nil), 3: linkReport(brokerIDs(1, 2), nil)},
 		},
 		{name: "a follower misses metadata", links: with(hostIsBroken(), 2, withoutMetadata()), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
 		{name: "one follower remains", links: with(hostIsBroken(), 3, linkReport(brokerIDs(1, 2), nil)), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
