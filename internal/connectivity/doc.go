@@ -9,8 +9,8 @@
 // A link leads from the broker that fetches to the broker that responds.
 //
 //	N1  A link is suspect from a failed fetch or probe, or a client's complaint, until a probe succeeds. It is
-//	    probed meanwhile. While any link is suspect, the controller asks all brokers to probe all their links
-//	    (a survey).
+//	    probed meanwhile. While any link is suspect, and after a session has timed out, the controller asks all
+//	    brokers to probe all their links (a survey).
 //	N2  A probe is a fetch without partitions, padded in both directions to more than a packet. It needs no
 //	    disk, and blocks no real fetch if it is lost. A large fetch response counts as a successful probe.
 //	N3  A broker is unreachable once at least two probes in a row have failed, over twice the probe timeout.

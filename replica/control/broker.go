@@ -133,7 +133,7 @@ func (r *heartbeatHandler) immediateResponse(c *Controller) any {
 	leaves := r.req.WantFence || r.req.WantStop
 	same := b.Fenced == leaves && (b.Fenced || b.Stopping || b.Full == r.req.Full)
 	if r.metadataRecordApplied || same || b.Fenced && (behind || b.Stopping) {
-		return HeartbeatResponse{Fenced: b.Fenced, Offset: c.table.Offset(), Survey: c.links.NeedsSurvey()}
+		return HeartbeatResponse{Fenced: b.Fenced, Offset: c.table.Offset(), Survey: c.needsSurvey()}
 	}
 	return nil
 }

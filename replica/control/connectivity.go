@@ -14,6 +14,10 @@ import (
 // that seem to be better off may be dead, and each attempt leaves the cluster without a controller for a while.
 const minTermSessions = 5
 
+// needsSurvey reports whether all brokers should probe their links. A broker whose session has timed out cannot ask
+// for that itself, although the fault may be the controller's.
+func (c *Controller) needsSurvey() bool { return c.links.NeedsSurvey() || !c.surveyUntil.IsZero() }
+
 // recordLinks stores a broker's report, which may be nil.
 func (c *Controller) recordLinks(id partition.BrokerID, report *connectivity.Report) {
 	if c.links.Update(id, report) {

@@ -132,7 +132,7 @@ func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
 	require.EqualValues(t, 3, k.partitionState(id).Leader)
 }
 
-func TestSurveyLastsWhileALiveBrokerHasSuspects(t *testing.T) {
+func TestSurveyFollowsSuspectsAndSessionTimeouts(t *testing.T) {
 	k, _ := newBalancingCluster(t, partition.NewestLevel)
 	isSurveying := func() bool {
 		resp, ok := k.heartbeat(HeartbeatRequest{Broker: 1, Epoch: k.brokerEpoch(1), Applied: k.table.Offset()}).(HeartbeatResponse)
@@ -144,6 +144,13 @@ func TestSurveyLastsWhileALiveBrokerHasSuspects(t *testing.T) {
 	require.True(t, isSurveying())
 	require.False(t, k.controller.ParkSession(partition.Member{ID: 1, Epoch: k.brokerEpoch(1)}))
 	k.killBrokers(2)
+	require.False(t, isSurveying())
+
+	k.now = k.now.Add(defaultSessionTimeout)
+	require.False(t, isSurveying())
+	k.stepController(Tick{}) // the session of broker 3 times out
+	require.True(t, isSurveying())
+	k.runBalancer(defaultSessionTimeout)
 	require.False(t, isSurveying())
 }
 

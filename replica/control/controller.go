@@ -93,6 +93,7 @@ type Controller struct {
 
 	partitionLimits map[partition.BrokerID]int64 // from the heartbeats of this term
 	links           connectivity.Graph           // likewise, for the brokers that have a session
+	surveyUntil     time.Time                    // a session after one has timed out; the first later heartbeat clears it
 
 	parkedSessions map[partition.Member]int // the calls of ParkSession that are in force; it outlives a term
 
@@ -148,6 +149,7 @@ func (c *Controller) resetTermState() {
 	c.deletionsToConfirm = make(map[partition.BrokerID]partition.ConfirmDeletions)
 	c.partitionLimits = make(map[partition.BrokerID]int64)
 	c.links = make(connectivity.Graph)
+	c.surveyUntil = time.Time{}
 	c.balancer = newLeaderBalancer()
 	c.appliedOffsets = make(map[partition.BrokerID]log.Offset)
 	c.controlledShutdowns = make(map[partition.BrokerID]shutdownProgress)
@@ -298,6 +300,7 @@ func (c *Controller) checkTimeouts(now time.Time) {
 	for _, b := range c.table.Brokers() {
 		if end, ok := c.sessionEnd(b); ok && !now.Before(end) {
 			c.scheduleFence(b.ID, b.Epoch, FencedSilent)
+			c.surveyUntil = now.Add(c.cfg.Session)
 		}
 	}
 	c.expireElections(now)
@@ -327,6 +330,9 @@ func (c *Controller) recordHeartbeat(now time.Time, in *HeartbeatRequest) {
 	b, ok := c.table.Broker(in.Broker)
 	if !ok || b.Epoch != in.Epoch {
 		return
+	}
+	if !now.Before(c.surveyUntil) {
+		c.surveyUntil = time.Time{}
 	}
 	c.recordSupportedMetadataLevel(now, in)
 	c.recordDeletionProgress(in)

@@ -41,7 +41,7 @@ func (c *Controller) sessionEnd(b partition.Broker) (time.Time, bool) {
 // and during a survey of the links. Otherwise the caller must call [Controller.ResumeSession], even in a later term.
 func (c *Controller) ParkSession(broker partition.Member) bool {
 	_, doomed := c.brokersToFence[broker.ID]
-	if !c.hasSession(broker) || doomed || c.links.NeedsSurvey() {
+	if !c.hasSession(broker) || doomed || c.needsSurvey() {
 		return false
 	}
 	c.parkedSessions[broker]++
