@@ -77,7 +77,11 @@ var failureKinds = []faultKind{
 	{"slow disk", 3, func(w *World, f Fault, b *simBroker) {
 		usual := b.flushLatency
 		b.flushLatency = time.Duration(f.magnitude * float64(500*time.Millisecond))
-		w.schedule(f.For, nil, noPrecondition, "fast disk", func() { b.flushLatency = usual })
+		w.schedule(f.For, nil, noPrecondition, "fast disk", func() {
+			if !w.faultsEnded { // usual may be the latency of an earlier fault
+				b.flushLatency = usual
+			}
+		})
 	}},
 	// Kill the current controller.
 	{"controller", 3, func(w *World, f Fault, _ *simBroker) {

@@ -194,7 +194,7 @@ func TestAbandonedAwaitSaysThatTheResizeContinues(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), statusTimeout/2)
 		defer cancel()
 		err := Await(ctx, b.router, req, func(Progress) { t.Error("an interrupted measurement was reported") })
-		require.EqualError(t, err, "the resize continues in the cluster; broker 3 is down; start it, or resize without it: context deadline exceeded")
+		require.EqualError(t, err, "the resize continues in the cluster; broker 3 is down; start it, or resize without it: context deadline exceeded; broker 1 at \"1\" has not responded")
 
 		b.router.Close()
 		err = Await(t.Context(), b.router, req, nil)

@@ -93,6 +93,14 @@ func (b *fakeBroker) Broker(id partition.BrokerID) (partition.Broker, bool) {
 	return b.Brokers()[id-1], true
 }
 
+func (b *fakeBroker) TopicByID(id partition.UUID) (partition.Topic, bool) {
+	topics := b.metadata().Topics
+	if i := slices.IndexFunc(topics, func(t partition.Topic) bool { return t.ID == id }); i >= 0 {
+		return topics[i], true
+	}
+	return partition.Topic{}, false
+}
+
 func (b *fakeBroker) Resize() partition.Resize {
 	if b.oldResize != nil {
 		return *b.oldResize
