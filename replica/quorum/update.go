@@ -142,6 +142,8 @@ type subscribedObserver struct {
 	lastSentTermAndLeader termAndLeader // term and leader in the last update sent
 	updateInFlight        bool          // an update has been sent and not yet acknowledged
 	lastSeenTick          int           // tick of the subscriber's last fetch or ack
+
+	offeredSnapshot uint64 // index of the snapshot in the last pushed update, or 0
 }
 
 // A termAndLeader identifies the current leadership. When it changes, subscribers get an update
@@ -262,6 +264,10 @@ func (e *Engine) pushUpdatesToObservers() {
 		if e.recordFatalError(err) {
 			return
 		}
+		if offer := u.snapshotToDownload.index; offer > 0 && offer == sub.offeredSnapshot && sub.lastSentTermAndLeader == current {
+			continue // each ack during the download would cause another offer
+		}
+		sub.offeredSnapshot = u.snapshotToDownload.index
 		sub.lastSentTermAndLeader = current
 		sub.updateInFlight = e.host.Send(Message{To: sub.id, Addr: sub.addr, kind: kindObserverUpdate, body: encodeObserverUpdate(u)})
 	}

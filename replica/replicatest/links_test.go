@@ -49,3 +49,9 @@ func TestSimulatedVoterStepsDownIfItsEntriesAreLost(t *testing.T) {
 		require.NoError(t, sim.run(t, Options{Seed: seed, Journal: true, Transactions: seed%7 == 0}).Err, "seed %d", seed)
 	}
 }
+
+// In this run, the chunks of a snapshot never reach the observers, which acknowledge each offer of it.
+func TestSimulatedVoterOffersASnapshotOnce(t *testing.T) {
+	sim := simulator{links: true}
+	require.NoError(t, sim.run(t, Options{Seed: 9103767, Journal: true}).Err)
+}
