@@ -38,16 +38,20 @@ func (o *invariantChecker) onLeaderReplaced(controller *brokerProcess, id partit
 	if !ok || !w.knowsAllLinkFaults() {
 		return
 	}
-	if at, reported := o.missedMetadataAt[old]; reported && controller.lastProposalAt-at <= maxReportAge {
+	missesMetadata := func(b partition.BrokerID) bool {
+		at, reported := o.missedMetadataAt[b]
+		return reported && controller.lastProposalAt-at <= maxReportAge
+	}
+	if missesMetadata(old) {
 		return // onCutOffFromMetadata has checked that
 	}
 	required := min(table.MinISR(id), len(st.Replicas))
-	unfenced := slices.DeleteFunc(slices.Clone(st.Replicas), func(b partition.BrokerID) bool {
+	usable := slices.DeleteFunc(slices.Clone(st.Replicas), func(b partition.BrokerID) bool {
 		registered, _ := table.Broker(b)
-		return registered.Fenced
+		return registered.Fenced || missesMetadata(b)
 	})
 	helps := func(links brokenLinks) bool {
-		return links.countCallers(unfenced, old) < required && links.countCallers(st.Replicas, st.Leader) >= required
+		return links.countCallers(usable, old) < required && links.countCallers(st.Replicas, st.Leader) >= required
 	}
 	if !w.linkFaults.heldSince(controller.lastProposalAt-maxReportAge, helps) {
 		w.reportViolation("I55", "broker %d replaces broker %d as the leader of %s, which cannot help with the broken links %v: %+v",
