@@ -280,11 +280,11 @@ func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took t
 // mean that the fetch was too large. The ping also shows that the late fetch response is no longer
 // using the connection's bandwidth.
 func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
-	if errors.Is(err, ErrUnreachable) {
-		f.resetLimits() // the leader may come back on a different link
-	}
 	c := &f.loops[kind]
 	f.mu.Lock()
+	if errors.Is(err, ErrUnreachable) {
+		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
+	}
 	failed := !c.interrupted && err != errNothingToFetch
 	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
 	if timedOut {
@@ -309,13 +309,6 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
 		f.logger.Warn("fetch timed out; the next ones ask for less", "broker", f.leader,
 			"bytes", f.adaptiveLimits.Bytes(), "limit", f.adaptiveLimits.Limit())
 	}
-}
-
-// resetLimits forgets that the link was slow.
-func (f *fetcher) resetLimits() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout)
 }
 
 // extraTimeout returns how much longer than usual a fetch may take on this link.

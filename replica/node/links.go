@@ -168,8 +168,7 @@ func (n *Node) startProbes() time.Time {
 var errProbeOvertaken = errors.New("pings get a response, but larger messages do not")
 
 func (n *Node) probe(p connectivity.Probe) {
-	fetcher := n.replicaEnv.fetchers.forLeader(p.To)
-	ctx, cancel := n.probeContext(p, fetcher.extraTimeout())
+	ctx, cancel := n.probeContext(p, n.replicaEnv.fetchers.forLeader(p.To).extraTimeout())
 	defer cancel()
 	err := n.sendProbe(ctx, p)
 	if n.ctx.Err() != nil {
@@ -190,7 +189,6 @@ func (n *Node) probe(p connectivity.Probe) {
 		n.logger.Warn("broker is running, but fetches from it fail", "broker", p.To, "address", b.Addr, "bytes", p.Bytes, "error", err,
 			"remedy", "check that its address resolves, and the firewalls and the MTU on the path")
 	case connectivity.Recovered:
-		fetcher.resetLimits()
 		n.logLinkRecovery(p.To)
 	case connectivity.Unchanged:
 	}
