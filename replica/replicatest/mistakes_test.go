@@ -298,7 +298,7 @@ var injectedBugs = []overlay.Bug{
 	{Name: "balancing ignores links", Rules: "I54", Seed: 101, Flags: "-links", Edits: overlay.Replace("replica/control/balance.go",
 		"!c.hasWorkingLinks(desired, s)", "false")},
 	// A controller whose entries reach too few voters keeps its role (rule C32).
-	{Name: "cut-off controller stays", Rules: "I54", Seed: 293, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
+	{Name: "cut-off controller stays", Rules: "I54", Seed: 325, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
 		"return c.links.IsCutOff(c.self, ", "return false && c.links.IsCutOff(c.self, ")},
 	// A broker that receives no metadata keeps its partitions and its lease (rule N7).
 	{Name: "lease without metadata", Rules: "I54", Seed: 33, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
