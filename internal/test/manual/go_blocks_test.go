@@ -159,40 +159,53 @@ func newImporter(t *testing.T, fset *token.FileSet) types.Importer {
 		files[path] = file
 	}
 	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	for _, dir := range []string{"internal/origin", "internal/sqlitecheck", "internal/sqlkind", "internal/ledger", "internal/handover", "internal/queues", "", "outbox", "sqlservice"} {
-		compiled = withSource(t, fset, compiled, strings.TrimSuffix("offsets/sqloffsets/"+dir, "/"))
-	}
-	return compiled
+	return &sourceImporter{fset: fset, compiled: compiled, checked: make(map[string]*types.Package)}
 }
 
-// withSource adds the package in a directory of the repository to an importer.
-func withSource(t *testing.T, fset *token.FileSet, compiled types.Importer, dir string) types.Importer {
-	t.Helper()
-	found, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
-	require.NoError(t, err)
-	var source []*ast.File
-	for _, file := range found {
-		if !strings.HasSuffix(file, "_test.go") {
-			f, err := parser.ParseFile(fset, file, nil, parser.SkipObjectResolution)
-			require.NoError(t, err)
-			source = append(source, f)
-		}
-	}
-	checked, err := (&types.Config{Importer: compiled}).Check(importPaths["samsa"]+"/"+dir, fset, source, nil)
-	require.NoError(t, err)
-	return sourceImporter{compiled, checked}
-}
-
-// sourceImporter adds one package that was type-checked from source to another importer.
+// sourceImporter type-checks the packages of the module sqlOffsets from source, and imports all
+// others from their export data.
 type sourceImporter struct {
-	types.Importer
-	source *types.Package
+	fset     *token.FileSet
+	compiled types.Importer
+	checked  map[string]*types.Package // by import path
 }
 
 // Import implements [types.Importer].
-func (w sourceImporter) Import(path string) (*types.Package, error) {
-	if path == w.source.Path() {
-		return w.source, nil
+func (s *sourceImporter) Import(path string) (*types.Package, error) {
+	if !strings.HasPrefix(path, sqlOffsets) {
+		return s.compiled.Import(path)
 	}
-	return w.Importer.Import(path)
+	if pkg, ok := s.checked[path]; ok {
+		return pkg, nil
+	}
+	source, err := parseSource(s.fset, filepath.Join(root, strings.TrimPrefix(path, importPaths["samsa"])))
+	if err != nil {
+		return nil, err
+	}
+	pkg, err := (&types.Config{Importer: s}).Check(path, s.fset, source, nil)
+	if err != nil {
+		return nil, err
+	}
+	s.checked[path] = pkg
+	return pkg, nil
+}
+
+// parseSource parses the Go files of a directory, except for its tests.
+func parseSource(fset *token.FileSet, dir string) ([]*ast.File, error) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	if err != nil {
+		return nil, err
+	}
+	var source []*ast.File
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		f, err := parser.ParseFile(fset, file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		source = append(source, f)
+	}
+	return source, nil
 }
