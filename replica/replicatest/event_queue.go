@@ -123,6 +123,7 @@ func (w *World) runNextEvent() bool {
 		if until := b.blockedUntil(e.precondition); until > e.dueAt {
 			e.dueAt = until // seq is unchanged, so postponed events keep their scheduling order
 			w.queue.push(e)
+			w.postponedUntil = max(w.postponedUntil, until)
 			return true
 		}
 	}

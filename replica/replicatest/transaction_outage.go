@@ -48,6 +48,9 @@ func (l *transactionWorkload) runMarkerOutage() bool {
 	if len(ids) < 2 || l.metadataLevel() < partition.LevelOfDeferredJoins || w.checker.coordinatorLostData() {
 		return true
 	}
+	if w.now < w.postponedUntil { // a leader's search for orphans may still wait for the end of a fault
+		w.runFor("I46", w.postponedUntil-w.now)
+	}
 	rng := rand.New(rand.NewPCG(w.opt.Seed, 100+id))
 	t := &transactor{
 		client: client{w: w, id: id, rng: rng, idempotent: true, streams: make(map[partition.ID]*producerStream)},

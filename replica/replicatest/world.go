@@ -118,6 +118,7 @@ type World struct {
 // A timeline is the state that the clusters of one run share.
 type timeline struct {
 	now            time.Duration
+	postponedUntil time.Duration // due time of the last event that a pause or a hung disk has postponed
 	queue          eventQueue
 	lastEventSeq   uint64
 	eventsRun      int
