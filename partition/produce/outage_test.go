@@ -167,6 +167,21 @@ func TestSilentLeaderKeepsTheLimitButBlocksNoIdlePartition(t *testing.T) {
 	})
 }
 
+// Each batch of the healthy partition raises the limit by as much as the silent one uses.
+func TestSilentLeaderDoesNotBlockAnEvenLoadBelowBufferBytes(t *testing.T) {
+	withOutageTrial(t, fastLink, silentLeader, func(t *testing.T, tr *outageTrial) {
+		began := time.Now()
+		for range 700 {
+			tr.producer.Send(t.Context(), outageRecord(faultyPartition), tr)
+			tr.producer.Send(t.Context(), outageRecord(healthyPartition), tr)
+		}
+		require.Less(t, time.Since(began), time.Second)
+		tr.setOutage(noOutage)
+		require.NoError(t, tr.producer.Flush(t.Context()))
+		require.Zero(t, tr.failures.Load())
+	})
+}
+
 func TestOutageOnASlowLinkKeepsTheLimit(t *testing.T) {
 	withOutageTrial(t, slowLink, noOutage, func(t *testing.T, tr *outageTrial) {
 		stop := tr.flood()
