@@ -85,7 +85,7 @@ func (cfg *TransactorConfig) validate(c *Client) error {
 		bad("Client has %d bytes, and may have %d", len(cfg.Client), maxTransactorClientBytes)
 	}
 	if limit := cmp.Or(c.router.MaxTransactionTimeout, txn.MaxTimeout); cfg.Timeout != 0 && (cfg.Timeout < time.Millisecond || cfg.Timeout > limit) {
-		bad("Timeout is %v; it must be from 1ms to %v, and within the brokers' Config.MaxTransactionTimeout", cfg.Timeout, limit)
+		bad("Timeout is %v; it must be from 1ms to %v, and within the brokers' Config.MaxTransactionTimeout (-max-transaction-timeout)", cfg.Timeout, limit)
 	}
 	if cfg.Producer.Acks != AcksAll || cfg.Producer.AllowDuplicates {
 		bad("Producer must have AcksAll, and no AllowDuplicates")

@@ -119,7 +119,8 @@ func validateResizeGoal(t *partition.Table, goal []partition.BrokerID) error {
 		erased := b.Fenced && t.RecoveredAt() > 0 // a recovery from a lost quorum erases the addresses
 		if b.Addr == "" && !erased && !slices.Equal(goal, []partition.BrokerID{b.ID}) {
 			return resizeErrorf(partition.InvalidVoters,
-				"broker %d has no address, so no other broker can reach it; restart it on the same directory with Config.Addr and Config.Transport", b.ID)
+				"broker %d has no address, so no other broker can reach it; restart it on the same directory "+
+					"with Config.Addr and Config.Transport or, if it is an App, with Config.Broker.Addr", b.ID)
 		}
 		if b.VoterOnly && slices.Contains(goal, b.ID) {
 			hosts--

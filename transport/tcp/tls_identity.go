@@ -179,7 +179,8 @@ func (t *TCP) checkWildcardCertificate(leaf *x509.Certificate, addr transport.Ad
 	names := strings.Join(leaf.DNSNames, ",") // the CA controls these names, so a peer cannot grow the map at will
 	if _, warned := t.warnedWildcardCerts.LoadOrStore(names, true); !warned {
 		t.cfg.Logger.Warn("wildcard certificate accepted as a broker; issue exact names and set tcp.Config.StrictNames",
-			"address", addr, "name", name, "certificate", names)
+			"address", addr, "name", name, "certificate", names,
+			"remedy", "where that field cannot be set, as in samsa serve, use a CA that issues no wildcards")
 	}
 	return nil
 }

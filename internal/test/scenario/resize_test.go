@@ -229,6 +229,7 @@ func TestResizeOfBrokerWithoutAddressNamesTheRemedy(t *testing.T) {
 		err := client.Resize(t.Context(), samsa.ResizeConfig{Brokers: brokerIDs(1, 2, 3)})
 		require.ErrorIs(t, err, samsa.ErrInvalidVoters)
 		require.ErrorContains(t, err, "restart it on the same directory with Config.Addr and Config.Transport")
+		require.ErrorContains(t, err, "if it is an App, with Config.Broker.Addr")
 		require.NoError(t, client.Resize(t.Context(), samsa.ResizeConfig{Brokers: brokerIDs(1)}))
 	})
 }
