@@ -69,7 +69,7 @@ type Router struct {
 
 	acls atomic.Pointer[fetchedACLs] // only for a dialled client
 
-	lastSuspicion atomic.Pointer[time.Time] // see reportSuspect
+	complaints complaintLimiter
 
 	usableIDs usableIDs   // see IsForeignID
 	servesApp atomic.Bool // see MarkApp

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa/internal/protocol"
@@ -40,8 +41,7 @@ func (r *Router) callLeaderWithBatch(ctx context.Context, id partition.ID, st pa
 
 // reportSuspect asks another member of the ISR to probe the leader.
 func (r *Router) reportSuspect(leader partition.BrokerID, isr []partition.BrokerID) {
-	now, last := time.Now(), r.lastSuspicion.Load()
-	if last != nil && now.Sub(*last) < minSuspicionInterval || !r.lastSuspicion.CompareAndSwap(last, &now) {
+	if !r.complaints.allow(leader, time.Now()) {
 		return
 	}
 	follower := isr[slices.IndexFunc(isr, func(id partition.BrokerID) bool { return id != leader })]
@@ -49,4 +49,24 @@ func (r *Router) reportSuspect(leader partition.BrokerID, isr []partition.Broker
 	defer cancel()
 	ping := protocol.Ping.RequestFrame(protocol.PingRequest{Suspect: leader})
 	_, _ = r.call(ctx, follower, ping, func() bool { return true }) // the batch's next attempt repeats it
+}
+
+// A complaintLimiter limits the rate of reports about each leader. One limit for all would not do: a broken broker
+// also delays the leaders that it follows, and a report about one of those could suppress the one that matters.
+type complaintLimiter struct {
+	mu   sync.Mutex
+	last map[partition.BrokerID]time.Time
+}
+
+func (l *complaintLimiter) allow(leader partition.BrokerID, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.last[leader]) < minSuspicionInterval {
+		return false
+	}
+	if l.last == nil {
+		l.last = make(map[partition.BrokerID]time.Time)
+	}
+	l.last[leader] = now
+	return true
 }
