@@ -51,6 +51,9 @@ type BrokerStatus struct {
 	// example because their names do not resolve or a link drops large packets. Links are tested only
 	// once something has failed.
 	Unreachable []BrokerID `json:",omitempty"`
+	// Stalled lists those of Unreachable for which real requests fail too, and not only the test. The
+	// links to the others are idle, or carry only records that are small enough to pass.
+	Stalled []BrokerID `json:",omitempty"`
 }
 
 // BackupStatus summarizes what the writers of one archive have reported. See package service/backup.
@@ -106,7 +109,8 @@ func (c *Client) BrokerStatus(ctx context.Context, id BrokerID) (BrokerStatus, e
 		ID: id, Epoch: int64(resp.Epoch), Voting: resp.Voting, QuorumProblem: resp.QuorumProblem, Learners: resp.Learners, MetadataDamage: resp.MetadataDamage,
 		InMemory: resp.InMemory, DiskFree: resp.FreeBytes, DiskTotal: resp.TotalBytes, DiskWait: time.Duration(resp.DiskWaitMs) * time.Millisecond,
 		Replicas: make([]ReplicaStatus, 0, len(resp.Replicas)), HiddenReplicas: int(resp.Hidden),
-		Uptime: time.Duration(resp.UptimeMs) * time.Millisecond, Limits: limitStatuses(resp.Limits), Unreachable: resp.Unreachable,
+		Uptime: time.Duration(resp.UptimeMs) * time.Millisecond, Limits: limitStatuses(resp.Limits),
+		Unreachable: resp.Unreachable, Stalled: resp.Stalled,
 	}
 	for _, b := range resp.Backups {
 		s.Backups = append(s.Backups, BackupStatus{

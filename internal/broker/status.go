@@ -43,8 +43,8 @@ func (s *Server) handleBrokerStatus(ctx context.Context, _ protocol.BrokerStatus
 		InMemory: storage.InMemory, FreeBytes: storage.FreeBytes, TotalBytes: storage.TotalBytes, DiskWaitMs: storage.DiskWait.Milliseconds(),
 		Replicas: make([]protocol.ReplicaStatus, len(storage.Replicas)),
 		UptimeMs: time.Since(s.createdAt).Milliseconds(), Backups: s.cfg.Backups.Statuses(), Limits: s.Limits(),
-		Unreachable: s.cfg.Node.UnreachableBrokers(),
 	}
+	resp.Unreachable, resp.Stalled = s.cfg.Node.UnreachableBrokers()
 	if problem := s.listedVoterProblem.Load(); problem != nil {
 		resp.QuorumProblem = *problem
 	}

@@ -20,7 +20,9 @@ func (g Graph) Update(from partition.BrokerID, r *Report) (changed bool) {
 		after = *r
 		g[from] = r
 	}
-	faultsChanged := !slices.Equal(before.Unreachable, after.Unreachable) || before.MissesMetadata != after.MissesMetadata
+	faultsChanged := !slices.Equal(before.Unreachable, after.Unreachable) ||
+		!slices.Equal(before.Stalled, after.Stalled) ||
+		before.MissesMetadata != after.MissesMetadata
 	return faultsChanged || g.HasFaults() && !slices.Equal(before.Reachable, after.Reachable)
 }
 
@@ -29,10 +31,10 @@ func (g Graph) MissesMetadata(id partition.BrokerID) bool {
 	return g[id] != nil && g[id].MissesMetadata
 }
 
-// NeedsSurvey reports whether any link is suspect (N1).
+// NeedsSurvey reports whether any broker asks for a survey (N1).
 func (g Graph) NeedsSurvey() bool {
 	for _, r := range g {
-		if r.HasSuspects {
+		if r.NeedsSurvey {
 			return true
 		}
 	}
@@ -60,8 +62,22 @@ func (g Graph) UnableToReach(id partition.BrokerID, members []partition.BrokerID
 	return unable
 }
 
-// IsCutOff reports whether broken links leave a leader with fewer than required of members, which include it (N5).
+// IsCutOff reports whether a leader lacks links, and real requests fail because of that (N5).
 func (g Graph) IsCutOff(leader partition.BrokerID, members []partition.BrokerID, required int) bool {
+	return g.LacksLinks(leader, members, required) && g.hasStalledLinkTo(leader)
+}
+
+func (g Graph) hasStalledLinkTo(id partition.BrokerID) bool {
+	for _, r := range g {
+		if slices.Contains(r.Stalled, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// LacksLinks reports whether broken links leave a leader with fewer than required of members, which include it.
+func (g Graph) LacksLinks(leader partition.BrokerID, members []partition.BrokerID, required int) bool {
 	unable := len(g.UnableToReach(leader, members))
 	return unable > 0 && len(members)-unable < required
 }

@@ -12,6 +12,13 @@ import (
 // minFailures keeps a probe that has timed out while its own process was suspended from deciding anything.
 const minFailures = 2
 
+// complaintTimeouts is for how many probe timeouts a client's complaint counts. By default, that covers two
+// attempts of a batch, each of which repeats the complaint.
+const complaintTimeouts = 10
+
+// narrowLinkDivisor gives the fraction of its timeout from which a probe is slow enough to make fetches time out.
+const narrowLinkDivisor = 10
+
 // A Monitor tracks the links from one broker to the others. It is not safe for concurrent use.
 type Monitor struct {
 	self        partition.BrokerID
@@ -31,6 +38,7 @@ type link struct {
 	// balancer would otherwise return leadership to it before anybody had probed it again.
 	suspect     bool
 	unreachable bool
+	traffic     traffic // since the link became suspect
 
 	probing      bool
 	sendsJumbo   bool // the next probe is the second of a pair
@@ -39,6 +47,7 @@ type link struct {
 	failingSince time.Time
 	lastSuccess  time.Time
 	trustedFrom  time.Time // no earlier does a success make the broker reachable (N4)
+	narrowUntil  time.Time // see N10
 }
 
 // NewMonitor returns the monitor of broker self. timeout is that of a probe, and must not be shorter than the
@@ -54,20 +63,43 @@ func (m *Monitor) link(to partition.BrokerID) *link {
 	return m.links[to]
 }
 
-// Suspect records that a request to a broker has failed.
-func (m *Monitor) Suspect(to partition.BrokerID) {
-	if to != m.self && to != partition.NoBroker {
-		m.link(to).suspect = true
-	}
+// suspect records that a real request to a broker has failed, and returns the link. [Monitor.StartProbes] discards
+// that if the broker is unknown or this one.
+func (m *Monitor) suspect(now time.Time, to partition.BrokerID) *link {
+	l := m.link(to)
+	l.suspect = true
+	l.traffic.lastSuspicion = now
+	return l
+}
+
+// RecordFetchFailure starts to probe a broker from which a fetch has failed.
+func (m *Monitor) RecordFetchFailure(now time.Time, from partition.BrokerID, f Fetch) {
+	l := m.suspect(now, from)
+	l.traffic.recordFetchFailure(now, f, m.timeout)
+}
+
+// RecordComplaint records that a client's batch has got no response from a broker.
+func (m *Monitor) RecordComplaint(now time.Time, about partition.BrokerID) {
+	l := m.suspect(now, about)
+	l.traffic.extendStall(now.Add(complaintTimeouts * m.timeout))
 }
 
 // Survey records that the controller has asked for probes of all links. The request expires unless it is repeated.
 func (m *Monitor) Survey(now time.Time) { m.surveyUntil = now.Add(m.timeout) }
 
-// RecordTransfer records that a fetch has returned that many bytes. It reports whether the broker was unreachable.
+// RecordTransfer records that a [Fetch] has returned that many bytes, which may be zero. It reports
+// whether the broker has thereby ceased to be unreachable.
 func (m *Monitor) RecordTransfer(now time.Time, from partition.BrokerID, bytes int) (recovered bool) {
 	l := m.links[from]
-	return l != nil && bytes >= JumboProbeBytes && m.recordSuccess(now, l)
+	if l == nil {
+		return false
+	}
+	l.traffic.lastFetchFailed = false
+	if now.Before(l.narrowUntil) {
+		l.suspect = false
+		l.traffic = traffic{}
+	}
+	return bytes >= JumboProbeBytes && m.recordSuccess(now, l)
 }
 
 // StartProbes returns the probes to send now, and when to call it again. The caller must pass the result of each
@@ -91,7 +123,7 @@ func (m *Monitor) StartProbes(now time.Time, brokers []partition.Broker) (probes
 // updateBrokers discards the results that concern a fenced broker or an earlier incarnation.
 func (m *Monitor) updateBrokers(brokers []partition.Broker) {
 	maps.DeleteFunc(m.links, func(id partition.BrokerID, _ *link) bool {
-		return !slices.ContainsFunc(brokers, func(b partition.Broker) bool { return b.ID == id })
+		return id == m.self || !slices.ContainsFunc(brokers, func(b partition.Broker) bool { return b.ID == id })
 	})
 	for _, b := range brokers {
 		if b.ID == m.self {
@@ -102,21 +134,35 @@ func (m *Monitor) updateBrokers(brokers []partition.Broker) {
 			epoch = 0
 		}
 		if l := m.link(b.ID); l.epoch != epoch {
-			*l = link{epoch: epoch, suspect: l.suspect}
+			*l = link{epoch: epoch, suspect: l.suspect, traffic: l.traffic}
 		}
 	}
 }
 
 func (m *Monitor) nextProbeTime(now time.Time, l *link) (due time.Time, wanted bool) {
+	isNarrow := now.Before(l.narrowUntil)
+	isSurveying := now.Before(m.surveyUntil)
 	switch {
 	case l.epoch == 0 || l.probing:
 		return time.Time{}, false
 	case l.sendsJumbo:
 		return now, true
-	case l.suspect:
+	case isNarrow && !isSurveying:
+		return l.narrowUntil, l.suspect
+	case l.unreachable && !isSurveying && !m.needsSurvey(now, l):
+		return l.lastProbe.Add(m.quietInterval()), true
+	case l.suspect && !isNarrow:
 		return l.lastProbe.Add(m.retryInterval()), true
 	}
-	return l.lastProbe.Add(m.timeout), now.Before(m.surveyUntil)
+	return l.lastProbe.Add(m.timeout), isSurveying
+}
+
+// needsSurvey reports whether real requests on a link have failed lately (N1, N10).
+func (m *Monitor) needsSurvey(now time.Time, l *link) bool {
+	if now.Before(l.narrowUntil) {
+		return false
+	}
+	return l.traffic.isStalled(now) || now.Sub(l.traffic.lastSuspicion) < m.quietInterval()
 }
 
 func (m *Monitor) startProbe(now time.Time, to partition.BrokerID, l *link) Probe {
@@ -147,6 +193,10 @@ func (m *Monitor) EndProbe(now time.Time, p Probe, succeeded bool, slack time.Du
 		return Unchanged
 	}
 	l.probing = false
+	l.narrowUntil = time.Time{}
+	if succeeded && now.Sub(p.sent) >= m.timeout/narrowLinkDivisor {
+		l.narrowUntil = now.Add(m.quietInterval())
+	}
 	switch {
 	case succeeded && p.Bytes == probeBytes && now.Sub(p.sent) < m.timeout/jumboSpeedMargin:
 		l.sendsJumbo = true
@@ -167,6 +217,9 @@ func (m *Monitor) EndProbe(now time.Time, p Probe, succeeded bool, slack time.Du
 
 func (m *Monitor) retryInterval() time.Duration { return m.timeout / 3 }
 
+// quietInterval is the time between the probes of a link while they are not urgent.
+func (m *Monitor) quietInterval() time.Duration { return 3 * m.timeout }
+
 func (m *Monitor) verdictDelay() time.Duration { return 2 * m.timeout }
 
 // successLifetime is one and a half intervals of a survey.
@@ -180,6 +233,7 @@ func (m *Monitor) recordSuccess(now time.Time, l *link) (recovered bool) {
 	recovered = l.unreachable
 	l.suspect = false
 	l.unreachable = false
+	l.traffic = traffic{}
 	l.failures = 0
 	l.lastSuccess = now
 	return recovered
@@ -202,15 +256,18 @@ func (m *Monitor) Report(now time.Time, controller partition.BrokerID) *Report {
 		if l.epoch == 0 {
 			continue
 		}
-		r.HasSuspects = r.HasSuspects || l.suspect
+		r.NeedsSurvey = r.NeedsSurvey || m.needsSurvey(now, l)
 		switch {
 		case l.unreachable:
 			r.Unreachable = append(r.Unreachable, to)
+			if l.traffic.isStalled(now) || (r.MissesMetadata && to == controller) {
+				r.Stalled = append(r.Stalled, to)
+			}
 		case m.isReachable(now, l):
 			r.Reachable = append(r.Reachable, to)
 		}
 	}
-	if !r.HasSuspects && len(r.Reachable) == 0 {
+	if !r.NeedsSurvey && len(r.Reachable) == 0 && len(r.Unreachable) == 0 {
 		return nil
 	}
 	return &r
@@ -234,7 +291,7 @@ type MetadataProgress struct {
 func (m *Monitor) RecordMetadataProgress(now time.Time, p MetadataProgress) {
 	isBehind := p.Applied < p.Committed
 	if isBehind && !p.IsFenced {
-		m.Suspect(p.Controller)
+		m.suspect(now, p.Controller)
 	}
 	switch {
 	case !isBehind:
@@ -251,10 +308,10 @@ func (m *Monitor) MissesMetadata(now time.Time, controller partition.BrokerID) b
 	return isStuck && controller == m.metadata.Controller && m.isUnreachable(controller)
 }
 
-// PausesFetching reports whether rule N8 applies to this broker's replica of a partition.
-func (m *Monitor) PausesFetching(s *partition.State) bool {
-	hasMinISR := len(s.ELR) == 0 && len(s.LastKnownELR) == 0
-	return hasMinISR && !slices.Contains(s.ISR, m.self) && m.isUnreachable(s.Leader)
+// PausesFetching reports whether rule N8 applies to this broker's replica of a partition, which has followed the
+// current leader for the given time.
+func (m *Monitor) PausesFetching(s *partition.State, followedFor time.Duration) bool {
+	return !slices.Contains(s.ISR, m.self) && followedFor < m.timeout && m.isUnreachable(s.Leader)
 }
 
 func (m *Monitor) isUnreachable(id partition.BrokerID) bool {

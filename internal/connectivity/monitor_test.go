@@ -85,20 +85,20 @@ func (h *harness) step() {
 
 func (h *harness) breakLink(to partition.BrokerID) {
 	h.paths[to] = silent
-	h.Suspect(to)
+	h.suspect(h.now, to)
 	h.run(2 * timeout)
 }
 
 func TestMonitorIsIdleUntilSomethingFails(t *testing.T) {
 	h := newHarness()
-	h.Suspect(1)
-	h.Suspect(9)
+	h.suspect(h.now, 1)
+	h.suspect(h.now, 9)
 	h.run(time.Minute)
 	require.Empty(t, h.sent)
 	require.Nil(t, h.Report(h.now, 3))
 
-	h.Suspect(2)
-	require.True(t, h.Report(h.now, 3).HasSuspects)
+	h.suspect(h.now, 2)
+	require.True(t, h.Report(h.now, 3).NeedsSurvey)
 	h.run(time.Minute)
 	require.Len(t, h.sent, 2)
 	require.Nil(t, h.Report(h.now, 3))
@@ -111,18 +111,33 @@ func TestMonitorFindsBrokerUnreachableAfterTwoTimeouts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness()
 			h.paths[2] = broken
-			h.Suspect(2)
+			h.suspect(h.now, 2)
 			h.run(2*timeout - 100*time.Millisecond)
-			require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now, 3))
+			require.Equal(t, &Report{NeedsSurvey: true}, h.Report(h.now, 3))
 			h.run(100 * time.Millisecond)
-			require.Equal(t, &Report{Unreachable: ids{2}, HasSuspects: true}, h.Report(h.now, 3))
+			require.Equal(t, &Report{Unreachable: ids{2}, NeedsSurvey: true}, h.Report(h.now, 3))
 
 			h.run(time.Hour)
 			h.paths[2] = working
+			h.suspect(h.now, 2)
 			h.run(timeout)
 			require.Equal(t, []Change{BecameUnreachable, Recovered}, h.changes)
 		})
 	}
+}
+
+func TestFailedProbesAloneSustainNoSurveyAndBackOff(t *testing.T) {
+	h := newHarness()
+	h.breakLink(2)
+	h.run(timeout)
+	require.Equal(t, &Report{Unreachable: ids{2}}, h.Report(h.now, 3))
+	h.sent = nil
+	h.run(30 * timeout)
+	require.Len(t, h.sent, 10)
+
+	h.paths[2] = working
+	h.run(3 * timeout)
+	require.Equal(t, []Change{BecameUnreachable, Recovered}, h.changes)
 }
 
 func TestMonitorToleratesSlowness(t *testing.T) {
@@ -135,10 +150,17 @@ func TestMonitorToleratesSlowness(t *testing.T) {
 		}
 		require.Equal(t, &Report{Reachable: ids{2, 3}}, h.Report(h.now, 3))
 	})
+	t.Run("a jumbo probe would take most of a second", func(t *testing.T) {
+		h := newHarness()
+		h.paths[2] = func(Probe) (time.Duration, bool) { return 170 * time.Millisecond, true }
+		h.suspect(h.now, 2)
+		h.run(timeout)
+		require.Len(t, h.sent, 1)
+	})
 	t.Run("one probe of a suspended process", func(t *testing.T) {
 		h := newHarness()
 		h.paths[2] = func(Probe) (time.Duration, bool) { return time.Hour, false }
-		h.Suspect(2)
+		h.suspect(h.now, 2)
 		h.run(time.Hour)
 		require.Empty(t, h.changes)
 	})
@@ -146,7 +168,7 @@ func TestMonitorToleratesSlowness(t *testing.T) {
 		h := newHarness()
 		h.paths[2] = silent
 		for range 10 {
-			h.Suspect(2)
+			h.suspect(h.now, 2)
 			h.run(5 * time.Second)
 			h.RecordTransfer(h.now, 2, JumboProbeBytes)
 		}
@@ -154,7 +176,7 @@ func TestMonitorToleratesSlowness(t *testing.T) {
 	})
 	t.Run("a busy process", func(t *testing.T) {
 		h := newHarness()
-		h.Suspect(2)
+		h.suspect(h.now, 2)
 		for range 3 {
 			probes, _ := h.StartProbes(h.now, h.brokers)
 			h.now = h.now.Add(timeout)
@@ -186,7 +208,7 @@ func TestLinksThatFailAndHealTogetherNeverDiffer(t *testing.T) {
 				}
 				surveyFor(timeout + phase)
 				h.paths = map[partition.BrokerID]path{2: broken, 3: broken}
-				h.Suspect(2)
+				h.suspect(h.now, 2)
 				surveyFor(duration)
 				h.paths = map[partition.BrokerID]path{2: working, 3: working}
 				surveyFor(4 * timeout)
@@ -207,7 +229,7 @@ func TestRestartedBrokerIsProbedAnew(t *testing.T) {
 
 	h.brokers[1] = partition.Broker{ID: 2, Epoch: 20}
 	h.run(timeout)
-	require.Equal(t, &Report{HasSuspects: true}, h.Report(h.now, 3))
+	require.Nil(t, h.Report(h.now, 3))
 	h.run(timeout)
 	require.True(t, h.Report(h.now, 3).CannotReach(2))
 }
@@ -240,14 +262,14 @@ func TestMissesMetadataOnlyIfStuckBehindUnreachableController(t *testing.T) {
 	}
 }
 
-func TestOnlyASpareReplicaPausesFetching(t *testing.T) {
+func TestReplicaOutsideTheISRPausesFetchingFromANewUnreachableLeader(t *testing.T) {
 	h := newHarness()
 	h.breakLink(2)
-	require.True(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2, 3}}))
-	require.False(t, h.PausesFetching(&partition.State{Leader: 3, ISR: ids{2, 3}}))
-	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{1, 2}}))
-	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2}, ELR: ids{3}}))
-	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2}, LastKnownELR: ids{3}}))
+	require.True(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2, 3}}, 0))
+	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2, 3}}, timeout))
+	require.False(t, h.PausesFetching(&partition.State{Leader: 3, ISR: ids{2, 3}}, 0))
+	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{1, 2}}, 0))
+	require.True(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2}, ELR: ids{1}}, 0))
 }
 
 func TestEchoIsAsLargeAsTheProbe(t *testing.T) {

@@ -9,11 +9,12 @@ import (
 )
 
 // Probes come in pairs. The first is larger than an Ethernet frame. The second is larger than a jumbo frame, and is
-// sent only if the first was so fast that a timeout cannot be due to the link's bandwidth.
+// sent only if the first was so fast that it occupies the link for at most a sixth of its timeout. It would
+// otherwise delay heartbeats on a narrow link.
 const (
 	probeBytes       = 2 << 10
 	JumboProbeBytes  = 10 << 10
-	jumboSpeedMargin = 2 * JumboProbeBytes / probeBytes
+	jumboSpeedMargin = 6 * JumboProbeBytes / probeBytes
 )
 
 // paddingField is the number of the padding among the optional fields of a fetch request.

@@ -9,12 +9,13 @@ import (
 
 const maxReportedBrokers = 1 << 16
 
-// A Report is what one broker knows about its links. A broker that is in neither list has not been probed lately,
+// A Report is what one broker knows about its links. A broker that is in no list has not been probed lately,
 // or with mixed results. A Report is immutable, and nil is the empty one.
 type Report struct {
 	Reachable   []partition.BrokerID // by N4, in ascending order
 	Unreachable []partition.BrokerID // by N3, in ascending order
-	HasSuspects bool                 // a link needs a survey (N1)
+	Stalled     []partition.BrokerID // the part of Unreachable to which N9 applies
+	NeedsSurvey bool                 // by N1
 
 	MissesMetadata bool // by N7
 }
@@ -31,13 +32,13 @@ func (r *Report) CannotReach(id partition.BrokerID) bool {
 
 // Encode appends r, which must not be nil, to w.
 func (r *Report) Encode(w *wire.Writer) {
-	for _, list := range [][]partition.BrokerID{r.Reachable, r.Unreachable} {
+	for _, list := range [][]partition.BrokerID{r.Reachable, r.Unreachable, r.Stalled} {
 		w.Count(len(list))
 		for _, id := range list {
 			w.Int32(int32(id))
 		}
 	}
-	w.Bool(r.HasSuspects)
+	w.Bool(r.NeedsSurvey)
 	w.Bool(r.MissesMetadata)
 }
 
@@ -47,7 +48,8 @@ func DecodeReport(r *wire.Reader) *Report {
 	return &Report{
 		Reachable:      wire.List(r, maxReportedBrokers, 4, readID),
 		Unreachable:    wire.List(r, maxReportedBrokers, 4, readID),
-		HasSuspects:    r.Bool(),
+		Stalled:        wire.List(r, maxReportedBrokers, 4, readID),
+		NeedsSurvey:    r.Bool(),
 		MissesMetadata: r.Bool(),
 	}
 }

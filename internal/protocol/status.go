@@ -46,6 +46,7 @@ type BrokerStatusResponse struct {
 	MetadataDamage string // empty if none is known
 	Limits         []limits.Status
 	Unreachable    []partition.BrokerID // the running brokers from which this one cannot fetch
+	Stalled        []partition.BrokerID // those of Unreachable for which real requests fail too
 }
 
 // These are the tags of the optional fields of a BrokerStatusResponse.
@@ -127,9 +128,11 @@ func (m *BrokerStatusResponse) Encode(w *wire.Writer) {
 	}
 	if len(m.Unreachable) > 0 {
 		w.Field(statusUnreachableFieldTag, func(w *wire.Writer) {
-			w.Count(len(m.Unreachable))
-			for _, id := range m.Unreachable {
-				w.Int32(int32(id))
+			for _, list := range [][]partition.BrokerID{m.Unreachable, m.Stalled} {
+				w.Count(len(list))
+				for _, id := range list {
+					w.Int32(int32(id))
+				}
 			}
 		})
 	}
@@ -162,7 +165,9 @@ func decodeBrokerStatusResponse(head []byte) (BrokerStatusResponse, error) {
 				return limits.Status{Name: content.String(unlimited), Used: content.Int64(), Max: content.Int64()}
 			})
 		case statusUnreachableFieldTag:
-			m.Unreachable = wire.List(content, unlimited, 4, func() partition.BrokerID { return partition.BrokerID(content.Int32()) })
+			readID := func() partition.BrokerID { return partition.BrokerID(content.Int32()) }
+			m.Unreachable = wire.List(content, unlimited, 4, readID)
+			m.Stalled = wire.List(content, unlimited, 4, readID)
 		case statusBackupsFieldTag:
 			m.Backups = readBackupStatuses(content)
 		case statusTransactionsFieldTag:

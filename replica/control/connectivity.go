@@ -10,13 +10,22 @@ import (
 
 // This file replaces leaders and controllers that other brokers cannot reach (rules C31 and C32).
 
-// minTermSessions is how many session timeouts a term must have lasted before its controller steps down. The voters
-// that seem to be better off may be dead, and each attempt leaves the cluster without a controller for a while.
+// minTermSessions is how many session timeouts a term must have lasted before its controller steps down, because
+// each attempt leaves the cluster without a controller for a while.
 const minTermSessions = 5
+
+// maxTermDoublings limits the backoff of a controller that steps down for an absent voter. By default, that is
+// about an hour.
+const maxTermDoublings = 8
 
 // needsSurvey reports whether all brokers should probe their links. A broker whose session has timed out cannot ask
 // for that itself, although the fault may be the controller's.
-func (c *Controller) needsSurvey() bool { return c.links.NeedsSurvey() || !c.surveyUntil.IsZero() }
+func (c *Controller) needsSurvey() bool {
+	if c.links.NeedsSurvey() || !c.surveyUntil.IsZero() {
+		return true
+	}
+	return c.links.HasFaults() && slices.ContainsFunc(c.table.Brokers(), func(b partition.Broker) bool { return b.Fenced })
+}
 
 // recordLinks stores a broker's report, which may be nil.
 func (c *Controller) recordLinks(id partition.BrokerID, report *connectivity.Report) {
@@ -64,19 +73,39 @@ func (c *Controller) hasWorkingLinks(id partition.BrokerID, s *partition.State) 
 // voter may do better (rule C32). If so, the host makes the quorum elect another leader.
 //
 // A voter without a report counts as reaching all others, because it may be fenced or unregistered for the very
-// reason that this controller cannot commit.
+// reason that this controller cannot commit. It may as well be dead, so attempts that rely on it back off.
 func (c *Controller) ShouldStepDown(now time.Time, voters []partition.BrokerID) bool {
-	if !c.links.HasFaults() || now.Sub(c.termStart) < minTermSessions*c.cfg.Session {
+	age, minAge := now.Sub(c.termStart), minTermSessions*c.cfg.Session
+	if !c.links.HasFaults() || age < minAge {
 		return false
 	}
 	majority := len(voters)/2 + 1
 	active := filterBrokers(voters, func(b partition.BrokerID) bool { return b == c.self || c.isBrokerActive(b) })
+	if c.links.IsCutOff(c.self, active, majority) && c.mayElectAnother(active, majority) {
+		return true
+	}
+	triesAbsentVoters := len(active) < len(voters) && age >= minAge<<min(c.faultyTerms, maxTermDoublings)
+	return triesAbsentVoters && c.links.LacksLinks(c.self, active, majority) && c.mayElectAnother(voters, majority)
+}
+
+// mayElectAnother reports whether, without this controller, enough of voters may be able to reach one of them.
+func (c *Controller) mayElectAnother(voters []partition.BrokerID, majority int) bool {
 	others := filterBrokers(voters, func(b partition.BrokerID) bool { return b != c.self })
-	mayBeElected := func(candidate partition.BrokerID) bool {
+	return slices.ContainsFunc(others, func(candidate partition.BrokerID) bool {
 		supporters := filterBrokers(others, func(b partition.BrokerID) bool {
 			return b == candidate || c.links[b] == nil || c.links[b].Reaches(candidate)
 		})
 		return len(supporters) >= majority
+	})
+}
+
+// countFaultyTerm updates the backoff of [Controller.ShouldStepDown] at the end of a term.
+func (c *Controller) countFaultyTerm() {
+	switch {
+	case !c.leading:
+	case c.links.HasFaults():
+		c.faultyTerms++
+	default:
+		c.faultyTerms = 0
 	}
-	return c.links.IsCutOff(c.self, active, majority) && slices.ContainsFunc(others, mayBeElected)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func linkReport(reachable, unreachable []partition.BrokerID) *connectivity.Report {
-	return &connectivity.Report{Reachable: reachable, Unreachable: unreachable, HasSuspects: len(unreachable) > 0}
+	return &connectivity.Report{Reachable: reachable, Unreachable: unreachable, Stalled: unreachable, NeedsSurvey: len(unreachable) > 0}
 }
 
 // hostIsBroken has the reports of three brokers if no large message reaches or leaves broker 1.
@@ -22,6 +22,15 @@ func hostIsBroken() connectivity.Graph {
 		2: linkReport(brokerIDs(3), brokerIDs(1)),
 		3: linkReport(brokerIDs(2), brokerIDs(1)),
 	}
+}
+
+// onlyProbesFail is like hostIsBroken if the real messages are small.
+func onlyProbesFail() connectivity.Graph {
+	links := hostIsBroken()
+	for _, r := range links {
+		r.Stalled = nil
+	}
+	return links
 }
 
 // nobodyCanDial has the reports of three brokers if broker 1 only dials out.
@@ -70,6 +79,8 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 		wantISR    []partition.BrokerID
 	}{
 		{name: "host is broken", links: hostIsBroken(), wantLeader: 2, wantISR: brokerIDs(2, 3)},
+		{name: "only probes fail", links: onlyProbesFail(), wantLeader: 1, wantISR: brokerIDs(1, 2, 3)},
+		{name: "one follower is stalled", links: with(onlyProbesFail(), 3, hostIsBroken()[3]), wantLeader: 2, wantISR: brokerIDs(2, 3)},
 		{name: "nobody can dial it", links: nobodyCanDial(), wantLeader: 2, wantISR: brokerIDs(1, 2, 3)},
 		{name: "only a member of the ISR is elected", isr: brokerIDs(1, 3), links: hostIsBroken(), wantLeader: 3, wantISR: brokerIDs(3)},
 		{name: "a full broker is not elected", full: 2, links: nobodyCanDial(), wantLeader: 3, wantISR: brokerIDs(1, 3)},
@@ -113,6 +124,13 @@ func TestCutOffLeaderIsReplacedOnlyIfThatHelps(t *testing.T) {
 	}
 }
 
+func TestUnreachableLeaderIsReplacedOnceRequestsFail(t *testing.T) {
+	k, id := newBalancingCluster(t, partition.NewestLevel)
+	k.runWithLinks(time.Minute, onlyProbesFail())
+	k.runWithLinks(time.Second, hostIsBroken())
+	require.EqualValues(t, 2, k.partitionState(id).Leader)
+}
+
 func TestPinnedLeaderIsReplacedUntilItIsReachable(t *testing.T) {
 	k, id := newBalancingCluster(t, partition.NewestLevel)
 	k.mustTransfer(id, 3)
@@ -140,7 +158,7 @@ func TestSurveyFollowsSuspectsAndSessionTimeouts(t *testing.T) {
 		return resp.Survey
 	}
 	require.False(t, isSurveying())
-	k.runWithLinks(time.Second, connectivity.Graph{2: {HasSuspects: true}})
+	k.runWithLinks(time.Second, connectivity.Graph{2: {NeedsSurvey: true}})
 	require.True(t, isSurveying())
 	require.False(t, k.controller.ParkSession(partition.Member{ID: 1, Epoch: k.brokerEpoch(1)}))
 	k.killBrokers(2)
@@ -154,6 +172,14 @@ func TestSurveyFollowsSuspectsAndSessionTimeouts(t *testing.T) {
 	require.False(t, isSurveying())
 }
 
+func TestUnreachableBrokerCausesASurveyOnlyWhileAnotherIsFenced(t *testing.T) {
+	k, _ := newBalancingCluster(t, partition.NewestLevel)
+	k.runWithLinks(time.Second, connectivity.Graph{2: {Unreachable: brokerIDs(1)}})
+	require.False(t, k.controller.needsSurvey())
+	k.killBrokers(3)
+	require.True(t, k.controller.needsSurvey())
+}
+
 func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 	const settled = minTermSessions * defaultSessionTimeout
 	tests := []struct {
@@ -165,6 +191,8 @@ func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 	}{
 		{name: "host is broken", term: settled, links: hostIsBroken(), want: true},
 		{name: "the third voter is fenced", term: settled, fenced: 3, links: hostIsBroken(), want: true},
+		{name: "only probes fail", term: settled, links: onlyProbesFail()},
+		{name: "only probes fail, and the third voter is fenced", term: settled, fenced: 3, links: onlyProbesFail(), want: true},
 		{name: "new term", term: time.Second, links: hostIsBroken()},
 		{name: "one link is broken", term: settled, links: connectivity.Graph{2: linkReport(brokerIDs(3), brokerIDs(1))}},
 		{name: "no link works", term: settled, links: connectivity.Graph{2: linkReport(nil, brokerIDs(1)), 3: linkReport(nil, brokerIDs(1))}},
@@ -180,6 +208,27 @@ func TestControllerStepsDownOnlyIfAnotherVoterMayDoBetter(t *testing.T) {
 			require.Equal(t, test.want, k.controller.ShouldStepDown(k.now, brokerIDs(1, 2, 3)))
 		})
 	}
+}
+
+func TestControllerBacksOffFromSteppingDownForADeadVoter(t *testing.T) {
+	const first = minTermSessions * defaultSessionTimeout
+	k, _ := newBalancingCluster(t, partition.NewestLevel)
+	k.killBrokers(3)
+	nextTermLasts := func(want time.Duration) {
+		t.Helper()
+		k.stepController(Resign{})
+		k.stepController(Lead{Self: 1, Term: 1})
+		k.runWithLinks(want-time.Second, hostIsBroken())
+		require.False(t, k.controller.ShouldStepDown(k.now, brokerIDs(1, 2, 3)))
+		k.runWithLinks(time.Second, hostIsBroken())
+		require.True(t, k.controller.ShouldStepDown(k.now, brokerIDs(1, 2, 3)))
+	}
+	for doublings := range maxTermDoublings + 1 {
+		nextTermLasts(first << doublings)
+	}
+	nextTermLasts(first << maxTermDoublings)
+	k.runWithLinks(time.Second, nil)
+	nextTermLasts(first)
 }
 
 func TestHeartbeatCarriesLinks(t *testing.T) {

@@ -72,8 +72,9 @@ type Controller struct {
 	cfg   Config
 	table *partition.Table
 
-	self      partition.BrokerID
-	termStart time.Time
+	self        partition.BrokerID
+	termStart   time.Time
+	faultyTerms int // consecutive terms of this controller that have ended with broken links
 
 	leading           bool
 	term              log.Epoch     // the current or most recent term as leader
@@ -138,7 +139,7 @@ func New(cfg Config, table *partition.Table) *Controller {
 	return c
 }
 
-// resetTermState drops the in-memory state of a term. Only the table outlives a term.
+// resetTermState drops the in-memory state of a term.
 func (c *Controller) resetTermState() {
 	c.backoffUntil, c.proposalInFlight, c.pendingRequests, c.needsReevaluation = time.Time{}, nil, nil, false
 	c.lastHeartbeat = make(map[partition.BrokerID]time.Time)
@@ -224,6 +225,7 @@ func (c *Controller) becomeLeader(now time.Time, in Lead, out *Output) {
 }
 
 func (c *Controller) resign(out *Output) {
+	c.countFaultyTerm()
 	for _, r := range c.pendingRequests {
 		out.Replies = append(out.Replies, Reply{r.respond, r.errorResponse(partition.NotController)})
 	}

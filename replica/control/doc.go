@@ -117,11 +117,12 @@
 //	C30 In a Synced topic, a replica that may have missed commits (C12, C25) is preferred to an intact
 //	    member of LastKnownELR only if its log is known to continue the member's. If the log ends
 //	    cannot tell, it does not count for C24.
-//	C31 If so many replicas report a leader as unreachable that fewer than MinISR remain, or if it
-//	    receives no metadata, a member of the ISR that MinISR replicas can reach is elected, even against
-//	    a pin. Without such a member the leader stays. Package internal/connectivity defines the reports.
-//	C32 A controller that too few voters can reach steps down, if a majority can reach another
-//	    voter. Here a voter without a report counts as able to.
+//	C31 If so many replicas report a leader as unreachable that fewer than MinISR remain, and real
+//	    requests fail, or if it receives no metadata, a member of the ISR that MinISR replicas can reach is
+//	    elected, even against a pin. Without such a member the leader stays. Package
+//	    internal/connectivity defines the reports.
+//	C32 A controller that too few voters can reach steps down, if real requests fail and a majority
+//	    can reach another voter. An absent voter counts as a failure and as able to, with a backoff.
 //
 // # Source files
 //

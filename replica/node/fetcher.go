@@ -279,7 +279,7 @@ func (f *fetcher) recordThroughput(kind replica.FetchKind, data [][]byte, took t
 // for the leader to respond to a ping, because a timeout caused by a broken connection does not
 // mean that the fetch was too large. The ping also shows that the late fetch response is no longer
 // using the connection's bandwidth.
-func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
+func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err error) {
 	c := &f.loops[kind]
 	f.mu.Lock()
 	if errors.Is(err, ErrUnreachable) {
@@ -293,7 +293,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, err error) {
 	ctx := c.ctx
 	f.mu.Unlock()
 	if failed {
-		f.suspectLink(f.leader)
+		f.recordFetchFailure(f.leader, kind, sent)
 	}
 	if !timedOut || !f.pingLeader(ctx) {
 		return

@@ -41,7 +41,7 @@ func (f *fetcher) runFetchLoop(kind replica.FetchKind) {
 			continue
 		}
 		if err != nil {
-			f.handleFetchError(kind, err)
+			f.handleFetchError(kind, r.sentAt, err)
 		}
 		now = time.Now()
 		backoff := f.endFetchRound(now, r, err)
@@ -183,7 +183,7 @@ func (o *buildFetchRequestOp) run(now time.Time, a *replica.FetchRoundPartition[
 func (o *buildFetchRequestOp) perform(r *Replica, now time.Time) {
 	a := o.fetchPartition
 	switch {
-	case r.pausesFetching():
+	case r.pausesFetching(now):
 		a.Wants, a.Cools = false, false
 	case r.isInitialCopy():
 		r.nextThrottledFetch(now, o.leader, o.maxBytes, a)

@@ -50,41 +50,45 @@ func (c *sharedNodeState) linkReport() *connectivity.Report {
 	return c.links.monitor.Report(time.Now(), controller)
 }
 
-// suspectLink starts to probe a broker to which a request has failed.
-func (c *sharedNodeState) suspectLink(to partition.BrokerID) {
-	c.links.update(func(m *connectivity.Monitor) { m.Suspect(to) })
+// recordFetchFailure starts to probe a broker from which a fetch has failed.
+func (c *sharedNodeState) recordFetchFailure(from partition.BrokerID, kind replica.FetchKind, sent time.Time) {
+	if kind == replica.Ack {
+		return // a full fetch repeats it
+	}
+	fetch := connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental}
+	c.links.update(func(m *connectivity.Monitor) { m.RecordFetchFailure(time.Now(), from, fetch) })
 }
 
-// ProbeBroker checks in the background whether this broker could fetch from another. It ignores an unknown ID.
+// ProbeBroker checks in the background whether this broker could fetch from one that has not responded to a
+// client's batch. It ignores an unknown ID.
 func (n *Node) ProbeBroker(id partition.BrokerID) {
 	if _, registered := n.Broker(id); registered {
-		n.suspectLink(id)
+		n.links.update(func(m *connectivity.Monitor) { m.RecordComplaint(time.Now(), id) })
 	}
 }
 
-// UnreachableBrokers returns the running brokers from which this one cannot fetch, in ascending order.
-func (n *Node) UnreachableBrokers() []partition.BrokerID {
+// UnreachableBrokers returns the running brokers that fail this one's probes, and those of them for which real
+// requests fail too, in ascending order.
+func (n *Node) UnreachableBrokers() (unreachable, stalled []partition.BrokerID) {
 	if report := n.linkReport(); report != nil {
-		return report.Unreachable
+		return report.Unreachable, report.Stalled
 	}
-	return nil
+	return nil, nil
 }
 
-// recordTransfer counts a large fetch response as a successful probe.
+// recordTransfer passes the size of a fetch response to the monitor.
 func (c *sharedNodeState) recordTransfer(from partition.BrokerID, bytes int) {
-	if bytes < connectivity.JumboProbeBytes {
-		return
-	}
 	c.links.mu.Lock()
 	recovered := c.links.monitor.RecordTransfer(time.Now(), from, bytes)
 	c.links.mu.Unlock()
 	if recovered {
-		c.logLinkRecovery(from)
+		c.reportLinkRecovery(from)
 	}
 }
 
-func (c *sharedNodeState) logLinkRecovery(to partition.BrokerID) {
+func (c *sharedNodeState) reportLinkRecovery(to partition.BrokerID) {
 	c.logger.Info("broker is reachable again", "broker", to)
+	c.resumeHeartbeat()
 }
 
 // An observingQuorum is a [Quorum] that can fetch committed entries from any of several voters.
@@ -112,13 +116,13 @@ func (c *sharedNodeState) recordHeartbeatResponse(resp control.HeartbeatResponse
 }
 
 // pausesFetching reports whether the replica must not fetch now (rule N8). The caller must own the replica.
-func (r *Replica) pausesFetching() bool {
+func (r *Replica) pausesFetching(now time.Time) bool {
 	if r.Follower == nil || slices.Contains(r.State.ISR, r.env.self) {
 		return false // without the lock, which all fetchers share
 	}
 	r.env.links.mu.Lock()
 	defer r.env.links.mu.Unlock()
-	return r.env.links.monitor.PausesFetching(r.State)
+	return r.env.links.monitor.PausesFetching(r.State, now.Sub(r.followingSince))
 }
 
 // missesMetadata reports whether this broker must give up its lease (rule N7).
@@ -189,7 +193,7 @@ func (n *Node) probe(p connectivity.Probe) {
 		n.logger.Warn("broker is running, but fetches from it fail", "broker", p.To, "address", b.Addr, "bytes", p.Bytes, "error", err,
 			"remedy", "check that its address resolves, and the firewalls and the MTU on the path")
 	case connectivity.Recovered:
-		n.logLinkRecovery(p.To)
+		n.reportLinkRecovery(p.To)
 	case connectivity.Unchanged:
 	}
 }

@@ -21,8 +21,9 @@ type Replica struct {
 	// Only the owner may access these fields.
 	fetcher             *fetcher         // the fetcher for the current leader; nil unless following
 	fetchHandle         *followedReplica // the replica's handle in that fetcher
-	initialCopy         throttle.Copy    // progress while a reassignment adds this replica
-	appendedBytes       int64            // total size of the batches appended as the leader
+	followingSince      time.Time
+	initialCopy         throttle.Copy // progress while a reassignment adds this replica
+	appendedBytes       int64         // total size of the batches appended as the leader
 	deleteWaiters       []*deleteRecordsWaiter
 	spareOpQueue        []queuedOp // buffer that is swapped with opQueue
 	yieldPolicy         producerYieldPolicy

@@ -111,6 +111,7 @@ func (h replicaCallbacks) Follow(now time.Time, leader partition.BrokerID) {
 	h.replica.rewrite.liveRecords.Store(nil) // another broker decides on the records now
 	f := h.replica.env.fetchers.forLeader(leader)
 	h.replica.fetcher, h.replica.fetchHandle = f, f.addReplica(now, h.replica)
+	h.replica.followingSince = now
 }
 
 // Unfollow stops fetching.

@@ -77,7 +77,8 @@ func (a *fetchResult) dataBytes() (n int) {
 
 // sendFetch sends one fetch request. done receives nil if the call fails or the response has a
 // top-level error.
-func (f *fetcher) sendFetch(req replica.FetchRequest, timeout time.Duration, done func(*fetchResult)) *rpcCall {
+func (f *fetcher) sendFetch(kind replica.FetchKind, req replica.FetchRequest, timeout time.Duration, done func(*fetchResult)) *rpcCall {
+	sent := f.p.w.clock()
 	serve := func(q *brokerProcess, respond func(any)) {
 		q.admitFetch(f.p, req, needsResponsiveDisk, respond, func() { q.serveFetch(req, func(a *fetchResult) { respond(a) }) })
 	}
@@ -85,7 +86,7 @@ func (f *fetcher) sendFetch(req replica.FetchRequest, timeout time.Duration, don
 		a, ok := v.(*fetchResult)
 		if err != nil || !ok || a.resp.Err() != nil {
 			a = nil
-			f.p.links.suspect(f.leader)
+			f.p.links.recordFetchFailure(f.leader, kind, sent)
 		}
 		done(a)
 	}
@@ -183,7 +184,7 @@ func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 	if kind != replica.Ack {
 		timeout += fetchMaxWait
 	}
-	loop.inFlight = f.sendFetch(r.Request, timeout, func(got *fetchResult) {
+	loop.inFlight = f.sendFetch(kind, r.Request, timeout, func(got *fetchResult) {
 		loop.inFlight = nil
 		f.p.w.schedule(0, f.p.broker, needsResponsiveDisk, "fetched", func() {
 			if got != nil {
@@ -200,7 +201,9 @@ func (f *fetcher) runFetchRound(kind replica.FetchKind) {
 // updates.
 func (f *fetcher) handleResponse(r *replica.FetchRound[*simReplica], got *fetchResult) {
 	now := f.p.w.clock()
-	f.p.links.recordTransfer(f.leader, got.dataBytes())
+	if r.Lane != replica.Ack {
+		f.p.links.recordTransfer(f.leader, got.dataBytes())
+	}
 	actions := f.scheduler.HandleResponse(now, r, &got.resp)
 	for i := range r.Asks {
 		a := &r.Asks[i]

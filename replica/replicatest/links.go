@@ -30,10 +30,10 @@ func newLinkMonitor(p *brokerProcess) *linkMonitor {
 	return &linkMonitor{p: p, monitor: connectivity.NewMonitor(p.id, probeTimeout)}
 }
 
-// suspect starts to probe a broker from which a fetch has failed.
-func (l *linkMonitor) suspect(to partition.BrokerID) {
-	if l != nil {
-		l.monitor.Suspect(to)
+// recordFetchFailure starts to probe a broker from which a fetch has failed.
+func (l *linkMonitor) recordFetchFailure(from partition.BrokerID, kind replica.FetchKind, sent time.Time) {
+	if l != nil && kind != replica.Ack {
+		l.monitor.RecordFetchFailure(l.p.w.clock(), from, connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental})
 		l.startProbes()
 	}
 }
@@ -89,7 +89,7 @@ func (l *linkMonitor) missesMetadata() bool {
 
 // pausesFetching reports whether a replica must not fetch now (rule N8).
 func (l *linkMonitor) pausesFetching(c *simReplica) bool {
-	return l != nil && c.Follower != nil && l.monitor.PausesFetching(c.State)
+	return l != nil && c.Follower != nil && l.monitor.PausesFetching(c.State, l.p.w.now-c.followingSince)
 }
 
 // startProbes sends the probes that are due, and sets a timer for the next.

@@ -299,9 +299,9 @@ var injectedBugs = []overlay.Bug{
 		"!c.hasWorkingLinks(desired, s)", "false")},
 	// A controller whose entries reach too few voters keeps its role (rule C32).
 	{Name: "cut-off controller stays", Rules: "I54", Seed: 325, Flags: "-links", Edits: overlay.Replace("replica/control/connectivity.go",
-		"return c.links.IsCutOff(c.self, ", "return false && c.links.IsCutOff(c.self, ")},
+		"|| age < minAge {", "|| true {")},
 	// A broker that receives no metadata keeps its partitions and its lease (rule N7).
-	{Name: "lease without metadata", Rules: "I54", Seed: 33, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
+	{Name: "lease without metadata", Rules: "I54", Seed: 48, Flags: "-links", Edits: overlay.Replace("internal/connectivity/monitor.go",
 		"return isStuck && ", "return false && isStuck && ")},
 	// A cut-off leader is replaced by one that is no better off (rule N6).
 	{Name: "any successor will do", Rules: "I55", Seed: 4, Flags: "-links", Edits: overlay.Replace("internal/connectivity/graph.go",

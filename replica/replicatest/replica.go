@@ -17,8 +17,9 @@ type simReplica struct {
 	p     *brokerProcess
 	model *replicaModel
 
-	fetcher     *fetcher
-	fetchHandle *replica.ScheduledReplica[*simReplica]
+	fetcher        *fetcher
+	fetchHandle    *replica.ScheduledReplica[*simReplica]
+	followingSince time.Duration
 
 	term *coordinatorTerm // nil unless the replica leads the offsets topic in a run with transactions
 

@@ -101,6 +101,7 @@ func (h replicaCallbacks) Keeps(_ string, cleanupErr error) { h.c.handleCleanupE
 func (h replicaCallbacks) Propose(alter replica.AlterISR) { h.c.p.proposeISRChange(h.c, alter) }
 func (h replicaCallbacks) Follow(_ time.Time, leader partition.BrokerID) {
 	h.c.p.w.checker.onCatchUpBegun(h.c)
+	h.c.followingSince = h.c.p.w.now
 	h.c.p.startFollowing(h.c, leader)
 }
 

@@ -18,25 +18,32 @@ func (s *snapshot) linkGraph() connectivity.Graph {
 	graph := make(connectivity.Graph)
 	for _, b := range s.Brokers {
 		if b.Status != nil {
-			graph[b.ID] = &connectivity.Report{Unreachable: b.Status.Unreachable}
+			graph[b.ID] = &connectivity.Report{Unreachable: b.Status.Unreachable, Stalled: b.Status.Stalled}
 		}
 	}
 	for _, b := range s.Brokers {
 		if b.Status == nil {
-			graph[b.ID] = &connectivity.Report{Unreachable: s.reportersOf(b.ID)}
+			graph[b.ID] = s.mirroredReport(b.ID)
 		}
 	}
 	return graph
 }
 
-// reportersOf returns the brokers whose status lists a broker as unreachable.
-func (s *snapshot) reportersOf(id samsa.BrokerID) (reporters []samsa.BrokerID) {
+// mirroredReport returns the report that a broker would make if its links were as the others report them.
+func (s *snapshot) mirroredReport(id samsa.BrokerID) *connectivity.Report {
+	var r connectivity.Report
 	for _, b := range s.Brokers {
-		if b.Status != nil && slices.Contains(b.Status.Unreachable, id) {
-			reporters = append(reporters, b.ID)
+		if b.Status == nil {
+			continue
+		}
+		if slices.Contains(b.Status.Unreachable, id) {
+			r.Unreachable = append(r.Unreachable, b.ID)
+		}
+		if slices.Contains(b.Status.Stalled, id) {
+			r.Stalled = append(r.Stalled, b.ID)
 		}
 	}
-	return reporters
+	return &r
 }
 
 // isCutOff reports whether broken links leave the leader of p with too few replicas to commit.

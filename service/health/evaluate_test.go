@@ -110,9 +110,17 @@ func TestEvaluateCluster(t *testing.T) {
 			change: func(s *snapshot) {
 				s.orders().ISR = ids{1, 2}
 				s.broker(2).Status.Unreachable = ids{1}
+				s.broker(2).Status.Stalled = ids{1}
 				s.broker(3).Status.Unreachable = ids{1}
 			},
 			want: []Kind{LeaderCutOff}, unhealthy: true, disks: 1, mention: "Brokers 2,3 cannot fetch from broker 1.", reason: "orders/0 cannot commit",
+		},
+		{
+			name: "only the probes of the leader fail", size: 3, brokers: 1, disks: 2,
+			change: func(s *snapshot) {
+				s.broker(2).Status.Unreachable = ids{1}
+				s.broker(3).Status.Unreachable = ids{1}
+			},
 		},
 		{
 			name: "one follower cannot reach the leader", size: 3,

@@ -309,6 +309,50 @@ func TestLeaderStaysIfNoMoveCanHelp(t *testing.T) {
 	}
 }
 
+func TestLeaderStaysWhileItsRecordsAreSmallEnoughToPass(t *testing.T) {
+	withLinkCluster(t, 6, 1, func(t *testing.T, c *linkCluster) {
+		c.place(4, 5, 6)
+		before := c.leaderEpochs()
+		small := c.startSending(20)
+		c.dropFramesAbove(ethernetMTU, linksOf(4).betweenBrokers())
+		c.unresolved.Store(dial{"b5", "b4"}, true) // the failed fetches start the probes
+		time.Sleep(2 * time.Second)
+		c.unresolved.Clear()
+		time.Sleep(time.Minute)
+		status, err := c.client.BrokerStatus(t.Context(), 5)
+		require.NoError(t, err)
+		require.Equal(t, []samsa.BrokerID{4}, status.Unreachable)
+		require.Empty(t, status.Stalled)
+		require.Equal(t, before, c.leaderEpochs())
+		require.Len(t, c.states(ordersTopic)[0].ISR, 3)
+
+		c.startSending(packetBytes)
+		time.Sleep(2 * takeoverGoal)
+		small.stop()
+		require.NotEqual(t, before, c.leaderEpochs())
+		require.LessOrEqual(t, small.longestPause, takeoverGoal)
+	})
+}
+
+func TestStatusReportsStalledLinksForTheWholeFault(t *testing.T) {
+	withLinkCluster(t, 3, 12, func(t *testing.T, c *linkCluster) { // the fetches of the idle partitions succeed
+		leader := c.states(ordersTopic)[0].Leader
+		c.startSending(packetBytes)
+		c.dropFramesAbove(ethernetMTU, linksOf(1, 2, 3).betweenBrokers())
+		time.Sleep(takeoverGoal)
+		for i := range 60 {
+			var stalled []samsa.BrokerID
+			for id := range c.brokers {
+				status, err := c.client.BrokerStatus(t.Context(), id)
+				require.NoError(t, err)
+				stalled = append(stalled, status.Stalled...)
+			}
+			require.Contains(t, stalled, leader, "check %d", i)
+			time.Sleep(7 * time.Second)
+		}
+	})
+}
+
 func TestNarrowLinksMoveNoLeader(t *testing.T) {
 	for _, test := range []struct{ bitsPerSecond, recordBytes int }{
 		{16_000, 500}, {64_000, packetBytes}, {256_000, 900_000},
