@@ -25,8 +25,9 @@
 //	    lease, so that it misleads no client. It may not know its roles, so it counts as cut off where it leads,
 //	    and as absent elsewhere. It is not fenced, which would take partitions offline that it serves alone.
 //	N8  A replica outside the ISR does not fetch from a new, unreachable leader for one probe timeout. It could
-//	    rejoin just before the retry of a large record, which would then wait again. A longer pause would
-//	    cost redundancy where the records are small.
+//	    rejoin just before the retry of a large record, which would then wait again. If the link loses real
+//	    fetches, the pause lasts while the replica is not needed for MinISR, because its records would block
+//	    the fetches that it shares with replicas in the ISR.
 //	N9  A link to an unreachable broker is stalled while real requests fail too: the latest fetch, the retries
 //	    of some fetches, a client's batch, or the metadata (N7). Probes alone thus replace no leader whose records
 //	    are small enough to pass.

@@ -311,7 +311,11 @@ func (m *Monitor) MissesMetadata(now time.Time, controller partition.BrokerID) b
 // PausesFetching reports whether rule N8 applies to this broker's replica of a partition, which has followed the
 // current leader for the given time.
 func (m *Monitor) PausesFetching(s *partition.State, followedFor time.Duration) bool {
-	return !slices.Contains(s.ISR, m.self) && followedFor < m.timeout && m.isUnreachable(s.Leader)
+	if slices.Contains(s.ISR, m.self) || !m.isUnreachable(s.Leader) {
+		return false
+	}
+	hasMinISR := len(s.ELR) == 0 && len(s.LastKnownELR) == 0
+	return followedFor < m.timeout || (hasMinISR && m.links[s.Leader].traffic.losesFetches)
 }
 
 func (m *Monitor) isUnreachable(id partition.BrokerID) bool {

@@ -7,6 +7,7 @@ import "time"
 type Fetch struct {
 	Sent          time.Time
 	IsIncremental bool
+	TimedOut      bool
 }
 
 // traffic tracks whether the real requests on a suspect link fail too (N9).
@@ -16,6 +17,10 @@ type traffic struct {
 	lastFullFailure        time.Time
 	lastIncrementalFailure time.Time
 	stalledUntil           time.Time // even if some fetches succeed
+
+	// losesFetches means that a retry has timed out. An outage does not cause that, because after a timeout a
+	// follower retries only once the leader has responded to a ping.
+	losesFetches bool
 }
 
 func (t *traffic) isStalled(now time.Time) bool {
@@ -33,6 +38,9 @@ func (t *traffic) recordFetchFailure(now time.Time, f Fetch, retryWindow time.Du
 	isRetry := f.Sent.Sub(*lastFailure) <= retryWindow
 	if isRetry && (!t.lastFetchFailed || now.Before(t.stalledUntil)) {
 		t.extendStall(now.Add(retryWindow + 2*now.Sub(f.Sent)))
+	}
+	if isRetry && f.TimedOut {
+		t.losesFetches = true
 	}
 	t.lastFetchFailed = true
 	*lastFailure = now

@@ -6,13 +6,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/partition"
 )
 
 // failFetch lets a full fetch from broker 2 time out.
 func (h *harness) failFetch(after time.Duration) {
 	sent := h.now
 	h.run(after)
-	h.RecordFetchFailure(h.now, 2, Fetch{Sent: sent})
+	h.RecordFetchFailure(h.now, 2, Fetch{Sent: sent, TimedOut: true})
 }
 
 func (h *harness) completeFetch() { h.RecordTransfer(h.now, 2, 0) }
@@ -108,4 +110,20 @@ func TestFailureAfterASlowProbeCountsOnlyIfItLasts(t *testing.T) {
 	h.paths[2] = silent
 	h.run(4 * timeout)
 	require.True(t, h.isStalled())
+}
+
+func TestSpareReplicaKeepsPausingOnlyAfterARetryHasTimedOut(t *testing.T) {
+	spare := &partition.State{Leader: 2, ISR: ids{2, 3}}
+	h := newHarness()
+	h.breakLink(2)
+	h.failFetch(timeout)
+	h.RecordFetchFailure(h.now, 2, Fetch{Sent: h.now}) // refused
+	require.False(t, h.PausesFetching(spare, time.Hour))
+
+	h.failFetch(timeout)
+	h.completeFetch()
+	h.run(time.Hour)
+	require.True(t, h.PausesFetching(spare, time.Hour))
+	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2}, ELR: ids{3}}, time.Hour))
+	require.False(t, h.PausesFetching(&partition.State{Leader: 2, ISR: ids{2}, LastKnownELR: ids{3}}, time.Hour))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/samsalog/samsa/internal/base/idle"
 	"github.com/samsalog/samsa/internal/base/stack"
+	"github.com/samsalog/samsa/internal/connectivity"
 	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/pace"
@@ -285,7 +286,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	if errors.Is(err, ErrUnreachable) {
 		f.adaptiveLimits = pace.New(maxFetchBytes, f.cfg.CallTimeout) // the leader may come back on a different link
 	}
-	failed := !c.interrupted && err != errNothingToFetch
+	failed := !c.interrupted && err != errNothingToFetch && kind != replica.Ack // a full fetch repeats an ack
 	timedOut := c.timedOut && !c.interrupted && kind != replica.Ack
 	if timedOut {
 		c.renewContext(f.ctx)
@@ -293,7 +294,7 @@ func (f *fetcher) handleFetchError(kind replica.FetchKind, sent time.Time, err e
 	ctx := c.ctx
 	f.mu.Unlock()
 	if failed {
-		f.recordFetchFailure(f.leader, kind, sent)
+		f.recordFetchFailure(f.leader, connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental, TimedOut: timedOut})
 	}
 	if !timedOut || !f.pingLeader(ctx) {
 		return

@@ -51,11 +51,7 @@ func (c *sharedNodeState) linkReport() *connectivity.Report {
 }
 
 // recordFetchFailure starts to probe a broker from which a fetch has failed.
-func (c *sharedNodeState) recordFetchFailure(from partition.BrokerID, kind replica.FetchKind, sent time.Time) {
-	if kind == replica.Ack {
-		return // a full fetch repeats it
-	}
-	fetch := connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental}
+func (c *sharedNodeState) recordFetchFailure(from partition.BrokerID, fetch connectivity.Fetch) {
 	c.links.update(func(m *connectivity.Monitor) { m.RecordFetchFailure(time.Now(), from, fetch) })
 }
 

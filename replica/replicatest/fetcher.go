@@ -86,7 +86,7 @@ func (f *fetcher) sendFetch(kind replica.FetchKind, req replica.FetchRequest, ti
 		a, ok := v.(*fetchResult)
 		if err != nil || !ok || a.resp.Err() != nil {
 			a = nil
-			f.p.links.recordFetchFailure(f.leader, kind, sent)
+			f.p.links.recordFetchFailure(f.leader, kind, sent, f.p.w.clock().Sub(sent) >= timeout)
 		}
 		done(a)
 	}

@@ -31,9 +31,10 @@ func newLinkMonitor(p *brokerProcess) *linkMonitor {
 }
 
 // recordFetchFailure starts to probe a broker from which a fetch has failed.
-func (l *linkMonitor) recordFetchFailure(from partition.BrokerID, kind replica.FetchKind, sent time.Time) {
+func (l *linkMonitor) recordFetchFailure(from partition.BrokerID, kind replica.FetchKind, sent time.Time, timedOut bool) {
 	if l != nil && kind != replica.Ack {
-		l.monitor.RecordFetchFailure(l.p.w.clock(), from, connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental})
+		fetch := connectivity.Fetch{Sent: sent, IsIncremental: kind == replica.Incremental, TimedOut: timedOut}
+		l.monitor.RecordFetchFailure(l.p.w.clock(), from, fetch)
 		l.startProbes()
 	}
 }
