@@ -14,7 +14,7 @@ import (
 // each attempt leaves the cluster without a controller for a while.
 const minTermSessions = 5
 
-// maxTermDoublings limits the backoff of a controller that steps down for an absent voter. By default, that is
+// maxTermDoublings limits the backoff of a controller that steps down for an absent broker. By default, that is
 // about an hour.
 const maxTermDoublings = 8
 
@@ -24,7 +24,11 @@ func (c *Controller) needsSurvey() bool {
 	if c.links.NeedsSurvey() || !c.surveyUntil.IsZero() {
 		return true
 	}
-	return c.links.HasFaults() && slices.ContainsFunc(c.table.Brokers(), func(b partition.Broker) bool { return b.Fenced })
+	return c.links.HasFaults() && c.hasFencedBroker()
+}
+
+func (c *Controller) hasFencedBroker() bool {
+	return slices.ContainsFunc(c.table.Brokers(), func(b partition.Broker) bool { return b.Fenced })
 }
 
 // recordLinks stores a broker's report, which may be nil.
@@ -72,8 +76,9 @@ func (c *Controller) hasWorkingLinks(id partition.BrokerID, s *partition.State) 
 // ShouldStepDown reports whether too few voters can reach this controller to commit a large entry, while another
 // voter may do better (rule C32). If so, the host makes the quorum elect another leader.
 //
-// A voter without a report counts as reaching all others, because it may be fenced or unregistered for the very
-// reason that this controller cannot commit. It may as well be dead, so attempts that rely on it back off.
+// A broker may be fenced or unregistered because of this controller's links, and cannot report that. So an absent
+// broker counts as a failed request, and as reaching all other voters. It may as well be dead, so attempts that
+// rely on it back off.
 func (c *Controller) ShouldStepDown(now time.Time, voters []partition.BrokerID) bool {
 	age, minAge := now.Sub(c.termStart), minTermSessions*c.cfg.Session
 	if !c.links.HasFaults() || age < minAge {
@@ -84,8 +89,9 @@ func (c *Controller) ShouldStepDown(now time.Time, voters []partition.BrokerID) 
 	if c.links.IsCutOff(c.self, active, majority) && c.mayElectAnother(active, majority) {
 		return true
 	}
-	triesAbsentVoters := len(active) < len(voters) && age >= minAge<<min(c.faultyTerms, maxTermDoublings)
-	return triesAbsentVoters && c.links.LacksLinks(c.self, active, majority) && c.mayElectAnother(voters, majority)
+	hasAbsentBroker := len(active) < len(voters) || c.hasFencedBroker()
+	hasBackedOff := age >= minAge<<min(c.faultyTerms, maxTermDoublings)
+	return hasAbsentBroker && hasBackedOff && c.links.LacksLinks(c.self, active, majority) && c.mayElectAnother(voters, majority)
 }
 
 // mayElectAnother reports whether, without this controller, enough of voters may be able to reach one of them.

@@ -122,7 +122,7 @@
 //	    elected, even against a pin. Without such a member the leader stays. Package
 //	    internal/connectivity defines the reports.
 //	C32 A controller that too few voters can reach steps down, if real requests fail and a majority
-//	    can reach another voter. An absent voter counts as a failure and as able to, with a backoff.
+//	    can reach another voter. An absent broker counts towards both, with a backoff.
 //
 // # Source files
 //

@@ -9,7 +9,7 @@ import (
 // A plain run has few seeds with link faults, so these stand for the rules that such runs must reach.
 func TestSimulatedLinkFaultsReachEveryRule(t *testing.T) {
 	sim := simulator{links: true}
-	for _, seed := range []uint64{1, 33, 293} {
+	for _, seed := range []uint64{1, 48, 325} {
 		require.NoError(t, sim.run(t, Options{Seed: seed}).Err, "seed %d", seed)
 	}
 	require.True(t, sim.linkCounts.coversAllRules(), "%+v", sim.linkCounts)
@@ -54,4 +54,10 @@ func TestSimulatedVoterStepsDownIfItsEntriesAreLost(t *testing.T) {
 func TestSimulatedVoterOffersASnapshotOnce(t *testing.T) {
 	sim := simulator{links: true}
 	require.NoError(t, sim.run(t, Options{Seed: 9103767, Journal: true}).Err)
+}
+
+// In this run, only probes of the controller fail, and a partition needs a non-voter that cannot call it.
+func TestSimulatedControllerStepsDownForAFencedNonVoter(t *testing.T) {
+	sim := simulator{links: true}
+	require.NoError(t, sim.run(t, Options{Seed: 9404330, Events: 5000}).Err)
 }
