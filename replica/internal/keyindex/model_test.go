@@ -227,7 +227,12 @@ func (m *model) truncateCommitted(end log.Offset) {
 	compacted := m.log.CompactedBelow()
 	m.truncate(end)
 	m.countMayBeStale = m.countMayBeStale || m.log.End() < compacted
-	// A transaction that has lost its marker can begin inside a compacted batch. All readers then wait for the leader to abort it.
+	m.abortTransactionsBelow(compacted)
+}
+
+// abortTransactionsBelow acts as the leader after a loss of committed records. A transaction that has lost its marker
+// can begin inside a compacted batch. All readers then wait for the leader to abort it.
+func (m *model) abortTransactionsBelow(compacted log.Offset) {
 	for _, open := range m.log.OpenTransactions() {
 		if open.First < compacted {
 			m.endTransaction(open.ProducerID, false)
@@ -275,6 +280,7 @@ func (m *model) crashDuringUpdate() {
 	m.openIndex()
 	if m.epoch++; m.log.End() < end {
 		m.high.Store(int64(min(m.highWatermark(), m.log.End())))
+		m.abortTransactionsBelow(m.log.CompactedBelow())
 	}
 }
 
