@@ -69,6 +69,9 @@ func (l *Log) fitsActiveSegment(n int, last Offset) bool {
 func (l *Log) prepareAppend(starts epochCache, batches []byte, last Offset) error {
 	e, active := l.state.epochs, l.activeSegment // only the writer changes these, so it needs no lock
 	newEpoch := len(starts) > 1 || len(starts) == 1 && e.lastEpoch() != starts[0].epoch
+	if !newEpoch && l.journal != nil && len(batches) <= l.journal.reservedBytes {
+		return nil // ReserveAppend has made the checks
+	}
 	fits := l.fitsActiveSegment(len(batches), last)
 	if !newEpoch && fits && !l.epochsDirty && !l.dirDirty {
 		return l.accountForAppend(batches) // common case; writeBatches checks that the log is writable
@@ -166,6 +169,9 @@ func (l *Log) syncDirEntries() error {
 // rollSegment starts a new segment at the end of the log. The previous segment is synced and sealed
 // by the next flush.
 func (l *Log) rollSegment() error {
+	if err := l.drainWriteBuffer(lateWriteShare); err != nil {
+		return err
+	}
 	if err := l.trimPreallocated(l.activeSegment); err != nil {
 		return err
 	}
@@ -216,6 +222,18 @@ const keepAssignedEpochs = NoEpoch
 // mayCache, to the tail cache. Unless epoch is keepAssignedEpochs, data is a single batch to which
 // first and epoch are assigned.
 func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch, mayCache bool) error {
+	buffered, err := l.prepareWriteBuffer(len(data))
+	if err != nil {
+		return err
+	}
+	if buffered {
+		return l.bufferBatches(data, first, end, epoch, mayCache)
+	}
+	return l.writeBatchesToFile(data, first, end, epoch, mayCache)
+}
+
+// writeBatchesToFile is writeBatches for a log whose write buffer is empty.
+func (l *Log) writeBatchesToFile(data []byte, first, end Offset, epoch Epoch, mayCache bool) error {
 	s := l.activeSegment
 	pos := s.size
 	after := pos + int64(len(data))
@@ -275,16 +293,24 @@ func (l *Log) writeBatches(data []byte, first, end Offset, epoch Epoch, mayCache
 	if err := l.state.checkWritable(); err != nil {
 		return err
 	}
+	s.preallocEnd = preallocEnd
+	l.publishBatches(data, first, end, epoch, cached)
+	return nil
+}
+
+// publishBatches makes the batches that were just written or buffered part of the log. l.mu must be
+// held.
+func (l *Log) publishBatches(data []byte, first, end Offset, epoch Epoch, cached bool) {
+	s := l.activeSegment
 	if cached {
 		l.state.tailCache.commitStaged(len(data), end)
 	}
-	l.journal.stage(s, pos, data, first, epoch)
-	l.indexBatches(s, data, pos, first, epoch)
+	l.journal.stage(s, s.size, data, first, epoch)
+	l.indexBatches(s, data, s.size, first, epoch)
 	l.updateProducerState(data, first, epoch)
-	s.size, s.preallocEnd = after, preallocEnd
+	s.size += int64(len(data))
 	s.dirty = true
 	l.endOffset.Store(int64(end))
-	return nil
 }
 
 // indexBatches adds the batches written at pos to their segment's index and digest. l.mu must be

@@ -26,7 +26,7 @@ type Memory struct {
 	// Memory.mu, tailCache.mu. The mutexes of two logs, or of two tail caches, are never held
 	// together.
 	mu          sync.Mutex
-	usedBytes   int        // bytes charged for all chunks
+	usedBytes   int        // bytes charged for all chunks and write buffers
 	lruSentinel cacheChunk // sentinel of a circular list; next is the least recently appended chunk
 }
 
@@ -134,6 +134,16 @@ func (m *Memory) reserveChunk(size int, fill bool) *cacheChunk {
 	c.chargedBytes = need
 	m.usedBytes += need
 	return c
+}
+
+// charge counts n bytes of write buffers, for which the cache makes space. A negative n returns them.
+func (m *Memory) charge(n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.usedBytes += n
+	for m.usedBytes > m.budgetBytes && m.lruSentinel.next != &m.lruSentinel {
+		m.evictChunk(m.lruSentinel.next)
+	}
 }
 
 // evictChunk removes c, the oldest chunk in the LRU list, from its log's cache. If c has been

@@ -53,7 +53,8 @@ type segmentsToFlush struct {
 
 // Flush syncs everything that was appended before the call, and returns the flushed end. It is safe
 // for concurrent use, and calls that arrive during a flush share the next one. An error is
-// permanent and matches [ErrFailed].
+// permanent and matches [ErrFailed]. Only a broker's log, which may write its segment late, can also
+// return a [Transient] one.
 func (l *Log) Flush() (Offset, error) {
 	target := l.End()
 	for {
@@ -109,9 +110,10 @@ func (l *Log) flushForAllWaiters(target Offset) (Offset, error) {
 	}
 	err = l.flushAll()
 	group.wakeAll()
-	if err == nil {
-		err = l.writeCheckpoint(false)
+	if err != nil {
+		return l.Flushed(), err
 	}
+	err = l.writeCheckpoint(false)
 	if err == nil && l.checkpoint.syncDue(l.lastFlushEndedAt) {
 		err = l.syncCheckpoint()
 	}
@@ -136,8 +138,8 @@ func (l *Log) syncCheckpoint() error {
 	return l.failOnSyncError(err)
 }
 
-// flushAll syncs all dirty segments, oldest first, and advances the flushed end. The maintenance
-// lock must be held.
+// flushAll syncs all dirty segments, oldest first, and advances the flushed end. The error is
+// [Transient] if the write buffer does not fit on the disk. The maintenance lock must be held.
 func (l *Log) flushAll() error { return l.flushSegments(l.collectDirtySegments) }
 
 // flushSegments syncs the segments that collect puts into l.segmentsToFlush, and advances the
@@ -145,18 +147,14 @@ func (l *Log) flushAll() error { return l.flushSegments(l.collectDirtySegments) 
 func (l *Log) flushSegments(collect func() logPosition) error {
 	l.cfg.Flushes.acquire()
 	pos := collect()
-	var err error
-	for _, f := range l.segmentsToFlush.files {
-		if err = f.Sync(); err != nil {
-			break
-		}
-	}
+	err := l.writeAndSyncCollected()
 	l.cfg.Flushes.release()
 
 	var idle []File
 	l.lastFlushEndedAt = l.cfg.Now()
 	l.mu.Lock()
 	for _, s := range l.segmentsToFlush.segments {
+		s.dirty = s.dirty || Transient(err)
 		s.pinCount--
 		idle = append(idle, l.detachIdleFiles(s)...)
 	}
@@ -173,8 +171,22 @@ func (l *Log) flushSegments(collect func() logPosition) error {
 	}
 	l.mu.Unlock()
 	_ = closeAll(idle)
-	if err != nil {
-		return l.failPermanently(err)
+	return err
+}
+
+// writeAndSyncCollected makes the segments in l.segmentsToFlush durable. The write buffer is drained
+// only now, so that it has nothing below the collected position afterwards.
+func (l *Log) writeAndSyncCollected() error {
+	if len(l.segmentsToFlush.files) == 0 {
+		return nil
+	}
+	if err := l.drainWriteBuffer(lateWriteShare); err != nil {
+		return err
+	}
+	for _, f := range l.segmentsToFlush.files {
+		if err := f.Sync(); err != nil {
+			return l.failPermanently(err)
+		}
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ type Log struct {
 
 	mu           sync.Mutex // guards state; never held during a call to a File or an FS
 	state        sharedLogState
-	stateChanged sync.Cond // signaled when state.maintenance or state.permanentErr changes; uses mu
+	stateChanged sync.Cond // signaled when state.maintenance or state.permanentErr changes, or a buffer is written; uses mu
 
 	// These fields are owned by the writer and by the holder of the maintenance lock. The writer
 	// may use a field without the maintenance lock only if nothing but appends touches it.
@@ -165,6 +165,7 @@ type sharedLogState struct {
 	segments            []*segment // oldest first, active last; empty until the first batch
 	epochs              epochCache
 	tailCache           tailCache
+	writeBuffer         writeBuffer
 	cursors             readCursors
 	lastUsedSegment     *segment          // most recently used full segment, whose file stays open
 	preallocHeuristic   preallocHeuristic // drives preallocation
@@ -279,6 +280,9 @@ func (l *Log) Close() error {
 		err = l.flushAndCheckpoint()
 	}
 	l.mu.Lock()
+	if !failed && l.journal != nil {
+		l.journal.closedUnsynced = l.journal.committed.offset > l.flushedPos.offset
+	}
 	if !failed {
 		l.releaseMaintenanceLockLocked() // the next holder finds the log closed
 	}
@@ -287,6 +291,7 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.state.closed = true
+	l.releaseWriteBuffer() // the journal has any of its batches that were flushed
 	trimmed := l.pinActiveIfPreallocated(failed)
 	files := l.retireSegments(l.state.segments)
 	l.state.tailCache.clear(true)
@@ -334,6 +339,9 @@ func (l *Log) unchangedSinceOpen() bool {
 // flushAndCheckpoint flushes the log, durably moves the recovery point to its end and seals full
 // segments, so that recovery has nothing to scan or replay. The maintenance lock must be held.
 func (l *Log) flushAndCheckpoint() error {
+	if err := l.drainWriteBuffer(cleanupWriteShare); err != nil {
+		return err
+	}
 	if err := l.flushAll(); err != nil || l.checkpoint == nil {
 		return err
 	}

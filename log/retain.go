@@ -176,6 +176,9 @@ func (l *Log) Roll() error {
 	if err := l.syncRecoveredTail(); err != nil {
 		return err
 	}
+	if err := l.drainWriteBuffer(cleanupWriteShare); err != nil {
+		return err
+	}
 	return l.rollSegment()
 }
 
@@ -213,8 +216,39 @@ func (l *Log) deleteBefore(off, first Offset) error {
 	// After a crash the log must still extend to its new start, and the recovery point must be in a
 	// segment that still exists.
 	if err := l.flushAndCheckpoint(); err != nil {
+		return l.deleteFullSegmentsAfter(err, off, first)
+	}
+	return l.moveStart(off, first)
+}
+
+// deleteFullSegmentsAfter handles the error of the flush before a deletion. If the write buffer does
+// not fit on the disk, it still deletes the full segments below off, because that is the remedy. They
+// are synced, so the journal's entries for them are never replayed. It returns nil only if that
+// completes the deletion. The maintenance lock must be held.
+func (l *Log) deleteFullSegmentsAfter(flushErr error, off, first Offset) error {
+	base := l.ActiveSegmentBase()
+	synced := l.flushedPos.segment != nil && l.flushedPos.segment.baseOffset == base
+	if !NoRoom(flushErr) || !l.hasBufferedBytes() || !synced || base <= l.Start() {
+		return flushErr
+	}
+	if err := l.writeCheckpoint(true); err != nil {
 		return err
 	}
+	if err := l.syncCheckpoint(); err != nil {
+		return err
+	}
+	if err := l.moveStart(min(off, base), min(first, base)); err != nil {
+		return err
+	}
+	if max(off, first) > base {
+		return flushErr
+	}
+	return nil
+}
+
+// moveStart deletes the batches below off and the records below first. The durable flushed end must have
+// reached both, and the recovery point must be in a segment that stays. The maintenance lock must be held.
+func (l *Log) moveStart(off, first Offset) error {
 	// Snapshot the producer state, which cannot be rebuilt from batches that have been removed.
 	if err := l.saveProducerSnapshots(true); err != nil {
 		return err

@@ -89,11 +89,11 @@ func (s *segment) close() error {
 func (s *segment) pin() { s.pinCount++ }
 
 // openPinnedSegment returns the file of a pinned segment, opening it if necessary, and the size of
-// its batches.
+// its batches. Reads of the file include the write buffer.
 func (l *Log) openPinnedSegment(s *segment) (file File, size int64, err error) {
 	l.fileLimitFS.markRecentlyUsed()
 	l.mu.Lock()
-	file, size = s.file, s.size
+	file, size = l.withBufferedBytes(s), s.size
 	l.mu.Unlock()
 	if file != nil && size >= 0 {
 		return file, size, nil
@@ -104,7 +104,7 @@ func (l *Log) openPinnedSegment(s *segment) (file File, size int64, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if s.file != nil && s.size >= 0 {
-			return s.file, s.size, nil
+			return l.withBufferedBytes(s), s.size, nil
 		}
 		return nil, 0, err
 	}
@@ -124,7 +124,7 @@ func (l *Log) openPinnedSegment(s *segment) (file File, size int64, err error) {
 	if s.size < 0 {
 		s.size = size
 	}
-	file, size = s.file, s.size
+	file, size = l.withBufferedBytes(s), s.size
 	l.mu.Unlock()
 	_ = closeAll(extra)
 	return file, size, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log/internal/fsutil"
 )
 
@@ -19,11 +20,13 @@ import (
 // every append while space is short. If the FS is not a [Roomer], logs write until the disk is
 // full.
 type Space struct {
-	fsys                Roomer // nil if the FS cannot report its free space
-	lender              lender // nil if the FS is none
+	fsys                Roomer          // nil if the FS cannot report its free space
+	lender              lender          // nil if the FS is none
+	pledger             journal.Pledger // nil if the FS is none
 	dir                 string
 	reserveBytes        int64
 	bytesUntilNextCheck atomic.Int64 // bytes that may be appended before the next query
+	plentiful           atomic.Bool  // the last query found no shortage
 }
 
 // A lender is a broker's file system. It holds a second reserve in a file, where other programs cannot
@@ -39,6 +42,10 @@ const (
 	privilegedLogShare = 0.25 // for Config.UseReservedDiskSpace
 	markerShare        = 0.5
 	compactionShare    = 0.875 // only until the original segments are removed
+
+	// A write buffer needs these only if another program takes the space that was pledged to it.
+	lateWriteShare    = markerShare
+	cleanupWriteShare = compactionShare // before the log frees space or is closed
 )
 
 // NewSpace returns a Space that keeps reserve bytes free on the disk that holds dir.
@@ -46,6 +53,7 @@ func NewSpace(fsys FS, dir string, reserve int64) *Space {
 	s := &Space{dir: resolveDir(fsys, dir), reserveBytes: reserve}
 	s.fsys, _ = fsys.(Roomer)
 	s.lender, _ = fsys.(lender)
+	s.pledger, _ = fsys.(journal.Pledger)
 	return s
 }
 
@@ -63,6 +71,7 @@ func (s *Space) accountForWrite(n int) error {
 	if err != nil {
 		return err
 	}
+	s.plentiful.Store(s.shortage(free) == 0)
 	surplus := free - s.reserveBytes - int64(n)
 	if surplus < 0 {
 		s.bytesUntilNextCheck.Store(0)
@@ -70,6 +79,27 @@ func (s *Space) accountForWrite(n int) error {
 	}
 	s.bytesUntilNextCheck.Store(min(surplus/2, maxBytesBetweenSpaceChecks))
 	return nil
+}
+
+// accountWithoutQuery is like accountForWrite, but returns false where that would query the file system.
+func (s *Space) accountWithoutQuery(n int) bool {
+	return s.bytesUntilNextCheck.Add(-int64(n)) >= 0
+}
+
+// allowsBuffering reports whether logs may write late. That needs a reserve, and enough free space that
+// the reserve is unlikely to be used.
+func (s *Space) allowsBuffering() bool { return s != nil && s.pledger != nil && s.plentiful.Load() }
+
+// writePledged calls write for buffered bytes with a pledge of n bytes. If the disk is full, it repeats
+// the call with that space, and with up to the given share of the reserve.
+func (s *Space) writePledged(n int, share float64, write func() error) error {
+	err := write()
+	if !NoRoom(err) {
+		return err
+	}
+	s.plentiful.Store(false) // another program has taken the space
+	s.bytesUntilNextCheck.Store(0)
+	return s.pledger.Redeem(err, int64(n), share, write)
 }
 
 // CheckSpace returns an error that matches [ErrFull] if the log's [Space] would now reject b.
@@ -149,7 +179,14 @@ func (s *Space) Shortage() int64 {
 		return 0
 	}
 	free, err := s.fsys.Room(s.dir)
-	if err != nil || free >= 4*s.reserveBytes {
+	if err != nil {
+		return 0
+	}
+	return s.shortage(free)
+}
+
+func (s *Space) shortage(free int64) int64 {
+	if free >= 4*s.reserveBytes {
 		return 0
 	}
 	return 5*s.reserveBytes - free

@@ -49,6 +49,8 @@ type Journal struct {
 	due     chan struct{}
 	syncs   syncTimer
 
+	scheduleWrites func() // nil unless UseWriteScheduler was called
+
 	// These locks are held across I/O. They are channels, so that waiting for them counts as durably
 	// blocked in a synctest bubble. The order is maintenance, a log's own lock, writing, mu.
 	maintenance, writing chanMutex
@@ -78,7 +80,8 @@ type Journal struct {
 	open           bool       // the files exist, and logs may join
 	members        int
 	lastNumber     uint64
-	next           *commitGroup // the entries that wait for the writing lock
+	next           *commitGroup   // the entries that wait for the writing lock
+	buffering      []BufferingLog // the logs that WriteBuffers must write
 	lastFlusher    *Member
 	streak         int   // consecutive flushes by lastFlusher, after its first
 	sinceWriteback int64 // bytes flushed since a log last had its turn to write back

@@ -76,6 +76,25 @@ func (j *logMaintainer) resizeReserve() {
 	}
 }
 
+// resizeBufferSpace adapts the reserve to the write buffers of the journal's members. Those take their
+// memory from the tail cache, and leave it half.
+func (n *Node) resizeBufferSpace(members int) {
+	reserve, ok := n.cfg.FS.(*diskspace.Reserve)
+	if !ok || members == n.logsWithBufferSpace {
+		return
+	}
+	capacity, err := reserve.Capacity(n.cfg.Dir)
+	if err != nil || members > n.logsWithBufferSpace && n.diskSpace.Shortage() > 0 {
+		return
+	}
+	if err := reserve.SetBufferSpace(diskspace.BufferSpace(members, capacity, tailCacheBytes/2)); err != nil {
+		n.logger.Debug("reserve incomplete", "broker", n.self, "error", err)
+		return
+	}
+	n.logsWithBufferSpace = members
+	n.tickers.compaction.Request() // its loop syncs and shrinks the file
+}
+
 func (j *logMaintainer) logUsage() (u diskspace.Usage) {
 	for _, r := range j.allReplicas() {
 		size, _ := r.Log.Size() // 0 if the log is damaged or closed

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/journal"
+	"github.com/samsalog/samsa/internal/sleep"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -22,6 +23,7 @@ func (n *Node) runJournalLoop() {
 	}
 	j := n.dir.Journal()
 	j.UseClock(time.Now)
+	j.UseWriteScheduler(func() { n.workers.Go(n.writeBuffersAfterDelay) })
 	j.Enable()
 	var tick <-chan time.Time // nil while the journal is inactive
 	for {
@@ -36,9 +38,24 @@ func (n *Node) runJournalLoop() {
 			n.stopOnDiskFailure(err)
 			return
 		}
+		n.resizeBufferSpace(j.Members())
 		if tick = nil; active {
 			tick = time.After(journal.MaintenanceInterval)
 		}
+	}
+}
+
+// writeBuffersAfterDelay enforces the deadline of the batches that logs keep in memory. If the node stops
+// first, closing the logs writes them.
+func (n *Node) writeBuffersAfterDelay() {
+	if !sleep.For(n.ctx, journal.WriteDelay) {
+		return
+	}
+	switch err := n.dir.Journal().WriteBuffers(); {
+	case log.NoRoom(err):
+		n.markDiskFull()
+	case err != nil && !log.Transient(err):
+		n.stopOnDiskFailure(err)
 	}
 }
 

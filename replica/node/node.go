@@ -108,6 +108,7 @@ type Node struct {
 	isrTracker *insync.Tracker           // guarded by metadataCache.mu
 
 	topicsWarnedOfUpgrade map[partition.UUID]bool // by topic; used only by runRoleUpdateLoop
+	logsWithBufferSpace   int                     // used only by runJournalLoop
 	initialCleanup        *initialCleanup
 }
 

@@ -28,6 +28,13 @@ func (u Usage) ReserveSize(capacity int64) int64 {
 	return MinReserve + size - size%MinReserve
 }
 
+// BufferSpace returns how much of the reserve is for the write buffers of the given number of busy logs,
+// on a disk of the given capacity. It is at most limit.
+func BufferSpace(logs int, capacity, limit int64) int64 {
+	const bytesPerLog = 64 << 10 // the largest buffer
+	return min(int64(logs)*bytesPerLog, capacity/64, limit)
+}
+
 // ShouldCompactEarly reports whether a log should be compacted at once because space is low. It has
 // total bytes, of which dirty are not compacted yet. full means that the broker rejects records.
 func ShouldCompactEarly(dirty, total int64, full bool) bool {

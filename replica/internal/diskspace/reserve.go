@@ -46,11 +46,16 @@ type Reserve struct {
 	peak       atomic.Int64 // what held would be if nothing were lent
 	target     atomic.Int64 // size to which the file grows when there is space
 
+	bufferSpace atomic.Int64 // the part of peak that may be pledged to write buffers
+	pledged     atomic.Int64
+
 	// mu serializes changes of the file and of the sizes, and guards the fields below. It is a channel
 	// because it is held during I/O, and a mutex would stop the clock of a synctest bubble.
 	mu       chan struct{}
 	unsynced bool // the file has grown since the last sync
 	drawn    bool // onDraw has been called, and no Resize has succeeded since
+
+	sizeWithoutBuffers int64 // the argument of the latest Resize
 }
 
 // NewReserve returns a Reserve for the data directory dir. It calls onDraw when it begins to lend.
@@ -91,13 +96,15 @@ func (r *Reserve) Establish() {
 	r.refill()
 }
 
-// Resize sets the size of the reserve. After an error, the file keeps growing whenever the broker frees
+// Resize sets the size of the reserve, apart from the space for write buffers. After an error, the file keeps growing whenever the broker frees
 // space. It shrinks only if it is more than twice too large, because logs grow and shrink in cycles.
 //
 // With durable, the file survives a power failure. If a sync fails, the error matches [vfs.ErrFailed].
 func (r *Reserve) Resize(size int64, durable bool) (err error) {
 	r.acquire()
 	defer r.release()
+	r.sizeWithoutBuffers = size
+	size += max(r.bufferSpace.Load(), r.pledged.Load())
 	if held := r.held.Load(); held <= 2*size {
 		size = max(size, held)
 	} else if err := r.shrink(size, false); err != nil {
@@ -133,16 +140,25 @@ func (r *Reserve) sync() error {
 }
 
 // Lendable returns how many more bytes can be lent before the fraction share of the reserve is in use.
-func (r *Reserve) Lendable(share float64) int64 {
-	return max(r.held.Load()-int64((1-share)*float64(r.peak.Load())), 0)
+func (r *Reserve) Lendable(share float64) int64 { return max(r.surplus(share), 0) }
+
+// surplus is like Lendable, but negative if more is in use. The space for write buffers has no shares.
+func (r *Reserve) surplus(share float64) int64 {
+	shared := max(r.peak.Load()-r.bufferSpace.Load(), 0)
+	return r.held.Load() - r.pledged.Load() - int64((1-share)*float64(shared))
 }
 
 // Lend repeats a write of n bytes that has failed with err because the disk is full, after releasing
 // space for it. It returns the last error. Package log calls Lend and Lendable through its Space.
 func (r *Reserve) Lend(err error, n int64, share float64, write func() error) error {
+	return r.lend(err, n, func() int64 { return r.surplus(share) }, write)
+}
+
+// lend is [Reserve.Lend] for a write that may use as many more bytes as available returns.
+func (r *Reserve) lend(err error, n int64, available func() int64, write func() error) error {
 	r.acquire()
 	defer r.release()
-	if r.Lendable(share) < max(n, 1) {
+	if available() < max(n, 1) {
 		return err
 	}
 	if !r.drawn {
@@ -150,8 +166,8 @@ func (r *Reserve) Lend(err error, n int64, share float64, write func() error) er
 		r.onDraw()
 	}
 	for margin := int64(minMargin); margin <= maxMargin && vfs.DiskFull(err); margin *= 4 {
-		step := min(n+margin, r.Lendable(share))
-		if step == 0 || r.shrink(r.held.Load()-step, margin > minMargin) != nil {
+		step := min(n+margin, available())
+		if step <= 0 || r.shrink(r.held.Load()-step, margin > minMargin) != nil {
 			break
 		}
 		err = write()
