@@ -182,7 +182,7 @@ func (l *Log) bufferBatches(data []byte, first, end Offset, epoch Epoch, mayCach
 func (l *Log) scheduleBufferWrite() {
 	if b := &l.state.writeBuffer; !b.scheduled && len(b.bytes()) > 0 {
 		b.scheduled = true
-		l.journal.ScheduleWrite(l.journal)
+		l.journal.ScheduleWrite()
 	}
 }
 

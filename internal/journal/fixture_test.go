@@ -49,6 +49,8 @@ func (l *fakeLog) SyncSegments() error {
 	return l.syncErr
 }
 
+func (l *fakeLog) WriteBuffer() error { return nil }
+
 func (l *fakeLog) commit(size int) (bool, error) {
 	return l.Commit(journal.Extent{Size: size}, make([]byte, size), 0)
 }

@@ -21,7 +21,7 @@ type Pledger interface {
 	Redeem(err error, n int64, share float64, write func() error) error
 }
 
-// A BufferingLog is a [Log] that may keep its newest batches in memory instead of writing its segment.
+// BufferingLog is the part of a [Log] that keeps its newest batches in memory instead of writing its segment.
 type BufferingLog interface {
 	// WriteBuffer writes the buffered batches to the segment. After a transient error it keeps them, and
 	// calls [Member.ScheduleWrite] again. It is safe for concurrent use.
@@ -33,16 +33,24 @@ type BufferingLog interface {
 	EndAppend()
 }
 
+// ReserveAppend calls that method of the log, whose writer the caller must be. It returns false if m is nil.
+func (m *Member) ReserveAppend(epoch int32, n int) bool {
+	return m != nil && m.log.ReserveAppend(epoch, n)
+}
+
+// EndAppend calls that method of the log.
+func (m *Member) EndAppend() { m.log.EndAppend() }
+
 // UseWriteScheduler sets the function that arranges a call of [Journal.WriteBuffers] after [WriteDelay].
 // It must not block. UseWriteScheduler must be called before Enable.
 func (j *Journal) UseWriteScheduler(schedule func()) { j.scheduleWrites = schedule }
 
 // ScheduleWrite has the log's buffer written by the next call of [Journal.WriteBuffers]. It is safe for
 // concurrent use.
-func (m *Member) ScheduleWrite(l BufferingLog) {
+func (m *Member) ScheduleWrite() {
 	j := m.journal
 	j.mu.Lock()
-	j.buffering = append(j.buffering, l)
+	j.buffering = append(j.buffering, m.log)
 	first := len(j.buffering) == 1
 	j.mu.Unlock()
 	if first && j.scheduleWrites != nil {

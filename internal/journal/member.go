@@ -25,12 +25,15 @@ type Log interface {
 	// SyncSegments makes everything that the log has committed durable in its segments. It must wait
 	// for a [Member.Commit] in progress, whose entry may be in the generation being retired.
 	SyncSegments() error
+
+	BufferingLog
 }
 
 // A Membership identifies the entries of one log. The zero value means that the log has none.
 type Membership struct{ Journal, Number uint64 }
 
-// A Member connects one log to the journal. The log must not call its methods concurrently.
+// A Member connects one log to the journal. The log must not call its methods concurrently, unless
+// their comments allow it.
 type Member struct {
 	journal *Journal
 	log     Log
@@ -43,6 +46,10 @@ type Member struct {
 // NewMember returns the Member for a log, whose directory must be a child of the journal's. The log
 // joins the journal once it is flushed often enough.
 func (j *Journal) NewMember(l Log) *Member { return &Member{journal: j, log: l} }
+
+// MemberOf returns the Member of a *log.Log, or nil if that has no journal. Package log sets it, so that
+// its public API need not know the journal.
+var MemberOf func(log any) *Member
 
 // Joined reports whether the log has joined the journal.
 func (m *Member) Joined() bool { return m.number != 0 }

@@ -27,7 +27,7 @@ const maxSlotBatchBytes = 4 << 10
 // eighth of the space that is kept free. That is half of what the log allows, and leaves the other half for
 // tombstones, slots and commits.
 func (h replicaCallbacks) CheckSpace(b log.Batch) error {
-	if limited := isWaitTopic(&h.replica.Topic) || len(b) > maxSlotBatchBytes && isCronTopic(&h.replica.Topic); !limited || b.Control() {
+	if !h.replica.limitsSpaceOf(b) {
 		return nil
 	}
 	cfg := h.replica.env.cfg
@@ -40,6 +40,12 @@ func (h replicaCallbacks) CheckSpace(b log.Batch) error {
 		return &log.FullError{Dir: cfg.Dir, Room: free, Reserve: kept}
 	}
 	return nil // the log handles a disk that cannot report its free space
+}
+
+// limitsSpaceOf reports whether CheckSpace applies to a batch.
+func (r *Replica) limitsSpaceOf(b log.Batch) bool {
+	tooLargeForSlot := len(b) > maxSlotBatchBytes && isCronTopic(&r.Topic)
+	return (isWaitTopic(&r.Topic) || tooLargeForSlot) && !b.Control()
 }
 
 func onlyTombstones(b log.Batch) bool {
