@@ -3,7 +3,7 @@ package journal
 import (
 	"slices"
 
-	"github.com/samsalog/samsa/internal/base/busy"
+	"github.com/samsalog/samsa/log/vfs"
 )
 
 // maxPreallocatedWrite is the largest write for which writing zeros ahead costs less than it saves.
@@ -11,77 +11,60 @@ const maxPreallocatedWrite = 16 << 10
 
 var zeroBlock [128 << 10]byte
 
+// An Entry holds the batches that a log has appended since its last flush.
+type Entry struct {
+	Extent
+	// Data holds the extent's bytes. It is nil if the log has not kept a copy, as before it has joined
+	// and stored its membership, and then nothing is committed.
+	Data []byte
+	// Unsynced is how many bytes before the extent are durable only in the journal.
+	Unsynced int64
+}
+
 type pendingEntry struct {
 	member *Member
 	row    row
 	data   []byte
 }
 
-// A commitGroup is the set of entries that share one frame and one fsync. The first caller writes
-// the frame once the previous one is synced, and then wakes the others.
-type commitGroup struct {
+// A frame is the set of entries that share one write and one fsync.
+type frame struct {
 	entries []pendingEntry
 	header  header
-	done    chan struct{} // closed when the result is set
-
-	committed bool
-	err       error
 }
 
-// commit adds e to the next frame, and waits until that is synced.
-func (j *Journal) commit(e pendingEntry) (committed bool, err error) {
-	j.mu.Lock()
-	g, first := j.next, j.next == nil
-	if first {
-		g = &commitGroup{done: make(chan struct{})}
-		j.next = g
-	} else if g.header.frameSize()+rowSize+int64(len(e.data)) > maxFrameSize {
-		j.mu.Unlock()
-		return false, nil
-	}
-	g.entries = append(g.entries, e)
-	g.header.entries++
-	g.header.dataSize += int64(len(e.data))
-	j.mu.Unlock()
-	if !first {
-		<-g.done
-		return g.committed, g.err
-	}
+func (f *frame) hasSpaceForEntry() bool {
+	return f.header.frameSize()+rowSize+MaxEntrySize <= maxFrameSize
+}
 
+func (f *frame) add(m *Member, e Entry) {
+	f.entries = append(f.entries, pendingEntry{m, row{m.number, e.Extent, checksum(e.Data)}, e.Data})
+	f.header.entries++
+	f.header.dataSize += int64(len(e.Data))
+}
+
+func (f *frame) reset() {
+	clear(f.entries)
+	*f = frame{entries: f.entries[:0]}
+}
+
+// commit makes a frame durable. Its results are those of [Member.Commit].
+func (j *Journal) commit(f *frame) (committed bool, err error) {
 	j.writing.lock()
 	defer j.writing.unlock()
-	defer close(g.done)
-	j.gather()
-	if g.err = j.closeGroup(g); g.err == nil {
-		j.extendEntries(g)
-		g.committed, err = j.writeFrame(g)
-		g.err = j.fail(err)
+	if err := j.failure(); err != nil {
+		return false, err
 	}
-	return g.committed, g.err
+	committed, err = j.writeFrame(f)
+	if vfs.Transient(err) {
+		return false, nil
+	}
+	return committed, j.fail(err)
 }
 
-// maxYields bounds how long a commit waits for more entries.
-const maxYields = 4
-
-// closeGroup stops g from taking entries, and returns the journal's permanent error, if any. First it
-// yields for as long as that brings in more, because the flushes of one fetch response or one wave of
-// requests become runnable together, and the first would otherwise take an fsync for itself.
-func (j *Journal) closeGroup(g *commitGroup) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for yields, entries := 0, 0; yields < maxYields && len(g.entries) > entries; yields++ {
-		entries = len(g.entries)
-		j.mu.Unlock()
-		busy.Yield()
-		j.mu.Lock()
-	}
-	j.next = nil
-	return j.err
-}
-
-// writeFrame appends the group's frame to the current generation and syncs it. It returns false if
+// writeFrame appends a frame to the current generation and syncs it. It returns false if
 // the journal cannot take the frame now. The writing lock must be held.
-func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
+func (j *Journal) writeFrame(g *frame) (committed bool, err error) {
 	f, size := &j.files[j.generation%2], g.header.frameSize()
 	if f.File == nil || j.tornGeneration != 0 {
 		return false, nil
@@ -94,7 +77,7 @@ func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
 		return false, err
 	}
 	j.encodeFrame(g)
-	if err := j.syncs.time(func() error { return writeAndSync(f, j.frame, j.end) }); err != nil {
+	if err := j.syncs.time(func() error { return writeAndSync(f, j.encoded, j.end) }); err != nil {
 		j.tornGeneration = j.generation
 		j.requestMaintenance()
 		return false, err
@@ -111,18 +94,18 @@ func (j *Journal) writeFrame(g *commitGroup) (committed bool, err error) {
 	return true, nil
 }
 
-// encodeFrame puts the group's frame and an end mark into j.frame.
-func (j *Journal) encodeFrame(g *commitGroup) {
+// encodeFrame puts a frame and an end mark into j.encoded.
+func (j *Journal) encodeFrame(g *frame) {
 	h := g.header
 	h.id, h.generation = j.cfg.ID, j.generation
 	size := h.frameSize()
-	j.frame = slices.Grow(j.frame[:0], int(size)+headerSize)[:size+headerSize]
-	rest := j.frame[h.tableEnd():]
+	j.encoded = slices.Grow(j.encoded[:0], int(size)+headerSize)[:size+headerSize]
+	rest := j.encoded[h.tableEnd():]
 	for i, e := range g.entries {
-		e.row.put(j.frame[headerSize+i*rowSize:])
+		e.row.put(j.encoded[headerSize+i*rowSize:])
 		rest = rest[copy(rest, e.data):]
 	}
-	h.put(j.frame, j.end)
+	h.put(j.encoded, j.end)
 	header{id: h.id, generation: h.generation}.put(rest, j.end+size)
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -23,40 +22,47 @@ func TestCommitLimitsSizeOfEntry(t *testing.T) {
 	require.False(t, f.commitFrame(1, frameOverhead+journal.MaxEntrySize+1))
 }
 
-func TestCommitLimitsSizeOfFrame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const remaining = maxFrameSize - headerSize - 32*rowSize - 31*journal.MaxEntrySize
-		f := newJoinedFixture(t, 34, journal.Config{})
-		committed, _ := f.commitTogether(append(slices.Repeat([]int{journal.MaxEntrySize}, 31), remaining+1, remaining)...)
-		require.Equal(t, []bool{true, false, true}, committed[30:])
-	})
+func TestRoundLeavesEntriesThatMightNotFitItsFrameToNextRound(t *testing.T) {
+	const remaining = maxFrameSize - headerSize - 32*rowSize - 31*journal.MaxEntrySize
+	for size, wantFrames := range map[int]int{remaining: 1, remaining + 1: 2} {
+		f := newJoinedFixture(t, 32, journal.Config{})
+		sizes := slices.Repeat([]int{journal.MaxEntrySize}, 32)
+		sizes[0] = size
+		frames := countCalls(f.disk, logtest.Sync, generationFiles, func() {
+			committed, _ := f.commitTogether(sizes...)
+			require.NotContains(t, committed, false)
+		})
+		require.Equal(t, wantFrames, frames)
+	}
 }
 
 func TestFailedSyncFailsEveryCommitOfFrame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newJoinedFixture(t, 3, journal.Config{})
-		f.disk.FailNth(logtest.Sync, 2, errDisk)
-		committed, errs := f.commitTogether(1, 1)
-		require.Equal(t, []bool{false, false}, committed)
-		for _, err := range errs {
-			require.EqualError(t, err, fmt.Sprintf("journal: %v: %v", log.ErrFailed, errDisk))
-		}
-	})
+	f := newJoinedFixture(t, 3, journal.Config{})
+	f.disk.FailNth(logtest.Sync, 1, errDisk)
+	committed, errs := f.commitTogether(1, 1)
+	require.Equal(t, []bool{false, false}, committed)
+	for _, err := range errs {
+		require.EqualError(t, err, fmt.Sprintf("journal: %v: %v", log.ErrFailed, errDisk))
+	}
 }
 
-// On one thread, with a disk that never blocks, commits share a frame only if the first one yields.
-func TestCommitsThatBecomeRunnableTogetherShareSyncs(t *testing.T) {
+// On one thread, with a disk that never blocks, requests share a round only if that yields.
+func TestRequestsThatBecomeRunnableTogetherShareSyncs(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) { // outside a bubble, a busy process does not yield
 		const waves, logs = 20, 16
 		f := newJoinedFixture(t, logs, journal.Config{})
 		syncs := countCalls(f.disk, logtest.Sync, generationFiles, func() {
 			for range waves {
-				var wave sync.WaitGroup
 				for _, l := range f.logs {
-					wave.Go(func() { l.commit(1) })
+					go func() {
+						l.entry = entryOfSize(1)
+						if _, start := l.RequestRound(func(bool) {}); start {
+							f.RunRounds()
+						}
+					}()
 				}
-				wave.Wait()
+				synctest.Wait()
 			}
 		})
 		require.GreaterOrEqual(t, syncs, waves)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -42,6 +41,9 @@ type fakeLog struct {
 	*journal.Member
 	syncs   int
 	syncErr error
+
+	entry     journal.Entry // for the next round
+	commitErr error         // from the last round
 }
 
 func (l *fakeLog) SyncSegments() error {
@@ -49,15 +51,20 @@ func (l *fakeLog) SyncSegments() error {
 	return l.syncErr
 }
 
-func (l *fakeLog) WriteBuffer() error { return nil }
+func (l *fakeLog) CanCommit() bool                    { return true }
+func (l *fakeLog) BeginCommit() (journal.Entry, bool) { return l.entry, true }
+func (l *fakeLog) EndCommit(_ bool, err error)        { l.commitErr = err }
+func (l *fakeLog) WriteBuffer() error                 { return nil }
 
-func (l *fakeLog) commit(size int) (bool, error) {
-	return l.Commit(journal.Extent{Size: size}, make([]byte, size), 0)
+func entryOfSize(size int) journal.Entry {
+	return journal.Entry{Extent: journal.Extent{Size: size}, Data: make([]byte, size)}
 }
+
+func (l *fakeLog) commit(size int) (bool, error) { return l.Commit(entryOfSize(size)) }
 
 // flush reports a flush without its data, as a log does until it has joined.
 func (l *fakeLog) flush() error {
-	_, err := l.Commit(journal.Extent{Size: 1}, nil, 0)
+	_, err := l.Commit(journal.Entry{Extent: journal.Extent{Size: 1}})
 	return err
 }
 
@@ -103,19 +110,19 @@ func (f *fixture) commitFrame(i, size int) bool {
 	return committed
 }
 
-// commitTogether commits an entry of sizes[i] bytes for each log i. They all arrive while the journal
-// syncs a frame of the last log. It must be called in a synctest bubble.
+// commitTogether has an entry of sizes[i] bytes for each log i wait for a round, and then runs the rounds.
 func (f *fixture) commitTogether(sizes ...int) (committed []bool, errs []error) {
-	committed, errs = make([]bool, len(sizes)), make([]error, len(sizes))
-	release := f.disk.Hold(logtest.Sync, generationFiles)
-	go f.logs[len(f.logs)-1].commit(1)
-	synctest.Wait()
+	committed = make([]bool, len(sizes))
 	for i, size := range sizes {
-		go func() { committed[i], errs[i] = f.logs[i].commit(size) }()
-		synctest.Wait()
+		f.logs[i].entry = entryOfSize(size)
+		accepted, start := f.logs[i].RequestRound(func(flushed bool) { committed[i] = flushed })
+		require.True(f.t, accepted)
+		require.Equal(f.t, i == 0, start)
 	}
-	release()
-	synctest.Wait()
+	f.RunRounds()
+	for i := range sizes {
+		errs = append(errs, f.logs[i].commitErr)
+	}
 	return committed, errs
 }
 

@@ -30,6 +30,7 @@ func TestJournalGathersOnlyWhileEveryFsyncIsSlow(t *testing.T) {
 	}
 	yieldsToGather := func(each time.Duration) int {
 		clock.step, clock.readings = each, 0
+		j.requests = make([]flushRequest, 1)
 		j.gather()
 		return clock.readings
 	}

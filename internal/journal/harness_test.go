@@ -93,11 +93,35 @@ func (b *broker) write(i, padding int) error {
 	if err := b.append(i, padding); err != nil {
 		return err
 	}
-	end, err := b.logs[i].Flush()
+	err := <-b.startFlush(b.logs[i])
 	if err == nil {
-		require.Equal(b.t, b.logs[i].End(), end)
+		require.Equal(b.t, b.logs[i].End(), b.logs[i].Flushed())
 	}
 	return err
+}
+
+// startFlush flushes a log as a replica does: in a round if possible. The caller runs the rounds if
+// nobody else does.
+func (b *broker) startFlush(l *log.Log) <-chan error {
+	result := make(chan error, 1)
+	flush := func() {
+		_, err := l.Flush()
+		result <- err
+	}
+	accepted, start := journal.MemberOf(l).RequestRound(func(flushed bool) {
+		if flushed {
+			result <- nil
+		} else {
+			go flush()
+		}
+	})
+	switch {
+	case !accepted:
+		flush()
+	case start:
+		b.journal.RunRounds()
+	}
+	return result
 }
 
 // writeRounds writes n records to each log, in turn.

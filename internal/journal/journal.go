@@ -49,6 +49,7 @@ type Journal struct {
 	due     chan struct{}
 	syncs   syncTimer
 
+	round          round  // owned by RunRounds
 	scheduleWrites func() // nil unless UseWriteScheduler was called
 
 	// These locks are held across I/O. They are channels, so that waiting for them counts as durably
@@ -70,7 +71,7 @@ type Journal struct {
 	end        int64     // position of the end mark
 	unsynced   []*Member // members with entries in the current generation
 	cannotGrow bool      // a frame did not fit, because of the size limit or the disk
-	frame      []byte    // encoding buffer
+	encoded    []byte    // encoding buffer
 	// tornGeneration is a live generation in which a write has failed, or 0. Nothing is committed
 	// until it is retired, because a frame that follows a torn one would make that look like damage.
 	tornGeneration uint64
@@ -80,7 +81,8 @@ type Journal struct {
 	open           bool       // the files exist, and logs may join
 	members        int
 	lastNumber     uint64
-	next           *commitGroup   // the entries that wait for the writing lock
+	requests       []flushRequest // the logs that wait for the next round
+	roundsRunning  bool           // RunRounds is running, or about to be called
 	buffering      []BufferingLog // the logs that WriteBuffers must write
 	lastFlusher    *Member
 	streak         int   // consecutive flushes by lastFlusher, after its first
@@ -234,6 +236,6 @@ func (j *Journal) closeFiles() (err error) {
 			err = errors.Join(err, f.Close())
 		}
 	}
-	j.files, j.unsynced, j.frame, j.tornGeneration = [2]generationFile{}, nil, nil, 0
+	j.files, j.unsynced, j.encoded, j.tornGeneration = [2]generationFile{}, nil, nil, 0
 	return err
 }

@@ -52,7 +52,7 @@ func TestConcurrentFlushesShareOneSync(t *testing.T) {
 		for i, l := range b.logs {
 			require.NoError(t, b.append(i, 0))
 			go func() {
-				if _, err := l.Flush(); err == nil {
+				if <-b.startFlush(l) == nil {
 					flushed.Add(1)
 				}
 			}()
@@ -85,7 +85,7 @@ func TestQueuedFlushOnSlowDiskCoversLaterAppends(t *testing.T) {
 				b.writeRounds(20)
 				for i, l := range b.logs {
 					require.NoError(t, b.append(i, 10_000))
-					go l.Flush()
+					go b.startFlush(l)
 					synctest.Wait()
 				}
 				queued := b.logs[1].End()
@@ -103,21 +103,37 @@ func TestQueuedFlushOnSlowDiskCoversLaterAppends(t *testing.T) {
 	}
 }
 
-func TestFlushThatDoesNotFitFrameSyncsItsSegment(t *testing.T) {
+func TestLogThatMustSyncItsSegmentNeitherWaitsForRoundNorDelaysIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, 36, 0, journal.Config{})
-		b.writeRounds(5)
-		release := b.disk.Hold(logtest.Sync, "__journal*")
-		for i, l := range b.logs {
-			require.NoError(t, b.append(i, 127<<10))
-			go l.Flush()
+		b := newBusyBroker(t, journal.Config{})
+		for i, held := range []string{"__journal*", "*.log"} {
+			release := b.disk.Hold(logtest.Sync, held)
+			require.NoError(t, errors.Join(b.append(0, 0), b.append(1, journal.MaxEntrySize)))
+			go b.startFlush(b.logs[0])
+			go b.startFlush(b.logs[1])
+			synctest.Wait()
+			require.Less(t, b.logs[i].Flushed(), b.logs[i].End(), held)
+			require.Equal(t, b.logs[1-i].End(), b.logs[1-i].Flushed(), held)
+			release()
 			synctest.Wait()
 		}
-		require.Less(t, b.logs[32].Flushed(), b.logs[32].End())
-		require.Equal(t, b.logs[33].End(), b.logs[33].Flushed())
-		release()
-		synctest.Wait()
 		b.requireDurable()
+	})
+}
+
+func TestRoundSkipsLogWhoseSegmentBeginsToSyncAfterItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBusyBroker(t, journal.Config{})
+		results := make([]bool, len(b.logs))
+		for i, l := range b.logs {
+			require.NoError(t, b.append(i, 0))
+			journal.MemberOf(l).RequestRound(func(flushed bool) { results[i] = flushed })
+		}
+		defer b.disk.Hold(logtest.Sync, "*.log")()
+		go b.logs[1].DeleteBefore(1)
+		synctest.Wait()
+		b.journal.RunRounds()
+		require.Equal(t, []bool{true, false, true}, results)
 	})
 }
 
@@ -153,7 +169,7 @@ func TestConcurrentOperationsWithFewFilesAreDurable(t *testing.T) {
 				})
 				all.Go(func() {
 					for range 50 {
-						if _, err := l.Flush(); err != nil {
+						if err := <-b.startFlush(l); err != nil {
 							t.Error(err)
 						}
 						time.Sleep(3 * time.Millisecond)

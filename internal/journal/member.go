@@ -23,9 +23,10 @@ const (
 // A Log is the journal's view of a log.
 type Log interface {
 	// SyncSegments makes everything that the log has committed durable in its segments. It must wait
-	// for a [Member.Commit] in progress, whose entry may be in the generation being retired.
+	// for a commit in progress, whose entry may be in the generation being retired.
 	SyncSegments() error
 
+	RoundLog
 	BufferingLog
 }
 
@@ -57,32 +58,42 @@ func (m *Member) Joined() bool { return m.number != 0 }
 // Membership returns the membership of a log that has joined.
 func (m *Member) Membership() Membership { return Membership{m.journal.cfg.ID, m.number} }
 
-// Commit makes an extent durable in the journal. All earlier data of the log must be durable, and
-// unsynced is how many bytes of it are not synced in the segment. data holds the extent's bytes. It
-// must be nil until the log has joined and stored its membership, and then nothing is committed.
+// Commit makes an entry durable in a frame of its own. It is for a flush outside a round, which also lets
+// a busy log join. All earlier data of the log must be durable.
 //
 // If committed is false, the log must sync the segment itself. An error matches [vfs.ErrFailed].
-func (m *Member) Commit(e Extent, data []byte, unsynced int64) (committed bool, err error) {
+func (m *Member) Commit(e Entry) (committed bool, err error) {
+	if !m.prefersJournal(e) {
+		return false, nil
+	}
+	if !m.Joined() && m.recentFlushes > flushesBeforeJoining {
+		m.number, err = m.journal.addMember()
+		if vfs.Transient(err) {
+			return false, nil
+		}
+		return false, m.journal.fail(err)
+	}
+	if !m.Joined() || len(e.Data) != e.Size {
+		return false, nil
+	}
+	var f frame
+	f.add(m, e)
+	return m.journal.commit(&f)
+}
+
+// prefersJournal records a flush, and reports whether it costs less in the journal than in the segment.
+func (m *Member) prefersJournal(e Entry) bool {
 	j := m.journal
-	if e.Size > MaxEntrySize || !j.enabled.Load() || j.routeFlush(m, e, unsynced) {
-		return false, nil
+	if e.Size > MaxEntrySize || !j.enabled.Load() || j.routeFlush(m, e) {
+		return false
 	}
-	if m.recentFlushes++; !m.Joined() && m.recentFlushes > flushesBeforeJoining {
-		m.number, err = j.addMember()
-		err = j.fail(err)
-	}
-	if m.Joined() && err == nil && len(data) == e.Size {
-		committed, err = j.commit(pendingEntry{m, row{m.number, e, checksum(data)}, data})
-	}
-	if vfs.Transient(err) {
-		return false, nil
-	}
-	return committed, err
+	m.recentFlushes++
+	return true
 }
 
 // routeFlush records a flush by m, and reports whether it should sync the segment: because no other
 // log is busy, or because it is m's turn to write back.
-func (j *Journal) routeFlush(m *Member, e Extent, unsynced int64) (toSegment bool) {
+func (j *Journal) routeFlush(m *Member, e Entry) (toSegment bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.lastFlusher != m {
@@ -91,7 +102,7 @@ func (j *Journal) routeFlush(m *Member, e Extent, unsynced int64) (toSegment boo
 		return true
 	}
 	// Under even load all logs reach writebackBytes together, so their turns are spaced out.
-	if j.sinceWriteback += int64(e.Size); unsynced < writebackBytes || j.sinceWriteback < writebackBytes/2 {
+	if j.sinceWriteback += int64(e.Size); e.Unsynced < writebackBytes || j.sinceWriteback < writebackBytes/2 {
 		return false
 	}
 	j.sinceWriteback = 0

@@ -64,6 +64,11 @@ func (h replicaCallbacks) Own(exclusiveOp func(now time.Time)) {
 	h.replica.submitOp(blockingOp(exclusiveOp))
 }
 
+// OwnWithoutDisk is like Own for an op that any goroutine may perform, because it cannot hang.
+func (h replicaCallbacks) OwnWithoutDisk(exclusiveOp func(now time.Time)) {
+	h.replica.submitOp(timedNonBlockingOp(exclusiveOp))
+}
+
 // Due schedules the replica for the next clock tick.
 func (h replicaCallbacks) Due() { h.replica.scheduleTick() }
 
