@@ -250,6 +250,14 @@ func (m *journalMember) WriteBuffer() error {
 	return err
 }
 
+// Buffering implements [journal.BufferingLog].
+func (m *journalMember) Buffering() bool {
+	l := m.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state.writeBuffer.enabled && l.cfg.Space.allowsBuffering()
+}
+
 // ReserveAppend implements [journal.BufferingLog].
 func (m *journalMember) ReserveAppend(epoch int32, n int) bool {
 	l := m.log

@@ -61,18 +61,50 @@ func (r *Router) StartProduce(ctx context.Context, st partition.State, req parti
 	if awaitAcks == nil {
 		return resp, nil, err == nil
 	}
-	return resp, func(ctx context.Context) (code partition.Code) {
-		refused := r.trackCall(ctx, r.LocalBroker, stillLeader, func(ctx context.Context, _ partition.Broker) error {
-			code = awaitAcks(ctx)
-			return nil
-		})
-		if refused != nil { // take the result if it has arrived, and otherwise withdraw the request
-			ctx, cancel := context.WithCancel(ctx)
-			cancel()
+	return resp, func(ctx context.Context) partition.Code { return r.awaitLocalAcks(ctx, stillLeader, awaitAcks) }, true
+}
+
+// awaitLocalAcks calls awaitAcks as a call in flight, which ends if the leader changes or the router is closed.
+func (r *Router) awaitLocalAcks(ctx context.Context, stillLeader func() bool, awaitAcks func(context.Context) partition.Code) (code partition.Code) {
+	refused := r.trackCall(ctx, r.LocalBroker, stillLeader, func(ctx context.Context, _ partition.Broker) error {
+		code = awaitAcks(ctx)
+		return nil
+	})
+	if refused != nil { // take the result if it has arrived, and otherwise withdraw the request
+		ctx, cancel := context.WithCancel(ctx)
+		cancel()
+		return awaitAcks(ctx)
+	}
+	return code
+}
+
+// BuffersAppends implements [optional.BufferedAppender].
+func (r *Router) BuffersAppends(id partition.ID) bool {
+	if r.BufferLocally == nil {
+		return false
+	}
+	st, ok := r.View.State(id)
+	return ok && st.Leader == r.LocalBroker && r.BufferLocally.BuffersAppends(id)
+}
+
+// TryProduce implements [optional.BufferedAppender].
+func (r *Router) TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
+	st, ok := r.View.State(req.ID)
+	if !ok || r.BufferLocally == nil || st.Leader != r.LocalBroker || r.ctx.Err() != nil || len(r.currentWriteHolds()) > 0 {
+		return resp, nil
+	}
+	req.Epoch = st.Epoch
+	resp, awaitAcks := r.BufferLocally.TryProduce(req, batch, notify)
+	if awaitAcks == nil {
+		return resp, nil
+	}
+	stillLeader := r.sameLeaderEpoch(req.ID, st)
+	return resp, func(ctx context.Context) partition.Code {
+		if ctx.Done() == nil { // the caller has been notified
 			return awaitAcks(ctx)
 		}
-		return code
-	}, true
+		return r.awaitLocalAcks(ctx, stillLeader, awaitAcks)
+	}
 }
 
 // sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that

@@ -49,6 +49,8 @@ type Router struct {
 	// StartAppendLocally is the two-step form of AppendLocally, and may be nil. See
 	// [Router.StartProduce].
 	StartAppendLocally func(context.Context, partition.ProduceRequest, log.Batch) (_ partition.ProduceResponse, wait func(context.Context) partition.Code)
+	// BufferLocally is the form of AppendLocally that never waits, and may be nil.
+	BufferLocally optional.BufferedAppender
 	// CompactLocally compacts that broker's replica of a partition at once, for package samsatest.
 	CompactLocally func(ctx context.Context, id partition.ID, upTo log.Offset, after time.Duration) error
 	// Clock is that broker's wall clock, or nil for a dialled client.
@@ -101,6 +103,7 @@ var (
 	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
 	_ optional.TopicConfigCache             = (*Router)(nil)
 	_ optional.PartitionAvailability        = (*Router)(nil)
+	_ optional.BufferedAppender             = (*Router)(nil)
 	_ optional.LinkedCluster                = (*Router)(nil)
 	_ optional.ReadPermissions              = (*Router)(nil)
 	_ idle.SilenceDetector                  = (*Router)(nil)

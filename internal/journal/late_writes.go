@@ -27,11 +27,17 @@ type BufferingLog interface {
 	// calls [Member.ScheduleWrite] again. It is safe for concurrent use.
 	WriteBuffer() error
 
+	// Buffering reports whether small appends currently go to memory. It is safe for concurrent use.
+	Buffering() bool
+
 	// ReserveAppend reports whether the next append, of up to n bytes in the given leader epoch, is
 	// certain to do no I/O. If so, the writer must call EndAppend afterwards, even if it appends nothing.
 	ReserveAppend(epoch int32, n int) bool
 	EndAppend()
 }
+
+// Buffering calls that method of the log. It returns false if m is nil.
+func (m *Member) Buffering() bool { return m != nil && m.log.Buffering() }
 
 // ReserveAppend calls that method of the log, whose writer the caller must be. It returns false if m is nil.
 func (m *Member) ReserveAppend(epoch int32, n int) bool {

@@ -36,6 +36,17 @@ type PartitionAvailability interface {
 	AcceptsRecords(id partition.ID, acks partition.Acks) bool
 }
 
+// A BufferedAppender is a produce.Cluster whose own broker can append some batches to memory. Its methods
+// never wait.
+type BufferedAppender interface {
+	// BuffersAppends reports whether TryProduce is likely to succeed for a partition.
+	BuffersAppends(id partition.ID) bool
+	// TryProduce is one attempt to append a batch, which it does not retain. If wait is nil, nothing was
+	// written. Otherwise the caller must call wait once, which returns the code of resp, or TimedOut when
+	// its context ends. Until then, notify is called as soon as wait would not block. It must not block.
+	TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code)
+}
+
 // MeteredMetadata is a group.Metadata whose broker limits the state of its coordinators.
 type MeteredMetadata interface {
 	Meter() *limits.Meter

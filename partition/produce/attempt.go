@@ -36,22 +36,32 @@ func (q *partitionQueue) runSendAttempt(w *attemptContextCache, b *batch, a *sen
 	data := b.encode(q.beginAttempt(b), q.producer.cfg.Compression)
 	began := q.producer.clock.now()
 	ctx := w.acquireContext(b, a.timeout)
-	resp, verdict, err := q.sendAndClassify(ctx, b, partition.ProduceRequest{
+	resp, verdict, err := q.sendAndClassify(ctx, b, q.newRequest(b, a.timeout), data)
+	w.releaseContext()
+	a.resp = resp
+	a.resultClass = verdict
+	q.endAttempt(b, a, began, err)
+}
+
+// newRequest returns the request for an attempt of b, which must be encoded.
+func (q *partitionQueue) newRequest(b *batch, timeout time.Duration) partition.ProduceRequest {
+	return partition.ProduceRequest{
 		ID: q.id, Epoch: log.NoEpoch, Acks: q.producer.cfg.Acks,
 		// The leader's timeout is slightly shorter, so that its TimedOut response arrives in time.
-		TimeoutMs: int32(min(max(1, (a.timeout-a.timeout/16)/time.Millisecond), math.MaxInt32)),
+		TimeoutMs: int32(min(max(1, (timeout-timeout/16)/time.Millisecond), math.MaxInt32)),
 		Built:     b.sizeIfValidationSkippable(),
-	}, data)
-	w.releaseContext()
-	ended := q.producer.clock.now()
+	}
+}
+
+// endAttempt completes a, whose response and class are set, and adapts the queue's pace to it.
+func (q *partitionQueue) endAttempt(b *batch, a *sendAttempt, began time.Time, err error) {
+	ended, code := q.producer.clock.now(), a.resp.Code
 	took := ended.Sub(began)
-	if err == nil && (resp.Code == partition.UnknownTopic || resp.Code == partition.TopicDeleted) {
+	if err == nil && (code == partition.UnknownTopic || code == partition.TopicDeleted) {
 		q.producer.invalidateTopic(q.topic)
 	}
-	a.resp = resp
-	a.timedOut = resp.Code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
-	a.failedEarly = !a.timedOut && took < a.timeout && (errors.Is(err, ErrNotSent) || resp.Code != partition.OK)
-	a.resultClass = verdict
+	a.timedOut = code == partition.TimedOut || err != nil && took >= a.timeout && !errors.Is(err, ErrNotSent)
+	a.failedEarly = !a.timedOut && took < a.timeout && (errors.Is(err, ErrNotSent) || code != partition.OK)
 	if a.resultClass == window.Written {
 		q.recordAck(ended, b, took)
 	}
@@ -66,9 +76,14 @@ func (q *partitionQueue) sendAndClassify(ctx context.Context, b *batch, req part
 		req.Transaction, req.Join, req.DeferJoin = b.transaction.name, true, b.transaction.wrote != nil
 	}
 	resp, err := q.produce(ctx, req, data)
+	return resp, q.recordResponse(b, resp, err), err
+}
+
+// recordResponse records the result of an attempt in b and in the window, and classifies it.
+func (q *partitionQueue) recordResponse(b *batch, resp partition.ProduceResponse, err error) window.Verdict {
 	b.transaction.recordAttempt(q.id, resp.Code, err)
 	b.retry.recordAttempt(resp, err)
-	return resp, q.classifyAttemptResult(b, resp.Code, err), err
+	return q.classifyAttemptResult(b, resp.Code, err)
 }
 
 // beginAttempt records the start of an attempt in the window, and returns the ID to send b with.

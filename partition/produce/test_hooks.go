@@ -60,6 +60,12 @@ func (q *partitionQueue) intercept(data log.Batch, write func() (stored bool)) (
 	return hooks.registry.Intercept(hooks.observer, w, write)
 }
 
+// mayBeIntercepted reports whether a test may want to inject a fault into the queue's next attempt.
+func (q *partitionQueue) mayBeIntercepted() bool {
+	hooks := &q.producer.testHooks
+	return hooks.observer != nil || hooks.registry != nil && hooks.registry.Armed(testhook.Target{Topic: q.topic.name})
+}
+
 // produce calls [Cluster.Produce], subject to the faults that a test has armed.
 func (q *partitionQueue) produce(ctx context.Context, req partition.ProduceRequest, data log.Batch) (resp partition.ProduceResponse, err error) {
 	p := q.producer

@@ -40,6 +40,13 @@ func (r *Registry) Disarm(target Target) int {
 	return before - len(r.faults)
 }
 
+// Armed reports whether a fault waits for the next write to a target.
+func (r *Registry) Armed(target Target) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.faults, func(f Fault) bool { return f.Target == target })
+}
+
 // Take removes and returns the oldest fault for a target. The caller must apply it.
 func (r *Registry) Take(target Target) (f Fault, ok bool) {
 	r.mu.Lock()
