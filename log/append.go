@@ -368,6 +368,7 @@ func writeUncached(file File, pos int64, data []byte, first Offset, epoch Epoch)
 // rollBackWrite truncates the file to pos after a write failed with err. If that fails too, the log
 // fails permanently.
 func (l *Log) rollBackWrite(s *segment, file File, pos int64, err error) error {
+	l.state.tailCache.abortStaged() // otherwise the chunk would outlive a compaction of its batches
 	l.mu.Lock()
 	fatal := l.state.checkWritable()
 	l.mu.Unlock()

@@ -255,6 +255,15 @@ func (t *tailCache) commitStaged(n int, end Offset) {
 	}
 }
 
+// abortStaged discards the bytes from the last stageCopy or stageWithoutCopy, whose append has failed.
+func (t *tailCache) abortStaged() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c := t.newestChunk(); c != nil {
+		c.appendInProgress = false
+	}
+}
+
 // newestChunk returns the newest chunk, or nil. t.mu must be held.
 func (t *tailCache) newestChunk() *cacheChunk {
 	if n := len(t.chunks); n > 0 {
