@@ -165,7 +165,7 @@ func (l *Log) swapSegments(truncations int, group []*segment, output compactedSe
 	}
 	defer l.releaseMaintenanceLock()
 	// Move the recovery point past the group, so that recovery never scans a swapped segment.
-	if err := l.flushAndCheckpoint(); err != nil {
+	if err := l.flushBeforeCleanup(); err != nil {
 		return false, err
 	}
 	i := l.findSegmentGroup(truncations, group)

@@ -52,8 +52,9 @@
 // # Logs of a broker
 //
 // A broker's logs share a journal, in which a flush may make batches durable before their segment is
-// synced. [Open], [View], [Verify] and [Repair] find that journal in the parent of the log's
-// directory. A log that a program opens itself never writes to one.
+// written or synced. Only their flushed records survive a crash of the process, and Flush can fail with
+// a [Transient] error. [Open], [View], [Verify] and [Repair] find that journal in the parent of the
+// log's directory. A log that a program opens itself never writes to one.
 //
 // # Tools
 //
@@ -89,6 +90,7 @@ package log
 //   - Appending: append.go
 //   - Deduplication, and its memory budget: producer_state.go, producer_budget.go
 //   - Sharing an fsync with other logs: journal.go, and package internal/journal
+//   - Writing the segment behind the journal: write_buffer.go
 //   - Compaction: compact.go; which segments to rewrite, compact_select.go; many keys, compact_spill.go
 //   - A full disk: space.go, compact_space.go
 //   - Repair from a backup or a checksum: patch.go, bitflip.go

@@ -280,10 +280,8 @@ func (l *Log) Close() error {
 		err = l.flushAndCheckpoint()
 	}
 	l.mu.Lock()
-	if !failed && l.journal != nil {
-		l.journal.closedUnsynced = l.journal.committed.offset > l.flushedPos.offset
-	}
 	if !failed {
+		l.journal.noteClose()
 		l.releaseMaintenanceLockLocked() // the next holder finds the log closed
 	}
 	if l.state.closed {
@@ -339,9 +337,6 @@ func (l *Log) unchangedSinceOpen() bool {
 // flushAndCheckpoint flushes the log, durably moves the recovery point to its end and seals full
 // segments, so that recovery has nothing to scan or replay. The maintenance lock must be held.
 func (l *Log) flushAndCheckpoint() error {
-	if err := l.drainWriteBuffer(cleanupWriteShare); err != nil {
-		return err
-	}
 	if err := l.flushAll(); err != nil || l.checkpoint == nil {
 		return err
 	}
@@ -355,6 +350,15 @@ func (l *Log) flushAndCheckpoint() error {
 		return err
 	}
 	return l.sealFullSegments()
+}
+
+// flushBeforeCleanup is flushAndCheckpoint for a caller that is about to free disk space, and so may
+// use more of the reserve.
+func (l *Log) flushBeforeCleanup() error {
+	if err := l.drainWriteBuffer(cleanupWriteShare); err != nil {
+		return err
+	}
+	return l.flushAndCheckpoint()
 }
 
 // retireSegments marks segments as retired and returns those of their files that are not in use,

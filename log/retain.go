@@ -215,7 +215,7 @@ func (l *Log) deleteBefore(off, first Offset) error {
 	}
 	// After a crash the log must still extend to its new start, and the recovery point must be in a
 	// segment that still exists.
-	if err := l.flushAndCheckpoint(); err != nil {
+	if err := l.flushBeforeCleanup(); err != nil {
 		return l.deleteFullSegmentsAfter(err, off, first)
 	}
 	return l.moveStart(off, first)

@@ -45,7 +45,7 @@ const (
 
 	// A write buffer needs these only if another program takes the space that was pledged to it.
 	lateWriteShare    = markerShare
-	cleanupWriteShare = compactionShare // before the log frees space or is closed
+	cleanupWriteShare = compactionShare // before the log frees space
 )
 
 // NewSpace returns a Space that keeps reserve bytes free on the disk that holds dir.

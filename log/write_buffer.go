@@ -127,7 +127,9 @@ func (l *Log) releaseWriteBuffer() {
 	if b.data == nil {
 		return
 	}
-	l.cfg.Space.pledger.Unpledge(int64(cap(*b.data)))
+	if !l.journal.closedUnsynced { // otherwise the replay needs the space
+		l.cfg.Space.pledger.Unpledge(int64(cap(*b.data)))
+	}
 	l.cfg.Memory.charge(-cap(*b.data))
 	b.recycleData()
 	b.segment = nil

@@ -31,6 +31,8 @@ func (b *broker) step(rng *rand.Rand) error {
 	switch n := rng.Intn(100); {
 	case n < 72:
 		return b.write(i, rng.Intn(1<<rng.Intn(10)))
+	case n < 74:
+		return b.journal.WriteBuffers()
 	case n < 78:
 		return b.append(i, 10)
 	case n < 88:
@@ -92,6 +94,7 @@ func crashPointsOf(t testing.TB, disk *logtest.Disk, do func()) (points []crashP
 func TestLogsSurviveCrashAtEveryFileOperation(t *testing.T) {
 	forEachSeed(t, 20, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
+		b.bufferAtRandom(rng)
 		b.writeRounds(7)
 		const steps = 150
 		before := b.states()
@@ -131,6 +134,7 @@ func TestLogsSurviveCrashAtEveryFileOperation(t *testing.T) {
 func TestReplaySurvivesCrashAtEveryFileOperation(t *testing.T) {
 	forEachSeed(t, 40, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
+		b.bufferAtRandom(rng)
 		for range 60 {
 			require.NoError(t, b.step(rng))
 		}
@@ -154,6 +158,7 @@ func TestReplaySurvivesCrashAtEveryFileOperation(t *testing.T) {
 func TestFlushSurvivesFullDiskAtEveryFileOperation(t *testing.T) {
 	forEachSeed(t, 200, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
+		b.bufferAtRandom(rng)
 		// Faults are injected one at a time, because a log retries some steps until they succeed.
 		fault := logtest.Fault{Op: logtest.Create | logtest.Write | logtest.Rename, Err: syscall.ENOSPC}
 		for n := range 120 {
@@ -175,6 +180,7 @@ func TestFlushSurvivesFullDiskAtEveryFileOperation(t *testing.T) {
 func TestLogsSurviveManyCrashesInARow(t *testing.T) {
 	forEachSeed(t, 100, func(t *testing.T, rng *rand.Rand) {
 		b := newBroker(t, 3, 3000, journal.Config{GenerationBytes: 1500})
+		b.bufferAtRandom(rng)
 		for life := range 5 {
 			if rng.Intn(3) == 0 {
 				b.disk.FailNth(logtest.Sync|logtest.SyncDir, 1+rng.Intn(100), syscall.EIO)
@@ -195,6 +201,7 @@ func TestLogsSurviveManyCrashesInARow(t *testing.T) {
 			require.NoError(t, replayAll(b.disk))
 			b.journal = journal.New(journal.Config{FS: b.disk, Dir: dataDir, ID: uint64(100 + life), GenerationBytes: 1500})
 			b.journal.Enable()
+			b.reserve.pledged.Store(0)
 			b.config.Files = log.NewFileLimit(3 + rng.Intn(6))
 			for i := range b.logs {
 				require.NoError(t, b.open(i))

@@ -1,10 +1,9 @@
 // Package journal lets the logs of one directory share an fsync.
 //
-// A log normally makes a batch durable by syncing its segment, so a broker's throughput falls with
-// the number of partitions that are being written. With a journal, the log still writes the batch
-// to its segment, but then commits a copy to the journal, whose single fsync covers the batches of
-// all logs. The segments are synced later, by a checkpoint, and the journal's space is reused.
-// Readers never use the journal.
+// A log normally makes a batch durable by writing and syncing its segment, so a broker's throughput
+// falls with the number of partitions that are being written. With a journal, the log commits a copy of
+// the batch to the journal, whose single write and fsync cover the batches of all logs. The segments are
+// written and synced later, and the journal's space is then reused. Readers never use the journal.
 //
 // The package starts no goroutines and reads only a clock that it is given, so a broker and the
 // simulator run the same code.
@@ -25,6 +24,16 @@
 //
 // The journal's files exist only while it has members. A broker that is idle, writes to one
 // partition or has stopped cleanly has no journal.
+//
+// # Rounds and late writes
+//
+// A member requests a round with [Member.RequestRound]. [Journal.RunRounds] takes the unflushed batches
+// of all waiting members, commits them in one frame, and reports the result to each. A round waits for
+// nothing but that fsync: it skips a log that is syncing its segment or must do so.
+//
+// A log whose flushes go to the journal appends to a buffer, as far as a [Pledger] promises disk space
+// for it. [Journal.WriteBuffers] enforces the buffers' deadline. A log that cannot write its buffer
+// cannot be synced either, so the generation with its entries is not retired.
 //
 // # Generations
 //
@@ -47,8 +56,8 @@
 //	an entry's data        its log is corrupt          its log reports a possible loss
 //	a header or end mark   all members are corrupt     all members report a possible loss
 //
-// An entry whose data is intact in the segment is not lost. As with a log's flush checkpoint, the
-// state file lags by about a second.
+// An entry whose data is intact in the segment is not lost. The segment lags by up to a second, and so
+// does the state file, like a log's flush checkpoint.
 //
 // The files are described in format.go and state.go.
 package journal

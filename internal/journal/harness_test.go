@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ type broker struct {
 	t       testing.TB
 	disk    *logtest.Disk
 	journal *journal.Journal
+	reserve *fakeReserve
 	config  log.Config
 	logs    []*log.Log
 	now     time.Time
@@ -37,6 +39,8 @@ func newBroker(t testing.TB, logs int, segmentBytes int64, cfg journal.Config) *
 	b := &broker{t: t, disk: logtest.NewDisk(log.NewMemFS()), logs: make([]*log.Log, logs), now: time.Unix(1e9, 0)}
 	require.NoError(t, log.MakeDir(b.disk, dataDir))
 	b.config = log.Config{SegmentBytes: segmentBytes, ZerosAhead: 512, Now: func() time.Time { return b.now }}
+	b.reserve = &fakeReserve{Disk: b.disk}
+	b.config.Space = log.NewSpace(b.reserve, dataDir, 0)
 	cfg.FS, cfg.Dir, cfg.ID = b.disk, dataDir, 0x1D
 	b.journal = journal.New(cfg)
 	b.journal.Enable()
@@ -44,6 +48,31 @@ func newBroker(t testing.TB, logs int, segmentBytes int64, cfg journal.Config) *
 		require.NoError(t, b.open(i))
 	}
 	return b
+}
+
+// A fakeReserve pledges up to limit bytes, but has no space to release. The logs buffer nothing while
+// the limit is 0.
+type fakeReserve struct {
+	*logtest.Disk
+	limit   atomic.Int64
+	pledged atomic.Int64
+}
+
+func (r *fakeReserve) Pledge(n int64) bool {
+	if r.pledged.Add(n) > r.limit.Load() {
+		r.pledged.Add(-n)
+		return false
+	}
+	return true
+}
+
+func (r *fakeReserve) Unpledge(n int64) { r.pledged.Add(-n) }
+
+func (r *fakeReserve) Redeem(err error, _ int64, _ float64, _ func() error) error { return err }
+
+// bufferAtRandom lets none, some or all of the logs buffer their appends.
+func (b *broker) bufferAtRandom(rng *rand.Rand) {
+	b.reserve.limit.Store([]int64{0, 8 << 10, 1 << 20, 1 << 20}[rng.Intn(4)])
 }
 
 // newBusyBroker returns a broker with three logs that have joined the journal.

@@ -148,6 +148,7 @@ func TestConcurrentOperationsWithFewFilesAreDurable(t *testing.T) {
 	forEachSeed(t, 20, func(t *testing.T, rng *rand.Rand) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBroker(t, 6, 3000, journal.Config{GenerationBytes: 2000})
+			b.bufferAtRandom(rng)
 			b.config.Files, b.config.Flushes = log.NewFileLimit(9), log.NewFlushLimit(2)
 			for i := range b.logs {
 				require.NoError(t, b.open(i))
@@ -181,6 +182,7 @@ func TestConcurrentOperationsWithFewFilesAreDurable(t *testing.T) {
 			requireBetween(t, want, want, b.restart(b.afterPowerFailure(nil)), "at the end")
 			require.NoError(t, b.close())
 			require.Empty(t, b.disk.Handles())
+			require.Zero(t, b.reserve.pledged.Load())
 		})
 	})
 }

@@ -38,10 +38,12 @@
 // The records of [Producer.SendIf] get a batch of their own, which is never pipelined.
 //
 // A partition has a goroutine only while it has batches. An uncontended call of [Producer.SendSync]
-// or [Producer.SendIf] sends its batch on the calling goroutine.
+// or [Producer.SendIf] sends its batch on the calling goroutine. While many calls of SendSync are
+// waiting, one goroutine sends the batches of all partitions that the client's own broker appends to
+// memory.
 //
 // # Source files
 //
-//   - Delivering batches: sender.go
+//   - Delivering batches: sender.go, and for many partitions at once, dispatcher.go
 //   - Conditional appends and their retries: send_if.go, condition.go
 package produce

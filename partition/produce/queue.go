@@ -17,7 +17,8 @@ import (
 // A partitionQueue accumulates the records of one partition. It has no permanent goroutine. At most
 // one goroutine at a time is the queue's sender, which delivers its batches. A caller that adds a
 // record to a queue without a sender claims that role, and either sends the batch itself or starts
-// a goroutine that remains the sender until the queue is empty.
+// a goroutine that remains the sender until the queue is empty. The role may also pass to the
+// producer's dispatcher and back.
 type partitionQueue struct {
 	producer *Producer
 	topic    *topic

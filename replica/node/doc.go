@@ -34,10 +34,10 @@
 //
 // # Slow and unresponsive disks and links
 //
-// A disk call may never return. A caller with a deadline therefore never writes or syncs. Instead it
-// waits for a worker that owns the replica, or for a flush; see append.go. Reads run on the goroutine
-// of their request, which package broker detaches from the caller. The node monitors its disk, and if
-// the disk hangs, other brokers take over; see disk_watch.go.
+// A disk call may never return. A caller with a deadline therefore never writes or syncs. Unless the log
+// can append to memory, it waits for a worker that owns the replica; see append.go. Reads run on the
+// goroutine of their request, which package broker detaches from the caller. The node monitors its disk,
+// and if the disk hangs, other brokers take over; see disk_watch.go.
 //
 // After a request times out, the next one asks for less data or has a longer timeout; see
 // fetcher.go, and callControllerAndAwaitCommit in membership.go.
@@ -46,6 +46,7 @@
 //
 //   - The addresses that a moved or copied cluster may use: addresses.go
 //   - Appends, and conditional appends: produce.go, produce_if.go
+//   - Appends that never wait, and the journal: produce_buffered.go, journal.go
 //   - Fetch sessions of consumers: read_session.go
 //   - Probes before a reassignment: confirm_replicas.go
 //   - Confirming a leader before a read: confirm_leader.go, peer_poller.go

@@ -212,6 +212,15 @@ var injectedBugs = []overlay.Bug{
 	// A generation of the journal is reused before the segments are synced.
 	{Name: "journal reused early", Seed: 19, Flags: "-journal", Edits: overlay.Replace("internal/journal/checkpoint.go",
 		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil")},
+	// A log syncs its segment while its newest batches are still in the write buffer.
+	{Name: "sync skips the write buffer", Seed: 1, Flags: "-journal", Edits: overlay.Replace("log/flush.go",
+		"err := l.drainWriteBuffer(lateWriteShare)", "err := error(nil)")},
+	// Readers see only the bytes that the segment file has.
+	{Name: "reads skip the write buffer", Seed: 1, Flags: "-journal", Edits: overlay.Replace("log/write_buffer.go",
+		"return &bufferedFile{File: s.file, log: l, segment: s}", "return s.file")},
+	// A round reports its logs as flushed without having synced the frame.
+	{Name: "round is not committed", Seed: 1, Flags: "-journal", Edits: overlay.Replace("internal/journal/round.go",
+		"j.commit(&r.frame)", "true, error(nil)")},
 	// A conditional batch is appended although the log has passed its offset.
 	{Name: "append behind a rival", Rules: "I41", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/local/produce.go",
 		"*p.ExpectedEnd != c.Log.End()", "*p.ExpectedEnd > c.Log.End()")},

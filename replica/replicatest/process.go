@@ -73,7 +73,7 @@ func openBrokerProcess(b *simBroker) (*brokerProcess, error) {
 	p.invitations = newInvitationModel(w.now)
 	p.links = newLinkMonitor(p)
 	p.tailCache = log.NewMemory(32 << 10)
-	p.diskSpace = log.NewSpace(p.fs, dataDir, reservedDiskBytes)
+	p.diskSpace = log.NewSpace(&bufferReserve{Disk: b.disk}, dataDir, reservedDiskBytes)
 	p.controller = control.New(control.Config{Session: sessionTimeout, Voters: len(w.config.voters), BalanceDelay: w.config.balanceDelay, SurvivorDelay: w.config.survivorDelay}, p.metadata)
 	var err error
 	p.dir, err = datadir.Open(datadir.Config{
@@ -204,6 +204,11 @@ func (p *brokerProcess) start() {
 func (p *brokerProcess) maintainJournal() error {
 	if !p.w.opt.Journal {
 		return nil
+	}
+	if p.w.diskRand.IntN(2) == 0 {
+		if err := p.dir.Journal().WriteBuffers(); err != nil {
+			return err
+		}
 	}
 	for range 1 + p.w.diskRand.IntN(8) {
 		if _, err := p.dir.Journal().Maintain(p.w.clock()); err != nil {

@@ -60,7 +60,7 @@ var areas = []area{
 	{
 		name:     "journal",
 		files:    []string{"internal/journal/*.go", "log/journal*.go"},
-		critical: []string{"internal/journal/checkpoint.go", "internal/journal/replay.go"},
+		critical: []string{"internal/journal/checkpoint.go", "internal/journal/replay.go", "log/write_buffer.go"},
 		tests:    []string{"internal/journal", "log -test.run=Journal", "replica/datadir -test.run=Journal"},
 	},
 	{

@@ -136,3 +136,80 @@ func TestCompactionSkipsSegmentThatDoesNotFitAndKeepsItsTombstones(t *testing.T)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, done.Tombstones)
 }
+
+func TestReservePledgesOnlyItsBufferSpace(t *testing.T) {
+	r, disk := newReserve(t)
+	require.False(t, r.Pledge(1))
+	require.NoError(t, r.SetBufferSpace(MinReserve))
+	require.EqualValues(t, 2*MinReserve, disk.Used())
+	require.True(t, r.Pledge(MinReserve))
+	require.False(t, r.Pledge(1))
+	r.Unpledge(100)
+	require.True(t, r.Pledge(100))
+
+	disk.Limit(disk.Used() + 3*MinReserve)
+	free, err := r.Room("d")
+	require.NoError(t, err)
+	require.EqualValues(t, 2*MinReserve, free, "pledged bytes count as used")
+
+	disk.Limit(disk.Used())
+	require.ErrorIs(t, r.SetBufferSpace(2*MinReserve), syscall.ENOSPC)
+	require.False(t, r.Pledge(1))
+}
+
+func TestPledgedSpaceIsNeitherLentToOthersNorTakenFromThem(t *testing.T) {
+	const pledge = 4 * MinReserve
+	r, disk := newReserve(t)
+	require.NoError(t, r.SetBufferSpace(pledge))
+	require.True(t, r.Pledge(pledge))
+	disk.Limit(disk.Used())
+	require.EqualValues(t, MinReserve/2, r.Lendable(0.5))
+	require.ErrorIs(t, writeFile(r, "d/lives.tmp", MinReserve+1), syscall.ENOSPC)
+	require.NoError(t, r.Remove("d/lives.tmp"))
+
+	write := func() error { return writeFile(r, "d/t-0/0.log", pledge) }
+	require.NoError(t, r.Redeem(write(), pledge, 0, write))
+	r.Unpledge(pledge)
+	require.EqualValues(t, MinReserve/2, r.Lendable(0.5))
+	require.False(t, r.Pledge(1), "the buffer space is lent")
+}
+
+func TestRedeemLeavesSpaceForReplayIfAnotherProgramTakesWhatItReleases(t *testing.T) {
+	const logs, pledge = 8, 64 << 10
+	r, disk := newReserve(t)
+	require.NoError(t, r.SetBufferSpace(logs*pledge))
+	require.True(t, r.Pledge(logs*pledge))
+	for range 3 * logs {
+		err := r.Redeem(syscall.ENOSPC, pledge, 0.5, func() error {
+			disk.Limit(disk.Used())
+			return syscall.ENOSPC
+		})
+		require.ErrorIs(t, err, syscall.ENOSPC)
+	}
+	require.GreaterOrEqual(t, fileSize(disk, "d/reserve"), int64(logs*pledge))
+}
+
+func TestResizeKeepsBufferSpaceAndPledges(t *testing.T) {
+	r, disk := newReserve(t)
+	resizedTo := func() int64 {
+		require.NoError(t, r.Resize(2*MinReserve, false))
+		return disk.Used() / MinReserve
+	}
+	require.EqualValues(t, 2, resizedTo())
+	require.NoError(t, r.SetBufferSpace(20*MinReserve))
+	require.EqualValues(t, 22, resizedTo())
+	require.True(t, r.Pledge(4*MinReserve))
+	require.NoError(t, r.SetBufferSpace(0))
+	require.EqualValues(t, 6, resizedTo())
+	r.Unpledge(4 * MinReserve)
+	require.EqualValues(t, 2, resizedTo())
+}
+
+func TestBufferSpaceDoesNotGrowReserveAtEachStart(t *testing.T) {
+	r, disk := newReserve(t)
+	for range 3 {
+		r.reset(fileSize(disk, "d/reserve"))
+		require.NoError(t, errors.Join(r.SetBufferSpace(0), r.SetBufferSpace(MinReserve)))
+		require.EqualValues(t, 2*MinReserve, disk.Used())
+	}
+}
