@@ -295,6 +295,9 @@ func (l *Log) Close() error {
 	l.state.tailCache.clear(true)
 	l.mu.Unlock()
 	l.producers.releaseBudget()
+	if l.journal != nil {
+		l.journal.Unregister(l)
+	}
 	if trimmed != nil {
 		err = errors.Join(err, l.trimPreallocatedOnClose(trimmed))
 		l.unpin(trimmed)

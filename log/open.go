@@ -140,6 +140,9 @@ func (l *Log) recover(o *logOpener, names []string) (*Log, Recovery, error) {
 	if l.fileLimitFS != nil {
 		l.fileLimitFS.enableEviction(l.closeIdleFiles)
 	}
+	if l.journal != nil {
+		l.journal.Register(l)
+	}
 	l.producers.useBudget(l.cfg.Memory.producerBudget)
 	return l, o.recovery, nil
 }

@@ -58,7 +58,7 @@ func TestRequestsThatBecomeRunnableTogetherShareSyncs(t *testing.T) {
 					go func() {
 						l.entry = entryOfSize(1)
 						if _, start := l.RequestRound(func(bool) {}); start {
-							f.RunRounds()
+							f.logs[0].RunRounds()
 						}
 					}()
 				}

@@ -32,7 +32,7 @@ func (b *broker) step(rng *rand.Rand) error {
 	case n < 72:
 		return b.write(i, rng.Intn(1<<rng.Intn(10)))
 	case n < 74:
-		return b.journal.WriteBuffers()
+		return b.writeBuffers()
 	case n < 78:
 		return b.append(i, 10)
 	case n < 88:

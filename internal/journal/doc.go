@@ -27,12 +27,12 @@
 //
 // # Rounds and late writes
 //
-// A member requests a round with [Member.RequestRound]. [Journal.RunRounds] takes the unflushed batches
-// of all waiting members, commits them in one frame, and reports the result to each. A round waits for
+// A member requests a round with [RoundMember.RequestRound]. A round takes the unflushed batches of
+// all waiting members, commits them in one frame, and reports the result to each. It waits for
 // nothing but that fsync: it skips a log that is syncing its segment or must do so.
 //
 // A log whose flushes go to the journal appends to a buffer, as far as a [Pledger] promises disk space
-// for it. [Journal.WriteBuffers] enforces the buffers' deadline. A log that cannot write its buffer
+// for it. [Buffers.Write] enforces the buffers' deadline. A log that cannot write its buffer
 // cannot be synced either, so the generation with its entries is not retired.
 //
 // # Generations

@@ -38,7 +38,7 @@ type fixture struct {
 }
 
 type fakeLog struct {
-	*journal.Member
+	*journal.RoundMember
 	syncs   int
 	syncErr error
 
@@ -60,11 +60,13 @@ func entryOfSize(size int) journal.Entry {
 	return journal.Entry{Extent: journal.Extent{Size: size}, Data: make([]byte, size)}
 }
 
-func (l *fakeLog) commit(size int) (bool, error) { return l.Commit(entryOfSize(size)) }
+func (l *fakeLog) commit(size int) (bool, error) {
+	return l.Commit(journal.Extent{Size: size}, make([]byte, size), 0)
+}
 
 // flush reports a flush without its data, as a log does until it has joined.
 func (l *fakeLog) flush() error {
-	_, err := l.Commit(journal.Entry{Extent: journal.Extent{Size: 1}})
+	_, err := l.Commit(journal.Extent{Size: 1}, nil, 0)
 	return err
 }
 
@@ -76,7 +78,7 @@ func newFixture(t *testing.T, logs int, cfg journal.Config) *fixture {
 	f.Enable()
 	for range logs {
 		l := new(fakeLog)
-		l.Member = f.NewMember(l)
+		l.RoundMember = journal.NewRoundMember(f.Journal, l)
 		f.logs = append(f.logs, l)
 	}
 	return f
@@ -119,7 +121,7 @@ func (f *fixture) commitTogether(sizes ...int) (committed []bool, errs []error) 
 		require.True(f.t, accepted)
 		require.Equal(f.t, i == 0, start)
 	}
-	f.RunRounds()
+	f.logs[0].RunRounds()
 	for i := range sizes {
 		errs = append(errs, f.logs[i].commitErr)
 	}

@@ -137,7 +137,7 @@ func (b *broker) startFlush(l *log.Log) <-chan error {
 		_, err := l.Flush()
 		result <- err
 	}
-	accepted, start := journal.MemberOf(l).RequestRound(func(flushed bool) {
+	accepted, start := journal.MemberOf(b.journal, l).RequestRound(func(flushed bool) {
 		if flushed {
 			result <- nil
 		} else {
@@ -148,7 +148,7 @@ func (b *broker) startFlush(l *log.Log) <-chan error {
 	case !accepted:
 		flush()
 	case start:
-		b.journal.RunRounds()
+		journal.MemberOf(b.journal, l).RunRounds()
 	}
 	return result
 }
@@ -174,6 +174,8 @@ func (b *broker) maintain(after time.Duration) error {
 		}
 	}
 }
+
+func (b *broker) writeBuffers() error { return journal.BuffersOf(b.journal).Write() }
 
 // checkpoint retires the current generation.
 func (b *broker) checkpoint() error { return errors.Join(b.maintain(0), b.maintain(time.Minute)) }

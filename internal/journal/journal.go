@@ -49,8 +49,9 @@ type Journal struct {
 	due     chan struct{}
 	syncs   syncTimer
 
-	round          round  // owned by RunRounds
-	scheduleWrites func() // nil unless UseWriteScheduler was called
+	openLogs       sync.Map // see MemberOf
+	round          round    // owned by RunRounds
+	scheduleWrites func()   // nil unless Buffers.UseScheduler was called
 
 	// These locks are held across I/O. They are channels, so that waiting for them counts as durably
 	// blocked in a synctest bubble. The order is maintenance, a log's own lock, writing, mu.
@@ -83,7 +84,7 @@ type Journal struct {
 	lastNumber     uint64
 	requests       []flushRequest // the logs that wait for the next round
 	roundsRunning  bool           // RunRounds is running, or about to be called
-	buffering      []BufferingLog // the logs that WriteBuffers must write
+	buffering      []BufferingLog // the logs that Buffers.Write must write
 	lastFlusher    *Member
 	streak         int   // consecutive flushes by lastFlusher, after its first
 	sinceWriteback int64 // bytes flushed since a log last had its turn to write back

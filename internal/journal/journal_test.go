@@ -127,12 +127,12 @@ func TestRoundSkipsLogWhoseSegmentBeginsToSyncAfterItsRequest(t *testing.T) {
 		results := make([]bool, len(b.logs))
 		for i, l := range b.logs {
 			require.NoError(t, b.append(i, 0))
-			journal.MemberOf(l).RequestRound(func(flushed bool) { results[i] = flushed })
+			journal.MemberOf(b.journal, l).RequestRound(func(flushed bool) { results[i] = flushed })
 		}
 		defer b.disk.Hold(logtest.Sync, "*.log")()
 		go b.logs[1].DeleteBefore(1)
 		synctest.Wait()
-		b.journal.RunRounds()
+		journal.MemberOf(b.journal, b.logs[0]).RunRounds()
 		require.Equal(t, []bool{true, false, true}, results)
 	})
 }

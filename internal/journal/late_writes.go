@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// WriteDelay is how long after a member has buffered its first byte [Journal.WriteBuffers] should be
+// WriteDelay is how long after a member has buffered its first byte [Buffers.Write] should be
 // called. It leaves as much time again for the writes, so that no byte stays in memory for more than a second.
 const WriteDelay = 500 * time.Millisecond
 
@@ -21,10 +21,10 @@ type Pledger interface {
 	Redeem(err error, n int64, share float64, write func() error) error
 }
 
-// BufferingLog is the part of a [Log] that keeps its newest batches in memory instead of writing its segment.
+// BufferingLog is the part of a [RoundLog] that keeps its newest batches in memory instead of writing its segment.
 type BufferingLog interface {
 	// WriteBuffer writes the buffered batches to the segment. After a transient error it keeps them, and
-	// calls [Member.ScheduleWrite] again. It is safe for concurrent use.
+	// calls [RoundMember.ScheduleWrite] again. It is safe for concurrent use.
 	WriteBuffer() error
 
 	// Buffering reports whether small appends currently go to memory. It is safe for concurrent use.
@@ -37,23 +37,18 @@ type BufferingLog interface {
 }
 
 // Buffering calls that method of the log. It returns false if m is nil.
-func (m *Member) Buffering() bool { return m != nil && m.log.Buffering() }
+func (m *RoundMember) Buffering() bool { return m != nil && m.log.Buffering() }
 
 // ReserveAppend calls that method of the log, whose writer the caller must be. It returns false if m is nil.
-func (m *Member) ReserveAppend(epoch int32, n int) bool {
+func (m *RoundMember) ReserveAppend(epoch int32, n int) bool {
 	return m != nil && m.log.ReserveAppend(epoch, n)
 }
 
 // EndAppend calls that method of the log.
-func (m *Member) EndAppend() { m.log.EndAppend() }
+func (m *RoundMember) EndAppend() { m.log.EndAppend() }
 
-// UseWriteScheduler sets the function that arranges a call of [Journal.WriteBuffers] after [WriteDelay].
-// It must not block. UseWriteScheduler must be called before Enable.
-func (j *Journal) UseWriteScheduler(schedule func()) { j.scheduleWrites = schedule }
-
-// ScheduleWrite has the log's buffer written by the next call of [Journal.WriteBuffers]. It is safe for
-// concurrent use.
-func (m *Member) ScheduleWrite() {
+// ScheduleWrite has the log's buffer written by the next call of [Buffers.Write].
+func (m *RoundMember) ScheduleWrite() {
 	j := m.journal
 	j.mu.Lock()
 	j.buffering = append(j.buffering, m.log)
@@ -64,9 +59,20 @@ func (m *Member) ScheduleWrite() {
 	}
 }
 
-// WriteBuffers writes the buffers of all logs to their segments. Calls may overlap, so a segment that
-// hangs delays no other log. The error is transient if all failures are.
-func (j *Journal) WriteBuffers() error {
+// Buffers stands for the write buffers of a journal's members.
+type Buffers struct{ journal *Journal }
+
+// BuffersOf returns the write buffers of the members of j.
+func BuffersOf(j *Journal) Buffers { return Buffers{j} }
+
+// UseScheduler sets the function that arranges a call of Write after [WriteDelay]. That function must not
+// block. UseScheduler must be called before the journal is enabled.
+func (b Buffers) UseScheduler(schedule func()) { b.journal.scheduleWrites = schedule }
+
+// Write writes all buffers to their segments. Calls may overlap, so a segment that hangs delays no other
+// log. The error is transient unless a log has failed.
+func (b Buffers) Write() error {
+	j := b.journal
 	j.mu.Lock()
 	logs := j.buffering
 	j.buffering = nil
@@ -76,9 +82,9 @@ func (j *Journal) WriteBuffers() error {
 	return errors.Join(errs...)
 }
 
-// Members returns the number of logs that have joined the journal.
-func (j *Journal) Members() int {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.members
+// Count returns the number of logs that may have a buffer.
+func (b Buffers) Count() int {
+	b.journal.mu.Lock()
+	defer b.journal.mu.Unlock()
+	return b.journal.members
 }

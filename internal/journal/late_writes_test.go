@@ -60,8 +60,8 @@ func TestBufferedBatchesSurviveKillAndPowerFailure(t *testing.T) {
 func TestWriteBuffersWritesEachLogOnceAndIsScheduledOnce(t *testing.T) {
 	b := newBufferingBroker(t)
 	scheduled := 0
-	b.journal.UseWriteScheduler(func() { scheduled++ })
-	writeBuffers := func() { require.NoError(t, b.journal.WriteBuffers()) }
+	journal.BuffersOf(b.journal).UseScheduler(func() { scheduled++ })
+	writeBuffers := func() { require.NoError(t, b.writeBuffers()) }
 	for round := range 2 {
 		require.Equal(t, 3, b.segmentWrites(writeBuffers))
 		require.Zero(t, b.reserve.pledged.Load())
@@ -90,7 +90,7 @@ func TestWriteBufferIsLimitedBySizeAndPledge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBufferingBroker(t)
-			require.NoError(t, b.journal.WriteBuffers())
+			require.NoError(t, b.writeBuffers())
 			b.reserve.limit.Store(test.limit)
 			writes := b.segmentWrites(func() { // without a cache, a batch that is not buffered takes two
 				for _, size := range test.sizes {
@@ -119,7 +119,7 @@ func TestLogWritesThroughUnlessItsFlushesGoToJournal(t *testing.T) {
 	} {
 		b := newBufferingBroker(t)
 		require.NoError(t, prepare(b))
-		require.False(t, journal.MemberOf(b.logs[0]).Buffering(), name)
+		require.False(t, journal.MemberOf(b.journal, b.logs[0]).Buffering(), name)
 		require.Positive(t, b.segmentWrites(func() { require.NoError(t, b.append(0, 0)) }), name)
 	}
 }
@@ -154,7 +154,7 @@ func TestReadersSeeBufferedBatchesAtEveryOffsetAndSize(t *testing.T) {
 	next, err := l.Scrub(0, make([]byte, 1<<20))
 	require.NoError(t, err)
 	require.Equal(t, l.End(), next)
-	require.Equal(t, 3, b.segmentWrites(func() { require.NoError(t, b.journal.WriteBuffers()) }), "reads write nothing")
+	require.Equal(t, 3, b.segmentWrites(func() { require.NoError(t, b.writeBuffers()) }), "reads write nothing")
 	require.Equal(t, readAll(), buffered)
 }
 
@@ -162,7 +162,7 @@ func TestAppendsAndReadsContinueWhileBufferIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBufferingBroker(t)
 		release := b.disk.Hold(logtest.Write, "*.log")
-		go b.journal.WriteBuffers()
+		go b.writeBuffers()
 		synctest.Wait()
 		for range 10 { // the buffer grows, and the next log would reuse its former memory
 			require.NoError(t, errors.Join(b.write(0, 2000), b.write(1, 0)))
@@ -184,7 +184,7 @@ func TestReservedAppendMakesNoDiskCall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBufferingBroker(t)
-			l, m := b.logs[0], journal.MemberOf(b.logs[0])
+			l, m := b.logs[0], journal.MemberOf(b.journal, b.logs[0])
 			require.True(t, m.ReserveAppend(1, 200))
 			require.NoError(t, meanwhile(l))
 			require.Zero(t, countCalls(b.disk, anyDiskCall, "*", func() {
@@ -201,12 +201,12 @@ func TestReservedAppendMakesNoDiskCall(t *testing.T) {
 
 func TestReserveAppendRefusesWhatNeedsTheDisk(t *testing.T) {
 	b := newBufferingBroker(t)
-	require.NoError(t, b.journal.WriteBuffers())
-	m := journal.MemberOf(b.logs[0])
+	require.NoError(t, b.writeBuffers())
+	m := journal.MemberOf(b.journal, b.logs[0])
 	require.False(t, m.ReserveAppend(2, 100), "a new epoch")
 	require.False(t, m.ReserveAppend(1, 32<<10+1), "a large batch")
 	b.logs[1].RollOnNextAppend(0)
-	require.False(t, journal.MemberOf(b.logs[1]).ReserveAppend(1, 100), "a roll")
+	require.False(t, journal.MemberOf(b.journal, b.logs[1]).ReserveAppend(1, 100), "a roll")
 
 	reserved := 0
 	for m.ReserveAppend(1, 32<<10) {
@@ -222,7 +222,7 @@ func TestFailedLateWriteKeepsBatchesInJournalAndReadable(t *testing.T) {
 	b := newBufferingBroker(t)
 	want := b.states()
 	end := b.failSegmentWrites()
-	require.True(t, log.NoRoom(b.journal.WriteBuffers()))
+	require.True(t, log.NoRoom(b.writeBuffers()))
 	require.True(t, log.NoRoom(b.checkpoint()))
 	require.True(t, log.NoRoom(b.append(0, 40<<10)))
 	require.True(t, log.NoRoom(b.logs[0].Roll()))
@@ -230,7 +230,7 @@ func TestFailedLateWriteKeepsBatchesInJournalAndReadable(t *testing.T) {
 	b.requireDurable()
 
 	end()
-	require.Equal(t, 3, b.segmentWrites(func() { require.NoError(t, b.journal.WriteBuffers()) }))
+	require.Equal(t, 3, b.segmentWrites(func() { require.NoError(t, b.writeBuffers()) }))
 	require.NoError(t, b.checkpoint())
 	require.Equal(t, want, b.states())
 	b.requireDurable()
@@ -255,7 +255,7 @@ func TestLateWriteThatFailsForAnotherReasonIsPermanent(t *testing.T) {
 	b := newBufferingBroker(t)
 	want := b.states()
 	b.disk.Inject(logtest.Fault{Op: logtest.Write, Name: "*.log", Err: errDisk})
-	require.ErrorIs(t, b.journal.WriteBuffers(), log.ErrFailed)
+	require.ErrorIs(t, b.writeBuffers(), log.ErrFailed)
 	require.ErrorIs(t, b.checkpoint(), log.ErrFailed)
 	require.Error(t, b.close())
 	require.Equal(t, want, b.restart(b.afterPowerFailure(nil)))
@@ -298,7 +298,7 @@ func TestLogThatIsClosedUnwrittenKeepsItsEntriesUntilItIsRemoved(t *testing.T) {
 	end := b.failSegmentWrites()
 	require.True(t, log.NoRoom(b.logs[0].Close()))
 	end()
-	require.NoError(t, b.journal.WriteBuffers())
+	require.NoError(t, b.writeBuffers())
 	require.EqualValues(t, 4<<10, b.reserve.pledged.Load(), "for the replay")
 	require.True(t, log.NoRoom(b.checkpoint()))
 	require.Equal(t, want, b.restart(b.afterPowerFailure(nil)))

@@ -25,16 +25,12 @@ type Log interface {
 	// SyncSegments makes everything that the log has committed durable in its segments. It must wait
 	// for a commit in progress, whose entry may be in the generation being retired.
 	SyncSegments() error
-
-	RoundLog
-	BufferingLog
 }
 
 // A Membership identifies the entries of one log. The zero value means that the log has none.
 type Membership struct{ Journal, Number uint64 }
 
-// A Member connects one log to the journal. The log must not call its methods concurrently, unless
-// their comments allow it.
+// A Member connects one log to the journal. The log must not call its methods concurrently.
 type Member struct {
 	journal *Journal
 	log     Log
@@ -48,21 +44,18 @@ type Member struct {
 // joins the journal once it is flushed often enough.
 func (j *Journal) NewMember(l Log) *Member { return &Member{journal: j, log: l} }
 
-// MemberOf returns the Member of a *log.Log, or nil if that has no journal. Package log sets it, so that
-// its public API need not know the journal.
-var MemberOf func(log any) *Member
-
 // Joined reports whether the log has joined the journal.
 func (m *Member) Joined() bool { return m.number != 0 }
 
 // Membership returns the membership of a log that has joined.
 func (m *Member) Membership() Membership { return Membership{m.journal.cfg.ID, m.number} }
 
-// Commit makes an entry durable in a frame of its own. It is for a flush outside a round, which also lets
-// a busy log join. All earlier data of the log must be durable.
+// Commit makes an extent durable in a frame of its own. It is for a flush outside a round, which also
+// lets a busy log join. All earlier data of the log must be durable. For data and unsynced, see [Entry].
 //
 // If committed is false, the log must sync the segment itself. An error matches [vfs.ErrFailed].
-func (m *Member) Commit(e Entry) (committed bool, err error) {
+func (m *Member) Commit(extent Extent, data []byte, unsynced int64) (committed bool, err error) {
+	e := Entry{Extent: extent, Data: data, Unsynced: unsynced}
 	if !m.prefersJournal(e) {
 		return false, nil
 	}

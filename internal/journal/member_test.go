@@ -52,9 +52,7 @@ func TestMembersTakeTurnsToWriteBack(t *testing.T) {
 		{"too soon after the previous turn", limit/2 - 1, limit, true},
 		{"half the limit after the previous turn", 1, limit, false},
 	} {
-		entry := entryOfSize(step.size)
-		entry.Unsynced = step.unsynced
-		committed, err := f.logs[i%2].Commit(entry)
+		committed, err := f.logs[i%2].Commit(journal.Extent{Size: step.size}, make([]byte, step.size), step.unsynced)
 		require.NoError(t, err)
 		require.Equal(t, step.committed, committed, step.name)
 	}

@@ -23,7 +23,8 @@ func (n *Node) runJournalLoop() {
 	}
 	j := n.dir.Journal()
 	j.UseClock(time.Now)
-	j.UseWriteScheduler(func() { n.workers.Go(n.writeBuffersAfterDelay) })
+	buffers := journal.BuffersOf(j)
+	buffers.UseScheduler(func() { n.workers.Go(n.writeBuffersAfterDelay) })
 	j.Enable()
 	var tick <-chan time.Time // nil while the journal is inactive
 	for {
@@ -38,7 +39,7 @@ func (n *Node) runJournalLoop() {
 			n.stopOnDiskFailure(err)
 			return
 		}
-		n.resizeBufferSpace(j.Members())
+		n.resizeBufferSpace(buffers.Count())
 		if tick = nil; active {
 			tick = time.After(journal.MaintenanceInterval)
 		}
@@ -51,7 +52,7 @@ func (n *Node) writeBuffersAfterDelay() {
 	if !sleep.For(n.ctx, journal.WriteDelay) {
 		return
 	}
-	switch err := n.dir.Journal().WriteBuffers(); {
+	switch err := journal.BuffersOf(n.dir.Journal()).Write(); {
 	case log.NoRoom(err):
 		n.markDiskFull()
 	case err != nil && !log.Transient(err):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
@@ -18,7 +17,7 @@ func (n *Node) BuffersAppends(id partition.ID) bool {
 		return false
 	}
 	r := n.viewPartition(id).replica
-	return r != nil && journal.MemberOf(r.Log).Buffering()
+	return r != nil && r.journal.Buffering()
 }
 
 // TryProduce is like [Node.StartProduce], but never waits. It appends the batch only if that succeeds at once

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/samsalog/samsa/internal/identity"
+	"github.com/samsalog/samsa/internal/journal"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/log/logtest"
 	"github.com/samsalog/samsa/partition"
@@ -206,7 +207,7 @@ func (p *brokerProcess) maintainJournal() error {
 		return nil
 	}
 	if p.w.diskRand.IntN(2) == 0 {
-		if err := p.dir.Journal().WriteBuffers(); err != nil {
+		if err := journal.BuffersOf(p.dir.Journal()).Write(); err != nil {
 			return err
 		}
 	}

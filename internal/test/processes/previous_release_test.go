@@ -30,7 +30,41 @@ func TestPreviousReleaseInteroperatesWithThisOne(t *testing.T) {
 }
 
 func TestLatestReleaseInteroperatesWithThisOne(t *testing.T) {
-	buildReleaseBinaries(t, latestRelease).testSharedCluster(t)
+	p := buildReleaseBinaries(t, latestRelease)
+	t.Run("SharesClusterAndDirectories", p.testSharedCluster)
+	t.Run("RecoversUnwrittenSegments", p.testRecoversUnwrittenSegments)
+}
+
+// The earlier release starts after a kill that has left acknowledged records only in the journal.
+func (p releaseBinaries) testRecoversUnwrittenSegments(t *testing.T) {
+	c := startMixedReleaseCluster(t, 1, []string{p.old})
+	c.restart(1, p.new, c.shutDownBroker)
+	require.NoError(t, c.client.CreateTopic(c.ctx, samsa.TopicConfig{Name: "busy", Partitions: 2}))
+	producer, err := c.client.NewProducer(samsa.ProducerConfig{Partitioner: samsa.Manual})
+	require.NoError(t, err)
+	var sent [2][]string
+	c.restart(1, p.old, func(id int) {
+		for unwritten := false; !unwritten; {
+			value := fmt.Sprintf("record %d.", len(sent[0]))
+			for part := range sent {
+				_, err := producer.Send(c.ctx, samsa.Record{Topic: "busy", Partition: samsa.PartitionID(part), Value: []byte(value)})
+				require.NoError(t, err)
+				sent[part] = append(sent[part], value)
+			}
+			segment, err := os.ReadFile(filepath.Join(c.dir, "data1", "busy-1", "00000000000000000000.log"))
+			require.NoError(t, err)
+			unwritten = !strings.Contains(string(segment), value)
+		}
+		c.kill(id)
+	})
+	for part, want := range sent {
+		var got []string
+		for rec, err := range c.client.Topic("busy").Partition(samsa.PartitionID(part)).Range(c.ctx, 0, -1) {
+			require.NoError(t, err)
+			got = append(got, string(rec.Value))
+		}
+		require.Equal(t, want, got)
+	}
 }
 
 func TestReleaseOfLevel12InteroperatesWithThisOne(t *testing.T) {
