@@ -188,10 +188,13 @@ func (m *replicaModel) leaderMayStillCountAcks(c *simReplica) bool {
 	return known < m.lostInBrokerEpoch || known == m.lostInBrokerEpoch && (m.discardedInEpoch == notDiscarded || c.State.PartitionEpoch < m.discardedInEpoch)
 }
 
-// durableEndOffset returns the offset up to which the replica must survive a restart. A process
-// crash loses nothing that was written, and a power failure loses nothing that was flushed.
+// durableEndOffset returns the offset up to which the replica must survive a restart. A power failure
+// loses nothing that was flushed. A process crash loses nothing that was appended, except in a log that
+// may buffer its appends, which nobody acknowledges before they are flushed.
 func (m *replicaModel) durableEndOffset() log.Offset {
-	if m.broker.lostPower {
+	b := m.broker
+	lostBuffer := b.w.opt.Journal && m.partition.syncsBeforeAck && !b.closedLogs
+	if b.lostPower || lostBuffer {
 		return m.flushedOffset
 	}
 	return m.logEnd()

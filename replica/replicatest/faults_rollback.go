@@ -114,6 +114,7 @@ func (w *World) restoreDisk(b *simBroker, s *diskSnapshot) {
 	w.checker.counts.DisksRolledBack++
 	w.diskRollback = diskRollback{broker: b, stalePartitions: make(map[*partitionModel]bool)}
 	b.disk, b.diskCorruptOrRolledBack = s.disk, true // an operator replaces the disk if the broker rejects it
+	b.closedLogs = false
 	for id, m := range s.savedReplicaModels {
 		b.keepModelOfLostReplica(id, b.replicaModels[id])
 		b.replicaModels[id] = &m

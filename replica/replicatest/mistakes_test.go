@@ -205,7 +205,7 @@ var injectedBugs = []overlay.Bug{
 	{Name: "balancing ignores pins", Seed: 30, Edits: overlay.Replace("replica/control/balance.go",
 		"desired := c.table.DesiredLeader(id)", "desired := s.Replicas[0]")},
 	// A log's journal entries stay valid when it is truncated or compacted, so replay restores them.
-	{Name: "journal outlives a cut", Seed: 352, Flags: "-journal", Edits: slices.Concat(
+	{Name: "journal outlives a cut", Seed: 483, Flags: "-journal", Edits: slices.Concat(
 		overlay.Replace("log/journal.go", "	l.checkpoint.membership = journal.Membership{}\n", ""),
 		overlay.Replace("log/journal.go", "	m.Leave()\n", ""),
 	)},
@@ -213,13 +213,13 @@ var injectedBugs = []overlay.Bug{
 	{Name: "journal reused early", Seed: 19, Flags: "-journal", Edits: overlay.Replace("internal/journal/checkpoint.go",
 		"j.retiring, j.unsynced = j.unsynced, nil", "j.unsynced = nil")},
 	// A log syncs its segment while its newest batches are still in the write buffer.
-	{Name: "sync skips the write buffer", Seed: 1, Flags: "-journal", Edits: overlay.Replace("log/flush.go",
+	{Name: "sync skips the write buffer", Seed: 4, Flags: "-journal", Edits: overlay.Replace("log/flush.go",
 		"err := l.drainWriteBuffer(lateWriteShare)", "err := error(nil)")},
 	// Readers see only the bytes that the segment file has.
-	{Name: "reads skip the write buffer", Seed: 1, Flags: "-journal", Edits: overlay.Replace("log/write_buffer.go",
+	{Name: "reads skip the write buffer", Seed: 3, Flags: "-journal", Edits: overlay.Replace("log/write_buffer.go",
 		"return &bufferedFile{File: s.file, log: l, segment: s}", "return s.file")},
 	// A round reports its logs as flushed without having synced the frame.
-	{Name: "round is not committed", Seed: 1, Flags: "-journal", Edits: overlay.Replace("internal/journal/round.go",
+	{Name: "round is not committed", Seed: 6, Flags: "-journal", Edits: overlay.Replace("internal/journal/round.go",
 		"j.commit(&r.frame)", "true, error(nil)")},
 	// A conditional batch is appended although the log has passed its offset.
 	{Name: "append behind a rival", Rules: "I41", Seed: 1, Flags: "-conditional", Edits: overlay.Replace("replica/local/produce.go",

@@ -270,6 +270,7 @@ func (p *brokerProcess) stop() {
 		return
 	}
 	clean := p.close(true)
+	p.broker.closedLogs = clean
 	p.w.trace("stopped", p.id, int64(boolToInt(clean)), 0)
 	p.broker.handleProcessExit(false, false)
 }
