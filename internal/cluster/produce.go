@@ -78,35 +78,6 @@ func (r *Router) awaitLocalAcks(ctx context.Context, stillLeader func() bool, aw
 	return code
 }
 
-// BuffersAppends implements [optional.BufferedAppender].
-func (r *Router) BuffersAppends(id partition.ID) bool {
-	if r.BufferLocally == nil {
-		return false
-	}
-	st, ok := r.View.State(id)
-	return ok && st.Leader == r.LocalBroker && r.BufferLocally.BuffersAppends(id)
-}
-
-// TryProduce implements [optional.BufferedAppender].
-func (r *Router) TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
-	st, ok := r.View.State(req.ID)
-	if !ok || r.BufferLocally == nil || st.Leader != r.LocalBroker || r.ctx.Err() != nil || len(r.currentWriteHolds()) > 0 {
-		return resp, nil
-	}
-	req.Epoch = st.Epoch
-	resp, awaitAcks := r.BufferLocally.TryProduce(req, batch, notify)
-	if awaitAcks == nil {
-		return resp, nil
-	}
-	stillLeader := r.sameLeaderEpoch(req.ID, st)
-	return resp, func(ctx context.Context) partition.Code {
-		if ctx.Done() == nil { // the caller has been notified
-			return awaitAcks(ctx)
-		}
-		return r.awaitLocalAcks(ctx, stillLeader, awaitAcks)
-	}
-}
-
 // sendBatch sends a batch to the partition's leader. If the leader is the client's own broker, that
 // is a direct function call without encoding.
 func (r *Router) sendBatch(ctx context.Context, st partition.State, req partition.ProduceRequest, batch log.Batch) (resp partition.ProduceResponse, err error) {

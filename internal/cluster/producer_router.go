@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/samsalog/samsa/group/consume"
+	"github.com/samsalog/samsa/internal/optional"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/partition/produce"
@@ -28,18 +29,65 @@ func (r *Router) ForProducer() *ProducerRouter {
 	return &ProducerRouter{Router: r, unacknowledged: make(map[partition.ID]struct{})}
 }
 
+var _ optional.BufferedAppender = (*ProducerRouter)(nil)
+
 // Produce implements [produce.Cluster].
 func (r *ProducerRouter) Produce(ctx context.Context, req partition.ProduceRequest, batch log.Batch) (partition.ProduceResponse, error) {
-	r.mu.Lock()
-	r.unacknowledged[req.ID] = struct{}{}
-	r.mu.Unlock()
+	r.noteRequest(req.ID)
 	resp, err := r.Router.Produce(ctx, req, batch)
-	if err == nil && !resp.Code.Retriable() {
-		r.mu.Lock()
-		delete(r.unacknowledged, req.ID)
-		r.mu.Unlock()
+	if err == nil {
+		r.noteResponse(req.ID, resp.Code)
 	}
 	return resp, err
+}
+
+// BuffersAppends implements [optional.BufferedAppender].
+func (r *ProducerRouter) BuffersAppends(id partition.ID) bool {
+	if r.BufferLocally == nil {
+		return false
+	}
+	st, ok := r.View.State(id)
+	return ok && st.Leader == r.LocalBroker && r.BufferLocally.BuffersAppends(id)
+}
+
+// TryProduce implements [optional.BufferedAppender].
+func (r *ProducerRouter) TryProduce(req partition.ProduceRequest, batch log.Batch, notify func()) (resp partition.ProduceResponse, wait func(context.Context) partition.Code) {
+	id := req.ID
+	st, ok := r.View.State(id)
+	if !ok || r.BufferLocally == nil || st.Leader != r.LocalBroker || r.ctx.Err() != nil || len(r.currentWriteHolds()) > 0 {
+		return resp, nil
+	}
+	req.Epoch = st.Epoch
+	resp, awaitAcks := r.BufferLocally.TryProduce(req, batch, notify)
+	if awaitAcks == nil {
+		return resp, nil
+	}
+	r.noteRequest(id)
+	stillLeader := r.sameLeaderEpoch(id, st)
+	return resp, func(ctx context.Context) (code partition.Code) {
+		if ctx.Done() == nil { // the caller has been notified, so there is no wait to track
+			code = awaitAcks(ctx)
+		} else {
+			code = r.awaitLocalAcks(ctx, stillLeader, awaitAcks)
+		}
+		r.noteResponse(id, code)
+		return code
+	}
+}
+
+func (r *ProducerRouter) noteRequest(id partition.ID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unacknowledged[id] = struct{}{}
+}
+
+func (r *ProducerRouter) noteResponse(id partition.ID, code partition.Code) {
+	if code.Retriable() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.unacknowledged, id)
 }
 
 // ExplainSend is [Router.Explain] for the error of a send.
@@ -55,7 +103,7 @@ func (r *ProducerRouter) ExplainSend(ctx context.Context, err error) error {
 	_, found := r.firstOutage(own)
 	switch {
 	case !found && errors.Is(err, partition.TimedOut):
-		return fmt.Errorf("%w; the leader waits for its in-sync replicas, which may be slow or unable to reach it", err)
+		return fmt.Errorf("%w; the leader waits for its disk, or for in-sync replicas that are slow or cannot reach it", err)
 	case found || failed.Unknown:
 		return r.Explain(ctx, err, own)
 	}

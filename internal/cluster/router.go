@@ -103,7 +103,6 @@ var (
 	_ optional.MetadataCache[produce.Topic] = (*Router)(nil)
 	_ optional.TopicConfigCache             = (*Router)(nil)
 	_ optional.PartitionAvailability        = (*Router)(nil)
-	_ optional.BufferedAppender             = (*Router)(nil)
 	_ optional.LinkedCluster                = (*Router)(nil)
 	_ optional.ReadPermissions              = (*Router)(nil)
 	_ idle.SilenceDetector                  = (*Router)(nil)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/samsalog/samsa"
 	"github.com/samsalog/samsa/internal/base/upgrade"
@@ -43,6 +44,7 @@ var operations = []operation{
 	{"grow", one, three, grow},
 	{"swap", three, machines, swap},
 	{"refill", three, three, refill},
+	{"busy partitions", one, one, busyPartitions},
 	{"restore into one", one, one, restore(one)},
 	{"restore into three", three, three, restore(three)},
 	{"upgrade of one", one, one, upgradeFrom("version-1-killed", one)},
@@ -99,6 +101,31 @@ func refill(ctx context.Context, s *site) func(context.Context) error {
 			return err
 		}
 		return s.broker(3).InSync(ctx)
+	}
+}
+
+// busyPartitions sends to partitions that share the journal, until they have written their buffers.
+func busyPartitions(ctx context.Context, s *site) func(context.Context) error {
+	s.mustStart(ctx, one, lone)
+	sendWaves := func(ctx context.Context, waves int) error {
+		for range waves {
+			var senders errgroup.Group
+			for range 2 * lone.Partitions {
+				senders.Go(func() error { return s.send(ctx, lone.Name) })
+			}
+			if err := senders.Wait(); err != nil {
+				return err
+			}
+		}
+		time.Sleep(time.Second)
+		return nil
+	}
+	require.NoError(s.t, sendWaves(ctx, 10))
+	return func(ctx context.Context) error {
+		if err := s.start(ctx, one...); err != nil {
+			return err
+		}
+		return sendWaves(ctx, 4)
 	}
 }
 
