@@ -73,7 +73,7 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, whole *kmsg.OffsetFetchReq
 		return resp
 	}
 	view := c.listener.router.View
-	found := slices.DeleteFunc(result.Partitions, func(p offsets.FetchAnswer) bool { return share.IsPosition(p.Commit.Metadata) })
+	found := slices.DeleteFunc(result.Partitions, func(p offsets.FetchAnswer) bool { return !p.Found || share.IsPosition(p.Commit.Metadata) })
 	isUnknown := func(id partition.ID) bool { _, known := view.TopicByID(id.Topic); return !known }
 	if slices.ContainsFunc(found, func(p offsets.FetchAnswer) bool { return isUnknown(p.ID) }) || slices.ContainsFunc(result.Pending, isUnknown) {
 		c.listener.refreshMetadata(ctx) // the topic is deleted, or too new for the cache
@@ -117,7 +117,8 @@ func (c *conn) fetchGroupOffsets(ctx context.Context, whole *kmsg.OffsetFetchReq
 	return resp
 }
 
-// committedOffsets returns all commits of a group, sorted by partition, or an error code.
+// committedOffsets returns at least the requested commits of a group, or an error code. If the request names
+// no topics, they are sorted by partition.
 func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequestGroup) (result offsets.FetchResponse, code int16) {
 	switch {
 	case c.authorize(onGroup(acl.Describe, req.Group)) != 0:
@@ -135,10 +136,35 @@ func (c *conn) committedOffsets(ctx context.Context, req kmsg.OffsetFetchRequest
 		}
 	}
 	last := c.listener.retryCoordinatorCall(ctx, func(ctx context.Context) (_ partition.Code, err error) {
-		result, err = c.listener.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember})
+		result, err = c.listener.router.FetchOffsets(ctx, offsets.FetchRequest{Group: req.Group, MemberEpoch: offsets.NoMember, Partitions: c.requestedPartitions(req.Topics)})
 		return result.Code, err
 	})
 	return result, errcode.FromSamsaGroupCode(last)
+}
+
+// maxNamedPartitions is the size of a request above which reading all of a group's commits costs no more.
+const maxNamedPartitions = 10_000
+
+// requestedPartitions returns the partitions of a request that the client may see. It returns nil, which
+// selects all commits, if the request does, or if the cached metadata may be too old to resolve it.
+func (c *conn) requestedPartitions(topics []kmsg.OffsetFetchRequestGroupTopic) []partition.ID {
+	if topics == nil {
+		return nil
+	}
+	ids := []partition.ID{}
+	for _, t := range topics {
+		if !c.aclAllows(onTopic(acl.Describe, t.Topic)) {
+			continue
+		}
+		topic, _ := c.listener.router.View.Topic(t.Topic)
+		for _, p := range t.Partitions {
+			if p < 0 || int(p) >= len(topic.Partitions) || len(ids) == maxNamedPartitions {
+				return nil
+			}
+			ids = append(ids, partition.ID{Topic: topic.ID, Partition: partition.PartitionID(p)})
+		}
+	}
+	return ids
 }
 
 // validateFetchingMember returns an error code if a group of the consumer protocol lacks the member.
