@@ -2,6 +2,7 @@ package samsatest
 
 import (
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,6 +15,9 @@ import (
 const (
 	clockCheckInterval = 400 * time.Millisecond
 	stoppedClockChecks = 4 // in a row, with the same result
+
+	// stoppedClockTimeout is how long the bubble may wait for something outside it, such as a slow server or a lock.
+	stoppedClockTimeout = 2 * time.Minute
 )
 
 // A clockWatch follows the bubble of one cluster.
@@ -23,7 +27,8 @@ type clockWatch struct {
 	repeats int
 }
 
-// check returns an error with the remedy once the clock has stopped for good.
+// check prints the cause and its remedy once the clock has stopped, and returns them as an error once it has
+// stopped for good.
 func (w *clockWatch) check() error {
 	blockers, all := dumpGoroutines().clockBlockers(w.cluster.origin.bubble)
 	if all != w.last || len(blockers) == 0 {
@@ -37,8 +42,28 @@ func (w *clockWatch) check() error {
 	if mayContinue && len(w.cluster.hooks.Endpoints.All()) == 0 {
 		return nil
 	}
-	g := blockers[0]
+	if i := slices.IndexFunc(blockers, goroutine.isKafkaClientOrListener); i >= 0 {
+		return blockers[i].stoppedClockError()
+	}
+	err := blockers[0].stoppedClockError()
+	if time.Duration(w.repeats)*clockCheckInterval >= stoppedClockTimeout {
+		return err
+	}
+	if w.repeats == stoppedClockChecks { // the test's log would not appear before its timeout
+		fmt.Fprintf(os.Stderr, "samsatest: waiting for up to %v: %v\n", stoppedClockTimeout, err)
+	}
+	return nil
+}
+
+func (g goroutine) stoppedClockError() error {
 	return fmt.Errorf("virtual time has stopped, because goroutine %d is blocked (%s); %s%s", g.id, g.state, g.clockRemedy(), g.trace())
+}
+
+// isKafkaClientOrListener reports whether a blocked goroutine belongs to Kafka code. That waits for the cluster, which
+// needs the clock, so no amount of real time ends its wait.
+func (g goroutine) isKafkaClientOrListener() bool {
+	return hasFrame(g.frames, modulePrefix+"/internal/kafka.", "github.com/IBM/sarama", "github.com/Shopify/sarama",
+		"github.com/rcrowley/go-metrics", "github.com/twmb/franz-go", "github.com/segmentio/kafka-go")
 }
 
 // clockBlockers returns the goroutines that keep a bubble's clock from advancing, and a description of all its
