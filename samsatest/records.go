@@ -55,6 +55,34 @@ func (c *Cluster) Seed(t testing.TB, topic string, recs ...Record) {
 	t.Helper()
 	k, end := c.begin(t, "Seed(%q)", topic)
 	defer end()
+	k.seedRecords(topic, nil, recs)
+}
+
+// SeedPartitioned is like [Cluster.Seed] for a service that has its own partitioner, as the tables of goka and the
+// default producers of sarama and kafka-go do. partitionOf returns the partition of a key, from 0 to partitions-1. It is
+// not called for a record without a key.
+func (c *Cluster) SeedPartitioned(t testing.TB, topic string, partitionOf func(key []byte, partitions int) int, recs ...Record) {
+	t.Helper()
+	k, end := c.begin(t, "SeedPartitioned(%q)", topic)
+	defer end()
+	if partitionOf == nil {
+		k.must(errors.New("partitionOf is nil; give the function of the service, or use Seed"))
+	}
+	k.seedRecords(topic, keyPartitioner(partitionOf), recs)
+}
+
+type keyPartitioner func(key []byte, partitions int) int
+
+// Partition implements [samsa.Partitioner].
+func (f keyPartitioner) Partition(key []byte, partitions int) (samsa.PartitionID, bool) {
+	if key == nil {
+		return 0, false
+	}
+	return samsa.PartitionID(f(key, partitions)), true
+}
+
+func (k *call) seedRecords(topic string, partitioner samsa.Partitioner, recs []Record) {
+	k.t.Helper()
 	all := make([]samsa.Record, len(recs))
 	for i, r := range recs {
 		if r.Tombstone && r.Value != "" {
@@ -62,7 +90,7 @@ func (c *Cluster) Seed(t testing.TB, topic string, recs ...Record) {
 		}
 		all[i] = r.forTopic(topic)
 	}
-	k.seed(topic, func(p *samsa.Producer) error {
+	k.seedWith(topic, partitioner, func(p *samsa.Producer) error {
 		_, err := p.SendAll(k.ctx, all)
 		return err
 	})
@@ -88,9 +116,15 @@ func SeedValues[T any](t testing.TB, c *Cluster, topic samsa.TypedTopic[T], valu
 
 func (k *call) seed(topic string, send func(*samsa.Producer) error) {
 	k.t.Helper()
+	k.seedWith(topic, nil, send)
+}
+
+// seedWith is like seed, with the topic's own hash only if partitioner is nil.
+func (k *call) seedWith(topic string, partitioner samsa.Partitioner, send func(*samsa.Producer) error) {
+	k.t.Helper()
 	k.cluster.exploration.noteInput()
 	k.requireTopic(topic)
-	p, err := k.client.NewProducer(samsa.ProducerConfig{})
+	p, err := k.client.NewProducer(samsa.ProducerConfig{Partitioner: partitioner})
 	k.must(err)
 	k.must(errors.Join(send(p), p.Close()))
 }

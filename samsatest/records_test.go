@@ -24,6 +24,21 @@ func TestCollectReturnsSeededRecords(t *testing.T) {
 	})
 }
 
+func TestSeedPartitionedUsesFunctionOfService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := samsatest.SetupConfig(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "in", Partitions: 4}}})
+		byLength := func(key []byte, partitions int) int { return partitions - len(key) }
+		recs := []samsatest.Record{{Key: "a"}, {Key: "bb"}, {Key: "ccc"}, {Key: "dddd"}}
+		c.SeedPartitioned(t, "in", byLength, recs...)
+		require.Equal(t, []samsatest.Record{recs[3], recs[2], recs[1], recs[0]}, c.Collect(t, "in", 4))
+		c.SeedPartitioned(t, "in", byLength, samsatest.Record{Value: "no key"})
+
+		failure := failureOf(t, func(t testing.TB) { c.SeedPartitioned(t, "in", byLength, samsatest.Record{Key: "eeeeee"}) })
+		require.Contains(t, failure, `SeedPartitioned("in")`)
+		require.Contains(t, failureOf(t, func(t testing.TB) { c.SeedPartitioned(t, "in", nil) }), "partitionOf is nil")
+	})
+}
+
 func TestCollectWaitsAndOrdersByPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := samsatest.SetupConfig(t, samsatest.Config{Topics: []samsa.TopicConfig{{Name: "in", Partitions: 2}}})
