@@ -50,6 +50,7 @@ const (
 	// Outage holds up one group in one topic for as long as the scenario's [Cluster.Advance], up to an hour, and extends that
 	// call by as much. It applies only if the scenario's last input is followed by exactly one Advance. If cron jobs run in
 	// that, it does not extend the call: a cron job is late without skipping a slot, and another group misses the first of several slots.
+	// See also Exploration.LongOutages.
 	Outage
 
 	// Failover kills the leader of a partition at the first call or send, and restarts it 5 s later. In other runs, a
@@ -100,6 +101,11 @@ type Exploration struct {
 	// Hangs adds a kind of Lag in which a [Request] never gets its response. The test fails unless the service gives up on it
 	// within 15 minutes, so any request without a timeout fails.
 	Hangs bool
+
+	// LongOutages adds a kind of Outage beside cron jobs, in which a group misses all slots but the last. Otherwise it is late
+	// only until the first slot has passed, which may be too short for a claim or a lease to expire. Leave it off if the
+	// scenario needs several slots after the group's work.
+	LongOutages bool
 }
 
 // Explore looks for the bugs of a service that only a fault reveals. It runs scenario without faults, and notes each handler
@@ -134,6 +140,7 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	}
 	first, second := x.observe(t)
 	injections := append(planInjections(first.sightings, second.sightings, first.consumed), first.outages...)
+	hasShortOutage := slices.ContainsFunc(injections, func(i injection) bool { return i.long }) && !slices.Contains(e.Skip, Outage)
 	injections = slices.DeleteFunc(injections, e.omits)
 	if len(injections) == 0 {
 		t.Fatal("samsatest: Explore: the scenario has no point for a fault; start the service with Deploy, use the client or endpoint that it passes, and wait for the service's work")
@@ -160,7 +167,10 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	if !t.Failed() && !x.isReplay {
 		t.Logf("samsatest: %d of %d possible runs have passed", runs-len(unreached), len(trials))
 		if runs == e.Runs && runs < len(trials) {
-			t.Log("samsatest: the others exceed the budget; set Exploration.Runs to -1 to run them all")
+			t.Log("samsatest: the others exceed the budget; set Exploration.Runs to -1 to run them all:\n" + describeOmitted(trials[runs:]))
+		}
+		if hasShortOutage && !e.LongOutages {
+			t.Log("samsatest: a cron job has shortened an Outage; set Exploration.LongOutages to let it last until the last slot")
 		}
 	}
 	if len(unreached) > 0 {
@@ -175,6 +185,7 @@ func (e Exploration) omits(i injection) bool {
 	return slices.Contains(e.Skip, faultOfAction[i.action]) ||
 		i.action == zombie && !e.Zombies ||
 		i.action == hang && !e.Hangs ||
+		i.long && !e.LongOutages ||
 		i.action == stalledRequest && e.RealTime ||
 		i.action == crashDuring && e.RealTime || // its name would vary with the call's duration
 		i.action == failover && (e.Cluster.Brokers == 1 || e.Cluster.Brokers == 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/sample"
 	"github.com/samsalog/samsa/samsatest"
 	"github.com/samsalog/samsa/service"
 )
@@ -61,4 +62,43 @@ func TestSlowRestartPassesBuildsThatAgree(t *testing.T) {
 
 func TestOutageBesideCronJobKeepsItsSlots(t *testing.T) {
 	only(samsatest.Outage).Run(t, billingScenario(true))
+}
+
+func TestLongOutageBesideCronJobKeepsItsSlots(t *testing.T) {
+	e := only(samsatest.Outage)
+	e.LongOutages = true
+	e.Run(t, billingScenario(true))
+}
+
+// claimScenario has a handler whose claim expires after five minutes, beside a cron job that runs every minute.
+func claimScenario(t *testing.T, c *samsatest.Cluster) {
+	var late atomic.Bool
+	expiry := time.Now().Add(5 * time.Minute)
+	c.Deploy(t, func(client *samsa.Client) (samsatest.Service, error) {
+		s, err := openPayments(func(string) { late.Store(time.Now().After(expiry)) })(client)
+		require.NoError(t, err)
+		s.(*service.App).Cron("poll", "* * * * *", func(context.Context, time.Time) error { return nil })
+		return s, nil
+	})
+	samsatest.SeedKeyed(t, c, trips, "a")
+	c.Advance(t, 8*time.Minute)
+	require.False(t, late.Load())
+}
+
+func TestExploreWaitsForLockOutsideItsBubble(t *testing.T) {
+	sample.SkipInPlainRun(t)
+	var outside sync.Mutex
+	outside.Lock()
+	time.AfterFunc(5*time.Second, outside.Unlock)
+	samsatest.Exploration{Runs: 1}.Run(t, func(t *testing.T, c *samsatest.Cluster) {
+		bank := newFakeBank()
+		c.Deploy(t, openPayments(func(ride string) {
+			outside.Lock()
+			defer outside.Unlock()
+			bank.chargeOnce(ride)
+		}))
+		samsatest.SeedKeyed(t, c, trips, "a")
+		c.WaitIdle(t)
+		require.Equal(t, 1, bank.count("a"))
+	})
 }

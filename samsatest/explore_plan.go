@@ -100,6 +100,7 @@ type injection struct {
 	length time.Duration // of an outage
 	inputs int           // that the scenario gives before an outage
 	end    time.Duration // of the scenario's Advance from the start of the run, if an outage must not move it
+	long   bool          // the outage lasts until the last slot of a cron job
 }
 
 // planInjections returns the faults for the points of a run, in their order. repeat has the points of another run, which
@@ -229,6 +230,32 @@ func outageBesideCron(a arrival, slots []arrival, limit time.Duration) time.Dura
 		return 0
 	}
 	return first.at - a.at + min((slots[next].at-first.at)/4, time.Minute)
+}
+
+// withLongOutages adds a longer outage for each that a cron job has shortened. It ends shortly before the job's last
+// slot, at which the job can still catch up.
+func withLongOutages(outages []injection, arrivals []arrival) []injection {
+	first := slices.IndexFunc(arrivals, func(a arrival) bool { return a.cron })
+	if first < 0 {
+		return outages
+	}
+	slots := slices.DeleteFunc(slices.Clone(arrivals), func(a arrival) bool { return a.stream != arrivals[first].stream })
+	if len(slots) < 2 {
+		return outages
+	}
+	last, previous := slots[len(slots)-1].at, slots[len(slots)-2].at
+	end := last - min((last-previous)/4, time.Minute)
+	all := slices.Clone(outages)
+	for _, i := range outages {
+		isCronJob := slices.ContainsFunc(arrivals, func(a arrival) bool { return a.cron && a.stream == i.stream })
+		length := min(end-i.delay, maxOutage).Round(time.Second)
+		if !isCronJob && length > i.length {
+			i.length = length
+			i.long = true
+			all = append(all, i)
+		}
+	}
+	return all
 }
 
 // planLags lets each group lag in each of its topics. A topic with several groups, and a group with several topics, also lag as a whole.

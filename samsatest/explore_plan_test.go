@@ -79,6 +79,46 @@ func TestPlanOutages(t *testing.T) {
 	}
 }
 
+func TestLongOutageEndsBeforeLastSlot(t *testing.T) {
+	plain, cron := stream{callPoint, "g", "a"}, stream{callPoint, "report", "slots"}
+	for name, c := range map[string]struct {
+		slots    int
+		interval time.Duration
+		want     []time.Duration
+	}{
+		"no cron job":   {0, 0, nil},
+		"one slot":      {1, time.Minute, nil},
+		"every minute":  {15, time.Minute, []time.Duration{14*time.Minute + 44*time.Second}},
+		"a whole day":   {24 * 6, 10 * time.Minute, []time.Duration{time.Hour}},
+		"no longer one": {3, time.Hour, nil},
+	} {
+		arrivals := []arrival{{plain, time.Second, false}}
+		for n := range c.slots {
+			arrivals = append(arrivals, arrival{cron, time.Duration(n+1) * c.interval, true})
+		}
+		short := planOutages(arrivals, []advance{{24 * time.Hour, 24 * time.Hour}}, 1)
+		all := withLongOutages(short, arrivals)
+		require.True(t, slices.Equal(short, all[:len(short)]), name)
+		var got []time.Duration
+		for _, i := range all[len(short):] {
+			require.Equal(t, "outage:g:a:long", i.name(), name)
+			require.Equal(t, 24*time.Hour, i.end, name)
+			got = append(got, i.length)
+		}
+		require.Equal(t, c.want, got, name)
+	}
+}
+
+func TestOmittedTrialsAreNamedByKind(t *testing.T) {
+	at := func(a action, key string) injection {
+		return injection{action: a, point: point{stream{callPoint, "g", "t"}, key, 1}}
+	}
+	trials := []trial{{at(retry, "a")}, {at(retry, "b")}, {at(crashAfter, "a")}, {at(retry, "c")}, {at(retry, "d")}, {at(retry, "a"), at(shutdown, "b")}}
+	require.Equal(t, `1 of crash-after: crash-after:call:g:t:a:1
+1 of pairs: retry:call:g:t:a:1,shutdown:call:g:t:b:1
+4 of retry: retry:call:g:t:a:1 retry:call:g:t:b:1 retry:call:g:t:c:1 ...`, describeOmitted(trials))
+}
+
 func TestSampleCoversEachActionAndStreamAndDependsOnlyOnItsSeed(t *testing.T) {
 	all := []injection{{action: lag, point: point{stream: stream{group: "g"}}}}
 	for i := range 100 {

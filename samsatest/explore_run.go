@@ -88,7 +88,8 @@ func newExploredRun(faults trial, lag time.Duration) *exploredRun {
 func (r *exploredRun) end() {
 	r.mu.Lock()
 	r.markEnded()
-	r.observed = observations{slices.Clone(r.sightings), slices.Clone(r.consumed), planOutages(r.arrivals, r.advances, r.inputs)}
+	outages := withLongOutages(planOutages(r.arrivals, r.advances, r.inputs), r.arrivals)
+	r.observed = observations{slices.Clone(r.sightings), slices.Clone(r.consumed), outages}
 	r.mu.Unlock()
 	r.background.Wait()
 }

@@ -383,6 +383,10 @@ var failingExplorations = map[string]failingExploration{
 		headline: `fails if "payment" crashes after handling "a" of "rides", and is slow to restart; the call was repeated`,
 	},
 	"late_for_its_slot": {Exploration: only(samsatest.Outage), scenario: billingScenario(false), headline: `fails if "payment" is 11m0s late in "rides"`},
+	"expired_claim": {
+		Exploration: samsatest.Exploration{Skip: only(samsatest.Outage).Skip, LongOutages: true}, scenario: claimScenario,
+		headline: `fails if "payment" is 7m45s late in "rides"`,
+	},
 	"rare_failure": {
 		scenario: func(t *testing.T, c *samsatest.Cluster) {
 			paymentScenario((*fakeBank).chargeOnce, "a")(t, c)

@@ -3,6 +3,7 @@ package samsatest
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,6 +29,9 @@ func (i injection) name() string {
 	switch i.action {
 	case lag, outage:
 		parts = []string{string(i.action), cmp.Or(i.group, "all"), cmp.Or(i.topic, "all")}
+		if i.long {
+			parts = append(parts, "long")
+		}
 	case crashDuring:
 		parts = append(parts, fmt.Sprint(i.delay.Microseconds(), "us"))
 	default:
@@ -40,6 +44,29 @@ func (i injection) name() string {
 		}
 	}
 	return strings.Join(parts, ":")
+}
+
+// describeOmitted returns a line for each kind of fault among trials that did not run, with the names of its first steps.
+func describeOmitted(trials []trial) string {
+	const maxNames = 3
+	namesByKind := make(map[string][]string)
+	for _, t := range trials {
+		kind := string(t[0].action)
+		if len(t) > 1 {
+			kind = "pairs"
+		}
+		namesByKind[kind] = append(namesByKind[kind], t.name())
+	}
+	var lines []string
+	for _, kind := range slices.Sorted(maps.Keys(namesByKind)) {
+		names := namesByKind[kind]
+		line := fmt.Sprintf("%d of %s: %s", len(names), kind, strings.Join(names[:min(len(names), maxNames)], " "))
+		if len(names) > maxNames {
+			line += " ..."
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (t trial) String() string {
