@@ -158,6 +158,9 @@ func (w *World) createTopic(t partition.TopicConfig) {
 		q.serveControllerRequest(control.CreateTopic{Config: t, Topic: id}, respond)
 	}, func(v any, err error) {
 		r, ok := v.(partition.CreateTopicResponse)
+		if r.Code == partition.InvalidReplicas && t.Replicas <= len(w.brokers) {
+			return // a broker was fenced while the request was in flight, and the next attempt waits for it
+		}
 		if ok && err == nil && r.Code != partition.OK && r.Code != partition.NotController && r.Code != partition.TopicExists { // TopicExists follows a repeated request
 			w.reportViolation("setup", "topic %+v: %v %s", t, r.Code, r.Text)
 		}
