@@ -106,6 +106,40 @@ func TestWriteBufferIsLimitedBySizeAndPledge(t *testing.T) {
 	}
 }
 
+func TestBufferFillsItsPledgeAfterBudgetHasShrunk(t *testing.T) {
+	b := newBufferingBroker(t)
+	require.NoError(t, b.writeBuffers())
+	require.Zero(t, b.segmentWrites(func() {
+		for range 2 {
+			_, err := b.logs[0].Append(1, batchOfSize(t, 2<<10))
+			require.NoError(t, err)
+			b.reserve.limit.Store(0)
+		}
+	}))
+}
+
+func TestBufferedBatchOfLeaderStaysCachedAfterItIsWritten(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	b.reserve.limit.Store(1 << 20)
+	l := b.logs[0]
+	require.Zero(t, b.segmentWrites(func() { b.writeRounds(1) }))
+	require.NoError(t, b.writeBuffers())
+	require.Zero(t, countCalls(b.disk, anyDiskCall, "*", func() {
+		_, err := l.Read(l.End()-1, l.End(), 1<<20)
+		require.NoError(t, err)
+	}))
+}
+
+func TestDeletionWaitsForFlushThatFailsWithoutBuffer(t *testing.T) {
+	b := newBusyBroker(t, journal.Config{})
+	l := b.logs[0]
+	require.NoError(t, l.Roll())
+	b.writeRounds(2)
+	b.disk.Inject(logtest.Fault{Op: logtest.Write, Name: "flushed", Err: syscall.ENOSPC})
+	require.True(t, log.NoRoom(l.DeleteBefore(1)))
+	require.Zero(t, l.Start())
+}
+
 func TestLogWritesThroughUnlessItsFlushesGoToJournal(t *testing.T) {
 	for name, prepare := range map[string]func(*broker) error{
 		"it is the only busy log": func(b *broker) (err error) {
