@@ -95,7 +95,8 @@ func (j *Journal) routeFlush(m *Member, e Entry) (toSegment bool) {
 		return true
 	}
 	// Under even load all logs reach writebackBytes together, so their turns are spaced out.
-	if j.sinceWriteback += int64(e.Size); e.Unsynced < writebackBytes || j.sinceWriteback < writebackBytes/2 {
+	j.sinceWriteback += int64(e.Size)
+	if e.Unsynced < writebackBytes || j.sinceWriteback < writebackBytes/2 {
 		return false
 	}
 	j.sinceWriteback = 0
