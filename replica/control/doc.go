@@ -123,6 +123,8 @@
 //	    internal/connectivity defines the reports.
 //	C32 A controller that too few voters can reach steps down, if real requests fail and a majority
 //	    can reach another voter. An absent broker counts towards both, with a backoff.
+//	C33 If a new partition has fewer than MinISR active replicas, the others start in the ELR, so
+//	    that it survives the loss of its first leader.
 //
 // # Source files
 //

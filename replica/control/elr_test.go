@@ -146,3 +146,62 @@ func TestIncompleteReplicaLeavesTheELR(t *testing.T) {
 		require.EqualValues(t, 3, k.partitionState(id).Leader)
 	})
 }
+
+func TestPartitionCreatedBelowMinISRSurvivesItsFirstLeader(t *testing.T) {
+	for name, create := range map[string]func(k *cluster, existing partition.ID) partition.ID{
+		"new topic": func(k *cluster, _ partition.ID) partition.ID {
+			return k.createTopic(partition.TopicConfig{Name: "rides"})
+		},
+		"added partition": func(k *cluster, existing partition.ID) partition.ID {
+			k.addPartitions(existing, 2)
+			return partition.ID{Topic: existing.Topic, Partition: 1}
+		},
+		"restored topic": func(k *cluster, _ partition.ID) partition.ID {
+			cfg := partition.TopicConfig{Name: "rides"}
+			k.restoreTopic(partition.RestoreTopicRequest{Config: cfg, Topic: uuid(50), Mark: "m"})
+			return partition.ID{Topic: uuid(50)}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := newClusterWithBrokers(t, 3)
+			k.commitRecords([]partition.Record{partition.SetLevel{Level: partition.LevelOfRestore}})
+			existing := k.createTopic(partition.TopicConfig{Name: "existing"})
+			k.killBrokers(2, 3)
+			id := create(k, existing)
+			require.Equal(t, brokerIDs(2, 3), k.partitionState(id).ELR)
+
+			k.killBrokers(1)
+			k.startBroker(2)
+			k.startBroker(3)
+			k.reportLogEnd(id, LogEnd{LastEpoch: log.NoEpoch}, 2, 3)
+			k.advanceClock(time.Minute)
+			require.Contains(t, brokerIDs(2, 3), k.partitionState(id).Leader)
+			require.Zero(t, k.partitionState(id).LossyEpoch)
+		})
+	}
+}
+
+func TestNewPartitionHasNoELRIfItCanCommit(t *testing.T) {
+	t.Run("MinISR replicas are active", func(t *testing.T) {
+		k := newClusterWithBrokers(t, 3)
+		k.killBrokers(3)
+		require.Empty(t, k.partitionState(k.createTopic(partition.TopicConfig{Name: "rides"})).ELR)
+	})
+	t.Run("MinISR is waived", func(t *testing.T) {
+		k := newClusterWithBrokers(t, 3)
+		k.killBrokers(1, 2, 3)
+		k.metadataOffset++
+		k.table.Recover(k.metadataOffset, k.table.Brokers(), nil)
+		k.startBroker(1)
+		k.startBroker(2)
+		k.killBrokers(2)
+
+		waived := k.createTopic(partition.TopicConfig{Name: "waived", MinISR: 3})
+		require.True(t, k.table.MinISRWaived(waived))
+		require.Empty(t, k.partitionState(waived).ELR)
+
+		frozen := k.createTopic(partition.TopicConfig{Name: "frozen", MinISR: 2})
+		require.False(t, k.table.MinISRWaived(frozen))
+		require.Equal(t, brokerIDs(2), k.partitionState(frozen).ELR)
+	})
+}

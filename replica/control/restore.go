@@ -40,7 +40,7 @@ func (r *restoreTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	case len(silent) > 0:
 		return r.reject(partition.NotAttempted, "a restore needs every broker to support it, and broker %d has not reported its release; start or remove it", silent[0])
 	}
-	states, members, size, reason := p.placePartitions(nil, cfg.Partitions, cfg.Replicas)
+	states, members, size, reason := p.placePartitions(nil, cfg.Partitions, cfg.Replicas, cfg.MinISR)
 	switch {
 	case reason != "":
 		return r.reject(partition.InvalidReplicas, "%s", reason)

@@ -92,7 +92,7 @@ func (r *addPartitionsHandler) respondOrPlanRecords(p *metadataPlan) any {
 			present[n] = s.Target
 		}
 	}
-	states, members, size, reason := p.placePartitions(present, r.req.Total-have, cfg.Replicas)
+	states, members, size, reason := p.placePartitions(present, r.req.Total-have, cfg.Replicas, cfg.MinISR)
 	if reason != "" {
 		return r.reject(partition.InvalidReplicas, "%s", reason)
 	}

@@ -44,7 +44,7 @@ func (r *createTopicHandler) respondOrPlanRecords(p *metadataPlan) any {
 	if rejection != nil {
 		return rejection
 	}
-	states, members, size, reason := p.placePartitions(nil, cfg.Partitions, replicas)
+	states, members, size, reason := p.placePartitions(nil, cfg.Partitions, replicas, cfg.MinISR)
 	if reason != "" {
 		return r.reject(partition.InvalidReplicas, reason)
 	}
@@ -122,7 +122,7 @@ const internalTopicErrorText = "only Samsa changes the topic " + OffsetsTopic
 // placePartitions returns the initial states of more partitions for a topic whose existing replica
 // assignments are present. All active replicas start in the ISR, because empty logs are in sync.
 // size estimates the encoded size of the result. If placement is impossible, reason explains why.
-func (p *metadataPlan) placePartitions(present [][]partition.BrokerID, more, replicas int) (states []*partition.State, members []partition.Member, size int, reason string) {
+func (p *metadataPlan) placePartitions(present [][]partition.BrokerID, more, replicas, minISR int) (states []*partition.State, members []partition.Member, size int, reason string) {
 	brokers := p.dataBrokers()
 	if len(brokers) < replicas {
 		return nil, nil, 0, fmt.Sprintf("%d replicas wanted; registered brokers: %d", replicas, len(brokers))
@@ -146,11 +146,29 @@ func (p *metadataPlan) placePartitions(present [][]partition.BrokerID, more, rep
 		}
 		s.Leader = s.ISR[0] // the first in order of leader preference
 		slices.Sort(s.ISR)
+		s.ELR = p.initialELR(&s, minISR)
 		states = append(states, &s)
-		size += 20 + 4*(len(s.Replicas)+len(s.ISR))
+		size += 20 + 4*(len(s.Replicas)+len(s.ISR)+len(s.ELR))
 	}
 	members, _ = p.withBrokerEpochs(slices.Sorted(maps.Keys(hosts))) // all hosts are registered
 	return states, members, size + 12*len(members), ""
+}
+
+// initialELR returns the ELR of a new partition (rule C33). Below MinISR nothing can be committed, so
+// the empty replicas of inactive brokers are complete. That does not hold if MinISR will be waived,
+// because too few of the brokers have registered since a recovery from a lost quorum.
+func (p *metadataPlan) initialELR(s *partition.State, minISR int) []partition.BrokerID {
+	t := p.controller.table
+	registered := filterBrokers(s.Replicas, func(id partition.BrokerID) bool {
+		b, _ := t.Broker(id)
+		return b.Epoch > partition.BrokerEpoch(t.RecoveredAt())
+	})
+	if len(s.ISR) >= minISR || len(registered) < minISR {
+		return nil
+	}
+	elr := filterBrokers(registered, func(id partition.BrokerID) bool { return !slices.Contains(s.ISR, id) })
+	slices.Sort(elr)
+	return elr
 }
 
 // dataBrokers returns the registered brokers that may get new replicas.
