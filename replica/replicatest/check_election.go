@@ -61,8 +61,19 @@ func (o *invariantChecker) checkElection(id partition.ID, p *partitionModel, old
 	}
 	p.dropCommittedRecordsFrom(min(to, p.highWatermark))
 	p.markRestoredKeysUncertain(m)
-	p.highWatermark = max(p.highWatermark, m.logStart) // records below the new leader's log start are not missing, even if an earlier election abandoned them
+	p.reinstateBelow(m.logStart)
 	m.historyVersion = p.historyVersion
+}
+
+// reinstateBelow raises the high watermark to a new leader's log start. The records below that are not
+// missing, even if an earlier election abandoned them, and a follower may not have deleted them yet.
+func (p *partitionModel) reinstateBelow(start log.Offset) {
+	for _, k := range p.abandonedBatches {
+		if k.firstOffset >= p.highWatermark && k.nextOffset <= start {
+			p.reinstatedBatches = append(p.reinstatedBatches, k)
+		}
+	}
+	p.highWatermark = max(p.highWatermark, start)
 }
 
 // checkUncleanElection checks that an operator requested an unclean election, and that no complete
@@ -141,8 +152,10 @@ func (p *partitionModel) dropCommittedRecordsFrom(to log.Offset) {
 	for len(p.committedBatches) > 0 && p.committedBatches[len(p.committedBatches)-1].nextOffset > to {
 		n := len(p.committedBatches) - 1
 		delete(p.committedOffsetByChecksum, p.committedBatches[n].checksum)
+		p.abandonedBatches = append(p.abandonedBatches, p.committedBatches[n])
 		p.committedBatches = p.committedBatches[:n]
 	}
+	p.reinstatedBatches = slices.DeleteFunc(p.reinstatedBatches, func(k batchInfo) bool { return k.nextOffset > to })
 	p.replayCommittedBatches(to)
 	clear(p.lastCommittedIndexByStream)
 	p.deletedBelow = 0 // the new leader may still have the deleted records

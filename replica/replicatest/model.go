@@ -2,6 +2,7 @@ package replicatest
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -82,16 +83,8 @@ func (m *replicaModel) committedPrefixEnd() log.Offset {
 // extendCommittedPrefix extends committedPrefixLen over further batches that equal the committed
 // ones.
 func (m *replicaModel) extendCommittedPrefix() {
-	if m.committedPrefixLen == len(m.batches) {
-		return
-	}
-	i := m.partition.findCommittedBatch(m.batches[m.committedPrefixLen].firstOffset)
-	for m.committedPrefixLen < len(m.batches) && i >= 0 && i < len(m.partition.committedBatches) {
-		if c, own := &m.partition.committedBatches[i], &m.batches[m.committedPrefixLen]; *c != *own {
-			return
-		}
+	for m.committedPrefixLen < len(m.batches) && m.partition.isCommitted(m.batches[m.committedPrefixLen]) {
 		m.committedPrefixLen++
-		i++
 	}
 }
 
@@ -184,6 +177,8 @@ type partitionModel struct {
 	highWatermark                  log.Offset // the true high watermark
 	committedBatches               []batchInfo
 	committedBatchesBeforeDataLoss [][]batchInfo               // for a compacted topic, the committed history before each lossy election
+	abandonedBatches               []batchInfo                 // were committed until a lossy election
+	reinstatedBatches              []batchInfo                 // see reinstateBelow
 	ackedEndOffset                 log.Offset                  // end offset of the latest acknowledged batch
 	logStart                       log.Offset                  // highest log start offset of any leader
 	deletedBelow                   log.Offset                  // offset below which deletion was confirmed to an operator
@@ -241,6 +236,13 @@ func (p *partitionModel) findCommittedBatch(first log.Offset) int {
 		return -1
 	}
 	return lo
+}
+
+// isCommitted reports whether a batch is part of the committed history.
+func (p *partitionModel) isCommitted(k batchInfo) bool {
+	i := p.findCommittedBatch(k.firstOffset)
+	found := i >= 0 && i < len(p.committedBatches) && p.committedBatches[i] == k
+	return found || slices.Contains(p.reinstatedBatches, k)
 }
 
 // logPrefixHashAt returns the log prefix hash of the committed history up to end, if a batch ends
