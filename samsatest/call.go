@@ -19,6 +19,8 @@ type call struct {
 	ctx     context.Context // ends at the deadline
 	begun   time.Time
 	client  *samsa.Client // used by this call only
+
+	activeDumps map[int64]int // by goroutine, the number of consecutive dumps in which it was active
 }
 
 // begin starts a call, which lasts until end is called.
@@ -49,24 +51,27 @@ func (k *call) timeout() time.Duration {
 
 // startTimeout sets k.ctx. It does not use t.Context, which has ended in a cleanup function.
 func (k *call) startTimeout() (cancel func()) {
-	if k.cluster.deployments.Load() == 0 {
+	if c := k.cluster; c.deployments.Load() == 0 && c.pauses == nil {
 		k.ctx, cancel = context.WithTimeout(context.Background(), k.timeout())
-		return cancel
+	} else {
+		k.ctx, cancel = c.pauses.withTimeout(k.timeout) // a crash during the call extends it
 	}
-	ctx, cancelCause := context.WithCancelCause(context.Background())
-	k.ctx = ctx
-	go func() { // a crash during the call extends it
-		for time.Since(k.begun) < k.timeout() && sleep.For(ctx, k.timeout()-time.Since(k.begun)) {
-		}
-		cancelCause(context.DeadlineExceeded)
-	}()
-	return func() { cancelCause(nil) }
+	return cancel
+}
+
+// withTimeout returns a context that ends after Config.Timeout.
+func (c *Cluster) withTimeout() (_ context.Context, cancel func()) {
+	if c.pauses == nil {
+		return context.WithTimeout(context.Background(), c.cfg.Timeout)
+	}
+	return c.pauses.withTimeout(func() time.Duration { return c.cfg.Timeout })
 }
 
 // must ends the test unless err is nil.
 func (k *call) must(err error) {
 	k.t.Helper()
 	if err != nil {
+		k.skipIfExcused(err)
 		k.t.Fatalf("samsatest: %s: %v", k.name, err)
 	}
 }
@@ -102,6 +107,7 @@ func (k *call) poll(check func() error) {
 			k.t.Skip("samsatest: another run has failed")
 		}
 		err := check()
+		k.skipIfInconclusive()
 		if failure := k.cluster.failure.Load(); failure != nil {
 			err = finalError{*failure}
 		}

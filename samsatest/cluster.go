@@ -84,6 +84,7 @@ type Cluster struct {
 	hooks           *testhook.Registry // shared by the clients that the application gets
 	origin          origin
 	exploration     *exploredRun // nil outside Explore
+	pauses          *pauseLog    // nil outside an exploration in real time
 	timing          timing
 	activity        activity
 	sqlTurns        sync.Map // by database, a channel that is full while a service writes to it

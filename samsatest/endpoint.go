@@ -1,7 +1,6 @@
 package samsatest
 
 import (
-	"context"
 	"errors"
 	"slices"
 
@@ -24,7 +23,7 @@ func (in *instance) endpoint() (_ testhook.Endpoint, ok bool) {
 // evictKafkaClients ends the sessions and transactions of the instance's Kafka clients, as their timeouts would.
 func (in *instance) evictKafkaClients() {
 	if e, ok := in.endpoint(); ok {
-		ctx, cancel := context.WithTimeout(context.Background(), in.deployment.cluster.cfg.Timeout)
+		ctx, cancel := in.deployment.cluster.withTimeout()
 		defer cancel()
 		e.Evict(ctx, "")
 	}

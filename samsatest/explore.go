@@ -91,6 +91,9 @@ type Exploration struct {
 
 	// RealTime runs the scenario outside a bubble, for code that stops virtual time: it uses sockets, or holds a contended
 	// mutex during a request. A run then takes about ten seconds, mostly without using the CPU, and cannot call [Cluster.Advance].
+	//
+	// Its waits count only the time in which the process runs, so a busy machine makes them longer. If a wait or the service
+	// fails, and the machine may be the cause, the run is repeated once, and then skipped as inconclusive.
 	RealTime bool
 
 	// Parallel limits the concurrent runs in RealTime. Set it to 1 if runs share a variable, a port or a database.
@@ -138,6 +141,11 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 		pkg:         testedPackage(),
 		isReplay:    slices.ContainsFunc(os.Args, replayPattern.MatchString),
 	}
+	if e.RealTime {
+		pauses, stop := watchPauses()
+		defer stop()
+		x.pauses = pauses
+	}
 	first, second := x.observe(t)
 	injections := append(planInjections(first.sightings, second.sightings, first.consumed), first.outages...)
 	hasShortOutage := slices.ContainsFunc(injections, func(i injection) bool { return i.long }) && !slices.Contains(e.Skip, Outage)
@@ -164,8 +172,10 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	if runs == 0 && x.isReplay {
 		t.Fatal("samsatest: Explore: the scenario no longer has the point that -run selects, so the replay proves nothing; run the whole test")
 	}
+	inconclusive := x.inconclusive.All()
+	passed := runs - len(unreached) - len(inconclusive)
 	if !t.Failed() && !x.isReplay {
-		t.Logf("samsatest: %d of %d possible runs have passed", runs-len(unreached), len(trials))
+		t.Logf("samsatest: %d of %d possible runs have passed", passed, len(trials))
 		if runs == e.Runs && runs < len(trials) {
 			t.Log("samsatest: the others exceed the budget; set Exploration.Runs to -1 to run them all:\n" + describeOmitted(trials[runs:]))
 		}
@@ -176,7 +186,14 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	if len(unreached) > 0 {
 		t.Logf("samsatest: %d of %d runs never reached their fault, because the scenario varies or ends before it:\n%s", len(unreached), runs, strings.Join(unreached, "\n"))
 	}
-	if runs > 0 && len(unreached) == runs && !t.Failed() {
+	if len(inconclusive) > 0 {
+		t.Logf("samsatest: %d of %d runs were inconclusive:\n%s", len(inconclusive), runs, strings.Join(inconclusive, "\n"))
+	}
+	switch {
+	case runs == 0 || passed > 0 || t.Failed():
+	case len(inconclusive) > 0:
+		t.Error("samsatest: Explore: no fault was tested, because the runs were inconclusive")
+	default:
 		t.Error("samsatest: Explore: no fault was reached")
 	}
 }

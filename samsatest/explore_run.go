@@ -26,6 +26,7 @@ type exploredRun struct {
 	names   vocabulary
 
 	conclusion string       // of its report
+	isRetry    bool         // it follows an inconclusive attempt
 	failed     bool         // set by its last cleanup
 	superseded *atomic.Bool // a run of the exploration has failed
 
@@ -54,6 +55,7 @@ type exploredRun struct {
 	delivered               map[delivery]bool   // the records of all calls
 	faulted                 map[delivery]bool   // the records of the calls that had a fault
 	repeated                bool                // one of those was delivered again
+	inconclusive            error               // the reason, or nil
 	events                  []string
 	lastEvent               event
 	firstFault              int // the index of its event
@@ -324,5 +326,5 @@ func (r *exploredRun) report(conclusion string) string {
 	if to < len(r.events) {
 		lines = append(lines, fmt.Sprintf("%12s  (%d later events)", "", len(r.events)-to))
 	}
-	return "samsatest: " + headline + "\n" + strings.Join(lines, "\n") + footer
+	return "samsatest: " + headline + "\n" + strings.Join(lines, "\n") + r.describePauses() + footer
 }

@@ -491,6 +491,7 @@ func TestExploreReportsAndReplaysFailures(t *testing.T) {
 	}
 	all := maps.Clone(failingExplorations)
 	maps.Copy(all, failingRequests)
+	maps.Copy(all, failingInRealTime)
 	for name, c := range all {
 		t.Run(name, func(t *testing.T) {
 			if os.Getenv(failingExplorationsVariable) != "" {

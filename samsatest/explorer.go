@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/samsalog/samsa/internal/base/testhook"
 )
 
 const (
@@ -35,6 +37,9 @@ type explorer struct {
 	names     vocabulary
 	usesKafka atomic.Bool
 	failed    atomic.Bool // runs in progress then end early
+
+	pauses       *pauseLog            // nil in virtual time
+	inconclusive testhook.Set[string] // the name and reason of each such run
 }
 
 // observe runs the scenario twice without faults, and twice more if it has random names.
@@ -59,12 +64,14 @@ func (x *explorer) runTwice(t *testing.T) (first, second observations) {
 	}
 	var runs [2]*exploredRun
 	x.runSubtests(t, []string{baselineName, baselineName}, len(runs), func(t *testing.T, i int) {
-		runs[i] = x.newRun(t, nil)
-		x.play(t, runs[i], conclusions[i])
+		runs[i] = x.runInRealTime(t, nil, conclusions[i])
 	})
-	if x.failed.Load() {
+	switch inconclusive := x.inconclusive.All(); {
+	case x.failed.Load():
 		t.FailNow()
-	} else if slices.Contains(runs[:], nil) {
+	case len(inconclusive) > 0:
+		t.Fatalf("samsatest: Explore: no fault was tested, because a run without faults was inconclusive:\n%s", inconclusive[0])
+	case slices.Contains(runs[:], nil):
 		t.Fatalf("samsatest: Explore: -run must also select the subtests %s.*, from which it learns the points", baselineName)
 	}
 	return runs[0].observed, runs[1].observed
@@ -97,6 +104,7 @@ func (x *explorer) runSubtests(t *testing.T, names []string, limit int, fn func(
 		})
 		if <-started {
 			runs++
+			x.delayNextRun()
 		}
 	}
 	return runs
@@ -108,43 +116,26 @@ func (x *explorer) runTrial(t *testing.T, faults trial) (missed trial) {
 	t.Helper()
 	missed = faults
 	replay := replayCommand(t.Name(), x.pkg, x.RealTime)
-	attempt := func(t *testing.T) {
-		t.Helper()
-		if r := x.runOnce(t, faults, replay); missed != nil {
-			missed = r.unreached()
-		}
+	run := x.runInBubble
+	attempts := replayAttempts
+	if x.RealTime {
+		run = x.runInRealTime
+		attempts = realTimeReplayAttempts
 	}
-	switch {
-	case !x.isReplay:
-		attempt(t)
-	case x.RealTime:
-		for range realTimeReplayAttempts {
-			if !t.Run("attempt", attempt) {
-				t.FailNow()
-			}
-		}
-	default:
-		for range replayAttempts {
-			attempt(t)
+	if !x.isReplay {
+		attempts = 1
+	}
+	for range attempts {
+		r := run(t, faults, replay)
+		if missed != nil {
+			missed = r.unreached()
 		}
 	}
 	return missed
 }
 
-// runOnce runs the scenario with the faults. If it fails, runOnce reports its events and the conclusion, and ends the test.
-func (x *explorer) runOnce(t *testing.T, faults trial, conclusion string) *exploredRun {
-	t.Helper()
-	if !x.RealTime {
-		return x.runInBubble(t, faults, conclusion)
-	}
-	r := x.newRun(t, faults)
-	if x.play(t, r, conclusion); t.Failed() {
-		t.FailNow()
-	}
-	return r
-}
-
-// runInBubble abandons the bubble if its clock stops.
+// runInBubble runs the scenario with the faults. If it fails, runInBubble reports its events and the conclusion, and ends
+// the test. It abandons the bubble if its clock stops.
 func (x *explorer) runInBubble(t *testing.T, faults trial, conclusion string) *exploredRun {
 	t.Helper()
 	var run atomic.Pointer[exploredRun]
@@ -211,6 +202,7 @@ func (x *explorer) newRun(t *testing.T, faults trial) *exploredRun {
 		r.cluster = start(t, cfg)
 	}
 	r.cluster.exploration = r
+	r.cluster.pauses = x.pauses
 	r.cluster.prepareForServices(t)
 	return r
 }

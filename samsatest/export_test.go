@@ -2,6 +2,8 @@ package samsatest
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/transport"
@@ -34,4 +36,13 @@ func (c *Cluster) Connect(ctx context.Context) (err error) {
 		c.client, err = c.Dial(ctx)
 	}
 	return err
+}
+
+// BeginWithPause pretends that the cluster's run in real time began long before all others, with a pause.
+func (c *Cluster) BeginWithPause(d time.Duration) {
+	began := time.Unix(0, 0)
+	c.exploration.began = began
+	c.pauses.mu.Lock()
+	defer c.pauses.mu.Unlock()
+	c.pauses.pauses = slices.Insert(c.pauses.pauses, 0, pause{from: began, until: began.Add(d)})
 }

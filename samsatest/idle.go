@@ -34,7 +34,7 @@ import (
 //   - In Explore or a bubble, no deployed Kafka client has fetched or produced a record for 10 s. One that
 //     neither commits nor rejoins its group counts as idle after a minute.
 //
-// In real time, those three periods are 6 s, 1.5 s and 15 s.
+// In real time, those three periods are 6 s, 1.5 s and 15 s. [Explore] counts only the time in which the process runs.
 //
 // It does not wait for paused partitions, for the records of a paused group, for scheduled records
 // that are not due, for groups without members, or for a consumer that the calling goroutine reads or
@@ -57,7 +57,7 @@ func (k *call) waitIdle() {
 		if err != nil {
 			return err
 		}
-		deadline := k.begun.Add(k.timeout())
+		deadline := time.Now().Add(k.timeout() - k.cluster.pauses.since(k.begun))
 		for _, w := range s.retries {
 			if w.Due.After(deadline) {
 				return finalf("%s, which is after the timeout of %v; if the failure is intended, shorten the handler's Backoff or raise Config.Timeout, or call Advance instead", w, k.timeout())
@@ -66,9 +66,7 @@ func (k *call) waitIdle() {
 		if len(s.retries) > 0 {
 			return errors.New(s.retries[0].String())
 		}
-		for _, lag := range s.abandoned {
-			fmt.Fprintln(k.t.Output(), "samsatest: WaitIdle has given up on", lag)
-		}
+		k.giveUpOn(s.abandoned)
 		return nil
 	})
 }
@@ -85,7 +83,7 @@ func (k *call) stableSurvey() (*survey, error) {
 		return nil, err
 	}
 	if hasWaitedForAll := inBubble() && k.cluster.hasKafkaServices(); !hasWaitedForAll {
-		if err := dumpGoroutines().checkInactive(k.cluster.origin); err != nil {
+		if err := k.checkInactive(); err != nil {
 			return nil, err
 		}
 	}
@@ -99,14 +97,36 @@ func (k *call) stableSurvey() (*survey, error) {
 	return second, k.checkTopicWaits()
 }
 
-// checkInactive returns an error if one of the test's goroutines is active.
-func (d *goroutineDump) checkInactive(o origin) error {
-	for _, g := range d.active(o) {
-		if !hasFrame(g.frames, pollFunc) { // a parallel subtest may be waiting too
-			return fmt.Errorf("goroutine %d, started at %s, is still active (%s)", g.id, g.creator.location, g.state)
+// checkInactive returns an error if one of the test's goroutines is active. It names the one that has been so for longest.
+func (k *call) checkInactive() error {
+	previous := k.activeDumps
+	k.activeDumps = make(map[int64]int)
+	var longest activeGoroutineError
+	for _, g := range k.cluster.goroutines().working(k.cluster.origin) {
+		dumps := previous[g.id] + 1
+		k.activeDumps[g.id] = dumps
+		if dumps > longest.dumps {
+			longest = activeGoroutineError{g, dumps}
 		}
 	}
-	return nil
+	if longest.dumps == 0 {
+		return nil
+	}
+	return &longest
+}
+
+type activeGoroutineError struct {
+	goroutine
+	dumps int // consecutive ones in which it was active
+}
+
+func (e *activeGoroutineError) Error() string {
+	return fmt.Sprintf("goroutine %d, started at %s, is still active (%s)", e.id, e.creator.location, e.state)
+}
+
+// working returns the test's active goroutines, without those of parallel subtests that are waiting too.
+func (d *goroutineDump) working(o origin) []goroutine {
+	return slices.DeleteFunc(d.active(o), func(g goroutine) bool { return hasFrame(g.frames, pollFunc) })
 }
 
 // A survey is one pass over the producers, consumers, handlers and groups of a cluster.
@@ -260,7 +280,7 @@ func (c *Cluster) surveyConsumers(ctx context.Context) (all []consumerState, _ e
 		}
 		con := consumerState{ConsumerState: consumer.State()}
 		if con.unattended = con.Reader == self; !con.unattended && con.Reader != 0 && !con.Reading {
-			_, alive := dumpGoroutines().byID[con.Reader]
+			_, alive := c.goroutines().byID[con.Reader]
 			con.unattended = !alive
 		}
 		switch {

@@ -47,9 +47,9 @@ type moment struct{ latest atomic.Pointer[time.Time] }
 
 func (m *moment) touch() { m.latest.Store(new(time.Now())) }
 
-func (m *moment) isWithin(d time.Duration) bool {
+func (c *Cluster) isWithin(m *moment, d time.Duration) bool {
 	at := m.latest.Load()
-	return at != nil && time.Since(*at) < d
+	return at != nil && c.pauses.since(*at) < d
 }
 
 func (c *Cluster) hasKafkaServices() bool {
@@ -63,14 +63,14 @@ func (c *Cluster) hasUnobservedWork() bool {
 
 // progressedWithin reports whether the call has begun, or a service has made progress, in the last d.
 func (k *call) progressedWithin(d time.Duration) bool {
-	return time.Since(k.begun) < d || k.cluster.activity.progress.isWithin(d)
+	return k.cluster.pauses.since(k.begun) < d || k.cluster.isWithin(&k.cluster.activity.progress, d)
 }
 
 // hasGivenUp reports whether the deployed Kafka clients have been silent for so long that they have stopped working, or
 // do not commit their last records. The scenario's assertions tell which.
 func (k *call) hasGivenUp() bool {
 	c := k.cluster
-	return !k.progressedWithin(c.timing.giveUp) && !c.activity.output.isWithin(c.timing.giveUp)
+	return !k.progressedWithin(c.timing.giveUp) && !c.isWithin(&c.activity.output, c.timing.giveUp)
 }
 
 // checkUnobserved returns an error if a Kafka client or a service's own goroutine may still be working.
@@ -81,14 +81,18 @@ func (k *call) checkUnobserved() error {
 			return err
 		}
 	}
-	if c.hasUnobservedWork() && c.activity.fault.isWithin(c.timing.afterFault) {
+	if c.hasUnobservedWork() && c.isWithin(&c.activity.fault, c.timing.afterFault) {
 		return errors.New("a service may still retry after a fault")
 	}
 	if !c.hasKafkaServices() || c.exploration == nil && !inBubble() {
 		return nil
 	}
+	quiet := c.timing.quiet
+	if paused, _ := c.pausesOfRun(); paused >= noticeablePause { // a request may have timed out, as after a fault
+		quiet = c.timing.afterFault
+	}
 	// A service may also produce periodically, so that alone ends no wait for good.
-	if k.progressedWithin(c.timing.quiet) || c.activity.output.isWithin(c.timing.quiet) && k.progressedWithin(c.timing.giveUp) {
+	if k.progressedWithin(quiet) || c.isWithin(&c.activity.output, quiet) && k.progressedWithin(c.timing.giveUp) {
 		return errors.New("a Kafka client keeps fetching records or rejoining its group")
 	}
 	return nil
@@ -100,22 +104,46 @@ func (k *call) checkEndpoint(e testhook.Endpoint) error {
 		return nil
 	}
 	state := e.State()
-	mayWait := deployed || time.Since(k.begun) < k.cluster.cfg.Timeout/2 // the test's own clients may never pause
+	mayWait := deployed || k.cluster.pauses.since(k.begun) < k.cluster.cfg.Timeout/2 // the test's own clients may never pause
 	switch {
 	case mayWait && state.InFlight != "":
 		return fmt.Errorf("a Kafka client is waiting for the response to %s", state.InFlight)
-	case mayWait && time.Since(state.ConnectedAt) < joinWait && k.progressedWithin(k.cluster.timing.giveUp):
+	case mayWait && k.cluster.pauses.since(state.ConnectedAt) < joinWait && k.progressedWithin(k.cluster.timing.giveUp):
 		return errors.New("a Kafka client has connected, and may be about to join a group")
-	case !deployed || k.hasGivenUp():
+	case k.hasGivenUp():
 		return nil
 	}
+	return checkJoined(e)
+}
+
+// checkJoined returns an error if a running instance has joined fewer groups than another of its service.
+func checkJoined(e testhook.Endpoint) error {
+	in, deployed := e.Process.(*instance)
+	if !deployed || in.IsDead() {
+		return nil
+	}
+	joined := e.State().Groups
 	d := in.deployment
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if state.Groups < d.kafkaGroups {
+	if joined < d.kafkaGroups {
 		return fmt.Errorf("%s has not joined all groups of its service", in.name)
 	}
 	return nil
+}
+
+// giveUpOn ends a wait although some Kafka clients have not joined their groups, or have left the given lags.
+func (k *call) giveUpOn(lags []string) {
+	k.t.Helper()
+	for _, e := range k.cluster.hooks.Endpoints.All() {
+		if err := checkJoined(e); err != nil {
+			k.skipIfExcused(err)
+		}
+	}
+	for _, lag := range lags {
+		k.skipIfExcused(errors.New("it has given up on " + lag))
+		fmt.Fprintln(k.t.Output(), "samsatest: WaitIdle has given up on", lag)
+	}
 }
 
 // silentMembers returns the IDs of the members for whose commits the call no longer waits.

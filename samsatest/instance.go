@@ -140,8 +140,11 @@ func (in *instance) handleExit(err error) {
 	var exits int
 	d.withLock(func() { d.exits++; exits = d.exits })
 	if panicked || c.recoveryTime.Load() == 0 || exits > maxExits {
-		c.failInBackground(d.t, fmt.Errorf("%s has failed: %w", in.name, err))
-		return
+		failure := fmt.Errorf("%s has failed: %w", in.name, err)
+		if panicked || exits > maxExits || !c.excuse(failure) {
+			c.failInBackground(d.t, failure)
+			return
+		}
 	}
 	in.failed.Store(true)
 	in.crash()
@@ -219,7 +222,7 @@ func (in *instance) members() (all []testhook.Consumer) {
 // evict removes disconnected consumers from their groups, as the end of their sessions would. If that fails, the sessions
 // do end.
 func (c *Cluster) evict(consumers []testhook.Consumer) {
-	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.Timeout)
+	ctx, cancel := c.withTimeout()
 	defer cancel()
 	client, err := c.dialUnobserved(ctx)
 	if err != nil {

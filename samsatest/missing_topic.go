@@ -55,8 +55,8 @@ func (k *call) requireTopic(name string) (topic partition.Topic) {
 
 // mayCreateTopics reports whether one of the test's goroutines may be about to create a topic.
 func (c *Cluster) mayCreateTopics() bool {
-	dump := dumpGoroutines()
-	return dump.checkInactive(c.origin) != nil || dump.hasBlockedService(c.origin)
+	dump := c.goroutines()
+	return len(dump.working(c.origin)) > 0 || dump.hasBlockedService(c.origin)
 }
 
 // unhashedRoles are the roles whose names an application may also choose for its own topics.
@@ -118,8 +118,8 @@ func (c *Cluster) watchTopicWaits(ctx context.Context, t testing.TB) {
 			if len(waits) == 0 {
 				break
 			}
-			dump := dumpGoroutines()
-			if len(dump.active(c.origin)) > 0 || time.Since(begun) < c.cfg.Timeout && dump.hasBlockedService(c.origin) {
+			dump := c.goroutines()
+			if len(dump.active(c.origin)) > 0 || c.pauses.since(begun) < c.cfg.Timeout && dump.hasBlockedService(c.origin) {
 				continue
 			}
 			client, err := c.dialUnobserved(ctx)

@@ -69,6 +69,14 @@ func (*store) block(ctx context.Context, _, _ []byte) error {
 	return ctx.Err()
 }
 
+// putOrSpin keeps a thread busy after an error, until the service is stopped.
+func (s *store) putOrSpin(ctx context.Context, key, value []byte) error {
+	err := s.put(ctx, key, value)
+	for err != nil && ctx.Err() == nil {
+	}
+	return err
+}
+
 func (s *store) require(t *testing.T, key, want string) {
 	t.Helper()
 	got, err := s.get(t.Context(), []byte(key))
@@ -159,6 +167,12 @@ func only(fault samsatest.Fault) (e kafkatest.Exploration) {
 
 var realTime = kafkatest.Exploration{RealTime: true}
 
+func inRealTime(fault samsatest.Fault) kafkatest.Exploration {
+	e := only(fault)
+	e.RealTime = true
+	return e
+}
+
 func hasSynctestsTag() bool {
 	info, _ := debug.ReadBuildInfo()
 	return slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool { return strings.Contains(s.Value, "synctests") })
@@ -178,16 +192,23 @@ func TestExploreRaisesNoFalseAlarm(t *testing.T) {
 		kafkatest.Exploration
 		scenario scenario
 	}{
-		"franz":                   {scenario: billsAll(billing.onFranz, "")},
-		"franz_consumer_protocol": {scenario: billsAll(billing.onConsumerProtocol, "")},
-		"franz_transactions":      {scenario: billsOnce(billing.inTransactions)},
-		"franz_rounds":            {only(samsatest.Rebalance), mergesRounds(billing.onFranz, false)},
-		"kafkago":                 {scenario: billsAll(billing.onKafkaGo, "")},
-		"kafkago_background":      {scenario: billsAll(billing.onKafkaGo, "background requests")},
-		"kafkago_rounds":          {only(samsatest.Crash), mergesRounds(billing.onKafkaGo, false)},
-		"real_franz":              {realTime, billsAll(billing.onFranz, "")},
-		"real_kafkago":            {realTime, billsAll(billing.onKafkaGo, "no dialer")},
-		"real_sarama":             {realTime, billsAll(billing.onSarama, "")},
+		"franz":                        {scenario: billsAll(billing.onFranz, "")},
+		"franz_consumer_protocol":      {scenario: billsAll(billing.onConsumerProtocol, "")},
+		"franz_transactions":           {scenario: billsOnce(billing.inTransactions)},
+		"franz_rounds":                 {only(samsatest.Rebalance), mergesRounds(billing.onFranz, false)},
+		"kafkago":                      {scenario: billsAll(billing.onKafkaGo, "")},
+		"kafkago_background":           {scenario: billsAll(billing.onKafkaGo, "background requests")},
+		"kafkago_rounds":               {only(samsatest.Crash), mergesRounds(billing.onKafkaGo, false)},
+		"real_franz":                   {realTime, billsAll(billing.onFranz, "")},
+		"real_franz_consumer_protocol": {realTime, billsAll(billing.onConsumerProtocol, "")},
+		"real_franz_transactions":      {realTime, billsOnce(billing.inTransactions)},
+		"real_franz_rounds":            {inRealTime(samsatest.Rebalance), mergesRounds(billing.onFranz, false)},
+		"real_kafkago_background":      {realTime, billsAll(billing.onKafkaGo, "background requests")},
+		"real_kafkago_rounds":          {inRealTime(samsatest.Shutdown), mergesRounds(billing.onKafkaGo, false)},
+		"real_sarama_manual_commit":    {realTime, billsAll(billing.onSarama, "manual commit")},
+		"real_sarama_sticky":           {realTime, billsAll(billing.onSarama, "sticky")},
+		"real_kafkago":                 {realTime, billsAll(billing.onKafkaGo, "no dialer")},
+		"real_sarama":                  {realTime, billsAll(billing.onSarama, "")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipIfUnsupported(t, c.Exploration)
@@ -205,25 +226,32 @@ var failingExplorations = map[string]struct {
 	scenario scenario
 	pattern  string
 }{
-	"franz_async_crash":        {only(samsatest.Crash), billsAll(billing.onFranz, "async"), `fails if the service crashes`},
-	"franz_async_stop":         {only(samsatest.Shutdown), billsAll(billing.onFranz, "async"), `fails if .* is stopped cleanly`},
-	"franz_no_transactions":    {only(samsatest.Crash), billsOnce(billing.onFranz), `fails if "billing" crashes after fetching "a" of "orders"`},
-	"franz_check_then_act":     {only(samsatest.Rebalance), billsAllWith(billing.onFranz, "", (*store).checkThenAdd), `fails if "billing" stalls`},
-	"franz_stale_cache":        {only(samsatest.Rebalance), mergesRounds(billing.onFranz, true), `fails if "billing" hands partitions`},
-	"franz_without_tag":        {scenario: billsAll(billing.onFranz, ""), pattern: `run go test -tags synctests`},
-	"kafkago_commit_first":     {only(samsatest.Crash), billsAll(billing.onKafkaGo, "commit first"), `fails if .* crashes`},
-	"kafkago_no_acks":          {only(samsatest.LostResponse), billsAll(billing.onKafkaGo, "no acks"), `fails if the service .* sending`},
-	"kafkago_ignored_error":    {only(samsatest.LostResponse), billsAll(billing.onKafkaGo, "ignored error"), `fails if the service is refused while sending`},
-	"kafkago_duplicate":        {only(samsatest.LostResponse), billsOnce(billing.onKafkaGo), `fails if the service gets no response after sending`},
-	"kafkago_no_dialer":        {scenario: billsAll(billing.onKafkaGo, "no dialer"), pattern: `virtual time has stopped.*Endpoint.Dial`},
-	"kafkago_shared_endpoint":  {scenario: bypassesItsEndpoint, pattern: `no deployed service has used its Endpoint`},
-	"franz_canceled_at_revoke": {only(samsatest.Rebalance), billsAll(billing.dropsWorkAtRevoke, ""), `hands partitions to a second instance while requesting "put"`},
-	"kafkago_leader_ack":       {only(samsatest.Failover), billsAll(billing.onKafkaGo, "leader ack"), `fails if a leader fails before it replicates`},
-	"kafkago_stuck":            {scenario: billsAllWith(billing.onKafkaGo, "", (*store).block), pattern: `WaitIdle has given up on group "billing", which has not committed`},
-	"sarama_in_bubble":         {scenario: billsAll(billing.onSarama, ""), pattern: `sarama must run in real time`},
-	"real_sarama_newest":       {realTime, billsAll(billing.onSarama, "newest"), `fails if`},
-	"real_sarama_workers":      {realTime, billsAll(billing.onSarama, "workers"), `fails if`},
-	"real_sarama_session":      {realTime, billsAll(billing.onSarama, "one session"), `returns without an error, and is not restarted`},
+	"franz_async_crash":          {only(samsatest.Crash), billsAll(billing.onFranz, "async"), `fails if the service crashes`},
+	"franz_async_stop":           {only(samsatest.Shutdown), billsAll(billing.onFranz, "async"), `fails if .* is stopped cleanly`},
+	"franz_no_transactions":      {only(samsatest.Crash), billsOnce(billing.onFranz), `fails if "billing" crashes after fetching "a" of "orders"`},
+	"franz_check_then_act":       {only(samsatest.Rebalance), billsAllWith(billing.onFranz, "", (*store).checkThenAdd), `fails if "billing" stalls`},
+	"franz_stale_cache":          {only(samsatest.Rebalance), mergesRounds(billing.onFranz, true), `fails if "billing" hands partitions`},
+	"franz_without_tag":          {scenario: billsAll(billing.onFranz, ""), pattern: `run go test -tags synctests`},
+	"kafkago_commit_first":       {only(samsatest.Crash), billsAll(billing.onKafkaGo, "commit first"), `fails if .* crashes`},
+	"kafkago_no_acks":            {only(samsatest.LostResponse), billsAll(billing.onKafkaGo, "no acks"), `fails if the service .* sending`},
+	"kafkago_ignored_error":      {only(samsatest.LostResponse), billsAll(billing.onKafkaGo, "ignored error"), `fails if the service is refused while sending`},
+	"kafkago_duplicate":          {only(samsatest.LostResponse), billsOnce(billing.onKafkaGo), `fails if the service gets no response after sending`},
+	"kafkago_no_dialer":          {scenario: billsAll(billing.onKafkaGo, "no dialer"), pattern: `virtual time has stopped.*Endpoint.Dial`},
+	"kafkago_shared_endpoint":    {scenario: bypassesItsEndpoint, pattern: `no deployed service has used its Endpoint`},
+	"franz_canceled_at_revoke":   {only(samsatest.Rebalance), billsAll(billing.dropsWorkAtRevoke, ""), `hands partitions to a second instance while requesting "put"`},
+	"kafkago_leader_ack":         {only(samsatest.Failover), billsAll(billing.onKafkaGo, "leader ack"), `fails if a leader fails before it replicates`},
+	"kafkago_stuck":              {scenario: billsAllWith(billing.onKafkaGo, "", (*store).block), pattern: `WaitIdle has given up on group "billing", which has not committed`},
+	"sarama_in_bubble":           {scenario: billsAll(billing.onSarama, ""), pattern: `sarama must run in real time`},
+	"real_franz_async":           {realTime, billsAll(billing.onFranz, "async"), `fails if`},
+	"real_franz_no_transactions": {inRealTime(samsatest.Crash), billsOnce(billing.onFranz), `fails if .* crashes`},
+	"real_franz_stale_cache":     {inRealTime(samsatest.Rebalance), mergesRounds(billing.onFranz, true), `fails if`},
+	"real_kafkago_commit_first":  {inRealTime(samsatest.Crash), billsAll(billing.onKafkaGo, "commit first"), `fails if .* crashes`},
+	"real_kafkago_ignored_error": {inRealTime(samsatest.LostResponse), billsAll(billing.onKafkaGo, "ignored error"), `fails if .* sending`},
+	"real_kafkago_stuck":         {realTime, billsAllWith(billing.onKafkaGo, "", (*store).block), `WaitIdle has given up on group "billing"`},
+	"real_sarama_spinning":       {inRealTime(samsatest.LostResponse), billsAllWith(billing.onSarama, "", (*store).putOrSpin), `(?s)is still active.*fails if`},
+	"real_sarama_newest":         {realTime, billsAll(billing.onSarama, "newest"), `fails if`},
+	"real_sarama_workers":        {realTime, billsAll(billing.onSarama, "workers"), `fails if`},
+	"real_sarama_session":        {realTime, billsAll(billing.onSarama, "one session"), `returns without an error, and is not restarted`},
 }
 
 // runFailing runs tests of this binary in a subprocess, in which they must fail.

@@ -152,6 +152,10 @@ func (b billing) onSarama(ctx context.Context) error {
 	if b.variant != "newest" {
 		cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
 	}
+	if b.variant == "sticky" {
+		cfg.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{sarama.NewBalanceStrategySticky()}
+	}
+	cfg.Consumer.Offsets.AutoCommit.Enable = b.variant != "manual commit"
 	producer, err := sarama.NewSyncProducer(b.kafka.Addrs(), cfg)
 	if err != nil {
 		return err
@@ -170,6 +174,9 @@ func (b billing) onSarama(ctx context.Context) error {
 			return err
 		}
 		s.MarkMessage(order, "")
+		if b.variant == "manual commit" {
+			s.Commit()
+		}
 		return nil
 	}
 	handler := claimFunc(func(s sarama.ConsumerGroupSession, c sarama.ConsumerGroupClaim) error {

@@ -1,0 +1,136 @@
+package samsatest
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// This file makes the runs in real time. Such a run is inconclusive if it would fail for a reason that may
+// be the machine's fault. Nothing can take back the failure of a test, so that must be decided before
+// the scenario reaches its assertions.
+
+const (
+	realTimeAttempts = 2
+
+	// A run is on a busy machine once its pauses add up to noticeablePause. A disruptivePause can expire the requests
+	// and sessions of a correct service.
+	noticeablePause = time.Second
+	disruptivePause = 3 * time.Second
+
+	// Runs start startInterval apart, plus the pauses of the last startWindow.
+	startInterval = 20 * time.Millisecond
+	startWindow   = 2 * time.Second
+
+	// hungDumps is the number of consecutive dumps in which a goroutine must be active to count as hung.
+	hungDumps = 10
+)
+
+// runInRealTime runs the scenario in a subtest, and again if that is inconclusive. It returns only if an
+// attempt has passed, and otherwise fails or skips t.
+func (x *explorer) runInRealTime(t *testing.T, faults trial, conclusion string) *exploredRun {
+	t.Helper()
+	var reason error
+	for attempt := range realTimeAttempts {
+		var r *exploredRun
+		completed := false
+		passed := t.Run("attempt", func(t *testing.T) {
+			r = x.newRun(t, faults)
+			r.isRetry = attempt > 0
+			x.play(t, r, conclusion)
+			completed = true
+		})
+		if !passed {
+			t.FailNow()
+		}
+		reason = r.whyInconclusive()
+		if reason == nil && completed {
+			return r
+		}
+		if reason == nil {
+			t.SkipNow()
+		}
+	}
+	x.inconclusive.Add(fmt.Sprintf("%s: %v", t.Name(), reason))
+	t.Skipf("samsatest: the run was inconclusive in %d attempts: %v", realTimeAttempts, reason)
+	return nil
+}
+
+// delayNextRun keeps the runs from starting faster than a busy machine can serve them.
+func (x *explorer) delayNextRun() {
+	if x.Parallel > 1 {
+		paused, _ := x.pauses.pausedSince(time.Now().Add(-startWindow))
+		time.Sleep(startInterval + paused)
+	}
+}
+
+// pausesOfRun returns the total length of the pauses in the cluster's run, and that of the longest. c may be nil.
+func (c *Cluster) pausesOfRun() (total, longest time.Duration) {
+	if c == nil || c.pauses == nil {
+		return 0, 0
+	}
+	return c.pauses.pausedSince(c.exploration.began)
+}
+
+// whyInconclusive returns nil unless the run is inconclusive. r may be nil.
+func (r *exploredRun) whyInconclusive() error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.inconclusive
+}
+
+// excuse makes the run inconclusive, and returns true, if the machine may have caused a failure. Short pauses
+// excuse only the first attempt, or a service that hangs would never fail on a busy machine.
+func (c *Cluster) excuse(failure error) bool {
+	r := c.exploration
+	if c.pauses == nil {
+		return false
+	}
+	var doubt string
+	total, longest := c.pausesOfRun()
+	active, isActive := errors.AsType[*activeGoroutineError](failure)
+	switch {
+	case longest >= disruptivePause, total >= disruptivePause && !r.isRetry:
+		doubt = fmt.Sprintf("the test's process did not run for %v", total.Round(time.Second))
+	case isActive && active.dumps < hungDumps:
+		doubt = "no goroutine was seen to hang, but some were always active"
+	default:
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.inconclusive == nil {
+		r.inconclusive = fmt.Errorf("%s, which may explain this: %w", doubt, failure)
+	}
+	return true
+}
+
+// skipIfInconclusive ends an inconclusive run.
+func (k *call) skipIfInconclusive() {
+	k.t.Helper()
+	r := k.cluster.exploration
+	if reason := r.whyInconclusive(); reason != nil && !k.t.Failed() {
+		k.t.Skipf("samsatest: the attempt is inconclusive: %v", reason)
+	}
+}
+
+// skipIfExcused ends the run as inconclusive if the machine may have caused a failure of the call.
+func (k *call) skipIfExcused(failure error) {
+	k.t.Helper()
+	k.cluster.excuse(fmt.Errorf("%s: %w", k.name, failure))
+	k.skipIfInconclusive()
+}
+
+// describePauses returns a line for the report of a failed run whose process was often not running, or "".
+func (r *exploredRun) describePauses() string {
+	paused, _ := r.cluster.pausesOfRun()
+	if paused < noticeablePause {
+		return ""
+	}
+	return fmt.Sprintf("\nthe machine was busy: the test's process did not run for %v of this run, which matters if the scenario "+
+		"has its own sleeps or timeouts", paused.Round(time.Second))
+}
