@@ -94,9 +94,11 @@ func (c *Cluster) excuse(failure error) bool {
 	total, longest := c.pausesOfRun()
 	active, isActive := errors.AsType[*activeGoroutineError](failure)
 	switch {
+	case isActive && active.dumps >= hungDumps:
+		return false
 	case longest >= disruptivePause, total >= disruptivePause && !r.isRetry:
 		doubt = fmt.Sprintf("the test's process did not run for %v", total.Round(time.Second))
-	case isActive && active.dumps < hungDumps:
+	case isActive:
 		doubt = "no goroutine was seen to hang, but some were always active"
 	default:
 		return false

@@ -123,7 +123,7 @@ func TestExcuseNeedsEvidenceAgainstTheMachine(t *testing.T) {
 		"short pauses in a retry": {pauses: shortPauses, isRetry: true, failure: timeout},
 		"long pause in a retry":   {pauses: []time.Duration{disruptivePause}, isRetry: true, failure: timeout, excused: true},
 		"briefly active":          {failure: &activeGoroutineError{dumps: hungDumps - 1}, excused: true},
-		"hung":                    {failure: &activeGoroutineError{dumps: hungDumps}},
+		"hung":                    {pauses: shortPauses, failure: &activeGoroutineError{dumps: hungDumps}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
