@@ -11,8 +11,16 @@ var helpTexts = map[string]helpText{
 	"serve": {
 		details: `Without flags, this is a local Kafka for development: in memory, at 127.0.0.1:9092, and the other commands reach it
 without -addr. Port 0 takes a free port. Addresses that other machines can reach need -certs, and -users for the
-Kafka port and the page.`,
-		examples: []string{"samsa serve", "samsa serve -dir data -backup /mnt/nfs/backups", "samsa serve -id 2 -dir data -voters 1=a:7070,2=b:7070,3=c:7070 -certs certs"},
+Kafka port and the page.
+
+For topics with three replicas, -local-brokers 3 runs a cluster in this process. Its ports count up from -listen and
+-kafka, and limits apply to each broker. A directory keeps the number of brokers that it was created with.`,
+		examples: []string{
+			"samsa serve",
+			"samsa serve -local-brokers 3",
+			"samsa serve -dir data -backup /mnt/nfs/backups",
+			"samsa serve -id 2 -dir data -voters 1=a:7070,2=b:7070,3=c:7070 -certs certs",
+		},
 	},
 	"status": {
 		details: `Each problem comes with its remedy. The exit code is 3 if the cluster is unhealthy: it has a problem that is degraded

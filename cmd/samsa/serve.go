@@ -63,7 +63,13 @@ func (s *server) run(c *invocation) error {
 	if err := s.loadCredentials(); err != nil {
 		return err
 	}
-	for _, e := range []*host.Endpoint{&s.Native, &s.kafka, &s.page, &s.health} { // a port in use must not cost a log recovery
+	if s.localBrokers > 1 {
+		return s.runLocalCluster(c)
+	}
+	if err := checkBrokerCount(s.Broker.Dir, 1); err != nil {
+		return err
+	}
+	for _, e := range s.endpoints() { // a port in use must not cost a log recovery
 		if err := e.Open(); err != nil {
 			return err
 		}
@@ -71,27 +77,14 @@ func (s *server) run(c *invocation) error {
 	}
 	ctx, stop := context.WithCancelCause(c.interruptCtx)
 	defer stop(nil)
-	if s.health.Listener != nil {
-		handler := http.Handler(&s.probes)
-		if !s.health.IsRemote() {
-			handler = rejectHostNames(handler)
-		}
-		defer serveHTTP(s.health, handler, nil, s.logger, stop)()
-	}
+	defer s.serveHealth(stop)()
 	if err := s.openBroker(); err != nil {
 		return err
 	}
 	setDefaultGoMemoryLimit()
-	go func() {
-		<-s.instance.Broker.Done()
-		stop(s.instance.Broker.Err())
-	}()
+	go s.watchBroker(stop)
 	s.probes.Attach(s.instance, ops.MetricsConfig{AllGroups: true})
-	if s.page.Listener != nil {
-		pages := newPages(s.instance)
-		defer pages.Close()
-		defer serveHTTP(s.page, pageHandler(s.instance.Broker, pages, &s.probes, s.users, s.logger), s.tlsConfig, s.logger, stop)()
-	}
+	defer s.servePage(stop)()
 
 	err := s.serve(ctx, c)
 	if c.interruptCtx.Err() == nil {
@@ -103,11 +96,43 @@ func (s *server) run(c *invocation) error {
 	return errors.Join(cmp.Or(s.instance.Broker.Err(), err), shutdownErr)
 }
 
+// watchBroker calls stop when the broker has stopped.
+func (s *server) watchBroker(stop func(error)) {
+	<-s.instance.Broker.Done()
+	stop(s.instance.Broker.Err())
+}
+
+// serveHealth is [serveHTTP] for -health, which may be off.
+func (s *server) serveHealth(fail func(error)) (stop func()) {
+	if s.health.Listener == nil {
+		return func() {}
+	}
+	handler := http.Handler(&s.probes)
+	if !s.health.IsRemote() {
+		handler = rejectHostNames(handler)
+	}
+	return serveHTTP(s.health, handler, nil, s.logger, fail)
+}
+
+// servePage is [serveHTTP] for -page, which may be off. The broker must be open.
+func (s *server) servePage(fail func(error)) (stop func()) {
+	if s.page.Listener == nil {
+		return func() {}
+	}
+	pages := newPages(s.instance)
+	handler := pageHandler(s.instance.Broker, pages, &s.probes, s.users, s.logger)
+	stopHTTP := serveHTTP(s.page, handler, s.tlsConfig, s.logger, fail)
+	return func() {
+		stopHTTP()
+		pages.Close()
+	}
+}
+
 // serve announces the broker, and serves Kafka clients from the time that it is ready and has recovered
 // until ctx ends. Clients that connect earlier wait in the listen queue, so none sees a cluster without
 // an ID, or without its topics.
 func (s *server) serve(ctx context.Context, c *invocation) error {
-	if err := s.printAddresses(c); err != nil {
+	if err := s.addresses().print(c); err != nil {
 		return err
 	}
 	defer s.probes.BeginShutdown()
@@ -123,6 +148,11 @@ func (s *server) serve(ctx context.Context, c *invocation) error {
 		}
 		defer func() { _ = listener.Close() }()
 	}
+	return s.reportReadyAndWait(ctx, c)
+}
+
+// reportReadyAndWait prints the ready line, and returns when the Kafka port should close.
+func (s *server) reportReadyAndWait(ctx context.Context, c *invocation) error {
 	if err := c.PrintJSONOrTable(struct{ Ready bool }{true}, func(row func(...any)) { row("ready") }); err != nil {
 		return err
 	}
@@ -221,19 +251,34 @@ type serverAddresses struct {
 	Page   string // a URL
 	Health string // the URL below which /live, /ready and /metrics are served
 	Backup string `json:",omitempty"` // the archive's directory
+
+	// Brokers lists all brokers of a local cluster. The addresses above are those of the first.
+	Brokers []serverAddresses `json:",omitempty"`
 }
 
-func (s *server) printAddresses(c *invocation) error {
+func (s *server) addresses() serverAddresses {
 	a := serverAddresses{ID: s.ID, Dir: s.Broker.Dir, Addr: s.Native.Advertise, Kafka: s.kafka.Advertise, Page: baseURL(s.page, s.tlsConfig != nil)}
 	a.Health, a.Backup = cmp.Or(baseURL(s.health, false), a.Page), s.Archive
-	return c.PrintJSONOrTable(a, func(row func(...any)) {
-		if a.Dir == "" {
-			row(fmt.Sprintf("broker %d, in memory; -dir keeps the data", a.ID))
-		} else {
-			row(fmt.Sprintf("broker %d, in %s", a.ID, a.Dir))
+	return a
+}
+
+func (a serverAddresses) print(c *invocation) error {
+	name := fmt.Sprintf("broker %d", a.ID)
+	nativeAddrs := a.Addr
+	kafkaAddrs := a.Kafka
+	if len(a.Brokers) > 0 {
+		name = fmt.Sprintf("%d brokers", len(a.Brokers))
+		for _, b := range a.Brokers[1:] {
+			nativeAddrs += "," + b.Addr
+			if b.Kafka != "" {
+				kafkaAddrs += "," + b.Kafka
+			}
 		}
-		row("  Samsa", a.Addr)
-		row("  Kafka", cmp.Or(a.Kafka, host.Off))
+	}
+	return c.PrintJSONOrTable(a, func(row func(...any)) {
+		row(name + ", in " + cmp.Or(a.Dir, "memory; -dir keeps the data"))
+		row("  Samsa", nativeAddrs)
+		row("  Kafka", cmp.Or(kafkaAddrs, host.Off))
 		row("  page", cmp.Or(a.Page, host.Off))
 		if a.Health != "" {
 			row("  metrics", a.Health+"/metrics")

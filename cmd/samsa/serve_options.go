@@ -31,6 +31,7 @@ type serveOptions struct {
 	defaultPartitions   int
 	usersFile           string
 	logLevel            string
+	localBrokers        int
 
 	store backup.Store // set by complete; nil without -backup
 }
@@ -51,6 +52,10 @@ func (o *serveOptions) defineFlags(f *flagSet) {
 	f.StringVar(&o.usersFile, "users", "", "`file` with a line NAME:PASSWORD for each user of the Kafka port and the page")
 
 	f.StringVar(&o.logLevel, "log-level", "", "`level` of the log: debug, info, warn or error (default info with -dir or -voters, otherwise warn)")
+
+	// The name is not -brokers, because programs keep a list of addresses in SAMSA_BROKERS.
+	f.IntVar(&o.localBrokers, "local-brokers", 1,
+		"`number` of brokers to run in this process, on consecutive ports, for development and tests")
 
 	f.VisitAll(func(one *flag.Flag) { one.Usage += "; or " + host.VariableOfFlag(one.Name) })
 }
@@ -82,7 +87,7 @@ func setFlagsFromEnvironment(f *flagSet, environ []string) (unknown []string, er
 // port and writes no file, so a refused configuration has no effect.
 func (o *serveOptions) complete() error {
 	o.KeepOctalID()
-	err := cmp.Or(o.ValidateBroker(), o.validateValues())
+	err := cmp.Or(o.validateLocalBrokers(), o.ValidateBroker(), o.validateValues())
 	if err == nil {
 		o.store, err = o.BackupStore(nil)
 	}
@@ -94,6 +99,9 @@ func (o *serveOptions) complete() error {
 	}
 	if err == nil {
 		err = cmp.Or(o.ValidateReachability(), o.kafka.ValidateReachability(o.BrokerID(), o.kafkaPeers, "kafka-peers"))
+	}
+	if err == nil {
+		err = o.validatePortRanges()
 	}
 	if err != nil {
 		return cli.UsageError(err.Error())
@@ -111,6 +119,10 @@ func (o *serveOptions) validateValues() error {
 		return fmt.Errorf("-log-level is %q; give debug, info, warn or error", o.logLevel)
 	}
 	return nil
+}
+
+func (o *serveOptions) endpoints() []*host.Endpoint {
+	return []*host.Endpoint{&o.Native, &o.kafka, &o.page, &o.health}
 }
 
 func (o *serveOptions) completeEndpoints() error {

@@ -43,6 +43,9 @@ func (n *Dialer) Dial(ctx context.Context, con *Console, timeout time.Duration) 
 }
 
 func dialSocket(ctx context.Context, dir string) (*samsa.Client, error) {
+	if count := LocalBrokerCount(dir); count > 0 {
+		dir = LocalBrokerDir(dir, 1, count)
+	}
 	client, err := adminsocket.Dial(ctx, dir)
 	if err == nil {
 		return client, nil

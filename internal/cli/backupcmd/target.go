@@ -180,6 +180,9 @@ func (t *target) inspectDir(ctx context.Context) (samsa.BrokerID, error) {
 		return 0, err
 	case isArchive(t.dir):
 		return 0, archiveAsDataDirError(t.dir)
+	case cli.LocalBrokerCount(t.dir) > 0:
+		return 0, fmt.Errorf("%s has the data of several brokers; "+
+			"run them with samsa serve -local-brokers, and add -running to this command", t.dir)
 	case !isBrokerDir && t.mayCreate:
 		return 0, nil
 	case !isBrokerDir:
