@@ -183,6 +183,9 @@ type Coordinator struct {
 	members             map[string]*member
 	memberIDs           []string // keys of members, sorted
 	memberIDByPartition map[partition.ID]string
+	summary             *memberSummary // nil after a member has changed
+
+	tickDeadline time.Time // the latest Output.Wake
 
 	brokers        []partition.Broker // from the latest Changed input, like deletedTopics; read-only
 	deletedTopics  []partition.UUID
@@ -252,6 +255,21 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 	default:
 		panic(fmt.Sprintf("group: input of unknown type %T", in))
 	}
+	if c.isRoutine(in) {
+		c.tickDeadline = c.routineTickDeadline(in)
+	} else {
+		c.reconcileGroup()
+		c.tickDeadline = c.nextTickDeadline()
+	}
+	c.stepOutput.Wake = c.tickDeadline
+	c.usage.account.Set(c.currentUsage())
+	out := c.stepOutput
+	c.stepOutput = Output{} // an idle group must not retain its last records
+	return out
+}
+
+// reconcileGroup brings the assignments and the mode up to date with the members and the topics.
+func (c *Coordinator) reconcileGroup() {
 	if !c.inClassicMode() {
 		c.updateTargetAssignment()
 		c.reconcileMembers()
@@ -261,19 +279,11 @@ func (c *Coordinator) Step(now time.Time, in Input) Output {
 		c.storeClassicGroup()
 	}
 	c.trackRevocationWait()
-	c.stepOutput.Wake = c.nextTickDeadline()
-	c.usage.account.Set(c.currentUsage())
-	out := c.stepOutput
-	c.stepOutput = Output{} // an idle group must not retain its last records
-	return out
 }
 
 // Names returns the sorted union of the group's subscribed topics and added.
 func (c *Coordinator) Names(added []string) []string {
-	names := slices.Clone(added)
-	for _, m := range c.memberIDs {
-		names = append(names, c.members[m].record.Topics...)
-	}
+	names := append(slices.Clone(added), c.cachedMemberSummary().topics...)
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -446,17 +456,21 @@ func (c *Coordinator) nextTickDeadline() time.Time {
 		at = times.Earlier(at, c.share.Wake())
 	}
 	for _, id := range c.timedMemberIDs() {
-		m := c.members[id]
-		if m.parkedHeartbeats > 0 {
-			continue
-		}
-		at = times.Earlier(at, m.sessionDeadline)
-		at = times.Earlier(at, m.revokeDeadline)
-		if m.delayedHeartbeat != nil {
-			at = times.Earlier(at, m.delayedHeartbeat.deadline)
-		}
+		at = times.Earlier(at, c.members[id].nextDeadline())
 	}
 	return times.Earlier(times.Earlier(at, c.nextTransactionDue), c.nextCommitExpiry())
+}
+
+// nextDeadline returns the member's earliest deadline, or zero if it has none.
+func (m *member) nextDeadline() time.Time {
+	if m.parkedHeartbeats > 0 {
+		return time.Time{}
+	}
+	at := times.Earlier(m.sessionDeadline, m.revokeDeadline)
+	if m.delayedHeartbeat != nil {
+		at = times.Earlier(at, m.delayedHeartbeat.deadline)
+	}
+	return at
 }
 
 // cancelDelayedHeartbeat drops the delayed heartbeat with the given token without replying to it.

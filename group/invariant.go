@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/samsalog/samsa/internal/base/times"
 	"github.com/samsalog/samsa/partition"
 )
 
@@ -53,6 +54,18 @@ func (c *Coordinator) Check() error {
 	}
 	if len(holder) != len(c.memberIDByPartition) {
 		violation("%d partitions are held, %d noted", len(holder), len(c.memberIDByPartition))
+	}
+	if s, want := c.summary, c.summarizeMembers(); s != nil {
+		if s.weight != want.weight || !slices.Equal(s.topics, want.topics) {
+			violation("the members sum up to %v, and %v is cached", *want, *s)
+		}
+	}
+	due := c.classic.Wake()
+	for _, id := range c.timedMemberIDs() {
+		due = times.Earlier(due, c.members[id].nextDeadline())
+	}
+	if !times.Earlier(c.tickDeadline, due).Equal(c.tickDeadline) {
+		violation("a member has a deadline at %v, and the next tick is at %v", due, c.tickDeadline)
 	}
 	var weight int64
 	for _, k := range c.commits.Keys() {

@@ -41,9 +41,7 @@ func (c *Coordinator) currentUsage() (u limits.Amounts) {
 	u[limits.Transactions] = limits.Transactions.Weight(markers)
 	u[limits.Offsets] = c.usage.offsets
 	u[limits.Members] = assignmentWeight(c.topics) + limits.Members.Weight(c.classic.PendingIDs()*pendingIDBytes)
-	for _, m := range c.members {
-		u[limits.Members] += m.weight()
-	}
+	u[limits.Members] += c.cachedMemberSummary().weight
 	if c.share != nil {
 		members, positions := c.share.Usage()
 		u[limits.Members] += members

@@ -71,6 +71,7 @@ func (c *Coordinator) applyRecord(rec Record) {
 			return
 		}
 		c.getOrCreateMember(rec.Member).record = rec
+		c.summary = nil
 	case OptionsRecord:
 		if m := c.members[rec.Member]; m != nil || !rec.Gone {
 			c.getOrCreateMember(rec.Member).options = rec
@@ -92,6 +93,7 @@ func (c *Coordinator) applyRecord(rec Record) {
 	case classicMemberRecord:
 		if c.members[rec.id] != nil || rec.member != nil {
 			c.getOrCreateMember(rec.id).classic = rec.member
+			c.summary = nil
 		}
 	case shareGroupRecord:
 		c.shareGroup().LoadHeader(rec.header)
@@ -112,6 +114,7 @@ func (c *Coordinator) getOrCreateMember(id string) *member {
 	if m == nil {
 		m = &member{}
 		c.members[id] = m
+		c.summary = nil
 		at, _ := slices.BinarySearch(c.memberIDs, id)
 		c.memberIDs = slices.Insert(c.memberIDs, at, id)
 	}
@@ -126,6 +129,7 @@ func (c *Coordinator) deleteMemberState(id string) {
 	}
 	c.updatePartitionOwners(id, m.currentAssignment, CurrentRecord{})
 	delete(c.members, id)
+	c.summary = nil
 	at, _ := slices.BinarySearch(c.memberIDs, id)
 	c.memberIDs = slices.Delete(c.memberIDs, at, at+1)
 }
