@@ -70,7 +70,7 @@ func (c *Coordinator) knownClient(id classic.Identity) (*member, classic.Error) 
 // knownMember returns the running member with an identity, or an error code.
 func (c *Coordinator) knownMember(id classic.Identity) (*member, classic.Error) {
 	m := c.members[id.ID]
-	if id.Instance != "" {
+	if id.Instance != "" && (m == nil || m.instanceID() != id.Instance) {
 		switch holder := c.memberByInstanceID(id.Instance); {
 		case holder == nil:
 			return nil, classic.UnknownMemberID

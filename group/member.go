@@ -62,8 +62,13 @@ func (m *member) mayOwnAnyPartition(ids []AssignedPartition) bool {
 // it has held the partition continuously since that epoch.
 func (m *member) mayCommit(id partition.ID, epoch MemberEpoch) bool {
 	since := func(g AssignedPartition) bool { return g.ID == id && g.Epoch <= epoch }
+	assigned := m.currentAssignment.Assigned
+	i, found := slices.BinarySearchFunc(assigned, AssignedPartition{ID: id}, compareAssignedPartitions)
+	if found { // otherwise scan, because the stored format does not promise an order
+		assigned = assigned[i : i+1]
+	}
 	return epoch <= m.currentAssignment.Epoch &&
-		(slices.ContainsFunc(m.currentAssignment.Assigned, since) || slices.ContainsFunc(m.currentAssignment.Pending, since))
+		(slices.ContainsFunc(assigned, since) || slices.ContainsFunc(m.currentAssignment.Pending, since))
 }
 
 // sessionTimeout returns how long the member may go without a heartbeat.

@@ -16,6 +16,7 @@ type Group struct {
 	Header // read-only, except that the caller may set the Generation of an empty group
 
 	members    []*member            // in join order
+	foundByID  map[string]*member   // caches the results of memberByID
 	pendingIDs map[string]time.Time // the IDs sent with MemberIDRequired, and when they expire
 
 	// phaseDeadline is when the group stops waiting for the members' Join requests or, in later
@@ -194,17 +195,27 @@ func (g *Group) currentMember(r *Request) (*member, Error) {
 // knownMember returns the member with an identity, or an error code.
 func (g *Group) knownMember(id Identity) (*member, Error) {
 	m := g.memberByID(id.ID)
-	switch holder := g.staticMember(id.Instance); {
-	case holder != nil && holder != m:
-		return nil, FencedInstanceID
-	case m == nil || holder == nil && id.Instance != "":
-		return nil, UnknownMemberID
+	if m != nil && (id.Instance == "" || id.Instance == m.Instance) {
+		return m, 0
 	}
-	return m, 0
+	if g.staticMember(id.Instance) != nil {
+		return nil, FencedInstanceID
+	}
+	return nil, UnknownMemberID
 }
 
 func (g *Group) memberByID(id string) *member {
-	return g.findMember(func(m *member) bool { return m.ID == id })
+	if m := g.foundByID[id]; m != nil {
+		return m
+	}
+	m := g.findMember(func(m *member) bool { return m.ID == id })
+	if m != nil {
+		if g.foundByID == nil {
+			g.foundByID = make(map[string]*member)
+		}
+		g.foundByID[m.ID] = m
+	}
+	return m
 }
 
 func (g *Group) staticMember(instance string) *member {
@@ -225,11 +236,13 @@ func (g *Group) removeMembers(match func(*member) bool) bool {
 		remove := match(m)
 		if remove {
 			g.failWaitingRequests(m, UnknownMemberID)
+			delete(g.foundByID, m.ID)
 		}
 		return remove
 	})
 	if len(g.members) == 0 {
 		g.Leader = ""
+		g.foundByID = nil
 	} else if g.memberByID(g.Leader) == nil {
 		g.Leader = g.members[0].ID
 	}

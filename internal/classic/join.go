@@ -108,6 +108,7 @@ func (g *Group) rejoin(token uint64, joining Member) {
 // assignment unless the members would now select another protocol.
 func (g *Group) replaceStaticMember(token uint64, m *member, joining Member, canSkipAssignment bool) {
 	g.failWaitingRequests(m, FencedInstanceID)
+	delete(g.foundByID, m.ID)
 	previousLeader := g.Leader
 	if m.ID == g.Leader {
 		g.Leader = joining.ID
