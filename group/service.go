@@ -222,7 +222,9 @@ func (s *Service) runTask(task func()) {
 // heartbeat interval ends.
 func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatResponse {
 	errorResponse := func(code partition.Code) HeartbeatResponse { return HeartbeatResponse{Code: code} }
-	return callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
+	var callToken uint64 // only tasks access it
+	resp := callCoordinator(ctx, s, errorResponse, func(t *coordinatorTerm, token uint64) {
+		callToken = token
 		s.reclaimUnusedGroups(t, time.Now(), r.Group)
 		if c := t.coordinator(s.cfg.Config, r.Group, r.Epoch == Join); c != nil {
 			s.stepCoordinator(t, r.Group, c, Heartbeat{Token: token, Request: r, Topics: s.lookupTopics(c.Names(r.Topics))})
@@ -231,6 +233,10 @@ func (s *Service) Heartbeat(ctx context.Context, r HeartbeatRequest) HeartbeatRe
 		}
 		t.sequencer.Reply(token, HeartbeatResponse{Code: partition.UnknownMember})
 	})
+	if ctx.Err() != nil {
+		s.submitTask(func() { s.forgetHeartbeat(r.Group, callToken) })
+	}
+	return resp
 }
 
 // Classic handles the request of a Kafka client of the classic protocol. A Join or Sync may block

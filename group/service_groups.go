@@ -60,7 +60,7 @@ func sequenceOutput(sequencer *coordinator.Sequencer, now time.Time, group strin
 	}
 }
 
-// cancelCall notifies the coordinators that the call with the given token has stopped waiting.
+// cancelCall drops the call with the given token, which has stopped waiting.
 func (s *Service) cancelCall(token uint64) {
 	if s.pendingCalls[token] == nil {
 		return
@@ -68,7 +68,13 @@ func (s *Service) cancelCall(token uint64) {
 	delete(s.pendingCalls, token)
 	if t := s.currentTerm; t != nil {
 		t.transactions.Cancel(token)
-		s.stepAllCoordinators(t, func(*Coordinator) Input { return Forget{Token: token} })
+	}
+}
+
+// forgetHeartbeat notifies a group that the heartbeat with the given token has stopped waiting.
+func (s *Service) forgetHeartbeat(group string, token uint64) {
+	if t := s.currentTerm; t != nil && t.groups[group] != nil {
+		s.stepCoordinator(t, group, t.groups[group], Forget{Token: token})
 	}
 }
 
