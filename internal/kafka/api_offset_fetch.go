@@ -172,6 +172,13 @@ func (c *conn) requestedPartitions(topics []kmsg.OffsetFetchRequestGroupTopic) [
 func (l *Listener) validateFetchingMember(ctx context.Context, name, member string, epoch int32) int16 {
 	ctx, cancel := context.WithTimeout(ctx, brokerRequestTimeout)
 	defer cancel()
+	// A fetch of no partitions confirms a member. Only a refusal needs the whole group's description.
+	probe := offsets.FetchRequest{
+		Group: name, Member: member, MemberEpoch: group.MemberEpoch(epoch), Partitions: []partition.ID{},
+	}
+	if resp, err := l.router.FetchOffsets(ctx, probe); err == nil && resp.Code == partition.OK {
+		return 0
+	}
 	info, err := l.router.DescribeGroup(ctx, name)
 	i := slices.IndexFunc(info.Members, func(m group.MemberInfo) bool { return m.ID == member })
 	switch {
