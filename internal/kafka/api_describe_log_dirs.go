@@ -42,17 +42,16 @@ func (c *conn) handleDescribeLogDirs(ctx context.Context, req *kmsg.DescribeLogD
 // requestedReplicas returns the requested partitions that have a replica on the broker and that the
 // client may describe.
 func (c *conn) requestedReplicas(req *kmsg.DescribeLogDirsRequest, broker partition.BrokerID) (ids []partition.ID) {
-	wanted := make(map[string][]int32, len(req.Topics))
+	wanted := partitionFilter{all: req.Topics == nil}
 	for _, reqTopic := range req.Topics {
-		wanted[reqTopic.Topic] = append(wanted[reqTopic.Topic], reqTopic.Partitions...)
+		wanted.add(reqTopic.Topic, reqTopic.Partitions)
 	}
-	for _, t := range c.listener.router.View.Topics() {
-		ns, named := wanted[t.Config.Name]
-		if req.Topics != nil && !named || !c.hasPermission(onTopic(acl.Describe, t.Config.Name)) {
+	for _, t := range wanted.topics(c.listener.router.View) {
+		if !c.hasPermission(onTopic(acl.Describe, t.Config.Name)) {
 			continue
 		}
-		for n, st := range t.Partitions {
-			if slices.Contains(st.Replicas, broker) && (req.Topics == nil || slices.Contains(ns, int32(n))) {
+		for _, n := range wanted.partitions(t) {
+			if slices.Contains(t.Partitions[n].Replicas, broker) {
 				ids = append(ids, partition.ID{Topic: t.ID, Partition: partition.PartitionID(n)})
 			}
 		}

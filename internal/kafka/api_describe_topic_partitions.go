@@ -55,20 +55,23 @@ func (c *conn) handleDescribeTopicPartitions(ctx context.Context, req *kmsg.Desc
 			continue
 		}
 		t, code := c.listener.topicByName(ctx, name)
-		all := c.listener.topicMetadata(nodes, t)
-		respTopic.TopicID = all.TopicID
-		respTopic.IsInternal = all.IsInternal
+		from = min(from, len(t.Partitions))
+		onPage := t
+		onPage.Partitions = t.Partitions[from:min(from+left, len(t.Partitions))]
+		page := c.listener.topicMetadata(nodes, onPage)
+		respTopic.TopicID = page.TopicID
+		respTopic.IsInternal = page.IsInternal
 		respTopic.ErrorCode = code
 		respTopic.AuthorizedOperations = c.authorizedOperations(acl.Topic, name)
-		for i := from; i < len(all.Partitions); i++ {
+		for i := from; i < len(t.Partitions); i++ {
 			if left == 0 {
 				resp.Topics = append(resp.Topics, respTopic)
 				resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: int32(i)}
 				return resp
 			}
 			left--
-			p, respPart := all.Partitions[i], kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-			respPart.Partition = p.Partition
+			p, respPart := page.Partitions[i-from], kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
+			respPart.Partition = int32(i)
 			respPart.LeaderID = p.Leader
 			respPart.LeaderEpoch = p.LeaderEpoch
 			respPart.Replicas = p.Replicas

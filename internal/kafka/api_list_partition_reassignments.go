@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"slices"
 
 	"github.com/samsalog/samsa/internal/acl"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,19 +18,20 @@ func (c *conn) handleListPartitionReassignments(ctx context.Context, req *kmsg.L
 		return resp
 	}
 	c.listener.refreshMetadata(ctx)
-	wanted := make(map[string][]int32, len(req.Topics))
+	wanted := partitionFilter{all: req.Topics == nil}
 	for _, reqTopic := range req.Topics {
-		wanted[reqTopic.Topic] = append(wanted[reqTopic.Topic], reqTopic.Partitions...)
+		wanted.add(reqTopic.Topic, reqTopic.Partitions)
 	}
-	for _, t := range c.listener.router.View.Topics() {
+	for _, t := range wanted.topics(c.listener.router.View) {
 		respTopic := kmsg.NewListPartitionReassignmentsResponseTopic()
 		respTopic.Topic = t.Config.Name
-		for n, st := range t.Partitions {
-			if st.Target == nil || req.Topics != nil && !slices.Contains(wanted[respTopic.Topic], int32(n)) {
+		for _, n := range wanted.partitions(t) {
+			st := t.Partitions[n]
+			if st.Target == nil {
 				continue
 			}
 			respPart := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-			respPart.Partition, respPart.Replicas = int32(n), toInt32s(st.Replicas)
+			respPart.Partition, respPart.Replicas = n, toInt32s(st.Replicas)
 			respPart.AddingReplicas, respPart.RemovingReplicas = toInt32s(st.Adding()), toInt32s(st.Removing())
 			respTopic.Partitions = append(respTopic.Partitions, respPart)
 		}
