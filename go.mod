@@ -24,6 +24,7 @@ ignore (
 	./internal/test/bench
 	./internal/test/bugs
 	./internal/test/clocks
+	./internal/test/costs
 	./internal/test/crashsweep
 	./internal/test/fulldisk
 	./internal/test/manual

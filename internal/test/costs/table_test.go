@@ -1,0 +1,203 @@
+package costs
+
+import "github.com/samsalog/samsa/internal/protocol"
+
+// These requests ask for all the objects.
+const (
+	listsAll     = "the response lists them"
+	listsOwned   = "the response lists the members' partitions"
+	searchesAll  = "the request is a search of all of them"
+	reassignsAll = "the request asks for a new assignment of all of them"
+)
+
+// These requests do more work than they ask for.
+const (
+	describesGroup  = "not fixed: it uses DescribeGroup, which always has all members and offsets"
+	rebalanceStep   = "not fixed: each step of a rebalance compares all members with their records"
+	fullStep        = "not fixed: the coordinator has no index of its members' deadlines and tokens"
+	ownAssignment   = "not fixed: the listener compares the member's own assignment with the last one"
+	matchesPattern  = "not fixed: the listener matches the pattern in each heartbeat"
+	findsProducer   = "not fixed: no request finds a transactional ID by its producer ID"
+	savesProducers  = "not fixed: the log writes a snapshot of the partition's producers"
+	findsDamage     = "not fixed: the broker asks each replica whether it awaits a patch"
+	changesMetadata = "not fixed: the controller, the brokers and the coordinators review their state"
+)
+
+var metadataChange = exemptions{
+	topics: changesMetadata, partitions: changesMetadata, groups: changesMetadata,
+	members: changesMetadata, transactions: changesMetadata,
+}
+
+var kafkaRows = []row{
+	{"kafka.Produce", kafkaProduce, nil},
+	{"kafka.Produce in a transaction", kafkaTransaction, nil},
+	{"kafka.Fetch", kafkaFetch, nil},
+	{"kafka.Fetch in a session of all partitions", kafkaSessionFetch, nil},
+	{"kafka.ListOffsets", listOffsets, nil},
+	{"kafka.Metadata of one topic", describeTopic, exemptions{partitions: listsAll}},
+	{"kafka.Metadata of no topic", describeCluster, nil},
+	{"kafka.OffsetCommit without a member", commitAndFetchOffset, nil},
+	{"kafka.OffsetCommit of a classic member", classicMember, nil},
+	{"kafka.OffsetCommit of a consumer", consumerMember, nil},
+	{"kafka.OffsetFetch without a member", commitAndFetchOffset, nil},
+	{"kafka.OffsetFetch of a consumer", consumerMember, nil},
+	{"kafka.FindCoordinator", describeCluster, nil},
+	{"kafka.JoinGroup of a follower", classicMember, exemptions{members: rebalanceStep}},
+	{"kafka.Heartbeat", classicMember, nil},
+	{"kafka.SyncGroup of a follower", classicMember, exemptions{
+		partitions: listsOwned, members: rebalanceStep,
+	}},
+	{"kafka.ConsumerGroupHeartbeat", consumerMember, exemptions{partitions: ownAssignment}},
+	{"kafka.ConsumerGroupHeartbeat with a pattern", patternMember, exemptions{
+		topics: matchesPattern,
+	}},
+	{"kafka.ApiVersions", describeCluster, nil},
+	{"kafka.InitProducerID of an idempotent producer", kafkaProduce, nil},
+	{"kafka.SASLHandshake", logIn, nil},
+	{"kafka.SASLAuthenticate", logIn, nil},
+
+	{"kafka.InitProducerID", kafkaTransaction, nil},
+	{"kafka.AddPartitionsToTxn", kafkaTransaction, nil},
+	{"kafka.AddOffsetsToTxn", kafkaTransaction, nil},
+	{"kafka.TxnOffsetCommit", kafkaTransaction, nil},
+	{"kafka.EndTxn", kafkaTransaction, nil},
+	{"kafka.ListTransactions", inspectAndAbort, exemptions{transactions: listsAll}},
+	{"kafka.DescribeTransactions", inspectAndAbort, nil},
+	{"kafka.DescribeProducers", inspectAndAbort, exemptions{transactions: listsAll}},
+	{"kafka.WriteTxnMarkers", inspectAndAbort, exemptions{transactions: findsProducer}},
+
+	{"kafka.ShareGroupHeartbeat", kafkaShareMember, nil},
+	{"kafka.ShareFetch", kafkaShareMember, nil},
+	{"kafka.ShareAcknowledge", kafkaShareMember, nil},
+	{"kafka.ShareGroupDescribe", describeGroups, exemptions{
+		topics: describesGroup, partitions: listsOwned, members: listsAll,
+	}},
+	{"kafka.DescribeShareGroupOffsets", manageShareOffsets, exemptions{
+		topics: describesGroup, partitions: describesGroup,
+	}},
+	{"kafka.AlterShareGroupOffsets", manageShareOffsets, nil},
+	{"kafka.DeleteShareGroupOffsets", manageShareOffsets, exemptions{
+		topics: describesGroup, partitions: describesGroup,
+	}},
+
+	{"kafka.CreateTopics", kafkaTopicLife, metadataChange},
+	{"kafka.CreatePartitions", kafkaTopicLife, metadataChange},
+	{"kafka.DeleteTopics", kafkaTopicLife, metadataChange},
+	{"kafka.DeleteRecords", deleteRecords, exemptions{transactions: savesProducers}},
+	{"kafka.OffsetForLeaderEpoch", listOffsets, nil},
+	{"kafka.DescribeConfigs", describeTopic, nil},
+	{"kafka.AlterConfigs", alterConfigs, metadataChange},
+	{"kafka.IncrementalAlterConfigs", alterConfigs, metadataChange},
+	{"kafka.DescribeCluster", describeCluster, nil},
+	{"kafka.DescribeLogDirs", describeTopic, nil},
+	{"kafka.ListGroups", listGroups, exemptions{
+		topics: describesGroup, partitions: describesGroup, groups: listsAll, members: describesGroup,
+	}},
+	{"kafka.DescribeGroups", describeGroups, exemptions{
+		topics: describesGroup, partitions: listsOwned, members: listsAll,
+	}},
+	{"kafka.ConsumerGroupDescribe", describeGroups, exemptions{
+		topics: describesGroup, partitions: listsOwned, members: listsAll,
+	}},
+	{"kafka.DeleteGroups", deleteOffsets, nil},
+	{"kafka.OffsetDelete", deleteOffsets, exemptions{
+		topics: describesGroup, partitions: describesGroup,
+	}},
+	{"kafka.DescribeTopicPartitions", describeTopic, nil},
+
+	{"kafka.ElectLeaders", kafkaMoveLeader, metadataChange},
+	{"kafka.AlterPartitionAssignments", kafkaMoveLeader, metadataChange},
+	{"kafka.ListPartitionReassignments", describeTopic, nil},
+	{"kafka.AlterReplicaLogDirs", fixedSettings, nil},
+	{"kafka.UpdateFeatures", fixedSettings, nil},
+	{"kafka.DescribeACLs", kafkaACLs, nil},
+	{"kafka.CreateACLs", kafkaACLs, metadataChange},
+	{"kafka.DeleteACLs", kafkaACLs, metadataChange},
+	{"kafka.DescribeClientQuotas", fixedSettings, nil},
+	{"kafka.AlterClientQuotas", fixedSettings, nil},
+	{"kafka.DescribeUserSCRAMCredentials", fixedSettings, nil},
+	{"kafka.AlterUserSCRAMCredentials", fixedSettings, nil},
+
+	{"kafka.LeaveGroup", leaveClassicGroup, exemptions{
+		partitions: rebalanceStep, members: rebalanceStep,
+	}},
+}
+
+var samsaRows = []row{
+	{"samsa.Metadata", fetchMetadata, exemptions{topics: listsAll, partitions: listsAll}},
+	{"samsa.Metadata that is unchanged", pollMetadata, nil},
+	{"samsa.SyncMetadata", queryBroker, nil},
+	{"samsa.Ping", queryBroker, nil},
+	{"samsa.BrokerStatus", queryBroker, exemptions{topics: listsAll, partitions: listsAll}},
+	{"samsa.ReportBackup", queryBroker, exemptions{topics: findsDamage, partitions: findsDamage}},
+	{"samsa.Envelope", queryBroker, nil},
+
+	{"samsa.Produce", writeAndRead, nil},
+	{"samsa.ProduceIf", writeAndRead, nil},
+	{"samsa.Read", writeAndRead, nil},
+	{"samsa.ReadSession of all partitions", readSession, nil},
+	{"samsa.PartitionInfo", queryLeader, nil},
+	{"samsa.FindTime", queryLeader, nil},
+	{"samsa.FindMaxTime", queryLeader, nil},
+	{"samsa.LookUpKeys", queryLeader, nil},
+	{"samsa.Repair that lists damage", queryLeader, nil},
+	{"samsa.DeleteBefore", deleteBefore, exemptions{transactions: savesProducers}},
+
+	{"samsa.GroupHeartbeat", samsaMember, nil},
+	{"samsa.GroupHeartbeat that is canceled", cancelHeartbeat, exemptions{members: fullStep}},
+	{"samsa.Commit", samsaMember, nil},
+	{"samsa.FetchOffsets", samsaMember, nil},
+	{"samsa.ClassicGroup", classicCommit, nil},
+	{"samsa.ShareGroup", samsaShareMember, nil},
+	{"samsa.ShareFetch", samsaShareMember, nil},
+	{"samsa.DescribeGroup", queryGroups, exemptions{
+		topics: listsAll, partitions: listsAll, members: listsAll,
+	}},
+	{"samsa.ListGroups", queryGroups, exemptions{groups: listsAll}},
+	{"samsa.FindOtherReaders", queryGroups, exemptions{
+		topics: describesGroup, partitions: describesGroup, groups: searchesAll, members: describesGroup,
+	}},
+	{"samsa.GroupHeartbeat that joins", joinGroup, exemptions{
+		partitions: reassignsAll, members: reassignsAll,
+	}},
+	{"samsa.GroupHeartbeat until its delay ends", awaitHeartbeat, exemptions{members: fullStep}},
+
+	{"samsa.InitTransactions", commitTransaction, nil},
+	{"samsa.JoinTransaction", commitTransaction, nil},
+	{"samsa.Produce in a transaction", commitTransaction, nil},
+	{"samsa.CommitInTransaction", commitTransaction, nil},
+	{"samsa.EndTransaction", commitTransaction, nil},
+	{"samsa.ListTransactions of one ID", abortTransaction, nil},
+	// Not fixed: without a name, it searches all IDs. That has no row, because their order is random.
+	{"samsa.ResolveTransaction with a name", abortTransaction, nil},
+	{"samsa.MarkTransaction", abortTransaction, nil},
+	{"samsa.AbortTransaction", abortTransaction, nil},
+	{"samsa.HoldCommits", holdCommits, nil},
+	{"samsa.EnableTransactions at the latest level", raiseLevel, nil},
+	{"samsa.FinalizeUpgrade at the latest level", raiseLevel, nil},
+
+	{"samsa.CreateTopic", topicLife(protocol.CreateTopic), metadataChange},
+	{"samsa.CreateTopicWithKeyHash", topicLife(protocol.CreateTopicWithKeyHash), metadataChange},
+	{"samsa.CreateTopicExtended", topicLife(protocol.CreateTopicExtended), metadataChange},
+	{"samsa.CreateTopicComplete", topicLife(protocol.CreateTopicComplete), metadataChange},
+	{"samsa.AddPartitions", topicLife(protocol.CreateTopic), metadataChange},
+	{"samsa.DeleteTopic", topicLife(protocol.CreateTopic), metadataChange},
+	{"samsa.AlterTopic", alterTopic(protocol.AlterTopic), metadataChange},
+	{"samsa.AlterTopicExtended", alterTopic(protocol.AlterTopicExtended), metadataChange},
+	{"samsa.AlterTopicComplete", alterTopic(protocol.AlterTopicComplete), metadataChange},
+	{"samsa.ReplaceTopicConfig", replaceTopicConfig, metadataChange},
+	{"samsa.DescribeACLs", samsaACLs, nil},
+	{"samsa.ChangeACLs", samsaACLs, metadataChange},
+
+	{"samsa.RestoreTopic", restore, metadataChange},
+	{"samsa.Load", restore, nil},
+	{"samsa.CommitRestored", restore, nil},
+	{"samsa.FinishRestore", restore, metadataChange},
+
+	{"samsa.Reassign", moveLeader, metadataChange},
+	{"samsa.TransferLeader", moveLeader, metadataChange},
+	{"samsa.ElectUnclean of a partition with a leader", moveLeader, nil},
+	{"samsa.Resize that only plans", planResize, exemptions{topics: reassignsAll}},
+	{"samsa.ChangeVoters", changeVoters, nil},
+	{"samsa.RemoveBroker", removeBroker, metadataChange},
+}
