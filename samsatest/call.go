@@ -54,17 +54,9 @@ func (k *call) startTimeout() (cancel func()) {
 	if c := k.cluster; c.deployments.Load() == 0 && c.pauses == nil {
 		k.ctx, cancel = context.WithTimeout(context.Background(), k.timeout())
 	} else {
-		k.ctx, cancel = c.pauses.withTimeout(k.timeout) // a crash during the call extends it
+		k.ctx, cancel = c.pauses.withGrowingTimeout(context.Background(), k.timeout) // a crash during the call extends it
 	}
 	return cancel
-}
-
-// withTimeout returns a context that ends after Config.Timeout.
-func (c *Cluster) withTimeout() (_ context.Context, cancel func()) {
-	if c.pauses == nil {
-		return context.WithTimeout(context.Background(), c.cfg.Timeout)
-	}
-	return c.pauses.withTimeout(func() time.Duration { return c.cfg.Timeout })
 }
 
 // must ends the test unless err is nil.

@@ -1,6 +1,7 @@
 package samsatest
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -23,7 +24,8 @@ func (in *instance) endpoint() (_ testhook.Endpoint, ok bool) {
 // evictKafkaClients ends the sessions and transactions of the instance's Kafka clients, as their timeouts would.
 func (in *instance) evictKafkaClients() {
 	if e, ok := in.endpoint(); ok {
-		ctx, cancel := in.deployment.cluster.withTimeout()
+		c := in.deployment.cluster
+		ctx, cancel := c.pauses.withTimeout(context.Background(), c.cfg.Timeout)
 		defer cancel()
 		e.Evict(ctx, "")
 	}

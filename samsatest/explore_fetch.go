@@ -1,7 +1,6 @@
 package samsatest
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -216,7 +215,7 @@ func (r *exploredRun) overlapStart() time.Time {
 
 // visit lets a second instance join, and stop again. It gets no other record than d, which may be zero.
 func (r *exploredRun) visit(deployment *Deployment, d delivery) {
-	fetched, markFetched := context.WithTimeout(r.ended, maxHandoverWait)
+	fetched, markFetched := r.cluster.pauses.withTimeout(r.ended, maxHandoverWait)
 	defer markFetched()
 	var visitor *instance
 	deployment.withLock(func() {

@@ -26,7 +26,7 @@ type stalledCall struct {
 // stall freezes an instance, and moves its partitions to a new one. It returns once that has reached the record, or
 // zombieDelay later for a zombie, or when the instance has crashed.
 func (r *exploredRun) stall(in *instance, d delivery, isZombie bool) {
-	released, release := context.WithTimeout(r.ended, r.cluster.timing.giveUp)
+	released, release := r.cluster.pauses.withTimeout(r.ended, r.cluster.timing.giveUp)
 	defer release()
 	defer context.AfterFunc(in.ctx, release)()
 	r.mu.Lock()

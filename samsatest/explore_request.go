@@ -148,7 +148,7 @@ func (in *instance) awaitCommit() {
 	if !usesKafka {
 		return
 	}
-	ctx, cancel := context.WithTimeout(in.ctx, kafkaCommitWait)
+	ctx, cancel := in.deployment.cluster.pauses.withTimeout(in.ctx, kafkaCommitWait)
 	defer cancel()
 	for sleep.For(ctx, 100*time.Millisecond) && e.State().Uncommitted {
 	}

@@ -222,7 +222,7 @@ func (in *instance) members() (all []testhook.Consumer) {
 // evict removes disconnected consumers from their groups, as the end of their sessions would. If that fails, the sessions
 // do end.
 func (c *Cluster) evict(consumers []testhook.Consumer) {
-	ctx, cancel := c.withTimeout()
+	ctx, cancel := c.pauses.withTimeout(context.Background(), c.cfg.Timeout)
 	defer cancel()
 	client, err := c.dialUnobserved(ctx)
 	if err != nil {

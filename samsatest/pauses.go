@@ -88,10 +88,18 @@ func (l *pauseLog) since(t time.Time) time.Duration {
 	return elapsed - paused
 }
 
-// withTimeout returns a context that ends once the process has run for the timeout, which may grow meanwhile.
-func (l *pauseLog) withTimeout(timeout func() time.Duration) (_ context.Context, cancel func()) {
+// withTimeout is like [context.WithTimeout], without the pauses.
+func (l *pauseLog) withTimeout(parent context.Context, d time.Duration) (_ context.Context, cancel func()) {
+	if l == nil {
+		return context.WithTimeout(parent, d)
+	}
+	return l.withGrowingTimeout(parent, func() time.Duration { return d })
+}
+
+// withGrowingTimeout returns a context that ends once the process has run for the timeout, which may grow meanwhile.
+func (l *pauseLog) withGrowingTimeout(parent context.Context, timeout func() time.Duration) (_ context.Context, cancel func()) {
 	begun := time.Now()
-	ctx, cancelCause := context.WithCancelCause(context.Background())
+	ctx, cancelCause := context.WithCancelCause(parent)
 	go func() {
 		defer cancelCause(context.DeadlineExceeded)
 		for {
