@@ -11,7 +11,9 @@ import (
 	"github.com/samsalog/samsa/internal/topics"
 	"github.com/samsalog/samsa/internal/topics/deadletter"
 	"github.com/samsalog/samsa/internal/unexported"
+	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
+	"github.com/samsalog/samsa/service/internal/logread"
 )
 
 // idIndexRebuildInterval is how long a deadLetterIDIndex is used before it is rebuilt. Rebuilding
@@ -34,22 +36,26 @@ const maxScannedDeadLetters = 2000
 //
 // If the topic is large and the brokers have an index by key, it looks up the IDs in question instead.
 type deadLetterIDIndex struct {
-	router    *cluster.Router
-	topic     string
-	partition *samsa.Partition
-	capacity  func() int
+	router   *cluster.Router
+	topic    string
+	capacity func() int
 
 	lock                chan struct{}     // capacity 1; guards the fields below
 	fingerprintByIDHash map[uint64]uint64 // maps the hash of an ID to the fingerprint of its record
-	nextOffset          samsa.Offset      // first offset that has not been indexed
+	tail                *logread.Tail
+	hasScanned          bool // some of the IDs come from the tail
 	builtAt             time.Time
 	full                bool
 }
 
 func newDeadLetterIDIndex(client *samsa.Client, group string, share memoryShare) *deadLetterIDIndex {
 	topic := topics.DeadLetterTopic(group)
+	router := unexported.Router(client)
 	return &deadLetterIDIndex{
-		router: unexported.Router(client), topic: topic, partition: client.Topic(topic).Partition(0), lock: make(chan struct{}, 1),
+		router:   router,
+		topic:    topic,
+		lock:     make(chan struct{}, 1),
+		tail:     logread.NewTailByName(router, topic, 0),
 		capacity: func() int { return share.of(maxIndexedDeadLetters) },
 	}
 }
@@ -100,18 +106,21 @@ func (x *deadLetterIDIndex) refresh(ctx context.Context, plain, variant *Letter)
 	if time.Since(x.builtAt) > idIndexRebuildInterval {
 		x.reset()
 	}
-	info, err := awaitHighWatermark(ctx, x.partition)
+	info, continues, err := x.tail.Resume(ctx)
 	if err != nil {
 		return false, err
 	}
-	if info.HighWatermark < x.nextOffset { // the topic was recreated
+	if !continues && x.hasScanned { // otherwise the reserved IDs must stay
 		x.reset()
 	}
 	t, _ := x.router.View.Topic(x.topic)
-	if info.HighWatermark-x.nextOffset > maxScannedDeadLetters && t.Config.Compact && x.router.HasKeyIndex() {
+	if info.HighWatermark-x.tail.Position().Next > maxScannedDeadLetters && t.Config.Compact && x.router.HasKeyIndex() {
 		return x.lookUpIDs(ctx, t.ID, plain.ID(), variant.ID())
 	}
-	err = x.indexNewDeadLetters(ctx, info)
+	err = x.tail.Read(ctx, info.HighWatermark, 0, func(rec *log.Record) {
+		x.hasScanned = true
+		x.addRecord(samsa.Record{Key: rec.Key, Value: rec.Value, Headers: rec.Headers})
+	})
 	return x.full, err
 }
 
@@ -132,19 +141,6 @@ func (x *deadLetterIDIndex) lookUpIDs(ctx context.Context, topic partition.UUID,
 	return found.Records[0].Offset >= 0 && found.Records[0].Value == nil, nil
 }
 
-// indexNewDeadLetters indexes the dead letters written since the last call. It keeps its progress
-// after an error.
-func (x *deadLetterIDIndex) indexNewDeadLetters(ctx context.Context, info samsa.PartitionInfo) error {
-	for rec, err := range x.partition.Range(ctx, max(x.nextOffset, info.Start), info.HighWatermark) {
-		if err != nil {
-			return err
-		}
-		x.addRecord(rec)
-		x.nextOffset = rec.Offset + 1
-	}
-	return nil
-}
-
 func (x *deadLetterIDIndex) addRecord(rec samsa.Record) {
 	if l, ok := decodeDeadLetter(rec); ok {
 		x.add(hashID(string(rec.Key)), l.stored().Fingerprint())
@@ -160,7 +156,11 @@ func (x *deadLetterIDIndex) add(id, fingerprint uint64) {
 }
 
 func (x *deadLetterIDIndex) reset() {
-	x.fingerprintByIDHash, x.nextOffset, x.builtAt, x.full = make(map[uint64]uint64), 0, time.Now(), false
+	x.fingerprintByIDHash = make(map[uint64]uint64)
+	x.tail.Rewind()
+	x.hasScanned = false
+	x.builtAt = time.Now()
+	x.full = false
 }
 
 func hashID(id string) uint64 {

@@ -1,6 +1,7 @@
 package handle
 
 import (
+	"math/rand"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,4 +62,48 @@ func TestDeadLetterIDsAreLookedUpInALargeTopic(t *testing.T) {
 		write(first, second)
 		require.NotContains(t, []int{0, first.Variant, second.Variant}, afterRestart(letter(8, "third")).Variant)
 	})
+}
+
+func TestDeadLetterIDIndexNoticesALogThatHasRegrown(t *testing.T) {
+	cfg := samsa.TopicConfig{Name: topics.DeadLetterTopic("mail"), Compact: true, Durability: samsa.Unsynced}
+	for name, loseRecords := range map[string]func(*testing.T, *samsatest.Cluster){
+		"recreated": func(t *testing.T, c *samsatest.Cluster) {
+			require.NoError(t, c.Client().DeleteTopic(t.Context(), cfg.Name))
+			require.NoError(t, c.Client().CreateTopic(t.Context(), cfg))
+		},
+		"truncated": func(t *testing.T, c *samsatest.Cluster) {
+			require.NoError(t, c.Kill(1))
+			require.NoError(t, c.Disk(1).PowerFailKeeping(0, rand.New(rand.NewSource(1))))
+			require.NoError(t, c.Restart(t.Context(), 1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := samsatest.SetupConfig(t, samsatest.Config{Brokers: 1, Topics: []samsa.TopicConfig{cfg}})
+				x := newDeadLetterIDIndex(c.Client(), "mail", shareOf(1<<30, 1))
+				variantAt := func(offset samsa.Offset) int {
+					l := Letter{Record: samsa.Record{Topic: "orders", Offset: offset, Value: []byte("own")}}
+					require.NoError(t, x.reserveUniqueID(t.Context(), &l))
+					return l.Variant
+				}
+				writeAsOtherMember := func(offset samsa.Offset) {
+					producer, err := c.Client().NewProducer(samsa.ProducerConfig{})
+					require.NoError(t, err)
+					defer producer.Close()
+					l := Letter{Record: samsa.Record{Topic: "orders", Offset: offset, Value: []byte("other")}}
+					rec := l.encode("mail")
+					rec.Topic = cfg.Name
+					rec, err = producer.Send(t.Context(), rec)
+					require.NoError(t, err)
+					require.Zero(t, rec.Offset)
+				}
+				writeAsOtherMember(1)
+				require.NotZero(t, variantAt(1))
+				loseRecords(t, c)
+				writeAsOtherMember(2)
+				require.NotZero(t, variantAt(2), "it would overwrite the other member's dead letter")
+				require.Zero(t, variantAt(1), "a member with a new index would choose the plain ID")
+			})
+		})
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"time"
 
+	"github.com/samsalog/samsa/internal/cluster"
 	"github.com/samsalog/samsa/log"
 	"github.com/samsalog/samsa/partition"
 )
@@ -17,9 +18,10 @@ var errTruncated = errors.New("the log has lost records while it was being read"
 // whether the log has lost records that the summary reflects, as in an unclean election or a restore. It does not
 // detect that compaction has removed an unread tombstone.
 type Tail struct {
-	log  Reader
-	next log.Offset
-	last recordIdentity // of the latest record read
+	log         Reader
+	followsName bool // a recreated topic is no error
+	next        log.Offset
+	last        recordIdentity // of the latest record read
 
 	// The log of this leader has the records read.
 	cluster partition.UUID
@@ -42,6 +44,11 @@ func identityOf(rec *log.Record, epoch log.Epoch) recordIdentity {
 // NewTail returns a position before the first record of the partition of l.
 func NewTail(l Reader) *Tail { return &Tail{log: l} }
 
+// NewTailByName is like [NewTail], but starts over if the topic is recreated.
+func NewTailByName(router *cluster.Router, topic string, p partition.PartitionID) *Tail {
+	return &Tail{log: Reader{Router: router, Topic: topic, ID: partition.ID{Partition: p}}, followsName: true}
+}
+
 // Position returns the partition, and the next offset to read.
 func (t *Tail) Position() Position { return Position{t.log.ID, t.next} }
 
@@ -52,8 +59,13 @@ func (t *Tail) Rewind() { t.hasRead = false }
 // and the caller must discard its summary.
 func (t *Tail) Resume(ctx context.Context) (info partition.InfoResponse, continues bool, err error) {
 	cluster := t.log.Router.View.Cluster()
-	if _, info, err = t.log.Router.LeaderInfo(ctx, t.log.Topic, t.log.ID.Partition); err != nil {
+	id, info, err := t.log.Router.LeaderInfo(ctx, t.log.Topic, t.log.ID.Partition)
+	if err != nil {
 		return info, false, err
+	}
+	if t.followsName && id != t.log.ID {
+		t.log.ID = id
+		t.Rewind()
 	}
 	continues = t.hasRead && info.Start <= t.next && t.next <= info.HighWatermark
 	if continues && (cluster != t.cluster || info.Epoch != t.epoch || info.Epoch == log.NoEpoch) {
