@@ -1,4 +1,4 @@
-package samsa_test
+package scenario
 
 import (
 	"context"

@@ -4,10 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/samsalog/samsa/internal/acl"
+	"github.com/samsalog/samsa/internal/acl/grant"
+	"github.com/samsalog/samsa/internal/callback"
 	"github.com/samsalog/samsa/internal/cluster"
+	"github.com/samsalog/samsa/internal/topics"
+	"github.com/samsalog/samsa/transport"
 )
 
 // An ACL allows or denies a principal one operation on a resource, as in Kafka. While ACLs are enforced, a client
@@ -166,4 +171,180 @@ func aclOf(e acl.Entry) ACL {
 		a.Operation = aclOperations[e.Operation]
 	}
 	return a
+}
+
+// A Grant is shorthand for all ACLs that an activity needs, including those for the topics, groups and
+// transactional IDs that Samsa uses for it.
+type Grant struct {
+	Principal string // as in [ACL]
+	May       Activity
+
+	// Name is that of the topic, state, cron job, outbox or process. For MaySend, MayConsume and MayHandle,
+	// it may end in "**" to cover all topics with a prefix.
+	Name string
+
+	Group string // required for MayHandle, optional for MayConsume, and otherwise empty
+}
+
+// An Activity is the kind of work that a [Grant] permits.
+type Activity string
+
+// The activities.
+const (
+	// MaySend permits creating a topic and writing to it, also in transactions with a generated ID.
+	MaySend Activity = "send"
+	// MaySchedule is MaySend, and also permits sending, reading, canceling and delivering the topic's jobs,
+	// which are the records with an ID or a due time of package service.
+	MaySchedule Activity = "schedule"
+	// MayConsume permits reading a topic, as a member of Group if that is set.
+	MayConsume Activity = "consume"
+	// MayHandle permits creating a topic and handling it as Group, with the group's retries, dead letters and
+	// transactions, and reading the topic's pending jobs. A handler also needs MaySend or MaySchedule for each
+	// topic that it sends to.
+	MayHandle Activity = "handle"
+	// MayKeepState permits a handler to update a state per key. Other readers of the state need MayConsume.
+	MayKeepState Activity = "state"
+	// MayRunCron permits running a recurring job.
+	MayRunCron Activity = "cron"
+	// MayRelayOutbox permits running the relay of a SQL outbox, which also needs MaySend for its topics.
+	MayRelayOutbox Activity = "outbox"
+	// MayRunProcess permits running a process of package service, with its timers. It also needs MayKeepState for
+	// its state, and MayHandle for each input, with the Group "<process>.inputs".
+	MayRunProcess Activity = "process"
+)
+
+// Grant creates the ACLs of grants, like [Client.CreateACLs].
+func (c *Client) Grant(ctx context.Context, grants ...Grant) error {
+	parsed, err := parseGrants(grants)
+	if err == nil {
+		var change acl.Change
+		for _, g := range parsed {
+			change.Create = append(change.Create, g.Entries()...)
+		}
+		err = c.router.ChangeACLs(ctx, change)
+	}
+	return cluster.WrapError("grant", err)
+}
+
+// Revoke deletes the ACLs of grants, except for those that the principal's other grants need. It ignores a
+// grant that has not been given. An ACL is stored only once, so it is deleted even if [Client.CreateACLs] has
+// created it too.
+func (c *Client) Revoke(ctx context.Context, grants ...Grant) error {
+	return cluster.WrapError("revoke", c.revoke(ctx, grants))
+}
+
+func (c *Client) revoke(ctx context.Context, grants []Grant) error {
+	parsed, err := parseGrants(grants)
+	if err != nil {
+		return err
+	}
+	policy, err := c.router.ACLs(ctx)
+	for revocation := grant.NewRevocation(policy, parsed); err == nil; {
+		change, done := revocation.Step(policy)
+		if done {
+			break
+		}
+		if err = c.router.ChangeACLs(ctx, change); err == nil {
+			policy, err = c.router.ACLs(ctx)
+		}
+	}
+	return err
+}
+
+// ACLs returns the ACLs that g stands for, in the form of [Permissions]. One of them has no effect, and only
+// records the grant.
+func (g Grant) ACLs() ([]ACL, error) {
+	parsed, err := parseGrants([]Grant{g})
+	if err != nil {
+		return nil, cluster.WrapError("grant", err)
+	}
+	var acls []ACL
+	for _, e := range parsed[0].Entries() {
+		acls = append(acls, aclOf(e))
+	}
+	return acls, nil
+}
+
+// Grants returns the grants that have been given and not revoked, even if some of their ACLs have been deleted.
+func (p Permissions) Grants() (grants []Grant) {
+	for _, a := range p.ACLs {
+		if entries, err := aclEntries([]ACL{a}); err == nil {
+			if g, ok := grant.FromMarker(entries[0]); ok {
+				grants = append(grants, Grant{g.Principal, Activity(g.Activity), g.Name, g.Group})
+			}
+		}
+	}
+	return grants
+}
+
+func parseGrants(grants []Grant) (parsed []grant.Grant, err error) {
+	for _, g := range grants {
+		next := grant.Grant{Principal: acl.FullPrincipal(g.Principal), Activity: string(g.May), Name: g.Name, Group: g.Group}
+		parsed, err = append(parsed, next), cmp.Or(err, next.Validate())
+	}
+	return parsed, err
+}
+
+// A Request describes an operation that a client wants to perform. See [Config.Authorize].
+type Request struct {
+	// Peer is the client's identity, as verified by the transport. Peer.Name is the first name in
+	// its certificate. Peer is zero if the transport does not authenticate clients.
+	Peer transport.Peer
+
+	Operation Operation
+	Topic     string // empty unless the operation concerns one topic
+	Group     string // empty unless the operation concerns one group
+
+	// Transaction is the transactional ID for OpTransact. It is empty if the client has generated
+	// the ID, as a [Transactor] without TransactorConfig.ID does.
+	Transaction string
+}
+
+// An Operation is the kind of access that a [Request] needs.
+type Operation string
+
+// A producer needs OpWrite. A consumer needs OpRead, and also OpJoin if it is in a group. A client
+// that may read a topic or join a group may also describe it. A transaction needs OpTransact in
+// addition.
+const (
+	OpRead     Operation = "read"     // read the records of a topic
+	OpWrite    Operation = "write"    // write records to a topic
+	OpCreate   Operation = "create"   // create a topic
+	OpAlter    Operation = "alter"    // change the configuration of a topic, or add partitions
+	OpDelete   Operation = "delete"   // delete a topic, or its oldest records
+	OpJoin     Operation = "join"     // be a member of a group, and commit offsets for it
+	OpDescribe Operation = "describe" // see the offsets of a topic, the members and offsets of a group, or the names of all groups and transactions
+	OpOperate  Operation = "operate"  // reassign replicas, move or elect leaders, change voters, remove brokers, report backups, repair replicas, and abort or delay transactions
+	OpTransact Operation = "transact" // use a transactional ID
+)
+
+// guardAuthorize makes a panic in authorize deny the request. It returns nil if authorize is nil.
+func guardAuthorize(authorize func(Request) error, logger *slog.Logger) func(Request) error {
+	if authorize == nil {
+		return nil
+	}
+	panics := &callback.Reporter{Logger: logger}
+	return func(r Request) (err error) {
+		defer panics.Deny("Config.Authorize", &err)
+		return authorize(r)
+	}
+}
+
+// adaptAuthorize converts Config.Authorize to the form that internal packages use. It returns nil
+// if authorize is nil.
+func adaptAuthorize(authorize func(Request) error) cluster.AuthorizeFunc {
+	if authorize == nil {
+		return nil
+	}
+	return func(peer transport.Peer, op, topic, group string) error {
+		if Operation(op) == OpTransact {
+			return authorize(Request{Peer: peer, Operation: OpTransact, Transaction: group})
+		}
+		if target, ok := topics.DeliveryTarget(topic); ok && Operation(op) == OpWrite {
+			if err := authorize(Request{Peer: peer, Operation: OpWrite, Topic: target}); err != nil {
+				return err
+			}
+		}
+		return authorize(Request{Peer: peer, Operation: Operation(op), Topic: topic, Group: group})
+	}
 }
