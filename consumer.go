@@ -57,8 +57,17 @@ type (
 
 	// ExternalOffsets is the interface for storing a group's offsets in the application's own
 	// database. One transaction can then store both the effects of a record and the next offset, so
-	// that each record takes effect exactly once. It has two methods: Next returns the stored
-	// offsets, and Begin stores the initial offset of a partition.
+	// that each record takes effect exactly once. Its methods are:
+	//
+	//	// Next returns the offset at which the group resumes each partition, or -1 if none is stored.
+	//	Next(ctx context.Context, group string, partitions []StoredPartition) ([]Offset, error)
+	//
+	//	// Begin stores first unless the partition already has an offset, and returns the stored offset.
+	//	Begin(ctx context.Context, group string, p StoredPartition, first Offset) (Offset, error)
+	//
+	// They must be safe for concurrent use, and return when ctx is done. The consumer retries after an
+	// error. The application stores Offset+1 of each record itself, under [Record.StoredPartition], and
+	// skips a record that is below the stored offset.
 	ExternalOffsets = consume.ExternalOffsets
 	// A StoredPartition identifies a partition to [ExternalOffsets]. Its fields are Topic, TopicID
 	// and Partition.

@@ -1,39 +1,10 @@
 // Package samsa is a partitioned, replicated log that runs inside a Go program. It provides Kafka's
 // topics, partitions, keys, consumer groups and replication without a separate server.
 //
-// # Start with a handler
-//
-// Most programs begin with package [github.com/samsalog/samsa/service]. Its App runs a broker, creates
-// the topics, and calls your function for each record:
-//
-//	type Signup struct{ Email string }
-//
-//	// Records with the same key, here the address, are handled in order.
-//	var signups = service.JSON("signups", func(s Signup) string { return s.Email })
-//
-//	func run(ctx context.Context) error {
-//		app, err := service.Open(ctx, service.Config{Dir: "data"})
-//		if err != nil {
-//			return err
-//		}
-//		service.Handle(app, "welcome", signups, func(ctx context.Context, s Signup) error {
-//			fmt.Println("Welcome,", s.Email)
-//			return nil // an error would be retried
-//		})
-//		if err := signups.Send(ctx, app, Signup{"ann@example.com"}); err != nil {
-//			return errors.Join(err, app.Close())
-//		}
-//		return app.Run(ctx) // until ctx ends
-//	}
-//
-// That package also has retries, dead letters, delayed jobs, cron schedules and state per key. This one
-// is the layer below it. Use it to write your own consumer loop, run transactions, or administer a cluster.
-//
 // # Open a broker
 //
 // A [Broker] stores and serves records. Without a directory, it keeps them in memory. A [Client] uses
 // the cluster, through a broker in the same process ([Broker.Client]) or over the network ([Dial]).
-// An App has one too.
 //
 //	broker, err := samsa.Open(ctx, samsa.Config{Dir: "data"})
 //	if err != nil {
@@ -42,9 +13,6 @@
 //	defer broker.Close()
 //	client := broker.Client()
 //	err = client.EnsureTopic(ctx, samsa.TopicConfig{Name: "rides", Partitions: 6})
-//
-// Several brokers form a cluster ([Config.Voters]), typically with one broker in each instance of your
-// service. Package [github.com/samsalog/samsa/samsatest] runs a whole cluster inside a unit test.
 //
 // # Send records
 //
@@ -81,6 +49,52 @@
 //
 // A [TypedTopic] encodes and decodes values for you, and a [Table] keeps the latest value of each key
 // in memory.
+//
+// # Replicate to three brokers
+//
+// Brokers with the same [Config.Voters] form a cluster, and a topic then gets three replicas. They reach
+// each other through a transport, here one in memory:
+//
+//	network := transport.NewNetwork()
+//	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
+//	for _, v := range voters {
+//		broker, err := samsa.Open(ctx, samsa.Config{ID: v.ID, Addr: v.Addr, Voters: voters, Transport: network})
+//		if err != nil {
+//			return err
+//		}
+//		defer broker.Close()
+//	}
+//
+// In production, each instance of your service opens one broker, with package
+// [github.com/samsalog/samsa/transport/tcp]. Package [github.com/samsalog/samsa/samsatest] runs a whole
+// cluster inside a unit test.
+//
+// # Use a handler instead of a loop
+//
+// Package [github.com/samsalog/samsa/service] builds on this one. Its App runs a broker, creates
+// the topics, and calls your function for each record:
+//
+//	type Signup struct{ Email string }
+//
+//	// Records with the same key, here the address, are handled in order.
+//	var signups = service.JSON("signups", func(s Signup) string { return s.Email })
+//
+//	func run(ctx context.Context) error {
+//		app, err := service.Open(ctx, service.Config{Dir: "data"})
+//		if err != nil {
+//			return err
+//		}
+//		service.Handle(app, "welcome", signups, func(ctx context.Context, s Signup) error {
+//			fmt.Println("Welcome,", s.Email)
+//			return nil // an error would be retried
+//		})
+//		if err := signups.Send(ctx, app, Signup{"ann@example.com"}); err != nil {
+//			return errors.Join(err, app.Close())
+//		}
+//		return app.Run(ctx) // until ctx ends
+//	}
+//
+// That package also has retries, dead letters, delayed jobs, cron schedules and state per key.
 //
 // # Guarantees
 //

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/samsalog/samsa"
@@ -541,4 +542,100 @@ func shoutOnce(ctx context.Context) error {
 		fmt.Println(string(rec.Value))
 	}
 	return nil
+}
+
+// A ledger keeps its entries together with the offsets of one group. The mutex stands for the
+// transactions of a database.
+type ledger struct {
+	mu      sync.Mutex
+	entries []string
+	next    map[samsa.StoredPartition]samsa.Offset
+}
+
+func (l *ledger) Next(_ context.Context, _ string, partitions []samsa.StoredPartition) ([]samsa.Offset, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var offsets []samsa.Offset
+	for _, p := range partitions {
+		offset, ok := l.next[p]
+		if !ok {
+			offset = -1
+		}
+		offsets = append(offsets, offset)
+	}
+	return offsets, nil
+}
+
+func (l *ledger) Begin(_ context.Context, _ string, p samsa.StoredPartition, first samsa.Offset) (samsa.Offset, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, ok := l.next[p]; !ok {
+		l.next[p] = first
+	}
+	return l.next[p], nil
+}
+
+// book stores a record's effect and the next offset in one transaction.
+func (l *ledger) book(rec samsa.Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := rec.StoredPartition()
+	if rec.Offset < l.next[p] {
+		return // another owner of the partition has booked it
+	}
+	l.entries = append(l.entries, string(rec.Value))
+	l.next[p] = rec.Offset + 1
+}
+
+// Each consumer continues at the offset in the ledger, although the previous one has committed nothing.
+func ExampleExternalOffsets() {
+	l := &ledger{next: make(map[samsa.StoredPartition]samsa.Offset)}
+	if err := sendAndBook(context.Background(), l, "tea", "milk"); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(l.entries)
+	// Output: [tea milk]
+}
+
+func sendAndBook(ctx context.Context, l *ledger, orders ...string) error {
+	broker, err := samsa.Open(ctx, samsa.Config{})
+	if err != nil {
+		return err
+	}
+	defer broker.Close()
+	client := broker.Client()
+	if err := client.EnsureTopic(ctx, samsa.TopicConfig{Name: "orders"}); err != nil {
+		return err
+	}
+	producer, err := client.NewProducer(samsa.ProducerConfig{})
+	if err != nil {
+		return err
+	}
+	for _, order := range orders {
+		if _, err := producer.Send(ctx, samsa.Record{Topic: "orders", Value: []byte(order)}); err != nil {
+			return err
+		}
+		if err := bookOne(ctx, client, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func bookOne(ctx context.Context, client *samsa.Client, l *ledger) error {
+	consumer, err := client.NewConsumer(samsa.ConsumerConfig{
+		Group:           "books",
+		Topics:          []string{"orders"},
+		ExternalOffsets: l,
+		Manual:          true,
+	})
+	if err != nil {
+		return err
+	}
+	defer consumer.Close()
+	recs, err := consumer.Poll(ctx, 1)
+	for _, rec := range recs {
+		l.book(rec)
+	}
+	return err
 }

@@ -64,6 +64,12 @@ type (
 	// created. The values are [XXHash64] and [Murmur2].
 	KeyHash = partition.KeyHash
 	// A Partitioner chooses the partition of a record. The built-in ones are [ByKey] and [Manual].
+	// Its method is:
+	//
+	//	Partition(key []byte, partitions int) (PartitionID, bool)
+	//
+	// It returns a partition from 0 to partitions-1, or false if any will do. It must not retain key,
+	// and must be safe for concurrent use.
 	Partitioner = partition.Partitioner
 	// Compression is the codec that compresses batches. The values are [NoCompression], [Gzip],
 	// [Snappy], [LZ4] and [Zstd].

@@ -98,7 +98,7 @@ func TestGoCodeInDocumentationHasNoTypeErrors(t *testing.T) {
 
 	handler := goBlockPattern.FindAllStringSubmatch(pages[filepath.Join(root, "README.md")], -1)[1][1]
 	rootBlocks, serviceBlocks := packageCommentCode(t, "doc.go"), packageCommentCode(t, "service/doc.go")
-	require.Equal(t, handler, rootBlocks[0], "doc.go must open with the README's handler")
+	require.Equal(t, handler, rootBlocks[len(rootBlocks)-1], "doc.go must end with the README's handler")
 	require.Equal(t, handler, serviceBlocks[0], "service/doc.go must open with the README's handler")
 	for i, block := range rootBlocks {
 		check(fmt.Sprintf("doc.go, Go block %d", i+1), block)
