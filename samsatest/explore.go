@@ -93,7 +93,7 @@ type Exploration struct {
 	// mutex during a request. A run then takes about ten seconds, mostly without using the CPU, and cannot call [Cluster.Advance].
 	//
 	// Its waits count only the time in which the process runs, so a busy machine makes them longer. If a wait or the service
-	// fails, and the machine may be the cause, the run is repeated once, and then skipped as inconclusive.
+	// fails, and the machine may be the cause, the run is repeated. After four such attempts, it fails as inconclusive.
 	RealTime bool
 
 	// Parallel limits the concurrent runs in RealTime. Set it to 1 if runs share a variable, a port or a database.
@@ -105,9 +105,9 @@ type Exploration struct {
 	// within 15 minutes, so any request without a timeout fails.
 	Hangs bool
 
-	// LongOutages adds a kind of Outage beside cron jobs, in which a group misses all slots but the last. Otherwise it is late
-	// only until the first slot has passed, which may be too short for a claim or a lease to expire. Leave it off if the
-	// scenario needs several slots after the group's work.
+	// LongOutages adds a kind of Outage beside cron jobs, in which a group misses all slots but the last, for up to an hour.
+	// Otherwise it is late only until the first slot has passed, which may be too short for a claim or a lease to expire.
+	// Leave it off if the scenario needs several slots after the group's work.
 	LongOutages bool
 }
 
@@ -172,10 +172,8 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	if runs == 0 && x.isReplay {
 		t.Fatal("samsatest: Explore: the scenario no longer has the point that -run selects, so the replay proves nothing; run the whole test")
 	}
-	inconclusive := x.inconclusive.All()
-	passed := runs - len(unreached) - len(inconclusive)
 	if !t.Failed() && !x.isReplay {
-		t.Logf("samsatest: %d of %d possible runs have passed", passed, len(trials))
+		t.Logf("samsatest: %d of %d possible runs have passed", runs-len(unreached), len(trials))
 		if runs == e.Runs && runs < len(trials) {
 			t.Log("samsatest: the others exceed the budget; set Exploration.Runs to -1 to run them all:\n" + describeOmitted(trials[runs:]))
 		}
@@ -186,14 +184,7 @@ func (e Exploration) Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) 
 	if len(unreached) > 0 {
 		t.Logf("samsatest: %d of %d runs never reached their fault, because the scenario varies or ends before it:\n%s", len(unreached), runs, strings.Join(unreached, "\n"))
 	}
-	if len(inconclusive) > 0 {
-		t.Logf("samsatest: %d of %d runs were inconclusive:\n%s", len(inconclusive), runs, strings.Join(inconclusive, "\n"))
-	}
-	switch {
-	case runs == 0 || passed > 0 || t.Failed():
-	case len(inconclusive) > 0:
-		t.Error("samsatest: Explore: no fault was tested, because the runs were inconclusive")
-	default:
+	if runs > 0 && len(unreached) == runs && !t.Failed() {
 		t.Error("samsatest: Explore: no fault was reached")
 	}
 }

@@ -1,6 +1,7 @@
 package samsatest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -12,7 +13,10 @@ import (
 // the scenario reaches its assertions.
 
 const (
-	realTimeAttempts = 2
+	realTimeAttempts = 4
+
+	// A wait that lasts for conclusiveTimeout, without its pauses, has let the service recover from them.
+	conclusiveTimeout = time.Minute
 
 	// A run is on a busy machine once its pauses add up to noticeablePause. A disruptivePause can expire the requests
 	// and sessions of a correct service.
@@ -27,7 +31,7 @@ const (
 	hungDumps = 10
 )
 
-// runInRealTime runs the scenario in a subtest, and again if that is inconclusive. It returns only if an
+// runInRealTime runs the scenario in a subtest, and again while that is inconclusive. It returns only if an
 // attempt has passed, and otherwise fails or skips t.
 func (x *explorer) runInRealTime(t *testing.T, faults trial, conclusion string) *exploredRun {
 	t.Helper()
@@ -52,8 +56,8 @@ func (x *explorer) runInRealTime(t *testing.T, faults trial, conclusion string) 
 			t.SkipNow()
 		}
 	}
-	x.inconclusive.Add(fmt.Sprintf("%s: %v", t.Name(), reason))
-	t.Skipf("samsatest: the run was inconclusive in %d attempts: %v", realTimeAttempts, reason)
+	// A skip would let a service that hangs pass on a machine that keeps pausing.
+	t.Fatalf("samsatest: the run was inconclusive in %d attempts, so repeat it on a less busy machine: %v", realTimeAttempts, reason)
 	return nil
 }
 
@@ -84,7 +88,7 @@ func (r *exploredRun) whyInconclusive() error {
 }
 
 // excuse makes the run inconclusive, and returns true, if the machine may have caused a failure. Short pauses
-// excuse only the first attempt, or a service that hangs would never fail on a busy machine.
+// excuse only the first attempt, so that a service that hangs is blamed on a busy machine too.
 func (c *Cluster) excuse(failure error) bool {
 	r := c.exploration
 	if c.pauses == nil {
@@ -123,8 +127,18 @@ func (k *call) skipIfInconclusive() {
 // skipIfExcused ends the run as inconclusive if the machine may have caused a failure of the call.
 func (k *call) skipIfExcused(failure error) {
 	k.t.Helper()
-	k.cluster.excuse(fmt.Errorf("%s: %w", k.name, failure))
+	if !k.isConclusive(failure) {
+		k.cluster.excuse(fmt.Errorf("%s: %w", k.name, failure))
+	}
 	k.skipIfInconclusive()
+}
+
+// isConclusive reports whether the call has waited for so long that no pause explains its failure. Active
+// goroutines have their own rule.
+func (k *call) isConclusive(failure error) bool {
+	_, isActive := errors.AsType[*activeGoroutineError](failure)
+	timedOut := errors.Is(context.Cause(k.ctx), context.DeadlineExceeded)
+	return timedOut && !isActive && k.timeout() >= conclusiveTimeout
 }
 
 // describePauses returns a line for the report of a failed run whose process was often not running, or "".

@@ -52,19 +52,19 @@ func panicInService(t *testing.T, c *samsatest.Cluster) {
 }
 
 var failingInRealTime = map[string]failingExploration{
-	"inconclusive_baseline": {serialRetries, pausedScenario(new(int), failFirstInstance, 1, 2), "a run without faults was inconclusive"},
-	"inconclusive_faults":   {serialRetries, pausedScenario(new(int), failFirstInstance, 3, 4, 5, 6), "2 of 2 runs were inconclusive"},
+	"inconclusive_baseline": {serialRetries, pausedScenario(new(int), failFirstInstance, 1, 2, 3, 4), "inconclusive in 4 attempts"},
+	"inconclusive_faults":   {serialRetries, pausedScenario(new(int), failFirstInstance, 3, 4, 5, 6), "inconclusive in 4 attempts"},
 	"panic_after_pause":     {serialRetries, pausedScenario(new(int), panicInService, 1), "the machine was busy"},
 }
 
-func TestExploreRepeatsAnInconclusiveRunOnce(t *testing.T) {
+func TestExploreRepeatsAnInconclusiveRun(t *testing.T) {
 	sample.SkipInPlainRun(t) // keeps the race detector
 	for name, fail := range map[string]func(*testing.T, *samsatest.Cluster){"call": failCall, "service": failFirstInstance} {
 		t.Run(name, func(t *testing.T) {
-			// A run without faults and one with a fault pass at the second attempt. The last run never does.
+			// A run without faults passes at the second attempt, and one with a fault at the fourth.
 			calls := 0
-			serialRetries.Run(t, pausedScenario(&calls, fail, 1, 4, 6, 7))
-			require.Equal(t, 7, calls)
+			serialRetries.Run(t, pausedScenario(&calls, fail, 1, 4, 5, 6))
+			require.Equal(t, 8, calls)
 		})
 	}
 }

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/samsalog/samsa/internal/base/testhook"
 )
 
 const (
@@ -38,8 +36,7 @@ type explorer struct {
 	usesKafka atomic.Bool
 	failed    atomic.Bool // runs in progress then end early
 
-	pauses       *pauseLog            // nil in virtual time
-	inconclusive testhook.Set[string] // the name and reason of each such run
+	pauses *pauseLog // nil in virtual time
 }
 
 // observe runs the scenario twice without faults, and twice more if it has random names.
@@ -66,12 +63,9 @@ func (x *explorer) runTwice(t *testing.T) (first, second observations) {
 	x.runSubtests(t, []string{baselineName, baselineName}, len(runs), func(t *testing.T, i int) {
 		runs[i] = x.runInRealTime(t, nil, conclusions[i])
 	})
-	switch inconclusive := x.inconclusive.All(); {
-	case x.failed.Load():
+	if x.failed.Load() {
 		t.FailNow()
-	case len(inconclusive) > 0:
-		t.Fatalf("samsatest: Explore: no fault was tested, because a run without faults was inconclusive:\n%s", inconclusive[0])
-	case slices.Contains(runs[:], nil):
+	} else if slices.Contains(runs[:], nil) {
 		t.Fatalf("samsatest: Explore: -run must also select the subtests %s.*, from which it learns the points", baselineName)
 	}
 	return runs[0].observed, runs[1].observed

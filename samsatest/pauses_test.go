@@ -85,6 +85,22 @@ func TestCallTimeoutExcludesPauses(t *testing.T) {
 	})
 }
 
+func TestOnlyALongTimeoutIsConclusiveAfterAPause(t *testing.T) {
+	for timeout, want := range map[time.Duration]bool{conclusiveTimeout - time.Second: false, conclusiveTimeout: true} {
+		synctest.Test(t, func(t *testing.T) {
+			k, l := newPausableCall(t)
+			k.cluster.cfg.Timeout = timeout
+			defer k.startTimeout()()
+			failure := errors.New("a handler is running")
+			l.pauseFor(time.Hour)
+			require.False(t, k.isConclusive(failure))
+			l.runFor(timeout)
+			require.Equal(t, want, k.isConclusive(failure))
+			require.False(t, k.isConclusive(&activeGoroutineError{dumps: 1}))
+		})
+	}
+}
+
 func TestPauseIsNoSilenceOfAKafkaClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, l := newPausableCall(t)
