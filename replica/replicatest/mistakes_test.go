@@ -268,7 +268,7 @@ var injectedBugs = []overlay.Bug{
 	{Name: "any cluster will do", Rules: "I49", Seed: 6, Flags: "-addresses", Edits: overlay.Replace("internal/identity/check.go",
 		"case namesCluster && hasCluster && s.Cluster != cluster:", "case false:")},
 	// A broker ignores the broker ID that a request names (rule A1).
-	{Name: "any broker will do", Rules: "I49", Seed: 76, Flags: "-addresses", Edits: overlay.Replace("internal/identity/check.go",
+	{Name: "any broker will do", Test: "PreviousOwnerOfItsAddress", Edits: overlay.Replace("internal/identity/check.go",
 		"case s.To != partition.NoBroker && s.To != id:", "case false:")},
 	// A broker ignores the address that a request names, and so serves those for its copy (rule A1).
 	{Name: "any address will do", Rules: "I49", Seed: 1, Flags: "-addresses", Edits: overlay.Replace("internal/identity/check.go",
