@@ -56,8 +56,13 @@ func (x *explorer) runInRealTime(t *testing.T, faults trial, conclusion string) 
 			t.SkipNow()
 		}
 	}
+	replayed := t.Name()
+	if len(faults) == 0 {
+		replayed = x.testName
+	}
 	// A skip would let a service that hangs pass on a machine that keeps pausing.
-	t.Fatalf("samsatest: the run was inconclusive in %d attempts, so repeat it on a less busy machine: %v", realTimeAttempts, reason)
+	t.Fatalf("samsatest: the run was inconclusive in %d attempts: %v\nthe service or the machine may be at fault, so on a less busy one, %s",
+		realTimeAttempts, reason, replayCommand(replayed, x.pkg, len(faults) > 0))
 	return nil
 }
 
