@@ -71,6 +71,8 @@ type (
 	ExternalOffsets = consume.ExternalOffsets
 	// A StoredPartition identifies a partition to [ExternalOffsets]. Its fields are Topic, TopicID
 	// and Partition.
+	//
+	// It can be a map key. A key in a database must include TopicID, which the String method omits.
 	StoredPartition = consume.StoredPartition
 )
 

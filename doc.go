@@ -53,7 +53,7 @@
 // # Replicate to three brokers
 //
 // Brokers with the same [Config.Voters] form a cluster, and a topic then gets three replicas. They reach
-// each other through a transport, here one in memory:
+// each other through a [github.com/samsalog/samsa/transport], here one in memory:
 //
 //	network := transport.NewNetwork()
 //	voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
