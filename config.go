@@ -85,6 +85,10 @@ type Config struct {
 	// free at most 1/16 each. A directory that is already too large opens, and rejects records until it
 	// has shrunk.
 	//
+	// With less than 128 MiB free, the broker compacts early. A disk stops counting as full once 48 MiB is
+	// free, or 33 MiB if no record has been rejected for a minute. These sizes exclude DiskHeadroom, and are
+	// smaller with a DiskLimit below 512 MiB.
+	//
 	// By default, there is no limit.
 	DiskLimit int64
 
@@ -200,6 +204,13 @@ type Config struct {
 	//   - Electing a leader while a replica stays absent after a power failure: [Client.ElectUnclean].
 	//   - Deleting the empty handler topics of deleted groups and sources: [Client.DeleteTopic].
 	//   - Repairing damaged metadata and sole replicas from memory, a backup or a checksum.
+	//
+	// The hour before a replacement counts only time in which the cluster is running. Replicas are copied at
+	// the rate of the last resize, or at 50 MiB/s if none was given, which also limits other reassignments
+	// meanwhile. A broker takes a replica only if a tenth of its disk, or 1 GiB if that is less, stays free.
+	// Partitions that you have assigned yourself are left alone until the next complete resize or drain.
+	// Once the lost broker has run for an hour again, its replicas and its vote move back, unless you have
+	// changed them since.
 	DisableSelfHealing bool
 
 	// SessionTimeout is how long the controller waits for a broker's heartbeat before it fences the
@@ -240,6 +251,12 @@ type Config struct {
 	//
 	// While ACLs are enforced, a request needs both them and Authorize. Only ACLs hide the names of topics.
 	// With neither, any client that can connect may do everything.
+	//
+	// Authorize also sees the topics that Samsa creates. Handlers need every operation on their supporting
+	// topics. With a state, they need that on its topics too, and OpDescribe on their group. Sending or
+	// delivering jobs needs OpWrite for the topic, OpTransact, OpJoin on the group of the topic's scheduler,
+	// and OpCreate, OpRead, OpWrite and OpDelete on TOPIC.commands-HASH and TOPIC.jobs-HASH. Using another
+	// client's generated transactional ID also needs OpOperate.
 	Authorize func(Request) error
 
 	// RequireACLs makes the broker enforce the cluster's ACLs from its first request on, even with an empty

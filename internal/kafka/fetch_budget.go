@@ -17,7 +17,8 @@ const maxFetchTurns = 3
 
 // readInTurn calls read, which reports whether the response has records. If it has none for lack of memory,
 // readInTurn waits for that and calls read again, which must then not wait for records. If the response lacks only
-// some partitions, or remains empty, the client's next fetch begins with the wait.
+// some partitions, or remains empty, the client's next fetch begins with the wait. The size of a remote leader's
+// response is known only when it arrives, so one that does not fit is fetched again.
 func (c *conn) readInTurn(ctx context.Context, wait time.Duration, read func(wait time.Duration) bool) {
 	if !c.fetchRecords.Denied() && (read(wait) || !c.fetchRecords.Denied()) {
 		return

@@ -48,6 +48,10 @@ const (
 // If there is no archive, as at a first start, Recover logs a warning. It fails with [ErrUnsuitableStore]
 // if the store cannot hold one.
 //
+// A running owner is detected within about 10 s. The wait of 90 s applies if the owner has stopped or
+// crashed within an hour of another cluster's attempt. An interval below 10 s shortens these times. A
+// running backup removes a crashed instance from the lease once that instance's embedded broker is fenced.
+//
 // # Partial points
 //
 // Positions, waiting records and dead letters stay those of the complete point, so groups repeat their

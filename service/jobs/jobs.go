@@ -16,7 +16,7 @@
 // To list jobs, a client must describe the group, and read its sources and the topics that hold the
 // jobs. To run or cancel them, it must also create, read and write "<group>.control-<hash>", which has
 // one partition and a Retention of an hour. To free the ID of a canceled job, it needs the grant "schedule",
-// and must describe the cluster and all groups.
+// and on Apache Kafka must also describe all groups.
 package jobs
 
 import (

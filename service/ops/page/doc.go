@@ -36,6 +36,22 @@
 // The topics of handlers, processes and recurring jobs count towards their group's row, and a scheduler's topics
 // and group towards their topic's. They get their own rows if that group or topic no longer exists.
 //
+// # The flow
+//
+// A group points at its state, and at each topic to which its handlers have sent records or jobs. Members
+// report up to 64 such topics in their heartbeats, and nothing stores them. So after a restart, an arrow
+// returns with the first record, and a stopped group keeps its arrows only while someone has the page open.
+//
+// Plain consumers, handlers of earlier releases, and all groups on Apache Kafka show only their inputs.
+// Sends outside handlers or through an outbox, and readers without a group, do not appear.
+//
+// A process is one box, with the total lag and dead letters of its three groups. Samsa's supporting topics
+// and groups are left out, and so is whatever the visitor's ACLs hide.
+//
+// The diagram has up to 150 boxes and 300 arrows, and begins with the groups that are failing, stalled or
+// have dead letters. Point at a box to highlight its arrows, or click it to open its page. The search
+// field, and the Flow tab of a topic or a group of handlers, show only its neighbors.
+//
 // # Searching records
 //
 // A search matches an exact key, a substring of the value, or both. It reads for at most 2 s and
