@@ -1,11 +1,16 @@
-package samsa
+package samsa_test
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/samsalog/samsa"
+	"github.com/samsalog/samsa/internal/protocol"
+	"github.com/samsalog/samsa/partition"
 	"github.com/samsalog/samsa/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -14,14 +19,15 @@ import (
 // group without waiting for its first heartbeat.
 func TestNewBrokerCoordinatesGroupBeforeFirstHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, err := Open(t.Context(), Config{})
+		const heartbeatInterval = 500 * time.Millisecond
+		b, err := samsa.Open(t.Context(), samsa.Config{HeartbeatInterval: heartbeatInterval})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, b.Close()) }()
 		require.NoError(t, b.Ready(t.Context()))
 		begun := time.Now()
 		_, err = b.Client().Group("g").Info(t.Context())
-		require.ErrorIs(t, err, ErrUnknownGroup)
-		require.Less(t, time.Since(begun), b.core.(*brokerCore).cfg.HeartbeatInterval/5)
+		require.ErrorIs(t, err, samsa.ErrUnknownGroup)
+		require.Less(t, time.Since(begun), heartbeatInterval/5)
 	})
 }
 
@@ -30,38 +36,37 @@ func TestNewBrokerCoordinatesGroupBeforeFirstHeartbeat(t *testing.T) {
 func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transport.NewNetwork()
-		voters := []Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
-		var brokers []*brokerCore
+		voters := []samsa.Voter{{ID: 1, Addr: "a"}, {ID: 2, Addr: "b"}, {ID: 3, Addr: "c"}}
+		var brokers []*samsa.Broker
 		for _, v := range voters {
-			b, err := Open(t.Context(), Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
+			b, err := samsa.Open(t.Context(), samsa.Config{ID: v.ID, Addr: v.Addr, Transport: network, Voters: voters})
 			require.NoError(t, err)
 			defer func() { require.NoError(t, b.Close()) }()
-			brokers = append(brokers, b.core.(*brokerCore))
+			brokers = append(brokers, b)
 		}
 		for _, b := range brokers {
 			require.NoError(t, b.Ready(t.Context()))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, _ = brokers[0].client.Group("g").Info(ctx) // creates the offsets topic
-		coordinates := func() (coordinators []*brokerCore) {
-			for _, b := range brokers {
-				if b.groupCoordinators.IsCoordinatorFor("g") {
-					coordinators = append(coordinators, b)
-				}
-			}
-			return coordinators
+		_, _ = brokers[0].Client().Group("g").Info(ctx) // creates the offsets topic
+		client, err := network.Join("", nil)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, client.Close()) }()
+		coordinates := func() []samsa.Voter {
+			return slices.DeleteFunc(slices.Clone(voters), func(v samsa.Voter) bool { return !isCoordinator(t, client, v) })
 		}
 		require.Len(t, coordinates(), 1)
 		victim := coordinates()[0]
 		for _, v := range voters {
-			if v.ID != victim.cfg.ID {
-				network.Cut(transport.Addr(victim.cfg.Addr), transport.Addr(v.Addr))
-				network.Cut(transport.Addr(v.Addr), transport.Addr(victim.cfg.Addr))
+			if v.ID != victim.ID {
+				network.Cut(transport.Addr(victim.Addr), transport.Addr(v.Addr))
+				network.Cut(transport.Addr(v.Addr), transport.Addr(victim.Addr))
 			}
 		}
 		isolated := time.Now()
-		for victim.groupCoordinators.IsCoordinatorFor("g") {
+		for isCoordinator(t, client, victim) {
+			require.LessOrEqual(t, len(coordinates()), 1)
 			time.Sleep(10 * time.Millisecond)
 		}
 		t.Logf("stopped after %v", time.Since(isolated))
@@ -72,4 +77,19 @@ func TestIsolatedCoordinatorStopsBeforeReplacement(t *testing.T) {
 		t.Logf("replaced after %v", time.Since(isolated))
 		network.Heal()
 	})
+}
+
+// isCoordinator reports whether a broker takes itself for the coordinator of the group "g". Unlike most requests,
+// this one does not make it confirm that.
+func isCoordinator(t *testing.T, client transport.Node, v samsa.Voter) bool {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	frame, err := client.Call(ctx, transport.Addr(v.Addr), protocol.FindOtherReaders.RequestFrame(protocol.OtherReadersRequest{Group: "g"}))
+	if errors.Is(err, context.DeadlineExceeded) { // a coordinator waits for the other brokers
+		return true
+	}
+	require.NoError(t, err)
+	resp, err := protocol.FindOtherReaders.DecodeResponse(frame.Head)
+	require.NoError(t, err)
+	return resp.Code != partition.NotCoordinator
 }

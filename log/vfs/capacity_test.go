@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"os"
@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log/vfs"
 )
 
 func TestCapacityOfDiskAndMemory(t *testing.T) {
-	total, err := NewLimitedMemFS(1 << 20).Capacity("")
+	total, err := vfs.NewLimitedMemFS(1 << 20).Capacity("")
 	require.NoError(t, err)
 	require.EqualValues(t, 1<<20, total)
 
-	disk, ok := OS().(CapacityReporter)
+	disk, ok := vfs.OS().(vfs.CapacityReporter)
 	if !ok {
 		t.Skip("this system does not report disk space")
 	}

@@ -5,6 +5,8 @@ package vfs
 import (
 	"os"
 	"syscall"
+
+	"github.com/samsalog/samsa/internal/base/osfile"
 )
 
 var (
@@ -13,10 +15,10 @@ var (
 )
 
 // Room implements [SpaceReporter].
-func (osFS) Room(dir string) (int64, error) { return statfs(dir, freeBytes) }
+func (osFS) Room(dir string) (int64, error) { return statfs(dir, osfile.FreeBytes) }
 
 // Capacity implements [CapacityReporter].
-func (osFS) Capacity(dir string) (int64, error) { return statfs(dir, totalBytes) }
+func (osFS) Capacity(dir string) (int64, error) { return statfs(dir, osfile.TotalBytes) }
 
 // statfs returns one measure of the file system that holds dir.
 func statfs(dir string, measure func(*syscall.Statfs_t) int64) (int64, error) {

@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"fmt"
@@ -6,17 +6,19 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/samsalog/samsa/log/vfs"
 )
 
 func TestMemFSTracksMemoryUsage(t *testing.T) {
-	m := NewLimitedMemFS(10 << 20)
+	m := vfs.NewLimitedMemFS(10 << 20)
 	freeSpace := func() int64 {
 		n, err := m.Room("")
 		require.NoError(t, err)
 		require.Equal(t, 10<<20-m.Used(), n)
 		return n
 	}
-	files := map[string]File{}
+	files := map[string]vfs.File{}
 	for i := range 4 {
 		name := fmt.Sprint(i)
 		f, err := m.Create(name)
@@ -45,8 +47,10 @@ func TestMemFSTracksMemoryUsage(t *testing.T) {
 	require.Less(t, m.Used(), int64(2<<10))
 	require.Positive(t, m.Used())
 
-	unlimited, err := NewMemFS().Room("")
+	unlimited, err := vfs.NewMemFS().Room("")
 	require.NoError(t, err)
 	require.EqualValues(t, int64(math.MaxInt64), unlimited)
-	require.Positive(t, NewLimitedMemFS(0).limitBytes)
+	defaultLimit, err := vfs.NewLimitedMemFS(0).Capacity("")
+	require.NoError(t, err)
+	require.Positive(t, defaultLimit)
 }

@@ -1,5 +1,6 @@
 // Package osfile has the file operations of package os that Samsa uses, in a form that tolerates
-// other programs' open files. On all systems but Windows, they only call package os.
+// other programs' open files. On all systems but Windows, they only call package os. It also
+// interprets the results of statfs.
 //
 // Virus scanners, indexers and backup programs open files that they do not own. Depending on the
 // sharing mode that they ask for, Windows then refuses to open, truncate, rename, replace or remove
